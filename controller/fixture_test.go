@@ -109,10 +109,7 @@ func alone(t *testing.T, state *State, set func(*conf.Controller)) *fixture {
 	f := start(t, cfg)
 	within(t, "it leads", func() bool { return f.Status().Leading && f.isTold() })
 	// A new leader raises the format level, which rewrites every group.
-	within(t, "the format level has risen", func() (risen bool) {
-		f.node.view(func(s *State) { risen = s.quorum.level() == format.Current })
-		return risen
-	})
+	within(t, "the format level has risen", func() bool { return f.Status().Level == format.Current })
 	return f
 }
 

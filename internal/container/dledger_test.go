@@ -8,12 +8,19 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
 // dledgerFiles has the weak defaults that Apache RocketMQ writes into a file.
 func (f *fixture) dledgerFiles(more string) (files, addrs []string) {
-	addrs = []string{freeAddr(), freeAddr(), freeAddr()}
+	ports, err := freeport.Find("127.0.0.1", 3)
+	if err != nil {
+		f.Fatal(err)
+	}
+	for _, port := range ports {
+		addrs = append(addrs, "127.0.0.1:"+port)
+	}
 	common := fmt.Sprintf("enableDLegerCommitLog=true dLegerGroup=g dLegerPeers=n0-%s;n1-%s;n2-%s minInSyncReplicas=1 "+
 		"allAckInSyncStateSet=false controllerHeartBeatTimeoutMills=3000 ", addrs[0], addrs[1], addrs[2])
 	for i := range addrs {

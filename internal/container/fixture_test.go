@@ -3,8 +3,6 @@ package container
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -170,14 +168,4 @@ func (f *fixture) mqadmin(args ...string) string {
 func (f *fixture) awaitStatus(c *Container, name, text string) {
 	f.Helper()
 	f.await(text, func() any { return f.mqadmin("brokerStatus", "-b", f.queue(c, name).Addr) })
-}
-
-// freeAddr returns an address below the ephemeral range, which stays free during a restart.
-func freeAddr() string {
-	for {
-		addr := fmt.Sprint("127.0.0.1:", 10_000+rand.IntN(22_000))
-		if l, err := net.Listen("tcp", addr); err == nil && l.Close() == nil {
-			return addr
-		}
-	}
 }

@@ -21,7 +21,7 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 	if q.Group == "" || q.Topic == "" {
 		return brokerapi.MissingField("consumerGroup, topic") // Clients would act on QUERY_NOT_FOUND.
 	}
-	if s.awaitCommit(q.GroupQueue, q.AllowStale, done) {
+	if s.awaitCommit(q, done) {
 		return nil
 	}
 	if offset, ok := s.Committed(q.GroupQueue); ok {
@@ -85,18 +85,18 @@ func (s *Service) StartsAtZero(q *queue.Queue, mayBlock bool) (bool, error) {
 	return s.Store.Dispatched()-first[0].Phy <= recentBytes, nil
 }
 
-// awaitCommit attaches a query to the newest unconfirmed commit of k, if there is one.
-func (s *Service) awaitCommit(k Key, allowStale bool, done brokerapi.Completion[int64]) bool {
+// awaitCommit attaches a query to the newest unconfirmed commit of its queue, if there is one.
+func (s *Service) awaitCommit(q brokerapi.OffsetQuery, done brokerapi.Completion[int64]) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.open
-	for i := len(s.inFlight) - 1; b.offsets[k] == nil; i-- {
+	for i := len(s.inFlight) - 1; b.offsets[q.GroupQueue] == nil; i-- {
 		if i < 0 {
 			return false
 		}
 		b = s.inFlight[i]
 	}
-	b.queries = append(b.queries, waitingQuery{k.Clone(), allowStale, done})
+	b.queries = append(b.queries, waitingQuery{q.GroupQueue.Clone(), q.AllowStale, done})
 	return true
 }
 
