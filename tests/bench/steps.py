@@ -32,15 +32,25 @@ class Steps:
         self.broker = broker
         self.timing = timing
         self.timers = 0
+        self.peer_results: dict[str, dict] = {}
         self.env = dict(os.environ)
 
     def run(self, name, load):
         """The figures of one load."""
         if load.run:
             return load.run(self)
+        if isinstance(self.broker, peers.Peer):
+            return self.bench_peer(name, load.bench)
         if load.bench:
             return self.bench(name, load.bench)
         return getattr(self, load.step)()
+
+    def bench_peer(self, topic: str, arguments: str) -> dict:
+        """A peer's client decides when it writes, so a load with and without --coalesce is one measurement."""
+        arguments = arguments.replace(" --coalesce", "")
+        if arguments not in self.peer_results:
+            self.peer_results[arguments] = self.bench(topic, arguments)
+        return self.peer_results[arguments]
 
     def bench(self, topic, arguments):
         """The figures of one `castor bench`."""

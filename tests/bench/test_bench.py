@@ -197,6 +197,13 @@ class Peers(unittest.TestCase):
             with self.assertRaisesRegex(RuntimeError, "three replicas"):
                 peers.check_members(members[:2] + last, 10)
 
+    def test_both_jetstream_rows_have_one_measurement(self):
+        peer = mock.create_autospec(peers.JetStream, instance=True)
+        peer.bench.side_effect = [{"rate": rate, "latency_us": {"p99": 1}} for rate in (10, 20, 30)]
+        measuring = steps.Steps(peer, rows.QUICK)
+        rates = [measuring.run(name, rows.LOADS[name])["rate"] for name in ("group-64", "group-coalesce", "group-1")]
+        self.assertEqual([10, 10, 20], rates)
+
     def test_a_missing_installer_is_named(self):
         needs = {model.RABBITMQ: "micromamba", model.JETSTREAM: "go", model.RELEASE: "git", model.JAVA: "java"}
         with tempfile.TemporaryDirectory() as empty, mock.patch.dict(os.environ, PATH=empty), \
