@@ -3,6 +3,8 @@ package controller
 import (
 	"context"
 	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
 )
 
 // A controller of many groups pauses between operations that can serve many events at once. The
@@ -29,13 +31,7 @@ func (s *State) pause(perGroup time.Duration) time.Duration {
 func (s *Server) pauseScans(ctx context.Context) {
 	var pause time.Duration
 	s.node.view(func(st *State) { pause = st.pause(scanPause) })
-	if pause == 0 {
-		return
-	}
-	timer := s.clock.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
+	if pause > 0 {
+		clock.Sleep(ctx, s.clock, pause)
 	}
 }

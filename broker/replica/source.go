@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/pacing"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -532,17 +533,10 @@ func (p *pace) pause(n, rate int64, now time.Time) time.Duration {
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
+	if d <= 0 || clock.Sleep(ctx, clock.Real{}, d) {
 		return nil
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
+	return ctx.Err()
 }
 
 // take takes acknowledgements. It runs on a poller.

@@ -84,13 +84,3 @@ func (l *roles) members(ctx context.Context) (map[int64]string, error) {
 	}
 	return all, nil
 }
-
-// sleep returns false if ctx ends before d has passed.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

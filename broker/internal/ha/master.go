@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -123,7 +124,7 @@ func (m *Master) Run(ctx context.Context) error {
 // watchSlaves logs each change in the meaning of an acknowledgement.
 func (m *Master) watchSlaves(ctx context.Context) error {
 	var last Guarantee
-	for sleep(ctx, redundancyInterval) {
+	for clock.Sleep(ctx, clock.Real{}, redundancyInterval) {
 		g := m.Status().Guarantee
 		if g == last {
 			continue

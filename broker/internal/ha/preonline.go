@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
@@ -36,10 +37,10 @@ func (m *Master) Start() error {
 // watchActing takes over the progress of slaves that acted while this master was cut off, or that
 // were away when it started.
 func (m *Master) watchActing(ctx context.Context) error {
-	for sleep(ctx, millis(m.cfg.Conf().SyncBrokerMemberGroupPeriod)) {
+	for clock.Sleep(ctx, clock.Real{}, millis(m.cfg.Conf().SyncBrokerMemberGroupPeriod)) {
 		if err := m.takeOverFromSlaves(ctx); errors.Is(err, errReplay) && ctx.Err() == nil {
 			m.cfg.Log.Error("the progress of an acting master was not taken over; retrying", zap.Error(err))
-			sleep(ctx, actingPause)
+			clock.Sleep(ctx, clock.Real{}, actingPause)
 		}
 	}
 	return nil

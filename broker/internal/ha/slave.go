@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
@@ -71,7 +72,7 @@ func (s *Slave) Run(ctx context.Context) (err error) {
 			s.findMaster(ctx)
 			asked = time.Now()
 		}
-		if err := s.step(ctx); err != nil || !sleep(ctx, masterCheckInterval) {
+		if err := s.step(ctx); err != nil || !clock.Sleep(ctx, clock.Real{}, masterCheckInterval) {
 			return err
 		}
 	}

@@ -144,15 +144,8 @@ type queueBounds struct{ first, next int64 }
 
 // sleep waits for d or the end of ctx.
 func sleep(ctx context.Context, clk clock.Clock, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	timer := clk.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
+	if d > 0 && clock.Sleep(ctx, clk, d) {
 		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
+	return ctx.Err()
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -90,7 +91,7 @@ func (r *ElectionResult) measure(ctx context.Context, f *fleet, o *options) erro
 	if err != nil {
 		return err
 	}
-	f.sleep(ctx, duration(o.seconds)/2)
+	clock.Sleep(ctx, f.clk, duration(o.seconds)/2)
 	groups, err := f.groupStates(ctx)
 	if err != nil {
 		return err
@@ -110,7 +111,7 @@ func (r *ElectionResult) measure(ctx context.Context, f *fleet, o *options) erro
 func (r *ElectionResult) measureIdle(ctx context.Context, f *fleet, o *options) error {
 	before, beforeErr := readCPU(o.pids)
 	began, beats := f.clk.Now(), f.heartbeats.Load()
-	f.sleep(ctx, duration(o.seconds)/2)
+	clock.Sleep(ctx, f.clk, duration(o.seconds)/2)
 	after, afterErr := readCPU(o.pids)
 	seconds, cpu := f.clk.Now().Sub(began).Seconds(), after.since(before)
 	r.Heartbeats = float64(f.heartbeats.Load()-beats) / seconds

@@ -113,7 +113,7 @@ func (f *fleet) start(ctx context.Context) error {
 	}
 	runtime.GC() // A collection during the measurement would delay heartbeats.
 	f.founded.Store(true)
-	f.sleep(ctx, f.opts.heartbeat)
+	clock.Sleep(ctx, f.clk, f.opts.heartbeat)
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (f *fleet) sendHeartbeats(ctx context.Context) error {
 		batch = f.beatSlot(slot, batch)
 		next = next.Add(step)
 		if wait := next.Sub(f.clk.Now()); wait > 0 {
-			f.sleep(ctx, wait)
+			clock.Sleep(ctx, f.clk, wait)
 		} else if wait < -f.opts.heartbeat {
 			next = f.clk.Now().Add(-f.opts.heartbeat)
 		}
@@ -205,7 +205,7 @@ func (f *fleet) callLeader(
 			return succeeded(reply, err)
 		}
 		f.leader.CompareAndSwap(leader, (leader+1)%int32(len(f.controllers)))
-		f.sleep(ctx, 50*time.Millisecond)
+		clock.Sleep(ctx, f.clk, 50*time.Millisecond)
 	}
 }
 
@@ -218,15 +218,6 @@ func (f *fleet) groupStates(ctx context.Context) (map[string]body.ReplicasInfo, 
 	var info body.BrokerReplicasInfo
 	err = fastjson.Unmarshal(reply.Body, &info)
 	return info.ReplicasInfoTable, err
-}
-
-func (f *fleet) sleep(ctx context.Context, d time.Duration) {
-	timer := f.clk.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }
 
 // succeeded turns a refusal into an error.

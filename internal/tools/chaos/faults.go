@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
 )
 
 // fault is one way to break a cluster.
@@ -180,7 +182,7 @@ func (f fault) followedBy(second fault) fault {
 	f.halts = true
 	f.description += ", then " + second.name
 	f.inject = combine(f.inject, func(ctx context.Context, c *cluster) (repairFunc, error) {
-		sleep(ctx, rand.N(maxDelay))
+		clock.Sleep(ctx, clock.Real{}, rand.N(maxDelay))
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		repair, _ := second.inject(ctx, c)

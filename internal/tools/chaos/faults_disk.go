@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -97,7 +98,7 @@ func restoreOldCopy(ctx context.Context, c *cluster, p *process) (repairFunc, er
 	if err := errors.Join(os.RemoveAll(backup), c.copyStore(ctx, p, backup)); err != nil {
 		return p.start, err
 	}
-	sleep(ctx, backupAge)
+	clock.Sleep(ctx, clock.Real{}, backupAge)
 	return p.start, errors.Join(p.kill(), p.wipe(), os.CopyFS(p.storeDir(), os.DirFS(backup)), p.start())
 }
 

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -58,9 +59,9 @@ func stutter(ctx context.Context, _ *cluster, p *process) (repairFunc, error) {
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			_ = target.Signal(syscall.SIGSTOP)
-			sleep(ctx, 2*slice)
+			clock.Sleep(ctx, clock.Real{}, 2*slice)
 			_ = target.Signal(syscall.SIGCONT)
-			sleep(ctx, slice)
+			clock.Sleep(ctx, clock.Real{}, slice)
 		}
 	})
 	return func() error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -53,9 +54,9 @@ func growQuorum(ctx context.Context, c *cluster) (repairFunc, error) {
 		return noRepair, err
 	}
 	err = first.kill()
-	sleep(ctx, electionWait) // The newcomers elect a leader, if both are voters by now.
+	clock.Sleep(ctx, clock.Real{}, electionWait) // The newcomers elect a leader, if both are voters by now.
 	err = errors.Join(err, first.start())
-	sleep(ctx, electionWait)
+	clock.Sleep(ctx, clock.Real{}, electionWait)
 	for _, p := range newcomers {
 		if err := errors.Join(err, c.waitAgreement(ctx, c.controllers), p.restart()); err != nil {
 			return noRepair, err

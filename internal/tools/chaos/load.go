@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -129,12 +130,12 @@ func (l *load) produce(ctx context.Context, queue int32, pause time.Duration) {
 	for ctx.Err() == nil {
 		if err := l.send(ctx, loadTopic, queue, l.acked[queue], false); err != nil {
 			l.meter.fail(err.Error())
-			sleep(ctx, pollInterval)
+			clock.Sleep(ctx, clock.Real{}, pollInterval)
 			continue
 		}
 		l.acked[queue]++
 		l.meter.ack()
-		sleep(ctx, pause)
+		clock.Sleep(ctx, clock.Real{}, pause)
 	}
 }
 
@@ -155,7 +156,7 @@ func (l *load) commitOffsets(ctx context.Context) error {
 					queue, committed[queue], got, time.Now().Format(time.StampMilli))
 			}
 		}
-		sleep(ctx, commitInterval)
+		clock.Sleep(ctx, clock.Real{}, commitInterval)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -142,15 +143,8 @@ func retry(ctx context.Context, try func() error) error {
 		if err == nil {
 			return nil
 		}
-		if sleep(ctx, pollInterval); ctx.Err() != nil {
+		if clock.Sleep(ctx, clock.Real{}, pollInterval); ctx.Err() != nil {
 			return err
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

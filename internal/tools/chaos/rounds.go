@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
 )
 
 const (
@@ -63,7 +65,7 @@ func runCluster(ctx context.Context, p plan, o clusterOptions, out io.Writer) (e
 		if p.pairs && len(p.secondFaults) > 0 {
 			f = f.followedBy(p.secondFaults[rand.IntN(len(p.secondFaults))])
 		}
-		sleep(ctx, p.between)
+		clock.Sleep(ctx, clock.Real{}, p.between)
 		if err := r.round(ctx, i+1, f); err != nil {
 			return fmt.Errorf("round %d, %s (%s): %w", i+1, f.name, f.description, err)
 		}
@@ -117,7 +119,7 @@ func (r *runner) injectAndRecover(ctx context.Context, f fault) (repairFunc, err
 		return repair, err
 	}
 	if f.halts {
-		sleep(ctx, r.down)
+		clock.Sleep(ctx, clock.Real{}, r.down)
 		if err := repair(); err != nil {
 			return noRepair, err
 		}
@@ -131,6 +133,6 @@ func (r *runner) injectAndRecover(ctx context.Context, f fault) (repairFunc, err
 			return repair, err
 		}
 	}
-	sleep(ctx, r.down-time.Since(begin))
+	clock.Sleep(ctx, clock.Real{}, r.down-time.Since(begin))
 	return repair, r.cluster.checkNeighbours(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -51,7 +52,7 @@ func startStream(ctx context.Context, l *load, topic string, queues int, empty l
 		s.consumer.Go(func() { s.consume(consuming, at) })
 	}
 	s.producer.Go(func() {
-		for ; producing.Err() == nil; sleep(producing, streamPause) {
+		for ; producing.Err() == nil; clock.Sleep(producing, clock.Real{}, streamPause) {
 			s.sendNext(producing)
 		}
 	})
@@ -106,7 +107,7 @@ func (s *stream) consume(ctx context.Context, at cursor) {
 	for ctx.Err() == nil {
 		if s.load.cluster.pull(ctx, *s.load.master.Load(), &at, longPollWait, record) != nil {
 			s.load.findMaster(ctx)
-			sleep(ctx, streamPause)
+			clock.Sleep(ctx, clock.Real{}, streamPause)
 		}
 	}
 }

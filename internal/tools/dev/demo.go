@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -72,7 +73,7 @@ func (d *demo) printf(actor, format string, args ...any) {
 // produce sends the messages after the first, and kills the master halfway.
 func (d *demo) produce(ctx context.Context) (killed *Broker, err error) {
 	for number := 2; number <= demoMessages; number++ {
-		sleep(ctx, demoPause)
+		clock.Sleep(ctx, clock.Real{}, demoPause)
 		if number == demoMessages/2+1 {
 			master, err := d.cluster.Master(ctx, d.client, "")
 			if err != nil {
@@ -154,7 +155,7 @@ func (d *demo) onMaster(ctx context.Context, request func(addr string) error) er
 		if err = request(addr); err == nil {
 			return nil
 		}
-		if sleep(ctx, pollInterval); ctx.Err() != nil {
+		if clock.Sleep(ctx, clock.Real{}, pollInterval); ctx.Err() != nil {
 			return err
 		}
 	}

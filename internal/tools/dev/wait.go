@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -16,7 +17,7 @@ const pollInterval = 5 * time.Millisecond
 
 // AwaitSet waits until the SyncStateSet has n members.
 func (c *Cluster) AwaitSet(ctx context.Context, client *remoting.Client, n int) error {
-	for ; ctx.Err() == nil; sleep(ctx, pollInterval) {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, pollInterval) {
 		for _, addr := range c.Controllers {
 			var info body.BrokerReplicasInfo
 			r, err := client.Call(ctx, addr, code.ControllerGetSyncStateData, nil, fastjson.Marshal([]string{Group}))
@@ -35,7 +36,7 @@ func (c *Cluster) AwaitSet(ctx context.Context, client *remoting.Client, n int) 
 func (c *Cluster) Master(ctx context.Context, client *remoting.Client, previous string) (string, error) {
 	// In the routes of other topics, id 0 can be the group address or a replica.
 	h := header.GetRouteInfoRequest{Topic: "rmq_sys_SYNC_BROKER_MEMBER_" + Group}
-	for ; ctx.Err() == nil; sleep(ctx, pollInterval) {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, pollInterval) {
 		var route body.TopicRouteData
 		r, err := client.Call(ctx, c.Names, code.GetRouteInfoByTopic, &h, nil)
 		if err != nil || r.Err() != nil || fastjson.Unmarshal(r.Body, &route) != nil {
@@ -48,11 +49,4 @@ func (c *Cluster) Master(ctx context.Context, client *remoting.Client, previous 
 		}
 	}
 	return "", fmt.Errorf("the name server has no master; see the log in %s", c.options.Dir)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

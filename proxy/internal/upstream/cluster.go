@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -86,7 +87,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	defer c.client.Close()
 	defer c.Shared.Close()
 	defer c.cancel()
-	for failing := false; ctx.Err() == nil; sleep(ctx, refreshInterval) {
+	for failing := false; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, refreshInterval) {
 		err := c.refresh(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
 			c.cfg.Log.Warn("no name server answers; known routes stay in use", zap.Error(err))
@@ -221,10 +222,3 @@ func (c *Cluster) update(info *body.ClusterInfo) {
 }
 
 func isStandby(broker string) bool { return strings.HasSuffix(broker, routeext.StandbySuffix) }
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -117,7 +118,7 @@ func (g *group) watch() {
 				zap.String("broker", g.name), zap.Error(err))
 		}
 		if failing = err != nil; failing {
-			sleep(g.ctx, refreshInterval)
+			clock.Sleep(g.ctx, clock.Real{}, refreshInterval)
 			continue
 		}
 		for addr, stop := range polls {
@@ -133,7 +134,7 @@ func (g *group) watch() {
 				go g.poll(ctx, addr)
 			}
 		}
-		sleep(g.ctx, discoveryInterval)
+		clock.Sleep(g.ctx, clock.Real{}, discoveryInterval)
 	}
 }
 
@@ -169,9 +170,9 @@ func (g *group) poll(ctx context.Context, controller string) {
 			g.setElected(info.MasterAddress, askedAt)
 		}
 		if g.master.Load().healthy() {
-			sleep(ctx, watchInterval)
+			clock.Sleep(ctx, clock.Real{}, watchInterval)
 		} else {
-			sleep(ctx, urgentInterval)
+			clock.Sleep(ctx, clock.Real{}, urgentInterval)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -247,7 +248,7 @@ func (l *Link) rejoin(g *group) {
 	ctx, cancel := context.WithTimeout(g.ctx, rejoinTimeout)
 	defer cancel()
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
-		sleep(ctx, pause)
+		clock.Sleep(ctx, clock.Real{}, pause)
 		l.mu.Lock()
 		a := l.attached[g.name]
 		if ctx.Err() != nil || l.closed.Load() || l.heartbeat == nil || a != nil && a.conn.Alive() {

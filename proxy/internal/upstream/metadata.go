@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -90,7 +91,7 @@ func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
 	req = Request{Code: code.GetTopicConfig, Header: &header.GetTopicConfigRequest{Topic: name}}
 	for i, shard := range t.Shards {
 		calls.Go(func() error {
-			if sleep(ctx, time.Duration(i)*staleWait); ctx.Err() != nil {
+			if clock.Sleep(ctx, clock.Real{}, time.Duration(i)*staleWait); ctx.Err() != nil {
 				return ctx.Err()
 			}
 			answer, err := decode[body.TopicConfig](c.Shared.Do(ctx, shard.Broker, req))

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/handoff"
 )
 
@@ -67,7 +68,7 @@ func (p *port) awaitSuccessor() *channel {
 	for p.ctx.Err() == nil {
 		conn, err := p.takeover.AcceptUnix()
 		if err != nil {
-			sleep(p.ctx, acceptRetry)
+			clock.Sleep(p.ctx, clock.Real{}, acceptRetry)
 			continue
 		}
 		ch := &channel{UnixConn: conn}
@@ -85,7 +86,7 @@ func (p *port) accept() {
 		if nc, err := p.ln.AcceptTCP(); err == nil {
 			p.serve(&handoff.Conn{TCPConn: nc})
 		} else {
-			sleep(p.ctx, acceptRetry)
+			clock.Sleep(p.ctx, clock.Real{}, acceptRetry)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
@@ -89,7 +90,7 @@ func (p *Ports) Run(ctx context.Context, group Group) error {
 		if err := p.runKeeper(ctx); err != nil {
 			p.log.Warn("the port keeper failed and will be restarted", zap.Error(err))
 		}
-		sleep(ctx, delay)
+		clock.Sleep(ctx, clock.Real{}, delay)
 	}
 	return g.Stop()
 }
@@ -166,7 +167,7 @@ func (p *Ports) detach(ch *channel) {
 func (p *Ports) followPeers(ctx context.Context, group Group) {
 	var known int32
 	var fetched time.Time
-	for sleep(ctx, epochPoll) {
+	for clock.Sleep(ctx, clock.Real{}, epochPoll) {
 		p.updateProxies(group)
 		epoch := group.SyncStateSetEpoch()
 		if epoch == known && time.Since(fetched) < peersMaxAge {
@@ -176,7 +177,7 @@ func (p *Ports) followPeers(ctx context.Context, group Group) {
 		peers, err := group.Peers(limited)
 		cancel()
 		if err != nil { // The last list stays in use.
-			sleep(ctx, 4*epochPoll)
+			clock.Sleep(ctx, clock.Real{}, 4*epochPoll)
 			continue
 		}
 		known, fetched = epoch, time.Now()
@@ -227,14 +228,4 @@ func (p *Ports) sendLocked(m *message, files ...syscall.Conn) error {
 		p.channel = nil
 	}
 	return err
-}
-
-// sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/handoff"
 	"github.com/castor-mq/castor/internal/membership"
 	"github.com/castor-mq/castor/internal/proxyproto"
@@ -130,7 +131,7 @@ func (r *frameRelay) run(ctx context.Context) (intact bool) {
 	unsent, err := pump(c, c.Pending, r.sendRequests)
 	interrupted := errors.Is(err, os.ErrDeadlineExceeded)
 	for interrupted && replying.Err() == nil && !r.drained() {
-		sleep(replying, drainPoll)
+		clock.Sleep(replying, clock.Real{}, drainPoll)
 	}
 	_, _ = r.replica.Close(), c.SetWriteDeadline(time.Now().Add(writeTimeout))
 	<-replying.Done()

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/handoff"
 	"github.com/castor-mq/castor/internal/membership"
 	"github.com/castor-mq/castor/internal/proxyproto"
@@ -63,7 +64,7 @@ type replicas struct {
 func (r *replicas) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	for ; ctx.Err() == nil; sleep(ctx, surveyMaxAge) {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, surveyMaxAge) {
 		best := r.survey()
 		if best.health < running || best.health == follower && time.Since(r.started) < electionWait {
 			continue
@@ -85,7 +86,7 @@ func (r *replicas) dial(ctx context.Context, client netip.AddrPort) (net.Conn, e
 // slow.
 func (r *replicas) awaitAllDown(ctx context.Context) {
 	for ctx.Err() == nil && r.survey().health != down {
-		sleep(ctx, surveyInterval)
+		clock.Sleep(ctx, clock.Real{}, surveyInterval)
 	}
 }
 
