@@ -9,6 +9,7 @@ package meta
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/stats"
@@ -40,6 +41,8 @@ type Catalog struct {
 	deps      Deps
 	system    map[string]bool // names of the built-in topics
 	listeners []Listener
+
+	systemCreated atomic.Bool // set once CreateSystem has succeeded
 
 	topicMu sync.Mutex // serializes changes of topics
 	groupMu sync.Mutex // serializes changes of groups

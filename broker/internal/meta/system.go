@@ -77,10 +77,15 @@ func (c *Catalog) CreateSystem() error {
 			changes = append(changes, state.GroupPut(&g))
 		}
 	}
-	if err := term.Commit(changes...); err != nil || c.deps.Config().DefaultTopicQueueNums == defaultTemplateQueues {
-		return err // The default must not undo a size that an operator has given the template.
+	err := term.Commit(changes...)
+	// The default must not undo a size that an operator has given the template.
+	if err == nil && c.deps.Config().DefaultTopicQueueNums != defaultTemplateQueues {
+		err = c.ResizeTemplate()
 	}
-	return c.ResizeTemplate()
+	if err == nil {
+		c.systemCreated.Store(true)
+	}
+	return err
 }
 
 // defaultTemplateQueues is the default of defaultTopicQueueNums.

@@ -33,6 +33,11 @@ func (c *Catalog) TopicsVersion() body.DataVersion {
 // CreateOnSend creates a topic for its first message, inheriting from the template topic. It
 // returns nil if the topic may not be created automatically.
 func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*body.TopicConfig, error) {
+	if !c.systemCreated.Load() { // A master admits sends before its system topics are confirmed.
+		if err := c.CreateSystem(); err != nil {
+			return nil, err
+		}
+	}
 	return c.putTopic(name, func(old *body.TopicConfig) *body.TopicConfig {
 		if old != nil {
 			return old
