@@ -96,7 +96,7 @@ func (s *Service) awaitCommit(q brokerapi.OffsetQuery, done brokerapi.Completion
 		}
 		b = s.inFlight[i]
 	}
-	b.queries = append(b.queries, waitingQuery{q.GroupQueue.Clone(), q.AllowStale, done})
+	b.queries = append(b.queries, waitingQuery{q.Clone(), q.AllowStale, done})
 	return true
 }
 
