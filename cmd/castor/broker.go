@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/dledger/voter"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/memlimit"
 	"github.com/castor-mq/castor/internal/tools/chaos"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/internal/watchdog"
@@ -32,6 +33,7 @@ func runChaosBroker(ctx context.Context, args []string) error {
 }
 
 func runBrokerOn(ctx context.Context, args []string, fs vfs.FS, clk clock.Clock) error {
+	memlimit.LimitHeapGrowth()
 	return runDaemon(ctx, "broker", args, func(ctx context.Context, d *daemon) error {
 		return startBroker(ctx, d, fs, clk)
 	})

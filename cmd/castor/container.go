@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/container"
+	"github.com/castor-mq/castor/internal/memlimit"
 	"github.com/castor-mq/castor/internal/tools/chaos"
 	"github.com/castor-mq/castor/internal/vfs"
 )
@@ -30,6 +31,7 @@ func runChaosContainer(ctx context.Context, args []string) error {
 }
 
 func runContainerOn(ctx context.Context, args []string, fs vfs.FS, clk clock.Clock) error {
+	memlimit.LimitHeapGrowth()
 	return runDaemon(ctx, containerKind, args, func(ctx context.Context, d *daemon) error {
 		cfg, findings, err := load[conf.Container](d.flags)
 		if err != nil {
