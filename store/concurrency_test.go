@@ -240,6 +240,10 @@ func TestHotPathsDoNotAllocate(t *testing.T) {
 	cfg.IndexSlots, cfg.IndexItems = 100_000, 1_000_000
 	s := openStore(t, cfg, vfs.OS{})
 	defer s.stop()
+	// AllocsPerRun counts the whole process, and so would count the store's periodic save.
+	if err := s.g.Stop(); err != nil {
+		t.Fatal(err)
+	}
 	q := s.Queues.GetOrCreate("T", 0)
 	d := &message.Draft{Topic: "T", BornHost: testHost, StoreHost: testHost, Body: make([]byte, 1000), Properties: []byte("UNIQ_KEY\x01abc\x02TAGS\x01A\x02")}
 	e := entry(t, d)
