@@ -63,13 +63,16 @@ func TestBroadcastOffsets(t *testing.T) {
 	}
 	p.read(proxied("new", 2))
 	b.broadcasts.Sweep(clk.NowMs())
-	if offset, _ := b.store.State.Offset("g@broadcast", "t", 0); offset != 2 {
-		t.Errorf("committed %d, the slowest is at 2", offset)
-	}
+	b.until("the slowest position, 2, is committed", func() bool {
+		offset, _ := b.store.State.Offset("g@broadcast", "t", 0)
+		return offset == 2
+	})
 	if got := p.read(proxied("newer", -1)); got != "PULL_OFFSET_MOVED 2" {
 		t.Errorf("a client that is new starts at %s", got)
 	}
-	clk.Advance(121 * time.Second)
+	clk.Advance(60 * time.Second)
+	p.beat(beat) // The session would expire after 120 s without a heartbeat.
+	clk.Advance(61 * time.Second)
 	b.broadcasts.Sweep(clk.NowMs())
 	if n := b.broadcasts.Len(); n != 1 { // the one that is connected
 		t.Errorf("%d are remembered", n)
