@@ -60,7 +60,7 @@ deploy-test: release ## run the packages, the container files and the deploy pag
 	tests/deploy/run
 
 generate: ## write generated files anew
-	go generate ./... && go run ./internal/tools/gen/confdocs && go run ./internal/tools/gen/headers
+	go generate ./... && for tool in confdocs headers metricsdocs; do go run ./internal/tools/gen/$$tool || exit; done
 
 clean: ## remove what was built
 	rm -rf $(BIN) out dist
