@@ -17,7 +17,7 @@ const (
 // Advance moves the confirm offset as far as it can go, dispatches the records below it and tells
 // their waiters. Any number of goroutines may call it at once: one of them does the work of all,
 // or passes it on if the store has workers (see SetWorkers). It writes the log, but waits for a
-// sync only if that is quick.
+// sync only if that is quick. Under SYNC_FLUSH, a store with workers may delay the write briefly.
 func (s *Store) Advance() {
 	s.wanted.Add(1)
 	for s.advancing.TryLock() {
@@ -54,12 +54,16 @@ func (s *Store) exclusive(f func()) {
 // advanceOnce makes one pass. The caller holds advancing.
 func (s *Store) advanceOnce() {
 	defer locktime.Advance.Stop(locktime.Start())
-	_ = s.Log.Write() // A failure poisons the log, which Append and Writeable report.
+	delayed := s.delaysWrite()
+	if !delayed {
+		_ = s.Log.Write() // A failure poisons the log, which Append and Writeable report.
+	}
 	if end := s.Log.End(); s.onWrite != nil && end != s.announced {
 		s.announced = end
 		s.onWrite()
 	}
-	if s.live.Load().syncFlush && s.Log.Flushed() < s.Log.End() {
+	// The sync of earlier records has been requested already. Another would write the delayed ones.
+	if !delayed && s.live.Load().syncFlush && s.Log.Flushed() < s.Log.End() {
 		s.sync()
 	}
 	written := s.Log.End()
@@ -78,6 +82,7 @@ func (s *Store) advanceOnce() {
 	}
 	// A waiter may have been queued after an earlier pass dispatched its record.
 	s.waiters.release(s.dispatched.Load())
+	s.reportConfirmed()
 	if err := s.dead(); err != nil { // Nothing more will be confirmed.
 		s.waiters.complete(err, func(*waiting) bool { return true })
 	}

@@ -47,6 +47,7 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 	s.setLive(cfg)
 	s.gate, s.master = s.alone, true
 	s.waiters.limit = int64(cfg.MaxWaiters)
+	s.delay.policy.Replicated = cfg.Replicated
 	s.dispatcher.topics, s.dispatcher.each = map[string]*topicEntry{}, s.dispatchAll
 	if err := makeDir(fsys, cfg.Root); err != nil {
 		return nil, err

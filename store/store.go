@@ -187,6 +187,7 @@ type Store struct {
 	damaged    atomic.Int64 // the log was found to be damaged just below it; 0 if it was not
 	waiters    waiters
 	workers    workers
+	delay      writeDelay
 	ticked     atomic.Int64 // uptime at the last look at deadlines
 	dispatcher dispatcher
 	repairs    repairs
@@ -206,6 +207,8 @@ type Store struct {
 type Stats struct {
 	Put, PutBytes, PutFailed atomic.Int64
 	Dispatched               atomic.Int64
+	// DelayedWrites counts the writes that waited for further records to share their sync.
+	DelayedWrites atomic.Int64
 }
 
 // live is the part of the configuration that can change while the store is open.

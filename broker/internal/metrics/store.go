@@ -38,6 +38,11 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 		collect: func(s *scrape) { s.add(float64(s.Store.Confirmed())) },
 	},
 	{
+		Name: "rocketmq_go_log_delayed_writes_total", Type: counter,
+		Help:    "Writes of the commit log that waited for further sends to share their sync.",
+		collect: func(s *scrape) { s.add(float64(s.Store.Stats().DelayedWrites.Load())) },
+	},
+	{
 		Name: "rocketmq_go_log_damaged", Type: gauge,
 		Help:    "Whether damage has been found in the commit log.",
 		collect: func(s *scrape) { s.addBool(s.Store.Damaged()) },

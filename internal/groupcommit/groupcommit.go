@@ -1,0 +1,85 @@
+// Package groupcommit decides when appended records are written under SYNC_FLUSH.
+//
+// Producers that wait for a reply before they send again tend to split into two batches. Each batch
+// arrives during the sync of the other, so every send waits for two syncs. If the write is delayed
+// until all of these producers have sent, one sync serves them all.
+//
+// Producers that send at their own pace gain nothing from a delay. A delay that reaches its
+// deadline therefore suspends further delays, for twice as long each time.
+package groupcommit
+
+import "time"
+
+const (
+	// maxSync caps the sync time from which deadlines are derived.
+	maxSync = 10 * time.Millisecond
+	// maxBytes is the batch size at which a delay is given up, because a larger batch gains little.
+	maxBytes = 256 << 10
+	// maxPause is the longest suspension.
+	maxPause = 2 * time.Second
+)
+
+// Policy is the state of one log. Its times are durations since any fixed instant. It reads no
+// clock and is not safe for concurrent use.
+type Policy struct {
+	// Replicated says that a confirmation also waits for replicas, and takes about two sync times.
+	Replicated bool
+
+	syncTime time.Duration // A moving average.
+	target   int           // The most waiters seen since the last missed deadline.
+	deadline time.Duration // Of the present or next delay.
+	inFlight bool          // The last batch is not confirmed yet.
+	delayed  bool          // The next batch has been delayed.
+
+	pause, pausedUntil time.Duration
+}
+
+// Backlog describes a log that has unwritten records.
+type Backlog struct {
+	Bytes    int64         // The size of the unwritten records.
+	Waiters  int           // The appends that wait for a confirmation, written or not.
+	SyncTook time.Duration // The duration of the last sync.
+}
+
+// Delay returns 0 if the caller must write the records now. Otherwise it returns a deadline, and
+// the caller asks again then, and after each append before it.
+func (p *Policy) Delay(now time.Duration, b Backlog) (deadline time.Duration) {
+	p.target = max(p.target, b.Waiters)
+	switch {
+	case b.Waiters == 0 || now < p.pausedUntil:
+	case !p.inFlight && b.Waiters == p.target:
+		if p.delayed {
+			p.pause -= p.pause / 8
+		}
+	case now < p.deadline && b.Bytes < maxBytes:
+		p.delayed = true
+		return p.deadline
+	default:
+		p.target = b.Waiters
+		p.pause = min(2*p.pause+p.syncTime, maxPause)
+		p.pausedUntil = now + p.pause
+	}
+	p.syncTime += (min(b.SyncTook, maxSync) - p.syncTime) / 8
+	// This batch may have to wait for the round of an earlier one. The third round is a margin.
+	p.inFlight, p.delayed, p.deadline = b.Waiters > 0, false, now+3*p.roundTime()
+	return 0
+}
+
+// Confirmed reports that all written records are confirmed. It returns true if the caller must ask
+// Delay again.
+func (p *Policy) Confirmed(now time.Duration) bool {
+	if !p.inFlight {
+		return false
+	}
+	// A delay saves each producer one round, so it may not take longer than that.
+	p.inFlight, p.deadline = false, now+p.roundTime()
+	return p.delayed
+}
+
+// roundTime estimates the time from a write to its confirmation, without the network's part.
+func (p *Policy) roundTime() time.Duration {
+	if p.Replicated {
+		return 2 * p.syncTime
+	}
+	return p.syncTime
+}

@@ -1,0 +1,145 @@
+package groupcommit
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+const (
+	syncTime = time.Millisecond
+	step     = 10 * time.Microsecond
+)
+
+// model is a log with one flusher, in virtual time. A send is represented by its arrival time.
+type model struct {
+	policy *Policy // Nil writes at once.
+
+	unwritten, written, syncing []time.Duration
+	syncEnd                     time.Duration
+	latencies                   []time.Duration
+}
+
+// advance moves the model to now and returns the number of sends that were confirmed.
+func (m *model) advance(now time.Duration) (confirmed int) {
+	if len(m.syncing) > 0 && now >= m.syncEnd {
+		for _, arrived := range m.syncing {
+			m.latencies = append(m.latencies, now-arrived)
+		}
+		confirmed, m.syncing = len(m.syncing), nil
+		if m.policy != nil && len(m.written) == 0 {
+			m.policy.Confirmed(now)
+		}
+	}
+	b := Backlog{int64(len(m.unwritten)), len(m.unwritten) + len(m.written) + len(m.syncing), syncTime}
+	if len(m.unwritten) > 0 && (m.policy == nil || m.policy.Delay(now, b) == 0) {
+		m.written, m.unwritten = append(m.written, m.unwritten...), nil
+	}
+	if len(m.syncing) == 0 && len(m.written) > 0 {
+		m.syncing, m.written, m.syncEnd = m.written, nil, now+syncTime
+	}
+	return confirmed
+}
+
+// closedLoop runs a client that keeps window sends in flight, and needs gap for each of them.
+func closedLoop(p *Policy, window int, gap time.Duration) *model {
+	m := &model{policy: p}
+	for now := step; now < 10*time.Second; now += step {
+		if window > 0 && now%gap == 0 {
+			m.unwritten, window = append(m.unwritten, now), window-1
+		}
+		window += m.advance(now)
+	}
+	return m
+}
+
+// openLoop runs producers that send at random times, regardless of the replies.
+func openLoop(p *Policy, perSecond float64) *model {
+	m, rng := &model{policy: p}, rand.New(rand.NewPCG(1, 2))
+	for now := step; now < 20*time.Second; now += step {
+		if rng.Float64() < perSecond*step.Seconds() {
+			m.unwritten = append(m.unwritten, now)
+		}
+		m.advance(now)
+	}
+	return m
+}
+
+func (m *model) meanLatency() float64 {
+	var sum time.Duration
+	for _, l := range m.latencies {
+		sum += l
+	}
+	return sum.Seconds() / float64(len(m.latencies))
+}
+
+func TestClosedLoopRate(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		window int
+		gap    time.Duration
+		gain   float64
+	}{
+		{"a single producer is not delayed", 1, step, 1},
+		{"quick producers share one sync", 16, step, 1.6},
+		{"slow producers are not awaited", 64, 4 * step, 0.99},
+	} {
+		with, without := closedLoop(new(Policy), c.window, c.gap), closedLoop(nil, c.window, c.gap)
+		if gain := float64(len(with.latencies)) / float64(len(without.latencies)); gain < c.gain {
+			t.Errorf("%s: %.3f times the rate, want at least %v", c.name, gain, c.gain)
+		}
+	}
+}
+
+func TestOpenLoopLatency(t *testing.T) {
+	for _, rate := range []float64{100, 1000, 5000, 50_000} {
+		with, without := openLoop(new(Policy), rate), openLoop(nil, rate)
+		if ratio := with.meanLatency() / without.meanLatency(); ratio > 1.02 {
+			t.Errorf("%v a second: %.3f times the mean latency", rate, ratio)
+		}
+		if worst := slices.Max(with.latencies); worst > 4*syncTime {
+			t.Errorf("%v a second: a send took %v", rate, worst)
+		}
+	}
+}
+
+// primed returns a policy that has seen batches of eight, and the time of the last confirmation.
+func primed(replicated bool, took time.Duration) (p *Policy, now time.Duration) {
+	p = &Policy{Replicated: replicated}
+	for range 200 {
+		p.Delay(now, Backlog{8, 8, took})
+		now += took
+		p.Confirmed(now)
+	}
+	return p, now
+}
+
+func TestDelayIsBounded(t *testing.T) {
+	p, now := primed(true, time.Minute)
+	if wait := p.Delay(now, Backlog{Bytes: 1, Waiters: 1}) - now; wait <= 0 || wait > 20*time.Millisecond {
+		t.Errorf("the producers are awaited for %v", wait)
+	}
+	if p.Delay(now, Backlog{Bytes: 8, Waiters: 8}) != 0 {
+		t.Fatal("a full batch is delayed")
+	}
+	deadline := p.Delay(now, Backlog{Bytes: 1, Waiters: 9})
+	if wait := deadline - now; wait <= 0 || wait > 60*time.Millisecond {
+		t.Errorf("the confirmation is awaited for %v", wait)
+	}
+	if p.Delay(deadline, Backlog{Bytes: 1, Waiters: 9}) != 0 {
+		t.Error("a write is delayed past its deadline")
+	}
+}
+
+func TestSomeWritesAreNeverDelayed(t *testing.T) {
+	if p, now := primed(false, syncTime); p.Delay(now, Backlog{Bytes: maxBytes, Waiters: 2}) != 0 {
+		t.Error("a large batch is delayed")
+	}
+	if p, now := primed(false, syncTime); p.Delay(now, Backlog{Bytes: 1, Waiters: 0}) != 0 {
+		t.Error("a record without a waiter is delayed")
+	}
+	if p, now := primed(false, syncTime); p.Delay(now+time.Second, Backlog{Bytes: 1, Waiters: 1}) != 0 {
+		t.Error("the first record after an idle time is delayed")
+	}
+}
