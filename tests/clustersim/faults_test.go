@@ -288,16 +288,18 @@ func (s *sim) keyFault() {
 	s.locked(func() {
 		switch n := s.rng.IntN(4); {
 		case s.dledger:
-			keys["minInSyncReplicas"] = fmt.Sprint(majority(s.replicas) + s.rng.IntN(2))
+			minimum := majority(s.replicas) + s.rng.IntN(2)
+			keys["minInSyncReplicas"], s.strictest = fmt.Sprint(minimum), max(s.strictest, minimum)
 		case n == 0 && s.zones:
 			keys["minInSyncZones"], s.minZones = "1", 1
 		case n == 1 && s.replicas > 2:
 			copies := majority(s.replicas) + s.rng.IntN(2)
 			keys["allAckInSyncStateSet"], keys["inSyncReplicas"] = fmt.Sprint(s.rng.IntN(3) == 0), fmt.Sprint(copies)
-			s.quota, s.minimum = majority(s.replicas), min(s.minimum, 2)
+			s.quota, s.minimum, s.strictest = majority(s.replicas), min(s.minimum, 2), max(s.strictest, copies)
 		default:
 			minimum := pick(s.rng, 1, 1, 2, s.replicas)
 			keys["minInSyncReplicas"], s.minimum = fmt.Sprint(minimum), min(s.minimum, minimum)
+			s.strictest = max(s.strictest, minimum)
 		}
 	})
 	s.setKeys(keys, pick(s.rng, []*server{s.master()}, s.brokers)...)

@@ -26,6 +26,9 @@ type oracle struct {
 	minimum  int // No send is acknowledged with a smaller SyncStateSet.
 	minZones int
 	quota    int // It is the number of members that acknowledge a send, or 0 for all.
+	// strictest is the highest minimum so far. The controllers may have judged a smaller set unable
+	// to acknowledge, and then the replicas that left it still count in an election.
+	strictest int
 
 	// members is the latest SyncStateSet that could acknowledge sends.
 	members []*server
@@ -56,6 +59,7 @@ func newOracle(t topology) oracle {
 		o.minZones = 2
 	}
 	o.minimum = max(o.minimum, t.copies)
+	o.strictest = o.minimum
 	return o
 }
 
@@ -252,9 +256,12 @@ func electorate(members int) int {
 
 // recoversWithoutLocked reports whether the group must recover while one replica stays down.
 func (s *sim) recoversWithoutLocked(absent *server) bool {
-	voters := len(without(s.harmed(intact), absent))
+	voters, members := len(without(s.harmed(intact), absent)), len(s.members)
+	if members < s.strictest {
+		members = s.replicas
+	}
 	return !s.void && !s.mayWait && s.forgotten.IsZero() &&
-		voters >= electorate(len(s.members)) && voters > len(s.members)-s.copiesInSet()
+		voters >= electorate(members) && voters > len(s.members)-s.copiesInSet()
 }
 
 // checkFlushedLocked checks that a power loss has left what the replica's process had held for a
