@@ -12,6 +12,11 @@ import (
 // unmounted folder is a different error.
 var ErrNotFound = errors.New("objstore: no such object")
 
+// ErrArchived means that the store has the object, but in an archive class that cannot be read until
+// somebody restores it. Other objects are not affected, and the object can still be replaced or
+// deleted.
+var ErrArchived = errors.New("objstore: the object is in an archive class and must be restored before it is read")
+
 // Object describes a stored object.
 type Object struct {
 	Key      string

@@ -97,6 +97,17 @@ func TestMemFaults(t *testing.T) {
 	})
 }
 
+func TestMemArchivedObject(t *testing.T) {
+	m := objstoretest.NewMem()
+	must(t, m.Put(t.Context(), "a", zeros{}, 1))
+	for _, want := range []error{objstore.ErrArchived, nil} {
+		m.SetArchived("a", want != nil)
+		if _, err := objstoretest.Read(t.Context(), m, "a", 0, 1); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
 func FuzzCheckKey(f *testing.F) {
 	for _, key := range []string{"a/b", "/a", "a/../../b", ".upload-1-2-a"} {
 		f.Add(key)

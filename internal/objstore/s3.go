@@ -168,6 +168,9 @@ func (s *s3) Get(ctx context.Context, key string, offset, n int64) (_ io.ReadClo
 	if isNoSuchKey(err) {
 		return nil, ErrNotFound
 	}
+	if minio.ToErrorResponse(err).Code == "InvalidObjectState" {
+		return nil, ErrArchived
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package objstore_test
 
 import (
 	"encoding/pem"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -109,6 +110,16 @@ func TestS3Refusals(t *testing.T) {
 		if got := int(requests.Load()); got != 4*test.attempts {
 			t.Errorf("status %d: four calls made %d requests", test.status, got)
 		}
+	}
+}
+
+func TestS3ArchivedObject(t *testing.T) {
+	s := open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "<Error><Code>InvalidObjectState</Code></Error>", http.StatusForbidden)
+	}))
+	_, err := s.Get(t.Context(), "a", 0, 1)
+	if !errors.Is(err, objstore.ErrArchived) || strings.Contains(err.Error(), "access key") {
+		t.Errorf("got %v", err)
 	}
 }
 

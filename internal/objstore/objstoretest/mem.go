@@ -45,6 +45,7 @@ type Mem struct {
 type object struct {
 	data     []byte
 	modified time.Time
+	archived bool
 }
 
 // NewMem returns an empty store.
@@ -75,7 +76,20 @@ func (m *Mem) Corrupt(ops Op) {
 	m.corrupting = ops
 }
 
-// Heal ends all injected faults.
+// SetArchived moves an existing object to an archive class, or restores it. Get of an archived
+// object returns objstore.ErrArchived, and Put replaces it with a readable one.
+func (m *Mem) SetArchived(key string, archived bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o, ok := m.objects[key]
+	if !ok {
+		panic("objstoretest: no object " + key)
+	}
+	o.archived = archived
+	m.objects[key] = o
+}
+
+// Heal ends the faults of Fail, Hang and Corrupt.
 func (m *Mem) Heal() {
 	m.Fail(0, nil)
 	m.Corrupt(0)
@@ -146,7 +160,7 @@ func (m *Mem) Put(ctx context.Context, key string, r io.ReaderAt, size int64) er
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.objects[key] = object{m.corruptLocked(Put, data), m.Now()}
+	m.objects[key] = object{data: m.corruptLocked(Put, data), modified: m.Now()}
 	return nil
 }
 
@@ -160,6 +174,9 @@ func (m *Mem) Get(ctx context.Context, key string, offset, n int64) (io.ReadClos
 	o, ok := m.objects[key]
 	if !ok {
 		return nil, objstore.ErrNotFound
+	}
+	if o.archived {
+		return nil, objstore.ErrArchived
 	}
 	if offset+n > int64(len(o.data)) {
 		return nil, io.ErrUnexpectedEOF
