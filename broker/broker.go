@@ -36,6 +36,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/dledger"
 	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/objstore"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store"
@@ -48,6 +49,8 @@ type Options struct {
 	FS    vfs.FS
 	Ports remoting.Ports // opens listenPort and the fast port
 	Net   netw.Network   // replaces TCP in a simulation
+	// Objects replaces the folder or bucket that coldStorePath names, in a simulation.
+	Objects objstore.Store
 }
 
 // Broker serves one store.
@@ -88,17 +91,20 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 	}
 	b := &Broker{log: o.Log, clk: o.Clock, fs: o.FS, net: o.Net}
 	b.conf.Store(cfg)
-	if err := b.open(cfg, o.Ports); err != nil {
+	if err := b.open(cfg, o.Ports, o.Objects); err != nil {
 		return nil, errors.Join(err, b.abandon())
 	}
 	return b, nil
 }
 
-func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports) error {
+func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.Store) error {
 	b.derived = newDerivedState(cfg)
 	storeConfig, err := b.derived.storeConfig(cfg)
 	if err != nil {
 		return err
+	}
+	if objects != nil {
+		storeConfig.Cold.Open = func() (objstore.Store, error) { return objects, nil }
 	}
 	if err := backup.CheckComplete(b.fs, storeConfig.Root); err != nil {
 		return err
