@@ -37,6 +37,13 @@ type coldTier struct {
 	replacing atomic.Bool
 	// failing is set while this replica cannot check or restore segments.
 	failing atomic.Bool
+	// unverified is the segment whose check before its deletion has failed last, or nil.
+	unverified atomic.Pointer[cold.Segment]
+	reuploads  atomic.Int64
+
+	// checking is held while retention waits for check, and is taken before the store's other locks.
+	checking sync.Mutex
+	check    *objectCheck // It is nil unless a check has outlasted the wait.
 
 	// mu is held over local I/O. It is taken after the store's other locks.
 	mu       sync.Mutex
@@ -47,7 +54,8 @@ type coldTier struct {
 type coldProgress struct {
 	// QueuesFrom is the log offset from which the consume queues are complete after a crash.
 	QueuesFrom int64 `json:"queuesFrom"`
-	// CheckedTo is the end of the segments that this replica has found at Location.
+	// CheckedTo is the end of the segments that this replica once found at Location. It only
+	// shows that Location is the group's; no deletion rests on it.
 	CheckedTo int64  `json:"checkedTo"`
 	Location  string `json:"location"`
 }
@@ -137,7 +145,7 @@ func (s *Store) openCold() error {
 		}
 		p = coldProgress{QueuesFrom: s.Log.Min()}
 	}
-	if location := s.coldLocation(); location != p.Location {
+	if location := s.coldPlace(); location != p.Location {
 		p.CheckedTo, p.Location = 0, location
 	}
 	s.cold.progress = p
@@ -153,6 +161,14 @@ func (s *Store) coldLocation() string {
 		return ""
 	}
 	return s.cold.reader.Objects.String()
+}
+
+// coldPlace is coldLocation with the endpoint.
+func (s *Store) coldPlace() string {
+	if s.coldLocation() == "" || s.cfg.Cold.Endpoint == "" {
+		return s.coldLocation()
+	}
+	return s.coldLocation() + " at " + s.cfg.Cold.Endpoint
 }
 
 func (s *Store) openColdIndex() error {
@@ -177,6 +193,9 @@ func (s *Store) closeCold() error {
 	if s.cold.reader == nil {
 		return s.closeColdIndex()
 	}
+	s.cold.checking.Lock()
+	defer s.cold.checking.Unlock()
+	s.dropCheckLocked()
 	return errors.Join(s.closeColdIndex(), s.cold.reader.Close())
 }
 
@@ -217,7 +236,7 @@ func (s *Store) coldSnapshot() (c *cold.Catalog, resets int64) {
 
 // wipeColdLocked drops the local progress of a log that starts over at base.
 func (s *Store) wipeColdLocked(base int64) error {
-	s.cold.progress = coldProgress{QueuesFrom: base, Location: s.coldLocation()}
+	s.cold.progress = coldProgress{QueuesFrom: base, Location: s.coldPlace()}
 	s.cold.queuesFrom.Store(base)
 	if s.cfg.Cold == nil {
 		return nil
@@ -239,23 +258,27 @@ type ColdStatus struct {
 	// Failing is set while this replica cannot check or restore uploaded segments.
 	Failing bool
 	Reads   cold.ReadStats
+	// Objects lists the objects that have a fault, or that this process has not looked for yet.
+	Objects cold.Survey
+	// Reuploads counts the faulty objects that this process has replaced.
+	Reuploads int64
 }
 
 // ColdStatus returns the state of cold storage without any I/O.
 func (s *Store) ColdStatus() ColdStatus {
 	c := s.cold.catalog.load()
 	status := ColdStatus{
-		Catalog: c, Location: s.coldLocation(), Failing: s.cold.failing.Load(),
-		Restoring: s.queuesIncomplete() || len(s.unindexed(c)) > 0,
+		Catalog: c, Location: s.coldLocation(), Failing: s.cold.failing.Load() || s.holdsUnverified(c),
+		Restoring: s.queuesIncomplete() || len(s.unindexed(c)) > 0, Reuploads: s.cold.reuploads.Load(),
 	}
 	if s.coldInUse(c) {
 		status.BacklogBytes = max(s.segmentBase(s.Confirmed())-max(c.End, s.Log.Min()), 0)
 	}
 	if s.cold.reader != nil {
-		status.Reads = s.cold.reader.Stats()
+		status.Reads, status.Objects = s.cold.reader.Stats(), s.cold.reader.Survey(c)
 	}
 	return status
 }
 
 // coldInUse reports whether local segments must wait for their upload.
-func (s *Store) coldInUse(c *cold.Catalog) bool { return c.Active || s.live.Load().expectsCold }
+func (s *Store) coldInUse(c *cold.Catalog) bool { return c.Active || s.live.Load().cold.Expected }

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"go.uber.org/zap"
@@ -22,6 +23,8 @@ const (
 func (s *Store) runCold(ctx context.Context) error {
 	tick := s.clk.NewTicker(min(max(s.cfg.Retention.Interval, 10*time.Millisecond), time.Second))
 	defer tick.Stop()
+	var scrubErr error
+	scrubber, scrubbedAt, period := s.newObjectScrubber(), s.clk.Now(), s.cfg.Retention.Interval
 	for {
 		select {
 		case <-ctx.Done():
@@ -29,6 +32,11 @@ func (s *Store) runCold(ctx context.Context) error {
 		case <-tick.C:
 		}
 		err := s.followCatalog(ctx)
+		if s.clk.Now().Sub(scrubbedAt) >= period {
+			bytes := min(float64(s.live.Load().cold.ScrubBytesPerSecond)*period.Seconds(), float64(s.cfg.SegmentSize))
+			scrubErr, scrubbedAt = scrubber.step(ctx, int64(math.Ceil(bytes))), s.clk.Now()
+		}
+		err = errors.Join(err, scrubErr)
 		if ctx.Err() != nil || errors.Is(err, errStartedOver) || s.cold.failing.Swap(err != nil) == (err != nil) {
 			continue
 		}
@@ -48,7 +56,7 @@ func (s *Store) followCatalog(ctx context.Context) (err error) {
 	if s.MinPhyOffset() > s.cold.queuesFrom.Load() {
 		err = s.dropExpired()
 	}
-	err = errors.Join(err, s.checkUploads(ctx))
+	err = errors.Join(err, s.probeUnchecked(ctx))
 	c, resets := s.coldSnapshot()
 	if s.Dispatched() < s.JoinsAt() { // Some queues do not exist yet.
 		return err

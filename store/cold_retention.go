@@ -3,7 +3,6 @@ package store
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -27,40 +26,13 @@ func (s *Store) MinPhyOffset() int64 {
 	return local
 }
 
-// checkUploads confirms that this replica can read the objects of its local segments. A replica
-// with a different folder or bucket than the master's therefore deletes nothing.
-func (s *Store) checkUploads(ctx context.Context) error {
-	c, resets := s.coldSnapshot()
-	segments := c.From(max(s.checkedTo(), s.Log.Min()))
-	for i := range segments {
-		if err := s.cold.reader.Probe(ctx, &segments[i]); err != nil {
-			return err
-		}
-		if err := s.setCheckedTo(resets, segments[i].End); err != nil {
-			return err
-		}
-	}
-	return s.setCheckedTo(resets, c.End) // The end moves back when the catalog is activated again.
-}
-
-func (s *Store) checkedTo() int64 {
-	s.cold.mu.Lock()
-	defer s.cold.mu.Unlock()
-	return s.cold.progress.CheckedTo
-}
-
-func (s *Store) setCheckedTo(resets, offset int64) error {
-	return s.updateCold(resets, func() error {
-		return s.amendColdLocked(func(p *coldProgress) { p.CheckedTo = offset })
-	})
-}
-
 // releaseLocal returns the offset, at most to, below which cold storage allows local segments to be
-// deleted. It first makes everything durable that a restart needs to find them there.
+// deleted. It first checks their objects, and makes everything durable that a restart needs to find
+// them there.
 func (s *Store) releaseLocal(to int64, force bool) (int64, error) {
 	c, resets := s.coldSnapshot()
 	if c.Active {
-		to = min(to, c.End, max(c.Start, s.checkedTo()))
+		to = s.checkObjects(c, min(to, c.End))
 	} else if s.coldInUse(c) && (!force || s.isMaster()) { // A replica's master may never upload.
 		return 0, nil
 	}

@@ -42,7 +42,7 @@ func newColdNode(t *testing.T, bucket *objstoretest.Mem, replica bool) *coldNode
 	n.node = &node{cfg: testConfig("/store", false), fs: vfs.NewMem(clock.Real{})}
 	n.cfg.StateFile = filepath.Join(t.TempDir(), "state.db")
 	n.cfg.SegmentSize, n.cfg.QueueFile, n.cfg.IndexItems = 16<<10, 4*queue.UnitSize, 50
-	n.cfg.Replicated, n.cfg.Cold = replica, &cold.Config{ReadTimeout: time.Minute}
+	n.cfg.Replicated, n.cfg.Cold = replica, &cold.Config{Cluster: "c", Group: n.group, ReadTimeout: time.Minute}
 	if bucket != nil {
 		n.cfg.Cold.Expected, n.cfg.Cold.Open = true, func() (objstore.Store, error) { return bucket, nil }
 	}
@@ -249,7 +249,7 @@ func TestColdReadsFailWithoutMovingOffsets(t *testing.T) {
 			fault(n)
 			n.restartWithout()
 			n.grow(20)
-			noErrors(t, n.evict(), n.cleanNow(CleanQueues), n.Ill())
+			noErrors(t, n.deleteAllowed(), n.cleanNow(CleanQueues), n.Ill())
 			if n.expectNoWrongAnswer() == 0 || n.Log.Min() != n.catalog().End {
 				t.Fatalf("no read failed, or the log starts at %d", n.Log.Min())
 			}
@@ -277,7 +277,7 @@ func TestSegmentsStayUntilVerified(t *testing.T) {
 	for _, other := range []*objstoretest.Mem{nil, objstoretest.NewMem()} {
 		replica := newColdNode(t, other, true)
 		replica.copyFrom(n)
-		if err := replica.evict(); err == nil || replica.Log.Min() != 0 {
+		if err := replica.evict(); !replica.ColdStatus().Failing || replica.Log.Min() != 0 {
 			t.Fatalf("a replica without the objects: %v; its log starts at %d", err, replica.Log.Min())
 		}
 	}

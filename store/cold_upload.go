@@ -14,6 +14,7 @@ import (
 func (s *Store) Archiver(cluster, group string, commit func(cold.Op) error) *cold.Archiver {
 	return &cold.Archiver{
 		Log: &archivedLog{store: s}, Objects: s.cold.reader.Objects, Cluster: cluster, Group: group, Commit: commit,
+		MayRefill: true,
 	}
 }
 

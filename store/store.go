@@ -29,7 +29,7 @@
 //	S2 the confirm offset never goes back while the store is open, but for a Reset.
 //	S3 a waiter is told exactly once.
 //	S4 a segment of the log is deleted only when queues and state have what is in it, durably.
-//	S5 with cold storage, it is deleted only when the saved catalog lists it (cold_retention.go).
+//	S5 with cold storage, it is deleted only when the saved catalog lists it and its object was just read (cold_retention.go).
 //
 // # Goroutines
 //
@@ -220,7 +220,7 @@ type live struct {
 	timeout       time.Duration // of waiters
 	retention     Retention
 	scrubRate     int64
-	expectsCold   bool
+	cold          cold.Config
 }
 
 // Reconfigure takes Index, SyncFlush, FlushInterval, SyncTimeout, ReplicaTimeout, ScrubRate and Retention of c, except for Retention.Interval; everything
@@ -254,8 +254,11 @@ func (s *Store) setLive(c Config) {
 	if s.cfg.Replicated {
 		timeout = c.ReplicaTimeout
 	}
-	expectsCold := c.Cold != nil && c.Cold.Expected
-	s.live.Store(&live{c.SyncFlush, c.FlushInterval, timeout, c.Retention, c.ScrubRate, expectsCold})
+	var tier cold.Config
+	if c.Cold != nil {
+		tier = *c.Cold
+	}
+	s.live.Store(&live{c.SyncFlush, c.FlushInterval, timeout, c.Retention, c.ScrubRate, tier})
 }
 
 // Stats returns the counters.

@@ -55,6 +55,8 @@ type Archiver struct {
 	// Cluster and Group begin the keys. Objects under other names are never written or deleted: a
 	// store that was restored under a new name shares them with the original.
 	Cluster, Group string
+	// MayRefill allows uploads to a location without any listed object, if all of them are local.
+	MayRefill bool
 	// Commit appends an operation to the log and waits until it is applied.
 	Commit func(Op) error
 
@@ -93,32 +95,10 @@ func (a *Archiver) Overdue() bool { return a.expiry.waiting }
 
 // prepareChange must precede each change of the object store.
 func (a *Archiver) prepareChange(ctx context.Context) error {
-	if err := interruptible(ctx, func() error { return a.checkLocation(ctx) }); err != nil {
+	if err := interruptible(ctx, func() error { return a.CheckLocation(ctx) }); err != nil {
 		return err
 	}
 	return a.Log.Flush()
-}
-
-// checkLocation fails if both the newest and the oldest object are missing. Uploads to an empty
-// mount point or a wrong bucket would split the log between two places.
-func (a *Archiver) checkLocation(ctx context.Context) error {
-	segments := a.Log.Catalog().Segments
-	if len(segments) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
-	defer cancel()
-	for _, key := range []string{segments[len(segments)-1].Key, segments[0].Key} {
-		body, err := a.Objects.Get(ctx, key, 0, 1)
-		if err == nil {
-			return body.Close()
-		}
-		if !errors.Is(err, objstore.ErrNotFound) {
-			return fmt.Errorf("read %s: %w", key, err)
-		}
-	}
-	return fmt.Errorf("%s lacks the group's earlier objects, such as %s: mount it or correct coldStorePath; "+
-		"if they are lost, give them up with coldStoreDeleteAll", a.Objects, segments[0].Key)
 }
 
 func (a *Archiver) expire(p Policy) error {

@@ -13,18 +13,20 @@ const (
 )
 
 // breaker admits one read at a time after a failure, so that an outage occupies one worker at most.
+// It holds back the readers of other objects only after two objects have failed in a row.
 type breaker struct {
 	mu        sync.Mutex
 	failure   error
+	key       string // The object that has failed, or "" if several have.
 	nextTrial time.Time
 }
 
 // admit returns the last failure, or nil if the caller may try a read of at most timeout.
-func (b *breaker) admit(now time.Time, timeout time.Duration) error {
+func (b *breaker) admit(now time.Time, key string, timeout time.Duration) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.failure == nil || now.Sub(b.nextTrial) > failureMemory:
+	case b.failure == nil || now.Sub(b.nextTrial) > failureMemory || b.key != "" && b.key != key:
 	case now.Before(b.nextTrial):
 		return b.failure
 	default:
@@ -33,9 +35,15 @@ func (b *breaker) admit(now time.Time, timeout time.Duration) error {
 	return nil
 }
 
-// record notes the outcome of an admitted read.
-func (b *breaker) record(now time.Time, err error) {
+// record notes the outcome of an admitted read. A fault of the object proves that the store answers.
+func (b *breaker) record(now time.Time, key string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.failure, b.nextTrial = err, now.Add(trialInterval)
+	if FaultOf(err) != "" {
+		err = nil
+	}
+	if b.failure != nil && b.key != key {
+		key = ""
+	}
+	b.failure, b.key, b.nextTrial = err, key, now.Add(trialInterval)
 }

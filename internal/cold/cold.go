@@ -11,6 +11,7 @@
 //	   All logs that hold a key therefore agree on the object's content.
 //	C2 A segment enters the catalog only after its object was read back and checked.
 //	C3 An object is deleted only after the log lists it as garbage.
+//	C4 A local segment is deleted only after its replica has just read all of the object.
 //
 // Formats: docs/internals/format/cold.md. Start reading at Catalog.Apply and Archiver.Step.
 package cold
@@ -35,6 +36,14 @@ var (
 type Config struct {
 	// Open returns the object store without contacting it. It is nil if none is configured.
 	Open func() (objstore.Store, error)
+	// Endpoint tells buckets of the same name apart.
+	Endpoint string
+	// Cluster and Group are those of the Archiver.
+	Cluster, Group string
+	// BytesPerSecond limits each pass of a check or a repeated upload. 0 is unlimited.
+	BytesPerSecond int64
+	// ScrubBytesPerSecond is the rate at which a master reads all objects. 0 only probes them.
+	ScrubBytesPerSecond int64
 	// Expected keeps local segments even before the master has activated the catalog.
 	Expected    bool
 	CacheBytes  int64

@@ -71,7 +71,7 @@ func TestObjectUnderAnotherKeyIsCorrupt(t *testing.T) {
 	o, _ := sampleObject(100)
 	o.Key = "c/g/1"
 	r, _ := readerOf(t, o, 0)
-	if err := r.Probe(t.Context(), &o.Segment); !errors.Is(err, ErrCorrupt) {
+	if err := r.Verify(t.Context(), &o.Segment, 0); !errors.Is(err, ErrCorrupt) {
 		t.Fatal(err)
 	}
 }

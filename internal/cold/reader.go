@@ -2,7 +2,6 @@ package cold
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -42,6 +41,7 @@ type Reader struct {
 	cache    *blockcache.Cache[blockID]
 	loads    chan struct{}
 	breaker  breaker
+	health   health
 	failures atomic.Int64
 	loaded   atomic.Int64
 
@@ -60,6 +60,7 @@ func NewReader(cfg Config, log *zap.Logger) (_ *Reader, err error) {
 	r := &Reader{
 		cfg: cfg, log: log, cache: blockcache.New[blockID](cfg.CacheBytes),
 		loads: make(chan struct{}, maxLoads), prefetching: map[blockID]bool{},
+		health: health{findings: map[string]finding{}},
 	}
 	if cfg.Open != nil {
 		if r.Objects, err = cfg.Open(); err != nil {
@@ -111,15 +112,11 @@ func (r *Reader) block(s *Segment, number int64) ([]byte, error) {
 	if r.Objects == nil {
 		return nil, errNotConfigured
 	}
-	if err := r.breaker.admit(time.Now(), r.cfg.ReadTimeout); err != nil {
+	if err := r.breaker.admit(time.Now(), s.Key, r.cfg.ReadTimeout); err != nil {
 		return nil, err
 	}
 	block, err := r.load(s, number)
-	if errors.Is(err, ErrCorrupt) || errors.Is(err, objstore.ErrNotFound) { // Other objects are readable.
-		r.breaker.record(time.Now(), nil)
-	} else {
-		r.breaker.record(time.Now(), err)
-	}
+	r.breaker.record(time.Now(), s.Key, err)
 	return block, err
 }
 
@@ -135,7 +132,8 @@ func (r *Reader) load(s *Segment, number int64) ([]byte, error) {
 		case <-wanted.Done():
 			return nil, wanted.Err()
 		}
-		err := r.stream(r.ctx, s, number, number+1, func(b []byte) { block = b })
+		err := r.stream(r.ctx, s, number, number+1, 0, func(b []byte) { block = b })
+		r.loaded.Add(int64(len(block)))
 		return block, err
 	})
 }
@@ -164,42 +162,32 @@ func (r *Reader) ReadAhead(s *Segment, first, last int64, records int) {
 	}
 }
 
-// Probe checks that this replica can read the end of a segment's object.
-func (r *Reader) Probe(ctx context.Context, s *Segment) error {
-	_, err := r.download(ctx, s, max(s.blocks()-1, 0))
-	return err
-}
-
 // Summary downloads a segment's summary, bypassing the cache.
 func (r *Reader) Summary(ctx context.Context, s *Segment) ([]byte, error) {
-	content, err := r.download(ctx, s, s.RecordBytes/blockSize)
+	var content []byte
+	collect := func(block []byte) { content = append(content, block...) }
+	err := r.inspect(ctx, s, func() error { return r.stream(ctx, s, s.RecordBytes/blockSize, s.blocks(), 0, collect) })
 	if err != nil {
 		return nil, err
 	}
+	r.loaded.Add(int64(len(content)))
 	return content[s.RecordBytes%blockSize:], nil
 }
 
-// download returns an object's content from a block on.
-func (r *Reader) download(ctx context.Context, s *Segment, from int64) ([]byte, error) {
-	var content []byte
-	collect := func(block []byte) { content = append(content, block...) }
-	if err := interruptible(ctx, func() error { return r.stream(ctx, s, from, s.blocks(), collect) }); err != nil {
-		return nil, err
-	}
-	return content, nil
-}
-
-func (r *Reader) stream(ctx context.Context, s *Segment, from, to int64, f func(block []byte)) error {
+// stream passes the blocks in [from, to) to f, and notes the outcome.
+func (r *Reader) stream(ctx context.Context, s *Segment, from, to, bytesPerSecond int64, f func([]byte)) error {
 	if r.Objects == nil {
 		return errNotConfigured
 	}
-	t := newTransfer(ctx, 0)
+	t, next := newTransfer(ctx, bytesPerSecond), from
 	defer t.close()
-	return s.readBlocks(t.ctx, r.Objects, from, to, func(block []byte) error {
+	err := s.readBlocks(t.ctx, r.Objects, from, to, func(block []byte) error {
 		f(block)
-		r.loaded.Add(int64(len(block)))
+		next++
 		return t.advance(int64(len(block)))
 	})
+	r.health.note(s.Key, from, next, err)
+	return err
 }
 
 func (r *Reader) reportFailure(err error) {

@@ -30,6 +30,9 @@ func StoreConfig(c *conf.Broker) *cold.Config {
 		Expected:    c.ColdStorePath != "" && !c.ColdStoreDeleteAll && !c.EnableJavaReplication,
 		CacheBytes:  c.ColdStoreCacheSize,
 		ReadTimeout: time.Duration(c.ColdStoreReadTimeout) * time.Millisecond,
+
+		Endpoint: c.ObjectStoreEndpoint, Cluster: c.BrokerClusterName, Group: c.BrokerName,
+		BytesPerSecond: c.ColdStoreUploadBytesPerSecond, ScrubBytesPerSecond: c.ColdStoreScrubBytesPerSecond,
 	}
 	if c.ColdStorePath != "" {
 		cfg.Open = func() (objstore.Store, error) {

@@ -1,0 +1,169 @@
+package cold
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/castor-mq/castor/internal/objstore"
+)
+
+// Fault is a lasting defect of one object, as opposed to an outage of the store.
+type Fault string
+
+// The faults. Operators see these names.
+const (
+	Missing  Fault = "missing"
+	Damaged  Fault = "damaged"
+	Archived Fault = "archived"
+)
+
+// Faults lists all faults.
+var Faults = []Fault{Missing, Damaged, Archived}
+
+// FaultOf returns the fault that caused an error, or "".
+func FaultOf(err error) Fault {
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return Missing
+	case errors.Is(err, ErrCorrupt):
+		return Damaged
+	case errors.Is(err, objstore.ErrArchived):
+		return Archived
+	}
+	return ""
+}
+
+// BadObject is a listed object with a fault.
+type BadObject struct {
+	*Segment
+	Fault Fault
+}
+
+// Survey is what a replica has learned about a catalog's objects since it started.
+type Survey struct {
+	// Bad and Unchecked are in log order.
+	Bad       []BadObject
+	Unchecked []*Segment
+}
+
+// finding is the state of an object at its last read. Damage is known to be in block.
+type finding struct {
+	fault Fault
+	block int64
+}
+
+// health remembers the outcomes of reads, by key.
+type health struct {
+	mu       sync.Mutex
+	findings map[string]finding
+}
+
+// note records that the blocks in [from, to) were intact, and that the next one ended with err.
+func (h *health) note(key string, from, to int64, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch old := h.findings[key]; {
+	case FaultOf(err) != "":
+		h.findings[key] = finding{FaultOf(err), to}
+	case err == nil && (old.fault != Damaged || from <= old.block && old.block < to):
+		h.findings[key] = finding{}
+	}
+}
+
+func (h *health) get(key string) finding {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.findings[key]
+}
+
+// Fault returns the known fault of a segment's object, or "".
+func (r *Reader) Fault(s *Segment) Fault { return r.health.get(s.Key).fault }
+
+// Survey sorts a catalog's objects without any I/O. It forgets the objects that have left it.
+func (r *Reader) Survey(c *Catalog) (survey Survey) {
+	h := &r.health
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i := range c.Segments {
+		s := &c.Segments[i]
+		if f, known := h.findings[s.Key]; !known {
+			survey.Unchecked = append(survey.Unchecked, s)
+		} else if f.fault != "" {
+			survey.Bad = append(survey.Bad, BadObject{s, f.fault})
+		}
+	}
+	if len(h.findings) > 2*len(c.Segments) {
+		listed := map[string]finding{}
+		for i := range c.Segments {
+			if f, known := h.findings[c.Segments[i].Key]; known {
+				listed[c.Segments[i].Key] = f
+			}
+		}
+		h.findings = listed
+	}
+	return survey
+}
+
+// Probe checks that an object can be read up to its last byte. Of an object that is known to be
+// damaged, it checks the damaged block.
+func (r *Reader) Probe(ctx context.Context, s *Segment) error {
+	if f := r.health.get(s.Key); f.fault == Damaged {
+		return r.verify(ctx, s, f.block, f.block+1, 0)
+	}
+	return r.inspect(ctx, s, func() error {
+		ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+		defer cancel()
+		body, err := r.Objects.Get(ctx, s.Key, max(s.ObjectBytes()-1, 0), min(s.ObjectBytes(), 1))
+		if err == nil {
+			_, err = io.Copy(io.Discard, body)
+			err = errors.Join(err, body.Close())
+		}
+		if r.health.note(s.Key, s.blocks()-1, s.blocks()-1, err); err != nil {
+			return fmt.Errorf("read %s: %w", s.Key, err)
+		}
+		return nil
+	})
+}
+
+// Verify checks all checksums of an object, at a rate in bytes per second. 0 is unlimited.
+func (r *Reader) Verify(ctx context.Context, s *Segment, bytesPerSecond int64) error {
+	return r.verify(ctx, s, 0, s.blocks(), bytesPerSecond)
+}
+
+// VerifyPart checks the blocks that hold n bytes at an offset of the object. It returns the offset
+// after them.
+func (r *Reader) VerifyPart(ctx context.Context, s *Segment, offset, n int64) (int64, error) {
+	to := min((offset+n+frameSize-1)/frameSize, s.blocks())
+	return to * frameSize, r.verify(ctx, s, offset/frameSize, to, 0)
+}
+
+func (r *Reader) verify(ctx context.Context, s *Segment, from, to, bytesPerSecond int64) error {
+	return r.inspect(ctx, s, func() error { return r.stream(ctx, s, from, to, bytesPerSecond, func([]byte) {}) })
+}
+
+// inspect runs a read of the background. An object that was cut short fails like a broken
+// connection, so it compares the object's size after an error that names no fault.
+func (r *Reader) inspect(ctx context.Context, s *Segment, read func() error) error {
+	if r.Objects == nil {
+		return errNotConfigured
+	}
+	return interruptible(ctx, func() error {
+		err := read()
+		if err == nil || FaultOf(err) != "" {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(ctx, r.cfg.ReadTimeout)
+		defer cancel()
+		_ = r.Objects.List(ctx, s.Key, func(o objstore.Object) error { // The read's error stands.
+			if o.Key == s.Key && o.Size < s.ObjectBytes() {
+				err = fmt.Errorf("%w: %s has %d of %d bytes", ErrCorrupt, s.Key, o.Size, s.ObjectBytes())
+				r.health.note(s.Key, 0, s.blocks()-1, err)
+			}
+			return nil
+		})
+		return err
+	})
+}

@@ -1,0 +1,82 @@
+package cold
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/objstore"
+)
+
+var errInherited = errors.New("it belongs to the group from whose backup this one was restored")
+
+// Reupload replaces a listed object with one that is built from the local log. Any replica may call
+// it, also several at once, because all of them write the same bytes (C1). It commits nothing.
+func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int64) error {
+	if !strings.HasPrefix(s.Key, a.prefix()) {
+		return errInherited
+	}
+	if err := a.prepareChange(ctx); err != nil {
+		return err
+	}
+	t := newTransfer(ctx, bytesPerSecond)
+	defer t.close()
+	o, err := a.build(t, newBuilder(s.Key, s.Base, s.End))
+	if err != nil {
+		return err
+	}
+	if o.AddedAt = s.AddedAt; !reflect.DeepEqual(&o.Segment, s) {
+		return errors.New("the local segment differs from the one that was uploaded")
+	}
+	if now := a.Log.Catalog().Find(s.Base); now == nil || now.Key != s.Key {
+		return errors.New("it has expired meanwhile")
+	}
+	shared := Archiver{Objects: sharedUploads{a.Objects}}
+	return interruptible(ctx, func() error { return shared.putAndVerify(t, o) })
+}
+
+// sharedUploads leaves unfinished uploads alone, because they may be those of another replica.
+type sharedUploads struct{ objstore.Store }
+
+func (sharedUploads) AbortUploads(context.Context, string, time.Time) error { return nil }
+
+// locationSamples is the number of objects between the newest and the oldest that CheckLocation tries.
+const locationSamples = 8
+
+// CheckLocation fails unless the location has one of the group's objects, or may be filled anew.
+// Uploads to an empty mount point or a wrong bucket would split the log between two places.
+func (a *Archiver) CheckLocation(ctx context.Context) error {
+	segments := a.Log.Catalog().Segments
+	if len(segments) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+	defer cancel()
+	samples := []int{len(segments) - 1}
+	for i := 0; i < len(segments)-1; i += 1 + len(segments)/locationSamples {
+		samples = append(samples, i)
+	}
+	var failure error
+	for _, i := range samples {
+		body, err := a.Objects.Get(ctx, segments[i].Key, 0, 1)
+		switch {
+		case err == nil:
+			return body.Close()
+		case FaultOf(err) == Archived:
+			return nil
+		case FaultOf(err) == Missing:
+		case failure != nil:
+			return failure
+		default:
+			failure = fmt.Errorf("read %s: %w", segments[i].Key, err)
+		}
+	}
+	if failure != nil || a.MayRefill && a.Log.Oldest() <= segments[0].Base {
+		return failure
+	}
+	return fmt.Errorf("%s lacks the group's earlier objects, such as %s: mount it or correct coldStorePath; "+
+		"if they are lost, give them up", a.Objects, segments[0].Key)
+}

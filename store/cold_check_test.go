@@ -1,0 +1,178 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+)
+
+// rewrite replaces the object of a segment with a changed copy, and returns a function that undoes it.
+func (n *coldNode) rewrite(s cold.Segment, change func([]byte) []byte) (undo func()) {
+	ctx := n.test.Context()
+	body, err := n.bucket.Get(ctx, s.Key, 0, s.ObjectBytes())
+	noErrors(n.test, err)
+	data, err := io.ReadAll(body)
+	noErrors(n.test, err)
+	put := func(b []byte) { noErrors(n.test, n.bucket.Put(ctx, s.Key, bytes.NewReader(b), int64(len(b)))) }
+	put(change(bytes.Clone(data)))
+	return func() { put(data) }
+}
+
+// objectFaults are the lasting faults of one object. Each returns a function that ends it.
+var objectFaults = map[string]func(*coldNode, cold.Segment) (undo func()){
+	"missing": func(n *coldNode, s cold.Segment) func() {
+		undo := n.rewrite(s, bytes.Clone)
+		noErrors(n.test, n.bucket.Delete(n.test.Context(), s.Key))
+		return undo
+	},
+	"flipped": func(n *coldNode, s cold.Segment) func() {
+		return n.rewrite(s, func(b []byte) []byte { b[100] ^= 1; return b })
+	},
+	"truncated": func(n *coldNode, s cold.Segment) func() {
+		return n.rewrite(s, func(b []byte) []byte { return b[:len(b)/2] })
+	},
+	"archived": func(n *coldNode, s cold.Segment) func() {
+		n.bucket.SetArchived(s.Key, true)
+		return func() { n.bucket.SetArchived(s.Key, false) }
+	},
+}
+
+// uploadAll uploads the sealed segments, and has the store find their objects.
+func (n *coldNode) uploadAll() {
+	noErrors(n.test, n.archive(cold.Policy{}), n.followCatalog(n.test.Context()))
+}
+
+// deleteAllowed is evict without a look at the catalog, so only retention can notice a fault.
+func (n *coldNode) deleteAllowed() error {
+	for {
+		if deleted, err := n.deleteOld(decision{force: true}, &Retention{Batch: 10}); err != nil || !deleted {
+			return err
+		}
+	}
+}
+
+func (n *coldNode) newReplica() *coldNode {
+	replica := newColdNode(n.test, n.bucket, true)
+	replica.copyFrom(n)
+	noErrors(n.test, replica.followCatalog(n.test.Context()))
+	return replica
+}
+
+func (n *coldNode) emptyBucket() {
+	for _, key := range n.bucket.Keys() {
+		noErrors(n.test, n.bucket.Delete(n.test.Context(), key))
+	}
+}
+
+func (n *coldNode) expectOnlyCold() {
+	n.test.Helper()
+	if noErrors(n.test, n.deleteAllowed()); n.Log.Min() != n.catalog().End {
+		n.test.Fatalf("the log starts at %d, and the uploads end at %d", n.Log.Min(), n.catalog().End)
+	}
+	n.expectComplete()
+}
+
+func TestObjectIsUploadedAgainBeforeItsSegmentGoes(t *testing.T) {
+	for name, fault := range objectFaults {
+		t.Run(name, func(t *testing.T) {
+			master := newColdMaster(t)
+			master.uploadAll()
+			replica := master.newReplica()
+			fault(master, master.catalog().Segments[1])
+			master.expectOnlyCold()
+
+			fault(master, master.catalog().Segments[2]) // Only the replica still has this segment.
+			replica.expectOnlyCold()
+			master.restartWithout()
+			master.expectComplete()
+			master.expectNoOrphans()
+		})
+	}
+}
+
+func TestEmptiedLocationIsFilledAgain(t *testing.T) {
+	master := newColdMaster(t)
+	master.uploadAll()
+	replica := master.newReplica()
+	for _, n := range []*coldNode{master, replica} {
+		n.emptyBucket()
+		n.restartWithout()
+		n.expectOnlyCold()
+	}
+}
+
+func TestSegmentsStayWhileTheirObjectsCannotBeChecked(t *testing.T) {
+	elsewhere := func(n *coldNode) {
+		n.bucket = objstoretest.NewMem()
+		n.cfg.Cold.Open = func() (objstore.Store, error) { return n.bucket, nil }
+	}
+	for name, fault := range map[string]func(*coldNode){
+		"outage": func(n *coldNode) { n.bucket.Fail(objstoretest.All, errOutage) },
+		"full bucket": func(n *coldNode) {
+			objectFaults["missing"](n, n.catalog().Segments[0])
+			n.bucket.Fail(objstoretest.Put, errOutage)
+		},
+		"another endpoint": func(n *coldNode) {
+			elsewhere(n)
+			n.cfg.Cold.Endpoint = "https://other"
+		},
+		"empty mount point": func(n *coldNode) {
+			noErrors(n.test, n.Promote())
+			_, err := n.deleteOld(decision{force: true}, &Retention{Batch: 1})
+			noErrors(n.test, err)
+			elsewhere(n)
+		},
+		"objects of another name": func(n *coldNode) {
+			objectFaults["missing"](n, n.catalog().Segments[0])
+			n.cfg.Cold.Group = "copy"
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			master := newColdMaster(t)
+			master.uploadAll()
+			n := master.newReplica()
+			fault(n)
+			n.restartWithout()
+			low, puts := n.Log.Min(), len(n.bucket.Keys())
+			if noErrors(t, n.deleteAllowed()); n.Log.Min() != low || !n.ColdStatus().Failing {
+				t.Errorf("the log starts at %d instead of %d: %+v", n.Log.Min(), low, n.ColdStatus())
+			}
+			if len(n.bucket.Keys()) != puts {
+				t.Errorf("objects were uploaded: %v", n.bucket.Keys())
+			}
+		})
+	}
+}
+
+func TestSlowCheckDoesNotHoldUpRetention(t *testing.T) {
+	n := newColdMaster(t)
+	n.uploadAll()
+	n.cfg.Cold.ReadTimeout = 1
+	n.restartWithout()
+	n.bucket.Hang(objstoretest.Get)
+	if noErrors(t, n.deleteAllowed()); n.Log.Min() != 0 {
+		t.Fatal("a segment was deleted without a check")
+	}
+	n.bucket.Heal()
+	<-n.cleaning // The check asks for the pass that uses its result.
+	if noErrors(t, n.deleteAllowed()); n.Log.Min() == 0 {
+		t.Fatal("the result of the check was not used")
+	}
+}
+
+func TestOldCheckAllowsNoDeletion(t *testing.T) {
+	n := newColdMaster(t)
+	n.uploadAll()
+	check := n.startCheck(&n.catalog().Segments[0])
+	<-check.done
+	check.endedAt, n.cold.check = check.endedAt.Add(-2*checkLifetime), check
+	n.bucket.Fail(objstoretest.All, errOutage)
+	if err := errors.Join(check.err, n.deleteAllowed()); err != nil || n.Log.Min() != 0 {
+		t.Fatalf("the log starts at %d: %v", n.Log.Min(), err)
+	}
+}
