@@ -191,12 +191,3 @@ func (a *Archiver) build(t *transfer, b *Builder) (*object, error) {
 	}
 	return b.finish(a.Log), nil
 }
-
-func (a *Archiver) putAndVerify(t *transfer, o *object) error {
-	a.abortUploads(t.ctx, o.Key)
-	if err := a.Objects.Put(t.ctx, o.Key, pacedReader{o, t}, o.ObjectBytes()); err != nil {
-		return err
-	}
-	pace := func(block []byte) error { return t.advance(int64(len(block))) }
-	return o.readBlocks(t.ctx, a.Objects, 0, o.blocks(), pace)
-}

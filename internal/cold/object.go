@@ -117,6 +117,7 @@ type object struct {
 	log     io.ReaderAt
 	summary []byte
 	sums    []uint32
+	upload  uploadProgress
 }
 
 func (o *object) ReadAt(p []byte, offset int64) (done int, err error) {

@@ -4,6 +4,7 @@ package objstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 )
@@ -17,6 +18,20 @@ var ErrNotFound = errors.New("objstore: no such object")
 // deleted.
 var ErrArchived = errors.New("objstore: the object is in an archive class and must be restored before it is read")
 
+// ErrShort means that the store answered, and the object ends before the range that was asked for.
+// A broken connection is a different error. ErrShort also matches io.ErrUnexpectedEOF.
+var ErrShort = fmt.Errorf("objstore: the object is too short: %w", io.ErrUnexpectedEOF)
+
+// ErrUnconfirmed means that a Put has sent everything and failed in its last step. If the object can
+// be read now, it is durable.
+var ErrUnconfirmed = errors.New("objstore: the upload was not confirmed")
+
+// Watcher can be implemented by the source of a Put that takes a pause in its reads for a stall.
+type Watcher interface {
+	// Progressed is called, also concurrently, when bytes that were read earlier are sent.
+	Progressed()
+}
+
 // Object describes a stored object.
 type Object struct {
 	Key      string
@@ -28,6 +43,7 @@ type Object struct {
 // concurrent use.
 type Store interface {
 	// Put durably stores size bytes of r under key. An interrupted Put leaves no partial object.
+	// A bucket keeps its finished parts for a while, and the next Put of key sends only the others.
 	Put(ctx context.Context, key string, r io.ReaderAt, size int64) error
 
 	// Get streams n bytes at offset. The reader returns an error if the object has fewer.

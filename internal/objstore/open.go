@@ -33,7 +33,7 @@ type Config struct {
 }
 
 // Open returns the store that c describes. It does not access the store, so an error always means
-// a bad configuration. An S3 store also implements io.Closer, which closes its idle connections.
+// a bad configuration. An S3 store also implements io.Closer, which aborts its failed uploads.
 func Open(c Config) (Store, error) {
 	if rest, ok := strings.CutPrefix(c.Location, "s3://"); ok {
 		return openS3(c, rest)
@@ -103,7 +103,7 @@ func (r *exactReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p[:min(int64(len(p)), r.remaining)])
 	r.remaining -= int64(n)
 	if err == io.EOF && r.remaining > 0 {
-		err = fmt.Errorf("object ends %d bytes early: %w", r.remaining, io.ErrUnexpectedEOF)
+		err = fmt.Errorf("%d bytes are missing: %w", r.remaining, ErrShort)
 	}
 	return n, err
 }

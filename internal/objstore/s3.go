@@ -1,11 +1,8 @@
 package objstore
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -20,22 +17,23 @@ import (
 )
 
 const (
-	// partBytes is the size of a part of an upload. A Put holds one part in memory.
-	partBytes = 8 << 20
-	maxParts  = 10000
-
 	// maxAttempts is small because callers retry, and clients may be waiting.
 	maxAttempts = 2
-	// abortTimeout bounds the cleanup after a failed upload. AbortUploads removes the remainder.
-	abortTimeout   = time.Second
+	// maxPutAttempts lets each request of an upload outlast about ten seconds of throttling.
+	maxPutAttempts = 20
 	uploadsPerPage = 1000
 )
 
 type s3 struct {
 	core      *minio.Core
+	patient   *minio.Core // It makes maxPutAttempts.
 	transport *transport
 	bucket    string
 	prefix    string // Empty, or ends with a slash.
+
+	putOptions   minio.PutObjectOptions
+	abandonAfter time.Duration
+	suspended    suspended
 }
 
 func openS3(c Config, location string) (Store, error) {
@@ -61,28 +59,43 @@ func openS3(c Config, location string) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := &minio.Options{
+	options := minio.Options{
 		Creds:     credentials.NewStaticV4(c.AccessKey, c.SecretKey, ""),
 		Secure:    u.Scheme == "https",
 		Transport: t,
 		// With a region, the client does not ask for the bucket's location.
-		Region:     cmp.Or(c.Region, s3utils.GetRegionFromURL(*u), "us-east-1"),
-		MaxRetries: maxAttempts,
+		Region: cmp.Or(c.Region, s3utils.GetRegionFromURL(*u), "us-east-1"),
 	}
 	if c.VirtualHost {
 		options.BucketLookup = minio.BucketLookupDNS
 	}
-	core, err := minio.NewCore(u.Host, options)
-	if err != nil {
-		return nil, fmt.Errorf("endpoint %s: %w", u, err)
+	s := &s3{
+		transport: t, bucket: bucket, prefix: prefix, putOptions: minio.PutObjectOptions{DisableContentSha256: true},
+		abandonAfter: defaultAbandonAfter, suspended: suspended{uploads: map[string]*upload{}},
 	}
-	core.SetS3EnableDualstack(strings.Contains(u.Host, ".dualstack."))
-	return &s3{core: core, transport: t, bucket: bucket, prefix: prefix}, nil
+	if s.core, err = newClient(u, options, maxAttempts); err != nil {
+		return nil, err
+	}
+	if s.patient, err = newClient(u, options, maxPutAttempts); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func newClient(endpoint *url.URL, options minio.Options, attempts int) (*minio.Core, error) {
+	options.MaxRetries = attempts
+	core, err := minio.NewCore(endpoint.Host, &options)
+	if err != nil {
+		return nil, fmt.Errorf("endpoint %s: %w", endpoint, err)
+	}
+	core.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
+	return core, nil
 }
 
 func (s *s3) String() string { return strings.TrimSuffix("s3://"+s.bucket+"/"+s.prefix, "/") }
 
 func (s *s3) Close() error {
+	s.abortSuspended()
 	s.transport.base.CloseIdleConnections()
 	return nil
 }
@@ -90,68 +103,23 @@ func (s *s3) Close() error {
 // explain adds the server's error code to *err, which the client leaves out, and annotates it.
 func (s *s3) explain(err *error, op, key string) {
 	if response, ok := errors.AsType[minio.ErrorResponse](*err); ok {
-		*err = fmt.Errorf("%q: %q", response.Code, response.Error())
+		text := fmt.Sprintf("%q: %q", response.Code, response.Error())
 		if response.StatusCode == http.StatusForbidden {
-			*err = fmt.Errorf("access denied, check the access key, the secret key and their permissions: %w", *err)
+			text = "access denied, check the access key, the secret key and their permissions: " + text
 		}
+		*err = explained{text, *err}
 	}
 	annotate(err, op, s, key)
 }
 
-// Put reads r once, in order. The server checks each request's body against its Content-MD5.
-func (s *s3) Put(ctx context.Context, key string, r io.ReaderAt, size int64) (err error) {
-	if err := CheckRange(key, 0, size); err != nil {
-		return err
-	}
-	defer s.explain(&err, "put", key)
-	if size > partBytes*maxParts {
-		return fmt.Errorf("%d bytes exceed the limit of %d", size, int64(partBytes*maxParts))
-	}
-	name := s.prefix + key
-	if size <= partBytes {
-		data := make([]byte, size)
-		if err := readSource(r, data, 0); err != nil {
-			return err
-		}
-		_, err = s.core.PutObject(ctx, s.bucket, name, bytes.NewReader(data), size, contentMD5(data), "",
-			minio.PutObjectOptions{DisableContentSha256: true})
-		return err
-	}
-	id, err := s.core.NewMultipartUpload(ctx, s.bucket, name, minio.PutObjectOptions{})
-	if err != nil {
-		return err
-	}
-	if err = s.putParts(ctx, name, id, r, size); err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
-		defer cancel()
-		_ = s.core.AbortMultipartUpload(ctx, s.bucket, name, id)
-	}
-	return err
+// explained replaces the text of an error.
+type explained struct {
+	text  string
+	cause error
 }
 
-func (s *s3) putParts(ctx context.Context, name, id string, r io.ReaderAt, size int64) error {
-	var parts []minio.CompletePart
-	buf := make([]byte, partBytes)
-	for offset := int64(0); offset < size; offset += partBytes {
-		data, number := buf[:min(partBytes, size-offset)], len(parts)+1
-		if err := readSource(r, data, offset); err != nil {
-			return err
-		}
-		part, err := s.core.PutObjectPart(ctx, s.bucket, name, id, number, bytes.NewReader(data), int64(len(data)),
-			minio.PutObjectPartOptions{Md5Base64: contentMD5(data), DisableContentSha256: true})
-		if err != nil {
-			return err
-		}
-		parts = append(parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
-	}
-	_, err := s.core.CompleteMultipartUpload(ctx, s.bucket, name, id, parts, minio.PutObjectOptions{})
-	return err
-}
-
-func contentMD5(data []byte) string {
-	sum := md5.Sum(data)
-	return base64.StdEncoding.EncodeToString(sum[:])
-}
+func (e explained) Error() string { return e.text }
+func (e explained) Unwrap() error { return e.cause }
 
 func (s *s3) Get(ctx context.Context, key string, offset, n int64) (_ io.ReadCloser, err error) {
 	if err := CheckRange(key, offset, n); err != nil {
@@ -168,8 +136,11 @@ func (s *s3) Get(ctx context.Context, key string, offset, n int64) (_ io.ReadClo
 	if isNoSuchKey(err) {
 		return nil, ErrNotFound
 	}
-	if minio.ToErrorResponse(err).Code == "InvalidObjectState" {
+	switch response := minio.ToErrorResponse(err); {
+	case response.Code == "InvalidObjectState":
 		return nil, ErrArchived
+	case response.StatusCode == http.StatusRequestedRangeNotSatisfiable:
+		return nil, ErrShort
 	}
 	if err != nil {
 		return nil, err

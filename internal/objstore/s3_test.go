@@ -92,14 +92,14 @@ func TestOpenChecksOnlyTheConfiguration(t *testing.T) {
 func TestS3Refusals(t *testing.T) {
 	elsewhere := serveUnused(t).Endpoint
 	for _, test := range []struct {
-		status, attempts int
+		status, requests int
 		body, want       string
 	}{
-		{403, 1, "<Error><Code>SignatureDoesNotMatch</Code></Error>", "check the access key"},
-		{404, 1, "<Error><Code>NoSuchBucket</Code></Error>", "NoSuchBucket"},
-		{404, 1, "no backend", "does not exist"},
-		{307, 1, "", "307"},
-		{503, 2, "two\nlines", `two\nlines`},
+		{403, 4, "<Error><Code>SignatureDoesNotMatch</Code></Error>", "check the access key"},
+		{404, 4, "<Error><Code>NoSuchBucket</Code></Error>", "NoSuchBucket"},
+		{404, 4, "no backend", "does not exist"},
+		{307, 4, "", "307"},
+		{503, 3*2 + 20, "two\nlines", `two\nlines`},
 	} {
 		var requests atomic.Int64
 		wantFailure(t, open(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -107,7 +107,7 @@ func TestS3Refusals(t *testing.T) {
 			w.Header().Set("Location", elsewhere)
 			http.Error(w, test.body, test.status)
 		})), test.want)
-		if got := int(requests.Load()); got != 4*test.attempts {
+		if got := int(requests.Load()); got != test.requests {
 			t.Errorf("status %d: four calls made %d requests", test.status, got)
 		}
 	}
@@ -163,7 +163,7 @@ func TestS3VerifiesCertificates(t *testing.T) {
 func TestS3UploadMemoryIsBounded(t *testing.T) {
 	size := int64(1 << 30)
 	if testing.Short() {
-		size = 64 << 20
+		size = 128 << 20
 	}
 	var received atomic.Int64
 	s := open(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -179,7 +179,7 @@ func TestS3UploadMemoryIsBounded(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	allocated := after.TotalAlloc - before.TotalAlloc
 	t.Logf("uploading %d MiB allocated %d MiB", size>>20, allocated>>20)
-	if received.Load() != size || allocated > 32<<20 {
+	if received.Load() != size || allocated > 56<<20 {
 		t.Errorf("the server received %d of %d bytes, and %d were allocated", received.Load(), size, allocated)
 	}
 }

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"fmt"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,16 +26,14 @@ import (
 const segmentBytes = 256 << 10
 
 // startFullCluster starts a cluster of format level 2 with access control and cold storage.
-func startFullCluster(t *testing.T, binary string) (*cluster, bucket) {
-	cold := bucket{objstoretest.NewMem()}
-	server := httptest.NewServer(cold)
-	t.Cleanup(server.Close)
+func startFullCluster(t *testing.T, binary string) (*cluster, *objstoretest.Bucket) {
+	cold := objstoretest.NewBucket(t)
 	c := &cluster{t: t, toolEnv: []string{"ROCKETMQ_ACCESS_KEY=root", "ROCKETMQ_SECRET_KEY=root-pw"}}
 	c.brokerKeys = strings.Join([]string{
 		"authenticationEnabled=true", "authorizationEnabled=true",
 		`initAuthenticationUser={"username":"root","password":"root-pw"}`,
 		`innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-pw"}`,
-		"coldStorePath=s3://" + bucketName + "/castor", "objectStoreEndpoint=" + server.URL,
+		"coldStorePath=s3://" + objstoretest.BucketName + "/castor", "objectStoreEndpoint=" + cold.URL,
 		"objectStoreAccessKey=castor", "objectStoreSecretKey=bucket-pw", "coldStoreReadTimeout=30000",
 		fmt.Sprint("mappedFileSizeCommitLog=", segmentBytes), "cleanResourceInterval=100",
 		"deleteWhen=0;1;2;3;4;5;6;7;8;9;10;11;12;13;14;15;16;17;18;19;20;21;22;23",
@@ -149,7 +146,7 @@ func (c *cluster) expectEverywhere(topic string, want ...string) {
 }
 
 // holdColdSegments leaves messages that exist only in the bucket.
-func (c *cluster) holdColdSegments(cold bucket) func(*cluster) {
+func (c *cluster) holdColdSegments(cold *objstoretest.Bucket) func(*cluster) {
 	c.createTopic("Cold", 1)
 	c.createTopic("Filler", 1)
 	var want []string

@@ -179,7 +179,7 @@ func (m *Mem) Get(ctx context.Context, key string, offset, n int64) (io.ReadClos
 		return nil, objstore.ErrArchived
 	}
 	if offset+n > int64(len(o.data)) {
-		return nil, io.ErrUnexpectedEOF
+		return nil, objstore.ErrShort
 	}
 	return io.NopCloser(bytes.NewReader(m.corruptLocked(Get, o.data[offset:offset+n]))), nil
 }

@@ -1,0 +1,6 @@
+package objstore
+
+import "time"
+
+// SetAbandonAfter sets how long an S3 store keeps a failed upload.
+func SetAbandonAfter(s Store, d time.Duration) { s.(*s3).abandonAfter = d }
