@@ -67,6 +67,9 @@ rounds-short: checked ## one fault of each kind, and two rounds in each topology
 	$(CHECKED) chaos -delay 1ms -rounds 2 -faults kill-master,switch -set flushDiskType=SYNC_FLUSH -pause 0 -producers 8
 	for mode in async-master sync-master acting-master dledger container two-sites two-sites-alone; do $(CHECKED) chaos -delay 1ms -mode $$mode -rounds 2 -down 2s || exit; done
 
+soak: checked ## every kind of message on small disks under faults, for SOAK=1h; fails if a promise breaks or a resource grows
+	$(CHECKED) chaos -soak $(or $(SOAK),1h)
+
 bench: build ## ratios against Apache RocketMQ, RabbitMQ, JetStream and the first release (BENCH=--floors, or other options)
 	tests/bench/run $(BENCH)
 
@@ -85,6 +88,6 @@ clean: ## remove what was built
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/:[^#]*## /	/'
 
-.PHONY: checked chaos-short failover-short rounds-short release deploy-test
+.PHONY: soak checked chaos-short failover-short rounds-short release deploy-test
 .DEFAULT_GOAL := build
 .PHONY: build dev test race model sim sim-cluster sim-quorum upgrade-test bugs fuzz verify lint interop chaos bench generate clean help

@@ -43,6 +43,8 @@ type clusterOptions struct {
 	mode       string // The value of -mode.
 	brokerKeys map[string]string
 	delay      time.Duration // The value of -delay.
+	// adjust, unless nil, changes the cluster before its processes start.
+	adjust func(*cluster) error
 }
 
 // cluster is a name server, the controllers and the brokers of one group, as local processes.
@@ -88,6 +90,11 @@ func startCluster(ctx context.Context, o clusterOptions) (*cluster, error) {
 		c.embedControllers()
 	case containerMode:
 		if err := c.addNeighbours(); err != nil {
+			return c, err
+		}
+	}
+	if o.adjust != nil {
+		if err := o.adjust(c); err != nil {
 			return c, err
 		}
 	}

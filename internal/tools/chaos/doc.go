@@ -10,6 +10,8 @@
 // Start with faults.go, the table of faults, and rounds.go, which runs them. The checks are in
 // load.go and ledger.go. Disk and Clock in hooks.go are the only code that runs inside the servers.
 //
+// With -soak it runs one long test instead, which begins in soak.go.
+//
 // One goroutine injects faults and owns the processes. The goroutines of the load only send
 // requests. The command needs Linux; on other systems it compiles and returns an error.
 package chaos

@@ -45,6 +45,8 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 	fs.BoolVar(&p.pairs, "pairs", false, "inject a second, random one of the faults shortly after each one")
 	fs.StringVar(&p.externalCommand, "load", "", "an additional producer such as tests/interop/java/load.py; "+
 		`it gets the name server and a topic, and prints "ok BODY" or "fail REASON" for each send`)
+	soakTime := fs.Duration("soak", 0, "instead of rounds, run every kind of message on small disks for this long, "+
+		"and check that no resource grows; only -dir and -set apply")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -62,6 +64,9 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 		return errors.New("-producers must be at least 1")
 	case o.delay < 0:
 		return errors.New("-delay must not be negative")
+	case isSet(fs, "soak"):
+		o.brokerKeys = parseKeys(*keys)
+		return soakMain(ctx, fs, args, *soakTime, o, out)
 	}
 	if p.faults, err = selectFaults(knownFaults(o.mode), *names); err != nil {
 		return err

@@ -33,6 +33,8 @@ type process struct {
 	network *network
 	site    *site // Nil unless the mode has sites.
 
+	diskBytes int // The size of its small disk. Zero means smallDiskBytes.
+
 	quorumAddr string   // The address of its controller, if it has one.
 	neighbour  *process // The second broker of a container.
 

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,8 @@ func rerunInNamespaces(ctx context.Context, args []string, network bool, out io.
 }
 
 func (p *process) mount() error {
-	if err := errors.Join(os.MkdirAll(p.storeDir(), 0o755), mountTmpfs(p.storeDir(), smallDiskBytes)); err != nil {
+	size := cmp.Or(p.diskBytes, smallDiskBytes)
+	if err := errors.Join(os.MkdirAll(p.storeDir(), 0o755), mountTmpfs(p.storeDir(), size)); err != nil {
 		return fmt.Errorf("mount a small disk: %w", err)
 	}
 	p.mounted = true
