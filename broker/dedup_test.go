@@ -57,6 +57,28 @@ func TestDedupAnswersWithTheFirstResult(t *testing.T) {
 	b.wantStored("T", 2)
 }
 
+func TestDedupWindowIgnoresAStepBack(t *testing.T) {
+	clk := &steppedClock{Manual: clock.NewManual(time.Now())}
+	b := startBrokerAt(t, clk, nil)
+	b.client.createDedupTopic("T")
+	send := func(after time.Duration, key string, wantStored int) {
+		t.Helper()
+		clk.Advance(after)
+		b.connect().send("T", 0, "x", "UNIQ_KEY", key)
+		b.wantStored("T", wantStored)
+	}
+	send(0, "before", 1)
+	clk.stepMs.Store(-8 * time.Hour.Milliseconds())
+	send(30*time.Second, "after", 2)
+	send(29*time.Second, "before", 2)
+	send(2*time.Second, "before", 3)
+	send(28*time.Second, "after", 3)
+	send(2*time.Second, "after", 4)
+	b.restart()
+	send(59*time.Second, "after", 4)
+	send(2*time.Second, "after", 5)
+}
+
 func TestDedupScope(t *testing.T) {
 	b := startBroker(t, map[string]string{"messageDelayLevel": "1h"})
 	for _, topic := range []string{"T", "other", "keyless"} {

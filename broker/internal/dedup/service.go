@@ -32,18 +32,26 @@ type Service struct {
 }
 
 // New returns a service, which must be registered with the journal.
-func New(deps Deps) *Service { return &Service{deps: deps} }
+func New(deps Deps) *Service {
+	deps.Window.start(deps.Clock)
+	deps.Window.now(deps.Log.LastStoreTime()) // A window from a checkpoint has seen no time yet.
+	return &Service{deps: deps}
+}
 
 // BeginTerm implements journal.MasterService.
 func (s *Service) BeginTerm(*journal.Term) {
 	s.appending.Lock()
 	defer s.appending.Unlock()
 	s.deps.Window.beginTerm()
+	s.deps.Window.now(s.deps.Log.LastStoreTime()) // It may have been replaced by a snapshot.
 }
 
 // RunMaster implements journal.MasterService. The service has no background work.
-func (*Service) RunMaster(ctx context.Context, _ *journal.Term) error {
+func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 	<-ctx.Done()
+	s.appending.Lock()
+	defer s.appending.Unlock()
+	s.deps.Window.beginTerm() // That of the next master, which may reuse the offsets of pending records.
 	return nil
 }
 
@@ -127,7 +135,7 @@ func (s *Service) tryAppend(term *journal.Term, send *Send) (unread map[int]int6
 			continue
 		}
 		if k != (key{}) {
-			s.deps.Window.appended(newEntry(k, rest[0].Phy, rest[0].StoreTimestamp, send.mark()))
+			s.deps.Window.appended(newEntry(k, rest[0].Phy, s.deps.Window.now(rest[0].StoreTimestamp), send.mark()))
 		}
 		rest = rest[1:]
 	}

@@ -11,16 +11,19 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )
 
 const (
-	// capacity is the number of messages that a Window remembers, over all topics.
+	// capacity is the number of unexpired messages that a Window remembers, over all topics.
 	capacity = 1 << 18
 	// markBit is set in the prepared offset of a marked record. The rest is the window in seconds.
 	markBit         = 1 << 62
@@ -55,21 +58,60 @@ func (e entry) expiresMs() int64 { return int64(binary.BigEndian.Uint64(e[len(ke
 
 // Window remembers where recent messages are stored. It implements projection.State, performs no
 // I/O, and is safe for concurrent use.
+//
+// Store times stand still after the wall clock is set back, or on a master whose clock is behind
+// its predecessor's. Each replica therefore measures windows on its own steadyClock.
 type Window struct {
 	capacity int
 
-	mu      sync.Mutex
-	entries []entry        // in log order
-	first   uint32         // the sequence number of entries[0], which may wrap around
-	index   map[key]uint32 // the sequence number of each key's newest entry
-	applied int64          // the end of the last marked record
-	pending map[key]entry  // appended in this term and not applied yet
-	evicted int64
+	mu       sync.Mutex
+	time     steadyClock
+	entries  entryList
+	index    map[key]int32 // the slot of each key's newest entry
+	applied  int64         // the end of the last marked record
+	storedMs int64         // the store time of that record
+	pending  map[key]entry // appended in this term and not applied yet; they expire in steady time
+	evicted  int64
+}
+
+// steadyClock follows the highest time that it was shown, and runs on from there with the monotonic
+// clock. Without a clock, as during the replay at the start, it only follows.
+type steadyClock struct {
+	clock  clock.Clock
+	baseMs int64
+	baseAt time.Time
+}
+
+// now returns the steady time, which is at least floorMs.
+func (c *steadyClock) now(floorMs int64) int64 {
+	var at time.Time
+	if c.clock != nil {
+		at = c.clock.Now()
+	}
+	if ms := c.baseMs + at.Sub(c.baseAt).Milliseconds(); ms >= floorMs && c.baseMs > 0 {
+		return ms
+	}
+	c.baseMs, c.baseAt = floorMs, at
+	return floorMs
 }
 
 // NewWindow returns an empty window.
 func NewWindow() *Window {
-	return &Window{capacity: capacity, index: map[key]uint32{}, pending: map[key]entry{}}
+	return &Window{capacity: capacity, entries: newEntryList(), index: map[key]int32{}, pending: map[key]entry{}}
+}
+
+// start lets the steady time run.
+func (w *Window) start(clk clock.Clock) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.time.clock, w.time.baseAt = clk, clk.Now()
+}
+
+// now returns the steady time, which is at least floorMs.
+func (w *Window) now(floorMs int64) int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.time.now(floorMs)
 }
 
 // Apply implements projection.State.
@@ -87,8 +129,17 @@ func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
 	k := keyOf(topic, v.Properties().Lookup(message.PropUniqueKey))
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.trimLocked(v.StoreTimestamp())
-	w.addLocked(newEntry(k, at, v.StoreTimestamp(), v.PreparedOffset()))
+	if slot, ok := w.index[k]; ok {
+		w.removeLocked(slot)
+	}
+	w.storedMs = v.StoreTimestamp()
+	e, nowMs := newEntry(k, at, w.storedMs, v.PreparedOffset()), w.time.now(w.storedMs)
+	w.trimLocked(nowMs)
+	deadlineMs := nowMs + e.expiresMs() - w.storedMs
+	if own, ok := w.pending[k]; ok && own.offset() == at {
+		deadlineMs = max(own.expiresMs(), e.expiresMs()) // The confirmation does not lengthen it.
+	}
+	w.index[k] = w.entries.add(e, deadlineMs)
 	w.applied = at + int64(v.Size())
 	if w.pending[k].offset() <= at {
 		delete(w.pending, k)
@@ -100,66 +151,61 @@ func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
 func (w *Window) applyState(body []byte) (changed bool, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.entries) == 0 {
+	if w.entries.Len() == 0 {
 		return false, nil
 	}
 	err := state.Each(body, func(c state.Change) error {
 		if c.Kind != state.KindTopicDelete {
 			return nil
 		}
-		k, before := keyOf([]byte(c.Topic), nil), len(w.entries)
-		kept := slices.DeleteFunc(w.entries, func(e entry) bool {
-			return [topicHashSize]byte(e[:]) == [topicHashSize]byte(k[:])
-		})
-		if len(kept) < before {
-			w.replaceLocked(kept)
-			changed = true
+		k := keyOf([]byte(c.Topic), nil)
+		for slot, e := range w.entries.all() {
+			if [topicHashSize]byte(e[:]) == [topicHashSize]byte(k[:]) {
+				w.removeLocked(slot)
+				changed = true
+			}
 		}
 		return nil
 	})
 	return changed, err
 }
 
-// trimLocked drops expired entries from the front, and makes room for one more.
+// trimLocked drops expired entries, and makes room for one more. While there is room it also waits
+// for the store time, so that all replicas have the same checkpoints.
 func (w *Window) trimLocked(nowMs int64) {
-	for len(w.entries) > 0 {
-		oldest := w.entries[0]
-		if oldest.expiresMs() > nowMs {
-			if len(w.entries) < w.capacity {
-				return
-			}
+	for w.entries.Len() > 0 {
+		slot, full := w.entries.soonest(), w.entries.Len() >= w.capacity
+		switch n := &w.entries.nodes[slot]; {
+		case n.deadlineMs <= nowMs && (full || n.expiresMs() <= w.storedMs):
+			w.removeLocked(slot)
+		case full:
 			w.evicted++
+			w.removeLocked(w.entries.oldest())
+		default:
+			return
 		}
-		if w.index[oldest.key()] == w.first {
-			delete(w.index, oldest.key())
-		}
-		w.entries = w.entries[1:]
-		w.first++
 	}
 }
 
-func (w *Window) addLocked(e entry) {
-	w.index[e.key()] = w.first + uint32(len(w.entries))
-	w.entries = append(w.entries, e)
-}
-
-func (w *Window) replaceLocked(entries []entry) {
-	clear(w.index)
-	w.entries, w.first = entries, 0
-	for i, e := range entries {
-		w.index[e.key()] = uint32(i)
+func (w *Window) removeLocked(slot int32) {
+	if k := w.entries.nodes[slot].key(); w.index[k] == slot {
+		delete(w.index, k)
 	}
+	w.entries.remove(slot)
 }
 
-// find returns the log offset of the message with a key, if it is within its window.
-func (w *Window) find(k key, nowMs int64) (offset int64, found bool) {
+// find returns the log offset of the message with a key, if it is within its window. The wall clock
+// counts only if it is ahead of the steady time, as it is after a restart.
+func (w *Window) find(k key, wallMs int64) (offset int64, found bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	e, found := w.pending[k]
-	if seq, ok := w.index[k]; ok && !found {
-		e, found = w.entries[seq-w.first], true
+	nowMs := w.time.now(wallMs)
+	if e, ok := w.pending[k]; ok {
+		return e.offset(), nowMs < e.expiresMs()
 	}
-	return e.offset(), found && nowMs < e.expiresMs()
+	slot, ok := w.index[k]
+	n := &w.entries.nodes[slot]
+	return n.offset(), ok && nowMs < n.deadlineMs
 }
 
 // appended notes a record that the master has appended. It may have been applied already.
@@ -184,30 +230,32 @@ func (w *Window) beginTerm() {
 func (w *Window) Encode(dst []byte) []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.entries) == 0 || bugs.DedupEmptySnapshot {
+	if w.entries.Len() == 0 || bugs.DedupEmptySnapshot {
 		return dst
 	}
-	dst = append(slices.Grow(dst, 1+len(w.entries)*len(entry{})), encodingVersion)
-	for i := range w.entries {
-		dst = append(dst, w.entries[i][:]...)
+	dst = append(slices.Grow(dst, 1+w.entries.Len()*len(entry{})), encodingVersion)
+	for _, e := range w.entries.all() {
+		if e.expiresMs() > w.storedMs {
+			dst = append(dst, e[:]...)
+		}
 	}
 	return dst
 }
 
 // Decode implements projection.State.
 func (w *Window) Decode(data []byte) error {
-	var entries []entry
+	entries, index := newEntryList(), map[key]int32{}
 	if len(data) > 0 {
 		if data[0] != encodingVersion || (len(data)-1)%len(entry{}) != 0 {
 			return errors.New("the deduplication window is malformed or has an unknown version")
 		}
 		for b := range slices.Chunk(data[1:], len(entry{})) {
-			entries = append(entries, entry(b))
+			index[entry(b).key()] = entries.add(entry(b), entry(b).expiresMs())
 		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.replaceLocked(entries)
-	w.applied = 0
+	w.entries, w.index, w.applied, w.storedMs = entries, index, 0, math.MinInt64
+	w.time.baseMs = 0 // The deadlines are store times, of which the steady time may be ahead.
 	return nil
 }
