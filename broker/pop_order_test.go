@@ -2,7 +2,11 @@ package broker
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -30,15 +34,129 @@ func TestPopInOrder(t *testing.T) {
 	b.skip(popInvisible)
 	b.pop("", popOrdered("4"))
 	b.skip(popInvisible)
-	got = b.pop("b d", popOrdered("5"), popAtMost(2))
-	b.equal("redelivery", got[0].header.OrderCountInfo, "0 qo0%1 1;0 0 0")
+	got = b.pop("b c", popOrdered("5"))
+	b.equal("redelivery", got[0].header.OrderCountInfo, "0 qo0%1 1;0 qo0%2 1;0 0 1")
 	b.client.ok(code.BatchAckMessage, nil, batchAckOf(got...))
-	b.pop("e", popOrdered("6"))
+	b.ack(b.pop("d", popOrdered("6"), popAtMost(1))...)
+	b.pop("e", popOrdered("7"))
 
 	b.pop("") // 8154: only the request decides on order. Without it, e becomes an ordinary lease.
 	b.until("the pop is applied", func() bool { return b.popper.Gauges().UnconfirmedTakes == 0 })
 	b.skip(popInvisible)
 	b.pop("e")
+}
+
+func TestPopOrderedRedeliveryRepeatsTheRestOfItsBatch(t *testing.T) {
+	b := startPopBroker(t, 1)
+	b.fill(0, "a b c d e")
+	got := b.pop("a b c", popOrdered("1"), popAtMost(3))
+	for _, attempt := range []string{"2", "", "3", "3"} {
+		b.ack(got[1:]...)
+		b.skip(popInvisible)
+		got = b.pop("a b c", popOrdered(attempt))
+	}
+	b.ack(got[2])
+	b.ack(b.pop("a", popOrdered("3"), popAtMost(1))...)
+	b.ack(got[1])
+	got = b.pop("c", popOrdered("4"))
+	b.ack(got...)
+
+	// An ack out of sequence counts, also after a restart, once those before it have arrived.
+	got = b.pop("d e", popOrdered("5"))
+	b.ack(got[1])
+	b.restart()
+	b.change(got[1], popInvisible)
+	b.ack(got[0])
+	b.equal("in flight", b.popper.Gauges().InFlight, 0)
+
+	// It also counts if the group stops popping in order.
+	b.fill(0, "f g")
+	b.ack(b.pop("f g", popOrdered("6"))[1])
+	b.pop("")
+	b.until("the pop is applied", func() bool { return b.popper.Gauges().UnconfirmedTakes == 0 })
+	b.skip(popInvisible)
+	b.pop("f")
+}
+
+// Consumers pop, acknowledge and change invisible times at random, with any handle they ever had.
+func TestPopOrderedHistoryNeverPassesAFailingMessage(t *testing.T) {
+	t.Parallel()
+	const messages = 40
+	b := startPopBroker(t, 1)
+	for range messages {
+		b.fill(0, "m", "TAGS", "wanted")
+		b.fill(0, "other", "TAGS", "unwanted")
+	}
+	for seed := range uint64(8) {
+		c := orderedConsumer{popBroker: b, rng: rand.New(rand.NewPCG(seed, 0)), group: fmt.Sprint("seed", seed)}
+		for step := 0; c.settled < messages; step++ {
+			switch n := c.rng.IntN(10); {
+			case step == 5000:
+				t.Fatalf("%s is stuck at message %d", c.group, c.settled)
+			case step == 100 && seed%4 == 0:
+				b.restart()
+			case n < 3 || len(c.handles) == 0:
+				c.popSome()
+			case n < 8:
+				c.ackOne()
+			case n < 9:
+				h := changeHeader(c.anyHandle().handle, popInvisible*time.Duration(c.rng.IntN(3)))
+				h.ConsumerGroup = c.group
+				b.client.ok(code.ChangeMessageInvisibleTime, h, nil)
+			default:
+				b.skip(popInvisible)
+			}
+		}
+	}
+}
+
+// orderedConsumer pops every second message of a queue, and checks each answer.
+type orderedConsumer struct {
+	popBroker
+	rng     *rand.Rand
+	group   string
+	handles []popDelivery
+	acked   []bool // by message: an ack was sent after the last delivery of it or of an earlier one
+	settled int    // the first message of the last answer, or the number of messages when all are acked
+}
+
+func (c *orderedConsumer) anyHandle() popDelivery {
+	return c.handles[max(0, len(c.handles)-1-int(3*c.rng.ExpFloat64()))]
+}
+
+func (c *orderedConsumer) ackOne() {
+	d := c.anyHandle()
+	h := ackHeader(d.handle)
+	h.ConsumerGroup, c.acked[d.handle.Offset/2] = c.group, true
+	c.client.ok(code.AckMessage, h, nil)
+	if inFlight, _, _ := c.popper.InFlight(c.group, "T", 0); inFlight == 0 {
+		c.settle(len(c.acked))
+	}
+}
+
+func (c *orderedConsumer) settle(upTo int) {
+	if upTo < c.settled || upTo > len(c.acked) || slices.Contains(c.acked[c.settled:upTo], false) {
+		c.t.Fatalf("%s went from message %d to %d with the acks %v", c.group, c.settled, upTo, c.acked[c.settled:])
+	}
+	c.settled = upTo
+}
+
+func (c *orderedConsumer) popSome() {
+	h := popHeader(popAs(c.group), popOrdered(strings.Repeat("x", c.rng.IntN(4))), popAtMost(1+c.rng.Int32N(5)),
+		popWhere("TAG", "wanted"))
+	got := c.deliveries(c.client.call(code.PopMessage, h, nil))
+	if len(got) == 0 {
+		return
+	}
+	first, known := int(got[0].handle.Offset/2), len(c.acked)
+	c.settle(first)
+	for i, d := range got {
+		if d.handle.Offset != int64(2*(first+i)) || first < known && first+i >= known {
+			c.t.Fatalf("%s got the offsets %q after %d messages", c.group, d.header.MsgOffsetInfo, known)
+		}
+	}
+	c.acked = append(c.acked[:first], make([]bool, max(len(got), known-first))...)
+	c.handles = append(c.handles, got...)
 }
 
 func TestPopLateOrderedAckDoesNotOvertakeTheNextConsumer(t *testing.T) {

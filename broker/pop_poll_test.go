@@ -136,7 +136,9 @@ func TestPopThroughAReplicaAndAcrossASwitch(t *testing.T) {
 	replica.ack(replica.expectPopped("a", answer())...)
 	master.fill(0, "b c d")
 	got := replica.pop("b c", popAtMost(2))
-	replica.pop("a b", popAs("fifo"), popOrdered("1"), popAtMost(2))
+	early := ackHeader(replica.pop("a b", popAs("fifo"), popOrdered("1"), popAtMost(2))[1].handle)
+	early.ConsumerGroup = "fifo"
+	replica.client.ok(code.AckMessage, early, nil)
 
 	master.stop()
 	replica.until("the replica is master", func() bool { return replica.journal.Accepting() != nil })

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store"
@@ -48,12 +52,16 @@ func TestPopSurvivesExportAndTakeOver(t *testing.T) {
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c d")
 	got := b.pop("a b c", popAtMost(3))
-	b.pop("a b", popAs("fifo"), popOrdered("1"), popAtMost(2))
+	early := ackHeader(b.pop("a b", popAs("fifo"), popOrdered("1"), popAtMost(2))[1].handle)
+	early.ConsumerGroup = "fifo"
+	b.client.ok(code.AckMessage, early, nil)
 	b.expectError(b.export(t.TempDir()), "group G has 3 unacknowledged messages in queue 0 of T")
 	b.equal("first export", b.export(""), nil)
 	b.start()
 	b.ack(got[0]) // The checkpoint of the first export is now out of date.
 	b.equal("second export", b.export(""), nil)
+	orders, err := os.ReadFile(b.store.Dir("config", "consumerOrderInfo.json"))
+	b.equal("Java knows the ack out of sequence", []any{bytes.Contains(orders, []byte(`"cm":2`)), err}, "[true <nil>]")
 	for range 2 {
 		b.touch("abort.bak")
 		b.restart()
@@ -70,7 +78,7 @@ func TestPopSurvivesExportAndTakeOver(t *testing.T) {
 	b.expectError(b.export(""), "%RETRY%G_T holds 1 retries that were cancelled")
 	b.touch("abort.bak")
 	b.touch("kvStore")
-	_, err := New(b.conf.Load(), Options{})
+	_, err = New(b.conf.Load(), Options{})
 	b.expectError(err, "mqadmin exportPopRecord")
 }
 
@@ -116,9 +124,128 @@ func TestPopKeepsTheLeaseIfTheCopyFails(t *testing.T) {
 	shiftUnit(1)
 	b.skip(popInvisible)
 	b.ack(b.pop("a")...)
+	b.equal("the log is damaged", b.store.Damaged(), false)
 	shiftUnit(-1)
 	b.skip(popInvisible)
 	b.pop("b")
+}
+
+func TestPopPassesOverAnOrderedQueueThatCannotBeRead(t *testing.T) {
+	b := startPopBroker(t, 2)
+	b.fill(0, "a")
+	b.pop("a", popOrdered("1"))
+	q := b.store.Queues.Get("T", 0)
+	unit, err := q.At(0)
+	unit.Phy++
+	q.Cut(0)
+	b.equal("replacing the unit", errors.Join(err, q.Put(0, unit)), nil)
+	b.skip(popInvisible)
+	for range 16 { // The first queue of a pop is random.
+		b.fill(1, "x")
+		b.ack(b.pop("x", popOrdered(""))...)
+	}
+	b.client.refused(code.PopMessage, popHeader(popOrdered("")), nil, code.SystemError, "no valid unit")
+}
+
+// damageBody flips a bit in the body of a stored message.
+func (b *testBroker) damageBody(v *message.View) {
+	b.t.Helper()
+	path := filepath.Join(b.store.Dir("commitlog"), fmt.Sprintf("%020d", 0))
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err == nil {
+		_, err = f.WriteAt([]byte{v.Body()[0] ^ 1}, v.PhyOffset()+int64(bytes.Index(v.Bytes(), v.Body())))
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func TestPopGivesUpADamagedMessage(t *testing.T) {
+	b := startPopBroker(t, 1)
+	b.fill(0, "damaged intact")
+	got := b.pop("damaged intact")
+	b.pop("damaged intact", popAs("fifo"), popOrdered("1"))
+	b.damageBody(&got[0].View)
+	b.skip(popInvisible)
+	b.equal("retries", bodies(b.all("%RETRY%G_T", 0)), "[intact]")
+	b.pop("intact", popAs("fifo"), popOrdered("2"))
+	for _, c := range b.popper.Counts() {
+		b.equal("messages that "+c.Group+" lost", c.Dropped, 1)
+	}
+
+	b.damageBody(&b.all("%RETRY%G_T", 0)[0])
+	retry := b.pop("hntact")[0]
+	if err := retry.Verify(retry.PhyOffset()); !errors.Is(err, message.ErrCRC) {
+		t.Errorf("a damaged retry is delivered with the verdict %v", err)
+	}
+}
+
+func TestSendBackGivesUpADamagedMessage(t *testing.T) {
+	b := startPopBroker(t, 1)
+	b.fill(0, "damaged")
+	v := &b.all("T", 0)[0]
+	b.client.refused(code.ConsumerSendMsgBack, back("G", v.PhyOffset()+1, -1), nil, code.SystemError, "by offset failed")
+	b.equal("damaged after a wrong offset", b.store.Damaged(), false)
+	b.damageBody(v)
+	end := b.store.Log.End()
+	for _, level := range []int32{0, -1} {
+		b.client.ok(code.ConsumerSendMsgBack, back("G", v.PhyOffset(), level), nil)
+	}
+	b.equal("bytes appended", b.store.Log.End()-end, 0)
+	b.equal("damaged", b.store.Damaged(), true)
+}
+
+func TestPopLogsTheClockOnlyWhileALeaseRuns(t *testing.T) {
+	clk := clock.NewManual(time.Now())
+	b := popBroker{testBroker: startBrokerAt(t, clk, nil)}
+	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
+	b.fill(0, "a")
+	got := b.pop("a", popOrdered("1"))
+	// appends passes a second, and reports whether the log grows before a long poll times out.
+	appends := func() bool {
+		end := b.store.Log.End()
+		answer := b.hold(b.client, code.Notification, &header.NotificationRequest{
+			ConsumerGroup: "G", Topic: "Empty", QueueID: -1, PollTime: 1500,
+		})
+		b.until("the poll ends", func() bool {
+			clk.Advance(100 * time.Millisecond)
+			return b.popper.Gauges().Waiting == 0
+		})
+		answer()
+		return b.store.Log.End() > end
+	}
+	b.client.ok(code.UpdateAndCreateTopic, newTopic("Empty", 1), nil)
+	for range 2 {
+		b.until("the clock is logged", appends)
+		b.change(got[0], time.Second)
+		b.until("the log stands still", func() bool { return !appends() && !appends() && !appends() })
+		b.change(got[0], popInvisible)
+	}
+}
+
+func TestPopForgetsWhatRetentionHasDeleted(t *testing.T) {
+	t.Parallel()
+	b := startPopBroker(t, 1, "fileReservedTime", "0", "mappedFileSizeCommitLog", "2097152")
+	b.fill(0, "a b")
+	got := b.pop("a b")
+	b.pop("a b", popAs("fifo"), popOrdered("1"))
+	b.skip(popInvisible)
+	b.ack(got[0])
+	b.expectError(b.export(""), "1 retries that were cancelled")
+	b.start()
+	for range 8 {
+		b.client.send("filler", 0, strings.Repeat("x", 600<<10))
+	}
+	b.until("the first segment is deleted", func() bool {
+		b.equal("sync", b.store.Sync(), nil)
+		b.client.ok(code.DeleteExpiredCommitLog, nil, nil)
+		return b.store.Queues.Get("%RETRY%G_T", 0).Min() == 2
+	})
+	b.restart()
+	b.awaitOffset("%RETRY%G_T", 2)
+	b.until("the ordered leases end", func() bool { return b.popper.Gauges().InFlight == 0 })
+	b.equal("export", b.export(""), nil)
 }
 
 // The store has checkpoints that are revived, acknowledged singly or in a batch, and replaced.

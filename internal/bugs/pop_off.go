@@ -14,4 +14,7 @@ const (
 	PopIgnoreLateAck  = false
 	PopForgetSilently = false
 	PopSnapshotNoSkip = false
+
+	PopRefillRedelivery = false
+	PopSettleEarlyAck   = false
 )

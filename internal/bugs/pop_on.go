@@ -14,6 +14,9 @@ var (
 	PopIgnoreLateAck  bool // An ack does not cancel the retry copy that preceded it.
 	PopForgetSilently bool // An ack succeeds although its retry copy can no longer be found.
 	PopSnapshotNoSkip bool // A snapshot omits the cancelled retry copies.
+
+	PopRefillRedelivery bool // An ordered redelivery is filled up with new messages.
+	PopSettleEarlyAck   bool // An ordered ack out of sequence ends its lease.
 )
 
 // Pop lists the faults that the simulation of package lease must find.
@@ -22,4 +25,5 @@ var Pop = map[string]*bool{
 	"PopIgnorePopTime": &PopIgnorePopTime, "PopIgnoreExtend": &PopIgnoreExtend, "PopKeepVoidCopy": &PopKeepVoidCopy,
 	"PopIgnoreLateAck": &PopIgnoreLateAck, "PopForgetSilently": &PopForgetSilently,
 	"PopSnapshotNoSkip": &PopSnapshotNoSkip, "PopChainStarts": &PopChainStarts,
+	"PopRefillRedelivery": &PopRefillRedelivery, "PopSettleEarlyAck": &PopSettleEarlyAck,
 }

@@ -61,7 +61,7 @@ var popSection = section{status: popStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_pop_dropped_messages_total", Type: counter, Labels: []string{"consumer_group", "topic"},
-		Help: "Popped messages that retention deleted before they were acknowledged.",
+		Help: "Popped messages that were deleted or damaged before they were acknowledged.",
 		collect: func(s *scrape) {
 			for _, c := range s.Pop.Counts() {
 				s.add(float64(c.Dropped), c.Group, c.Topic)

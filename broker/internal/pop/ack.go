@@ -54,7 +54,9 @@ func (p *pendingAck) addLocked(call *brokerapi.Call, index int, ack *brokerapi.A
 		}
 		p.late[index] = l
 	}
-	m.proposeAckLocked(l)
+	if op, ok := m.planner.Acknowledge(l); ok {
+		m.mergeLocked(op)
+	}
 	return brokerapi.AckOutcome{}
 }
 
@@ -132,7 +134,7 @@ func (s *Service) ChangeInvisible(
 	}
 	deadline := m.now() + invisibleMs
 	m.mu.Lock()
-	_, found := m.table.Find(l.Key, l.Offset, l.PopTime)
+	found := m.planner.Extendable(l)
 	if found {
 		m.proposeLocked(l.OpFor(kind, deadline))
 	}

@@ -57,16 +57,18 @@ func (m *master) proposeLocked(op lease.Op) {
 	b.ops, b.logClock = append(b.ops, op), true
 }
 
-// proposeAckLocked adds an ack, if possible to the bitmap of another ack for the same pop.
-func (m *master) proposeAckLocked(l lease.Lease) {
+// mergeLocked is proposeLocked, but adds an ack to the bitmap of another for the same pop if it can.
+func (m *master) mergeLocked(next lease.Op) {
 	ops := m.batchLocked().ops
-	for i := len(ops) - 1; i >= max(0, len(ops)-mergeWindow); i-- {
-		if op := &ops[i]; op.Kind == lease.Ack && op.PopTime == l.PopTime && op.Key == l.Key {
-			op.Offsets = op.Offsets.With(l.Offset)
+	for i := len(ops) - 1; next.Kind == lease.Ack && i >= max(0, len(ops)-mergeWindow); i-- {
+		if op := &ops[i]; op.Kind == lease.Ack && op.PopTime == next.PopTime && op.Key == next.Key {
+			for offset := range next.Offsets.All() {
+				op.Offsets = op.Offsets.With(offset)
+			}
 			return
 		}
 	}
-	m.proposeLocked(l.OpFor(lease.Ack, 0))
+	m.proposeLocked(next)
 }
 
 // await tells w when all operations proposed so far are applied.
@@ -114,8 +116,8 @@ func (m *master) flush() {
 		m.open, m.flushing = nil, true
 		m.unflushed.Store(false)
 		if b.logClock {
-			m.clockLogged = m.now()
-			b.ops = append(b.ops, lease.Op{Kind: lease.Clock, Now: m.clockLogged, Wall: m.Clock.NowMs()})
+			m.clockChecked = m.now()
+			b.ops = append(b.ops, lease.Op{Kind: lease.Clock, Now: m.clockChecked, Wall: m.Clock.NowMs()})
 		}
 		m.mu.Unlock()
 		if err := b.propose(m.term.ProposeBody); err != nil {

@@ -1,11 +1,13 @@
 package pop
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/internal/receipt"
 	"github.com/castor-mq/castor/message"
@@ -17,41 +19,50 @@ import (
 // proves that the broker wrote the copy's receipt.PropOrigin.
 const copyMark = -1
 
+// recordOffsetAt is where a record states its own log offset.
+const recordOffsetAt = 28
+
 // Properties that Java adds to a retry copy.
 const (
 	propFirstPopTime = "1ST_POP_TIME"
 	propOriginGroup  = "ORIGIN_GROUP"
 )
 
-// errDeleted means that a leased message is no longer in the store.
-var errDeleted = errors.New("the message was deleted")
-
 // errUnconfirmed means that a forked store knows a lease from the unconfirmed end of its log, but
 // does not serve the message yet.
 var errUnconfirmed = errors.New("the message is not confirmed yet")
 
-// readLeased reads exactly the message of a lease. It may block on the disk.
-func readLeased(s *store.Store, l lease.Lease, v *message.View) error {
+// readLeased reads and verifies exactly the message of a lease. It may block on the disk. Its
+// errors are those of Journal.ReadOriginal.
+func (m *master) readLeased(l lease.Lease, v *message.View) error {
+	s := m.Store
 	q := s.Queues.Get(l.Topic, l.QueueID)
 	if s.Forked() && (q == nil || l.Offset >= q.Max()) {
 		return errUnconfirmed
 	}
 	if q == nil {
-		return errDeleted
+		return journal.ErrExpired
 	}
 	unit, err := s.Unit(q, l.Offset)
 	switch {
 	case errors.Is(err, queue.ErrRange), err == nil && unit.Filler():
-		return errDeleted
+		return journal.ErrExpired
 	case err != nil:
 		return err
-	case unit.Size <= 0:
-		return fmt.Errorf("consume queue %s-%d has no unit at offset %d", l.Topic, l.QueueID, l.Offset)
+	case unit.Size <= 0 || misplaced(s, unit):
+		return fmt.Errorf("consume queue %s-%d has no valid unit at offset %d", l.Topic, l.QueueID, l.Offset)
 	}
-	if _, err = s.Record(unit.Phy, nil, v); err != nil && s.Deleted(unit.Phy) {
-		return errDeleted
-	}
+	_, err = m.Journal.ReadOriginal(unit.Phy, nil, v)
 	return err
+}
+
+// misplaced reports whether a unit points at bytes that state neither its size nor its offset. The
+// fault is then likely to be in the consume queue, which can be rebuilt, and not in the log.
+func misplaced(s *store.Store, u queue.Unit) bool {
+	var head [recordOffsetAt + 8]byte
+	b, err := s.Log.AppendRange(head[:0], u.Phy, len(head))
+	return err == nil && [len(head)]byte(b) != [len(head)]byte{} &&
+		binary.BigEndian.Uint32(b) != uint32(u.Size) && binary.BigEndian.Uint64(b[recordOffsetAt:]) != uint64(u.Phy)
 }
 
 // retryProps returns the properties of the retry copy of an expired message.

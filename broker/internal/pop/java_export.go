@@ -43,9 +43,10 @@ func (c *JavaConverter) ExportJava(s *store.Store, dir string) error {
 	for _, k := range table.Keys() {
 		var unordered []lease.Lease
 		for l := range table.Leases(k) {
+			acked := l.Deadline == lease.AckedEarly
 			if l.Deadline = table.WallTime(l.Deadline); l.Ordered {
-				orders.add(l, table.Progress(k).Attempt)
-			} else {
+				orders.add(l, table.Progress(k).Attempt, acked)
+			} else if !acked {
 				unordered = append(unordered, l)
 			}
 		}
@@ -96,13 +97,16 @@ func exportBatch(s *store.Store, table *lease.Table) *batch {
 }
 
 // add adds the next ordered lease of a queue.
-func (o *javaOrders) add(l lease.Lease, attempt string) {
+func (o *javaOrders) add(l lease.Lease, attempt string, acked bool) {
 	name := l.Topic + "@" + l.Group
 	if o.Table[name] == nil {
 		o.Table[name] = map[int32]javaOrder{}
 	}
 	order, ok := o.Table[name][l.QueueID]
 	if ok {
+		if acked && l.PopTime == order.PopTime {
+			order.Acked |= 1 << len(order.Offsets)
+		}
 		order.Offsets = append(order.Offsets, l.Offset-order.Offsets[0])
 	} else {
 		order = javaOrder{

@@ -106,12 +106,16 @@ func (im *importer) addOrder(k lease.Key, order javaOrder) {
 	if !ok || !slices.Contains(offsets, committed) || !slices.IsSorted(offsets) {
 		return
 	}
-	last := offsets[len(offsets)-1]
+	last, open := offsets[len(offsets)-1], false
 	for i, offset := range offsets {
-		if order.Acked>>i&1 != 0 || offset < committed || !im.exists(k, last) {
+		acked := order.Acked>>i&1 != 0
+		if open = open || !acked && offset >= committed; !open || !im.exists(k, last) {
 			continue
 		}
 		deadline := cmp.Or(order.Deadlines[offset], order.PopTime+order.InvisibleMs) + im.shift
+		if acked {
+			deadline = lease.AckedEarly
+		}
 		op := lease.Lease{Key: k, Offset: offset, PopTime: order.PopTime}.OpFor(lease.RestoreOrdered, deadline)
 		op.To, op.Attempt, op.Redeliveries = last+1, order.Attempt, order.Redeliveries[offset]
 		im.ops = append(im.ops, op)

@@ -5,7 +5,8 @@
 // confirmed. A new master therefore has nothing to rebuild.
 //
 // A pop is checked (admit.go), takes messages (take.go) or waits for some (polls.go), and is
-// completed (request.go). Expired messages are copied to the group's retry topic (revive.go).
+// completed (request.go). Expired messages are copied to the group's retry topic (revive.go), and
+// the state of messages that retention has deleted is given up (sweep.go).
 //
 // One mutex, State.mu, guards the table and all of the master's memory. The store's dispatcher
 // takes it too, so it is never held over a read, an append or a completion.
@@ -39,7 +40,7 @@ import (
 const (
 	// tickInterval is the precision of deadlines.
 	tickInterval = 25 * time.Millisecond
-	// clockIntervalMs is how often the lease time is logged while there are leases.
+	// clockIntervalMs is how often the lease time is logged while a lease runs.
 	clockIntervalMs = 1000
 	// pollWorkers is the number of goroutines that resume waiting requests.
 	pollWorkers = 4
@@ -71,7 +72,12 @@ type Service struct {
 var _ brokerapi.Popper = (*Service)(nil)
 
 // New returns a service that the caller must register with the journal.
-func New(d Deps) *Service { return &Service{Deps: d} }
+func New(d Deps) *Service {
+	d.State.mu.Lock()
+	defer d.State.mu.Unlock()
+	d.State.clock = d.Clock
+	return &Service{Deps: d}
+}
 
 // master is the service's memory for one term.
 type master struct {
@@ -85,14 +91,17 @@ type master struct {
 	active       signal      // ends the pause of an idle ticker
 	expired      signal      // starts the reviver
 
-	mu          *sync.Mutex // State.mu, which guards the remaining fields
-	table       *lease.Table
-	planner     *lease.Planner
-	polls       pollTable
-	open        *batch // nil if empty
-	flushing    bool
-	clockLogged int64                  // the lease time of the last batch with operations
-	moved       map[lease.Key]struct{} // queues whose consumer offset may be out of date
+	mu       *sync.Mutex // State.mu, which guards the remaining fields
+	table    *lease.Table
+	planner  *lease.Planner
+	polls    pollTable
+	open     *batch // nil if empty
+	flushing bool
+	moved    map[lease.Key]struct{} // queues whose consumer offset may be out of date
+	// leasesRun is false only if all leases end before the logged lease time, which then need not
+	// advance. clockChecked is the lease time at which that was last checked or the time logged.
+	leasesRun    bool
+	clockChecked int64
 }
 
 // signal wakes one goroutine. Signals that are not received yet merge.
@@ -121,8 +130,8 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	defer s.State.mu.Unlock()
 	table := s.State.table
 	m := &master{
-		Service: s, term: t, started: s.Clock.Now(), startedMs: table.ResumeTime(s.Clock.NowMs()),
-		active: make(signal, 1), expired: make(signal, 1),
+		Service: s, term: t, started: s.Clock.Now(), startedMs: s.State.resumeTimeLocked(),
+		active: make(signal, 1), expired: make(signal, 1), leasesRun: true,
 		mu: &s.State.mu, table: table, planner: lease.NewPlanner(table), moved: map[lease.Key]struct{}{},
 	}
 	m.polls.init()
@@ -137,6 +146,7 @@ func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 	m := s.State.master.Load()
 	workers := lifecycle.New(ctx)
 	workers.Go("pop reviver", m.runReviver)
+	workers.Go("pop sweeper", m.runSweeper)
 	for range pollWorkers {
 		workers.Go("pop polls", m.runPolls)
 	}
@@ -200,14 +210,17 @@ func (m *master) tick() (idle bool) {
 	m.expirePollsLocked(now)
 	if accepting {
 		m.publishOffsetsLocked()
-		if m.table.Len() > 0 && now-m.clockLogged >= clockIntervalMs {
-			m.batchLocked().logClock = true
+		if m.leasesRun && now-m.clockChecked >= clockIntervalMs {
+			if m.leasesRun, m.clockChecked = m.table.Running(), now; m.leasesRun {
+				m.batchLocked().logClock = true
+			}
 		}
 		if m.table.NextDeadline() <= now && m.Store.Writeable() == nil {
 			m.expired.send()
 		}
 	}
-	idle = m.table.Len() == 0 && len(m.moved) == 0 && m.polls.count.Load() == 0
+	due := m.table.Len() > 0 && m.leasesRun || m.table.NextDeadline() != lease.Never
+	idle = !due && len(m.moved) == 0 && m.polls.count.Load() == 0
 	m.mu.Unlock()
 	m.flush()
 	return idle

@@ -16,7 +16,7 @@ type Counts struct {
 	Checkpoints int64
 	Acks        int64
 	// Retries, Failures and Dropped count expired messages that were copied to the retry topic,
-	// could not be copied, or were no longer in the log.
+	// could not be copied, or were deleted or damaged.
 	Retries, Failures, Dropped int64
 }
 
@@ -29,10 +29,14 @@ func (s *State) countsLocked(k lease.Key) *Counts {
 	return c
 }
 
-func (s *State) countLocked(op *lease.Op) {
-	if op.Kind == lease.Ack {
+// countLocked counts an operation that was applied to a queue with the given progress.
+func (s *State) countLocked(op *lease.Op, before lease.Progress) {
+	switch {
+	case op.Kind == lease.Ack && before.Ordered: // It may repeat the offsets of earlier acks.
+		s.countsLocked(op.Key).Acks += before.InFlight - s.table.Progress(op.Key).InFlight
+	case op.Kind == lease.Ack:
 		s.countsLocked(op.Key).Acks += op.Offsets.Len()
-	} else if len(op.Offsets) > 0 {
+	case len(op.Offsets) > 0 && op.Deadline > lease.AckedEarly+1:
 		s.countsLocked(op.Key).Checkpoints++
 	}
 }

@@ -63,8 +63,8 @@ func (m *master) reviveRound(expired []lease.Lease) {
 		switch bytes += size; {
 		case errors.Is(err, brokerapi.ErrNotMaster):
 			return
-		case errors.Is(err, errDeleted):
-			m.drop(l)
+		case errors.Is(err, journal.ErrLost):
+			m.drop(l, err)
 		case err != nil:
 			failures, lastErr = failures+1, err
 			m.mu.Lock()
@@ -82,8 +82,12 @@ func (m *master) reviveRound(expired []lease.Lease) {
 
 // revive appends the retry copy of an expired message and returns its size.
 func (m *master) revive(l lease.Lease) (size int, err error) {
+	if l.Deadline == lease.AckedEarly { // Its group no longer pops in order.
+		m.settle(l)
+		return 0, nil
+	}
 	var v message.View
-	if err := readLeased(m.Store, l, &v); err != nil {
+	if err := m.readLeased(l, &v); err != nil {
 		return 0, err
 	}
 	d := m.Journal.Redraft(&v)
@@ -109,9 +113,7 @@ func (m *master) revive(l lease.Lease) (size int, err error) {
 		return 0, err
 	}
 	if d.PreparedOffset != copyMark {
-		m.mu.Lock()
-		m.proposeAckLocked(l)
-		m.mu.Unlock()
+		m.settle(l)
 	}
 	m.Stats.Delivered(d.Topic, stats.Normal, d.Size())
 	return d.Size(), nil
@@ -141,16 +143,23 @@ func (m *master) retryQueue(k lease.Key) (topic string, id int32, err error) {
 	return topic, id, m.Meta.EnsureQueues(topic, queues)
 }
 
-// drop ends the lease of a message that retention has deleted.
-func (m *master) drop(l lease.Lease) {
+// settle ends a lease without an ack from its consumer.
+func (m *master) settle(l lease.Lease) {
 	m.mu.Lock()
-	m.proposeAckLocked(l)
+	defer m.mu.Unlock()
+	m.mergeLocked(l.OpFor(lease.Ack, 0))
+}
+
+// drop ends the lease of a message that is lost.
+func (m *master) drop(l lease.Lease, cause error) {
+	m.settle(l)
+	m.mu.Lock()
 	counts := m.State.countsLocked(l.Key)
 	counts.Dropped++
 	n := counts.Dropped
 	m.mu.Unlock()
 	if n&(n-1) == 0 { // The first, and then whenever the number has doubled.
-		m.Log.Warn("popped messages were deleted from the log before they were acknowledged",
-			zap.String("group", l.Group), zap.String("topic", l.Topic), zap.Int64("messages", n))
+		m.Log.Warn("popped messages were deleted from the log or damaged before they were acknowledged",
+			zap.String("group", l.Group), zap.String("topic", l.Topic), zap.Int64("messages", n), zap.Error(cause))
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/receipt"
 	"github.com/castor-mq/castor/message"
@@ -21,6 +23,13 @@ type State struct {
 	counts map[groupTopic]*Counts // of this process, while it was master
 	op     lease.Op               // scratch
 	data   []byte                 // scratch
+	// clock is nil during the replay at the start. Afterwards, clockApplied is when the last Clock
+	// operation arrived, or zero if none has.
+	clock        clock.Clock
+	clockApplied time.Time
+
+	// shrunk means that the table is smaller than its checkpoint. Only the store's calls use it.
+	shrunk bool
 }
 
 // NewState returns an empty state.
@@ -40,16 +49,33 @@ func (s *State) Encode(dst []byte) []byte {
 func (s *State) Decode(data []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.table.Decode(data)
+	if err := s.table.Decode(data); err != nil {
+		return err
+	}
+	s.shrunk, s.clockApplied = len(s.table.Encode(nil)) < len(data), time.Time{}
+	return nil
+}
+
+// resumeTimeLocked returns the lease time at which a new master continues. A broker that saw the
+// last Clock operation arrive measures the outage itself, so that no other clock enters into it.
+func (s *State) resumeTimeLocked() int64 {
+	if s.clockApplied.IsZero() {
+		return s.table.ResumeTime(s.clock.NowMs())
+	}
+	return s.table.ResumeAfter(s.clock.Now().Sub(s.clockApplied).Milliseconds())
 }
 
 // Apply implements projection.State. On the master it also wakes waiting requests.
 func (s *State) Apply(at int64, v *message.View) (changed bool, err error) {
-	if string(v.Topic()) == state.Topic {
-		return s.applyChanges(at, v.Body())
+	if s.shrunk {
+		changed, s.shrunk = true, false
 	}
-	if v.PreparedOffset() == copyMark {
-		changed = s.applyCopy(v)
+	if string(v.Topic()) == state.Topic {
+		applied, err := s.applyChanges(at, v.Body())
+		return changed || applied, err
+	}
+	if v.PreparedOffset() == copyMark && s.applyCopy(v) {
+		changed = true
 	}
 	if m := s.master.Load(); m != nil && m.polls.count.Load() > 0 {
 		m.arrived(v)
@@ -97,18 +123,22 @@ func (s *State) applyOpLocked(m *master, k lease.Key, data string) error {
 	if err := op.Decode(k, s.data); err != nil {
 		return err
 	}
+	if op.Kind == lease.Clock && s.clock != nil {
+		s.clockApplied = s.clock.Now()
+	}
 	if m == nil || op.Kind == lease.Clock {
 		s.table.Apply(op)
 		return nil
 	}
-	wasOrdered := s.table.Progress(k).Ordered
+	before := s.table.Progress(k)
 	granted := s.table.Apply(op)
 	m.planner.Resolve(op.ID, granted)
 	if granted {
-		s.countLocked(op)
+		s.countLocked(op, before)
 	}
 	m.movedLocked(k)
-	if wasOrdered || op.Kind == lease.TakeOrdered || !granted || m.Config().EnablePopMessageThreshold {
+	m.leasesRun = true
+	if before.Ordered || op.Kind == lease.TakeOrdered || !granted || m.Config().EnablePopMessageThreshold {
 		m.offerLocked(k)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/message"
@@ -24,6 +25,11 @@ const (
 // errContended means that another pop claimed the messages during the read.
 var errContended = errors.New("the queue's cursor has moved")
 
+// unreadableError means that the next message of an ordered queue cannot be read for now.
+type unreadableError struct{ error }
+
+func (e unreadableError) Unwrap() error { return e.error }
+
 // collect reads the sources in turn. After an error, the messages picked so far are still valid.
 func (r *request) collect() (unavailable error) {
 	r.narrowToAttempt()
@@ -31,8 +37,8 @@ func (r *request) collect() (unavailable error) {
 		src, before, bytes := &r.sources[i], len(r.picks), len(r.records)
 		for err := r.collectFrom(src); err != nil; err = r.collectFrom(src) {
 			r.picks, r.records = r.picks[:before], r.records[:bytes]
-			if errors.Is(err, store.ErrColdUnavailable) { // Other queues may have local messages.
-				unavailable = err
+			if errors.Is(err, store.ErrColdUnavailable) || errors.As(err, new(unreadableError)) {
+				unavailable = err // Other queues may have messages that can be read.
 				break
 			}
 			if !errors.Is(err, errContended) {
@@ -98,7 +104,7 @@ func (r *request) collectFrom(src *source) (err error) {
 		return err
 	}
 	_, end := src.bounds()
-	if !r.full() && !pos.Repeated && op.From != end {
+	if !r.full() && !pos.Repeated && !pos.Open && op.From != end {
 		if op.To, err = r.read(src, max(op.From, r.scanned[src.key])); err != nil {
 			return err
 		}
@@ -143,6 +149,11 @@ func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
 		r.popTime = r.newPopTimeLocked()
 	}
 	op.PopTime, op.Deadline = r.popTime, op.Now+r.InvisibleMs
+	if r.Ordered {
+		for _, reopen := range m.planner.Reopen(op.Key) {
+			m.proposeLocked(reopen)
+		}
+	}
 	claim := m.planner.Claim(op)
 	for i := range picks {
 		picks[i].claim = claim
@@ -166,7 +177,7 @@ func (r *request) newPopTimeLocked() int64 {
 	return popTime
 }
 
-// reread picks the open messages of an ordered queue, and drops those that retention has deleted.
+// reread picks the open messages of an ordered queue, and drops those that are lost.
 func (r *request) reread(src *source, leases []lease.Lease) error {
 	for _, l := range leases {
 		if r.full() {
@@ -176,11 +187,11 @@ func (r *request) reread(src *source, leases []lease.Lease) error {
 			return brokerapi.ErrColdRead
 		}
 		var v message.View
-		switch err := readLeased(r.master.Store, l, &v); {
-		case errors.Is(err, errDeleted):
-			r.master.drop(l)
+		switch err := r.master.readLeased(l, &v); {
+		case errors.Is(err, journal.ErrLost):
+			r.master.drop(l, err)
 		case err != nil:
-			return err
+			return unreadableError{err}
 		default:
 			r.records = append(r.records, v.Bytes()...)
 			r.picks = append(r.picks, pick{key: src.key, offset: l.Offset, record: v.Bytes()})

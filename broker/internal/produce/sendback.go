@@ -42,7 +42,11 @@ func (s *Service) SendBack(
 		return nil
 	}
 	var v message.View
-	if err := s.readOriginal(req, call.MayBlock, &v); err != nil {
+	switch err := s.readOriginal(req, call.MayBlock, &v); {
+	case errors.Is(err, journal.ErrLost): // After a refusal, clients send the body that they received.
+		done.Done(&struct{}{}, nil)
+		return nil
+	case err != nil:
 		return err
 	}
 	dead := req.DelayLevel < 0 || v.ReconsumeTimes() >= retryLimit(group, call.Version, req.MaxReconsumeTimes)
@@ -88,8 +92,14 @@ func (s *Service) readOriginal(req *brokerapi.SendBackRequest, mayBlock bool, v 
 		// A copy would deliver a message that is undecided, rolled back, recalled or not yet due.
 		return code.New(code.SystemError,
 			"look message by offset failed, %d: the message there is held in %s", req.Offset, v.Topic())
+	case v.Verify(req.Offset) == nil:
+		return nil
+	case !mayBlock:
+		return brokerapi.ErrColdRead
 	}
-	return nil
+	// Only now is the offset known to be that of a real record, so a failure proves damage.
+	_, err := s.deps.Journal.ReadOriginal(req.Offset, nil, v)
+	return err
 }
 
 // retryTopic returns a group's retry or dead-letter topic, creating it if needed.

@@ -153,10 +153,11 @@ func (p *popReply) Done(result *brokerapi.PopResult, err error) {
 }
 
 // restoreTopic returns a retry under the name of its original topic, with its handle in POP_CK. If
-// the handle does not fit, the record stays as it is, which clients also accept.
+// the handle does not fit, the record stays as it is, which clients also accept. So does a damaged
+// record, which must not get a fresh checksum.
 func restoreTopic(m *brokerapi.PoppedMessage, topicLen int) []byte {
 	var v message.View
-	if v.Parse(m.Record) != nil || len(v.Topic()) < topicLen {
+	if v.Parse(m.Record) != nil || len(v.Topic()) < topicLen || v.Verify(v.PhyOffset()) != nil {
 		return m.Record
 	}
 	props := v.Properties().Without(nil, func(name []byte) bool {

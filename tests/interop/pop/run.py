@@ -41,12 +41,12 @@ def expect(what: str, got: object, want: object) -> None:
         raise RuntimeError(f"{what}: got {got!r}, want {want!r}")
 
 
-def receive(app: App, kind: str, want: str) -> None:
+def receive(app: App, kind: str, want: str, batch: int = 0) -> None:
     """Pops until as many messages as wanted have arrived."""
     got: list[str] = []
 
     def complete() -> bool:
-        got.extend(app("pop", kind, len(want.split()) - len(got) or 32).split())
+        got.extend(app("pop", kind, batch or len(want.split()) - len(got) or 32).split())
         return len(got) >= len(want.split())
     wait(f"{want} from {app.name}{kind}", complete, 60)
     expect(app.name + kind, " ".join(got), want)
@@ -77,7 +77,7 @@ def start(stack: contextlib.ExitStack, names: list[str], namesrv: int, broker: i
 
 
 def begin(app: App) -> None:
-    """Leaves c, d and e in flight, and the ordered queue blocked by y."""
+    """Leaves c, d and e in flight, and the ordered queue blocked by x, behind which y is acknowledged."""
     receive(app, "Plain", "")
     app("send", "Plain", "a b c d e f")
     receive(app, "Plain", "a#0 b#0 c#0 d#0 e#0")
@@ -85,9 +85,10 @@ def begin(app: App) -> None:
     app("change", "Plain", "d", 900_000)
     app("send", "FIFO", "x y z")
     receive(app, "FIFO", "x#0 y#0")
-    app("ack", "FIFO", "x")
-    app("change", "FIFO", "y", 1)
-    receive(app, "FIFO", "y#1")
+    app("ack", "FIFO", "y")
+    app("change", "FIFO", "x", 1)
+    receive(app, "FIFO", "x#1 y#1")
+    app("ack", "FIFO", "y")
 
 
 def finish(app: App) -> None:
@@ -98,9 +99,11 @@ def finish(app: App) -> None:
     app("ack", "Plain", "e")
     receive(app, "Plain", "")
     receive(app, "FIFO", "")
-    app("change", "FIFO", "y", 1)
-    receive(app, "FIFO", "y#2 z#0")
-    app("ack", "FIFO", "y z")
+    app("change", "FIFO", "x", 1)
+    receive(app, "FIFO", "x#2 y#2", 3 if IMPL == "castor" else 2)  # Apache would fill the batch up with z.
+    app("ack", "FIFO", "y x")
+    receive(app, "FIFO", "z#0")
+    app("ack", "FIFO", "z")
 
 
 def await_pushed(app: App, want: str) -> None:
@@ -180,7 +183,7 @@ def java_castor_java(stack: contextlib.ExitStack) -> None:
     app, = start(stack, ["Remoting"], store.ports["namesrv"], store.ports["broker"], cluster.CLUSTER_NAME)
     begin(app)
     store.pass_to("castor")
-    await_in_flight(store.ports["broker"], 4)
+    await_in_flight(store.ports["broker"], 5)
     finish(app)
     await_in_flight(store.ports["broker"], 0)
 
@@ -195,7 +198,7 @@ def java_castor_java(stack: contextlib.ExitStack) -> None:
     wait("the new and the expired message from the Java broker", both_arrived)
     expect("deliveries by the Java broker", sorted(got), ["e#1", "f#0"])
     receive(app, "FIFO", "")
-    app("ack", "FIFO", "y")
+    app("ack", "FIFO", "x")
     receive(app, "FIFO", "z#0")
     app("ack", "Plain", "e f")
     store.pass_to("castor")

@@ -71,7 +71,9 @@ func (t *Table) release(q *queue, w Word) {
 		return
 	}
 	heap.Remove(&t.expiry, b.heapIndex)
-	delete(q.blocks, w.Index)
+	if delete(q.blocks, w.Index); len(q.blocks) == 0 {
+		q.blocks = nil // A map never shrinks.
+	}
 }
 
 // releaseFrom ends all ordered leases, and the unordered ones at or above an offset.
@@ -189,6 +191,8 @@ func (h *blockHeap) Push(x any) {
 func (h *blockHeap) Pop() any {
 	last := len(*h) - 1
 	b := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
+	if (*h)[last], *h = nil, (*h)[:last]; last == 0 {
+		*h = nil
+	}
 	return b
 }

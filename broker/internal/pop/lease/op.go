@@ -118,9 +118,11 @@ type Bitmap []Word
 // With returns b with an offset added. Like append, it may modify b.
 func (b Bitmap) With(offset int64) Bitmap {
 	w := wordOf(offset)
-	if last := len(b) - 1; last >= 0 && b[last].Index == w.Index {
-		b[last].Bits |= w.Bits
-		return b
+	for i := len(b) - 1; i >= 0; i-- {
+		if b[i].Index == w.Index {
+			b[i].Bits |= w.Bits
+			return b
+		}
 	}
 	return append(b, w)
 }

@@ -5,7 +5,13 @@ import (
 	"strings"
 )
 
-// heldMessage is an ordered lease. It stays after its deadline, until it is acknowledged.
+// AckedEarly is the deadline of an ordered lease that was acknowledged before those ahead of it.
+// Such a lease stays, because a redelivery of its batch repeats it. To a Table it is an ordinary
+// deadline that has passed, so replicas of all releases derive the same state.
+const AckedEarly = -1
+
+// heldMessage is an ordered lease. It stays after its deadline, until it and all before it are
+// acknowledged.
 type heldMessage struct {
 	offset, deadline      int64
 	firstPopTime, popTime int64
@@ -15,6 +21,14 @@ type heldMessage struct {
 	// acked means that an earlier delivery was acknowledged. The message is not delivered again,
 	// but it blocks the queue while the present consumer may still be processing it.
 	acked bool
+	// ackSeen means that the Planner has received the ack of the present delivery. It is the only
+	// field that is not derived from the log, so no operation and no snapshot may depend on it.
+	ackSeen bool
+}
+
+// processed reports whether the message is acknowledged, and was not left out of a redelivery since.
+func (h *heldMessage) processed() bool {
+	return h.acked || h.current && (h.ackSeen || h.deadline == AckedEarly)
 }
 
 func (h *heldMessage) lease(q *queue) Lease {
@@ -76,6 +90,7 @@ func (t *Table) hold(q *queue, op *Op) {
 				h.redeliveries++
 			}
 			h.popTime, h.deadline, h.suspended, h.current = op.PopTime, op.Deadline, false, true
+			h.ackSeen = false
 		case h == nil && offset >= op.From:
 			t.addHeld(q, op, offset)
 		}
@@ -121,5 +136,7 @@ func (t *Table) unorder(q *queue) {
 
 func (t *Table) setHeld(q *queue, held []heldMessage) {
 	t.open += int64(len(held) - len(q.held))
-	q.held = held
+	if q.held = held; len(held) == 0 {
+		q.held = nil
+	}
 }

@@ -1,5 +1,11 @@
 package lease
 
+import (
+	"slices"
+
+	"github.com/castor-mq/castor/internal/bugs"
+)
+
 // Planner is the master's view of a Table: it adds the takes that are proposed but not applied, so
 // that pops of one queue need not wait for each other's confirmation. It lasts for one term.
 type Planner struct {
@@ -34,7 +40,8 @@ type Position struct {
 	InFlight int64
 	// Held means that the queue has ordered leases, so a take is due even without new messages.
 	Held bool
-	// Open means that one of those messages is still to be delivered again.
+	// Open means that one of those messages is still to be delivered again. Until then, an ordered
+	// pop takes no new message.
 	Open bool
 	// Repeated means that the pop repeats the attempt that holds or has claimed the queue.
 	Repeated bool
@@ -44,6 +51,11 @@ type Position struct {
 
 // NewPlanner returns a planner without claims.
 func NewPlanner(t *Table) *Planner {
+	for _, q := range t.queues {
+		for i := range q.held {
+			q.held[i].ackSeen = false
+		}
+	}
 	return &Planner{table: t, chains: map[Key]*chain{}, claims: map[int64]*Claim{}}
 }
 
@@ -53,7 +65,7 @@ func (p *Planner) Position(k Key, ordered bool, attempt string) Position {
 	if q := p.table.queues[k]; q != nil {
 		pos.Next, pos.InFlight, pos.Held = q.cursor, q.leased, len(q.held) > 0
 		if ordered {
-			pos.Open = q.committed() != q.cursor
+			pos.Open = q.committed() != q.cursor && !bugs.PopRefillRedelivery
 			pos.Repeated, pos.BlockedUntil = q.repeats(attempt), q.blockedUntil(attempt)
 		}
 	}
@@ -67,7 +79,7 @@ func (p *Planner) Position(k Key, ordered bool, attempt string) Position {
 	return pos
 }
 
-// Redeliveries returns the messages that an ordered pop must take before any new one.
+// Redeliveries returns the rest of an ordered batch, from its first unacknowledged message on.
 func (p *Planner) Redeliveries(k Key) (leases []Lease) {
 	if q := p.table.queues[k]; q != nil {
 		for _, h := range q.held {
@@ -77,6 +89,58 @@ func (p *Planner) Redeliveries(k Key) (leases []Lease) {
 		}
 	}
 	return leases
+}
+
+// Acknowledge returns the operation for the ack of a delivery, unless the ack has no effect.
+//
+// Ordered leases end only from the front, so that a redelivery has no gaps. An ack out of sequence
+// is noted in its lease, and the ack that closes the gap ends them together. An ack that a
+// redelivery has overtaken counts only for the first open message.
+func (p *Planner) Acknowledge(l Lease) (_ Op, ok bool) {
+	op, q := l.OpFor(Ack, 0), p.table.queues[l.Key]
+	if q == nil || bugs.PopSettleEarlyAck {
+		return op, true
+	}
+	h := q.findHeld(l.Offset)
+	switch {
+	case h == nil:
+		return op, true
+	case h.popTime != l.PopTime || !h.current || p.chains[l.Key] != nil:
+		return op, l.Offset <= q.committed()
+	}
+	h.ackSeen = true
+	open := slices.IndexFunc(q.held, func(h heldMessage) bool { return !h.processed() })
+	if open < 0 {
+		open = len(q.held)
+	} else if q.held[open].offset < l.Offset {
+		return l.OpFor(Extend, AckedEarly), true
+	}
+	op.Offsets = op.Offsets[:0]
+	for _, h := range q.held[:open] {
+		if !h.acked || h.offset == l.Offset {
+			op.Offsets = op.Offsets.With(h.offset)
+		}
+	}
+	return op, true
+}
+
+// Extendable reports whether a delivery has a lease for which no ack has arrived.
+func (p *Planner) Extendable(l Lease) bool {
+	found, ok := p.table.Find(l.Key, l.Offset, l.PopTime)
+	return ok && !(found.Ordered && p.table.queues[l.Key].findHeld(l.Offset).processed())
+}
+
+// Reopen returns the operations that must precede an ordered take. They withdraw the acks out of
+// sequence, which a redelivery makes void even if it has no room for their messages.
+func (p *Planner) Reopen(k Key) (ops []Op) {
+	q := p.table.queues[k]
+	for i := 0; q != nil && i < len(q.held); i++ {
+		if h := &q.held[i]; h.processed() && !h.acked {
+			h.ackSeen = false
+			ops = append(ops, h.lease(q).OpFor(Postpone, AckedEarly+1))
+		}
+	}
+	return ops
 }
 
 // Claim registers a take and sets its ID and Chained. It keeps the strings of op. The caller must

@@ -49,12 +49,87 @@ func (t *Table) Copy(expired Lease, to Key, toOffset int64) bool {
 	t.release(q, wordOf(l.Offset))
 	t.ensure(to)
 	source, _ := receipt.SplitTopic(to.Group, to.Topic)
-	q.copies = append(q.copies, copyLink{l.Offset, l.PopTime, toOffset, to.QueueID, source})
+	if q.copies = append(q.copies, copyLink{l.Offset, l.PopTime, toOffset, to.QueueID, source}); len(q.copies) == 1 {
+		t.link(q)
+	}
 	if len(q.copies) > t.copyLimit {
-		q.forgottenOffset = max(q.forgottenOffset, q.copies[0].offset)
-		q.forgottenPop = max(q.forgottenPop, q.copies[0].popTime)
+		q.forget(q.copies[0])
 		q.copies = q.copies[1:]
 	}
+	if t.pruneLinks(q.key); len(q.copies) > 0 && t.dropSettled(q) {
+		t.pruneFamily(q.key.family())
+	}
+	return true
+}
+
+func (q *queue) forget(link copyLink) {
+	q.forgottenOffset, q.forgottenPop = max(q.forgottenOffset, link.offset), max(q.forgottenPop, link.popTime)
+}
+
+// family identifies the queues of one group in a topic and in its retry topics. No link leaves it.
+type family struct{ group, topic string }
+
+func (k Key) family() family {
+	_, topic := receipt.SplitTopic(k.Group, k.Topic)
+	return family{k.Group, topic}
+}
+
+// link adds a queue to t.linked.
+func (t *Table) link(q *queue) {
+	if t.linked == nil {
+		t.linked = map[family][]*queue{}
+	}
+	f := q.key.family()
+	i, _ := slices.BinarySearchFunc(t.linked[f], q, func(a, b *queue) int { return a.key.Compare(b.key) })
+	t.linked[f] = slices.Insert(t.linked[f], i, q)
+}
+
+// relink rebuilds t.linked and drops the settled links of all queues.
+func (t *Table) relink() {
+	t.linked = nil
+	for _, q := range t.queues {
+		if len(q.copies) > 0 {
+			t.link(q)
+		} else {
+			q.copies = nil
+		}
+	}
+	for f := range t.linked {
+		t.pruneFamily(f)
+	}
+}
+
+// pruneLinks drops the links that a change of a queue has settled. They all lead into retry queues.
+func (t *Table) pruneLinks(k Key) {
+	if len(t.linked) == 0 {
+		return
+	}
+	if source, topic := receipt.SplitTopic(k.Group, k.Topic); source != receipt.Original {
+		t.pruneFamily(family{k.Group, topic})
+	}
+}
+
+func (t *Table) pruneFamily(f family) {
+	if queues := slices.DeleteFunc(t.linked[f], t.dropSettled); len(queues) == 0 {
+		delete(t.linked, f)
+	} else if len(queues) < len(t.linked[f]) {
+		t.linked[queues[0].key.family()] = queues // f may borrow its strings.
+	}
+}
+
+// dropSettled drops the first links of a queue while they lead to no open copy, and reports whether
+// none is left. Links behind an open one stay. A link to an open copy is thus forgotten exactly when
+// MaxCopies others follow it, as on replicas of the release that keeps settled links.
+func (t *Table) dropSettled(q *queue) (empty bool) {
+	for ; len(q.copies) > 0; q.copies = q.copies[1:] {
+		switch status, _, _ := t.follow(q, q.copies[0]); status {
+		case Copied:
+			return false
+		case Forgotten:
+			q.forget(q.copies[0])
+		}
+	}
+	q.copies = nil
 	return true
 }
 
@@ -71,7 +146,9 @@ func (t *Table) ack(k Key, offset, popTime int64) {
 		t.ackHeld(q, offset, popTime)
 	default:
 		t.release(q, wordOf(offset))
-		q.cancel(offset)
+		if q.cancel(offset); status == Copied {
+			t.pruneLinks(q.key)
+		}
 	}
 }
 

@@ -24,6 +24,9 @@ type simMessage struct {
 	ackSent, ackAnswered bool
 	hiddenUntil          int64 // as promised to the consumer
 	attempt              string
+	delivered            bool
+	// ackedAt is the wall time of the last ack, or 0 if it or an earlier message was popped since.
+	ackedAt int64
 }
 
 type simDelivery struct {
@@ -96,6 +99,10 @@ func (s *simulation) propose(op Op, answer func(granted bool)) {
 		s.unappended = append(s.unappended, func() { s.planner.Resolve(op.ID, false) })
 		return
 	}
+	s.append(op, answer)
+}
+
+func (s *simulation) append(op Op, answer func(granted bool)) {
 	data := op.Append(nil)
 	s.unconfirmed = append(s.unconfirmed, simRecord{answer: answer, apply: func(t *Table, _ int64) bool {
 		var decoded Op
@@ -121,7 +128,7 @@ func (s *simulation) pop(k Key, attempt string) {
 			}
 		}
 	}
-	for op.To = op.From; !pos.Repeated && op.Offsets.Len() < limit && op.To < int64(len(read)); op.To++ {
+	for op.To = op.From; !pos.Repeated && !pos.Open && op.Offsets.Len() < limit && op.To < int64(len(read)); op.To++ {
 		op.Offsets = op.Offsets.With(op.To)
 	}
 	s.unappended = append(s.unappended, func() {
@@ -130,6 +137,9 @@ func (s *simulation) pop(k Key, attempt string) {
 		}
 		s.wall++
 		op.Now, op.PopTime, op.Deadline = s.now, s.wall, s.now+1+s.rng.Int64N(10)
+		for _, reopen := range s.planner.Reopen(k) {
+			s.append(reopen, nil) // If this fails, so does the take, which is in the same batch.
+		}
 		claim := s.planner.Claim(&op)
 		s.propose(op, func(granted bool) {
 			if s.planner.Resolve(op.ID, granted); claim.Granted {
@@ -141,17 +151,25 @@ func (s *simulation) pop(k Key, attempt string) {
 
 // deliver checks the safety promises.
 func (s *simulation) deliver(op Op, read []*simMessage) {
-	batch := map[*simMessage]bool{}
+	batch, repeating := map[*simMessage]bool{}, false
 	for offset := range op.Offsets.All() {
 		l, ok := s.master.Find(op.Key, offset, op.PopTime)
 		if !ok {
 			continue
 		}
 		m := read[offset]
-		s.check(!m.ackAnswered, "an acknowledged message came back")
+		s.check(!m.ackAnswered || l.Ordered, "an acknowledged message came back")
+		s.check(!l.Ordered || m.delivered || !repeating, "a redelivery has a new message")
+		s.check(!l.Ordered || len(batch) == 0 || batch[read[offset-1]], "an ordered delivery has a gap")
+		repeating, m.delivered = repeating || m.delivered, true
 		s.check(m.hiddenUntil <= s.now || l.Ordered && m.attempt == op.Attempt, "an invisible message was delivered")
 		for _, earlier := range read[:offset] {
-			s.check(!l.Ordered || earlier.ackSent || batch[earlier], "a message overtook an open one")
+			s.check(!l.Ordered || earlier.ackedAt > 0 || batch[earlier], "a message overtook an open one")
+		}
+		for _, later := range read[offset:] {
+			if later.ackedAt < op.PopTime {
+				later.ackedAt = 0
+			}
 		}
 		batch[m], m.hiddenUntil, m.attempt = true, op.Deadline, op.Attempt
 		s.deliveries = append(s.deliveries, simDelivery{l, m})
@@ -169,8 +187,15 @@ func (s *simulation) anyDelivery() simDelivery {
 func (s *simulation) ack() { s.ackDelivery(s.anyDelivery()) }
 
 func (s *simulation) ackDelivery(d simDelivery) {
-	d.message.ackSent = true
-	s.propose(d.OpFor(Ack, 0), func(bool) {
+	d.message.ackSent, d.message.ackedAt = true, s.wall
+	op, ok := s.planner.Acknowledge(d.Lease)
+	if !ok {
+		return
+	}
+	s.propose(op, func(bool) {
+		if l, ok := s.master.Find(d.Key, d.Offset, d.PopTime); ok && l.Deadline == AckedEarly {
+			d.message.hiddenUntil = 0
+		}
 		if s.master.Status(d.Key, d.Offset, d.PopTime) != Forgotten {
 			d.message.ackAnswered = true
 		}
@@ -185,6 +210,9 @@ func (s *simulation) forge() {
 
 func (s *simulation) extend() {
 	d, deadline := s.anyDelivery(), s.now+s.rng.Int64N(20)
+	if d.Ordered && !s.planner.Extendable(d.Lease) {
+		return
+	}
 	s.propose(d.OpFor(Extend, deadline), func(bool) {
 		if _, ok := s.master.Find(d.Key, d.Offset, d.PopTime); ok {
 			d.message.hiddenUntil = deadline
@@ -289,6 +317,7 @@ func (s *simulation) drain() {
 		s.check(m.ackSent, "an unacknowledged message never came back")
 	}
 	s.check(s.master.Len() == 0 && len(s.master.expiry) == 0 && s.planner.Pending() == 0, "state is left over")
+	s.check(len(s.master.linked) == 0, "links are left over")
 	s.installSnapshot()
 }
 

@@ -36,6 +36,7 @@ func (t *Table) Decode(data []byte) error {
 			return err
 		}
 	}
+	next.relink()
 	*t = next
 	return nil
 }

@@ -12,7 +12,9 @@
 //   - One operation moves the cursor and creates the leases, so no message is passed without one.
 //   - The record that copies an expired message to the retry topic also ends its lease.
 //   - An acknowledgement ends the lease or cancels the retry copy, whichever exists (retry.go).
-//   - An ordered queue hands out nothing new while an earlier message is open (order.go).
+//   - An ordered queue hands out nothing new while an earlier message is open, and its leases end
+//     only from the front (order.go, Planner.Acknowledge).
+//   - The first link of a queue leads to a retry copy that is still open (retry.go).
 //
 // Deadlines are in lease time: milliseconds that follow the master's monotonic clock and pause
 // during a short outage. Pop times are wall-clock times and serve only to identify deliveries.
@@ -71,6 +73,8 @@ type Table struct {
 	queues map[Key]*queue
 	expiry blockHeap
 	open   int64 // leases of both kinds
+	// linked holds the queues that have links to retry copies, in the order of their keys.
+	linked map[family][]*queue
 
 	fence     int64 // the log offset of the last deletion or reset
 	exported  int64 // the log offset of the last export
@@ -100,6 +104,7 @@ func NewTable() *Table { return &Table{queues: map[Key]*queue{}, copyLimit: MaxC
 
 // Apply applies a confirmed operation. It returns false for a take that is void.
 func (t *Table) Apply(op *Op) bool {
+	defer t.pruneLinks(op.Key)
 	switch op.Kind {
 	case Clock:
 		t.now, t.wall = op.Now, op.Wall
@@ -153,6 +158,9 @@ func (t *Table) take(op *Op) bool {
 	for q.cursor = op.To; len(q.cancelled) > 0 && q.cancelled[0] < q.cursor; q.cancelled = q.cancelled[1:] {
 		t.release(q, wordOf(q.cancelled[0]))
 	}
+	if len(q.cancelled) == 0 {
+		q.cancelled = nil
+	}
 	return true
 }
 
@@ -182,6 +190,7 @@ func (t *Table) Seek(k Key, offset int64) bool {
 	}
 	q.cursor = offset
 	t.releaseFrom(q, offset)
+	t.pruneLinks(k)
 	return true
 }
 
@@ -191,15 +200,16 @@ func (t *Table) Reset(at int64, k Key, offset int64) {
 	if q := t.queues[k]; q != nil {
 		q.cursor = offset
 		t.releaseFrom(q, 0)
+		t.pruneLinks(k)
 	}
 }
 
 // DeleteTopic applies the deletion of a topic at a log offset.
 func (t *Table) DeleteTopic(at int64, topic string) {
-	t.deleteQueues(at, func(k Key) bool { return k.Topic == topic })
 	for _, q := range t.queues {
 		q.unlinkTopic(topic)
 	}
+	t.deleteQueues(at, func(k Key) bool { return k.Topic == topic })
 }
 
 // DeleteGroup applies the deletion of a group at a log offset.
@@ -215,6 +225,7 @@ func (t *Table) deleteQueues(at int64, match func(Key) bool) {
 			delete(t.queues, k)
 		}
 	}
+	t.relink()
 }
 
 func (t *Table) ensure(k Key) *queue {
@@ -233,7 +244,28 @@ func (t *Table) ResumeTime(wallMs int64) int64 {
 	if t.wall == 0 {
 		return wallMs
 	}
-	return t.now + max(0, wallMs-t.wall-maxOutageMs)
+	return t.ResumeAfter(wallMs - t.wall)
+}
+
+// ResumeAfter is ResumeTime for a master that knows how long ago the last Clock operation was.
+func (t *Table) ResumeAfter(outageMs int64) int64 { return t.now + max(0, outageMs-maxOutageMs) }
+
+// Running reports whether any lease ends after the last Clock operation.
+func (t *Table) Running() bool {
+	if t.open == 0 {
+		return false
+	}
+	for _, q := range t.queues {
+		if q.blockedUntil("") > t.now {
+			return true
+		}
+		for _, b := range q.blocks {
+			if slices.ContainsFunc(b.grants, func(g grant) bool { return g.deadline > t.now }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // WallTime converts a deadline to the wall clock of the last master.
@@ -247,6 +279,18 @@ func (t *Table) Len() int64 { return t.open }
 
 // Keys returns the keys of all queues in order.
 func (t *Table) Keys() []Key { return slices.SortedFunc(maps.Keys(t.queues), Key.Compare) }
+
+// Lingering returns the queues whose state can outlast their messages, in order: those with ordered
+// leases, and retry queues with links to them or with cancelled copies.
+func (t *Table) Lingering() (keys []Key) {
+	for k, q := range t.queues {
+		if f := k.family(); len(q.held)+len(q.cancelled) > 0 || f.topic != k.Topic && t.linked[f] != nil {
+			keys = append(keys, k)
+		}
+	}
+	slices.SortFunc(keys, Key.Compare)
+	return keys
+}
 
 // Progress summarizes a queue.
 type Progress struct {

@@ -3,7 +3,6 @@ package lease
 import (
 	"bytes"
 	"fmt"
-	"runtime"
 	"testing"
 )
 
@@ -59,12 +58,7 @@ func FuzzDecode(f *testing.F) {
 
 // BenchmarkMillionInFlight measures a snapshot, during which the store dispatches nothing.
 func BenchmarkMillionInFlight(b *testing.B) {
-	heapMiB := func() float64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return float64(m.HeapAlloc) / (1 << 20)
-	}
+	heapMiB := func() float64 { return float64(heapBytes()) / (1 << 20) }
 	for _, perPop := range []int64{32, 1} {
 		b.Run(fmt.Sprint(perPop, "-per-pop"), func(b *testing.B) {
 			before := heapMiB()

@@ -1,0 +1,63 @@
+package pop
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/pop/lease"
+)
+
+// sweepInterval is how often the master looks for the state of deleted messages.
+const sweepInterval = 5 * time.Minute
+
+// runSweeper does for groups that no longer pop what their next pop would do about deleted messages.
+func (m *master) runSweeper(ctx context.Context) error {
+	ticker := m.Clock.NewTicker(sweepInterval)
+	defer ticker.Stop()
+	for {
+		m.mu.Lock()
+		keys := m.table.Lingering()
+		m.mu.Unlock()
+		for _, k := range keys {
+			if m.Journal.Accepting() == m.term {
+				m.sweep(k)
+			}
+		}
+		m.flush()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+	}
+}
+
+// sweep ends the ordered leases of deleted messages. In a retry queue it moves the cursor past the
+// deleted copies, which drops the links to them and their cancellations.
+func (m *master) sweep(k lease.Key) {
+	basis := m.Store.Dispatched()
+	low, err := m.Store.MinOffset(m.Store.Queues.Get(k.Topic, k.QueueID))
+	if err != nil || low == 0 {
+		return
+	}
+	committed, _ := m.Store.State.Offset(k.Group, k.Topic, k.QueueID)
+	m.mu.Lock()
+	now := m.now()
+	lost := slices.DeleteFunc(m.planner.Redeliveries(k), func(l lease.Lease) bool {
+		return l.Offset >= low || l.Deadline > now
+	})
+	if pos := m.planner.Position(k, false, ""); isRetry(k) && !pos.Held && pos.Next < low {
+		op := lease.Op{Kind: lease.Take, Key: k, From: pos.Next, To: low, Basis: basis}
+		if pos.Next == lease.NotStarted {
+			op.From, op.To = max(low, committed), max(low, committed)
+		}
+		m.planner.Claim(&op)
+		m.proposeLocked(op)
+	}
+	m.mu.Unlock()
+	for _, l := range lost {
+		m.drop(l, journal.ErrExpired)
+	}
+}
