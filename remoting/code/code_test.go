@@ -50,7 +50,7 @@ func byName[C ~int32](names map[C]string) map[string]int32 {
 func TestCodesAreUpstreams(t *testing.T) {
 	u := readUpstream(t)
 	for _, own := range []Request{
-		GetRecentElections, ListPendingTimers, ListOpenTransactions, ExplainACL,
+		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
 		HandOver, FetchActingProgress, FetchLogTail, BeginBackup, ReadBackup, EndBackup} {
 		u.RequestCode[own.String()] = int32(own)
 	}

@@ -197,6 +197,9 @@ const (
 	ListOpenTransactions Request = 1963
 )
 
+// CountUnackedPops is Castor's own request for `castor mirror`.
+const CountUnackedPops Request = 1969
+
 // requestNames holds the names Java gives them; logs and metrics show these.
 var requestNames = map[Request]string{
 	SendMessage:                          "SEND_MESSAGE",
@@ -335,6 +338,7 @@ var requestNames = map[Request]string{
 	GetRecentElections:                   "GET_RECENT_ELECTIONS",
 	ListPendingTimers:                    "LIST_PENDING_TIMERS",
 	ListOpenTransactions:                 "LIST_OPEN_TRANSACTIONS",
+	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	BeginBackup:                          "BEGIN_BACKUP",
 	ExplainACL:                           "EXPLAIN_ACL",
 	ReadBackup:                           "READ_BACKUP",

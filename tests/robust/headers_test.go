@@ -36,6 +36,7 @@ var requestHeaders = map[code.Request]header.Appender{
 	code.QueryCorrectionOffset: &header.QueryCorrectionOffset{}, code.QueryConsumeTimeSpan: &header.QueryConsumeTimeSpanRequest{},
 	code.QueryTopicConsumeByWho: &header.QueryTopicConsumeByWhoRequest{}, code.QueryTopicsByConsumer: &header.QueryTopicsByConsumerRequest{},
 	code.QuerySubscriptionByConsumer: &header.QuerySubscriptionByConsumerRequest{}, code.GetTopicStatsInfo: &header.GetTopicStatsInfoRequest{},
+	code.CountUnackedPops: &header.GetConsumeStatsRequest{},
 	code.GetConsumeStats: &header.GetConsumeStatsRequest{}, code.GetBrokerConsumeStats: &header.GetConsumeStatsInBroker{}, code.ViewBrokerStatsData: &header.ViewBrokerStatsDataRequest{},
 	code.CloneGroupOffset: &header.CloneGroupOffsetRequest{}, code.UpdateAndCreateTopic: &header.CreateTopicRequest{}, code.UpdateAndCreateStaticTopic: &header.CreateTopicRequest{},
 	code.UpdateAndCreateTopicList: &header.CreateTopicListRequest{}, code.DeleteTopicInBroker: &header.DeleteTopicRequest{}, code.GetAllTopicConfig: &header.GetAllTopicConfigRequest{},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/internal/receipt"
 )
 
 type groupTopic struct{ group, topic string }
@@ -86,4 +87,23 @@ func (s *Service) InFlight(group, topic string, queueID int32) (count, oldest, n
 	k := lease.Key{Group: group, Topic: topic, QueueID: queueID}
 	p := s.State.table.Progress(k)
 	return p.InFlight, s.State.table.Oldest(k), p.Cursor
+}
+
+// Unacked returns the number of unacknowledged messages that a group's offsets have passed, in a
+// topic and its retry topics. The offset of an ordered queue stays before such messages.
+func (s *Service) Unacked(group, topic string) (count int64) {
+	for _, source := range []receipt.Source{receipt.Original, receipt.RetryV1, receipt.RetryV2} {
+		config := s.Meta.Topic(source.Topic(group, topic))
+		if config == nil {
+			continue
+		}
+		s.State.mu.Lock()
+		for id := range config.ReadQueueNums {
+			if p := s.State.table.Progress(lease.Key{Group: group, Topic: config.TopicName, QueueID: id}); !p.Ordered {
+				count += p.InFlight
+			}
+		}
+		s.State.mu.Unlock()
+	}
+	return count
 }

@@ -1,15 +1,19 @@
 package rpc
 
 import (
+	"github.com/castor-mq/castor/broker/internal/pop"
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/broker/internal/txn"
+	"github.com/castor-mq/castor/internal/adminext"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // PendingHandlers lists the messages that consumers cannot see yet.
 type PendingHandlers struct {
 	Timers       *timer.Service
 	Transactions *txn.Service
+	Pops         *pop.Service
 }
 
 // ListTimers serves LIST_PENDING_TIMERS.
@@ -24,4 +28,9 @@ func (x *PendingHandlers) ListTimers(r *remoting.Request) error {
 // ListTransactions serves LIST_OPEN_TRANSACTIONS.
 func (x *PendingHandlers) ListTransactions(r *remoting.Request) error {
 	return replyJSON(r, x.Transactions.List(string(r.Body)))
+}
+
+// CountPops serves COUNT_UNACKED_POPS. Its response has only a total.
+func (x *PendingHandlers) CountPops(r *remoting.Request, h *header.GetConsumeStatsRequest) error {
+	return replyJSON(r, &adminext.PendingList{Total: x.Pops.Unacked(h.ConsumerGroup, h.Topic)})
 }

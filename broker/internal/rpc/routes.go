@@ -104,6 +104,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.SetMessageRequestMode, admin, masterOnly, updateMode, h.Groups.SetRequestMode},
 		{code.GetAllMessageRequestMode, admin, local, getCluster, h.Groups.RequestModes},
 		{code.PopRollback, admin, local, updateCluster, h.Pop.Rollback},
+		{code.CountUnackedPops, admin, masterOnly, getStats, remoting.On(h.Pending.CountPops)},
 
 		// Timers.
 		{code.GetTimerCheckPoint, admin, local, getCluster, h.Timers.Checkpoint},
