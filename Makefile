@@ -49,6 +49,9 @@ lint: ## golangci-lint, ruff and mypy on new code; the exported API against the 
 interop: build ## official clients and tools against a real cluster; JOBS=2 suites at a time; PEER=1 runs the same against the Java broker
 	tests/interop/run
 
+mirror-matrix: build ## castor mirror against five releases of Apache RocketMQ, or those in RELEASES
+	tests/interop/mirror/matrix.py $(RELEASES)
+
 chaos: build checked ## the failover table with official clients (FAILOVER=--short, or rows), then fault rounds (ROUNDS=n)
 	tests/failover/run.py $(FAILOVER)
 	tests/failover/run.py kill:3 --set enableDLegerCommitLog=true
@@ -88,6 +91,6 @@ clean: ## remove what was built
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/:[^#]*## /	/'
 
-.PHONY: soak checked chaos-short failover-short rounds-short release deploy-test
+.PHONY: soak mirror-matrix checked chaos-short failover-short rounds-short release deploy-test
 .DEFAULT_GOAL := build
 .PHONY: build dev test race model sim sim-cluster sim-quorum upgrade-test bugs fuzz verify lint interop chaos bench generate clean help

@@ -126,3 +126,29 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has too many topics or groups to report on all of them."
+
+  - name: castor-mirror
+    rules:
+      - alert: CastorMirrorStalled
+        expr: rocketmq_go_mirror_stalled_queues > 0 or rocketmq_go_mirror_missing_topics > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status."
+
+      - alert: CastorMirrorLagging
+        expr: rocketmq_go_mirror_lag_seconds > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind."
+
+      # The second part is for a server that has missed the 0 with which the series begins.
+      - alert: CastorMirrorLostMessages
+        expr: >-
+          increase(rocketmq_go_mirror_expired_messages_total[1h]) > 0
+          or (rocketmq_go_mirror_expired_messages_total > 0
+          unless last_over_time(rocketmq_go_mirror_expired_messages_total[10m] offset 1h))
+        labels: {severity: critical}
+        annotations:
+          summary: "Messages of {{ $labels.topic }} expired before they were copied. Run castor mirror status."

@@ -5,14 +5,24 @@ import (
 	"math"
 )
 
-// checkpoint states that every selected source message below Next has a copy below TargetEnd. It
-// names the last message on each side, so that a queue that was cut and has grown again is noticed.
+// loss counts the messages of a source queue that have no copy and will get none.
+type loss struct {
+	Expired int64 `json:"expired,omitempty"` // Deleted at the source before they were read.
+	Skipped int64 `json:"skipped,omitempty"` // Left out with -skip.
+}
+
+func (l loss) total() int64 { return l.Expired + l.Skipped }
+
+// checkpoint states that every selected source message below Next has a copy below TargetEnd, or is
+// counted in loss. It names the last message on each side, so that a queue that was cut and has
+// grown again is noticed.
 type checkpoint struct {
 	Next      int64  `json:"next,omitempty"`
 	StoredMs  int64  `json:"stored,omitempty"` // Store time of message Next-1, or 0 if unknown.
 	CopiedEnd int64  `json:"copied,omitempty"` // The source offset after the last copied message.
 	TargetEnd int64  `json:"end,omitempty"`
 	TargetSum uint32 `json:"sum,omitempty"` // Fingerprint of message TargetEnd-1, or 0 if unknown.
+	loss
 }
 
 func (c *checkpoint) setCopied(offset, storedMs int64) {
@@ -90,6 +100,8 @@ func (p *pair) sourceIntact(ctx context.Context, c checkpoint) (bool, error) {
 func (p *pair) followCopies(ctx context.Context, sourceStart int64) error {
 	_, err := scan(ctx, p.target, p.TargetEnd, math.MaxInt64, func(r *record) (bool, error) {
 		if h, ok := r.origin.from(p.queue); ok && h.after <= max(p.Next, sourceStart) && p.Next <= h.offset {
+			missing := max(0, h.after-p.Next) // Neither side has these messages now.
+			p.loss = loss{max(p.Expired+missing, h.lost.Expired), max(p.Skipped, h.lost.Skipped)}
 			p.setCopied(h.offset, h.storedMs)
 		}
 		p.setTarget(r)
@@ -107,6 +119,7 @@ func (p *pair) rewindToTarget(ctx context.Context) error {
 	p.checkpoint = checkpoint{}
 	if r != nil {
 		h, _ := r.origin.from(p.queue)
+		p.loss = h.lost // Later losses are counted again on the way.
 		p.setCopied(h.offset, h.storedMs)
 		p.setTarget(r)
 	}

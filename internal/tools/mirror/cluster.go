@@ -140,7 +140,17 @@ func (c *cluster) topicConfig(ctx context.Context, broker, topic string) (config
 		if err == nil {
 			config = got.TopicConfig
 		}
-		return err
+		if !unsupported(err) {
+			return err
+		}
+		var all body.TopicConfigSerializeWrapper // Apache RocketMQ 4 can only list all topics.
+		if err := c.callJSON(ctx, addr, code.GetAllTopicConfig, nil, nil, &all); err != nil {
+			return err
+		}
+		if config = all.TopicConfigTable[topic]; config.TopicName == "" {
+			return &adminclient.ResponseError{Code: code.TopicNotExist, Remark: "no topic " + topic, Addr: addr}
+		}
+		return nil
 	})
 	return config, err
 }
@@ -148,7 +158,9 @@ func (c *cluster) topicConfig(ctx context.Context, broker, topic string) (config
 // extents holds the offset ranges of a topic's queues on one group, by queue id.
 type extents map[int32]body.TopicOffset
 
-func (c *cluster) extents(ctx context.Context, broker, topic string) (extents, error) {
+// extents returns at least count queues. Up to Apache RocketMQ 5.2, the statistics of a topic lack
+// the queues that are only read.
+func (c *cluster) extents(ctx context.Context, broker, topic string, count int32) (extents, error) {
 	var stats body.TopicStatsTable
 	err := c.onMaster(broker, func(addr string) error {
 		h := &header.GetTopicStatsInfoRequest{Topic: topic}
@@ -157,6 +169,9 @@ func (c *cluster) extents(ctx context.Context, broker, topic string) (extents, e
 	all := extents{}
 	for q, extent := range stats.OffsetTable {
 		all[q.QueueID] = extent
+	}
+	for id := int32(len(all)); id < count && err == nil; id++ {
+		all[id], err = c.queue(topic, broker, id).extent(ctx)
 	}
 	return all, err
 }

@@ -61,13 +61,16 @@ type batch struct {
 
 // nextBatch converts a prefix of records, whose first must be selected, into at most limit copies.
 // It also returns the last converted record, which is nil if the first is damaged or has too many
-// properties. after is the hop.after of the first copy.
-func (u *rules) nextBatch(records []record, after int64, limit int) (b batch, last *record) {
+// properties. at is the progress before the first. A batch ends before a loss.
+func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, last *record) {
 	first := &records[0]
 	b = batch{bornMs: first.bornMs, sysFlag: first.sysFlag & keptSysFlags, reconsumeTimes: first.reconsumeTimes}
-	size := 0
+	size, after := 0, at.CopiedEnd
 	for i := 0; i < len(records) && len(b.items) < limit; i++ {
 		r := &records[i]
+		if r.offset != first.offset+int64(i) || slices.Contains(u.skip, r.offset) {
+			break
+		}
 		if !u.selects(r) {
 			continue
 		}
@@ -75,7 +78,7 @@ func (u *rules) nextBatch(records []record, after int64, limit int) (b batch, la
 			r.bornMs != b.bornMs && !u.shareBornTime {
 			break
 		}
-		props := u.properties(r, b.bornMs, after)
+		props := u.properties(r, b.bornMs, hop{u.queue, r.offset, r.storedMs, after, at.loss})
 		size += len(r.body) + len(props)
 		if len(props) > message.MaxProperties || i > 0 && size > maxBatchBytes {
 			break
@@ -86,8 +89,8 @@ func (u *rules) nextBatch(records []record, after int64, limit int) (b batch, la
 	return b, last
 }
 
-func (u *rules) properties(r *record, bornMs, after int64) message.Props {
-	path := append(slices.Clip(r.origin), hop{u.queue, r.offset, r.storedMs, after}).encode(u.topic, bornMs)
+func (u *rules) properties(r *record, bornMs int64, from hop) message.Props {
+	path := append(slices.Clip(r.origin), from).encode(u.topic, bornMs)
 	props := r.props.Without(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+3), isDropped)
 	if bornMs != r.bornMs && r.props.Lookup(propBornTime) == nil {
 		props = message.AppendProp(props, propBornTime, strconv.FormatInt(r.bornMs, 10))

@@ -102,6 +102,7 @@ func (c *copier) copyRecords(ctx context.Context, records []record) error {
 		c.pendingMs = r.storedMs
 		if !c.rules.selects(r) {
 			if slices.Contains(c.rules.skip, r.offset) {
+				c.Skipped++
 				c.log.Warn("a message is left out because of -skip", zap.Int64("offset", r.offset))
 			}
 			c.counts.filtered.Add(1)
@@ -116,6 +117,7 @@ func (c *copier) copyRecords(ctx context.Context, records []record) error {
 // passExpired advances to the next offset that the source holds.
 func (c *copier) passExpired(offset int64) {
 	if offset > c.Next {
+		c.Expired += offset - c.Next
 		c.counts.expired.Add(offset - c.Next)
 		c.log.Error("messages expired at the source before they were copied",
 			zap.Int64("firstOffset", c.Next), zap.Int64("count", offset-c.Next))
@@ -129,7 +131,7 @@ func (c *copier) copyBatch(ctx context.Context, records []record) error {
 	if c.Next < c.singleUntil {
 		limit = 1
 	}
-	b, last := c.rules.nextBatch(records, c.CopiedEnd, limit)
+	b, last := c.rules.nextBatch(records, c.checkpoint, limit)
 	if records[0].damaged {
 		return c.refusal(errors.New("its body does not match its checksum"))
 	}

@@ -87,10 +87,12 @@ type site struct {
 	keys      keys
 	stop      map[string]func()
 	sent      int
+	wrap      func(adminclient.Transport) adminclient.Transport // Optional, for the mirror's connections.
+	answers   *sync.Map
 }
 
 func startSite(t testing.TB, brokerKeys keys, brokers ...string) *site {
-	s := &site{t: t, dir: t.TempDir(), keys: brokerKeys, stop: map[string]func(){}}
+	s := &site{t: t, dir: t.TempDir(), keys: brokerKeys, stop: map[string]func(){}, answers: &sync.Map{}}
 	all := keys{
 		"listenPort": "0", "bindAddress": "127.0.0.1", "kvConfigPath": filepath.Join(s.dir, "kv.json"),
 		"configStorePath": filepath.Join(s.dir, "namesrv.properties"),
@@ -115,7 +117,11 @@ func (s *site) connection() (adminclient.Config, *remoting.Client) {
 	s.t.Cleanup(client.Close)
 	user, err := auth.ParseCredentials(s.keys["initAuthenticationUser"])
 	must(s.t, err)
-	return adminclient.Config{NameServers: []string{s.addr}, Transport: client, Credentials: user}, client
+	config := adminclient.Config{NameServers: []string{s.addr}, Transport: client, Credentials: user}
+	if s.wrap != nil {
+		config.Transport = s.wrap(client)
+	}
+	return config, client
 }
 
 func (s *site) startBroker(name string) {
@@ -244,7 +250,14 @@ func environment(variables keys) func(string) (string, bool) {
 func (s *site) command(to *site, args ...string) string {
 	var out strings.Builder
 	args = append(args, "-from", s.addr, "-to", to.addr, "-topics", "T")
-	err := Main(s.t.Context(), args, environment(nil), &out, io.Discard)
+	var err error
+	if s.wrap == nil && to.wrap == nil {
+		err = Main(s.t.Context(), args, environment(nil), &out, io.Discard)
+	} else if m := s.prepare(to, args...); m.command == commandStatus {
+		err = m.printStatus(s.t.Context(), &out)
+	} else {
+		err = m.moveGroups(s.t.Context(), &out)
+	}
 	return fmt.Sprint(strings.Join(strings.Fields(out.String()), " "), " error: ", err)
 }
 

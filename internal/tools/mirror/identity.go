@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -54,7 +55,10 @@ func (c *cluster) readID(ctx context.Context) error {
 	masters := 0
 	for _, name := range c.names("") {
 		var stored identity
-		err := c.onMaster(name, func(addr string) error { return c.loadDocument(ctx, addr, identityGroup, &stored) })
+		err := c.onMaster(name, func(addr string) (err error) {
+			stored, err = c.loadIdentity(ctx, addr)
+			return err
+		})
 		if !errors.Is(err, errNoMaster) {
 			masters, failure = masters+1, cmp.Or(failure, err)
 		}
@@ -92,10 +96,8 @@ func (c *cluster) createID(ctx context.Context) error {
 	}
 	err := c.readID(ctx)
 	if err == nil && c.id == "" {
-		fresh := identity{rand.Text()[:idLength]}
-		err = c.onMaster(lock.queue.broker, func(addr string) error {
-			return c.saveDocument(ctx, addr, identityGroup, builtinTopic, fresh)
-		})
+		fresh := identity{newToken()}
+		err = c.onMaster(lock.queue.broker, func(addr string) error { return c.saveIdentity(ctx, addr, fresh) })
 		if err == nil {
 			c.id = fresh.Cluster
 		}
@@ -127,14 +129,35 @@ func (c *cluster) refresh(ctx context.Context) error {
 }
 
 func (c *cluster) stamp(ctx context.Context, addr string) error {
-	var stored identity
-	if err := c.loadDocument(ctx, addr, identityGroup, &stored); err != nil || stored.Cluster == c.id {
+	stored, err := c.loadIdentity(ctx, addr)
+	if err != nil || stored.Cluster == c.id {
 		return err
 	}
 	if stored.Cluster != "" {
 		return c.foreignID(stored)
 	}
-	return c.saveDocument(ctx, addr, identityGroup, builtinTopic, identity{c.id})
+	return c.saveIdentity(ctx, addr, identity{c.id})
+}
+
+func (c *cluster) loadIdentity(ctx context.Context, addr string) (identity, error) {
+	d, err := c.readDocument(ctx, addr, identityGroup)
+	stored := identity{d.token}
+	if err == nil {
+		err = d.decode(identityGroup, &stored)
+	}
+	return stored, err
+}
+
+// saveIdentity stores the id as a token on a broker that cannot store text.
+func (c *cluster) saveIdentity(ctx context.Context, addr string, id identity) error {
+	text, err := json.Marshal(id)
+	if err == nil {
+		err = c.createDocument(ctx, addr, identityGroup, builtinTopic, string(text))
+	}
+	if errors.Is(err, errDocumentDropped) {
+		return c.writeDocument(ctx, addr, identityGroup, builtinTopic, document{token: id.Cluster})
+	}
+	return err
 }
 
 func (c *cluster) foreignID(stored identity) error {

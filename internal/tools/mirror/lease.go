@@ -47,6 +47,7 @@ func (l queueLock) release(ctx context.Context) error { return l.request(ctx, co
 // for that time. It does so when the holder's connection is gone, instead of waiting 60 s.
 type lease struct {
 	queueLock
+	store    shardStore
 	duration time.Duration
 	renewed  atomic.Pointer[time.Time]
 }
@@ -57,7 +58,7 @@ func (l *lease) valid() bool {
 }
 
 func (l *lease) state(ctx context.Context) (statePart, error) {
-	return l.queue.on.loadPart(ctx, l.queue.broker, l.group)
+	return l.store.load(ctx, l.group)
 }
 
 // lock registers the instance's connection and requests the lock.

@@ -5,12 +5,16 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"io"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -31,6 +35,7 @@ func startProtectedSite(t *testing.T, password string, extra keys, topicActions 
 	for resource, actions := range map[string][]string{
 		"Topic:T": topicActions, "Topic:" + builtinTopic: {"Sub"}, "Cluster:DefaultCluster": {"Get"},
 		"Group:" + identityGroup: groupActions, "Group:" + groupPrefix + "*": groupActions,
+		"Topic:" + scheduleTopic: {"Get", "Sub"}, "Group:G*": {"Get"},
 	} {
 		must(t, s.admin.CreateACL(t.Context(), addr, body.AclInfo{Subject: "User:mirror", Policies: []body.PolicyInfo{{
 			Entries: []body.PolicyEntryInfo{{Resource: resource, Actions: actions, Decision: "Allow"}},
@@ -60,13 +65,32 @@ func TestEachSideHasItsOwnCredentialsAndTLS(t *testing.T) {
 		"TLS_CONFIG_FILE": writeFile(t,
 			[]byte("tls.enable=true\ntls.client.authServer=true\ntls.client.trustCertPath="+cert)),
 	}
+	var out strings.Builder // Only status writes to it.
 	run := func(ctx context.Context, args ...string) error {
 		args = append(args, "-from", a.addr, "-to", b.addr, "-topics", "T")
-		return Main(ctx, args, environment(variables), io.Discard, t.Output())
+		return Main(ctx, args, environment(variables), &out, t.Output())
 	}
 	contains(t, fmt.Sprint(run(t.Context(), "status")), "source: name server")
 	variables["MIRROR_FROM_TLS_CONFIG_FILE"] = ""
 	background(t, func(ctx context.Context) error { return run(ctx) })
 	equal(t, a.contents(6), b.contents(6))
 	must(t, run(t.Context(), "status", "-wait", "1m"))
+	a.pop("G", 1, time.Hour, false)
+	a.send(queue0, "delayed", keys{"DELAY": "18"})
+	eventually(t, "the offset", func() bool { return expectOffset(t.Context(), a.queue("T", "broker-a", 0), "G", 1) == nil })
+	contains(t, fmt.Sprint(run(t.Context(), "status", "-wait", "1ms")), "unfinished")
+	contains(t, strings.Join(strings.Fields(out.String()), " ")+".", "COUNT pops G broker-a 1 delayed T broker-a 1.")
+}
+
+func TestAlertsAndDashboardUseExistingMetrics(t *testing.T) {
+	for _, path := range []string{"prometheus/alerts.yml", "grafana/mirror.json"} {
+		text, err := os.ReadFile("../../../conf/" + path)
+		must(t, err)
+		contains(t, string(text), metricPrefix)
+		for _, name := range regexp.MustCompile(metricPrefix+`\w+`).FindAllString(string(text), -1) {
+			if !slices.ContainsFunc(Families(), func(f telemetry.Family) bool { return f.Name == name }) {
+				t.Errorf("%s: no metric %s", path, name)
+			}
+		}
+	}
 }

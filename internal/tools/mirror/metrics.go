@@ -10,11 +10,15 @@ import (
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
-const metricPrefix = "rocketmq_go_mirror_"
+const (
+	metricPrefix = "rocketmq_go_mirror_"
+	expiredTotal = "expired_messages_total"
+)
 
 func copiedMessages(h *shard) int64 { return h.counts.copied.Load() }
 func lagMessages(h *shard) int64    { return h.gauges.Load().lag }
 func stalledQueues(h *shard) int64  { return h.gauges.Load().stalled }
+func lostMessages(h *shard) int64   { return h.gauges.Load().lost }
 func locksHeld(h *shard) int64      { return h.gauges.Load().active }
 
 func lagSeconds(h *shard) int64 { return int64(age(h.gauges.Load().oldestMs).Seconds()) }
@@ -34,13 +38,15 @@ var shardMetrics = []struct {
 	{"lag_messages", telemetry.Gauge, "Source messages that the mirror has not passed yet.", lagMessages},
 	{"lag_seconds", telemetry.Gauge, "Age of the oldest message that is known to be waiting.", lagSeconds},
 	{"stalled_queues", telemetry.Gauge, "Queues whose last attempt failed.", stalledQueues},
+	{"lost_messages", telemetry.Gauge, "Expired and skipped messages according to the checkpoints, over all runs.",
+		lostMessages},
 	{"active", telemetry.Gauge, "Whether this instance holds the lock.", locksHeld},
 	{"copied_messages_total", telemetry.Counter, "Copies that the target has acknowledged.", copiedMessages},
 	{"copied_bytes_total", telemetry.Counter, "Body bytes of the acknowledged copies.",
 		func(h *shard) int64 { return h.counts.bytes.Load() }},
 	{"filtered_messages_total", telemetry.Counter, "Messages left out for their tag, their origin or -skip.",
 		func(h *shard) int64 { return h.counts.filtered.Load() }},
-	{"expired_messages_total", telemetry.Counter, "Messages that the source deleted before they were copied.",
+	{expiredTotal, telemetry.Counter, "Messages that the source deleted before they were copied.",
 		func(h *shard) int64 { return h.counts.expired.Load() }},
 	{"truncations_total", telemetry.Counter, "Queues of either side that lost their tail or were recreated.",
 		func(h *shard) int64 { return h.counts.truncations.Load() }},
@@ -69,11 +75,17 @@ func (m *mirror) total(read func(*shard) int64) (sum int64) {
 	return sum
 }
 
+// collect reports a shard's expired messages as 0 the first time. A mirror finds what has expired as soon
+// as it starts, and increase() would miss a series that begins with that count.
 func (m *mirror) collect(x *telemetry.Export) {
 	for i, family := range Families()[:len(shardMetrics)] {
 		x.Begin(family, x.Labels)
 		for _, h := range *m.shards.Load() {
-			x.Add(float64(shardMetrics[i].read(h)), h.topic, h.broker)
+			value := shardMetrics[i].read(h)
+			if family.Name == metricPrefix+expiredTotal && !h.scraped.Swap(true) {
+				value = 0
+			}
+			x.Add(float64(value), h.topic, h.broker)
 		}
 	}
 	x.Begin(missingFamily, x.Labels)

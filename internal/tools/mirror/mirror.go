@@ -116,7 +116,7 @@ func (m *mirror) run(ctx context.Context) {
 func (m *mirror) discover(ctx context.Context, start func(*shard)) {
 	topics := m.topicNames()
 	reported := make([]string, len(topics))
-	known := map[[2]string]bool{}
+	known := map[[2]string]*shard{}
 	for ok := true; ok; ok = sleep(ctx, m.tick) {
 		var missing int64
 		for i, topic := range topics {
@@ -125,10 +125,14 @@ func (m *mirror) discover(ctx context.Context, start func(*shard)) {
 			if logChange(log, "waiting for the topic", &reported[i], err); err != nil {
 				missing++
 			}
-			for broker := range counts {
-				if key := [2]string{topic, broker}; !known[key] {
-					known[key] = true
-					h := &shard{mirror: m, topic: topic, broker: broker, log: log.With(zap.String("broker", broker))}
+			for broker, count := range counts {
+				key := [2]string{topic, broker}
+				h, exists := known[key]
+				if !exists {
+					h = &shard{mirror: m, topic: topic, broker: broker, log: log.With(zap.String("broker", broker))}
+				}
+				if h.queueCount.Store(count); !exists {
+					known[key] = h
 					h.gauges.Store(&gauges{})
 					m.shards.Store(new(append(*m.shards.Load(), h)))
 					start(h)

@@ -229,7 +229,7 @@ func TestRefusedMessageStopsOnlyItsQueue(t *testing.T) {
 
 	m.stop()
 	a.mirrorTo(b, "-skip", "T/broker-a/0/2")
-	a.awaitLagZero(b)
+	contains(t, a.command(b, "status", "-wait", "1m", "-accept-loss", "1"), "Total lost: 1 error: <nil>")
 	equal(t, slices.Delete(a.contents(9)[0], 2, 3), b.contents(8)[0])
 }
 
@@ -279,7 +279,8 @@ func TestBadCommandLines(t *testing.T) {
 		"-topics DefaultCluster": "system topic", "-topics A,,B": "not a topic name", "-topics T:A": "given twice",
 		"-skip T/0": "topic/broker/queue/offset", "-parallel 0": "-parallel must", "stats": "unexpected argument",
 		"-from nowhere": "missing port", "-metrics 80": "HOST:PORT", "-to-cluster X": `cluster "X"`,
-		"offsets -groups ,": "empty", "-h": "MIRROR_FROM_",
+		"offsets -groups ,": "empty", "-h": "MIRROR_FROM_", "offsets -ignore pop": "none of retries, pops",
+		"status -ignore all": "need -wait", "status -accept-loss -1": "must not be negative",
 	}) {
 		contains(t, a.command(b, strings.Fields(args)...), want)
 	}
@@ -293,7 +294,7 @@ func TestStateOfThousandsOfQueuesIsStored(t *testing.T) {
 		for len(state.Queues) < count {
 			state.Queues = append(state.Queues, queueState{
 				destination{strings.Repeat("b", 64), int32(len(state.Queues))},
-				checkpoint{1 << 50, 1 << 42, 1 << 50, 1 << 50, 1 << 31}, strings.Repeat("<", 400),
+				checkpoint{1 << 50, 1 << 42, 1 << 50, 1 << 50, 1 << 31, loss{1 << 47, 1 << 20}}, strings.Repeat("<", 400),
 			})
 		}
 		must(t, s.save(t.Context(), state))

@@ -10,14 +10,11 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-const notCarried = "Not carried: pending retries, dead letters, unacknowledged POP messages and the offsets of " +
-	"broadcasting consumers.\nTimers, delayed messages and open transactions are copied only once the source " +
-	"delivers them."
+const notCarried = "Not carried: dead letters and the offsets of broadcasting consumers."
 
 var errNoOffsets = errors.New("it has no offsets in these topics at the source")
 
@@ -50,32 +47,56 @@ func (m *mirror) moveGroups(ctx context.Context, out io.Writer) (failures error)
 		}
 	}
 	slices.Sort(groups)
-	lines, notes := []string{"GROUP\tTOPIC\tTARGET\tBEFORE\tAFTER\tNEXT MESSAGE"}, []string{}
+	moves := map[string][]move{}
 	for _, group := range slices.Compact(groups) {
-		moves, err := m.moveGroup(ctx, group, topics)
-		if err != nil {
-			if len(m.groups) > 0 || !errors.Is(err, errNoOffsets) {
-				failures = errors.Join(failures, fmt.Errorf("group %q: %w", group, err))
-			}
-			continue
+		if planned, err := m.planMoves(ctx, group, topics); err == nil {
+			moves[group] = planned
+		} else if len(m.groups) > 0 || !errors.Is(err, errNoOffsets) {
+			failures = errors.Join(failures, fmt.Errorf("group %q: %w", group, err))
 		}
-		for _, v := range moves {
-			before := "-"
-			if v.from != noOffset {
-				before = fmt.Sprint(v.from)
-			}
-			lines = append(lines, fmt.Sprintf("%s\t%s\t%s/%d\t%s\t%d\t%s",
-				group, v.queue.topic, v.queue.broker, v.queue.id, before, v.to, v.reason))
-		}
-		notes = append(notes, m.remarks(ctx, group)...)
 	}
-	if len(lines) == 1 {
-		return errors.Join(failures, errors.New("no group's offsets were translated"))
+	// A message below the offsets that were just read is either finished or found by this count.
+	groups = slices.Sorted(maps.Keys(moves))
+	left, err := m.unfinished(ctx, groups)
+	if err != nil {
+		return errors.Join(failures, err)
+	}
+	var rows, notes []string
+	for _, group := range groups {
+		err := left.of(group).refusal(m.ignored)
+		if err == nil && !m.dryRun {
+			err = m.storeMoves(ctx, group, moves[group])
+		}
+		if err != nil {
+			failures = errors.Join(failures, fmt.Errorf("group %q: %w", group, err))
+		}
+		if err == nil || m.dryRun {
+			rows = append(rows, describeMoves(group, moves[group])...)
+		}
+		if err := m.source.requireOffline(ctx, group); err != nil {
+			notes = append(notes, fmt.Sprintf("Run this again once %s has stopped (%v).", group, err))
+		}
+	}
+	if len(rows) == 0 {
+		return errors.Join(failures, errors.New("no group's offsets were translated"), printTable(out, left.lines()))
 	}
 	if notes = append(notes, notCarried); m.dryRun {
 		notes = append(notes, "This was a dry run: no offset was stored.")
 	}
-	return errors.Join(failures, printTable(out, append(lines, notes...)))
+	heading := []string{"GROUP\tTOPIC\tTARGET\tBEFORE\tAFTER\tNEXT MESSAGE"}
+	return errors.Join(failures, printTable(out, slices.Concat(heading, rows, notes, left.lines())))
+}
+
+func describeMoves(group string, moves []move) (rows []string) {
+	for _, v := range moves {
+		before := "-"
+		if v.from != noOffset {
+			before = fmt.Sprint(v.from)
+		}
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s/%d\t%s\t%d\t%s",
+			group, v.queue.topic, v.queue.broker, v.queue.id, before, v.to, v.reason))
+	}
+	return rows
 }
 
 // describeTopic fails unless every destination is in the target's route. A consumer would start at
@@ -106,18 +127,26 @@ func (m *mirror) describeTopic(ctx context.Context, name string) (_ *mirroredTop
 				return nil, fmt.Errorf("the target's route of %s lacks the queue %s/%d", name, q.Broker, q.Queue)
 			}
 		}
-		if err := m.source.onMaster(broker, func(addr string) error {
-			groups, err := m.source.admin.TopicGroups(ctx, []adminclient.Broker{{Addr: addr}}, name)
-			t.groups = append(t.groups, slices.DeleteFunc(groups, isToolGroup)...)
+	}
+	if mapped == 0 {
+		return nil, fmt.Errorf("%s has not been mirrored between these clusters", name)
+	}
+	t.groups, err = m.source.consumerGroups(ctx, name, t.source)
+	return t, err
+}
+
+// consumerGroups returns the applications' groups that consume a topic, possibly with repetitions.
+func (c *cluster) consumerGroups(ctx context.Context, topic string, counts shape) (all []string, _ error) {
+	for broker := range counts {
+		if err := c.onMaster(broker, func(addr string) error {
+			groups, err := c.admin.TopicGroups(ctx, []adminclient.Broker{{Addr: addr}}, topic)
+			all = append(all, slices.DeleteFunc(groups, isToolGroup)...)
 			return err
 		}); err != nil {
 			return nil, err
 		}
 	}
-	if mapped == 0 {
-		return nil, fmt.Errorf("%s has not been mirrored between these clusters", name)
-	}
-	return t, nil
+	return all, nil
 }
 
 func isToolGroup(name string) bool {
@@ -125,7 +154,7 @@ func isToolGroup(name string) bool {
 		strings.HasPrefix(name, "CID_RMQ_SYS_")
 }
 
-func (m *mirror) moveGroup(ctx context.Context, group string, topics []*mirroredTopic) (moves []move, _ error) {
+func (m *mirror) planMoves(ctx context.Context, group string, topics []*mirroredTopic) (moves []move, _ error) {
 	if err := m.target.requireOffline(ctx, group); err != nil {
 		return nil, err
 	}
@@ -139,22 +168,23 @@ func (m *mirror) moveGroup(ctx context.Context, group string, topics []*mirrored
 	if len(moves) == 0 {
 		return nil, errNoOffsets
 	}
-	if m.dryRun {
-		return moves, nil
-	}
+	return moves, nil
+}
+
+func (m *mirror) storeMoves(ctx context.Context, group string, moves []move) error {
 	// The translation can take long, and the consumers of a proxy may be unknown to the brokers.
 	if err := m.target.requireOffline(ctx, group); err != nil {
-		return nil, err
+		return err
 	}
 	if err := m.inParallel(len(moves), func(i int) error {
 		return expectOffset(ctx, moves[i].queue, group, moves[i].from)
 	}); err != nil {
-		return nil, err
+		return err
 	}
 	if err := m.ensureGroup(ctx, group, moves); err != nil {
-		return nil, err
+		return err
 	}
-	return moves, m.inParallel(len(moves), func(i int) error {
+	return m.inParallel(len(moves), func(i int) error {
 		if err := moves[i].queue.commit(ctx, group, moves[i].to); err != nil {
 			return err
 		}
@@ -210,6 +240,9 @@ func (m *mirror) translateTopic(ctx context.Context, group string, t *mirroredTo
 func (m *mirror) consumedQueues(
 	ctx context.Context, group string, t *mirroredTopic,
 ) (map[queueID]consumedQueue, error) {
+	if !slices.Contains(t.groups, group) { // Apache RocketMQ 4 reports a missing offset as 0.
+		return nil, nil
+	}
 	queues := t.source.queues()
 	offsets := make([]int64, len(queues))
 	err := m.inParallel(len(queues), func(i int) (err error) {
@@ -282,20 +315,4 @@ func (c *cluster) requireOffline(ctx context.Context, group string) error {
 		}
 	}
 	return nil
-}
-
-// remarks describes the work that a group leaves behind at the source, as far as it can be read.
-func (m *mirror) remarks(ctx context.Context, group string) (notes []string) {
-	if err := m.source.requireOffline(ctx, group); err != nil {
-		notes = append(notes, fmt.Sprintf("Run this again once %s has stopped (%v).", group, err))
-	}
-	retries := message.RetryPrefix + group
-	if brokers, err := m.source.admin.TopicBrokers(ctx, retries); err == nil {
-		if stats, err := m.source.admin.ConsumeStats(ctx, brokers, group, retries); err == nil {
-			if lag, _ := adminclient.Lag(stats); lag > 0 {
-				notes = append(notes, fmt.Sprintf("%s leaves %d due retries at the source.", group, lag))
-			}
-		}
-	}
-	return notes
 }

@@ -30,7 +30,7 @@ const (
 const usage = `usage: castor mirror [status|offsets] -from NAMESRV -to NAMESRV -topics A,B [OPTIONS]
 
 Copies topics continuously from one cluster to another, Castor or Apache RocketMQ.
-  status    prints the lag of each queue
+  status    prints the lag and the losses of each queue; with -wait it is the gate of a cut-over
   offsets   translates the offsets of consumer groups for a cut-over
 
 Credentials and TLS come from ROCKETMQ_ACCESS_KEY, ROCKETMQ_SECRET_KEY, TLS_CONFIG_FILE and
@@ -55,9 +55,10 @@ type options struct {
 	skip                       map[body.MessageQueue][]int64
 	reportInterval             time.Duration
 
-	wait           time.Duration
-	groups         []string
-	dryRun, rewind bool
+	wait            time.Duration
+	acceptedLoss    int64
+	groups, ignored []string
+	dryRun, rewind  bool
 
 	// tick is the period of lookups, renewals and retries. All instances must agree on both times.
 	tick, leaseTime time.Duration
@@ -92,6 +93,10 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		return o, fmt.Errorf("-parallel must be between 1 and %d", maxParallel)
 	case o.reportInterval <= 0 || o.wait < 0:
 		return o, errors.New("-report and -wait must be positive")
+	case o.acceptedLoss < 0:
+		return o, errors.New("-accept-loss must not be negative")
+	case o.command == commandStatus && o.wait == 0 && len(o.groups)+len(o.ignored) > 0:
+		return o, errors.New("-groups and -ignore need -wait")
 	}
 	return o, nil
 }
@@ -112,18 +117,40 @@ func (o *options) flags() *flag.FlagSet {
 		fs.Func("skip", "leave out the message at `topic/broker/queue/offset`; may be repeated", o.addSkip)
 		fs.DurationVar(&o.reportInterval, "report", o.reportInterval, "time between progress lines")
 	case commandStatus:
-		fs.DurationVar(&o.wait, "wait", 0, "wait this long for a lag of 0, and fail otherwise")
+		fs.DurationVar(&o.wait, "wait", 0,
+			"wait this long for a lag of 0 and for the source to finish its messages, and fail otherwise")
+		fs.Int64Var(&o.acceptedLoss, "accept-loss", 0, "do not fail for up to this `number` of lost messages")
 	case commandOffsets:
-		fs.Func("groups", "consumer `groups` separated by commas (default: all)", func(text string) error {
-			if o.groups = append(o.groups, splitList(text)...); len(o.groups) == 0 {
-				return errors.New("the list is empty")
-			}
-			return nil
-		})
 		fs.BoolVar(&o.dryRun, "dry-run", false, "print the offsets without storing them")
 		fs.BoolVar(&o.rewind, "rewind", false, "disregard the offsets that the groups have at the target")
 	}
+	if o.command != commandCopy {
+		fs.Func("groups", "consumer `groups` separated by commas (default: all)", o.addGroups)
+		fs.Func("ignore", "do not fail for these `kinds` of unfinished messages at the source: "+
+			strings.Join(allKinds, ",")+" or all", o.addIgnored)
+	}
 	return fs
+}
+
+func (o *options) addGroups(text string) error {
+	if o.groups = append(o.groups, splitList(text)...); len(o.groups) == 0 {
+		return errors.New("the list is empty")
+	}
+	return nil
+}
+
+func (o *options) addIgnored(text string) error {
+	for kind := range strings.SplitSeq(text, ",") {
+		switch {
+		case kind == "all":
+			o.ignored = append(o.ignored, allKinds...)
+		case slices.Contains(allKinds, kind):
+			o.ignored = append(o.ignored, kind)
+		default:
+			return fmt.Errorf("%q is none of %s and all", kind, strings.Join(allKinds, ", "))
+		}
+	}
+	return nil
 }
 
 func splitList(text string) []string {

@@ -21,7 +21,8 @@ type hop struct {
 	queue    queueID
 	offset   int64
 	storedMs int64 // Distinguishes messages that have had the same offset.
-	after    int64 // No message in [after, offset) had to be copied.
+	after    int64 // No message in [after, offset) could be and had to be copied.
+	lost     loss  // The queue's total so far, which outlives a checkpoint that was not stored.
 }
 
 // origin lists the earlier positions of a message, oldest first. It is empty for a native message.
@@ -51,6 +52,9 @@ func (o origin) encode(topic string, bornMs int64) []byte {
 	for _, h := range o {
 		text = fmt.Appendf(text, ";%s,%s,%d,%d,%d,%d", url.QueryEscape(h.queue.cluster),
 			url.QueryEscape(h.queue.broker), h.queue.id, h.offset, h.storedMs, h.after)
+		if h.lost.total() > 0 {
+			text = fmt.Appendf(text, ",%d,%d", h.lost.Expired, h.lost.Skipped)
+		}
 	}
 	return text
 }
@@ -89,6 +93,9 @@ func parseHop(text string) (hop, bool) {
 		ok = ok && err == nil
 		return int64(n)
 	}
-	h := hop{queueID{name(0), name(1), int32(number(2, 31))}, number(3, 62), number(4, 62), number(5, 62)}
+	h := hop{queueID{name(0), name(1), int32(number(2, 31))}, number(3, 62), number(4, 62), number(5, 62), loss{}}
+	if len(fields) >= 8 {
+		h.lost = loss{number(6, 48), number(7, 48)}
+	}
 	return h, ok
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -87,6 +88,19 @@ func (q remoteQueue) send(ctx context.Context, b batch) (int64, error) {
 	return stored.QueueOffset, err
 }
 
+// extent also works for a queue that the topic's configuration does not include.
+func (q remoteQueue) extent(ctx context.Context) (extent body.TopicOffset, _ error) {
+	err := q.on.onMaster(q.broker, func(addr string) (err error) {
+		queue := adminclient.Broker{Addr: addr}.Queue(q.topic, q.id)
+		if extent.MinOffset, err = q.on.admin.MinOffset(ctx, queue); err == nil {
+			extent.MaxOffset, err = q.on.admin.MaxOffset(ctx, queue)
+		}
+		return err
+	})
+	extent.MinOffset, extent.MaxOffset = max(0, extent.MinOffset), max(0, extent.MaxOffset) // -1 if never written.
+	return extent, err
+}
+
 // committed returns a consumer group's offset, or noOffset.
 func (q remoteQueue) committed(ctx context.Context, group string) (int64, error) {
 	h := header.QueryConsumerOffsetResponse{Offset: noOffset}
@@ -107,6 +121,8 @@ func (q remoteQueue) commit(ctx context.Context, group string, offset int64) err
 		return q.on.admin.CommitOffset(ctx, adminclient.Broker{Addr: addr}.Queue(q.topic, q.id), group, offset)
 	})
 }
+
+func unsupported(err error) bool { return adminclient.Code(err) == code.RequestCodeNotSupported }
 
 // ignoring returns nil if err is a response with the given code.
 func ignoring(err error, rc code.Response) error {

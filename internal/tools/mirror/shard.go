@@ -24,20 +24,26 @@ type shard struct {
 	*mirror
 	topic, broker string
 	log           *zap.Logger
+	queueCount    atomic.Int32 // According to the latest route.
 	counts        counters
+	scraped       atomic.Bool
 	gauges        atomic.Pointer[gauges]
 }
 
 // gauges is the current condition of a shard.
 type gauges struct {
-	active, lag, stalled int64
-	oldestMs             int64 // Store time of the oldest message known to be waiting, or 0.
+	active, lag, stalled, lost int64
+	oldestMs                   int64 // Store time of the oldest message known to be waiting, or 0.
+}
+
+func (h *shard) store() shardStore {
+	return shardStore{h.source, h.target, h.broker, h.topic, h.targetCluster}
 }
 
 func (h *shard) run(ctx context.Context) {
 	var reported string
 	for {
-		s := &session{shard: h, lease: lease{duration: h.leaseTime, queueLock: queueLock{
+		s := &session{shard: h, lease: lease{store: h.store(), duration: h.leaseTime, queueLock: queueLock{
 			h.source.queue(h.topic, h.broker, 0), progressGroup(h.target.id, h.topic), h.instance,
 		}}}
 		err := s.open(ctx)
@@ -153,7 +159,7 @@ func (s *session) close(ctx context.Context) error {
 
 // poll starts the workers of the queues that have changed on either side.
 func (s *session) poll(ctx context.Context) error {
-	sources, err := s.source.extents(ctx, s.broker, s.topic)
+	sources, err := s.source.extents(ctx, s.broker, s.topic, s.queueCount.Load())
 	if err != nil {
 		return err
 	}
@@ -182,7 +188,9 @@ func (s *session) maintain(ctx context.Context) (err error) {
 	err = cmp.Or(err, s.watchTargets(ctx))
 	state := s.snapshot()
 	sameProblems := state.Problem == s.saved.Problem &&
-		slices.EqualFunc(state.Queues, s.saved.Queues, func(a, b queueState) bool { return a.Problem == b.Problem })
+		slices.EqualFunc(state.Queues, s.saved.Queues, func(a, b queueState) bool {
+			return a.Problem == b.Problem && a.loss == b.loss
+		})
 	// Apache RocketMQ rewrites all groups for each update, so large mirrors save less often.
 	interval := s.tick * time.Duration(max(5, len(s.topics)/2, len(s.workers)/queuesPerPart))
 	if time.Since(s.rewrittenAt) >= 12*interval { // An Apache group can lose the state in a failover.
@@ -204,10 +212,10 @@ func (s *session) watchTargets(ctx context.Context) (failure error) {
 	}
 	s.targets = map[string]extents{}
 	for broker, count := range needed {
-		found, err := s.target.extents(ctx, broker, s.topic)
+		found, err := s.target.extents(ctx, broker, s.topic, 0)
 		if ignoring(err, code.TopicNotExist) == nil && len(found) < int(count) {
-			if err = s.ensureTopic(ctx, broker); err == nil {
-				found, err = s.target.extents(ctx, broker, s.topic)
+			if count, err = s.ensureTopic(ctx, broker); err == nil {
+				found, err = s.target.extents(ctx, broker, s.topic, count)
 			}
 		}
 		s.targets[broker], failure = found, cmp.Or(failure, err)
@@ -233,6 +241,9 @@ func (s *session) snapshot() shardState {
 
 func (s *session) publish() {
 	g := &gauges{active: 1}
+	for _, w := range s.workers {
+		g.lost += w.progress.Load().total()
+	}
 	for id, extent := range s.sources {
 		p := &progress{}
 		if int(id) < len(s.workers) {

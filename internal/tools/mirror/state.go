@@ -3,29 +3,20 @@ package mirror
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
 	groupPrefix = "castor-mirror-"
-	// documentType and documentVersion mark the subscription that holds a document.
-	documentType    = "CASTOR_MIRROR"
-	documentVersion = 1
 
 	// These limits keep a document within the 64 KiB that Castor allows for a group.
 	queuesPerPart   = 128
 	problemsPerPart = 8
 )
 
-// shardState is the progress of a shard. It is stored on the shard's own broker group.
+// shardState is the progress of a shard. A shardStore holds it.
 type shardState struct {
 	Owner   string       `json:"owner,omitempty"` // The lock's client id; empty after a clean stop.
 	Tags    []string     `json:"tags,omitempty"`
@@ -82,17 +73,13 @@ func (s shardState) split() []statePart {
 	return parts
 }
 
-func (c *cluster) loadPart(ctx context.Context, broker, group string) (part statePart, _ error) {
-	err := c.onMaster(broker, func(addr string) error { return c.loadDocument(ctx, addr, group, &part) })
-	return part, err
-}
-
 // loadState returns the state of a shard of c, which is empty if it was never mirrored to target.
 func (c *cluster) loadState(ctx context.Context, broker, topic string, target *cluster) (shardState, error) {
-	all, err := c.loadPart(ctx, broker, progressGroup(target.id, topic))
+	store := shardStore{source: c, target: target, broker: broker, topic: topic}
+	all, err := store.load(ctx, progressGroup(target.id, topic))
 	for index := 1; err == nil && len(all.Queues) < all.QueueCount; index++ {
 		group, count := partGroup(target.id, topic, index), min(queuesPerPart, all.QueueCount-len(all.Queues))
-		part, err := c.loadPart(ctx, broker, group)
+		part, err := store.load(ctx, group)
 		if err == nil && len(part.Queues) < count {
 			err = fmt.Errorf("%s %s: the group %s has lost its mirror state; delete %s to start over",
 				c.side, broker, group, progressGroup(target.id, topic))
@@ -113,50 +100,13 @@ func (s *session) save(ctx context.Context, state shardState) error {
 		if i > 0 && i < len(previous) && slices.Equal(part.Queues, previous[i].Queues) {
 			continue
 		}
-		if err := s.source.onMaster(s.broker, func(addr string) error {
-			return s.source.saveDocument(ctx, addr, partGroup(s.target.id, s.topic, i), s.topic, part)
-		}); err != nil {
+		if err := s.store().save(ctx, partGroup(s.target.id, s.topic, i), part); err != nil {
 			return err
 		}
 	}
+	for id, w := range s.workers {
+		w.storedLoss.Store(state.Queues[id].total())
+	}
 	s.saved, s.savedAt = state, time.Now()
 	return nil
-}
-
-// loadDocument leaves v unchanged if the group has no document.
-func (c *cluster) loadDocument(ctx context.Context, addr, group string, v any) error {
-	var config body.SubscriptionGroupConfig
-	h := &header.GetSubscriptionGroupConfigRequest{Group: group}
-	err := c.callJSON(ctx, addr, code.GetSubscriptionGroupConfig, h, nil, &config)
-	if adminclient.Code(err) == code.SubscriptionGroupNotExist {
-		return nil
-	}
-	for _, s := range config.SubscriptionDataSet {
-		if s.ExpressionType != documentType {
-			continue
-		}
-		if s.Version != documentVersion {
-			return fmt.Errorf("the group %s has mirror state of version %d; upgrade castor", group, s.Version)
-		}
-		if err := json.Unmarshal([]byte(s.Expression), v); err != nil {
-			return fmt.Errorf("the group %s has malformed mirror state: %w", group, err)
-		}
-	}
-	return err
-}
-
-// saveDocument stores v in the configuration of a consumer group. Both kinds of broker write that
-// atomically, replicate it and never expire it.
-func (c *cluster) saveDocument(ctx context.Context, addr, group, topic string, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	var config body.SubscriptionGroupConfig
-	config.SetDefaults()
-	config.GroupName = group
-	config.SubscriptionDataSet = []body.SimpleSubscriptionData{
-		{Topic: topic, ExpressionType: documentType, Version: documentVersion, Expression: string(text)},
-	}
-	return c.admin.PutGroup(ctx, addr, &config)
 }

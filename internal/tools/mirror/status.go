@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // queueStatus is a row of castor mirror status.
@@ -21,30 +23,29 @@ type queueStatus struct {
 	destination, problem string
 	next, end, waitingMs int64
 	running              bool
+	lost                 loss
+	removed              int64 // Messages without a copy in a queue that the topic no longer has.
 }
 
-// printStatus reads the lag from the clusters, so it needs no running mirror.
+// report is the result of one round of castor mirror status.
+type report struct {
+	lines     []string
+	lag, lost int64
+	failure   error // Anything but a loss, which waiting does not mend.
+}
+
+// printStatus reads everything from the clusters, so it needs no running mirror.
 func (m *mirror) printStatus(ctx context.Context, out io.Writer) error {
 	for deadline := time.Now().Add(m.wait); ; {
-		rows, err := m.status(ctx)
-		lines := []string{"TOPIC\tSOURCE\tTARGET\tEND\tPOSITION\tLAG\tAGE\tSTATE"}
-		var lag int64
-		for _, r := range rows {
-			state := "stopped"
-			if r.problem != "" {
-				state, err = fmt.Sprintf("stalled: %q", r.problem), cmp.Or(err, errors.New("a queue is stalled"))
-			} else if r.running {
-				state = "running"
+		began := time.Now()
+		r := m.inspect(ctx)
+		pause := min(max(m.tick/2, time.Since(began)), max(0, time.Until(deadline)))
+		if r.failure == nil || !time.Now().Before(deadline) || !sleep(ctx, pause) {
+			if r.lost > m.acceptedLoss {
+				r.failure = errors.Join(r.failure,
+					fmt.Errorf("%d messages were not copied; -accept-loss %[1]d accepts that", r.lost))
 			}
-			lag += r.end - r.next
-			lines = append(lines, fmt.Sprintf("%s\t%s/%d\t%s\t%d\t%d\t%d\t%s\t%s", r.queue.topic, r.queue.broker,
-				r.queue.id, r.destination, r.end, r.next, r.end-r.next, age(r.waitingMs), state))
-		}
-		if err == nil && lag > 0 && m.wait > 0 {
-			err = fmt.Errorf("the lag is still %d after %s", lag, m.wait)
-		}
-		if err == nil || !time.Now().Before(deadline) || !sleep(ctx, m.tick/2) {
-			return errors.Join(err, printTable(out, append(lines, fmt.Sprint("Total lag: ", lag))))
+			return errors.Join(r.failure, printTable(out, r.lines))
 		}
 		for _, c := range []*cluster{m.source, m.target} {
 			_ = c.identify(ctx, false) // It follows a failover. The next round reports any failure.
@@ -52,19 +53,73 @@ func (m *mirror) printStatus(ctx context.Context, out io.Writer) error {
 	}
 }
 
+// inspect counts the unfinished messages before the lag, into which they turn.
+func (m *mirror) inspect(ctx context.Context) report {
+	var left backlog
+	var err error
+	if m.wait > 0 {
+		left, err = m.unfinishedOfGroups(ctx)
+	}
+	rows, statusErr := m.status(ctx)
+	r := summarize(rows)
+	if r.failure = cmp.Or(statusErr, err, r.failure); r.failure == nil && r.lag > 0 && m.wait > 0 {
+		r.failure = fmt.Errorf("the lag is still %d after %s", r.lag, m.wait)
+	}
+	r.lines, r.failure = append(r.lines, left.lines()...), errors.Join(r.failure, left.refusal(m.ignored))
+	return r
+}
+
+func summarize(rows []queueStatus) report {
+	all := report{lines: []string{"TOPIC\tSOURCE\tTARGET\tEND\tPOSITION\tLAG\tAGE\tSTATE"}}
+	var losses []string
+	for _, r := range rows {
+		state := "stopped"
+		if r.problem != "" {
+			state, all.failure = fmt.Sprintf("stalled: %q", r.problem), errors.New("a queue is stalled")
+		} else if r.running {
+			state = "running"
+		}
+		all.lag += r.end - r.next
+		all.lines = append(all.lines, fmt.Sprintf("%s\t%s/%d\t%s\t%d\t%d\t%d\t%s\t%s", r.queue.topic, r.queue.broker,
+			r.queue.id, r.destination, r.end, r.next, r.end-r.next, age(r.waitingMs), state))
+		if lost := r.lost.total() + r.removed; lost > 0 {
+			all.lost += lost
+			losses = append(losses, fmt.Sprintf("%s\t%s/%d\t%d\t%d\t%d",
+				r.queue.topic, r.queue.broker, r.queue.id, r.lost.Expired, r.lost.Skipped, r.removed))
+		}
+	}
+	if all.lines = append(all.lines, fmt.Sprint("Total lag: ", all.lag)); all.lost > 0 {
+		all.lines = slices.Concat(all.lines, []string{"", "TOPIC\tSOURCE\tEXPIRED\tSKIPPED\tREMOVED"}, losses,
+			[]string{fmt.Sprint("Total lost: ", all.lost)})
+	}
+	return all
+}
+
 func (m *mirror) status(ctx context.Context) (rows []queueStatus, failures error) {
 	for _, topic := range m.topicNames() {
 		counts, err := m.source.routeShape(ctx, topic)
 		failures = errors.Join(failures, err)
 		for _, broker := range slices.Sorted(maps.Keys(counts)) {
-			part, err := m.shardStatus(ctx, topic, broker)
+			part, err := m.shardStatus(ctx, topic, broker, counts[broker])
 			rows, failures = append(rows, part...), errors.Join(failures, err)
 		}
 	}
 	return rows, failures
 }
 
-func (m *mirror) shardStatus(ctx context.Context, topic, broker string) ([]queueStatus, error) {
+func (m *mirror) shardStatus(ctx context.Context, topic, broker string, count int32) ([]queueStatus, error) {
+	sources, err := m.source.extents(ctx, broker, topic, count)
+	if err != nil {
+		return nil, err
+	}
+	// A loss is stored before the offset passes it, so the offsets are read before the state.
+	committed := make([]int64, len(sources))
+	if err := m.inParallel(len(committed), func(id int) (err error) {
+		committed[id], err = m.source.queue(topic, broker, int32(id)).committed(ctx, progressGroup(m.target.id, topic))
+		return err
+	}); err != nil {
+		return nil, err
+	}
 	state, err := m.source.loadState(ctx, broker, topic, m.target)
 	if err != nil {
 		return nil, err
@@ -73,41 +128,57 @@ func (m *mirror) shardStatus(ctx context.Context, topic, broker string) ([]queue
 	if err != nil {
 		return nil, err
 	}
-	sources, err := m.source.extents(ctx, broker, topic)
-	if err != nil {
-		return nil, err
-	}
-	rows := make([]queueStatus, len(sources))
-	return rows, m.inParallel(len(rows), func(id int) (err error) {
-		r, extent := &rows[id], sources[int32(id)]
+	rows := make([]queueStatus, max(len(sources), len(state.Queues)))
+	err = m.inParallel(len(rows), func(id int) error {
+		r := &rows[id]
 		*r = queueStatus{
-			queue: m.source.queue(topic, broker, int32(id)), destination: "-", problem: state.Problem,
-			end: extent.MaxOffset, running: running,
+			queue: m.source.queue(topic, broker, int32(id)), destination: "-", problem: state.Problem, running: running,
 		}
-		if id < len(state.Queues) {
-			q := state.Queues[id]
-			r.destination, r.problem = fmt.Sprintf("%s/%d", q.Broker, q.Queue), cmp.Or(q.Problem, r.problem)
-			r.next, err = m.position(ctx, r.queue, q, running)
+		extent, exists := sources[int32(id)]
+		if id >= len(state.Queues) {
+			if len(state.Queues) == 0 { // The mirror will begin with the oldest message.
+				r.next = extent.MinOffset
+			}
+			return r.measure(ctx, extent)
 		}
-		r.next = min(max(r.next, extent.MinOffset), r.end)
-		_, readErr := scan(ctx, r.queue, r.next, min(r.next+1, r.end), func(waiting *record) (bool, error) {
-			r.waitingMs = waiting.storedMs
-			return false, nil
-		})
-		return cmp.Or(err, readErr)
+		q := state.Queues[id]
+		p := pair{q.checkpoint, r.queue.queueID, r.queue, m.target.queue(topic, q.Broker, q.Queue)}
+		if r.destination = fmt.Sprintf("%s/%d", q.Broker, q.Queue); !exists {
+			return r.measureRemoved(ctx, p)
+		}
+		cut, err := p.align(ctx)
+		r.next, r.lost, r.problem = p.Next, p.loss, cmp.Or(q.Problem, r.problem)
+		if err != nil { // Copies may have been made that p does not include.
+			r.next = max(r.next, extent.MinOffset)
+		} else if !cut.source && !cut.target && running { // The target does not show filtered messages.
+			r.next = max(r.next, committed[id])
+		}
+		return cmp.Or(err, r.measure(ctx, extent))
 	})
+	return slices.DeleteFunc(rows, func(r queueStatus) bool {
+		return int(r.queue.id) >= len(sources) && r.lost.total()+r.removed == 0
+	}), err
 }
 
-// position returns the source offset up to which a queue has been copied.
-func (m *mirror) position(ctx context.Context, from remoteQueue, q queueState, running bool) (int64, error) {
-	p := pair{q.checkpoint, from.queueID, from, m.target.queue(from.topic, q.Broker, q.Queue)}
-	cut, err := p.align(ctx)
-	if err != nil || cut.source || cut.target || !running {
-		return p.Next, err
+// measure compares the position with the source queue.
+func (r *queueStatus) measure(ctx context.Context, extent body.TopicOffset) error {
+	r.lost.Expired += max(0, extent.MinOffset-r.next)
+	r.next, r.end = min(max(r.next, extent.MinOffset), extent.MaxOffset), extent.MaxOffset
+	_, err := scan(ctx, r.queue, r.next, min(r.next+1, r.end), func(waiting *record) (bool, error) {
+		r.waitingMs = waiting.storedMs
+		return false, nil
+	})
+	return err
+}
+
+// measureRemoved is measure for a queue that cannot be read any more, because its topic has shrunk.
+func (r *queueStatus) measureRemoved(ctx context.Context, p pair) error {
+	extent, err := r.queue.extent(ctx)
+	if err == nil && p.Next < extent.MaxOffset {
+		err = p.followCopies(ctx, extent.MinOffset)
 	}
-	// The target cannot tell how many messages were filtered out since the checkpoint.
-	committed, err := from.committed(ctx, progressGroup(m.target.id, from.topic))
-	return max(p.Next, committed), err
+	r.next, r.end, r.lost, r.removed = extent.MaxOffset, extent.MaxOffset, p.loss, max(0, extent.MaxOffset-p.Next)
+	return err
 }
 
 // inParallel calls f for every index below count, and returns the first error.
@@ -121,6 +192,9 @@ func (m *mirror) inParallel(count int, f func(index int) error) error {
 }
 
 func printTable(out io.Writer, lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	_, err := io.WriteString(table, strings.Join(lines, "\n")+"\n")
 	return cmp.Or(err, table.Flush())

@@ -70,13 +70,15 @@ func (s *session) mapQueues(ctx context.Context, source extents) error {
 	targets := map[string]extents{}
 	for _, d := range added {
 		if targets[d.Broker] == nil && p.target[d.Broker] > 0 {
-			if targets[d.Broker], err = s.target.extents(ctx, d.Broker, s.topic); err != nil {
+			if targets[d.Broker], err = s.target.extents(ctx, d.Broker, s.topic, p.target[d.Broker]); err != nil {
 				return err
 			}
 		}
-		state.Queues = append(state.Queues, queueState{destination: d, checkpoint: checkpoint{
-			Next: source[int32(len(state.Queues))].MinOffset, TargetEnd: targets[d.Broker][d.Queue].MaxOffset,
-		}})
+		start := checkpoint{TargetEnd: targets[d.Broker][d.Queue].MaxOffset}
+		if len(s.workers) == 0 { // What has expired in a queue that was added later is a loss.
+			start.Next = source[int32(len(state.Queues))].MinOffset
+		}
+		state.Queues = append(state.Queues, queueState{destination: d, checkpoint: start})
 	}
 	if err := s.save(ctx, state); err != nil {
 		return err
@@ -86,14 +88,15 @@ func (s *session) mapQueues(ctx context.Context, source extents) error {
 	return nil
 }
 
-// ensureTopic creates or enlarges the topic on a target group, so that all destinations exist.
-func (s *session) ensureTopic(ctx context.Context, broker string) error {
+// ensureTopic creates or enlarges the topic on a target group, so that all destinations exist. It
+// returns the number of queues that can be read.
+func (s *session) ensureTopic(ctx context.Context, broker string) (int32, error) {
 	original, err := s.source.topicConfig(ctx, s.broker, s.topic)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if err := s.topicUpdates.Acquire(ctx, 1); err != nil {
-		return err
+		return 0, err
 	}
 	defer s.topicUpdates.Release(1)
 	config, err := s.target.topicConfig(ctx, broker, s.topic)
@@ -104,7 +107,7 @@ func (s *session) ensureTopic(ctx context.Context, broker string) error {
 		config.Perm |= adminclient.PermRead | adminclient.PermWrite
 		config.Attributes = asAdditions(original.Attributes)
 	} else if err != nil {
-		return err
+		return 0, err
 	}
 	before := config.ReadQueueNums
 	for id, q := range s.snapshot().Queues {
@@ -116,9 +119,10 @@ func (s *session) ensureTopic(ctx context.Context, broker string) error {
 		}
 	}
 	if config.ReadQueueNums == before {
-		return nil
+		return before, nil
 	}
-	return s.target.onMaster(broker, func(addr string) error { return s.putTopic(ctx, addr, &config) })
+	err = s.target.onMaster(broker, func(addr string) error { return s.putTopic(ctx, addr, &config) })
+	return config.ReadQueueNums, err
 }
 
 func (s *session) putTopic(ctx context.Context, addr string, config *body.TopicConfig) error {

@@ -29,9 +29,10 @@ type progress struct {
 
 // worker schedules a copier and connects it to the clusters.
 type worker struct {
-	session  *session
-	from, to remoteQueue
-	progress atomic.Pointer[progress]
+	session    *session
+	from, to   remoteQueue
+	progress   atomic.Pointer[progress]
+	storedLoss atomic.Int64 // The total in the stored checkpoint.
 
 	// While busy is set, the fields below belong to run.
 	busy        atomic.Bool
@@ -58,6 +59,7 @@ func newWorker(s *session, id int32, state queueState) *worker {
 		},
 		send: w.send, now: time.Now, log: s.log.WithLazy(zap.Int32("queue", id)), counts: &s.counts,
 	}
+	w.storedLoss.Store(state.total())
 	w.publish()
 	return w
 }
@@ -69,8 +71,10 @@ func (w *worker) isDue(seen observation) bool {
 	return seen != w.handled || w.commitIsDue()
 }
 
+// commitIsDue holds the offset back until a loss is stored, because status trusts the offset.
 func (w *worker) commitIsDue() bool {
-	return w.committed != w.copier.Next && time.Since(w.committedAt) >= w.session.tick
+	return w.committed != w.copier.Next && time.Since(w.committedAt) >= w.session.tick &&
+		w.storedLoss.Load() == w.copier.total()
 }
 
 // run copies until the end of the queue or a failure.
@@ -114,7 +118,7 @@ func (w *worker) step(ctx context.Context, seen observation) (more bool, err err
 		}
 	}
 	more, err = c.step(ctx)
-	if w.commitIsDue() { // The offset serves monitoring only, so a failed commit is just repeated.
+	if w.commitIsDue() { // Copying does not need the offset, so a failed commit is just repeated.
 		w.committedAt = time.Now()
 		if w.from.commit(ctx, w.session.lease.group, c.Next) == nil {
 			w.committed = c.Next

@@ -23,7 +23,7 @@ from quorum import BROKER_NAME, CLUSTER_NAME, request  # noqa: E402
 UPDATE_CONSUMER_OFFSET = 15
 SENT = 200
 DASHBOARDS = [json.loads(path.read_text()) for path in sorted((REPOSITORY / "conf" / "grafana").glob("*.json"))
-              if path.stem != "proxy"]  # This cluster has no proxy; see proxy/dashboard_test.go.
+              if path.stem not in ("proxy", "mirror")]  # Neither runs here. Their Go tests check the names.
 PANELS = [panel for dashboard in DASHBOARDS for panel in dashboard["panels"]]
 VARIABLES = {"cluster": CLUSTER_NAME, "broker": BROKER_NAME, "topic": "orders", "group": "(audit|billing)",
              "__rate_interval": "5m"}
@@ -89,7 +89,7 @@ def every_query_has_data(g):
         selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", expand(variable["query"])).groups()
         _, text = g.get("prometheus", f"/api/v1/label/{label}/values?" + urllib.parse.urlencode({"match[]": selector}))
         assert any(re.fullmatch(VARIABLES[variable["name"]], value) for value in json.loads(text)["data"]), text
-    for name in set(re.findall(r"rocketmq_\w+", RULES.read_text())):
+    for name in set(re.findall(r"rocketmq_(?!go_mirror_)\w+", RULES.read_text())):  # No mirror runs here.
         g.expect(f"group({name})", 1)
 
 
@@ -159,6 +159,9 @@ def other_alerts_fire_on_recorded_series(g):
         "CastorColdStorageBehind": {"rocketmq_go_cold_store_backlog_bytes": "1+0x20"},
         "CastorSlowSends": {f'rocketmq_go_put_latency_seconds_bucket{{le="{le}"}}': "0+9x20" for le in (2, "+Inf")},
         "CastorConsumerLagging": {'rocketmq_consumer_lag_latency_milliseconds{is_system="false"}': "0+60000x20"},
+        "CastorMirrorStalled": {"rocketmq_go_mirror_stalled_queues": "1+0x20"},
+        "CastorMirrorLagging": {"rocketmq_go_mirror_lag_seconds": "0+60x20"},
+        "CastorMirrorLostMessages": {"rocketmq_go_mirror_expired_messages_total": "_ 50+0x19"},
         "CastorMetricsIncomplete": {"rocketmq_go_metrics_dropped_series_total": "0+1x20"},
     }
     path = g.directory / "rules_test.yml"
