@@ -17,12 +17,23 @@ type Config struct {
 	// Location is a folder or s3://bucket/prefix. The store creates neither the folder nor the
 	// bucket, so it cannot fill the disk below a file system that failed to mount.
 	Location string
-	// Endpoint is the URL of the S3 server, and the only host that is contacted. It is required.
+	// Endpoint is the URL of the S3 server. It is required.
 	Endpoint string
 	// Region is used in signatures. The default is the region in an Amazon endpoint, or us-east-1.
 	Region string
-	// AccessKey and SecretKey are required. There is no other source of credentials.
-	AccessKey, SecretKey string
+	// The credentials are either these keys, or CredentialsFile, or Role. SessionToken is optional.
+	AccessKey, SecretKey, SessionToken string
+	// CredentialsFile holds keys that may change at any time.
+	CredentialsFile string
+	// Role is webIdentity, container or instance. Without it, no host but Endpoint is contacted and
+	// no environment variable is read.
+	Role string
+	// RoleEndpoint, RoleARN and RoleTokenFile replace what Amazon's platforms provide for a role.
+	RoleEndpoint, RoleARN, RoleTokenFile string
+	// Encryption is the value of the header for server-side encryption: AES256 or aws:kms.
+	Encryption string
+	// EncryptionKeyID selects a key for aws:kms.
+	EncryptionKeyID string
 	// VirtualHost puts the bucket in the host name instead of the path. The endpoints of Amazon,
 	// Google and Alibaba imply it.
 	VirtualHost bool
@@ -43,6 +54,10 @@ func Open(c Config) (Store, error) {
 	}
 	if c.Endpoint != "" {
 		return nil, fmt.Errorf("an S3 endpoint is set, but the location %q does not start with s3://", c.Location)
+	}
+	if c.Encryption+c.EncryptionKeyID+c.CredentialsFile+c.Role != "" {
+		return nil, fmt.Errorf("the folder %q supports no objectStoreEncryption, objectStoreCredentialsFile or "+
+			"objectStoreRole", c.Location)
 	}
 	dir, err := filepath.Abs(c.Location)
 	if err != nil {

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
@@ -27,6 +27,8 @@ const (
 type s3 struct {
 	core      *minio.Core
 	patient   *minio.Core // It makes maxPutAttempts.
+	endpoint  endpoint
+	keys      *keyring
 	transport *transport
 	bucket    string
 	prefix    string // Empty, or ends with a slash.
@@ -47,85 +49,64 @@ func openS3(c Config, location string) (Store, error) {
 	if err := checkPrefix(prefix); err != nil {
 		return nil, err
 	}
-	u, err := url.Parse(strings.ToLower(strings.TrimSuffix(c.Endpoint, "/")))
-	if err != nil || u.Hostname() == "" || u.String() != "http://"+u.Host && u.String() != "https://"+u.Host {
-		// The value is not quoted because it may hold a password.
-		return nil, errors.New("an S3 location needs an endpoint of the form https://host[:port] or http://host[:port]")
-	}
-	if c.AccessKey == "" || c.SecretKey == "" {
-		return nil, errors.New("an S3 location needs an access key and a secret key")
-	}
-	t, err := newTransport(c, u.Hostname(), bucket)
-	if err != nil {
-		return nil, err
-	}
-	options := minio.Options{
-		Creds:     credentials.NewStaticV4(c.AccessKey, c.SecretKey, ""),
-		Secure:    u.Scheme == "https",
-		Transport: t,
-		// With a region, the client does not ask for the bucket's location.
-		Region: cmp.Or(c.Region, s3utils.GetRegionFromURL(*u), "us-east-1"),
-	}
-	if c.VirtualHost {
-		options.BucketLookup = minio.BucketLookupDNS
-	}
 	s := &s3{
-		transport: t, bucket: bucket, prefix: prefix, putOptions: minio.PutObjectOptions{DisableContentSha256: true},
+		bucket: bucket, prefix: prefix, putOptions: minio.PutObjectOptions{DisableContentSha256: true},
 		abandonAfter: defaultAbandonAfter, suspended: suspended{uploads: map[string]*upload{}},
 	}
-	if s.core, err = newClient(u, options, maxAttempts); err != nil {
+	var err error
+	if s.endpoint, err = resolveEndpoint(c, bucket); err != nil {
 		return nil, err
 	}
-	if s.patient, err = newClient(u, options, maxPutAttempts); err != nil {
+	if s.putOptions.ServerSideEncryption, err = encryption(c); err != nil {
+		return nil, err
+	}
+	if s.transport, err = newTransport(c, s.endpoint.url.Hostname(), bucket); err != nil {
+		return nil, err
+	}
+	if s.keys, err = s.newKeyring(c); err != nil {
+		return nil, err
+	}
+	creds := credentials.New(s.keys)
+	if s.core, err = s.endpoint.client(creds, s.transport, maxAttempts); err != nil {
+		return nil, err
+	}
+	if s.patient, err = s.endpoint.client(creds, s.transport, maxPutAttempts); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-func newClient(endpoint *url.URL, options minio.Options, attempts int) (*minio.Core, error) {
-	options.MaxRetries = attempts
-	core, err := minio.NewCore(endpoint.Host, &options)
-	if err != nil {
-		return nil, fmt.Errorf("endpoint %s: %w", endpoint, err)
+// encryption returns the headers that ask the server to encrypt an object, or nil.
+func encryption(c Config) (encrypt.ServerSide, error) {
+	switch {
+	case !isWord(c.EncryptionKeyID):
+		return nil, errors.New("objectStoreEncryptionKeyId holds a space or an odd character")
+	case c.Encryption == "aws:kms":
+		return encrypt.NewSSEKMS(c.EncryptionKeyID, nil)
+	case c.Encryption != "" && c.Encryption != "AES256":
+		return nil, fmt.Errorf("objectStoreEncryption=%q: want AES256 or aws:kms", c.Encryption)
+	case c.EncryptionKeyID != "":
+		return nil, errors.New("objectStoreEncryptionKeyId needs objectStoreEncryption=aws:kms")
+	case c.Encryption == "AES256":
+		return encrypt.NewSSE(), nil
 	}
-	core.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
-	return core, nil
+	return nil, nil
 }
 
 func (s *s3) String() string { return strings.TrimSuffix("s3://"+s.bucket+"/"+s.prefix, "/") }
 
 func (s *s3) Close() error {
 	s.abortSuspended()
+	s.keys.close()
 	s.transport.base.CloseIdleConnections()
 	return nil
 }
-
-// explain adds the server's error code to *err, which the client leaves out, and annotates it.
-func (s *s3) explain(err *error, op, key string) {
-	if response, ok := errors.AsType[minio.ErrorResponse](*err); ok {
-		text := fmt.Sprintf("%q: %q", response.Code, response.Error())
-		if response.StatusCode == http.StatusForbidden {
-			text = "access denied, check the access key, the secret key and their permissions: " + text
-		}
-		*err = explained{text, *err}
-	}
-	annotate(err, op, s, key)
-}
-
-// explained replaces the text of an error.
-type explained struct {
-	text  string
-	cause error
-}
-
-func (e explained) Error() string { return e.text }
-func (e explained) Unwrap() error { return e.cause }
 
 func (s *s3) Get(ctx context.Context, key string, offset, n int64) (_ io.ReadCloser, err error) {
 	if err := CheckRange(key, offset, n); err != nil {
 		return nil, err
 	}
-	defer s.explain(&err, "get", key)
+	defer s.explain(&err, opGet, key)
 	var options minio.GetObjectOptions
 	if n > 0 { // HTTP has no empty range.
 		if err := options.SetRange(offset, offset+n-1); err != nil {
@@ -164,7 +145,7 @@ func (s *s3) Delete(ctx context.Context, key string) (err error) {
 	if err := CheckKey(key); err != nil {
 		return err
 	}
-	defer s.explain(&err, "delete", key)
+	defer s.explain(&err, opDelete, key)
 	if err := s.core.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}); !isNoSuchKey(err) {
 		return err
 	}
@@ -175,7 +156,7 @@ func (s *s3) List(ctx context.Context, prefix string, f func(Object) error) (err
 	if err := checkPrefix(prefix); err != nil {
 		return err
 	}
-	defer s.explain(&err, "list", prefix)
+	defer s.explain(&err, opList, prefix)
 	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
 	for info := range s.core.ListObjectsIter(ctx, s.bucket, options) {
 		if info.Err != nil {
@@ -196,7 +177,7 @@ func (s *s3) AbortUploads(ctx context.Context, prefix string, before time.Time) 
 	if err := checkPrefix(prefix); err != nil {
 		return err
 	}
-	defer s.explain(&err, "abort uploads of", prefix)
+	defer s.explain(&err, opAbort, prefix)
 	var keyMarker, idMarker string
 	for {
 		page, err := s.core.ListMultipartUploads(ctx, s.bucket, s.prefix+prefix, keyMarker, idMarker, "",

@@ -58,7 +58,7 @@ func newTransport(c Config, host, bucket string) (*transport, error) {
 }
 
 func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	// The client replaces an Amazon endpoint with that of the region.
+	// resolveEndpoint has refused the settings for which the client would choose another host.
 	if host := req.URL.Hostname(); host != t.host && host != t.bucket+"."+t.host {
 		return nil, fmt.Errorf("the endpoint is %s, but the region is served by %s", t.host, host)
 	}

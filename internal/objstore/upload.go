@@ -55,7 +55,7 @@ func (s *s3) Put(ctx context.Context, key string, r io.ReaderAt, size int64) (er
 	if err := CheckRange(key, 0, size); err != nil {
 		return err
 	}
-	defer s.explain(&err, "put", key)
+	defer s.explain(&err, opPut, key)
 	if size > partBytes*maxParts {
 		return fmt.Errorf("%d bytes exceed the limit of %d", size, int64(partBytes*maxParts))
 	}
