@@ -38,7 +38,8 @@ func (b *Broker) connectMetrics() {
 		LastBackup: b.backups.LastSaved, Pop: b.popper, Timers: b.timers, ColdReads: b.coldReads,
 		PullQueue: lanes.Pull, QueryQueue: lanes.Query, AdminQueue: lanes.Admin, Access: b.access,
 		PullOffset: b.offsets.PullOffset, HeldPulls: b.polls.Len, RelayedConnections: b.server.Relayed,
-		Unproven: b.tls.Unproven, ArchiveFailing: b.archive.Failing, PacedPulls: b.server.Handlers.Pull.Paced,
-		Readiness: b.readiness, DetouredRequests: b.server.Adapter.Detoured,
+		Unproven: b.tls.Unproven, PacedPulls: b.server.Handlers.Pull.Paced,
+		Readiness: b.readiness, DetouredRequests: b.server.Adapter.Detoured, ColdCheck: b.coldCheck.Status,
+		ArchiveFailing: func() bool { return b.archive.Failing() || b.coldCheck.Failing() },
 	}
 }

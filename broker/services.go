@@ -58,6 +58,7 @@ type services struct {
 
 	inspector *inspect.Service
 	archive   *archive.Service
+	coldCheck *archive.Checker
 	backups   *backup.Service
 	gauges    metrics.Sources
 }
@@ -76,6 +77,9 @@ func (b *Broker) createServices() error {
 		RequireLevel: b.ha.RequireLevel,
 	}
 	b.journal.Register("cold storage", b.archive)
+	b.coldCheck = &archive.Checker{
+		Config: b.conf.Load, Clock: b.clk, Log: b.log, Objects: b.store.Archiver("", "", nil).Objects,
+	}
 	b.backups = backup.NewService(b.store, b.fs, b.clk, b.log)
 	b.inspector = &inspect.Service{
 		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal,

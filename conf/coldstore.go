@@ -33,6 +33,25 @@ type ColdStore struct {
 	ObjectStoreAccessKey string `conf:"objectStoreAccessKey" apply:"deny"`
 	// Secret key for the bucket.
 	ObjectStoreSecretKey string `conf:"objectStoreSecretKey" apply:"deny"`
+	// Session token of a temporary access key.
+	ObjectStoreSessionToken string `conf:"objectStoreSessionToken" apply:"deny"`
+	// File with the keys for the bucket, in the format of Amazon's shared credentials file or as
+	// JSON. A change needs no restart.
+	ObjectStoreCredentialsFile string `conf:"objectStoreCredentialsFile" apply:"deny"`
+	// Kind of role that provides the keys for the bucket: webIdentity, container or instance. Empty:
+	// no metadata or token service is contacted.
+	ObjectStoreRole string `conf:"objectStoreRole" apply:"deny"`
+	// URL of the service that issues the role's keys. Empty: Amazon's.
+	ObjectStoreRoleEndpoint string `conf:"objectStoreRoleEndpoint" apply:"deny"`
+	// ARN of a webIdentity role. Empty: AWS_ROLE_ARN.
+	ObjectStoreRoleArn string `conf:"objectStoreRoleArn" apply:"deny"`
+	// File of the token for a webIdentity or container role. Empty: AWS_WEB_IDENTITY_TOKEN_FILE or
+	// AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE.
+	ObjectStoreRoleTokenFile string `conf:"objectStoreRoleTokenFile" apply:"deny"`
+	// Server-side encryption that uploads ask for: AES256 or aws:kms. Empty: the bucket's default.
+	ObjectStoreEncryption string `conf:"objectStoreEncryption" apply:"deny"`
+	// KMS key for aws:kms. Empty: the provider's default key.
+	ObjectStoreEncryptionKeyId string `conf:"objectStoreEncryptionKeyId" apply:"deny"`
 	// Put the bucket in the host name instead of the path.
 	ObjectStoreVirtualHost bool `conf:"objectStoreVirtualHost" default:"false" apply:"deny"`
 	// PEM file of the certificates that the endpoint is verified against. Empty: the system's.

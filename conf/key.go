@@ -178,11 +178,13 @@ const Mask = "******"
 
 // IsSecret reports whether the values of a key must not be shown. It also covers keys that no struct declares.
 func IsSecret(key string) bool {
-	if key == "clusterSecretFile" { // The value is a path.
+	if key == "clusterSecretFile" || key == "objectStoreCredentialsFile" { // The value is a path.
 		return false
 	}
 	key = strings.ToLower(key)
-	for _, word := range []string{"password", "secret", "accesskey", "credential", "initauthenticationuser", "exporterheader"} {
+	for _, word := range []string{
+		"password", "secret", "accesskey", "credential", "sessiontoken", "initauthenticationuser", "exporterheader",
+	} {
 		if strings.Contains(key, word) {
 			return true
 		}

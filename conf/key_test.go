@@ -221,7 +221,8 @@ func TestSecrets(t *testing.T) {
 		for _, k := range Keys(c) {
 			secret := k.Name == "metricsGrpcExporterHeader" || k.Name == "initAuthenticationUser" ||
 				k.Name == "innerClientAuthenticationCredentials" ||
-				k.Name == "objectStoreAccessKey" || k.Name == "objectStoreSecretKey"
+				k.Name == "objectStoreAccessKey" || k.Name == "objectStoreSecretKey" ||
+				k.Name == "objectStoreSessionToken"
 			if IsSecret(k.Name) != (strings.HasSuffix(k.Name, "Password") || secret) {
 				t.Errorf("%s: secret %t", k.Name, IsSecret(k.Name))
 			}

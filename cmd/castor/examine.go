@@ -83,7 +83,8 @@ func ailments(t, config map[string]string) (problems []string) {
 	if behind := number("dispatchBehindBytes"); behind > 64<<20 {
 		problems = append(problems, fmt.Sprintf("queues are %.0f MiB behind the log: the disk is too slow", behind/(1<<20)))
 	}
-	if t["coldStoreFailing"] == "true" {
+	problems = append(problems, coldCheckProblems(t["coldStoreCheck"])...)
+	if t["coldStoreFailing"] == "true" && !strings.HasPrefix(t["coldStoreCheck"], "failed") {
 		problems = append(problems, "cold storage is failing, so the disk may fill up; the log names the cause")
 	}
 	if reason := t["notReady"]; reason != "" {

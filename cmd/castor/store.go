@@ -50,6 +50,11 @@ func runStore(ctx context.Context, args []string) error {
 }
 
 func loadStore(file, root string) (store.Config, error) {
+	_, cfg, err := loadStoreAndKeys(file, root)
+	return cfg, err
+}
+
+func loadStoreAndKeys(file, root string) (*conf.Broker, store.Config, error) {
 	over := map[string]string{"brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1"} // No address is needed.
 	if root != "" {
 		over["storePathRootDir"] = root
@@ -57,9 +62,10 @@ func loadStore(file, root string) (store.Config, error) {
 	c, report, err := conf.LoadTolerant[conf.Broker](file, over, os.LookupEnv)
 	printFindings(report.Findings)
 	if err != nil {
-		return store.Config{}, err
+		return nil, store.Config{}, err
 	}
-	return broker.StoreConfig(c)
+	cfg, err := broker.StoreConfig(c)
+	return c, cfg, err
 }
 
 // runDoctor checks a store, or a running broker, and says in words what is wrong.
@@ -77,12 +83,16 @@ func runDoctor(ctx context.Context, args []string) error {
 		}
 		return examineBroker(ctx, *addr)
 	}
-	cfg, err := loadStore(*file, *root)
+	keys, cfg, err := loadStoreAndKeys(*file, *root)
 	if err != nil {
 		return err
 	}
+	coldProblems := examineColdStore(ctx, keys, cfg.Cold)
 	in, err := store.Inspect(cfg, vfs.OS{}, func(offset, end int64) { fmt.Printf("  read %d of %d MiB\n", offset>>20, end>>20) })
 	if err != nil {
+		if len(coldProblems) > 0 { // A broker that has never run has no store.
+			return errors.Join(err, verdict(coldProblems))
+		}
 		return err
 	}
 	fmt.Printf("store      %s\nlog        %d segments, offsets %d to %d, %d records\nqueues     %d\nmetadata   %d topics, %d groups\nlast stop  %s; the next start reads %d MiB of the log\n",
@@ -92,7 +102,7 @@ func runDoctor(ctx context.Context, args []string) error {
 			printExposures(os.Stdout, exposures(keys))
 		}
 	}
-	return verdict(in.Problems)
+	return verdict(append(in.Problems, coldProblems...))
 }
 
 func verdict(problems []string) error {

@@ -35,13 +35,7 @@ func StoreConfig(c *conf.Broker) *cold.Config {
 		BytesPerSecond: c.ColdStoreUploadBytesPerSecond, ScrubBytesPerSecond: c.ColdStoreScrubBytesPerSecond,
 	}
 	if c.ColdStorePath != "" {
-		cfg.Open = func() (objstore.Store, error) {
-			return objstore.Open(objstore.Config{
-				Location: c.ColdStorePath, Endpoint: c.ObjectStoreEndpoint, Region: c.ObjectStoreRegion,
-				AccessKey: c.ObjectStoreAccessKey, SecretKey: c.ObjectStoreSecretKey,
-				VirtualHost: c.ObjectStoreVirtualHost, CAFile: c.ObjectStoreCAFile,
-			})
-		}
+		cfg.Open = func() (objstore.Store, error) { return objstore.Open(objectStoreConfig(&c.ColdStore)) }
 	}
 	return cfg
 }

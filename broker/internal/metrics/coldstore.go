@@ -57,6 +57,7 @@ func coldStoreStatus(s *Sources, t statusTable) {
 		return
 	}
 	t["coldStorePath"] = status.Location
+	t["coldStoreCheck"] = s.ColdCheck()
 	t.setInt("coldStoreMinOffset", status.Catalog.Start)
 	t.setInt("coldStoreMaxOffset", status.Catalog.End)
 	t.setInt("coldStoreSegments", int64(len(status.Catalog.Segments)))

@@ -52,8 +52,10 @@ type Sources struct {
 	PullOffset func(group, topic string, queueID int32) int64
 	HeldPulls  func() int
 	PacedPulls func() int64
-	// ArchiveFailing reports whether this master cannot update cold storage.
+	// ArchiveFailing reports whether this replica cannot reach or update cold storage.
 	ArchiveFailing func() bool
+	// ColdCheck returns the outcome of this replica's last check of its access to cold storage.
+	ColdCheck func() string
 	// LastBackup returns the Unix time of the last completed backup, or 0.
 	LastBackup func() int64
 	// RelayedConnections counts the connections that arrive through a port keeper.

@@ -17,8 +17,9 @@ podMonitor:
   enabled: false
   labels: {}
 
-# Each role also takes nodeSelector, tolerations, podAnnotations, env, volumes and volumeMounts in
-# the form of a pod's fields. "config" holds keys of docs/reference/configuration.md.
+# Each role also takes nodeSelector, tolerations, podAnnotations, serviceAccountName, env, volumes
+# and volumeMounts in the form of a pod's fields. "config" holds keys of
+# docs/reference/configuration.md.
 namesrv:
   replicas: 2
   config: {}

@@ -12,6 +12,8 @@ func describeColdStorage(master *brokerReport, replicas []*brokerReport) string 
 	for _, b := range replicas {
 		if b.info["coldStoreFailing"] == "true" {
 			text += "; failing on " + b.Addr
+		} else if b.info["coldStoreCheck"] == "pending" {
+			text += "; no answer yet on " + b.Addr
 		} else if b.info["coldStoreRestoring"] == "true" {
 			text += "; restoring on " + b.Addr
 		}

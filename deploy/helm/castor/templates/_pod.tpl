@@ -17,7 +17,7 @@ securityContext:
 {{- with $all.image.pullSecrets }}
 imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with pick $values "nodeSelector" "tolerations" }}{{ toYaml . | nindent 0 }}{{ end }}
+{{- with pick $values "nodeSelector" "tolerations" "serviceAccountName" }}{{ toYaml . | nindent 0 }}{{ end }}
 affinity:
   podAntiAffinity:
     {{- if eq $all.antiAffinity "required" }}

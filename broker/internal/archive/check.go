@@ -1,0 +1,122 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/objstore"
+)
+
+const (
+	// checkInterval is the time between two checks that succeed.
+	checkInterval = 10 * time.Minute
+	// checkPatience is the time after which a check that has not ended counts as failed.
+	checkPatience = time.Minute
+)
+
+var errNoAnswer = errors.New("coldStorePath has not answered for a minute")
+
+// objectStoreConfig returns the settings of the folder or bucket.
+func objectStoreConfig(c *conf.ColdStore) objstore.Config {
+	return objstore.Config{
+		Location: c.ColdStorePath, Endpoint: c.ObjectStoreEndpoint, Region: c.ObjectStoreRegion,
+		VirtualHost: c.ObjectStoreVirtualHost, CAFile: c.ObjectStoreCAFile,
+		AccessKey: c.ObjectStoreAccessKey, SecretKey: c.ObjectStoreSecretKey, SessionToken: c.ObjectStoreSessionToken,
+		CredentialsFile: c.ObjectStoreCredentialsFile,
+		Role:            c.ObjectStoreRole, RoleEndpoint: c.ObjectStoreRoleEndpoint,
+		RoleARN: c.ObjectStoreRoleArn, RoleTokenFile: c.ObjectStoreRoleTokenFile,
+		Encryption: c.ObjectStoreEncryption, EncryptionKeyID: c.ObjectStoreEncryptionKeyId,
+	}
+}
+
+// Checker tries this replica's access to cold storage, from the start and whatever its role. Without
+// it, a wrong setting would show only after the first full segment or a failover.
+type Checker struct {
+	Config  func() *conf.Broker
+	Clock   clock.Clock
+	Log     *zap.Logger
+	Objects objstore.Store // It is nil if none is configured.
+
+	mu           sync.Mutex
+	checks       int // The number that have ended.
+	warning, err error
+}
+
+// Run checks until ctx ends.
+func (c *Checker) Run(ctx context.Context) error {
+	if c.Objects == nil {
+		return nil
+	}
+	cfg := c.Config()
+	archiver := &cold.Archiver{Objects: c.Objects, Cluster: cfg.BrokerClusterName, Group: cfg.BrokerName}
+	// The name survives a restart, so that a check removes the object of an interrupted one.
+	host, _ := os.Hostname()
+	name := fmt.Sprintln(host, cfg.StorePathRootDir, cfg.ListenPort)
+	for ended := 0; ; ended++ {
+		overdue := c.Clock.AfterFunc(checkPatience, func() { c.record(ended, nil, errNoAnswer) })
+		warning, err := archiver.CheckAccess(ctx, name)
+		overdue.Stop()
+		if ctx.Err() != nil {
+			return nil
+		}
+		c.record(ended+1, warning, err)
+		wait := checkInterval
+		if err != nil {
+			wait = time.Duration(cfg.CleanResourceInterval) * time.Millisecond
+		}
+		if !clock.Sleep(ctx, c.Clock, wait) {
+			return nil
+		}
+	}
+}
+
+// record keeps the state after a number of checks, unless a later one has ended, and logs a change.
+func (c *Checker) record(checks int, warning, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case checks < c.checks:
+		return
+	case err != nil && c.err == nil:
+		c.Log.Error("the check of cold storage has failed", zap.Error(err))
+	case warning != nil && c.warning == nil:
+		c.Log.Warn("cold storage works, but needs attention", zap.Error(warning))
+	case err == nil && (c.err != nil || c.checks == 0):
+		c.Log.Info("cold storage can be written, read and deleted", zap.Stringer("location", c.Objects))
+	}
+	c.checks, c.warning, c.err = checks, warning, err
+}
+
+// Failing reports whether the last check has failed.
+func (c *Checker) Failing() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err != nil
+}
+
+// Status returns "ok", "pending", or "failed: " or "warning: " and the cause. It returns "" without
+// an object store.
+func (c *Checker) Status() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.Objects == nil:
+		return ""
+	case c.err != nil:
+		return "failed: " + c.err.Error()
+	case c.checks == 0:
+		return "pending"
+	case c.warning != nil:
+		return "warning: " + c.warning.Error()
+	}
+	return "ok"
+}
