@@ -185,7 +185,8 @@ func TestSendBackGivesUpADamagedMessage(t *testing.T) {
 	b := startPopBroker(t, 1)
 	b.fill(0, "damaged")
 	v := &b.all("T", 0)[0]
-	b.client.refused(code.ConsumerSendMsgBack, back("G", v.PhyOffset()+1, -1), nil, code.SystemError, "by offset failed")
+	b.client.refused(code.ConsumerSendMsgBack, back("G", v.PhyOffset()+1, -1), nil,
+		code.SystemError, "by offset failed")
 	b.equal("damaged after a wrong offset", b.store.Damaged(), false)
 	b.damageBody(v)
 	end := b.store.Log.End()
