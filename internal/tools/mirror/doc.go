@@ -8,7 +8,7 @@
 //   - A queue's destination is stored before its first message is sent, and never changes.
 //   - A queue has one send in flight. After any failure, the target is read before the next send.
 //   - A checkpoint is used only while both queues still hold the messages that it names.
-//   - A loss is stored, in a checkpoint or in a later copy, before status can see the queue pass it.
+//   - A loss is stored, in a checkpoint or a later copy, before status sees the queue pass it.
 //   - A message is never copied to a cluster that its origin property names.
 //
 // Each shard has one goroutine that polls, one that renews its lock, and one for each queue with

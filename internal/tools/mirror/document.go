@@ -20,7 +20,7 @@ const (
 	documentType    = "CASTOR_MIRROR"
 	documentVersion = 1
 
-	// A token is idLength characters of rand.Text. As a number it has 5 bits for each, and tokenMark.
+	// A token is idLength characters of rand.Text. Its number has 5 bits each, and tokenMark.
 	tokenAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 	tokenMark     = 1 << (5 * idLength)
 )
@@ -157,8 +157,9 @@ func (s shardStore) locate(ctx context.Context, group string) (place, document, 
 		}
 		failure = cmp.Or(failure, err)
 	}
-	return p, document{}, cmp.Or(failure, fmt.Errorf("no broker of the target has the mirror's state in the group %s; "+
-		"bring that broker back, or at the source delete %s to start over", p.group, progressGroup(s.target.id, s.topic)))
+	missing := fmt.Errorf("no broker of the target has the mirror's state in the group %s; bring that broker back, "+
+		"or at the source delete %s to start over", p.group, progressGroup(s.target.id, s.topic))
+	return p, document{}, cmp.Or(failure, missing)
 }
 
 func (s shardStore) load(ctx context.Context, group string) (part statePart, _ error) {
@@ -198,7 +199,7 @@ func (s shardStore) createAtTarget(ctx context.Context, group, text string) erro
 	err := errNoMaster
 	for _, name := range s.target.names(s.targetCluster) {
 		err = s.target.onMaster(name, func(addr string) error {
-			// The id shows what the broker can store. A trial would leave a group behind at each attempt.
+			// The id shows what the broker can store. Each trial would leave a group behind.
 			if id, err := s.target.readDocument(ctx, addr, identityGroup); err != nil || id.token != "" {
 				return cmp.Or(err, errDocumentDropped)
 			}

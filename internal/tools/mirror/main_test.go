@@ -77,7 +77,9 @@ func TestEachSideHasItsOwnCredentialsAndTLS(t *testing.T) {
 	must(t, run(t.Context(), "status", "-wait", "1m"))
 	a.pop("G", 1, time.Hour, false)
 	a.send(queue0, "delayed", keys{"DELAY": "18"})
-	eventually(t, "the offset", func() bool { return expectOffset(t.Context(), a.queue("T", "broker-a", 0), "G", 1) == nil })
+	eventually(t, "the offset", func() bool {
+		return expectOffset(t.Context(), a.queue("T", "broker-a", 0), "G", 1) == nil
+	})
 	contains(t, fmt.Sprint(run(t.Context(), "status", "-wait", "1ms")), "unfinished")
 	contains(t, strings.Join(strings.Fields(out.String()), " ")+".", "COUNT pops G broker-a 1 delayed T broker-a 1.")
 }

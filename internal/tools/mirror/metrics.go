@@ -75,8 +75,8 @@ func (m *mirror) total(read func(*shard) int64) (sum int64) {
 	return sum
 }
 
-// collect reports a shard's expired messages as 0 the first time. A mirror finds what has expired as soon
-// as it starts, and increase() would miss a series that begins with that count.
+// collect reports a shard's expired messages as 0 the first time. A mirror finds them as soon as
+// it starts, and increase() would miss a series that begins with that count.
 func (m *mirror) collect(x *telemetry.Export) {
 	for i, family := range Families()[:len(shardMetrics)] {
 		x.Begin(family, x.Labels)

@@ -294,7 +294,8 @@ func TestStateOfThousandsOfQueuesIsStored(t *testing.T) {
 		for len(state.Queues) < count {
 			state.Queues = append(state.Queues, queueState{
 				destination{strings.Repeat("b", 64), int32(len(state.Queues))},
-				checkpoint{1 << 50, 1 << 42, 1 << 50, 1 << 50, 1 << 31, loss{1 << 47, 1 << 20}}, strings.Repeat("<", 400),
+				checkpoint{1 << 50, 1 << 42, 1 << 50, 1 << 50, 1 << 31, loss{1 << 47, 1 << 20}},
+				strings.Repeat("<", 400),
 			})
 		}
 		must(t, s.save(t.Context(), state))

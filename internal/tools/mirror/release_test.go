@@ -51,6 +51,14 @@ func (v release) Call(
 		v.version < "5" && (rc == code.GetSubscriptionGroupConfig || rc == code.GetTopicConfig ||
 			rc == code.GetTimerMetrics || rc == code.GetTimerCheckPoint):
 		return reply(code.RequestCodeNotSupported, nil), nil
+	case rc == code.GetSubscriptionGroupConfig && v.version < "5.3":
+		all, err := adminclient.New(adminclient.Config{Transport: v.Transport}).Groups(ctx, addr)
+		if err != nil {
+			return nil, err
+		}
+		if _, exists := all.SubscriptionGroupTable[h.(*header.GetSubscriptionGroupConfigRequest).Group]; !exists {
+			return reply(code.SystemError, nil), nil
+		}
 	case rc == code.GetBrokerConfig && v.version < "5":
 		return reply(code.Success, []byte("brokerName=broker-a")), nil
 	case rc == code.UpdateAndCreateSubscriptionGroup && v.version < "5.1":
@@ -65,16 +73,10 @@ func (v release) Call(
 		query.SetZeroIfNotFound, h = header.Some(true), &query
 	}
 	r, err := v.Transport.Call(ctx, addr, rc, h, data)
-	if err != nil || v.version >= "5.3" {
+	if err != nil || v.version >= "5.3" || rc != code.GetTopicStatsInfo || code.Response(r.Code) != code.Success {
 		return r, err
 	}
-	switch {
-	case rc == code.GetSubscriptionGroupConfig && code.Response(r.Code) == code.SubscriptionGroupNotExist:
-		return reply(code.SystemError, nil), nil
-	case rc == code.GetTopicStatsInfo && code.Response(r.Code) == code.Success:
-		return v.writeQueuesOnly(ctx, addr, h.(*header.GetTopicStatsInfoRequest).Topic, r)
-	}
-	return r, nil
+	return v.writeQueuesOnly(ctx, addr, h.(*header.GetTopicStatsInfoRequest).Topic, r)
 }
 
 func (v release) writeQueuesOnly(ctx context.Context, addr, topic string, r *remoting.Reply) (*remoting.Reply, error) {
@@ -151,6 +153,9 @@ func TestOneSideMustBeAbleToStoreTheState(t *testing.T) {
 	b.imitate("5.0.0")
 	s := &session{shard: &shard{mirror: a.prepare(b).mirror, topic: "T", broker: "broker-a"}}
 	contains(t, fmt.Sprint(s.save(t.Context(), shardState{Owner: "me"})), "Apache RocketMQ 5.1 or later")
+	groups, err := b.admin.UserGroups(t.Context(), b.master("broker-a"))
+	must(t, err)
+	equal(t, 0, len(groups.SubscriptionGroupTable))
 }
 
 func TestFailedLookupIsNotAMissingGroup(t *testing.T) {

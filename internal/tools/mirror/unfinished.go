@@ -62,8 +62,8 @@ func (b backlog) refusal(ignored []string) error {
 	if len(kinds) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the source has unfinished messages, or cannot rule them out; let them finish, or give -ignore %s",
-		strings.Join(kinds, ","))
+	return fmt.Errorf("the source has unfinished messages, or cannot rule them out; "+
+		"let them finish, or give -ignore %s", strings.Join(kinds, ","))
 }
 
 func (b backlog) lines() []string {
@@ -266,7 +266,8 @@ func (c *census) countDelayLevels(ctx context.Context) error {
 		return err
 	}
 	for id := range int32(max(defaultDelayLevels, len(strings.Fields(c.config["messageDelayLevel"])))) {
-		if err := c.readFrom(ctx, c.queue(scheduleTopic, c.broker, id), delivered.OffsetTable[id+1], func(r *record) error {
+		q := c.queue(scheduleTopic, c.broker, id)
+		if err := c.readFrom(ctx, q, delivered.OffsetTable[id+1], func(r *record) error {
 			if group, isRetry := strings.CutPrefix(realTopic(r), message.RetryPrefix); isRetry {
 				c.add(kindRetries, group, 1)
 			} else {

@@ -81,7 +81,8 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 	})
 	const ofTopic = "delayed T broker-a 1 timers T broker-a 1 transactions T broker-a 1 error: "
 	contains(t, a.command(b, "offsets", "-groups", "done"), ofTopic+`group "done": the source has unfinished`)
-	contains(t, a.command(b, "status", "-wait", "1ms", "-ignore", "pops,timers"), "-ignore retries,delayed,transactions")
+	contains(t, a.command(b, "status", "-wait", "1ms", "-ignore", "pops,timers"),
+		"-ignore retries,delayed,transactions")
 	contains(t, a.command(b, "status", "-wait", "1m", "-ignore", "all"), ofTopic+"<nil>")
 	contains(t, a.command(b, "offsets", "-ignore", "all"), ofTopic+"<nil>")
 	must(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "push", 3))
@@ -204,12 +205,14 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 		{javaState{version: "5.5.0", queues: transactions, extraMessages: maxCensusReads}, "transactions unknown"},
 		{javaState{version: "5.3.3", queues: pops, timers: popTimers, committed: finished}, "pops G 3"},
 		{javaState{version: "5.1.4", queues: pops, timers: popTimers, lacksTopic: timerTopic}, "pops unknown"},
-		{javaState{version: "5.5.0", queues: map[string][]message.Draft{revive: {pop("new", "1", `"n":1`)}}}, "pops unknown"},
+		{javaState{version: "5.5.0", queues: map[string][]message.Draft{revive: {pop("new", "1", `"n":1`)}}},
+			"pops unknown"},
 		{javaState{version: "5.5.0", config: keys{"popConsumerKVServiceEnable": "true"}}, "pops unknown"},
 		{javaState{version: "5.5.0", config: keys{"timerRocksDBEnable": "true"}}, "pops unknown, timers unknown"},
 		{javaState{version: "5.5.0", config: keys{"transRocksDBEnable": "true"}}, "transactions unknown"},
-		{javaState{version: "5.5.0", lacksTopic: scheduleTopic, queues: map[string][]message.Draft{scheduleTopic: {half}}},
-			"retries unknown, delayed unknown"},
+		{javaState{
+			version: "5.5.0", lacksTopic: scheduleTopic, queues: map[string][]message.Draft{scheduleTopic: {half}},
+		}, "retries unknown, delayed unknown"},
 	} {
 		c.install(t, a)
 		left, err := a.prepare(b).unfinished(t.Context(), []string{"G"})
