@@ -16,7 +16,9 @@ import (
 
 func (b *testBroker) awaitColdCheck(prefix string) {
 	b.t.Helper()
-	b.until("the check is "+prefix, func() bool { return strings.HasPrefix(b.gauges.Status()["coldStoreCheck"], prefix) })
+	b.until("the check is "+prefix, func() bool {
+		return strings.HasPrefix(b.gauges.Status()["coldStoreCheck"], prefix)
+	})
 }
 
 func TestColdStoreIsCheckedAtTheStart(t *testing.T) {
@@ -49,7 +51,8 @@ func TestColdStoreCredentialKeys(t *testing.T) {
 	}
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.FormValue("RoleArn") == "arn" && r.FormValue("WebIdentityToken") == "hidden-identity" {
-			_, _ = io.WriteString(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
+			_, _ = io.WriteString(w, `<AssumeRoleWithWebIdentityResponse
+				xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
 				<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>hidden-id</AccessKeyId>
 				<SecretAccessKey>hidden-key</SecretAccessKey><SessionToken>hidden-token</SessionToken>
 				</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`)

@@ -13,10 +13,12 @@ import (
 
 func TestDoctorReportsTheBrokersCheck(t *testing.T) {
 	for status, want := range map[string]string{
-		"ok": "[]", "pending": "has not answered", "warning: a: b": "needs attention: a: b", "failed: a: b": "up: a: b]",
+		"ok": "[]", "pending": "has not answered", "warning: a: b": "needs attention: a: b",
+		"failed: a: b": "up: a: b]",
 	} {
 		table := map[string]string{"coldStoreCheck": status, "coldStoreFailing": fmt.Sprint(status[0] == 'f')}
-		if got := fmt.Sprint(ailments(table, map[string]string{"brokerPermission": "6"})); !strings.Contains(got, want) {
+		got := fmt.Sprint(ailments(table, map[string]string{"brokerPermission": "6"}))
+		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %q", status, got, want)
 		}
 	}
@@ -46,7 +48,8 @@ func TestDoctorTriesTheBucketOfAFile(t *testing.T) {
 		return r.Method == http.MethodPut && objstoretest.Refuse(w, http.StatusForbidden, "AccessDenied")
 	})
 	expect("", "no permission to write")
-	if err := runDoctor(t.Context(), []string{"-c", file, "-dir", dir}); !strings.Contains(fmt.Sprint(err), "1 problems") {
+	err := runDoctor(t.Context(), []string{"-c", file, "-dir", dir})
+	if !strings.Contains(fmt.Sprint(err), "1 problems") {
 		t.Errorf("doctor returned %v", err)
 	}
 }

@@ -18,8 +18,8 @@ const checkName = "castor-check-"
 const checkContent = "Castor checks its access with this object. It can be deleted.\n"
 
 // Check writes, reads, lists and deletes a small object under dir, which is empty or ends with a
-// slash. Checks that may overlap need different ids, and a check removes what an interrupted one with
-// the same id has left. A warning is a fault that does not keep the store from working yet.
+// slash. Checks that may overlap need different ids, and a check removes what an interrupted one
+// with the same id has left. A warning is a fault that does not keep the store from working yet.
 func Check(ctx context.Context, s Store, dir, id string) (warning, err error) {
 	if d, ok := s.(folder); ok {
 		dir = d.existingPart(dir)

@@ -190,7 +190,8 @@ func (i *issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
 			<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>%s</AccessKeyId>
 			<SecretAccessKey>%s</SecretAccessKey><SessionToken>%s</SessionToken><Expiration>%s</Expiration>
-			</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`, id, key, token, expiry)
+			</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`,
+			id, key, token, expiry)
 	case path == "/latest/api/token":
 		_, _ = io.WriteString(w, "session")
 	case path == roles && hasSession:
@@ -273,7 +274,8 @@ func TestRoleFailures(t *testing.T) {
 			wantError(b.T, b.put(b.open(c)), "objectStoreRole gives no new credentials", want)
 		}
 		if c.Role == "container" {
-			i.change(func() { i.fault = func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") } })
+			empty := func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }
+			i.change(func() { i.fault = empty })
 			wantError(b.T, b.put(b.open(c)), "holds no keys")
 		}
 		if c.RoleTokenFile != "" {
@@ -296,7 +298,8 @@ func TestEnvironmentTurnsNoRoleOn(t *testing.T) {
 	_, err := objstore.Open(objstore.Config{Location: "s3://cold", Endpoint: b.URL})
 	wantError(t, err, "needs an access key")
 	wantError(t, b.put(b.open(s3Config(b.URL))), "check the access key")
-	if err := b.put(b.open(objstore.Config{CredentialsFile: t.TempDir() + "/missing"})); !errors.Is(err, os.ErrNotExist) {
+	err = b.put(b.open(objstore.Config{CredentialsFile: t.TempDir() + "/missing"}))
+	if !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}
 	if n := i.requests.Load(); n != 0 {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -110,6 +111,11 @@ func parseCredentials(data []byte) (v credentials.Value, err error) {
 	} else {
 		v, err = parseProfiles(data)
 	}
+	v = newValue(strings.TrimSpace(v.AccessKeyID), strings.TrimSpace(v.SecretAccessKey),
+		strings.TrimSpace(v.SessionToken))
+	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
+		err = errors.New("a key is blank")
+	}
 	if err == nil && !isWord(v.AccessKeyID+v.SecretAccessKey+v.SessionToken) {
 		err = errors.New("a key or the session token holds a space or an odd character")
 	}
@@ -128,6 +134,7 @@ func parseJSONCredentials(data []byte) (credentials.Value, error) {
 }
 
 func parseProfiles(data []byte) (credentials.Value, error) {
+	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
 	file, err := ini.LoadSources(ini.LoadOptions{Insensitive: true, SpaceBeforeInlineComment: true}, data)
 	if err != nil {
 		return credentials.Value{}, errors.New("a line is neither a [profile] nor a key=value")

@@ -120,12 +120,13 @@ func (s *s3) roleSource(c Config) (fetchFunc, error) {
 		base.TLSClientConfig.RootCAs = nil // Config.CAFile is for hosts that the operator has named.
 	}
 	// Neither a redirect nor a variable can lead the provider to another address.
-	client := &http.Client{Timeout: roleTimeout, Transport: roundTripper(func(req *http.Request) (*http.Response, error) {
+	confined := roundTripper(func(req *http.Request) (*http.Response, error) {
 		if req.URL.Scheme != r.url.Scheme || req.URL.Host != r.url.Host {
 			return nil, fmt.Errorf("a request to %q is not allowed", req.URL.Host)
 		}
 		return base.RoundTrip(req)
-	})}
+	})
+	client := &http.Client{Timeout: roleTimeout, Transport: confined}
 	return func(ctx context.Context, _ credentials.Value) (credentials.Value, error) {
 		return r.fetch(&credentials.CredContext{Client: client, Context: ctx})
 	}, nil

@@ -120,15 +120,16 @@ func TestRedact(t *testing.T) {
 var credentialFiles = map[string]string{
 	"[default]\naws_access_key_id = id\naws_secret_access_key = hunter2/+=\n":                  "id hunter2/+= ",
 	"AWS_ACCESS_KEY_ID=\"id\"\r\nAWS_SECRET_ACCESS_KEY=hunter2#1 # old\r\naws_session_token=t": "id hunter2#1 t",
-	"[mq]\naws_access_key_id=id\naws_secret_access_key=hunter2":                                "id hunter2 ",
+	"[mq]\raws_access_key_id=id\raws_secret_access_key=hunter2":                                "id hunter2 ",
 	"[a]\naws_access_key_id=a\n[default]\naws_access_key_id=id\naws_secret_access_key=hunter2": "id hunter2 ",
 	`{"Version":1,"AccessKeyId":"id","SecretAccessKey":"hunter2","SessionToken":"t"}`:          "id hunter2 t",
-	`{"AccessKeyId":"id","SecretAccessKey":"hunter2","Token":"t"}`:                             "id hunter2 t",
+	`{"AccessKeyId":" id ","SecretAccessKey":"hunter2","Token":"t"}`:                           "id hunter2 t",
 
 	"[a]\naws_access_key_id=a\n[b]\naws_access_key_id=b":           "several profiles",
 	"[default]\ncredential_process=/bin/echo hunter2":              "lacks aws_access_key_id",
 	"[default]\naws_access_key_id=id\naws_secret_access_key=":      "lacks aws_access_key_id",
 	"aws_access_key_id=id\naws_secret_access_key=hunter2\u00a0two": "odd character",
+	`{"AccessKeyId":" ","SecretAccessKey":"hunter2"}`:              "blank",
 	"hunter2": "neither",
 	`{"AccessKeyId":"id","SecretAccessKey":"hunter2`: "incomplete",
 	`{"SecretAccessKey":"hunter2"}`:                  "lacks AccessKeyId",

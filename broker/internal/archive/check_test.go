@@ -21,13 +21,16 @@ func TestChecker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects := objstoretest.NewMem()
 		core, logs := observer.New(zap.InfoLevel)
-		c := &Checker{Config: func() *conf.Broker { return cfg }, Clock: clock.Real{}, Log: zap.New(core), Objects: objects}
+		c := &Checker{
+			Config: func() *conf.Broker { return cfg }, Clock: clock.Real{}, Log: zap.New(core), Objects: objects,
+		}
 		expect := func(after time.Duration, status string, lines int) {
 			t.Helper()
 			time.Sleep(after)
 			synctest.Wait()
 			got := c.Status()
-			if !strings.HasPrefix(got, status) || c.Failing() != strings.HasPrefix(got, "failed") || logs.Len() != lines {
+			if !strings.HasPrefix(got, status) || c.Failing() != strings.HasPrefix(got, "failed") ||
+				logs.Len() != lines {
 				t.Errorf("got %q and %d log lines, want %q and %d", got, logs.Len(), status, lines)
 			}
 		}

@@ -89,7 +89,8 @@ func (s suite) ranges() {
 		s.wantData("a/b", size/3, data[size/3:size/2])
 		for _, offset := range []int{max(0, size-1), size, size + 10, -1} {
 			_, err := Read(s.Context(), s.store, "a/b", offset, 2)
-			if err == nil || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrShort) != (offset >= 0) {
+			if err == nil || errors.Is(err, objstore.ErrNotFound) ||
+				errors.Is(err, objstore.ErrShort) != (offset >= 0) {
 				s.Errorf("2 bytes at %d of %d: error %v", offset, size, err)
 			}
 		}

@@ -147,7 +147,7 @@ class Case(contextlib.ExitStack):
         """Returns the log offset of each object in the case's folder or prefix."""
         paths = [path for path in self.directory.glob("archive/**/*") if path.is_file()]
         paths += map(Path, self.weed.files(f"{self.bucket}/prefix"))
-        return sorted(int(path.name[:20]) for path in paths)
+        return sorted(int(path.name[:20]) for path in paths if "castor-check-" not in path.name)
 
     def check_objects(self, master: Any) -> None:
         """Checks that each deleted segment has exactly one object."""
