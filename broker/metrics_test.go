@@ -127,6 +127,9 @@ func TestMetricTable(t *testing.T) {
 	b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, &c)
 	b.stats.DeadLettered("G", "T")
 	b.client.ok(code.PopMessage, popHeader(popAs("G2")), nil)
+	if err := b.store.Clean(false); err != nil {
+		t.Fatal(err)
+	}
 	got := b.scraped()
 	name := regexp.MustCompile(`^rocketmq_[a-z_]+$`)
 	seen := map[string]bool{}

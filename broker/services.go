@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/pull"
 	"github.com/castor-mq/castor/broker/internal/readiness"
 	"github.com/castor-mq/castor/broker/internal/registrar"
+	"github.com/castor-mq/castor/broker/internal/relocate"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/timer"
@@ -110,6 +111,7 @@ func (b *Broker) createClusterServices() (err error) {
 	if err != nil {
 		return err
 	}
+	b.journal.ReportDamage(b.log, b.ha.Replicated)
 	b.readiness = readiness.New(readiness.Deps{
 		Config: b.conf.Load, HA: b.ha, Log: b.log, Active: func() bool { return b.journal.Active() != nil },
 		Peers: b.Peers, Ask: readiness.AskWith(b.client), Abort: b.client.Abort, Dismiss: b.dismissClients,
@@ -188,6 +190,10 @@ func (b *Broker) createProducerServices() {
 	})
 	b.journal.Register("transactions", b.transactions)
 	b.meta.Subscribe(meta.Listener{TopicDeleted: b.transactions.ForgetTopic})
+	b.journal.Register("relocation", &relocate.Service{
+		Board: b.store.Pins, Journal: b.journal, Clock: b.clk, Log: b.log,
+		Movers: []relocate.Mover{b.timers, b.transactions}, LogEnd: b.store.Log.Appended, Forked: b.store.Forked,
+	})
 	b.dedup = dedup.New(dedup.Deps{
 		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup, RequireLevel: b.ha.RequireLevel,
 	})

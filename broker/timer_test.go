@@ -45,16 +45,16 @@ func TestTimerMessages(t *testing.T) {
 	b.client.send("T", 1, "seconds win", message.PropTimerDelayMs, "1", message.PropTimerDelaySec, "600")
 	recalled := b.client.send("T", 1, "recalled", message.PropTimerDelayMs, "1")
 	b.client.ok(code.RecallMessage, recallRequest("T", recalled.RecallHandle), nil)
-	b.client.send("Gone", 0, "orphan", message.PropTimerDelayMs, "1")
-	if err := b.commit(state.TopicDelete("Gone")); err != nil {
-		t.Fatal(err)
-	}
 	b.restart()
 	if n := len(b.all("T", 1)); n != 2 {
 		t.Fatalf("%d messages are visible under timerStopDequeue", n)
 	}
 	b.keys["timerStopDequeue"] = "false"
 	b.restart()
+	b.client.send("Gone", 0, "orphan", message.PropTimerDelaySec, "600")
+	if err := b.commit(state.TopicDelete("Gone")); err != nil {
+		t.Fatal(err)
+	}
 	b.client.send("T", 1, "last", message.PropTimerDelayMs, "50")
 	b.until("the deliveries", func() bool { return len(b.all("T", 1)) >= 4 && b.derived.timers.Pending()["T"] == 1 })
 	got := b.all("T", 1)

@@ -31,14 +31,11 @@ func TestTransactionsAndDedupReachNewReplica(t *testing.T) {
 	for range 5 {
 		m.client.send("T", 0, strings.Repeat("x", 1<<20))
 	}
-	second := m.store.Log.Segments()[1].Base
-	m.until("the half message is relocated", func() bool { return m.derived.transactions.Pinned() >= second })
-	if err := m.store.Log.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	if low, err := m.store.Log.RemoveBefore(second, 1); err != nil || low != second {
-		t.Fatalf("the log starts at %d: %v", low, err)
-	}
+	m.client.ok(code.UpdateBrokerConfig, nil, "fileReservedTime=0")
+	m.until("the first segment is deleted", func() bool {
+		m.client.ok(code.DeleteExpiredCommitLog, nil, nil)
+		return m.store.Log.Min() > 0
+	})
 
 	keys := maps.Clone(m.keys)
 	delete(keys, "storePathRootDir")

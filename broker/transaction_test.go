@@ -155,8 +155,8 @@ func TestTransactionRefusesWrongEnds(t *testing.T) {
 		t.Error("a refused request has written to the log")
 	}
 	b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
-	b.client.refused(code.EndTransaction, good, nil, code.TopicNotExist, "stays open")
-	b.awaitTransactions(2, 0)
+	b.client.refused(code.EndTransaction, good, nil, code.TopicNotExist, "not exist")
+	b.awaitTransactions(0, 0)
 }
 
 func TestTransactionRefusesHalfMessages(t *testing.T) {
@@ -223,6 +223,15 @@ func TestTransactionWithRetriedHalfMessage(t *testing.T) {
 	b.wantCommitted("a")
 }
 
+func TestMessageThatIsCommittedAgainIsStoredOnce(t *testing.T) {
+	b := startBroker(t, nil)
+	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
+	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
+	b.awaitTransactions(0, 0)
+	b.wantCommitted("a")
+	b.want("warnings", b.logs.FilterMessageSnippet("new message object").Len(), 1)
+}
+
 func TestTransactionIsCheckedThroughReplica(t *testing.T) {
 	g := startGroup(t, quickChecks(nil))
 	done := g.master.client.begin("done")
@@ -244,17 +253,14 @@ func TestTransactionIsCheckedThroughReplica(t *testing.T) {
 }
 
 func TestTransactionOutlivesItsSegment(t *testing.T) {
-	b := startBroker(t, quickChecks(nil))
+	b := startBroker(t, map[string]string{"fileReservedTime": "0", "cleanResourceInterval": "3600000"})
 	commit := b.client.begin("a")
 	for range 5 {
 		b.client.send("T", 0, strings.Repeat("x", 1<<20))
 	}
-	second := b.store.Log.Segments()[1].Base
-	b.until("the half message is relocated", func() bool { return b.derived.transactions.Pinned() >= second })
+	b.client.ok(code.DeleteExpiredCommitLog, nil, nil)
+	b.until("the first segment is deleted", func() bool { return b.store.Log.Min() > 0 })
 	b.restart()
-	if low, err := b.store.Log.RemoveBefore(second, 1); err != nil || low != second {
-		t.Fatalf("the log starts at %d: %v", low, err)
-	}
 	b.client.ok(code.EndTransaction, commit, nil)
 	b.wantCommitted("a")
 }

@@ -55,6 +55,9 @@ func (s *Store) dispatchTo(to int64) error {
 		s.Index.SetIndexed(to)
 	}
 	s.dispatched.Store(to)
+	if from < s.segmentBase(to) { // The disk's use grows by segments.
+		s.Pins.Retention.Send()
+	}
 	return nil
 }
 

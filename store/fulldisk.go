@@ -38,12 +38,7 @@ func (s *Store) restoreReserve() {
 }
 
 // checkDisk refuses sends if the disk is too full, without deleting anything.
-func (s *Store) checkDisk() {
-	r := &s.live.Load().retention
-	log, rest := s.DiskUsed()
-	used := max(log, rest)
-	s.noteDisk(r.decide(used, s.clk.Now().Hour(), false), used, r.WarningLevel)
-}
+func (s *Store) checkDisk() { s.decideNow(&s.live.Load().retention, false) }
 
 // ignoreNoSpace is for writes that stay pending and are repeated later.
 func ignoreNoSpace(err error) error {

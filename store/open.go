@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/pins"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -38,6 +39,7 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 		cfg.MaxWaiters = 1 << 20
 	}
 	s := &Store{cfg: cfg, fs: fsys, clk: clk, log: log, bootTime: clk.Now(), cleaning: make(chan Cleaning, 4)}
+	s.Pins = pins.NewBoard(clk)
 	if s.cfg.StateFile == "" {
 		s.cfg.StateFile = s.Dir("state.db")
 	}
@@ -68,6 +70,7 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 	}
 	s.restoreReserve()
 	s.checkDisk()
+	s.postRoom(decision{}, false)
 	return s, nil
 }
 

@@ -142,6 +142,7 @@ func (s *Store) captureProjections() func() error {
 
 // resetProjections empties the projections for a log that starts over at base.
 func (s *Store) resetProjections(base int64) error {
+	s.Pins.Floor.Store(0)
 	for i, p := range s.projections {
 		if err := p.Install(nil, base); err != nil {
 			return fmt.Errorf("reset projection %s: %w", p.Name(), err)
@@ -149,17 +150,6 @@ func (s *Store) resetProjections(base int64) error {
 		s.projections[i].from = base
 	}
 	return nil
-}
-
-// pinnedSegment returns the start of the oldest segment that a projection still refers to.
-func (s *Store) pinnedSegment() int64 {
-	lowest := int64(math.MaxInt64)
-	for _, p := range s.cfg.Projections {
-		if pinner, ok := p.(projection.Pinner); ok {
-			lowest = min(lowest, pinner.Pinned())
-		}
-	}
-	return lowest - lowest%s.cfg.SegmentSize
 }
 
 func (s *Store) closeProjections() (err error) {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -92,6 +93,9 @@ func (s *Store) repairSegment(ctx context.Context, damaged int64, fetch FetchFun
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		if damage == nil && repaired < 0 {
+			before, at, damage = damaged, damaged, s.differs(ctx, damaged, fetch)
+		}
 		if damage == nil {
 			break
 		}
@@ -114,6 +118,17 @@ func (s *Store) repairSegment(ctx context.Context, damaged int64, fetch FetchFun
 	}
 	if kept != "" {
 		s.reportRepair(base, kept)
+	}
+	return nil
+}
+
+// differs returns an error if another replica has other bytes for the record at an offset. That
+// finds damage in the properties, which have no checksum, once a service has reported the record.
+func (s *Store) differs(ctx context.Context, at int64, fetch FetchFunc) error {
+	theirs, fetchErr := fetch(ctx, at, 1)
+	ours, err := s.ReadIntact(nil, at, 1)
+	if n := min(len(ours), len(theirs)); fetchErr == nil && err == nil && !bytes.Equal(ours[:n], theirs[:n]) {
+		return errors.New("the record differs from that of another replica")
 	}
 	return nil
 }

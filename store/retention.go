@@ -44,17 +44,22 @@ func (r *Retention) decide(used int, hour int, manual bool) decision {
 func (s *Store) retention(ctx context.Context) error {
 	tick := s.clk.NewTicker(max(s.cfg.Retention.Interval, 10*time.Millisecond))
 	defer tick.Stop()
+	manual := false // A request to delete expired segments goes on once their pins are lifted.
 	for {
 		var err error
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			err = s.Clean(false)
+			err = s.Clean(manual)
 			s.restoreReserve()
+		case <-s.Pins.Retention:
+			err = s.Clean(manual)
 		case what := <-s.cleaning:
+			manual = manual || what == CleanExpired
 			err = s.cleanNow(what)
 		}
+		manual = manual && s.Pins.Local().Below > 0
 		if err != nil {
 			s.log.Error("old messages could not be deleted", zap.Error(err))
 		}
@@ -97,21 +102,30 @@ const manualPasses = 20 // CleanCommitLogService.MAX_MANUAL_DELETE_FILE_TIMES
 
 // Clean makes one pass: it deletes what may go (with manual regardless of the hour) and sets or clears the state of a full disk.
 // While the disk is too full the oldest segments go one by one, as many as a batch may have.
-func (s *Store) Clean(manual bool) error {
-	r := &s.live.Load().retention
-	for range max(1, r.Batch) {
-		log, rest := s.DiskUsed()
-		used := max(log, rest)
-		d := r.decide(used, s.clk.Now().Hour(), manual || s.anyLogDiskAbove(r.MaxUsed))
-		s.noteDisk(d, used, r.WarningLevel)
-		if !d.remove && !d.force {
-			return nil
-		}
-		if low, err := s.deleteOld(d, r); err != nil || !low || !d.force {
-			return err
+func (s *Store) Clean(manual bool) (err error) {
+	if s.Pins.Awaited() {
+		err = ignoreNoSpace(s.raiseFloor())
+	}
+	r, before := &s.live.Load().retention, s.Log.Min()
+	d := s.decideNow(r, manual)
+	for i := 0; i < max(1, r.Batch) && (d.remove || d.force); i++ {
+		deleted, failure := s.deleteOld(d, r)
+		again := deleted && d.force && failure == nil
+		if err, d = errors.Join(err, failure), s.decideNow(r, manual); !again {
+			break
 		}
 	}
-	return nil
+	s.postRoom(d, s.Log.Min() > before)
+	return err
+}
+
+// decideNow measures the disks, and sets or clears the state of a full disk.
+func (s *Store) decideNow(r *Retention, manual bool) decision {
+	log, rest := s.DiskUsed()
+	used := max(log, rest)
+	d := r.decide(used, s.clk.Now().Hour(), manual || s.anyLogDiskAbove(r.MaxUsed))
+	s.noteDisk(d, used, r.WarningLevel)
+	return d
 }
 
 // noteDisk refuses sends, or takes them again.
@@ -139,12 +153,9 @@ func (s *Store) heldFrom() int64 {
 // saved (S4). It tells whether anything went.
 func (s *Store) deleteOld(d decision, r *Retention) (deleted bool, err error) {
 	before := s.Log.Min()
-	to := min(s.expired(r), s.heldFrom())
-	if segs := s.Log.Segments(); to == before && d.force && len(segs) > 1 {
-		to = segs[1].Base
-	}
-	if to = min(to, s.pinnedSegment()); to <= before {
-		return false, nil
+	to, err := s.releasePinned(s.due(d, r), d.force)
+	if to <= before {
+		return false, err
 	}
 	if to, err = s.releaseLocal(to, d.force); err != nil || to <= before {
 		return false, err
@@ -162,6 +173,19 @@ func (s *Store) deleteOld(d decision, r *Retention) (deleted bool, err error) {
 		s.log.Info("old messages deleted", zap.Int64("logMin", low), zap.Bool("forced", d.force))
 	}
 	return low > before, err
+}
+
+// due returns the offset below which a decision deletes the log, unless it is pinned.
+func (s *Store) due(d decision, r *Retention) int64 {
+	segs := s.Log.Segments()
+	if !d.remove && !d.force {
+		return segs[0].Base
+	}
+	to := min(s.expired(r), s.heldFrom())
+	if to <= segs[0].Base && d.force && len(segs) > 1 {
+		return segs[1].Base
+	}
+	return to
 }
 
 // expired returns the start of the first segment that is not old enough to go, or a batch behind the start. A segment's age is

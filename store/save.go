@@ -64,7 +64,7 @@ func (s *Store) save(sync bool) (err error) {
 		c.durable = flushed
 	}
 	if sync {
-		if err := s.saveProjections(); err != nil {
+		if err := errors.Join(s.raiseFloorLocked(), s.saveProjections()); err != nil {
 			return errors.Join(err, indexErr)
 		}
 		c.hard = at

@@ -30,6 +30,7 @@
 //	S3 a waiter is told exactly once.
 //	S4 a segment of the log is deleted only when queues and state have what is in it, durably.
 //	S5 with cold storage, it is deleted only when the saved catalog lists it and its object was just read (cold_retention.go).
+//	S6 a pinned record is deleted only when the record that lifted its pin is synced, here or on the master (pins.go).
 //
 // # Goroutines
 //
@@ -60,6 +61,7 @@ import (
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/logdir"
+	"github.com/castor-mq/castor/internal/pins"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
@@ -158,6 +160,7 @@ type Store struct {
 	Queues *queue.Set
 	Index  *index.Index // takes no keys while messageIndexEnable is false
 	State  *state.Tables
+	Pins   *pins.Board // It says what holds up retention, on this replica and on its followers.
 	db     *state.DB
 	level  storedLevel
 
@@ -338,6 +341,8 @@ func (s *Store) Writeable() error {
 }
 
 var (
+	errFollowersFull = fmt.Errorf("%w on the replicas that must confirm; they are freeing space", ErrDiskFull)
+
 	errStalled = errors.New("the disk hangs")
 	errDamaged = errors.New("the log is damaged")
 	errJoining = errors.New("the log does not reach the state yet that came with it")
@@ -383,6 +388,9 @@ func (s *Store) Stalled() bool {
 func (s *Store) Append(entries []commitlog.Entry, w Waiter) error {
 	if s.refuses() {
 		return ErrDiskFull
+	}
+	if !s.Pins.MaySend(s.Log.End()) {
+		return errFollowersFull
 	}
 	return s.append(entries, w)
 }

@@ -43,6 +43,8 @@ type Config struct {
 	Handshake func(ctx context.Context, nc net.Conn) (net.Conn, error)
 	// HAAddr asks a broker for the address of its replication port.
 	HAAddr func(ctx context.Context, addr string) (string, error)
+	// Peers returns the addresses of the group's other brokers, for repairs. It may be nil.
+	Peers func(ctx context.Context) ([]string, error)
 	// AlterSyncStateSet proposes a set to the controllers. An error that wraps ErrRefused means
 	// that the set will never be committed; after any other error the outcome is unknown. For
 	// lives, see Leader.Lives.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,9 +15,9 @@ import (
 	"github.com/castor-mq/castor/message"
 )
 
-// A replica repairs its log by reading ranges of the master's, each over a connection of its own.
-// The master answers with a data frame, or with a refusal. A master without this feature closes the
-// connection, and the replica tries again later.
+// A broker repairs its log by reading confirmed ranges of another replica's, each over a connection
+// of its own. The answer is a data frame or a refusal. A broker without this feature closes the
+// connection, and one of level 2 answers only as master.
 //
 //	read     magic u32, offset i64, limit i32, cluster, group: length u8, bytes
 //	refusal  reason: length u8, bytes
@@ -25,6 +26,8 @@ const (
 	kindRefusal byte = 33
 
 	readTimeout = 30 * time.Second
+	// damageCheckInterval is the longest time until a repair begins.
+	damageCheckInterval = time.Second
 )
 
 // readRequest asks for confirmed records from a record boundary on.
@@ -75,8 +78,8 @@ func (n *Node) serveRead(nc net.Conn, request []byte) error {
 // readLocal returns the data frame for a request. Its records belong to one epoch.
 func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	status := n.Status()
-	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.Master {
-		return nil, errors.New("this broker is not the master of that group")
+	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.Master && status.From == "" {
+		return nil, errors.New("this broker is not the master of that group, and does not follow it")
 	}
 	part, end := status.Epochs.At(q.Offset)
 	body, err := n.store.ReadIntact(nil, q.Offset, int(min(int64(q.Limit), farBatch, end-q.Offset)))
@@ -92,36 +95,59 @@ func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	return frame, nil
 }
 
-// repair repairs the log whenever it is damaged and another broker is master. A damaged master
-// reports itself as sick, and the controllers make it a replica if a healthy one is in sync.
+// repair repairs the log whenever it is damaged and the group has a master. A damaged master also
+// reports itself as sick, but the controllers may have no replica to hand over to.
 func (n *Node) repair(ctx context.Context) error {
 	verified, reported := int64(0), ""
-	for sleep(ctx, n.pause) == nil {
+	for sleep(ctx, min(n.pause, damageCheckInterval)) == nil {
 		if end := n.mismatch.Load(); end != verified {
 			verified = end
 			n.store.Verify(ctx, max(0, end-tailBytes))
 		}
-		if !n.store.Damaged() {
+		if !n.store.Damaged() || n.Status().Role.Master == 0 {
 			continue
 		}
-		if s := n.Status(); s.Master || s.Role.Master == 0 {
-			continue
-		}
-		switch err := n.store.Repair(ctx, n.readRemote); {
-		case err == nil:
+		err := n.store.Repair(ctx, n.readRemote)
+		if err == nil {
 			reported = ""
 			n.cfg.AbleChanged()
-		case ctx.Err() == nil && err.Error() != reported:
+			continue
+		}
+		if ctx.Err() == nil && err.Error() != reported {
 			reported = err.Error()
 			n.log.Warn("the damaged log cannot be repaired yet", zap.Error(err))
 		}
+		_ = sleep(ctx, n.pause) // Each attempt reads a segment. The loop notices the end of ctx.
 	}
 	return nil
 }
 
-// readRemote fetches records from the master that this broker follows.
-func (n *Node) readRemote(ctx context.Context, offset int64, limit int) ([]byte, error) {
-	return readMaster(ctx, &n.cfg, n.Status(), offset, limit)
+// readRemote fetches records from the first replica that has them, beginning with the master.
+func (n *Node) readRemote(ctx context.Context, offset int64, limit int) (records []byte, err error) {
+	status := n.Status()
+	if !status.Master {
+		records, err = readPeer(ctx, &n.cfg, status, status.Role.MasterAddr, offset, limit)
+		if err == nil {
+			return records, nil
+		}
+	}
+	var peers []string
+	if n.cfg.Peers != nil {
+		var failure error
+		peers, failure = n.cfg.Peers(ctx)
+		err = errors.Join(err, failure)
+	}
+	for _, addr := range peers {
+		if addr == status.Role.MasterAddr {
+			continue
+		}
+		records, failure := readPeer(ctx, &n.cfg, status, addr, offset, limit)
+		if failure == nil {
+			return records, nil
+		}
+		err = errors.Join(err, failure)
+	}
+	return nil, cmp.Or(err, errors.New("there is no other replica"))
 }
 
 // ReadFromMaster fetches records for the repair of a store that does not open, and so has no Node.
@@ -140,31 +166,31 @@ func ReadFromMaster(ctx context.Context, cfg Config, fsys vfs.FS, role Role, off
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
 	}
-	return readMaster(ctx, &cfg, Status{Role: role, Epochs: epochs}, offset, limit)
+	return readPeer(ctx, &cfg, Status{Role: role, Epochs: epochs}, role.MasterAddr, offset, limit)
 }
 
-// readMaster fetches records from the master, provided that both logs have the same history there.
-func readMaster(ctx context.Context, cfg *Config, status Status, offset int64, limit int) ([]byte, error) {
+// readPeer fetches records from a broker, provided that both logs have the same history there.
+func readPeer(ctx context.Context, cfg *Config, status Status, addr string, offset int64, limit int) ([]byte, error) {
 	role := status.Role
 	part, end := status.Epochs.At(offset)
 	// Bytes from before the first epoch are known to match only once the logs are aligned.
-	if status.Master || role.Master == 0 || part.Epoch == 0 && status.From == "" {
+	if role.Master == 0 || part.Epoch == 0 && !status.Master && status.From == "" {
 		return nil, errors.New("this broker does not follow a master")
 	}
 	q := readRequest{cfg.Cluster, cfg.Group, offset, int32(min(int64(limit), end-offset))}
-	frame, err := exchange(ctx, cfg, role.MasterAddr, q.encode())
+	frame, err := exchange(ctx, cfg, addr, q.encode())
 	if err != nil {
-		return nil, fmt.Errorf("master %d does not answer, or needs an upgrade: %w", role.Master, err)
+		return nil, fmt.Errorf("%s does not answer, or needs an upgrade: %w", addr, err)
 	}
 	if r := (reading{b: frame}); r.u8() == kindRefusal {
-		return nil, fmt.Errorf("master %d refuses: %s", role.Master, r.text())
+		return nil, fmt.Errorf("%s refuses: %s", addr, r.text())
 	}
 	var d data
 	if err := d.decode(frame); err != nil {
 		return nil, err
 	}
 	if d.Epoch != role.Epoch || d.Part.Epoch != part.Epoch || d.Offset != offset {
-		return nil, fmt.Errorf("%w: the master's log has a different history at offset %d", errEpoch, offset)
+		return nil, fmt.Errorf("%w: the log of %s has a different history at offset %d", errEpoch, addr, offset)
 	}
 	return d.Body, nil
 }

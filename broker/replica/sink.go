@@ -14,6 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -39,12 +41,16 @@ type sink struct {
 	life int64 // that the master was told
 	goal int64 // The end of the master's log when it accepted ours.
 
+	reports *lifecycle.Group // Runs reportRoom, or is nil.
+	level   format.Level     // The highest level that the master supports.
+
 	attached bool  // at least once
 	kept     int64 // The offset from which the log was kept aside, so that a retry does not copy it again.
 }
 
 // run follows the master until ctx ends.
 func (k *sink) run(ctx context.Context) {
+	defer k.stopReports()
 	started := time.Now()
 	said := ""
 	pause := firstRetry
@@ -129,6 +135,7 @@ func (k *sink) follow(ctx context.Context) error {
 	}
 	k.n.log.Info("following the master", zap.Int64("master", k.role.Master), zap.String("address", addr), zap.Int32("epoch", k.role.Epoch), zap.Int64("offset", k.n.store.Log.End()))
 	k.attached = true
+	k.startReports(ctx)
 	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr, in: frames{limit: maxData}, over: make(chan struct{}), unflushed: make(chan struct{}, 1)}
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
@@ -162,6 +169,9 @@ func (k *sink) align(nc net.Conn, r *bufio.Reader) error {
 		}
 		if err := k.n.adoptLevel(&w); err != nil {
 			return err
+		}
+		if k.level = w.Levels.Max; w.Verdict != begin {
+			k.stopReports() // The master's floor says nothing about a log with another history.
 		}
 		switch {
 		case w.Verdict == refused:

@@ -116,6 +116,9 @@ func (s *source) greet(ctx context.Context, r *bufio.Reader) (*hello, error) {
 		if buf[0] == kindListUploads {
 			return nil, s.n.serveUploads(s.nc, buf)
 		}
+		if buf[0] == kindRoom {
+			return nil, s.n.serveRoom(s.nc, buf)
+		}
 		if fetchable && buf[0] == kindFetch {
 			if err := s.serveFetch(ctx, buf); err != nil {
 				return nil, err

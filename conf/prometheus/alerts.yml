@@ -69,6 +69,18 @@ groups:
           summary: "{{ $labels.path }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
           description: "Above diskSpaceCleanForciblyRatio, messages are deleted before they expire."
 
+      - alert: CastorRetentionHeld
+        expr: rocketmq_go_retention_held_seconds > 300 and on (instance) rocketmq_go_disk_used_ratio > 0.8
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} keep {{ $labels.instance }} from freeing its disk."
+
+      - alert: CastorMessageGivenUp
+        expr: increase(rocketmq_go_log_records_lost_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset."
+
       - alert: CastorLogDamaged
         expr: rocketmq_go_log_damaged == 1
         for: 1m

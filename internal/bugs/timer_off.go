@@ -11,7 +11,6 @@ const (
 	TimerRollKeepsOriginal = false
 	TimerRecallClaimed     = false
 	TimerRecallDelivered   = false
-	TimerUnpinEarly        = false
 	TimerTrimTooFar        = false
 	TimerSnapshotRunsOnly  = false
 )

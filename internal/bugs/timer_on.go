@@ -11,7 +11,6 @@ var (
 	TimerRollKeepsOriginal bool // A rolled timer stays pending beside its copy.
 	TimerRecallClaimed     bool // A recall ignores an unconfirmed delivery or roll.
 	TimerRecallDelivered   bool // A recall succeeds for a message that was delivered.
-	TimerUnpinEarly        bool // The log is released before the settling record is durable.
 	TimerTrimTooFar        bool // A checkpoint drops the first pending timer.
 	TimerSnapshotRunsOnly  bool // A snapshot omits the changes since the last checkpoint.
 )
@@ -25,7 +24,6 @@ var Timer = map[string]*bool{
 	"TimerRollKeepsOriginal": &TimerRollKeepsOriginal,
 	"TimerRecallClaimed":     &TimerRecallClaimed,
 	"TimerRecallDelivered":   &TimerRecallDelivered,
-	"TimerUnpinEarly":        &TimerUnpinEarly,
 	"TimerTrimTooFar":        &TimerTrimTooFar,
 	"TimerSnapshotRunsOnly":  &TimerSnapshotRunsOnly,
 }

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
-	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
@@ -44,15 +43,12 @@ type memory struct {
 
 	changes uint64 // The number of records that changed the state.
 	saved   uint64 // The value of changes at the last successful checkpoint.
-	// savedPin is the pin of the checkpoint that a crash could restore.
-	savedPin atomic.Int64
 }
 
 func (m *memory) Name() string { return m.name }
 
 func (m *memory) Open(fsys vfs.FS, dir string) (int64, error) {
 	m.fs, m.path = fsys, filepath.Join(dir, "checkpoint")
-	defer func() { m.savedPin.Store(m.statePin()) }()
 	data, err := fsys.ReadFile(m.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, m.state.Decode(nil)
@@ -82,8 +78,7 @@ func (m *memory) Checkpoint(applied int64) func() error {
 }
 
 func (m *memory) capture(applied int64) func() error {
-	changes, pin := m.changes, m.statePin()
-	m.savedPin.Store(min(pin, m.savedPin.Load()))
+	changes := m.changes
 	data := m.state.Encode(binary.BigEndian.AppendUint64(make([]byte, checksumSize), uint64(applied)))
 	return func() error {
 		binary.BigEndian.PutUint32(data, crc32.Checksum(data[checksumSize:], castagnoli))
@@ -91,7 +86,6 @@ func (m *memory) capture(applied int64) func() error {
 			return err
 		}
 		m.saved = changes
-		m.savedPin.Store(pin)
 		return nil
 	}
 }
@@ -120,10 +114,7 @@ func (m *memory) Install(r io.Reader, applied int64) (err error) {
 	return m.capture(applied)()
 }
 
-// Pinned rises only with a checkpoint, because a power loss can take the record that lifted a pin.
-func (m *memory) Pinned() int64 { return min(m.statePin(), m.savedPin.Load()) }
-
-func (m *memory) statePin() int64 {
+func (m *memory) Pinned() int64 {
 	if p, ok := m.state.(Pinner); ok {
 		return p.Pinned()
 	}

@@ -54,6 +54,7 @@ type Projection interface {
 // Pinner is implemented by a Projection or State that refers to records in the log.
 type Pinner interface {
 	// Pinned returns the lowest log offset that is still needed, or math.MaxInt64. Retention keeps
-	// the log from there on, even when the disk is full. It is called concurrently with Apply.
+	// the log from there on, even when the disk is full. It is called concurrently with Apply. The
+	// store syncs the log before it acts on a lifted pin, so a replay lifts the pin again.
 	Pinned() int64
 }

@@ -22,6 +22,8 @@ type Entry struct {
 	Fence *Fence
 	// FreesSpace marks a record that allows segments to be deleted. It may use up a full log.
 	FreesSpace bool
+	// LiftsPin marks a copy of a pinned record. It may use a part of a full log's reserve.
+	LiftsPin bool
 
 	Phy            int64
 	QueueOffset    int64

@@ -263,7 +263,8 @@ func (l *Log) Close() error {
 		err = errors.Join(err, l.discard(l.spare))
 		l.spare = nil
 	}
-	return errors.Join(err, l.closeDeleted(l.clk.Now().Add(deletedGrace)))
+	l.CloseDeleted()
+	return err
 }
 
 // Abandon closes what a log that was never recovered, or not with success, has open. It changes nothing.
@@ -281,13 +282,15 @@ func (l *Log) discard(s *segment) error {
 }
 
 // RemoveBefore deletes whole segments whose last byte is durable and below offset, never the last one, at most n of them. It
-// returns the new first offset. Reads that are under way may go on for a while.
+// returns the new first offset. Reads that are under way may go on for a while, or until the next call: a quick succession of calls
+// must give the disk its space back.
 func (l *Log) RemoveBefore(offset int64, n int) (int64, error) {
 	l.removing.Lock()
 	defer l.removing.Unlock()
 	if err := l.removeExpiredLocked(); err != nil { // Removing later files would leave a gap.
 		return l.Min(), err
 	}
+	l.CloseDeleted()
 	offset = min(offset, l.flushed.Load()) // a flush that is under way still needs the segments behind it
 	for _, s := range l.forget(offset, n) {
 		l.expired = append(l.expired, s.base)
@@ -331,8 +334,11 @@ func (l *Log) Unfreed() int64 {
 	return int64(len(l.deleted)) * l.cfg.SegmentSize
 }
 
+// CloseDeleted gives the disk the space of the deleted segments back. Reads that are under way fail.
+func (l *Log) CloseDeleted() { l.closeDeleted(l.clk.Now().Add(deletedGrace)) }
+
 // closeDeleted closes the segments that were deleted long enough before now.
-func (l *Log) closeDeleted(now time.Time) error {
+func (l *Log) closeDeleted(now time.Time) {
 	l.list.Lock()
 	k := 0
 	for k < len(l.deleted) && now.Sub(l.deleted[k].at) >= deletedGrace {
@@ -341,11 +347,11 @@ func (l *Log) closeDeleted(now time.Time) error {
 	old := l.deleted[:k:k]
 	l.deleted = l.deleted[k:]
 	l.list.Unlock()
-	var err error
 	for _, d := range old {
-		err = errors.Join(err, d.s.close())
+		if err := d.s.close(); err != nil {
+			l.log.Warn("a deleted segment could not be closed", zap.Error(err))
+		}
 	}
-	return err
 }
 
 // SegmentInfo describes one segment.

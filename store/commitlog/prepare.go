@@ -41,9 +41,7 @@ func (l *Log) Prepare() {
 		l.zeroAhead()
 	}
 	l.unmapCold()
-	if err := l.closeDeleted(l.clk.Now()); err != nil {
-		l.log.Warn("a deleted segment could not be closed", zap.Error(err))
-	}
+	l.closeDeleted(l.clk.Now())
 }
 
 func (l *Log) wantPrepare() {
@@ -134,7 +132,8 @@ func (l *Log) unmapCold() {
 
 // reservedLocked reports whether total more bytes would reach into a part of a full log that e may
 // not use. The last sixteenth is kept for records outside any queue, which consumers need for their
-// offsets and locks. The end of that part is kept for records that free space.
+// offsets and locks, and its first quarter also for copies that lift pins. The end of that part is
+// kept for records that free space.
 func (l *Log) reservedLocked(e *Entry, total int) bool {
 	if !l.full.Load() || e.FreesSpace {
 		return false
@@ -142,6 +141,8 @@ func (l *Log) reservedLocked(e *Entry, total int) bool {
 	reserved := l.cfg.SegmentSize / 16
 	if e.Next == nil {
 		reserved = min(reserved/2, 1<<20)
+	} else if e.LiftsPin {
+		reserved -= reserved / 4
 	}
 	return l.tail.base+l.cfg.SegmentSize-l.end-int64(total) < reserved
 }

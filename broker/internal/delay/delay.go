@@ -5,8 +5,8 @@
 // level's cursor with them. The next master continues from that cursor, and skips the messages
 // whose copies reached the log without it (progress.go).
 //
-// Within a term, delays are measured on the monotonic clock (timeline.go). A message from an
-// earlier term is due by the wall clock, but at the latest one full delay after the term began.
+// A master measures delays on the monotonic clock (timeline.go). A message from an earlier master
+// is due by the wall clock, but at the latest one full delay after this one began.
 //
 // Java: ScheduleMessageService.
 package delay
@@ -70,8 +70,10 @@ func New(d Deps) *Service {
 }
 
 // BeginTerm implements journal.MasterService.
-func (s *Service) BeginTerm(*journal.Term) {
-	s.termStart, s.timeline, s.cursors = s.Clock.Now(), timeline{}, map[int32]int64{}
+func (s *Service) BeginTerm(t *journal.Term) {
+	if s.cursors = map[int32]int64{}; !t.Continues() {
+		s.termStart, s.timeline = s.Clock.Now(), timeline{}
+	}
 	s.sampleClocks()
 }
 
@@ -148,6 +150,9 @@ func (s *Service) deliver(t *journal.Term, q *queue.Queue) (time.Duration, error
 	next, wait, err := s.collect(q, from)
 	if err != nil || next == from {
 		return wait, err
+	}
+	if !s.Journal.MayDeliver() {
+		return journal.RoomPollInterval, nil
 	}
 	if err := s.batch.Append(t, nil, state.DelayOffsetPut(levelOf(q.ID), next)); err != nil {
 		return 0, err

@@ -159,6 +159,18 @@ func TestClockStepsDoNotChangeDelays(t *testing.T) {
 	}
 }
 
+func TestNewTermOfTheSameMasterKeepsDelays(t *testing.T) {
+	f := newFixture(t, false)
+	f.put("t", 1, "a")
+	f.expectAfter(0)
+	f.clk.step = time.Hour
+	term := f.Journal.NewTerm(0)
+	f.BeginTerm(term)
+	term.Start()
+	f.expectAfter(0)
+	f.expectAfter(time.Hour, "a")
+}
+
 func TestRestartAfterClockWasAhead(t *testing.T) {
 	f := newFixture(t, false)
 	f.put("t", 3, "inherited")

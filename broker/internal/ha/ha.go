@@ -15,6 +15,7 @@
 //	acting.go      a slave that acts for its master
 //	preonline.go   the master takes over that slave's progress
 //	tail.go        the master fetches what a power loss took from its log; tail_slave.go serves it
+//	repair.go      the master repairs its log from a slave
 //	controlled.go  controller mode
 //	minimum.go     minInSyncReplicas in controller mode
 //	aside.go       consumers below the minimum

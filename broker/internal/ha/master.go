@@ -118,6 +118,7 @@ func (m *Master) Run(ctx context.Context) error {
 	case l := <-m.bound:
 		g.Go("replication", func(ctx context.Context) error { return m.node.Serve(ctx, l) })
 		g.Go("redundancy", m.watchSlaves)
+		g.Go("repair", m.repair)
 		<-g.Context().Done()
 	case <-g.Context().Done():
 	}

@@ -71,7 +71,9 @@ func (l *roles) enter(next *Role) *Role {
 	next.Since, next.inherited = time.Now(), l.cfg.Store.Log.End()
 	next.ctx, next.cancel = context.WithCancel(context.Background())
 	if old := l.Role(); old != nil {
-		old.term.End()
+		if old.term.End(); !next.IsMaster || next.Epoch != old.Epoch {
+			l.cfg.Journal.EndMastership()
+		}
 		defer old.cancel() // Waiters must find the next role when they wake.
 	}
 	if next.IsMaster || next.Acting {

@@ -141,9 +141,8 @@ func (m *Master) searchTail(ctx context.Context) (*tailSearch, error) {
 func (m *Master) copyTail(ctx context.Context, addr string) (outcome, err error) {
 	log := m.cfg.Store.Log
 	for {
-		q := TailRequest{BrokerName: m.cfg.Conf().BrokerName, Offset: log.End(), SegmentSize: log.SegmentSize()}
-		q.SumFrom = max(log.Min(), q.Offset-tailSumBytes, (q.Offset-1)/q.SegmentSize*q.SegmentSize)
-		if q.Sum, err = sumOf(log, q.SumFrom, q.Offset); err != nil {
+		q, err := m.tailRequest(log.End())
+		if err != nil {
 			return nil, err
 		}
 		records, failure := m.callSlave(ctx, addr, code.FetchLogTail, fastjson.Marshal(&q))
@@ -157,6 +156,15 @@ func (m *Master) copyTail(ctx context.Context, addr string) (outcome, err error)
 			return nil, err
 		}
 	}
+}
+
+// tailRequest asks for the records that continue this log from an offset on.
+func (m *Master) tailRequest(offset int64) (q TailRequest, err error) {
+	log := m.cfg.Store.Log
+	q = TailRequest{BrokerName: m.cfg.Conf().BrokerName, Offset: offset, SegmentSize: log.SegmentSize()}
+	q.SumFrom = max(log.Min(), offset-tailSumBytes, (offset-1)/q.SegmentSize*q.SegmentSize)
+	q.Sum, err = sumOf(log, q.SumFrom, offset)
+	return q, err
 }
 
 // CheckTail returns the reason why this log may lack records that a slave has, or nil.

@@ -105,7 +105,7 @@ func (s *Service) TimeSpans(group, name string) (spans []body.QueueTimeSpan, _ e
 			}
 			if next := max(committed, q.Min()); next < q.Max() {
 				if at := storeTime(q, next); at > 0 {
-					span.DelayTime = s.Clock.NowMs() - at
+					span.DelayTime = max(s.Clock.NowMs()-at, 0)
 				}
 			}
 		}

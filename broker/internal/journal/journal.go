@@ -21,11 +21,20 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/store"
+)
+
+const (
+	// RoomPollInterval is the pause of a service for which MayDeliver is false.
+	RoomPollInterval    = 10 * time.Millisecond
+	appliedPollInterval = 2 * time.Millisecond
 )
 
 // MasterService is a service that runs only while the broker is master.
@@ -54,6 +63,9 @@ type Journal struct {
 	services []namedService
 	current  atomic.Pointer[Term] // the term started last, which may have ended
 	failed   chan error           // holds the first failure of a service
+	damage   damage
+	// mastership numbers the periods in which no other broker can have been master.
+	mastership atomic.Int64
 
 	mu      sync.Mutex       // serializes the starting and stopping of services
 	running *lifecycle.Group // the services of the current term
@@ -62,13 +74,18 @@ type Journal struct {
 
 // New returns a journal without a term. host returns the broker's current advertised address.
 func New(s *store.Store, clk clock.Clock, host func() netip.AddrPort) *Journal {
-	return &Journal{store: s, clock: clk, host: host, failed: make(chan error, 1)}
+	j := &Journal{store: s, clock: clk, host: host, failed: make(chan error, 1)}
+	j.ReportDamage(zap.NewNop(), func() bool { return false })
+	return j
 }
 
 // Register adds a master service. It must be called before the first term starts.
 func (j *Journal) Register(name string, s MasterService) {
 	j.services = append(j.services, namedService{s, name})
 }
+
+// EndMastership records that another broker may be master before the next term.
+func (j *Journal) EndMastership() { j.mastership.Add(1) }
 
 // StoreHost returns the address to record in new messages. It can change at run time.
 func (j *Journal) StoreHost() netip.AddrPort { return j.host() }
@@ -92,6 +109,19 @@ func (j *Journal) Accepting() *Term {
 
 // Flush writes and replicates the preceding appends. One call serves any number of them.
 func (j *Journal) Flush() { j.store.Advance() }
+
+// AwaitApplied flushes, and waits until the log is applied up to an offset or ctx ends.
+func (j *Journal) AwaitApplied(ctx context.Context, end int64) {
+	j.Flush()
+	for j.store.Dispatched() < end && clock.Sleep(ctx, j.clock, appliedPollInterval) {
+	}
+}
+
+// MayDeliver reports whether the replicas have room for more due messages. If not, retention is
+// making room, and the caller asks again after RoomPollInterval.
+func (j *Journal) MayDeliver() bool {
+	return j.store.Forked() || j.store.Pins.MayDeliver(j.store.Log.Appended())
+}
 
 // Run waits until ctx is cancelled or a master service fails, and then stops the services.
 func (j *Journal) Run(ctx context.Context) error {

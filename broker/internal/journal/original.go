@@ -3,9 +3,25 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
+)
+
+const (
+	// repairWait is how long an unreadable record waits for another replica or for its disk.
+	repairWait = 10 * time.Minute
+	// overdueRepairWait applies once the record keeps a replica from freeing a disk that is nearly
+	// full. It leaves time for two attempts at a repair.
+	overdueRepairWait = 10 * time.Second
 )
 
 // ErrLost is wrapped when a record will never be readable. Its service gives the message up.
@@ -16,7 +32,33 @@ var (
 	ErrExpired = fmt.Errorf("%w: it is no longer in the log", ErrLost)
 	// ErrDamaged is the ErrLost of a record that is damaged and was not repaired in time.
 	ErrDamaged = fmt.Errorf("%w: its record is damaged", ErrLost)
+
+	errAltered = errors.New("its properties differ from those that were stored")
 )
+
+// damage tracks the records that services could not read.
+type damage struct {
+	log        *zap.Logger
+	replicated func() bool
+	lost       atomic.Int64
+
+	mu      sync.Mutex
+	records map[int64]*unreadable // by log offset
+}
+
+type unreadable struct {
+	first, last time.Time // of the failed reads
+	lost        bool
+}
+
+// ReportDamage names the log for records that are given up. replicated reports whether the broker
+// has replicas, from which a record could be repaired. Call it before the first term starts.
+func (j *Journal) ReportDamage(log *zap.Logger, replicated func() bool) {
+	j.damage.log, j.damage.replicated, j.damage.records = log, replicated, map[int64]*unreadable{}
+}
+
+// LostRecords counts the damaged records that were given up.
+func (j *Journal) LostRecords() int64 { return j.damage.lost.Load() }
 
 // ReadOriginal reads a confirmed record that a service is about to copy, and verifies it, because
 // the copy gets a fresh checksum. The view aliases the returned buffer. It may block.
@@ -29,11 +71,56 @@ func (j *Journal) ReadOriginal(phy int64, buf []byte, v *message.View) ([]byte, 
 		err = v.Verify(phy)
 	}
 	switch {
-	case err == nil || errors.Is(err, store.ErrColdUnavailable):
+	case err == nil || errors.Is(err, store.ErrColdUnavailable) || phy >= j.store.Confirmed():
 		return buf, err
 	case j.store.Deleted(phy):
 		return buf, ErrExpired
 	}
-	j.store.Unreadable(phy, err)
-	return buf, fmt.Errorf("%w: %w", ErrDamaged, err)
+	return buf, j.unreadable(phy, err)
+}
+
+// Altered returns the error of ReadOriginal for a record that contradicts what its service derived
+// from it. No checksum covers the properties, so only the service can notice that.
+func (j *Journal) Altered(phy int64) error { return j.unreadable(phy, errAltered) }
+
+// unreadable starts the repair of a record, and decides whether the caller must wait for it.
+func (j *Journal) unreadable(phy int64, cause error) error {
+	j.store.Unreadable(phy, cause)
+	var wait time.Duration
+	if j.damage.replicated() || isIOError(cause) {
+		if wait = repairWait; j.store.Pins.Overdue(phy, j.store.Log.End()) {
+			wait = overdueRepairWait
+		}
+	}
+	if !j.damage.giveUp(phy, j.clock.Now(), wait, cause) {
+		return fmt.Errorf("the record at %d waits for a repair: %w", phy, cause)
+	}
+	return fmt.Errorf("%w: %w", ErrDamaged, cause)
+}
+
+// isIOError reports whether the disk has failed a read, which may succeed later.
+func isIOError(err error) bool {
+	var pathErr *fs.PathError
+	var errno syscall.Errno
+	return errors.As(err, &pathErr) || errors.As(err, &errno)
+}
+
+// giveUp notes a failed read, and reports whether the record has been unreadable for this long.
+func (d *damage) giveUp(phy int64, now time.Time, wait time.Duration, cause error) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := d.records[phy]
+	if r == nil || now.Sub(r.last) > repairWait {
+		r = &unreadable{first: now}
+		if n := len(d.records); n&(n-1) == 0 { // Records that nobody reads any more are swept rarely.
+			maps.DeleteFunc(d.records, func(_ int64, r *unreadable) bool { return now.Sub(r.last) > repairWait })
+		}
+		d.records[phy] = r
+	}
+	if r.last = now; !r.lost && now.Sub(r.first) >= wait {
+		r.lost = true
+		d.log.Error("a message is given up, because its record is damaged and was not repaired; check the disk",
+			zap.Int64("phyOffset", phy), zap.Int64("suchMessages", d.lost.Add(1)), zap.Error(cause))
+	}
+	return r.lost
 }

@@ -66,6 +66,19 @@ func (j *Journal) readQueued(offset int64, v *message.View) (bool, error) {
 	return err == nil && unit.Phy == v.PhyOffset(), err
 }
 
+// EachDeletedTopic calls f for the topics that a record deletes.
+func EachDeletedTopic(v *message.View, f func(topic string)) error {
+	if string(v.Topic()) != state.Topic {
+		return nil
+	}
+	return state.Each(v.Body(), func(c state.Change) error {
+		if c.Kind == state.KindTopicDelete {
+			f(c.Topic)
+		}
+		return nil
+	})
+}
+
 // ClientError translates the error of a refused append into the one that clients expect.
 func (j *Journal) ClientError(err error) error {
 	switch {

@@ -57,15 +57,14 @@ func (r *Redelivery) Drafts() []message.Draft { return r.drafts[:len(r.entries)]
 // Add reads the record at a log offset and adds a copy. It may block on the disk. edit must append
 // the copy's properties to d.Properties, which is empty, and may change d's other fields.
 //
-// A message that has expired, has no topic or cannot be encoded is skipped, so that it does not
+// A message that is lost, has no topic or cannot be encoded is skipped, so that it does not
 // hold up later ones.
 func (r *Redelivery) Add(phy int64, edit func(d *message.Draft, original *message.View)) (err error) {
-	i, st := len(r.entries), r.journal.store
+	i := len(r.entries)
 	var v message.View
-	if r.records[i], err = st.Record(phy, r.records[i], &v); err != nil {
-		if st.Deleted(phy) {
-			return nil
-		}
+	if r.records[i], err = r.journal.ReadOriginal(phy, r.records[i], &v); errors.Is(err, ErrLost) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	name := string(v.Properties().Lookup(message.PropRealTopic))

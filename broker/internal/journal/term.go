@@ -30,11 +30,16 @@ type Term struct {
 	cancel   context.CancelFunc
 	ended    atomic.Bool
 	draining atomic.Bool
+
+	mastership int64
+	continues  bool
 }
 
 // NewTerm returns a term that is bound to the store's latest promotion. It does not block.
 func (j *Journal) NewTerm(epoch int32) *Term {
-	t := &Term{journal: j, epoch: epoch, fence: j.store.Log.NewFence()}
+	t := &Term{journal: j, epoch: epoch, fence: j.store.Log.NewFence(), mastership: j.mastership.Load()}
+	previous := j.current.Load()
+	t.continues = previous != nil && previous.mastership == t.mastership
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -74,6 +79,10 @@ func (t *Term) Stop() {
 // Epoch returns the master epoch, which is 0 outside controller mode.
 func (t *Term) Epoch() int32 { return t.epoch }
 
+// Continues reports whether this broker has been master ever since the previous term, so that what
+// its services have learned about the clock still holds.
+func (t *Term) Continues() bool { return t.continues }
+
 // Append appends the entries contiguously, or none of them. Unless it returns an error, w, which
 // may be nil, is told the outcome. The caller must call Journal.Flush afterwards.
 func (t *Term) Append(entries []commitlog.Entry, w store.Waiter) error {
@@ -84,6 +93,12 @@ func (t *Term) Append(entries []commitlog.Entry, w store.Waiter) error {
 		entries[0].Fence = t.fence
 	}
 	return translateRefusal(t.journal.store.Append(entries, w))
+}
+
+// AppendCopies is Append through store.AppendCopies. There must be at least one entry.
+func (t *Term) AppendCopies(entries []commitlog.Entry) error {
+	entries[0].Fence = t.fence
+	return translateRefusal(t.journal.store.AppendCopies(entries))
 }
 
 // Propose appends state changes as one record and flushes it. Unless it returns an error, w, which

@@ -115,7 +115,7 @@ func messageAgeMs(s *Sources, q *queue.Queue, offset, deadlineMs int64) int64 {
 		return 0
 	}
 	if storedMs := s.Store.EstimateTimeAt(q, offset); storedMs > 0 {
-		return nowMs - storedMs
+		return max(nowMs-storedMs, 0) // Store times stay ahead after the clock is set back.
 	}
 	return 0
 }

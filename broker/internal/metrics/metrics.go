@@ -91,6 +91,7 @@ var sections = []section{
 	coldReadSection,
 	popSection,
 	storeSection,
+	pinSection,
 	coldStoreSection,
 	timerSection,
 	replicationSection,

@@ -12,7 +12,7 @@
 //	service.go     drives the scheduler during a term
 //	schedule.go    admits a timer message
 //	recall.go      recalls one
-//	roll.go        decides when to roll
+//	roll.go        rolls the timers of a segment that has to go
 //	java.go        takes timers over from a Java broker and hands them back
 //
 // Java: TimerMessageStore, RecallMessageProcessor.

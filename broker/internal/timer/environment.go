@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -27,7 +28,7 @@ func (a *storeAccess) read(phy int64) (_ *message.View, err error) {
 		err = a.view.Verify(phy) // A copy would give a damaged body a valid checksum.
 	}
 	if err != nil && phy < a.store.Log.Min() {
-		err = errExpired
+		err = journal.ErrExpired
 	}
 	return &a.view, err
 }
@@ -57,6 +58,18 @@ type termEnvironment struct {
 	term    *journal.Term
 }
 
+func (e *termEnvironment) original(timer index.Entry) (_ *message.View, _ fields, err error) {
+	j := e.service.deps.Journal
+	if e.buf, err = j.ReadOriginal(timer.Phy, e.buf, &e.view); err != nil {
+		return nil, fields{}, err
+	}
+	f := parseFields(e.view.Properties())
+	if f.dueMs != timer.DueMs || hashOf(f.topic, f.uniqueKey) != timer.Hash {
+		return nil, fields{}, j.Altered(timer.Phy)
+	}
+	return &e.view, f, nil
+}
+
 func (e *termEnvironment) append(d *message.Draft) (end int64, err error) {
 	d.StoreHost = e.service.deps.Journal.StoreHost()
 	end, err = e.write(d, e.term.AppendCopies)
@@ -69,6 +82,8 @@ func (e *termEnvironment) append(d *message.Draft) (end int64, err error) {
 	}
 	return end, err
 }
+
+func (e *termEnvironment) mayDeliver() bool { return e.service.deps.Journal.MayDeliver() }
 
 func (e *termEnvironment) topic(name []byte) *body.TopicConfig {
 	if t := e.service.deps.Topic(string(name)); t != nil && !meta.SendForbidden(t.TopicName) {

@@ -22,7 +22,7 @@ const (
 //
 // A delay is stored as a due time on the wall clock, together with the era in which it was sent.
 // After a step the master keeps the earlier era's clock running, so the delay keeps its length.
-// Timers from earlier terms belong to the first era, because only wall time outlasts a term.
+// Timers from earlier masters belong to the first era, because only wall time is common to them.
 type era struct {
 	id     uint16
 	skewMs int64 // wall time minus monotonic time

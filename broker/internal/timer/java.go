@@ -70,7 +70,7 @@ func (c *conversion) eachPending(f func(index.Entry, *message.View) error) error
 		}
 		for _, e := range batches.batch {
 			v, err := c.read(e.Phy)
-			if errors.Is(err, errExpired) {
+			if errors.Is(err, journal.ErrExpired) {
 				draftCancellation(&c.draft, e.Key, c.state.topicOf(e))
 				err = c.appendDraft()
 			} else if err == nil {

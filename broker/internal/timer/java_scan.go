@@ -70,7 +70,7 @@ func (j *javaScan) visit(at int64, v *message.View) error {
 // settled handles a record by which Castor settled the timer at a log offset.
 func (j *javaScan) settled(phy int64) error {
 	v, err := j.read(phy)
-	if errors.Is(err, errExpired) {
+	if errors.Is(err, journal.ErrExpired) {
 		return nil
 	}
 	if err != nil {

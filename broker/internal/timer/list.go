@@ -3,6 +3,7 @@ package timer
 import (
 	"errors"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/adminext"
 )
@@ -21,11 +22,11 @@ func (s *Service) List(topic string) (*adminext.PendingList, error) {
 	if list.Total == 0 {
 		return list, nil
 	}
-	var keys []index.Key
+	var keys []index.Entry
 	scanned, topicHash := 0, hashOf([]byte(topic), nil)>>16
 	err := s.deps.State.index.Scan(index.Key{}, func(e index.Entry) bool {
 		if scanned++; topic == "" || e.Hash>>16 == topicHash {
-			keys = append(keys, e.Key)
+			keys = append(keys, e)
 		}
 		return len(keys) < adminext.MaxPending && scanned < maxListScan
 	})
@@ -34,14 +35,16 @@ func (s *Service) List(topic string) (*adminext.PendingList, error) {
 	}
 	log := storeAccess{store: s.deps.Store}
 	for _, k := range keys {
-		v, err := log.read(k.Phy)
-		if errors.Is(err, errExpired) {
+		var f fields
+		switch v, err := log.read(k.Phy); {
+		case err == nil:
+			f = parseFields(v.Properties())
+		case errors.Is(err, journal.ErrExpired):
 			continue
+		default: // A damaged timer is listed without its id.
+			f.topic = []byte(s.deps.State.topicOf(k))
 		}
-		if err != nil {
-			return nil, err
-		}
-		if f := parseFields(v.Properties()); topic == "" || string(f.topic) == topic {
+		if topic == "" || string(f.topic) == topic {
 			list.Messages = append(list.Messages, adminext.Pending{
 				Topic: string(f.topic), ID: string(f.uniqueKey), Position: k.Phy, TimeMs: k.DueMs,
 			})

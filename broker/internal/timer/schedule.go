@@ -99,9 +99,9 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 			err = illegalTime(cfg)
 		}
 		return p, err
-	case s.full.Load():
+	case !s.deps.Store.Pins.Fits(s.deps.State.bytes.Load() * diskShare):
 		return Plan{}, code.New(code.ServiceNotAvailable,
-			"timer message is under flow control, pending timer messages take a third of the disk")
+			"timer message is under flow control, pending timer messages take a third of the disk of a replica")
 	case limited:
 		return p, s.checkCongestion(slotMs, int64(cfg.TimerCongestNumEachSlot))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/message"
@@ -25,19 +26,22 @@ const (
 )
 
 var (
-	errExpired = errors.New("the message is no longer in the log")
-	errNoTopic = errors.New("the topic does not exist")
+	errNoTopic      = errors.New("the topic does not exist")
+	errTopicDeleted = errors.New("the topic was deleted")
 )
 
 // environment is the scheduler's view of the broker during one term.
 type environment interface {
-	// read returns a record that is valid until the next read, or errExpired.
-	read(phy int64) (*message.View, error)
+	// original returns a timer's record, which is valid until the next call, or an error of
+	// journal.ReadOriginal.
+	original(e index.Entry) (*message.View, fields, error)
 	// append prepares and appends a record, and returns the log offset after it. The record is
 	// eventually applied unless the term ends.
 	append(d *message.Draft) (end int64, err error)
 	// applied returns the log offset up to which State is current.
 	applied() int64
+	// mayDeliver reports whether the disks have room for a further record that frees none.
+	mayDeliver() bool
 	// topic returns a topic's configuration, or nil.
 	topic(name []byte) *body.TopicConfig
 	// dropped reports a timer that was cancelled because it can never be delivered.
@@ -57,6 +61,7 @@ type scheduler struct {
 	cursorEra uint16      // the current era when the cursors were created
 	retryFrom index.Key   // the least timer whose delivery failed, or index.End
 	retryAtMs int64       // monotonic
+	sweep     sweep
 
 	batch []index.Entry
 	draft message.Draft
@@ -95,6 +100,10 @@ func (s *scheduler) deliver(now instant) (p pause, err error) {
 			if s.backlogged() {
 				next = e.Key
 				break
+			}
+			if !s.env.mayDeliver() {
+				s.cursors[i] = e.Key
+				return pause{ms: journal.RoomPollInterval.Milliseconds()}, err
 			}
 			if failure := s.deliverOne(e, now.wallMs); failure != nil {
 				err = fmt.Errorf("timer message at log offset %d: %w", e.Phy, failure)
@@ -159,11 +168,10 @@ func (s *scheduler) collect(from index.Key, untilMs int64, want func(index.Entry
 }
 
 func (s *scheduler) deliverOne(e index.Entry, nowMs int64) error {
-	v, err := s.env.read(e.Phy)
-	if err != nil {
-		return s.dropIfExpired(e, err)
+	v, f, err := s.load(e)
+	if v == nil {
+		return err
 	}
-	f := parseFields(v.Properties())
 	topic := s.env.topic(f.topic)
 	if topic == nil {
 		return s.drop(e, string(f.topic), errNoTopic)
@@ -180,35 +188,71 @@ func unstorable(err error) bool {
 	return errors.Is(err, commitlog.ErrTooLarge) || errors.Is(err, message.ErrProperties)
 }
 
-// roll copies a batch of the timers below a log offset to the end of the log. It returns the key at
-// which to continue, or index.End.
-func (s *scheduler) roll(from index.Key, below int64) (index.Key, error) {
+// load returns the record of a timer. It drops a timer that is lost or orphaned, and returns nil.
+func (s *scheduler) load(e index.Entry) (*message.View, fields, error) {
+	v, f, err := s.env.original(e)
+	switch {
+	case errors.Is(err, journal.ErrLost):
+		return nil, f, s.drop(e, s.state.topicOf(e), err)
+	case err == nil && s.state.orphaned(f.topic, e.Phy):
+		return nil, f, s.drop(e, string(f.topic), errTopicDeleted)
+	}
+	return v, f, err
+}
+
+// visit loads a batch of the wanted timers, and rolls those below a log offset. It returns the key
+// at which to continue, or index.End. A timer that fails is passed over, and err reports the first.
+func (s *scheduler) visit(from index.Key, want func(index.Entry) bool, rollBelow int64) (next index.Key, err error) {
 	s.releaseClaims()
-	next, err := s.collect(from, math.MaxInt64, func(e index.Entry) bool { return e.Phy < below })
-	if err != nil {
-		return from, err
+	if next, err = s.collect(from, math.MaxInt64, want); err != nil {
+		return index.End, err
 	}
 	for _, e := range s.batch {
 		if s.backlogged() {
-			return e.Key, nil
+			return e.Key, err
 		}
-		v, err := s.env.read(e.Phy)
-		if err == nil {
+		v, f, failure := s.load(e)
+		if v != nil && e.Phy < rollBelow {
 			draftRoll(&s.draft, v)
-			err = s.settle(e)
+			if failure = s.settle(e); unstorable(failure) {
+				failure = s.drop(e, string(f.topic), failure)
+			}
 		}
-		if err = s.dropIfExpired(e, err); err != nil {
-			return e.Key, fmt.Errorf("timer message at log offset %d: %w", e.Phy, err)
+		if failure != nil && err == nil {
+			err = fmt.Errorf("timer message at log offset %d: %w", e.Phy, failure)
 		}
 	}
-	return next, nil
+	return next, err
 }
 
-func (s *scheduler) dropIfExpired(e index.Entry, err error) error {
-	if errors.Is(err, errExpired) {
-		return s.drop(e, s.state.topicOf(e), err)
+// roll copies a batch of the timers below a log offset to the end of the log, as visit does.
+func (s *scheduler) roll(from index.Key, below int64) (index.Key, error) {
+	return s.visit(from, func(e index.Entry) bool { return e.Phy < below }, below)
+}
+
+// sweep is a scan of the index that cancels the timers of deleted topics.
+type sweep struct {
+	cursor   index.Key // It is index.End between scans.
+	version  uint64    // of State.orphans when the scan began
+	repeatMs int64     // The monotonic time at which a scan that has failed is repeated, or 0.
+}
+
+// cancelOrphans cancels a batch of the timers of deleted topics, and reports whether more may follow.
+func (s *scheduler) cancelOrphans(now instant) (more bool, err error) {
+	want, version := s.state.orphans()
+	if w := s.sweep; w.cursor == index.End && (w.version != version || 0 < w.repeatMs && w.repeatMs <= now.monotonicMs) {
+		s.sweep = sweep{version: version}
 	}
-	return err
+	if want == nil || s.sweep.cursor == index.End {
+		return false, nil
+	}
+	if !s.env.mayDeliver() {
+		return false, nil
+	}
+	if s.sweep.cursor, err = s.visit(s.sweep.cursor, want, 0); err != nil {
+		s.sweep.repeatMs = now.monotonicMs + retryMs
+	}
+	return true, err
 }
 
 func (s *scheduler) drop(e index.Entry, topic string, reason error) error {
@@ -315,11 +359,12 @@ func (s *scheduler) find(t target) (matches []index.Entry, err error) {
 		return nil, err
 	}
 	for _, e := range candidates {
-		v, err := s.env.read(e.Phy)
-		if err != nil {
+		_, f, err := s.env.original(e)
+		lost := errors.Is(err, journal.ErrLost) // It is never delivered, whichever message it was.
+		if err != nil && !lost {
 			return nil, err
 		}
-		if f := parseFields(v.Properties()); string(f.topic) == t.topic && string(f.uniqueKey) == t.uniqueKey {
+		if lost || string(f.topic) == t.topic && string(f.uniqueKey) == t.uniqueKey {
 			matches = append(matches, e)
 		}
 	}

@@ -55,8 +55,7 @@ type Deps struct {
 // Service implements journal.MasterService and brokerapi.Recaller. It is safe for concurrent use.
 type Service struct {
 	deps    Deps
-	started time.Time   // the zero of monotonic times
-	full    atomic.Bool // pending timers take their whole share of the disk
+	started time.Time // the zero of monotonic times
 	rates   rates
 
 	recalled, rolled, dropped atomic.Int64
@@ -81,10 +80,12 @@ func New(d Deps) *Service {
 
 // BeginTerm implements journal.MasterService.
 func (s *Service) BeginTerm(t *journal.Term) {
-	s.clockMu.Lock()
-	wallMs, monotonicMs := s.readClocks()
-	s.last = firstInstant(wallMs, monotonicMs, uint16(rand.Uint32()))
-	s.clockMu.Unlock()
+	if !t.Continues() {
+		s.clockMu.Lock()
+		wallMs, monotonicMs := s.readClocks()
+		s.last = firstInstant(wallMs, monotonicMs, uint16(rand.Uint32()))
+		s.clockMu.Unlock()
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +97,6 @@ func (s *Service) BeginTerm(t *journal.Term) {
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	timer := s.deps.Clock.NewTimer(0)
 	defer timer.Stop()
-	var pass rollPass
 	for {
 		select {
 		case <-ctx.Done():
@@ -105,12 +105,12 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		case <-s.deps.State.wake:
 		}
 		start := s.deps.Clock.Now()
-		waitMs, err := s.step(t, &pass)
+		waitMs, err := s.step(t)
 		if errors.Is(err, brokerapi.ErrNotMaster) {
 			return err
 		}
 		if err != nil {
-			s.deps.Log.Error("timer messages cannot be delivered or rolled; retrying", zap.Error(err))
+			s.deps.Log.Error("timer messages cannot be delivered or cancelled; retrying", zap.Error(err))
 			waitMs = max(waitMs, backlogWaitMs)
 		}
 		timer.Reset(time.Duration(waitMs)*time.Millisecond - s.deps.Clock.Now().Sub(start))
@@ -120,8 +120,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 // Drain implements journal.MasterService. The service buffers nothing.
 func (*Service) Drain(*journal.Term) {}
 
-// step delivers one batch and rolls one. It returns the time until the next step.
-func (s *Service) step(t *journal.Term, pass *rollPass) (waitMs int64, err error) {
+// step delivers one batch, and cancels one of a deleted topic. It returns the time until the next step.
+func (s *Service) step(t *journal.Term) (waitMs int64, err error) {
 	if s.deps.Journal.Accepting() != t {
 		return maxSleepMs, nil
 	}
@@ -140,8 +140,11 @@ func (s *Service) step(t *journal.Term, pass *rollPass) (waitMs int64, err error
 		}
 		waitMs = min(waitMs, p.ms)
 	}
-	rollWaitMs, rollErr := s.rollLocked(pass, now)
-	return min(waitMs, rollWaitMs), errors.Join(err, rollErr)
+	more, sweepErr := s.scheduler.cancelOrphans(now)
+	if more {
+		waitMs = min(waitMs, backlogWaitMs)
+	}
+	return waitMs, errors.Join(err, sweepErr)
 }
 
 // now reads the clocks.

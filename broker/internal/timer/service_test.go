@@ -40,7 +40,6 @@ type fixture struct {
 	wallStep  time.Duration
 	freeBytes int64
 	levelErr  error
-	pass      rollPass
 }
 
 const diskBytes = 1 << 30
@@ -86,12 +85,12 @@ func (f *fixture) open() {
 		Projections: []projection.Projection{state},
 	}, f, f, zap.NewNop())
 	f.must(err)
-	f.Service, f.pass = New(Deps{
+	f.Service = New(Deps{
 		State: state, Store: s, Journal: journal.New(s, f, func() netip.AddrPort { return testHost }),
 		Replication: f, Clock: f, Log: zap.NewNop(), Config: func() *conf.Broker { return cfg },
 		Topic:     func(name string) *body.TopicConfig { return &body.TopicConfig{TopicName: name} },
 		Delivered: func(string, int) {},
-	}), rollPass{}
+	})
 	f.BeginTerm(f.deps.Journal.NewTerm(0))
 	f.term.Start()
 }
@@ -144,8 +143,8 @@ func (f *fixture) expectAfter(d time.Duration, want ...string) {
 	f.t.Helper()
 	f.Advance(d)
 	from := f.deps.Store.Dispatched()
-	for waitMs, err := int64(0), error(nil); waitMs == 0 || f.pass.below != 0; {
-		waitMs, err = f.step(f.term, &f.pass)
+	for waitMs, err := int64(0), error(nil); waitMs == 0; {
+		waitMs, err = f.step(f.term)
 		f.must(err)
 	}
 	var got []string
@@ -163,7 +162,8 @@ func (f *fixture) expectAfter(d time.Duration, want ...string) {
 func (f *fixture) expectRetention() {
 	f.t.Helper()
 	before := f.deps.Store.Log.Min()
-	f.must(f.deps.Store.Sync())
+	f.must(f.deps.Store.Clean(true))
+	f.must(f.Vacate(f.t.Context(), f.term, f.deps.Store.Pins.Local().Below))
 	f.must(f.deps.Store.Clean(true))
 	if f.deps.Store.Log.Min() == before {
 		f.t.Fatal("pending timers hold up retention")
@@ -177,7 +177,6 @@ func TestTimerOutlivesRetention(t *testing.T) {
 	for range 5 {
 		f.fillSegments(3)
 		f.Advance(73 * day)
-		f.must(f.deps.Store.Clean(true)) // Retention must wait for the roll.
 		f.expectAfter(0)
 		f.expectRetention()
 		f.kill()
@@ -198,8 +197,9 @@ func TestAlmostFullDisk(t *testing.T) {
 	if f.deps.Store.Writeable() == nil {
 		t.Fatal("the store accepts sends")
 	}
-	f.expectAfter(time.Minute, "soon")
 	f.expectRetention()
+	f.must(f.deps.Store.Clean(false)) // Retention has nothing left to delete.
+	f.expectAfter(time.Minute, "soon")
 	f.expectAfter(day, "later")
 }
 
@@ -212,8 +212,8 @@ func TestScheduleRefusals(t *testing.T) {
 		}
 	}
 	f.send("a", after(day))
-	f.freeBytes = 0
-	f.expectAfter(time.Minute)
+	f.freeBytes = diskBytes / 20 // Sends are refused before this space is used.
+	f.must(f.deps.Store.Clean(false))
 	refused("a third of the disk")
 	f.levelErr = format.ErrTooLow
 	refused(format.ErrTooLow.Error())
@@ -235,6 +235,18 @@ func TestClockSteps(t *testing.T) {
 	f.expectAfter(59 * time.Second)
 	f.expectAfter(10*time.Millisecond, "delay")
 	f.expectAfter(time.Second, "sent while ahead")
+}
+
+func TestOnlyAnotherMasterEndsTheMemoryOfClockSteps(t *testing.T) {
+	f := newFixture(t)
+	f.send("delay", after(time.Minute))
+	f.wallStep = time.Hour
+	for _, want := range [][]string{nil, {"delay"}} {
+		f.BeginTerm(f.deps.Journal.NewTerm(0))
+		f.term.Start()
+		f.expectAfter(time.Second, want...)
+		f.deps.Journal.EndMastership()
+	}
 }
 
 func TestEqualTimesKeepTheirOrder(t *testing.T) {

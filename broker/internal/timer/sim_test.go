@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/clock"
@@ -151,6 +152,7 @@ func (w *world) find(phy int64) int {
 func (w *world) fault() bool             { return w.faulty && w.rng.IntN(40) == 0 }
 func (w *world) wallMs() int64           { return epochMs + w.trueMs + w.master.skew }
 func (w *world) anyReplica() *simReplica { return w.replicas[w.rng.IntN(len(w.replicas))] }
+func (w *world) mayDeliver() bool        { return !w.fault() }
 func (w *world) applied() int64          { return w.offset(w.master.next) }
 
 func (w *world) now() instant {
@@ -166,14 +168,15 @@ func (w *world) dropped(_ string, phy int64, reason error) {
 	require(false, "lost: the timer at %d was dropped: %v", phy, reason)
 }
 
-func (w *world) read(phy int64) (*message.View, error) {
-	if phy < w.master.logMin {
-		return nil, errExpired
+func (w *world) original(e index.Entry) (*message.View, fields, error) {
+	if e.Phy < w.master.logMin {
+		return nil, fields{}, journal.ErrExpired
 	}
 	if w.fault() {
-		return nil, errInjected
+		return nil, fields{}, errInjected
 	}
-	return w.log[w.find(phy)], nil
+	v := w.log[w.find(e.Phy)]
+	return v, parseFields(v.Properties()), nil
 }
 
 func (w *world) append(d *message.Draft) (int64, error) {
@@ -335,10 +338,6 @@ func (w *world) open(r *simReplica) {
 	succeed(err)
 	require(applied >= r.saved, "a durable checkpoint is gone")
 	r.next = w.find(applied)
-	succeed(r.index.Scan(index.Key{}, func(e index.Entry) bool {
-		require(e.Phy >= r.logMin, "lost: a checkpoint refers to the expired record at %d", e.Phy)
-		return true
-	}))
 }
 
 func (w *world) crash() {

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
@@ -23,11 +25,12 @@ type State struct {
 	index       index.Index
 	segmentSize int64
 	wake        chan struct{} // signalled when a timer is added that is due before wakeBeforeMs
+	bytes       atomic.Int64  // a copy of summary.bytes, for sends
 
 	mu             sync.Mutex
 	summary        *summary
 	changes, saved uint64    // records applied, in all and at the last durable checkpoint
-	savedPin       int64     // summary.pin() of the checkpoints that recovery may load
+	deletions      uint64    // counts the changes that have added to summary.Deleted
 	leastAdded     index.Key // since takeLeastAdded
 	wakeBeforeMs   int64
 	traffic        map[string]*Traffic // by topic
@@ -43,7 +46,11 @@ func NewState(segmentSize int64) *State {
 func (s *State) reset(sum *summary) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.summary, s.savedPin, s.saved, s.leastAdded = sum, sum.pin(), s.changes, index.End
+	s.summary, s.saved, s.leastAdded = sum, s.changes, index.End
+	for _, r := range sum.Regions {
+		sum.bytes += r.pendingBytes()
+	}
+	s.bytes.Store(sum.bytes)
 }
 
 // Name implements projection.Projection.
@@ -63,7 +70,10 @@ func (s *State) Open(fsys vfs.FS, dir string) (applied int64, err error) {
 func (s *State) Apply(at int64, v *message.View) error {
 	origin, ok := originOf(v)
 	if !ok {
-		return nil
+		if s.bytes.Load() == 0 {
+			return nil
+		}
+		return journal.EachDeletedTopic(v, func(topic string) { s.deleteTopic(at, topic) })
 	}
 	f := parseFields(v.Properties())
 	s.mu.Lock()
@@ -76,6 +86,8 @@ func (s *State) Apply(at int64, v *message.View) error {
 			s.trafficLocked(f.topic).observe(f.outMs - v.StoreTimestamp())
 		} else if bugs.TimerRollKeepsOriginal {
 			return nil
+		} else if d := s.summary.Deleted[string(f.topic)]; d.covers(origin) {
+			s.markLocked(string(f.topic), deletion{d.Offset, append(d.Copies, at)})
 		}
 	case state.Topic:
 	default:
@@ -86,14 +98,54 @@ func (s *State) Apply(at int64, v *message.View) error {
 		s.index.Remove(index.Key{DueMs: f.dueMs, Phy: origin})
 		s.summary.remove(origin, f.topic)
 	}
+	s.bytes.Store(s.summary.bytes)
 	return nil
+}
+
+// deleteTopic marks the pending timers of a topic, which the master then cancels.
+func (s *State) deleteTopic(at int64, topic string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.summary.Topics[topic] != nil {
+		s.changes++
+		s.markLocked(strings.Clone(topic), deletion{Offset: at})
+	}
+}
+
+func (s *State) markLocked(topic string, d deletion) {
+	s.summary.Deleted[topic] = d
+	s.deletions++
+}
+
+// orphaned reports whether the topic of the timer at a log offset was deleted after it was sent.
+func (s *State) orphaned(topic []byte, phy int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.summary.Deleted[string(topic)].covers(phy)
+}
+
+// orphans returns a test that holds for every orphaned timer and few others, or nil if there is
+// none. The version changes when further timers are orphaned.
+func (s *State) orphans() (mayBeOrphaned func(index.Entry) bool, version uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.summary.Deleted) == 0 {
+		return nil, s.deletions
+	}
+	byHash := map[uint32][]deletion{}
+	for topic, d := range s.summary.Deleted {
+		hash := hashOf([]byte(topic), nil) >> 16
+		byHash[hash] = append(byHash[hash], d)
+	}
+	return func(e index.Entry) bool {
+		return slices.ContainsFunc(byHash[e.Hash>>16], func(d deletion) bool { return d.covers(e.Phy) })
+	}, s.deletions
 }
 
 func (s *State) addLocked(at int64, size int, f *fields) {
 	k := index.Key{DueMs: f.dueMs, Phy: at}
 	s.index.Add(index.Entry{Key: k, Hash: hashOf(f.topic, f.uniqueKey), Era: f.era})
 	s.summary.add(at, size, f.topic)
-	s.savedPin = min(s.savedPin, at)
 	s.leastAdded = s.leastAdded.Min(k)
 	s.signalLocked()
 }
@@ -106,7 +158,7 @@ func (s *State) Checkpoint(applied int64) func() error {
 		return nil
 	}
 	s.summary.Applied = applied
-	changes, pin := s.changes, s.summary.pin()
+	changes := s.changes
 	write := s.index.Checkpoint(s.summary.encode())
 	return func() error {
 		if err := write(); err != nil {
@@ -114,9 +166,7 @@ func (s *State) Checkpoint(applied int64) func() error {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.saved, s.savedPin = changes, pin; s.changes != changes {
-			s.savedPin = min(pin, applied)
-		}
+		s.saved = changes
 		return nil
 	}
 }
@@ -161,15 +211,11 @@ func (s *State) Install(r io.Reader, applied int64) error {
 	return nil
 }
 
-// Pinned implements projection.Pinner. A settled timer stays pinned until the next checkpoint,
-// because a power loss before it can take the record that settled the timer.
+// Pinned implements projection.Pinner.
 func (s *State) Pinned() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if bugs.TimerUnpinEarly {
-		return s.summary.pin()
-	}
-	return s.savedPin
+	return s.summary.pin()
 }
 
 // Close implements projection.Projection.
@@ -222,21 +268,20 @@ func (s *State) topicOf(e index.Entry) (topic string) {
 
 // footprint describes the part of the log that pending timers occupy.
 type footprint struct {
-	count      int64
-	bytes      int64 // estimated
-	oldest     int64 // the start of the first region with a pending timer, or math.MaxInt64
-	regionSize int64
-	everUsed   bool
+	count int64
+	// bytes is an estimate. It includes the end of each segment, where a further timer does not fit.
+	bytes    int64
+	everUsed bool
 }
 
 func (s *State) footprint() footprint {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sum := s.summary
-	f := footprint{oldest: sum.pin(), regionSize: sum.RegionSize, everUsed: sum.FirstOffset != math.MaxInt64}
+	f := footprint{everUsed: sum.FirstOffset != math.MaxInt64}
 	for _, r := range sum.Regions {
 		f.count += r.Pending
-		f.bytes += r.Bytes / max(r.Added, 1) * r.Pending
+		f.bytes += r.pendingBytes() + r.averageSize()
 	}
 	return f
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
+	"slices"
 )
 
 // summary holds the totals of the pending set. It is stored with the index, as JSON.
@@ -19,15 +20,33 @@ type summary struct {
 	RegionSize int64
 	Regions    map[int64]region  // by start offset; only those with pending timers
 	Topics     map[string]*int64 // the number of pending timers, if there are any
+	// Deleted holds the deleted topics that had pending timers, while timers of that name remain.
+	Deleted map[string]deletion `json:",omitempty"`
+
+	bytes int64 // The sum of pendingBytes over Regions.
+}
+
+// deletion identifies the timers that were pending when their topic was deleted.
+type deletion struct {
+	Offset int64   // of the record that deleted the topic
+	Copies []int64 `json:",omitempty"` // rolled copies of such timers that follow that record, sorted
+}
+
+func (d deletion) covers(phy int64) bool {
+	_, copied := slices.BinarySearch(d.Copies, phy)
+	return phy < d.Offset || copied
 }
 
 // region counts the timer records in one part of the log.
 type region struct{ Pending, Added, Bytes int64 }
 
+func (r region) averageSize() int64  { return r.Bytes / max(r.Added, 1) }
+func (r region) pendingBytes() int64 { return r.averageSize() * r.Pending }
+
 func newSummary(regionSize int64) *summary {
 	return &summary{
 		FirstOffset: math.MaxInt64, RegionSize: regionSize,
-		Regions: map[int64]region{}, Topics: map[string]*int64{},
+		Regions: map[int64]region{}, Topics: map[string]*int64{}, Deleted: map[string]deletion{},
 	}
 }
 
@@ -35,7 +54,7 @@ func (s *summary) add(phy int64, size int, topic []byte) {
 	s.FirstOffset = min(s.FirstOffset, phy)
 	start := phy - phy%s.RegionSize
 	r := s.Regions[start]
-	s.Regions[start] = region{r.Pending + 1, r.Added + 1, r.Bytes + int64(size)}
+	s.setRegion(start, region{r.Pending + 1, r.Added + 1, r.Bytes + int64(size)})
 	n := s.Topics[string(topic)]
 	if n == nil {
 		n = new(int64)
@@ -46,16 +65,20 @@ func (s *summary) add(phy int64, size int, topic []byte) {
 
 func (s *summary) remove(phy int64, topic []byte) {
 	start := phy - phy%s.RegionSize
-	if r := s.Regions[start]; r.Pending > 1 {
-		r.Pending--
-		s.Regions[start] = r
-	} else {
-		delete(s.Regions, start)
-	}
+	r := s.Regions[start]
+	s.setRegion(start, region{max(r.Pending-1, 0), r.Added, r.Bytes})
 	if n := s.Topics[string(topic)]; n != nil && *n > 1 {
 		*n--
 	} else {
 		delete(s.Topics, string(topic))
+		delete(s.Deleted, string(topic))
+	}
+}
+
+func (s *summary) setRegion(start int64, r region) {
+	s.bytes += r.pendingBytes() - s.Regions[start].pendingBytes()
+	if s.Regions[start] = r; r.Pending == 0 {
+		delete(s.Regions, start)
 	}
 }
 
@@ -74,7 +97,7 @@ func (s *summary) encode() json.RawMessage {
 }
 
 func (s *summary) validate() error {
-	valid := s.RegionSize > 0 && s.FirstOffset >= 0 && s.Regions != nil && s.Topics != nil
+	valid := s.RegionSize > 0 && s.FirstOffset >= 0 && s.Regions != nil && s.Topics != nil && s.Deleted != nil
 	for _, n := range s.Topics {
 		valid = valid && n != nil
 	}

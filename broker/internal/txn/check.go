@@ -26,16 +26,20 @@ func (*Service) Drain(*journal.Term) {}
 
 // RunMaster implements journal.MasterService by running a round of checks at each interval.
 func (s *Service) RunMaster(ctx context.Context, term *journal.Term) error {
+	s.measure(ctx)
 	last := s.deps.Clock.Now()
 	for clock.Sleep(ctx, s.deps.Clock, min(s.interval(), pollInterval)) {
-		if s.deps.Clock.Now().Sub(last) < s.interval() || s.deps.Journal.Accepting() != term {
+		due := s.deps.Clock.Now().Sub(last) >= s.interval()
+		if !due && !s.deps.Table.hasOrphans() || s.deps.Journal.Accepting() != term {
 			continue
 		}
-		err := s.runRound(ctx, term)
+		err := s.runRound(ctx, term, !due)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, brokerapi.ErrNotMaster) {
 			s.deps.Log.Warn("some transactions could not be checked in this round", zap.Error(err))
 		}
-		last = s.deps.Clock.Now()
+		if due {
+			last = s.deps.Clock.Now()
+		}
 	}
 	return nil
 }
@@ -64,19 +68,19 @@ func (s *Service) interval() time.Duration {
 // round is one pass of the master over the table.
 type round struct {
 	*Service
-	term   *journal.Term
-	sender checkSender
-	policy policy
-	// Open transactions below relocateBelow are copied forward, so that they never block retention.
-	relocateBelow int64
-	surplus       int // discarded transactions beyond the limit
+	term    *journal.Term
+	sender  checkSender
+	policy  policy
+	surplus int // discarded transactions beyond the limit
 
 	checked, delegated []int64
 	discarded          int
 }
 
 // runRound returns the first error. A transaction that fails does not hold up the others.
-func (s *Service) runRound(ctx context.Context, term *journal.Term) (err error) {
+func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly bool) (err error) {
+	s.moving.Lock()
+	defer s.moving.Unlock()
 	log, cfg := s.deps.Store.Log, s.deps.Config()
 	logMin := log.Min() // Read before the list, in which a transaction may be relocated later.
 	list := s.deps.Table.list()
@@ -94,12 +98,9 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term) (err error) 
 			maxAgeMs: int64(max(cfg.FileReservedTime, 1)) * time.Hour.Milliseconds(),
 		},
 	}
-	if segments := log.Segments(); len(segments) > 1 {
-		r.relocateBelow = segments[max(1, len(segments)/4)].Base
-	}
-	start := log.End()
+	start := log.Appended()
 	for i := 0; i < len(list) && ctx.Err() == nil; i++ {
-		if x, ok := s.deps.Table.find(list[i].id); ok && x.claim == unclaimed {
+		if x, ok := s.deps.Table.find(list[i].id); ok && x.claim == unclaimed && (x.orphaned || !orphansOnly) {
 			err = cmp.Or(err, r.visit(ctx, &x))
 		}
 	}
@@ -109,39 +110,27 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term) (err error) 
 	}
 	err = cmp.Or(err, s.appendOps(term, opCheck, r.checked), s.appendOps(term, opAsk, r.delegated))
 	s.deps.Journal.Flush()
-	if end := log.End(); end > start {
-		s.awaitApplied(ctx, end)
+	if end := log.Appended(); end > start { // The next round must not repeat unconfirmed steps.
+		s.deps.Journal.AwaitApplied(ctx, end)
 	}
 	return err
-}
-
-// awaitApplied keeps the next round from repeating steps whose records are still unconfirmed.
-func (s *Service) awaitApplied(ctx context.Context, end int64) {
-	for s.deps.Store.Dispatched() < end {
-		if !clock.Sleep(ctx, s.deps.Clock, burstPause) {
-			return
-		}
-	}
 }
 
 func (r *round) visit(ctx context.Context, x *transaction) error {
 	if x.discarded && r.surplus > 0 {
 		r.surplus--
-		return r.forget(x)
+		return r.forget(r.term, x, nil)
 	}
 	var err error
-	switch r.policy.next(x, r.deps.Clock.NowMs()) {
+	switch r.policy.next(x, r.monotonicMs()) {
 	case forget:
-		return r.forget(x)
+		return r.forget(r.term, x, journal.ErrExpired)
 	case discard:
-		return r.discard(x)
+		err = r.discard(x)
 	case check:
 		err = r.check(ctx, x)
 	}
-	if err == nil && !x.discarded && x.at < r.relocateBelow {
-		_, err = r.move(r.term, x, meta.HalfTopic, nil)
-	}
-	return err
+	return r.forgetIfLost(r.term, x, err)
 }
 
 func (r *round) check(ctx context.Context, x *transaction) error {
@@ -167,14 +156,34 @@ func (r *round) discard(x *transaction) error {
 	return err
 }
 
-func (r *round) forget(x *transaction) error {
-	if !x.discarded && !x.repeat {
-		r.deps.Log.Error("an open transaction is dropped because its half message is not in this replica's log",
-			zap.String("topic", x.topic), zap.String("uniqueKey", x.key), zap.Int64("phyOffset", x.at))
+func (s *Service) forgetIfLost(term *journal.Term, x *transaction, err error) error {
+	if errors.Is(err, journal.ErrLost) {
+		return s.forget(term, x, err)
 	}
-	d := opDraft(opEnd, r.deps.Clock.NowMs(), x.id)
-	_, err := r.appendIfUndecided(r.term, x.id, ending, &d, nil)
 	return err
+}
+
+// forget ends a transaction without a decision. cause applies unless it is void or discarded.
+func (s *Service) forget(term *journal.Term, x *transaction, cause error) error {
+	d := opDraft(opEnd, s.deps.Clock.NowMs(), x.id)
+	ended, err := s.appendIfUndecided(term, x.id, ending, &d, nil)
+	if ended && !x.discarded {
+		s.reportDropped(x, cause)
+	}
+	return err
+}
+
+func (s *Service) reportDropped(x *transaction, cause error) {
+	log := s.dropLog.With(zap.String("topic", x.topic), zap.String("uniqueKey", x.key), zap.Int64("phyOffset", x.at))
+	switch s.dropped.Add(1); {
+	case x.orphaned:
+		log.Warn("an open transaction is dropped because its topic was deleted")
+	case x.repeat:
+		log.Warn("a transaction is dropped because the same message is already committed; " +
+			"unless this is a delayed attempt of that send, create a new message object for each transaction")
+	default:
+		log.Error("an open transaction is dropped because its half message cannot be read", zap.Error(cause))
+	}
 }
 
 // countUnknown counts a delegated check. Only the answer tells the master that it was delivered.

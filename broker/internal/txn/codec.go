@@ -12,6 +12,7 @@ const (
 
 	flagDiscarded = 1
 	flagRepeat    = 2
+	flagOrphaned  = 4 // A broker of level 2 ignores it, and keeps the transaction open.
 )
 
 var errEncoding = errors.New("the transaction table is malformed or has an unknown version")
@@ -42,6 +43,9 @@ func (t *Table) Encode(dst []byte) []byte {
 		if x.repeat {
 			flags |= flagRepeat
 		}
+		if x.orphaned {
+			flags |= flagOrphaned
+		}
 		dst = binary.AppendVarint(append(dst, x.print[:]...), flags)
 		for _, n := range x.numbers() {
 			dst = binary.AppendVarint(dst, *n)
@@ -71,7 +75,7 @@ func (t *Table) Decode(data []byte) error {
 	for len(r.rest) > 0 {
 		x := &transaction{print: r.fingerprint()}
 		flags := r.number()
-		x.discarded, x.repeat = flags&flagDiscarded != 0, flags&flagRepeat != 0
+		x.discarded, x.repeat, x.orphaned = flags&flagDiscarded != 0, flags&flagRepeat != 0, flags&flagOrphaned != 0
 		for _, n := range x.numbers() {
 			*n = r.number()
 		}
@@ -83,6 +87,7 @@ func (t *Table) Decode(data []byte) error {
 		}
 		t.addLocked(x)
 	}
+	t.inheritLocked()
 	return r.err
 }
 

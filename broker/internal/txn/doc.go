@@ -10,10 +10,11 @@
 //	policy.go   the action to take on an undecided transaction, without I/O
 //	codec.go    checkpoints and snapshots
 //	service.go  commit, rollback and resume
-//	check.go    check-backs, discards and relocation
+//	check.go    check-backs and discards
+//	relocate.go copies of half messages whose segment has to go
 //	java.go     take-over from a Java broker, and export
 //
-// Lock order: Service.deciding, the store's locks, Table.mu.
+// Lock order: Service.moving, Service.deciding, the store's locks, Table.mu.
 //
 // Java: EndTransactionProcessor, TransactionalMessageServiceImpl.
 package txn

@@ -59,11 +59,14 @@ func (t *Table) ExportJava(s *store.Store, _ string) error {
 		progress = append(progress, state.OffsetPut(javaGroup, meta.OpTopic, 0, ops.Max()))
 	}
 	for _, x := range t.list() {
-		if x.discarded || x.repeat {
+		if x.discarded || x.void() {
 			continue
 		}
 		var v message.View
 		_, err := s.Log.Record(x.at, nil, &v)
+		if err == nil {
+			err = v.Verify(x.at)
+		}
 		if err == nil {
 			err = appendOffline(s, moveDraft(&x, &v, v.StoreHost(), meta.HalfTopic))
 		}

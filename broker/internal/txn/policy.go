@@ -19,22 +19,28 @@ type policy struct {
 	logMin              int64 // the start of the log
 }
 
-// immune reports whether a transaction is too young to be checked.
+// ageMs returns the age at a monotonic time.
+func (x *transaction) ageMs(nowMs int64) int64 { return x.priorMs + nowMs - x.seenMs }
+
+// immune reports whether a transaction is too young to be checked at a monotonic time. An early
+// check can lose the message, so the timeout does not rely on the age that a checkpoint suggests.
 func (x *transaction) immune(nowMs, timeoutMs int64) bool {
-	// A start far in the future means that the clock was set back, and must not suspend the checks.
-	age, limit := nowMs-x.sinceMs, max(x.immunityMs, timeoutMs)
-	return -limit <= age && age <= limit
+	return nowMs-x.seenMs <= timeoutMs || x.ageMs(nowMs) <= x.immunityMs
 }
 
+// void reports whether a transaction must end without a delivery, whatever its producer decides.
+func (x *transaction) void() bool { return x.orphaned || x.repeat && !bugs.TxnCheckRepeats }
+
+// next returns the action at a monotonic time.
 func (p policy) next(x *transaction, nowMs int64) action {
 	switch {
-	case x.at < p.logMin:
+	case x.at < p.logMin || x.orphaned:
 		return forget
 	case x.discarded || x.immune(nowMs, p.timeoutMs):
 		return wait
-	case x.repeat && !bugs.TxnCheckRepeats:
+	case x.void():
 		return forget // The producer would answer for the attempt that is already committed.
-	case x.checks >= p.maxChecks || nowMs-x.sinceMs > p.maxAgeMs+max(x.immunityMs, 0):
+	case x.checks >= p.maxChecks || x.ageMs(nowMs) > p.maxAgeMs+max(x.immunityMs, 0):
 		return discard
 	}
 	return check

@@ -41,7 +41,7 @@ type fingerprint [16]byte
 func parse(at int64, v *message.View) *transaction {
 	x := &transaction{
 		id: at, queueOffset: v.QueueOffset(), at: at, atQueueOffset: v.QueueOffset(),
-		sinceMs: v.StoreTimestamp(), immunityMs: noImmunity,
+		sinceMs: v.StoreTimestamp(), immunityMs: noImmunity, size: int64(v.Size()),
 	}
 	var tags, keys []byte
 	v.Properties().Each(func(name, value []byte) bool {

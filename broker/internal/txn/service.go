@@ -3,8 +3,11 @@ package txn
 import (
 	"cmp"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
@@ -14,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/longlock"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -46,6 +50,12 @@ type Deps struct {
 type Service struct {
 	deps     Deps
 	counters counters
+	started  time.Time // the zero of monotonic times
+	dropped  atomic.Int64
+	dropLog  *zap.Logger // It is sampled, because a deleted topic can end many transactions.
+	// moving is held from the decision to copy a half message until the copy is applied. A relocation
+	// that followed a discard would resume the transaction.
+	moving longlock.Mutex
 	// deciding is held from a claim to its append, so that any claim which a request finds has its
 	// record in the log already.
 	deciding sync.Mutex
@@ -60,8 +70,18 @@ var recordBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // New returns a service. Register it with the journal, and call Run on every replica.
 func New(deps Deps) *Service {
-	return &Service{deps: deps, counters: counters{topics: map[string]*TopicStats{}}}
+	s := &Service{deps: deps, counters: counters{topics: map[string]*TopicStats{}}, started: deps.Clock.Now()}
+	s.dropLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
+		return zapcore.NewSamplerWithOptions(c, time.Second, 10, 0)
+	}))
+	deps.Table.start(func() (int64, int64) { return deps.Clock.NowMs(), s.monotonicMs() })
+	return s
 }
+
+func (s *Service) monotonicMs() int64 { return s.deps.Clock.Now().Sub(s.started).Milliseconds() }
+
+// Dropped counts the open transactions that this process has ended against or without a decision.
+func (s *Service) Dropped() int64 { return s.dropped.Load() }
 
 // Admit returns the reason why no transaction may begin now, or nil.
 func (s *Service) Admit() error {
@@ -72,6 +92,9 @@ func (s *Service) Admit() error {
 	if open, _ := s.deps.Table.Len(); open >= int(cfg.TransactionMaxOpen) {
 		return code.New(code.ServiceNotAvailable,
 			"%d transactions are open, and transactionMaxOpen is %d", open, cfg.TransactionMaxOpen)
+	}
+	if !s.deps.Store.Pins.Fits(s.deps.Table.openBytes() * diskShare) {
+		return code.New(code.ServiceNotAvailable, "open transactions take a sixth of the disk of a replica")
 	}
 	return s.checkWritable()
 }
@@ -110,14 +133,23 @@ func (s *Service) EndTransaction(
 		// The half message may have been applied since the first look.
 		if x, unfinished = s.deps.Table.find(req.Offset); !unfinished {
 			x = *parse(req.Offset, &v)
+			x.immunityMs = noImmunity // It has ended, so its age is of no account.
 		}
 	}
 	if err := s.validate(&x, req); err != nil {
 		return err
 	}
-	answer := &pendingEnd{service: s, done: done, topic: x.topic, sinceMs: x.sinceMs}
+	answer := &pendingEnd{service: s, done: done, topic: x.topic, beganMs: x.seenMs - x.priorMs}
 	switch {
+	case req.Commit && (x.orphaned || s.deps.Meta.Topic(x.topic) == nil || meta.SendForbidden(x.topic)):
+		return code.New(code.TopicNotExist, "topic[%s] not exist, or was deleted after the half message was sent",
+			meta.Clip(x.topic))
 	case !unfinished:
+		return s.deps.Journal.ClientError(term.AppendBarrier(answer))
+	case req.Commit && x.void():
+		if err := s.forget(term, &x, nil); err != nil {
+			return s.deps.Journal.ClientError(err)
+		}
 		return s.deps.Journal.ClientError(term.AppendBarrier(answer))
 	case req.Commit:
 		return s.commit(term, &x, call.MayBlock, answer)
@@ -136,7 +168,7 @@ func (s *Service) validate(x *transaction, req *brokerapi.EndTransactionRequest)
 	case req.UniqueKey != "" && x.key != "" && req.UniqueKey != x.key:
 		return errNotFound
 	case !req.FromCheck && x.immunityMs != noImmunity &&
-		!x.immune(s.deps.Clock.NowMs(), s.deps.Config().TransactionTimeOut):
+		!x.immune(s.monotonicMs(), s.deps.Config().TransactionTimeOut):
 		return code.New(code.IllegalOperation, "the immunity time has passed; a check decides the transaction")
 	case req.ProducerGroup != x.group:
 		return code.New(code.SystemError, "The producer group wrong")
@@ -152,9 +184,7 @@ func (s *Service) validate(x *transaction, req *brokerapi.EndTransactionRequest)
 func (s *Service) commit(term *journal.Term, x *transaction, mayBlock bool, answer *pendingEnd) (err error) {
 	topic := s.deps.Meta.Topic(x.topic)
 	switch {
-	case topic == nil || meta.SendForbidden(x.topic):
-		return code.New(code.TopicNotExist, "topic[%s] not exist, so the transaction stays open", meta.Clip(x.topic))
-	case x.at < s.deps.Store.Log.Min():
+	case topic == nil:
 		return errNotFound
 	case !mayBlock && !s.deps.Store.Log.Hot(x.at):
 		return brokerapi.ErrColdRead
@@ -162,8 +192,8 @@ func (s *Service) commit(term *journal.Term, x *transaction, mayBlock bool, answ
 	buf := recordBuffers.Get().(*[]byte)
 	defer recordBuffers.Put(buf)
 	var v message.View
-	if *buf, err = s.deps.Store.Log.Record(x.at, *buf, &v); err != nil {
-		return err
+	if *buf, err = s.read(x, *buf, &v); err != nil {
+		return code.New(code.SystemError, "the half message cannot be read: %v", err)
 	}
 	d := commitDraft(x, &v, s.deps.Journal.StoreHost(), max(topic.ReadQueueNums, topic.WriteQueueNums))
 	return s.end(term, x.id, committing, &d, answer)
@@ -221,7 +251,7 @@ type pendingEnd struct {
 	claim   claim // unclaimed for a repeated request
 	draft   *message.Draft
 	topic   string
-	sinceMs int64
+	beganMs int64 // monotonic
 }
 
 // Done implements store.Waiter.
@@ -231,7 +261,7 @@ func (p *pendingEnd) Done(err error) {
 		if p.claim == committing {
 			deps.Stats.Delivered(p.topic, stats.Transaction, p.draft.Size())
 		}
-		p.service.counters.ended(p.topic, p.claim, deps.Clock.NowMs()-p.sinceMs)
+		p.service.counters.ended(p.topic, p.claim, p.service.monotonicMs()-p.beganMs)
 		err = deps.HA.CheckAck()
 	}
 	if err != nil {
@@ -276,7 +306,7 @@ func (s *Service) ResumeCheck(offset int64) error {
 // move copies an undecided transaction to the end of the half topic or the discard topic.
 func (s *Service) move(term *journal.Term, x *transaction, topic string, w store.Waiter) (moved bool, _ error) {
 	var v message.View
-	if _, err := s.deps.Store.Log.Record(x.at, nil, &v); err != nil {
+	if _, err := s.read(x, nil, &v); err != nil {
 		return false, err
 	}
 	defer s.deps.Journal.Flush()

@@ -158,13 +158,16 @@ func TestPolicy(t *testing.T) {
 		x    transaction
 		want action
 	}{
-		"young":                   {transaction{sinceMs: now - 10}, wait},
-		"timed out":               {transaction{sinceMs: now - 11}, check},
-		"immune":                  {transaction{sinceMs: now - 500, immunityMs: 500}, wait},
-		"after a long immunity":   {transaction{sinceMs: now - 501, immunityMs: 500}, check},
-		"too old":                 {transaction{sinceMs: now - 101}, discard},
-		"checked too often":       {transaction{sinceMs: now - 11, checks: 3}, discard},
-		"the clock was set back":  {transaction{sinceMs: now + 500}, check},
+		"young":                   {transaction{seenMs: now - 10}, wait},
+		"timed out":               {transaction{seenMs: now - 11}, check},
+		"immune":                  {transaction{seenMs: now - 500, immunityMs: 500}, wait},
+		"after a long immunity":   {transaction{seenMs: now - 501, immunityMs: 500}, check},
+		"too old":                 {transaction{seenMs: now - 101}, discard},
+		"checked too often":       {transaction{seenMs: now - 11, checks: 3}, discard},
+		"just inherited":          {transaction{seenMs: now - 10, priorMs: 5000}, wait},
+		"inherited immunity":      {transaction{seenMs: now - 11, priorMs: 490, immunityMs: 500}, check},
+		"inherited age":           {transaction{seenMs: now - 11, priorMs: 90}, discard},
+		"its topic was deleted":   {transaction{seenMs: now, orphaned: true}, forget},
 		"expired after a discard": {transaction{at: -1, discarded: true}, forget},
 	} {
 		if got := p.next(&c.x, now); got != c.want {

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/state"
 )
 
 const (
@@ -38,6 +40,13 @@ type transaction struct {
 	discarded         bool
 	// repeat marks a message that was committed before this attempt to send it arrived.
 	repeat bool
+	// orphaned marks a message whose topic was deleted after it was sent.
+	orphaned bool
+
+	// These fields belong to the process. seenMs is the monotonic time at which it learned of the
+	// transaction, and priorMs the age that the wall clock gave it then, if it came from a checkpoint.
+	seenMs, priorMs int64
+	size            int64 // of the newest copy, or 0 if that has not been measured
 
 	// These fields belong to the master's term, and are not derived from the log.
 	claim     claim
@@ -55,7 +64,13 @@ type Table struct {
 	recent   []fingerprint // of the last commits, oldest first
 	isRecent map[fingerprint]struct{}
 	asked    map[int64]struct{} // the ids in opAsk records since the last takeAsked
+	orphans  int                // The transactions that are orphaned.
+	bytes    int64              // The sum of the sizes in open.
+	clocks   clocks             // It is nil until the service starts.
 }
+
+// clocks returns the wall time and a monotonic time, in milliseconds.
+type clocks func() (wallMs, monotonicMs int64)
 
 // NewTable returns an empty table.
 func NewTable() *Table {
@@ -67,7 +82,27 @@ func NewTable() *Table {
 func (t *Table) resetLocked() {
 	t.byID, t.byCopy, t.open = map[int64]*transaction{}, map[int64]*transaction{}, map[int64]*transaction{}
 	t.siblings, t.asked = map[fingerprint][]*transaction{}, map[int64]struct{}{}
-	t.recent, t.isRecent = nil, map[fingerprint]struct{}{}
+	t.recent, t.isRecent, t.orphans, t.bytes = nil, map[fingerprint]struct{}{}, 0, 0
+}
+
+// start makes the table measure ages.
+func (t *Table) start(c clocks) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clocks = c
+	t.inheritLocked()
+}
+
+// inheritLocked gives an age to transactions that this process has not seen begin. Only wall time
+// outlasts a process, and a store time that is ahead of it counts as now.
+func (t *Table) inheritLocked() {
+	if t.clocks == nil {
+		return
+	}
+	wallMs, monotonicMs := t.clocks()
+	for _, x := range t.byID {
+		x.seenMs, x.priorMs = monotonicMs, max(wallMs-x.sinceMs, 0)
+	}
 }
 
 // Apply implements projection.State.
@@ -79,6 +114,8 @@ func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
 		t.applyHalf(at, v, true)
 	case meta.OpTopic:
 		t.applyOp(v)
+	case state.Topic:
+		return t.applyDeletions(v)
 	default:
 		return v.SysFlag()&message.FlagTransactionMask == message.FlagCommit && t.applyCommit(v), nil
 	}
@@ -92,12 +129,15 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.clocks != nil {
+		_, x.seenMs = t.clocks()
+	}
 	if old := t.byID[x.id]; old != nil {
 		t.removeLocked(old)
 		if old.discarded && !discarded {
-			old.sinceMs, old.immunityMs = x.sinceMs, noImmunity
+			old.sinceMs, old.immunityMs, old.seenMs, old.priorMs = x.sinceMs, noImmunity, x.seenMs, 0
 		}
-		old.at, old.atQueueOffset, old.checks = at, x.atQueueOffset, x.checks
+		old.at, old.atQueueOffset, old.checks, old.size = at, x.atQueueOffset, x.checks, x.size
 		x = old
 	} else {
 		_, x.repeat = t.isRecent[x.print]
@@ -122,6 +162,24 @@ func (t *Table) applyCommit(v *message.View) bool {
 	}
 	t.rememberLocked(x.print)
 	return true
+}
+
+// applyDeletions marks the transactions of deleted topics, which the master then ends.
+func (t *Table) applyDeletions(v *message.View) (changed bool, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.byID) == 0 {
+		return false, nil
+	}
+	err = journal.EachDeletedTopic(v, func(topic string) {
+		for _, x := range t.byID {
+			if x.topic == topic && !x.orphaned {
+				x.orphaned, changed = true, true
+				t.orphans++
+			}
+		}
+	})
+	return changed, err
 }
 
 func (t *Table) applyOp(v *message.View) {
@@ -152,6 +210,10 @@ func (t *Table) addLocked(x *transaction) {
 	}
 	if !x.discarded {
 		t.open[x.atQueueOffset] = x
+		t.bytes += x.size
+	}
+	if x.orphaned {
+		t.orphans++
 	}
 	t.siblings[x.print] = append(t.siblings[x.print], x)
 }
@@ -162,6 +224,10 @@ func (t *Table) removeLocked(x *transaction) {
 	delete(t.asked, x.id)
 	if !x.discarded {
 		delete(t.open, x.atQueueOffset)
+		t.bytes -= x.size
+	}
+	if x.orphaned {
+		t.orphans--
 	}
 	list := t.siblings[x.print]
 	if len(list) == 1 {
@@ -276,6 +342,28 @@ func (t *Table) Len() (open, discarded int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.open), len(t.byID) - len(t.open)
+}
+
+func (t *Table) hasOrphans() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.orphans > 0
+}
+
+// openBytes returns the size of the open transactions that have been measured.
+func (t *Table) openBytes() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.bytes
+}
+
+// setSize sets the size of an open transaction's copy at a log offset. Checkpoints hold no sizes.
+func (t *Table) setSize(at, size int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if x := t.findLocked(at); x != nil && x.at == at && !x.discarded {
+		t.bytes, x.size = t.bytes+size-x.size, size
+	}
 }
 
 // Pinned implements projection.Pinner. Discarded transactions expire with the log.

@@ -92,6 +92,9 @@ func (t *tool) printReplicaStatus(r adminclient.ReplicaStatus) {
 	if r.Note != "" {
 		state += ", " + r.Note
 	}
+	if r.Retention != "" {
+		state += ", " + r.Retention
+	}
 	if r.Unhealthy != "" {
 		state += ", sick: " + r.Unhealthy
 	}

@@ -74,6 +74,7 @@ type ReplicaStatus struct {
 	Unhealthy        string `json:"unhealthy,omitempty"` // The broker's own diagnosis.
 	Error            string `json:"error,omitempty"`     // Why the broker is absent.
 	Note             string `json:"note,omitempty"`      // A special duty of a replica.
+	Retention        string `json:"retention,omitempty"` // The pin that holds up retention.
 }
 
 // assess derives the report from the responses.
@@ -150,7 +151,7 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 	r := ReplicaStatus{
 		ID: b.ID, Addr: b.Addr, Master: b == master, LogEnd: b.number("commitLogMaxOffset"),
 		UnconfirmedBytes: b.number("dispatchBehindBytes"), Unhealthy: b.info["sick"], Error: errorText(b.err),
-		Zone: strings.ToLower(b.config["brokerZone"]),
+		Zone: strings.ToLower(b.config["brokerZone"]), Retention: b.info["retentionHeld"],
 	}
 	if waiting, acting := b.info["escapeWaitingMessages"]; acting {
 		r.Note = "acting master, " + waiting + " due messages wait"

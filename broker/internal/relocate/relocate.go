@@ -1,0 +1,104 @@
+// Package relocate lifts the pins that a replica's retention waits for, by having their services
+// copy the pinned records to the end of the log. Package pins describes the whole exchange.
+package relocate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/pins"
+	"github.com/castor-mq/castor/internal/projection"
+)
+
+const (
+	// retryInterval is the pause after a failure.
+	retryInterval = 500 * time.Millisecond
+	// logInterval is the least time between two reports of failures.
+	logInterval = time.Minute
+)
+
+// Mover is a service whose records pin the log.
+type Mover interface {
+	projection.Pinner
+	// PinnedBytes estimates the space that the pinned records would take if they were copied.
+	PinnedBytes() int64
+	// Vacate copies or gives up each record that is pinned below an offset. A record that fails does
+	// not hold up the others. The appended records may still be unconfirmed when it returns.
+	Vacate(ctx context.Context, t *journal.Term, below int64) error
+}
+
+// Service implements journal.MasterService.
+type Service struct {
+	Board   *pins.Board
+	Journal *journal.Journal
+	Clock   clock.Clock
+	Log     *zap.Logger
+	Movers  []Mover
+	// LogEnd returns the offset after the last appended record.
+	LogEnd func() int64
+	// Forked reports whether appends bypass the log, so that they cannot lift a pin.
+	Forked func() bool
+}
+
+// BeginTerm implements journal.MasterService. Retention may have waited since before the term.
+func (s *Service) BeginTerm(*journal.Term) { s.Board.Relocation.Send() }
+
+// Drain implements journal.MasterService. The service buffers nothing.
+func (*Service) Drain(*journal.Term) {}
+
+// RunMaster implements journal.MasterService.
+func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
+	var logged time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.Board.Relocation:
+		}
+		err := s.Step(ctx, t)
+		if err == nil {
+			continue
+		}
+		if now := s.Clock.Now(); !errors.Is(err, brokerapi.ErrNotMaster) && now.Sub(logged) >= logInterval {
+			logged = now
+			s.Log.Warn("records that hold up retention cannot be copied; retrying", zap.Error(err))
+		}
+		clock.Sleep(ctx, s.Clock, retryInterval)
+		s.Board.Relocation.Send()
+	}
+}
+
+// Step lifts the pins that are waited for, and wakes retention.
+func (s *Service) Step(ctx context.Context, t *journal.Term) (err error) {
+	var pinnedBytes int64
+	for _, m := range s.Movers {
+		pinnedBytes += m.PinnedBytes()
+	}
+	below := s.Board.Wanted(s.LogEnd(), pinnedBytes)
+	if below <= s.Board.Floor.Load() || s.Forked() {
+		return nil
+	}
+	if s.Journal.Accepting() != t {
+		return brokerapi.ErrNotMaster
+	}
+	for _, m := range s.Movers {
+		err = errors.Join(err, m.Vacate(ctx, t, below))
+	}
+	s.Journal.AwaitApplied(ctx, s.LogEnd())
+	if err == nil && slices.ContainsFunc(s.Movers, func(m Mover) bool { return m.Pinned() < below }) {
+		err = errors.New("a pin remains")
+	}
+	if err != nil {
+		return fmt.Errorf("free the log below %d: %w", below, err)
+	}
+	s.Board.Retention.Send()
+	return nil
+}

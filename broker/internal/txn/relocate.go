@@ -1,0 +1,82 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/message"
+)
+
+const (
+	// diskShare is the reciprocal of the part of the log's capacity that open transactions may take.
+	diskShare = 6
+	// maxUnconfirmedBytes bounds the relocated copies that wait for confirmation.
+	maxUnconfirmedBytes = 4 << 20
+)
+
+// Pinned implements relocate.Mover.
+func (s *Service) Pinned() int64 { return s.deps.Table.Pinned() }
+
+// PinnedBytes implements relocate.Mover. It allows for the end of each segment, where a further
+// half message does not fit.
+func (s *Service) PinnedBytes() int64 {
+	bytes := s.deps.Table.openBytes()
+	open, _ := s.deps.Table.Len()
+	segments := min(int64(open), 2*bytes/s.deps.Store.Log.SegmentSize())
+	return bytes + segments*(bytes/int64(max(open, 1)))
+}
+
+// Vacate implements relocate.Mover.
+func (s *Service) Vacate(ctx context.Context, term *journal.Term, below int64) (err error) {
+	if s.Pinned() >= below {
+		return nil
+	}
+	s.moving.Lock()
+	defer s.moving.Unlock()
+	log := s.deps.Store.Log
+	for _, listed := range s.deps.Table.list() {
+		x, ok := s.deps.Table.find(listed.id)
+		if !ok || x.discarded || x.at >= below || x.claim != unclaimed || ctx.Err() != nil {
+			continue
+		}
+		_, failure := s.move(term, &x, meta.HalfTopic, nil)
+		err = cmp.Or(err, s.forgetIfLost(term, &x, failure))
+		s.deps.Journal.AwaitApplied(ctx, log.Appended()-maxUnconfirmedBytes)
+	}
+	s.deps.Journal.AwaitApplied(ctx, log.Appended())
+	return err
+}
+
+// measure reads the sizes of the open transactions that came from a checkpoint.
+func (s *Service) measure(ctx context.Context) {
+	for _, x := range s.deps.Table.list() {
+		if x.size > 0 || x.discarded || ctx.Err() != nil {
+			continue
+		}
+		if head, err := s.deps.Store.Log.AppendRange(nil, x.at, 4); err == nil && len(head) == 4 {
+			s.deps.Table.setSize(x.at, min(int64(binary.BigEndian.Uint32(head)), s.deps.Store.Log.SegmentSize()))
+		}
+	}
+}
+
+// read reads the newest copy of a half message through journal.ReadOriginal. It follows a
+// relocation that has taken place since x was found.
+func (s *Service) read(x *transaction, buf []byte, v *message.View) (_ []byte, err error) {
+	for {
+		buf, err = s.deps.Journal.ReadOriginal(x.at, buf, v)
+		if err == nil && x.key != "" && parse(x.at, v).print != x.print {
+			err = s.deps.Journal.Altered(x.at)
+		}
+		if err == nil {
+			return buf, nil
+		}
+		now, ok := s.deps.Table.find(x.id)
+		if !ok || now.at == x.at {
+			return buf, err
+		}
+		x.at = now.at
+	}
+}

@@ -1,0 +1,163 @@
+package replica
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/pins"
+)
+
+// A follower reports its room to a master of level 3 over a connection of its own, because one with
+// a full disk cannot keep its link.
+//
+//	room   magic u32, epoch i32, replica, capacity, start, below, limit, stop i64,
+//	       cluster, group: length u8, bytes
+//	floor  the master's floor i64, CRC-32C from the kind on u32
+const (
+	kindRoom  byte = 36
+	kindFloor byte = 37
+
+	// The pause between two reports starts at firstReportPause, and doubles while nothing changes.
+	firstReportPause = 10 * time.Millisecond
+)
+
+// roomReport tells the master of an epoch what the retention of a follower needs.
+type roomReport struct {
+	Cluster, Group string
+	Epoch          int32
+	ID             int64
+	pins.Room
+}
+
+func (q *roomReport) encode() []byte {
+	be := binary.BigEndian
+	b := be.AppendUint32(be.AppendUint32([]byte{0, 0, 0, 0, kindRoom}, magic), uint32(q.Epoch))
+	for _, v := range []int64{q.ID, q.Capacity, q.Start, q.Below, q.Limit, q.Stop} {
+		b = be.AppendUint64(b, uint64(v))
+	}
+	return closeFrame(appendText(appendText(b, q.Cluster), q.Group))
+}
+
+func (q *roomReport) decode(b []byte) error {
+	r := reading{b: b}
+	if r.u8() != kindRoom || r.u32() != magic {
+		return errStranger
+	}
+	q.Epoch, q.ID = r.i32(), r.i64()
+	q.Room = pins.Room{Capacity: r.i64(), Start: r.i64(), Below: r.i64(), Limit: r.i64(), Stop: r.i64()}
+	if q.Cluster, q.Group = r.text(), r.text(); !q.Valid() {
+		return errFrame
+	}
+	return r.end()
+}
+
+func encodeFloor(floor int64) []byte {
+	b := binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, kindFloor}, uint64(floor))
+	return closeFrame(binary.BigEndian.AppendUint32(b, crc32.Checksum(b[4:], castagnoli)))
+}
+
+func decodeFloor(b []byte) (int64, error) {
+	r := reading{b: b}
+	kind, floor, sum := r.u8(), r.i64(), r.u32()
+	if r.end() != nil || kind != kindFloor || sum != crc32.Checksum(b[:len(b)-crc32.Size], castagnoli) {
+		return 0, errFrame
+	}
+	return floor, nil
+}
+
+// serveRoom records a follower's report and answers with the floor.
+func (n *Node) serveRoom(nc net.Conn, request []byte) error {
+	var q roomReport
+	if err := q.decode(request); err != nil {
+		return err
+	}
+	floor := n.store.Pins.Floor.Load() // It is read first, so that it is a floor of this master.
+	status := n.Status()
+	switch {
+	case q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group:
+		return errStranger
+	case !status.Master || q.Epoch != status.Role.Epoch:
+		return nil // The follower learns of the new master from the controllers.
+	case q.Below > min(q.Start+n.store.Log.SegmentSize(), n.store.Log.End()):
+		return errors.New("a replica asks for more than one segment of this log")
+	}
+	member, minimum := n.standing(q.ID)
+	n.store.Pins.PostFollower(q.ID, q.Room, member, minimum-1)
+	_ = nc.SetDeadline(time.Now().Add(readTimeout))
+	_, err := nc.Write(encodeFloor(floor))
+	return err
+}
+
+// standing reports whether a follower is in this master's SyncStateSet, and returns the least size
+// at which that set confirms records.
+func (n *Node) standing(id int64) (member bool, minimum int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch l := n.leader; {
+	case l == nil:
+		return false, 0
+	case l.quorum != nil:
+		return l.peers[id] != nil && l.quorum.inSync(id, l.peers[id]), l.quorum.MinCopies
+	}
+	set, _ := n.leader.Set()
+	return slices.Contains(set, id), n.leader.MinInSync
+}
+
+// startReports is called once the log is aligned with the master's. The reports outlast the link.
+func (k *sink) startReports(ctx context.Context) {
+	if k.level < format.Level3 {
+		k.stopReports()
+	} else if k.reports == nil {
+		k.reports = lifecycle.New(ctx)
+		k.reports.Go("room", k.reportRoom)
+	}
+}
+
+func (k *sink) stopReports() {
+	if k.reports != nil {
+		_ = k.reports.Stop() // reportRoom does not fail.
+		k.reports = nil
+	}
+}
+
+// reportRoom keeps the master informed until ctx ends. While retention waits for a pin, it also
+// starts the passes that notice when the pin is lifted.
+func (k *sink) reportRoom(ctx context.Context) error {
+	board := k.n.store.Pins
+	defer board.MasterFloor.Store(0)
+	var last pins.Room
+	pause := firstReportPause
+	for sleep(ctx, firstReportPause) == nil {
+		q := roomReport{k.n.cfg.Cluster, k.n.cfg.Group, k.role.Epoch, k.n.cfg.ID(), board.Local()}
+		if frame, err := exchange(ctx, &k.n.cfg, k.role.MasterAddr, q.encode()); err == nil {
+			floor, _ := decodeFloor(frame) // The link reports a master that does not work.
+			board.MasterFloor.Store(floor)
+		}
+		switch {
+		case q.Below == 0 && q.Limit > k.n.store.Log.End():
+			pause = pins.ReportInterval
+		case q.Below != last.Below:
+			pause = firstReportPause
+			board.Retention.Send()
+		default:
+			pause = min(2*pause, pins.ReportInterval)
+			board.Retention.Send()
+		}
+		last = q.Room
+		timer := time.NewTimer(pause)
+		select {
+		case <-ctx.Done():
+		case <-board.Report:
+		case <-timer.C:
+		}
+		timer.Stop()
+	}
+	return nil
+}

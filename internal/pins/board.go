@@ -1,0 +1,251 @@
+// Package pins coordinates the freeing of log segments that hold records which services still need.
+//
+// A service pins the log from its oldest needed record on. Retention deletes the segments before
+// the lowest pin, and posts a Room that says whether it waits for that pin. Followers send their
+// Room to the master. The master copies the pinned records of one segment to the end of the log,
+// which lifts the pin, and wakes retention. The next segment is asked for only when that one is
+// deleted, so freeing any amount of space needs about one segment of room on each replica.
+//
+// A follower that is behind learns of a lifted pin only when it reaches the copy, which it may
+// lack the room for. The master's answer to a Room therefore carries the master's floor.
+package pins
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
+)
+
+const (
+	// ReportInterval is the longest time between two reports of a follower.
+	ReportInterval = 3 * time.Second
+	// reportLifetime is how long the master keeps a report.
+	reportLifetime = 2*ReportInterval + time.Second
+)
+
+// Pin is the lowest log offset that a service needs.
+type Pin struct {
+	Service string
+	Offset  int64
+}
+
+// Hold is a pin that retention waits for.
+type Hold struct {
+	Pin
+	For time.Duration
+}
+
+// Signal wakes one goroutine. Signals that it has not received yet are merged.
+type Signal chan struct{}
+
+// Send does not block.
+func (s Signal) Send() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+type report struct {
+	Room
+	member bool // Only a member of the SyncStateSet limits what the master accepts and delivers.
+	at     time.Time
+}
+
+// Board is the state that retention, replication and the master's services share. It is safe for
+// concurrent use, and calls nothing but the clock while it holds its lock.
+type Board struct {
+	// Retention asks for a pass, Relocation for copies, and Report for a report to the master.
+	Retention, Relocation, Report Signal
+
+	// Floor is an offset below which this store needs no record, even after a power loss.
+	Floor atomic.Int64
+	// MasterFloor is the Floor of the master that this replica follows, or 0. Any later master has
+	// the records that lifted the pins below it, because they are confirmed.
+	MasterFloor atomic.Int64
+
+	clock clock.Clock
+	// These are lower bounds of what the reports allow. A request beyond them reads the reports.
+	capacity, limit, stop atomic.Int64
+
+	mu          sync.Mutex
+	local       Room
+	pins        []Pin
+	held        Pin // Its Service is empty unless local.Below > 0.
+	heldSince   time.Time
+	followers   map[int64]report // by replica id
+	needed      int              // The followers without which nothing is confirmed.
+	pinnedBytes int64
+}
+
+// NewBoard returns a board without limits.
+func NewBoard(clk clock.Clock) *Board {
+	return &Board{
+		Retention: make(Signal, 1), Relocation: make(Signal, 1), Report: make(Signal, 1), clock: clk,
+		local: Room{Capacity: Unlimited, Limit: Unlimited, Stop: Unlimited}, followers: map[int64]report{},
+	}
+}
+
+// Post records the outcome of a pass of retention. pins is sorted by offset, and is not empty if
+// room.Below is set. Post reports whether retention has begun to wait for another pin.
+func (b *Board) Post(room Room, pins []Pin) (newHold bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var held Pin
+	if room.Below > 0 {
+		held = pins[0]
+		b.Relocation.Send()
+	}
+	if newHold = room.Below > 0 && room.Below != b.local.Below; newHold {
+		b.heldSince = b.clock.Now()
+	}
+	if room != b.local {
+		b.Report.Send()
+	}
+	b.local, b.pins, b.held = room, pins, held
+	b.lowerLocked(room)
+	return newHold
+}
+
+// PostFollower records the report of a follower. member says that it is in the SyncStateSet, which
+// must have at least needed followers.
+func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.expireLocked()
+	b.followers[id], b.needed = report{room, member, b.clock.Now()}, needed
+	if member {
+		b.lowerLocked(room)
+		b.stop.Store(0)
+	}
+	if room.Below > b.Floor.Load() {
+		b.Relocation.Send()
+	}
+}
+
+// Local returns the latest Room of this replica.
+func (b *Board) Local() Room {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.local
+}
+
+// Pins returns the pins as of the latest pass, and the one that retention waits for, if any.
+func (b *Board) Pins() (pins []Pin, hold Hold) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.held.Service != "" {
+		hold = Hold{b.held, b.clock.Now().Sub(b.heldSince)}
+	}
+	return b.pins, hold
+}
+
+// Wanted returns the offset below which some replica waits for the pins to be lifted, or 0. end is
+// the end of the log, and pinnedBytes the space that all pinned records take.
+func (b *Board) Wanted(end, pinnedBytes int64) (below int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.pinnedBytes = pinnedBytes
+	for _, r := range b.reportsLocked() {
+		if !r.futile(end, pinnedBytes) {
+			below = max(below, r.Below)
+		}
+	}
+	return below
+}
+
+// Awaited reports whether some replica waits for pins that Floor has not passed.
+func (b *Board) Awaited() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.reportsLocked(), func(r report) bool { return r.Below > b.Floor.Load() })
+}
+
+// Overdue reports whether a replica that has no headroom left waits for the segment of an offset.
+func (b *Board) Overdue(offset, end int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.ContainsFunc(b.reportsLocked(), func(r report) bool { return offset < r.Below && r.Limit <= end })
+}
+
+// Fits reports whether the Capacity of every member is at least this many bytes.
+func (b *Board) Fits(bytes int64) bool {
+	if bytes <= b.capacity.Load() {
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	capacity := int64(Unlimited)
+	for _, r := range b.reportsLocked() {
+		if r.member {
+			capacity = min(capacity, r.Capacity)
+		}
+	}
+	b.capacity.Store(capacity)
+	return bytes <= capacity
+}
+
+// MayDeliver reports whether due messages may be copied to a log that ends at end. They wait while
+// retention is making room for them, so that a large batch does not get sends refused.
+func (b *Board) MayDeliver(end int64) bool {
+	if end < b.limit.Load() {
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	limit := int64(Unlimited)
+	for _, r := range b.reportsLocked() {
+		if r.member && !r.futile(end, b.pinnedBytes) {
+			limit = min(limit, r.Limit)
+		}
+	}
+	if b.limit.Store(limit); end >= b.local.Limit {
+		b.Retention.Send()
+	}
+	return end < limit
+}
+
+// MaySend reports whether enough followers have room for a log that ends at end. If they ran full,
+// they could not confirm the copies that they wait for, and the group would stay down.
+func (b *Board) MaySend(end int64) bool {
+	if end < b.stop.Load() {
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.expireLocked()
+	var stops []int64
+	for _, r := range b.followers {
+		if r.member && r.futile(end, b.pinnedBytes) {
+			stops = append(stops, Unlimited)
+		} else if r.member {
+			stops = append(stops, r.Stop)
+		}
+	}
+	stop := int64(Unlimited)
+	if slices.Sort(stops); 0 < b.needed && b.needed <= len(stops) {
+		stop = stops[len(stops)-b.needed]
+	}
+	b.stop.Store(stop)
+	return end < stop
+}
+
+func (b *Board) lowerLocked(room Room) {
+	b.capacity.Store(min(b.capacity.Load(), room.Capacity))
+	b.limit.Store(min(b.limit.Load(), room.Limit))
+}
+
+// reportsLocked returns the current reports, with that of this replica.
+func (b *Board) reportsLocked() []report {
+	b.expireLocked()
+	return slices.AppendSeq([]report{{Room: b.local, member: true}}, maps.Values(b.followers))
+}
+
+func (b *Board) expireLocked() {
+	now := b.clock.Now()
+	maps.DeleteFunc(b.followers, func(_ int64, r report) bool { return now.Sub(r.at) > reportLifetime })
+}

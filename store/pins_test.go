@@ -1,0 +1,94 @@
+package store
+
+import (
+	"errors"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/commitlog"
+)
+
+// pinnedStore returns a saved store of several segments, all of which are pinned.
+func pinnedStore(t *testing.T) (*testStore, *offsetList) {
+	s, list := openWithList(t, testConfig(t.TempDir(), false))
+	t.Cleanup(s.stop)
+	list.pinned = 0
+	var acked []stored
+	s.fill(300, rand.New(rand.NewPCG(1, 2)), &acked)
+	noErrors(t, s.Sync())
+	return s, list
+}
+
+func TestPinIsLiftedOnlyByASyncedRecord(t *testing.T) {
+	r := newFaultRun(t, false)
+	list := &offsetList{}
+	noErrors(t, r.s.Close())
+	r.cfg.Projections = []projection.Projection{projection.InMemory("list", list)}
+	r.open()
+	for r.s.Log.End() < 2*r.cfg.SegmentSize {
+		noErrors(t, r.put())
+	}
+	noErrors(t, r.s.Sync(), r.put())
+	list.pinned = math.MaxInt64
+	r.s.forceRetention()
+	if log := r.s.Log; log.Min() == 0 || log.Flushed() < log.End() {
+		t.Errorf("the log runs from %d to %d, and is synced up to %d", log.Min(), log.End(), log.Flushed())
+	}
+	noErrors(t, r.s.Close())
+}
+
+func TestForkLiftsNoPin(t *testing.T) {
+	s, list := pinnedStore(t)
+	noErrors(t, s.BeginMasterFork(func(*message.View) error { return nil }))
+	list.pinned = math.MaxInt64
+	s.forceRetention()
+	noErrors(t, s.EndFork())
+	if s.Log.Min() != 0 {
+		t.Error("a segment was deleted on the word of a fork")
+	}
+}
+
+func TestOnlyAFollowerInNeedTakesTheMastersFloor(t *testing.T) {
+	s, _ := pinnedStore(t)
+	size := s.cfg.SegmentSize
+	s.Pins.MasterFloor.Store(size + 1)
+	for _, c := range []struct {
+		master, force bool
+		want          int64
+	}{{false, false, 0}, {false, true, size}, {true, true, 0}} {
+		s.role.Lock()
+		s.master = c.master
+		s.role.Unlock()
+		if got, err := s.releasePinned(2*size, c.force); got != c.want || err != nil {
+			t.Errorf("%+v: released below %d, %v", c, got, err)
+		}
+	}
+}
+
+func TestCopiesMayUseAPartOfAFullLogsReserve(t *testing.T) {
+	r := newFaultRun(t, false)
+	noErrors(t, r.put())
+	r.fs.SetFree(0)
+	fill := func(appendTo func([]commitlog.Entry) error) (n int) {
+		for ; ; n++ {
+			r.s.Log.Prepare()
+			d := &message.Draft{Topic: "T", BornHost: testHost, StoreHost: testHost}
+			noErrors(t, d.Prepare())
+			err := appendTo([]commitlog.Entry{{Draft: d, Next: &r.s.Queues.GetOrCreate("T", 0).Next}})
+			if errors.Is(err, commitlog.ErrFull) || vfs.NoSpace(err) {
+				return n
+			}
+			noErrors(t, err)
+		}
+	}
+	fill(func(e []commitlog.Entry) error { return r.s.Append(e, nil) })
+	copies := fill(r.s.AppendCopies)
+	if left := r.cfg.SegmentSize - r.s.Log.Appended(); copies == 0 || left < r.cfg.SegmentSize/32 {
+		t.Errorf("%d copies were appended, and %d bytes are left for consumers", copies, left)
+	}
+	noErrors(t, r.s.Close())
+}
