@@ -176,9 +176,8 @@ func TestFollowerWithASmallerDiskGetsItsPinsLifted(t *testing.T) {
 	master, small := g[0], g[2]
 	master.client.send("T", 0, "timer", "TIMER_DELAY_SEC", "86400")
 	commit := master.client.begin("open")
-	setEpoch := master.ha.Status().Role.SetEpoch
 	master.sendSegments(60, small)
-	master.want("the epoch of the SyncStateSet", master.ha.Status().Role.SetEpoch, setEpoch)
+	small.want("times that the follower's disk was full", small.logs.FilterMessageSnippet("no room").Len(), 0)
 
 	// The copies that it needs next lie further ahead than its disk reaches.
 	small.stop()

@@ -90,5 +90,6 @@ func TestCopiesMayUseAPartOfAFullLogsReserve(t *testing.T) {
 	if left := r.cfg.SegmentSize - r.s.Log.Appended(); copies == 0 || left < r.cfg.SegmentSize/32 {
 		t.Errorf("%d copies were appended, and %d bytes are left for consumers", copies, left)
 	}
+	r.fs.SetFree(1 << 30)
 	noErrors(t, r.s.Close())
 }
