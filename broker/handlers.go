@@ -62,6 +62,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Config = b.configHandlers()
 	h.Status = rpc.StatusHandlers{Config: config, Stats: b.stats, Status: b.gauges.Status}
 	h.Store = rpc.StoreHandlers{Store: b.store, Inspect: b.inspector, Duplicates: duplicates}
+	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}
 	h.Progress = rpc.ProgressHandlers{
 		Inspect: b.inspector, Offsets: b.offsets, Sessions: b.sessions, Duplicates: duplicates, Addr: b.names.Addr,

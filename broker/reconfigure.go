@@ -30,7 +30,7 @@ type configChanges struct {
 func (b *Broker) configHandlers() rpc.ConfigHandlers {
 	e := &b.changes.editor
 	e.Current, e.Files, e.Validate, e.Apply = &b.conf, b.fs, b.validateUpdate, b.reconfigureStore
-	return rpc.ConfigHandlers{Read: b.readConfig, Write: b.updateConfig}
+	return rpc.ConfigHandlers{Read: b.readConfig, Write: b.archive.UpdateConfig}
 }
 
 func (b *Broker) readConfig() ([]byte, body.DataVersion) {

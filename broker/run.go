@@ -108,6 +108,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("broadcast offsets", b.every(broadcastSweepInterval, b.broadcasts.Sweep))
 	g.Go("statistics", b.stats.Run)
 	g.Go("check of cold storage", b.coldCheck.Run)
+	g.Go("cold storage settings", b.archive.Run)
 	g.Go("backups", b.backups.Run)
 	g.Go("certificates", b.tls.Run)
 	b.server.Start(g)

@@ -73,10 +73,10 @@ func (b *Broker) createServices() error {
 	b.access.Connect(b.journal, b.ha.RequireLevel)
 	b.createConsumerServices()
 	b.createProducerServices()
-	b.archive = &archive.Service{
+	b.archive = archive.New(&archive.Service{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal,
-		RequireLevel: b.ha.RequireLevel,
-	}
+		RequireLevel: b.ha.RequireLevel, Replicated: b.ha.Replicated, WriteConfig: b.updateConfig,
+	})
 	b.journal.Register("cold storage", b.archive)
 	b.coldCheck = &archive.Checker{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Objects: b.store.Archiver("", "", nil).Objects,

@@ -10,10 +10,11 @@ type ColdStore struct {
 	// Existing folder or s3://bucket/prefix to which full log segments are copied. All replicas of
 	// a group must reach the same one. Empty: no cold storage.
 	ColdStorePath string `conf:"coldStorePath" apply:"deny"`
-	// Age at which a segment in cold storage expires. -1 is unlimited, and 0 is refused.
+	// Age at which a segment in cold storage expires. -1 is unlimited, and 0 is refused. In a group,
+	// only updateBrokerConfig on the master can lower it.
 	ColdStoreReservedTime int32 `conf:"coldStoreReservedTime" default:"720" min:"-1" unit:"h" apply:"hot"`
 	// Delete all of the group's messages in cold storage and end the uploads. This cannot be
-	// undone.
+	// undone. In a group, it takes effect only through updateBrokerConfig on the master.
 	ColdStoreDeleteAll bool `conf:"coldStoreDeleteAll" default:"false" apply:"hot"`
 	// Memory for blocks that were read from cold storage.
 	ColdStoreCacheSize int64 `conf:"coldStoreCacheSize" default:"67108864" min:"1048576" unit:"B" apply:"restart"`
@@ -80,6 +81,6 @@ func (c *ColdStore) reportColdStore(r *Report) {
 	}
 	if c.ColdStoreDeleteAll {
 		r.add(Finding{Kind: Suspicious, Key: "coldStoreDeleteAll", Value: "true",
-			Detail: "whenever this broker is master, it deletes all of the group's messages in cold storage"})
+			Detail: "a single broker deletes all of its messages in cold storage; a group uploads none once it has"})
 	}
 }

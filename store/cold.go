@@ -33,6 +33,12 @@ type coldTier struct {
 	index atomic.Pointer[index.Index]
 	// queuesFrom is the log offset from which the consume queues are complete. It changes under mu.
 	queuesFrom atomic.Int64
+	// skipped lists the objects above queuesFrom that the restore could not read, newest first.
+	// reached maps a *queue.Queue that has units below one of them to the base of their oldest
+	// segment. skipMarks holds the LastKeyed of the objects that index lacks. All change under mu.
+	skipped   atomic.Pointer[[]*cold.Segment]
+	reached   sync.Map
+	skipMarks atomic.Pointer[[]int64]
 	// replacing is set while the store starts over, and the catalog may not match the queues.
 	replacing atomic.Bool
 	// failing is set while this replica cannot check or restore segments.
@@ -174,11 +180,14 @@ func (s *Store) coldPlace() string {
 func (s *Store) openColdIndex() error {
 	cfg := index.Config{Dir: s.Dir(coldIndexDir), Slots: s.cfg.IndexSlots, Entries: s.cfg.IndexItems}
 	x, err := index.Open(cfg, s.fs, s.clk, s.log)
-	s.cold.index.Store(x)
-	return err
+	if s.cold.index.Store(x); err != nil {
+		return err
+	}
+	return s.loadSkipMarks(x)
 }
 
 func (s *Store) closeColdIndex() error {
+	defer s.cold.skipMarks.Store(nil)
 	if x := s.cold.index.Swap(nil); x != nil {
 		return x.Close()
 	}
@@ -238,6 +247,7 @@ func (s *Store) coldSnapshot() (c *cold.Catalog, resets int64) {
 func (s *Store) wipeColdLocked(base int64) error {
 	s.cold.progress = coldProgress{QueuesFrom: base, Location: s.coldPlace()}
 	s.cold.queuesFrom.Store(base)
+	s.forgetSkippedLocked()
 	if s.cfg.Cold == nil {
 		return nil
 	}

@@ -171,10 +171,10 @@ func (s *Store) checkedTo() int64 {
 // objectScrubber revisits the objects in a circle, to find losses that no reader has met.
 type objectScrubber struct {
 	s *Store
-	// probed, retried and read are the log offsets at which the three circles go on.
-	probed, retried, read int64
-	readBytes             int64 // The offset in the object at read.
-	reported              map[string]cold.Fault
+	// These are the log offsets at which the circles go on.
+	probed, probedLocal, retried, read int64
+	readBytes                          int64 // The offset in the object at read.
+	reported                           map[string]cold.Fault
 }
 
 // newObjectScrubber starts at a place that differs between starts, so that a broker that is
@@ -187,7 +187,8 @@ func (s *Store) newObjectScrubber() *objectScrubber {
 	return o
 }
 
-// step probes one object, has the master verify so many bytes, and tends to the known faults.
+// step probes an object and one with a local segment, has the master verify so many bytes, and
+// tends to the known faults.
 func (o *objectScrubber) step(ctx context.Context, bytes int64) error {
 	c, reader := o.s.cold.catalog.load(), o.s.cold.reader
 	if len(c.Segments) == 0 {
@@ -196,6 +197,11 @@ func (o *objectScrubber) step(ctx context.Context, bytes int64) error {
 	segment := nextInCircle(c, o.probed)
 	o.probed = segment.End
 	err := unlessFault(reader.Probe(ctx, segment))
+	if local := c.From(o.s.Log.Min()); len(local) > 0 && len(local) < len(c.Segments) { // These can be mended.
+		segment = nextInCircle(&cold.Catalog{Segments: local}, o.probedLocal)
+		o.probedLocal = segment.End
+		err = errors.Join(err, unlessFault(reader.Probe(ctx, segment)))
+	}
 	if bytes > 0 && o.s.isMaster() {
 		err = errors.Join(err, o.verify(ctx, nextInCircle(c, o.read), bytes))
 	}

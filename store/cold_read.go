@@ -28,7 +28,7 @@ const archivedReadBudget = 500 * time.Millisecond
 
 // Deleted reports whether the record at a log offset is in neither the local log nor cold storage.
 func (s *Store) Deleted(phy int64) bool {
-	return phy < s.Log.Min() && !s.cold.replacing.Load() && s.cold.catalog.load().Find(phy) == nil
+	return phy < s.Log.Min() && !s.cold.replacing.Load() && s.archived(phy) == nil
 }
 
 // MinOffset returns the Min of q, which may be nil. It also returns ErrColdUnavailable if earlier
@@ -37,10 +37,15 @@ func (s *Store) MinOffset(q *queue.Queue) (int64, error) {
 	if q == nil {
 		return 0, nil
 	}
-	incomplete := s.queuesIncomplete() // It is loaded first, because it is cleared after Min moves.
+	// The restore is marked before Min moves up, and the mark is cleared after Min has moved down.
+	incomplete := s.queuesIncomplete()
 	low := q.Min()
-	if incomplete && low > 0 {
+	switch {
+	case low == 0:
+	case incomplete || s.queuesIncomplete():
 		return low, errRestoring
+	case s.skippedBelow(q) != nil:
+		return low, cold.ErrBadObject
 	}
 	return low, nil
 }
@@ -50,7 +55,11 @@ func (s *Store) Unit(q *queue.Queue, offset int64) (queue.Unit, error) {
 	if low, err := s.MinOffset(q); err != nil && offset < low {
 		return queue.Unit{}, err
 	}
-	return q.At(offset)
+	u, err := q.At(offset)
+	if err == nil && u.Size == unrestoredSize {
+		return queue.Unit{}, cold.ErrBadObject
+	}
+	return u, err
 }
 
 // archived returns the cold segment of a log offset that is no longer local, or nil.
@@ -58,7 +67,10 @@ func (s *Store) archived(phy int64) *cold.Segment {
 	if phy >= s.Log.Min() {
 		return nil
 	}
-	return s.cold.catalog.load().Find(phy)
+	if segment := s.cold.catalog.load().Find(phy); segment != nil && phy < segment.HoleFrom(phy).Base {
+		return segment
+	}
+	return nil
 }
 
 // takeArchived is take for a message in cold storage. It reads the message into the plan at once.
@@ -115,6 +127,10 @@ func (s *Store) archivedRecord(segment *cold.Segment, phy int64, buf []byte, v *
 // timeNear returns a time that compares with ms as the store time of u does. It reads cold storage
 // only if ms lies within the times of the unit's segment.
 func (s *Store) timeNear(u queue.Unit, ms int64) (int64, error) {
+	within := func(s *cold.Segment) bool { return s.Base <= u.Phy && s.MinTimeMs <= ms && ms <= s.MaxTimeMs }
+	if u.Size == unrestoredSize && slices.ContainsFunc(s.skippedQueues(), within) {
+		return 0, cold.ErrBadObject
+	}
 	if segment := s.archived(u.Phy); segment != nil && (ms < segment.MinTimeMs || ms > segment.MaxTimeMs) {
 		return segment.MinTimeMs, nil
 	}
@@ -122,8 +138,14 @@ func (s *Store) timeNear(u queue.Unit, ms int64) (int64, error) {
 	if !s.Deleted(u.Phy) {
 		return t, err
 	}
-	// A deleted message counts as stored with the last cold segment before it.
 	c := s.cold.catalog.load()
+	if segment := c.Find(u.Phy); segment != nil { // A message in a hole counts as stored with the next record.
+		if next := segment.HoleFrom(u.Phy).End; next < segment.Base+segment.RecordBytes {
+			return s.timeNear(queue.Unit{Phy: next, Size: message.FixedSize}, ms)
+		}
+		return segment.MaxTimeMs, nil
+	}
+	// A deleted message counts as stored with the last cold segment before it.
 	if before := len(c.Segments) - len(c.From(u.Phy)); before > 0 {
 		return c.Segments[before-1].MaxTimeMs, nil
 	}
@@ -142,11 +164,13 @@ func (s *Store) OldestTime() int64 {
 }
 
 // QueryKey is like Index.Query, but includes the keys that were restored from cold storage. It
-// returns ErrColdUnavailable if keys in the time range are not restored yet.
+// returns ErrColdUnavailable if keys in the time range are not restored yet. That is a
+// cold.ErrBadObject if all that can be restored were searched.
 func (s *Store) QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error {
-	incomplete := slices.ContainsFunc(s.unindexed(s.cold.catalog.load()), func(segment *cold.Segment) bool {
-		return segment.MinTimeMs <= endMs && segment.MaxTimeMs >= beginMs
-	})
+	c, x := s.cold.catalog.load(), s.cold.index.Load()
+	inRange := func(segment *cold.Segment) bool { return segment.MinTimeMs <= endMs && segment.MaxTimeMs >= beginMs }
+	incomplete := slices.ContainsFunc(s.unindexed(c), inRange)
+	skipped := slices.ContainsFunc(s.skippedKeys(c), inRange)
 	more, previous := true, int64(math.MaxInt64)
 	visit := func(phy int64) bool {
 		if phy < previous { // The two indexes can overlap.
@@ -156,11 +180,14 @@ func (s *Store) QueryKey(topic, key string, limit int, beginMs, endMs int64, fou
 		return more
 	}
 	err := s.Index.Query(topic, key, limit, beginMs, endMs, visit)
-	if more && incomplete {
-		return errRestoring
-	}
-	if x := s.cold.index.Load(); more && x != nil {
+	if more && !incomplete && x != nil {
 		err = errors.Join(err, x.Query(topic, key, math.MaxInt, beginMs, endMs, visit))
+	}
+	switch {
+	case more && (incomplete || x != s.cold.index.Load()):
+		return errRestoring
+	case more && skipped && err == nil:
+		return cold.ErrBadObject
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/queue"
 )
 
@@ -72,27 +73,45 @@ func (s *Store) queuesIncomplete() bool {
 
 // restoreQueues prepends the units of cold segments to the queues, newest first.
 func (s *Store) restoreQueues(ctx context.Context, c *cold.Catalog, resets int64) (err error) {
-	from, start := s.cold.queuesFrom.Load(), s.clk.Now()
+	if err := s.reviewSkippedQueues(ctx, c, resets); err != nil {
+		return err
+	}
+	from, start, deletedAt := s.cold.queuesFrom.Load(), s.clk.Now(), map[string]int64{}
 	if from > c.End { // The master is still uploading segments that this replica no longer has.
 		return nil
 	}
 	missing := c.Segments[:len(c.Segments)-len(c.From(from))]
+	for i := 0; i < len(c.Deletions) && len(missing) > 0; i++ {
+		deletedAt[c.Deletions[i].Topic] = c.Deletions[i].At
+	}
 	for i := len(missing) - 1; i >= 0 && err == nil && s.clk.Now().Sub(start) < restoreSlice; i-- {
 		var runs map[cold.QueueName]*queue.Run
-		if runs, err = s.loadRuns(ctx, &missing[i]); err == nil {
+		if runs, err = s.loadRuns(ctx, &missing[i], deletedAt); err == nil {
 			err = s.updateCold(resets, func() error { return s.prependLocked(&missing[i], runs) })
+		} else if s.isBadObject(&missing[i], err) {
+			err = s.updateCold(resets, func() error { return s.skipQueuesLocked(&missing[i]) })
 		}
 	}
 	return errors.Join(err, s.updateCold(resets, s.saveRestoredLocked))
 }
 
-func (s *Store) loadRuns(ctx context.Context, segment *cold.Segment) (map[cold.QueueName]*queue.Run, error) {
+// isBadObject reports whether an error comes from a fault that the scrubber will look at again.
+func (s *Store) isBadObject(segment *cold.Segment, err error) bool {
+	return cold.FaultOf(err) != "" && s.cold.reader.Fault(segment) != ""
+}
+
+func (s *Store) loadRuns(
+	ctx context.Context, segment *cold.Segment, deletedAt map[string]int64,
+) (map[cold.QueueName]*queue.Run, error) {
 	summary, err := s.cold.reader.Summary(ctx, segment)
 	if err != nil {
 		return nil, err
 	}
 	runs := map[cold.QueueName]*queue.Run{}
 	return runs, segment.EachEntry(summary, func(e *cold.Entry) error {
+		if e.Phy < deletedAt[e.Queue.Topic] {
+			return nil
+		}
 		run := runs[e.Queue]
 		if run == nil {
 			run = new(queue.Run)
@@ -121,7 +140,7 @@ func (s *Store) prependLocked(segment *cold.Segment, runs map[cold.QueueName]*qu
 	}
 	for name, run := range runs {
 		if q := s.Queues.Get(name.Topic, name.ID); q != nil {
-			if err := q.Prepend(run); err != nil {
+			if err := s.prependRun(q, run, segment); err != nil {
 				return err
 			}
 		}
@@ -132,6 +151,9 @@ func (s *Store) prependLocked(segment *cold.Segment, runs map[cold.QueueName]*qu
 
 func (s *Store) saveRestoredLocked() error {
 	from := s.cold.queuesFrom.Load()
+	if skipped := s.skippedQueues(); len(skipped) > 0 {
+		from = max(from, skipped[0].End)
+	}
 	if from >= s.cold.progress.QueuesFrom {
 		return nil
 	}
@@ -164,11 +186,16 @@ func (s *Store) unindexed(c *cold.Catalog) (missing []*cold.Segment) {
 
 // restoreKeys appends missing keys to the cold index. The main index takes only newer records.
 func (s *Store) restoreKeys(ctx context.Context, c *cold.Catalog, resets int64) error {
+	if err := s.reviewSkippedKeys(ctx, c, resets); err != nil {
+		return err
+	}
 	start := s.clk.Now()
 	for _, segment := range s.unindexed(c) {
 		summary, err := s.cold.reader.Summary(ctx, segment)
 		if err == nil {
 			err = s.updateCold(resets, func() error { return s.indexLocked(segment, summary) })
+		} else if s.isBadObject(segment, err) {
+			err = s.updateCold(resets, func() error { return s.skipKeysLocked(segment) })
 		}
 		if err != nil || s.clk.Now().Sub(start) >= restoreSlice {
 			return err
@@ -177,18 +204,25 @@ func (s *Store) restoreKeys(ctx context.Context, c *cold.Catalog, resets int64) 
 	return nil
 }
 
-func (s *Store) indexLocked(segment *cold.Segment, summary []byte) error {
+func (s *Store) writableColdIndexLocked() (*index.Index, error) {
 	if s.cold.index.Load() == nil {
 		if err := s.openColdIndex(); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	x, pending := s.cold.index.Load(), 0
 	// Keys left by a failed attempt are written first, so that the index never has to drop any.
-	if _, err := x.Flush(false); err != nil {
+	x := s.cold.index.Load()
+	_, err := x.Flush(false)
+	return x, err
+}
+
+func (s *Store) indexLocked(segment *cold.Segment, summary []byte) error {
+	x, err := s.writableColdIndexLocked()
+	if err != nil {
 		return err
 	}
-	err := segment.EachEntry(summary, func(e *cold.Entry) (err error) {
+	pending := 0
+	err = segment.EachEntry(summary, func(e *cold.Entry) (err error) {
 		for _, hash := range e.KeyHashes {
 			x.PutHash(hash, e.Phy, e.StoreTimeMs)
 		}

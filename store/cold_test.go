@@ -90,9 +90,7 @@ func (n *coldNode) catalog() *cold.Catalog { return n.ColdStatus().Catalog }
 
 // archive steps until the catalog stops changing.
 func (n *coldNode) archive(p cold.Policy) error {
-	a := n.Archiver("c", n.group, func(op cold.Op) error {
-		return errors.Join(n.Propose(nil, state.ColdOp(op.Encode())), n.dead())
-	})
+	a := n.Archiver("c", n.group, n.commit)
 	for {
 		before := n.catalog()
 		if err := a.Step(n.test.Context(), p); err != nil || n.catalog() == before {

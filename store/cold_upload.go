@@ -1,12 +1,19 @@
 package store
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"syscall"
+
+	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/index"
+	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -14,7 +21,7 @@ import (
 func (s *Store) Archiver(cluster, group string, commit func(cold.Op) error) *cold.Archiver {
 	return &cold.Archiver{
 		Log: &archivedLog{store: s}, Objects: s.cold.reader.Objects, Cluster: cluster, Group: group, Commit: commit,
-		MayRefill: true,
+		Reader: s.cold.reader, MayRefill: true,
 	}
 }
 
@@ -24,6 +31,7 @@ type archivedLog struct {
 	buf    []byte
 	topics map[string]*topicEntry // The topics of the segment that is being scanned.
 	entry  cold.Entry
+	starts []int64 // The log offsets of its messages, once SkipDamage has needed them.
 }
 
 func (l *archivedLog) Catalog() *cold.Catalog { return l.store.cold.catalog.load() }
@@ -44,28 +52,79 @@ func (l *archivedLog) ReadAt(p []byte, offset int64) (int, error) {
 	return len(read), err
 }
 
-func (l *archivedLog) Scan(b *cold.Builder, from int64) (to int64, err error) {
-	if from == l.store.segmentBase(from) {
-		l.topics = map[string]*topicEntry{}
+func (l *archivedLog) Scan(b *cold.Builder, from, to int64) (int64, error) {
+	if from == l.store.segmentBase(from) || l.topics == nil {
+		l.topics, l.starts = map[string]*topicEntry{}, nil
 	}
-	if l.buf, to, err = l.store.verified(l.buf, from, scrubPiece); err != nil {
-		if from < l.store.Confirmed() {
-			l.store.Unreadable(from, err)
-		}
+	records, err := l.store.ReadIntact(l.buf, from, int(min(to-from, scrubPiece)))
+	if err != nil && from >= l.store.Log.Min() && from < l.store.Confirmed() {
+		l.store.Unreadable(from, err)
+		return from, fmt.Errorf("%w at %d: %w", cold.ErrUnreadable, from, err)
+	} else if err != nil {
 		return from, err
 	}
+	l.buf = records
 	var v message.View
-	for rest := l.buf; len(rest) > 0 && !message.IsBlank(rest); rest = rest[v.Size():] {
+	for rest := records; len(rest) > 0 && !message.IsBlank(rest); rest = rest[v.Size():] {
 		if err := v.Parse(rest); err != nil {
 			return from, err
 		}
 		b.AddRecord(v.Bytes(), v.StoreTimestamp())
-		flag := v.SysFlag() & message.FlagTransactionMask
-		if string(v.Topic()) != state.Topic && flag != message.FlagPrepared && flag != message.FlagRollback {
+		switch flag := v.SysFlag() & message.FlagTransactionMask; {
+		case string(v.Topic()) == state.Topic:
+			_ = state.Each(v.Body(), func(c state.Change) error { // Dispatch has decoded it already.
+				if c.Kind == state.KindTopicDelete {
+					b.AddDeletion(strings.Clone(c.Topic), v.PhyOffset())
+				}
+				return nil
+			})
+		case flag != message.FlagPrepared && flag != message.FlagRollback:
 			b.AddEntry(l.describe(&v))
 		}
 	}
-	return to, nil
+	return from + int64(len(records)), nil
+}
+
+// SkipDamage asks the queues, because a body can be crafted to look like a record. It first tries to
+// keep a copy of the segment, whose deletion would take the last trace of the records.
+func (l *archivedLog) SkipDamage(ctx context.Context, at int64) (int64, error) {
+	s := l.store
+	end := s.segmentBase(at) + s.cfg.SegmentSize
+	if l.starts == nil {
+		starts, err := s.messagesBetween(at, end)
+		if err != nil {
+			return at, err
+		}
+		l.starts = append(starts, end)
+		if err = s.Writeable(); err == nil {
+			_, err = s.keepDamaged(ctx, at, end)
+		}
+		if err != nil {
+			s.log.Warn("no copy of the damaged segment is kept", zap.Int64("offset", at), zap.Error(err))
+		}
+	}
+	i, _ := slices.BinarySearch(l.starts, at+1)
+	return l.starts[i], nil
+}
+
+// messagesBetween returns the log offsets in (from, to) that the queues point at, in order.
+func (s *Store) messagesBetween(from, to int64) (starts []int64, _ error) {
+	for _, q := range s.Queues.All() {
+		offset, err := q.Search(func(u queue.Unit) (bool, error) { return u.Phy > from, nil })
+		for ; err == nil && offset < q.Max(); offset++ {
+			var u queue.Unit
+			if u, err = q.At(offset); u.Phy >= to {
+				break
+			} else if u.Phy > from {
+				starts = append(starts, u.Phy)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	slices.Sort(starts)
+	return starts, nil
 }
 
 // describe returns the units and keys that dispatch derives from a record.

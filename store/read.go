@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -173,6 +174,11 @@ func (s *Store) take(p *Plan, u queue.Unit, lim Limits, f Filter, hot bool) (ful
 	if u.Filler() || u == unknownUnit {
 		return false, true, nil
 	}
+	if u.Size == unrestoredSize && p.Count == 0 {
+		return false, true, cold.ErrBadObject
+	} else if u.Size == unrestoredSize {
+		return true, true, nil
+	}
 	local := u.Phy >= s.Log.Min()
 	if !local && s.Deleted(u.Phy) {
 		return false, false, nil
@@ -316,6 +322,9 @@ func (s *Store) OffsetByTime(q *queue.Queue, ms int64, b Boundary) (int64, error
 		return 0, nil
 	}
 	low, incomplete := s.MinOffset(q)
+	if skipped := s.skippedBelow(q); skipped != nil && ms > skipped.MaxTimeMs {
+		incomplete = cold.IgnoreBadObject(incomplete)
+	}
 	first, err := q.Search(func(u queue.Unit) (bool, error) {
 		t, err := s.timeNear(u, ms)
 		if b == Upper {

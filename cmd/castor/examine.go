@@ -87,6 +87,12 @@ func ailments(t, config map[string]string) (problems []string) {
 	if t["coldStoreFailing"] == "true" && !strings.HasPrefix(t["coldStoreCheck"], "failed") {
 		problems = append(problems, "cold storage is failing, so the disk may fill up; the log names the cause")
 	}
+	if objects := t["coldStoreBadObjectKeys"]; objects != "" {
+		problems = append(problems, "objects in cold storage cannot be read: "+objects)
+	}
+	if conflict := t["coldStoreConflict"]; conflict != "" {
+		problems = append(problems, conflict)
+	}
 	if reason := t["notReady"]; reason != "" {
 		problems = append(problems, "the broker is not serving: "+reason)
 	}

@@ -42,6 +42,8 @@ type Manifest struct {
 	// LogStart is the start of the oldest segment, and LogEnd the confirm offset of the backup.
 	LogStart int64 `json:"logStart"`
 	LogEnd   int64 `json:"logEnd"`
+	// ColdSegments is the number of objects in cold storage that Restore has found listed.
+	ColdSegments int `json:"-"`
 }
 
 // Size returns the number of bytes in the snapshot and the log.

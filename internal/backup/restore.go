@@ -10,10 +10,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // Restore builds a store from a backup. The store's folders must hold no files, and hold none after
@@ -40,9 +42,15 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress)
 		Keep: math.MaxInt64, MaxUsed: cfg.Retention.MaxUsed, CleanForced: cfg.Retention.CleanForced,
 		WarningLevel: 100, Interval: time.Hour,
 	}
+	if cfg.Cold != nil { // The objects are the original's.
+		cfg.Cold = &cold.Config{}
+	}
 	st, err := store.Open(cfg, vfs.OS{}, clock.Real{}, log)
 	if err == nil {
-		err = errors.Join(fill(st, d), st.Close())
+		if err = fill(st, d); err == nil {
+			m.ColdSegments, err = inherit(st)
+		}
+		err = errors.Join(err, st.Close())
 	}
 	if err != nil {
 		return m, errors.Join(err, target.discard())
@@ -75,6 +83,26 @@ func fill(st *store.Store, d *decoder) error {
 		return fmt.Errorf("the log was applied up to %d of %d", st.Dispatched(), d.manifest.LogEnd)
 	}
 	return nil
+}
+
+// inherit ends the log with a record that keeps the store and its future replicas from changing the
+// objects in cold storage. It returns their number.
+func inherit(st *store.Store) (int, error) {
+	c := st.ColdStatus().Catalog
+	if len(c.Segments) == 0 && len(c.Garbage) == 0 && c.Planned.Key == "" {
+		return 0, nil
+	}
+	op := cold.InheritOp(c)
+	if err := errors.Join(st.RaiseLevel(op.Level()), st.Promote()); err != nil {
+		return 0, err
+	}
+	if err := st.Propose(nil, state.ColdOp(op.Encode())); err != nil {
+		return 0, fmt.Errorf("mark the objects in cold storage as inherited: %w", err)
+	}
+	if st.ColdStatus().Catalog == c {
+		return 0, errors.New("the record that marks the objects in cold storage as inherited was not applied")
+	}
+	return len(c.Segments), nil
 }
 
 func installSnapshot(st *store.Store, d *decoder) error {

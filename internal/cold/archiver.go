@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/objstore"
 )
 
@@ -29,8 +30,11 @@ type Log interface {
 	Sealed(base int64) (end int64, ok bool)
 	// Pinned returns the lowest offset that must not expire.
 	Pinned() int64
-	// Scan checks some records of one segment, adds them to b and returns the offset after them.
-	Scan(b *Builder, from int64) (int64, error)
+	// Scan checks some records between two record boundaries of one segment, adds them to b and
+	// returns the offset after them.
+	Scan(b *Builder, from, to int64) (int64, error)
+	// SkipDamage returns the offset of the first message after a damaged record, or the segment's end.
+	SkipDamage(ctx context.Context, at int64) (int64, error)
 	// Flush makes the log durable.
 	Flush() error
 }
@@ -45,6 +49,8 @@ type Policy struct {
 	ExpiredBeforeMs int64
 	// BytesPerSecond limits each pass over a segment. 0 is unlimited.
 	BytesPerSecond int64
+	// RepairWait is how long a damaged segment waits before it is uploaded without the damaged records.
+	RepairWait time.Duration
 }
 
 // Archiver does the master's part. Its progress is in the catalog, so any master can continue after
@@ -52,6 +58,7 @@ type Policy struct {
 type Archiver struct {
 	Log     Log
 	Objects objstore.Store // It is nil if none is configured.
+	Reader  *Reader
 	// Cluster and Group begin the keys. Objects under other names are never written or deleted: a
 	// store that was restored under a new name shares them with the original.
 	Cluster, Group string
@@ -63,6 +70,7 @@ type Archiver struct {
 	// unsent is the object of a failed upload. Retries during an outage need not scan it again.
 	unsent *object
 	expiry expiryPacer
+	damage damage
 }
 
 // Step expires segments, deletes garbage and uploads at most one segment. The catalog changes
@@ -89,6 +97,9 @@ func (a *Archiver) Step(ctx context.Context, p Policy) error {
 func (a *Archiver) prefix() string {
 	return url.PathEscape(a.Cluster) + "/" + url.PathEscape(a.Group) + "/"
 }
+
+// Names reports whether a key has the archiver's cluster and group.
+func (a *Archiver) Names(key string) bool { return strings.HasPrefix(key, a.prefix()) }
 
 // Overdue reports whether the last step held back segments that expired long ago.
 func (a *Archiver) Overdue() bool { return a.expiry.waiting }
@@ -127,7 +138,7 @@ func (a *Archiver) deleteObjects(ctx context.Context, keys []string) error {
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
 	for _, key := range keys {
-		if !strings.HasPrefix(key, a.prefix()) {
+		if !a.Names(key) {
 			continue
 		}
 		if err := a.Objects.Delete(ctx, key); err != nil {
@@ -152,9 +163,8 @@ func (a *Archiver) uploadNext(ctx context.Context, p Policy) error {
 		return nil
 	}
 	key := c.Planned.Key
-	if !strings.HasPrefix(key, a.prefix()) {
-		key = fmt.Sprintf("%s%020d-%s", a.prefix(), c.End, strings.ToLower(rand.Text()))
-		return a.Commit(Op{OpPlan, Segment{Key: key, Base: c.End}})
+	if !a.mayUpload(key) {
+		return a.Commit(Op{OpPlan, Segment{Key: a.newKey(c.End), Base: c.End}})
 	}
 	if err := a.prepareChange(ctx); err != nil {
 		return err
@@ -164,7 +174,11 @@ func (a *Archiver) uploadNext(ctx context.Context, p Policy) error {
 	var err error
 	o := a.unsent
 	if o == nil || o.Key != key {
-		o, err = a.build(t, newBuilder(key, c.End, end))
+		o, err = a.build(t, &Segment{Key: key, Base: c.End, End: end}, key == a.damage.key)
+	}
+	if errors.Is(err, ErrUnreadable) && a.damage.givesUp(c.End, err, p) {
+		a.damage.key = a.newKey(c.End) + partialSuffix
+		return a.Commit(Op{OpPlan, Segment{Key: a.damage.key, Base: c.End}})
 	}
 	if err == nil {
 		err = interruptible(ctx, func() error { return a.putAndVerify(t, o) })
@@ -175,12 +189,46 @@ func (a *Archiver) uploadNext(ctx context.Context, p Policy) error {
 	if err != nil {
 		return fmt.Errorf("upload the segment at %d: %w", c.End, err)
 	}
+	return a.add(o)
+}
+
+func (a *Archiver) newKey(base int64) string {
+	return fmt.Sprintf("%s%020d-%s", a.prefix(), base, strings.ToLower(rand.Text()))
+}
+
+// add lists an uploaded object. A log below level 3 does without the deletions of topics.
+func (a *Archiver) add(o *object) error {
+	for _, deletion := range o.deletions {
+		err := a.Commit(Op{OpDeleteTopic, Segment{Key: deletion.Topic, Base: deletion.At}})
+		if errors.Is(err, format.ErrTooLow) {
+			break
+		} else if err != nil {
+			return err
+		}
+	}
+	if earlier := a.Log.Catalog().Segments; o.MinTimeMs > o.MaxTimeMs { // It has no intact record.
+		if len(earlier) > 0 {
+			o.MaxTimeMs = earlier[len(earlier)-1].MaxTimeMs
+		}
+		o.MinTimeMs = o.MaxTimeMs
+	}
 	return a.Commit(Op{OpAdd, o.Segment})
 }
 
-func (a *Archiver) build(t *transfer, b *Builder) (*object, error) {
-	for at := b.segment.Base; at < b.segment.End; {
-		next, err := a.Log.Scan(b, at)
+// build scans the segment with the key, range and holes of s. With skipDamage it adds further holes.
+func (a *Archiver) build(t *transfer, s *Segment, skipDamage bool) (*object, error) {
+	b := newBuilder(s.Key, s.Base, s.End)
+	for at := s.Base; at < s.End; {
+		var err error
+		hole := s.HoleFrom(at)
+		next := hole.End
+		if at >= hole.Base {
+			err = b.addHole(hole)
+		} else if next, err = a.Log.Scan(b, at, hole.Base); skipDamage && errors.Is(err, ErrUnreadable) {
+			if next, err = a.Log.SkipDamage(t.ctx, at); err == nil {
+				err = b.addHole(Hole{at, next})
+			}
+		}
 		if err == nil {
 			err = t.advance(next - at)
 		}

@@ -1,9 +1,13 @@
 package cold
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sort"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/format"
 )
 
 // Segment describes the object of one CommitLog segment.
@@ -18,6 +22,8 @@ type Segment struct {
 	FirstKeyed, LastKeyed int64
 	// AddedAt is the log offset of the record that added the segment, or 0 if it was adopted.
 	AddedAt int64
+	// Holes are in log order.
+	Holes []Hole
 }
 
 // EstimateTime interpolates the store time of the record at a log offset.
@@ -39,6 +45,32 @@ type Catalog struct {
 	Planned Segment
 	// Garbage holds the keys of the objects that are still to be deleted.
 	Garbage []string
+
+	// The fields below belong to format level 3.
+
+	// InheritedTo is the end of the segments whose objects belong to the log that this one was
+	// restored from (C5).
+	InheritedTo int64
+	Retention   Retention
+	// Deletions lists the deletions of topics between Start and End, in log order. A restore needs
+	// them only if it cannot read the first message of the topic's successor.
+	Deletions []Deletion
+}
+
+// Retention holds the group's settings that destroy cold messages.
+type Retention struct {
+	// Hours is coldStoreReservedTime, or 0 if each master's own value applies.
+	Hours int64
+	// CommandedAt is the log offset of the last OpSetHours.
+	CommandedAt int64
+	// DeleteAll is the last coldStoreDeleteAll that was commanded since the catalog was activated.
+	DeleteAll bool
+}
+
+// Deletion is the deletion of a topic at a log offset.
+type Deletion struct {
+	Topic string
+	At    int64
 }
 
 // From returns the segments that end above a log offset.
@@ -65,12 +97,34 @@ const (
 	OpExpire                    // Turns the segments up to End into garbage.
 	OpRetire                    // Turns all objects into garbage and deactivates the catalog.
 	OpDeleted                   // Forgets the garbage up to and including Key.
+
+	// The following operations belong to format level 3.
+
+	OpGiveUp       // Forgets the segment of Key, and leaves its object alone.
+	OpInherit      // Marks the segments up to End as inherited, and forgets the plan and the garbage.
+	OpTakeOver     // Ends the effect of OpInherit on the remaining segments.
+	OpSetHours     // Sets the retention to Base hours by command. 0 is for ever.
+	OpRaiseHours   // Is like OpSetHours, but comes from a master's file.
+	OpSetDeleteAll // Records a command that sets coldStoreDeleteAll, to true if Base is 1.
+	OpDeleteTopic  // Records that the topic Key was deleted at Base.
+	opEnd
 )
 
 // Op is a change of the catalog.
 type Op struct {
 	Kind OpKind
 	Segment
+}
+
+// InheritOp returns the operation with which a restored log continues.
+func InheritOp(c *Catalog) Op { return Op{OpInherit, Segment{End: c.End}} }
+
+// Level returns the format level that a log needs for the operation.
+func (op Op) Level() format.Level {
+	if op.Kind >= OpGiveUp || strings.HasSuffix(op.Key, partialSuffix) && op.Kind != OpDeleted {
+		return format.Level3
+	}
+	return format.Level2
 }
 
 // Apply returns the catalog after the operation at a log offset. Outdated ones have no effect.
@@ -80,7 +134,7 @@ func (c *Catalog) Apply(op Op, at int64) *Catalog {
 	next.Garbage = slices.Clip(next.Garbage)
 	switch {
 	case op.Kind == OpBegin && (!c.Active || op.Base > c.End):
-		next.Active, next.End = true, op.Base
+		next.Active, next.End, next.Retention.DeleteAll = true, op.Base, false
 		next.dropPlan()
 	case op.Kind == OpPlan && c.Active && op.Base == c.End && op.Key != c.Planned.Key:
 		next.dropPlan()
@@ -96,13 +150,46 @@ func (c *Catalog) Apply(op Op, at int64) *Catalog {
 		next.Active = false
 		next.expire(c.End)
 		next.dropPlan()
+		next.InheritedTo = 0
 	case op.Kind == OpDeleted:
 		next.Garbage = next.Garbage[slices.Index(c.Garbage, op.Key)+1:]
+	default:
+		next.applyLevel3(op, at)
 	}
 	if next.Start = next.End; len(next.Segments) > 0 {
 		next.Start = next.Segments[0].Base
 	}
+	for len(next.Deletions) > 0 && next.Deletions[0].At < next.Start {
+		next.Deletions = next.Deletions[1:]
+	}
 	return &next
+}
+
+func (c *Catalog) applyLevel3(op Op, at int64) {
+	switch op.Kind {
+	case OpGiveUp:
+		c.Segments = slices.DeleteFunc(slices.Clone(c.Segments), func(s Segment) bool { return s.Key == op.Key })
+	case OpInherit:
+		c.InheritedTo, c.Planned, c.Garbage = op.End, Segment{}, nil
+	case OpTakeOver:
+		c.InheritedTo = 0
+	case OpSetHours:
+		c.Retention.Hours, c.Retention.CommandedAt = cmp.Or(op.Base, -1), at
+	case OpRaiseHours:
+		c.Retention.Hours = cmp.Or(op.Base, -1)
+	case OpSetDeleteAll:
+		c.Retention.DeleteAll = op.Base == 1
+	case OpDeleteTopic:
+		if n := len(c.Deletions); n == 0 || c.Deletions[n-1].At < op.Base {
+			c.Deletions = append(slices.Clip(c.Deletions), Deletion{op.Key, op.Base})
+		}
+	default:
+	}
+}
+
+// Inherited returns the segments whose objects belong to the log that this one was restored from.
+func (c *Catalog) Inherited() []Segment {
+	return c.Segments[:len(c.Segments)-len(c.From(c.InheritedTo))]
 }
 
 // Adopt returns the catalog with those segments that continue it, up to a log offset.
@@ -117,7 +204,9 @@ func (c *Catalog) Adopt(segments []Segment, to int64) *Catalog {
 
 func (c *Catalog) expire(to int64) {
 	for ; len(c.Segments) > 0 && c.Segments[0].End <= to; c.Segments = c.Segments[1:] {
-		c.Garbage = append(c.Garbage, c.Segments[0].Key)
+		if c.Segments[0].End > c.InheritedTo {
+			c.Garbage = append(c.Garbage, c.Segments[0].Key)
+		}
 	}
 }
 
@@ -128,13 +217,22 @@ func (c *Catalog) dropPlan() {
 }
 
 // Encode returns the operation as it is stored in the log.
-func (op Op) Encode() string { return string(op.appendTo(appendInts(nil, int64(op.Kind)))) }
+func (op Op) Encode() string {
+	data := op.appendTo(appendInts(nil, int64(op.Kind)))
+	if len(op.Holes) > 0 {
+		data = op.appendHoles(data)
+	}
+	return string(data)
+}
 
 // DecodeOp reverses Op.Encode.
 func DecodeOp(data string) (Op, error) {
 	d := decoder{data: []byte(data)}
 	op := Op{Kind: OpKind(d.int()), Segment: d.segment()}
-	d.require(op.Kind >= OpBegin && op.Kind <= OpDeleted, "operation")
+	if op.Kind == OpAdd && len(d.data) > 0 {
+		d.holes(&op.Segment)
+	}
+	d.require(op.Kind >= OpBegin && op.Kind < opEnd, "operation")
 	d.require(op.Kind != OpAdd || op.valid(), "segment")
 	return op, d.finish()
 }
@@ -156,7 +254,55 @@ func (c *Catalog) Encode(dst []byte) []byte {
 	for _, key := range c.Garbage {
 		dst = appendString(dst, key)
 	}
+	return c.appendLevel3(dst)
+}
+
+// appendLevel3 appends nothing unless an operation of level 3 has had an effect.
+func (c *Catalog) appendLevel3(dst []byte) []byte {
+	if c.InheritedTo == 0 && c.Retention == (Retention{}) && len(c.Deletions) == 0 &&
+		!slices.ContainsFunc(c.Segments, func(s Segment) bool { return len(s.Holes) > 0 }) {
+		return dst
+	}
+	var deleteAll int64
+	if c.Retention.DeleteAll {
+		deleteAll = 1
+	}
+	dst = appendInts(dst, c.InheritedTo, c.Retention.Hours, c.Retention.CommandedAt, deleteAll, int64(len(c.Deletions)))
+	for _, deletion := range c.Deletions {
+		dst = appendInts(appendString(dst, deletion.Topic), deletion.At)
+	}
+	for i := range c.Segments {
+		dst = c.Segments[i].appendHoles(dst)
+	}
 	return dst
+}
+
+func (d *decoder) level3(c *Catalog) {
+	c.InheritedTo, c.Retention = d.int(), Retention{Hours: d.int(), CommandedAt: d.int(), DeleteAll: d.upTo(1) == 1}
+	for range d.count() {
+		c.Deletions = append(c.Deletions, Deletion{d.string(), d.int()})
+	}
+	for i := range c.Segments {
+		d.holes(&c.Segments[i])
+	}
+}
+
+func (s *Segment) appendHoles(dst []byte) []byte {
+	dst = appendInts(dst, int64(len(s.Holes)))
+	end := s.Base
+	for _, h := range s.Holes {
+		dst, end = appendInts(dst, h.Base-end, h.End-h.Base), h.End
+	}
+	return dst
+}
+
+func (d *decoder) holes(s *Segment) {
+	end := s.Base
+	for range d.count() {
+		base := end + d.upTo(s.End-end)
+		end = base + d.upTo(s.End-base)
+		s.Holes = append(s.Holes, Hole{base, end})
+	}
 }
 
 // DecodeCatalog reverses Catalog.Encode.
@@ -175,6 +321,9 @@ func DecodeCatalog(data []byte) (*Catalog, error) {
 	c.Planned = d.segment()
 	for range d.count() {
 		c.Garbage = append(c.Garbage, d.string())
+	}
+	if len(d.data) > 0 {
+		d.level3(c)
 	}
 	return c, d.finish()
 }

@@ -12,6 +12,7 @@
 //	C2 A segment enters the catalog only after its object was read back and checked.
 //	C3 An object is deleted only after the log lists it as garbage.
 //	C4 A local segment is deleted only after its replica has just read all of the object.
+//	C5 A log that was restored from a backup never writes or deletes the objects that it inherited.
 //
 // Formats: docs/internals/format/cold.md. Start reading at Catalog.Apply and Archiver.Step.
 package cold
@@ -28,9 +29,24 @@ var (
 	// ErrUnavailable means that a message exists but cannot be read now. Clients see only this
 	// text, and not the cause that accompanies it.
 	ErrUnavailable = code.New(code.SystemBusy, "the messages are in cold storage, which is unavailable; try again")
+	// ErrBadObject is the ErrUnavailable of messages whose own object has a Fault.
+	ErrBadObject error = badObjectError{code.New(code.SystemBusy,
+		"the messages are in cold storage, in an object that is missing, damaged or archived; see mqadmin status")}
 	// ErrCorrupt means that stored bytes are malformed or have a wrong checksum.
 	ErrCorrupt = errors.New("corrupt cold storage data")
 )
+
+type badObjectError struct{ error }
+
+func (e badObjectError) Unwrap() []error { return []error{e.error, ErrUnavailable} }
+
+// IgnoreBadObject returns nil for ErrBadObject, for callers that can do without its messages.
+func IgnoreBadObject(err error) error {
+	if errors.Is(err, ErrBadObject) {
+		return nil
+	}
+	return err
+}
 
 // Config describes a replica's access to cold storage.
 type Config struct {

@@ -28,7 +28,7 @@ func FaultOf(err error) Fault {
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return Missing
-	case errors.Is(err, ErrCorrupt):
+	case errors.Is(err, ErrCorrupt) || errors.Is(err, objstore.ErrShort):
 		return Damaged
 	case errors.Is(err, objstore.ErrArchived):
 		return Archived

@@ -65,6 +65,8 @@ type Builder struct {
 	summary summaryWriter
 	sums    []uint32
 	summed  int64
+
+	deletions []Deletion
 }
 
 func newBuilder(key string, base, end int64) *Builder {
@@ -92,6 +94,11 @@ func (b *Builder) AddEntry(e *Entry) {
 	}
 }
 
+// AddDeletion notes that the record at a log offset deletes a topic. It keeps the name.
+func (b *Builder) AddDeletion(topic string, at int64) {
+	b.deletions = append(b.deletions, Deletion{topic, at})
+}
+
 func (b *Builder) sum(content []byte) {
 	for len(content) > 0 {
 		block, used := b.summed/blockSize, int(b.summed%blockSize)
@@ -108,7 +115,7 @@ func (b *Builder) sum(content []byte) {
 func (b *Builder) finish(log io.ReaderAt) *object {
 	b.segment.SummaryBytes = int64(len(b.summary.data))
 	b.sum(b.summary.data)
-	return &object{Segment: b.segment, log: log, summary: b.summary.data, sums: b.sums}
+	return &object{Segment: b.segment, log: log, summary: b.summary.data, sums: b.sums, deletions: b.deletions}
 }
 
 // object assembles the bytes of an upload on demand.
@@ -118,6 +125,8 @@ type object struct {
 	summary []byte
 	sums    []uint32
 	upload  uploadProgress
+
+	deletions []Deletion
 }
 
 func (o *object) ReadAt(p []byte, offset int64) (done int, err error) {
@@ -142,5 +151,12 @@ func (o *object) readPiece(p []byte, offset int64) (int, error) {
 	case at >= o.RecordBytes:
 		return copy(p, o.summary[at-o.RecordBytes:blockEnd-o.RecordBytes]), nil
 	}
-	return o.log.ReadAt(p[:min(int64(len(p)), blockEnd-at, o.RecordBytes-at)], o.Base+at)
+	p, at = p[:min(int64(len(p)), blockEnd-at, o.RecordBytes-at)], o.Base+at
+	hole := o.HoleFrom(at)
+	if at < hole.Base {
+		return o.log.ReadAt(p[:min(int64(len(p)), hole.Base-at)], at)
+	}
+	p = p[:min(int64(len(p)), hole.End-at)]
+	clear(p)
+	return len(p), nil
 }

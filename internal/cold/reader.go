@@ -95,7 +95,9 @@ func (r *Reader) AppendRange(dst []byte, s *Segment, offset int64, n int) ([]byt
 	for n > 0 {
 		block, err := r.block(s, at/blockSize)
 		if err != nil {
-			r.reportFailure(err)
+			if r.reportFailure(err); FaultOf(err) != "" || r.Fault(s) == Damaged {
+				return dst[:start], fmt.Errorf("%w: %v", ErrBadObject, err)
+			}
 			return dst[:start], fmt.Errorf("%w: %v", ErrUnavailable, err)
 		}
 		piece := block[at%blockSize:]

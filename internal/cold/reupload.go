@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/objstore"
@@ -16,7 +14,7 @@ var errInherited = errors.New("it belongs to the group from whose backup this on
 // Reupload replaces a listed object with one that is built from the local log. Any replica may call
 // it, also several at once, because all of them write the same bytes (C1). It commits nothing.
 func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int64) error {
-	if !strings.HasPrefix(s.Key, a.prefix()) {
+	if !a.Names(s.Key) || s.End <= a.Log.Catalog().InheritedTo {
 		return errInherited
 	}
 	if err := a.prepareChange(ctx); err != nil {
@@ -24,11 +22,11 @@ func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int6
 	}
 	t := newTransfer(ctx, bytesPerSecond)
 	defer t.close()
-	o, err := a.build(t, newBuilder(s.Key, s.Base, s.End))
+	o, err := a.build(t, s, false)
 	if err != nil {
 		return err
 	}
-	if o.AddedAt = s.AddedAt; !reflect.DeepEqual(&o.Segment, s) {
+	if o.RecordBytes != s.RecordBytes || o.SummaryBytes != s.SummaryBytes || o.LastKeyed != s.LastKeyed {
 		return errors.New("the local segment differs from the one that was uploaded")
 	}
 	if now := a.Log.Catalog().Find(s.Base); now == nil || now.Key != s.Key {
@@ -78,5 +76,5 @@ func (a *Archiver) CheckLocation(ctx context.Context) error {
 		return failure
 	}
 	return fmt.Errorf("%s lacks the group's earlier objects, such as %s: mount it or correct coldStorePath; "+
-		"if they are lost, give them up", a.Objects, segments[0].Key)
+		"if they are lost, give them up with mqadmin giveUpColdObject", a.Objects, segments[0].Key)
 }

@@ -190,6 +190,12 @@ const (
 	EndBackup   Request = 1913
 )
 
+// Castor's own requests about cold storage.
+const (
+	GiveUpColdObject    Request = 1941
+	TakeOverColdObjects Request = 1942
+)
+
 // Castor's own requests for `castor console`.
 const (
 	GetRecentElections   Request = 1961
@@ -342,6 +348,8 @@ var requestNames = map[Request]string{
 	BeginBackup:                          "BEGIN_BACKUP",
 	ExplainACL:                           "EXPLAIN_ACL",
 	ReadBackup:                           "READ_BACKUP",
+	GiveUpColdObject: "GIVE_UP_COLD_OBJECT",
+	TakeOverColdObjects: "TAKE_OVER_COLD_OBJECTS",
 	EndBackup:                            "END_BACKUP",
 	ControllerGetNextBrokerID:            "CONTROLLER_GET_NEXT_BROKER_ID",
 	ControllerApplyBrokerID:              "CONTROLLER_APPLY_BROKER_ID",

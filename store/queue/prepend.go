@@ -47,6 +47,24 @@ func appendUnit(dst []byte, u Unit) []byte {
 	return append(dst, b[:]...)
 }
 
+// PrependGap writes u, or fillers if u is zero, at the offsets between the end of a run and Min. It
+// does nothing if there are more than limit. The rules of Prepend apply.
+func (q *Queue) PrependGap(r *Run, u Unit, limit int64) error {
+	if u == (Unit{}) {
+		u.Size = fillerSize
+	}
+	if len(r.units) == 0 || q.Min()-r.end() > limit {
+		return nil
+	}
+	for low := q.Min(); low > r.end(); low -= maxGap {
+		first := max(r.end(), low-maxGap)
+		if err := q.Prepend(&Run{first, bytes.Repeat(appendUnit(nil, u), int(low-first))}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Prepend writes the units of a run that lie below Min, and lowers Min. Runs must come newest
 // first: Min then reaches 0 before any run of a deleted topic of the same name. Flush must precede
 // it. After a crash before the next sync, CorrectMin must drop the prepended units.

@@ -4,6 +4,8 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,8 +22,17 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// maxIdleInterval bounds the time until a sealed segment is noticed.
-const maxIdleInterval = time.Second
+const (
+	// maxIdleInterval bounds the time until a sealed segment is noticed.
+	maxIdleInterval = time.Second
+	// repairWait is how long a master with replicas waits with a damaged segment. Controllers need
+	// seconds to elect an intact replica, from which this one is then repaired.
+	repairWait = 10 * time.Minute
+	// maxLoggedHoles bounds the log lines of one upload.
+	maxLoggedHoles = 16
+	// giveUpTimeout bounds the read that precedes giving an object up.
+	giveUpTimeout = 2 * time.Minute
+)
 
 // StoreConfig returns the store's part of the cold storage configuration.
 func StoreConfig(c *conf.Broker) *cold.Config {
@@ -48,8 +59,34 @@ type Service struct {
 	Store        *store.Store
 	Journal      *journal.Journal
 	RequireLevel func(format.Level) error
+	// Replicated reports whether the broker has replicas.
+	Replicated func() bool
+	// WriteConfig changes this broker's configuration and its file.
+	WriteConfig func(properties []byte) (conf.Outcome, error)
 
 	failing, overdue atomic.Bool
+
+	// settings is held while the configuration and the catalog's Retention may disagree.
+	settings sync.Mutex
+	followed cold.Retention // The last one that was copied to the configuration.
+}
+
+// New completes a service. The commands that the store has applied already are not followed again,
+// because the file may have been edited since.
+func New(s *Service) *Service {
+	s.followed = s.catalog().Retention
+	return s
+}
+
+func (s *Service) catalog() *cold.Catalog { return s.archiver(nil).Log.Catalog() }
+
+func (s *Service) archiver(t *journal.Term) *cold.Archiver {
+	cfg := s.Config()
+	return s.Store.Archiver(cfg.BrokerClusterName, cfg.BrokerName, func(op cold.Op) error { return s.commit(t, op) })
+}
+
+func (s *Service) idleInterval() time.Duration {
+	return min(max(time.Duration(s.Config().CleanResourceInterval), 10)*time.Millisecond, maxIdleInterval)
 }
 
 // Failing reports whether the last attempt to upload, expire or delete segments failed, or
@@ -64,9 +101,7 @@ func (s *Service) Drain(*journal.Term) {}
 
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
-	cfg := s.Config()
-	commit := func(op cold.Op) error { return s.commit(t, op) }
-	archiver := s.Store.Archiver(cfg.BrokerClusterName, cfg.BrokerName, commit)
+	cfg, archiver := s.Config(), s.archiver(t)
 	if s.Store.Forked() || archiver.Objects == nil && !archiver.Log.Catalog().Active {
 		return nil
 	}
@@ -75,12 +110,15 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	defer s.overdue.Store(false)
 	for {
 		before := archiver.Log.Catalog()
-		err := archiver.Step(ctx, s.policy())
+		p, err := s.policy(t)
+		if err == nil {
+			err = archiver.Step(ctx, p)
+		}
 		if overdue := archiver.Overdue(); s.overdue.Swap(overdue) != overdue && overdue {
 			s.Log.Warn("cold segments are more than a day past their retention and are deleted gradually; "+
-				"check the clock and coldStoreReservedTime", zap.Int32("hours", s.Config().ColdStoreReservedTime))
+				"check the clock and coldStoreReservedTime", zap.Int64("hours", s.ReservedHours()))
 		}
-		wait := min(retryInterval, maxIdleInterval)
+		wait := s.idleInterval()
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -99,22 +137,34 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	}
 }
 
-func (s *Service) policy() cold.Policy {
-	cfg := s.Config()
-	p := cold.Policy{
-		Now: s.Clock.Now(), Retire: cfg.ColdStoreDeleteAll, BytesPerSecond: cfg.ColdStoreUploadBytesPerSecond,
+// GiveUp removes an unreadable object from the catalog.
+func (s *Service) GiveUp(key string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), giveUpTimeout)
+	defer cancel()
+	return s.archiver(s.Journal.Accepting()).GiveUp(ctx, key)
+}
+
+// TakeOver makes a restored group the owner of the objects that it has inherited.
+func (s *Service) TakeOver() error {
+	inherited := s.catalog().Inherited()
+	if len(inherited) == 0 {
+		return errors.New("the group has no inherited objects")
 	}
-	if hours := cfg.ColdStoreReservedTime; hours > 0 {
-		p.ExpiredBeforeMs = s.Clock.NowMs() - int64(hours)*time.Hour.Milliseconds()
+	a := s.archiver(s.Journal.Accepting())
+	if key := inherited[len(inherited)-1].Key; !a.Names(key) {
+		return fmt.Errorf("objects such as %s can be taken over only under their cluster and broker name", key)
 	}
-	return p
+	return a.Commit(cold.Op{Kind: cold.OpTakeOver})
 }
 
 func (s *Service) commit(t *journal.Term, op cold.Op) error {
-	if s.Journal.Accepting() != t {
+	if t == nil || s.Journal.Accepting() != t || s.Store.Forked() {
 		return brokerapi.ErrNotMaster
 	}
-	if err := s.RequireLevel(format.Level2); err != nil {
+	if op.Kind == cold.OpDeleteTopic && s.Store.Level() < op.Level() { // It is not worth raising the level.
+		return format.ErrTooLow
+	}
+	if err := s.RequireLevel(op.Level()); err != nil {
 		return err
 	}
 	if err := t.Commit(state.ColdOp(op.Encode())); err != nil {
@@ -125,6 +175,16 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 		s.Log.Info("segments are copied to cold storage", zap.Int64("from", op.Base))
 	case cold.OpAdd:
 		s.Log.Info("segment uploaded and verified", zap.String("object", op.Key))
+		for _, hole := range op.Holes[:min(len(op.Holes), maxLoggedHoles)] {
+			s.Log.Error("damaged records were not repaired, and are given up; their segment is uploaded without them",
+				zap.Int64("from", hole.Base), zap.Int64("to", hole.End), zap.Int("places", len(op.Holes)))
+		}
+	case cold.OpGiveUp:
+		s.Log.Warn("an object in cold storage was given up by command", zap.String("object", op.Key))
+	case cold.OpTakeOver:
+		s.Log.Warn("the inherited objects in cold storage were taken over by command")
+	case cold.OpSetHours, cold.OpRaiseHours:
+		s.Log.Info("the group's retention of cold storage is set", zap.Int64("hours", s.catalog().Retention.Hours))
 	case cold.OpExpire:
 		s.Log.Info("cold segments expired", zap.Int64("below", op.End))
 	case cold.OpRetire:

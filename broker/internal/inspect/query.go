@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -24,8 +25,8 @@ type KeyQuery struct {
 }
 
 // FindByKey returns the newest matching records, oldest first. It returns an error if cold storage
-// is unavailable, and otherwise only if it has found none. The index holds only hashes and seconds,
-// so each record is checked against the query.
+// as a whole is unavailable, and otherwise only if it has found none. The index holds only hashes
+// and seconds, so each record is checked against the query.
 func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
 	if s.Store.Index == nil {
 		return nil, nil
@@ -35,11 +36,14 @@ func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
 		q.Limit = cfg.DefaultQueryMaxNum
 	}
 	limit, size := int(min(q.Limit, cfg.MaxMsgsNumBatch)), 0
-	var readErr error
+	var readErr, badObject error
 	err = s.Store.QueryKey(q.Topic, q.Key, maxQueryReads, q.BeginMs, q.EndMs, func(phy int64) bool {
 		var v message.View
 		var found bool
-		if found, readErr = s.Journal.ReadMessage(phy, &v); !found || !q.matches(&v) {
+		if found, readErr = s.Journal.ReadMessage(phy, &v); errors.Is(readErr, cold.ErrBadObject) {
+			badObject, readErr = readErr, nil
+		}
+		if !found || !q.matches(&v) {
 			return readErr == nil
 		}
 		if size += v.Size(); size > MaxQueryBytes && len(records) > 0 {
@@ -48,8 +52,8 @@ func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
 		records = append(records, v.Bytes())
 		return len(records) < limit
 	})
-	if err = errors.Join(readErr, err); len(records) == 0 || errors.Is(err, store.ErrColdUnavailable) {
-		return nil, err
+	if len(records) == 0 || readErr != nil || errors.Is(cold.IgnoreBadObject(err), store.ErrColdUnavailable) {
+		return nil, errors.Join(readErr, err, badObject)
 	}
 	slices.Reverse(records)
 	return records, nil

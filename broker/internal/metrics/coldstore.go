@@ -2,7 +2,9 @@ package metrics
 
 import (
 	"strconv"
+	"strings"
 
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -23,13 +25,38 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 		collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Failing || s.ArchiveFailing()) },
 	},
 	{
+		Name: "rocketmq_go_cold_store_bad_objects", Type: gauge, Labels: []string{"fault"},
+		Help:    "Objects that this broker has found to be missing, damaged or archived.",
+		collect: collectBadObjects,
+	},
+	{
+		Name: "rocketmq_go_cold_store_unchecked_objects", Type: gauge,
+		Help:    "Objects that this broker has not been able to look for since it started.",
+		collect: func(s *scrape) { s.add(float64(len(s.Store.ColdStatus().Objects.Unchecked))) },
+	},
+	{
+		Name: "rocketmq_go_cold_store_reuploads_total", Type: counter,
+		Help:    "Bad objects that this broker has uploaded again from its local segments.",
+		collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reuploads)) },
+	},
+	{
+		Name: "rocketmq_go_cold_store_given_up_bytes", Type: gauge,
+		Help:    "Size of the damaged records that are left out of the objects in cold storage.",
+		collect: func(s *scrape) { s.add(float64(coldStoreHoleBytes(s.Store.ColdStatus()))) },
+	},
+	{
+		Name: "rocketmq_go_cold_store_settings_conflict", Type: gauge,
+		Help:    "Whether this broker's coldStoreReservedTime or coldStoreDeleteAll disagrees with its group.",
+		collect: func(s *scrape) { s.addBool(s.ColdSettings.Conflict() != "") },
+	},
+	{
 		Name: "rocketmq_go_cold_store_restoring", Type: gauge,
 		Help:    "Whether the consume queues or the key index still lack cold messages.",
 		collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Restoring) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_read_bytes_total", Type: counter,
-		Help:    "Bytes downloaded from cold storage, apart from the verification of uploads.",
+		Help:    "Bytes downloaded from cold storage, apart from checks of the objects.",
 		collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.LoadedBytes)) },
 	},
 	{
@@ -51,6 +78,28 @@ func coldStoreBytes(status store.ColdStatus) (total int64) {
 	return total
 }
 
+func coldStoreHoleBytes(status store.ColdStatus) (total int64) {
+	for i := range status.Catalog.Segments {
+		for _, hole := range status.Catalog.Segments[i].Holes {
+			total += hole.End - hole.Base
+		}
+	}
+	return total
+}
+
+func collectBadObjects(s *scrape) {
+	counts := map[cold.Fault]float64{}
+	for _, bad := range s.Store.ColdStatus().Objects.Bad {
+		counts[bad.Fault]++
+	}
+	for _, fault := range cold.Faults {
+		s.add(counts[fault], string(fault))
+	}
+}
+
+// maxListedBadObjects bounds the entry coldStoreBadObjectKeys.
+const maxListedBadObjects = 10
+
 func coldStoreStatus(s *Sources, t statusTable) {
 	status := s.Store.ColdStatus()
 	if status.Location == "" && !status.Catalog.Active {
@@ -65,4 +114,19 @@ func coldStoreStatus(s *Sources, t statusTable) {
 	t.setInt("coldStoreBacklogBytes", status.BacklogBytes)
 	t["coldStoreRestoring"] = strconv.FormatBool(status.Restoring)
 	t["coldStoreFailing"] = strconv.FormatBool(status.Failing || s.ArchiveFailing())
+	t.setInt("coldStoreReservedHours", s.ColdSettings.ReservedHours())
+	t.setInt("coldStoreInheritedSegments", int64(len(status.Catalog.Inherited())))
+	t.setInt("coldStoreGivenUpBytes", coldStoreHoleBytes(status))
+	t.setInt("coldStoreUncheckedObjects", int64(len(status.Objects.Unchecked)))
+	t.setInt("coldStoreBadObjects", int64(len(status.Objects.Bad)))
+	var listed []string
+	for _, bad := range status.Objects.Bad[:min(len(status.Objects.Bad), maxListedBadObjects)] {
+		listed = append(listed, bad.Key+" is "+string(bad.Fault))
+	}
+	if len(listed) > 0 {
+		t["coldStoreBadObjectKeys"] = strings.Join(listed, ", ")
+	}
+	if conflict := s.ColdSettings.Conflict(); conflict != "" {
+		t["coldStoreConflict"] = conflict
+	}
 }

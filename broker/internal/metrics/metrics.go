@@ -54,6 +54,11 @@ type Sources struct {
 	PacedPulls func() int64
 	// ArchiveFailing reports whether this replica cannot reach or update cold storage.
 	ArchiveFailing func() bool
+	// ColdSettings describes the retention of cold storage.
+	ColdSettings interface {
+		Conflict() string
+		ReservedHours() int64
+	}
 	// ColdCheck returns the outcome of this replica's last check of its access to cold storage.
 	ColdCheck func() string
 	// LastBackup returns the Unix time of the last completed backup, or 0.

@@ -3,6 +3,7 @@ package offset
 import (
 	"errors"
 
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
@@ -64,7 +65,8 @@ func (s *Service) StartsAtZero(q *queue.Queue, mayBlock bool) (bool, error) {
 	if q == nil || q.Max() == 0 {
 		return true, nil
 	}
-	if low, err := s.Store.MinOffset(q); err != nil && s.Store.Dispatched()-s.Store.Log.Min() <= recentBytes {
+	low, err := s.Store.MinOffset(q)
+	if cold.IgnoreBadObject(err) != nil && s.Store.Dispatched()-s.Store.Log.Min() <= recentBytes {
 		return false, err
 	} else if low > 0 {
 		return false, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -242,7 +243,8 @@ func (r *request) firstOffset(src *source) (int64, error) {
 	}
 	low, end := src.bounds()
 	if r.FromFirst || r.mode != popping || low == end || message.IsRetryTopic(src.key.Topic) {
-		return m.Store.MinOffset(src.queue)
+		first, err := m.Store.MinOffset(src.queue)
+		return first, cold.IgnoreBadObject(err)
 	}
 	if m.Config().InitPopOffsetByCheckMsgInMem {
 		if zero, err := m.Offsets.StartsAtZero(src.queue, r.call.MayBlock); zero || err != nil {

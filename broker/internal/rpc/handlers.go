@@ -16,6 +16,7 @@ type Handlers struct {
 	Locks      LockHandlers
 	Assignment AssignmentHandlers
 	ColdReads  ColdReadHandlers
+	ColdStore  ColdStoreHandlers
 
 	// Clients and metadata.
 	Clients ClientHandlers

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -47,7 +48,7 @@ func (x *OffsetHandlers) Max(r *remoting.Request, h *header.GetMaxOffsetRequest)
 // Min serves GET_MIN_OFFSET.
 func (x *OffsetHandlers) Min(r *remoting.Request, h *header.GetMinOffsetRequest) error {
 	offset, err := x.MinOffset(h.Topic, h.QueueID)
-	if err != nil {
+	if cold.IgnoreBadObject(err) != nil {
 		return err
 	}
 	return r.OK(&header.GetMinOffsetResponse{Offset: offset}, nil)
@@ -64,7 +65,7 @@ func (x *OffsetHandlers) Search(r *remoting.Request, h *header.SearchOffsetReque
 
 // EarliestTime serves GET_EARLIEST_MSG_STORETIME. It needs a lane.
 func (x *OffsetHandlers) EarliestTime(r *remoting.Request, h *header.GetEarliestMsgStoretimeRequest) error {
-	if _, err := x.MinOffset(h.Topic, h.QueueID); err != nil {
+	if _, err := x.MinOffset(h.Topic, h.QueueID); cold.IgnoreBadObject(err) != nil {
 		return err
 	}
 	return r.OK(&header.GetEarliestMsgStoretimeResponse{Timestamp: x.Offsets.EarliestTime(h.Topic, h.QueueID)}, nil)

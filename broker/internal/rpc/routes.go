@@ -125,6 +125,10 @@ func (h *Handlers) adminRoutes() []route {
 		{code.CheckRocksDBCQWriteProgress, admin, local, getCluster, remoting.On(h.JavaStore.CheckRocksDB)},
 		{code.ExportRocksDBConfigToJSON, admin, local, getCluster, remoting.On(h.JavaStore.ExportRocksDB)},
 
+		// Cold storage.
+		{code.GiveUpColdObject, admin, masterOnly, updateCluster, h.ColdStore.GiveUp},
+		{code.TakeOverColdObjects, admin, masterOnly, updateCluster, h.ColdStore.TakeOver},
+
 		// Cold reads.
 		{code.UpdateColdDataFlowCtrConfig, admin, masterOnly, updateCluster, h.ColdReads.SetLimits},
 		{code.RemoveColdDataFlowCtrConfig, admin, masterOnly, updateCluster, h.ColdReads.RemoveLimit},

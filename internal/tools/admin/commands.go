@@ -35,6 +35,7 @@ func commands() []command {
 		transactionCommands(),
 		brokerCommands(),
 		coldReadCommands(),
+		coldStoreCommands(),
 		timerCommands(),
 		statsCommands(),
 		namesrvCommands(),

@@ -100,6 +100,9 @@ func (s *survey) assess() *Status {
 		if g.FailoverProblem != "" {
 			st.Problems = append(st.Problems, name+" cannot fail over: "+g.FailoverProblem)
 		}
+		for _, problem := range coldStorageProblems(byName[name]) {
+			st.Problems = append(st.Problems, "cold storage of "+name+": "+problem)
+		}
 		st.Groups = append(st.Groups, g)
 	}
 	st.Healthy = len(st.Problems) == 0

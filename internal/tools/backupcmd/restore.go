@@ -70,6 +70,12 @@ func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.
 	_, _ = fmt.Fprintf(stderr, "restored %s into %s\n", m, storeConfig.Root)
 	_, _ = fmt.Fprintf(stderr, "The broker will delete messages older than fileReservedTime (%d hours).\n",
 		cfg.FileReservedTime)
+	if m.ColdSegments > 0 {
+		_, _ = fmt.Fprintf(stderr, "%d segments are in cold storage, in objects that belong to the original group. "+
+			"This copy only reads them. If the original is gone for good, run mqadmin takeOverColdObjects, "+
+			"so that they are deleted when they expire. castor cold reads the objects that were uploaded after "+
+			"the backup.\n", m.ColdSegments)
+	}
 	if cfg.EnableControllerMode {
 		_, _ = fmt.Fprintln(stderr, "Start this broker first, and the other replicas once it is the master. "+
 			"If the controllers know the group, mqadmin status prints the command that elects it.")

@@ -1,0 +1,109 @@
+package cold
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const (
+	// partialSuffix ends the key of an object with holes. Only the master that planned such a key
+	// uploads it, because another one's log may be intact (C1).
+	partialSuffix = "-partial"
+	// maxHoles bounds the size of an operation.
+	maxHoles = 1 << 14
+	// ioErrorWait is the shortest wait before records are given up for an error of the disk, which
+	// unlike a wrong checksum may pass.
+	ioErrorWait = 10 * time.Minute
+)
+
+// ErrUnreadable is wrapped by Log.Scan if the record at the offset is damaged.
+var ErrUnreadable = errors.New("a record of the local log cannot be read")
+
+// Hole is a range of log offsets whose records were damaged before their upload. The object has
+// zeros there.
+type Hole struct{ Base, End int64 }
+
+// HoleFrom returns the first hole that ends above a log offset. Without one, it returns an empty
+// hole at the segment's end.
+func (s *Segment) HoleFrom(offset int64) Hole {
+	i, _ := slices.BinarySearchFunc(s.Holes, offset, func(h Hole, offset int64) int {
+		if h.End > offset {
+			return 1
+		}
+		return -1
+	})
+	if i == len(s.Holes) {
+		return Hole{s.End, s.End}
+	}
+	return s.Holes[i]
+}
+
+// damage tracks the wait for the repair of one segment.
+type damage struct {
+	base  int64
+	since time.Time
+	seen  bool
+	// key is the partial key that this archiver has planned.
+	key string
+}
+
+// givesUp reports whether the wait for the repair of the segment at base is over. The first failure
+// never ends it.
+func (d *damage) givesUp(base int64, err error, p Policy) bool {
+	if !d.seen || d.base != base {
+		*d = damage{base: base, since: p.Now, seen: true}
+		return false
+	}
+	if errors.As(err, new(syscall.Errno)) {
+		p.RepairWait = max(p.RepairWait, ioErrorWait)
+	}
+	return p.Now.Sub(d.since) >= p.RepairWait
+}
+
+// mayUpload reports whether this archiver may write a planned key.
+func (a *Archiver) mayUpload(key string) bool {
+	return a.Names(key) && (!strings.HasSuffix(key, partialSuffix) || key == a.damage.key)
+}
+
+// addHole adds zeros in place of records.
+func (b *Builder) addHole(h Hole) error {
+	s := &b.segment
+	switch n := len(s.Holes); {
+	case n > 0 && s.Holes[n-1].End == h.Base:
+		s.Holes[n-1].End = h.End
+	case n == maxHoles:
+		return fmt.Errorf("the segment is damaged in more than %d places", maxHoles)
+	default:
+		s.Holes = append(s.Holes, h)
+	}
+	s.RecordBytes += h.End - h.Base
+	zeros := make([]byte, min(h.End-h.Base, blockSize))
+	for left := h.End - h.Base; left > 0; left -= blockSize {
+		b.sum(zeros[:min(left, blockSize)])
+	}
+	return nil
+}
+
+// GiveUp removes an object that cannot be read from the catalog, so that readers skip its messages.
+// The object itself is left alone. It may be called beside Step.
+func (a *Archiver) GiveUp(ctx context.Context, key string) error {
+	segments := a.Log.Catalog().Segments
+	i := slices.IndexFunc(segments, func(s Segment) bool { return s.Key == key })
+	if i < 0 {
+		return fmt.Errorf("the group's cold storage does not list the object %.200q", key)
+	}
+	err := a.Reader.Verify(ctx, &segments[i], 0)
+	switch {
+	case err == nil:
+		return fmt.Errorf("%s is intact, and is not given up", key)
+	case FaultOf(err) != "":
+	case a.Objects == nil || ctx.Err() != nil || a.CheckLocation(ctx) != nil || a.Reader.Probe(ctx, &segments[i]) == nil:
+		return fmt.Errorf("%s may be intact, and is not given up while cold storage fails: %w", key, err)
+	}
+	return a.Commit(Op{OpGiveUp, Segment{Key: key}})
+}

@@ -1,0 +1,162 @@
+package store
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/store/index"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// A restore skips the objects that have a fault, and is repeated when one of them comes back.
+//
+// The saved progress of the queues stays above the newest skipped object, so a restart drops the
+// units below it and no file depends on what follows. The index has an entry under skippedKey for
+// each object that it lacks.
+
+const (
+	// unrestoredSize marks a unit that stands for a message in a skipped object. No record is so small.
+	unrestoredSize = 1
+	skippedKey     = "skipped"
+)
+
+// skippedQueues returns the objects whose units the queues lack, newest first.
+func (s *Store) skippedQueues() []*cold.Segment {
+	if skipped := s.cold.skipped.Load(); skipped != nil {
+		return *skipped
+	}
+	return nil
+}
+
+func (s *Store) skipQueuesLocked(segment *cold.Segment) error {
+	if len(s.skippedQueues()) == 0 {
+		s.cold.reached.Clear()
+	}
+	skipped := append(slices.Clip(s.skippedQueues()), segment)
+	s.cold.skipped.Store(&skipped)
+	s.cold.queuesFrom.Store(max(segment.Base, s.MinPhyOffset()))
+	return nil
+}
+
+// skippedBelow returns the newest skipped object that may hold messages below the Min of q, or nil.
+func (s *Store) skippedBelow(q *queue.Queue) *cold.Segment {
+	skipped := s.skippedQueues()
+	if len(skipped) == 0 {
+		return nil
+	}
+	i := 0
+	if reached, ok := s.cold.reached.Load(q); ok {
+		from, _ := reached.(int64)
+		i = sort.Search(len(skipped), func(i int) bool { return skipped[i].Base < from })
+	}
+	if i == len(skipped) {
+		return nil
+	}
+	return skipped[i]
+}
+
+// prependRun prepends the units that a queue has in a segment. The offsets between them and the
+// queue's Min belong to skipped objects if there are any, and otherwise to messages that are gone.
+func (s *Store) prependRun(q *queue.Queue, run *queue.Run, segment *cold.Segment) error {
+	var gap queue.Unit
+	if skipped := s.skippedBelow(q); skipped != nil {
+		gap = queue.Unit{Phy: skipped.Base, Size: unrestoredSize}
+	}
+	if err := q.PrependGap(run, gap, s.Log.Min()-segment.Base); err != nil {
+		return err
+	}
+	err := q.Prepend(run)
+	if err == nil && len(s.skippedQueues()) > 0 {
+		s.cold.reached.Store(q, segment.Base)
+	}
+	return err
+}
+
+// cameBack reports whether the summary of a skipped object can be read now.
+func (s *Store) cameBack(ctx context.Context, segment *cold.Segment) bool {
+	if s.cold.reader.Fault(segment) != "" {
+		return false
+	}
+	_, err := s.cold.reader.Summary(ctx, segment)
+	return err == nil
+}
+
+// reviewSkippedQueues forgets the skipped objects that have expired. If one has come back or was
+// given up, it takes the restore back to above all of them: an unrestored unit may belong to any.
+func (s *Store) reviewSkippedQueues(ctx context.Context, c *cold.Catalog, resets int64) error {
+	skipped := s.skippedQueues()
+	if len(skipped) == 0 {
+		return nil
+	}
+	live := skipped[:sort.Search(len(skipped), func(i int) bool { return skipped[i].End <= c.Start })]
+	changed := slices.ContainsFunc(live, func(segment *cold.Segment) bool {
+		return c.Find(segment.Base) == nil || s.cameBack(ctx, segment)
+	})
+	return s.updateCold(resets, func() error {
+		if !changed {
+			s.cold.skipped.Store(&live)
+			return nil
+		}
+		from := max(live[0].End, s.cold.queuesFrom.Load())
+		s.cold.queuesFrom.Store(from)
+		err := s.Queues.CorrectMin(from)
+		if err == nil {
+			s.forgetSkippedLocked()
+		}
+		return err
+	})
+}
+
+func (s *Store) forgetSkippedLocked() {
+	s.cold.skipped.Store(nil)
+	s.cold.reached.Clear()
+}
+
+// skippedKeys returns the listed objects whose keys the cold index lacks.
+func (s *Store) skippedKeys(c *cold.Catalog) (skipped []*cold.Segment) {
+	if marks := s.cold.skipMarks.Load(); marks != nil {
+		for _, phy := range *marks {
+			if segment := c.Find(phy); segment != nil && segment.LastKeyed == phy {
+				skipped = append(skipped, segment)
+			}
+		}
+	}
+	return skipped
+}
+
+func (s *Store) loadSkipMarks(x *index.Index) error {
+	var marks []int64
+	defer s.cold.skipMarks.Store(&marks)
+	return x.Query(state.Topic, skippedKey, math.MaxInt, 0, math.MaxInt64, func(phy int64) bool {
+		marks = append(marks, phy)
+		return true
+	})
+}
+
+func (s *Store) skipKeysLocked(segment *cold.Segment) error {
+	x, err := s.writableColdIndexLocked()
+	if err != nil {
+		return err
+	}
+	marks := []int64{segment.LastKeyed}
+	if old := s.cold.skipMarks.Load(); old != nil {
+		marks = append(marks, *old...)
+	}
+	s.cold.skipMarks.Store(&marks)
+	x.PutHash(index.HashTopic(state.Topic).KeyHash([]byte(skippedKey)), segment.LastKeyed, segment.MaxTimeMs)
+	x.SetIndexed(segment.End)
+	_, err = x.Flush(true)
+	return err
+}
+
+// reviewSkippedKeys drops the cold index if an object has come back, because it only grows at its end.
+func (s *Store) reviewSkippedKeys(ctx context.Context, c *cold.Catalog, resets int64) error {
+	if !slices.ContainsFunc(s.skippedKeys(c), func(segment *cold.Segment) bool { return s.cameBack(ctx, segment) }) {
+		return nil
+	}
+	return s.updateCold(resets, s.dropColdIndex)
+}
