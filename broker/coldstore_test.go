@@ -224,39 +224,18 @@ func startKillable(t *testing.T, keys map[string]string) *testBroker {
 }
 
 func TestColdStoreFailover(t *testing.T) {
-	folder := t.TempDir()
-	keys := map[string]string{
-		"coldStorePath": folder, "enableControllerMode": "true", "controllerAddr": startController(t),
-		"minInSyncReplicas": "1", "controllerHeartBeatTimeoutMills": "5000",
-	}
-	for pair := range slices.Chunk(coldStoreKeys, 2) {
-		keys[pair[0]] = pair[1]
-	}
-	live := []*testBroker{startKillable(t, keys), startKillable(t, keys), startKillable(t, keys)}
-	awaitMaster := func() *testBroker {
-		i := -1
-		live[0].until("a master with all replicas in sync", func() bool {
-			i = slices.IndexFunc(live, func(b *testBroker) bool {
-				return b.journal.Accepting() != nil && len(b.ha.Status().Role.SyncStateSet) == len(live)
-			})
-			return i >= 0
-		})
-		return live[i]
-	}
-	kill := func(b *testBroker) *testBroker {
-		b.stop()
-		live = slices.DeleteFunc(live, func(other *testBroker) bool { return other == b })
-		return awaitMaster()
-	}
-	master := awaitMaster()
+	g := newColdGroup(t)
+	folder, master := g.folder, g.join().testBroker
+	g.join()
+	g.join()
 	master.setKeys("coldStoreUploadBytesPerSecond=1")
 	master.client.send("T", 0, "a", message.PropKeys, "k")
 	end := master.sealSegment()
 	master.until("the upload has begun", func() bool { return master.store.ColdStatus().Catalog.Planned.Key != "" })
 	interrupted := folder + "/" + master.store.ColdStatus().Catalog.Planned.Key
 
-	master = kill(master)
-	for _, b := range live {
+	master = g.kill(master)
+	for _, b := range g.live {
 		b.awaitColdOnly(end)
 		b.awaitPulled("a")
 	}
@@ -265,10 +244,9 @@ func TestColdStoreFailover(t *testing.T) {
 	}
 
 	mount := unmount(t, folder) // A new replica joins and is elected without the bucket.
-	fresh := startKillable(t, keys)
-	live = append(live, fresh)
-	for master = awaitMaster(); master != fresh; {
-		master = kill(master)
+	fresh := g.join().testBroker
+	for master = g.awaitMaster(); master != fresh; {
+		master = g.kill(master)
 	}
 	fresh.client.send("T", 0, "b")
 	fresh.client.refused(code.PullMessage, pullRequest("Pullers", "T", 0, 0), nil, code.SystemBusy, "cold storage")

@@ -31,3 +31,23 @@ func (n *Node) adoptLevel(w *welcome) error {
 	}
 	return n.store.RaiseLevel(w.Levels.Min)
 }
+
+// RaiseLevel raises the format level of the log, unless a connected slave could not read it. Slaves
+// connect again, which records the level in their stores. Every slave is at level 2 from its start.
+func (m *FixedMaster) RaiseLevel(level format.Level) error {
+	if level <= max(m.store.Level(), format.Level2) {
+		return m.store.RaiseLevel(level)
+	}
+	for _, s := range *m.sources.Load() {
+		if s.level < level {
+			return fmt.Errorf("%w: level %d is needed: upgrade or stop the slave at %s", format.ErrTooLow, level, s.addr)
+		}
+	}
+	if err := m.store.RaiseLevel(level); err != nil {
+		return err
+	}
+	for _, s := range *m.sources.Load() {
+		s.close()
+	}
+	return nil
+}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"testing"
 
@@ -37,5 +38,18 @@ func TestHandshakeNegotiatesLevels(t *testing.T) {
 		if err := n.adoptLevel(&w); err != nil || n.store.Level() != tc.adopted {
 			t.Errorf("%+v: the store is at level %d, %v", tc, n.store.Level(), err)
 		}
+	}
+}
+
+func TestOlderSlaveHoldsBackAFixedMastersLevel(t *testing.T) {
+	m := FixedMaster{Node: replicaOf(t, vfs.NewMem(clock.Real{}), false)}
+	m.sources.Store(&[]*source{{addr: "old:1", level: format.Level2}})
+	err := m.RaiseLevel(format.Level3)
+	if !errors.Is(err, format.ErrTooLow) || !strings.Contains(err.Error(), "old:1") || m.store.Level() == format.Level3 {
+		t.Errorf("beside an older slave: %v", err)
+	}
+	m.sources.Store(new([]*source))
+	if err := m.RaiseLevel(format.Level3); err != nil || m.store.Level() != format.Level3 {
+		t.Errorf("without it: %v", err)
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/pacing"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -53,6 +54,7 @@ type source struct {
 	epoch   int32
 	session uint64
 	id      int64
+	level   format.Level // The highest that the replica supports; 0 if it has not said.
 	java    bool         // see javaSource
 	needs   atomic.Int64 // the log from here on is still to be sent
 
@@ -132,7 +134,7 @@ func (s *source) greet(ctx context.Context, r *bufio.Reader) (*hello, error) {
 		}
 		w := s.n.welcome(&h)
 		w.negotiate(&h, s.n.store.Level())
-		s.id, s.epoch = h.ID, w.Epoch
+		s.id, s.epoch, s.level = h.ID, w.Epoch, h.MaxLevel
 		_ = s.nc.SetDeadline(time.Now().Add(silence))
 		if _, err := s.nc.Write(w.encode()); err != nil {
 			return nil, err

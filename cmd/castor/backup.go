@@ -14,3 +14,7 @@ func runBackup(ctx context.Context, args []string) error {
 func runRestore(ctx context.Context, args []string) error {
 	return done(backupcmd.Restore(ctx, args, os.Stdin, os.Stderr))
 }
+
+func runCold(ctx context.Context, args []string) error {
+	return done(backupcmd.Cold(ctx, args, os.Stdout, os.Stderr))
+}

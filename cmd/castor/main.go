@@ -46,6 +46,7 @@ func table() []command {
 		{"store", "", "export a store's metadata for a Java broker, or import a DLedger store", runStore},
 		{"backup", "", "copy a running group's messages and state to a file", runBackup},
 		{"restore", "", "build a store from a backup, or verify one", runRestore},
+		{"cold", "", "list or read the objects in cold storage, without a broker", runCold},
 		{"mirror", "", "copy topics continuously to another cluster", runMirror},
 		{"bench", "", "load a broker and check every answer", func(_ context.Context, args []string) error { os.Exit(bench.Main(args)); return nil }},
 		{"chaos", "", "break a cluster of processes in many ways and check that nothing acknowledged is lost", func(ctx context.Context, args []string) error {

@@ -95,6 +95,43 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use cold storage. Its log names the cause."
 
+      - alert: CastorColdObjectLost
+        expr: rocketmq_go_cold_store_bad_objects{fault!="archived"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} finds {{ $value }} objects in cold storage {{ $labels.fault }}."
+          description: "mqadmin status names them. Put them back, or give them up with giveUpColdObject."
+
+      - alert: CastorColdObjectArchived
+        expr: rocketmq_go_cold_store_bad_objects{fault="archived"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read {{ $value }} objects, which are in an archive class."
+
+      - alert: CastorColdStorageUnchecked
+        expr: rocketmq_go_cold_store_unchecked_objects > 0 and delta(rocketmq_go_cold_store_unchecked_objects[5m]) >= 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not know whether {{ $value }} objects in cold storage exist."
+
+      - alert: CastorColdStorageDamage
+        expr: >-
+          increase(rocketmq_go_cold_store_reuploads_total[1h]) > 0
+          or delta(rocketmq_go_cold_store_given_up_bytes[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has replaced a bad object, or damaged records were given up. See its log."
+
+      - alert: CastorColdRetentionDiffers
+        expr: rocketmq_go_cold_store_settings_conflict == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The retention of cold storage on {{ $labels.instance }} is not its group's. See mqadmin status."
+
       - alert: CastorColdStorageBehind
         expr: rocketmq_go_cold_store_backlog_bytes > 0
         for: 15m

@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/objstore"
 	"github.com/castor-mq/castor/internal/objstore/objstoretest"
 )
@@ -176,6 +177,7 @@ func FuzzDecode(f *testing.F) {
 	o, _ := sampleObject(1000)
 	f.Add(o.summary)
 	f.Add(sampleCatalog().Encode(nil))
+	f.Add(level3Catalog().Encode(nil))
 	f.Add([]byte(Op{OpAdd, Segment{Key: "b", Base: 20, End: 30}}.Encode()))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		roundTrip := func(c *Catalog) {
@@ -213,5 +215,60 @@ func TestAdoptedObjectNeverStaysGarbage(t *testing.T) {
 	}
 	if len(c.Garbage) > 0 || c.Find(0) == nil {
 		t.Errorf("catalog %+v", c)
+	}
+}
+
+func TestOneObjectDoesNotHoldBackTheOthers(t *testing.T) {
+	now, refused := time.Now(), errors.New("access denied")
+	var b breaker
+	for _, key := range []string{"a", "b"} {
+		b.record(now, key, objstore.ErrArchived)
+	}
+	if err := b.admit(now, "c", time.Second); err != nil {
+		t.Errorf("after two archived objects: %v", err)
+	}
+	b.record(now, "a", refused)
+	if own, other := b.admit(now, "a", time.Second), b.admit(now, "b", time.Second); own == nil || other != nil {
+		t.Errorf("after one refused object: %v and %v", own, other)
+	}
+	if b.record(now, "b", refused); b.admit(now, "c", time.Second) == nil {
+		t.Error("two failures in a row did not open the breaker")
+	}
+}
+
+func level3Catalog() *Catalog {
+	c := sampleCatalog()
+	for _, op := range []Op{
+		{OpDeleteTopic, Segment{Key: "T", Base: 25}},
+		{OpDeleteTopic, Segment{Key: "T", Base: 25}},
+		{OpAdd, Segment{Key: "b", Base: 20, End: 30, Holes: []Hole{{21, 22}, {25, 30}}}},
+		{OpInherit, Segment{End: 20}},
+		{Kind: OpSetHours},
+		{OpSetDeleteAll, Segment{Base: 1}},
+	} {
+		decoded, _ := DecodeOp(op.Encode())
+		c = c.Apply(decoded, 99)
+	}
+	return c
+}
+
+func TestLevel3IsEncodedOnlyWhenUsed(t *testing.T) {
+	want := level3Catalog()
+	got, err := DecodeCatalog(want.Encode(nil))
+	if err != nil || !reflect.DeepEqual(got, want) || len(got.Deletions) != 1 || len(got.Segments[1].Holes) != 2 ||
+		len(got.Inherited()) != 1 || got.Retention != (Retention{-1, 99, true}) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if extra := sampleCatalog().appendLevel3(nil); len(extra) > 0 {
+		t.Errorf("a catalog of level 2 ends with %x", extra)
+	}
+	for op, want := range map[*Op]format.Level{
+		{OpAdd, Segment{Key: "a"}}:                  format.Level2,
+		{OpPlan, Segment{Key: "a" + partialSuffix}}: format.Level3,
+		{Kind: OpGiveUp}:                            format.Level3,
+	} {
+		if op.Level() != want {
+			t.Errorf("%+v has level %d", op, op.Level())
+		}
 	}
 }

@@ -113,7 +113,7 @@ func (r *Reader) Probe(ctx context.Context, s *Segment) error {
 	if f := r.health.get(s.Key); f.fault == Damaged {
 		return r.verify(ctx, s, f.block, f.block+1, 0)
 	}
-	return r.inspect(ctx, s, func() error {
+	return r.inspect(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 		defer cancel()
 		body, err := r.Objects.Get(ctx, s.Key, max(s.ObjectBytes()-1, 0), min(s.ObjectBytes(), 1))
@@ -141,29 +141,13 @@ func (r *Reader) VerifyPart(ctx context.Context, s *Segment, offset, n int64) (i
 }
 
 func (r *Reader) verify(ctx context.Context, s *Segment, from, to, bytesPerSecond int64) error {
-	return r.inspect(ctx, s, func() error { return r.stream(ctx, s, from, to, bytesPerSecond, func([]byte) {}) })
+	return r.inspect(ctx, func() error { return r.stream(ctx, s, from, to, bytesPerSecond, func([]byte) {}) })
 }
 
-// inspect runs a read of the background. An object that was cut short fails like a broken
-// connection, so it compares the object's size after an error that names no fault.
-func (r *Reader) inspect(ctx context.Context, s *Segment, read func() error) error {
+// inspect runs a read of the background.
+func (r *Reader) inspect(ctx context.Context, read func() error) error {
 	if r.Objects == nil {
 		return errNotConfigured
 	}
-	return interruptible(ctx, func() error {
-		err := read()
-		if err == nil || FaultOf(err) != "" {
-			return err
-		}
-		ctx, cancel := context.WithTimeout(ctx, r.cfg.ReadTimeout)
-		defer cancel()
-		_ = r.Objects.List(ctx, s.Key, func(o objstore.Object) error { // The read's error stands.
-			if o.Key == s.Key && o.Size < s.ObjectBytes() {
-				err = fmt.Errorf("%w: %s has %d of %d bytes", ErrCorrupt, s.Key, o.Size, s.ObjectBytes())
-				r.health.note(s.Key, 0, s.blocks()-1, err)
-			}
-			return nil
-		})
-		return err
-	})
+	return interruptible(ctx, read)
 }

@@ -95,7 +95,7 @@ func (r *Reader) AppendRange(dst []byte, s *Segment, offset int64, n int) ([]byt
 	for n > 0 {
 		block, err := r.block(s, at/blockSize)
 		if err != nil {
-			if r.reportFailure(err); FaultOf(err) != "" || r.Fault(s) == Damaged {
+			if r.reportFailure(err); FaultOf(err) != "" {
 				return dst[:start], fmt.Errorf("%w: %v", ErrBadObject, err)
 			}
 			return dst[:start], fmt.Errorf("%w: %v", ErrUnavailable, err)
@@ -168,7 +168,7 @@ func (r *Reader) ReadAhead(s *Segment, first, last int64, records int) {
 func (r *Reader) Summary(ctx context.Context, s *Segment) ([]byte, error) {
 	var content []byte
 	collect := func(block []byte) { content = append(content, block...) }
-	err := r.inspect(ctx, s, func() error { return r.stream(ctx, s, s.RecordBytes/blockSize, s.blocks(), 0, collect) })
+	err := r.inspect(ctx, func() error { return r.stream(ctx, s, s.RecordBytes/blockSize, s.blocks(), 0, collect) })
 	if err != nil {
 		return nil, err
 	}

@@ -3,8 +3,8 @@ package offset
 import (
 	"errors"
 
-	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"

@@ -1,8 +1,8 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"

@@ -149,6 +149,18 @@ class Case(contextlib.ExitStack):
         paths += map(Path, self.weed.files(f"{self.bucket}/prefix"))
         return sorted(int(path.name[:20]) for path in paths if "castor-check-" not in path.name)
 
+    def keys(self) -> list[str]:
+        """Returns the keys of the objects in the case's bucket, as `castor cold list` prints them."""
+        listing = self.castor("cold", "list", "-c", self.group.brokers[0].directory / "conf")
+        return [json.loads(line.split("\t")[0]) for line in listing.splitlines()]
+
+    def delete_object(self, message: Sent) -> str:
+        """Deletes the object that holds a message, and returns its key."""
+        base = int(message.offset_id[-16:], 16) // SEGMENT_BYTES * SEGMENT_BYTES
+        key = next(key for key in self.keys() if f"/{base:020}-" in key)
+        self.weed.delete(f"{self.bucket}/prefix/{key}")
+        return key
+
     def check_objects(self, master: Any) -> None:
         """Checks that each deleted segment has exactly one object."""
         expect(self.objects(), list(range(0, local_segments(master)[0], SEGMENT_BYTES)), "the objects")

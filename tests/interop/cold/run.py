@@ -166,7 +166,28 @@ def failover(case: Case) -> None:
     case.check_reads("newcomer", old)
     expect(local_segments(old)[0], local_segments(master)[0], "the new replica's first segment")
     case.check_objects(old)
-    case.check_retention(*group.brokers)
+    check_lost_objects(case, old)
+    case.check_retention(*survivors)
+
+
+def check_lost_objects(case: Case, master: Any) -> None:
+    """An object is replaced by the only replica that has its segment. Another is lost for good."""
+    before = len(case.sent)
+    case.fill_segment(master)
+    case.await_cold(*(b for b in case.group.brokers if b is not master))
+    mended = case.delete_object(case.sent[-1])
+    wait_for("the repeated upload", lambda: mended in case.keys())
+    master.send_signal(signal.SIGKILL)
+    wait_for("a new master", lambda: case.group.master() is not master)
+    case.await_route(case.group.master())
+    expect(case.pull("mended", before)[0], f"m{before}", "a message of the replaced object")
+
+    lost = case.delete_object(case.sent[0])
+    wait_for("the scrub", lambda: status(case.group.master(), "coldStoreBadObjects") == 1)
+    case.java("queryMsgByKey", "-t", TOPIC, "-k", case.sent[-1].body).has(case.sent[-1].unique_id)
+    case.admin("giveUpColdObject", "-b", case.group.master().address, "-k", lost)
+    wait_for("a moved offset", lambda: "OFFSET_ILLEGAL 40" in case.java("@pull", "behind", TOPIC, 0, 0).out)
+    expect(case.pull("behind", 40)[0], "m40", "the first message after the lost object")
 
 
 def passes(run: Callable[[Case], None], directory: Path, weed: SeaweedFS) -> bool:

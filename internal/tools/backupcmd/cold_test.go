@@ -1,0 +1,79 @@
+package backupcmd
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/message"
+)
+
+// writeObject writes an object of one block as docs/internals/format/cold.md describes it, with a
+// message for each topic.
+func writeObject(t *testing.T, dir string, base int64, topics ...string) (path string) {
+	key, host := fmt.Sprintf("c/g/%020d-id", base), netip.MustParseAddrPort("127.0.0.1:1")
+	var content []byte
+	for i, topic := range topics {
+		d := message.Draft{Topic: topic, BornHost: host, StoreHost: host, Body: fmt.Appendf(nil, "%s%d", topic, base)}
+		if err := d.Prepare(); err != nil {
+			t.Fatal(err)
+		}
+		content = d.Encode(content, int64(i), base+int64(len(content)), 1e12)
+	}
+	content = append(content, "the summary"...)
+	sum := crc32.Checksum(append(append([]byte(key), make([]byte, 8)...), content...), crc32.MakeTable(crc32.Castagnoli))
+	path = filepath.Join(dir, key)
+	err := os.MkdirAll(filepath.Dir(path), 0o755)
+	if err = errors.Join(err, os.WriteFile(path, binary.BigEndian.AppendUint32(content, sum), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestColdReadsWhatItCan(t *testing.T) {
+	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.conf")
+	writeObject(t, dir, 0, "A", "B")
+	writeObject(t, dir, 2000, "B", "A", "B")
+	err := errors.Join(os.Truncate(writeObject(t, dir, 1000, "A"), 50), os.WriteFile(file, []byte("coldStorePath="+dir), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := func(wantErr string, args ...string) string {
+		t.Helper()
+		var stdout, stderr bytes.Buffer
+		err := Cold(t.Context(), args, &stdout, &stderr)
+		if (err == nil) != (wantErr == "") || !strings.Contains(fmt.Sprint(&stderr, err), wantErr) {
+			t.Errorf("%v: %v\n%s", args, err, &stderr)
+		}
+		return stdout.String()
+	}
+	var bodies []string
+	for line := range strings.Lines(run(`1000-id" is damaged`, "read", "-c", file, "-t", "A")) {
+		var m coldMessage
+		if err := json.Unmarshal([]byte(line), &m); err != nil {
+			t.Fatal(err)
+		}
+		bodies = append(bodies, string(m.Body))
+	}
+	if got := strings.Join(bodies, " "); got != "A0 A2000" {
+		t.Errorf("bodies: %s", got)
+	}
+	if got := run("", "list", "-dir", dir); strings.Count(got, "\n") != 3 {
+		t.Errorf("list: %s", got)
+	}
+	if got := run("", "list", "-check", "-dir", dir, "-k", fmt.Sprintf("c/g/%020d", 2000)); !strings.Contains(got, "3 messages from 2001") {
+		t.Errorf("check: %s", got)
+	}
+	run("has no segments", "list", "-dir", dir, "-k", "other/")
+	run("usage", "read", "-check", "-dir", dir)
+	run("usage", "list")
+	run("does not set coldStorePath", "list", "-c", os.DevNull)
+}
