@@ -66,3 +66,19 @@ func TestColdStoreRestoreKeepsStartOffsets(t *testing.T) {
 	b.equal("reply", b.client.ok(code.QueryConsumerOffset, query, nil).Decode(&start), nil)
 	b.equal("offset", start.Offset, int64(0))
 }
+
+func TestColdStoreScrubFindsAFlippedBit(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	b := startColdStoreBroker(t, "coldStorePath", folder, "coldStoreScrubBytesPerSecond", "0")
+	b.awaitColdOnly(b.sealSegment() + 1)
+	path := coldObjects(folder)[0]
+	data, err := os.ReadFile(path)
+	b.equal("read", err, nil)
+	data[100] ^= 1
+	b.equal("write", os.WriteFile(path, data, 0o600), nil)
+	b.awaitColdOnly(b.sealSegment())
+	b.equal("bad objects without a scrub", b.gauges.Status()["coldStoreBadObjects"], "0")
+	b.setKeys("coldStoreScrubBytesPerSecond=1000")
+	b.awaitStatus("coldStoreBadObjectKeys", "is damaged")
+}

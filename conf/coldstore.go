@@ -81,6 +81,6 @@ func (c *ColdStore) reportColdStore(r *Report) {
 	}
 	if c.ColdStoreDeleteAll {
 		r.add(Finding{Kind: Suspicious, Key: "coldStoreDeleteAll", Value: "true",
-			Detail: "a single broker deletes all of its messages in cold storage; a group uploads none once it has"})
+			Detail: "on a single broker, it deletes all messages in cold storage; in a group, only updateBrokerConfig does"})
 	}
 }

@@ -67,7 +67,7 @@ func TestOptionsMatchApache(t *testing.T) {
 
 // isCastorOnly reports whether Apache's tool lacks the command.
 func isCastorOnly(name string) bool {
-	own := slices.Concat(statusCommands(), siteCommands(), recoveryCommands(), transactionCommands())
+	own := slices.Concat(statusCommands(), siteCommands(), recoveryCommands(), transactionCommands(), coldStoreCommands())
 	return name == "explainAcl" || slices.ContainsFunc(own, func(c command) bool { return c.name == name })
 }
 

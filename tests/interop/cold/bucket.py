@@ -49,6 +49,10 @@ class SeaweedFS:
             found += self.files(path) if entry["Mode"] & DIRECTORY_MODE else [path]
         return found
 
+    def delete(self, path: str) -> None:
+        """Deletes BUCKET/KEY, without using Castor's client."""
+        self._filer("DELETE", path)
+
     def unfinished_parts(self, bucket: str) -> list[str]:
         """Lists the parts of unfinished uploads."""
         return self.files(f"{bucket}/.uploads")
