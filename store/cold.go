@@ -47,7 +47,7 @@ type coldTier struct {
 	unverified atomic.Pointer[cold.Segment]
 	reuploads  atomic.Int64
 
-	// checking is held while retention waits for check, and is taken before the store's other locks.
+	// checking is held while retention waits for check, and precedes the store's other locks.
 	checking sync.Mutex
 	check    *objectCheck // It is nil unless a check has outlasted the wait.
 

@@ -11,7 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/objstore/objstoretest"
 )
 
-// rewrite replaces the object of a segment with a changed copy, and returns a function that undoes it.
+// rewrite replaces the object of a segment with a changed copy, until undo is called.
 func (n *coldNode) rewrite(s cold.Segment, change func([]byte) []byte) (undo func()) {
 	ctx := n.test.Context()
 	body, err := n.bucket.Get(ctx, s.Key, 0, s.ObjectBytes())

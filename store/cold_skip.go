@@ -19,7 +19,7 @@ import (
 // each object that it lacks.
 
 const (
-	// unrestoredSize marks a unit that stands for a message in a skipped object. No record is so small.
+	// unrestoredSize marks the unit of a message in a skipped object. No record is so small.
 	unrestoredSize = 1
 	skippedKey     = "skipped"
 )
@@ -153,7 +153,7 @@ func (s *Store) skipKeysLocked(segment *cold.Segment) error {
 	return err
 }
 
-// reviewSkippedKeys drops the cold index if an object has come back, because it only grows at its end.
+// reviewSkippedKeys drops the cold index if an object has come back: it only grows at its end.
 func (s *Store) reviewSkippedKeys(ctx context.Context, c *cold.Catalog, resets int64) error {
 	if !slices.ContainsFunc(s.skippedKeys(c), func(segment *cold.Segment) bool { return s.cameBack(ctx, segment) }) {
 		return nil

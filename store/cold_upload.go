@@ -85,8 +85,8 @@ func (l *archivedLog) Scan(b *cold.Builder, from, to int64) (int64, error) {
 	return from + int64(len(records)), nil
 }
 
-// SkipDamage asks the queues, because a body can be crafted to look like a record. It first tries to
-// keep a copy of the segment, whose deletion would take the last trace of the records.
+// SkipDamage asks the queues, because a body can be crafted to look like a record. It first
+// tries to keep a copy of the segment, whose deletion would take the last trace of the records.
 func (l *archivedLog) SkipDamage(ctx context.Context, at int64) (int64, error) {
 	s := l.store
 	end := s.segmentBase(at) + s.cfg.SegmentSize

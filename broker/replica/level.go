@@ -40,7 +40,8 @@ func (m *FixedMaster) RaiseLevel(level format.Level) error {
 	}
 	for _, s := range *m.sources.Load() {
 		if s.level < level {
-			return fmt.Errorf("%w: level %d is needed: upgrade or stop the slave at %s", format.ErrTooLow, level, s.addr)
+			return fmt.Errorf("%w: level %d is needed: upgrade or stop the slave at %s",
+				format.ErrTooLow, level, s.addr)
 		}
 	}
 	if err := m.store.RaiseLevel(level); err != nil {

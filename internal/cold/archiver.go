@@ -33,7 +33,7 @@ type Log interface {
 	// Scan checks some records between two record boundaries of one segment, adds them to b and
 	// returns the offset after them.
 	Scan(b *Builder, from, to int64) (int64, error)
-	// SkipDamage returns the offset of the first message after a damaged record, or the segment's end.
+	// SkipDamage returns the offset of the next message after damage, or the segment's end.
 	SkipDamage(ctx context.Context, at int64) (int64, error)
 	// Flush makes the log durable.
 	Flush() error
@@ -49,7 +49,7 @@ type Policy struct {
 	ExpiredBeforeMs int64
 	// BytesPerSecond limits each pass over a segment. 0 is unlimited.
 	BytesPerSecond int64
-	// RepairWait is how long a damaged segment waits before it is uploaded without the damaged records.
+	// RepairWait is how long a damaged segment waits before it is uploaded with holes.
 	RepairWait time.Duration
 }
 
@@ -215,7 +215,7 @@ func (a *Archiver) add(o *object) error {
 	return a.Commit(Op{OpAdd, o.Segment})
 }
 
-// build scans the segment with the key, range and holes of s. With skipDamage it adds further holes.
+// build scans the segment with the key, range and holes of s. With skipDamage it adds more holes.
 func (a *Archiver) build(t *transfer, s *Segment, skipDamage bool) (*object, error) {
 	b := newBuilder(s.Key, s.Base, s.End)
 	for at := s.Base; at < s.End; {

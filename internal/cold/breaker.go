@@ -35,7 +35,7 @@ func (b *breaker) admit(now time.Time, key string, timeout time.Duration) error 
 	return nil
 }
 
-// record notes the outcome of an admitted read. A fault of the object proves that the store answers.
+// record notes the outcome of an admitted read. A Fault proves that the store answers.
 func (b *breaker) record(now time.Time, key string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

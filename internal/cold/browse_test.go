@@ -15,7 +15,7 @@ import (
 
 const browsedKey = "c/g/00000000000000000000-x"
 
-// objectOfRecords returns an object of ten records of about 100 KB, with a hole in place of the third.
+// objectOfRecords returns an object of ten records of about 100 KB, the third being a hole.
 func objectOfRecords(t testing.TB) (data []byte, offsets []int64) {
 	b, log := newBuilder(browsedKey, 0, 1<<30), []byte(nil)
 	for i := range 10 {

@@ -102,7 +102,8 @@ func (a *Archiver) GiveUp(ctx context.Context, key string) error {
 	case err == nil:
 		return fmt.Errorf("%s is intact, and is not given up", key)
 	case FaultOf(err) != "":
-	case a.Objects == nil || ctx.Err() != nil || a.CheckLocation(ctx) != nil || a.Reader.Probe(ctx, &segments[i]) == nil:
+	case a.Objects == nil || ctx.Err() != nil || a.CheckLocation(ctx) != nil ||
+		a.Reader.Probe(ctx, &segments[i]) == nil:
 		return fmt.Errorf("%s may be intact, and is not given up while cold storage fails: %w", key, err)
 	}
 	return a.Commit(Op{OpGiveUp, Segment{Key: key}})

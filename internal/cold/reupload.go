@@ -41,7 +41,7 @@ type sharedUploads struct{ objstore.Store }
 
 func (sharedUploads) AbortUploads(context.Context, string, time.Time) error { return nil }
 
-// locationSamples is the number of objects between the newest and the oldest that CheckLocation tries.
+// locationSamples is the number of objects that CheckLocation tries after the newest.
 const locationSamples = 8
 
 // CheckLocation fails unless the location has one of the group's objects, or may be filled anew.

@@ -53,7 +53,8 @@ func (s *Service) Conflict() string {
 			"with updateBrokerConfig"
 	case hours != 0 && hours != int64(cfg.ColdStoreReservedTime):
 		return fmt.Sprintf("coldStoreReservedTime is %d here and %d for the group, and the longer one wins: "+
-			"correct the file, or send the value to the master with updateBrokerConfig", cfg.ColdStoreReservedTime, hours)
+			"correct the file, or send the value to the master with updateBrokerConfig",
+			cfg.ColdStoreReservedTime, hours)
 	}
 	return ""
 }
@@ -119,7 +120,8 @@ func (s *Service) commandLocked(hours, deleteAll bool) error {
 	var ops []cold.Op
 	shares := s.sharesSettings(c)
 	if hours && shares {
-		ops = append(ops, cold.Op{Kind: cold.OpSetHours, Segment: cold.Segment{Base: int64(max(cfg.ColdStoreReservedTime, 0))}})
+		value := int64(max(cfg.ColdStoreReservedTime, 0))
+		ops = append(ops, cold.Op{Kind: cold.OpSetHours, Segment: cold.Segment{Base: value}})
 	}
 	if deleteAll && shares {
 		op := cold.Op{Kind: cold.OpSetDeleteAll}

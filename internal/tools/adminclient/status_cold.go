@@ -63,12 +63,14 @@ func coldStorageProblems(replicas []*brokerReport) (problems []string) {
 		for _, key := range []string{"coldStoreReservedTime", "coldStoreDeleteAll"} {
 			own, other := b.config[key], first.config[key]
 			if own != other && own != "" && other != "" && first.info["coldStoreConflict"] == "" {
-				problems = append(problems, fmt.Sprintf("%s is %s on %s and %s on %s", key, other, first.Addr, own, b.Addr))
+				problems = append(problems,
+					fmt.Sprintf("%s is %s on %s and %s on %s", key, other, first.Addr, own, b.Addr))
 			}
 		}
 	}
 	if worst != nil && worst.number("coldStoreBadObjects") > 0 {
-		problems = append(problems, fmt.Sprintf("%s cannot read %d of the objects; put them back, or run giveUpColdObject: %s",
+		problems = append(problems, fmt.Sprintf(
+			"%s cannot read %d of the objects; put them back, or run giveUpColdObject: %s",
 			worst.Addr, worst.number("coldStoreBadObjects"), worst.info["coldStoreBadObjectKeys"]))
 	}
 	return problems

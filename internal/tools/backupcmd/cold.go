@@ -38,7 +38,8 @@ func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if fits := verb == "list" && *topic == "" || verb == "read" && !*check; !fits || flags.NArg() > 0 || *file+*dir == "" {
+	fits := verb == "list" && *topic == "" || verb == "read" && !*check
+	if !fits || flags.NArg() > 0 || *file+*dir == "" {
 		return errors.New(coldUsage)
 	}
 	objects, err := openColdStorage(*file, *dir)

@@ -29,7 +29,8 @@ func writeObject(t *testing.T, dir string, base int64, topics ...string) (path s
 		content = d.Encode(content, int64(i), base+int64(len(content)), 1e12)
 	}
 	content = append(content, "the summary"...)
-	sum := crc32.Checksum(append(append([]byte(key), make([]byte, 8)...), content...), crc32.MakeTable(crc32.Castagnoli))
+	summed := append(append([]byte(key), make([]byte, 8)...), content...)
+	sum := crc32.Checksum(summed, crc32.MakeTable(crc32.Castagnoli))
 	path = filepath.Join(dir, key)
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err = errors.Join(err, os.WriteFile(path, binary.BigEndian.AppendUint32(content, sum), 0o600)); err != nil {
@@ -42,7 +43,8 @@ func TestColdReadsWhatItCan(t *testing.T) {
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.conf")
 	writeObject(t, dir, 0, "A", "B")
 	writeObject(t, dir, 2000, "B", "A", "B")
-	err := errors.Join(os.Truncate(writeObject(t, dir, 1000, "A"), 50), os.WriteFile(file, []byte("coldStorePath="+dir), 0o600))
+	err := errors.Join(os.Truncate(writeObject(t, dir, 1000, "A"), 50),
+		os.WriteFile(file, []byte("coldStorePath="+dir), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +71,8 @@ func TestColdReadsWhatItCan(t *testing.T) {
 	if got := run("", "list", "-dir", dir); strings.Count(got, "\n") != 3 {
 		t.Errorf("list: %s", got)
 	}
-	if got := run("", "list", "-check", "-dir", dir, "-k", fmt.Sprintf("c/g/%020d", 2000)); !strings.Contains(got, "3 messages from 2001") {
+	got := run("", "list", "-check", "-dir", dir, "-k", fmt.Sprintf("c/g/%020d", 2000))
+	if !strings.Contains(got, "3 messages from 2001") {
 		t.Errorf("check: %s", got)
 	}
 	run("has no segments", "list", "-dir", dir, "-k", "other/")
