@@ -139,7 +139,7 @@ def failover(case: Case) -> None:
     case.relay.trap = b"partNumber=2"
     case.fill_segment(old)
     wait_for("the second part of an upload", case.relay.trapped.is_set)
-    check(case.weed.unfinished_parts(case.bucket), "the bucket lacks the first part")
+    wait_for("the first part, which is sent beside it", lambda: case.weed.unfinished_parts(case.bucket))
     for broker in group.brokers:
         case.check_objects(broker)
     old.send_signal(signal.SIGKILL)
