@@ -120,6 +120,8 @@ func (t *tally) next() Command {
 		e.Trigger, e.MasterEpoch, e.KnownEpoch = ByController, t.g.MasterEpoch, floor-1
 		return e
 	}
+	// A master that stops at once would leave a set in which no other replica is trusted.
+	verdict.Complete = slices.DeleteFunc(verdict.Complete, func(id int64) bool { return t.reports[id].Leaving })
 	if len(verdict.Complete) == 0 || !t.collected(verdict) {
 		return nil
 	}

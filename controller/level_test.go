@@ -123,3 +123,29 @@ func TestOldControllerCannotJoinARaisedQuorum(t *testing.T) {
 		t.Errorf("greeting %+v, %v", g, err)
 	}
 }
+
+func TestOnlyAFounderThatWasNeverHeardHoldsNobodyBack(t *testing.T) {
+	founder, learner, stranger := Member{ID: "n1"}, Member{ID: "n2"}, Member{ID: "n3"}
+	for name, c := range map[string]struct {
+		member        Member
+		heard, joined bool
+		want          format.Level
+	}{
+		"an absent founder":        {member: founder, want: format.Current},
+		"a founder that is heard":  {member: founder, heard: true, want: format.Level2},
+		"a founder that took part": {member: founder, joined: true},
+		"a learner":                {member: learner},
+		"a wanted member":          {member: stranger},
+	} {
+		id := raftID(c.member.ID)
+		n := &node{state: NewState(), active: map[uint64]activePeer{}, participants: map[uint64]bool{id: c.joined}}
+		n.state.quorum.Members = map[uint64]Member{raftID(founder.ID): founder, raftID(learner.ID): learner}
+		n.state.quorum.Learners = []uint64{raftID(learner.ID)}
+		if c.heard {
+			n.active[id] = activePeer{peerInfo: peerInfo{levels: format.Range{Max: format.Level2}}}
+		}
+		if got := n.levelOf(c.member); got != c.want {
+			t.Errorf("%s: level %d, want %d", name, got, c.want)
+		}
+	}
+}

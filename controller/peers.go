@@ -85,8 +85,9 @@ func (n *node) expirePeers() {
 
 // levelOf returns the highest level that a present or wanted member is known to support.
 //
-// A founder that has never taken part has no log to go back to, and so holds nobody back. Otherwise
-// controllers that have lost their disks would elect by the rule of level 1 until the last one starts.
+// An absent founder that has never taken part holds nobody back, and must be upgraded if it is of an
+// earlier release. Otherwise controllers that have lost their disks would elect by the rule of level 1
+// until the last one starts.
 func (n *node) levelOf(m Member) format.Level {
 	id := raftID(m.ID)
 	peer, active := n.active[id]

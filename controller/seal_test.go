@@ -427,3 +427,20 @@ func TestAcceptedLossOutranksAnAbsentStore(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 }
+
+func TestStoppingMasterDoesNotEvictASlowSuccessor(t *testing.T) {
+	s := newSealing(t, 0)
+	s.apply(s.alter(election.Rule{MinInSync: 1}, 1, 2))
+	s.beat(1)
+	s.beat(2)
+	s.apply(s.name(2, false))
+	stopping := func(r *election.Report) { r.Leaving = true }
+	s.report(1, 100, stopping)
+	s.now = s.now.Add(successorTime)
+	s.beat(2)
+	s.report(1, 100, stopping)
+	s.advance()
+	if g := s.group(); !g.trusts(2) {
+		t.Errorf("master %d stops, and replica 2 with the same log is no longer eligible: %v", g.Master, g.members())
+	}
+}

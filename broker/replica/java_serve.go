@@ -15,8 +15,8 @@ import (
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
-// firstJavaID is the lowest id given to a Java slave, whose protocol does not carry its brokerId.
-const firstJavaID = 1_000_001
+// FirstJavaID is the lowest id given to a Java slave, whose protocol does not carry its brokerId.
+const FirstJavaID = 1_000_001
 
 // javaSource sends the log to a Java slave. Its source stays busy, so only this type writes.
 type javaSource struct {
@@ -78,7 +78,7 @@ func (j *javaSource) chooseID() {
 			taken = append(taken, other.id)
 		}
 	}
-	for j.id = firstJavaID; slices.Contains(taken, j.id); {
+	for j.id = FirstJavaID; slices.Contains(taken, j.id); {
 		j.id++
 	}
 	j.java, j.epoch = true, fixedEpoch

@@ -68,6 +68,8 @@ type Report struct {
 	Partial bool `json:",omitempty"`
 	// Sick means that the replica should be master only if no other can.
 	Sick bool `json:",omitempty"`
+	// Leaving means that the replica is about to stop. Its log counts, but it is not elected.
+	Leaving bool `json:",omitempty"`
 	// Known is the membership that the store has kept.
 	Known Membership `json:",omitzero"`
 	// Listed are the addresses of the other brokers that name servers list for the group. Only an

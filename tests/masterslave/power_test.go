@@ -226,13 +226,57 @@ func TestMasterWaitsForASlaveThatItsKeysDoNotMention(t *testing.T) {
 	})
 	slave.stop(nil)
 	master.start(keys{"slaveTailWaitMillis": "300"})
-	master.awaitStatus("lostTail", "list 0 of 1 slaves")
+	master.awaitStatus("lostTail", "slave 1 followed this master")
 
 	master.stop(nil)
 	master.check(os.WriteFile(count, []byte("-1"), 0o600))
 	cfg, _, err := conf.Load[conf.Broker]("", master.keys, nil)
 	master.check(err)
 	if _, err := broker.New(cfg, broker.Options{Log: zap.NewNop()}); !strings.Contains(fmt.Sprint(err), count) {
-		t.Errorf("a damaged count gives %v", err)
+		t.Errorf("a damaged file gives %v", err)
 	}
+}
+
+func (n *node) awaitSavedSlaves(want string) {
+	n.t.Helper()
+	n.eventually(func() error {
+		text, err := os.ReadFile(filepath.Join(n.keys["storePathRootDir"], "castor.slaves"))
+		if got := strings.TrimSpace(string(text)); err == nil && got != want {
+			err = fmt.Errorf("castor.slaves holds %s, want %s", got, want)
+		}
+		return err
+	})
+}
+
+func TestSlaveThatWasAwayDoesNotAnswerForTheOneThatFollowed(t *testing.T) {
+	c := newCluster(t, nil)
+	master := c.broker("a", "SYNC_MASTER", 0,
+		keys{"inSyncReplicas": "2", "haListenPort": "0", "flushDiskType": "ASYNC_FLUSH"})
+	current, away := c.broker("a", "SLAVE", 1, nil), c.broker("a", "SLAVE", 2, nil)
+	master.create()
+	master.awaitCopies(3)
+	master.send(code.Success, "one")
+	away.holds(topic, "one")
+	master.awaitSavedSlaves("1\n2")
+	away.stop(nil)
+	master.awaitSavedSlaves("1")
+	master.losePower(func() { master.send(code.Success, "two") })
+	current.stop(nil)
+	away.start(nil)
+	master.start(keys{"slaveTailWaitMillis": "2000"})
+	master.holds(topic, "one")
+	if master.status()["lostTail"] == "" {
+		t.Error(`the master serves without the acknowledged message "two", and reports no doubt`)
+	}
+}
+
+func TestRemovedSlaveIsForgottenAfterARestart(t *testing.T) {
+	c := newCluster(t, nil)
+	master, slave := c.broker("a", "ASYNC_MASTER", 0, keys{"haListenPort": "0"}), c.broker("a", "SLAVE", 1, nil)
+	master.create()
+	master.awaitSavedSlaves("1")
+	master.stop(nil)
+	slave.stop(nil) // It never returns.
+	master.start(nil)
+	master.awaitSavedSlaves("")
 }

@@ -228,7 +228,7 @@ func (c *Controlled) GroupID() uint64 { return c.member.GroupID() }
 // report describes this replica for an election. One that is about to stop should not win it.
 func (c *Controlled) report() election.Report {
 	r := c.node.Report()
-	r.Sick = r.Sick || c.leaving.Load()
+	r.Leaving = c.leaving.Load()
 	return r
 }
 

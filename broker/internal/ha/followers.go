@@ -4,59 +4,74 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"math"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// followersFile holds followers.count of a master with a fixed role, as a decimal number.
+// followersFile holds the ids of the followers of a master with a fixed role, one on each line.
 const followersFile = "castor.slaves"
 
-// followers counts the slaves that may hold records which are not on the master's disk. After a power
-// loss the master waits for that many, whatever its keys and the name servers say.
-type followers struct {
-	count int
-	upTo  int64 // A slave that is counted but has left holds nothing after this offset.
-	whole bool  // All counted slaves were attached at the last observation.
-}
+// stillAttached is the entry of a follower that was attached at the last observation.
+const stillAttached = math.MaxInt64
+
+// followers holds, by broker id, the slaves that may have records which are not on the master's disk,
+// and the offset after which they have none. After a power loss the master waits for each of them,
+// whatever its keys and the name servers say.
+type followers map[int64]int64
 
 // observe returns the state after a look at the attached slaves and the log. A slave that has left is
-// counted until everything that it could have copied is durable.
-func (f followers) observe(attached int, end, flushed int64) followers {
-	switch {
-	case attached >= f.count, !f.whole && flushed >= f.upTo:
-		return followers{count: attached, whole: true}
-	case f.whole:
-		return followers{count: f.count, upTo: end}
+// kept until everything that it could have copied is durable.
+func (f followers) observe(attached []int64, end, flushed int64) followers {
+	next := followers{}
+	for id, upTo := range f {
+		if flushed < upTo {
+			next[id] = min(upTo, end)
+		}
 	}
-	return f
+	for _, id := range attached {
+		next[id] = stillAttached
+	}
+	return next
+}
+
+func (f followers) encode() (text []byte) {
+	for _, id := range slices.Sorted(maps.Keys(f)) {
+		text = fmt.Appendln(text, id)
+	}
+	return text
 }
 
 func (m *Master) followersPath() string {
 	return filepath.Join(m.cfg.Conf().StorePathRootDir, followersFile)
 }
 
-// savedFollowers returns the count in the file, or 0 if no slave has ever attached.
-func (m *Master) savedFollowers() (int, error) {
+// savedFollowers reads the file, which is missing if no slave has ever attached.
+func (m *Master) savedFollowers() (followers, error) {
 	text, err := m.cfg.FS.ReadFile(m.followersPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	} else if err != nil {
-		return 0, err
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
-	count, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 16)
-	if err != nil {
-		return 0, fmt.Errorf("%s does not hold a number of slaves; correct or remove it: %w", m.followersPath(), err)
+	f := followers{}
+	for _, field := range strings.Fields(string(text)) {
+		id, err := strconv.ParseUint(field, 10, 63)
+		if err != nil {
+			return nil, fmt.Errorf("%s does not hold ids of slaves; correct or remove it: %w", m.followersPath(), err)
+		}
+		f[int64(id)] = stillAttached
 	}
-	return int(count), nil
+	return f, nil
 }
 
-// noteFollowers observes the slaves and saves a changed count. After a failure the next call tries again.
+// noteFollowers observes the slaves and saves a change. After a failure the next call tries again.
 func (m *Master) noteFollowers() error {
 	log := m.cfg.Store.Log
-	next := m.followers.observe(len(m.node.Status().Acked), log.Appended(), log.Flushed())
-	if next.count != m.followers.count {
-		if err := m.cfg.FS.WriteFileAtomic(m.followersPath(), fmt.Appendln(nil, next.count)); err != nil {
+	next := m.followers.observe(slices.Collect(maps.Keys(m.node.Status().Acked)), log.Appended(), log.Flushed())
+	if text := next.encode(); !slices.Equal(text, m.followers.encode()) {
+		if err := m.cfg.FS.WriteFileAtomic(m.followersPath(), text); err != nil {
 			return err
 		}
 	}

@@ -1,24 +1,27 @@
 package ha
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
-func TestSlaveThatLeftIsCountedUntilItsRecordsAreDurable(t *testing.T) {
-	f := followers{whole: true}
+func TestSlaveThatLeftIsKeptUntilItsRecordsAreDurable(t *testing.T) {
+	var f followers
 	for i, step := range []struct {
-		attached     int
+		attached     []int64
 		end, flushed int64
-		want         int
+		want         string
 	}{
-		{2, 10, 0, 2},
-		{1, 20, 10, 2},
-		{1, 30, 19, 2},
-		{2, 40, 19, 2},
-		{0, 50, 40, 2},
-		{0, 60, 49, 2},
-		{1, 70, 50, 1},
+		{[]int64{1, 2}, 10, 0, "1 2"},
+		{[]int64{1}, 20, 10, "1 2"},
+		{[]int64{1}, 30, 19, "1 2"},
+		{nil, 40, 20, "1"},
+		{nil, 50, 39, "1"},
+		{[]int64{2}, 60, 40, "2"},
 	} {
-		if f = f.observe(step.attached, step.end, step.flushed); f.count != step.want {
-			t.Fatalf("step %d: %d slaves are counted, want %d", i, f.count, step.want)
+		f = f.observe(step.attached, step.end, step.flushed)
+		if got := strings.Join(strings.Fields(string(f.encode())), " "); got != step.want {
+			t.Fatalf("step %d: the slaves are %q, want %q", i, got, step.want)
 		}
 	}
 }

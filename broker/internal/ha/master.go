@@ -48,8 +48,7 @@ func newMaster(cfg Config) (_ Mode, err error) {
 		return nil, errors.New("brokerRole: this store has not copied the whole log of its master yet")
 	}
 	m := &Master{Standalone: Standalone{newRoles(cfg)}, bound: make(chan net.Listener, 1)}
-	m.followers.whole = true
-	if m.followers.count, err = m.savedFollowers(); err != nil {
+	if m.followers, err = m.savedFollowers(); err != nil {
 		return nil, err
 	}
 	rule := func() replica.Quorum { return quorumOf(cfg.Conf()) }
@@ -115,10 +114,10 @@ func (m *Master) Run(ctx context.Context) error {
 	if m.cfg.Conf().EnableSlaveActingMaster {
 		g.Go("acting masters", m.watchActing)
 	}
+	g.Go("redundancy", m.watchSlaves)
 	select {
 	case l := <-m.bound:
 		g.Go("replication", func(ctx context.Context) error { return m.node.Serve(ctx, l) })
-		g.Go("redundancy", m.watchSlaves)
 		g.Go("repair", m.repair)
 		<-g.Context().Done()
 	case <-g.Context().Done():
@@ -136,18 +135,18 @@ func (m *Master) Close() error {
 	return nil
 }
 
-// watchSlaves saves the number of slaves, and logs each change in the meaning of an acknowledgement.
+// watchSlaves saves the ids of the slaves, and logs each change in the meaning of an acknowledgement.
 func (m *Master) watchSlaves(ctx context.Context) error {
 	var last Guarantee
 	saved := true
 	for clock.Sleep(ctx, clock.Real{}, redundancyInterval) {
 		err := m.noteFollowers()
 		if err != nil && saved {
-			m.cfg.Log.Warn("cannot save the number of slaves", zap.Error(err))
+			m.cfg.Log.Warn("cannot save the ids of the slaves", zap.Error(err))
 		}
 		saved = err == nil
 		g := m.Status().Guarantee
-		if g == last {
+		if g == last || !m.Replicated() {
 			continue
 		}
 		log := m.cfg.Log.Info

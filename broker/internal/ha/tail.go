@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
@@ -31,7 +32,7 @@ type tailDoubt struct {
 // tailSearch is the progress of RecoverTail.
 type tailSearch struct {
 	expected int             // The number of slaves that the keys imply, or that followed if more.
-	outcomes map[int64]error // The last outcome for each slave that the name servers have listed.
+	outcomes map[int64]error // The last outcome for each slave that followed, or that is listed.
 }
 
 // expectedSlaves returns the number of slaves that the keys of a master imply.
@@ -109,7 +110,12 @@ func (m *Master) RecoverTail(ctx context.Context) error {
 // not matter. It fails only if ctx ends or the local log cannot be written.
 func (m *Master) searchTail(ctx context.Context) (*tailSearch, error) {
 	keys := m.cfg.Conf()
-	s := &tailSearch{expected: max(expectedSlaves(keys), m.followers.count), outcomes: map[int64]error{}}
+	s := &tailSearch{expected: max(expectedSlaves(keys), len(m.followers)), outcomes: map[int64]error{}}
+	for id := range m.followers {
+		if id < replica.FirstJavaID {
+			s.outcomes[id] = fmt.Errorf("slave %d followed this master, and no name server lists it", id)
+		}
+	}
 	deadline := time.Now().Add(millis(keys.SlaveTailWaitMillis))
 	for round := 0; ; round++ {
 		group, _ := m.members(ctx) // Slaves that are not listed count as missing.
