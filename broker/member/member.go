@@ -121,6 +121,8 @@ type Member struct {
 	// confirmedAt is when the last question was asked whose answer agreed with the role.
 	confirmedAt atomic.Pointer[time.Time]
 	foreign     atomic.Bool // See CheckGroup.
+	// latest is the membership that came with the last role which named a master.
+	latest atomic.Pointer[election.Membership]
 
 	// Owned by persist.
 	roleFile, controllersFile cacheFile

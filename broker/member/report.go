@@ -71,11 +71,29 @@ func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	if foreign || known.Group != 0 && group.Compare(&known) < 0 {
 		return false
 	}
-	if known.Group != 0 && group.Compare(&known) > 0 || known.Group == 0 && m.cfg.Election.Report().Continuous {
+	m.latest.Store(group)
+	if known.Group != 0 && group.Compare(&known) > 0 {
 		m.store.update(func(id *storeIdentity) { id.Known, id.Founded = *group, m.FoundedLevel() })
 		signal(m.unsaved)
 	}
+	m.CaughtUp()
 	return true
+}
+
+// CaughtUp makes a new store one of the group's, if it has held a master's whole log. That needs no
+// controller: were they to lose their disks first, the store would found another group with this log.
+func (m *Member) CaughtUp() {
+	group := m.latest.Load()
+	if group == nil || m.GroupID() != 0 || !m.cfg.Election.Report().Continuous {
+		return
+	}
+	founded := m.FoundedLevel()
+	m.store.update(func(id *storeIdentity) {
+		if id.Known.Group == 0 {
+			id.Known, id.Founded = *group, founded
+		}
+	})
+	signal(m.unsaved)
 }
 
 // resign ends the present role, which other controllers have given or which names a former id.

@@ -62,3 +62,16 @@ func TestStoreIdentityFollowsTheOtherFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestNewStoreJoinsItsGroupWithoutAskingAgain(t *testing.T) {
+	m, _ := withStoreFile(t, "", 0)
+	var report election.Report
+	m.cfg.Election.Report = func() election.Report { return report }
+	m.noteMembership(&election.Membership{Group: 9, Epoch: 1, Master: 1})
+	for _, want := range []uint64{0, 9} {
+		if m.CaughtUp(); m.GroupID() != want {
+			t.Errorf("after %+v the store belongs to group %d, want %d", report, m.GroupID(), want)
+		}
+		report.Continuous = true
+	}
+}

@@ -56,6 +56,8 @@ type Config struct {
 	Life func() int64
 	// Outdated is called when the role may be stale and should be fetched from the controllers.
 	Outdated func()
+	// CaughtUp is called when a follower has received the whole log of its master. It may be nil.
+	CaughtUp func()
 	// Disown tells the controllers not to rely on this log (Store.Disown). It must not block.
 	Disown func() error
 	// AbleChanged is called when the result of Able changes. It must not block.

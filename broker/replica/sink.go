@@ -320,7 +320,9 @@ func (l *link) tend(ctx context.Context) error {
 			_, _ = l.feed.TryWrite([]byte{0, 0, 0, 1, kindBye})
 			l.mu.Unlock()
 		case <-l.mend:
-			l.n.mend()
+			if l.n.mend(); l.n.cfg.CaughtUp != nil {
+				l.n.cfg.CaughtUp()
+			}
 		case <-l.unflushed:
 			if err := l.n.store.Log.Flush(); err != nil {
 				return err

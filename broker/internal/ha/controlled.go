@@ -96,7 +96,7 @@ func (c *Controlled) memberConfig() member.Config {
 
 func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg := c.baseNodeConfig()
-	cfg.Peers = c.Peers
+	cfg.Peers, cfg.CaughtUp = c.Peers, c.member.CaughtUp
 	cfg.ID, cfg.Life, cfg.Listener = c.member.ID, c.member.Life, l
 	cfg.MinInSync = func(*replica.Role) int { return c.minimum() }
 	cfg.RegisteredMinInSync = func() int { return int(c.member.MinInSync()) }
