@@ -301,6 +301,7 @@ func (s *sim) keyFault() {
 			keys["minInSyncReplicas"], s.minimum = fmt.Sprint(minimum), min(s.minimum, minimum)
 			s.strictest = max(s.strictest, minimum)
 		}
+		s.viewChangedLocked(s.view) // The present set may be enough now.
 	})
 	s.setKeys(keys, pick(s.rng, []*server{s.master()}, s.brokers)...)
 }

@@ -32,6 +32,9 @@ type oracle struct {
 
 	// members is the latest SyncStateSet that could acknowledge sends.
 	members []*server
+	// unproven is set if the last to leave members was an emptied store, under a quota. Nothing shows
+	// that the others hold its records, so an election needs as many reports as before.
+	unproven bool
 	// losses holds the periods whose promises may have been lost.
 	losses []span
 	// mayWait is set if the group may need an operator to accept a loss.
@@ -210,6 +213,8 @@ func (s *sim) viewChangedLocked(old view) {
 		slices.Contains(v.set, old.master) && len(without(v.set, s.members...)) == 0 &&
 		(v.master == nil || v.epoch == old.epoch)
 	if shrunk || v.master != nil {
+		replaced := filter(without(s.members, v.set...), func(b *server) bool { return b.harm == emptied })
+		s.unproven = len(replaced) > 0 && s.quota > 0
 		s.members = v.set
 	}
 	if shrunk {
@@ -260,7 +265,7 @@ func (s *sim) recoversWithoutLocked(absent *server) bool {
 	if members < s.strictest {
 		members = s.replicas
 	}
-	return !s.void && !s.mayWait && s.forgotten.IsZero() &&
+	return !s.void && !s.mayWait && !s.unproven && s.forgotten.IsZero() &&
 		voters >= electorate(members) && voters > len(s.members)-s.copiesInSet()
 }
 

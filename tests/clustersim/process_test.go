@@ -41,7 +41,7 @@ type server struct {
 	retired  bool // A controller that has lost its log must not run under its id again.
 	snapshot *disk
 	harm     harm
-	halted   time.Time // It is when the server was last killed.
+	halted   time.Time // It is when the server last ended.
 }
 
 // process is one run of a server.
@@ -149,7 +149,7 @@ func (s *sim) supervise(ctx context.Context, p *process) {
 	s.mu.Lock()
 	exited := !p.dead.Swap(true)
 	if exited {
-		p.disk.boltFiles = p.disk.readBoltFiles()
+		p.disk.boltFiles, p.halted = p.disk.readBoltFiles(), time.Now()
 		s.eventLocked("%s exits: %v", p.server, err)
 		switch {
 		case errors.Is(err, controller.ErrLostLog):
