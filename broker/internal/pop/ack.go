@@ -34,7 +34,7 @@ func (s *Service) Ack(call brokerapi.Call, acks []brokerapi.Ack, done brokerapi.
 
 func (p *pendingAck) addLocked(call *brokerapi.Call, index int, ack *brokerapi.Ack) brokerapi.AckOutcome {
 	m := p.master
-	l, err := m.resolve(call, ack, true)
+	l, err := m.resolveLocked(call, ack, true)
 	if err != nil {
 		status := m.table.Status(lease.Key(ack.GroupQueue), ack.Offset, ack.PopTimeMs)
 		return brokerapi.AckOutcome{Err: err, Stale: status == lease.Stale}
@@ -83,18 +83,19 @@ func errTooLate(l lease.Lease) error {
 		l.Offset, l.Topic, l.QueueID)
 }
 
-// resolve makes Java's checks and returns the delivery that an ack names, without borrowed strings.
-// Java accepts the end of the queue as the offset of an ack, but not of a change.
-func (s *Service) resolve(call *brokerapi.Call, ack *brokerapi.Ack, allowEnd bool) (l lease.Lease, _ error) {
-	topic := s.Meta.Topic(ack.Topic)
+// resolveLocked makes Java's checks and returns the delivery that an ack names, without borrowed
+// strings. Java accepts the end of the queue as the offset of an ack, but not of a change.
+func (m *master) resolveLocked(call *brokerapi.Call, ack *brokerapi.Ack, allowEnd bool) (l lease.Lease, _ error) {
+	topic := m.Meta.Topic(ack.Topic)
 	switch {
 	case topic == nil:
 		return l, errUnknownTopic(ack.Topic)
 	case ack.QueueID < 0 || ack.QueueID >= topic.ReadQueueNums:
 		return l, errIllegalQueue(code.MessageIllegal, call, topic, ack.QueueID)
 	}
-	_, end := s.Offsets.Bounds(ack.Topic, ack.QueueID)
-	low, err := s.Offsets.MinOffset(ack.Topic, ack.QueueID)
+	_, end := m.Offsets.Bounds(ack.Topic, ack.QueueID)
+	end += m.aheadLocked(lease.Key(ack.GroupQueue))
+	low, err := m.Offsets.MinOffset(ack.Topic, ack.QueueID)
 	if err != nil { // A lease can precede the part of the queue that is restored so far.
 		low = 0
 	}
@@ -103,7 +104,7 @@ func (s *Service) resolve(call *brokerapi.Call, ack *brokerapi.Ack, allowEnd boo
 			ack.Topic, ack.QueueID, ack.Offset, low, end)
 	}
 	l.Topic, l.QueueID, l.Offset, l.PopTime = topic.TopicName, ack.QueueID, ack.Offset, ack.PopTimeMs
-	if group := s.Meta.Group(ack.Group); group != nil { // An unknown group has no leases.
+	if group := m.Meta.Group(ack.Group); group != nil { // An unknown group has no leases.
 		l.Group = group.GroupName
 	}
 	return l, nil
@@ -118,7 +119,9 @@ func (s *Service) ChangeInvisible(
 	if err != nil {
 		return err
 	}
-	l, err := s.resolve(&call, &req.Ack, false)
+	m.mu.Lock()
+	l, err := m.resolveLocked(&call, &req.Ack, false)
+	m.mu.Unlock()
 	if err != nil {
 		return err
 	}

@@ -28,10 +28,6 @@ const (
 	propOriginGroup  = "ORIGIN_GROUP"
 )
 
-// errUnconfirmed means that a forked store knows a lease from the unconfirmed end of its log, but
-// does not serve the message yet.
-var errUnconfirmed = errors.New("the message is not confirmed yet")
-
 // readLeased reads and verifies exactly the message of a lease. It may block on the disk. Its
 // errors are those of Journal.ReadOriginal.
 func (m *master) readLeased(l lease.Lease, v *message.View) error {

@@ -68,11 +68,14 @@ func (r *request) narrowToAttempt() {
 }
 
 // positionLocked returns the request's position in a queue. Too many unacknowledged messages block
-// a queue, but not the retries.
+// a queue, but not the retries. So does a position that a forked store has not reached.
 func (r *request) positionLocked(k lease.Key) lease.Position {
 	pos, c := r.master.planner.Position(k, r.Ordered, r.AttemptID), r.master.Config()
 	if c.EnablePopMessageThreshold && pos.InFlight > c.PopInflightMessageThreshold && !isRetry(k) {
 		pos.BlockedUntil = lease.Never
+	}
+	if r.master.aheadLocked(k) > 0 {
+		pos.BlockedUntil = lease.Never // A read would move the cursor back to the end of the queue.
 	}
 	return pos
 }
@@ -89,9 +92,6 @@ func (r *request) collectFrom(src *source) (err error) {
 	m.mu.Unlock()
 	if pos.BlockedUntil > 0 && pos.BlockedUntil > m.now() {
 		return nil
-	}
-	if _, end := src.bounds(); pos.Next > end && m.Store.Forked() {
-		return nil // The cursor has passed messages that are not confirmed yet, and must not go back.
 	}
 	op := lease.Op{Kind: lease.Take, Key: src.key, From: pos.Next, Basis: r.basis}
 	if pos.Next == lease.NotStarted {
