@@ -148,7 +148,10 @@ func (b *Broker) createConsumerServices() {
 		return online
 	})
 
-	b.locks = orderlock.New(orderlock.Config{Journal: b.journal, State: b.store.State, Clock: b.clk, Log: b.log})
+	b.locks = orderlock.New(orderlock.Config{
+		Journal: b.journal, State: b.store.State, Clock: b.clk, Log: b.log,
+		Shared: func() bool { return b.ha.Replicated() || b.conf.Load().EnableSlaveActingMaster },
+	})
 	b.journal.Register("order locks", b.locks)
 
 	b.store.Log.SetReadAhead(b.conf.Load().DataReadAheadEnable)

@@ -17,7 +17,8 @@ type lease struct {
 	pending bool   // A record that sets owner is not confirmed yet.
 	// left is the remaining time by the monotonic clock. It alone decides expiry.
 	left time.Duration
-	// recorded is the remaining time by the wall clock, as the next master would compute it.
+	// recorded is the remaining time by the wall clock, as this broker would compute it after a
+	// restart. It can only bring the next record forward.
 	recorded time.Duration
 }
 

@@ -1,8 +1,9 @@
 // Package orderlock gives each queue to at most one orderly consumer of a group.
 //
 // Locks are replicated state. A new lock is granted when its record is confirmed, so it keeps its
-// owner across a failover. A record holds a wall-clock expiry time, which a master reads once at
-// the start of its term. Within the term, locks expire by the monotonic clock.
+// owner across a failover. Locks expire by the master's monotonic clock. A new master cannot know
+// how old the locks of another are, and gives each a full lease. A record also holds a wall-clock
+// expiry time, which only a single broker reads back after its restart, as do earlier releases.
 package orderlock
 
 import (
@@ -33,6 +34,8 @@ type Config struct {
 	State   *state.Tables
 	Clock   clock.Clock
 	Log     *zap.Logger
+	// Shared reports whether another broker may have granted locks in this log.
+	Shared func() bool
 }
 
 // Service implements brokerapi.Locker. It must be registered as a journal.MasterService.
@@ -45,7 +48,9 @@ type Service struct {
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
 // BeginTerm implements journal.MasterService.
-func (s *Service) BeginTerm(term *journal.Term) { s.table.Store(newTable(&s.cfg, term)) }
+func (s *Service) BeginTerm(term *journal.Term) {
+	s.table.Store(newTable(&s.cfg, term, s.table.Load()))
+}
 
 // RunMaster deletes expired locks until ctx ends.
 func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {

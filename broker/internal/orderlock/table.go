@@ -34,12 +34,26 @@ type table struct {
 	deadlines map[queueKey]time.Time // Monotonic. A lock without an entry has expired.
 }
 
-// newTable converts the inherited wall-clock expiry times to monotonic deadlines.
-func newTable(cfg *Config, term *journal.Term) *table {
+// newTable gives the inherited locks their deadlines. previous is the last table, or nil.
+func newTable(cfg *Config, term *journal.Term, previous *table) *table {
 	t := &table{cfg: cfg, term: term, pending: map[queueKey]reservation{}, deadlines: map[queueKey]time.Time{}}
-	now := cfg.Clock.Now()
+	var own map[queueKey]time.Time
+	if previous != nil && term.Continues() {
+		previous.mu.Lock()
+		defer previous.mu.Unlock()
+		own = previous.deadlines
+	}
+	now, shared := cfg.Clock.Now(), cfg.Shared()
 	for _, l := range cfg.State.Locks() {
-		t.deadlines[queueKey{l.Group, l.Topic, l.QueueID}] = now.Add(min(t.until(l.ExpiresMs), leaseTime))
+		k := queueKey{l.Group, l.Topic, l.QueueID}
+		switch deadline, known := own[k]; {
+		case known:
+			t.deadlines[k] = deadline
+		case shared:
+			t.deadlines[k] = now.Add(leaseTime)
+		default:
+			t.deadlines[k] = now.Add(min(t.until(l.ExpiresMs), leaseTime))
+		}
 	}
 	return t
 }
