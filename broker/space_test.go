@@ -236,6 +236,67 @@ func TestSendsDoNotFillTheFollowersThatMustConfirmTheCopies(t *testing.T) {
 	}
 }
 
+// trySegment sends a segment of messages, and repeats those that are refused.
+func (b *smallBroker) trySegment() {
+	b.t.Helper()
+	for range 16 {
+		b.until("a send", func() bool { return b.client.call(code.SendMessage, sendToQueueZero("bulk"), bulk).Err() == nil })
+	}
+}
+
+func TestDiskOfFewSegmentsKeepsRoomForCopies(t *testing.T) {
+	for _, segments := range []int64{8, 10, 12} {
+		t.Run(fmt.Sprint(segments), func(t *testing.T) {
+			t.Parallel()
+			b := startSmallBroker(t, clock.Real{}, segments, nil)
+			for range 20 {
+				b.client.send("T", 0, bulk, "TIMER_DELAY_SEC", "86400")
+			}
+			for range 25 {
+				b.trySegment()
+			}
+			b.want("pending timers", b.pendingTimers(), int64(20))
+		})
+	}
+}
+
+func TestDueTimersLeaveRoomForCopiesWithoutForcedDeletion(t *testing.T) {
+	t.Parallel()
+	clk := &offsetClock{}
+	b := startSmallBroker(t, clk, 60, map[string]string{
+		"cleanFileForciblyEnable": "false", "fileReservedTime": "24", "cleanResourceInterval": "100",
+	})
+	for i := range 16 * 16 {
+		b.client.send("T", 0, bulk, "TIMER_DELIVER_MS", b.msFromNow([]int64{70, 12, 12, 12}[i%4]*time.Hour.Milliseconds()))
+	}
+	for b.usedBytes() < 50*smallSegment {
+		b.client.send("bulk", 0, bulk)
+	}
+	clk.offsetMs.Store(13 * time.Hour.Milliseconds())
+	b.until("deliveries wait", func() bool { return b.store.Writeable() != nil && !b.journal.MayDeliver() })
+	clk.offsetMs.Store(50 * time.Hour.Milliseconds())
+	b.until("the due timers are delivered", func() bool { return b.pendingTimers() == 4*16 })
+	b.trySegment()
+}
+
+func TestSmallFollowerJoinsAMasterThatCannotCopyWithoutIt(t *testing.T) {
+	t.Parallel()
+	g := startSmallGroup(t, 100, 100, 30)
+	master, other, small := g[0], g[1], g[2]
+	master.client.send("T", 0, "timer", "TIMER_DELAY_SEC", "86400")
+	small.stop()
+	master.awaitInSync(2)
+	master.sendSegments(40)
+	other.stop()
+	small.start()
+	small.until("it deletes the timer", func() bool { return small.store.Log.Min() > 0 })
+	master.awaitInSync(2)
+	master.trySegment()
+	small.until("it has a copy of the timer", func() bool {
+		return small.store.Ill() == nil && small.derived.timers.Pinned() >= small.store.Log.Min()
+	})
+}
+
 // flip changes one bit of the log, where a text first occurs.
 func (b *smallBroker) flip(text string) {
 	b.t.Helper()

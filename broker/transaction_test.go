@@ -230,6 +230,9 @@ func TestMessageThatIsCommittedAgainIsStoredOnce(t *testing.T) {
 	b.awaitTransactions(0, 0)
 	b.wantCommitted("a")
 	b.want("warnings", b.logs.FilterMessageSnippet("new message object").Len(), 1)
+	b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
+	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
+	b.wantCommitted("a")
 }
 
 func TestTransactionIsCheckedThroughReplica(t *testing.T) {

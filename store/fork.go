@@ -95,7 +95,7 @@ func (s *Store) EndFork() error {
 	defer s.saving.Unlock()
 	err := errors.Join(s.db.Reload(), s.closeProjections())
 	for _, p := range s.projections {
-		_, openErr := p.Open(s.fs, s.Dir(projectionsDir, p.Name()))
+		_, openErr := p.Open(s.ReserveFS(), s.Dir(projectionsDir, p.Name()))
 		err = errors.Join(err, openErr)
 	}
 	if err != nil {

@@ -70,6 +70,8 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 	}
 	s.restoreReserve()
 	s.checkDisk()
+	_, err = fsys.Stat(s.Dir(incompleteFile))
+	s.Pins.Incomplete.Store(err == nil)
 	s.postRoom(decision{}, false)
 	return s, nil
 }

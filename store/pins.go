@@ -2,15 +2,20 @@ package store
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"slices"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/logdir"
 	"github.com/castor-mq/castor/internal/pins"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/store/commitlog"
 )
+
+// incompleteFile is an empty file that exists while Pins.Incomplete is set.
+const incompleteFile = "castor.incomplete"
 
 // AppendCopies is Append for copies of messages that pin the log. It is not refused on a disk that
 // is almost full, because only these copies let retention make room.
@@ -70,31 +75,85 @@ func (s *Store) releasePinned(to int64, force bool) (_ int64, err error) {
 		err = s.raiseFloor()
 	}
 	floor := s.Pins.Floor.Load()
-	if force && !s.isMaster() && !s.Forked() {
-		floor = max(floor, s.Pins.MasterFloor.Load())
+	if !force || s.isMaster() || s.Forked() {
+		return min(to, s.segmentBase(floor)), err
 	}
-	return min(to, s.segmentBase(floor)), err
+	floor = s.segmentBase(max(floor, s.Pins.MasterFloor.Load()))
+	if start := s.Log.Min(); floor <= start && start < to && s.Log.End() < s.Pins.Waiver.Load() {
+		if err = s.setIncomplete(true); err == nil {
+			floor = start + s.cfg.SegmentSize
+		}
+	}
+	return min(to, floor), err
+}
+
+// setIncomplete changes Pins.Incomplete, and the file that keeps it over a restart.
+func (s *Store) setIncomplete(on bool) (err error) {
+	switch path := s.Dir(incompleteFile); {
+	case on == s.Pins.Incomplete.Load():
+	case on:
+		s.log.Warn("this replica deletes pinned records, because the master needs it to confirm their copies; " +
+			"it cannot be elected until they arrive")
+		err = s.ReserveFS().WriteFileAtomic(path, nil)
+	default:
+		err = s.fs.RemoveAll(path)
+	}
+	if err == nil {
+		s.Pins.Incomplete.Store(on)
+	}
+	return err
+}
+
+// refreshPins raises the floor if a replica waits for that, and ends Pins.Incomplete if it can.
+func (s *Store) refreshPins() error {
+	complete := s.Pins.Incomplete.Load() && s.pinnedSegment() >= s.Log.Min()
+	if !complete && !s.Pins.Awaited() {
+		return nil
+	}
+	err := s.raiseFloor()
+	if complete && s.Pins.Floor.Load() >= s.Log.Min() {
+		err = errors.Join(err, s.setIncomplete(false))
+	}
+	return ignoreNoSpace(err)
+}
+
+// measureRoom describes the partitions that can take segments, or all if there is none.
+func (s *Store) measureRoom(r *Retention, pinned bool) (pins.Disk, error) {
+	folders, _ := s.diskUsage()
+	usable := slices.DeleteFunc(slices.Clone(folders), func(u logdir.Usage) bool {
+		return u.ReadOnly || u.Err != nil || u.Percent() > r.WarningLevel
+	})
+	if len(usable) > 0 {
+		folders = usable
+	}
+	total, free, err := logdir.Capacity(folders)
+	return pins.Disk{
+		Total: total, Free: free, Segments: int64(len(s.Log.Segments())), SegmentSize: s.cfg.SegmentSize,
+		ForcedRatio: r.CleanForced, FullRatio: r.WarningLevel, Pinned: pinned,
+	}, err
+}
+
+// cramped reports whether the disk has hardly the room to copy the pinned records of a segment.
+func (s *Store) cramped(r *Retention) bool {
+	disk, err := s.measureRoom(r, true)
+	return err == nil && disk.Cramped() && len(s.listPins()) > 0
 }
 
 // postRoom reports the outcome of a pass of retention. d is the decision for the disk as it is now.
 func (s *Store) postRoom(d decision, deleted bool) {
 	r, list, start := &s.live.Load().retention, s.listPins(), s.Log.Min()
 	room := pins.Room{Start: start, Capacity: pins.Unlimited, Limit: pins.Unlimited, Stop: pins.Unlimited}
-	if next := start + s.cfg.SegmentSize; len(list) > 0 && list[0].Offset < next && s.due(d, r) > start {
+	next := start + s.cfg.SegmentSize
+	if len(list) > 0 && list[0].Offset < next && (s.due(d, r) > start || s.Pins.Incomplete.Load()) {
 		room.Below = next
-		s.Log.CloseDeleted() // The copies need the space now.
+		s.Log.CloseDeleted() // The copies need the space now, and may leave none for a checkpoint.
+		if s.kept().hard < min(next, s.Dispatched()) {
+			_ = s.save(true) // The deletion tries again, and reports a failure.
+		}
 	}
-	if total, free, err := s.LogCapacity(); err == nil {
-		disk := pins.Disk{
-			Total: total, Free: free + s.Log.Unfreed(), LogBytes: int64(len(s.Log.Segments())) * s.cfg.SegmentSize,
-			ForcedRatio: r.CleanForced, FullRatio: r.WarningLevel,
-		}
+	if disk, err := s.measureRoom(r, len(list) > 0); err == nil {
 		room.Capacity = disk.Capacity()
-		end := s.Log.End()
-		limit, stop := disk.Limits(end, s.cfg.SegmentSize)
-		if freeing := d.force && (deleted || room.Below > 0); freeing || r.Force && !d.force && limit > end {
-			room.Limit, room.Stop = limit, stop
-		}
+		room.Limit, room.Stop = disk.Limits(s.Log.End(), d.force && (deleted || room.Below > 0), r.Force && !d.force)
 	}
 	if s.Pins.Post(room, list) {
 		s.log.Info("retention waits until the master has copied the records that a service still needs",

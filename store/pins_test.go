@@ -93,3 +93,27 @@ func TestCopiesMayUseAPartOfAFullLogsReserve(t *testing.T) {
 	r.fs.SetFree(1 << 30)
 	noErrors(t, r.s.Close())
 }
+
+func TestWaiverMakesAFollowerIncompleteUntilTheCopiesArrive(t *testing.T) {
+	cfg := testConfig(t.TempDir(), false)
+	s, list := openWithList(t, cfg)
+	list.pinned = 0
+	var acked []stored
+	s.fill(300, rand.New(rand.NewPCG(1, 2)), &acked)
+	s.Demote(ErrNotMaster)
+	for _, beyond := range []int64{0, 1} {
+		s.Pins.Waiver.Store(s.Log.End() + beyond)
+		s.forceRetention()
+		if behind := beyond > 0; behind != (s.Log.Min() > 0) || behind != s.Pins.Incomplete.Load() {
+			t.Fatalf("%d bytes behind the waiver, the log starts at %d", beyond, s.Log.Min())
+		}
+	}
+	noErrors(t, s.refreshPins())
+	s.stop()
+	s, _ = openWithList(t, cfg)
+	defer s.stop()
+	if !errors.Is(s.Ill(), errIncomplete) {
+		t.Errorf("after a restart: %v", s.Ill())
+	}
+	noErrors(t, s.Clean(false), s.Ill())
+}

@@ -56,7 +56,7 @@ func (s *Store) openProjections() error {
 		if err := makeDir(s.fs, dir); err != nil {
 			return err
 		}
-		applied, err := p.Open(s.fs, dir)
+		applied, err := p.Open(s.ReserveFS(), dir)
 		if err != nil {
 			return s.projectionError(p.Name(), err)
 		}

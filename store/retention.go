@@ -102,10 +102,8 @@ const manualPasses = 20 // CleanCommitLogService.MAX_MANUAL_DELETE_FILE_TIMES
 
 // Clean makes one pass: it deletes what may go (with manual regardless of the hour) and sets or clears the state of a full disk.
 // While the disk is too full the oldest segments go one by one, as many as a batch may have.
-func (s *Store) Clean(manual bool) (err error) {
-	if s.Pins.Awaited() {
-		err = ignoreNoSpace(s.raiseFloor())
-	}
+func (s *Store) Clean(manual bool) error {
+	err := s.refreshPins()
 	r, before := &s.live.Load().retention, s.Log.Min()
 	d := s.decideNow(r, manual)
 	for i := 0; i < max(1, r.Batch) && (d.remove || d.force); i++ {
@@ -124,6 +122,7 @@ func (s *Store) decideNow(r *Retention, manual bool) decision {
 	log, rest := s.DiskUsed()
 	used := max(log, rest)
 	d := r.decide(used, s.clk.Now().Hour(), manual || s.anyLogDiskAbove(r.MaxUsed))
+	d.force = d.force || r.Force && s.cramped(r)
 	s.noteDisk(d, used, r.WarningLevel)
 	return d
 }

@@ -341,11 +341,12 @@ func (s *Store) Writeable() error {
 }
 
 var (
-	errFollowersFull = fmt.Errorf("%w on the replicas that must confirm; they are freeing space", ErrDiskFull)
+	errRoomKept = fmt.Errorf("%w: this broker or its replicas need their last room to free pinned segments", ErrDiskFull)
 
-	errStalled = errors.New("the disk hangs")
-	errDamaged = errors.New("the log is damaged")
-	errJoining = errors.New("the log does not reach the state yet that came with it")
+	errIncomplete = errors.New("the log lacks pending timers or open transactions until the master has copied them")
+	errStalled    = errors.New("the disk hangs")
+	errDamaged    = errors.New("the log is damaged")
+	errJoining    = errors.New("the log does not reach the state yet that came with it")
 )
 
 // Ill tells why this store should be nobody's master while others can, nil if nothing is wrong. It costs next to nothing.
@@ -360,6 +361,8 @@ func (s *Store) Ill() error {
 		return errDamaged
 	case s.Joining():
 		return errJoining
+	case s.Pins.Incomplete.Load():
+		return errIncomplete
 	}
 	return nil
 }
@@ -390,7 +393,7 @@ func (s *Store) Append(entries []commitlog.Entry, w Waiter) error {
 		return ErrDiskFull
 	}
 	if !s.Pins.MaySend(s.Log.End()) {
-		return errFollowersFull
+		return errRoomKept
 	}
 	return s.append(entries, w)
 }

@@ -27,6 +27,7 @@ func (n *Node) Report() election.Report {
 		Continuous: n.continuous(), Partial: n.cfg.Learner || n.store.Joining() || skipped > 0 || err != nil,
 		Sick: n.store.Ill() != nil,
 	}
+	r.Partial = r.Partial || n.store.Pins.Incomplete.Load()
 	r.Torn = n.store.Torn() && !r.Continuous
 	if role.Master == 0 && !master {
 		r.Sealed = role.Epoch

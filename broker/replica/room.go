@@ -19,7 +19,7 @@ import (
 //
 //	room   magic u32, epoch i32, replica, capacity, start, below, limit, stop i64,
 //	       cluster, group: length u8, bytes
-//	floor  the master's floor i64, CRC-32C from the kind on u32
+//	floor  floor, waiver i64 (see pins.Board), CRC-32C from the kind on u32
 const (
 	kindRoom  byte = 36
 	kindFloor byte = 37
@@ -58,18 +58,19 @@ func (q *roomReport) decode(b []byte) error {
 	return r.end()
 }
 
-func encodeFloor(floor int64) []byte {
-	b := binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, kindFloor}, uint64(floor))
-	return closeFrame(binary.BigEndian.AppendUint32(b, crc32.Checksum(b[4:], castagnoli)))
+func encodeFloor(floor, waiver int64) []byte {
+	be := binary.BigEndian
+	b := be.AppendUint64(be.AppendUint64([]byte{0, 0, 0, 0, kindFloor}, uint64(floor)), uint64(waiver))
+	return closeFrame(be.AppendUint32(b, crc32.Checksum(b[4:], castagnoli)))
 }
 
-func decodeFloor(b []byte) (int64, error) {
+func decodeFloor(b []byte) (floor, waiver int64, _ error) {
 	r := reading{b: b}
-	kind, floor, sum := r.u8(), r.i64(), r.u32()
+	kind, floor, waiver, sum := r.u8(), r.i64(), r.i64(), r.u32()
 	if r.end() != nil || kind != kindFloor || sum != crc32.Checksum(b[:len(b)-crc32.Size], castagnoli) {
-		return 0, errFrame
+		return 0, 0, errFrame
 	}
-	return floor, nil
+	return floor, waiver, nil
 }
 
 // serveRoom records a follower's report and answers with the floor.
@@ -90,8 +91,12 @@ func (n *Node) serveRoom(nc net.Conn, request []byte) error {
 	}
 	member, minimum := n.standing(q.ID)
 	n.store.Pins.PostFollower(q.ID, q.Room, member, minimum-1)
+	var waiver int64 // Only an election of level 3 passes over a replica that is incomplete.
+	if !member && !status.Enough && !status.Role.Rule.IsZero() {
+		waiver = n.store.Confirmed()
+	}
 	_ = nc.SetDeadline(time.Now().Add(readTimeout))
-	_, err := nc.Write(encodeFloor(floor))
+	_, err := nc.Write(encodeFloor(floor, waiver))
 	return err
 }
 
@@ -132,13 +137,17 @@ func (k *sink) stopReports() {
 func (k *sink) reportRoom(ctx context.Context) error {
 	board := k.n.store.Pins
 	defer board.MasterFloor.Store(0)
+	defer board.Waiver.Store(0)
 	var last pins.Room
 	pause := firstReportPause
 	for sleep(ctx, firstReportPause) == nil {
 		q := roomReport{k.n.cfg.Cluster, k.n.cfg.Group, k.role.Epoch, k.n.cfg.ID(), board.Local()}
 		if frame, err := exchange(ctx, &k.n.cfg, k.role.MasterAddr, q.encode()); err == nil {
-			floor, _ := decodeFloor(frame) // The link reports a master that does not work.
+			floor, waiver, _ := decodeFloor(frame) // The link reports a master that does not work.
 			board.MasterFloor.Store(floor)
+			board.Waiver.Store(waiver)
+		} else {
+			board.Waiver.Store(0) // This replica may be needed as it is.
 		}
 		switch {
 		case q.Below == 0 && q.Limit > k.n.store.Log.End():

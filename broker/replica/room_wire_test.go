@@ -31,8 +31,8 @@ func TestMasterAnswersOnlyItsOwnFollowersRoom(t *testing.T) {
 		q := roomReport{cfg.Cluster, cfg.Group, f.role.Epoch, 9, pins.Room{Below: size}}
 		change(&q)
 		frame, err := exchange(t.Context(), cfg, f.role.MasterAddr, q.encode())
-		floor, decodeErr := decodeFloor(frame)
-		if err = errors.Join(err, decodeErr); (name == "") != (err == nil && floor >= 3*size) {
+		floor, waiver, decodeErr := decodeFloor(frame)
+		if err = errors.Join(err, decodeErr); (name == "") != (err == nil && floor >= 3*size) || waiver != 0 {
 			t.Errorf("%q: the floor is %d: %v", name, floor, err)
 		}
 	}
@@ -40,13 +40,13 @@ func TestMasterAnswersOnlyItsOwnFollowersRoom(t *testing.T) {
 
 func FuzzRoom(f *testing.F) {
 	f.Add((&roomReport{"c", "g", 1, 2, pins.Room{Capacity: 3, Start: 4, Below: 5, Limit: 6, Stop: 7}}).encode()[4:])
-	f.Add(encodeFloor(8)[4:])
+	f.Add(encodeFloor(8, 9)[4:])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var q roomReport
 		if q.decode(b) == nil && !bytes.Equal(q.encode()[4:], b) {
 			t.Errorf("%x became %+v", b, q)
 		}
-		if floor, err := decodeFloor(b); err == nil && !bytes.Equal(encodeFloor(floor)[4:], b) {
+		if floor, waiver, err := decodeFloor(b); err == nil && !bytes.Equal(encodeFloor(floor, waiver)[4:], b) {
 			t.Errorf("%x became %d", b, floor)
 		}
 	})

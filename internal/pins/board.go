@@ -64,9 +64,15 @@ type Board struct {
 
 	// Floor is an offset below which this store needs no record, even after a power loss.
 	Floor atomic.Int64
-	// MasterFloor is the Floor of the master that this replica follows, or 0. Any later master has
-	// the records that lifted the pins below it, because they are confirmed.
+	// MasterFloor is the Floor of the master that this replica follows, or 0. The records that lifted
+	// the pins below it are confirmed, so a master that lacks them has lost confirmed records anyway.
 	MasterFloor atomic.Int64
+	// Waiver is the confirm offset of that master while it needs a further follower to confirm copies,
+	// or 0. A follower whose log ends before it may delete pinned records, which makes it Incomplete.
+	Waiver atomic.Int64
+	// Incomplete means that this store has deleted records which are still pinned. It must not be
+	// master until their copies have arrived.
+	Incomplete atomic.Bool
 
 	clock clock.Clock
 	// These are lower bounds of what the reports allow. A request beyond them reads the reports.
@@ -118,9 +124,9 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 	defer b.mu.Unlock()
 	b.expireLocked()
 	b.followers[id], b.needed = report{room, member, b.clock.Now()}, needed
+	b.stop.Store(0) // Another follower may decide it now.
 	if member {
 		b.lowerLocked(room)
-		b.stop.Store(0)
 	}
 	if room.Below > b.Floor.Load() {
 		b.Relocation.Send()
@@ -209,8 +215,8 @@ func (b *Board) MayDeliver(end int64) bool {
 	return end < limit
 }
 
-// MaySend reports whether enough followers have room for a log that ends at end. If they ran full,
-// they could not confirm the copies that they wait for, and the group would stay down.
+// MaySend reports whether this replica and enough followers have room for a log that ends at end. If
+// they ran full, they could not store the copies that they wait for, and would stay full.
 func (b *Board) MaySend(end int64) bool {
 	if end < b.stop.Load() {
 		return true
@@ -230,13 +236,19 @@ func (b *Board) MaySend(end int64) bool {
 	if slices.Sort(stops); 0 < b.needed && b.needed <= len(stops) {
 		stop = stops[len(stops)-b.needed]
 	}
-	b.stop.Store(stop)
+	if !b.local.futile(end, b.pinnedBytes) {
+		stop = min(stop, b.local.Stop)
+	}
+	if b.stop.Store(stop); end >= b.local.Stop {
+		b.Retention.Send()
+	}
 	return end < stop
 }
 
 func (b *Board) lowerLocked(room Room) {
 	b.capacity.Store(min(b.capacity.Load(), room.Capacity))
 	b.limit.Store(min(b.limit.Load(), room.Limit))
+	b.stop.Store(min(b.stop.Load(), room.Stop))
 }
 
 // reportsLocked returns the current reports, with that of this replica.

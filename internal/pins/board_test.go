@@ -24,16 +24,38 @@ func signalled(s Signal) bool {
 var timers = []Pin{{"timers", 5}}
 
 func TestDisk(t *testing.T) {
-	for _, c := range []struct{ free, capacity, limit, stop int64 }{
-		{500, 700, 1375, 1450}, {120, 320, 1000, 1070}, {100, 300, 1000, 1000}, {0, 200, 1000, 1000},
+	const none = Unlimited
+	for name, c := range map[string]struct {
+		free, segments            int64
+		pinned, freeing, willFree bool
+		limit, stop               int64
+	}{
+		"no pins":                      {500, 6, false, false, true, 1200, none},
+		"pins":                         {500, 6, true, false, true, 1200, 1450},
+		"near the ratio":               {160, 6, false, false, true, 1025, none},
+		"a large disk":                 {900, 6, false, false, true, 1600, none},
+		"past the half":                {120, 6, true, true, false, 1000, 1070},
+		"room for copies only":         {100, 6, true, true, false, 1000, 1000},
+		"no forced deletion":           {300, 6, true, false, false, 1200, none},
+		"no forced deletion, and full": {50, 6, true, false, false, 1000, none},
+		"nothing to delete":            {50, 1, true, false, false, none, none},
+		"full without pins":            {50, 6, false, false, false, none, none},
 	} {
-		if _, stop := (Disk{Total: 1000, Free: 100, FullRatio: 90}).Limits(1000, 10); stop != 1080 {
-			t.Errorf("with ten small segments free, sends stop at %d", stop)
+		d := Disk{1000, c.free, c.segments, 50, 85, 90, c.pinned}
+		if limit, stop := d.Limits(1000, c.freeing, c.willFree); limit != c.limit || stop != c.stop {
+			t.Errorf("%s: limit %d, stop %d", name, limit, stop)
 		}
-		d := Disk{Total: 1000, Free: c.free, LogBytes: 300, ForcedRatio: 85, FullRatio: 90}
-		if limit, stop := d.Limits(1000, 50); d.Capacity() != c.capacity || limit != c.limit || stop != c.stop {
-			t.Errorf("%+v: capacity %d, limit %d, stop %d", c, d.Capacity(), limit, stop)
+		if d.Capacity() != c.segments*50+c.free-100 || d.Cramped() != (c.pinned && c.free < 200) {
+			t.Errorf("%s: capacity %d, cramped %v", name, d.Capacity(), d.Cramped())
 		}
+	}
+}
+
+func TestSendsLeaveRoomForTheMastersOwnCopies(t *testing.T) {
+	b, _ := newBoard()
+	b.Post(Room{Stop: 100}, timers)
+	if !b.MaySend(99) || b.MaySend(100) || !signalled(b.Retention) {
+		t.Error("sends do not stop at the offset, or retention is not woken")
 	}
 }
 

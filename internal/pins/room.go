@@ -5,9 +5,8 @@ import "math"
 const (
 	// Unlimited is a Capacity that is unknown, or a limit that does not apply.
 	Unlimited = math.MaxInt64
-	// keptSegments is the room for the copies of one segment, which can reach into a second, and for
-	// the segment that is allocated ahead.
-	keptSegments = 3
+	// keptSegments is the room for the copies of one segment, which can reach into a second.
+	keptSegments = 2
 )
 
 // Room is what the retention of one replica reports after a pass. Offsets are those of the log.
@@ -18,8 +17,7 @@ type Room struct {
 	Start int64
 	// Below is the end of the oldest segment if only a pin keeps that segment, and otherwise 0.
 	Below int64
-	// Before the next pass, deliveries may extend the log up to Limit, and sends up to Stop. Neither
-	// applies to a replica whose retention cannot make room.
+	// Before the next pass, deliveries may extend the log up to Limit, and sends up to Stop.
 	Limit, Stop int64
 }
 
@@ -37,24 +35,46 @@ func (r Room) futile(end, pinnedBytes int64) bool {
 
 // Disk describes the partitions of a log. Ratios are percent of Total.
 type Disk struct {
-	Total, Free int64
-	// LogBytes is the space that the segments take.
-	LogBytes int64
+	Total, Free           int64
+	Segments, SegmentSize int64
 	// Retention deletes segments of any age above ForcedRatio. Sends are refused above FullRatio.
 	ForcedRatio, FullRatio int
+	// Pinned means that some service has a pin.
+	Pinned bool
 }
 
 // Capacity returns the value of Room.Capacity.
-func (d Disk) Capacity() int64 { return max(d.LogBytes+d.below(float64(d.FullRatio)), 0) }
+func (d Disk) Capacity() int64 {
+	return max(d.Segments*d.SegmentSize+d.below(float64(d.FullRatio)), 0)
+}
 
-// Limits returns Room.Limit and Room.Stop for a log that ends at end. Deliveries get the first half
-// of the space between the two ratios. Sends leave room for the copies that free a segment.
-func (d Disk) Limits(end, segmentSize int64) (limit, stop int64) {
-	limit = end + max(d.below(float64(min(d.ForcedRatio, d.FullRatio)+d.FullRatio)/2), 0)
-	if room := max(d.below(float64(d.FullRatio)), d.Free-keptSegments*segmentSize); room > 0 {
-		return limit, end - end%segmentSize + segmentSize + room // The last segment is allocated already.
+// Cramped reports whether retention must act as it does above ForcedRatio, because the space above
+// that ratio would not hold the copies which free a pinned segment.
+func (d Disk) Cramped() bool { return d.Pinned && d.Free < 2*keptSegments*d.SegmentSize }
+
+// Limits returns Room.Limit and Room.Stop for a log that ends at end. freeing says that retention is
+// making room, and willFree that it will begin to when the disk passes ForcedRatio.
+func (d Disk) Limits(end int64, freeing, willFree bool) (limit, stop int64) {
+	limit, stop = Unlimited, Unlimited
+	// Deliveries get the first half of the space between the two ratios, or less where the second half
+	// would not hold the copies and the segments that are allocated ahead.
+	room := d.below(float64(d.ForcedRatio+d.FullRatio) / 2)
+	early := min(room, d.below(float64(d.FullRatio))-2*keptSegments*d.SegmentSize)
+	if freeing {
+		limit = end + max(early, 0)
+	} else if willFree && room > 0 {
+		limit = end + max(early, d.SegmentSize/2)
 	}
-	return limit, end
+	switch spare := d.Free - keptSegments*d.SegmentSize; {
+	case !d.Pinned:
+	case (freeing || willFree) && spare > 0:
+		stop = end - end%d.SegmentSize + d.SegmentSize + spare // The last segment is allocated already.
+	case freeing:
+		stop = end
+	case d.Segments > 1: // A segment may expire later, and its copies must fit then.
+		limit = end + max(d.below(float64(d.FullRatio)), spare, 0)
+	}
+	return min(limit, stop), stop
 }
 
 // below returns how many bytes the disk is below a ratio.

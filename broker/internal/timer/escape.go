@@ -14,7 +14,7 @@ func Settlement(v *message.View) *message.Draft {
 		return nil
 	}
 	d, f := new(message.Draft), parseFields(v.Properties())
-	draftCancellation(d, index.Key{DueMs: f.dueMs, Phy: origin}, string(f.topic))
+	draftCancellation(d, index.Key{DueMs: f.dueMs, Phy: origin}, string(f.topic), weightOf(v, &f))
 	return d
 }
 

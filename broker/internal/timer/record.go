@@ -25,6 +25,11 @@ const (
 	propEnqueueMs = "TIMER_ENQUEUE_MS"
 	propDequeueMs = "TIMER_DEQUEUE_MS"
 	propRollTimes = "TIMER_ROLL_TIMES"
+	// propWeight holds the weight of the timer that a cancellation names, if that is known.
+	propWeight = "TIMER_WEIGHT"
+
+	// recordOverhead is the size of a timer's record without its body and its own properties.
+	recordOverhead = message.FixedSize + 64
 )
 
 // The shortest and the longest time slot of a Java broker.
@@ -51,11 +56,29 @@ type fields struct {
 	queueID          int32
 	outMs, dueMs     int64
 	era              uint16
+	// ownBytes is the size of the properties that every copy keeps, and weight is propWeight.
+	ownBytes, weight int64
+}
+
+// weightOf returns the approximate size of the timer that a record holds or settles, or 0 if that is
+// unknown. It is the same for all those records.
+func weightOf(v *message.View, f *fields) int64 {
+	if string(v.Topic()) == state.Topic {
+		return f.weight
+	}
+	return recordOverhead + int64(len(v.Body())) + f.ownBytes
 }
 
 func parseFields(props message.Props) (f fields) {
 	props.Each(func(name, value []byte) bool {
 		switch string(name) {
+		case PropEra, propEnqueueMs, propDequeueMs, propRollTimes, message.PropCRC32:
+		default:
+			f.ownBytes += int64(len(name) + len(value) + 2)
+		}
+		switch string(name) {
+		case propWeight:
+			f.weight = parseNumber(value)
 		case message.PropRealTopic:
 			f.topic = value
 		case message.PropRealQueueID:
@@ -138,9 +161,10 @@ func draftRoll(d *message.Draft, v *message.View) {
 }
 
 // draftCancellation makes d a state record without changes, whose properties name a timer.
-func draftCancellation(d *message.Draft, k index.Key, topic string) {
+func draftCancellation(d *message.Draft, k index.Key, topic string, weight int64) {
 	noHost := netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
 	props := message.AppendProp(d.Properties[:0], message.PropRealTopic, topic)
+	props = appendNumber(props, propWeight, weight)
 	*d = message.Draft{
 		Topic: state.Topic, BornHost: noHost, StoreHost: noHost, Body: state.Append(nil),
 		Properties: appendNumber(props, PropDueMs, k.DueMs),

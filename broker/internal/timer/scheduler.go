@@ -174,12 +174,12 @@ func (s *scheduler) deliverOne(e index.Entry, nowMs int64) error {
 	}
 	topic := s.env.topic(f.topic)
 	if topic == nil {
-		return s.drop(e, string(f.topic), errNoTopic)
+		return s.drop(e, string(f.topic), weightOf(v, &f), errNoTopic)
 	}
 	queueID := f.queueID % max(topic.ReadQueueNums, topic.WriteQueueNums, 1) // The topic may have shrunk.
 	draftDelivery(&s.draft, v, topic.TopicName, queueID, nowMs)
 	if err = s.settle(e); unstorable(err) {
-		return s.drop(e, topic.TopicName, err)
+		return s.drop(e, topic.TopicName, weightOf(v, &f), err)
 	}
 	return err
 }
@@ -193,9 +193,9 @@ func (s *scheduler) load(e index.Entry) (*message.View, fields, error) {
 	v, f, err := s.env.original(e)
 	switch {
 	case errors.Is(err, journal.ErrLost):
-		return nil, f, s.drop(e, s.state.topicOf(e), err)
+		return nil, f, s.drop(e, s.state.topicOf(e), 0, err)
 	case err == nil && s.state.orphaned(f.topic, e.Phy):
-		return nil, f, s.drop(e, string(f.topic), errTopicDeleted)
+		return nil, f, s.drop(e, string(f.topic), weightOf(v, &f), errTopicDeleted)
 	}
 	return v, f, err
 }
@@ -215,7 +215,7 @@ func (s *scheduler) visit(from index.Key, want func(index.Entry) bool, rollBelow
 		if v != nil && e.Phy < rollBelow {
 			draftRoll(&s.draft, v)
 			if failure = s.settle(e); unstorable(failure) {
-				failure = s.drop(e, string(f.topic), failure)
+				failure = s.drop(e, string(f.topic), weightOf(v, &f), failure)
 			}
 		}
 		if failure != nil && err == nil {
@@ -255,16 +255,17 @@ func (s *scheduler) cancelOrphans(now instant) (more bool, err error) {
 	return true, err
 }
 
-func (s *scheduler) drop(e index.Entry, topic string, reason error) error {
-	err := s.cancel(e, topic)
+func (s *scheduler) drop(e index.Entry, topic string, weight int64, reason error) error {
+	err := s.cancel(e, topic, weight)
 	if err == nil {
 		s.env.dropped(topic, e.Phy, reason)
 	}
 	return err
 }
 
-func (s *scheduler) cancel(e index.Entry, topic string) error {
-	draftCancellation(&s.draft, e.Key, topic)
+// cancel takes the timer's weight, or 0 if its record cannot be read.
+func (s *scheduler) cancel(e index.Entry, topic string, weight int64) error {
+	draftCancellation(&s.draft, e.Key, topic, weight)
 	return s.settle(e)
 }
 
@@ -331,21 +332,27 @@ func (s *scheduler) recall(t target) (verdict, error) {
 		return absent, nil
 	}
 	for _, e := range matches {
-		if err := s.cancel(e, t.topic); err != nil {
+		if err := s.cancel(e.Entry, t.topic, e.weight); err != nil {
 			return undecided, err
 		}
 	}
 	return recalled, nil
 }
 
+// match is a timer that a recall has found.
+type match struct {
+	index.Entry
+	weight int64
+}
+
 // find returns the pending timers that match t. If a claim may match, it returns only such
 // claims, as a scan can miss both a timer and its rolled copy if the roll is applied meanwhile.
-func (s *scheduler) find(t target) (matches []index.Entry, err error) {
+func (s *scheduler) find(t target) (matches []match, err error) {
 	hash := hashOf([]byte(t.topic), []byte(t.uniqueKey))
-	var candidates []index.Entry
+	var candidates []match
 	consider := func(e index.Entry) bool {
 		if e.Hash == hash && t.fromMs <= e.DueMs && e.DueMs <= t.toMs {
-			candidates = append(candidates, e)
+			candidates = append(candidates, match{Entry: e})
 		}
 		return e.DueMs <= t.toMs
 	}
@@ -359,13 +366,13 @@ func (s *scheduler) find(t target) (matches []index.Entry, err error) {
 		return nil, err
 	}
 	for _, e := range candidates {
-		_, f, err := s.env.original(e)
-		lost := errors.Is(err, journal.ErrLost) // It is never delivered, whichever message it was.
-		if err != nil && !lost {
-			return nil, err
-		}
-		if lost || string(f.topic) == t.topic && string(f.uniqueKey) == t.uniqueKey {
+		switch v, f, err := s.env.original(e.Entry); {
+		case errors.Is(err, journal.ErrLost): // It is never delivered, whichever message it was.
 			matches = append(matches, e)
+		case err != nil:
+			return nil, err
+		case string(f.topic) == t.topic && string(f.uniqueKey) == t.uniqueKey:
+			matches = append(matches, match{e.Entry, weightOf(v, &f)})
 		}
 	}
 	return matches, nil

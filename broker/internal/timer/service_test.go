@@ -219,6 +219,25 @@ func TestScheduleRefusals(t *testing.T) {
 	refused(format.ErrTooLow.Error())
 }
 
+func TestSettledTimersDoNotHideTheSizeOfPendingOnes(t *testing.T) {
+	f := newFixture(t)
+	f.send(strings.Repeat("x", 10_000), after(day))
+	want := f.deps.State.bytes.Load()
+	for range 20 {
+		f.must(f.recall("recalled", f.send("recalled", after(day)).DueMs))
+		f.send("short", after(time.Second))
+		f.expectAfter(2*time.Second, "short")
+	}
+	for range 2 {
+		if got := f.deps.State.bytes.Load(); got != want || want < 20_000 {
+			t.Errorf("the pending timer weighs %d bytes, want %d", got, want)
+		}
+		f.must(f.Vacate(t.Context(), f.term, f.deps.Store.Dispatched()))
+		f.must(f.deps.Store.Sync())
+		f.kill()
+	}
+}
+
 func TestClockSteps(t *testing.T) {
 	f := newFixture(t)
 	f.send("delay", after(time.Minute))

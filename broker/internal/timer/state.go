@@ -81,7 +81,7 @@ func (s *State) Apply(at int64, v *message.View) error {
 	s.changes++
 	switch string(v.Topic()) {
 	case meta.TimerTopic:
-		s.addLocked(at, v.Size(), &f)
+		s.addLocked(at, weightOf(v, &f), &f)
 		if origin == journal.NoOrigin {
 			s.trafficLocked(f.topic).observe(f.outMs - v.StoreTimestamp())
 		} else if bugs.TimerRollKeepsOriginal {
@@ -96,7 +96,7 @@ func (s *State) Apply(at int64, v *message.View) error {
 	}
 	if origin >= s.summary.FirstOffset {
 		s.index.Remove(index.Key{DueMs: f.dueMs, Phy: origin})
-		s.summary.remove(origin, f.topic)
+		s.summary.remove(origin, weightOf(v, &f), f.topic)
 	}
 	s.bytes.Store(s.summary.bytes)
 	return nil
@@ -142,10 +142,10 @@ func (s *State) orphans() (mayBeOrphaned func(index.Entry) bool, version uint64)
 	}, s.deletions
 }
 
-func (s *State) addLocked(at int64, size int, f *fields) {
+func (s *State) addLocked(at, weight int64, f *fields) {
 	k := index.Key{DueMs: f.dueMs, Phy: at}
 	s.index.Add(index.Entry{Key: k, Hash: hashOf(f.topic, f.uniqueKey), Era: f.era})
-	s.summary.add(at, size, f.topic)
+	s.summary.add(at, weight, f.topic)
 	s.leastAdded = s.leastAdded.Min(k)
 	s.signalLocked()
 }

@@ -1,6 +1,7 @@
 package timer
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"math"
@@ -37,7 +38,8 @@ func (d deletion) covers(phy int64) bool {
 	return phy < d.Offset || copied
 }
 
-// region counts the timer records in one part of the log.
+// region counts the pending timers in one part of the log. Bytes is the weight of Added timers, which
+// are the pending ones unless a broker of level 2 has left settled ones in the count.
 type region struct{ Pending, Added, Bytes int64 }
 
 func (r region) averageSize() int64  { return r.Bytes / max(r.Added, 1) }
@@ -50,11 +52,11 @@ func newSummary(regionSize int64) *summary {
 	}
 }
 
-func (s *summary) add(phy int64, size int, topic []byte) {
+func (s *summary) add(phy, weight int64, topic []byte) {
 	s.FirstOffset = min(s.FirstOffset, phy)
 	start := phy - phy%s.RegionSize
 	r := s.Regions[start]
-	s.setRegion(start, region{r.Pending + 1, r.Added + 1, r.Bytes + int64(size)})
+	s.setRegion(start, region{r.Pending + 1, r.Added + 1, r.Bytes + weight})
 	n := s.Topics[string(topic)]
 	if n == nil {
 		n = new(int64)
@@ -63,10 +65,11 @@ func (s *summary) add(phy int64, size int, topic []byte) {
 	*n++
 }
 
-func (s *summary) remove(phy int64, topic []byte) {
+// remove takes a weight of 0 for the average.
+func (s *summary) remove(phy, weight int64, topic []byte) {
 	start := phy - phy%s.RegionSize
 	r := s.Regions[start]
-	s.setRegion(start, region{max(r.Pending-1, 0), r.Added, r.Bytes})
+	s.setRegion(start, region{max(r.Pending-1, 0), r.Added - 1, max(r.Bytes-cmp.Or(weight, r.averageSize()), r.Pending)})
 	if n := s.Topics[string(topic)]; n != nil && *n > 1 {
 		*n--
 	} else {

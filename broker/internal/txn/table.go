@@ -168,13 +168,15 @@ func (t *Table) applyCommit(v *message.View) bool {
 func (t *Table) applyDeletions(v *message.View) (changed bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.byID) == 0 {
+	if len(t.byID) == 0 && len(t.recent) == 0 {
 		return false, nil
 	}
 	err = journal.EachDeletedTopic(v, func(topic string) {
+		// A new topic of that name has seen no message. Fingerprints do not show their topic.
+		t.recent, t.isRecent, changed = nil, map[fingerprint]struct{}{}, true
 		for _, x := range t.byID {
 			if x.topic == topic && !x.orphaned {
-				x.orphaned, changed = true, true
+				x.orphaned = true
 				t.orphans++
 			}
 		}
