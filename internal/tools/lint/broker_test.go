@@ -14,7 +14,7 @@ var brokerRows = [][]string{
 	{"journal", "longpoll", "recovery", "registrar", "stats"},
 	{"access", "archive", "ha", "meta"},
 	{"coldread", "offset", "orderlock", "readiness", "session"},
-	{"assignment", "dedup", "delay", "timer", "txn"},
+	{"assignment", "dedup", "delay", "relocate", "timer", "txn"},
 	{"pop", "produce", "pull"},
 	{"acting", "inspect"},
 	{"metrics"},
