@@ -279,4 +279,14 @@ func TestRemovedSlaveIsForgottenAfterARestart(t *testing.T) {
 	slave.stop(nil) // It never returns.
 	master.start(nil)
 	master.awaitSavedSlaves("")
+
+	// Cold storage and the repair of records must not take it for a single broker.
+	master.stop(nil)
+	master.start(nil)
+	if got := master.status()["acknowledged"]; !strings.Contains(got, "slave") {
+		t.Errorf("a master that has had a slave starts as a single broker: %s", got)
+	}
+	if got := master.status()["formatLevel"]; got == "3" {
+		t.Error("a request for the status has raised the format level")
+	}
 }

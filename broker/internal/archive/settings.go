@@ -52,8 +52,8 @@ func (s *Service) Conflict() string {
 		return "coldStoreDeleteAll=true has no effect in a replica's file: remove it, or send it to the master " +
 			"with updateBrokerConfig"
 	case hours != 0 && hours != int64(cfg.ColdStoreReservedTime):
-		return fmt.Sprintf("coldStoreReservedTime is %d here and %d for the group, and the longer one wins: "+
-			"correct the file, or send the value to the master with updateBrokerConfig",
+		return fmt.Sprintf("coldStoreReservedTime is %d here and %d for the group, whose value applies unless "+
+			"the master's is longer: correct the file, or send the value to the master with updateBrokerConfig",
 			cfg.ColdStoreReservedTime, hours)
 	}
 	return ""

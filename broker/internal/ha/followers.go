@@ -49,10 +49,12 @@ func (m *Master) followersPath() string {
 	return filepath.Join(m.cfg.Conf().StorePathRootDir, followersFile)
 }
 
-// savedFollowers reads the file, which is missing if no slave has ever attached.
+// savedFollowers reads the file. It returns nil if no slave has ever attached.
 func (m *Master) savedFollowers() (followers, error) {
 	text, err := m.cfg.FS.ReadFile(m.followersPath())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
 		return nil, err
 	}
 	f := followers{}

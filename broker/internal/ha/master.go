@@ -24,7 +24,8 @@ import (
 var errTooFewInSync = code.New(code.SystemError, "in-sync replicas not enough")
 
 // Master is the Mode of an ASYNC_MASTER or SYNC_MASTER. Its file need not mention slaves, so it
-// behaves as Standalone, without a replication port, until a slave asks for that port.
+// behaves as Standalone, without a replication port, until a slave asks for that port. A store that
+// has had a slave opens it at the start.
 type Master struct {
 	Standalone
 	node *replica.FixedMaster
@@ -53,7 +54,8 @@ func newMaster(cfg Config) (_ Mode, err error) {
 	}
 	rule := func() replica.Quorum { return quorumOf(cfg.Conf()) }
 	m.node, err = replica.NewFixedMaster(m.fixedNodeConfig(), rule, cfg.Store, cfg.FS, cfg.Log.Named("replica"))
-	if err == nil && (keys.BrokerRole == "SYNC_MASTER" || keys.TotalReplicas > 1 || keys.EnableJavaReplication) {
+	expectsSlaves := keys.BrokerRole == "SYNC_MASTER" || keys.TotalReplicas > 1 || keys.EnableJavaReplication
+	if err == nil && (expectsSlaves || m.followers != nil) {
 		err = m.OpenPort()
 	}
 	if rule().Copies > 1 {

@@ -120,12 +120,11 @@ func replicationStatus(s *Sources, t statusTable) {
 		t.setInt("escapeWaitingMessages", s.HA.Status().WaitingMessages)
 	}
 	t.setInt("formatLevel", int64(s.Store.Level()))
-	if s.HA.Replicated() { // On a standalone broker, RequireLevel would raise the level.
+	if mode, ok := s.HA.(interface{ Controllers() []string }); ok {
+		// Without controllers, RequireLevel would raise the level and shut out older slaves.
 		if err := s.HA.RequireLevel(format.Current); err != nil {
 			t["formatLevelBlocked"] = err.Error()
 		}
-	}
-	if mode, ok := s.HA.(interface{ Controllers() []string }); ok {
 		t["controllers"] = strings.Join(mode.Controllers(), ";")
 		t.setInt("minInSyncReplicas", int64(s.HA.Status().Guarantee.MinInSync))
 		if s.HA.Status().Guarantee.Zones.Suspended {
