@@ -174,3 +174,20 @@ func TestQueueThatIsRemovedBeforeItIsCopiedIsALoss(t *testing.T) {
 	a.mirrorTo(b)
 	a.awaitLagZero(b)
 }
+
+func TestQueueThatTheMirrorNeverSawIsALoss(t *testing.T) {
+	a, b := startPair(t, 1, nil)
+	a.fill(1)
+	m := a.mirrorTo(b)
+	a.awaitLagZero(b)
+	m.stop()
+	a.shrink(40, 40)
+	a.send(destination{"broker-a", 16}, "stranded", nil)
+	a.send(destination{"broker-a", 32}, "stranded", nil)
+	a.shrink(1, 1)
+	contains(t, a.command(b, "status", "-wait", "1m"),
+		"REMOVED T broker-a/16 0 0 1 T broker-a/32 0 0 1 Total lost: 2 error: 2 messages")
+	a.shrink(33, 1)
+	a.mirrorTo(b)
+	a.awaitLagZero(b)
+}

@@ -33,6 +33,7 @@ type mirror struct {
 	sendBytes    *semaphore.Weighted
 	topicUpdates *semaphore.Weighted // Serializes read-modify-write cycles on the target's topics.
 
+	known         groupMemory
 	shards        atomic.Pointer[[]*shard]
 	missingTopics atomic.Int64
 }
@@ -44,7 +45,7 @@ func connect(ctx context.Context, o options, from, to adminclient.Config, log *z
 		options: o, source: newCluster("source", from), target: newCluster("target", to), log: log,
 		instance: fmt.Sprintf("%s@%d#%s", host, os.Getpid(), rand.Text()[:idLength]),
 		slots:    semaphore.NewWeighted(int64(o.parallel)), sendBytes: semaphore.NewWeighted(maxSendBytes),
-		topicUpdates: semaphore.NewWeighted(1),
+		topicUpdates: semaphore.NewWeighted(1), known: groupMemory{topics: map[string]groupSet{}},
 	}
 	m.shards.Store(new([]*shard))
 	for _, c := range []*cluster{m.source, m.target} {
@@ -125,6 +126,7 @@ func (m *mirror) discover(ctx context.Context, start func(*shard)) {
 			if logChange(log, "waiting for the topic", &reported[i], err); err != nil {
 				missing++
 			}
+			m.known.add(topic, m.source.currentGroups(counts))
 			for broker, count := range counts {
 				key := [2]string{topic, broker}
 				h, exists := known[key]

@@ -289,7 +289,10 @@ func TestBadCommandLines(t *testing.T) {
 func TestStateOfThousandsOfQueuesIsStored(t *testing.T) {
 	a, b := startPair(t, 1, nil)
 	s := &session{shard: &shard{mirror: a.prepare(b).mirror, topic: strings.Repeat("T", 127), broker: "broker-a"}}
-	state := shardState{Owner: "owner"}
+	state := shardState{Owner: "owner", Groups: groupSet{}}
+	for i := range 100 {
+		state.Groups[fmt.Sprintf("%032d", i)] = false
+	}
 	for _, count := range []int{0, queuesPerPart, queuesPerPart + 1, 2000} {
 		for len(state.Queues) < count {
 			state.Queues = append(state.Queues, queueState{

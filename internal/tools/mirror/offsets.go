@@ -100,7 +100,7 @@ func describeMoves(group string, moves []move) (rows []string) {
 }
 
 // describeTopic fails unless every destination is in the target's route. A consumer would start at
-// the end of a queue that had been left without an offset.
+// the end of a queue that had been left without an offset. It also fails if a source group is away.
 func (m *mirror) describeTopic(ctx context.Context, name string) (_ *mirroredTopic, err error) {
 	t := &mirroredTopic{name: name, reverse: map[string]shardState{}}
 	if t.source, err = m.source.routeShape(ctx, name); err != nil {
@@ -109,12 +109,22 @@ func (m *mirror) describeTopic(ctx context.Context, name string) (_ *mirroredTop
 	if t.target, err = m.target.routeShape(ctx, name); err != nil {
 		return nil, err
 	}
+	expected, err := m.expectedGroups(ctx, name, t.source)
+	if err != nil {
+		return nil, err
+	}
 	mapped := 0
 	for broker := range t.target {
 		if t.reverse[broker], err = m.target.loadState(ctx, broker, name, m.source); err != nil {
 			return nil, err
 		}
 		mapped += len(t.reverse[broker].Queues)
+		for _, q := range t.reverse[broker].Queues {
+			expected[q.Broker] = !slices.Contains(m.gone, q.Broker)
+		}
+	}
+	if _, err := expected.absentFrom(name, t.source); err != nil {
+		return nil, err
 	}
 	for broker, count := range t.source {
 		state, err := m.source.loadState(ctx, broker, name, m.target)

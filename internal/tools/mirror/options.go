@@ -58,6 +58,7 @@ type options struct {
 	wait            time.Duration
 	acceptedLoss    int64
 	groups, ignored []string
+	gone            []string // Broker groups of the source.
 	dryRun, rewind  bool
 
 	// tick is the period of lookups, renewals and retries. All instances must agree on both times.
@@ -125,18 +126,21 @@ func (o *options) flags() *flag.FlagSet {
 		fs.BoolVar(&o.rewind, "rewind", false, "disregard the offsets that the groups have at the target")
 	}
 	if o.command != commandCopy {
-		fs.Func("groups", "consumer `groups` separated by commas (default: all)", o.addGroups)
+		fs.Func("groups", "consumer `groups` separated by commas (default: all)", namesInto(&o.groups))
+		fs.Func("gone", "do not fail for the absence of these broker `groups` of the source", namesInto(&o.gone))
 		fs.Func("ignore", "do not fail for these `kinds` of unfinished messages at the source: "+
 			strings.Join(allKinds, ",")+" or all", o.addIgnored)
 	}
 	return fs
 }
 
-func (o *options) addGroups(text string) error {
-	if o.groups = append(o.groups, splitList(text)...); len(o.groups) == 0 {
-		return errors.New("the list is empty")
+func namesInto(list *[]string) func(string) error {
+	return func(text string) error {
+		if *list = append(*list, splitList(text)...); len(*list) == 0 {
+			return errors.New("the list is empty")
+		}
+		return nil
 	}
-	return nil
 }
 
 func (o *options) addIgnored(text string) error {

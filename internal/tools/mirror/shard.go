@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -95,6 +96,7 @@ func (s *session) open(ctx context.Context) error {
 		s.log.Warn("the tags have changed; earlier messages are not read again", zap.Strings("previous", state.Tags))
 	}
 	s.adopt(state)
+	s.known.add(s.topic, state.Groups)
 	s.saved, s.rewrittenAt = state, time.Now()
 	if err := s.save(context.WithoutCancel(ctx), s.snapshot()); err != nil {
 		return err
@@ -187,7 +189,7 @@ func (s *session) maintain(ctx context.Context) (err error) {
 	}
 	err = cmp.Or(err, s.watchTargets(ctx))
 	state := s.snapshot()
-	sameProblems := state.Problem == s.saved.Problem &&
+	canWait := state.Problem == s.saved.Problem && maps.Equal(state.Groups, s.saved.Groups) &&
 		slices.EqualFunc(state.Queues, s.saved.Queues, func(a, b queueState) bool {
 			return a.Problem == b.Problem && a.loss == b.loss
 		})
@@ -196,7 +198,7 @@ func (s *session) maintain(ctx context.Context) (err error) {
 	if time.Since(s.rewrittenAt) >= 12*interval { // An Apache group can lose the state in a failover.
 		s.saved, s.rewrittenAt = shardState{}, time.Now()
 	}
-	if !sameProblems {
+	if !canWait {
 		interval /= 5
 	}
 	if time.Since(s.savedAt) >= interval && s.lease.valid() && !reflect.DeepEqual(state, s.saved) {
@@ -232,7 +234,9 @@ func (s *session) adopt(state shardState) {
 }
 
 func (s *session) snapshot() shardState {
-	state := shardState{Owner: s.instance, Tags: s.topics[s.topic], Layout: s.layout, Problem: s.problem}
+	state := shardState{
+		Owner: s.instance, Tags: s.topics[s.topic], Layout: s.layout, Groups: s.known.of(s.topic), Problem: s.problem,
+	}
 	for _, w := range s.workers {
 		state.Queues = append(state.Queues, w.progress.Load().queueState)
 	}

@@ -21,6 +21,7 @@ type shardState struct {
 	Owner   string       `json:"owner,omitempty"` // The lock's client id; empty after a clean stop.
 	Tags    []string     `json:"tags,omitempty"`
 	Layout  layout       `json:"layout,omitempty"`
+	Groups  groupSet     `json:"groups,omitempty"`
 	Queues  []queueState `json:"queues,omitempty"` // By source queue id.
 	Problem string       `json:"problem,omitempty"`
 }

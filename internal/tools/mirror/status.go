@@ -17,12 +17,17 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
+// removedQueueProbes is the number of ids in which status looks for messages, past the last queue
+// that it knows. No request lists the queues that a topic once had.
+const removedQueueProbes = 16
+
 // queueStatus is a row of castor mirror status.
 type queueStatus struct {
 	queue                remoteQueue
 	destination, problem string
 	next, end, waitingMs int64
 	running              bool
+	absent               bool // The row stands for a broker group that has left the route.
 	lost                 loss
 	removed              int64 // Messages without a copy in a queue that the topic no longer has.
 }
@@ -72,7 +77,13 @@ func (m *mirror) inspect(ctx context.Context) report {
 func summarize(rows []queueStatus) report {
 	all := report{lines: []string{"TOPIC\tSOURCE\tTARGET\tEND\tPOSITION\tLAG\tAGE\tSTATE"}}
 	var losses []string
+	total := "Total lag: "
 	for _, r := range rows {
+		if r.absent {
+			all.lines = append(all.lines, fmt.Sprintf("%s\t%s\t-\t-\t-\t-\t-\tunknown", r.queue.topic, r.queue.broker))
+			total = "Total lag: unknown, at least "
+			continue
+		}
 		state := "stopped"
 		if r.problem != "" {
 			state, all.failure = fmt.Sprintf("stalled: %q", r.problem), errors.New("a queue is stalled")
@@ -88,7 +99,7 @@ func summarize(rows []queueStatus) report {
 				r.queue.topic, r.queue.broker, r.queue.id, r.lost.Expired, r.lost.Skipped, r.removed))
 		}
 	}
-	if all.lines = append(all.lines, fmt.Sprint("Total lag: ", all.lag)); all.lost > 0 {
+	if all.lines = append(all.lines, fmt.Sprint(total, all.lag)); all.lost > 0 {
 		all.lines = slices.Concat(all.lines, []string{"", "TOPIC\tSOURCE\tEXPIRED\tSKIPPED\tREMOVED"}, losses,
 			[]string{fmt.Sprint("Total lost: ", all.lost)})
 	}
@@ -98,11 +109,16 @@ func summarize(rows []queueStatus) report {
 func (m *mirror) status(ctx context.Context) (rows []queueStatus, failures error) {
 	for _, topic := range m.topicNames() {
 		counts, err := m.source.routeShape(ctx, topic)
-		failures = errors.Join(failures, err)
 		for _, broker := range slices.Sorted(maps.Keys(counts)) {
-			part, err := m.shardStatus(ctx, topic, broker, counts[broker])
-			rows, failures = append(rows, part...), errors.Join(failures, err)
+			part, shardErr := m.shardStatus(ctx, topic, broker, counts[broker])
+			rows, err = append(rows, part...), errors.Join(err, shardErr)
 		}
+		expected, loadErr := m.expectedGroups(ctx, topic, counts)
+		absent, absentErr := expected.absentFrom(topic, counts)
+		for _, broker := range absent {
+			rows = append(rows, queueStatus{queue: m.source.queue(topic, broker, 0), absent: true})
+		}
+		failures = errors.Join(failures, cmp.Or(err, loadErr), absentErr)
 	}
 	return rows, failures
 }
@@ -155,9 +171,30 @@ func (m *mirror) shardStatus(ctx context.Context, topic, broker string, count in
 		}
 		return cmp.Or(err, r.measure(ctx, extent))
 	})
+	if err == nil {
+		rows, err = m.appendUnseen(ctx, rows, topic, broker)
+	}
 	return slices.DeleteFunc(rows, func(r queueStatus) bool {
 		return int(r.queue.id) >= len(sources) && r.lost.total()+r.removed == 0
 	}), err
+}
+
+// appendUnseen adds rows for further queue ids, which the topic may have had while no mirror ran.
+func (m *mirror) appendUnseen(ctx context.Context, rows []queueStatus, topic, broker string) ([]queueStatus, error) {
+	for {
+		probes := make([]queueStatus, removedQueueProbes)
+		err := m.inParallel(len(probes), func(i int) error {
+			q := m.source.queue(topic, broker, int32(len(rows)+i))
+			extent, err := q.extent(ctx)
+			end, stored := extent.MaxOffset, max(0, extent.MaxOffset-extent.MinOffset)
+			probes[i] = queueStatus{queue: q, destination: "-", next: end, end: end, removed: stored}
+			return err
+		})
+		if err != nil || !slices.ContainsFunc(probes, func(r queueStatus) bool { return r.end > 0 }) {
+			return rows, err
+		}
+		rows = append(rows, probes...)
+	}
 }
 
 // measure compares the position with the source queue.

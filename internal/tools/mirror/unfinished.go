@@ -106,8 +106,8 @@ func (m *mirror) unfinishedOfGroups(ctx context.Context) (backlog, error) {
 	return m.unfinished(ctx, slices.Compact(slices.Sorted(slices.Values(groups))))
 }
 
-// unfinished asks every broker group of the topics' clusters, because a client that cannot return a
-// message to its broker sends the retry to any other.
+// unfinished asks every broker group that can have messages of the topics. The numbers of one that
+// is away are unknown.
 func (m *mirror) unfinished(ctx context.Context, groups []string) (backlog, error) {
 	var brokers []string
 	for topic := range m.topics {
@@ -115,9 +115,11 @@ func (m *mirror) unfinished(ctx context.Context, groups []string) (backlog, erro
 		if err != nil {
 			return nil, err
 		}
-		for broker := range counts {
-			brokers = append(append(brokers, broker), m.source.names((*m.source.view.Load())[broker].clusterName)...)
+		expected, err := m.expectedGroups(ctx, topic, counts)
+		if err != nil {
+			return nil, err
 		}
+		brokers = slices.AppendSeq(brokers, maps.Keys(expected))
 	}
 	brokers = slices.Compact(slices.Sorted(slices.Values(brokers)))
 	parts := make([]backlog, len(brokers))
