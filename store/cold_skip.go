@@ -85,8 +85,9 @@ func (s *Store) cameBack(ctx context.Context, segment *cold.Segment) bool {
 	return err == nil
 }
 
-// reviewSkippedQueues forgets the skipped objects that have expired. If one has come back or was
-// given up, it takes the restore back to above all of them: an unrestored unit may belong to any.
+// reviewSkippedQueues forgets the skipped objects that have expired. If one has come back, or was
+// given up or replaced, it takes the restore back to above all of them: an unrestored unit may
+// belong to any.
 func (s *Store) reviewSkippedQueues(ctx context.Context, c *cold.Catalog, resets int64) error {
 	skipped := s.skippedQueues()
 	if len(skipped) == 0 {
@@ -94,7 +95,8 @@ func (s *Store) reviewSkippedQueues(ctx context.Context, c *cold.Catalog, resets
 	}
 	live := skipped[:sort.Search(len(skipped), func(i int) bool { return skipped[i].End <= c.Start })]
 	changed := slices.ContainsFunc(live, func(segment *cold.Segment) bool {
-		return c.Find(segment.Base) == nil || s.cameBack(ctx, segment)
+		now := c.Find(segment.Base)
+		return now == nil || now.Key != segment.Key || s.cameBack(ctx, segment)
 	})
 	return s.updateCold(resets, func() error {
 		if !changed {
@@ -120,7 +122,9 @@ func (s *Store) forgetSkippedLocked() {
 func (s *Store) skippedKeys(c *cold.Catalog) (skipped []*cold.Segment) {
 	if marks := s.cold.skipMarks.Load(); marks != nil {
 		for _, phy := range *marks {
-			if segment := c.Find(phy); segment != nil && segment.LastKeyed == phy {
+			// The object that replaces a skipped one may lack its last keyed record.
+			if segment := c.Find(phy); segment != nil && (segment.LastKeyed == phy ||
+				segment.LastKeyed < phy && len(segment.Holes) > 0) {
 				skipped = append(skipped, segment)
 			}
 		}

@@ -44,6 +44,15 @@ func (l *archivedLog) Sealed(base int64) (int64, bool) {
 	return end, end <= l.store.Dispatched()
 }
 
+// FillsDisk knows only the capacity of other replicas, whose disks count as nearly full when the
+// log from the segment on takes nine tenths of it.
+func (l *archivedLog) FillsDisk(base int64) bool {
+	s := l.store
+	r := &s.live.Load().retention
+	d := r.decide(max(s.DiskUsed()), s.clk.Now().Hour(), false)
+	return (d.force || d.full) && base == s.Log.Min() && s.due(d, r) > base || !s.Pins.Fits((s.Log.End()-base)/9*10)
+}
+
 func (l *archivedLog) ReadAt(p []byte, offset int64) (int, error) {
 	read, err := l.store.Log.AppendRangeOnce(p[:0], offset, len(p))
 	if errors.Is(err, syscall.EIO) {

@@ -35,6 +35,8 @@ type Log interface {
 	Scan(b *Builder, from, to int64) (int64, error)
 	// SkipDamage returns the offset of the next message after damage, or the segment's end.
 	SkipDamage(ctx context.Context, at int64) (int64, error)
+	// FillsDisk reports whether the segment at base keeps a nearly full disk from being freed.
+	FillsDisk(base int64) bool
 	// Flush makes the log durable.
 	Flush() error
 }
@@ -70,11 +72,12 @@ type Archiver struct {
 	// unsent is the object of a failed upload. Retries during an outage need not scan it again.
 	unsent *object
 	expiry expiryPacer
-	damage damage
+	// damage belongs to the next segment, and replacing to one whose object is to be replaced.
+	damage, replacing damage
 }
 
-// Step expires segments, deletes garbage and uploads at most one segment. The catalog changes
-// unless there is an error or nothing to do.
+// Step expires segments, deletes garbage, replaces at most one object and uploads at most one new
+// segment. The catalog changes unless there is an error or nothing to do.
 func (a *Archiver) Step(ctx context.Context, p Policy) error {
 	c := a.Log.Catalog()
 	switch {
@@ -91,7 +94,11 @@ func (a *Archiver) Step(ctx context.Context, p Policy) error {
 		return a.Commit(Op{OpBegin, Segment{Base: a.Log.Oldest()}})
 	}
 	// Deletions must go on while the bucket is full, and uploads while it refuses deletions.
-	return errors.Join(a.expire(p), a.deleteGarbage(ctx), a.uploadNext(ctx, p))
+	err := errors.Join(a.expire(p), a.deleteGarbage(ctx), a.replaceNext(ctx, p))
+	if a.replacing.isPlanned(a.Log.Catalog()) { // Only one key is reserved at a time.
+		return err
+	}
+	return errors.Join(err, a.uploadNext(ctx, p))
 }
 
 func (a *Archiver) prefix() string {
@@ -166,19 +173,26 @@ func (a *Archiver) uploadNext(ctx context.Context, p Policy) error {
 	if !a.mayUpload(key) {
 		return a.Commit(Op{OpPlan, Segment{Key: a.newKey(c.End), Base: c.End}})
 	}
+	o, err := a.upload(ctx, p, &Segment{Key: key, Base: c.End, End: end}, key == a.damage.key)
+	if errors.Is(err, ErrUnreadable) && a.givesUp(&a.damage, c.End, err, p) {
+		return a.planPartial(&a.damage)
+	} else if err != nil {
+		return fmt.Errorf("upload the segment at %d: %w", c.End, err)
+	}
+	return a.add(o)
+}
+
+// upload builds and stores the object of a planned key.
+func (a *Archiver) upload(ctx context.Context, p Policy, s *Segment, skipDamage bool) (*object, error) {
 	if err := a.prepareChange(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	t := newTransfer(ctx, p.BytesPerSecond)
 	defer t.close()
 	var err error
 	o := a.unsent
-	if o == nil || o.Key != key {
-		o, err = a.build(t, &Segment{Key: key, Base: c.End, End: end}, key == a.damage.key)
-	}
-	if errors.Is(err, ErrUnreadable) && a.damage.givesUp(c.End, err, p) {
-		a.damage.key = a.newKey(c.End) + partialSuffix
-		return a.Commit(Op{OpPlan, Segment{Key: a.damage.key, Base: c.End}})
+	if o == nil || o.Key != s.Key {
+		o, err = a.build(t, s, skipDamage)
 	}
 	if err == nil {
 		err = interruptible(ctx, func() error { return a.putAndVerify(t, o) })
@@ -186,10 +200,7 @@ func (a *Archiver) uploadNext(ctx context.Context, p Policy) error {
 	if a.unsent = o; err == nil || errors.Is(err, ErrCorrupt) {
 		a.unsent = nil
 	}
-	if err != nil {
-		return fmt.Errorf("upload the segment at %d: %w", c.End, err)
-	}
-	return a.add(o)
+	return o, err
 }
 
 func (a *Archiver) newKey(base int64) string {

@@ -107,6 +107,7 @@ const (
 	OpRaiseHours   // Is like OpSetHours, but comes from a master's file.
 	OpSetDeleteAll // Records a command that sets coldStoreDeleteAll, to true if Base is 1.
 	OpDeleteTopic  // Records that the topic Key was deleted at Base.
+	OpReplace      // Gives the segment at Base another object, and leaves the old one alone.
 	opEnd
 )
 
@@ -169,6 +170,8 @@ func (c *Catalog) applyLevel3(op Op, at int64) {
 	switch op.Kind {
 	case OpGiveUp:
 		c.Segments = slices.DeleteFunc(slices.Clone(c.Segments), func(s Segment) bool { return s.Key == op.Key })
+	case OpReplace:
+		c.replace(op.Segment, at)
 	case OpInherit:
 		c.InheritedTo, c.Planned, c.Garbage = op.End, Segment{}, nil
 	case OpTakeOver:
@@ -185,6 +188,19 @@ func (c *Catalog) applyLevel3(op Op, at int64) {
 		}
 	default:
 	}
+}
+
+// replace does not ask for the plan, which a catalog that has adopted later segments lacks.
+func (c *Catalog) replace(s Segment, at int64) {
+	i := len(c.Segments) - len(c.From(s.Base))
+	if i == len(c.Segments) || c.Segments[i].Base != s.Base || c.Segments[i].End != s.End {
+		return
+	}
+	s.AddedAt, c.Segments = at, slices.Clone(c.Segments)
+	if c.Segments[i] = s; c.Planned.Key == s.Key {
+		c.Planned = Segment{}
+	}
+	c.Garbage = slices.DeleteFunc(slices.Clone(c.Garbage), func(key string) bool { return key == s.Key })
 }
 
 // Inherited returns the segments whose objects belong to the log that this one was restored from.
@@ -229,11 +245,12 @@ func (op Op) Encode() string {
 func DecodeOp(data string) (Op, error) {
 	d := decoder{data: []byte(data)}
 	op := Op{Kind: OpKind(d.int()), Segment: d.segment()}
-	if op.Kind == OpAdd && len(d.data) > 0 {
+	hasObject := op.Kind == OpAdd || op.Kind == OpReplace
+	if hasObject && len(d.data) > 0 {
 		d.holes(&op.Segment)
 	}
 	d.require(op.Kind >= OpBegin && op.Kind < opEnd, "operation")
-	d.require(op.Kind != OpAdd || op.valid(), "segment")
+	d.require(!hasObject || op.valid(), "segment")
 	return op, d.finish()
 }
 

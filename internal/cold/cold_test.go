@@ -272,3 +272,23 @@ func TestLevel3IsEncodedOnlyWhenUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacementHasTheSameEffectAfterAnAdoption(t *testing.T) {
+	partial := Segment{Key: "a" + partialSuffix, Base: 10, End: 20, Holes: []Hole{{11, 12}}}
+	replace, err := DecodeOp(Op{OpReplace, partial}.Encode())
+	if err != nil || replace.Level() != format.Level3 {
+		t.Fatalf("%+v, %v", replace, err)
+	}
+	partial.AddedAt = 51
+	planned := sampleCatalog().Apply(Op{OpPlan, Segment{Key: partial.Key, Base: 20}}, 50)
+	for _, before := range []*Catalog{planned, planned.Adopt([]Segment{{Key: "c", Base: 20, End: 30}}, 30)} {
+		c := before.Apply(replace, 51)
+		if !reflect.DeepEqual(c.Segments[0], partial) || c.Planned.Key != "" || before.Segments[0].Key != "a" ||
+			!reflect.DeepEqual(c.Garbage, []string{"replaced", "b"}) {
+			t.Errorf("%+v", c)
+		}
+	}
+	if c := planned.Apply(Op{OpExpire, Segment{End: 20}}, 51).Apply(replace, 52); len(c.Segments) > 0 {
+		t.Errorf("an expired segment has returned: %+v", c)
+	}
+}

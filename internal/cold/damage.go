@@ -19,6 +19,9 @@ const (
 	// ioErrorWait is the shortest wait before records are given up for an error of the disk, which
 	// unlike a wrong checksum may pass.
 	ioErrorWait = 10 * time.Minute
+	// fullDiskWait is the longest wait once the segment keeps a nearly full disk from being freed.
+	// It leaves time for two attempts at a repair.
+	fullDiskWait = 10 * time.Second
 )
 
 // ErrUnreadable is wrapped by Log.Scan if the record at the offset is damaged.
@@ -54,7 +57,7 @@ type damage struct {
 
 // givesUp reports whether the wait for the repair of the segment at base is over. The first failure
 // never ends it.
-func (d *damage) givesUp(base int64, err error, p Policy) bool {
+func (a *Archiver) givesUp(d *damage, base int64, err error, p Policy) bool {
 	if !d.seen || d.base != base {
 		*d = damage{base: base, since: p.Now, seen: true}
 		return false
@@ -62,8 +65,19 @@ func (d *damage) givesUp(base int64, err error, p Policy) bool {
 	if errors.As(err, new(syscall.Errno)) {
 		p.RepairWait = max(p.RepairWait, ioErrorWait)
 	}
+	if a.Log.FillsDisk(base) {
+		p.RepairWait = min(p.RepairWait, fullDiskWait)
+	}
 	return p.Now.Sub(d.since) >= p.RepairWait
 }
+
+// planPartial reserves the key under which a segment is uploaded without its damaged records.
+func (a *Archiver) planPartial(d *damage) error {
+	d.key = a.newKey(d.base) + partialSuffix
+	return a.Commit(Op{OpPlan, Segment{Key: d.key, Base: a.Log.Catalog().End}})
+}
+
+func (d *damage) isPlanned(c *Catalog) bool { return d.key != "" && d.key == c.Planned.Key }
 
 // mayUpload reports whether this archiver may write a planned key.
 func (a *Archiver) mayUpload(key string) bool {

@@ -53,6 +53,8 @@ type Survey struct {
 type finding struct {
 	fault Fault
 	block int64
+	// localDamage is set if the local segment is damaged too, so that the fault cannot be mended.
+	localDamage bool
 }
 
 // health remembers the outcomes of reads, by key.
@@ -67,9 +69,18 @@ func (h *health) note(key string, from, to int64, err error) {
 	defer h.mu.Unlock()
 	switch old := h.findings[key]; {
 	case FaultOf(err) != "":
-		h.findings[key] = finding{FaultOf(err), to}
+		h.findings[key] = finding{FaultOf(err), to, old.localDamage}
 	case err == nil && (old.fault != Damaged || from <= old.block && old.block < to):
 		h.findings[key] = finding{}
+	}
+}
+
+func (h *health) noteLocalDamage(key string, damaged bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if f := h.findings[key]; f.fault != "" {
+		f.localDamage = damaged
+		h.findings[key] = f
 	}
 }
 

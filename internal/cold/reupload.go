@@ -4,15 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/internal/objstore"
 )
 
-var errInherited = errors.New("it belongs to the group from whose backup this one was restored")
+var (
+	errInherited = errors.New("it belongs to the group from whose backup this one was restored")
+	errDiffers   = fmt.Errorf("%w: the segment differs from the one that was uploaded", ErrUnreadable)
+)
 
 // Reupload replaces a listed object with one that is built from the local log. Any replica may call
 // it, also several at once, because all of them write the same bytes (C1). It commits nothing.
+// A segment that is damaged itself is left to Step.
 func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int64) error {
 	if !a.Names(s.Key) || s.End <= a.Log.Catalog().InheritedTo {
 		return errInherited
@@ -22,18 +27,67 @@ func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int6
 	}
 	t := newTransfer(ctx, bytesPerSecond)
 	defer t.close()
-	o, err := a.build(t, s, false)
+	o, err := a.rebuild(t, s)
 	if err != nil {
 		return err
-	}
-	if o.RecordBytes != s.RecordBytes || o.SummaryBytes != s.SummaryBytes || o.LastKeyed != s.LastKeyed {
-		return errors.New("the local segment differs from the one that was uploaded")
 	}
 	if now := a.Log.Catalog().Find(s.Base); now == nil || now.Key != s.Key {
 		return errors.New("it has expired meanwhile")
 	}
 	shared := Archiver{Objects: sharedUploads{a.Objects}}
 	return interruptible(ctx, func() error { return shared.putAndVerify(t, o) })
+}
+
+// rebuild builds a listed object from the local log, and notes whether damage prevents that.
+func (a *Archiver) rebuild(t *transfer, s *Segment) (*object, error) {
+	o, err := a.build(t, s, false)
+	if err == nil && (o.RecordBytes != s.RecordBytes || o.SummaryBytes != s.SummaryBytes || o.LastKeyed != s.LastKeyed) {
+		err = errDiffers
+	}
+	if err == nil || errors.Is(err, ErrUnreadable) {
+		a.Reader.health.noteLocalDamage(s.Key, err != nil)
+	}
+	return o, err
+}
+
+// replaceNext tends to the oldest segment that is intact neither here nor in its object. After the
+// wait for a repair, it uploads the rest of the segment under a new key, as other logs may be intact.
+func (a *Archiver) replaceNext(ctx context.Context, p Policy) error {
+	local := a.Log.Catalog().From(a.Log.Oldest())
+	i := slices.IndexFunc(local, func(s Segment) bool { return a.Reader.health.get(s.Key).localDamage })
+	var err error
+	if i >= 0 {
+		err = a.replace(ctx, p, &local[i])
+	}
+	if err != nil {
+		return fmt.Errorf("replace %s: %w", local[i].Key, err)
+	}
+	a.replacing = damage{}
+	return nil
+}
+
+// replace returns nil once the object is replaced, or either copy of the segment is intact again.
+func (a *Archiver) replace(ctx context.Context, p Policy, old *Segment) error {
+	// Another replica may have uploaded it meanwhile.
+	if err := a.Reader.Probe(ctx, old); FaultOf(err) == "" {
+		return err
+	}
+	if d := &a.replacing; d.base != old.Base || !d.isPlanned(a.Log.Catalog()) {
+		t := newTransfer(ctx, p.BytesPerSecond)
+		_, err := a.rebuild(t, old)
+		if t.close(); !errors.Is(err, ErrUnreadable) || !a.givesUp(d, old.Base, err, p) {
+			return err
+		}
+		if err := a.planPartial(d); err != nil {
+			return err
+		}
+	}
+	o, err := a.upload(ctx, p, &Segment{Key: a.replacing.key, Base: old.Base, End: old.End}, true)
+	if err != nil {
+		return err
+	}
+	o.MinTimeMs, o.MaxTimeMs = old.MinTimeMs, old.MaxTimeMs // It may have no intact record.
+	return a.Commit(Op{OpReplace, o.Segment})
 }
 
 // sharedUploads leaves unfinished uploads alone, because they may be those of another replica.

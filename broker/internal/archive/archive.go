@@ -175,10 +175,9 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 		s.Log.Info("segments are copied to cold storage", zap.Int64("from", op.Base))
 	case cold.OpAdd:
 		s.Log.Info("segment uploaded and verified", zap.String("object", op.Key))
-		for _, hole := range op.Holes[:min(len(op.Holes), maxLoggedHoles)] {
-			s.Log.Error("damaged records were not repaired, and are given up; their segment is uploaded without them",
-				zap.Int64("from", hole.Base), zap.Int64("to", hole.End), zap.Int("places", len(op.Holes)))
-		}
+	case cold.OpReplace:
+		s.Log.Error("an object that cannot be read is replaced from a damaged local segment; check the disk and "+
+			"the bucket, and remove what is left of the old object", zap.String("object", op.Key))
 	case cold.OpGiveUp:
 		s.Log.Warn("an object in cold storage was given up by command", zap.String("object", op.Key))
 	case cold.OpTakeOver:
@@ -189,6 +188,10 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 		s.Log.Info("cold segments expired", zap.Int64("below", op.End))
 	case cold.OpRetire:
 		s.Log.Warn("cold storage is turned off and its segments are deleted, because coldStoreDeleteAll is set")
+	}
+	for _, hole := range op.Holes[:min(len(op.Holes), maxLoggedHoles)] {
+		s.Log.Error("damaged records were not repaired, and are given up; their segment is uploaded without them",
+			zap.Int64("from", hole.Base), zap.Int64("to", hole.End), zap.Int("places", len(op.Holes)))
 	}
 	return nil
 }
