@@ -67,7 +67,7 @@ func (s *sim) emptyDisks(keepID bool, servers ...*server) {
 	s.eventLocked("empty the disks of %v, keeping id files: %t", servers, keepID && s.separateID)
 	for _, v := range servers {
 		old := v.disk
-		if v.disk = newDisk(old.root); keepID {
+		if v.disk = newDisk(old.root, old.size); keepID {
 			v.disk.copyIdentity(old)
 		}
 	}

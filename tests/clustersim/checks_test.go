@@ -23,6 +23,15 @@ type finalLog struct {
 	timers  map[string]int      // It counts the records that have scheduled each body.
 }
 
+func newFinalLog() finalLog {
+	return finalLog{queues: map[string][]string{}, offsets: map[string][]int{}, timers: map[string]int{}}
+}
+
+func (f finalLog) add(topic, body string) {
+	f.offsets[body] = append(f.offsets[body], len(f.queues[topic]))
+	f.queues[topic] = append(f.queues[topic], body)
+}
+
 func (f finalLog) has(topic string, offset int64, body string) bool {
 	return offset < int64(len(f.queues[topic])) && f.queues[topic][offset] == body
 }
@@ -44,7 +53,11 @@ func (s *sim) check() {
 		s.fail(unreadable, "%s: %v", s.master(), err)
 		return
 	}
-	s.checkReplicas(final)
+	if s.retention != nil {
+		s.checkRetained()
+	} else {
+		s.checkReplicas(final)
+	}
 	s.checkOffsets()
 	s.checkTopics()
 	s.mu.Lock()
@@ -60,15 +73,17 @@ func (s *sim) check() {
 }
 
 func (s *sim) readLog(b *server) (finalLog, error) {
-	final := finalLog{queues: map[string][]string{}, offsets: map[string][]int{}, timers: map[string]int{}}
+	if s.retention != nil {
+		return s.followedLog()
+	}
+	final := newFinalLog()
 	for _, topic := range []string{mainTopic, dedupTopic, popTopic} {
 		bodies, err := s.operator.readQueue(b.addr, topic)
 		if err != nil {
 			return final, err
 		}
-		final.queues[topic] = bodies
-		for offset, body := range bodies {
-			final.offsets[body] = append(final.offsets[body], offset)
+		for _, body := range bodies {
+			final.add(topic, body)
 		}
 	}
 	s.mu.Lock()
@@ -87,9 +102,9 @@ func (s *sim) readLog(b *server) (finalLog, error) {
 func (s *sim) pendingLocked(m *sent, final finalLog) bool {
 	stored := len(final.offsets[m.body]) > 0
 	switch {
-	case s.excused(m.span):
+	case s.excused(m.span) || s.mayBeLostLocked(m):
 		return false
-	case m.kind == timed, m.kind == half && s.commits[m.body]:
+	case m.delay > 0, m.kind == half && s.commits[m.body]:
 		return !stored
 	}
 	return m.kind == popped && stored && !s.popDone[m.body]
@@ -122,7 +137,7 @@ func (s *sim) checkSendLocked(m *sent, final finalLog) {
 	case m.kind == ordered: // Each attempt may be stored.
 	// A replica that forwards a send may repeat it, as a client would. Each stored timer is due once.
 	case copies > 1 && (m.kind == half || m.kind == deduplicated),
-		m.kind == timed && copies > 0 && copies > final.timers[m.body]:
+		m.delay > 0 && copies > 0 && copies > final.timers[m.body]:
 		s.failLocked(duplicate, "%s is stored at the offsets %v", m.body, final.offsets[m.body])
 	case m.kind == half && !s.commits[m.body]:
 		s.expectLocked(rollbackHolds, copies == 0, "%s is stored, although it was rolled back", m.body)
@@ -133,13 +148,18 @@ func (s *sim) checkSendLocked(m *sent, final finalLog) {
 		s.failLocked(violation(refusedIsNotStored), "%s for the topic %s is acknowledged", m.body, m.topic)
 	}
 	// A repeated send can be answered with the offset of its first attempt.
-	if !m.acknowledged() || s.excused(span{s.firstTry[m.body].begin, m.end}) {
+	if !m.acknowledged() || s.excused(span{s.firstTry[m.body].begin, m.end}) || s.mayBeLostLocked(m) {
 		return
+	}
+	if s.flips[m.body] != nil && copies > 0 {
+		s.exerciseLocked(damageIsRepaired)
 	}
 	const lost = "%s, which %s acknowledged at %s, is not in the final log"
 	switch m.kind {
 	case timed:
 		s.expectLocked(timerIsDelivered, copies > 0, lost, m.body, m.master, s.stamp(m.end))
+	case delayed:
+		s.expectLocked(levelIsDelivered, copies > 0, lost, m.body, m.master, s.stamp(m.end))
 	case half:
 		if s.commits[m.body] {
 			s.expectLocked(commitIsDelivered, copies > 0, lost, m.body, m.master, s.stamp(m.end))
@@ -165,7 +185,7 @@ func (s *sim) checkSightingsLocked(final finalLog) {
 			s.expectLocked(readIsKept, final.has(mainTopic, key.offset, key.body),
 				"%s has served %s at offset %d at %s", at.replica, key.body, key.offset, s.stamp(at.time))
 		}
-		if m.kind == timed && !s.clockSteps {
+		if m.delay > 0 && !s.clockSteps {
 			s.expectLocked(timerIsNotEarly, at.time.Sub(m.begin) > m.delay-time.Millisecond,
 				"%s is served after %v of its %v", m.body, at.time.Sub(m.begin), m.delay)
 		}

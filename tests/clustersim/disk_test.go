@@ -1,7 +1,6 @@
 package clustersim
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,6 +24,7 @@ const (
 // while the server runs. All others are in mem, under the same path.
 type disk struct {
 	root string
+	size int64
 	mem  *vfs.Mem
 	// boltFiles holds the content of the real directory while the server is down.
 	boltFiles map[string][]byte
@@ -33,8 +33,9 @@ type disk struct {
 	sound int64
 }
 
-func newDisk(root string) *disk {
-	d := &disk{root: root, mem: vfs.NewMem(clock.Real{}), sound: math.MaxInt64}
+func newDisk(root string, size int64) *disk {
+	d := &disk{root: root, size: size, mem: vfs.NewMem(clock.Real{}), sound: math.MaxInt64}
+	d.mem.SetFree(size)
 	d.reboot()
 	return d
 }
@@ -103,6 +104,32 @@ func (d *disk) segment(offset int64) string {
 	return filepath.Join(d.root, "commitlog", fmt.Sprintf("%020d", offset-offset%segmentSize))
 }
 
+// segments returns the first offsets of the log's files.
+func (d *disk) segments() (bases []int64) {
+	entries, _ := d.mem.ReadDir(filepath.Dir(d.segment(0))) // It is missing before the first start.
+	for _, entry := range entries {
+		if base := segmentOf(entry.Name()); base >= 0 {
+			bases = append(bases, base)
+		}
+	}
+	return bases
+}
+
+// start returns the offset below which retention has deleted the log.
+func (d *disk) start() int64 {
+	if bases := d.segments(); len(bases) > 0 {
+		return bases[0]
+	}
+	return 0
+}
+
+// percentUsed rounds up, as the broker does.
+func (d *disk) percentUsed() int64 {
+	total, free, err := d.mem.Usage("/")
+	must(err)
+	return 100 - 100*free/total
+}
+
 // log returns the CommitLog up to the end of the last whole record that follows only whole ones.
 func (d *disk) log() (log []byte) {
 	for {
@@ -119,15 +146,18 @@ func (d *disk) log() (log []byte) {
 	}
 }
 
-// holds reports whether the record of an acknowledged message is in the log's files.
-func (d *disk) holds(m *sent) bool {
+// holds reports whether the log has the record of an acknowledged message, or begins after it.
+func (d *disk) holds(m *sent) bool { return d.stores(m) || m.position < d.start() }
+
+// stores reports whether the record of an acknowledged message is in the log's files.
+func (d *disk) stores(m *sent) bool {
 	f, err := d.mem.Open(d.segment(m.position))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
 	must(err)
 	defer f.Close()
-	buf := make([]byte, 512)
+	buf := make([]byte, 512+m.padding)
 	n, _ := f.ReadAt(buf, m.position%segmentSize) // The segment may end sooner.
 	return startsWithRecord(buf[:n], m.body)
 }
@@ -136,9 +166,9 @@ func logHolds(log []byte, m *sent) bool {
 	return m.position < int64(len(log)) && startsWithRecord(log[m.position:], m.body)
 }
 
-func startsWithRecord(data []byte, body string) bool {
+func startsWithRecord(data []byte, name string) bool {
 	var record message.View
-	return record.Parse(data) == nil && bytes.Equal(record.Body(), []byte(body))
+	return record.Parse(data) == nil && nameOf(record) == name
 }
 
 func commonPrefix(a, b []byte) (n int) {

@@ -6,6 +6,7 @@
 //
 //	make sim-cluster SEED=1 SEEDS=200
 //	SEED=17 SEEDS=1 go test -v -run TestSeeds ./tests/clustersim
+//	SEEDS=400 go test -run TestSeeds/retention ./tests/clustersim
 //
 // A failing seed prints its topology, its events and its symptoms. With -v it also prints the
 // servers' logs. A seed fixes the topology and the draws of the faults, but not the order in which
@@ -23,6 +24,19 @@
 //	checks_test.go     compares the clients' history with the final log
 //	report_test.go     counts symptoms, and how often each guarantee was exercised
 //
+// # Small disks
+//
+// Every fourth seed runs one to three replicas on disks of about a hundred segments, often of unequal
+// size, and sometimes with cold storage. Timers and transactions from the first segments stay pending
+// while retention passes them. A client reads every queue ahead of retention, and what it has read
+// stands for the final log.
+//
+//	retention_test.go  draws the disks, the load and the faults
+//	load_test.go       fills the disks, and deletes a topic with pending timers
+//	damage_test.go     flips bits in records that a service has yet to copy
+//	bucket_test.go     loses objects, and makes the bucket refuse or hang
+//	space_test.go      requires room on every disk, and that every retained message is readable
+//
 // The test's goroutine injects all faults. Each server, each client and the observer have their own.
 //
 // Virtual time passes only while all of them are blocked, and waiting for a sync.Mutex does not count.
@@ -30,8 +44,11 @@
 //
 // # Limits
 //
-// Disks take no time and never fail, so a process ends only while it waits. The bbolt files are
+// Disks take no time and report no I/O errors, so a process ends only while it waits. The bbolt files are
 // real ones, in /dev/shm where that exists, and lose nothing in a power loss. A paused process
 // neither sends nor receives, but its timers run. A clock step moves only Clock.NowMs. There is one
-// group, and no TLS, netpoll, port keeper, watchdog, proxy, retention or backup.
+// group, and no TLS, netpoll, port keeper, watchdog, proxy or backup.
+//
+// On small disks, segments go for lack of space and never for their age, bits flip only in bodies,
+// and the other faults are those that lose nothing. The bucket is objstoretest.Mem, without S3.
 package clustersim

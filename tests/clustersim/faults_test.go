@@ -72,6 +72,7 @@ func (s *sim) pass(d time.Duration) {
 }
 
 func (s *sim) after(d time.Duration, run func()) {
+	s.disturb(d)
 	s.repairs = append(s.repairs, repair{time.Now().Add(d), run})
 	slices.SortStableFunc(s.repairs, func(a, b repair) int { return a.due.Compare(b.due) })
 }
@@ -110,7 +111,7 @@ func (s *sim) someReplicas() []*server {
 func (s *sim) someServers() []*server {
 	all := slices.Concat(s.quorum, s.brokers)
 	switch n := s.rng.IntN(10); {
-	case len(s.repairs) > 0 && s.rng.IntN(2) == 0:
+	case s.replicas == 1, len(s.repairs) > 0 && s.rng.IntN(2) == 0:
 		return []*server{s.master()}
 	case n == 0 && !s.dledger:
 		return pick(s.rng, s.quorum, []*server{pick(s.rng, s.quorum...)})
@@ -309,5 +310,6 @@ func (s *sim) keyFault() {
 func (s *sim) switchFault() {
 	b := s.anyBroker()
 	s.event("ask for a switch to %s", b)
+	s.disturb(0)
 	s.helpers.Go(func() { s.event("the switch to %s ends: %v", b, s.elect(b, false)) })
 }

@@ -1,6 +1,7 @@
 package clustersim
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -29,20 +30,35 @@ const (
 	ordered      kind = "ordered" // It is sent until it is acknowledged, and before the next one.
 	deduplicated kind = "dedup"   // It is sent until it has been acknowledged twice.
 	timed        kind = "timer"   // It has a delay.
+	delayed      kind = "level"   // It has a delay level.
 	half         kind = "half"    // It begins a transaction.
 	popped       kind = "pop"     // It is sent once, for the POP consumer.
 	invalid      kind = "invalid" // The broker must refuse it.
 )
+
+// A body is a name, which may be followed by a separator and padding. The history has only the name.
+const (
+	separator = ' '
+	filler    = 'x'
+)
+
+func nameOf(r message.View) string {
+	name, _, _ := bytes.Cut(r.Body(), []byte{separator})
+	return string(name)
+}
 
 // sent is one attempt to send a message. It does not change once it is in the history.
 type sent struct {
 	request
 	kind        kind
 	topic, body string
+	padding     int
 	delay       time.Duration
+	level       int
 
 	answered bool
 	code     code.Response
+	remark   string
 	// The following fields are set if the message was acknowledged.
 	master   *server // This replica has stored it.
 	position int64   // It is the offset in the CommitLog.
@@ -74,6 +90,12 @@ type history struct {
 	offsets map[int32]request // Each commit has a queue of its own.
 	topics  map[string]span
 	locks   []lockAttempt
+
+	// The following fields are used on small disks.
+	followed    map[string][]stored // It holds each topic's queue from its first offset on.
+	flips       map[string]*flip    // The keys are bodies.
+	faultsBegan time.Time
+	recreated   bool // The deleted topic was created again before its timers were due.
 }
 
 type seenAt struct {
@@ -86,6 +108,7 @@ func newHistory() history {
 		firstTry: map[string]*sent{}, seen: map[sighting]seenAt{}, commits: map[string]bool{},
 		popAcks: map[string]request{}, popDone: map[string]bool{}, popReturns: map[string]request{},
 		offsets: map[int32]request{}, topics: map[string]span{},
+		followed: map[string][]stored{}, flips: map[string]*flip{},
 	}
 }
 
@@ -94,14 +117,20 @@ func (s *sim) draft(k kind, topic string) sent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastNumber++
-	return sent{kind: k, topic: topic, body: fmt.Sprintf("%s-%06d", k, s.lastNumber)}
+	m := sent{kind: k, topic: topic, body: fmt.Sprintf("%s-%06d", k, s.lastNumber)}
+	if s.retention != nil {
+		m.padding = 16 // A flip leaves the name readable.
+	}
+	return m
 }
 
 // send makes one attempt to send m to addr, and records it.
 func (s *sim) send(c *client, addr string, m sent) *sent {
 	props := message.AppendProp(nil, message.PropUniqueKey, m.body)
 	h := &header.SendMessageRequestV2{ProducerGroup: producerGroup, Topic: m.topic, DefaultTopic: "TBW102"}
-	if m.delay > 0 {
+	if m.level > 0 {
+		props = message.AppendProp(props, message.PropDelay, fmt.Sprint(m.level))
+	} else if m.delay > 0 {
 		props = message.AppendProp(props, message.PropTimerDelayMs, fmt.Sprint(m.delay.Milliseconds()))
 	}
 	if m.kind == half {
@@ -111,10 +140,14 @@ func (s *sim) send(c *client, addr string, m sent) *sent {
 	}
 	m.addr, m.begin = addr, time.Now()
 	h.Properties, h.BornTimestamp = string(props), m.begin.UnixMilli()
-	reply, err := c.call(addr, code.SendMessageV2, h, []byte(m.body))
+	data := []byte(m.body)
+	if m.padding > 0 {
+		data = slices.Concat(data, []byte{separator}, bytes.Repeat([]byte{filler}, m.padding))
+	}
+	reply, err := c.call(addr, code.SendMessageV2, h, data)
 	m.end = time.Now()
 	if m.answered = err == nil; m.answered {
-		m.code = code.Response(reply.Code)
+		m.code, m.remark = code.Response(reply.Code), string(reply.Remark)
 	}
 	if m.acknowledged() {
 		var answer header.SendMessageResponse
@@ -127,6 +160,7 @@ func (s *sim) send(c *client, addr string, m sent) *sent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sends = append(s.sends, &m)
+	s.checkRoomLocked(&m)
 	if s.firstTry[m.body] == nil {
 		s.firstTry[m.body] = &m
 	}

@@ -51,6 +51,12 @@ func (s *sim) allInSync() bool {
 func (s *sim) observe(ctx context.Context, ticks *atomic.Int64) {
 	addrs, request := s.controllerAddrs(), fastjson.Marshal([]string{groupName})
 	for i := 0; clock.Sleep(ctx, clock.Real{}, observeInterval); ticks.Add(1) {
+		if s.retention != nil {
+			s.locked(s.watchDisksLocked)
+		}
+		if len(addrs) == 0 {
+			continue
+		}
 		limited, cancel := context.WithTimeout(ctx, observeTimeout)
 		reply, err := s.operator.Call(limited, addrs[i%len(addrs)], code.ControllerGetSyncStateData, nil, request)
 		cancel()
@@ -89,6 +95,9 @@ func (s *sim) updateViewLocked(info body.ReplicasInfo) {
 		}
 	}
 	s.view = v
+	if v.epoch != old.epoch && len(s.flips) > 0 {
+		s.disturb(0) // A master that finds damage hands over.
+	}
 	if v.master != old.master || v.epoch != old.epoch || !slices.Equal(v.set, old.set) {
 		s.eventLocked("the controllers say: %v", v)
 		s.viewChangedLocked(old)

@@ -163,7 +163,7 @@ func (s *sim) damagedLocked(h harm, replicas ...*server) {
 // judgeDamageLocked allows a loss if all members that hold some promise may have been harmed.
 func (s *sim) judgeDamageLocked() {
 	harmed := s.harmed(torn, restored, emptied)
-	if len(harmed) == 0 {
+	if len(harmed) == 0 || s.retention != nil { // See harmlessFaults.
 		return
 	}
 	// The observer can miss the removal of a member, which then lacks messages.

@@ -42,6 +42,7 @@ type server struct {
 	snapshot *disk
 	harm     harm
 	halted   time.Time // It is when the server last ended.
+	hadRoom  time.Time // It is when the disk was last seen with room for sends.
 }
 
 // process is one run of a server.
@@ -82,7 +83,11 @@ func (s *sim) serveBroker(ctx context.Context, p *process) error {
 		return err
 	}
 	defer member.Stop()
-	b, err := broker.New(cfg, broker.Options{Log: p.log, Clock: &p.clock, FS: p.fs, Net: p.endpoint})
+	options := broker.Options{Log: p.log, Clock: &p.clock, FS: p.fs, Net: p.endpoint}
+	if cfg.ColdStorePath != "" {
+		options.Objects = s.bucket.Mem
+	}
+	b, err := broker.New(cfg, options)
 	if err != nil {
 		return err
 	}
@@ -132,9 +137,12 @@ func (s *sim) startLocked(v *server) {
 		done: make(chan struct{}),
 	}
 	p.log = s.logs.logger(v.name, &p.dead)
-	p.fs = vfs.Faulty(v.disk.mem, func(vfs.Op, string, int64, int64) error {
+	p.fs = vfs.Faulty(v.disk.mem, func(op vfs.Op, path string, _, _ int64) error {
 		if p.dead.Load() {
 			return syscall.EIO
+		}
+		if op == vfs.OpRemove {
+			s.removing(v, path)
 		}
 		return nil
 	})
@@ -151,9 +159,11 @@ func (s *sim) supervise(ctx context.Context, p *process) {
 	if exited {
 		p.disk.boltFiles, p.halted = p.disk.readBoltFiles(), time.Now()
 		s.eventLocked("%s exits: %v", p.server, err)
-		switch {
+		switch damage := s.stoppingFlipLocked(p.server, err); {
 		case errors.Is(err, controller.ErrLostLog):
 			p.retired = true
+		case damage != nil:
+			s.helpStartLocked(damage)
 		case p.diskFull == 0 && (err != nil || !p.stopping.Load()):
 			s.failLocked(unexpectedExit, "%s: %v", p.server, err)
 		}

@@ -44,7 +44,24 @@ const (
 	topicIsKept        guarantee = "a topic is kept"
 )
 
+// These are exercised on small disks.
+const (
+	loadIsNotRefused    guarantee = "admitted load is not refused for lack of space"
+	retentionGoesOn     guarantee = "retention keeps room on every disk"
+	smallReplicaFollows guarantee = "a replica with a smaller disk is in sync"
+	levelIsDelivered    guarantee = "a message with a delay level is delivered"
+	damageIsNotCopied   guarantee = "a damaged body gets no fresh checksum"
+	damageIsRepaired    guarantee = "a damaged message is delivered from a healthy replica"
+	deletionReleases    guarantee = "a deleted topic releases its timers and transactions"
+	objectIsChecked     guarantee = "a segment stays while its object is missing"
+	coldIsReadable      guarantee = "messages in cold storage are readable"
+)
+
 var (
+	retentionGuarantees = []guarantee{
+		loadIsNotRefused, retentionGoesOn, smallReplicaFollows, levelIsDelivered, damageIsNotCopied, damageIsRepaired,
+		deletionReleases, objectIsChecked, coldIsReadable,
+	}
 	tableRows         = []guarantee{processesCrash, oneSurvives, allLosePower, allLoseDisks}
 	serviceGuarantees = []guarantee{
 		ackIsKept, readIsKept, orderIsKept, refusedIsNotStored, retryIsStoredOnce, commitIsDelivered, rollbackHolds,
@@ -175,7 +192,8 @@ func (y *tally) report(t *testing.T, count uint64) {
 	for _, row := range tableRows {
 		all = append(all, cell(row, false), cell(row, true))
 	}
-	for _, g := range slices.Concat(all, []guarantee{recoversWithoutOne, operatorAcceptsLoss}, serviceGuarantees) {
+	all = append(all, recoversWithoutOne, operatorAcceptsLoss)
+	for _, g := range slices.Concat(all, serviceGuarantees, retentionGuarantees) {
 		if t.Logf("%5d seeds exercised: %s", y.exercised[g], g); y.exercised[g] == 0 && count >= longRun {
 			t.Errorf("no seed has exercised: %s", g)
 		}

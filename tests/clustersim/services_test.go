@@ -23,23 +23,24 @@ func (w *worker) heartbeat(b *server) {
 	_, _ = w.client.call(b.addr, code.HeartBeat, nil, fastjson.Marshal(data)) // The next one follows soon.
 }
 
-// transact runs one transaction. It sends the decision up to twice, or leaves it to a check.
-func (w *worker) transact() {
-	m := w.send(w.client, w.target(), w.draft(half, mainTopic))
+func (w *worker) transact() { w.decide(w.send(w.client, w.target(), w.draft(half, mainTopic))) }
+
+// decide ends a transaction. It sends the decision up to twice, or leaves it to a check.
+func (w *worker) decide(m *sent) {
 	commit := m.acknowledged() && w.rng.IntN(3) > 0
 	w.locked(func() { w.commits[m.body] = commit })
 	if !m.acknowledged() {
 		return
 	}
 	for range w.rng.IntN(3) {
-		h := decision(m.body, m.offset, m.position, commit)
+		h := decision(m.topic, m.body, m.offset, m.position, commit)
 		_, _ = w.client.call(w.target(), code.EndTransaction, h, nil) // A check follows a lost decision.
 	}
 }
 
-func decision(key string, offset, position int64, commit bool) *header.EndTransactionRequest {
+func decision(topic, key string, offset, position int64, commit bool) *header.EndTransactionRequest {
 	h := &header.EndTransactionRequest{
-		Topic: mainTopic, ProducerGroup: producerGroup, TranStateTableOffset: offset, CommitLogOffset: position,
+		Topic: topic, ProducerGroup: producerGroup, TranStateTableOffset: offset, CommitLogOffset: position,
 		CommitOrRollback: message.FlagRollback, MsgID: key, TransactionID: key,
 	}
 	if commit {
@@ -54,11 +55,12 @@ func (s *sim) answerCheck(r *remoting.Request) error {
 	must(r.Decode(&check))
 	s.mu.Lock()
 	commit, decided := s.commits[check.MsgID]
+	m := s.firstTry[check.MsgID]
 	s.mu.Unlock()
 	if !decided {
 		return nil
 	}
-	h := decision(check.MsgID, check.TranStateTableOffset, check.CommitLogOffset, commit)
+	h := decision(m.topic, check.MsgID, check.TranStateTableOffset, check.CommitLogOffset, commit)
 	h.FromTransactionCheck = true
 	return r.Conn.Oneway(code.EndTransaction, h, nil)
 }
@@ -76,10 +78,10 @@ func (w *worker) pop() {
 	delivery := request{since(begin), from}
 	records, handles := parseRecords(reply.Body), popHandles(reply)
 	for i, r := range records {
-		text, handle := string(r.Body()), handles[i]
+		text, handle := nameOf(r), handles[i]
 		var again bool
 		w.locked(func() {
-			_, again = w.popReturns[text]
+			_, again = w.popReturns[w.receivedLocked(r)]
 			w.popReturns[text] = delivery
 		})
 		if !again && w.rng.IntN(4) == 0 {

@@ -17,22 +17,28 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 )
 
 // stallLimit is the real time for which virtual time may stand still.
 const stallLimit = 15 * time.Second
 
-// TestSeeds runs random topologies under random faults.
+// TestSeeds runs random topologies under random faults. The names of the seeds that run on small disks
+// end in "-retention".
 func TestSeeds(t *testing.T) {
 	first, count := envInt(t, "SEED", 1), envInt(t, "SEEDS", 8)
 	total := newTally()
 	t.Cleanup(func() { total.report(t, count) })
 	for seed := first; seed < first+count; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		name, top, inject := fmt.Sprint(seed), drawTopology(rng), (*sim).injectFaults
+		if seed%retentionShare == 0 {
+			name, top, inject = name+"-retention", drawRetention(rng, top), (*sim).injectRetentionFaults
+		}
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			rng := rand.New(rand.NewPCG(seed, 1))
-			s := simulate(t, seed, drawTopology(rng), func(s *sim) { s.injectFaults(rng) })
+			s := simulate(t, seed, top, func(s *sim) { inject(s, rng) })
 			total.add(s)
 			s.report(t)
 		})
@@ -44,6 +50,29 @@ func TestWithoutFaults(t *testing.T) {
 	s := simulate(t, 1, topology{replicas: 3, controllers: 3}, func(*sim) { time.Sleep(8 * time.Second) })
 	s.report(t)
 	for _, g := range serviceGuarantees {
+		if s.exercised[g] == 0 {
+			t.Errorf("nothing has exercised %q", g)
+		}
+	}
+}
+
+// TestOnSmallDisks shows that the load and the faults of a run on small disks reach all its checks.
+func TestOnSmallDisks(t *testing.T) {
+	t.Parallel()
+	top := topology{replicas: 3, controllers: 1, retention: &retention{
+		disks: []int64{130 * segmentSize, 130 * segmentSize, 100 * segmentSize}, maxUsedRatio: 75, cold: true,
+		timerPercent: 10, dueWithin: time.Second, deleteTopic: true,
+	}}
+	s := simulate(t, 1, top, func(s *sim) {
+		s.awaitFilled()
+		s.flipOne(s.master(), half)
+		for range 5 {
+			s.loseObjects()
+		}
+		s.awaitDue()
+	})
+	s.report(t)
+	for _, g := range retentionGuarantees {
 		if s.exercised[g] == 0 {
 			t.Errorf("nothing has exercised %q", g)
 		}
@@ -72,6 +101,10 @@ type sim struct {
 	brokers []*server
 	quorum  []*server // It is empty with DLedger files.
 	namesrv *server
+	bucket  bucket
+	load    load
+	// disturbedUntil is the end of the latest fault, in Unix nanoseconds.
+	disturbedUntil atomic.Int64
 
 	client   *client // It carries the workload.
 	operator *client // It has no delay, and no fault cuts its links.
@@ -147,14 +180,23 @@ func newSim(seed uint64, top topology, dir string) *sim {
 		net: simnet.New(seed, delay/2, delay), history: newHistory(), oracle: newOracle(top), outcome: newOutcome(),
 	}
 	s.logs = &serverLogs{began: s.began}
+	s.bucket = bucket{Mem: objstoretest.NewMem(), lost: map[int64]bool{}}
 	add := func(name string, i int, at netip.Addr, port uint16, serve func(context.Context, *process) error) *server {
 		return &server{
 			name: name, index: i, host: at, addr: netip.AddrPortFrom(at, port).String(), serve: serve,
-			disk: newDisk(filepath.Join(dir, name)),
+			disk: newDisk(filepath.Join(dir, name), ampleSpace),
 		}
 	}
 	for i := range top.replicas {
 		s.brokers = append(s.brokers, add(fmt.Sprint("b", i+1), i, host(i+1), brokerPort, s.serveBroker))
+	}
+	if top.retention != nil {
+		for i, b := range s.brokers {
+			b.disk = newDisk(b.disk.root, top.retention.disks[i])
+		}
+	}
+	if b := s.brokers[0]; top.replicas == 1 { // It has no controllers that could be asked.
+		s.view = view{master: b, lastMaster: b, set: s.brokers, ids: map[*server]int64{b: 0}}
 	}
 	for i := range top.controllers {
 		c := add(fmt.Sprint("c", i+1), i, top.controllerHost(i), controllerPort, s.serveController)

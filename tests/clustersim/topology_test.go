@@ -33,7 +33,7 @@ func host(n int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(n)}
 // topology is the layout and the initial configuration of a cluster.
 type topology struct {
 	replicas    int
-	controllers int  // It is 0 with DLedger files.
+	controllers int  // It is 0 with DLedger files, and for a broker without replicas.
 	dledger     bool // Each broker has a controller in its process.
 	sharedHosts bool // Controller i runs on the host of replica i.
 	zones       bool // There are up to three zones, and minInSyncZones is 2.
@@ -41,6 +41,7 @@ type topology struct {
 	separateID  bool // The id file is on another disk than the store.
 	copies      int  // If it is not 0, it is inSyncReplicas, and allAckInSyncStateSet is false.
 	maxDelay    time.Duration
+	retention   *retention // If it is nil, the disks are large and nothing is deleted.
 }
 
 func drawTopology(rng *rand.Rand) topology {
@@ -61,8 +62,8 @@ func drawTopology(rng *rand.Rand) topology {
 
 func (t topology) String() string {
 	return fmt.Sprintf("replicas=%d controllers=%d dledger=%t sharedHosts=%t zones=%t syncFlush=%t separateID=%t "+
-		"copies=%d maxDelay=%v", t.replicas, t.controllers, t.dledger, t.sharedHosts, t.zones, t.syncFlush,
-		t.separateID, t.copies, t.maxDelay)
+		"copies=%d maxDelay=%v retention=%v", t.replicas, t.controllers, t.dledger, t.sharedHosts, t.zones, t.syncFlush,
+		t.separateID, t.copies, t.maxDelay, t.retention)
 }
 
 func (t topology) controllerHost(i int) netip.Addr {
@@ -124,7 +125,7 @@ func (t topology) brokerKeys(i int, root string) map[string]string {
 	if t.dledger {
 		keys["enableDLegerCommitLog"], keys["dLegerGroup"] = "true", groupName
 		keys["dLegerPeers"], keys["dLegerSelfId"] = t.peers(), fmt.Sprint("n", i)
-	} else {
+	} else if t.replicas > 1 {
 		keys["enableControllerMode"], keys["controllerAddr"] = "true", strings.Join(t.controllerAddrs(), ";")
 	}
 	if t.zones {
@@ -132,6 +133,9 @@ func (t topology) brokerKeys(i int, root string) map[string]string {
 	}
 	if t.syncFlush {
 		keys["flushDiskType"] = "SYNC_FLUSH"
+	}
+	if t.retention != nil {
+		t.retention.addKeys(keys)
 	}
 	if t.separateID {
 		keys["storePathBrokerIdentity"] = identityDir + "/brokerIdentity"

@@ -52,13 +52,16 @@ func (s *sim) startWorkload(ctx context.Context) (stop func()) {
 	producing, cancel := context.WithCancel(ctx)
 	route := new(atomic.Pointer[string])
 	route.Store(&s.master().addr)
+	newWorker := func(ctx context.Context) *worker {
+		return &worker{sim: s, ctx: ctx, rng: rand.New(rand.NewPCG(s.seed, s.rng.Uint64())), route: route}
+	}
+	pace := time.Duration(1)
+	if s.retention != nil {
+		pace = 3 // The run is longer.
+		s.startLoad(producing, ctx, newWorker)
+	}
 	repeat := func(ctx context.Context, period time.Duration, step func(*worker)) func() {
-		w := &worker{sim: s, ctx: ctx, rng: rand.New(rand.NewPCG(s.seed, s.rng.Uint64())), route: route}
-		return func() {
-			for w.sleep(between(w.rng, period/2, period*3/2)) {
-				step(w)
-			}
-		}
+		return newWorker(ctx).every(pace*period, step)
 	}
 	const ms = time.Millisecond
 	for _, b := range s.brokers { // These clients stay with one replica, as those with an old route do.
@@ -81,6 +84,15 @@ func (s *sim) startWorkload(ctx context.Context) (stop func()) {
 	return func() {
 		cancel()
 		s.workers.Wait()
+	}
+}
+
+// every returns a function that repeats step until the worker's context ends.
+func (w *worker) every(period time.Duration, step func(*worker)) func() {
+	return func() {
+		for w.sleep(between(w.rng, period/2, period*3/2)) {
+			step(w)
+		}
 	}
 }
 
@@ -119,7 +131,7 @@ func (w *worker) consume(b *server, offset int64) int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, r := range records {
-		key := sighting{r.QueueOffset(), string(r.Body())}
+		key := sighting{r.QueueOffset(), w.receivedLocked(r)}
 		if _, ok := w.seen[key]; !ok {
 			w.seen[key] = seenAt{time.Now(), b}
 		}

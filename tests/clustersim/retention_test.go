@@ -1,0 +1,138 @@
+package clustersim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const (
+	// retentionShare is the reciprocal of the share of the seeds that run on small disks.
+	retentionShare = 4
+
+	retentionInterval = 100 * time.Millisecond
+	// fullPercent is the default of diskSpaceWarningLevelRatio.
+	fullPercent = 90
+)
+
+// retention describes a run on disks that are so small that segments must be deleted all the time.
+type retention struct {
+	disks        []int64 // It holds the size of each replica's disk.
+	maxUsedRatio int     // It is diskMaxUsedSpaceRatio.
+	cold         bool
+
+	// timerPercent is the part of the largest disk that the producer of long timers asks for. It gets
+	// less if the broker refuses.
+	timerPercent int64
+	dueWithin    time.Duration // The long timers fall due within this time of each other.
+	deleteTopic  bool          // Most of them belong to a topic that is deleted before they are due.
+
+	flips        int  // This many pending records are damaged once the disks have filled.
+	bucketFaults int  // This many faults of the bucket follow.
+	otherFaults  bool // Faults of processes, links and hosts follow too.
+}
+
+// drawRetention puts a topology on small disks.
+func drawRetention(rng *rand.Rand, t topology) topology {
+	t.replicas, t.controllers = min(t.replicas, 3), min(t.controllers, 1)
+	t.copies, t.maxDelay = min(t.copies, 2), min(t.maxDelay, 2*time.Millisecond)
+	if rng.IntN(3) == 0 {
+		t = topology{replicas: 1, syncFlush: t.syncFlush, maxDelay: t.maxDelay}
+	}
+	size := (80 + rng.Int64N(40)) * segmentSize
+	r := &retention{
+		disks: slices.Repeat([]int64{size}, t.replicas), maxUsedRatio: pick(rng, 75, 75, 88), cold: rng.IntN(3) == 0,
+		timerPercent: pick[int64](rng, 0, 10, 20, 100), dueWithin: pick(rng, 200*time.Millisecond, 6*time.Second),
+		deleteTopic: rng.IntN(4) == 0, flips: pick(rng, 0, 0, 1, 4), otherFaults: rng.IntN(2) == 0,
+	}
+	if t.replicas > 1 && rng.IntN(2) == 0 {
+		small := rng.IntN(t.replicas)
+		for i := range r.disks {
+			if i != small {
+				r.disks[i] += size * (20 + rng.Int64N(50)) / 100
+			}
+		}
+	}
+	if r.cold {
+		r.bucketFaults = rng.IntN(4)
+	}
+	t.retention = r
+	return t
+}
+
+func (r *retention) String() string {
+	if r == nil {
+		return "none"
+	}
+	return fmt.Sprintf("%+v", *r)
+}
+
+func (r *retention) addKeys(keys map[string]string) {
+	keys["cleanFileForciblyEnable"], keys["diskMaxUsedSpaceRatio"] = "true", fmt.Sprint(r.maxUsedRatio)
+	keys["cleanResourceInterval"] = fmt.Sprint(retentionInterval.Milliseconds())
+	if r.cold {
+		keys["coldStorePath"], keys["coldStoreCacheSize"] = "/bucket", fmt.Sprint(1<<20)
+	}
+}
+
+// harmlessFaults returns the kinds of fault after which every promise still holds. The oracle reads
+// logs from their first byte, so it cannot bound a loss once segments have been deleted.
+func (s *sim) harmlessFaults() []func(*sim) {
+	kinds := []func(*sim){(*sim).killFault, (*sim).stopFault, (*sim).pauseFault, (*sim).clockFault}
+	if s.syncFlush {
+		kinds = append(kinds, (*sim).powerFault)
+	}
+	if s.replicas > 1 {
+		kinds = append(kinds, (*sim).isolationFault, (*sim).linkFault, (*sim).delayFault, (*sim).switchFault)
+	}
+	if s.replicas > 2 && !s.dledger {
+		kinds = append(kinds, (*sim).oneEmptyDiskFault, (*sim).oneEmptyDiskFault)
+	}
+	return kinds
+}
+
+// oneEmptyDiskFault empties the disk of one replica of three, once in a run.
+func (s *sim) oneEmptyDiskFault() {
+	var again bool
+	if s.locked(func() { again = !s.lastDamage.IsZero() }); again {
+		return
+	}
+	b := s.anyBroker()
+	s.kill(b)
+	s.emptyDisks(s.rng.IntN(2) == 0, b)
+	s.releaseLater([]*server{b})
+}
+
+// injectRetentionFaults waits for the disks to fill, and then spreads the faults over the time for
+// which the long timers are pending. It returns when they are due and the faults have ended.
+func (s *sim) injectRetentionFaults(rng *rand.Rand) {
+	r := s.retention
+	s.awaitFilled()
+	for range r.flips {
+		s.flipFault()
+	}
+	drawn := slices.Repeat([]func(*sim){(*sim).bucketFault}, r.bucketFaults)
+	drawn = append(drawn, slices.Repeat([]func(*sim){(*sim).flipFault}, r.flips)...)
+	if r.otherFaults {
+		for range 1 + rng.IntN(3) {
+			drawn = append(drawn, pick(rng, s.harmlessFaults()...))
+		}
+	}
+	rng.Shuffle(len(drawn), func(i, j int) { drawn[i], drawn[j] = drawn[j], drawn[i] })
+	for _, fault := range drawn {
+		s.pass(between(rng, 0, cruiseTime/time.Duration(len(drawn))))
+		fault(s)
+	}
+	s.finishRepairs()
+	s.awaitDue()
+}
+
+func (s *sim) awaitFilled() {
+	<-s.load.pinned
+	s.await(time.Until(s.load.due), s.load.filled.Load)
+	s.event("the disks have filled; the long timers are due at %s", s.stamp(s.load.due))
+	s.locked(func() { s.faultsBegan = time.Now() })
+}
+
+func (s *sim) awaitDue() { s.pass(time.Until(s.load.due.Add(s.retention.dueWithin + time.Second))) }
