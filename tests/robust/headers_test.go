@@ -37,7 +37,7 @@ var requestHeaders = map[code.Request]header.Appender{
 	code.QueryTopicConsumeByWho: &header.QueryTopicConsumeByWhoRequest{}, code.QueryTopicsByConsumer: &header.QueryTopicsByConsumerRequest{},
 	code.QuerySubscriptionByConsumer: &header.QuerySubscriptionByConsumerRequest{}, code.GetTopicStatsInfo: &header.GetTopicStatsInfoRequest{},
 	code.CountUnackedPops: &header.GetConsumeStatsRequest{},
-	code.GetConsumeStats: &header.GetConsumeStatsRequest{}, code.GetBrokerConsumeStats: &header.GetConsumeStatsInBroker{}, code.ViewBrokerStatsData: &header.ViewBrokerStatsDataRequest{},
+	code.GetConsumeStats:  &header.GetConsumeStatsRequest{}, code.GetBrokerConsumeStats: &header.GetConsumeStatsInBroker{}, code.ViewBrokerStatsData: &header.ViewBrokerStatsDataRequest{},
 	code.CloneGroupOffset: &header.CloneGroupOffsetRequest{}, code.UpdateAndCreateTopic: &header.CreateTopicRequest{}, code.UpdateAndCreateStaticTopic: &header.CreateTopicRequest{},
 	code.UpdateAndCreateTopicList: &header.CreateTopicListRequest{}, code.DeleteTopicInBroker: &header.DeleteTopicRequest{}, code.GetAllTopicConfig: &header.GetAllTopicConfigRequest{},
 	code.GetTopicConfig: &header.GetTopicConfigRequest{}, code.GetAllSubscriptionGroupConfig: &header.GetAllSubscriptionGroupRequest{},
