@@ -220,7 +220,14 @@ func TestPopLogsTheClockOnlyWhileALeaseRuns(t *testing.T) {
 	for range 2 {
 		b.until("the clock is logged", appends)
 		b.change(got[0], time.Second)
-		b.until("the log stands still", func() bool { return !appends() && !appends() && !appends() })
+		b.until("the log stands still", func() bool {
+			for range 3 {
+				if appends() {
+					return false
+				}
+			}
+			return true
+		})
 		b.change(got[0], popInvisible)
 	}
 }

@@ -220,7 +220,7 @@ func TestDamagedRecordsAreGivenUpAfterTheWaitForARepair(t *testing.T) {
 					}
 				}
 			}
-			if run() == nil || run() == nil || n.catalog().End > 0 {
+			if first, second := run(), run(); first == nil || second == nil || n.catalog().End > 0 {
 				t.Fatal("the archiver did not wait for a repair")
 			}
 			p.Now = p.Now.Add(p.RepairWait)

@@ -108,7 +108,8 @@ func TestUploadsAreAbortedOnlyBeforeAndAfter(t *testing.T) {
 	o, _ := sampleObject(100)
 	s := newFlakyStore(1000)
 	s.Fail(objstoretest.Put, errBrokenLink)
-	if attemptUpload(t, s, o) == nil || attemptUpload(t, s, o) == nil || s.Calls(objstoretest.AbortUploads) != 1 {
+	first, second := attemptUpload(t, s, o), attemptUpload(t, s, o)
+	if first == nil || second == nil || s.Calls(objstoretest.AbortUploads) != 1 {
 		t.Errorf("two failed attempts aborted %d times", s.Calls(objstoretest.AbortUploads))
 	}
 	s.Heal()
