@@ -127,7 +127,7 @@ func (p *Planner) Acknowledge(l Lease) (_ Op, ok bool) {
 // Extendable reports whether a delivery has a lease for which no ack has arrived.
 func (p *Planner) Extendable(l Lease) bool {
 	found, ok := p.table.Find(l.Key, l.Offset, l.PopTime)
-	return ok && !(found.Ordered && p.table.queues[l.Key].findHeld(l.Offset).processed())
+	return ok && (!found.Ordered || !p.table.queues[l.Key].findHeld(l.Offset).processed())
 }
 
 // Reopen returns the operations that must precede an ordered take. They withdraw the acks out of
