@@ -139,6 +139,37 @@ func TestColdStoreWithALostObjectAfterFailover(t *testing.T) {
 	b.equal("bad objects", b.gauges.Status()["coldStoreBadObjects"], "0")
 }
 
+// startColdSlave starts a slave that keeps its segments.
+func startColdSlave(t *testing.T, master popBroker, keys ...string) popBroker {
+	master.client.ok(code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{}, nil) // It opens the port.
+	slave := popBroker{testBroker: newTestBroker(t, master.clk, map[string]string{})}
+	for pair := range slices.Chunk(slices.Concat(coldStoreKeys, keys, []string{
+		"coldStorePath", master.keys["coldStorePath"], "brokerRole", "SLAVE", "brokerId", "1",
+		"haMasterAddress", master.ha.HAAddr(), "fileReservedTime", "72",
+	}), 2) {
+		slave.keys[pair[0]] = pair[1]
+	}
+	slave.start()
+	slave.until("the slave has the log", func() bool { return slave.store.Dispatched() >= master.store.Log.End() })
+	return slave
+}
+
+func TestColdObjectIsNotGivenUpWhileASlaveHasItsSegment(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	b := startColdStoreBroker(t, "coldStorePath", folder, "haListenPort", "0")
+	slave := startColdSlave(t, b, "coldStoreScrubBytesPerSecond", "0")
+	b.fill(0, "a")
+	b.awaitColdOnly(b.sealSegment())
+	object := b.store.ColdStatus().Catalog.Segments[0]
+	b.equal("damage", os.WriteFile(folder+"/"+object.Key+".new", make([]byte, object.ObjectBytes()), 0o600), nil)
+	b.equal("damage", os.Rename(folder+"/"+object.Key+".new", folder+"/"+object.Key), nil)
+	b.until("the slave has reported", func() bool { _, found := b.store.Pins.Holder(0); return found })
+	b.client.refused(code.GiveUpColdObject, nil, object.Key, code.SystemError, "replica 1 still has")
+	slave.setKeys("coldStoreScrubBytesPerSecond=1000000")
+	b.awaitPulled("a")
+}
+
 func TestRestoredCopyLeavesTheOriginalsObjects(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()

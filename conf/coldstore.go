@@ -22,8 +22,8 @@ type ColdStore struct {
 	ColdStoreReadTimeout int32 `conf:"coldStoreReadTimeout" default:"2000" min:"1" max:"60000" unit:"ms" apply:"restart"`
 	// Bytes per second at which a segment is checked, then uploaded, then read back. 0 is unlimited.
 	ColdStoreUploadBytesPerSecond int64 `conf:"coldStoreUploadBytesPerSecond" default:"268435456" min:"0" unit:"B" apply:"hot"`
-	// Bytes per second at which the master reads all objects in turn to find damage. With 0 it only
-	// checks that they exist.
+	// Bytes per second at which the master reads all objects in turn to find damage, and another
+	// replica those of its local segments. With 0 they only check that the objects exist.
 	ColdStoreScrubBytesPerSecond int64 `conf:"coldStoreScrubBytesPerSecond" default:"262144" min:"0" unit:"B" apply:"hot"`
 
 	// URL of the S3 service.

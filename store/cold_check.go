@@ -187,8 +187,8 @@ func (s *Store) newObjectScrubber() *objectScrubber {
 	return o
 }
 
-// step probes an object and one with a local segment, has the master verify so many bytes, and
-// tends to the known faults.
+// step probes an object and one with a local segment, verifies so many bytes, and tends to the
+// known faults. The master verifies all objects in turn, and other replicas those that they can mend.
 func (o *objectScrubber) step(ctx context.Context, bytes int64) error {
 	c, reader := o.s.cold.catalog.load(), o.s.cold.reader
 	if len(c.Segments) == 0 {
@@ -197,13 +197,18 @@ func (o *objectScrubber) step(ctx context.Context, bytes int64) error {
 	segment := nextInCircle(c, o.probed)
 	o.probed = segment.End
 	err := unlessFault(reader.Probe(ctx, segment))
-	if local := c.From(o.s.Log.Min()); len(local) > 0 && len(local) < len(c.Segments) { // These can be mended.
-		segment = nextInCircle(&cold.Catalog{Segments: local}, o.probedLocal)
+	local := &cold.Catalog{Segments: c.From(o.s.Log.Min())} // These can be mended.
+	if n := len(local.Segments); n > 0 && n < len(c.Segments) {
+		segment = nextInCircle(local, o.probedLocal)
 		o.probedLocal = segment.End
 		err = errors.Join(err, unlessFault(reader.Probe(ctx, segment)))
 	}
-	if bytes > 0 && o.s.isMaster() {
-		err = errors.Join(err, o.verify(ctx, nextInCircle(c, o.read), bytes))
+	verified := local
+	if o.s.isMaster() {
+		verified = c
+	}
+	if bytes > 0 && len(verified.Segments) > 0 {
+		err = errors.Join(err, o.verify(ctx, nextInCircle(verified, o.read), bytes))
 	}
 	bad := reader.Survey(c).Bad
 	o.report(bad)

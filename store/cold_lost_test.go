@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/pins"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -123,6 +124,60 @@ func TestGivenUpObjectIsSkipped(t *testing.T) {
 	if noErrors(t, master.archive(cold.Policy{})); !slices.Contains(master.bucket.Keys(), newer.Key) {
 		t.Error("the object was deleted")
 	}
+}
+
+func (n *coldNode) giveUp(s cold.Segment) error {
+	return n.Archiver("c", "g", n.commit).GiveUp(n.test.Context(), s.Key)
+}
+
+func (n *coldNode) expectNotGivenUp(s cold.Segment, reason string) {
+	n.test.Helper()
+	if err := n.giveUp(s); !strings.Contains(fmt.Sprint(err), reason) || n.catalog().Find(s.Base) == nil {
+		n.test.Fatalf("giving up: %v, want %q", err, reason)
+	}
+}
+
+func TestObjectIsNotGivenUpWhileABrokerHasItsSegment(t *testing.T) {
+	for name, fault := range objectFaults {
+		t.Run(name, func(t *testing.T) {
+			n := newColdMaster(t)
+			n.uploadAll()
+			victim := n.catalog().Segments[1]
+			fault(n, victim)
+			n.expectNotGivenUp(victim, "the master still has")
+			n.expectOnlyCold()
+
+			fault(n, victim)
+			n.Pins.PostFollower(2, pins.Room{Start: victim.End}, true, 1)
+			n.Pins.PostFollower(3, pins.Room{Start: victim.Base}, false, 1)
+			n.expectNotGivenUp(victim, "replica 3 still has")
+			n.Pins.PostFollower(3, pins.Room{Start: victim.End}, false, 1)
+			noErrors(t, n.giveUp(victim))
+		})
+	}
+}
+
+// Nobody may upload it again, so its segment could never be deleted.
+func TestInheritedObjectIsGivenUpDespiteItsSegment(t *testing.T) {
+	n := newColdMaster(t)
+	n.uploadAll()
+	victim := n.catalog().Segments[0]
+	objectFaults["missing"](n, victim)
+	noErrors(t, n.commit(cold.InheritOp(n.catalog())), n.giveUp(victim))
+}
+
+func TestReplicaMendsDamageInsideAnObject(t *testing.T) {
+	master := newColdMaster(t)
+	master.uploadAll()
+	replica := master.newReplica()
+	master.expectOnlyCold()
+	objectFaults["flipped"](master, master.catalog().Segments[1])
+	master.scrubObjects()
+	replica.scrubObjects()
+	if master.scrubObjects(); len(master.ColdStatus().Objects.Bad) > 0 || replica.ColdStatus().Reuploads != 1 {
+		t.Fatalf("master: %+v\nreplica: %+v", master.ColdStatus(), replica.ColdStatus())
+	}
+	master.expectComplete()
 }
 
 // expectPulled reads every queue from its start, and expects exactly the acknowledged messages.

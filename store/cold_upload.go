@@ -53,6 +53,16 @@ func (l *archivedLog) FillsDisk(base int64) bool {
 	return (d.force || d.full) && base == s.Log.Min() && s.due(d, r) > base || !s.Pins.Fits((s.Log.End()-base)/9*10)
 }
 
+func (l *archivedLog) Holder(base int64) string {
+	if base >= l.store.Log.Min() {
+		return "the master"
+	}
+	if id, found := l.store.Pins.Holder(base); found {
+		return fmt.Sprint("replica ", id)
+	}
+	return ""
+}
+
 func (l *archivedLog) ReadAt(p []byte, offset int64) (int, error) {
 	read, err := l.store.Log.AppendRangeOnce(p[:0], offset, len(p))
 	if errors.Is(err, syscall.EIO) {

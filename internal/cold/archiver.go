@@ -37,6 +37,8 @@ type Log interface {
 	SkipDamage(ctx context.Context, at int64) (int64, error)
 	// FillsDisk reports whether the segment at base keeps a nearly full disk from being freed.
 	FillsDisk(base int64) bool
+	// Holder names a broker of the group that is known to have the segment at base, or returns "".
+	Holder(base int64) string
 	// Flush makes the log durable.
 	Flush() error
 }

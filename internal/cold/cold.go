@@ -58,7 +58,7 @@ type Config struct {
 	Cluster, Group string
 	// BytesPerSecond limits each pass of a check or a repeated upload. 0 is unlimited.
 	BytesPerSecond int64
-	// ScrubBytesPerSecond is the rate at which a master reads all objects. 0 only probes them.
+	// ScrubBytesPerSecond is the rate at which a replica reads objects in turn. 0 only probes them.
 	ScrubBytesPerSecond int64
 	// Expected keeps local segments even before the master has activated the catalog.
 	Expected    bool

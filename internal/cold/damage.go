@@ -111,10 +111,15 @@ func (a *Archiver) GiveUp(ctx context.Context, key string) error {
 	if i < 0 {
 		return fmt.Errorf("the group's cold storage does not list the object %.200q", key)
 	}
+	// The holder is looked for first, because it may mend the object and delete its segment meanwhile.
+	holder := a.Log.Holder(segments[i].Base)
 	err := a.Reader.Verify(ctx, &segments[i], 0)
 	switch {
 	case err == nil:
 		return fmt.Errorf("%s is intact, and is not given up", key)
+	case holder != "" && a.owns(&segments[i]):
+		return fmt.Errorf("%s is not given up, because %s still has its segment and uploads it again, "+
+			"at the latest before it deletes the segment", key, holder)
 	case FaultOf(err) != "":
 	case a.Objects == nil || ctx.Err() != nil || a.CheckLocation(ctx) != nil ||
 		a.Reader.Probe(ctx, &segments[i]) == nil:

@@ -19,7 +19,7 @@ var (
 // it, also several at once, because all of them write the same bytes (C1). It commits nothing.
 // A segment that is damaged itself is left to Step.
 func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int64) error {
-	if !a.Names(s.Key) || s.End <= a.Log.Catalog().InheritedTo {
+	if !a.owns(s) {
 		return errInherited
 	}
 	if err := a.prepareChange(ctx); err != nil {
@@ -36,6 +36,11 @@ func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int6
 	}
 	shared := Archiver{Objects: sharedUploads{a.Objects}}
 	return interruptible(ctx, func() error { return shared.putAndVerify(t, o) })
+}
+
+// owns reports whether the group may write the object of a listed segment (C5).
+func (a *Archiver) owns(s *Segment) bool {
+	return a.Names(s.Key) && s.End > a.Log.Catalog().InheritedTo
 }
 
 // rebuild builds a listed object from the local log, and notes whether damage prevents that.

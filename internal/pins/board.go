@@ -133,6 +133,19 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 	}
 }
 
+// Holder returns the lowest id of the followers whose logs begin at or below an offset.
+func (b *Board) Holder(offset int64) (id int64, found bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.expireLocked()
+	for _, id := range slices.Sorted(maps.Keys(b.followers)) {
+		if b.followers[id].Start <= offset {
+			return id, true
+		}
+	}
+	return 0, false
+}
+
 // Local returns the latest Room of this replica.
 func (b *Board) Local() Room {
 	b.mu.Lock()

@@ -70,7 +70,8 @@ func coldStorageProblems(replicas []*brokerReport) (problems []string) {
 	}
 	if worst != nil && worst.number("coldStoreBadObjects") > 0 {
 		problems = append(problems, fmt.Sprintf(
-			"%s cannot read %d of the objects; put them back, or run giveUpColdObject: %s",
+			"%s cannot read %d of the objects; put them back, or, if no replica has their segments, "+
+				"run giveUpColdObject: %s",
 			worst.Addr, worst.number("coldStoreBadObjects"), worst.info["coldStoreBadObjectKeys"]))
 	}
 	return problems
