@@ -123,7 +123,7 @@ func (s *Store) configureCold() (err error) {
 	}
 	catalog := catalogProjection{projection.InMemory("cold", &s.cold.catalog), s.ReserveFS(), s.Dir(coldDir)}
 	s.cfg.Projections = append(slices.Clip(s.cfg.Projections), catalog)
-	s.cold.reader, err = cold.NewReader(*s.cfg.Cold, s.log)
+	s.cold.reader, err = cold.NewReader(*s.cfg.Cold, s.cold.catalog.load, s.log)
 	return err
 }
 

@@ -263,7 +263,7 @@ func (o *objectScrubber) retry(ctx context.Context, bad []cold.BadObject) error 
 	return nil
 }
 
-// mend uploads the missing and damaged objects whose segments are local. An archived one waits for
+// mend uploads the faulty objects whose segments are local. An archived one waits for
 // the deletion of its segment, because the bucket's rule would only move it again.
 func (o *objectScrubber) mend(ctx context.Context, bad []cold.BadObject) (failure error) {
 	for _, b := range bad {

@@ -31,7 +31,8 @@ var (
 	ErrUnavailable = code.New(code.SystemBusy, "the messages are in cold storage, which is unavailable; try again")
 	// ErrBadObject is the ErrUnavailable of messages whose own object has a Fault.
 	ErrBadObject error = badObjectError{code.New(code.SystemBusy,
-		"the messages are in cold storage, in an object that is missing, damaged or archived; see mqadmin status")}
+		"the messages are in cold storage, in an object that is missing, damaged, archived or "+
+			"unreadable; see mqadmin status")}
 	// ErrCorrupt means that stored bytes are malformed or have a wrong checksum.
 	ErrCorrupt = errors.New("corrupt cold storage data")
 )

@@ -37,7 +37,8 @@ func sampleObject(size int) (*object, []byte) {
 func readerOf(t *testing.T, o *object, cacheBytes int64) (*Reader, *objstoretest.Mem) {
 	bucket := objstoretest.NewMem()
 	open := func() (objstore.Store, error) { return bucket, nil }
-	r, err := NewReader(Config{Open: open, CacheBytes: cacheBytes, ReadTimeout: 30 * time.Second}, zap.NewNop())
+	cfg := Config{Open: open, CacheBytes: cacheBytes, ReadTimeout: 30 * time.Second}
+	r, err := NewReader(cfg, func() *Catalog { return new(Catalog) }, zap.NewNop())
 	if err = errors.Join(err, bucket.Put(t.Context(), o.Key, o, o.ObjectBytes())); err != nil {
 		t.Fatal(err)
 	}

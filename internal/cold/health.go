@@ -18,10 +18,12 @@ const (
 	Missing  Fault = "missing"
 	Damaged  Fault = "damaged"
 	Archived Fault = "archived"
+	// Unreadable is any other error that one object keeps returning while others can be read.
+	Unreadable Fault = "unreadable"
 )
 
 // Faults lists all faults.
-var Faults = []Fault{Missing, Damaged, Archived}
+var Faults = []Fault{Missing, Damaged, Archived, Unreadable}
 
 // FaultOf returns the fault that caused an error, or "".
 func FaultOf(err error) Fault {
@@ -32,6 +34,8 @@ func FaultOf(err error) Fault {
 		return Damaged
 	case errors.Is(err, objstore.ErrArchived):
 		return Archived
+	case errors.Is(err, errUnreadableObject):
+		return Unreadable
 	}
 	return ""
 }
@@ -44,18 +48,25 @@ type BadObject struct {
 
 // Survey is what a replica has learned about a catalog's objects since it started.
 type Survey struct {
-	// Bad and Unchecked are in log order.
+	// Bad and Unchecked are in log order. Unchecked includes the objects of failed reads.
 	Bad       []BadObject
 	Unchecked []*Segment
 }
 
-// finding is the state of an object at its last read. Damage is known to be in block.
+// finding is the state of an object at its last read. The read has failed at block.
 type finding struct {
 	fault Fault
 	block int64
 	// localDamage is set if the local segment is damaged too, so that the fault cannot be mended.
 	localDamage bool
+	// suspect is set on an object without a fault after a client's read has failed.
+	suspect bool
+	// failedMends counts the repeated uploads after which an Unreadable object was no better.
+	failedMends int
 }
+
+// inBlock reports whether only a read of the block shows that the object is intact.
+func (f finding) inBlock() bool { return f.fault == Damaged || f.fault == Unreadable || f.suspect }
 
 // health remembers the outcomes of reads, by key.
 type health struct {
@@ -69,8 +80,9 @@ func (h *health) note(key string, from, to int64, err error) {
 	defer h.mu.Unlock()
 	switch old := h.findings[key]; {
 	case FaultOf(err) != "":
-		h.findings[key] = finding{FaultOf(err), to, old.localDamage}
-	case err == nil && (old.fault != Damaged || from <= old.block && old.block < to):
+		old.fault, old.block, old.suspect = FaultOf(err), to, false
+		h.findings[key] = old
+	case err == nil && (!old.inBlock() || from <= old.block && old.block < to):
 		h.findings[key] = finding{}
 	}
 }
@@ -80,6 +92,24 @@ func (h *health) noteLocalDamage(key string, damaged bool) {
 	defer h.mu.Unlock()
 	if f := h.findings[key]; f.fault != "" {
 		f.localDamage = damaged
+		h.findings[key] = f
+	}
+}
+
+// suspect has the next Probe read a block that has failed for an unknown reason.
+func (h *health) suspect(key string, block int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.findings[key].fault == "" {
+		h.findings[key] = finding{block: block, suspect: true}
+	}
+}
+
+func (h *health) noteFailedMend(key string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if f := h.findings[key]; f.fault == Unreadable {
+		f.failedMends++
 		h.findings[key] = f
 	}
 }
@@ -100,7 +130,7 @@ func (r *Reader) Survey(c *Catalog) (survey Survey) {
 	defer h.mu.Unlock()
 	for i := range c.Segments {
 		s := &c.Segments[i]
-		if f, known := h.findings[s.Key]; !known {
+		if f, known := h.findings[s.Key]; !known || f.suspect {
 			survey.Unchecked = append(survey.Unchecked, s)
 		} else if f.fault != "" {
 			survey.Bad = append(survey.Bad, BadObject{s, f.fault})
@@ -118,22 +148,22 @@ func (r *Reader) Survey(c *Catalog) (survey Survey) {
 	return survey
 }
 
-// Probe checks that an object can be read up to its last byte. Of an object that is known to be
-// damaged, it checks the damaged block.
+// Probe checks that an object can be read up to its last byte. Of an object that has failed at
+// a certain block, it checks that block.
 func (r *Reader) Probe(ctx context.Context, s *Segment) error {
-	if f := r.health.get(s.Key); f.fault == Damaged {
+	if f := r.health.get(s.Key); f.inBlock() {
 		return r.verify(ctx, s, f.block, f.block+1, 0)
 	}
 	return r.inspect(ctx, func() error {
-		ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+		limited, cancel := context.WithTimeout(ctx, stallTimeout)
 		defer cancel()
-		body, err := r.Objects.Get(ctx, s.Key, max(s.ObjectBytes()-1, 0), min(s.ObjectBytes(), 1))
+		body, err := r.Objects.Get(limited, s.Key, max(s.ObjectBytes()-1, 0), min(s.ObjectBytes(), 1))
 		if err == nil {
 			_, err = io.Copy(io.Discard, body)
 			err = errors.Join(err, body.Close())
 		}
 		if r.health.note(s.Key, s.blocks()-1, s.blocks()-1, err); err != nil {
-			return fmt.Errorf("read %s: %w", s.Key, err)
+			return r.diagnose(ctx, s, s.blocks()-1, fmt.Errorf("read %s: %w", s.Key, err))
 		}
 		return nil
 	})
@@ -152,7 +182,19 @@ func (r *Reader) VerifyPart(ctx context.Context, s *Segment, offset, n int64) (i
 }
 
 func (r *Reader) verify(ctx context.Context, s *Segment, from, to, bytesPerSecond int64) error {
-	return r.inspect(ctx, func() error { return r.stream(ctx, s, from, to, bytesPerSecond, func([]byte) {}) })
+	return r.inspectBlocks(ctx, s, from, to, bytesPerSecond, func([]byte) {})
+}
+
+// inspectBlocks is stream for the background, which has the time to diagnose an error.
+func (r *Reader) inspectBlocks(ctx context.Context, s *Segment, from, to, bytesPerSecond int64, f func([]byte)) error {
+	return r.inspect(ctx, func() error {
+		next := from
+		err := r.stream(ctx, s, from, to, bytesPerSecond, func(block []byte) {
+			f(block)
+			next++
+		})
+		return r.diagnose(ctx, s, next, err)
+	})
 }
 
 // inspect runs a read of the background.

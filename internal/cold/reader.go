@@ -35,6 +35,7 @@ type Reader struct {
 	Objects objstore.Store
 
 	cfg      Config
+	catalog  func() *Catalog
 	log      *zap.Logger
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -56,9 +57,9 @@ type ReadStats struct {
 }
 
 // NewReader returns a reader without contacting the object store.
-func NewReader(cfg Config, log *zap.Logger) (_ *Reader, err error) {
+func NewReader(cfg Config, catalog func() *Catalog, log *zap.Logger) (_ *Reader, err error) {
 	r := &Reader{
-		cfg: cfg, log: log, cache: blockcache.New[blockID](cfg.CacheBytes),
+		cfg: cfg, catalog: catalog, log: log, cache: blockcache.New[blockID](cfg.CacheBytes),
 		loads: make(chan struct{}, maxLoads), prefetching: map[blockID]bool{},
 		health: health{findings: map[string]finding{}},
 	}
@@ -118,6 +119,7 @@ func (r *Reader) block(s *Segment, number int64) ([]byte, error) {
 		return nil, err
 	}
 	block, err := r.load(s, number)
+	err = r.explain(s, number, err)
 	r.breaker.record(time.Now(), s.Key, err)
 	return block, err
 }
@@ -168,8 +170,7 @@ func (r *Reader) ReadAhead(s *Segment, first, last int64, records int) {
 func (r *Reader) Summary(ctx context.Context, s *Segment) ([]byte, error) {
 	var content []byte
 	collect := func(block []byte) { content = append(content, block...) }
-	err := r.inspect(ctx, func() error { return r.stream(ctx, s, s.RecordBytes/blockSize, s.blocks(), 0, collect) })
-	if err != nil {
+	if err := r.inspectBlocks(ctx, s, s.RecordBytes/blockSize, s.blocks(), 0, collect); err != nil {
 		return nil, err
 	}
 	r.loaded.Add(int64(len(content)))

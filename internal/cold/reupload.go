@@ -10,6 +10,9 @@ import (
 	"github.com/castor-mq/castor/internal/objstore"
 )
 
+// maxFailedMends is the number of failed uploads after which an Unreadable object gets a new key.
+const maxFailedMends = 3
+
 var (
 	errInherited = errors.New("it belongs to the group from whose backup this one was restored")
 	errDiffers   = fmt.Errorf("%w: the segment differs from the one that was uploaded", ErrUnreadable)
@@ -35,7 +38,10 @@ func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int6
 		return errors.New("it has expired meanwhile")
 	}
 	shared := Archiver{Objects: sharedUploads{a.Objects}}
-	return interruptible(ctx, func() error { return shared.putAndVerify(t, o) })
+	if err = interruptible(ctx, func() error { return shared.putAndVerify(t, o) }); err != nil {
+		a.Reader.health.noteFailedMend(s.Key)
+	}
+	return err
 }
 
 // owns reports whether the group may write the object of a listed segment (C5).
@@ -57,9 +63,13 @@ func (a *Archiver) rebuild(t *transfer, s *Segment) (*object, error) {
 
 // replaceNext tends to the oldest segment that is intact neither here nor in its object. After the
 // wait for a repair, it uploads the rest of the segment under a new key, as other logs may be intact.
+// It also finds a new key for an object that stays Unreadable under its own.
 func (a *Archiver) replaceNext(ctx context.Context, p Policy) error {
 	local := a.Log.Catalog().From(a.Log.Oldest())
-	i := slices.IndexFunc(local, func(s Segment) bool { return a.Reader.health.get(s.Key).localDamage })
+	i := slices.IndexFunc(local, func(s Segment) bool {
+		f := a.Reader.health.get(s.Key)
+		return f.localDamage || f.failedMends >= maxFailedMends
+	})
 	var err error
 	if i >= 0 {
 		err = a.replace(ctx, p, &local[i])
@@ -80,14 +90,23 @@ func (a *Archiver) replace(ctx context.Context, p Policy, old *Segment) error {
 	if d := &a.replacing; d.base != old.Base || !d.isPlanned(a.Log.Catalog()) {
 		t := newTransfer(ctx, p.BytesPerSecond)
 		_, err := a.rebuild(t, old)
-		if t.close(); !errors.Is(err, ErrUnreadable) || !a.givesUp(d, old.Base, err, p) {
+		if t.close(); err == nil && a.Reader.health.get(old.Key).failedMends >= maxFailedMends {
+			*d = damage{base: old.Base}
+		} else if !errors.Is(err, ErrUnreadable) || !a.givesUp(d, old.Base, err, p) {
 			return err
 		}
 		if err := a.planPartial(d); err != nil {
 			return err
 		}
 	}
-	o, err := a.upload(ctx, p, &Segment{Key: a.replacing.key, Base: old.Base, End: old.End}, true)
+	next := Segment{Key: a.replacing.key, Base: old.Base, End: old.End}
+	if !a.replacing.seen { // The local segment is as it was uploaded.
+		next.Holes = old.Holes
+	}
+	o, err := a.upload(ctx, p, &next, a.replacing.seen)
+	if errors.Is(err, ErrUnreadable) && !a.replacing.seen { // New damage waits for its repair too.
+		a.replacing = damage{}
+	}
 	if err != nil {
 		return err
 	}
@@ -125,7 +144,7 @@ func (a *Archiver) CheckLocation(ctx context.Context) error {
 		case FaultOf(err) == Archived:
 			return nil
 		case FaultOf(err) == Missing:
-		case failure != nil:
+		case failure != nil && a.Reader.Fault(&segments[i]) != Unreadable:
 			return failure
 		default:
 			failure = fmt.Errorf("read %s: %w", segments[i].Key, err)

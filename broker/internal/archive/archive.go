@@ -176,7 +176,7 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 	case cold.OpAdd:
 		s.Log.Info("segment uploaded and verified", zap.String("object", op.Key))
 	case cold.OpReplace:
-		s.Log.Error("an object that cannot be read is replaced from a damaged local segment; check the disk and "+
+		s.Log.Error("an object that cannot be read is replaced under a new key; check the disk and "+
 			"the bucket, and remove what is left of the old object", zap.String("object", op.Key))
 	case cold.OpGiveUp:
 		s.Log.Warn("an object in cold storage was given up by command", zap.String("object", op.Key))

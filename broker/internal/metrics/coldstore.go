@@ -26,12 +26,12 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_cold_store_bad_objects", Type: gauge, Labels: []string{"fault"},
-		Help:    "Objects that this broker has found to be missing, damaged or archived.",
+		Help:    "Objects that this broker has found to be missing, damaged, archived or unreadable.",
 		collect: collectBadObjects,
 	},
 	{
 		Name: "rocketmq_go_cold_store_unchecked_objects", Type: gauge,
-		Help:    "Objects that this broker has not been able to look for since it started.",
+		Help:    "Objects that this broker has not been able to look for since its start or a failed read.",
 		collect: func(s *scrape) { s.add(float64(len(s.Store.ColdStatus().Objects.Unchecked))) },
 	},
 	{
