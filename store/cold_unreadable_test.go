@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/objstore"
@@ -182,4 +184,33 @@ func TestThrottlingAndOutagesAreNoFaultOfAnObject(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOnlyALastingFaultLetsAnObjectBeGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newColdMaster(t)
+		n.moveToCold()
+		victim, bucket := n.catalog().Segments[1], n.failGets(throttled(1, 1))
+		n.expectNotGivenUp(victim, "while cold storage fails")
+
+		bucket.fault = func(string, int64, int64) error {
+			bucket.fault = noFault
+			return objstore.ErrNotFound
+		}
+		n.expectNotGivenUp(victim, "did not recur")
+
+		for _, recovers := range []bool{true, false} {
+			bucket.fault = badSector(victim)
+			n.expectNotGivenUp(victim, "still fails in 5m0s")
+			time.Sleep(4 * time.Minute)
+			n.expectNotGivenUp(victim, "still fails in 1m0s")
+			if time.Sleep(time.Minute); recovers {
+				bucket.fault = throttled(1, 1)
+				n.expectNotGivenUp(victim, "while cold storage fails")
+				bucket.fault = noFault
+				n.expectNotGivenUp(victim, "is intact")
+			}
+		}
+		noErrors(t, n.giveUp(victim))
+	})
 }

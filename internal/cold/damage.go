@@ -22,6 +22,9 @@ const (
 	// fullDiskWait is the longest wait once the segment keeps a nearly full disk from being freed.
 	// It leaves time for two attempts at a repair.
 	fullDiskWait = 10 * time.Second
+	// unreadableWait is how long an object must have been Unreadable before it can be given up. A
+	// bucket may throttle the requests for one key.
+	unreadableWait = 5 * time.Minute
 )
 
 // ErrUnreadable is wrapped by Log.Scan if the record at the offset is damaged.
@@ -120,10 +123,14 @@ func (a *Archiver) GiveUp(ctx context.Context, key string) error {
 	case holder != "" && a.owns(&segments[i]):
 		return fmt.Errorf("%s is not given up, because %s still has its segment and uploads it again, "+
 			"at the latest before it deletes the segment", key, holder)
-	case FaultOf(err) != "":
-	case a.Objects == nil || ctx.Err() != nil || a.CheckLocation(ctx) != nil ||
-		a.Reader.Probe(ctx, &segments[i]) == nil:
+	case FaultOf(err) == "":
 		return fmt.Errorf("%s may be intact, and is not given up while cold storage fails: %w", key, err)
+	case FaultOf(a.Reader.Probe(ctx, &segments[i])) != FaultOf(err):
+		return fmt.Errorf("%s may be intact, and is not given up, because its fault did not recur: %w", key, err)
+	}
+	if wait := unreadableWait - time.Since(a.Reader.health.get(key).since); FaultOf(err) == Unreadable && wait > 0 {
+		return fmt.Errorf("%s may be intact, and is not given up unless it still fails in %v: %w",
+			key, wait.Round(time.Second), err)
 	}
 	return a.Commit(Op{OpGiveUp, Segment{Key: key}})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/castor-mq/castor/internal/objstore"
 )
@@ -57,6 +58,7 @@ type Survey struct {
 type finding struct {
 	fault Fault
 	block int64
+	since time.Time // When the fault was found.
 	// localDamage is set if the local segment is damaged too, so that the fault cannot be mended.
 	localDamage bool
 	// suspect is set on an object without a fault after a client's read has failed.
@@ -80,6 +82,9 @@ func (h *health) note(key string, from, to int64, err error) {
 	defer h.mu.Unlock()
 	switch old := h.findings[key]; {
 	case FaultOf(err) != "":
+		if old.fault != FaultOf(err) {
+			old.since = time.Now()
+		}
 		old.fault, old.block, old.suspect = FaultOf(err), to, false
 		h.findings[key] = old
 	case err == nil && (!old.inBlock() || from <= old.block && old.block < to):
