@@ -170,6 +170,24 @@ func TestColdObjectIsNotGivenUpWhileASlaveHasItsSegment(t *testing.T) {
 	b.awaitPulled("a")
 }
 
+func TestDisconnectedSlaveUploadsNoDeletedObject(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	b := startColdStoreBroker(t, "coldStorePath", folder, "haListenPort", "0")
+	slave := startColdSlave(t, b, "cleanFileForciblyEnable", "false")
+	b.fill(0, "a")
+	b.awaitColdOnly(b.sealSegment())
+	slave.until("the slave has found the object", func() bool {
+		s := slave.store.ColdStatus()
+		return len(s.Catalog.Segments) == 1 && len(s.Objects.Unchecked) == 0
+	})
+	b.stop()
+	slave.until("the link is gone", func() bool { return slave.store.Pins.MasterEnd.Load() == 0 })
+	b.equal("removal", os.Remove(coldObjects(folder)[0]), nil) // As the master would on expiry.
+	slave.awaitStatus("coldStoreFailing", "true")
+	b.equal("objects", len(coldObjects(folder)), 0)
+}
+
 func TestRestoredCopyLeavesTheOriginalsObjects(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()

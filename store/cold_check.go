@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cold"
 )
 
@@ -18,7 +19,12 @@ const (
 	checkLifetime = 15 * time.Second
 	// probeBatch bounds the objects that one round probes.
 	probeBatch = 16
+	// catchUpWait is how long a repeated upload waits for the records that are on their way, and
+	// catchUpPoll how often it looks.
+	catchUpWait, catchUpPoll = time.Second, 10 * time.Millisecond
 )
+
+var errStaleCatalog = errors.New("this replica has not caught up with a master, which may have deleted it")
 
 // objectCheck is the full read of an object that precedes the deletion of its local segment.
 type objectCheck struct {
@@ -35,7 +41,7 @@ type objectCheck struct {
 // checkObjects returns the offset, at most to, below which the objects of the local segments were
 // intact just now. Retention also watches the disk, so it waits only for the read timeout. A longer
 // check goes on, and asks for another pass when it has succeeded.
-func (s *Store) checkObjects(c *cold.Catalog, to int64) int64 {
+func (s *Store) checkObjects(c *cold.Catalog, to int64, force bool) int64 {
 	s.cold.checking.Lock()
 	defer s.cold.checking.Unlock()
 	patience, cancel := context.WithTimeout(context.Background(), s.cfg.Cold.ReadTimeout)
@@ -44,7 +50,7 @@ func (s *Store) checkObjects(c *cold.Catalog, to int64) int64 {
 		segment := &segments[0]
 		if s.cold.check == nil || s.cold.check.key != segment.Key {
 			s.dropCheckLocked()
-			s.cold.check = s.startCheck(segment)
+			s.cold.check = s.startCheck(segment, force)
 		}
 		check := s.cold.check
 		if !check.wait(patience) {
@@ -78,13 +84,13 @@ func (c *objectCheck) wait(ctx context.Context) bool {
 	}
 }
 
-func (s *Store) startCheck(segment *cold.Segment) *objectCheck {
+func (s *Store) startCheck(segment *cold.Segment, force bool) *objectCheck {
 	ctx, cancel := context.WithCancel(context.Background())
 	check := &objectCheck{key: segment.Key, cancel: cancel, done: make(chan struct{})}
 	go func() { // closeCold waits for it.
 		err := s.cold.reader.Verify(ctx, segment, s.live.Load().cold.BytesPerSecond)
 		if cold.FaultOf(err) != "" {
-			err = s.reupload(ctx, segment)
+			err = s.reupload(ctx, segment, force)
 		}
 		check.err, check.endedAt = err, s.clk.Now()
 		close(check.done)
@@ -118,13 +124,34 @@ func (s *Store) holdsUnverified(c *cold.Catalog) bool {
 	return segment != nil && segment.Base >= s.Log.Min() && c.Find(segment.Base) != nil
 }
 
-// reupload replaces a faulty object with the local segment.
-func (s *Store) reupload(ctx context.Context, segment *cold.Segment) error {
+// catalogIsCurrent reports whether this store is the master, or has applied what its master has.
+func (s *Store) catalogIsCurrent(ctx context.Context) bool {
+	if s.isMaster() {
+		return !s.Forked()
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	end := s.Pins.MasterEnd.Load()
+	for s.Dispatched() < end {
+		if !clock.Sleep(ctx, s.clk, catchUpPoll) {
+			return false
+		}
+	}
+	return end > 0
+}
+
+// reupload replaces a faulty object with the local segment. Nobody would delete an object that the
+// group no longer lists, so it needs a current catalog. force waives that for a disk that is running
+// full, with which the replica could not catch up.
+func (s *Store) reupload(ctx context.Context, segment *cold.Segment, force bool) error {
 	cfg, fault := s.live.Load().cold, s.cold.reader.Fault(segment)
 	a := s.Archiver(cfg.Cluster, cfg.Group, nil)
 	// A replica that has never found an object here may have another location than its master.
 	a.MayRefill = s.isMaster() || s.checkedTo() > 0
-	err := a.Reupload(ctx, segment, cfg.BytesPerSecond)
+	err := errStaleCatalog
+	if force || s.catalogIsCurrent(ctx) {
+		err = a.Reupload(ctx, segment, cfg.BytesPerSecond)
+	}
 	if err == nil {
 		err = s.cold.reader.Probe(ctx, segment)
 	}
@@ -270,7 +297,7 @@ func (o *objectScrubber) mend(ctx context.Context, bad []cold.BadObject) (failur
 		if fault := o.s.cold.reader.Fault(b.Segment); b.Base < o.s.Log.Min() || fault == "" || fault == cold.Archived {
 			continue
 		}
-		if err := o.s.reupload(ctx, b.Segment); err != nil {
+		if err := o.s.reupload(ctx, b.Segment, false); err != nil {
 			if failure != nil { // One failure may be the segment's own.
 				break
 			}

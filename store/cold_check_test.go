@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/objstore"
@@ -59,6 +60,7 @@ func (n *coldNode) deleteAllowed() error {
 func (n *coldNode) newReplica() *coldNode {
 	replica := newColdNode(n.test, n.bucket, true)
 	replica.copyFrom(n)
+	replica.Pins.MasterEnd.Store(n.Log.End())
 	noErrors(n.test, replica.followCatalog(n.test.Context()))
 	return replica
 }
@@ -91,6 +93,28 @@ func TestObjectIsUploadedAgainBeforeItsSegmentGoes(t *testing.T) {
 			master.restartWithout()
 			master.expectComplete()
 			master.expectNoOrphans()
+		})
+	}
+}
+
+func TestReplicaThatIsBehindUploadsOnlyToFreeItsDisk(t *testing.T) {
+	for _, connected := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			master := newColdMaster(t)
+			master.uploadAll()
+			n := master.newReplica()
+			noErrors(t, master.archive(cold.Policy{Retire: true}))
+			if n.Pins.MasterEnd.Store(0); connected {
+				n.Pins.MasterEnd.Store(master.Log.End())
+			}
+			if err := n.newObjectScrubber().step(t.Context(), 0); !errors.Is(err, errStaleCatalog) {
+				t.Errorf("the scrub: %v", err)
+			}
+			_, err := n.deleteOld(decision{remove: true}, &Retention{Batch: 10})
+			if keys := n.bucket.Keys(); err != nil || len(keys) > 0 || !n.ColdStatus().Failing {
+				t.Fatalf("uploaded %v: %v", keys, err)
+			}
+			n.expectOnlyCold()
 		})
 	}
 }
@@ -168,7 +192,7 @@ func TestSlowCheckDoesNotHoldUpRetention(t *testing.T) {
 func TestOldCheckAllowsNoDeletion(t *testing.T) {
 	n := newColdMaster(t)
 	n.uploadAll()
-	check := n.startCheck(&n.catalog().Segments[0])
+	check := n.startCheck(&n.catalog().Segments[0], false)
 	<-check.done
 	check.endedAt, n.cold.check = check.endedAt.Add(-2*checkLifetime), check
 	n.bucket.Fail(objstoretest.All, errOutage)

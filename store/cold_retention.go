@@ -32,7 +32,7 @@ func (s *Store) MinPhyOffset() int64 {
 func (s *Store) releaseLocal(to int64, force bool) (int64, error) {
 	c, resets := s.coldSnapshot()
 	if c.Active {
-		to = s.checkObjects(c, min(to, c.End))
+		to = s.checkObjects(c, min(to, c.End), force)
 	} else if s.coldInUse(c) && (!force || s.isMaster()) { // A replica's master may never upload.
 		return 0, nil
 	}

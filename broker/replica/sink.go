@@ -139,6 +139,8 @@ func (k *sink) follow(ctx context.Context) error {
 	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr, in: frames{limit: maxData}, over: make(chan struct{}), unflushed: make(chan struct{}, 1)}
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
+	k.n.store.Pins.MasterEnd.Store(k.goal)
+	defer k.n.store.Pins.MasterEnd.Store(0)
 	return l.run(ctx, nc, r)
 }
 
@@ -387,6 +389,9 @@ func (l *link) answer() error {
 		return nil
 	}
 	l.fresh = false
+	if end := &l.n.store.Pins.MasterEnd; l.confirm > end.Load() {
+		end.Store(l.confirm)
+	}
 	log := l.n.store.Log
 	redundant := false
 	err := log.Write()

@@ -73,6 +73,9 @@ type Board struct {
 	// Incomplete means that this store has deleted records which are still pinned. It must not be
 	// master until their copies have arrived.
 	Incomplete atomic.Bool
+	// MasterEnd is the offset that this replica must dispatch to catch up with the master that it is
+	// connected to, or 0 without one.
+	MasterEnd atomic.Int64
 
 	clock clock.Clock
 	// These are lower bounds of what the reports allow. A request beyond them reads the reports.
