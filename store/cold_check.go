@@ -95,10 +95,17 @@ func (s *Store) startCheck(segment *cold.Segment, force bool) *objectCheck {
 		check.err, check.endedAt = err, s.clk.Now()
 		close(check.done)
 		if err == nil && check.late.Load() {
-			s.WantClean(CleanExpired)
+			s.Pins.Retention.Send()
 		}
 	}()
 	return check
+}
+
+// awaitsCheck reports whether a pass of retention has left a check running.
+func (s *Store) awaitsCheck() bool {
+	s.cold.checking.Lock()
+	defer s.cold.checking.Unlock()
+	return s.cold.check != nil
 }
 
 func (s *Store) dropCheckLocked() {

@@ -2,10 +2,12 @@ package store
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/objstore"
@@ -183,10 +185,30 @@ func TestSlowCheckDoesNotHoldUpRetention(t *testing.T) {
 		t.Fatal("a segment was deleted without a check")
 	}
 	n.bucket.Heal()
-	<-n.cleaning // The check asks for the pass that uses its result.
+	select { // The check asks for the pass that uses its result.
+	case <-n.Pins.Retention:
+	case <-n.cleaning:
+		t.Fatal("the check asks for a deletion outside deleteWhen")
+	}
 	if noErrors(t, n.deleteAllowed()); n.Log.Min() == 0 {
 		t.Fatal("the result of the check was not used")
 	}
+}
+
+func TestRequestedCleaningOutlastsSlowChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newColdMaster(t)
+		n.uploadAll()
+		n.cfg.Cold.ReadTimeout = time.Second
+		n.cfg.Retention = Retention{Interval: time.Hour, Batch: 10, MaxUsed: 100, CleanForced: 100, WarningLevel: 100}
+		n.failGets(func(string, int64, int64) error { time.Sleep(2 * time.Second); return nil })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		n.WantClean(CleanExpired)
+		if noErrors(t, n.retention(ctx)); n.Log.Min() != n.catalog().End {
+			t.Fatalf("the log starts at %d, and the uploads end at %d", n.Log.Min(), n.catalog().End)
+		}
+	})
 }
 
 func TestOldCheckAllowsNoDeletion(t *testing.T) {

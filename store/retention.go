@@ -44,7 +44,7 @@ func (r *Retention) decide(used int, hour int, manual bool) decision {
 func (s *Store) retention(ctx context.Context) error {
 	tick := s.clk.NewTicker(max(s.cfg.Retention.Interval, 10*time.Millisecond))
 	defer tick.Stop()
-	manual := false // A request to delete expired segments goes on once their pins are lifted.
+	manual := false // A request to delete expired segments outlasts the wait for pins and checks.
 	for {
 		var err error
 		select {
@@ -59,7 +59,7 @@ func (s *Store) retention(ctx context.Context) error {
 			manual = manual || what == CleanExpired
 			err = s.cleanNow(what)
 		}
-		manual = manual && s.Pins.Local().Below > 0
+		manual = manual && (s.Pins.Local().Below > 0 || s.awaitsCheck())
 		if err != nil {
 			s.log.Error("old messages could not be deleted", zap.Error(err))
 		}
