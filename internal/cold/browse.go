@@ -17,6 +17,9 @@ import (
 // ownOffsetEnd is the length of a record's head up to and including its own log offset.
 const ownOffsetEnd = 36
 
+// maxFailedBlocks is the number of failed reads in a row after which EachRecord leaves an object.
+const maxFailedBlocks = 4
+
 // ParseKey returns the log offset at which the segment of an object begins.
 func ParseKey(key string) (base int64, ok bool) {
 	digits, _, found := strings.Cut(path.Base(key), "-")
@@ -25,7 +28,7 @@ func ParseKey(key string) (base int64, ok bool) {
 }
 
 // EachRecord calls f for the records of an object, without a catalog. The view is borrowed. It goes
-// on after a damaged block, and then returns ErrCorrupt at the end.
+// on after a block that is damaged or cannot be read, and returns the first such error at the end.
 func EachRecord(ctx context.Context, objects objstore.Store, o objstore.Object, f func(*message.View) error) error {
 	base, ok := ParseKey(o.Key)
 	if !ok {
@@ -40,17 +43,20 @@ func EachRecord(ctx context.Context, objects objstore.Store, o objstore.Object, 
 	if s.ObjectBytes() != o.Size || o.Size == 0 {
 		damage = fmt.Errorf("%w: %s was cut short", ErrCorrupt, o.Key)
 	}
-	for next := int64(0); next < s.blocks(); next++ {
+	for next, failures := int64(0), 0; next < s.blocks(); next++ {
 		var visitErr error
 		err := s.readBlocks(t.ctx, objects, next, s.blocks(), func(block []byte) error {
-			next++
+			next, failures = next+1, 0
 			scanner.data = append(scanner.data, block...)
 			if visitErr = scanner.scan(false); visitErr != nil {
 				return visitErr
 			}
 			return t.advance(int64(len(block)))
 		})
-		if visitErr != nil || err != nil && !errors.Is(err, ErrCorrupt) {
+		if err != nil && !errors.Is(err, ErrCorrupt) {
+			failures++
+		}
+		if visitErr != nil || failures == maxFailedBlocks {
 			return err
 		}
 		if err := scanner.scan(true); err != nil {

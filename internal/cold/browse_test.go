@@ -2,11 +2,14 @@ package cold
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/netip"
 	"slices"
+	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"github.com/castor-mq/castor/internal/objstore"
 	"github.com/castor-mq/castor/internal/objstore/objstoretest"
@@ -67,6 +70,38 @@ func TestRecordsAreFoundWithoutACatalog(t *testing.T) {
 		if got, err := browse(t, c.data); !slices.Equal(got, c.want) || !errors.Is(err, c.err) {
 			t.Errorf("%s: %v, want %v: %v", name, got, c.want, err)
 		}
+	}
+}
+
+// badSectors serves an object whose bytes in [from, to) cannot be read.
+type badSectors struct {
+	objstore.Store
+	data     []byte
+	from, to int64
+	gets     int
+}
+
+func (b *badSectors) Get(_ context.Context, _ string, offset, n int64) (io.ReadCloser, error) {
+	if b.gets++; offset >= b.to {
+		return io.NopCloser(bytes.NewReader(b.data[offset:][:n])), nil
+	}
+	before := bytes.NewReader(b.data[offset:max(offset, b.from)])
+	return io.NopCloser(io.MultiReader(before, iotest.ErrReader(syscall.EIO))), nil
+}
+
+func TestRecordsAreFoundBehindABadSector(t *testing.T) {
+	data, all := objectOfRecords(t)
+	var got []int64
+	note := func(v *message.View) error { got = append(got, v.PhyOffset()); return nil }
+	disk := &badSectors{data: data, from: frameSize + 1, to: frameSize + 2}
+	err := EachRecord(t.Context(), disk, objstore.Object{Key: browsedKey, Size: int64(len(data))}, note)
+	if want := slices.Concat(all[:2], all[5:]); !slices.Equal(got, want) || !errors.Is(err, syscall.EIO) {
+		t.Errorf("%v, want %v: %v", got, want, err)
+	}
+	disk = &badSectors{data: make([]byte, 20*frameSize), to: 20 * frameSize}
+	err = EachRecord(t.Context(), disk, objstore.Object{Key: browsedKey, Size: disk.to}, note)
+	if disk.gets != maxFailedBlocks || !errors.Is(err, syscall.EIO) {
+		t.Errorf("an object without a readable block took %d requests: %v", disk.gets, err)
 	}
 }
 

@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,7 +55,7 @@ func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if verb == "read" {
 		show = b.read
 	}
-	return errors.Join(b.each(ctx, *prefix, stderr, show), b.out.Flush())
+	return b.each(ctx, *prefix, stderr, show)
 }
 
 func openColdStorage(file, dir string) (objstore.Store, error) {
@@ -104,11 +105,13 @@ func (b *browser) each(
 	slices.SortFunc(found, func(a, b objstore.Object) int { return strings.Compare(a.Key, b.Key) })
 	bad := 0
 	for _, o := range found {
-		if err := show(ctx, o); cold.FaultOf(err) != "" {
+		err := show(ctx, o)
+		if fatal := errors.Join(ctx.Err(), b.out.Flush()); fatal != nil {
+			return fatal
+		}
+		if err != nil {
 			bad++
-			_, _ = fmt.Fprintf(stderr, "%q is %s: %v\n", o.Key, cold.FaultOf(err), err)
-		} else if err != nil {
-			return err
+			_, _ = fmt.Fprintf(stderr, "%q is %s: %v\n", o.Key, cmp.Or(cold.FaultOf(err), cold.Unreadable), err)
 		}
 	}
 	if bad > 0 {

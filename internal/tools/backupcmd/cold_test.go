@@ -1,18 +1,23 @@
 package backupcmd
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/objstore"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -79,4 +84,38 @@ func TestColdReadsWhatItCan(t *testing.T) {
 	run("usage", "read", "-check", "-dir", dir)
 	run("usage", "list")
 	run("does not set coldStorePath", "list", "-c", os.DevNull)
+}
+
+// deniedObject refuses the reads of the object at offset 0.
+type deniedObject struct{ objstore.Store }
+
+func (d deniedObject) Get(ctx context.Context, key string, offset, n int64) (io.ReadCloser, error) {
+	if strings.HasSuffix(key, "00000-id") {
+		return nil, syscall.EACCES
+	}
+	return d.Store.Get(ctx, key, offset, n)
+}
+
+func TestColdGoesOnAfterAnUnreadableObject(t *testing.T) {
+	dir := t.TempDir()
+	writeObject(t, dir, 0, "A")
+	writeObject(t, dir, 1000, "B")
+	objects, err := openColdStorage("", dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stdout, stderr bytes.Buffer
+	b := browser{objects: deniedObject{objects}, out: bufio.NewWriter(&stdout)}
+	err = b.each(t.Context(), "", &stderr, b.read)
+	if !strings.Contains(fmt.Sprint(err), "1 of 2") || !strings.Contains(stderr.String(), "is unreadable") ||
+		!strings.Contains(stdout.String(), `"topic":"B"`) {
+		t.Errorf("%v\n%s%s", err, &stdout, &stderr)
+	}
+
+	reader, closed := io.Pipe()
+	_ = reader.Close()
+	b.out = bufio.NewWriter(closed)
+	if err := b.each(t.Context(), "", io.Discard, b.read); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("with a closed output: %v", err)
+	}
 }
