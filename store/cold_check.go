@@ -148,7 +148,7 @@ func (s *Store) catalogIsCurrent(ctx context.Context) bool {
 }
 
 // reupload replaces a faulty object with the local segment. Nobody would delete an object that the
-// group no longer lists, so it needs a current catalog. force waives that for a disk that is running
+// group no longer lists, so it needs a current catalog. force waives that for a disk that is nearly
 // full, with which the replica could not catch up.
 func (s *Store) reupload(ctx context.Context, segment *cold.Segment, force bool) error {
 	cfg, fault := s.live.Load().cold, s.cold.reader.Fault(segment)
@@ -222,7 +222,7 @@ func (s *Store) newObjectScrubber() *objectScrubber {
 }
 
 // step probes an object and one with a local segment, verifies so many bytes, and tends to the
-// known faults. The master verifies all objects in turn, and other replicas those that they can mend.
+// known faults. The master verifies all objects, and other replicas those that they can mend.
 func (o *objectScrubber) step(ctx context.Context, bytes int64) error {
 	c, reader := o.s.cold.catalog.load(), o.s.cold.reader
 	if len(c.Segments) == 0 {

@@ -14,7 +14,7 @@ const diagnosisRounds = 3
 
 var errUnreadableObject = errors.New("the object keeps failing while others can be read")
 
-// diagnose returns the error of a read at a block, as the fault Unreadable if it is the object's own.
+// diagnose returns the error of a read at a block, as Unreadable if it is the object's own.
 func (r *Reader) diagnose(ctx context.Context, s *Segment, block int64, err error) error {
 	if err == nil || FaultOf(err) != "" || block >= s.blocks() {
 		return err
