@@ -8,4 +8,6 @@ func coldReads(c *cluster) {
 	c.refused("setCommitLogReadAheadMode -b $BROKER -m 2", "must be 0")
 	c.must("setCommitLogReadAheadMode -b $BROKER -m 1", "readAhead mode")
 	c.must("getBrokerConfig -b $BROKER", `dataReadAheadEnable\s*=\s*false`)
+	c.refused("giveUpColdObject -b $BROKER -k missing", "no object|not an object|missing")
+	c.refused("takeOverColdObjects -b $BROKER", "no inherited objects")
 }

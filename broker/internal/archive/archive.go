@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/longlock"
 	"github.com/castor-mq/castor/internal/objstore"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
@@ -67,7 +67,7 @@ type Service struct {
 	failing, overdue atomic.Bool
 
 	// settings is held while the configuration and the catalog's Retention may disagree.
-	settings sync.Mutex
+	settings longlock.Mutex
 	followed cold.Retention // The last one that was copied to the configuration.
 }
 
