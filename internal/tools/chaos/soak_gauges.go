@@ -28,6 +28,9 @@ const (
 	startMetric    = "process_start_time_seconds"
 	// maxSamples bounds the length of a series, whatever the duration of the run.
 	maxSamples = 1800
+	// recentCommitBytes is the size that the fingerprints of the last 65,536 commits reach after
+	// hours of this load. Growth up to that bound is no leak.
+	recentCommitBytes = 16 << 16
 	// A disk may be above the level at which sends are refused for fullDiskTime, as during a fault.
 	fullDiskPercent = 90
 	fullDiskTime    = 30 * time.Second
@@ -126,6 +129,7 @@ func (s *sampler) sampleFiles(p *process, at time.Duration) error {
 		sizes[entry.Name()] = allocated(filepath.Join(p.storeDir(), entry.Name()))
 		used += sizes[entry.Name()]
 	}
+	sizes["projections"] -= min(allocated(filepath.Join(p.storeDir(), "projections", "transactions")), recentCommitBytes)
 	for _, g := range brokerGauges {
 		if g.files == nil {
 			continue
