@@ -181,7 +181,9 @@ func TestConcurrentUse(t *testing.T) {
 					continue
 				}
 				i := end/10 - 1
-				if got := ask(t, x, "topic", fmt.Sprintf("k%d", i), 10, 0, math.MaxInt64); !slices.Equal(got, []int64{i * 10}) {
+				got := ask(t, x, "topic", fmt.Sprintf("k%d", i), 10, 0, math.MaxInt64)
+				removed := len(got) == 0 && i*10 < x.Indexed()/3 // While this goroutine did not run.
+				if !removed && !slices.Equal(got, []int64{i * 10}) {
 					t.Errorf("message %d is found at %d", i, got)
 					return
 				}
