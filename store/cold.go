@@ -269,7 +269,8 @@ type ColdStatus struct {
 	Failing bool
 	Reads   cold.ReadStats
 	// Objects lists the objects that have a fault, or that this process has not looked for yet.
-	Objects cold.Survey
+	// It is never nil, and is a pointer so that a ColdStatus stays comparable.
+	Objects *cold.Survey
 	// Reuploads counts the faulty objects that this process has replaced.
 	Reuploads int64
 }
@@ -280,12 +281,13 @@ func (s *Store) ColdStatus() ColdStatus {
 	status := ColdStatus{
 		Catalog: c, Location: s.coldLocation(), Failing: s.cold.failing.Load() || s.holdsUnverified(c),
 		Restoring: s.queuesIncomplete() || len(s.unindexed(c)) > 0, Reuploads: s.cold.reuploads.Load(),
+		Objects: &cold.Survey{},
 	}
 	if s.coldInUse(c) {
 		status.BacklogBytes = max(s.segmentBase(s.Confirmed())-max(c.End, s.Log.Min()), 0)
 	}
 	if s.cold.reader != nil {
-		status.Reads, status.Objects = s.cold.reader.Stats(), s.cold.reader.Survey(c)
+		status.Reads, *status.Objects = s.cold.reader.Stats(), s.cold.reader.Survey(c)
 	}
 	return status
 }
