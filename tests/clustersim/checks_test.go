@@ -169,7 +169,8 @@ func (s *sim) checkSendLocked(m *sent, final finalLog) {
 	default:
 		s.expectLocked(ackIsKept, final.has(m.topic, m.offset, m.body), lost, m.body, m.master, s.stamp(m.end))
 	}
-	if m.kind == popped && copies > 0 {
+	// A lease pins nothing, so retention may delete a message while its retry waits for a repair.
+	if m.kind == popped && copies > 0 && s.flips[m.body] == nil {
 		s.expectLocked(popReturns, s.popDone[m.body], "%s is never delivered for the last time", m.body)
 	}
 }

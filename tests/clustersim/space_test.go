@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -54,9 +55,11 @@ func (s *sim) watchDisksLocked() {
 	}
 }
 
-// checkRoomLocked checks the answer to a send. Only an outage of the bucket may fill the disks.
+// checkRoomLocked checks the answer to a send. Only an outage of the bucket may fill the disks. Sends
+// also leave the last room to copies that wait for a repair, or for followers that are out of reach.
 func (s *sim) checkRoomLocked(m *sent) {
-	if s.load.filled.Load() && time.Since(s.bucket.outageEnds) > drainTime {
+	held := strings.Contains(m.remark, "last room") && (len(s.flips) > 0 || !s.calm(0))
+	if !held && s.load.filled.Load() && time.Since(s.bucket.outageEnds) > drainTime {
 		s.expectLocked(loadIsNotRefused, !m.refusedForSpace(),
 			"%s is refused at %s: %s", m.body, s.stamp(m.end), m.remark)
 	}

@@ -21,6 +21,9 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 		Help: "Time for which the oldest segment has been due for deletion and pinned by a service.",
 		collect: func(s *scrape) {
 			pins, hold := s.Store.Pins.Pins()
+			if len(pins) == 0 {
+				s.add(0, "none")
+			}
 			for _, pin := range pins {
 				if pin == hold.Pin {
 					s.add(hold.For.Seconds(), pin.Service)

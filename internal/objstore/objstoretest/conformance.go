@@ -204,8 +204,10 @@ func (s suite) abortUploads() {
 	}), largeBytes))
 	if _, inMemory := s.store.(*Mem); !inMemory {
 		abort := hookedSource(func() { s.check(s.store.AbortUploads(s.Context(), "a/", future)) })
+		// A server may let parts that are under way revive the upload. The object must then be whole.
 		if s.store.Put(s.Context(), "a/aborted", abort, largeBytes) == nil {
-			s.Error("an aborted Put succeeded")
+			s.wantData("a/aborted", largeBytes-1, []byte{0})
+			s.check(s.store.Delete(s.Context(), "a/aborted"))
 		}
 	}
 	s.wantKeys("", "a/kept")
