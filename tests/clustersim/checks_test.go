@@ -18,6 +18,7 @@ var refusals = []code.Response{code.SystemBusy, code.MessageIllegal, code.NoPerm
 
 // finalLog is what the master serves at the end.
 type finalLog struct {
+	began   time.Time           // It is when the reading began.
 	queues  map[string][]string // It holds the bodies of each topic.
 	offsets map[string][]int    // It holds the queue offsets of each body.
 	timers  map[string]int      // It counts the records that have scheduled each body.
@@ -44,7 +45,9 @@ func (s *sim) check() {
 	// Timers, transactions and retries take some seconds to end. The checks name those that never do.
 	s.await(recoveryTime, func() bool {
 		time.Sleep(time.Second)
+		began := time.Now()
 		final, err = s.readLog(s.master())
+		final.began = began
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return err == nil && !slices.ContainsFunc(s.acks, func(m *sent) bool { return s.pendingLocked(m, final) })
@@ -182,7 +185,9 @@ func (s *sim) checkSightingsLocked(final finalLog) {
 			s.failLocked(violation(readIsKept), "%s has served %q, which nobody has sent", at.replica, key.body)
 			continue
 		}
-		if !s.excused(span{m.begin, at.time}) {
+		// A delayed message whose send got no answer can fall due after the log has been read.
+		later := at.time.After(final.began) && key.offset >= int64(len(final.queues[mainTopic]))
+		if !later && !s.excused(span{m.begin, at.time}) {
 			s.expectLocked(readIsKept, final.has(mainTopic, key.offset, key.body),
 				"%s has served %s at offset %d at %s", at.replica, key.body, key.offset, s.stamp(at.time))
 		}
