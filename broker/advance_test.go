@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

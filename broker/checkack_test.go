@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/broker/internal/produce"
 	"github.com/castor-mq/castor/broker/internal/txn"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -111,12 +111,12 @@ func TestTimerSendRefusals(t *testing.T) {
 func TestRecallRefusals(t *testing.T) {
 	b := startBroker(t, map[string]string{"recallMessageEnable": "true"})
 	handle := b.client.send("T", 0, "x", message.PropTimerDelaySec, "600", message.PropUniqueKey, "K").RecallHandle
-	h, err := brokerapi.ParseRecallHandle(handle)
+	h, err := rocketmq.ParseRecallHandle(handle)
 	if err != nil {
 		t.Fatal(err)
 	}
 	forged := func(topic, broker string, dueMs int64, key string) string {
-		h := brokerapi.RecallHandle{Topic: topic, BrokerName: broker, DueMs: dueMs, UniqueKey: key}
+		h := rocketmq.RecallHandle{Topic: topic, BrokerName: broker, DueMs: dueMs, UniqueKey: key}
 		return string(h.Append(nil))
 	}
 	for bad, remark := range map[string]string{

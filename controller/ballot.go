@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // TestBugsAreCaught checks that the simulation finds the two leaders that StaleCommit causes.

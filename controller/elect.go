@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

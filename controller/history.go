@@ -3,8 +3,8 @@ package controller
 import (
 	"sync"
 
-	"github.com/castor-mq/castor/internal/adminext"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 )
 

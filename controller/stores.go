@@ -3,8 +3,8 @@ package controller
 import (
 	"maps"
 
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/routeext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

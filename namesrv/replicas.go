@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/routeext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/routeext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"

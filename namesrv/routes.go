@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/routeext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 )

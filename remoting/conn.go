@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/castor-mq/castor/internal/handoff"
+	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )

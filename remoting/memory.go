@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/memlimit"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 )
 
 // maxKept bounds what all peers of a server together make it keep: frames that have not ended, requests behind answers that are not

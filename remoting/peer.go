@@ -10,10 +10,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/handoff"
 	"github.com/castor-mq/castor/internal/membership"
 	"github.com/castor-mq/castor/internal/netw"
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

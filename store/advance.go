@@ -3,9 +3,9 @@ package store
 import (
 	"time"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/clock/locktime"
 	"github.com/castor-mq/castor/internal/invariant"
-	"github.com/castor-mq/castor/internal/locktime"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 const (

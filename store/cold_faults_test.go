@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/objstore"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/state"

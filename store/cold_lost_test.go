@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
-	"github.com/castor-mq/castor/internal/pins"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )

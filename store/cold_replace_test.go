@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
-	"github.com/castor-mq/castor/internal/pins"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/message"
 )
 

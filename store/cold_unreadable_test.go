@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 // getFault returns the error of a read, or nil.

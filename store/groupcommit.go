@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/groupcommit"
+	"github.com/castor-mq/castor/store/internal/groupcommit"
 )
 
 // writeDelay carries out a groupcommit.Policy. It is guarded by Store.advancing.

@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/pins"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/store/commitlog"

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/logdir"
-	"github.com/castor-mq/castor/internal/pins"
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/store/commitlog"
 )
 

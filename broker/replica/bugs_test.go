@@ -5,7 +5,7 @@ package replica
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 func TestBugsAreCaught(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // errDisown means that the controllers still rely on log bytes that must be dropped.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // Limits of a master's patience.

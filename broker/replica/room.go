@@ -11,7 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/pins"
+	"github.com/castor-mq/castor/internal/projection/pins"
 )
 
 // A follower reports its room to a master of level 3 over a connection of its own, because one with

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/pins"
+	"github.com/castor-mq/castor/internal/projection/pins"
 )
 
 func TestMasterAnswersOnlyItsOwnFollowersRoom(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // This file holds the part of a Leader that applies the rule for confirming records.

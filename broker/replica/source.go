@@ -17,10 +17,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/broker/internal/pacing"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/pacing"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/objstore"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -13,14 +13,14 @@ import (
 	"github.com/castor-mq/castor/cmd/castor/internal/portkeeper"
 	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/cmd/castor/internal/supervisor"
+	"github.com/castor-mq/castor/cmd/castor/internal/watchdog"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/dledger/voter"
 	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/memlimit"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/internal/tools/chaos"
 	"github.com/castor-mq/castor/internal/vfs"
-	"github.com/castor-mq/castor/internal/watchdog"
 )
 
 func runBroker(ctx context.Context, args []string) error {

@@ -20,7 +20,7 @@ import (
 	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/cmd/castor/internal/supervisor"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/localzone"
+	"github.com/castor-mq/castor/internal/clock/localzone"
 )
 
 // off, as the value of CASTOR_LOG_DIR or CASTOR_RUN_DIR, disables those files.

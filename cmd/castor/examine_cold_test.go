@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 )
 
 func TestDoctorReportsTheBrokersCheck(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 	"syscall"
 
 	"github.com/castor-mq/castor/cmd/castor/internal/portkeeper"
-	"github.com/castor-mq/castor/internal/memlimit"
+	"github.com/castor-mq/castor/cmd/castor/internal/watchdog"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/internal/tools/bench"
 	"github.com/castor-mq/castor/internal/tools/chaos"
-	"github.com/castor-mq/castor/internal/watchdog"
 )
 
 // command is one subcommand.

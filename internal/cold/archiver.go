@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/objstore"
 )
 
 // deleteBatch bounds the objects that one step deletes.

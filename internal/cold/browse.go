@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/message"
 )
 

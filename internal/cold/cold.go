@@ -21,7 +21,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

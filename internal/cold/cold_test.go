@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/objstore"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
 )
 
 var sampleEntry = Entry{

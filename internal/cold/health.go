@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 // Fault is a lasting defect of one object, as opposed to an outage of the store.

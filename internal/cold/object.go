@@ -8,7 +8,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 // An object's content is cut into blocks. A frame is a block followed by its checksum.

@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/objstore"
-	"github.com/castor-mq/castor/internal/objstore/blockcache"
+	"github.com/castor-mq/castor/internal/cold/blockcache"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 // maxFailedMends is the number of failed uploads after which an Unreadable object gets a new key.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // Grace is how long an election among restarted replicas waits for those that are still absent.

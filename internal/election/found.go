@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // Found decides the first election of controllers that have no record of the group. The group may

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 )
 
 // ProxyPolicy decides which PROXY headers may name a client. The zero value trusts all of them.

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"fmt"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/message"
 )
 

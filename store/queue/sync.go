@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // catchers names the scenario that finds each fault. TestScenarios runs them without it.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 )
 

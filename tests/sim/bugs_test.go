@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // bugSeeds is how many seeds a bug may take if SEEDS does not say.

@@ -21,8 +21,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/controller"
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"

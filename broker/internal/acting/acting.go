@@ -26,7 +26,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/broker/internal/txn"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"

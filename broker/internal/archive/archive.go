@@ -10,14 +10,14 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/longlock"
-	"github.com/castor-mq/castor/internal/objstore"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -5,7 +5,7 @@ package dedup
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/internal/testkit/logsim"
 )
 

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/bugs"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/longlock"
 	"github.com/castor-mq/castor/store"
 )
 

@@ -3,7 +3,7 @@ package metrics
 import (
 	"strconv"
 
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
 )

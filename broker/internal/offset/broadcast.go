@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -3,7 +3,7 @@ package offset
 import (
 	"sync/atomic"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 )
 
 // localOffsets holds the commits that a slave takes while its master is away. They are kept in

@@ -4,12 +4,13 @@ import (
 	"math/rand/v2"
 	"strconv"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/queue"
@@ -71,9 +72,9 @@ func errIllegalQueue(rc code.Response, call *brokerapi.Call, topic *body.TopicCo
 // checkLimits checks the parts of a request that do not depend on topics and groups.
 func checkLimits(c *conf.Broker, req *brokerapi.PopRequest) error {
 	switch {
-	case req.MaxMessages > brokerapi.MaxPopMessages:
+	case req.MaxMessages > rocketmq.MaxPopMessages:
 		return code.New(code.InvalidParameter, "the broker[%s] pop message's num is large than %d",
-			c.BrokerIP1, brokerapi.MaxPopMessages)
+			c.BrokerIP1, rocketmq.MaxPopMessages)
 	case req.MaxMessages < 1:
 		return code.New(code.InvalidParameter, "maxMsgNums is %d, but must be at least 1", req.MaxMessages)
 	case len(req.AttemptID) > maxAttemptIDLen:

@@ -2,7 +2,7 @@ package pop
 
 import (
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -3,8 +3,8 @@ package pop
 import (
 	"errors"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
-	"github.com/castor-mq/castor/internal/brokerapi"
 )
 
 // A forked store knows the progress in the unconfirmed end of its log, but its queues end before

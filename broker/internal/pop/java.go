@@ -3,8 +3,8 @@ package pop
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -45,7 +45,7 @@ type javaCheckpoint struct {
 }
 
 func (c *javaCheckpoint) unacknowledged() (offsets []int64) {
-	for i := range min(int(c.Count), brokerapi.MaxPopMessages) {
+	for i := range min(int(c.Count), rocketmq.MaxPopMessages) {
 		distance := int64(i)
 		if i < len(c.Distances) {
 			distance = c.Distances[i]

@@ -13,8 +13,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -129,7 +129,7 @@ func (c *JavaConverter) checkpoints(leases []lease.Lease) (list []*javaCheckpoin
 	var ck *javaCheckpoint
 	for _, l := range leases {
 		if ck == nil || ck.PopTime != l.PopTime || ck.InvisibleMs != l.Deadline-l.PopTime ||
-			ck.Count == brokerapi.MaxPopMessages || l.Offset-ck.StartOffset > math.MaxInt32 {
+			ck.Count == rocketmq.MaxPopMessages || l.Offset-ck.StartOffset > math.MaxInt32 {
 			ck = &javaCheckpoint{
 				JavaPop:    JavaPop{l.Group, l.Topic, l.QueueID, l.Offset, l.PopTime},
 				BrokerName: c.BrokerName, InvisibleMs: l.Deadline - l.PopTime, Suspended: l.Suspended,

@@ -5,7 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/stats"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 )
 
 type groupTopic struct{ group, topic string }

@@ -5,10 +5,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/session"
-	"github.com/castor-mq/castor/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 )
@@ -90,7 +91,7 @@ func (s *Service) Notify(call brokerapi.Call, req *brokerapi.PopRequest, done co
 // Peek implements brokerapi.Popper.
 func (s *Service) Peek(call brokerapi.Call, req *brokerapi.PopRequest, done completion) error {
 	own := *req
-	own.PollTime, own.MaxMessages = 0, min(req.MaxMessages, brokerapi.MaxPopMessages)
+	own.PollTime, own.MaxMessages = 0, min(req.MaxMessages, rocketmq.MaxPopMessages)
 	_, err := s.serve(peeking, call, own, done)
 	return err
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"

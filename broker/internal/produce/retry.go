@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"

@@ -5,7 +5,7 @@ import (
 	"unsafe"
 
 	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -23,7 +23,7 @@ func (s *Service) divertToTimer(p *pendingSend, d *message.Draft, props *clientP
 }
 
 func (p *pendingSend) setRecallHandle(topic string, dueMs int64) {
-	p.handle = brokerapi.RecallHandle{
+	p.handle = rocketmq.RecallHandle{
 		Topic: topic, BrokerName: p.service.deps.Config().BrokerName, DueMs: dueMs,
 		UniqueKey: unsafe.String(unsafe.SliceData(p.uniqueKey), len(p.uniqueKey)),
 	}.Append(p.handle[:0])

@@ -1,7 +1,7 @@
 package pull
 
 import (
-	"github.com/castor-mq/castor/internal/memlimit"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 )

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strconv"
 
-	"github.com/castor-mq/castor/internal/routeext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/header"
 )

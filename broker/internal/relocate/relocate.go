@@ -11,11 +11,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/pins"
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/projection/pins"
 )
 
 const (

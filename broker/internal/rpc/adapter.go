@@ -12,8 +12,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"

@@ -1,7 +1,7 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )

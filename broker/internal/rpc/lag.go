@@ -1,7 +1,7 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/internal/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 )

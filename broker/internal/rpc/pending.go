@@ -4,7 +4,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/pop"
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/broker/internal/txn"
-	"github.com/castor-mq/castor/internal/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/header"
 )

@@ -3,8 +3,9 @@ package rpc
 import (
 	"strconv"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -39,7 +40,7 @@ func (x *PopHandlers) BatchAck(r *remoting.Request) error {
 	if len(req.Acks) == 0 {
 		return code.New(code.NoMessage, "the batch has no acks")
 	}
-	acks := make([]brokerapi.Ack, 0, brokerapi.MaxPopMessages)
+	acks := make([]brokerapi.Ack, 0, rocketmq.MaxPopMessages)
 	for _, a := range req.Acks {
 		source, err := strconv.ParseUint(a.Retry, 10, 8)
 		if err != nil || receipt.Source(source) > receipt.RetryV2 {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"

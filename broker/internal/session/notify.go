@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )

@@ -16,10 +16,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/remoting/body"

@@ -3,7 +3,7 @@ package timer
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
-	"github.com/castor-mq/castor/internal/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // maxListScan bounds the index entries that List examines.

@@ -3,9 +3,10 @@ package timer
 import (
 	"errors"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -34,7 +35,7 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 	return h.UniqueKey, nil
 }
 
-func targetOf(h brokerapi.RecallHandle) target {
+func targetOf(h rocketmq.RecallHandle) target {
 	t := target{h.Topic, h.UniqueKey, h.DueMs, h.DueMs}
 	if h.DueMs%minJavaSlotMs == 1 { // The handle may be a Java broker's, which names a whole slot.
 		t.toMs += maxJavaSlotMs - 1
@@ -43,10 +44,10 @@ func targetOf(h brokerapi.RecallHandle) target {
 }
 
 // checkRecall makes Java's checks in Java's order.
-func (s *Service) checkRecall(req *brokerapi.RecallRequest) (brokerapi.RecallHandle, error) {
+func (s *Service) checkRecall(req *brokerapi.RecallRequest) (rocketmq.RecallHandle, error) {
 	const unavailable = "recall failed, broker service not available"
 	cfg := s.deps.Config()
-	h, err := brokerapi.ParseRecallHandle(req.Handle)
+	h, err := rocketmq.ParseRecallHandle(req.Handle)
 	switch {
 	case !cfg.RecallMessageEnable:
 		err = code.New(code.NoPermission, "recall failed, operation is forbidden")

@@ -5,9 +5,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
 )
 

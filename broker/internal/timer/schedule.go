@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"

@@ -14,13 +14,14 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -133,7 +134,7 @@ func (f *fixture) fillSegments(n int) {
 }
 
 func (f *fixture) recall(key string, dueMs int64) error {
-	handle := brokerapi.RecallHandle{Topic: "T", BrokerName: "b", DueMs: dueMs, UniqueKey: key}.Append(nil)
+	handle := rocketmq.RecallHandle{Topic: "T", BrokerName: "b", DueMs: dueMs, UniqueKey: key}.Append(nil)
 	_, err := f.Recall(brokerapi.Call{MayBlock: true}, &brokerapi.RecallRequest{Topic: "T", Handle: string(handle)})
 	return err
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // List returns the oldest open transactions of a topic. An empty topic means all topics.

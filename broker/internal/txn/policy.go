@@ -1,6 +1,6 @@
 package txn
 
-import "github.com/castor-mq/castor/internal/bugs"
+import "github.com/castor-mq/castor/internal/invariant/bugs"
 
 // action is the step that a round of checks takes for one transaction.
 type action int

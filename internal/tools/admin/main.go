@@ -16,7 +16,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/localzone"
+	"github.com/castor-mq/castor/internal/clock/localzone"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/toolclient"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"

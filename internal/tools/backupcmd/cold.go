@@ -16,7 +16,7 @@ import (
 
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )

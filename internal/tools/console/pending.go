@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 

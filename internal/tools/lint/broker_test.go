@@ -11,6 +11,7 @@ import (
 // brokerRows orders the packages of broker/internal. A package imports only earlier rows and its
 // own subpackages.
 var brokerRows = [][]string{
+	{"brokerapi", "longlock", "pacing"},
 	{"journal", "longpoll", "recovery", "registrar", "stats"},
 	{"access", "archive", "ha", "meta"},
 	{"coldread", "offset", "orderlock", "readiness", "session"},
@@ -51,7 +52,7 @@ func TestBrokerServicesImportEarlierRows(t *testing.T) {
 
 func TestOnlyRPCServesRemoting(t *testing.T) {
 	transport := regexp.MustCompile(`\bremoting\.(Request|Ticket|Conn|Lane)\b`)
-	checked := regexp.MustCompile(`^(broker/internal/|internal/brokerapi/|broker/[^/]+$)`)
+	checked := regexp.MustCompile(`^(broker/internal/|broker/[^/]+$)`)
 	eachFile(t, func(path string, text []byte) {
 		path = strings.TrimPrefix(path, root+"/")
 		exempt := strings.HasPrefix(path, "broker/internal/rpc/") || strings.HasSuffix(path, "_test.go")

@@ -27,7 +27,7 @@ var layers = []struct {
 	{"internal/auth", 4},
 	{"internal/backup", 4}, {"internal/dledger", 4},
 	{"store", 3}, {"remoting", 3},
-	{"internal/brokerapi", 2},
+	{"internal/rocketmq", 2},
 	{"internal/testkit/logsim", 3},
 	{"internal/testkit/routewalk", 4},
 	{"internal/projection", 2}, {"internal/cold", 2},

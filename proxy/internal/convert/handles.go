@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 )
 

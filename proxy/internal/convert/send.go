@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"

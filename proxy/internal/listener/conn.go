@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/peer"
 
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/remoting"

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/proxy/internal/budget"
 )
 

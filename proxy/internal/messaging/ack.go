@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -153,9 +153,9 @@ func inParallel(n int, f func(i int)) {
 		return
 	}
 	var wg sync.WaitGroup
-	for first := range min(n, brokerapi.MaxPopMessages) {
+	for first := range min(n, rocketmq.MaxPopMessages) {
 		wg.Go(func() {
-			for i := first; i < n; i += brokerapi.MaxPopMessages {
+			for i := first; i < n; i += rocketmq.MaxPopMessages {
 				f(i)
 			}
 		})

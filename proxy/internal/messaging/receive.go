@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/proxy/internal/convert"
@@ -146,7 +146,7 @@ func (s *Service) planPop(c *call, req *mqv2.ReceiveMessageRequest, until time.T
 		broker: broker, until: until, selector: selector, maxAttempts: convert.MaxAttempts(group),
 		fields: header.PopMessageRequest{
 			ConsumerGroup: req.Group.Name, Topic: topic.Name, QueueID: allQueues, InitMode: initModeMax,
-			MaxMsgNums: min(req.BatchSize, brokerapi.MaxPopMessages), InvisibleTime: invisibleMs,
+			MaxMsgNums: min(req.BatchSize, rocketmq.MaxPopMessages), InvisibleTime: invisibleMs,
 			ExpType: selector.Type, Exp: selector.Expression,
 			Order: group.ConsumeMessageOrderly, AttemptID: req.GetAttemptId(),
 		},

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -146,7 +146,7 @@ func (s *Service) endTransaction(c *call, req *mqv2.EndTransactionRequest) (resp
 }
 
 func (s *Service) recall(c *call, req *mqv2.RecallMessageRequest) (response, error) {
-	handle, err := brokerapi.ParseRecallHandle(req.RecallHandle)
+	handle, err := rocketmq.ParseRecallHandle(req.RecallHandle)
 	if err := cmp.Or(convert.CheckTopic(req.Topic), err); err != nil {
 		return nil, err
 	}

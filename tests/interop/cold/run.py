@@ -39,7 +39,7 @@ def conformance(case: Case) -> None:
     case.weed.create_bucket("cold")
     endpoint = f"http://{LOOPBACK}:{case.weed.ports['s3']}"
     env = os.environ | {"CASTOR_TEST_S3_ENDPOINT": endpoint, "CASTOR_TEST_S3_SECRET": case.weed.secret}
-    command = ["go", "test", "-count=1", "-v", "-run=TestS3Server", "./internal/objstore"]
+    command = ["go", "test", "-count=1", "-v", "-run=TestS3Server", "./internal/cold/objstore"]
     done = subprocess.run(command, cwd=deployment.REPOSITORY, env=env, text=True, capture_output=True)
     check("--- PASS: TestS3Server " in done.stdout, done.stdout + done.stderr)
 

@@ -3,7 +3,7 @@ package lease
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 // Planner is the master's view of a Table: it adds the takes that are proposed but not applied, so

@@ -3,8 +3,8 @@ package lease
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/bugs"
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 )
 
 // MaxCopies is the number of retry copies per queue that a late acknowledgement can still cancel.

@@ -30,7 +30,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/bugs"
+	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 

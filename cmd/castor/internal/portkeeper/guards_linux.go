@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/handoff"
+	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/handoff"
+	"github.com/castor-mq/castor/internal/netw/handoff"
 )
 
 // acceptRetry is the pause after a failed accept, usually for lack of descriptors.

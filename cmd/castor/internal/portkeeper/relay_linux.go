@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/handoff"
-	"github.com/castor-mq/castor/internal/healthcheck"
 	"github.com/castor-mq/castor/internal/membership"
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/netw/healthcheck"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/handoff"
 	"github.com/castor-mq/castor/internal/membership"
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -3,12 +3,9 @@ package brokerapi
 import (
 	"time"
 
-	"github.com/castor-mq/castor/internal/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-// MaxPopMessages is the largest number of messages in one pop.
-const MaxPopMessages = 32
 
 // Popper leases messages to consumers. A popped message is invisible to the rest of its group until
 // it is acknowledged or its invisible time ends. Only the master serves these operations.

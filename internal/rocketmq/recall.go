@@ -1,4 +1,4 @@
-package brokerapi
+package rocketmq
 
 import (
 	"encoding/base64"
@@ -7,19 +7,6 @@ import (
 
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-// Recaller takes back timer messages.
-type Recaller interface {
-	// Recall cancels a timer message and returns its unique key. After a success the message is
-	// never delivered. It waits for replication, so it needs Call.MayBlock. It can be repeated.
-	Recall(Call, *RecallRequest) (uniqueKey string, err error)
-}
-
-// RecallRequest identifies a timer message.
-type RecallRequest struct {
-	Topic  string
-	Handle string // from SendResult.RecallHandle
-}
 
 // RecallHandle is the content of a recall handle. A proxy routes a recall by its BrokerName.
 type RecallHandle struct {

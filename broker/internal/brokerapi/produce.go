@@ -70,3 +70,16 @@ type SendBackRequest struct {
 	DelayLevel        int32
 	MaxReconsumeTimes header.Opt[int32] // overrides the group's retry limit
 }
+
+// Recaller takes back timer messages.
+type Recaller interface {
+	// Recall cancels a timer message and returns its unique key. After a success the message is
+	// never delivered. It waits for replication, so it needs Call.MayBlock. It can be repeated.
+	Recall(Call, *RecallRequest) (uniqueKey string, err error)
+}
+
+// RecallRequest identifies a timer message.
+type RecallRequest struct {
+	Topic  string
+	Handle string // from SendResult.RecallHandle
+}

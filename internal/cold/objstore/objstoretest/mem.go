@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 // Op is a set of the methods of a store.

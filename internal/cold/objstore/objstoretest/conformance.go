@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 // largeBytes is large enough for a multipart upload.

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/objstore"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 )
 
 func check(t *testing.T, c objstore.Config) error {

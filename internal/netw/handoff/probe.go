@@ -3,7 +3,7 @@ package handoff
 import (
 	"encoding/binary"
 
-	"github.com/castor-mq/castor/internal/proxyproto"
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 
-	"github.com/castor-mq/castor/internal/objstore"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 )
 
 // guardedBucket checks signatures. Generation N of its credentials is hunter2-id-N, hunter2-key-N

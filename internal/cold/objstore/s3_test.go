@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/objstore"
-	"github.com/castor-mq/castor/internal/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 )
 
 func s3Config(endpoint string) objstore.Config {

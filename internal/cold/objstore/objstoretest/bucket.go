@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/objstore"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 )
 
 // BucketName is the name of the one bucket that a Bucket serves.
