@@ -15,7 +15,7 @@ var brokerRows = [][]string{
 	{"journal", "longpoll", "recovery", "registrar", "stats"},
 	{"access", "archive", "ha", "meta"},
 	{"coldread", "offset", "orderlock", "readiness", "session"},
-	{"assignment", "dedup", "delay", "relocate", "timer", "txn"},
+	{"assignment", "brokertest", "dedup", "delay", "relocate", "timer", "txn"},
 	{"pop", "produce", "pull"},
 	{"acting", "inspect"},
 	{"metrics"},
@@ -74,13 +74,15 @@ func TestBrokerRootIsSmall(t *testing.T) {
 }
 
 func TestTestkitIsForTestsOnly(t *testing.T) {
-	const testkit = module + "internal/testkit/"
+	forTests := func(pkg string) bool {
+		return strings.HasPrefix(pkg, module+"internal/testkit/") || pkg == module+"broker/internal/brokertest"
+	}
 	for _, p := range packages(t) {
-		if strings.HasPrefix(p.ImportPath, testkit) || strings.HasPrefix(p.ImportPath, module+"tests/") {
+		if forTests(p.ImportPath) || strings.HasPrefix(p.ImportPath, module+"tests/") {
 			continue
 		}
 		for _, imported := range p.Imports {
-			if strings.HasPrefix(imported, testkit) {
+			if forTests(imported) {
 				t.Errorf("%s imports %s", p.ImportPath, imported)
 			}
 		}
