@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -107,9 +108,9 @@ func alone(t *testing.T, state *State, set func(*conf.Controller)) *fixture {
 		install(t, cfg, state)
 	}
 	f := start(t, cfg)
-	within(t, "it leads", func() bool { return f.Status().Leading && f.isTold() })
+	check.Eventually(t, "it leads", func() bool { return f.Status().Leading && f.isTold() })
 	// A new leader raises the format level, which rewrites every group.
-	within(t, "the format level has risen", func() bool { return f.Status().Level == format.Current })
+	check.Eventually(t, "the format level has risen", func() bool { return f.Status().Level == format.Current })
 	return f
 }
 
@@ -156,7 +157,7 @@ func quorum(t *testing.T, n int, set func(*conf.Controller)) []*fixture {
 // leaderOf waits for the leader that all of them follow.
 func leaderOf(t *testing.T, all []*fixture) (lead *fixture) {
 	t.Helper()
-	within(t, "a leader", func() bool {
+	check.Eventually(t, "a leader", func() bool {
 		lead = nil
 		for _, f := range all {
 			if f.Status().Leading && f.isTold() {
@@ -307,7 +308,7 @@ func (b *brokerProcess) beat(to ...*fixture) {
 	for _, f := range to {
 		h := &header.BrokerHeartbeatRequest{ClusterName: b.cluster, BrokerName: b.name, BrokerAddr: b.addr, BrokerID: header.Some(b.id),
 			Epoch: header.Some(int32(0)), MaxOffset: header.Some(int64(100)), HeartbeatTimeoutMillis: header.Some(b.timeout.Milliseconds())}
-		within(b.t, "the controller knows the broker", func() bool {
+		check.Eventually(b.t, "the controller knows the broker", func() bool {
 			return b.call(f, code.BrokerHeartbeat, h, nil).Err() == nil
 		})
 	}

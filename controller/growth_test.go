@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -18,11 +19,11 @@ func TestFounderWithAStaleCommitIndexDoesNotElectItself(t *testing.T) {
 	}
 	founder := s.hosts[0]
 	stored, _, err := founder.node.Store.InitialState()
-	s.must(err)
+	check.NoError(s.t, err)
 	if applied := founder.node.applied; stored.GetCommit() != applied {
 		t.Errorf("index %d is applied, but the stored commit index is %d", applied, stored.GetCommit())
 	}
-	s.must(founder.node.Store.save(hard(stored.GetTerm(), stored.GetVote(), 2), nil, nil))
+	check.NoError(s.t, founder.node.Store.save(hard(stored.GetTerm(), stored.GetVote(), 2), nil, nil))
 	s.crash(founder)
 	founder.isolated = true
 	s.start(founder)
@@ -33,7 +34,7 @@ func TestFounderWithAStaleCommitIndexDoesNotElectItself(t *testing.T) {
 	}
 	s.heal()
 	s.converge()
-	s.must(s.violation)
+	check.NoError(s.t, s.violation)
 }
 
 func TestRestartingMemberDoesNotHelpFoundASecondQuorum(t *testing.T) {
@@ -47,7 +48,7 @@ func TestRestartingMemberDoesNotHelpFoundASecondQuorum(t *testing.T) {
 		t.Fatalf("the newcomer began: %v, %v", decided, err)
 	}
 	s.converge()
-	s.must(s.violation)
+	check.NoError(s.t, s.violation)
 }
 
 func TestFollowersForwardAdminRequests(t *testing.T) {
@@ -88,5 +89,5 @@ func TestFollowersForwardAdminRequests(t *testing.T) {
 	}
 
 	follower.ok(code.UpdateControllerConfig, nil, []byte("controllerDLegerPeers="+lead.node.Self.ID+"-"+lead.addr))
-	within(t, "the quorum shrinks", func() bool { return len(lead.Status().Members) == 1 })
+	check.Eventually(t, "the quorum shrinks", func() bool { return len(lead.Status().Members) == 1 })
 }

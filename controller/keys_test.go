@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestKeysLimitWaitingRequests(t *testing.T) {
 	f := alone(t, nil, func(c *conf.Controller) { c.ControllerRequestThreadPoolQueueCapacity = 2 })
 	results := make(chan error, 3)
-	within(t, "the node takes the reads", func() bool {
+	check.Eventually(t, "the node takes the reads", func() bool {
 		return f.node.post(func() {
 			for range cap(results) {
 				f.node.queueRead(waiter{done: func(_ Result, err error) { results <- err }})

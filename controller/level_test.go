@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func registerAt(id int64, level format.Level) *Register {
@@ -61,7 +62,7 @@ func TestNothingNewIsLoggedBesideAnOldController(t *testing.T) {
 	old := s.hosts[2]
 	old.outdated = true
 	s.step()
-	s.must(s.hosts[0].node.rn.Campaign()) // The old controller must not become leader.
+	check.NoError(s.t, s.hosts[0].node.rn.Campaign()) // The old controller must not become leader.
 	s.converge()
 	old.isolated = true
 	for range 100 { // It counts while it is silent.
@@ -90,7 +91,7 @@ func TestNothingNewIsLoggedBesideAnOldController(t *testing.T) {
 	s.converge()
 	s.propose(registerAt(1, 2), nil)
 	s.converge()
-	s.must(s.violation)
+	check.NoError(s.t, s.violation)
 	if g := state.Group(testGroup); g.Level != 2 || g.FoundedLevel != 2 || state.Snapshot()[0] != 3 {
 		t.Errorf("after the upgrade: %+v", g)
 	}
@@ -111,9 +112,9 @@ func TestLaterLevelsAreRefusedByName(t *testing.T) {
 func TestOldControllerCannotJoinARaisedQuorum(t *testing.T) {
 	t.Parallel()
 	f := alone(t, nil, nil)
-	within(t, "the level rises", func() bool { return f.Status().Level == format.Current })
+	check.Eventually(t, "the level rises", func() bool { return f.Status().Level == format.Current })
 	must(t, f.node, &WantMembers{[]Member{f.node.Self, {"n1", freeAddrs(t, 1)[0]}}})
-	within(t, "a new controller may join", func() bool {
+	check.Eventually(t, "a new controller may join", func() bool {
 		return f.greetPeer(raftID("n1"), f.node.info()).Standing == Learner
 	})
 	hello := envelope{What: whatHello, From: raftID("n1"), To: f.node.id}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // mesh is a quorum in this process, on disks of its own and with a network that can be cut.
@@ -125,20 +126,11 @@ func (m *mesh) setCut(id string, off bool) {
 	m.cut[id] = off
 }
 
-func within(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(8 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("still not: %s", what)
-		}
-	}
-}
-
 // leader waits for one that all members but the excluded follow.
 func (m *mesh) leader(except ...string) *node {
 	m.t.Helper()
 	var lead *node
-	within(m.t, "a leader", func() bool {
+	check.Eventually(m.t, "a leader", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		lead = nil
@@ -229,7 +221,7 @@ func TestQuorumSurvivesItsLeader(t *testing.T) {
 	}
 	must(t, next, applyN(2))
 	back := m.start(old.Self.ID)
-	within(t, "the old leader has caught up", func() bool { return groupAt(back, "group-2") != nil })
+	check.Eventually(t, "the old leader has caught up", func() bool { return groupAt(back, "group-2") != nil })
 	for _, n := range m.nodes {
 		if !n.status.Load().Leading {
 			if _, err := do(t, n.node, applyN(3)); !errors.Is(err, errNotLeader) {
@@ -290,9 +282,9 @@ func TestLostQuorumRefuses(t *testing.T) {
 	}
 	next := m.leader(old.Self.ID)
 	must(t, next, applyN(3))
-	within(t, "the old leader gives up", func() bool { return !old.status.Load().Leading })
+	check.Eventually(t, "the old leader gives up", func() bool { return !old.status.Load().Leading })
 	m.setCut(old.Self.ID, false)
-	within(t, "the old leader has caught up", func() bool { return groupAt(old, "group-3") != nil })
+	check.Eventually(t, "the old leader has caught up", func() bool { return groupAt(old, "group-3") != nil })
 	if groupAt(old, "group-2") != nil || groupAt(next, "group-2") != nil {
 		t.Error("what was refused was done")
 	}
@@ -319,7 +311,7 @@ func TestLateMemberGetsASnapshot(t *testing.T) {
 		must(t, lead, applyN(i))
 	}
 	n := m.start(late)
-	within(t, "the late member has caught up", func() bool { return groupAt(n, "group-59") != nil })
+	check.Eventually(t, "the late member has caught up", func() bool { return groupAt(n, "group-59") != nil })
 	if first, _ := n.Store.FirstIndex(); first < 20 {
 		t.Errorf("its log begins at %d: it got entries and no snapshot", first)
 	}
@@ -328,7 +320,7 @@ func TestLateMemberGetsASnapshot(t *testing.T) {
 		t.Error(err)
 	}
 	n = m.start(late)
-	within(t, "it knows everything after a restart", func() bool { return groupAt(n, "group-60") != nil && groupAt(n, "group-0") != nil })
+	check.Eventually(t, "it knows everything after a restart", func() bool { return groupAt(n, "group-60") != nil && groupAt(n, "group-0") != nil })
 }
 
 // TestMembersAreReplaced replaces one member by another while commands go on.
@@ -355,13 +347,13 @@ func TestMembersAreReplaced(t *testing.T) {
 	newcomer := m.start("n3", wanted...)
 	m.kill(gone.ID) //nolint:errcheck // it was running
 	must(t, lead, &WantMembers{wanted})
-	within(t, "the newcomer is a member in the place of the one that is gone", func() bool {
+	check.Eventually(t, "the newcomer is a member in the place of the one that is gone", func() bool {
 		got := newcomer.status.Load().Members
 		return len(got) == 3 && newcomer.status.Load().Leader.ID != "" && fmt.Sprint(got) == fmt.Sprint(byID(wanted))
 	})
 	must(t, m.leader(), applyN(30))
-	within(t, "the newcomer knows everything", func() bool { return groupAt(newcomer, "group-30") != nil && groupAt(newcomer, "group-0") != nil })
-	within(t, "it is known to have joined", func() bool {
+	check.Eventually(t, "the newcomer knows everything", func() bool { return groupAt(newcomer, "group-30") != nil && groupAt(newcomer, "group-0") != nil })
+	check.Eventually(t, "it is known to have joined", func() bool {
 		joined := false
 		newcomer.view(func(s *State) { joined = s.quorum.Joined[raftID("n3")] && len(s.quorum.Learners) == 0 })
 		return joined
@@ -383,7 +375,7 @@ func TestLeaderCanBeRemoved(t *testing.T) {
 		}
 	}
 	must(t, old, &WantMembers{wanted})
-	within(t, "a quorum of the two others", func() bool {
+	check.Eventually(t, "a quorum of the two others", func() bool {
 		for _, p := range wanted {
 			m.mu.Lock()
 			st := m.nodes[p.ID].status.Load()
@@ -410,7 +402,7 @@ func TestMemberWithoutItsLogIsRefused(t *testing.T) {
 	if lost == lead.Self {
 		lost = m.peers[1]
 	}
-	within(t, "all have joined", func() bool {
+	check.Eventually(t, "all have joined", func() bool {
 		n := 0
 		lead.view(func(s *State) { n = len(s.quorum.Joined) })
 		return n == 3
@@ -448,7 +440,7 @@ func TestLeadershipIsHandedOver(t *testing.T) {
 	}
 	next := m.leader(old.Self.ID)
 	next.transfer(old.id)
-	within(t, "leadership is back", func() bool { return old.status.Load().Leading })
+	check.Eventually(t, "leadership is back", func() bool { return old.status.Load().Leading })
 }
 
 func TestQuorumOfOne(t *testing.T) {
@@ -492,7 +484,7 @@ func TestCallersAreBounded(t *testing.T) {
 				}
 			})
 		}
-		within(t, "every caller has an answer", func() bool { return done.Load()+busy.Load()+failed.Load() == callers })
+		check.Eventually(t, "every caller has an answer", func() bool { return done.Load()+busy.Load()+failed.Load() == callers })
 		if failed.Load() > 0 {
 			continue // a busy machine has unseated the leader
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -69,7 +70,7 @@ func TestKilledMasterIsReplaced(t *testing.T) {
 	master, slave := pair(t, all, nil)
 	lead := leaderOf(t, all)
 	master.kill()
-	within(t, "the slave is told that it is master", func() bool {
+	check.Eventually(t, "the slave is told that it is master", func() bool {
 		select {
 		case h := <-slave.told:
 			return h.MasterBrokerID.V == slave.id && h.MasterEpoch.V == 2 && h.MasterAddress == slave.addr
@@ -106,7 +107,7 @@ func TestTwinIsRefused(t *testing.T) {
 		t.Fatal(r.Err())
 	}
 	one.kill()
-	within(t, "the id is free", func() bool { return register().Err() == nil })
+	check.Eventually(t, "the id is free", func() bool { return register().Err() == nil })
 	if err := beat().Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +141,7 @@ func TestSilentMasterIsReplaced(t *testing.T) {
 	all := quorum(t, 1, nil)
 	master, slave := pair(t, all, map[string]string{fieldInherits: "true"})
 	master.fallSilent(all...)
-	within(t, "the slave is master", func() bool {
+	check.Eventually(t, "the slave is master", func() bool {
 		slave.beat(all...)
 		h, _ := replicaInfoAt(all[0])
 		return h.MasterBrokerID.V == slave.id && h.MasterEpoch.V == 2
@@ -155,7 +156,7 @@ func TestMasterThatOnlyOthersHearIsKept(t *testing.T) {
 	deaf := leaderOf(t, all)
 	master.fallSilent(all...)
 	others := slices.DeleteFunc(slices.Clone(all), func(f *fixture) bool { return f == deaf })
-	within(t, "another controller leads", func() bool {
+	check.Eventually(t, "another controller leads", func() bool {
 		master.beat(others...)
 		slave.beat(all...)
 		return others[0].Status().Leading || others[1].Status().Leading
@@ -188,7 +189,7 @@ func TestLeaderIsStopped(t *testing.T) {
 		t.Errorf("told of %d", h.MasterBrokerID.V)
 	}
 	master.kill()
-	within(t, "the next leader replaces a master too", func() bool {
+	check.Eventually(t, "the next leader replaces a master too", func() bool {
 		slave.beat(rest...)
 		h, _ := replicaInfoAt(lead)
 		return h.MasterBrokerID.V == slave.id
@@ -324,7 +325,7 @@ func TestQuorumGrows(t *testing.T) {
 	second := start(t, testConf(t, addrs, 1))
 	peers := fmt.Sprintf("controllerDLegerPeers=n0-%s;n1-%s\n", addrs[0], addrs[1])
 	first.ok(code.UpdateControllerConfig, nil, []byte(peers))
-	within(t, "the second votes", func() bool {
+	check.Eventually(t, "the second votes", func() bool {
 		voters := 0
 		second.node.view(func(s *State) { voters = len(s.quorum.Members) - len(s.quorum.Learners) })
 		return voters == 2

@@ -19,6 +19,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // simulation drives real nodes over real storage on one goroutine. The seed determines every
@@ -70,13 +71,6 @@ func newSimulation(t *testing.T, seed uint64, founders int) *simulation {
 	return s
 }
 
-func (s *simulation) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
 func (s *simulation) violate(text string, args ...any) {
 	if s.violation == nil {
 		s.violation = fmt.Errorf(text, args...)
@@ -107,7 +101,7 @@ func (s *simulation) start(h *simHost) {
 		return
 	}
 	store, err := openStorage(h.dir)
-	s.must(err)
+	check.NoError(s.t, err)
 	store.keep, store.db.NoSync = 2, true
 	h.node, err = newNode(nodeConfig{
 		Self: h.Member, Peers: h.peers, Group: "g", Pending: 100, Store: store, Clock: clock.Real{},
@@ -126,12 +120,12 @@ func (s *simulation) start(h *simHost) {
 			return greeting{}, errors.New("unreachable")
 		},
 	})
-	s.must(err)
+	check.NoError(s.t, err)
 }
 
 func (s *simulation) crash(h *simHost) {
 	if h.node != nil {
-		s.must(h.node.Store.close())
+		check.NoError(s.t, h.node.Store.close())
 		h.node = nil
 	}
 }
@@ -166,17 +160,17 @@ func (s *simulation) advance(h *simHost) {
 	n := h.node
 	if !n.up.Load() {
 		decided, fresh, err := n.tryBegin(s.t.Context(), false)
-		if s.must(err); !decided {
+		if check.NoError(s.t, err); !decided {
 			return
 		}
-		s.must(n.startRaft(fresh))
+		check.NoError(s.t, n.startRaft(fresh))
 	}
 	for len(n.inbox) > 0 {
 		(<-n.inbox)()
 	}
-	s.must(n.settle())
+	check.NoError(s.t, n.settle())
 	n.tick()
-	s.must(n.settle())
+	check.NoError(s.t, n.settle())
 	s.check(h)
 }
 
@@ -194,7 +188,7 @@ func (s *simulation) check(h *simHost) {
 		if errors.Is(err, raft.ErrCompacted) {
 			continue
 		}
-		s.must(err)
+		check.NoError(s.t, err)
 		e := entries[0]
 		other := s.committed[e.GetIndex()]
 		if other != nil && (other.GetTerm() != e.GetTerm() || !bytes.Equal(other.GetData(), e.GetData())) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -116,7 +117,7 @@ func TestRevivalPlan(t *testing.T) {
 func TestRevivalFencesTheFormerQuorum(t *testing.T) {
 	all := quorum(t, 3, nil)
 	survivor := leaderOf(t, all)
-	within(t, "the level rises", func() bool { return survivor.Status().Level == format.Current })
+	check.Eventually(t, "the level rises", func() bool { return survivor.Status().Level == format.Current })
 	b := startBroker(t)
 	b.join(survivor, map[string]string{fieldZone: "B", fieldLevel: "2"})
 	refuses := func(request, want string) bool {
@@ -129,9 +130,9 @@ func TestRevivalFencesTheFormerQuorum(t *testing.T) {
 	if err := errors.Join(lost[0].stop(), lost[1].stop()); err != nil {
 		t.Fatal(err)
 	}
-	within(t, "the quorum is lost", func() bool { return refuses(`{"zone":"x"}`, "no electable replica") })
+	check.Eventually(t, "the quorum is lost", func() bool { return refuses(`{"zone":"x"}`, "no electable replica") })
 	survivor.ok(code.ReviveSite, nil, []byte(`{"zone":"b"}`))
-	within(t, "a master", func() bool { return survivor.groupOf(testGroup).Master == b.id })
+	check.Eventually(t, "a master", func() bool { return survivor.groupOf(testGroup).Master == b.id })
 	if err := survivor.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +145,7 @@ func TestRevivalFencesTheFormerQuorum(t *testing.T) {
 	}
 	result := make(chan error, 1)
 	go func() { result <- returned.Run(t.Context()) }()
-	within(t, "the returned controller stops", func() bool { return len(result) > 0 })
+	check.Eventually(t, "the returned controller stops", func() bool { return len(result) > 0 })
 	_, err = New(lost[0].cfg.Load(), opts)
 	if stopped := <-result; !errors.Is(stopped, errFenced) || !errors.Is(err, errFenced) {
 		t.Errorf("it stopped with %v, and its next start gave %v", stopped, err)

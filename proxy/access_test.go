@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -68,14 +69,14 @@ func TestAccessIsDeniedByDefaultOnEveryMethod(t *testing.T) {
 		if method = strings.TrimSuffix(method, "Command"); !isRequest && method != "Telemetry" {
 			continue
 		}
-		req := must(protoregistry.GlobalTypes.FindMessageByName(messages.Get(i).FullName())).New().Interface()
-		must(0, protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal([]byte(text), req))
+		req := check.Must(protoregistry.GlobalTypes.FindMessageByName(messages.Get(i).FullName())).New().Interface()
+		check.Must(0, protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal([]byte(text), req))
 		anonymous, foreign := c.open(method, proto.Clone(req)), c.as("other").open(method, req)
 		c.contains(next[mqv2.HeartbeatResponse](anonymous).Status.String(), "UNAUTHORIZED", "cannot be null")
 		c.contains(next[mqv2.HeartbeatResponse](foreign).Status.String(), "UNAUTHORIZED", "has no permission")
 		walked++
 	}
-	equal(t, "all methods were walked", walked >= 16, true)
+	check.Equal(t, "all methods were walked", walked >= 16, true)
 
 	owner := c.as("owner")
 	c.as("other").expect(mqv2.Code_OK, &mqv2.NotifyClientTerminationRequest{})
@@ -102,13 +103,13 @@ func TestAccessIsDeniedByDefaultOnTheRemotingPort(t *testing.T) {
 			served = append(served, rc)
 		}
 	}
-	equal(t, "the table was walked", len(served) >= 29 && slices.Contains(served, code.BatchAckMessage), true)
+	check.Equal(t, "the table was walked", len(served) >= 29 && slices.Contains(served, code.BatchAckMessage), true)
 
 	back := anyHeader{"group": "other", "offset": offset, "delayLevel": "-1"}
 	_, err := c.remote(code.ConsumerSendMsgBack, login("other").Sign(back, nil), nil)
 	c.contains(fmt.Sprint(err), "access Topic:"+name)
 	back["group"] = name
-	must(c.remote(code.ConsumerSendMsgBack, login("owner").Sign(back, nil), nil))
+	check.Must(c.remote(code.ConsumerSendMsgBack, login("owner").Sign(back, nil), nil))
 }
 
 func TestAccessRevocationEndsAConsumersStreams(t *testing.T) {

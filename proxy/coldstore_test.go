@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -16,29 +17,29 @@ func TestReceiveFromColdStorage(t *testing.T) {
 		"coldStorePath": folder, "coldStoreReadTimeout": "30000",
 		"mappedFileSizeCommitLog": "65536", "fileReservedTime": "0", "cleanResourceInterval": "100",
 	})
-	t.Cleanup(func() { equal(t, "stop", cluster.Stop(), nil) })
+	t.Cleanup(func() { check.Equal(t, "stop", cluster.Stop(), nil) })
 	c, padding := start(t, cluster, nil), start(t, cluster, nil)
 	c.expect(ok, c.sending("old", &system{}))
 	for range 3 {
 		padding.expect(ok, padding.sending(strings.Repeat("x", 30_000), &system{}))
 	}
-	eventually(t, "the deletion of the local segment", func() bool {
+	check.Eventually(t, "the deletion of the local segment", func() bool {
 		c.admin(code.DeleteExpiredCommitLog, nil, "")
 		return strings.Contains(c.admin(code.GetBrokerRuntimeInfo, nil, ""), `"commitLogMinOffset":"65536"`)
 	})
 
-	must(0, os.Rename(folder, folder+"-away"))
+	check.Must(0, os.Rename(folder, folder+"-away"))
 	c.expect(mqv2.Code_TOO_MANY_REQUESTS, c.receiving(time.Minute))
-	must(0, os.Rename(folder+"-away", folder))
+	check.Must(0, os.Rename(folder+"-away", folder))
 	var m *mqv2.Message
-	eventually(t, "the message", func() bool {
+	check.Eventually(t, "the message", func() bool {
 		stream := c.call(c.receiving(time.Minute))
 		if next[mqv2.ReceiveMessageResponse](stream).GetStatus().Code == ok {
 			m = next[mqv2.ReceiveMessageResponse](stream).GetMessage()
 		}
 		return m != nil
 	})
-	equal(t, "body", string(m.Body), "old")
-	equal(t, "attempt", m.SystemProperties.GetDeliveryAttempt(), 1)
+	check.Equal(t, "body", string(m.Body), "old")
+	check.Equal(t, "attempt", m.SystemProperties.GetDeliveryAttempt(), 1)
 	c.expect(ok, c.acking(m.SystemProperties.GetReceiptHandle()))
 }

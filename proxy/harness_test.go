@@ -27,6 +27,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/proxy"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -40,34 +41,11 @@ type keys = map[string]string
 var shared *dev.Cluster
 
 func TestMain(m *testing.M) {
-	dir := must(os.MkdirTemp("", "castor-proxy-"))
+	dir := check.Must(os.MkdirTemp("", "castor-proxy-"))
 	shared = startCluster(dir, 1)
 	result := m.Run()
-	must(0, errors.Join(shared.Stop(), os.RemoveAll(dir)))
+	check.Must(0, errors.Join(shared.Stop(), os.RemoveAll(dir)))
 	os.Exit(result)
-}
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
-func equal[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Fatalf("%s: got %v, want %v", what, got, want)
-	}
-}
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timed out waiting for " + what)
-		}
-	}
 }
 
 func startCluster(dir string, brokers int) *dev.Cluster { return startClusterWith(dir, brokers, nil) }
@@ -78,13 +56,13 @@ func startClusterWith(dir string, brokers int, more keys) *dev.Cluster {
 		"transactionCheckMax": "1000", "enableMixedMessageType": "true",
 	}
 	maps.Copy(all, more)
-	c := must(dev.Start(context.Background(), dev.Options{Dir: dir, Brokers: brokers, Log: zap.NewNop(), Keys: all}))
+	c := check.Must(dev.Start(context.Background(), dev.Options{Dir: dir, Brokers: brokers, Log: zap.NewNop(), Keys: all}))
 	tool := remoting.NewClient(nil, nil)
 	defer tool.Close()
 	ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
 	defer cancel()
-	must(c.Master(ctx, tool, ""))
-	return must(c, c.AwaitSet(ctx, tool, brokers))
+	check.Must(c.Master(ctx, tool, ""))
+	return check.Must(c, c.AwaitSet(ctx, tool, brokers))
 }
 
 // client is a gRPC client with a proxy of its own. Its topic and its group have the same name.
@@ -109,11 +87,11 @@ func start(t *testing.T, cluster *dev.Cluster, more keys) *client {
 	}
 	maps.Copy(all, more)
 	cfg, _, err := conf.Load[conf.Proxy]("", all, nil)
-	c := &client{T: t, cluster: cluster, server: must(proxy.New(must(cfg, err), proxy.Options{}))}
+	c := &client{T: t, cluster: cluster, server: check.Must(proxy.New(check.Must(cfg, err), proxy.Options{}))}
 	c.ctx = metadata.AppendToOutgoingContext(t.Context(), "x-mq-client-id", t.Name(), "x-mq-language", "RUST")
 	g := lifecycle.New(context.Background())
 	g.Go("proxy", c.server.Run)
-	c.stop, c.tool = sync.OnceFunc(func() { equal(t, "stop", g.Stop(), nil) }), remoting.NewClient(nil, nil)
+	c.stop, c.tool = sync.OnceFunc(func() { check.Equal(t, "stop", g.Stop(), nil) }), remoting.NewClient(nil, nil)
 	if cluster.Brokers[0].Conf["authenticationEnabled"] == "true" {
 		c.tool.SignWith(login("inner").SignOwn)
 	}
@@ -122,7 +100,7 @@ func start(t *testing.T, cluster *dev.Cluster, more keys) *client {
 	c.dial(insecure.NewCredentials())
 	c.name = &mqv2.Resource{Name: fmt.Sprint("t", topics.Add(1))}
 	c.setTopic("MIXED", 2, 2)
-	eventually(t, "the route", func() bool {
+	check.Eventually(t, "the route", func() bool {
 		_, err := c.remote(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: c.name.Name}, nil)
 		return err == nil
 	})
@@ -130,7 +108,7 @@ func start(t *testing.T, cluster *dev.Cluster, more keys) *client {
 }
 
 func (c *client) dial(creds credentials.TransportCredentials) {
-	conn := must(grpc.NewClient("passthrough:///"+c.server.Addr().String(), grpc.WithTransportCredentials(creds),
+	conn := check.Must(grpc.NewClient("passthrough:///"+c.server.Addr().String(), grpc.WithTransportCredentials(creds),
 		grpc.WithNoProxy(), grpc.WithStaticStreamWindowSize(64<<10)))
 	c.conn = conn
 	c.Cleanup(func() { _ = conn.Close() })
@@ -138,14 +116,14 @@ func (c *client) dial(creds credentials.TransportCredentials) {
 
 // remote sends a remoting request through the proxy.
 func (c *client) remote(rc code.Request, h header.Appender, data []byte) (string, error) {
-	reply := must(c.tool.Call(c.ctx, c.server.Addr().String(), rc, h, data))
+	reply := check.Must(c.tool.Call(c.ctx, c.server.Addr().String(), rc, h, data))
 	return string(reply.Body), reply.Err()
 }
 
 // admin repeats a request to the master until it succeeds.
 func (c *client) admin(rc code.Request, h header.Appender, data string) (answer string) {
-	eventually(c.T, rc.String(), func() bool {
-		reply := must(c.tool.Call(c.ctx, must(c.cluster.Master(c.ctx, c.tool, "")), rc, h, []byte(data)))
+	check.Eventually(c.T, rc.String(), func() bool {
+		reply := check.Must(c.tool.Call(c.ctx, check.Must(c.cluster.Master(c.ctx, c.tool, "")), rc, h, []byte(data)))
 		answer = string(reply.Body)
 		return reply.Err() == nil
 	})
@@ -165,14 +143,14 @@ func (c *client) setGroup(members string) {
 
 func (c *client) open(method string, req proto.Message) grpc.ClientStream {
 	desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: method == "Telemetry"}
-	stream := must(c.conn.NewStream(c.ctx, desc, "/"+mqv2.ServiceName+"/"+method))
+	stream := check.Must(c.conn.NewStream(c.ctx, desc, "/"+mqv2.ServiceName+"/"+method))
 	_ = stream.SendMsg(req) // RecvMsg reports the cause.
 	return stream
 }
 
 func next[T any](stream grpc.ClientStream) *T {
 	answer := new(T)
-	return must(answer, stream.RecvMsg(answer))
+	return check.Must(answer, stream.RecvMsg(answer))
 }
 
 func (c *client) call(req proto.Message) grpc.ClientStream {
@@ -182,7 +160,7 @@ func (c *client) call(req proto.Message) grpc.ClientStream {
 func (c *client) expect(want mqv2.Code, req proto.Message) {
 	c.Helper()
 	got := next[mqv2.HeartbeatResponse](c.call(req)).Status
-	equal(c.T, got.Message, got.Code, want)
+	check.Equal(c.T, got.Message, got.Code, want)
 }
 
 type system = mqv2.SystemProperties
@@ -207,10 +185,10 @@ func (c *client) receiving(wait time.Duration) *mqv2.ReceiveMessageRequest {
 // take reads a status, one message and a timestamp.
 func (c *client) take(stream grpc.ClientStream) *mqv2.Message {
 	c.Helper()
-	equal(c.T, "status", next[mqv2.ReceiveMessageResponse](stream).GetStatus().Message, "OK")
+	check.Equal(c.T, "status", next[mqv2.ReceiveMessageResponse](stream).GetStatus().Message, "OK")
 	m := next[mqv2.ReceiveMessageResponse](stream).GetMessage()
-	equal(c.T, "timestamp", next[mqv2.ReceiveMessageResponse](stream).GetDeliveryTimestamp().IsValid(), true)
-	equal(c.T, "digest", m.SystemProperties.BodyDigest.Checksum, fmt.Sprintf("%X", md5.Sum(m.Body)))
+	check.Equal(c.T, "timestamp", next[mqv2.ReceiveMessageResponse](stream).GetDeliveryTimestamp().IsValid(), true)
+	check.Equal(c.T, "digest", m.SystemProperties.BodyDigest.Checksum, fmt.Sprintf("%X", md5.Sum(m.Body)))
 	return m
 }
 
@@ -239,16 +217,16 @@ func (c *client) join(consumer bool) (grpc.ClientStream, *mqv2.Settings) {
 
 func (c *client) awaitMetric(pattern string) {
 	c.Helper()
-	eventually(c.T, pattern, func() bool {
-		page := must(http.Get("http://" + c.server.MetricsAddr().String() + "/metrics"))
+	check.Eventually(c.T, pattern, func() bool {
+		page := check.Must(http.Get("http://" + c.server.MetricsAddr().String() + "/metrics"))
 		defer func() { _ = page.Body.Close() }()
-		return must(regexp.Match("(?m)^rocketmq_proxy_"+pattern+"$", must(io.ReadAll(page.Body))))
+		return check.Must(regexp.Match("(?m)^rocketmq_proxy_"+pattern+"$", check.Must(io.ReadAll(page.Body))))
 	})
 }
 
 func (c *client) contains(text string, parts ...string) {
 	c.Helper()
 	for _, part := range parts {
-		equal(c.T, part+" in "+text, strings.Contains(text, part), true)
+		check.Equal(c.T, part+" in "+text, strings.Contains(text, part), true)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
@@ -57,7 +58,7 @@ func TestInvalidRequests(t *testing.T) {
 	req.ProtoReflect().SetUnknown([]byte{0xff})
 	c.expect(mqv2.Code_BAD_REQUEST, req)
 	err := c.call(c.sending(strings.Repeat("x", 600_000), &system{})).RecvMsg(req)
-	equal(t, "oversized", status.Code(err), codes.ResourceExhausted)
+	check.Equal(t, "oversized", status.Code(err), codes.ResourceExhausted)
 	for _, seconds := range []int64{19, 31} {
 		req := c.receiving(0)
 		req.AutoRenew, req.InvisibleDuration = false, &durationpb.Duration{Seconds: seconds}
@@ -66,7 +67,7 @@ func TestInvalidRequests(t *testing.T) {
 	for method := range strings.FieldsSeq(`QueryRoute QueryAssignment EndTransaction RecallMessage ReceiveMessage
 		AckMessage ChangeInvisibleDuration ForwardMessageToDeadLetterQueue PullMessage UpdateOffset GetOffset`) {
 		answer := next[mqv2.HeartbeatResponse](c.open(method, &mqv2.HeartbeatRequest{}))
-		equal(t, method, answer.Status.Code, mqv2.Code_ILLEGAL_TOPIC)
+		check.Equal(t, method, answer.Status.Code, mqv2.Code_ILLEGAL_TOPIC)
 	}
 	c.ctx = t.Context()
 	c.expect(mqv2.Code_CLIENT_ID_REQUIRED, &mqv2.HeartbeatRequest{})
@@ -77,7 +78,7 @@ func TestTooManyCalls(t *testing.T) {
 	first, _ := c.join(false)
 	c.join(false)
 	c.expect(mqv2.Code_TOO_MANY_REQUESTS, &mqv2.HeartbeatRequest{})
-	equal(t, "close", first.CloseSend(), nil)
+	check.Equal(t, "close", first.CloseSend(), nil)
 	c.awaitMetric("grpc_calls.* 1")
 	c.expect(ok, &mqv2.HeartbeatRequest{}) // The end of the older stream has not removed the newer.
 }
@@ -93,7 +94,7 @@ func TestBuffersAreBounded(t *testing.T) {
 	c.dial(insecure.NewCredentials())
 	c.receive()
 	err := c.call(c.sending(strings.Repeat("x", 2_000_000), &system{})).RecvMsg(&mqv2.SendMessageResponse{})
-	equal(t, "beyond the buffer", status.Code(err), codes.Unavailable)
+	check.Equal(t, "beyond the buffer", status.Code(err), codes.Unavailable)
 	c.take(unread)
 	for _, name := range []string{"partial", "requests", "unread"} {
 		c.awaitMetric(`buffer_bytes{buffer="` + name + `".* 0`)
@@ -104,31 +105,31 @@ func TestTLSAndHealth(t *testing.T) {
 	c := start(t, shared, nil)
 	trustAll := &tls.Config{InsecureSkipVerify: true}
 	c.dial(credentials.NewTLS(trustAll))
-	eventually(t, "health", func() bool {
-		answer := must(grpc_health_v1.NewHealthClient(c.conn).Check(c.ctx, &grpc_health_v1.HealthCheckRequest{}))
+	check.Eventually(t, "health", func() bool {
+		answer := check.Must(grpc_health_v1.NewHealthClient(c.conn).Check(c.ctx, &grpc_health_v1.HealthCheckRequest{}))
 		return answer.Status == grpc_health_v1.HealthCheckResponse_SERVING
 	})
 	c.tool = remoting.NewClient(nil, trustAll)
 	defer c.tool.Close()
 	h := &header.SendMessageRequest{Topic: c.name.Name, Properties: "TAGS\x01a\xff\x02"}
-	must(c.remote(code.SendMessage, h, []byte("x")))
-	equal(t, "tag", c.receive().GetTag(), "a\uFFFD")
+	check.Must(c.remote(code.SendMessage, h, []byte("x")))
+	check.Equal(t, "tag", c.receive().GetTag(), "a\uFFFD")
 }
 
 func TestFile(t *testing.T) {
 	load := func(text string) (*conf.Proxy, error) {
 		path := filepath.Join(t.TempDir(), "rmq-proxy.json")
-		cfg, _, err := conf.LoadTolerant[conf.Proxy](must(path, os.WriteFile(path, []byte(text), 0o600)), nil, nil)
+		cfg, _, err := conf.LoadTolerant[conf.Proxy](check.Must(path, os.WriteFile(path, []byte(text), 0o600)), nil, nil)
 		return cfg, err
 	}
-	cfg := must(load("\uFEFF" + `{"tlsCertPath": "c", "tlsKeyPath": "k", "tlsKeyPassword": "p", "grpcServerPort": null,
+	cfg := check.Must(load("\uFEFF" + `{"tlsCertPath": "c", "tlsKeyPath": "k", "tlsKeyPassword": "p", "grpcServerPort": null,
 		"proxyMode": "local", "brokerConfigPath": "b", "rocketMQClusterName": "r"}`))
-	equal(t, "keys", fmt.Sprint(cfg.TLSServerCertPath, cfg.TLSServerKeyPath, cfg.TLSServerKeyPassword,
+	check.Equal(t, "keys", fmt.Sprint(cfg.TLSServerCertPath, cfg.TLSServerKeyPath, cfg.TLSServerKeyPassword,
 		cfg.GrpcServerPort, cfg.ProxyMode, cfg.BrokerConfigPath, cfg.RocketMQClusterName), "ckp8081LOCALbr")
-	_, err := proxy.New(must(load(`{"tlsTestModeEnable": false}`)), proxy.Options{})
-	equal(t, "missing certificate", errors.Is(err, os.ErrNotExist), true)
+	_, err := proxy.New(check.Must(load(`{"tlsTestModeEnable": false}`)), proxy.Options{})
+	check.Equal(t, "missing certificate", errors.Is(err, os.ErrNotExist), true)
 	for _, text := range []string{"", "a=b", "[]", `{"enableACL": true}`} {
 		_, err := load(text)
-		equal(t, "refused: "+text, err != nil, true)
+		check.Equal(t, "refused: "+text, err != nil, true)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -26,17 +27,17 @@ func TestRoutesEchoEndpointsAndKeepQueueZeroWritable(t *testing.T) {
 	c.expect(mqv2.Code_TOPIC_NOT_FOUND, req)
 	c.setTopic("FIFO", 3, 1)
 	var queues []*mqv2.MessageQueue
-	eventually(t, "queues", func() bool {
+	check.Eventually(t, "queues", func() bool {
 		queues = next[mqv2.QueryRouteResponse](c.call(req)).MessageQueues
 		return len(queues) == 3
 	})
-	equal(t, "endpoints", proto.Equal(queues[2].Broker.Endpoints, req.Endpoints), true)
-	equal(t, "permissions", fmt.Sprint(queues[0].Permission, queues[1].Permission), "READ_WRITE READ")
-	c.contains(must(c.remote(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: c.name.Name}, nil)),
+	check.Equal(t, "endpoints", proto.Equal(queues[2].Broker.Endpoints, req.Endpoints), true)
+	check.Equal(t, "permissions", fmt.Sprint(queues[0].Permission, queues[1].Permission), "READ_WRITE READ")
+	c.contains(check.Must(c.remote(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: c.name.Name}, nil)),
 		fmt.Sprintf(`"0":"[::1]:%d"`, c.server.Addr().Port))
 	c.awaitMetric(`up{cluster="c",node_id="p",node_type="proxy",proxy_mode="cluster"} 1`)
 	_, err := c.remote(code.GetBrokerConfig, nil, nil)
-	equal(t, "admin request refused", upstream.HasCode(err, code.RequestCodeNotSupported), true)
+	check.Equal(t, "admin request refused", upstream.HasCode(err, code.RequestCodeNotSupported), true)
 
 	c.expect(mqv2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, c.sending("x", &system{}))
 	start(t, shared, keys{"enableTopicMessageTypeCheck": "false"}).expect(ok, c.sending("x", &system{}))
@@ -51,8 +52,8 @@ func TestHandlesWorkAtAnotherProxy(t *testing.T) {
 	b.expect(ok, b.acking(handle))
 	changed := next[mqv2.ChangeInvisibleDurationResponse](
 		b.call(&mqv2.ChangeInvisibleDurationRequest{Group: b.name, Topic: b.name, ReceiptHandle: handle}))
-	equal(t, "change after ack", changed.Status.Code, mqv2.Code_INVALID_RECEIPT_HANDLE)
-	equal(t, "echoed handle", changed.ReceiptHandle, handle)
+	check.Equal(t, "change after ack", changed.Status.Code, mqv2.Code_INVALID_RECEIPT_HANDLE)
+	check.Equal(t, "echoed handle", changed.ReceiptHandle, handle)
 	b.expect(mqv2.Code_INVALID_RECEIPT_HANDLE, b.acking(strings.Replace(handle, dev.Group, "other", 1)))
 	b.expect(mqv2.Code_MESSAGE_NOT_FOUND, b.receiving(0))
 	for range 2 { // These go to both queues, and the receives name queue 0 and no invisible time.
@@ -71,7 +72,7 @@ func TestOrderedAttemptsAndDeadLetters(t *testing.T) {
 	c.expect(mqv2.Code_UNRECOGNIZED_CLIENT_TYPE, &mqv2.HeartbeatRequest{})
 	_, s := c.join(true)
 	sub := s.GetSubscription()
-	equal(t, "settings", fmt.Sprint(sub.GetFifo(), sub.GetReceiveBatchSize(), sub.LongPollingTimeout.Seconds,
+	check.Equal(t, "settings", fmt.Sprint(sub.GetFifo(), sub.GetReceiveBatchSize(), sub.LongPollingTimeout.Seconds,
 		s.BackoffPolicy.MaxAttempts, s.Metric.Endpoints.Addresses[0].Port), "true 7 19 5 1")
 	c.expect(ok, &mqv2.HeartbeatRequest{})
 	req := c.receiving(0)
@@ -82,29 +83,29 @@ func TestOrderedAttemptsAndDeadLetters(t *testing.T) {
 	req.LongPollingTimeout = nil
 	c.take(c.call(req))
 	again := c.take(c.call(req)).SystemProperties
-	equal(t, "repeated attempt", again.MessageId, "1")
+	check.Equal(t, "repeated attempt", again.MessageId, "1")
 	c.expect(mqv2.Code_MESSAGE_NOT_FOUND, c.receiving(0))
 	dead := &mqv2.ForwardMessageToDeadLetterQueueRequest{
 		Group: c.name, Topic: c.name, ReceiptHandle: *again.ReceiptHandle,
 	}
 	c.expect(ok, dead)
-	second := must(convert.ParseHandle(c.receive().GetReceiptHandle()))
-	second.LogOffset = must(convert.ParseHandle(dead.ReceiptHandle)).LogOffset
+	second := check.Must(convert.ParseHandle(c.receive().GetReceiptHandle()))
+	second.LogOffset = check.Must(convert.ParseHandle(dead.ReceiptHandle)).LogOffset
 	dead.ReceiptHandle = second.String()
 	c.expect(mqv2.Code_INVALID_RECEIPT_HANDLE, dead)
 
 	queue := c.queue()
 	queue.Topic = &mqv2.Resource{Name: "%DLQ%" + c.name.Name}
 	pull := c.call(&mqv2.PullMessageRequest{Group: c.name, MessageQueue: queue, BatchSize: 9})
-	equal(t, "pull", next[mqv2.PullMessageResponse](pull).GetStatus().Code, ok)
-	equal(t, "dead letter", next[mqv2.PullMessageResponse](pull).GetMessage().SystemProperties.MessageId, "1")
-	equal(t, "next offset", next[mqv2.PullMessageResponse](pull).GetNextOffset(), 1)
+	check.Equal(t, "pull", next[mqv2.PullMessageResponse](pull).GetStatus().Code, ok)
+	check.Equal(t, "dead letter", next[mqv2.PullMessageResponse](pull).GetMessage().SystemProperties.MessageId, "1")
+	check.Equal(t, "next offset", next[mqv2.PullMessageResponse](pull).GetNextOffset(), 1)
 	get := &mqv2.GetOffsetRequest{Group: c.name, MessageQueue: queue}
 	c.expect(mqv2.Code_OFFSET_NOT_FOUND, get)
 	c.expect(ok, &mqv2.UpdateOffsetRequest{Group: c.name, MessageQueue: queue, Offset: 1})
-	equal(t, "offset", next[mqv2.GetOffsetResponse](c.call(get)).Offset, 1)
+	check.Equal(t, "offset", next[mqv2.GetOffsetResponse](c.call(get)).Offset, 1)
 	end := &mqv2.QueryOffsetRequest{MessageQueue: queue, QueryOffsetPolicy: mqv2.QueryOffsetPolicy_END}
-	equal(t, "end", next[mqv2.QueryOffsetResponse](c.call(end)).Offset, 1)
+	check.Equal(t, "end", next[mqv2.QueryOffsetResponse](c.call(end)).Offset, 1)
 }
 
 func TestRenewalLastsUntilTheLeaseIsGone(t *testing.T) {
@@ -122,21 +123,21 @@ func TestMessagesReturn(t *testing.T) {
 	c := start(t, shared, keys{"defaultInvisibleTimeMills": "1000", "renewMaxTimeMillis": "0"})
 	c.expect(ok, c.sending("x", &system{}))
 	c.receive()
-	equal(t, "attempt after the last renewal", c.receive().GetDeliveryAttempt(), 2)
+	check.Equal(t, "attempt after the last renewal", c.receive().GetDeliveryAttempt(), 2)
 
 	c = start(t, shared, nil)
 	poll := c.call(c.receiving(time.Minute))
 	h := &header.PollingInfoRequest{ConsumerGroup: c.name.Name, Topic: c.name.Name, QueueID: -1}
-	eventually(t, "the poll", func() bool {
-		n, _ := must(c.tool.Call(c.ctx, shared.Brokers[0].Addr, code.PollingInfo, h, nil)).Ext("pollingNum")
+	check.Eventually(t, "the poll", func() bool {
+		n, _ := check.Must(c.tool.Call(c.ctx, shared.Brokers[0].Addr, code.PollingInfo, h, nil)).Ext("pollingNum")
 		return n == "1"
 	})
 	c.expect(ok, &mqv2.NotifyClientTerminationRequest{})
-	equal(t, "ended poll", next[mqv2.HeartbeatResponse](poll).Status.Code, mqv2.Code_MESSAGE_NOT_FOUND)
+	check.Equal(t, "ended poll", next[mqv2.HeartbeatResponse](poll).Status.Code, mqv2.Code_MESSAGE_NOT_FOUND)
 	c.expect(ok, c.sending("x", &system{}))
-	equal(t, "attempt after an ended poll", c.receive().GetDeliveryAttempt(), 1)
+	check.Equal(t, "attempt after an ended poll", c.receive().GetDeliveryAttempt(), 1)
 	c.expect(ok, &mqv2.NotifyClientTerminationRequest{})
-	equal(t, "attempt after termination", c.receive().GetDeliveryAttempt(), 2)
+	check.Equal(t, "attempt after termination", c.receive().GetDeliveryAttempt(), 2)
 }
 
 func TestFailoverKeepsPollsSessionsAndTransactions(t *testing.T) {
@@ -147,16 +148,16 @@ func TestFailoverKeepsPollsSessionsAndTransactions(t *testing.T) {
 	c.join(true)
 	checks, _ := producer.join(false)
 	producer.expect(ok, c.sending("half", &system{MessageType: mqv2.MessageType_TRANSACTION}))
-	check := next[mqv2.TelemetryCommand](checks).GetRecoverOrphanedTransactionCommand()
+	question := next[mqv2.TelemetryCommand](checks).GetRecoverOrphanedTransactionCommand()
 	poll := c.call(c.receiving(time.Minute))
-	old := must(cluster.Master(c.ctx, c.tool, ""))
+	old := check.Must(cluster.Master(c.ctx, c.tool, ""))
 	cluster.Kill(cluster.Broker(old))
 	cluster.Ended(cluster.Broker(old))
 	c.expect(ok, &mqv2.EndTransactionRequest{
-		Topic: c.name, TransactionId: check.TransactionId, Resolution: mqv2.TransactionResolution_COMMIT,
+		Topic: c.name, TransactionId: question.TransactionId, Resolution: mqv2.TransactionResolution_COMMIT,
 	})
-	equal(t, "committed", string(c.take(poll).Body), "half")
-	must(cluster.Master(c.ctx, c.tool, old))
+	check.Equal(t, "committed", string(c.take(poll).Body), "half")
+	check.Must(cluster.Master(c.ctx, c.tool, old))
 	h := &header.GetConsumerRunningInfoRequest{ConsumerGroup: c.name.Name, ClientID: t.Name()}
 	c.contains(c.admin(code.GetConsumerConnectionList, h, ""), "CONSUME_POP", "RUST", t.Name())
 	c.contains(c.admin(code.GetConsumerRunningInfo, h, ""), c.name.Name)

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
@@ -23,14 +24,14 @@ import (
 // startProtected returns a cluster with a secret and access control, and the keys of its proxies.
 func startProtected(t *testing.T) (*dev.Cluster, keys) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	must(0, os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600))
+	check.Must(0, os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600))
 	common := keys{
 		"clusterSecretFile": secret, "authenticationEnabled": "true", "authorizationEnabled": "true",
 		"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"pw"}`,
 	}
 	brokerKeys := keys{"mappedFileSizeCommitLog": "33554432", "enableMixedMessageType": "true"}
 	maps.Copy(brokerKeys, common)
-	cluster := must(dev.Start(context.Background(), dev.Options{
+	cluster := check.Must(dev.Start(context.Background(), dev.Options{
 		Dir: t.TempDir(), Log: zap.NewNop(), SecretFile: secret, Keys: brokerKeys,
 	}))
 	t.Cleanup(func() { _ = cluster.Stop() })
@@ -38,7 +39,7 @@ func startProtected(t *testing.T) (*dev.Cluster, keys) {
 	defer tool.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	return must(cluster, cluster.AwaitSet(ctx, tool, dev.Replicas)), common
+	return check.Must(cluster, cluster.AwaitSet(ctx, tool, dev.Replicas)), common
 }
 
 // sendTo sends a message over remoting, on a connection that proves no membership.
@@ -47,7 +48,7 @@ func (c *client) sendTo(addr string, user auth.Credentials) error {
 	defer tool.Close()
 	tool.SignWith(user.Sign)
 	h := &header.SendMessageRequest{ProducerGroup: "p", Topic: c.name.Name, DefaultTopic: "TBW102"}
-	return must(tool.Call(c.ctx, addr, code.SendMessage, h, []byte("text"))).Err()
+	return check.Must(tool.Call(c.ctx, addr, code.SendMessage, h, []byte("text"))).Err()
 }
 
 // allowFrom limits a user's rights on the client's topic to one source address.
@@ -65,24 +66,24 @@ func TestAccessTogetherWithTheClusterSecret(t *testing.T) {
 	c.addUser("far", "Normal", "other")
 	c.allowFrom("far", "192.0.2.7")
 	c.addUser("owner", "Normal", c.name.Name)
-	check := func(addr string) {
-		eventually(t, "a send to "+addr, func() bool { return c.sendTo(addr, login("owner")) == nil })
+	verify := func(addr string) {
+		check.Eventually(t, "a send to "+addr, func() bool { return c.sendTo(addr, login("owner")) == nil })
 		c.contains(fmt.Sprint(c.sendTo(addr, auth.Credentials{})), "cannot be null")
 		c.contains(fmt.Sprint(c.sendTo(addr, login("other"))), "has no permission")
 		c.contains(fmt.Sprint(c.sendTo(addr, login("far"))), "has no permission")
 	}
-	check(c.server.Addr().String())
+	verify(c.server.Addr().String())
 	for _, b := range cluster.Brokers { // Two of them forward.
-		check(b.Addr)
+		verify(b.Addr)
 		marked := login("far").Sign(anyHeader{"topic": c.name.Name, "castorHop": "192.0.2.7:1"}, nil)
-		reply := must(c.tool.Call(c.ctx, b.Addr, code.SendMessage, marked, nil))
-		equal(t, "a client's forwarding mark", code.Response(reply.Code), code.NoPermission)
+		reply := check.Must(c.tool.Call(c.ctx, b.Addr, code.SendMessage, marked, nil))
+		check.Equal(t, "a client's forwarding mark", code.Response(reply.Code), code.NoPermission)
 	}
 	owner := c.as("owner")
 	owner.expect(mqv2.Code_OK, c.acking(owner.receive().GetReceiptHandle()))
 
-	cluster.Kill(cluster.Broker(must(cluster.Master(c.ctx, c.tool, ""))))
-	check(c.server.Addr().String())
+	cluster.Kill(cluster.Broker(check.Must(cluster.Master(c.ctx, c.tool, ""))))
+	verify(c.server.Addr().String())
 	c.as("far").expect(mqv2.Code_UNAUTHORIZED, c.sending("text", &system{}))
 	c.dialAs("192.0.2.7:1")
 	c.as("far").expect(mqv2.Code_OK, c.sending("text", &system{}))
@@ -100,7 +101,7 @@ func TestAccessOfBrokersHoldsBehindAProxyWithFewerChecks(t *testing.T) {
 			c.allowFrom(far, "192.0.2.7")
 			c.addUser(near, "Normal", "other")
 			c.allowFrom(near, "127.0.0.1")
-			eventually(t, "a permitted send", func() bool { return c.sendTo(addr, login(near)) == nil })
+			check.Eventually(t, "a permitted send", func() bool { return c.sendTo(addr, login(near)) == nil })
 			c.contains(fmt.Sprint(c.sendTo(addr, login(far))), "has no permission")
 			wrong := auth.Credentials{AccessKey: "inner", SecretKey: "wrong"}
 			c.contains(fmt.Sprint(c.sendTo(addr, wrong)), "check signature failed")

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 )
@@ -27,7 +28,7 @@ func (c *client) dialAs(source string) {
 		}
 		return nc, err
 	}
-	conn := must(grpc.NewClient("passthrough:///"+c.server.Addr().String(),
+	conn := check.Must(grpc.NewClient("passthrough:///"+c.server.Addr().String(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial)))
 	c.conn = conn
 	c.Cleanup(func() { _ = conn.Close() })
@@ -35,8 +36,8 @@ func (c *client) dialAs(source string) {
 
 func TestMemberCarriesTheClientAddress(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	must(0, os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600))
-	cluster := must(dev.Start(context.Background(), dev.Options{
+	check.Must(0, os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600))
+	cluster := check.Must(dev.Start(context.Background(), dev.Options{
 		Dir: t.TempDir(), Brokers: 1, Log: zap.NewNop(), SecretFile: secret,
 		Keys: keys{"mappedFileSizeCommitLog": "33554432", "enableMixedMessageType": "true"},
 	}))
@@ -51,5 +52,5 @@ func TestMemberCarriesTheClientAddress(t *testing.T) {
 	c.dialAs("192.0.2.7:1")
 	err := c.conn.Invoke(c.ctx, "/"+mqv2.ServiceName+"/SendMessage",
 		c.sending("text", &system{}), new(mqv2.SendMessageResponse))
-	equal(t, "an untrusted PROXY header is refused", err != nil, true)
+	check.Equal(t, "an untrusted PROXY header is refused", err != nil, true)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -35,15 +36,6 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait")) // they serve the process
-}
-
-func within(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("still not: %s", what)
-		}
-	}
 }
 
 // nextPort goes round, so that no address is given twice while this process runs.
@@ -125,7 +117,7 @@ func (c *controllers) stop(i int) {
 // leader waits for the one that leads.
 func (c *controllers) leader() (lead int) {
 	c.t.Helper()
-	within(c.t, "a controller leads", func() bool {
+	check.Eventually(c.t, "a controller leads", func() bool {
 		lead = slices.IndexFunc(c.nodes, func(s *controller.Server) bool { return s.Status().Leading })
 		return lead >= 0
 	})
@@ -226,7 +218,7 @@ func (p *peer) kill() {
 // agree waits until all know one master in an epoch above after, and returns their role.
 func agree(t *testing.T, after int32, peers ...*peer) (r Role) {
 	t.Helper()
-	within(t, "all agree on a master", func() bool {
+	check.Eventually(t, "all agree on a master", func() bool {
 		r = peers[0].told()
 		for _, p := range peers {
 			if got := p.told(); got.Master == 0 || got.Epoch <= after || got.Epoch != r.Epoch || got.SetEpoch != r.SetEpoch {
@@ -265,7 +257,7 @@ func trio(t *testing.T, addrs []string, options ...func(*Member)) (r Role, maste
 	r = agree(t, 0, all...)
 	master, others = withID(r.Master, all...)
 	ids := []int64{all[0].ID(), all[1].ID(), all[2].ID()}
-	within(t, "the set can grow", func() bool { // once all controllers have heard all brokers
+	check.Eventually(t, "the set can grow", func() bool { // once all controllers have heard all brokers
 		grown, err := master.alter(r, ids...)
 		if err == nil {
 			r = grown

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -121,7 +122,7 @@ func TestFalseControllers(t *testing.T) {
 			}
 			addr, asked := liar(t, answers)
 			p := startPeer(t, []string{addr}, nil)
-			within(t, "it was asked", func() bool { return asked.Load() > 2 })
+			check.Eventually(t, "it was asked", func() bool { return asked.Load() > 2 })
 			ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
 			defer cancel()
 			role, err := p.AlterSyncStateSet(ctx, 1, 1, []int64{1}, map[int64]int64{1: 5})

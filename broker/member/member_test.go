@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -68,11 +69,11 @@ func TestSetIsAltered(t *testing.T) {
 	if err != nil || smaller.SetEpoch != r.SetEpoch+1 {
 		t.Fatalf("%+v, %v", smaller, err)
 	}
-	within(t, "all are told", func() bool { // by their next question
+	check.Eventually(t, "all are told", func() bool { // by their next question
 		return master.told().SetEpoch == smaller.SetEpoch && others[1].told().SetEpoch == smaller.SetEpoch
 	})
 	others[1].kill()
-	within(t, "a dead replica is refused", func() bool {
+	check.Eventually(t, "a dead replica is refused", func() bool {
 		larger, err := master.alter(smaller, r.SyncStateSet...)
 		if err == nil { // the controllers have not seen it die
 			if smaller, err = master.alter(larger, smaller.SyncStateSet...); err != nil {
@@ -109,7 +110,7 @@ func TestControllerLeaderDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := append(others, master)
-	within(t, "all are told", func() bool {
+	check.Eventually(t, "all are told", func() bool {
 		return !slices.ContainsFunc(all, func(p *peer) bool { return p.told().SetEpoch != smaller.SetEpoch })
 	})
 	if now := agree(t, 0, all...); now.Epoch != r.Epoch {
@@ -125,7 +126,7 @@ func TestMasterDies(t *testing.T) {
 			t.Parallel()
 			c := startControllers(t, 3)
 			r, master, others := trio(t, c.addrs)
-			within(t, "the leader may take silent brokers for dead", func() bool { return time.Since(c.since) > 2500*time.Millisecond })
+			check.Eventually(t, "the leader may take silent brokers for dead", func() bool { return time.Since(c.since) > 2500*time.Millisecond })
 			start := time.Now()
 			end(master)
 			now := agree(t, r.Epoch, others...)
@@ -157,7 +158,7 @@ func TestIdentityIsKept(t *testing.T) {
 	}
 	again.kill()
 	lost := startPeer(t, c.addrs, first.fs)
-	within(t, "it has a new id", func() bool { return lost.ID() == 2 })
+	check.Eventually(t, "it has a new id", func() bool { return lost.ID() == 2 })
 }
 
 // TestAnswerToApplicationLost: who starts with an application of its own gets what it has applied for.
@@ -178,7 +179,7 @@ func TestAnswerToApplicationLost(t *testing.T) {
 	rivalFS := vfs.NewMem(clock.Real{})
 	write(t, rivalFS, path+"-temp", "C#broker-a#1#127.0.0.1:2;5")
 	rival := startPeer(t, c.addrs, rivalFS)
-	within(t, "a rival gets another id", func() bool { return rival.ID() == 2 })
+	check.Eventually(t, "a rival gets another id", func() bool { return rival.ID() == 2 })
 	if again.ID() != 1 {
 		t.Errorf("the id is %d", again.ID())
 	}
@@ -196,7 +197,7 @@ func TestControllersLoseTheirData(t *testing.T) {
 	c.stop(0)
 	c.dirs[0] = t.TempDir()
 	c.start(0)
-	within(t, "the controllers know the broker", func() bool {
+	check.Eventually(t, "the controllers know the broker", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		r, err := p.client.Call(ctx, c.addrs[0], code.BrokerHeartbeat, p.heartbeat(), nil)
@@ -219,7 +220,7 @@ func TestPromiseIsRenewed(t *testing.T) {
 	p := startPeer(t, c.addrs, nil)
 	agree(t, 0, p)
 	p.least.Store(1)
-	within(t, "the controllers know of the smaller minimum", func() bool { return p.MinInSync() == 1 })
+	check.Eventually(t, "the controllers know of the smaller minimum", func() bool { return p.MinInSync() == 1 })
 }
 
 // TestDisown: who says that he is about to drop what he had acknowledged leaves the set, and can come back.
@@ -230,8 +231,8 @@ func TestDisown(t *testing.T) {
 	p := others[0]
 	p.torn.Store(true)
 	p.Disown()
-	within(t, "the controllers know", func() bool { return !p.torn.Load() && !slices.Contains(p.told().SyncStateSet, p.ID()) })
-	within(t, "the master knows", func() bool { return master.told().SetEpoch == p.told().SetEpoch })
+	check.Eventually(t, "the controllers know", func() bool { return !p.torn.Load() && !slices.Contains(p.told().SyncStateSet, p.ID()) })
+	check.Eventually(t, "the master knows", func() bool { return master.told().SetEpoch == p.told().SetEpoch })
 	if got := master.told(); got.Epoch != r.Epoch || got.Master != master.ID() {
 		t.Fatalf("another role: %+v", got)
 	}
@@ -242,7 +243,7 @@ func TestDisown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	within(t, "it is told that it is back", func() bool { return p.told().SetEpoch == again.SetEpoch })
+	check.Eventually(t, "it is told that it is back", func() bool { return p.told().SetEpoch == again.SetEpoch })
 }
 
 // TestHungControllers: two of five take connections and never answer, one address is of nobody.
@@ -260,7 +261,7 @@ func TestHungControllers(t *testing.T) {
 	if _, err := master.alter(r, master.ID(), others[1].ID()); err != nil {
 		t.Error(err)
 	}
-	within(t, "the brokers have lived longer than their timeout", func() bool { return time.Since(start) > 1500*time.Millisecond })
+	check.Eventually(t, "the brokers have lived longer than their timeout", func() bool { return time.Since(start) > 1500*time.Millisecond })
 	if now := agree(t, 0, master, others[1]); now.Epoch != r.Epoch {
 		t.Errorf("%+v: a master whose heartbeats to two controllers hang was taken for dead", now)
 	}

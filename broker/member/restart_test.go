@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -96,7 +97,7 @@ func TestLearnedControllersSurviveARestart(t *testing.T) {
 	c := startControllers(t, 3)
 	p := startPeer(t, c.addrs[:1], nil)
 	r := agree(t, 0, p)
-	within(t, "the members are saved", func() bool {
+	check.Eventually(t, "the members are saved", func() bool {
 		text, _ := p.fs.ReadFile(path + "-controllers")
 		return strings.Contains(string(text), c.addrs[2])
 	})
@@ -171,7 +172,7 @@ func TestLevelWaitsForEveryReplicaAndTheStore(t *testing.T) {
 	})
 	refusedFor := func(reason string) {
 		t.Helper()
-		within(t, reason, func() bool {
+		check.Eventually(t, reason, func() bool {
 			err := p.RequireLevel(format.Level2)
 			return errors.Is(err, format.ErrTooLow) && strings.Contains(err.Error(), reason)
 		})
@@ -182,7 +183,7 @@ func TestLevelWaitsForEveryReplicaAndTheStore(t *testing.T) {
 	})
 	refusedFor("on its disk")
 	writable.Store(true)
-	within(t, "the level rises", func() bool { return p.RequireLevel(format.Level2) == nil })
+	check.Eventually(t, "the level rises", func() bool { return p.RequireLevel(format.Level2) == nil })
 	if p.FoundedLevel() != format.Level1 {
 		t.Errorf("founded at level %d", p.FoundedLevel())
 	}
@@ -195,5 +196,5 @@ func TestNewGroupIsFoundedAtTheLevelOfItsFounder(t *testing.T) {
 	if agree(t, 0, p); p.FoundedLevel() != format.Level2 {
 		t.Errorf("founded at level %d", p.FoundedLevel())
 	}
-	within(t, "the level rises", func() bool { return p.Level() == format.Level2 })
+	check.Eventually(t, "the level rises", func() bool { return p.Level() == format.Level2 })
 }

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -197,11 +198,7 @@ func (f *fleet) set() []int64 {
 
 func (f *fleet) await(what string, ok func() bool) {
 	f.t.Helper()
-	for limit := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(limit) {
-			f.t.Fatal("no ", what)
-		}
-	}
+	check.Within(f.t, time.Minute, what, ok)
 }
 
 // inSync waits until a member is in the set and has all that the master has.

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -53,15 +54,15 @@ type fixture struct {
 func open(t *testing.T, root string) *fixture {
 	f := &fixture{t: t, time: clock.NewManual(time.Unix(1_800_000_000, 0))}
 	st, err := store.Open(storeConfig(root, &f.history), vfs.OS{}, f.time, zap.NewNop())
-	check(t, err)
+	check.NoError(t, err)
 	f.Service = NewService(st, vfs.OS{}, f.time, zap.NewNop())
-	t.Cleanup(func() { f.dropIdle(0); check(t, st.Close()) })
+	t.Cleanup(func() { f.dropIdle(0); check.NoError(t, st.Close()) })
 	return f
 }
 
 func filled(t *testing.T) *fixture {
 	f := open(t, t.TempDir())
-	check(t, f.store.RaiseLevel(format.Level2))
+	check.NoError(t, f.store.RaiseLevel(format.Level2))
 	f.write()
 	return f
 }
@@ -69,20 +70,20 @@ func filled(t *testing.T) *fixture {
 // write appends a few segments of records.
 func (f *fixture) write() {
 	for i := range 80 {
-		check(f.t, f.store.Propose(nil, state.Change{Kind: state.KindTopicDelete, Topic: fmt.Sprint("T", i)}))
+		check.NoError(f.t, f.store.Propose(nil, state.Change{Kind: state.KindTopicDelete, Topic: fmt.Sprint("T", i)}))
 	}
 }
 
 func (f *fixture) begin() string {
 	id, err := f.Begin("cluster", "group")
-	check(f.t, err)
+	check.NoError(f.t, err)
 	return id
 }
 
 func (f *fixture) readAll(id string) (file []byte) {
 	for {
 		data, err := f.Read(id, int64(len(file)))
-		check(f.t, err)
+		check.NoError(f.t, err)
 		if len(data) == 0 {
 			return file
 		}
@@ -95,13 +96,6 @@ func restore(file []byte, root string, progress Progress) error {
 	return err
 }
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func wantError(t *testing.T, err error, text string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), text) {
@@ -111,7 +105,7 @@ func wantError(t *testing.T, err error, text string) {
 
 func TestProjectionOutlivesTheLogAndStopsAtTheConfirmOffset(t *testing.T) {
 	f := filled(t)
-	check(t, f.store.Clean(true))
+	check.NoError(t, f.store.Clean(true))
 	f.write()
 	start, end, want := f.store.Log.Min(), f.store.Confirmed(), string(f.history.offsets)
 	if start == 0 {
@@ -119,9 +113,9 @@ func TestProjectionOutlivesTheLogAndStopsAtTheConfirmOffset(t *testing.T) {
 	}
 	id := f.begin()
 	f.write()
-	check(t, f.store.Clean(true)) // The backup holds the log.
+	check.NoError(t, f.store.Clean(true)) // The backup holds the log.
 	root := t.TempDir()
-	check(t, restore(f.readAll(id), root, nil))
+	check.NoError(t, restore(f.readAll(id), root, nil))
 
 	got := open(t, root)
 	if st := got.store; st.Log.Min() != start || st.Confirmed() != end || st.Level() != format.Level2 {
@@ -153,7 +147,7 @@ func TestSessionsAreLimitedAndExpire(t *testing.T) {
 	f.dropIdle(idleTimeout)
 	_, err = f.Read(id, 0)
 	wantError(t, err, "unknown backup")
-	if check(t, f.store.Clean(true)); f.store.Log.Min() == 0 {
+	if check.NoError(t, f.store.Clean(true)); f.store.Log.Min() == 0 {
 		t.Error("expired backups still hold the log")
 	}
 }
@@ -167,11 +161,11 @@ func TestFailedRestoreLeavesNoStore(t *testing.T) {
 	_, err := Restore(bytes.NewReader(file), cfg, zap.NewNop(), nil)
 	wantError(t, err, "mappedFileSizeCommitLog=4096")
 
-	check(t, restore(file, root, func(_, _ int64) error {
+	check.NoError(t, restore(file, root, func(_, _ int64) error {
 		wantError(t, CheckComplete(vfs.OS{}, root), "has not finished")
 		return nil
 	}))
-	check(t, CheckComplete(vfs.OS{}, root))
+	check.NoError(t, CheckComplete(vfs.OS{}, root))
 	wantError(t, restore(file, root, nil), "not empty")
 	if got := open(t, root).store.Confirmed(); got != f.store.Confirmed() {
 		t.Errorf("the log ends at %d, want %d", got, f.store.Confirmed())
@@ -181,24 +175,24 @@ func TestFailedRestoreLeavesNoStore(t *testing.T) {
 func TestRestoreKeepsOtherFiles(t *testing.T) {
 	f, root := filled(t), t.TempDir()
 	path := filepath.Join(root, "notes")
-	check(t, os.WriteFile(path, nil, 0o600))
+	check.NoError(t, os.WriteFile(path, nil, 0o600))
 	wantError(t, restore(f.readAll(f.begin()), root, nil), path)
 	_, err := os.Stat(path)
-	check(t, err)
+	check.NoError(t, err)
 }
 
 func TestRestoreChecksAndUsesEveryLogFolder(t *testing.T) {
 	f, root := filled(t), t.TempDir()
 	file, progress := f.readAll(f.begin()), func(_, _ int64) error { return nil }
-	check(t, restore(file, root, progress))
-	check(t, os.RemoveAll(root))
+	check.NoError(t, restore(file, root, progress))
+	check.NoError(t, os.RemoveAll(root))
 	wantError(t, restore(file, root, progress), "not empty: "+root+"-disk2")
 }
 
 func smallFile(t testing.TB, level format.Level) []byte {
 	var e encoder
 	file, err := e.appendManifest(nil, Manifest{Level: level, SegmentSize: 8, SnapshotSize: 2, LogStart: 8, LogEnd: 14})
-	check(t, err)
+	check.NoError(t, err)
 	for _, payload := range []string{"sn", "one", "two"} {
 		file = e.appendFrame(file, []byte(payload))
 	}
@@ -208,7 +202,7 @@ func smallFile(t testing.TB, level format.Level) []byte {
 func TestVerifyFindsEveryChange(t *testing.T) {
 	verify := func(file []byte) error { _, err := Verify(bytes.NewReader(file), nil); return err }
 	file := smallFile(t, format.Level2)
-	check(t, verify(file))
+	check.NoError(t, verify(file))
 	for i := range file {
 		changed := slices.Clone(file)
 		changed[i] ^= 1

@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -56,19 +57,12 @@ func newFixture(t *testing.T, syncFlush bool) *fixture {
 	return f
 }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *fixture) open() {
 	f.config.CommitLogDir = filepath.Join(f.config.Root, "commitlog")
 	progress := new(Progress)
 	f.config.Projections = []projection.Projection{projection.InMemory("delay", progress)}
 	s, err := store.Open(f.config, vfs.OS{}, f.clk, zap.NewNop())
-	f.must(err)
+	check.NoError(f.t, err)
 	config := new(conf.Broker)
 	f.Service = New(Deps{
 		Store: s, Journal: journal.New(s, f.clk, func() netip.AddrPort { return host }),
@@ -83,13 +77,13 @@ func (f *fixture) open() {
 
 func (f *fixture) close() {
 	f.Journal.Close()
-	f.must(f.Store.Close())
+	check.NoError(f.t, f.Store.Close())
 }
 
 // kill continues with the files that a killed process would leave.
 func (f *fixture) kill() {
 	left := f.t.TempDir()
-	f.must(os.CopyFS(left, os.DirFS(f.config.Root)))
+	check.NoError(f.t, os.CopyFS(left, os.DirFS(f.config.Root)))
 	f.close()
 	f.config.Root = left
 	f.open()
@@ -101,10 +95,10 @@ func (f *fixture) put(topic string, level int, text string) {
 		Topic: store.ScheduleTopic, QueueID: int32(level - 1), BornHost: host, StoreHost: host, Body: []byte(text),
 		Properties: message.AppendProp(props, message.PropRealTopic, topic),
 	}
-	f.must(d.Prepare())
+	check.NoError(f.t, d.Prepare())
 	entry, err := f.Journal.Entry(d)
-	f.must(err)
-	f.must(f.Journal.Active().Append([]commitlog.Entry{entry}, nil))
+	check.NoError(f.t, err)
+	check.NoError(f.t, f.Journal.Active().Append([]commitlog.Entry{entry}, nil))
 	f.Journal.Flush()
 }
 
@@ -112,7 +106,7 @@ func (f *fixture) put(topic string, level int, text string) {
 func (f *fixture) run() time.Duration {
 	for {
 		wait, err := f.step(f.Journal.Active())
-		f.must(err)
+		check.NoError(f.t, err)
 		if wait > 0 {
 			return wait
 		}
@@ -123,10 +117,10 @@ func (f *fixture) delivered(topic string) (bodies []string) {
 	q := f.Store.Queues.Get(topic, 0)
 	for at := int64(0); q != nil && at < q.Max(); at++ {
 		u, err := q.At(at)
-		f.must(err)
+		check.NoError(f.t, err)
 		var v message.View
 		_, err = f.Store.Log.Record(u.Phy, nil, &v)
-		f.must(err)
+		check.NoError(f.t, err)
 		bodies = append(bodies, string(v.Body()))
 	}
 	return bodies
@@ -199,7 +193,7 @@ func TestFailedDeliveryIsRetried(t *testing.T) {
 func TestUnconfirmedDeliveryIsNotRepeated(t *testing.T) {
 	f := newFixture(t, true)
 	confirm := func() {
-		f.must(f.Store.Log.Flush())
+		check.NoError(f.t, f.Store.Log.Flush())
 		f.Store.Advance()
 	}
 	f.put("t", 1, "a")

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 )
@@ -17,12 +18,12 @@ func TestCopyWithoutItsCursorIsNotRepeated(t *testing.T) {
 	f.clk.Advance(2 * time.Second)
 	f.sampleClocks()
 	_, _, err := f.collect(f.Store.Queues.Get(store.ScheduleTopic, 0), 0)
-	f.must(err)
+	check.NoError(f.t, err)
 
 	// A crash keeps only the first record of the batch.
 	entry, err := f.Journal.Entry(&f.batch.Drafts()[0])
-	f.must(err)
-	f.must(f.Journal.Active().Append([]commitlog.Entry{entry}, nil))
+	check.NoError(f.t, err)
+	check.NoError(f.t, f.Journal.Active().Append([]commitlog.Entry{entry}, nil))
 	f.Journal.Flush()
 	f.kill()
 	f.close() // The progress must also pass through a checkpoint.

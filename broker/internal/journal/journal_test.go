@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -19,26 +20,19 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // newMaster returns the journal of a promoted replica.
 func newMaster(t *testing.T) *Journal {
 	cfg := store.Config{
 		Root: t.TempDir(), CommitLogDir: t.TempDir(), SegmentSize: 65536, QueueFile: 2000, Replicated: true,
 	}
 	s, err := store.Open(cfg, vfs.OS{}, clock.Real{}, zap.NewNop())
-	noError(t, err)
+	check.NoError(t, err)
 	s.SetGate(func(written, _ int64) int64 { return written })
-	noError(t, s.Promote())
+	check.NoError(t, s.Promote())
 	j := New(s, clock.Real{}, func() netip.AddrPort { return netip.MustParseAddrPort("127.0.0.1:1") })
 	t.Cleanup(func() {
 		j.Close()
-		noError(t, s.Close())
+		check.NoError(t, s.Close())
 	})
 	return j
 }
@@ -52,19 +46,19 @@ func TestOldTermCannotAppend(t *testing.T) {
 		"demoted":  func(_ *testing.T, j *Journal, _ *Term) { j.store.Demote(store.ErrNotMaster) },
 		"promoted again before the term has ended": func(t *testing.T, j *Journal, _ *Term) {
 			j.store.Demote(store.ErrNotMaster)
-			noError(t, j.store.Promote())
+			check.NoError(t, j.store.Promote())
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newMaster(t)
 			d := &message.Draft{Topic: "T", BornHost: j.StoreHost(), StoreHost: j.StoreHost(), Body: []byte("x")}
-			noError(t, d.Prepare())
+			check.NoError(t, d.Prepare())
 			entry, err := j.Entry(d)
-			noError(t, err)
+			check.NoError(t, err)
 			entries := []commitlog.Entry{entry}
 			old := j.NewTerm(1)
 			old.Start()
-			noError(t, old.Append(entries, nil))
+			check.NoError(t, old.Append(entries, nil))
 
 			supersede(t, j, old)
 			end := j.store.Log.Appended()
@@ -75,9 +69,9 @@ func TestOldTermCannotAppend(t *testing.T) {
 				}
 			}
 
-			noError(t, j.store.Promote())
+			check.NoError(t, j.store.Promote())
 			j.NewTerm(3).Start()
-			noError(t, j.Active().Append(entries, nil))
+			check.NoError(t, j.Active().Append(entries, nil))
 			if e := entries[0]; e.Phy != end || e.QueueOffset != 1 {
 				t.Errorf("the next message is at %d with queue offset %d, want %d and 1", e.Phy, e.QueueOffset, end)
 			}

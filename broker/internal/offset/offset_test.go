@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -20,13 +21,6 @@ import (
 
 var testKey = Key{Group: "g", Topic: "t", QueueID: 5}
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // newService returns a master's service. Its clock stands still, so only Drain writes one-way
 // commits, and only confirm confirms them.
 func newService(t *testing.T) (s *Service, confirm func()) {
@@ -34,7 +28,7 @@ func newService(t *testing.T) (s *Service, confirm func()) {
 	config := store.Config{Root: t.TempDir(), SegmentSize: 65536, QueueFile: 2000, SyncFlush: true}
 	config.CommitLogDir = t.TempDir()
 	st, err := store.Open(config, vfs.OS{}, clk, zap.NewNop())
-	must(t, err)
+	check.NoError(t, err)
 	topic := &body.TopicConfig{TopicName: "t", ReadQueueNums: 8}
 	j := journal.New(st, clk, func() netip.AddrPort { return netip.AddrPort{} })
 	s = New(Deps{
@@ -44,14 +38,14 @@ func newService(t *testing.T) (s *Service, confirm func()) {
 	j.NewTerm(1).Start()
 	t.Cleanup(func() {
 		j.Close()
-		must(t, st.Close())
+		check.NoError(t, st.Close())
 	})
 	confirm = func() {
-		must(t, st.Log.Flush())
+		check.NoError(t, st.Log.Flush())
 		st.Advance()
 	}
 	group := &body.SubscriptionGroupConfig{GroupName: "g"}
-	must(t, j.Active().Propose(nil, state.TopicPut(topic), state.GroupPut(group)))
+	check.NoError(t, j.Active().Propose(nil, state.TopicPut(topic), state.GroupPut(group)))
 	confirm()
 	return s, confirm
 }
@@ -122,8 +116,8 @@ func TestQueryBehindAFailedCommit(t *testing.T) {
 	s.CommitAsync(testKey, 7)
 	s.Journal.Active().Drain()
 	var got, strict queryOutcome
-	must(t, s.QueryOffset(brokerapi.Call{}, brokerapi.OffsetQuery{GroupQueue: testKey, AllowStale: true}, &got))
-	must(t, s.QueryOffset(brokerapi.Call{}, brokerapi.OffsetQuery{GroupQueue: testKey}, &strict))
+	check.NoError(t, s.QueryOffset(brokerapi.Call{}, brokerapi.OffsetQuery{GroupQueue: testKey, AllowStale: true}, &got))
+	check.NoError(t, s.QueryOffset(brokerapi.Call{}, brokerapi.OffsetQuery{GroupQueue: testKey}, &strict))
 	s.Store.Demote(brokerapi.ErrNotMaster)
 	if got != (queryOutcome{offset: 5}) {
 		t.Errorf("offset %d, %v", got.offset, got.err)

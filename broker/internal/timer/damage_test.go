@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -16,12 +17,12 @@ import (
 func (f *fixture) flip(text string, distance int) {
 	path := f.deps.Store.Log.Segments()[0].Path
 	data, err := os.ReadFile(path)
-	f.must(err)
+	check.NoError(f.t, err)
 	at := bytes.Index(data, []byte(text)) + distance
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	f.must(err)
+	check.NoError(f.t, err)
 	_, err = file.WriteAt([]byte{data[at] ^ 1}, int64(at))
-	f.must(errors.Join(err, file.Close()))
+	check.NoError(f.t, errors.Join(err, file.Close()))
 }
 
 func (f *fixture) expectLost(want int64) {
@@ -47,9 +48,9 @@ func TestDamagedTimerCostsOnlyItself(t *testing.T) {
 			f.freeBytes = diskBytes / 8
 			f.expectRetention()
 			f.freeBytes = diskBytes
-			f.must(f.deps.Store.Clean(false))
+			check.NoError(f.t, f.deps.Store.Clean(false))
 		},
-		"recall": func(f *fixture, p Plan) { f.must(f.recall("first", p.DueMs)) },
+		"recall": func(f *fixture, p Plan) { check.NoError(f.t, f.recall("first", p.DueMs)) },
 	}
 	for place, damage := range places {
 		for use, act := range uses {
@@ -102,7 +103,7 @@ func TestDamagedTimerGoesWhenItsSegmentMust(t *testing.T) {
 	for _, percentFree := range []int64{14, 14, 11} {
 		f.Advance(time.Minute)
 		f.freeBytes = diskBytes * percentFree / 100
-		f.must(f.deps.Store.Clean(false))
+		check.NoError(f.t, f.deps.Store.Clean(false))
 		err := f.Vacate(t.Context(), f.term, f.deps.Store.Pins.Local().Below)
 		if waits := percentFree == 14; waits != (err != nil) {
 			t.Fatalf("with %d%% free: %v", percentFree, err)
@@ -110,23 +111,23 @@ func TestDamagedTimerGoesWhenItsSegmentMust(t *testing.T) {
 	}
 	f.expectRetention()
 	f.freeBytes = diskBytes
-	f.must(f.deps.Store.Clean(false))
+	check.NoError(f.t, f.deps.Store.Clean(false))
 	f.expectAfter(day, "second")
 	f.expectLost(1)
 }
 
 func TestDeletedTopicTakesItsTimers(t *testing.T) {
-	deleteTopic := func(f *fixture) { f.must(f.term.Propose(nil, state.TopicDelete("T"))) }
+	deleteTopic := func(f *fixture) { check.NoError(f.t, f.term.Propose(nil, state.TopicDelete("T"))) }
 	for name, run := range map[string]func(f *fixture){
 		"at once":         deleteTopic,
-		"after a restart": func(f *fixture) { deleteTopic(f); f.must(f.deps.Store.Sync()); f.kill() },
+		"after a restart": func(f *fixture) { deleteTopic(f); check.NoError(f.t, f.deps.Store.Sync()); f.kill() },
 		"after a replay":  func(f *fixture) { deleteTopic(f); f.kill() },
 		"behind an unapplied deletion": func(f *fixture) {
 			entry, err := f.deps.Journal.StateEntry(state.TopicDelete("T"))
-			f.must(err)
+			check.NoError(f.t, err)
 			_, err = f.scheduler.env.append(entry.Draft)
-			f.must(err)
-			f.must(f.Vacate(t.Context(), f.term, f.deps.Store.Dispatched()))
+			check.NoError(f.t, err)
+			check.NoError(f.t, f.Vacate(t.Context(), f.term, f.deps.Store.Dispatched()))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

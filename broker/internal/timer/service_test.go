@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -64,19 +65,12 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-func (f *fixture) must(err error) {
-	f.t.Helper()
-	if err != nil {
-		f.t.Fatal(err)
-	}
-}
-
 func (f *fixture) open() {
 	cfg, _, err := conf.Load[conf.Broker]("", map[string]string{
 		"brokerName": "b", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
 		"timerMaxDelaySec": "31622400", "recallMessageEnable": "true",
 	}, nil)
-	f.must(err)
+	check.NoError(f.t, err)
 	state := NewState(65536)
 	s, err := store.Open(store.Config{
 		Root: f.root, CommitLogDir: filepath.Join(f.root, "commitlog"), SegmentSize: 65536, QueueFile: 2000,
@@ -85,7 +79,7 @@ func (f *fixture) open() {
 		},
 		Projections: []projection.Projection{state},
 	}, f, f, zap.NewNop())
-	f.must(err)
+	check.NoError(f.t, err)
 	f.Service = New(Deps{
 		State: state, Store: s, Journal: journal.New(s, f, func() netip.AddrPort { return testHost }),
 		Replication: f, Clock: f, Log: zap.NewNop(), Config: func() *conf.Broker { return cfg },
@@ -98,13 +92,13 @@ func (f *fixture) open() {
 
 func (f *fixture) close() {
 	f.deps.Journal.Close()
-	f.must(f.deps.Store.Close())
+	check.NoError(f.t, f.deps.Store.Close())
 }
 
 // kill continues with the files that a killed process would leave.
 func (f *fixture) kill() {
 	left := f.t.TempDir()
-	f.must(os.CopyFS(left, os.DirFS(f.root)))
+	check.NoError(f.t, os.CopyFS(left, os.DirFS(f.root)))
 	f.close()
 	f.root = left
 	f.open()
@@ -112,7 +106,7 @@ func (f *fixture) kill() {
 
 func (f *fixture) put(d *message.Draft) {
 	_, err := f.scheduler.env.append(d)
-	f.must(err)
+	check.NoError(f.t, err)
 	f.deps.Journal.Flush()
 }
 
@@ -122,7 +116,7 @@ func after(d time.Duration) Request {
 
 func (f *fixture) send(key string, r Request) Plan {
 	p, err := f.Schedule("T", r, false)
-	f.must(err)
+	check.NoError(f.t, err)
 	f.put(timerDraft(p, key))
 	return p
 }
@@ -146,7 +140,7 @@ func (f *fixture) expectAfter(d time.Duration, want ...string) {
 	from := f.deps.Store.Dispatched()
 	for waitMs, err := int64(0), error(nil); waitMs == 0; {
 		waitMs, err = f.step(f.term)
-		f.must(err)
+		check.NoError(f.t, err)
 	}
 	var got []string
 	_, err := f.deps.Store.Log.Scan(from, f.deps.Store.Dispatched(), func(_ int64, v *message.View) error {
@@ -155,7 +149,7 @@ func (f *fixture) expectAfter(d time.Duration, want ...string) {
 		}
 		return nil
 	})
-	if f.must(err); !slices.Equal(got, want) {
+	if check.NoError(f.t, err); !slices.Equal(got, want) {
 		f.t.Fatalf("delivered %q, want %q", got, want)
 	}
 }
@@ -163,9 +157,9 @@ func (f *fixture) expectAfter(d time.Duration, want ...string) {
 func (f *fixture) expectRetention() {
 	f.t.Helper()
 	before := f.deps.Store.Log.Min()
-	f.must(f.deps.Store.Clean(true))
-	f.must(f.Vacate(f.t.Context(), f.term, f.deps.Store.Pins.Local().Below))
-	f.must(f.deps.Store.Clean(true))
+	check.NoError(f.t, f.deps.Store.Clean(true))
+	check.NoError(f.t, f.Vacate(f.t.Context(), f.term, f.deps.Store.Pins.Local().Below))
+	check.NoError(f.t, f.deps.Store.Clean(true))
 	if f.deps.Store.Log.Min() == before {
 		f.t.Fatal("pending timers hold up retention")
 	}
@@ -182,7 +176,7 @@ func TestTimerOutlivesRetention(t *testing.T) {
 		f.expectRetention()
 		f.kill()
 	}
-	f.must(f.recall("recalled", p.DueMs))
+	check.NoError(f.t, f.recall("recalled", p.DueMs))
 	f.expectAfter(time.Millisecond, "kept")
 	f.kill()
 	f.expectAfter(day)
@@ -194,12 +188,12 @@ func TestAlmostFullDisk(t *testing.T) {
 	f.send("later", after(day))
 	f.fillSegments(4)
 	f.freeBytes = diskBytes / 20
-	f.must(f.deps.Store.Clean(false))
+	check.NoError(f.t, f.deps.Store.Clean(false))
 	if f.deps.Store.Writeable() == nil {
 		t.Fatal("the store accepts sends")
 	}
 	f.expectRetention()
-	f.must(f.deps.Store.Clean(false)) // Retention has nothing left to delete.
+	check.NoError(f.t, f.deps.Store.Clean(false)) // Retention has nothing left to delete.
 	f.expectAfter(time.Minute, "soon")
 	f.expectAfter(day, "later")
 }
@@ -214,7 +208,7 @@ func TestScheduleRefusals(t *testing.T) {
 	}
 	f.send("a", after(day))
 	f.freeBytes = diskBytes / 20 // Sends are refused before this space is used.
-	f.must(f.deps.Store.Clean(false))
+	check.NoError(f.t, f.deps.Store.Clean(false))
 	refused("a third of the disk")
 	f.levelErr = format.ErrTooLow
 	refused(format.ErrTooLow.Error())
@@ -225,7 +219,7 @@ func TestSettledTimersDoNotHideTheSizeOfPendingOnes(t *testing.T) {
 	f.send(strings.Repeat("x", 10_000), after(day))
 	want := f.deps.State.bytes.Load()
 	for range 20 {
-		f.must(f.recall("recalled", f.send("recalled", after(day)).DueMs))
+		check.NoError(f.t, f.recall("recalled", f.send("recalled", after(day)).DueMs))
 		f.send("short", after(time.Second))
 		f.expectAfter(2*time.Second, "short")
 	}
@@ -233,8 +227,8 @@ func TestSettledTimersDoNotHideTheSizeOfPendingOnes(t *testing.T) {
 		if got := f.deps.State.bytes.Load(); got != want || want < 20_000 {
 			t.Errorf("the pending timer weighs %d bytes, want %d", got, want)
 		}
-		f.must(f.Vacate(t.Context(), f.term, f.deps.Store.Dispatched()))
-		f.must(f.deps.Store.Sync())
+		check.NoError(f.t, f.Vacate(t.Context(), f.term, f.deps.Store.Dispatched()))
+		check.NoError(f.t, f.deps.Store.Sync())
 		f.kill()
 	}
 }
@@ -246,7 +240,7 @@ func TestClockSteps(t *testing.T) {
 	point := f.send("point", Request{DeliverMs: strconv.AppendInt(nil, epochMs+600_000, 10)})
 	f.wallStep = time.Hour
 	f.expectAfter(time.Second, "point")
-	f.must(f.recall("recalled", recalled.DueMs))
+	check.NoError(f.t, f.recall("recalled", recalled.DueMs))
 	f.send("sent while ahead", after(time.Minute))
 	f.wallStep = -time.Hour
 	if f.recall("point", point.DueMs) == nil {
@@ -275,11 +269,11 @@ func TestEqualTimesKeepTheirOrder(t *testing.T) {
 	for i := range 3 * maxBatch {
 		want = append(want, strconv.Itoa(i))
 		if f.send(want[i], after(time.Second)); i == maxBatch {
-			f.must(f.deps.Store.Sync())
+			check.NoError(f.t, f.deps.Store.Sync())
 		}
 	}
 	f.send("duplicate", after(time.Second))
-	f.must(f.recall("duplicate", f.send("duplicate", after(time.Second)).DueMs))
+	check.NoError(f.t, f.recall("duplicate", f.send("duplicate", after(time.Second)).DueMs))
 	f.expectAfter(2*time.Second, want...)
 }
 
@@ -299,7 +293,7 @@ func TestImportJava(t *testing.T) {
 	f.putJava("T", "ours, delivered", f.send("ours, delivered", after(time.Second)).DueMs-1)
 	f.putJava(meta.TimerTopic, "ours, rolled", f.send("ours, rolled", after(time.Second)).DueMs-1)
 	f.send("ours", after(3*time.Second))
-	f.must(f.recall("ours, recalled", f.send("ours, recalled", after(time.Second)).DueMs))
+	check.NoError(f.t, f.recall("ours, recalled", f.send("ours, recalled", after(time.Second)).DueMs))
 	for _, key := range []string{"rolled", "rolled", "delivered", "a", "b", "c"} {
 		f.putJava(meta.TimerTopic, key, slot, message.PropTimerDelaySec, "10")
 	}
@@ -310,16 +304,16 @@ func TestImportJava(t *testing.T) {
 	f.putJava(meta.TimerTopic, "pop", slot, message.PropRealTopic, meta.RevivePrefix+"c")
 
 	s := f.deps.Store
-	f.must(f.deps.State.ImportJava(s))
+	check.NoError(f.t, f.deps.State.ImportJava(s))
 	s.Advance()
 	end := s.Log.Appended()
-	if f.must(f.deps.State.ImportJava(s)); s.Log.Appended() != end {
+	if check.NoError(f.t, f.deps.State.ImportJava(s)); s.Log.Appended() != end {
 		t.Error("a repeated import appended records")
 	}
 	if n := f.deps.State.footprint().count; n != 5 {
 		t.Errorf("%d timers are pending, want 5", n)
 	}
-	f.must(f.recall("c", slot+1))
+	check.NoError(f.t, f.recall("c", slot+1))
 	f.expectAfter(10299*time.Millisecond, "ours, rolled", "ours")
 	f.expectAfter(time.Millisecond, "point")
 	f.expectAfter(699 * time.Millisecond)
@@ -335,11 +329,11 @@ func TestExportJava(t *testing.T) {
 	if err := f.deps.State.ExportJava(s, t.TempDir()); err == nil || !strings.Contains(err.Error(), "T:1") {
 		t.Errorf("an export to another folder: %v", err)
 	}
-	f.must(f.MkdirAll(s.Dir("config")))
+	check.NoError(f.t, f.MkdirAll(s.Dir("config")))
 	for range 2 {
-		f.must(f.deps.State.ExportJava(s, s.Dir("config")))
+		check.NoError(f.t, f.deps.State.ExportJava(s, s.Dir("config")))
 		checkpoint, err := os.ReadFile(s.Dir("config", javaCheckpointFile))
-		f.must(err)
+		check.NoError(f.t, err)
 		if unread := queueEnd(s) - int64(binary.BigEndian.Uint64(checkpoint[16:])); unread != 1 {
 			t.Errorf("Java would schedule %d messages, want 1", unread)
 		}

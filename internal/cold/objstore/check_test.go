@@ -14,12 +14,13 @@ import (
 
 	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
-func check(t *testing.T, c objstore.Config) error {
+func checkBucket(t *testing.T, c objstore.Config) error {
 	t.Helper()
 	warning, err := objstore.Check(t.Context(), open(t, c), "cluster/group/", "id")
-	must(t, warning)
+	check.NoError(t, warning)
 	return err
 }
 
@@ -49,7 +50,7 @@ func TestCheckNamesTheCause(t *testing.T) {
 			return strings.Contains(r.Method+" "+r.RequestURI, test.request) &&
 				objstoretest.Refuse(w, test.status, test.code)
 		})
-		wantError(t, check(t, s3Config(bucket.URL)), test.want, test.code)
+		wantError(t, checkBucket(t, s3Config(bucket.URL)), test.want, test.code)
 		if keys := bucket.Keys(); len(keys) > 0 {
 			t.Errorf("%s: %q is left", test.want, keys)
 		}
@@ -58,18 +59,18 @@ func TestCheckNamesTheCause(t *testing.T) {
 
 func TestCheckOfWrongEndpoints(t *testing.T) {
 	website := serve(t, http.NotFound)
-	wantError(t, check(t, website), "not that of an S3 server")
-	wantError(t, check(t, s3Config(strings.Replace(website.Endpoint, "http", "https", 1))), "does not speak TLS")
+	wantError(t, checkBucket(t, website), "not that of an S3 server")
+	wantError(t, checkBucket(t, s3Config(strings.Replace(website.Endpoint, "http", "https", 1))), "does not speak TLS")
 	untrusted := httptest.NewTLSServer(http.NotFoundHandler())
 	defer untrusted.Close()
-	wantError(t, check(t, s3Config(untrusted.URL)), "objectStoreCAFile")
+	wantError(t, checkBucket(t, s3Config(untrusted.URL)), "objectStoreCAFile")
 	broken := serve(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	wantError(t, check(t, broken), broken.Endpoint+" does not answer")
+	wantError(t, checkBucket(t, broken), broken.Endpoint+" does not answer")
 
 	bucket := objstoretest.NewBucket(t)
-	must(t, check(t, s3Config(bucket.URL)))
+	check.NoError(t, checkBucket(t, s3Config(bucket.URL)))
 	bucket.Corrupt(objstoretest.Get)
-	wantError(t, check(t, s3Config(bucket.URL)), "other bytes")
+	wantError(t, checkBucket(t, s3Config(bucket.URL)), "other bytes")
 	bucket.Heal()
 	bucket.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 		if !r.URL.Query().Has("list-type") {
@@ -78,14 +79,14 @@ func TestCheckOfWrongEndpoints(t *testing.T) {
 		_, _ = io.WriteString(w, "<ListBucketResult/>")
 		return true
 	})
-	wantError(t, check(t, s3Config(bucket.URL)), "does not list")
+	wantError(t, checkBucket(t, s3Config(bucket.URL)), "does not list")
 }
 
 func TestCheckOnlyWarnsAboutUploads(t *testing.T) {
 	m := objstoretest.NewMem()
 	m.Fail(objstoretest.AbortUploads, errors.New("refused"))
 	warning, err := objstore.Check(t.Context(), m, "", "id")
-	must(t, err)
+	check.NoError(t, err)
 	wantError(t, warning, "interrupted uploads")
 }
 
@@ -105,9 +106,9 @@ func TestCancelledCheckLeavesNothing(t *testing.T) {
 
 func TestCheckOfFolder(t *testing.T) {
 	c := objstore.Config{Location: filepath.Join(t.TempDir(), "cold")}
-	wantError(t, check(t, c), "must exist")
-	must(t, os.Mkdir(c.Location, 0o755))
-	must(t, check(t, c))
+	wantError(t, checkBucket(t, c), "must exist")
+	check.NoError(t, os.Mkdir(c.Location, 0o755))
+	check.NoError(t, checkBucket(t, c))
 	if entries, err := os.ReadDir(c.Location); err != nil || len(entries) > 0 {
 		t.Errorf("%v is left: %v", entries, err)
 	}
@@ -134,7 +135,7 @@ func TestEncryptionHeaders(t *testing.T) {
 		c := s3Config(bucket.URL)
 		c.Encryption, c.EncryptionKeyID = test.kind, test.key
 		s := open(t, c)
-		must(t, errors.Join(s.Put(t.Context(), "a", zeros{}, 1), s.Put(t.Context(), "a", zeros{}, partBytes+1)))
+		check.NoError(t, errors.Join(s.Put(t.Context(), "a", zeros{}, 1), s.Put(t.Context(), "a", zeros{}, partBytes+1)))
 		if _, err := objstoretest.Read(t.Context(), s, "a", 0, 1); err != nil || creations != 2 {
 			t.Errorf("%d objects were created: %v", creations, err)
 		}

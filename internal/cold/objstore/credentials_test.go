@@ -17,6 +17,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // guardedBucket checks signatures. Generation N of its credentials is hunter2-id-N, hunter2-key-N
@@ -114,26 +115,26 @@ func profileOf(generation int64) string {
 
 func TestCredentialsFileRotates(t *testing.T) {
 	b, path := newGuardedBucket(t), filepath.Join(t.TempDir(), "credentials")
-	write := func(text string) { must(t, os.WriteFile(path, []byte(text), 0o600)) }
+	write := func(text string) { check.NoError(t, os.WriteFile(path, []byte(text), 0o600)) }
 	s := b.open(objstore.Config{CredentialsFile: path})
 	wantError(t, b.put(s), "objectStoreCredentialsFile", "no such file")
 	write("\ufeff" + profileOf(1) + "\r\n")
 	b.wantGeneration(s, 1)
 
 	b.accept(1, 2)
-	must(t, os.Remove(path))
+	check.NoError(t, os.Remove(path))
 	b.wantGeneration(s, 1)
 	next := profileOf(2)
 	for n := range len(next) {
 		write(next[:n])
 		b.wantGeneration(s, 1)
 	}
-	eventually(t, "the check warns", func() bool {
+	check.Eventually(t, "the check warns", func() bool {
 		warning, _ := objstore.Check(t.Context(), s, "", "id")
 		return strings.Contains(fmt.Sprint(warning), "has not accepted its new keys (SignatureDoesNotMatch)")
 	})
 	write(next)
-	eventually(t, "the new keys are used", func() bool { must(t, b.put(s)); return b.used.Load() == 2 })
+	check.Eventually(t, "the new keys are used", func() bool { check.NoError(t, b.put(s)); return b.used.Load() == 2 })
 
 	b.accept(3, 3)
 	for text, want := range map[string]string{
@@ -143,7 +144,7 @@ func TestCredentialsFileRotates(t *testing.T) {
 		wantError(t, b.put(s), "check objectStoreCredentialsFile", want)
 	}
 	write(profileOf(3))
-	eventually(t, "the revoked keys are replaced", func() bool { return b.put(s) == nil })
+	check.Eventually(t, "the revoked keys are replaced", func() bool { return b.put(s) == nil })
 }
 
 // issuer is a service of roles on loopback.
@@ -209,7 +210,7 @@ func (i *issuer) config(t *testing.T, role string) objstore.Config {
 	c := objstore.Config{Role: role, RoleEndpoint: i.url}
 	if role != "instance" {
 		c.RoleTokenFile = filepath.Join(t.TempDir(), "token")
-		must(t, os.WriteFile(c.RoleTokenFile, []byte(i.token+"\n"), 0o600))
+		check.NoError(t, os.WriteFile(c.RoleTokenFile, []byte(i.token+"\n"), 0o600))
 	}
 	switch role {
 	case "webIdentity":
@@ -238,7 +239,7 @@ func TestRoleIsCachedUntilItIsRefused(t *testing.T) {
 		b.wantGeneration(s, 1)
 		i.change(func() { i.generation, i.token = 2, "hunter2-b" })
 		if c.RoleTokenFile != "" {
-			must(b.T, os.WriteFile(c.RoleTokenFile, []byte("hunter2-b"), 0o600))
+			check.NoError(b.T, os.WriteFile(c.RoleTokenFile, []byte("hunter2-b"), 0o600))
 		}
 		b.wantGeneration(s, 1)
 		b.accept(2, 2)
@@ -254,9 +255,9 @@ func TestRoleIsRenewedAndOutlastsItsIssuer(t *testing.T) {
 		s := b.open(c)
 		b.wantGeneration(s, 1)
 		i.change(func() { i.generation = 2 })
-		eventually(b.T, "the role is renewed", func() bool { must(b.T, b.put(s)); return b.used.Load() == 2 })
+		check.Eventually(b.T, "the role is renewed", func() bool { check.NoError(b.T, b.put(s)); return b.used.Load() == 2 })
 		i.change(func() { i.fault = http.NotFound })
-		eventually(b.T, "the check warns", func() bool {
+		check.Eventually(b.T, "the check warns", func() bool {
 			warning, err := objstore.Check(b.Context(), s, "", "id")
 			return err == nil && strings.Contains(fmt.Sprint(warning), "objectStoreRole gives no new credentials")
 		})
@@ -281,7 +282,7 @@ func TestRoleFailures(t *testing.T) {
 		if c.RoleTokenFile != "" {
 			i.change(func() { i.fault, i.token = nil, "other" })
 			wantError(b.T, b.put(b.open(c)), "ask 127.0.0.1")
-			must(b.T, os.WriteFile(c.RoleTokenFile, []byte("# token\nhunter2"), 0o600))
+			check.NoError(b.T, os.WriteFile(c.RoleTokenFile, []byte("# token\nhunter2"), 0o600))
 			wantError(b.T, b.put(b.open(c)), "more than one line")
 		}
 	})

@@ -12,23 +12,17 @@ import (
 
 	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func open(t *testing.T, c objstore.Config) objstore.Store {
 	t.Helper()
 	s, err := objstore.Open(c)
-	must(t, err)
+	check.NoError(t, err)
 	if closer, ok := s.(io.Closer); ok {
-		t.Cleanup(func() { must(t, closer.Close()) })
+		t.Cleanup(func() { check.NoError(t, closer.Close()) })
 	}
 	return s
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // wantFailure requires that reading, writing, deleting and listing fail with the given text.
@@ -61,14 +55,14 @@ func TestMissingFolderIsAnOutage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cold")
 	s := open(t, objstore.Config{Location: dir})
 	wantFailure(t, s, "must exist")
-	must(t, os.Mkdir(dir, 0o755))
-	must(t, s.Put(t.Context(), "a", zeros{}, 1))
+	check.NoError(t, os.Mkdir(dir, 0o755))
+	check.NoError(t, s.Put(t.Context(), "a", zeros{}, 1))
 }
 
 func TestLinksDoNotLeaveTheFolder(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
-	must(t, os.WriteFile(filepath.Join(outside, "a"), []byte("x"), 0o644))
-	must(t, os.Symlink(outside, filepath.Join(dir, "dir")))
+	check.NoError(t, os.WriteFile(filepath.Join(outside, "a"), []byte("x"), 0o644))
+	check.NoError(t, os.Symlink(outside, filepath.Join(dir, "dir")))
 	wantFailure(t, open(t, objstore.Config{Location: dir}), "")
 }
 
@@ -89,7 +83,7 @@ func TestMemFaults(t *testing.T) {
 			t.Error("Put is not blocked")
 		}
 		m.Heal()
-		must(t, <-done)
+		check.NoError(t, <-done)
 		m.Corrupt(objstoretest.Get)
 		if got, err := objstoretest.Read(t.Context(), m, "a", 0, 3); string(got) != "\x00\xff\x00" {
 			t.Errorf("got %q, %v", got, err)
@@ -99,7 +93,7 @@ func TestMemFaults(t *testing.T) {
 
 func TestMemArchivedObject(t *testing.T) {
 	m := objstoretest.NewMem()
-	must(t, m.Put(t.Context(), "a", zeros{}, 1))
+	check.NoError(t, m.Put(t.Context(), "a", zeros{}, 1))
 	for _, want := range []error{objstore.ErrArchived, nil} {
 		m.SetArchived("a", want != nil)
 		if _, err := objstoretest.Read(t.Context(), m, "a", 0, 1); !errors.Is(err, want) {

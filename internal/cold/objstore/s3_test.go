@@ -16,6 +16,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func s3Config(endpoint string) objstore.Config {
@@ -154,7 +155,7 @@ func TestS3VerifiesCertificates(t *testing.T) {
 	}
 	c.CAFile = filepath.Join(t.TempDir(), "ca.pem")
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	must(t, os.WriteFile(c.CAFile, certificate, 0o644))
+	check.NoError(t, os.WriteFile(c.CAFile, certificate, 0o644))
 	if got, err := objstoretest.Read(t.Context(), open(t, c), "a", 2, 3); string(got) != "234" {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -175,7 +176,7 @@ func TestS3UploadMemoryIsBounded(t *testing.T) {
 	}))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	must(t, s.Put(t.Context(), "a", zeros{}, size))
+	check.NoError(t, s.Put(t.Context(), "a", zeros{}, size))
 	runtime.ReadMemStats(&after)
 	allocated := after.TotalAlloc - before.TotalAlloc
 	t.Logf("uploading %d MiB allocated %d MiB", size>>20, allocated>>20)

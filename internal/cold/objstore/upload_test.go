@@ -17,6 +17,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 const partBytes = 8 << 20
@@ -24,15 +25,6 @@ const partBytes = 8 << 20
 func TestMain(m *testing.M) {
 	minio.DefaultRetryUnit, minio.DefaultRetryCap = time.Millisecond, time.Millisecond
 	os.Exit(m.Run())
-}
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !done(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out until %s", what)
-		}
-	}
 }
 
 // uploader is a store and its bucket, which counts the requests for each part.
@@ -84,7 +76,7 @@ func (u *uploader) failPart() {
 
 func (u *uploader) wantPut(requests map[string]int) {
 	u.Helper()
-	must(u.T, u.put())
+	check.NoError(u.T, u.put())
 	got, err := objstoretest.Read(u.Context(), u.bucket, "prefix/a", 0, len(u.data))
 	if !bytes.Equal(got, u.data) || !maps.Equal(u.requests, requests) || u.bucket.Uploads() != 0 {
 		u.Errorf("equal data: %t (%v), requests by part: %v, open uploads: %d",
@@ -142,7 +134,7 @@ func TestFailedPutIsResumed(t *testing.T) {
 func TestLostUploadStartsOver(t *testing.T) {
 	u := newUploader(t)
 	u.failPart()
-	must(t, open(t, s3Config(u.bucket.URL)).AbortUploads(t.Context(), "a", time.Now().Add(time.Hour)))
+	check.NoError(t, open(t, s3Config(u.bucket.URL)).AbortUploads(t.Context(), "a", time.Now().Add(time.Hour)))
 	u.wantPut(map[string]int{"1": 1, "2": 2})
 }
 
@@ -159,7 +151,7 @@ func TestLostPartStartsOver(t *testing.T) {
 func TestAbandonedUploadIsAborted(t *testing.T) {
 	u := newUploader(t)
 	u.failPart()
-	must(t, u.store.(io.Closer).Close())
+	check.NoError(t, u.store.(io.Closer).Close())
 	u.throttle("2", 1000)
 	if u.bucket.Uploads() != 0 || u.put() == nil || u.bucket.Uploads() != 0 {
 		t.Error("a closed store has left an upload")
@@ -169,7 +161,7 @@ func TestAbandonedUploadIsAborted(t *testing.T) {
 	if u.put() == nil {
 		t.Error("Put succeeded")
 	}
-	eventually(t, "the upload is aborted", func() bool { return u.bucket.Uploads() == 0 })
+	check.Eventually(t, "the upload is aborted", func() bool { return u.bucket.Uploads() == 0 })
 }
 
 type watchedZeros struct {
@@ -199,7 +191,7 @@ func TestPartsAreSentInParallel(t *testing.T) {
 		}
 	})
 	source := watchedZeros{progress: new(atomic.Int64)}
-	must(t, open(t, s3Config(bucket.URL)).Put(t.Context(), "a", source, 4*partBytes+1))
+	check.NoError(t, open(t, s3Config(bucket.URL)).Put(t.Context(), "a", source, 4*partBytes+1))
 	if source.progress.Load() < 5 {
 		t.Errorf("five parts made progress %d times", source.progress.Load())
 	}

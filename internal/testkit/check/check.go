@@ -36,11 +36,36 @@ func Equal[T comparable](t testing.TB, what string, got, want T) {
 // Eventually waits until condition holds, and ends the test after Timeout.
 func Eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(Timeout)
-	for pause := 100 * time.Microsecond; !condition(); pause = min(2*pause, 10*time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-		time.Sleep(pause)
+	Within(t, Timeout, what, condition)
+}
+
+// Within is Eventually for a wait that is longer, or that must end before some timer of the server.
+func Within(t testing.TB, limit time.Duration, what string, condition func() bool) {
+	t.Helper()
+	if !poll(limit, condition) {
+		t.Fatalf("timed out waiting until %s", what)
 	}
+}
+
+// Succeeds calls attempt until it returns nil, and ends the test with its last error after twice
+// Timeout. Attempts are usually requests to a cluster, which may first have to elect a master.
+func Succeeds(t testing.TB, attempt func() error) {
+	t.Helper()
+	var err error
+	if !poll(2*Timeout, func() bool { err = attempt(); return err == nil }) {
+		t.Fatalf("timed out: %v", err)
+	}
+}
+
+// poll reports whether condition came to hold. Its pauses are a tenth of the time that has passed,
+// so a short wait ends promptly and a long one costs little.
+func poll(limit time.Duration, condition func() bool) bool {
+	for start := time.Now(); !condition(); {
+		waited := time.Since(start)
+		if waited > limit {
+			return false
+		}
+		time.Sleep(min(max(waited/10, 200*time.Microsecond), 50*time.Millisecond))
+	}
+	return true
 }

@@ -9,32 +9,26 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t testing.TB, fsys vfs.FS, dir string) *Index {
 	x := new(Index)
-	must(t, x.Open(fsys, dir, nil))
-	t.Cleanup(func() { must(t, x.Close()) })
+	check.NoError(t, x.Open(fsys, dir, nil))
+	t.Cleanup(func() { check.NoError(t, x.Close()) })
 	return x
 }
 
 func expect(t *testing.T, x *Index, model []Entry, fromMs int64) {
 	t.Helper()
 	var got []Entry
-	must(t, x.Scan(Key{DueMs: fromMs}, func(e Entry) bool {
+	check.NoError(t, x.Scan(Key{DueMs: fromMs}, func(e Entry) bool {
 		got = append(got, e)
 		return true
 	}))
 	count, err := x.CountBefore(fromMs)
-	must(t, err)
+	check.NoError(t, err)
 	if at := search(model, Key{DueMs: fromMs}); count != int64(at) || !slices.Equal(got, model[at:]) {
 		t.Fatalf("%d timers before %d and %d after, want %d and %d", count, fromMs, len(got), at, len(model)-at)
 	}
@@ -63,10 +57,10 @@ func TestAgainstSortedSlice(t *testing.T) {
 				x.Checkpoint(nil) // The store may never write it.
 			case 1:
 				var snapshot bytes.Buffer
-				must(t, x.Snapshot()(&snapshot))
-				must(t, x.Install(&snapshot, nil))
+				check.NoError(t, x.Snapshot()(&snapshot))
+				check.NoError(t, x.Install(&snapshot, nil))
 			case 2, 3, 4, 5:
-				must(t, x.Checkpoint(nil)())
+				check.NoError(t, x.Checkpoint(nil)())
 				expect(t, open(t, disk, "/"), model, 0)
 			}
 			expect(t, x, model, rng.Int64N(1000))
@@ -74,7 +68,7 @@ func TestAgainstSortedSlice(t *testing.T) {
 		for _, e := range model {
 			x.Remove(e.Key)
 		}
-		must(t, x.Checkpoint(nil)())
+		check.NoError(t, x.Checkpoint(nil)())
 		if files, err := disk.ReadDir("/"); err != nil || len(files) != 1 {
 			t.Errorf("an empty index has the files %v (%v)", files, err)
 		}
@@ -87,20 +81,20 @@ func TestDamageIsReported(t *testing.T) {
 	for i := range int64(2 * blockEntries) {
 		x.Add(Entry{Key: Key{i, i}})
 	}
-	must(t, x.Checkpoint(nil)())
+	check.NoError(t, x.Checkpoint(nil)())
 	for _, name := range []string{manifestFile, x.runs[0].Name} {
 		path := filepath.Join(dir, name)
 		good, err := os.ReadFile(path)
-		must(t, err)
+		check.NoError(t, err)
 		flipped := slices.Clone(good)
 		flipped[len(good)/2] ^= 1
 		for _, bad := range [][]byte{nil, good[:len(good)/2], flipped} {
-			must(t, os.WriteFile(path, bad, 0o600))
+			check.NoError(t, os.WriteFile(path, bad, 0o600))
 			if new(Index).Open(vfs.OS{}, dir, nil) == nil {
 				t.Errorf("a damaged %s of %d bytes was accepted", name, len(bad))
 			}
 		}
-		must(t, os.WriteFile(path, good, 0o600))
+		check.NoError(t, os.WriteFile(path, good, 0o600))
 	}
 }
 
