@@ -37,6 +37,9 @@ upgrade-test: ## upgrade clusters of earlier releases under load, and replace co
 bugs: ## faults put into the code on purpose, each of which the simulation must find
 	GOGC=400 go test -count=1 -v -tags bugs -timeout 60m -run TestBugsAreCaught ./tests/sim ./tests/clustersim ./controller ./broker/replica ./broker/internal/txn ./broker/internal/dedup ./broker/internal/timer ./broker/internal/pop/lease
 
+mutate: ## how many of MUTANTS=150 random faults in PKGS the tests catch (SEED=n; SURVIVORS=file tries a run's survivors again)
+	go run ./internal/tools/mutate -mutants $(or $(MUTANTS),150) -seed $(or $(SEED),0) -survivors '$(SURVIVORS)' $(filter-out ./...,$(PKGS))
+
 fuzz: ## every fuzz target for a few seconds
 	scripts/fuzz
 
@@ -91,6 +94,6 @@ clean: ## remove what was built
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/:[^#]*## /	/'
 
-.PHONY: soak mirror-matrix checked chaos-short failover-short rounds-short release deploy-test
+.PHONY: mutate soak mirror-matrix checked chaos-short failover-short rounds-short release deploy-test
 .DEFAULT_GOAL := build
 .PHONY: build dev test race model sim sim-cluster sim-quorum upgrade-test bugs fuzz verify lint interop chaos bench generate clean help
