@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/store/state"
 )
 
 const (
@@ -279,6 +280,30 @@ func TestDueTimersLeaveRoomForCopiesWithoutForcedDeletion(t *testing.T) {
 	b.trySegment()
 }
 
+func TestConsumersLeaveRoomForCopies(t *testing.T) {
+	t.Parallel()
+	clk := &offsetClock{}
+	b := startSmallBroker(t, clk, 40, map[string]string{
+		"cleanFileForciblyEnable": "false", "fileReservedTime": "24", "cleanResourceInterval": "100",
+	})
+	for range 2 * 16 {
+		b.client.send("T", 0, bulk, "TIMER_DELAY_SEC", "259000")
+	}
+	for b.client.call(code.SendMessage, sendToQueueZero("bulk"), bulk).Err() == nil {
+	}
+	progress := slices.Repeat([]state.Change{{Kind: state.KindOffsetPut, Group: "G", Topic: "bulk"}}, 200)
+	accepted := 0
+	for ; b.journal.Accepting().Commit(progress...) == nil; accepted++ {
+	}
+	if accepted < 10 {
+		t.Errorf("consumers could store %d records after sends were refused", accepted)
+	}
+	b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "bulk"}, nil)
+	clk.offsetMs.Store(50 * time.Hour.Milliseconds())
+	b.trySegment()
+	b.want("pending timers", b.pendingTimers(), int64(2*16))
+}
+
 func TestSmallFollowerJoinsAMasterThatCannotCopyWithoutIt(t *testing.T) {
 	t.Parallel()
 	g := startSmallGroup(t, 100, 100, 30)
@@ -338,12 +363,17 @@ func TestDamagedRecordsStopNeitherRetentionNorTheirService(t *testing.T) {
 
 func TestMasterThatCannotHandOverRepairsFromAFollower(t *testing.T) {
 	t.Parallel()
-	g := startSmallGroup(t, 100, 100)
-	g[0].client.ok(code.UpdateBrokerConfig, nil, "minInSyncReplicas=2")
-	g[0].client.send("T", 0, "the timer", "TIMER_DELAY_SEC", "2")
+	g := startSmallGroup(t, 100)
+	g = append(g, startSmallBroker(t, clock.Real{}, 100, map[string]string{
+		"enableControllerMode": "true", "controllerAddr": g[0].keys["controllerAddr"], "haListenPort": "0",
+		"asyncLearner": "true",
+	}))
+	g[0].client.send("T", 0, "the timer", "TIMER_DELAY_SEC", "3")
+	g[1].until("the learner has the timer", func() bool { return g[1].pendingTimers() == 1 })
 	g[0].flip("the timer")
 	g[1].until("the timer is delivered", func() bool { return slices.Equal(bodies(g[1].all("T", 0)), []string{"the timer"}) })
-	g[0].want("repairs on the master", g[0].store.Repairs(), int64(1))
+	g[0].until("the repair is counted", func() bool { return g[0].store.Repairs() == 1 })
+	g[0].want("the first broker is master", g[0].journal.Accepting() != nil, true)
 }
 
 func TestLogOfPinnedRecordsIsLeftAloneAndReported(t *testing.T) {

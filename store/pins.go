@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // incompleteFile is an empty file that exists while Pins.Incomplete is set.
@@ -24,6 +25,16 @@ func (s *Store) AppendCopies(entries []commitlog.Entry) error {
 		entries[i].LiftsPin = true
 	}
 	return s.append(entries, nil)
+}
+
+// progressKinds begin the state records that consumers write without a bound.
+var progressKinds = []state.Kind{state.KindOffsetPut, state.KindLockPut, state.KindPopOp, state.KindPopOffset}
+
+// mayPropose reports whether a state record leaves the room that is kept for copies. Records of
+// operators and of cold storage may use that room, because they are few and can free more.
+func (s *Store) mayPropose(body []byte) bool {
+	return !slices.ContainsFunc(progressKinds, func(k state.Kind) bool { return state.StartsWith(body, k) }) ||
+		s.Pins.MaySend(s.Log.End()-pins.ProgressBytes(s.cfg.SegmentSize))
 }
 
 // listPins returns the pins of the projections that have one, lowest first.
@@ -119,6 +130,7 @@ func (s *Store) refreshPins() error {
 
 // measureRoom describes the partitions that can take segments, or all if there is none.
 func (s *Store) measureRoom(r *Retention, pinned bool) (pins.Disk, error) {
+	allocated := s.Log.Allocated() // It is read first, so that a new segment is not counted twice.
 	folders, _ := s.diskUsage()
 	usable := slices.DeleteFunc(slices.Clone(folders), func(u logdir.Usage) bool {
 		return u.ReadOnly || u.Err != nil || u.Percent() > r.WarningLevel
@@ -129,7 +141,7 @@ func (s *Store) measureRoom(r *Retention, pinned bool) (pins.Disk, error) {
 	total, free, err := logdir.Capacity(folders)
 	return pins.Disk{
 		Total: total, Free: free, Segments: int64(len(s.Log.Segments())), SegmentSize: s.cfg.SegmentSize,
-		ForcedRatio: r.CleanForced, FullRatio: r.WarningLevel, Pinned: pinned,
+		ForcedRatio: r.CleanForced, FullRatio: r.WarningLevel, Pinned: pinned, Allocated: allocated,
 	}, err
 }
 

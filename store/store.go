@@ -442,6 +442,9 @@ func (s *Store) ProposeBody(body []byte, w Waiter) error { return s.ProposeFence
 
 // ProposeFenced is like ProposeBody, but returns commitlog.ErrFenced if fence is no longer valid.
 func (s *Store) ProposeFenced(fence *commitlog.Fence, body []byte, w Waiter) error {
+	if !s.mayPropose(body) {
+		return errRoomKept
+	}
 	restart, err := s.restarts(body)
 	if err != nil {
 		return err

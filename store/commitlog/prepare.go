@@ -102,6 +102,15 @@ func (l *Log) spareBase() (base int64, missing bool) {
 	return base, l.spare == nil
 }
 
+// Allocated returns the offset at which the segments end, with the one that is made ahead of need.
+func (l *Log) Allocated() int64 {
+	end, missing := l.spareBase()
+	if !missing {
+		end += l.cfg.SegmentSize
+	}
+	return end
+}
+
 // takeSpare makes the spare segment the last of the log; nil if there is none.
 func (l *Log) takeSpare() *segment {
 	l.list.Lock()

@@ -19,6 +19,8 @@ type flip struct {
 	position int64
 	// mayBeLost is set once the SyncStateSet has had no other member, which could repair the record.
 	mayBeLost bool
+	// awaitsMaster is set once the flip has stopped a start while the group had no master.
+	awaitsMaster bool
 }
 
 func (s *sim) flipFault() {
@@ -90,7 +92,24 @@ func (s *sim) helpStartLocked(f *flip) {
 	case master != nil && !slices.Contains(s.view.set, b) && master.disk.start() > f.position:
 		s.eventLocked("%s has deleted the record, so the operator empties the store of %s", master, b)
 		b.disk, s.lastDamage = newDisk(b.disk.root, b.disk.size), time.Now()
+	case master == nil:
+		// Such replicas are down, and the election may have to wait if there are several.
+		f.awaitsMaster = true
+		if others := s.startableLocked(); len(others) < s.replicas-1 {
+			s.mayWait, s.void = true, s.void || len(others) == 0
+		}
 	}
+}
+
+// startableLocked returns the replicas whose start needs no repair from a master.
+func (s *sim) startableLocked() []*server {
+	replicas := s.brokers
+	for _, f := range s.flips {
+		if f.awaitsMaster {
+			replicas = without(replicas, f.replica)
+		}
+	}
+	return replicas
 }
 
 func (s *sim) judgeFlipsLocked() {

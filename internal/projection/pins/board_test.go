@@ -36,12 +36,12 @@ func TestDisk(t *testing.T) {
 		"a large disk":                 {900, 6, false, false, true, 1600, none},
 		"past the half":                {120, 6, true, true, false, 1000, 1070},
 		"room for copies only":         {100, 6, true, true, false, 1000, 1000},
-		"no forced deletion":           {300, 6, true, false, false, 1200, none},
-		"no forced deletion, and full": {50, 6, true, false, false, 1000, none},
+		"no forced deletion":           {300, 6, true, false, false, 1200, 1288},
+		"no forced deletion, and full": {50, 6, true, false, false, 1000, 1038},
 		"nothing to delete":            {50, 1, true, false, false, none, none},
 		"full without pins":            {50, 6, false, false, false, none, none},
 	} {
-		d := Disk{1000, c.free, c.segments, 50, 85, 90, c.pinned}
+		d := Disk{1000, c.free, c.segments, 50, 85, 90, c.pinned, 1050}
 		if limit, stop := d.Limits(1000, c.freeing, c.willFree); limit != c.limit || stop != c.stop {
 			t.Errorf("%s: limit %d, stop %d", name, limit, stop)
 		}

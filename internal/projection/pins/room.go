@@ -41,6 +41,8 @@ type Disk struct {
 	ForcedRatio, FullRatio int
 	// Pinned means that some service has a pin.
 	Pinned bool
+	// Allocated is the log offset at which the segments end, with one that is made ahead of need.
+	Allocated int64
 }
 
 // Capacity returns the value of Room.Capacity.
@@ -74,8 +76,22 @@ func (d Disk) Limits(end int64, freeing, willFree bool) (limit, stop int64) {
 	case d.Segments > 1: // A segment may expire later, and its copies must fit then.
 		limit = end + max(d.below(float64(d.FullRatio)), spare, 0)
 	}
+	if d.Pinned && d.Segments > 1 {
+		stop = min(stop, max(d.copiesOnly()-ProgressBytes(d.SegmentSize), 0))
+	}
 	return min(limit, stop), stop
 }
+
+// copiesOnly returns the offset from which the log is kept for copies, whatever retention waits for.
+// A disk that ran full could not free a pinned segment later. On a small disk, the part that is kept
+// is at most half of the space above FullRatio.
+func (d Disk) copiesOnly() int64 {
+	kept := min(3*d.SegmentSize/2, (d.Free-d.below(float64(d.FullRatio)))/2)
+	return d.Allocated + d.Free - d.Free%d.SegmentSize - kept
+}
+
+// ProgressBytes returns how far the offsets, locks and leases of consumers may go beyond Room.Stop.
+func ProgressBytes(segmentSize int64) int64 { return segmentSize / 4 }
 
 // below returns how many bytes the disk is below a ratio.
 func (d Disk) below(ratio float64) int64 { return d.Free - int64(float64(d.Total)*(100-ratio)/100) }
