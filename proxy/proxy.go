@@ -128,18 +128,20 @@ func (s *Server) Run(ctx context.Context) error {
 	back.Go("cluster", s.cluster.Run)
 	back.Go("access control", func(ctx context.Context) error { return s.guard.Run(ctx, s.cluster) })
 	back.Go("certificates", s.certs.Run)
-	back.Go("remoting", s.remoting.Run)
+	// The relay stops before the cluster, which then waits for the links of its connections.
+	relayed := lifecycle.New(back.Context())
+	relayed.Go("remoting", s.remoting.Run)
 	front := lifecycle.New(ctx)
 	front.Go("ports", s.ports.Run)
 	front.Go("metrics", s.endpoint.Run)
 	front.Go("gRPC", func(ctx context.Context) error { return s.messaging.Run(ctx, s.ports.GRPC) })
 	select {
 	case <-front.Context().Done():
-	case <-back.Context().Done():
+	case <-relayed.Context().Done():
 	}
 	err := front.Stop()
 	for end := time.Now().Add(relayDrainTimeout); s.relay.Active.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
-	return errors.Join(err, back.Stop())
+	return errors.Join(err, relayed.Stop(), back.Stop())
 }

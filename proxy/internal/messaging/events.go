@@ -3,6 +3,7 @@ package messaging
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"strconv"
 	"time"
@@ -51,14 +52,14 @@ func (ch *channel) onEvent(broker string, r *remoting.Request) {
 		return
 	}
 	record := bytes.Clone(r.Body)
-	go func() {
+	ch.service.Cluster.Go("event", func(context.Context) {
 		defer unread.Release(size)
 		if result, err := serve(record); err != nil {
 			ticket.Fail(err)
 		} else {
 			ticket.Reply(code.Success, "", nil, remoting.Bytes(result))
 		}
-	}()
+	})
 }
 
 func (ch *channel) translate(record []byte) (*mqv2.Message, error) {
@@ -149,6 +150,8 @@ func (ch *channel) ask(nonce *string, command *mqv2.TelemetryCommand) (*mqv2.Tel
 	select {
 	case reply := <-replies:
 		return reply, nil
+	case <-ch.call.ctx.Done():
+		return nil, code.New(code.SystemBusy, "the client has left without an answer")
 	case <-time.After(questionTimeout):
 		return nil, code.New(code.SystemBusy, "the client has not answered in %v", questionTimeout)
 	}

@@ -75,7 +75,7 @@ func (s *session) renewDueLocked(now time.Time) {
 		}
 	}
 	s.renewing, s.renewAt = true, now.Add(s.service.renewInterval()/10)
-	go func() {
+	s.service.Cluster.Go("renew", func(context.Context) {
 		// One deadline for the round keeps a lost broker from delaying the next one.
 		ctx, cancel := context.WithTimeout(s.ctx, backgroundTimeout/2)
 		defer cancel()
@@ -83,7 +83,7 @@ func (s *session) renewDueLocked(now time.Time) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.renewing = false
-	}()
+	})
 }
 
 // renew extends a lease. After a temporary failure it stays due.

@@ -131,7 +131,10 @@ func (s *Service) Run(ctx context.Context, port net.Listener) error {
 		}
 	}
 	probe.Shutdown()
-	go server.GracefulStop() // It would wait for the telemetry streams, so Stop ends it.
+	tasks.Go(func() error {
+		server.GracefulStop() // It would wait for the telemetry streams, so Stop ends it.
+		return nil
+	})
 	for end := time.Now().Add(drainTimeout); s.Calls.Used() > s.streams.Load() && time.Now().Before(end); {
 		time.Sleep(flushDelay)
 	}

@@ -168,12 +168,12 @@ func (ch *channel) configure(client *session, settings *mqv2.Settings) error {
 	ch.mu.Lock()
 	first := ch.profile == nil
 	if ch.profile = p; first {
-		ch.timer = time.AfterFunc(registerInterval, ch.register)
+		ch.timer = time.AfterFunc(registerInterval, func() { ch.service.Cluster.Go("register", ch.register) })
 	}
 	ch.mu.Unlock()
 	if first {
 		if old := client.channel.Swap(ch); old != nil {
-			go old.leave()
+			ch.service.Cluster.Go("unregister", func(context.Context) { old.leave() })
 		}
 	}
 	defer ch.timer.Reset(0)
@@ -232,7 +232,7 @@ func (ch *channel) addTopic(topic string) {
 }
 
 // register sends the client's heartbeat to the brokers. The next round repairs a failure.
-func (ch *channel) register() {
+func (ch *channel) register(context.Context) {
 	ch.mu.Lock()
 	if ch.left {
 		ch.mu.Unlock()

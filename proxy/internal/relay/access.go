@@ -62,8 +62,8 @@ func (e *exchange) admit(cmd *remoting.Command, serve func(*exchange)) {
 		serve(e)
 		return
 	}
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), holdTimeout)
+	e.relay.Cluster.Go("admit", func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 		defer cancel()
 		if err != nil && e.fields.get("AccessKey") != "" && g.Outdated(ctx, version) {
 			again := &remoting.Command{Code: int32(e.request.Code)}
@@ -79,7 +79,7 @@ func (e *exchange) admit(cmd *remoting.Command, serve func(*exchange)) {
 			return
 		}
 		serve(e)
-	}()
+	})
 }
 
 func (e *exchange) decide(cmd *remoting.Command) (auth.Caller, error) {

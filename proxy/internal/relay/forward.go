@@ -27,21 +27,21 @@ func (e *exchange) forward() {
 		case e.isPoll() && time.Since(e.since) > time.Second:
 			e.endPoll()
 		default:
-			go e.hold()
+			e.relay.Cluster.Go("hold", e.hold)
 		}
 	})
 	if !sent {
-		go e.hold()
+		e.relay.Cluster.Go("hold", e.hold)
 	}
 }
 
 // hold finds the request's broker and waits for its master.
-func (e *exchange) hold() {
+func (e *exchange) hold(ctx context.Context) {
 	timeout := holdTimeout
 	if e.isPoll() {
 		timeout = pollTimeout
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var reply *remoting.Reply
 	broker, err := e.broker(ctx)
@@ -128,22 +128,24 @@ func (e *exchange) heartbeat() {
 		}
 	}
 	e.link.SetHeartbeat(&e.request)
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), holdTimeout/2)
+	e.relay.Cluster.Go("heartbeat", func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, holdTimeout/2)
 		defer cancel()
 		brokers := append(e.relay.Cluster.BrokersOf(ctx, topics...), e.relay.Cluster.Brokers()...)
 		e.conclude(nil, e.link.Broadcast(brokers, e.request, holdTimeout))
-	}()
+	})
 }
 
 func (e *exchange) unregister() {
 	e.link.SetHeartbeat(nil) // It would rejoin the group.
-	go func() { e.conclude(nil, e.link.Broadcast(nil, e.request, holdTimeout)) }()
+	e.relay.Cluster.Go("unregister", func(context.Context) {
+		e.conclude(nil, e.link.Broadcast(nil, e.request, holdTimeout))
+	})
 }
 
 // topicRoute answers with a route in which every broker has the proxy's address.
-func (e *exchange) topicRoute() {
-	ctx, cancel := context.WithTimeout(context.Background(), holdTimeout)
+func (e *exchange) topicRoute(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	topic, err := e.relay.Cluster.Topic(ctx, e.fields.get("topic"), false)
 	if err != nil {

@@ -5,6 +5,7 @@ package relay
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net"
 	"slices"
@@ -81,7 +82,7 @@ type exchange struct {
 // Router returns the handler of the remoting server.
 func (x *Relay) Router(log *zap.Logger) *remoting.Router {
 	table := []remoting.Route{
-		x.route(code.GetRouteInfoByTopic, func(e *exchange) { go e.topicRoute() }),
+		x.route(code.GetRouteInfoByTopic, func(e *exchange) { x.Cluster.Go("route", e.topicRoute) }),
 		x.route(code.HeartBeat, (*exchange).heartbeat),
 		x.route(code.UnregisterClient, (*exchange).unregister),
 	}
@@ -92,7 +93,7 @@ func (x *Relay) Router(log *zap.Logger) *remoting.Router {
 	router.OnClose = func(conn *remoting.Conn) {
 		if c, ok := conn.Data.Load().(*client); ok {
 			x.Guard.Watches.Close(c.watch)
-			go c.link.Close()
+			x.Cluster.Go("close link", func(context.Context) { c.link.Close() })
 		}
 	}
 	return router

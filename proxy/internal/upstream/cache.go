@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -24,8 +25,8 @@ const (
 // cache holds metadata. It keeps a value while the servers are unreachable, and never records that
 // something does not exist.
 type cache[K comparable, V any] struct {
-	ctx  context.Context
-	load func(context.Context, K) (V, error)
+	tasks *lifecycle.Group
+	load  func(context.Context, K) (V, error)
 
 	mu      sync.Mutex
 	entries map[K]*entry[V]
@@ -38,8 +39,8 @@ type entry[V any] struct {
 	loading   chan struct{} // Non-nil during a load, and closed at its end.
 }
 
-func (c *cache[K, V]) init(ctx context.Context, load func(context.Context, K) (V, error)) {
-	c.ctx, c.load, c.entries = ctx, load, map[K]*entry[V]{}
+func (c *cache[K, V]) init(tasks *lifecycle.Group, load func(context.Context, K) (V, error)) {
+	c.tasks, c.load, c.entries = tasks, load, map[K]*entry[V]{}
 }
 
 // get returns a value. With fresh set, it treats a cached one as stale.
@@ -57,7 +58,10 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 	age, wait := time.Since(e.checkedAt), fresh || e.err != nil
 	if e.loading == nil && (wait || age > reloadAfter) {
 		e.loading, wait = make(chan struct{}), wait || age > staleAfter
-		go c.reload(key, e)
+		c.tasks.Go("load metadata", func(ctx context.Context) error {
+			c.reload(ctx, key, e)
+			return nil
+		})
 	}
 	if wait {
 		var limit <-chan time.Time
@@ -70,14 +74,15 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 		case <-loading:
 		case <-limit:
 		case <-ctx.Done():
+		case <-c.tasks.Context().Done(): // The load may not have started.
 		}
 		c.mu.Lock()
 	}
 	return e.value, e.err
 }
 
-func (c *cache[K, V]) reload(key K, e *entry[V]) {
-	ctx, cancel := context.WithTimeout(c.ctx, loadTimeout)
+func (c *cache[K, V]) reload(ctx context.Context, key K, e *entry[V]) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	value, err := c.load(ctx, key)
 	c.mu.Lock()

@@ -24,6 +24,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -60,8 +61,8 @@ type Cluster struct {
 	MasterChanges, Held atomic.Int64
 
 	cfg        Config
-	ctx        context.Context
-	cancel     context.CancelFunc
+	tasks      *lifecycle.Group
+	ctx        context.Context  // That of tasks.
 	client     *remoting.Client // For name servers and controllers.
 	nameServer atomic.Int64     // The index of the one that answered last.
 	refreshes  singleflight.Group
@@ -75,18 +76,19 @@ type Cluster struct {
 // New returns a cluster that has not contacted any server yet.
 func New(cfg Config) *Cluster {
 	c := &Cluster{cfg: cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{}}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.tasks = lifecycle.New(context.Background())
+	c.ctx = c.tasks.Context()
 	c.Shared = c.NewLink(remoting.Origin{Language: code.Go, Version: code.Current}, nil)
-	c.topics.init(c.ctx, c.loadTopic)
-	c.consumers.init(c.ctx, c.loadConsumerGroup)
+	c.topics.init(c.tasks, c.loadTopic)
+	c.consumers.init(c.tasks, c.loadConsumerGroup)
 	return c
 }
 
-// Run follows the name servers until ctx ends, and then closes the connections.
+// Run follows the name servers until ctx ends. It then waits for the functions that Go has started,
+// and closes the connections.
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.client.Close()
 	defer c.Shared.Close()
-	defer c.cancel()
 	for failing := false; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, refreshInterval) {
 		err := c.refresh(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
@@ -96,7 +98,15 @@ func (c *Cluster) Run(ctx context.Context) error {
 		c.topics.expire()
 		c.consumers.expire()
 	}
-	return nil
+	return c.tasks.Stop()
+}
+
+// Go runs f in the background. The end of Run ends its context, and after that nothing starts.
+func (c *Cluster) Go(name string, f func(context.Context)) {
+	c.tasks.Go(name, func(ctx context.Context) error {
+		f(ctx)
+		return nil
+	})
 }
 
 // Ready returns an error until a broker is known.
@@ -176,7 +186,7 @@ func (c *Cluster) group(ctx context.Context, broker string) (*group, error) {
 	if g == nil {
 		return nil, fmt.Errorf("%w %.200q", ErrUnknownBroker, broker)
 	}
-	g.watched.Do(func() { go g.watch() })
+	g.watched.Do(func() { c.Go("find controllers", func(context.Context) { g.watch() }) })
 	return g, nil
 }
 

@@ -131,7 +131,7 @@ func (g *group) watch() {
 			if polls[addr] == nil {
 				ctx, stop := context.WithCancel(g.ctx)
 				polls[addr] = stop
-				go g.poll(ctx, addr)
+				g.cluster.Go("poll controller", func(context.Context) { g.poll(ctx, addr) })
 			}
 		}
 		clock.Sleep(g.ctx, clock.Real{}, discoveryInterval)

@@ -86,16 +86,21 @@ func (l *Link) Broadcast(brokers []string, req Request, timeout time.Duration) (
 	brokers = slices.Compact(brokers)
 	results := make(chan error, len(brokers))
 	for _, broker := range brokers {
-		go func() {
-			ctx, cancel := context.WithTimeout(l.cluster.ctx, timeout)
+		l.cluster.Go("broadcast", func(ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			_, err := l.Do(ctx, broker, req)
 			results <- err
-		}()
+		})
 	}
 	for range brokers {
-		if err = <-results; err == nil {
-			break
+		select {
+		case err = <-results:
+			if err == nil {
+				return nil
+			}
+		case <-l.cluster.ctx.Done():
+			return ErrLinkClosed
 		}
 	}
 	return err
@@ -192,7 +197,7 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 		if !settled.Swap(true) {
 			done <- result{reply, err}
 		} else if err == nil {
-			go late(reply)
+			l.cluster.Go("late reply", func(context.Context) { late(reply) })
 		}
 	})
 	defer context.AfterFunc(ctx, func() {
@@ -290,6 +295,6 @@ func (h linkHandler) Closed(conn *remoting.Conn) {
 	defer l.mu.Unlock()
 	if l.heartbeat != nil && !l.closed.Load() && !l.rejoining[a.group.name] {
 		l.rejoining[a.group.name] = true
-		go l.rejoin(a.group)
+		l.cluster.Go("rejoin", func(context.Context) { l.rejoin(a.group) })
 	}
 }
