@@ -1,0 +1,129 @@
+package messaging
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/proxy/internal/mqv2"
+	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
+	"github.com/castor-mq/castor/proxy/internal/upstream"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+func TestWhoMayCallEachMethod(t *testing.T) {
+	const (
+		publishers = "owner writer topiconly"
+		consumers  = "owner reader"
+		members    = consumers + " grouponly"
+		describers = publishers + " reader"
+	)
+	run(t, fake.Guarded(nil), func(c *client) {
+		c.A.On(code.PopMessage, popped(record(1)))
+		tested := map[string]bool{}
+		for _, row := range [][3]string{
+			{"SendMessage", "$M", publishers}, {"SendMessage", `$M messages{topic{name:"wide"}}`, ""},
+			{"EndTransaction", "$T", publishers}, {"RecallMessage", "$T", publishers},
+			{"QueryRoute", "$T", describers}, {"QueryOffset", "$Q", describers},
+			{"QueryAssignment", "$T $G", consumers}, {"AckMessage", "$T $G", consumers},
+			{changeMethod, "$T $G", consumers}, {"ForwardMessageToDeadLetterQueue", "$T $G", consumers},
+			{"ReceiveMessage", "$Q $G", consumers}, {"PullMessage", "$Q $G", consumers},
+			{"UpdateOffset", "$Q $G", consumers}, {"GetOffset", "$Q $G", consumers},
+			{"Heartbeat", "$G", members}, {"NotifyClientTermination", "$G", members},
+			{"Heartbeat", "", describers + " grouponly other"},
+			{"Telemetry", producer, publishers}, {"Telemetry", consumer, consumers},
+		} {
+			method, text, allowed := row[0], row[1], strings.Fields(row[2])
+			tested[method] = true
+			c.expect(mqv2.Code_UNAUTHORIZED, method, text)
+			c.as("owner").with("x-mq-date-time", "unsigned").expect(mqv2.Code_UNAUTHORIZED, method, text)
+			for _, user := range strings.Fields(describers + " grouponly other stranger") {
+				got := c.as(user).open(method, text).next().(response).GetStatus()
+				check.Equal(c, method+" by "+user+": "+got.Message,
+					got.Code != mqv2.Code_UNAUTHORIZED, slices.Contains(allowed, user))
+			}
+		}
+		check.Equal(c, "methods", len(tested), len(c.s.methods()))
+	})
+}
+
+func TestARequestWithoutADefinedPermissionIsRefused(t *testing.T) {
+	run(t, fake.Guarded(fake.Keys{"authenticationEnabled": "false"}), func(c *client) {
+		err := c.s.authorize(&call{ctx: c.ctx, caller: &upstream.Caller{}, request: &mqv2.Resource{}})
+		check.Equal(c, "status", statusOf(err).Code, mqv2.Code_UNAUTHORIZED)
+	})
+}
+
+func TestWhiteListsUseApachesNames(t *testing.T) {
+	const name = "apache.rocketmq.v2.QueryOffsetRequest"
+	run(t, fake.Guarded(fake.Keys{"authenticationWhitelist": name, "authorizationWhitelist": name}), func(c *client) {
+		c.A.On(code.GetMinOffset, fake.Answer(fake.Fields{"offset": "1"}, ""))
+		c.expect(mqv2.Code_OK, "QueryOffset", "$Q")
+		c.A.One(code.GetMinOffset, "AccessKey=inner")
+		c.Takes(0, func() { c.expect(mqv2.Code_UNAUTHORIZED, "QueryRoute", "$T") })
+	})
+}
+
+func TestAGrantIsUsableAtOnce(t *testing.T) {
+	run(t, fake.Guarded(nil), func(c *client) {
+		c.SetUsers("new Sub Topic:t Group:g")
+		c.as("new").expect(mqv2.Code_OK, "UpdateOffset", "$G $Q")
+		c.A.One(code.UpdateConsumerOffset, "AccessKey=new")
+
+		c.A.On(code.AuthListUser, fake.Refuse(code.SystemError))
+		c.B.On(code.AuthListUser, fake.Refuse(code.SystemError))
+		c.Pass(time.Minute)
+		c.as("new").expect(mqv2.Code_INTERNAL_SERVER_ERROR, "UpdateOffset", "$G $Q")
+	})
+}
+
+func TestAPollIsDecidedAgainBeforeItDelivers(t *testing.T) {
+	run(t, fake.Guarded(nil), func(c *client) {
+		c.A.On(code.PopMessage, fake.Hold)
+		poll := c.as("owner").open("ReceiveMessage", "$G $Q auto_renew:true")
+		c.SetUsers("owner Pub Topic:t")
+		c.Pass(time.Second)
+		popped(record(3))(c.A.One(code.PopMessage))
+		check.NoError(c, poll.has(mqv2.Code_UNAUTHORIZED).end())
+		c.A.One(code.ChangeMessageInvisibleTime, "offset=3", "invisibleTime=0", "suspend=true")
+		check.Equal(c, "leases", c.s.Leases.Used(), 0)
+	})
+}
+
+func TestARevocationClosesAConsumerAndHidesTransactions(t *testing.T) {
+	run(t, fake.Guarded(nil), func(c *client) {
+		reading := c.as("reader").join(consumer)
+		c.A.Take(code.HeartBeat)
+		c.dial()
+		writing := c.as("writer").join(producer)
+		conn := c.lastHeartbeat().Conn
+		checkOn := func(topic string) {
+			<-fake.Ask(conn, code.CheckTransactionState, half, fake.Record(message.Draft{Topic: topic}, 1))
+		}
+		checkOn("wide")
+		checkOn("t")
+		check.Equal(c, "topic", writing.command().GetRecoverOrphanedTransactionCommand().Message.Topic.Name, "t")
+
+		c.SetUsers("reader Sub Group:g", "writer Pub Topic:other")
+		c.Pass(time.Second)
+		check.Equal(c, "the consumer's stream", status.Code(reading.end()), codes.Unavailable)
+		checkOn("t")
+		writing.write(producer)
+		check.Equal(c, "the producer's", status.Code(writing.has(mqv2.Code_UNAUTHORIZED).end()), codes.PermissionDenied)
+	})
+}
+
+func TestAUserCannotEndTheSessionOfAnother(t *testing.T) {
+	run(t, fake.Guarded(nil), func(c *client) {
+		c.as("owner").join(consumer)
+		c.as("other").expect(mqv2.Code_OK, "NotifyClientTermination", "")
+		c.as("owner").expect(mqv2.Code_OK, "Heartbeat", "")
+		c.as("owner").with("x-mq-client-id", "second").expect(mqv2.Code_UNRECOGNIZED_CLIENT_TYPE, "Heartbeat", "")
+	})
+}
