@@ -20,11 +20,14 @@ func (b *Broker) Cool() {
 	}
 }
 
-// Expire lets retention delete the earlier records, unless they are pinned.
+// Expire lets retention delete the earlier records, unless they are pinned. Three days pass without
+// a master, and then a new term begins.
 func (b *Broker) Expire() {
 	b.t.Helper()
 	b.Cool()
 	check.NoError(b.t, b.Store.Sync())
+	b.Demote()
+	defer b.Start()
 	b.Clock.Advance(73 * time.Hour)
 	for before := int64(-1); b.Store.Log.Min() > before; {
 		before = b.Store.Log.Min()
