@@ -13,9 +13,9 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/tools/dev"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
 	"github.com/castor-mq/castor/proxy"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -138,10 +138,10 @@ func TestProtectedBrokerPassesItsChecksToTheLocalProxy(t *testing.T) {
 
 func TestProtectedBrokerTakesNoRoleFromAMember(t *testing.T) {
 	c := startProtectedCluster(t)
-	member, err := toolclient.WithKeys(conf.TLS{TLSServerMode: "disabled", ClusterSecretFile: c.secret})
+	member, err := remote.Connect(conf.TLS{TLSServerMode: "disabled", ClusterSecretFile: c.secret})
 	c.check(err)
 	defer member.Close()
-	c.client = member
+	c.client = member.Conns
 	c.check(c.call("", c.broker, code.NotifyBrokerRoleChanged, &header.NotifyBrokerRoleChangedRequest{
 		MasterAddress: c.broker, MasterBrokerID: header.Some[int64](9),
 		MasterEpoch: header.Some[int32](1000), SyncStateSetEpoch: header.Some[int32](1000),

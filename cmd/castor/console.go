@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 
 	"go.uber.org/zap"
 
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/tools/console"
 	"github.com/castor-mq/castor/internal/tools/dev"
 )
@@ -35,7 +35,7 @@ func runConsole(ctx context.Context, args []string) (err error) {
 	if err := parseFlags(fs, args); err != nil {
 		return done(err)
 	}
-	if cfg.Admin.NameServers = strings.Fields(strings.ReplaceAll(*names, ";", " ")); len(cfg.Admin.NameServers) == 0 {
+	if cfg.Admin.NameServers = remote.SplitAddrs(*names); len(cfg.Admin.NameServers) == 0 {
 		return errors.New("give -n HOST:PORT or set NAMESRV_ADDR")
 	}
 	if *certFile != "" || *keyFile != "" {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,59 +13,44 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
-	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
+	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 // examineBroker asks a running broker, and the name servers that it names, for what an operator would look at first.
 func examineBroker(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	cl, err := toolclient.New(os.Getenv)
+	tool, err := remote.OpenTool(os.Getenv, nil)
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
-	credentials, err := auth.ToolCredentials(os.Getenv)
-	if err != nil {
-		return err
-	}
-	cl.SignWith(credentials.Sign)
-	r, err := cl.Call(ctx, addr, code.GetBrokerRuntimeInfo, nil, nil)
-	if err != nil {
+	defer tool.Close()
+	admin := adminclient.New(tool.Config)
+	t, err := admin.RuntimeInfo(ctx, addr)
+	if err != nil && remote.Code(err) == 0 {
 		return fmt.Errorf("the broker does not answer: %w", err)
-	}
-	if err := r.Err(); err != nil {
+	} else if err != nil {
 		return err
 	}
-	var info body.KVTable
-	if err := fastjson.Unmarshal(r.Body, &info); err != nil {
-		return err
-	}
-	config, err := serverConfig(ctx, cl, addr, code.GetBrokerConfig)
+	config, err := admin.BrokerConfig(ctx, addr)
 	if err != nil {
 		return err
 	}
-	t := info.Table
 	fmt.Printf("broker     %s %s, version %s, up %s\nlog        offsets %s to %s, %s to sync\ndisk       log %s, queues %s\nrates      in %s, out %s per second\n",
 		config["brokerName"], addr, t["brokerVersionDesc"], t["runtime"], t["commitLogMinOffset"], t["commitLogMaxOffset"], t["remainHowManyDataToFlush"],
 		t["commitLogDiskRatio"], t["consumeQueueDiskRatio"], first(t["putTps"]), first(t["getTransferredTps"]))
-	problems := append(ailments(t, config), examineQuorum(ctx, cl, t, config)...)
+	problems := append(ailments(t, config), examineQuorum(ctx, tool.Config, t, config)...)
 	nameServers, _ := conf.Addrs(config["namesrvAddr"])
 	if len(nameServers) == 0 {
 		problems = append(problems, "namesrvAddr is not set: clients cannot find this broker")
 	}
 	for _, ns := range nameServers {
-		if p := examineRoute(ctx, cl, ns, addr, config); p != "" {
+		if p := examineRoute(ctx, tool, ns, addr, config); p != "" {
 			problems = append(problems, p)
 		}
 	}
-	printExposures(os.Stdout, clusterExposures(ctx, cl, config))
+	printExposures(os.Stdout, clusterExposures(ctx, admin, config))
 	sort.Strings(problems)
 	return verdict(problems)
 }
@@ -111,34 +98,14 @@ func ailments(t, config map[string]string) (problems []string) {
 	return problems
 }
 
-func serverConfig(ctx context.Context, cl *remoting.Client, addr string, rc code.Request) (map[string]string, error) {
-	r, err := cl.Call(ctx, addr, rc, nil, nil)
-	if err == nil {
-		err = r.Err()
-	}
-	if err != nil {
-		return nil, err
-	}
-	list, err := conf.ParseProperties(r.Body)
-	m := make(map[string]string, len(list))
-	for _, p := range list {
-		m[p.Key] = p.Value
-	}
-	return m, err
-}
-
 // examineRoute looks whether a name server sends clients to the broker.
-func examineRoute(ctx context.Context, cl *remoting.Client, ns, addr string, config map[string]string) string {
-	r, err := cl.Call(ctx, ns, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: config["brokerName"], AcceptStandardJSONOnly: header.Some(true)}, nil)
-	if err != nil {
-		return fmt.Sprintf("name server %s does not answer: %v", ns, err)
-	}
-	if err := r.Err(); err != nil {
-		return fmt.Sprintf("name server %s does not know the broker (%v): it registers within 30 s, unless the name server cannot be reached from it", ns, err)
-	}
-	var d body.TopicRouteData
-	if err := fastjson.Unmarshal(r.Body, &d); err != nil {
-		return fmt.Sprintf("name server %s: %v", ns, err)
+func examineRoute(ctx context.Context, tool *remote.Tool, ns, addr string, config map[string]string) string {
+	d, err := tool.At(ns).Route(ctx, config["brokerName"])
+	if remote.Code(err) != 0 {
+		return fmt.Sprintf("name server %s does not know the broker (%v): it registers within 30 s, "+
+			"unless the name server cannot be reached from it", ns, err)
+	} else if err != nil {
+		return fmt.Sprintf("name server %s does not answer: %v", ns, cmp.Or(errors.Unwrap(err), err))
 	}
 	// addr may be any name of the broker, while routes hold the address that it advertises.
 	port := config["listenPort"]
@@ -153,7 +120,7 @@ func examineRoute(ctx context.Context, cl *remoting.Client, ns, addr string, con
 				return ""
 			}
 			if a == advertised || a == config["groupAddress"] {
-				if _, err := cl.Conn(ctx, a); err != nil {
+				if _, err := tool.Conns.Conn(ctx, a); err != nil {
 					return fmt.Sprintf("clients are sent to %s, which does not answer (%v): check brokerIP1", a, err)
 				}
 				return ""

@@ -9,8 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/membership"
-	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 // exposures lists the access that the components of a process leave open.
@@ -32,17 +31,17 @@ func exposures(components ...conf.Component) (open []string) {
 
 // clusterExposures lists the access that a broker, its name servers and its controllers leave open.
 // A server that does not answer or refuses to show its configuration is not listed.
-func clusterExposures(ctx context.Context, client *remoting.Client, broker map[string]string) []string {
+func clusterExposures(ctx context.Context, admin *adminclient.Client, broker map[string]string) []string {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	var servers []string
 	var mu sync.Mutex
 	var calls sync.WaitGroup
-	ask := func(list string, rc code.Request, format string) {
+	ask := func(list string, read func(context.Context, string) (map[string]string, error), format string) {
 		addrs, _ := conf.Addrs(list)
 		for _, addr := range addrs {
 			calls.Go(func() {
-				if config, err := serverConfig(ctx, client, addr, rc); err == nil && !membership.Enforced(config) {
+				if config, err := read(ctx, addr); err == nil && !membership.Enforced(config) {
 					mu.Lock()
 					defer mu.Unlock()
 					servers = append(servers, fmt.Sprintf(format, addr))
@@ -50,8 +49,8 @@ func clusterExposures(ctx context.Context, client *remoting.Client, broker map[s
 			})
 		}
 	}
-	ask(broker["namesrvAddr"], code.GetNamesrvConfig, "name server %s: anyone can register brokers and delete routes")
-	ask(broker["controllerAddr"], code.GetControllerConfig, "controller %s: anyone can elect masters and join raft")
+	ask(broker["namesrvAddr"], admin.NameServerConfig, "name server %s: anyone can register brokers and delete routes")
+	ask(broker["controllerAddr"], admin.ControllerConfig, "controller %s: anyone can elect masters and join raft")
 	calls.Wait()
 	slices.Sort(servers)
 	open := membership.Exposures(broker)

@@ -1,22 +1,22 @@
 package acting
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/pop"
-	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -97,40 +97,16 @@ func (s *Service) escapeTopic(ctx context.Context, topic string, positions []int
 
 // findTarget picks one of the other groups in a topic's route.
 func (s *Service) findTarget(ctx context.Context, topic string) (target, error) {
-	route, err := s.route(ctx, topic)
-	if err != nil {
-		return target{}, err
-	}
-	var targets []target
-	for _, q := range route.QueueDatas {
-		writable := q.BrokerName != s.Config().BrokerName && q.Perm&meta.PermWrite != 0 && q.WriteQueueNums > 0
-		for _, b := range route.BrokerDatas {
-			if writable && b.BrokerName == q.BrokerName && b.BrokerAddrs[0] != "" {
-				targets = append(targets, target{b.BrokerAddrs[0], q.WriteQueueNums})
-			}
-		}
-	}
+	c := s.Config()
+	route, err := cluster.Via(s.Client, requestTimeout, cluster.SplitAddrs(c.NamesrvAddr)...).Route(ctx, topic)
+	targets := slices.DeleteFunc(cluster.Shards(route), func(other cluster.Shard) bool {
+		return other.Broker == c.BrokerName || other.Writable == 0
+	})
 	if len(targets) == 0 {
-		return target{}, errors.New("no other group takes messages of the topic")
+		return target{}, cmp.Or(err, errors.New("no other group takes messages of the topic"))
 	}
-	return targets[rand.IntN(len(targets))], nil
-}
-
-func (s *Service) route(ctx context.Context, topic string) (route body.TopicRouteData, _ error) {
-	servers, failure := conf.Addrs(s.Config().NamesrvAddr)
-	for _, addr := range servers {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		reply, err := s.Client.Call(ctx, addr, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}, nil)
-		cancel()
-		if failure = err; err == nil {
-			failure = reply.Err()
-		}
-		if failure == nil {
-			failure = fastjson.Unmarshal(reply.Body, &route)
-			break
-		}
-	}
-	return route, failure
+	shard := targets[rand.IntN(len(targets))]
+	return target{cluster.RouteMasters(route)[shard.Broker], shard.Writable}, nil
 }
 
 func (s *Service) send(ctx context.Context, to target, subscribed string, at int64) error {
@@ -148,15 +124,11 @@ func (s *Service) send(ctx context.Context, to target, subscribed string, at int
 	if h.Topic == subscribed { // A POP retry topic may not exist there yet, and then gets one queue.
 		h.QueueID = v.QueueID() % to.queues
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	reply, err := s.Client.Call(ctx, to.addr, code.SendMessage, &h, v.Body())
-	if err != nil {
-		return err
-	}
-	switch code.Response(reply.Code) {
+	req := cluster.Request{Code: code.SendMessage, Header: &h, Body: v.Body()}
+	err = cluster.Via(s.Client, requestTimeout).Do(ctx, to.addr, req)
+	switch cluster.Code(err) {
 	case code.FlushDiskTimeout, code.FlushSlaveTimeout, code.SlaveNotAvailable:
 		return nil // The message is stored, and each further attempt would be delivered too.
 	}
-	return reply.Err()
+	return err
 }

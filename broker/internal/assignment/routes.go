@@ -1,18 +1,15 @@
 package assignment
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -40,9 +37,6 @@ func (s *Service) queues(topic string) ([]body.MessageQueue, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(queues, func(x, y body.MessageQueue) int {
-		return cmp.Or(strings.Compare(x.BrokerName, y.BrokerName), cmp.Compare(x.QueueID, y.QueueID))
-	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.routes) >= maxRoutes {
@@ -52,48 +46,21 @@ func (s *Service) queues(topic string) ([]body.MessageQueue, error) {
 	return queues, nil
 }
 
-// fetch tries the name servers in turn. Without any, it returns the local queues.
-func (s *Service) fetch(topic string) ([]body.MessageQueue, error) {
+// fetch returns the queues by broker name and id. Without a name server, they are the local ones.
+func (s *Service) fetch(topic string) (queues []body.MessageQueue, _ error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*routeTimeout)
 	defer cancel()
-	addrs := s.NameServers()
-	var errs []error
-	for _, addr := range addrs {
-		queues, err := s.fetchFrom(ctx, addr, topic)
-		if err == nil {
-			return queues, nil
+	route, err := cluster.Via(s.Client, routeTimeout, s.NameServers()...).Route(ctx, topic)
+	if errors.Is(err, cluster.ErrNoNameServer) {
+		if c := s.Topic(topic); c != nil && c.Perm&meta.PermRead != 0 {
+			queues = appendQueues(nil, s.Config().BrokerName, topic, c.ReadQueueNums)
 		}
-		errs = append(errs, err)
-	}
-	if err := errors.Join(errs...); err != nil {
+	} else if err != nil && cluster.Code(err) != code.TopicNotExist {
 		return nil, code.New(code.SystemError, "the queues of topic %s are not known: %v", topic, err)
 	}
-	if c := s.Topic(topic); c != nil && c.Perm&meta.PermRead != 0 {
-		return appendQueues(nil, s.Config().BrokerName, topic, c.ReadQueueNums), nil
-	}
-	return nil, nil
-}
-
-func (s *Service) fetchFrom(ctx context.Context, addr, topic string) (queues []body.MessageQueue, err error) {
-	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
-	defer cancel()
-	req := &header.GetRouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: header.Some(true)}
-	reply, err := s.Client.Call(ctx, addr, code.GetRouteInfoByTopic, req, nil)
-	switch {
-	case err != nil:
-		return nil, err
-	case code.Response(reply.Code) == code.TopicNotExist:
-		return nil, nil
-	case reply.Err() != nil:
-		return nil, reply.Err()
-	}
-	var route body.TopicRouteData
-	if err := fastjson.Unmarshal(reply.Body, &route); err != nil {
-		return nil, err
-	}
-	for _, q := range route.QueueDatas {
-		if q.Perm&meta.PermRead != 0 && len(queues)+int(max(q.ReadQueueNums, 0)) <= maxTopicQueues {
-			queues = appendQueues(queues, q.BrokerName, topic, q.ReadQueueNums)
+	for _, shard := range cluster.Shards(route) {
+		if len(queues)+int(shard.Readable) <= maxTopicQueues {
+			queues = appendQueues(queues, shard.Broker, topic, shard.Readable)
 		}
 	}
 	return queues, nil

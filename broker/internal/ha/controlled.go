@@ -18,12 +18,11 @@ import (
 	"github.com/castor-mq/castor/broker/member"
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/netw"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 // identityFile holds the ids of a store and of its group.
@@ -251,16 +250,5 @@ func (c *Controlled) reconfigure(ctx context.Context, want replica.Role, lives m
 
 // fetchHAAddr asks a broker for the address of its replication port.
 func (l *roles) fetchHAAddr(ctx context.Context, addr string) (string, error) {
-	reply, err := l.cfg.Client.Call(ctx, addr, code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{}, nil)
-	if err == nil {
-		err = reply.Err()
-	}
-	var h header.ExchangeHAInfoResponse
-	if err == nil {
-		err = reply.Decode(&h)
-	}
-	if err == nil && h.MasterHAAddress == "" {
-		err = errors.New("no address in the answer")
-	}
-	return h.MasterHAAddress, err
+	return cluster.Via(l.cfg.Client, cluster.NoTimeout).ReplicationAddr(ctx, addr)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
@@ -66,12 +67,7 @@ func (m *Master) fetch(ctx context.Context, addr string, from int64) ([]byte, er
 
 // callSlave sends a request body to a slave, and returns the body of the answer.
 func (m *Master) callSlave(ctx context.Context, addr string, rc code.Request, request []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
-	reply, err := m.cfg.Client.Call(ctx, addr, rc, nil, request)
-	if err == nil {
-		err = reply.Err()
-	}
+	reply, err := cluster.Via(m.cfg.Client, fetchTimeout).Call(ctx, addr, cluster.Request{Code: rc, Body: request})
 	if err != nil {
 		return nil, fmt.Errorf("slave %s: %w", addr, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -60,15 +60,13 @@ func (m *Monitor) Report() Report {
 
 // AskWith returns a Deps.Ask that uses a client.
 func AskWith(client *remoting.Client) func(context.Context, string) (Report, error) {
-	return func(ctx context.Context, addr string) (report Report, err error) {
-		reply, err := client.Call(ctx, addr, code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{}, nil)
-		if err == nil {
-			err = reply.Err()
+	req := cluster.Request{Code: code.ExchangeBrokerHAInfo, Header: &header.ExchangeHAInfoRequest{}}
+	return func(ctx context.Context, addr string) (Report, error) {
+		report, err := cluster.Body[Report](cluster.Via(client, askTimeout).Call(ctx, addr, req))
+		if err != nil {
+			return Report{}, err
 		}
-		if err == nil && len(reply.Body) > 0 {
-			err = fastjson.Unmarshal(reply.Body, &report)
-		}
-		return report, err
+		return *report, nil
 	}
 }
 

@@ -4,7 +4,6 @@ package recovery
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -14,10 +13,9 @@ import (
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -61,15 +59,16 @@ func (o Opener) Open(cfg store.Config) (*store.Store, error) {
 
 // fetch reads records from the master, trying until fetchTimeout.
 func (o Opener) fetch(ctx context.Context, offset int64, limit int) (b []byte, err error) {
+	client := cluster.Via(o.Client, callTimeout)
 	cfg := replica.Config{Cluster: o.Broker.BrokerClusterName, Group: o.Broker.BrokerName,
-		EpochFile: o.Broker.StorePathEpochFile, HAAddr: o.replicationAddr}
+		EpochFile: o.Broker.StorePathEpochFile, HAAddr: client.ReplicationAddr}
 	cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		// The format level is unknown before the store opens, so the master decides about plaintext.
 		return o.TLS.DialPeer(ctx, addr, true)
 	}
 	for deadline := time.Now().Add(fetchTimeout); ; time.Sleep(retryInterval) {
 		var role replica.Role
-		if role, err = o.findMaster(ctx); err == nil {
+		if role, err = o.findMaster(ctx, client); err == nil {
 			b, err = replica.ReadFromMaster(ctx, cfg, o.FS, role, offset, limit)
 		}
 		if err == nil || time.Now().After(deadline) {
@@ -78,37 +77,10 @@ func (o Opener) fetch(ctx context.Context, offset int64, limit int) (b []byte, e
 	}
 }
 
-func (o Opener) findMaster(ctx context.Context) (replica.Role, error) {
-	controllers, err := conf.Addrs(o.Broker.ControllerAddr)
-	request := &header.GetReplicaInfoRequest{BrokerName: o.Broker.BrokerName}
-	for _, addr := range controllers {
-		var h header.GetReplicaInfoResponse
-		var reply *remoting.Reply
-		if reply, err = o.call(ctx, addr, code.ControllerGetReplicaInfo, request); err == nil {
-			err = reply.Decode(&h)
-		}
-		if master := h.MasterBrokerID.Or(0); err == nil && master > 0 {
-			return replica.Role{Epoch: h.MasterEpoch.Or(0), Master: master, MasterAddr: h.MasterAddress}, nil
-		}
-	}
-	return replica.Role{}, errors.Join(errors.New("no controller names a master"), err)
-}
-
-func (o Opener) replicationAddr(ctx context.Context, broker string) (string, error) {
-	var h header.ExchangeHAInfoResponse
-	reply, err := o.call(ctx, broker, code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{})
-	if err == nil {
-		err = reply.Decode(&h)
-	}
-	return h.MasterHAAddress, err
-}
-
-func (o Opener) call(ctx context.Context, addr string, rc code.Request, h header.Appender) (*remoting.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	reply, err := o.Client.Call(ctx, addr, rc, h, nil)
+func (o Opener) findMaster(ctx context.Context, client *cluster.Client) (replica.Role, error) {
+	h, err := client.ElectedMaster(ctx, cluster.SplitAddrs(o.Broker.ControllerAddr), o.Broker.BrokerName)
 	if err != nil {
-		return nil, err
+		return replica.Role{}, fmt.Errorf("no controller names a master: %w", err)
 	}
-	return reply, reply.Err()
+	return replica.Role{Epoch: h.MasterEpoch.Or(0), Master: h.MasterBrokerID.Or(0), MasterAddr: h.MasterAddress}, nil
 }

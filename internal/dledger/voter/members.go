@@ -6,13 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -57,25 +55,14 @@ func wantedMembers(configured, current []conf.Peer, self string) []conf.Peer {
 
 // survey counts the members that answer, and returns the leader's list of members, if there is one.
 func (v *Voter) survey(ctx context.Context) (running int, current []conf.Peer) {
-	answers := make([]header.GetMetaDataResponse, len(v.configured))
-	var calls sync.WaitGroup
-	for i, p := range v.configured {
-		calls.Go(func() {
-			if reply, err := v.call(ctx, p.Addr, code.ControllerGetMetadataInfo, nil); err == nil {
-				_ = reply.Decode(&answers[i]) // An answer without the group's name does not count.
-			}
-		})
-	}
-	calls.Wait()
+	client, answers := cluster.Via(v.client, callTimeout), make([]cluster.Controller, len(v.configured))
+	cluster.Parallel(v.configured, func(i int, p conf.Peer) { answers[i] = client.AskController(ctx, p.Addr) })
 	for _, a := range answers {
 		if a.Group != v.quorumName() {
 			continue
 		}
-		running++
-		for word := range strings.SplitSeq(a.Peers, ";") {
-			if id, addr, ok := strings.Cut(word, ":"); ok && a.IsLeader {
-				current = append(current, conf.Peer{ID: id, Addr: addr})
-			}
+		if running++; a.IsLeader {
+			current = append(current, a.Members()...)
 		}
 	}
 	return running, current
@@ -84,20 +71,11 @@ func (v *Voter) survey(ctx context.Context) (running int, current []conf.Peer) {
 // requestMembers asks the quorum to change its membership to v.members.
 func (v *Voter) requestMembers(ctx context.Context) (err error) {
 	update := conf.AppendProperty(nil, "controllerDLegerPeers", formatPeers(v.members))
+	req := cluster.Request{Code: code.UpdateControllerConfig, Body: update}
 	for _, p := range v.members {
-		if _, err = v.call(ctx, p.Addr, code.UpdateControllerConfig, update); err == nil {
+		if err = cluster.Via(v.client, callTimeout).Do(ctx, p.Addr, req); err == nil {
 			return nil
 		}
 	}
 	return fmt.Errorf("join the quorum: %w", err)
-}
-
-func (v *Voter) call(ctx context.Context, addr string, rc code.Request, data []byte) (*remoting.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	reply, err := v.client.Call(ctx, addr, rc, nil, data)
-	if err != nil {
-		return nil, err
-	}
-	return reply, reply.Err()
 }

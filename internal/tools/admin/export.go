@@ -97,7 +97,7 @@ func exportConfigs(t *tool) error {
 		return err
 	}
 	return t.export("configs.json", map[string]any{"brokerConfigs": configs, "clusterScale": map[string]int{
-		"namesrvSize":      len(t.client.NameServers()),
+		"namesrvSize":      len(t.client.NameServers),
 		"masterBrokerSize": len(configs),
 		"slaveBrokerSize":  len(brokers) - len(configs),
 	}})

@@ -17,8 +17,8 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/clock/localzone"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
 )
 
 // tool is the environment of one command.
@@ -42,7 +42,11 @@ type tool struct {
 // Main runs mqadmin with the arguments after the program name and returns the exit code. After a
 // failure, the code is 1 and one line on stderr gives the cause.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	transport, err := toolclient.New(os.Getenv)
+	var transport *cluster.Tool
+	keys, err := cluster.ToolKeys(os.Getenv, nil)
+	if err == nil {
+		transport, err = cluster.Connect(keys)
+	}
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, "mqadmin:", err)
 		return 1
@@ -50,10 +54,10 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	defer transport.Close()
 	t := &tool{
 		ctx: ctx, clock: clock.Real{}, out: bufio.NewWriter(stdout), stderr: stderr, getenv: os.Getenv,
-		transport: transport, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
+		transport: transport.Conns, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
 	}
 	err = cmp.Or(t.start(args), t.out.Flush())
-	if errors.Is(err, adminclient.ErrNoNameServer) {
+	if errors.Is(err, cluster.ErrNoNameServer) {
 		err = fmt.Errorf("%w: give -n HOST:PORT or set NAMESRV_ADDR", err)
 	}
 	if err != nil {
@@ -112,15 +116,16 @@ func (t *tool) configure(credentials auth.Credentials) {
 	props := javaProperties(t.getenv("JAVA_OPT") + " " + t.getenv("JAVA_OPT_EXT"))
 	servers := t.opts.textOr("n", cmp.Or(props["rocketmq.namesrv.addr"], t.getenv("NAMESRV_ADDR")))
 	t.client = adminclient.New(adminclient.Config{
-		NameServers: splitList(servers, ";"), Transport: t.transport, Clock: t.clock, Credentials: credentials,
+		NameServers: cluster.SplitAddrs(servers), Transport: t.transport, Credentials: credentials,
 	})
+	t.client.Clock = t.clock
 	if t.zone, t.zoneErr = localzone.Load(cmp.Or(props["user.timezone"], t.getenv("TZ"))); t.zoneErr != nil {
 		t.zone = time.UTC
 		t.warnf("%v; times are shown in UTC", t.zoneErr)
 	}
 	delete(props, "rocketmq.namesrv.addr")
 	delete(props, "user.timezone")
-	maps.DeleteFunc(props, func(key, _ string) bool { return strings.HasPrefix(key, "tls.") }) // See toolclient.
+	maps.DeleteFunc(props, func(key, _ string) bool { return strings.HasPrefix(key, "tls.") }) // See cluster.ToolKeys.
 	if len(props) > 0 {
 		t.warnf("ignoring -D%s", strings.Join(slices.Sorted(maps.Keys(props)), ", -D"))
 	}

@@ -50,7 +50,7 @@ func updateNamesrvConfig(t *tool) error {
 		t.printRemark(addr, remark)
 		return err
 	})
-	servers := javaList(t.client.NameServers())
+	servers := javaList(t.client.NameServers)
 	return t.confirm(err, "update name server config success!%s\n%s : %s\n", servers, key, value)
 }
 

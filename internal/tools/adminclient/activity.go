@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -15,7 +16,7 @@ import (
 // RecentElections merges the histories of the controllers that respond, newest first.
 func (c *Client) RecentElections(ctx context.Context, controllers []string) (all []adminext.Election, _ error) {
 	err := ForEach(controllers, func(addr string) error {
-		part, err := decodeBody[adminext.Elections](c.call(ctx, addr, request{code: code.GetRecentElections}))
+		part, err := cluster.Body[adminext.Elections](c.Call(ctx, addr, request{Code: code.GetRecentElections}))
 		if err == nil {
 			all = append(all, part.Elections...)
 		}
@@ -27,22 +28,22 @@ func (c *Client) RecentElections(ctx context.Context, controllers []string) (all
 
 // PendingTimers returns a Castor broker's next timers. An empty topic means all topics.
 func (c *Client) PendingTimers(ctx context.Context, addr, topic string) (*adminext.PendingList, error) {
-	req := request{code: code.ListPendingTimers, body: []byte(topic)}
-	return decodeBody[adminext.PendingList](c.call(ctx, addr, req))
+	req := request{Code: code.ListPendingTimers, Body: []byte(topic)}
+	return cluster.Body[adminext.PendingList](c.Call(ctx, addr, req))
 }
 
 // OpenTransactions returns a Castor broker's oldest transactions. An empty topic means all topics.
 func (c *Client) OpenTransactions(ctx context.Context, addr, topic string) (*adminext.PendingList, error) {
-	req := request{code: code.ListOpenTransactions, body: []byte(topic)}
-	return decodeBody[adminext.PendingList](c.call(ctx, addr, req))
+	req := request{Code: code.ListOpenTransactions, Body: []byte(topic)}
+	return cluster.Body[adminext.PendingList](c.Call(ctx, addr, req))
 }
 
 // LagAges returns the age of a group's oldest unconsumed message in each queue of a topic.
 func (c *Client) LagAges(ctx context.Context, addr, group, topic string) (map[body.MessageQueue]time.Duration, error) {
-	req := request{code: code.QueryConsumeTimeSpan, header: &header.QueryConsumeTimeSpanRequest{
+	req := request{Code: code.QueryConsumeTimeSpan, Header: &header.QueryConsumeTimeSpanRequest{
 		Group: group, Topic: topic,
 	}}
-	spans, err := decodeBody[body.QueryConsumeTimeSpanBody](c.call(ctx, addr, req))
+	spans, err := cluster.Body[body.QueryConsumeTimeSpanBody](c.Call(ctx, addr, req))
 	if err != nil {
 		return nil, err
 	}
@@ -55,8 +56,8 @@ func (c *Client) LagAges(ctx context.Context, addr, group, topic string) (map[bo
 
 // GroupLags is BrokerConsumeStats for callers that need only the lag of each group and topic.
 func (c *Client) GroupLags(ctx context.Context, addr string) (*body.ConsumeStatsList, error) {
-	req := request{code: code.GetBrokerConsumeStats, header: perTopic{}, timeout: statsTimeout}
-	return decodeBody[body.ConsumeStatsList](c.call(ctx, addr, req))
+	req := request{Code: code.GetBrokerConsumeStats, Header: perTopic{}, Timeout: statsTimeout}
+	return cluster.Body[body.ConsumeStatsList](c.Call(ctx, addr, req))
 }
 
 type perTopic struct{}

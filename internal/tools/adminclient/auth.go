@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -14,75 +15,75 @@ import (
 // CreateUser adds a user to a broker's replica group.
 func (c *Client) CreateUser(ctx context.Context, addr string, u body.UserInfo) error {
 	h := &header.CreateUserRequest{Username: u.Username}
-	return c.do(ctx, addr, request{code: code.AuthCreateUser, header: h, body: fastjson.Marshal(&u)})
+	return c.Do(ctx, addr, request{Code: code.AuthCreateUser, Header: h, Body: fastjson.Marshal(&u)})
 }
 
 // UpdateUser changes the fields of a user that are not empty in u.
 func (c *Client) UpdateUser(ctx context.Context, addr string, u body.UserInfo) error {
 	h := &header.UpdateUserRequest{Username: u.Username}
-	return c.do(ctx, addr, request{code: code.AuthUpdateUser, header: h, body: fastjson.Marshal(&u)})
+	return c.Do(ctx, addr, request{Code: code.AuthUpdateUser, Header: h, Body: fastjson.Marshal(&u)})
 }
 
 // DeleteUser deletes a user and its rules.
 func (c *Client) DeleteUser(ctx context.Context, addr, name string) error {
-	return c.do(ctx, addr, request{code: code.AuthDeleteUser, header: &header.DeleteUserRequest{Username: name}})
+	return c.Do(ctx, addr, request{Code: code.AuthDeleteUser, Header: &header.DeleteUserRequest{Username: name}})
 }
 
 // User returns a user, or nil if there is none. A super user receives the password in clear.
 func (c *Client) User(ctx context.Context, addr, name string) (*body.UserInfo, error) {
-	req := request{code: code.AuthGetUser, header: &header.GetUserRequest{Username: name}}
-	return decodeOptional[body.UserInfo](c.call(ctx, addr, req))
+	req := request{Code: code.AuthGetUser, Header: &header.GetUserRequest{Username: name}}
+	return decodeOptional[body.UserInfo](c.Call(ctx, addr, req))
 }
 
 // Users lists the users whose names contain filter. A super user receives the passwords in clear.
 func (c *Client) Users(ctx context.Context, addr, filter string) ([]body.UserInfo, error) {
-	req := request{code: code.AuthListUser, header: &header.ListUsersRequest{Filter: filter}}
-	return decodeArray[body.UserInfo](c.call(ctx, addr, req))
+	req := request{Code: code.AuthListUser, Header: &header.ListUsersRequest{Filter: filter}}
+	return decodeArray[body.UserInfo](c.Call(ctx, addr, req))
 }
 
 // CreateACL adds rules. They replace the subject's rules for the same resources.
 func (c *Client) CreateACL(ctx context.Context, addr string, acl body.AclInfo) error {
 	h := &header.CreateAclRequest{Subject: acl.Subject}
-	return c.do(ctx, addr, request{code: code.AuthCreateACL, header: h, body: fastjson.Marshal(&acl)})
+	return c.Do(ctx, addr, request{Code: code.AuthCreateACL, Header: h, Body: fastjson.Marshal(&acl)})
 }
 
 // UpdateACL has the same effect as CreateACL.
 func (c *Client) UpdateACL(ctx context.Context, addr string, acl body.AclInfo) error {
 	h := &header.UpdateAclRequest{Subject: acl.Subject}
-	return c.do(ctx, addr, request{code: code.AuthUpdateACL, header: h, body: fastjson.Marshal(&acl)})
+	return c.Do(ctx, addr, request{Code: code.AuthUpdateACL, Header: h, Body: fastjson.Marshal(&acl)})
 }
 
 // DeleteACL deletes a subject's rules for one resource, or all of them if the resource is empty.
 func (c *Client) DeleteACL(ctx context.Context, addr string, h header.DeleteAclRequest) error {
-	return c.do(ctx, addr, request{code: code.AuthDeleteACL, header: &h})
+	return c.Do(ctx, addr, request{Code: code.AuthDeleteACL, Header: &h})
 }
 
 // ACL returns the rules of a subject, or nil if it has none.
 func (c *Client) ACL(ctx context.Context, addr, subject string) (*body.AclInfo, error) {
-	req := request{code: code.AuthGetACL, header: &header.GetAclRequest{Subject: subject}}
-	return decodeOptional[body.AclInfo](c.call(ctx, addr, req))
+	req := request{Code: code.AuthGetACL, Header: &header.GetAclRequest{Subject: subject}}
+	return decodeOptional[body.AclInfo](c.Call(ctx, addr, req))
 }
 
 // ACLs lists the rules whose subjects and resources contain the filters.
 func (c *Client) ACLs(ctx context.Context, addr, subjectFilter, resourceFilter string) ([]body.AclInfo, error) {
 	h := &header.ListAclsRequest{SubjectFilter: subjectFilter, ResourceFilter: resourceFilter}
-	return decodeArray[body.AclInfo](c.call(ctx, addr, request{code: code.AuthListACL, header: h}))
+	return decodeArray[body.AclInfo](c.Call(ctx, addr, request{Code: code.AuthListACL, Header: h}))
 }
 
 // ExplainACL asks a Castor broker how it would decide a request.
 func (c *Client) ExplainACL(ctx context.Context, addr string, q auth.Question) (*auth.Explanation, error) {
-	return decodeBody[auth.Explanation](c.call(ctx, addr, request{code: code.ExplainACL, body: fastjson.Marshal(&q)}))
+	return cluster.Body[auth.Explanation](c.Call(ctx, addr, request{Code: code.ExplainACL, Body: fastjson.Marshal(&q)}))
 }
 
 func decodeOptional[T any](r *remoting.Reply, err error) (*T, error) {
 	if err != nil || len(r.Body) == 0 {
 		return nil, err
 	}
-	return decodeBody[T](r, nil)
+	return cluster.Body[T](r, nil)
 }
 
 func decodeArray[T any](r *remoting.Reply, err error) ([]T, error) {
-	list, err := decodeBody[[]T](r, err)
+	list, err := cluster.Body[[]T](r, err)
 	if err != nil {
 		return nil, err
 	}

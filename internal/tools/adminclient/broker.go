@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -13,7 +14,7 @@ import (
 
 // RuntimeInfo returns a broker's table of counters and gauges.
 func (c *Client) RuntimeInfo(ctx context.Context, addr string) (map[string]string, error) {
-	info, err := decodeBody[body.KVTable](c.call(ctx, addr, request{code: code.GetBrokerRuntimeInfo}))
+	info, err := cluster.Body[body.KVTable](c.Call(ctx, addr, request{Code: code.GetBrokerRuntimeInfo}))
 	if err != nil {
 		return nil, err
 	}
@@ -22,38 +23,38 @@ func (c *Client) RuntimeInfo(ctx context.Context, addr string) (map[string]strin
 
 // BrokerConfig returns the configuration of a broker.
 func (c *Client) BrokerConfig(ctx context.Context, addr string) (map[string]string, error) {
-	return decodeProperties(c.call(ctx, addr, request{code: code.GetBrokerConfig}))
+	return cluster.Properties(c.Call(ctx, addr, request{Code: code.GetBrokerConfig}))
 }
 
 // UpdateBrokerConfig sets a configuration key and returns the broker's remark, if any.
 func (c *Client) UpdateBrokerConfig(ctx context.Context, addr, key, value string) (string, error) {
-	req := request{code: code.UpdateBrokerConfig, body: conf.AppendProperty(nil, key, value)}
-	return decodeRemark(c.call(ctx, addr, req))
+	req := request{Code: code.UpdateBrokerConfig, Body: conf.AppendProperty(nil, key, value)}
+	return decodeRemark(c.Call(ctx, addr, req))
 }
 
 // HAStatus returns the state of a broker's replication connections.
 func (c *Client) HAStatus(ctx context.Context, addr string) (*body.HARuntimeInfo, error) {
-	return decodeBody[body.HARuntimeInfo](c.call(ctx, addr, request{code: code.GetBrokerHAStatus}))
+	return cluster.Body[body.HARuntimeInfo](c.Call(ctx, addr, request{Code: code.GetBrokerHAStatus}))
 }
 
 // Epochs returns the master epochs in a broker's log.
 func (c *Client) Epochs(ctx context.Context, addr string) (*body.EpochEntryCache, error) {
-	return decodeBody[body.EpochEntryCache](c.call(ctx, addr, request{code: code.GetBrokerEpochCache}))
+	return cluster.Body[body.EpochEntryCache](c.Call(ctx, addr, request{Code: code.GetBrokerEpochCache}))
 }
 
 // CleanExpiredQueues deletes ConsumeQueue files whose messages have expired.
 func (c *Client) CleanExpiredQueues(ctx context.Context, addr string) error {
-	return c.do(ctx, addr, request{code: code.CleanExpiredConsumeQueue})
+	return c.Do(ctx, addr, request{Code: code.CleanExpiredConsumeQueue})
 }
 
 // CleanUnusedTopics deletes the queues of deleted topics.
 func (c *Client) CleanUnusedTopics(ctx context.Context, addr string) error {
-	return c.do(ctx, addr, request{code: code.CleanUnusedTopic})
+	return c.Do(ctx, addr, request{Code: code.CleanUnusedTopic})
 }
 
 // DeleteExpiredCommitLog deletes log segments that are past their retention time.
 func (c *Client) DeleteExpiredCommitLog(ctx context.Context, addr string) error {
-	return c.do(ctx, addr, request{code: code.DeleteExpiredCommitLog})
+	return c.Do(ctx, addr, request{Code: code.DeleteExpiredCommitLog})
 }
 
 // BrokerConsumeStats returns the offsets of all consumer groups on a broker.
@@ -61,8 +62,8 @@ func (c *Client) BrokerConsumeStats(
 	ctx context.Context, addr string, orderedOnly bool, timeout time.Duration,
 ) (*body.ConsumeStatsList, error) {
 	h := &header.GetConsumeStatsInBroker{IsOrder: orderedOnly}
-	req := request{code: code.GetBrokerConsumeStats, header: h, timeout: timeout}
-	return decodeBody[body.ConsumeStatsList](c.call(ctx, addr, req))
+	req := request{Code: code.GetBrokerConsumeStats, Header: h, Timeout: timeout}
+	return cluster.Body[body.ConsumeStatsList](c.Call(ctx, addr, req))
 }
 
 // Traffic is a message count summed over brokers.
@@ -83,9 +84,9 @@ func (c *Client) Consumed(ctx context.Context, brokers []Broker, topic, group st
 
 func (c *Client) traffic(ctx context.Context, brokers []Broker, name, key string) (sum Traffic, _ error) {
 	h := &header.ViewBrokerStatsDataRequest{StatsName: name, StatsKey: key}
-	req := request{code: code.ViewBrokerStatsData, header: h}
+	req := request{Code: code.ViewBrokerStatsData, Header: h}
 	for _, b := range brokers {
-		s, err := decodeBody[body.BrokerStatsData](c.call(ctx, b.Addr, req))
+		s, err := cluster.Body[body.BrokerStatsData](c.Call(ctx, b.Addr, req))
 		if Code(err) == code.SystemError {
 			continue // The broker has counted no message under this key.
 		}

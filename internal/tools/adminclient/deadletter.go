@@ -121,7 +121,7 @@ func (c *Client) resendDeadLetter(ctx context.Context, r Resend, m *Message, rou
 		return strings.HasPrefix(name, "TIMER_") || slices.Contains(deliveryProperties, name)
 	})
 	if r.ToTopic { // A deduplicating topic would drop the old id.
-		out.Properties[message.PropUniqueKey] = newMessageID(c.cfg.Clock.Now())
+		out.Properties[message.PropUniqueKey] = newMessageID(c.Clock.Now())
 	} else {
 		out.Properties[message.PropRetryTopic], topic = topic, message.RetryPrefix+r.Group
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,8 +20,8 @@ var systemGroups = []string{
 
 // Groups returns the configuration of all consumer groups on a broker.
 func (c *Client) Groups(ctx context.Context, addr string) (*body.SubscriptionGroupWrapper, error) {
-	req := request{code: code.GetAllSubscriptionGroupConfig}
-	return decodeBody[body.SubscriptionGroupWrapper](c.call(ctx, addr, req))
+	req := request{Code: code.GetAllSubscriptionGroupConfig}
+	return cluster.Body[body.SubscriptionGroupWrapper](c.Call(ctx, addr, req))
 }
 
 // UserGroups is Groups without the groups of servers and tools.
@@ -37,32 +38,34 @@ func (c *Client) UserGroups(ctx context.Context, addr string) (*body.Subscriptio
 
 // PutGroup creates or updates a consumer group on a broker.
 func (c *Client) PutGroup(ctx context.Context, addr string, group *body.SubscriptionGroupConfig) error {
-	return c.do(ctx, addr, request{code: code.UpdateAndCreateSubscriptionGroup, body: fastjson.Marshal(group)})
+	return c.Do(ctx, addr, request{Code: code.UpdateAndCreateSubscriptionGroup, Body: fastjson.Marshal(group)})
 }
 
 // PutGroups creates or updates several consumer groups on a broker.
 func (c *Client) PutGroups(ctx context.Context, addr string, groups []body.SubscriptionGroupConfig) error {
 	data := fastjson.Marshal(&body.SubscriptionGroupList{GroupConfigList: groups})
-	return c.do(ctx, addr, request{code: code.UpdateAndCreateSubscriptionGroupList, body: data})
+	return c.Do(ctx, addr, request{Code: code.UpdateAndCreateSubscriptionGroupList, Body: data})
 }
 
 // DeleteGroup deletes a consumer group on a broker. Its retry and dead-letter topics remain.
 func (c *Client) DeleteGroup(ctx context.Context, addr, group string, removeOffsets bool) error {
 	h := &header.DeleteSubscriptionGroupRequest{GroupName: group, CleanOffset: removeOffsets}
-	return c.do(ctx, addr, request{code: code.DeleteSubscriptionGroup, header: h})
+	return c.Do(ctx, addr, request{Code: code.DeleteSubscriptionGroup, Header: h})
 }
 
 // Consumers returns the online members of a group by client id. It fails if there is none.
 func (c *Client) Consumers(ctx context.Context, brokers []Broker, group string) (*body.ConsumerConnection, error) {
 	h := &header.GetConsumerConnectionListRequest{ConsumerGroup: group}
-	req := request{code: code.GetConsumerConnectionList, header: h}
-	return firstSuccess(brokers, func(addr string) (*body.ConsumerConnection, error) {
-		members, err := decodeBody[body.ConsumerConnection](c.call(ctx, addr, req))
+	req := request{Code: code.GetConsumerConnectionList, Header: h}
+	return cluster.First(brokers, func(b Broker) (*body.ConsumerConnection, error) {
+		members, err := cluster.Body[body.ConsumerConnection](c.Call(ctx, b.Addr, req))
 		if err != nil {
 			return nil, err
 		}
 		if len(members.ConnectionSet) == 0 {
-			return nil, &ResponseError{code.ConsumerNotOnline, "the consumer group[" + group + "] not online", addr}
+			return nil, &ResponseError{
+				Code: code.ConsumerNotOnline, Remark: "the consumer group[" + group + "] not online", Addr: b.Addr,
+			}
 		}
 		slices.SortFunc(members.ConnectionSet, byClientID)
 		return members, nil
@@ -76,9 +79,9 @@ func (c *Client) RunningInfo(
 	ctx context.Context, brokers []Broker, group, clientID string, stacks bool,
 ) (*body.ConsumerRunningInfo, error) {
 	h := &header.GetConsumerRunningInfoRequest{ConsumerGroup: group, ClientID: clientID, JstackEnable: stacks}
-	req := request{code: code.GetConsumerRunningInfo, header: h, timeout: statsTimeout}
-	return firstSuccess(brokers, func(addr string) (*body.ConsumerRunningInfo, error) {
-		return decodeBody[body.ConsumerRunningInfo](c.call(ctx, addr, req))
+	req := request{Code: code.GetConsumerRunningInfo, Header: h, Timeout: statsTimeout}
+	return cluster.First(brokers, func(b Broker) (*body.ConsumerRunningInfo, error) {
+		return cluster.Body[body.ConsumerRunningInfo](c.Call(ctx, b.Addr, req))
 	})
 }
 
@@ -108,9 +111,9 @@ func (c *Client) QueueOwners(
 // Producers returns the online members of a producer group by client id.
 func (c *Client) Producers(ctx context.Context, brokers []Broker, group string) ([]body.Connection, error) {
 	h := &header.GetProducerConnectionListRequest{ProducerGroup: group}
-	req := request{code: code.GetProducerConnectionList, header: h}
-	return firstSuccess(brokers, func(addr string) ([]body.Connection, error) {
-		members, err := decodeBody[body.ProducerConnection](c.call(ctx, addr, req))
+	req := request{Code: code.GetProducerConnectionList, Header: h}
+	return cluster.First(brokers, func(b Broker) ([]body.Connection, error) {
+		members, err := cluster.Body[body.ProducerConnection](c.Call(ctx, b.Addr, req))
 		if err != nil {
 			return nil, err
 		}
@@ -121,5 +124,5 @@ func (c *Client) Producers(ctx context.Context, brokers []Broker, group string) 
 
 // AllProducers returns the producers that are connected to a broker.
 func (c *Client) AllProducers(ctx context.Context, addr string) (*body.ProducerTableInfo, error) {
-	return decodeBody[body.ProducerTableInfo](c.call(ctx, addr, request{code: code.GetAllProducerInfo}))
+	return cluster.Body[body.ProducerTableInfo](c.Call(ctx, addr, request{Code: code.GetAllProducerInfo}))
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -22,32 +23,32 @@ const (
 
 // NameServerConfig returns the configuration of a name server.
 func (c *Client) NameServerConfig(ctx context.Context, addr string) (map[string]string, error) {
-	return decodeProperties(c.callNameServer(ctx, addr, request{code: code.GetNamesrvConfig}))
+	return cluster.Properties(c.CallNameServer(ctx, addr, request{Code: code.GetNamesrvConfig}))
 }
 
 // UpdateNameServerConfig sets a configuration key and returns the server's remark, if any.
 func (c *Client) UpdateNameServerConfig(ctx context.Context, addr, key, value string) (string, error) {
-	req := request{code: code.UpdateNamesrvConfig, body: conf.AppendProperty(nil, key, value)}
-	return decodeRemark(c.callNameServer(ctx, addr, req))
+	req := request{Code: code.UpdateNamesrvConfig, Body: conf.AppendProperty(nil, key, value)}
+	return decodeRemark(c.CallNameServer(ctx, addr, req))
 }
 
 // KV returns a value of the name servers' key-value store.
 func (c *Client) KV(ctx context.Context, namespace, key string) (string, error) {
-	req := request{code: code.GetKVConfig, header: &header.GetKVConfigRequest{Namespace: namespace, Key: key}}
-	h, err := decodeHeader[header.GetKVConfigResponse](c.lookup(ctx, req))
+	req := request{Code: code.GetKVConfig, Header: &header.GetKVConfigRequest{Namespace: namespace, Key: key}}
+	h, err := cluster.Header[header.GetKVConfigResponse](c.Lookup(ctx, req))
 	return h.Value, err
 }
 
 // PutKV sets a value on every name server.
 func (c *Client) PutKV(ctx context.Context, namespace, key, value string) error {
 	h := &header.PutKVConfigRequest{Namespace: namespace, Key: key, Value: value}
-	return c.broadcast(ctx, request{code: code.PutKVConfig, header: h})
+	return c.broadcast(ctx, request{Code: code.PutKVConfig, Header: h})
 }
 
 // DeleteKV deletes a value on every name server.
 func (c *Client) DeleteKV(ctx context.Context, namespace, key string) error {
 	h := &header.DeleteKVConfigRequest{Namespace: namespace, Key: key}
-	return c.broadcast(ctx, request{code: code.DeleteKVConfig, header: h})
+	return c.broadcast(ctx, request{Code: code.DeleteKVConfig, Header: h})
 }
 
 // PermChange is the result of WipeWritePerm and AddWritePerm.
@@ -58,9 +59,9 @@ type PermChange struct {
 
 // WipeWritePerm drains a broker name on one name server. An unknown name is an error.
 func (c *Client) WipeWritePerm(ctx context.Context, addr, name string) (PermChange, error) {
-	req := request{code: code.WipeWritePermOfBroker, header: &header.WipeWritePermOfBrokerRequest{BrokerName: name}}
-	r, err := c.callNameServer(ctx, addr, req)
-	h, err := decodeHeader[header.WipeWritePermOfBrokerResponse](r, err)
+	req := request{Code: code.WipeWritePermOfBroker, Header: &header.WipeWritePermOfBrokerRequest{BrokerName: name}}
+	r, err := c.CallNameServer(ctx, addr, req)
+	h, err := cluster.Header[header.WipeWritePermOfBrokerResponse](r, err)
 	if err != nil {
 		return PermChange{}, err
 	}
@@ -69,9 +70,9 @@ func (c *Client) WipeWritePerm(ctx context.Context, addr, name string) (PermChan
 
 // AddWritePerm ends a drain on one name server. An unknown name is an error.
 func (c *Client) AddWritePerm(ctx context.Context, addr, name string) (PermChange, error) {
-	req := request{code: code.AddWritePermOfBroker, header: &header.AddWritePermOfBrokerRequest{BrokerName: name}}
-	r, err := c.callNameServer(ctx, addr, req)
-	h, err := decodeHeader[header.AddWritePermOfBrokerResponse](r, err)
+	req := request{Code: code.AddWritePermOfBroker, Header: &header.AddWritePermOfBrokerRequest{BrokerName: name}}
+	r, err := c.CallNameServer(ctx, addr, req)
+	h, err := cluster.Header[header.AddWritePermOfBrokerResponse](r, err)
 	if err != nil {
 		return PermChange{}, err
 	}
@@ -90,8 +91,8 @@ func permChange(r *remoting.Reply, topics int32, addr, name string) (PermChange,
 // DrainedBrokers lists the broker names that are drained on a Castor name server.
 func (c *Client) DrainedBrokers(ctx context.Context, addr string) ([]string, error) {
 	h := &header.GetKVListByNamespaceRequest{Namespace: drainNamespace}
-	req := request{code: code.GetKVListByNamespace, header: h}
-	list, err := decodeBody[body.KVTable](c.callNameServer(ctx, addr, req))
+	req := request{Code: code.GetKVListByNamespace, Header: h}
+	list, err := cluster.Body[body.KVTable](c.CallNameServer(ctx, addr, req))
 	if Code(err) == code.QueryNotFound {
 		return nil, nil
 	}

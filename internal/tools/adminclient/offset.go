@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -19,9 +20,9 @@ const Latest = -1
 func (c *Client) ConsumeStats(ctx context.Context, brokers []Broker, group, topic string) (*body.ConsumeStats, error) {
 	all := &body.ConsumeStats{OffsetTable: map[body.MessageQueue]body.OffsetWrapper{}}
 	h := &header.GetConsumeStatsRequest{ConsumerGroup: group, Topic: topic}
-	req := request{code: code.GetConsumeStats, header: h, timeout: statsTimeout}
+	req := request{Code: code.GetConsumeStats, Header: h, Timeout: statsTimeout}
 	for _, b := range brokers {
-		part, err := decodeBody[body.ConsumeStats](c.call(ctx, b.Addr, req))
+		part, err := cluster.Body[body.ConsumeStats](c.Call(ctx, b.Addr, req))
 		if err != nil {
 			return nil, err
 		}
@@ -42,15 +43,15 @@ func Lag(stats *body.ConsumeStats) (lag, inflight int64) {
 
 // MinOffset returns the offset of the oldest message in a queue.
 func (c *Client) MinOffset(ctx context.Context, q Queue) (int64, error) {
-	req := request{code: code.GetMinOffset, header: &header.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID}}
-	h, err := decodeHeader[header.GetMinOffsetResponse](c.call(ctx, q.Addr, req))
+	req := request{Code: code.GetMinOffset, Header: &header.GetMinOffsetRequest{Topic: q.Topic, QueueID: q.QueueID}}
+	h, err := cluster.Header[header.GetMinOffsetResponse](c.Call(ctx, q.Addr, req))
 	return h.Offset, err
 }
 
 // MaxOffset returns the offset that the next message of a queue will have.
 func (c *Client) MaxOffset(ctx context.Context, q Queue) (int64, error) {
-	req := request{code: code.GetMaxOffset, header: &header.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID}}
-	h, err := decodeHeader[header.GetMaxOffsetResponse](c.call(ctx, q.Addr, req))
+	req := request{Code: code.GetMaxOffset, Header: &header.GetMaxOffsetRequest{Topic: q.Topic, QueueID: q.QueueID}}
+	h, err := cluster.Header[header.GetMaxOffsetResponse](c.Call(ctx, q.Addr, req))
 	return h.Offset, err
 }
 
@@ -60,14 +61,14 @@ func (c *Client) OffsetAt(ctx context.Context, q Queue, ms int64) (int64, error)
 		return c.MaxOffset(ctx, q)
 	}
 	search := &header.SearchOffsetRequest{Topic: q.Topic, QueueID: q.QueueID, Timestamp: ms}
-	req := request{code: code.SearchOffsetByTimestamp, header: search}
-	h, err := decodeHeader[header.SearchOffsetResponse](c.call(ctx, q.Addr, req))
+	req := request{Code: code.SearchOffsetByTimestamp, Header: search}
+	h, err := cluster.Header[header.SearchOffsetResponse](c.Call(ctx, q.Addr, req))
 	return h.Offset, err
 }
 
 // CommitOffset stores a group's offset as a consumer would. Online consumers overwrite it.
 func (c *Client) CommitOffset(ctx context.Context, q Queue, group string, offset int64) error {
-	return c.do(ctx, q.Addr, request{code: code.UpdateConsumerOffset, header: &header.UpdateConsumerOffsetRequest{
+	return c.Do(ctx, q.Addr, request{Code: code.UpdateConsumerOffset, Header: &header.UpdateConsumerOffsetRequest{
 		ConsumerGroup: group, Topic: q.Topic, QueueID: header.Some(q.QueueID), CommitOffset: header.Some(offset),
 	}})
 }
@@ -83,7 +84,7 @@ type Reset struct {
 func (c *Client) ResetOffsets(ctx context.Context, brokers []Broker, r Reset) (map[body.MessageQueue]int64, error) {
 	offsets := map[body.MessageQueue]int64{}
 	h := &header.ResetOffsetRequest{Group: r.Group, Topic: r.Topic, Timestamp: r.Timestamp, IsForce: r.Force}
-	req := request{code: code.InvokeBrokerToResetOffset, header: h}
+	req := request{Code: code.InvokeBrokerToResetOffset, Header: h}
 	err := ForEach(brokers, func(b Broker) error {
 		if !r.Force {
 			config, err := c.BrokerConfig(ctx, b.Addr)
@@ -94,7 +95,7 @@ func (c *Client) ResetOffsets(ctx context.Context, brokers []Broker, r Reset) (m
 				return c.resetByQueue(ctx, b, r, offsets, c.ResetQueueOffset)
 			}
 		}
-		result, err := decodeBody[body.ResetOffsetBody](c.call(ctx, b.Addr, req))
+		result, err := cluster.Body[body.ResetOffsetBody](c.Call(ctx, b.Addr, req))
 		if Code(err) == code.ConsumerNotOnline { // The broker leaves resets to the consumers.
 			return c.resetByQueue(ctx, b, r, offsets, c.CommitOffset)
 		}
@@ -139,10 +140,10 @@ func (c *Client) ResetQueueOffset(ctx context.Context, q Queue, group string, of
 	if q.QueueID < 0 || offset < 0 { // A broker would skip to the end instead.
 		return fmt.Errorf("the queue id (%d) and the offset (%d) must not be negative", q.QueueID, offset)
 	}
-	req := request{code: code.InvokeBrokerToResetOffset, header: &header.ResetOffsetRequest{
+	req := request{Code: code.InvokeBrokerToResetOffset, Header: &header.ResetOffsetRequest{
 		Group: group, Topic: q.Topic, QueueID: header.Some(q.QueueID), Offset: header.Some(offset), Timestamp: Latest,
 	}}
-	result, err := decodeBody[body.ResetOffsetBody](c.call(ctx, q.Addr, req))
+	result, err := cluster.Body[body.ResetOffsetBody](c.Call(ctx, q.Addr, req))
 	if Code(err) == code.ConsumerNotOnline {
 		return c.CommitOffset(ctx, q, group, offset)
 	}

@@ -46,16 +46,16 @@ type PullResult struct {
 // Pull reads messages from a queue. It does not wait for new ones and commits no offset.
 func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult, error) {
 	const flagSubscription = 4
-	r, err := c.exchange(ctx, q.Addr, request{code: code.PullMessage, header: &header.PullMessageRequest{
+	r, err := c.Call(ctx, q.Addr, request{Code: code.PullMessage, Header: &header.PullMessageRequest{
 		ConsumerGroup: cmp.Or(o.Group, ToolsGroup), Topic: q.Topic, QueueID: q.QueueID, QueueOffset: o.Offset,
 		MaxMsgNums: o.Limit, SysFlag: flagSubscription, Subscription: cmp.Or(o.Tags, "*"), ExpressionType: "TAG",
 	}})
-	if err != nil {
+	if r == nil {
 		return nil, err
 	}
 	status, ok := pullStatuses[code.Response(r.Code)]
 	if !ok {
-		return nil, responseError(r, q.Addr)
+		return nil, err
 	}
 	var h header.PullMessageResponse
 	if err := r.Decode(&h); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -54,7 +55,7 @@ func (c *Client) QueryMessages(ctx context.Context, brokers []Broker, q KeyQuery
 	}
 	var found []*Message
 	for _, b := range brokers {
-		r, err := c.call(ctx, b.Addr, request{code: code.QueryMessage, header: h})
+		r, err := c.Call(ctx, b.Addr, request{Code: code.QueryMessage, Header: h})
 		if Code(err) == code.QueryNotFound {
 			continue
 		}
@@ -79,7 +80,7 @@ func (c *Client) QueryMessages(ctx context.Context, brokers []Broker, q KeyQuery
 // MessageAt returns the message at a position in a broker's log.
 func (c *Client) MessageAt(ctx context.Context, b Broker, topic string, position int64) (*Message, error) {
 	h := &header.ViewMessageRequest{Topic: topic, Offset: position}
-	r, err := c.call(ctx, b.Addr, request{code: code.ViewMessageByID, header: h})
+	r, err := c.Call(ctx, b.Addr, request{Code: code.ViewMessageByID, Header: h})
 	if err != nil {
 		return nil, err
 	}
@@ -118,16 +119,16 @@ func (c *Client) ConsumeDirectly(
 	h := &header.ConsumeMessageDirectlyResultRequest{
 		ConsumerGroup: group, ClientID: clientID, MsgID: m.OffsetID(), Topic: m.Topic(),
 	}
-	req := request{code: code.ConsumeMessageDirectly, header: h, timeout: statsTimeout}
-	return decodeBody[body.ConsumeMessageDirectlyResult](c.call(ctx, m.Broker.Addr, req))
+	req := request{Code: code.ConsumeMessageDirectly, Header: h, Timeout: statsTimeout}
+	return cluster.Body[body.ConsumeMessageDirectlyResult](c.Call(ctx, m.Broker.Addr, req))
 }
 
 // QueueEntries returns ConsumeQueue entries and, if group is set, the results of its filter.
 func (c *Client) QueueEntries(
 	ctx context.Context, q Queue, offset int64, count int32, group string,
 ) (*body.QueryConsumeQueueResponseBody, error) {
-	req := request{code: code.QueryConsumeQueue, header: &header.QueryConsumeQueueRequest{
+	req := request{Code: code.QueryConsumeQueue, Header: &header.QueryConsumeQueueRequest{
 		Topic: q.Topic, QueueID: q.QueueID, Index: offset, Count: count, ConsumerGroup: group,
 	}}
-	return decodeBody[body.QueryConsumeQueueResponseBody](c.call(ctx, q.Addr, req))
+	return cluster.Body[body.QueryConsumeQueueResponseBody](c.Call(ctx, q.Addr, req))
 }

@@ -8,10 +8,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 // Permission bits of topics and brokers.
@@ -45,11 +45,6 @@ type Queue struct {
 // Queue returns a queue of this broker.
 func (b Broker) Queue(topic string, id int32) Queue {
 	return Queue{body.MessageQueue{BrokerName: b.Name, Topic: topic, QueueID: id}, b.Addr}
-}
-
-// ClusterInfo returns all clusters and their brokers.
-func (c *Client) ClusterInfo(ctx context.Context) (*body.ClusterInfo, error) {
-	return decodeBody[body.ClusterInfo](c.lookup(ctx, request{code: code.GetBrokerClusterInfo}))
 }
 
 // BrokersIn lists the brokers of a cluster by cluster, name and id. An empty cluster means all.
@@ -103,12 +98,6 @@ func ForEachMaster(brokers []Broker, f func(Broker) error) error {
 	})
 }
 
-// Route returns the route of a topic.
-func (c *Client) Route(ctx context.Context, topic string) (*body.TopicRouteData, error) {
-	h := &header.GetRouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: header.Some(true)}
-	return decodeBody[body.TopicRouteData](c.lookup(ctx, request{code: code.GetRouteInfoByTopic, header: h}))
-}
-
 // TopicBrokers returns one broker for each name in a topic's route: the master, or else the replica
 // with the lowest id.
 func (c *Client) TopicBrokers(ctx context.Context, topic string) ([]Broker, error) {
@@ -155,12 +144,7 @@ func (c *Client) ReadQueues(ctx context.Context, topic string) ([]Queue, error) 
 	if err != nil {
 		return nil, err
 	}
-	queues := routeQueues(route, topic, func(_ Broker, q body.QueueData) int32 {
-		if q.Perm&PermRead == 0 {
-			return 0
-		}
-		return q.ReadQueueNums
-	})
+	queues := routeQueues(route, topic, func(s cluster.Shard) int32 { return s.Readable })
 	if len(queues) == 0 {
 		return nil, fmt.Errorf("the topic %s has no readable queue", topic)
 	}
@@ -180,25 +164,18 @@ func (c *Client) WriteQueues(ctx context.Context, topic string) ([]Queue, error)
 	if err != nil {
 		return nil, err
 	}
-	queues := routeQueues(route, topic, func(b Broker, q body.QueueData) int32 {
-		if q.Perm&PermWrite == 0 || b.ID != 0 {
-			return 0
-		}
-		return min(q.WriteQueueNums, limit)
-	})
+	queues := routeQueues(route, topic, func(s cluster.Shard) int32 { return min(s.Writable, limit) })
 	if len(queues) == 0 {
 		return nil, fmt.Errorf("no broker takes messages of the topic %s", topic)
 	}
 	return queues, nil
 }
 
-func routeQueues(route *body.TopicRouteData, topic string, count func(Broker, body.QueueData) int32) (list []Queue) {
+func routeQueues(route *body.TopicRouteData, topic string, count func(cluster.Shard) int32) (list []Queue) {
+	shards := cluster.Shards(route)
 	for _, b := range routeBrokers(route) {
-		for _, q := range route.QueueDatas {
-			if q.BrokerName != b.Name {
-				continue
-			}
-			for id := range count(b, q) {
+		if i := slices.IndexFunc(shards, func(s cluster.Shard) bool { return s.Broker == b.Name }); i >= 0 {
+			for id := range count(shards[i]) {
 				list = append(list, b.Queue(topic, id))
 			}
 		}

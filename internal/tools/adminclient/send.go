@@ -51,7 +51,7 @@ type SendResult struct {
 
 // Send sends a message to a queue, without retries.
 func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, error) {
-	now := c.cfg.Clock.Now()
+	now := c.Clock.Now()
 	props := map[string]string{message.PropUniqueKey: newMessageID(now), message.PropWait: "true"}
 	maps.Copy(props, m.Properties)
 	var encoded []byte
@@ -67,13 +67,13 @@ func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, er
 		BornTimestamp: now.UnixMilli(), Flag: m.Flag, Properties: string(encoded),
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false), Batch: header.Some(false),
 	}
-	r, err := c.exchange(ctx, q.Addr, request{code: code.SendMessageV2, header: h, body: m.Body})
-	if err != nil {
+	r, err := c.Call(ctx, q.Addr, request{Code: code.SendMessageV2, Header: h, Body: m.Body})
+	if r == nil {
 		return nil, err
 	}
 	status, ok := sendStatuses[code.Response(r.Code)]
 	if !ok {
-		return nil, responseError(r, q.Addr)
+		return nil, err
 	}
 	var stored header.SendMessageResponse
 	if err := r.Decode(&stored); err != nil {

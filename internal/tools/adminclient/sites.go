@@ -25,7 +25,7 @@ func (c *Client) revive(ctx context.Context, controller string, options map[stri
 	if err != nil {
 		return nil, err
 	}
-	reply, err := c.call(ctx, controller, request{code: code.ReviveSite, body: data})
+	reply, err := c.Call(ctx, controller, request{Code: code.ReviveSite, Body: data})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -122,7 +123,7 @@ func TestConcurrentCallsTryNameServersInTurn(t *testing.T) {
 	f := newFakeCluster()
 	f.down = []string{"dead"}
 	c := New(Config{NameServers: []string{"dead", "ns"}, Transport: f})
-	parallel(make([]int, 8), func(int, int) {
+	cluster.Parallel(make([]int, 8), func(int, int) {
 		if brokers, err := c.Brokers(t.Context(), "C"); err != nil || len(brokers) != 3 {
 			t.Errorf("brokers %v, %v", brokers, err)
 		}

@@ -5,11 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
-	"strings"
-	"sync"
 
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
@@ -17,9 +16,6 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
-
-// maxParallel bounds the concurrent requests of one stage of a survey.
-const maxParallel = 32
 
 // StatusOptions selects the servers that Status examines.
 type StatusOptions struct {
@@ -54,8 +50,8 @@ type quorumReport struct {
 // Status examines name servers, brokers and controllers. Unreachable servers are part of the
 // report; it fails only if no name server is configured or ctx ends.
 func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
-	if len(c.cfg.NameServers) == 0 {
-		return nil, ErrNoNameServer
+	if len(c.NameServers) == 0 {
+		return nil, cluster.ErrNoNameServer
 	}
 	s := c.surveyNameServers(ctx, o.Cluster)
 	c.surveyBrokers(ctx, s.brokers)
@@ -63,12 +59,12 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	for _, b := range s.brokers {
 		seeds, names = append(seeds, b.controllers...), append(names, b.Name)
 	}
-	s.quorums = c.surveyControllers(ctx, seeds)
-	req := request{code: code.ControllerGetSyncStateData, header: allGroups{o.Cluster}, body: fastjson.Marshal(names)}
-	parallel(s.quorums, func(_ int, q *quorumReport) {
+	s.quorums = groupQuorums(c.SurveyControllers(ctx, seeds))
+	req := request{Code: code.ControllerGetSyncStateData, Header: allGroups{o.Cluster}, Body: fastjson.Marshal(names)}
+	cluster.Parallel(s.quorums, func(_ int, q *quorumReport) {
 		if q.Leader == "" {
 			q.Error = q.explainNoLeader()
-		} else if err := q.readGroups(c.call(ctx, q.Leader, req)); err != nil {
+		} else if err := q.readGroups(c.Call(ctx, q.Leader, req)); err != nil {
 			q.Error = err.Error()
 		}
 	})
@@ -82,14 +78,15 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 // explainNoLeader names the way out if a member survives.
 func (q *quorumReport) explainNoLeader() string {
 	if !slices.ContainsFunc(q.Members, func(m ControllerStatus) bool { return m.Error == "" }) {
-		return errNoLeader.Error()
+		return cluster.ErrNoLeader.Error()
 	}
-	return errNoLeader.Error() + "; if a majority has lost its disks, run mqadmin reviveQuorum on a member that has not"
+	return cluster.ErrNoLeader.Error() +
+		"; if a majority has lost its disks, run mqadmin reviveQuorum on a member that has not"
 }
 
 // readGroups takes the answer to CONTROLLER_GET_SYNC_STATE_DATA.
 func (q *quorumReport) readGroups(r *remoting.Reply, err error) error {
-	info, err := decodeBody[body.BrokerReplicasInfo](r, err)
+	info, err := cluster.Body[body.BrokerReplicasInfo](r, err)
 	if err != nil {
 		return err
 	}
@@ -106,28 +103,15 @@ type allGroups struct{ cluster string }
 
 func (h allGroups) AppendFields(w *header.Writer) { w.String("allGroupsOf", cmp.Or(h.cluster, "*")) }
 
-func parallel[T any](items []T, f func(int, T)) {
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxParallel)
-	for i, item := range items {
-		slots <- struct{}{}
-		wg.Go(func() {
-			f(i, item)
-			<-slots
-		})
-	}
-	wg.Wait()
-}
-
 // surveyNameServers starts a survey with the brokers that any name server lists.
-func (c *Client) surveyNameServers(ctx context.Context, cluster string) *survey {
-	s := &survey{nameServers: make([]NameServerStatus, len(c.cfg.NameServers))}
-	listed := make([][]Broker, len(c.cfg.NameServers))
-	parallel(c.cfg.NameServers, func(i int, addr string) {
+func (c *Client) surveyNameServers(ctx context.Context, clusterName string) *survey {
+	s := &survey{nameServers: make([]NameServerStatus, len(c.NameServers))}
+	listed := make([][]Broker, len(c.NameServers))
+	cluster.Parallel(c.NameServers, func(i int, addr string) {
 		n := &s.nameServers[i]
-		info, err := decodeBody[body.ClusterInfo](c.callNameServer(ctx, addr, request{code: code.GetBrokerClusterInfo}))
+		info, err := c.At(addr).ClusterInfo(ctx)
 		if err == nil {
-			listed[i] = BrokersIn(info, cluster)
+			listed[i] = BrokersIn(info, clusterName)
 			n.Drained, err = c.DrainedBrokers(ctx, addr)
 		}
 		n.Addr, n.Error = addr, errorText(err)
@@ -142,7 +126,7 @@ func (c *Client) surveyNameServers(ctx context.Context, cluster string) *survey 
 }
 
 func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport) {
-	parallel(brokers, func(_ int, b *brokerReport) {
+	cluster.Parallel(brokers, func(_ int, b *brokerReport) {
 		if b.info, b.err = c.RuntimeInfo(ctx, b.Addr); b.err != nil {
 			return
 		}
@@ -152,7 +136,7 @@ func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport) {
 		if list == "" && b.config["enableControllerMode"] == "true" {
 			list = b.config["controllerAddr"]
 		}
-		b.controllers = strings.FieldsFunc(list, func(r rune) bool { return r == ';' || r == ' ' })
+		b.controllers = cluster.SplitAddrs(list)
 	})
 }
 
@@ -176,83 +160,40 @@ func (s *survey) addUnregistered() (alive []*brokerReport) {
 	return alive
 }
 
-type controllerReport struct {
-	meta *header.GetMetaDataResponse
-	err  error
-}
-
-// surveyControllers asks the seeds, and then the other members that they name.
-func (c *Client) surveyControllers(ctx context.Context, seeds []string) []*quorumReport {
-	reports := map[string]*controllerReport{}
-	for range 2 {
-		var unasked []string
-		for _, addr := range seeds {
-			if reports[addr] == nil {
-				reports[addr], unasked = &controllerReport{}, append(unasked, addr)
-			}
-		}
-		parallel(unasked, func(_ int, addr string) {
-			r := reports[addr]
-			r.meta, r.err = c.ControllerMetadata(ctx, []string{addr})
-		})
-		seeds = nil
-		for _, r := range reports {
-			for _, m := range r.members() {
-				seeds = append(seeds, m.Addr)
-			}
-		}
-	}
-	return groupQuorums(reports)
-}
-
-// members parses the list "id:host:port;...".
-func (r *controllerReport) members() (list []ControllerStatus) {
-	if r.err != nil {
-		return nil
-	}
-	for peer := range strings.SplitSeq(r.meta.Peers, ";") {
-		if id, addr, ok := strings.Cut(peer, ":"); ok {
-			list = append(list, ControllerStatus{ID: id, Addr: addr})
-		}
-	}
-	return list
-}
-
 // groupQuorums sorts controllers into quorums, preferring a leader's member list to a follower's.
 // If no controller responds, all addresses are reported as one quorum.
-func groupQuorums(reports map[string]*controllerReport) (quorums []*quorumReport) {
-	var leaders, followers []string
+func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
+	var leaders, followers []cluster.Controller
 	var down []ControllerStatus
-	for _, addr := range slices.Sorted(maps.Keys(reports)) {
-		switch r := reports[addr]; {
-		case r.err != nil:
-			down = append(down, ControllerStatus{Addr: addr, Error: r.err.Error()})
-		case r.meta.IsLeader:
-			leaders = append(leaders, addr)
+	failures := map[string]string{}
+	for _, v := range views {
+		switch {
+		case v.Err != nil:
+			down = append(down, ControllerStatus{Addr: v.Addr, Error: v.Err.Error()})
+			failures[v.Addr] = errorText(v.Err)
+		case v.IsLeader:
+			leaders = append(leaders, v)
 		default:
-			followers = append(followers, addr)
+			followers = append(followers, v)
 		}
 	}
 	assigned := map[string]bool{}
-	for _, addr := range slices.Concat(leaders, followers) {
-		r := reports[addr]
-		q := QuorumStatus{Members: r.members()}
-		overlaps := slices.ContainsFunc(q.Members, func(m ControllerStatus) bool { return assigned[m.Addr] })
-		if overlaps || assigned[addr] {
+	for _, v := range slices.Concat(leaders, followers) {
+		if assigned[v.Addr] || slices.ContainsFunc(v.Members(), func(m conf.Peer) bool { return assigned[m.Addr] }) {
 			continue
 		}
-		if r.meta.IsLeader {
-			q.Leader = addr
+		q := &quorumReport{}
+		if v.IsLeader {
+			q.Leader = v.Addr
 		}
-		for i := range q.Members {
-			m := &q.Members[i]
-			assigned[m.Addr] = true
-			m.Leader = r.meta.IsLeader && m.ID == r.meta.ControllerLeaderID
-			if own := reports[m.Addr]; own != nil && !m.Leader {
-				m.Error = errorText(own.err)
+		for _, m := range v.Members() {
+			status := ControllerStatus{ID: m.ID, Addr: m.Addr, Leader: v.IsLeader && m.ID == v.ControllerLeaderID}
+			if assigned[m.Addr] = true; !status.Leader {
+				status.Error = failures[m.Addr]
 			}
+			q.Members = append(q.Members, status)
 		}
-		quorums = append(quorums, &quorumReport{QuorumStatus: q})
+		quorums = append(quorums, q)
 	}
 	if len(quorums) == 0 && len(down) > 0 {
 		return []*quorumReport{{QuorumStatus: QuorumStatus{Members: down}}}

@@ -10,5 +10,5 @@ import (
 // SwitchTimerEngine selects a broker's timer engine: "F" for files or "R" for RocksDB.
 func (c *Client) SwitchTimerEngine(ctx context.Context, addr, engine string) error {
 	h := &header.SwitchTimerEngineRequest{EngineType: engine}
-	return c.do(ctx, addr, request{code: code.SwitchTimerEngine, header: h})
+	return c.Do(ctx, addr, request{Code: code.SwitchTimerEngine, Header: h})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -34,7 +35,7 @@ func IsSystemTopic(name string, brokers []Broker) bool {
 
 // Topics returns the sorted names of all topics.
 func (c *Client) Topics(ctx context.Context) ([]string, error) {
-	list, err := decodeBody[body.TopicList](c.lookup(ctx, request{code: code.GetAllTopicListFromNameserver}))
+	list, err := cluster.Body[body.TopicList](c.Lookup(ctx, request{Code: code.GetAllTopicListFromNameserver}))
 	if err != nil {
 		return nil, err
 	}
@@ -43,8 +44,8 @@ func (c *Client) Topics(ctx context.Context) ([]string, error) {
 
 // TopicConfig returns the configuration of a topic on a broker.
 func (c *Client) TopicConfig(ctx context.Context, addr, topic string) (*body.TopicConfigAndQueueMapping, error) {
-	req := request{code: code.GetTopicConfig, header: &header.GetTopicConfigRequest{Topic: topic}}
-	return decodeBody[body.TopicConfigAndQueueMapping](c.call(ctx, addr, req))
+	req := request{Code: code.GetTopicConfig, Header: &header.GetTopicConfigRequest{Topic: topic}}
+	return cluster.Body[body.TopicConfigAndQueueMapping](c.Call(ctx, addr, req))
 }
 
 // UserTopics returns a broker's topics without the system topics. Retry and dead-letter topics are
@@ -52,11 +53,11 @@ func (c *Client) TopicConfig(ctx context.Context, addr, topic string) (*body.Top
 func (c *Client) UserTopics(
 	ctx context.Context, addr string, groupTopics bool,
 ) (*body.TopicConfigSerializeWrapper, error) {
-	all, err := decodeBody[body.TopicConfigSerializeWrapper](c.call(ctx, addr, request{code: code.GetAllTopicConfig}))
+	all, err := cluster.Body[body.TopicConfigSerializeWrapper](c.Call(ctx, addr, request{Code: code.GetAllTopicConfig}))
 	if err != nil {
 		return nil, err
 	}
-	system, err := decodeBody[body.TopicList](c.call(ctx, addr, request{code: code.GetSystemTopicListFromBroker}))
+	system, err := cluster.Body[body.TopicList](c.Call(ctx, addr, request{Code: code.GetSystemTopicListFromBroker}))
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +78,7 @@ func (c *Client) PutTopic(ctx context.Context, addr string, t *body.TopicConfig)
 		changes = append(changes, name)
 	}
 	slices.Sort(changes)
-	return c.do(ctx, addr, request{code: code.UpdateAndCreateTopic, header: &header.CreateTopicRequest{
+	return c.Do(ctx, addr, request{Code: code.UpdateAndCreateTopic, Header: &header.CreateTopicRequest{
 		Topic: t.TopicName, DefaultTopic: autoCreateTopic, ReadQueueNums: t.ReadQueueNums,
 		WriteQueueNums: t.WriteQueueNums, Perm: t.Perm, TopicFilterType: cmp.Or(t.TopicFilterType, "SINGLE_TAG"),
 		TopicSysFlag: header.Some(t.TopicSysFlag), Order: t.Order, Attributes: strings.Join(changes, ","),
@@ -86,9 +87,9 @@ func (c *Client) PutTopic(ctx context.Context, addr string, t *body.TopicConfig)
 
 // PutTopics creates or updates several topics on a broker.
 func (c *Client) PutTopics(ctx context.Context, addr string, topics []body.TopicConfig) error {
-	return c.do(ctx, addr, request{
-		code: code.UpdateAndCreateTopicList, header: &header.CreateTopicListRequest{},
-		body: fastjson.Marshal(&body.CreateTopicListRequestBody{TopicConfigList: topics}),
+	return c.Do(ctx, addr, request{
+		Code: code.UpdateAndCreateTopicList, Header: &header.CreateTopicListRequest{},
+		Body: fastjson.Marshal(&body.CreateTopicListRequestBody{TopicConfigList: topics}),
 	})
 }
 
@@ -101,12 +102,12 @@ func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
 	if err != nil {
 		return err
 	}
-	req := request{code: code.DeleteTopicInBroker, header: &header.DeleteTopicRequest{Topic: topic}}
-	if err := ForEach(brokers, func(b Broker) error { return c.do(ctx, b.Addr, req) }); err != nil {
+	req := request{Code: code.DeleteTopicInBroker, Header: &header.DeleteTopicRequest{Topic: topic}}
+	if err := ForEach(brokers, func(b Broker) error { return c.Do(ctx, b.Addr, req) }); err != nil {
 		return err
 	}
 	h := &header.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}
-	if err := c.broadcast(ctx, request{code: code.DeleteTopicInNamesrv, header: h}); err != nil {
+	if err := c.broadcast(ctx, request{Code: code.DeleteTopicInNamesrv, Header: h}); err != nil {
 		return err
 	}
 	return c.DeleteKV(ctx, OrderNamespace, topic)
@@ -115,9 +116,9 @@ func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
 // TopicStats returns the offset range of each queue of a topic.
 func (c *Client) TopicStats(ctx context.Context, brokers []Broker, topic string) (*body.TopicStatsTable, error) {
 	all := &body.TopicStatsTable{OffsetTable: map[body.MessageQueue]body.TopicOffset{}}
-	req := request{code: code.GetTopicStatsInfo, header: &header.GetTopicStatsInfoRequest{Topic: topic}}
+	req := request{Code: code.GetTopicStatsInfo, Header: &header.GetTopicStatsInfoRequest{Topic: topic}}
 	for _, b := range brokers {
-		part, err := decodeBody[body.TopicStatsTable](c.call(ctx, b.Addr, req))
+		part, err := cluster.Body[body.TopicStatsTable](c.Call(ctx, b.Addr, req))
 		if err != nil {
 			return nil, err
 		}
@@ -130,9 +131,9 @@ func (c *Client) TopicStats(ctx context.Context, brokers []Broker, topic string)
 // TopicGroups returns the sorted consumer groups that subscribe to a topic or have offsets in it.
 func (c *Client) TopicGroups(ctx context.Context, brokers []Broker, topic string) ([]string, error) {
 	var groups []string
-	req := request{code: code.QueryTopicConsumeByWho, header: &header.QueryTopicConsumeByWhoRequest{Topic: topic}}
+	req := request{Code: code.QueryTopicConsumeByWho, Header: &header.QueryTopicConsumeByWhoRequest{Topic: topic}}
 	for _, b := range brokers {
-		list, err := decodeBody[body.GroupList](c.call(ctx, b.Addr, req))
+		list, err := cluster.Body[body.GroupList](c.Call(ctx, b.Addr, req))
 		if err != nil {
 			return nil, err
 		}

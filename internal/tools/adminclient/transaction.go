@@ -20,5 +20,5 @@ func (c *Client) ResumeCheck(ctx context.Context, id string) error {
 		return err
 	}
 	h := &header.ResumeCheckHalfMessageRequest{Topic: discardTopic, MsgID: m.OffsetID()}
-	return c.do(ctx, m.Broker.Addr, request{code: code.ResumeCheckHalfMessage, header: h})
+	return c.Do(ctx, m.Broker.Addr, request{Code: code.ResumeCheckHalfMessage, Header: h})
 }

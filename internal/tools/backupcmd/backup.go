@@ -46,7 +46,7 @@ func Backup(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 	if err != nil {
 		return err
 	}
-	defer src.client.Close()
+	defer src.Close()
 	for attempt := 1; ; attempt++ {
 		m, err := download(ctx, src, *path, stdout, reportProgress(ctx, stderr))
 		if err == nil {

@@ -1,18 +1,18 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -21,61 +21,34 @@ const adminTimeout = 30 * time.Second
 
 // target is the broker under load, with a client for administrative requests.
 type target struct {
-	clk    clock.Clock
-	client *remoting.Client
-	addr   string
-	name   string // broker name; empty if only the address is known
-
-	credentials auth.Credentials
+	*cluster.Tool
+	clk  clock.Clock
+	addr string
+	name string // broker name; empty if only the address is known
 }
 
-// newTarget returns the broker at addr or, without one, the first master that namesrv lists. The
-// caller closes the client.
-func newTarget(ctx context.Context, clk clock.Clock, namesrv, addr string) (*target, error) {
-	credentials, err := auth.ToolCredentials(os.Getenv)
-	if err != nil {
-		return nil, err
-	}
-	t := &target{clk: clk, client: remoting.NewClient(nil, nil), addr: addr, credentials: credentials}
-	t.client.SignWith(credentials.Sign)
-	if addr != "" {
-		return t, nil
-	}
-	if namesrv == "" {
+// newTarget returns the broker at addr or, without one, the first master that the name servers
+// list. The caller closes it.
+func newTarget(ctx context.Context, clk clock.Clock, nameServers, addr string) (*target, error) {
+	if addr == "" && nameServers == "" {
 		return nil, errors.New("no broker: give -n NAMESRV or -b BROKER")
 	}
-	var info body.ClusterInfo
-	r, err := t.call(ctx, namesrv, code.GetBrokerClusterInfo, nil)
-	if err == nil {
-		err = fastjson.Unmarshal(r.Body, &info)
+	tool, err := cluster.OpenTool(os.Getenv, nil, cluster.SplitAddrs(nameServers)...)
+	if err != nil || addr != "" {
+		return &target{Tool: tool, clk: clk, addr: addr}, err
 	}
-	if err != nil {
-		t.client.Close()
-		return nil, fmt.Errorf("ask name server %s: %w", namesrv, err)
-	}
-	names := make([]string, 0, len(info.BrokerAddrTable))
-	for name, data := range info.BrokerAddrTable {
-		if data.BrokerAddrs[0] != "" {
-			names = append(names, name)
+	masters, err := tool.Masters(ctx)
+	for _, name := range slices.Sorted(maps.Keys(masters)) {
+		if masters[name] != "" {
+			return &target{tool, clk, masters[name], name}, nil
 		}
 	}
-	if len(names) == 0 {
-		t.client.Close()
-		return nil, fmt.Errorf("name server %s knows no master", namesrv)
-	}
-	t.name = slices.Min(names)
-	t.addr = info.BrokerAddrTable[t.name].BrokerAddrs[0]
-	return t, nil
+	tool.Close()
+	return nil, cmp.Or(err, fmt.Errorf("name server %s knows no master", nameServers))
 }
 
-func (t *target) call(ctx context.Context, addr string, rc code.Request, h header.Appender) (*remoting.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
-	defer cancel()
-	r, err := t.client.Call(ctx, addr, rc, h, nil)
-	if err != nil {
-		return nil, err
-	}
-	return r, r.Err()
+func (t *target) call(ctx context.Context, rc code.Request, h header.Appender) (*remoting.Reply, error) {
+	return t.Call(ctx, t.addr, cluster.Request{Code: rc, Header: h, Timeout: adminTimeout})
 }
 
 // createTopic creates a topic or sets its number of queues.
@@ -85,7 +58,7 @@ func (t *target) createTopic(ctx context.Context, topic string, queues int32) er
 		Topic: topic, DefaultTopic: defaultTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: readWrite,
 		TopicFilterType: "SINGLE_TAG", TopicSysFlag: header.Some[int32](0),
 	}
-	if _, err := t.call(ctx, t.addr, code.UpdateAndCreateTopic, &h); err != nil {
+	if _, err := t.call(ctx, code.UpdateAndCreateTopic, &h); err != nil {
 		return fmt.Errorf("create topic %s: %w", topic, err)
 	}
 	return nil
@@ -93,23 +66,12 @@ func (t *target) createTopic(ctx context.Context, topic string, queues int32) er
 
 // bounds returns the first offset of a queue and the one after the last.
 func (t *target) bounds(ctx context.Context, topic string, queue int32) (first, next int64, err error) {
-	var low header.GetMinOffsetResponse
-	var high header.GetMaxOffsetResponse
-	for _, query := range []struct {
-		rc code.Request
-		h  header.Appender
-		to header.Setter
-	}{
-		{code.GetMinOffset, &header.GetMinOffsetRequest{Topic: topic, QueueID: queue}, &low},
-		{code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue}, &high},
-	} {
-		r, err := t.call(ctx, t.addr, query.rc, query.h)
-		if err == nil {
-			err = r.Decode(query.to)
-		}
-		if err != nil {
-			return 0, 0, fmt.Errorf("offsets of queue %d of %s: %w", queue, topic, err)
-		}
+	low, err := cluster.Header[header.GetMinOffsetResponse](
+		t.call(ctx, code.GetMinOffset, &header.GetMinOffsetRequest{Topic: topic, QueueID: queue}))
+	high, highErr := cluster.Header[header.GetMaxOffsetResponse](
+		t.call(ctx, code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue}))
+	if err := cmp.Or(err, highErr); err != nil {
+		return 0, 0, fmt.Errorf("offsets of queue %d of %s: %w", queue, topic, err)
 	}
 	return low.Offset, high.Offset, nil
 }

@@ -20,7 +20,7 @@ type deliveryStats struct {
 // runLatency sends to one queue at a low rate and measures the time from each scheduled send to its
 // delivery by a long poll.
 func runLatency(ctx context.Context, t *target, l *sendLoad) (*Result, error) {
-	conns, err := openSend(t, l)
+	conns, err := openSend(ctx, t, l)
 	defer closeSend(conns)
 	if err != nil {
 		return nil, err

@@ -10,10 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -147,22 +144,17 @@ func (r *ElectionResult) loseMasters(ctx context.Context, f *fleet) (map[string]
 			}
 		}
 	}
-	request := &header.GetRouteInfoRequest{Topic: sharedTopic, AcceptStandardJSONOnly: header.Some(true)}
-	reply, err := succeeded(f.client.Call(ctx, f.namesrv, code.GetRouteInfoByTopic, request, nil))
+	route, err := f.client.Route(ctx, sharedTopic)
 	if err != nil {
 		return nil, err
 	}
 	r.Seconds = f.clk.Now().Sub(began).Seconds()
-	return masters, checkRoute(reply.Body, r.Groups, masters)
+	return masters, checkRoute(route, r.Groups, masters)
 }
 
 // checkRoute verifies that the route has all groups and the given masters. A replica that only
 // stands in for a missing master has id 0 too, but keeps its own id.
-func checkRoute(text []byte, groups int, masters map[string]*simReplica) error {
-	var route body.TopicRouteData
-	if err := fastjson.Unmarshal(text, &route); err != nil {
-		return err
-	}
+func checkRoute(route *body.TopicRouteData, groups int, masters map[string]*simReplica) error {
 	if len(route.BrokerDatas) != groups {
 		return fmt.Errorf("the route has %d of %d groups", len(route.BrokerDatas), groups)
 	}

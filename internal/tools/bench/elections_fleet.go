@@ -13,9 +13,9 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -42,7 +42,7 @@ type fleet struct {
 	namesrv     string
 	host        string // The address of this machine as the name server sees it.
 	clk         clock.Clock
-	client      *remoting.Client
+	client      *cluster.Tool
 	work        *lifecycle.Group
 	replicas    []*simReplica // Group by group, each with its first master in front.
 	shared      []net.Conn    // See openShared.
@@ -63,9 +63,10 @@ func newFleet(ctx context.Context, namesrv string, o electionOptions) (*fleet, e
 			maxSimulatedGroups)
 	}
 	f := &fleet{opts: o, controllers: controllers, namesrv: namesrv, clk: clock.Real{}}
-	if f.client, err = toolclient.New(os.Getenv); err != nil {
+	if f.client, err = cluster.OpenTool(os.Getenv, nil, namesrv); err != nil {
 		return nil, err
 	}
+	f.client.Timeout = simCallTimeout
 	f.work, f.promoted = lifecycle.New(ctx), make(chan *simReplica, o.groups)
 	for i := range o.groups * replicasPerGroup {
 		f.replicas = append(f.replicas, &simReplica{
@@ -125,16 +126,12 @@ func (f *fleet) checkUnused(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	conn, err := f.client.Conn(ctx, f.namesrv)
+	conn, err := f.client.Conns.Conn(ctx, f.namesrv)
 	if err != nil {
 		return err
 	}
-	reply, err := succeeded(conn.Call(ctx, code.GetBrokerClusterInfo, nil, nil))
+	info, err := f.client.ClusterInfo(ctx)
 	if err != nil {
-		return err
-	}
-	var info body.ClusterInfo
-	if err := fastjson.Unmarshal(reply.Body, &info); err != nil {
 		return err
 	}
 	if len(groups)+len(info.BrokerAddrTable) > 0 {
@@ -154,7 +151,7 @@ func (f *fleet) found(ctx context.Context, replicas []*simReplica) error {
 	elect := &header.ElectMasterRequest{ClusterName: simCluster, BrokerName: master.group, BrokerID: master.id}
 	reply, err := f.callLeader(ctx, master.client, code.ControllerElectMaster, elect, nil)
 	// A request is repeated if the leader changes, and may have succeeded before.
-	if err != nil && (reply == nil || code.Response(reply.Code) != code.ControllerMasterStillExist) {
+	if err != nil && cluster.Code(err) != code.ControllerMasterStillExist {
 		return err
 	}
 	var elected header.ElectMasterResponse
@@ -163,8 +160,8 @@ func (f *fleet) found(ctx context.Context, replicas []*simReplica) error {
 	}
 	alter := &header.AlterSyncStateSetRequest{BrokerName: master.group, MasterBrokerID: master.id, MasterEpoch: 1}
 	set := &body.SyncStateSet{SyncStateSet: []int64{1, 2, 3}, SyncStateSetEpoch: elected.SyncStateSetEpoch.V}
-	reply, err = f.callLeader(ctx, master.client, code.ControllerAlterSyncStateSet, alter, fastjson.Marshal(set))
-	if err != nil && (reply == nil || code.Response(reply.Code) != code.ControllerAlterSyncStateSetFailed) {
+	_, err = f.callLeader(ctx, master.client, code.ControllerAlterSyncStateSet, alter, fastjson.Marshal(set))
+	if err != nil && cluster.Code(err) != code.ControllerAlterSyncStateSetFailed {
 		return err
 	}
 	for _, r := range replicas {
@@ -194,15 +191,15 @@ func (f *fleet) sendHeartbeats(ctx context.Context) error {
 
 // callLeader tries the controllers in turn until the leader answers.
 func (f *fleet) callLeader(
-	ctx context.Context, client *remoting.Client, rc code.Request, h header.Appender, data []byte,
+	ctx context.Context, client *cluster.Tool, rc code.Request, h header.Appender, data []byte,
 ) (*remoting.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, simCallTimeout)
 	defer cancel()
 	for {
 		leader := f.leader.Load()
-		reply, err := client.Call(ctx, f.controllers[leader], rc, h, data)
-		if err != nil || code.Response(reply.Code) != code.ControllerNotLeader {
-			return succeeded(reply, err)
+		reply, err := client.Call(ctx, f.controllers[leader], cluster.Request{Code: rc, Header: h, Body: data})
+		if cluster.Code(err) != code.ControllerNotLeader {
+			return reply, err
 		}
 		f.leader.CompareAndSwap(leader, (leader+1)%int32(len(f.controllers)))
 		clock.Sleep(ctx, f.clk, 50*time.Millisecond)
@@ -212,20 +209,11 @@ func (f *fleet) callLeader(
 func (f *fleet) groupStates(ctx context.Context) (map[string]body.ReplicasInfo, error) {
 	all := withFields{fields: []string{"allGroupsOf", "*"}}
 	reply, err := f.callLeader(ctx, f.client, code.ControllerGetSyncStateData, all, nil)
+	info, err := cluster.Body[body.BrokerReplicasInfo](reply, err)
 	if err != nil {
 		return nil, fmt.Errorf("list the controllers' groups: %w", err)
 	}
-	var info body.BrokerReplicasInfo
-	err = fastjson.Unmarshal(reply.Body, &info)
-	return info.ReplicasInfoTable, err
-}
-
-// succeeded turns a refusal into an error.
-func succeeded(reply *remoting.Reply, err error) (*remoting.Reply, error) {
-	if err != nil {
-		return nil, err
-	}
-	return reply, reply.Err()
+	return info.ReplicasInfoTable, nil
 }
 
 // withFields is a header, which may be nil, with further names and values.

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -45,7 +45,7 @@ type simReplica struct {
 
 	// These fields are set before alive.
 	addr       string
-	client     *remoting.Client
+	client     *cluster.Tool
 	links      []*heartbeatLink
 	disconnect context.CancelFunc
 
@@ -64,9 +64,10 @@ func withLevel(h header.Appender, fields ...string) header.Appender {
 
 // join listens, registers with the controllers and starts the heartbeats.
 func (r *simReplica) join(ctx context.Context) (err error) {
-	if r.client, err = toolclient.New(os.Getenv); err != nil {
+	if r.client, err = cluster.OpenTool(os.Getenv, nil); err != nil {
 		return err
 	}
+	r.client.Timeout = simCallTimeout
 	ctx, r.disconnect = context.WithCancel(ctx)
 	listener, err := net.Listen("tcp", net.JoinHostPort(r.host, "0"))
 	if err != nil {
@@ -88,7 +89,7 @@ func (r *simReplica) join(ctx context.Context) (err error) {
 		return err
 	}
 	for _, addr := range r.controllers {
-		conn, err := r.client.Conn(ctx, addr)
+		conn, err := r.client.Conns.Conn(ctx, addr)
 		if err != nil {
 			return err
 		}
@@ -155,7 +156,7 @@ func (r *simReplica) run(ctx context.Context) error {
 		case <-renew.C:
 			renew.Reset(simPollPeriod)
 			h := &header.BrokerHeartbeatRequest{ClusterName: simCluster, BrokerName: r.group, BrokerAddr: r.addr}
-			_, err = r.client.Call(ctx, r.namesrv, code.BrokerHeartbeat, h, nil)
+			_, err = r.client.Conns.Call(ctx, r.namesrv, code.BrokerHeartbeat, h, nil)
 		}
 	}
 	return nil
@@ -193,10 +194,8 @@ func (r *simReplica) assume(ctx context.Context, role simRole) error {
 	for i, name := 0, sharedTopic; i <= simOwnTopics; i, name = i+1, fmt.Sprint(r.group, "-", i) {
 		table.TopicConfigTable[name] = body.TopicConfig{TopicName: name, ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6}
 	}
-	ctx, cancel := context.WithTimeout(ctx, simCallTimeout)
-	defer cancel()
-	request := withFields{h, []string{routeext.FullTable, "true", routeext.ReplicaID, fmt.Sprint(r.id)}}
-	_, err := succeeded(r.client.Call(ctx, r.namesrv, code.RegisterBroker, request, b.Encode(false)))
+	full := withFields{h, []string{routeext.FullTable, "true", routeext.ReplicaID, fmt.Sprint(r.id)}}
+	err := r.client.Do(ctx, r.namesrv, cluster.Request{Code: code.RegisterBroker, Header: full, Body: b.Encode(false)})
 	if err == nil && role.master == r.id && role.epoch > 1 {
 		select {
 		case r.promoted <- r:

@@ -15,7 +15,7 @@ import (
 
 func (f *fleet) openShared(ctx context.Context) error {
 	for _, addr := range f.controllers {
-		conn, err := (&net.Dialer{Timeout: simCallTimeout}).DialContext(ctx, "tcp", addr)
+		conn, err := f.client.Dial(ctx, addr)
 		if err != nil {
 			return err
 		}

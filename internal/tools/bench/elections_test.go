@@ -13,9 +13,12 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/namesrv"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // startControlPlane runs a name server and three controllers, and returns the flags that name them.
@@ -76,8 +79,10 @@ func TestElections(t *testing.T) {
 
 func TestElectionsDoNotCountAStandIn(t *testing.T) {
 	for addrs, elected := range map[string]bool{`"0":"new"`: true, `"0":"new","2":"new"`: false, `"0":"old"`: false} {
-		route := `{"brokerDatas":[{"brokerName":"g","brokerAddrs":{` + addrs + `}}]}`
-		err := checkRoute([]byte(route), 1, map[string]*simReplica{"g": {id: 2, addr: "new"}})
+		var route body.TopicRouteData
+		text := `{"brokerDatas":[{"brokerName":"g","brokerAddrs":{` + addrs + `}}]}`
+		check.NoError(t, fastjson.Unmarshal([]byte(text), &route))
+		err := checkRoute(&route, 1, map[string]*simReplica{"g": {id: 2, addr: "new"}})
 		if (err == nil) != elected {
 			t.Errorf("%s: %v", addrs, err)
 		}

@@ -86,7 +86,7 @@ func (b *fakeBroker) target(t *testing.T) *target {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(to.client.Close)
+	t.Cleanup(to.Close)
 	return to
 }
 

@@ -162,12 +162,12 @@ func (l *load) start(ctx context.Context, o *options) (outcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer t.client.Close()
+	defer t.Close()
 	return l.run(ctx, t, o)
 }
 
 func commonFlags(f *flag.FlagSet, o *options) {
-	f.StringVar(&o.namesrv, "n", "", "`address` of a name server, whose first master is the broker")
+	f.StringVar(&o.namesrv, "n", "", "name server `addresses`, with semicolons; their first master is the broker")
 	f.StringVar(&o.broker, "b", "", "`address` of the broker")
 	f.StringVar(&o.topic, "t", "", "`topic`")
 	f.Var(&o.pids, "pid", "broker `processes`, with commas, whose processor time is measured (Linux)")

@@ -58,7 +58,7 @@ func benchPop(ctx context.Context, t *target, o *options) (outcome, error) {
 func runPop(ctx context.Context, t *target, o *options, bounds []queueBounds, limit time.Duration) (*Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit+adminTimeout)
 	defer cancel()
-	conn, err := t.client.Conn(ctx, t.addr)
+	conn, err := t.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ type popConsumer struct {
 	tally
 	target  *target
 	options *options
-	conn    *remoting.Conn
+	conn    signedConn
 	queueID int32
 	group   string
 	next    int64 // the offset that must arrive next

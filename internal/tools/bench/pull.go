@@ -56,7 +56,7 @@ type pullConn struct {
 	times   *timetable
 	nc      net.Conn
 	in      *frameReader
-	broker  string
+	target  *target
 	cursors []*queueCursor
 	waiting int // cursors with a request in flight
 	out     []byte
@@ -78,12 +78,12 @@ type pullers struct {
 func startPull(ctx context.Context, t *target, l *pullLoad, times *timetable) (*pullers, error) {
 	p := &pullers{ended: make(chan struct{}), stop: &times.stop}
 	for i := range min(l.Conns, len(l.Queues)) {
-		nc, err := net.Dial("tcp", t.addr)
+		nc, err := t.Dial(ctx, t.addr)
 		if err != nil {
 			p.close()
 			return nil, err
 		}
-		c := &pullConn{load: l, times: times, nc: nc, in: newFrameReader(nc), broker: t.name, tally: newTally()}
+		c := &pullConn{load: l, times: times, nc: nc, in: newFrameReader(nc), target: t, tally: newTally()}
 		for q := i; q < len(l.Queues); q += l.Conns {
 			b := l.Queues[q]
 			c.cursors = append(c.cursors, &queueCursor{queue: int32(q), bounds: b, next: b.first, phy: -1})
@@ -184,14 +184,14 @@ func (c *pullConn) appendRequest(i int) {
 	h := header.PullMessageRequest{
 		ConsumerGroup: group, Topic: c.load.Topic, QueueID: s.queue, QueueOffset: s.next, MaxMsgNums: c.load.Batch,
 		SysFlag: pullSubscription, Subscription: "*", ExpressionType: "TAG",
-		TopicRequest: header.TopicRequest{RpcRequest: header.RpcRequest{BName: c.broker}},
+		TopicRequest: header.TopicRequest{RpcRequest: header.RpcRequest{BName: c.target.name}},
 	}
 	if c.load.Suspend {
 		h.SysFlag |= pullSuspend
 		h.SuspendTimeoutMillis = suspendTime.Milliseconds()
 	}
 	cmd := remoting.Command{Code: int32(code.PullMessage), Opaque: int32(opaqueBase + i), Enc: header.JSON}
-	c.out = remoting.AppendCommand(c.out, &cmd, &h, nil)
+	c.out = remoting.AppendCommand(c.out, &cmd, c.target.Credentials.Sign(&h, nil), nil)
 	s.sentAt = c.times.clk.Now()
 	c.waiting++
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"sync/atomic"
 	"time"
@@ -81,7 +80,7 @@ func (t *timetable) meter(ctx context.Context, pids []int) (func() (time.Duratio
 
 // runSend runs a load against a topic that exists.
 func runSend(ctx context.Context, t *target, l *sendLoad) (*Result, error) {
-	conns, err := openSend(t, l)
+	conns, err := openSend(ctx, t, l)
 	defer closeSend(conns)
 	if err != nil {
 		return nil, err
@@ -90,15 +89,15 @@ func runSend(ctx context.Context, t *target, l *sendLoad) (*Result, error) {
 }
 
 // openSend opens the load's connections. The caller closes them, even after an error.
-func openSend(t *target, l *sendLoad) ([]*sendConn, error) {
+func openSend(ctx context.Context, t *target, l *sendLoad) ([]*sendConn, error) {
 	f, err := newFrameEncoder(l.Topic, t.name, l.Queues, l.Size, l.timerProps()...)
 	if err != nil {
 		return nil, err
 	}
-	f.addCredentials(t.credentials)
+	f.addCredentials(t.Credentials)
 	var conns []*sendConn
 	for i := range l.Conns {
-		nc, err := net.Dial("tcp", t.addr)
+		nc, err := t.Dial(ctx, t.addr)
 		if err != nil {
 			return conns, err
 		}

@@ -2,12 +2,14 @@ package bench
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -41,4 +43,23 @@ func (f *frameEncoder) sign(frame []byte, scratch *remoting.Command) {
 	if f.secret != nil && scratch.Parse(frame[4:]) == nil {
 		f.secret.SignInPlace(scratch)
 	}
+}
+
+// signedConn is one connection to the target, whose requests are signed and have no timeout.
+type signedConn struct {
+	conn *remoting.Conn
+	auth.Credentials
+}
+
+func (t *target) connect(ctx context.Context) (signedConn, error) {
+	conn, err := t.Conns.Conn(ctx, t.addr)
+	return signedConn{conn, t.Credentials}, err
+}
+
+func (c signedConn) Call(ctx context.Context, rc code.Request, h header.Appender, b []byte) (*remoting.Reply, error) {
+	return c.conn.Call(ctx, rc, c.Sign(h, b), b)
+}
+
+func (c signedConn) Go(rc code.Request, h header.Appender, b []byte, done func(*remoting.Reply, error)) {
+	c.conn.Go(rc, c.Sign(h, b), b, done)
 }

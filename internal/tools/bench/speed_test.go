@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -79,7 +80,9 @@ func BenchmarkSend(b *testing.B) {
 					Topic: "T", Queues: 1, Size: 1024, Conns: 1, InFlight: inFlight, Coalesce: coalesce,
 					Messages: int64(b.N), Duration: time.Hour,
 				}
-				r, err := runSend(b.Context(), &target{clk: clock.Real{}, addr: listener.Addr().String()}, l)
+				to := check.Must(newTarget(b.Context(), clock.Real{}, "", listener.Addr().String()))
+				defer to.Close()
+				r, err := runSend(b.Context(), to, l)
 				if err != nil || r.Violations > 0 || r.Messages != int64(b.N) {
 					b.Fatalf("%+v %v", r, err)
 				}

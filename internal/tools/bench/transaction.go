@@ -32,7 +32,7 @@ func benchTransactions(ctx context.Context, t *target, o *options) (outcome, err
 	if err != nil {
 		return nil, err
 	}
-	conn, err := t.client.Conn(ctx, t.addr)
+	conn, err := t.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func readableMessages(ctx context.Context, t *target, o *options, atLeast int64)
 // transactionWorker runs one transaction at a time.
 type transactionWorker struct {
 	id        int
-	conn      *remoting.Conn
+	conn      signedConn
 	options   *options
 	times     *timetable
 	tally     tally

@@ -13,8 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 func (p *process) setDisk(mode diskMode) error { return writeControl(p.path("disk"), string(mode)) }
@@ -60,14 +59,13 @@ func (c *cluster) checkQueueComplete(ctx context.Context, p *process) error {
 	if err != nil {
 		return err
 	}
-	var end header.GetMaxOffsetResponse
-	h := header.GetMaxOffsetRequest{Topic: loadTopic}
-	if err := c.call(ctx, m.addr, request{code: code.GetMaxOffset, header: &h, responseHeader: &end}); err != nil {
+	end, err := c.ask(requestTimeout).MaxOffset(ctx, adminclient.Broker{Addr: m.addr}.Queue(loadTopic, 0))
+	if err != nil {
 		return err
 	}
 	count, err := c.readQueue(ctx, p.addr, loadTopic, 0, func([]byte) {})
-	if err == nil && count < end.Offset {
-		return fmt.Errorf("%s serves %d of %d messages", p.name, count, end.Offset)
+	if err == nil && count < end {
+		return fmt.Errorf("%s serves %d of %d messages", p.name, count, end)
 	}
 	return err
 }

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 func kill(target selector) injectFunc { return apply(target, (*process).kill, (*process).start) }
@@ -40,11 +38,7 @@ func switchMaster(ctx context.Context, c *cluster) (repairFunc, error) {
 	}
 	for _, candidate := range group.InSyncReplicas {
 		if group.MasterBrokerID != nil && candidate.BrokerID != *group.MasterBrokerID {
-			h := header.ElectMasterRequest{
-				ClusterName: clusterName, BrokerName: groupName, BrokerID: candidate.BrokerID,
-				DesignateElect: true, InvokeTime: time.Now().UnixMilli(),
-			}
-			return noRepair, c.call(ctx, controller.quorumAddr, request{code: code.ControllerElectMaster, header: &h})
+			return noRepair, c.elect(ctx, controller, candidate.BrokerID)
 		}
 	}
 	return noRepair, errors.New("no other replica is in sync")

@@ -67,7 +67,7 @@ func growQuorum(ctx context.Context, c *cluster) (repairFunc, error) {
 
 // setMembers changes the quorum as mqadmin updateControllerConfig does, and waits for the change.
 func (c *cluster) setMembers(ctx context.Context, via *process, members []*process) error {
-	update := request{code: code.UpdateControllerConfig, body: []byte(peersKey + "=" + peerList(members) + "\n")}
+	update := request{Code: code.UpdateControllerConfig, Body: []byte(peersKey + "=" + peerList(members) + "\n")}
 	if err := retry(ctx, func() error { return c.call(ctx, via.addr, update) }); err != nil {
 		return fmt.Errorf("change the quorum to %s: %w", peerList(members), err)
 	}

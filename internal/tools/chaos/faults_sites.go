@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -66,7 +65,7 @@ func continueIn(index int) injectFunc {
 	return func(ctx context.Context, c *cluster) (repairFunc, error) {
 		survivors := c.inSite(index, c.brokers)
 		require := func(zones int) error {
-			update := request{code: code.UpdateBrokerConfig, body: fmt.Append(nil, "minInSyncZones=", zones)}
+			update := request{Code: code.UpdateBrokerConfig, Body: fmt.Append(nil, "minInSyncZones=", zones)}
 			return forEach(survivors, func(p *process) error { return c.call(ctx, p.addr, update) })
 		}
 		return func() error { return require(2) }, errors.Join(c.waitZoneRefusal(ctx, survivors), require(1))
@@ -77,9 +76,8 @@ func continueIn(index int) injectFunc {
 func (c *cluster) waitZoneRefusal(ctx context.Context, brokers []*process) error {
 	return retry(ctx, func() error {
 		_, err := find(brokers, "master that lacks a zone", func(p *process) bool {
-			var info body.KVTable
-			err := c.query(ctx, p.addr, request{code: code.GetBrokerRuntimeInfo, responseBody: &info})
-			return err == nil && strings.Contains(info.Table["acknowledged"], "minInSyncZones")
+			info, err := c.ask(queryTimeout).RuntimeInfo(ctx, p.addr)
+			return err == nil && strings.Contains(info["acknowledged"], "minInSyncZones")
 		})
 		return err
 	})

@@ -95,7 +95,7 @@ func onNeighbourDisk(path string) bool { return strings.Contains(path, "/"+neigh
 // checkNeighbours checks that the second broker of each running container accepts a message.
 func (c *cluster) checkNeighbours(ctx context.Context) error {
 	h := header.SendMessageRequest{ProducerGroup: "chaos", Topic: "neighbour", DefaultTopic: "TBW102", BornTimestamp: 1}
-	send := request{code: code.SendMessage, header: &h, body: []byte("probe")}
+	send := request{Code: code.SendMessage, Header: &h, Body: []byte("probe")}
 	for _, p := range c.brokers {
 		if p.neighbour == nil || !p.responsive.Load() {
 			continue

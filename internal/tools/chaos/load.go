@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -50,8 +52,8 @@ func startLoad(ctx context.Context, c *cluster, producers int, pause time.Durati
 	var group body.SubscriptionGroupConfig
 	group.SetDefaults()
 	group.GroupName = consumerGroup
-	create := request{code: code.UpdateAndCreateSubscriptionGroup, body: fastjson.Marshal(&group)}
-	if err := l.call(ctx, create); err != nil {
+	create := request{Code: code.UpdateAndCreateSubscriptionGroup, Body: fastjson.Marshal(&group)}
+	if err := l.do(ctx, create); err != nil {
 		return nil, fmt.Errorf("create the consumer group: %w", err)
 	}
 	ctx, l.cancel = context.WithCancel(ctx)
@@ -76,11 +78,16 @@ func (l *load) findMaster(ctx context.Context) {
 }
 
 // call sends a request to the master, and looks for the master again if that fails.
-func (l *load) call(ctx context.Context, r request) error {
-	err := l.cluster.call(ctx, *l.master.Load(), r)
+func (l *load) call(ctx context.Context, r request) (*remoting.Reply, error) {
+	reply, err := l.cluster.ask(requestTimeout).Call(ctx, *l.master.Load(), r)
 	if err != nil {
 		l.findMaster(ctx)
 	}
+	return reply, err
+}
+
+func (l *load) do(ctx context.Context, r request) error {
+	_, err := l.call(ctx, r)
 	return err
 }
 
@@ -90,7 +97,7 @@ func (l *load) createTopic(ctx context.Context, topic string, queues int) error 
 		Topic: topic, DefaultTopic: "TBW102", Perm: 6, TopicFilterType: "SINGLE_TAG",
 		ReadQueueNums: int32(queues), WriteQueueNums: int32(queues),
 	}
-	err := retry(ctx, func() error { return l.call(ctx, request{code: code.UpdateAndCreateTopic, header: &h}) })
+	err := retry(ctx, func() error { return l.do(ctx, request{Code: code.UpdateAndCreateTopic, Header: &h}) })
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", topic, err)
 	}
@@ -112,17 +119,17 @@ func (l *load) send(ctx context.Context, topic string, queue int32, number int, 
 	}
 	data := make([]byte, bodySize)
 	binary.BigEndian.PutUint64(data, uint64(number))
-	return l.call(ctx, request{
-		code: code.SendMessage, header: &h, body: data, responseHeader: &header.SendMessageResponse{},
-	})
+	send := request{Code: code.SendMessage, Header: &h, Body: data}
+	_, err := remote.Header[header.SendMessageResponse](l.call(ctx, send))
+	return err
 }
 
 func numberOf(data []byte) int { return int(binary.BigEndian.Uint64(data)) }
 
 func (l *load) committedOffset(ctx context.Context, topic string, queue int32) (int64, error) {
-	var response header.QueryConsumerOffsetResponse
 	h := header.QueryConsumerOffsetRequest{ConsumerGroup: consumerGroup, Topic: topic, QueueID: queue}
-	err := l.call(ctx, request{code: code.QueryConsumerOffset, header: &h, responseHeader: &response})
+	query := request{Code: code.QueryConsumerOffset, Header: &h}
+	response, err := remote.Header[header.QueryConsumerOffsetResponse](l.call(ctx, query))
 	return response.Offset, err
 }
 
@@ -148,7 +155,7 @@ func (l *load) commitOffsets(ctx context.Context) error {
 				ConsumerGroup: consumerGroup, Topic: loadTopic,
 				QueueID: header.Some(queue), CommitOffset: header.Some(next),
 			}
-			if l.call(ctx, request{code: code.UpdateConsumerOffset, header: &h}) == nil {
+			if l.do(ctx, request{Code: code.UpdateConsumerOffset, Header: &h}) == nil {
 				committed[queue] = next
 			}
 			if got, err := l.committedOffset(ctx, loadTopic, queue); err == nil && got < committed[queue] {

@@ -7,9 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 // fixedModes holds the brokers' keys for the values of -mode that have no controllers.
@@ -49,12 +46,9 @@ func (c *cluster) fixRoles(keys map[string]string) {
 // checkSlaves returns nil if the master is registered and every slave follows its log, which a
 // slave does only while its own log is a prefix.
 func (c *cluster) checkSlaves(ctx context.Context) error {
-	var status body.HARuntimeInfo
-	var info body.ClusterInfo
-	if err := errors.Join(
-		c.query(ctx, c.brokers[0].addr, request{code: code.GetBrokerHAStatus, responseBody: &status}),
-		c.query(ctx, c.namesrv.addr, request{code: code.GetBrokerClusterInfo, responseBody: &info}),
-	); err != nil {
+	status, err := c.ask(queryTimeout).HAStatus(ctx, c.brokers[0].addr)
+	info, infoErr := c.ask(queryTimeout).ClusterInfo(ctx)
+	if err := errors.Join(err, infoErr); err != nil {
 		return err
 	}
 	inSync, registered := int(status.InSyncSlaveNums)+1, len(info.BrokerAddrTable[groupName].BrokerAddrs)

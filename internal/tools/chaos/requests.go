@@ -2,14 +2,13 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/fastjson"
+	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -20,55 +19,31 @@ const (
 	settleTimeout  = 60 * time.Second // For a cluster to reach an expected state.
 )
 
-// request is a remoting request and, optionally, the places for its decoded response.
-type request struct {
-	code           code.Request
-	header         header.Appender
-	body           []byte
-	responseHeader header.Setter
-	responseBody   any
-}
+type request = remote.Request
 
-// errNoOffset means that a consumer group has no offset for a queue.
-var errNoOffset = errors.New("no consumer offset")
+// ask returns a client whose requests have the given timeout.
+func (c *cluster) ask(timeout time.Duration) *adminclient.Client {
+	return adminclient.New(remote.Config{Transport: c.client, Timeout: timeout, NameServers: []string{c.namesrv.addr}})
+}
 
 func (c *cluster) call(ctx context.Context, addr string, r request) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	response, err := c.client.Call(ctx, addr, r.code, r.header, r.body)
-	switch {
-	case err != nil:
-		return err
-	case r.code == code.QueryConsumerOffset && code.Response(response.Code) == code.QueryNotFound:
-		return errNoOffset
-	case response.Err() != nil:
-		return response.Err()
-	case r.responseHeader != nil:
-		return response.Decode(r.responseHeader)
-	case r.responseBody != nil:
-		return fastjson.Unmarshal(response.Body, r.responseBody)
-	}
-	return nil
+	return c.ask(requestTimeout).Do(ctx, addr, r)
 }
 
-func (c *cluster) query(ctx context.Context, addr string, r request) error {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	return c.call(ctx, addr, r)
+// elect makes a replica the master, as mqadmin electMaster does.
+func (c *cluster) elect(ctx context.Context, controller *process, id int64) error {
+	h := &header.ElectMasterRequest{
+		ClusterName: clusterName, BrokerName: groupName, BrokerID: id,
+		DesignateElect: true, InvokeTime: time.Now().UnixMilli(),
+	}
+	return c.call(ctx, controller.quorumAddr, request{Code: code.ControllerElectMaster, Header: h})
 }
 
 // writeQueues returns the length of the list over which a client would hash ordering keys now.
 func (c *cluster) writeQueues(ctx context.Context, topic string) (count int, err error) {
-	var route body.TopicRouteData
-	err = c.query(ctx, c.namesrv.addr, request{
-		code: code.GetRouteInfoByTopic, header: &header.GetRouteInfoRequest{Topic: topic}, responseBody: &route,
-	})
-	for _, queues := range route.QueueDatas {
-		for _, broker := range route.BrokerDatas {
-			if broker.BrokerName == queues.BrokerName && broker.BrokerAddrs[0] != "" {
-				count += int(queues.WriteQueueNums)
-			}
-		}
+	route, err := c.ask(queryTimeout).Route(ctx, topic)
+	for _, shard := range remote.Shards(route) {
+		count += int(shard.Writable)
 	}
 	if err == nil && count == 0 {
 		err = fmt.Errorf("the route of %s has no master", topic)
@@ -97,13 +72,10 @@ func (c *cluster) pull(
 		h.SysFlag |= flagSuspend
 		h.SuspendTimeoutMillis = wait.Milliseconds()
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait+requestTimeout)
-	defer cancel()
-	response, err := c.client.Call(ctx, addr, code.PullMessage, &h, nil)
-	if err != nil || code.Response(response.Code) == code.PullNotFound {
-		return err
-	}
-	if err := response.Err(); err != nil {
+	response, err := c.ask(wait+requestTimeout).Call(ctx, addr, request{Code: code.PullMessage, Header: &h})
+	if remote.Code(err) == code.PullNotFound {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	var view message.View

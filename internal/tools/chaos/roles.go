@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -62,7 +60,7 @@ func except(processes []*process, omit *process) []*process {
 // metadata returns a controller's view of the quorum, which is empty if it does not answer.
 func (c *cluster) metadata(ctx context.Context, p *process) (view header.GetMetaDataResponse) {
 	if p.responsive.Load() {
-		_ = c.query(ctx, p.quorumAddr, request{code: code.ControllerGetMetadataInfo, responseHeader: &view})
+		view = c.ask(queryTimeout).AskController(ctx, p.quorumAddr).GetMetaDataResponse
 	}
 	return view
 }
@@ -72,20 +70,17 @@ func (c *cluster) groupState(ctx context.Context) (body.ReplicasInfo, error) {
 	if fixedModes[c.mode] != nil {
 		return body.ReplicasInfo{MasterAddress: c.brokers[0].addr}, nil
 	}
-	err := errors.New("no controller is running")
+	var addrs []string
 	for _, p := range c.voters() {
-		if !p.responsive.Load() {
-			continue
-		}
-		var info body.BrokerReplicasInfo
-		err = c.query(ctx, p.quorumAddr, request{
-			code: code.ControllerGetSyncStateData, body: fastjson.Marshal([]string{groupName}), responseBody: &info,
-		})
-		if err == nil {
-			return info.ReplicasInfoTable[groupName], nil
+		if p.responsive.Load() {
+			addrs = append(addrs, p.quorumAddr)
 		}
 	}
-	return body.ReplicasInfo{}, fmt.Errorf("ask the controllers: %w", err)
+	group, err := c.ask(queryTimeout).Replicas(ctx, addrs, groupName)
+	if err != nil {
+		err = fmt.Errorf("ask the controllers: %w", err)
+	}
+	return group, err
 }
 
 // waitHealthy waits until all brokers are in sync and the name server knows the master. It fails at
@@ -123,11 +118,11 @@ func (c *cluster) checkHealthy(ctx context.Context) error {
 	if err := c.checkVoters(ctx); err != nil {
 		return err
 	}
-	var info body.ClusterInfo
-	if err := c.query(ctx, c.namesrv.addr, request{code: code.GetBrokerClusterInfo, responseBody: &info}); err != nil {
+	masters, err := c.ask(queryTimeout).Masters(ctx)
+	if err != nil {
 		return err
 	}
-	if routed := info.BrokerAddrTable[groupName].BrokerAddrs[0]; routed != group.MasterAddress {
+	if routed := masters[groupName]; routed != group.MasterAddress {
 		return fmt.Errorf("the name server has master %q, the controllers have %q", routed, group.MasterAddress)
 	}
 	return nil

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 // The brokers of a soak run have fixed parts, so that a leak has time to show.
@@ -76,11 +74,7 @@ func (s *soak) elect(ctx context.Context, p *process) error {
 		controller, err := leader(ctx, c)
 		for _, candidate := range group.InSyncReplicas {
 			if err == nil && candidate.BrokerAddress == p.addr {
-				h := header.ElectMasterRequest{
-					ClusterName: clusterName, BrokerName: groupName, BrokerID: candidate.BrokerID,
-					DesignateElect: true, InvokeTime: time.Now().UnixMilli(),
-				}
-				err = c.call(ctx, controller.quorumAddr, request{code: code.ControllerElectMaster, header: &h})
+				err = c.elect(ctx, controller, candidate.BrokerID)
 			}
 		}
 		clock.Sleep(ctx, clock.Real{}, soakRetryPause)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -92,15 +93,15 @@ func (s *soak) createTopics(ctx context.Context) error {
 	var group body.SubscriptionGroupConfig
 	group.SetDefaults()
 	group.GroupName = consumerGroup
-	requests := []request{{code: code.UpdateAndCreateSubscriptionGroup, body: fastjson.Marshal(&group)}}
+	requests := []request{{Code: code.UpdateAndCreateSubscriptionGroup, Body: fastjson.Marshal(&group)}}
 	for _, f := range s.flows {
-		requests = append(requests, request{code: code.UpdateAndCreateTopic, header: &header.CreateTopicRequest{
+		requests = append(requests, request{Code: code.UpdateAndCreateTopic, Header: &header.CreateTopicRequest{
 			Topic: f.topic(), DefaultTopic: "TBW102", Perm: 6, TopicFilterType: "SINGLE_TAG",
 			ReadQueueNums: f.queues, WriteQueueNums: f.queues, Attributes: f.attributes,
 		}})
 	}
 	for _, r := range requests {
-		if err := retry(ctx, func() error { return s.load.call(ctx, r) }); err != nil {
+		if err := retry(ctx, func() error { return s.load.do(ctx, r) }); err != nil {
 			return fmt.Errorf("create the topics and the group: %w", err)
 		}
 	}
@@ -173,11 +174,9 @@ func (s *soak) insist(ctx context.Context, f *flow, try func() error) (succeeded
 
 // exchange is call for requests whose reply is needed whole. The code benign is no failure.
 func (s *soak) exchange(ctx context.Context, f *flow, r request, benign code.Response) (*remoting.Reply, error) {
-	timed, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	reply, err := s.cluster.client.Call(timed, *s.load.master.Load(), r.code, r.header, r.body)
-	if err == nil && code.Response(reply.Code) != benign {
-		err = reply.Err()
+	reply, err := s.cluster.ask(requestTimeout).Call(ctx, *s.load.master.Load(), r)
+	if remote.Code(err) == benign && reply != nil {
+		err = nil
 	}
 	return reply, s.note(ctx, f, err)
 }
@@ -230,7 +229,7 @@ func (c *commitLog) allows(offset int64) bool {
 // commit checks the previous commit, which a failover may have followed, and makes the next.
 func (s *soak) commit(ctx context.Context, f *flow, at cursor, commits *commitLog) {
 	got, err := s.load.committedOffset(ctx, at.topic, at.queue)
-	if errors.Is(err, errNoOffset) {
+	if remote.Code(err) == code.QueryNotFound {
 		got, err = -1, nil
 	}
 	if err == nil && !commits.allows(got) {
@@ -240,5 +239,5 @@ func (s *soak) commit(ctx context.Context, f *flow, at cursor, commits *commitLo
 		ConsumerGroup: consumerGroup, Topic: at.topic,
 		QueueID: header.Some(at.queue), CommitOffset: header.Some(at.offset),
 	}
-	commits.record(at.offset, s.call(ctx, f, request{code: code.UpdateConsumerOffset, header: &h}) == nil)
+	commits.record(at.offset, s.call(ctx, f, request{Code: code.UpdateConsumerOffset, Header: &h}) == nil)
 }

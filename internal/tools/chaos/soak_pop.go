@@ -34,7 +34,7 @@ func (s *soak) take(
 	begin := time.Now()
 	h.ConsumerGroup, h.Topic, h.QueueID = consumerGroup, f.topic(), -1
 	h.InvisibleTime, h.BornTime = invisibleTime.Milliseconds(), begin.UnixMilli()
-	reply, err := s.exchange(ctx, f, request{code: code.PopMessage, header: &h}, code.PollingTimeout)
+	reply, err := s.exchange(ctx, f, request{Code: code.PopMessage, Header: &h}, code.PollingTimeout)
 	if err == nil && reply.Err() == nil {
 		if batch, err = f.parsePop(reply); err != nil {
 			s.fail(fmt.Errorf("%s: the reply to a pop: %w", f.name, err))
@@ -79,7 +79,7 @@ func (f *flow) parsePop(reply *remoting.Reply) (batch []leased, err error) {
 }
 
 func (s *soak) ack(ctx context.Context, f *flow, l leased) (succeeded bool) {
-	return s.call(ctx, f, request{code: code.AckMessage, header: &header.AckMessageRequest{
+	return s.call(ctx, f, request{Code: code.AckMessage, Header: &header.AckMessageRequest{
 		ConsumerGroup: consumerGroup, Topic: l.handle.Source.Topic(consumerGroup, f.topic()),
 		QueueID: l.handle.QueueID, ExtraInfo: l.handle.String(), Offset: l.handle.Offset,
 	}}) == nil
@@ -92,7 +92,7 @@ func (s *soak) extend(ctx context.Context, f *flow, l leased) {
 		QueueID: l.handle.QueueID, ExtraInfo: l.handle.String(), Offset: l.handle.Offset,
 		InvisibleTime: extendedTime.Milliseconds(),
 	}
-	if s.call(ctx, f, request{code: code.ChangeMessageInvisibleTime, header: &h}) == nil {
+	if s.call(ctx, f, request{Code: code.ChangeMessageInvisibleTime, Header: &h}) == nil {
 		f.ledger.extended(l.number, time.Now(), begin.Add(extendedTime))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -47,8 +48,9 @@ func (s *soak) send(ctx context.Context, f *flow, h *header.SendMessageRequest, 
 	ok := s.insist(ctx, f, func() error {
 		attempts++
 		addr := *s.load.master.Load()
-		send := request{code: code.SendMessage, header: h, body: data, responseHeader: &r.SendMessageResponse}
-		if err := s.note(ctx, f, s.cluster.call(ctx, addr, send)); err != nil {
+		send := request{Code: code.SendMessage, Header: h, Body: data}
+		sent, err := remote.Header[header.SendMessageResponse](s.cluster.ask(requestTimeout).Call(ctx, addr, send))
+		if r.SendMessageResponse = sent; s.note(ctx, f, err) != nil {
 			return err
 		}
 		const idLength = 32 // The reply to a batch lists several ids.
@@ -160,7 +162,7 @@ func (s *soak) sendAndRecall(ctx context.Context, f *flow) {
 		clock.Sleep(ctx, clock.Real{}, f.delay*2/3)
 		h := header.RecallMessageRequest{ProducerGroup: soakProducers, Topic: f.topic(), RecallHandle: r.RecallHandle}
 		s.insist(ctx, f, func() error {
-			reply, err := s.exchange(ctx, f, request{code: code.RecallMessage, header: &h}, code.IllegalOperation)
+			reply, err := s.exchange(ctx, f, request{Code: code.RecallMessage, Header: &h}, code.IllegalOperation)
 			if err == nil && reply.Err() == nil {
 				f.ledger.settle(number, forbidden, time.Now())
 			} else if err == nil {
@@ -193,7 +195,7 @@ func (s *soak) transact(ctx context.Context, f *flow) {
 		clock.Sleep(ctx, clock.Real{}, f.delay)
 		end := f.decision(number, outcome, r.QueueOffset, r.position)
 		for range 1 + number%2 { // A repeated decision changes nothing, and a check follows a lost one.
-			_ = s.call(ctx, f, request{code: code.EndTransaction, header: end})
+			_ = s.call(ctx, f, request{Code: code.EndTransaction, Header: end})
 		}
 	})
 }
@@ -237,7 +239,7 @@ func (s *soak) sendHeartbeats(ctx context.Context) {
 	})
 	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, 2*time.Second) {
 		for _, p := range s.cluster.brokers {
-			_ = s.cluster.query(ctx, p.addr, request{code: code.HeartBeat, body: data}) // The next follows soon.
+			_ = s.cluster.ask(queryTimeout).Do(ctx, p.addr, request{Code: code.HeartBeat, Body: data}) // Repeated soon.
 		}
 	}
 }

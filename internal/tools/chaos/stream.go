@@ -2,12 +2,12 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -64,12 +64,12 @@ func startStream(ctx context.Context, l *load, topic string, queues int, empty l
 func (s *stream) seekStart(ctx context.Context, at *cursor) (err error) {
 	at.offset, err = s.load.committedOffset(ctx, at.topic, at.queue)
 	s.sendNext(ctx)
-	if !errors.Is(err, errNoOffset) {
+	if remote.Code(err) != code.QueryNotFound {
 		return err
 	}
-	var end header.GetMaxOffsetResponse
 	h := header.GetMaxOffsetRequest{Topic: at.topic, QueueID: at.queue}
-	err = s.load.call(ctx, request{code: code.GetMaxOffset, header: &h, responseHeader: &end})
+	query := request{Code: code.GetMaxOffset, Header: &h}
+	end, err := remote.Header[header.GetMaxOffsetResponse](s.load.call(ctx, query))
 	at.offset = end.Offset
 	return err
 }

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
@@ -82,7 +82,7 @@ func routes() map[string]func(*request) error {
 // New binds the port. The caller must call Run.
 func New(cfg Config) (*Server, error) {
 	if len(cfg.Admin.NameServers) == 0 {
-		return nil, adminclient.ErrNoNameServer
+		return nil, cluster.ErrNoNameServer
 	}
 	listener, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
@@ -94,7 +94,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.TLS != nil {
 		listener = tls.NewListener(listener, cfg.TLS)
 	}
-	s := &Server{cfg: cfg, listener: listener, clock: cmp.Or[clock.Clock](cfg.Admin.Clock, clock.Real{})}
+	s := &Server{cfg: cfg, listener: listener, clock: clock.Real{}}
 	s.sessions.byToken = map[string]*session{}
 	if !cfg.RequireLogin {
 		s.sessions.anonymous = &session{}

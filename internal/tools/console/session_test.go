@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
+	remote "github.com/castor-mq/castor/internal/cluster"
 )
 
 func TestSessionHasItsUsersRights(t *testing.T) {
@@ -20,7 +20,7 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 		"innerClientAuthenticationCredentials": `{"accessKey":"root","secretKey":"root-secret"}`,
 	}, auth.Credentials{AccessKey: "root", SecretKey: "root-secret"})
 	// The console's secret must not add to the rights of its users.
-	environment := map[string]string{toolclient.SecretVariable: secret}
+	environment := map[string]string{remote.SecretVariable: secret}
 	transport, err := NewTransport(func(name string) string { return environment[name] })
 	must(t, err)
 	t.Cleanup(transport.Close)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -14,16 +14,16 @@ import (
 // Transport connects a console to a cluster. Brokers grant everything to a member of the cluster,
 // so it proves membership only in the requests to name servers and controllers that need it.
 type Transport struct {
-	user, member *remoting.Client
+	user, member *cluster.Tool
 }
 
 // NewTransport returns a transport with the TLS settings and the cluster secret of a tool.
 func NewTransport(getenv func(string) string) (*Transport, error) {
-	keys, err := toolclient.Keys(getenv)
+	keys, err := cluster.ToolKeys(getenv, nil)
 	if err != nil {
 		return nil, err
 	}
-	member, err := toolclient.WithKeys(keys)
+	member, err := cluster.Connect(keys)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func NewTransport(getenv func(string) string) (*Transport, error) {
 		keys.TLSClientCertPath, keys.TLSClientKeyPath = "", ""
 	}
 	keys.ClusterSecretFile, keys.ClusterTrustCertPath, keys.ClusterAuthMode = "", "", ""
-	user, err := toolclient.WithKeys(keys)
+	user, err := cluster.Connect(keys)
 	if err != nil {
 		member.Close()
 		return nil, err
@@ -46,9 +46,9 @@ func (t *Transport) Call(
 	switch rc {
 	case code.ControllerElectMaster, code.DeleteTopicInNamesrv, code.DeleteKVConfig:
 		// Each of these follows a request in which a broker has checked the user's rights.
-		return t.member.Call(ctx, addr, rc, h, data)
+		return t.member.Conns.Call(ctx, addr, rc, h, data)
 	}
-	return t.user.Call(ctx, addr, rc, h, data)
+	return t.user.Conns.Call(ctx, addr, rc, h, data)
 }
 
 // Close closes all connections.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting"
@@ -26,10 +27,9 @@ var errNoMaster = errors.New("the name server lists no master")
 
 // cluster is one side of a mirror: all brokers behind a set of name servers.
 type cluster struct {
-	side   string // "source" or "target".
-	config adminclient.Config
-	admin  *adminclient.Client
-	id     string // Constant once identify has succeeded.
+	side  string // "source" or "target".
+	admin *adminclient.Client
+	id    string // Constant once identify has succeeded.
 
 	view    atomic.Pointer[map[string]brokerGroup]
 	checked map[string]time.Time // When refresh last found the id at an address.
@@ -42,7 +42,7 @@ type brokerGroup struct {
 }
 
 func newCluster(side string, config adminclient.Config) *cluster {
-	return &cluster{side: side, config: config, admin: adminclient.New(config)}
+	return &cluster{side: side, admin: adminclient.New(config)}
 }
 
 func (c *cluster) lookupGroups(ctx context.Context) (map[string]brokerGroup, error) {
@@ -88,16 +88,7 @@ func (c *cluster) onMaster(broker string, f func(addr string) error) error {
 func (c *cluster) call(
 	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
 ) (*remoting.Reply, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	r, err := c.config.Transport.Call(ctx, addr, rc, c.config.Credentials.Sign(h, data), data)
-	if err == nil && code.Response(r.Code) != code.Success {
-		err = &adminclient.ResponseError{Code: code.Response(r.Code), Remark: string(r.Remark), Addr: addr}
-	}
-	return r, err
+	return c.admin.Call(ctx, addr, remote.Request{Code: rc, Header: h, Body: data, Timeout: requestTimeout})
 }
 
 // callJSON is call with JSON bodies. Either body may be nil.

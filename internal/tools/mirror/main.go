@@ -9,10 +9,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/castor-mq/castor/internal/auth"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/tools/toolclient"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -23,17 +21,19 @@ func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bo
 	if err != nil {
 		return err
 	}
-	from, closeFrom, err := clientConfig(o.from, sideEnv("MIRROR_FROM_", lookupEnv))
+	from, err := remote.OpenTool(sideEnv("MIRROR_FROM_", lookupEnv), nil, o.from...)
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
-	defer closeFrom()
-	to, closeTo, err := clientConfig(o.to, sideEnv("MIRROR_TO_", lookupEnv))
+	defer from.Close()
+	to, err := remote.OpenTool(sideEnv("MIRROR_TO_", lookupEnv), nil, o.to...)
 	if err != nil {
 		return fmt.Errorf("target: %w", err)
 	}
-	defer closeTo()
-	m, err := connect(ctx, o, from, to, newLogger(stderr))
+	defer to.Close()
+	from.Conns.UseEncoding(header.Binary) // JSON cannot carry properties that are not UTF-8.
+	to.Conns.UseEncoding(header.Binary)
+	m, err := connect(ctx, o, from.Config, to.Config, newLogger(stderr))
 	switch {
 	case ctx.Err() != nil && o.command == commandCopy:
 		return nil
@@ -66,19 +66,6 @@ func sideEnv(prefix string, lookupEnv func(string) (string, bool)) func(string) 
 		}
 		return value
 	}
-}
-
-func clientConfig(nameServers []string, getenv func(string) string) (_ adminclient.Config, stop func(), _ error) {
-	credentials, err := auth.ToolCredentials(getenv)
-	if err != nil {
-		return adminclient.Config{}, nil, err
-	}
-	client, err := toolclient.New(getenv)
-	if err != nil {
-		return adminclient.Config{}, nil, err
-	}
-	client.UseEncoding(header.Binary) // JSON cannot carry properties that are not UTF-8.
-	return adminclient.Config{NameServers: nameServers, Transport: client, Credentials: credentials}, client.Close, nil
 }
 
 // newLogger samples repeated lines, because a lost broker fails thousands of queues at once.

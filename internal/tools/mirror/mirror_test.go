@@ -128,7 +128,7 @@ func TestMirrorsThatStartTogetherAgreeOnTheID(t *testing.T) {
 	var group errgroup.Group
 	clusters := make([]*cluster, 6)
 	for i := range clusters {
-		clusters[i] = newCluster("source", s.config)
+		clusters[i] = newCluster("source", s.admin.Config)
 		group.Go(func() error { return clusters[i].identify(t.Context(), true) })
 	}
 	must(t, group.Wait())
@@ -183,7 +183,7 @@ func TestFailedSendsAndRecreatedTopics(t *testing.T) {
 	a, b := startPair(t, 2, nil)
 	a.fill(5)
 	m := a.prepare(b)
-	m.target.config.Transport = &lossyTransport{Transport: m.target.config.Transport}
+	m.target.admin.Transport = &lossyTransport{Transport: m.target.admin.Transport}
 	m.start(t)
 	a.awaitLagZero(b)
 	before := a.contents(10)

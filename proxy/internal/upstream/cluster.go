@@ -24,11 +24,13 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -60,14 +62,14 @@ type Cluster struct {
 	// MasterChanges counts new masters, and Held the requests that are waiting for one.
 	MasterChanges, Held atomic.Int64
 
-	cfg        Config
-	tasks      *lifecycle.Group
-	ctx        context.Context  // That of tasks.
-	client     *remoting.Client // For name servers and controllers.
-	nameServer atomic.Int64     // The index of the one that answered last.
-	refreshes  singleflight.Group
-	topics     cache[string, *Topic]
-	consumers  cache[consumerKey, *body.SubscriptionGroupConfig]
+	cfg       Config
+	tasks     *lifecycle.Group
+	ctx       context.Context  // That of tasks.
+	client    *remoting.Client // For name servers and controllers.
+	names     *cluster.Client
+	refreshes singleflight.Group
+	topics    cache[string, *Topic]
+	consumers cache[consumerKey, *body.SubscriptionGroupConfig]
 
 	mu     sync.RWMutex
 	groups map[string]*group
@@ -76,6 +78,8 @@ type Cluster struct {
 // New returns a cluster that has not contacted any server yet.
 func New(cfg Config) *Cluster {
 	c := &Cluster{cfg: cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{}}
+	c.client.SignWith(func(h header.Appender, data []byte) header.Appender { return cfg.Credentials().Sign(h, data) })
+	c.names = cluster.Via(c.client, nameServerTimeout, cfg.NameServers...)
 	c.tasks = lifecycle.New(context.Background())
 	c.ctx = c.tasks.Context()
 	c.Shared = c.NewLink(remoting.Origin{Language: code.Go, Version: code.Current}, nil)
@@ -141,32 +145,6 @@ func (c *Cluster) Healthy(broker string) bool {
 	return g == nil || g.master.Load().healthy()
 }
 
-// CallNameServer sends a request to the name servers in turn, until one serves it.
-func (c *Cluster) CallNameServer(ctx context.Context, req Request) (*remoting.Reply, error) {
-	err := errors.New("namesrvAddr is not set")
-	first := int(c.nameServer.Load())
-	for i := range c.cfg.NameServers {
-		index := (first + i) % len(c.cfg.NameServers)
-		var reply *remoting.Reply
-		if reply, err = c.callServer(ctx, c.cfg.NameServers[index], req, nameServerTimeout); err != nil {
-			continue
-		}
-		if err = reply.Err(); err == nil || HasCode(err, code.TopicNotExist) {
-			c.nameServer.Store(int64(index))
-			return reply, err
-		}
-	}
-	return nil, fmt.Errorf("name servers: %w", err)
-}
-
-func (c *Cluster) callServer(
-	ctx context.Context, addr string, req Request, timeout time.Duration,
-) (*remoting.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return c.client.Call(ctx, addr, req.Code, c.stamp(req), req.Body)
-}
-
 func (c *Cluster) lookup(broker string) *group {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -193,7 +171,7 @@ func (c *Cluster) group(ctx context.Context, broker string) (*group, error) {
 // refresh reads the table of brokers. Concurrent callers share one request.
 func (c *Cluster) refresh(ctx context.Context) error {
 	done := c.refreshes.DoChan("", func() (any, error) {
-		info, err := decode[body.ClusterInfo](c.CallNameServer(c.ctx, Request{Code: code.GetBrokerClusterInfo}))
+		info, err := c.names.ClusterInfo(c.ctx)
 		if err == nil {
 			c.update(info)
 		}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -161,12 +161,10 @@ func (g *group) controllers() ([]string, error) {
 }
 
 func (g *group) poll(ctx context.Context, controller string) {
-	req := Request{Code: code.ControllerGetReplicaInfo, Header: &header.GetReplicaInfoRequest{BrokerName: g.name}}
+	client := cluster.Via(g.cluster.client, controllerTimeout)
 	for ctx.Err() == nil {
 		askedAt := time.Now()
-		reply, err := g.cluster.callServer(ctx, controller, req, controllerTimeout)
-		var info header.GetReplicaInfoResponse
-		if err == nil && reply.Err() == nil && reply.Decode(&info) == nil && info.MasterAddress != "" {
+		if info, err := client.ElectedMaster(ctx, []string{controller}, g.name); err == nil {
 			g.setElected(info.MasterAddress, askedAt)
 		}
 		if g.master.Load().healthy() {

@@ -4,22 +4,16 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
-)
-
-// Permission bits of a topic.
-const (
-	permWrite = 2
-	permRead  = 4
 )
 
 // Topic is the route and the message type of a topic.
@@ -35,10 +29,7 @@ type Topic struct {
 }
 
 // Shard counts the queues of a topic that clients may use on one group.
-type Shard struct {
-	Broker             string
-	Readable, Writable int32
-}
+type Shard = cluster.Shard
 
 type consumerKey struct{ broker, group string }
 
@@ -76,8 +67,7 @@ func (c *Cluster) FirstHealthy(brokers []string) string {
 }
 
 func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
-	req := Request{Code: code.GetRouteInfoByTopic, Header: &header.GetRouteInfoRequest{Topic: name}}
-	route, err := decode[body.TopicRouteData](c.CallNameServer(ctx, req))
+	route, err := c.names.Route(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +78,7 @@ func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
 	defer cancel()
 	var config atomic.Pointer[body.TopicConfig]
 	var calls errgroup.Group
-	req = Request{Code: code.GetTopicConfig, Header: &header.GetTopicConfigRequest{Topic: name}}
+	req := Request{Code: code.GetTopicConfig, Header: &header.GetTopicConfigRequest{Topic: name}}
 	for i, shard := range t.Shards {
 		calls.Go(func() error {
 			if clock.Sleep(ctx, clock.Real{}, time.Duration(i)*staleWait); ctx.Err() != nil {
@@ -115,23 +105,7 @@ func newTopic(route *body.TopicRouteData) *Topic {
 	route.BrokerDatas = slices.DeleteFunc(route.BrokerDatas, func(b body.BrokerData) bool {
 		return isStandby(b.BrokerName)
 	})
-	hasMaster := map[string]bool{}
-	for _, b := range route.BrokerDatas {
-		hasMaster[b.BrokerName] = b.BrokerAddrs[0] != ""
-	}
-	t := &Topic{Route: route}
-	for _, q := range route.QueueDatas {
-		shard := Shard{Broker: q.BrokerName}
-		if q.Perm&permRead != 0 {
-			shard.Readable = max(q.ReadQueueNums, 0)
-		}
-		if q.Perm&permWrite != 0 && hasMaster[q.BrokerName] {
-			shard.Writable = max(q.WriteQueueNums, 0)
-		}
-		t.Shards = append(t.Shards, shard)
-	}
-	slices.SortFunc(t.Shards, func(a, b Shard) int { return strings.Compare(a.Broker, b.Broker) })
-	return t
+	return &Topic{Route: route, Shards: cluster.Shards(route)}
 }
 
 func (c *Cluster) loadConsumerGroup(ctx context.Context, key consumerKey) (*body.SubscriptionGroupConfig, error) {

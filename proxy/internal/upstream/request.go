@@ -32,8 +32,8 @@ type Request struct {
 	Late func(*remoting.Reply)
 }
 
-// stamp returns the header with which a request leaves the proxy. Every request to a broker, a
-// name server or a controller passes through it.
+// stamp returns the header with which a request leaves the proxy. Every request to a broker
+// passes through it.
 func (c *Cluster) stamp(req Request) header.Appender {
 	return c.markForwarded(req.Caller, c.signer(req).Sign(req.Header, req.Body))
 }

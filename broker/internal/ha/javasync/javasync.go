@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -85,12 +86,7 @@ type progress struct {
 }
 
 func (m *master) get(ctx context.Context, rc code.Request, h header.Appender) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	reply, err := m.Client.Call(ctx, m.addr, rc, h, nil)
-	if err == nil {
-		err = reply.Err()
-	}
+	reply, err := cluster.Via(m.Client, requestTimeout).Call(ctx, m.addr, cluster.Request{Code: rc, Header: h})
 	if err != nil {
 		return nil, fmt.Errorf("%v to the master: %w", rc, err)
 	}

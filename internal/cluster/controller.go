@@ -1,0 +1,129 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// ErrNoLeader means that controllers answer, but know no leader.
+var ErrNoLeader = errors.New("no controller leads: a majority is down, or an election is in progress")
+
+// Controller is a controller's view of its quorum. The view is empty if Err is set.
+type Controller struct {
+	header.GetMetaDataResponse
+	Addr string
+	Err  error
+}
+
+// Members parses the list "id:host:port;...".
+func (c Controller) Members() (list []conf.Peer) {
+	for peer := range strings.SplitSeq(c.Peers, ";") {
+		if id, addr, ok := strings.Cut(peer, ":"); ok {
+			list = append(list, conf.Peer{ID: id, Addr: addr})
+		}
+	}
+	return list
+}
+
+// AskController returns the view of one controller.
+func (c *Client) AskController(ctx context.Context, addr string) Controller {
+	h, err := Header[header.GetMetaDataResponse](c.Call(ctx, addr, Request{Code: code.ControllerGetMetadataInfo}))
+	if err != nil {
+		return Controller{Addr: addr, Err: err}
+	}
+	return Controller{h, addr, nil}
+}
+
+// SurveyControllers asks the seeds at once, and then the other members that they name. The views
+// are sorted by address.
+func (c *Client) SurveyControllers(ctx context.Context, seeds []string) (views []Controller) {
+	for range 2 {
+		known := len(views)
+		for _, addr := range seeds {
+			if !slices.ContainsFunc(views, func(v Controller) bool { return v.Addr == addr }) {
+				views = append(views, Controller{Addr: addr})
+			}
+		}
+		Parallel(views[known:], func(i int, v Controller) { views[known+i] = c.AskController(ctx, v.Addr) })
+		seeds = nil
+		for _, v := range views {
+			for _, m := range v.Members() {
+				seeds = append(seeds, m.Addr)
+			}
+		}
+	}
+	slices.SortFunc(views, func(a, b Controller) int { return strings.Compare(a.Addr, b.Addr) })
+	return views
+}
+
+// ControllerMetadata returns the quorum's members and leader, from the first controller that knows
+// a leader or else from the last one that responds.
+func (c *Client) ControllerMetadata(ctx context.Context, addrs []string) (*header.GetMetaDataResponse, error) {
+	best := Controller{Err: errors.New("no controller is given")}
+	for _, addr := range addrs {
+		if view := c.AskController(ctx, addr); view.Err == nil || best.Err != nil {
+			best = view
+		}
+		if best.ControllerLeaderAddress != "" {
+			break
+		}
+	}
+	return &best.GetMetaDataResponse, best.Err
+}
+
+// CallLeader sends a request to the leader of the controllers' quorum.
+func (c *Client) CallLeader(ctx context.Context, controllers []string, req Request) (*remoting.Reply, error) {
+	h, err := c.ControllerMetadata(ctx, controllers)
+	if err != nil {
+		return nil, err
+	}
+	if h.ControllerLeaderAddress == "" {
+		return nil, ErrNoLeader
+	}
+	return c.Call(ctx, h.ControllerLeaderAddress, req)
+}
+
+// ElectedMaster asks the controllers in turn until one names the master of a group.
+func (c *Client) ElectedMaster(
+	ctx context.Context, controllers []string, name string,
+) (header.GetReplicaInfoResponse, error) {
+	req := Request{Code: code.ControllerGetReplicaInfo, Header: &header.GetReplicaInfoRequest{BrokerName: name}}
+	return First(controllers, func(addr string) (header.GetReplicaInfoResponse, error) {
+		h, err := Header[header.GetReplicaInfoResponse](c.Call(ctx, addr, req))
+		if err == nil && h.MasterAddress == "" {
+			err = errors.New("the group has no master")
+		}
+		return h, err
+	})
+}
+
+// Replicas asks the controllers in turn for the master and the SyncStateSet of a group.
+func (c *Client) Replicas(ctx context.Context, controllers []string, name string) (body.ReplicasInfo, error) {
+	req := Request{Code: code.ControllerGetSyncStateData, Body: fastjson.Marshal([]string{name})}
+	info, err := First(controllers, func(addr string) (*body.BrokerReplicasInfo, error) {
+		return Body[body.BrokerReplicasInfo](c.Call(ctx, addr, req))
+	})
+	if err != nil {
+		return body.ReplicasInfo{}, err
+	}
+	return info.ReplicasInfoTable[name], nil
+}
+
+// ReplicationAddr asks a broker for the address of its replication port.
+func (c *Client) ReplicationAddr(ctx context.Context, broker string) (string, error) {
+	req := Request{Code: code.ExchangeBrokerHAInfo, Header: &header.ExchangeHAInfoRequest{}}
+	h, err := Header[header.ExchangeHAInfoResponse](c.Call(ctx, broker, req))
+	if err == nil && h.MasterHAAddress == "" {
+		err = errors.New("no address in the answer")
+	}
+	return h.MasterHAAddress, err
+}

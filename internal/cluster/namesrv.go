@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// Permission bits of a topic.
+const (
+	permWrite = 2
+	permRead  = 4
+)
+
+// ErrNoNameServer is returned when a request needs a name server and none is configured.
+var ErrNoNameServer = errors.New("no name server is known")
+
+// SplitAddrs splits a list of addresses at semicolons and spaces.
+func SplitAddrs(list string) []string { return strings.Fields(strings.ReplaceAll(list, ";", " ")) }
+
+// CallNameServer is Call for one name server.
+func (c *Client) CallNameServer(ctx context.Context, addr string, req Request) (*remoting.Reply, error) {
+	r, err := c.Call(ctx, addr, req)
+	if refusal, ok := errors.AsType[*ResponseError](err); ok {
+		refusal.Addr = ""
+	} else if err != nil {
+		err = fmt.Errorf("name server: %w", err)
+	}
+	return r, err
+}
+
+// Lookup asks the name servers in turn, beginning with the one that answered last. That a topic or
+// a key does not exist is an answer. If none answers, a refusal is preferred to any other error.
+func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, error) {
+	failure, first := ErrNoNameServer, int(c.answered.Load())
+	for i := range c.NameServers {
+		index := (first + i) % len(c.NameServers)
+		r, err := c.CallNameServer(ctx, c.NameServers[index], req)
+		if err == nil || Code(err) == code.TopicNotExist || Code(err) == code.QueryNotFound {
+			c.answered.Store(int32(index))
+			return r, err
+		}
+		if Code(failure) == 0 {
+			failure = err
+		}
+	}
+	return nil, failure
+}
+
+// At returns a client that asks only the given name server.
+func (c *Client) At(nameServer string) *Client {
+	cfg := c.Config
+	cfg.NameServers = []string{nameServer}
+	return New(cfg)
+}
+
+// ClusterInfo returns all clusters and their brokers.
+func (c *Client) ClusterInfo(ctx context.Context) (*body.ClusterInfo, error) {
+	return Body[body.ClusterInfo](c.Lookup(ctx, Request{Code: code.GetBrokerClusterInfo}))
+}
+
+// Masters returns the address of the master of each broker name, or "" for a name without one.
+func (c *Client) Masters(ctx context.Context) (map[string]string, error) {
+	info, err := c.ClusterInfo(ctx)
+	if err != nil {
+		return nil, err
+	}
+	masters := map[string]string{}
+	for name, group := range info.BrokerAddrTable {
+		masters[name] = group.BrokerAddrs[0]
+	}
+	return masters, nil
+}
+
+// Members returns the addresses, by broker id, that any name server lists for a group. It asks all
+// at once, and fails if none answers.
+func (c *Client) Members(ctx context.Context, cluster, name string) (map[int64]string, error) {
+	h := &header.GetBrokerMemberGroupRequest{ClusterName: cluster, BrokerName: name}
+	req := Request{Code: code.GetBrokerMemberGroup, Header: h}
+	answers := make([]*body.GetBrokerMemberGroupResponseBody, len(c.NameServers))
+	errs := make([]error, len(answers))
+	Parallel(c.NameServers, func(i int, addr string) {
+		answers[i], errs[i] = Body[body.GetBrokerMemberGroupResponseBody](c.CallNameServer(ctx, addr, req))
+	})
+	all := map[int64]string{}
+	err := errors.Join(errors.New("no name server of namesrvAddr answers"), errors.Join(errs...))
+	for _, answer := range answers {
+		if answer != nil && answer.BrokerMemberGroup != nil {
+			maps.Copy(all, answer.BrokerMemberGroup.BrokerAddrs)
+			err = nil
+		}
+	}
+	return all, err
+}
+
+// Route returns the route of a topic.
+func (c *Client) Route(ctx context.Context, topic string) (*body.TopicRouteData, error) {
+	h := &header.GetRouteInfoRequest{Topic: topic, AcceptStandardJSONOnly: header.Some(true)}
+	return Body[body.TopicRouteData](c.Lookup(ctx, Request{Code: code.GetRouteInfoByTopic, Header: h}))
+}
+
+// RouteMasters returns the address of the master of each broker name, or "" for a name without one.
+func RouteMasters(route *body.TopicRouteData) map[string]string {
+	masters := map[string]string{}
+	for _, b := range route.BrokerDatas {
+		masters[b.BrokerName] = b.BrokerAddrs[0]
+	}
+	return masters
+}
+
+// Shard counts the queues of a topic that clients may use on one group.
+type Shard struct {
+	Broker             string
+	Readable, Writable int32 // Without a master, no queue is writable.
+}
+
+// Shards returns the shards of a route, sorted by broker name. A nil route has none.
+func Shards(route *body.TopicRouteData) (shards []Shard) {
+	if route == nil {
+		return nil
+	}
+	masters := RouteMasters(route)
+	for _, q := range route.QueueDatas {
+		s := Shard{Broker: q.BrokerName}
+		if q.Perm&permRead != 0 {
+			s.Readable = max(q.ReadQueueNums, 0)
+		}
+		if q.Perm&permWrite != 0 && masters[s.Broker] != "" {
+			s.Writable = max(q.WriteQueueNums, 0)
+		}
+		shards = append(shards, s)
+	}
+	slices.SortFunc(shards, func(a, b Shard) int { return strings.Compare(a.Broker, b.Broker) })
+	return shards
+}
