@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -31,7 +32,8 @@ const (
 // defaultPackages hold the refusals and the guards of the guarantees.
 var defaultPackages = strings.Fields(`./broker/internal/access/... ./broker/internal/produce/...
 	./broker/internal/pop/... ./broker/internal/txn/... ./broker/internal/timer/... ./broker/internal/session/...
-	./internal/auth ./internal/cold ./internal/cold/blockcache ./controller ./broker/replica ./broker/member ./proxy/...`)
+	./internal/auth ./internal/cold ./internal/cold/blockcache ./controller
+	./broker/replica ./broker/member ./proxy/...`)
 
 // spent is the processor time of all child processes, in nanoseconds.
 var spent atomic.Int64
@@ -67,7 +69,7 @@ func run(ctx context.Context, patterns []string) error {
 		return err
 	}
 	defer os.RemoveAll(scratch) //nolint:errcheck // It is a temporary folder.
-	r := &runner{scratch: scratch, jobs: *jobs, budget: *budget}
+	r := &runner{scratch: scratch, jobs: *jobs, budget: *budget, builds: make(chan struct{}, runtime.NumCPU())}
 	files, err := r.load(ctx, patterns)
 	if err != nil {
 		return err
@@ -111,7 +113,8 @@ func (r *runner) load(ctx context.Context, patterns []string) (files []string, e
 		return nil, err
 	}
 	r.module = strings.TrimSpace(module)
-	tested, err := output(ctx, "go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "./...")
+	tested, err := output(ctx, "go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}",
+		"./...")
 	if err != nil {
 		return nil, err
 	}

@@ -125,7 +125,8 @@ func report(w io.Writer, results []result) error {
 		return err
 	}
 	if total.percent() < floorPercent {
-		return fmt.Errorf("the tests catch %.1f %% of the mutants, and the floor is %d %%", total.percent(), floorPercent)
+		return fmt.Errorf("the tests catch %.1f %% of the mutants, and the floor is %d %%", total.percent(),
+			floorPercent)
 	}
 	return nil
 }

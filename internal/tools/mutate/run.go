@@ -9,8 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -44,18 +44,21 @@ type runner struct {
 	budget  time.Duration                     // It bounds a mutant's tests in each other package.
 	suites  map[string]func() (*suite, error) // Only packages with tests have one.
 
-	building sync.Mutex // One build uses every processor, while tests mostly wait.
+	builds chan struct{} // It holds a token for each running build. Tests mostly wait, and need none.
 }
 
-// build compiles the tests of a package, or only the package if binary is empty.
+// build compiles the tests of a package, or only the package if binary is empty. Builds are most of
+// the cost, and need a third less with one thread, few collections and no debugging information.
 func (r *runner) build(ctx context.Context, pkg, binary string, flags ...string) error {
 	args := []string{"build", "-o", os.DevNull}
 	if binary != "" {
 		args = []string{"test", "-c", "-vet=off", "-ldflags=-s -w", "-o", binary}
 	}
-	r.building.Lock()
-	defer r.building.Unlock()
-	_, err := output(ctx, "go", append(append(args, flags...), "./"+pkg)...)
+	cmd := exec.CommandContext(ctx, "go", slices.Concat(args, flags, []string{"-gcflags=-dwarf=false", "./" + pkg})...)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=1GiB")
+	r.builds <- struct{}{}
+	defer func() { <-r.builds }()
+	_, err := outputOf(cmd)
 	return err
 }
 
@@ -181,7 +184,10 @@ func runTest(ctx context.Context, pkg, binary, name string, l limits, flags ...s
 
 // output runs a command and returns what it printed.
 func output(ctx context.Context, name string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, name, args...)
+	return outputOf(exec.CommandContext(ctx, name, args...))
+}
+
+func outputOf(cmd *exec.Cmd) (string, error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
@@ -189,7 +195,7 @@ func output(ctx context.Context, name string, args ...string) (string, error) {
 		spent.Add(int64(state.UserTime() + state.SystemTime()))
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s %s: %w\n%s", name, args[0], err, &stderr)
+		return "", fmt.Errorf("%s %s: %w\n%s", cmd.Args[0], cmd.Args[1], err, &stderr)
 	}
 	return string(stdout), nil
 }

@@ -74,7 +74,10 @@ var testName = regexp.MustCompile(`(?m)^(Test|Fuzz|Example)\w*$`)
 // as the test binary stays the same.
 func (r *runner) measure(ctx context.Context, pkg string) (*suite, error) {
 	s := &suite{pkg: pkg, binary: filepath.Join(r.scratch, strings.ReplaceAll(pkg, "/", "-")+".test")}
-	if err := r.build(ctx, pkg, s.binary, "-coverpkg=./"+strings.Join(r.targets, ",./")); err != nil {
+	served := slices.DeleteFunc(slices.Clone(r.targets), func(target string) bool {
+		return !slices.Contains(suitesOf(target), pkg)
+	})
+	if err := r.build(ctx, pkg, s.binary, "-coverpkg=./"+strings.Join(served, ",./")); err != nil {
 		return nil, err
 	}
 	binary, err := os.ReadFile(s.binary)
