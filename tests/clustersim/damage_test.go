@@ -121,7 +121,7 @@ func (s *sim) judgeFlipsLocked() {
 
 func (s *sim) mayBeLostLocked(m *sent) bool {
 	f := s.flips[m.body]
-	return f != nil && f.mayBeLost || m.topic == deletedTopic
+	return f != nil && f.mayBeLost || m.topic == deletedTopic || m.overtaken
 }
 
 // receivedLocked returns the name of a message that a consumer has received. Reads do not verify

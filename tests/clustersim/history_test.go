@@ -63,6 +63,8 @@ type sent struct {
 	master   *server // This replica has stored it.
 	position int64   // It is the offset in the CommitLog.
 	offset   int64   // It is the offset in the queue.
+
+	overtaken bool // Retention has deleted it during its delay level.
 }
 
 func (m *sent) acknowledged() bool { return m.answered && m.code == code.Success }

@@ -38,6 +38,7 @@ func (s *sim) calm(d time.Duration) bool {
 // watchDisksLocked requires all replicas to be in sync and to have room, unless a fault is recent.
 func (s *sim) watchDisksLocked() {
 	s.judgeFlipsLocked()
+	s.judgeDelayLevelsLocked()
 	for _, b := range s.brokers {
 		used := b.disk.percentUsed()
 		if used <= fullPercent {
@@ -51,6 +52,20 @@ func (s *sim) watchDisksLocked() {
 		if inSync := slices.Contains(s.view.set, b); !inSync || b.disk.size < slices.Max(s.retention.disks) {
 			s.expectLocked(smallReplicaFollows, inSync,
 				"%s is out of sync at %s with a disk that is %d %% full", b, s.stamp(time.Now()), used)
+		}
+	}
+}
+
+// judgeDelayLevelsLocked notes the messages that forced retention has reached before their delay
+// level was over. They pin nothing, so they go as unread messages of the same age do.
+func (s *sim) judgeDelayLevelsLocked() {
+	start := int64(0)
+	for _, b := range s.brokers {
+		start = max(start, b.disk.start())
+	}
+	for _, m := range s.acks {
+		if m.kind == delayed && !s.retention.cold && m.position < start && time.Since(m.end) < m.delay+overflowTime {
+			m.overtaken = true
 		}
 	}
 }
