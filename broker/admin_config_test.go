@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -95,7 +95,7 @@ func TestUpdateConfigEditsTheFile(t *testing.T) {
 
 func TestUpdateConfigTakesEffect(t *testing.T) {
 	b := startBroker(t, nil)
-	send := &header.SendMessageRequestV2{Topic: "T", DefaultTopic: meta.AutoCreateTopic, DefaultTopicQueueNums: 1}
+	send := &header.SendMessageRequestV2{Topic: "T", DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1}
 	region := func() string {
 		var resp header.SendMessageResponse
 		if err := b.client.ok(code.SendMessageV2, send, "x").Decode(&resp); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -125,7 +126,7 @@ func TestAllGroups(t *testing.T) {
 		seq += int32(len(w.SubscriptionGroupTable))
 		version, total = string(fastjson.Marshal(&w.DataVersion)), resp.TotalGroupNum
 	}
-	if len(seen) != 35+len(meta.SystemGroups) {
+	if len(seen) != 35+len(rocketmq.BuiltinGroups) {
 		t.Errorf("%d groups in the pages", len(seen))
 	}
 }

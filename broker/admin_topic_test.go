@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -20,7 +21,7 @@ import (
 var hostileNames = []string{"", " ", "a b", "../../etc/passwd", "a/b", "a\x00b", "a\nb", "ü", "a.b", strings.Repeat("x", 5000)}
 
 func newTopic(name string, queues int32) *header.CreateTopicRequest {
-	return &header.CreateTopicRequest{Topic: name, DefaultTopic: meta.AutoCreateTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"}
+	return &header.CreateTopicRequest{Topic: name, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"}
 }
 
 func TestUpdateTopic(t *testing.T) {
@@ -143,7 +144,7 @@ func TestAllTopics(t *testing.T) {
 		return sorted(names), w, resp.TotalTopicNum
 	}
 	whole, w, total := get(&header.GetAllTopicConfigRequest{})
-	if int(total) != len(whole) || !slices.Contains(whole, "T6") || !slices.Contains(whole, meta.AutoCreateTopic) || w.DataVersion != b.meta.TopicsVersion() {
+	if int(total) != len(whole) || !slices.Contains(whole, "T6") || !slices.Contains(whole, rocketmq.AutoCreateTopic) || w.DataVersion != b.meta.TopicsVersion() {
 		t.Fatalf("total %d, version %+v: %v", total, w.DataVersion, whole)
 	}
 	if slices.ContainsFunc(whole, meta.IsInternalTopic) {

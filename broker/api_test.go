@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -18,14 +19,14 @@ var apiCall = brokerapi.Call{Peer: netip.MustParseAddrPort("192.0.2.7:4000"), Ma
 
 func apiMessage(text string) *brokerapi.SendRequest {
 	return &brokerapi.SendRequest{
-		ProducerGroup: "p", Topic: "T", DefaultTopic: meta.AutoCreateTopic, DefaultQueues: 1, Body: []byte(text),
+		ProducerGroup: "p", Topic: "T", DefaultTopic: rocketmq.AutoCreateTopic, DefaultQueues: 1, Body: []byte(text),
 	}
 }
 
 // startAPIBroker returns a master to which no connection has been made.
 func startAPIBroker(t *testing.T, keys map[string]string) *testBroker {
 	b := startBroker(t, keys)
-	b.until("the broker is master", func() bool { return b.meta.Topic(meta.AutoCreateTopic) != nil })
+	b.until("the broker is master", func() bool { return b.meta.Topic(rocketmq.AutoCreateTopic) != nil })
 	return b
 }
 

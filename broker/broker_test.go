@@ -13,13 +13,13 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -193,7 +193,7 @@ func (p *peer) refused(rc code.Request, h header.Appender, body any, want code.R
 // send stores a message and returns what the broker says of it. props are names and values in turn.
 func (p *peer) send(topic string, queue int32, body string, props ...string) header.SendMessageResponse {
 	p.b.t.Helper()
-	h := header.SendMessageRequestV2{ProducerGroup: "producers", Topic: topic, DefaultTopic: meta.AutoCreateTopic, DefaultTopicQueueNums: 4, QueueID: queue,
+	h := header.SendMessageRequestV2{ProducerGroup: "producers", Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4, QueueID: queue,
 		BornTimestamp: p.b.clk.NowMs(), Properties: propText(props...)}
 	r := p.ok(code.SendMessageV2, &h, body)
 	var resp header.SendMessageResponse

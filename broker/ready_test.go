@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -157,7 +157,7 @@ func TestOnlyAReplicaMayAskForADetour(t *testing.T) {
 		client := remoting.NewClient(nil, nil)
 		defer client.Close()
 		client.Represent(remoting.Origin{Addr: netip.MustParseAddrPort(from + ":1")})
-		fields := append(fieldList{"topic", "TBW102", "queueId", "0", rpc.HopField, "192.0.2.7:1"}, extra...)
+		fields := append(fieldList{"topic", "TBW102", "queueId", "0", rocketmq.HopField, "192.0.2.7:1"}, extra...)
 		reply, err := client.Call(t.Context(), g.replica.Addr(), code.GetMaxOffset, fields, nil)
 		if err != nil {
 			t.Fatal(err)

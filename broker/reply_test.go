@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -22,7 +22,7 @@ func replyTo(client string) *header.SendMessageRequestV2 {
 	if client != "" {
 		props = append(props, message.PropReplyToClient, client)
 	}
-	return &header.SendMessageRequestV2{ProducerGroup: "repliers", Topic: replies, DefaultTopic: meta.AutoCreateTopic, DefaultTopicQueueNums: 4, BornTimestamp: 77, Flag: 5,
+	return &header.SendMessageRequestV2{ProducerGroup: "repliers", Topic: replies, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4, BornTimestamp: 77, Flag: 5,
 		Properties: propText(props...)}
 }
 
@@ -83,7 +83,7 @@ func TestReplyThatDoesNotGetThere(t *testing.T) {
 			t.Errorf("%q: the reply is not stored", client)
 		}
 	}
-	p.refused(code.SendReplyMessageV2, &header.SendMessageRequestV2{Topic: meta.HalfTopic, DefaultTopic: meta.AutoCreateTopic}, "x", code.NoPermission, "forbidden")
+	p.refused(code.SendReplyMessageV2, &header.SendMessageRequestV2{Topic: rocketmq.HalfTopic, DefaultTopic: rocketmq.AutoCreateTopic}, "x", code.NoPermission, "forbidden")
 }
 
 func TestReplyIsNotStored(t *testing.T) {

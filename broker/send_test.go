@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -68,7 +68,7 @@ func TestStandbyQueueIsTheSameForAllClients(t *testing.T) {
 
 func sendToQueueZero(topic string) *header.SendMessageRequest {
 	return &header.SendMessageRequest{
-		ProducerGroup: "p", Topic: topic, DefaultTopic: meta.AutoCreateTopic, DefaultTopicQueueNums: 4,
+		ProducerGroup: "p", Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4,
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -190,7 +191,7 @@ func TestRetrySentAsAMessage(t *testing.T) {
 	p := b.client
 	send := func(group string, times, limit int32) {
 		t.Helper()
-		h := header.SendMessageRequestV2{ProducerGroup: "p", Topic: "%RETRY%" + group, DefaultTopic: meta.AutoCreateTopic, DefaultTopicQueueNums: 1, BornTimestamp: 1,
+		h := header.SendMessageRequestV2{ProducerGroup: "p", Topic: "%RETRY%" + group, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1, BornTimestamp: 1,
 			ReconsumeTimes: header.Some(times), MaxReconsumeTimes: header.Some(limit),
 			Properties: propText(message.PropRetryTopic, "t", message.PropUniqueKey, "KEY", message.PropDelay, "4")}
 		p.ok(code.SendMessageV2, &h, "body")

@@ -105,7 +105,7 @@ func (b *Broker) createClusterServices() (err error) {
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem,
 		Progress: acting.New(acting.Deps{
 			Config: b.conf.Load, Store: b.store, Journal: b.journal, Client: b.client, FS: b.fs, Log: b.log,
-			Timers: b.derived.timers, Transactions: b.derived.transactions,
+			Settlers: b.derived.settlers(),
 		}),
 	})
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/access"
+	"github.com/castor-mq/castor/broker/internal/acting"
 	"github.com/castor-mq/castor/broker/internal/archive"
 	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/delay"
@@ -13,13 +14,26 @@ import (
 	"github.com/castor-mq/castor/broker/internal/txn"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 )
 
+// kind registers a kind of message that leaves a mark on its records.
+type kind struct {
+	mark rocketmq.MarkKind
+	// staging lists the system topics in which its messages wait.
+	staging    []string
+	projection projection.Projection
+	// converter takes its pending messages over from a Java store and back. It is nil if Java's
+	// records need no change.
+	converter store.JavaConverter
+	// settler keeps its progress on an acting master. It is nil if progress is in ordinary state records.
+	settler acting.Settler
+}
+
 // derivedState holds the projections of the services. They are created before the store is opened.
 type derivedState struct {
-	projections []projection.Projection
-	converters  []store.JavaConverter
+	kinds []kind
 
 	delays       delay.Progress
 	timers       *timer.State
@@ -30,21 +44,36 @@ type derivedState struct {
 }
 
 func newDerivedState(c *conf.Broker) *derivedState {
-	d := &derivedState{timers: timer.NewState(int64(c.MappedFileSizeCommitLog))}
-	d.projections = append(d.projections, projection.InMemory("delay", &d.delays), d.timers)
+	d := &derivedState{
+		timers: timer.NewState(int64(c.MappedFileSizeCommitLog)), transactions: txn.NewTable(),
+		dedup: dedup.NewWindow(), pop: pop.NewState(), users: access.NewState(),
+	}
 	// Timers are exported first, so that Java also schedules the timer records of later converters.
-	d.converters = append(d.converters, d.timers)
-	d.transactions, d.dedup = txn.NewTable(), dedup.NewWindow()
-	d.projections = append(d.projections,
-		projection.InMemory("transactions", d.transactions), projection.InMemory("dedup", d.dedup))
-	d.converters = append(d.converters, d.transactions)
-	d.users = access.NewState()
-	d.projections = append(d.projections, projection.InMemory("users", d.users))
-	d.pop = pop.NewState()
-	d.projections = append(d.projections, d.pop.Projection())
-	d.converters = append(d.converters, // It must follow the converter of the timers.
-		&pop.JavaConverter{State: d.pop, ClusterName: c.BrokerClusterName, BrokerName: c.BrokerName})
+	d.kinds = []kind{{
+		mark: rocketmq.MarkDelay, staging: []string{rocketmq.ScheduleTopic},
+		projection: projection.InMemory("delay", &d.delays),
+	}, {
+		mark: rocketmq.MarkTimer, staging: []string{rocketmq.TimerTopic},
+		projection: d.timers, converter: d.timers, settler: d.timers,
+	}, {
+		mark: rocketmq.MarkTransaction, staging: []string{rocketmq.HalfTopic, rocketmq.CheckMaxTopic},
+		projection: projection.InMemory("transactions", d.transactions),
+		converter:  d.transactions, settler: d.transactions,
+	}, {
+		mark: rocketmq.MarkDedup, projection: projection.InMemory("dedup", d.dedup),
+	}, {
+		mark: rocketmq.MarkPopRetry, projection: d.pop.Projection(), settler: d.pop,
+		converter: &pop.JavaConverter{State: d.pop, ClusterName: c.BrokerClusterName, BrokerName: c.BrokerName},
+	}}
 	return d
+}
+
+func (d *derivedState) settlers() map[rocketmq.MarkKind]acting.Settler {
+	settlers := map[rocketmq.MarkKind]acting.Settler{}
+	for _, k := range d.kinds {
+		settlers[k.mark] = k.settler
+	}
+	return settlers
 }
 
 // StoreConfig returns the store's part of a broker configuration. It can open one store at a time.
@@ -62,6 +91,13 @@ func (d *derivedState) storeConfig(c *conf.Broker) (store.Config, error) {
 	dirs, readOnly := c.CommitLogDirs()
 	if len(dirs) == 0 { // The configuration was not loaded, so its paths are not completed.
 		dirs = []string{c.StorePathCommitLog}
+	}
+	projections := []projection.Projection{projection.InMemory("users", d.users)}
+	var converters []store.JavaConverter
+	for _, k := range d.kinds {
+		if projections = append(projections, k.projection); k.converter != nil {
+			converters = append(converters, k.converter)
+		}
 	}
 	return store.Config{
 		MoreCommitLogDirs:     dirs[1:],
@@ -93,8 +129,8 @@ func (d *derivedState) storeConfig(c *conf.Broker) (store.Config, error) {
 		},
 		NoMapping:    c.IsInBrokerContainer,
 		ScrubRate:    c.ScrubBytesPerSecond,
-		Projections:  d.projections,
-		Converters:   d.converters,
+		Projections:  projections,
+		Converters:   converters,
 		Cold:         archive.StoreConfig(c),
 		ReserveBytes: 1 << 20,
 	}, nil

@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -79,10 +79,10 @@ func javaStoreWithTransactions(t *testing.T) string {
 func TestTransactionsOfJavaStore(t *testing.T) {
 	b := startAPIBroker(t, map[string]string{"storePathRootDir": javaStoreWithTransactions(t)})
 	b.awaitTransactions(1, 0)
-	half := b.last(meta.HalfTopic, 0)
+	half := b.last(rocketmq.HalfTopic, 0)
 	topic := half.Properties().Map()["REAL_TOPIC"]
 	b.client.answerCheck(&half, message.FlagCommit)
-	for _, v := range b.all(meta.HalfTopic, 0) {
+	for _, v := range b.all(rocketmq.HalfTopic, 0) {
 		b.client.answerCheck(&v, message.FlagCommit)
 	}
 	if got := b.transactions.Stats()[topic]; got.Commits != 1 || got.Open != 0 {
@@ -110,9 +110,9 @@ func TestTransactionsAreExported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	from := decode[body.ConsumerOffsetSerializeWrapper](t, text).OffsetTable[meta.HalfTopic+"@CID_RMQ_SYS_TRANS"][0]
+	from := decode[body.ConsumerOffsetSerializeWrapper](t, text).OffsetTable[rocketmq.HalfTopic+"@CID_RMQ_SYS_TRANS"][0]
 	b.start()
-	if got := bodies(b.all(meta.HalfTopic, 0)[from:]); len(got) != 1 || got[0] != "open" {
+	if got := bodies(b.all(rocketmq.HalfTopic, 0)[from:]); len(got) != 1 || got[0] != "open" {
 		t.Errorf("a Java broker would check %q", got)
 	}
 	b.client.ok(code.EndTransaction, open, nil)

@@ -9,8 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/broker/internal/txn"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -118,7 +117,7 @@ func TestTransactionEndsOnce(t *testing.T) {
 	props := v.Properties().Map()
 	if v.Verify(v.PhyOffset()) != nil || v.SysFlag() != message.FlagCommit ||
 		v.PreparedOffset() != yes.CommitLogOffset ||
-		props["TRAN_MSG"] != "true" || props[txn.PropID] != "yes" || props["TAGS"] != "a" {
+		props["TRAN_MSG"] != "true" || props[rocketmq.PropTransactionID] != "yes" || props["TAGS"] != "a" {
 		t.Errorf("committed with flags %d, prepared offset %d, %v", v.SysFlag(), v.PreparedOffset(), props)
 	}
 }
@@ -196,13 +195,13 @@ func TestTransactionIsCheckedDiscardedAndResumed(t *testing.T) {
 		for n := 1; n <= 2; n++ {
 			v := p.nextCheck()
 			if string(v.Body()) != "a" || string(v.Topic()) != "T" || v.QueueID() != 1 ||
-				string(v.Properties().Lookup(txn.PropChecks)) != strconv.Itoa(n) {
+				string(v.Properties().Lookup(rocketmq.PropTransactionChecks)) != strconv.Itoa(n) {
 				t.Fatalf("check %d is for %s of %s: %v", n, v.Body(), v.Topic(), v.Properties().Map())
 			}
 			p.answerCheck(v, 0)
 		}
 		b.awaitTransactions(2, 1)
-		resume.MsgID = offsetID(&b.all(meta.CheckMaxTopic, 0)[0]) // The first copy stays usable.
+		resume.MsgID = offsetID(&b.all(rocketmq.CheckMaxTopic, 0)[0]) // The first copy stays usable.
 	}
 	b.restart()
 	b.client.ok(code.EndTransaction, late, nil)
@@ -245,7 +244,7 @@ func TestTransactionIsCheckedThroughReplica(t *testing.T) {
 	v := p.nextCheck()
 	g.master.until("unknown answers count as checks", func() bool {
 		p.answerCheck(v, 0)
-		return len(g.master.all(meta.CheckMaxTopic, 0)) == 1
+		return len(g.master.all(rocketmq.CheckMaxTopic, 0)) == 1
 	})
 	g.master.stop()
 	g.replica.until("the replica is master", func() bool {

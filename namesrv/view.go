@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -83,9 +84,6 @@ func (v *view) route(name string, legacy bool, zone string) []byte {
 	return a.text
 }
 
-// syncMemberPrefix begins the names of topics by whose routes brokers learn their group's members: those must show true ids.
-const syncMemberPrefix = "rmq_sys_SYNC_BROKER_MEMBER_"
-
 // route puts a topic's route together. Java: RouteInfoManager.pickupTopicRouteData.
 func (w *world) route(name string, topic *Topic) body.TopicRouteData {
 	r := body.TopicRouteData{
@@ -104,10 +102,10 @@ func (w *world) route(name string, topic *Topic) body.TopicRouteData {
 			q.Perm &^= permWrite
 		}
 		data := b.BrokerData
-		if !strings.HasPrefix(name, syncMemberPrefix) {
+		if !strings.HasPrefix(name, rocketmq.MemberPrefix) {
 			data.BrokerAddrs = b.routeAddrs
 		}
-		if w.acting && data.EnableActingMaster && q.Perm&permWrite == 0 && !strings.HasPrefix(name, syncMemberPrefix) {
+		if w.acting && data.EnableActingMaster && q.Perm&permWrite == 0 && !strings.HasPrefix(name, rocketmq.MemberPrefix) {
 			data.BrokerAddrs = actingMaster(data.BrokerAddrs)
 		}
 		r.QueueDatas = append(r.QueueDatas, q)

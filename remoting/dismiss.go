@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -70,7 +71,7 @@ func (d *dismissal) classify(r *Request) {
 	switch rc := widenedCode(r); {
 	case isPoll(rc), rc == code.SendMessage, rc == code.SendMessageV2, rc == code.SendBatchMessage:
 		d.classified = true
-		if _, forwarded := r.Ext(forwardMark); !forwarded {
+		if _, forwarded := r.Ext(rocketmq.HopField); !forwarded {
 			d.clientSince.Store(time.Now().UnixNano())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -67,7 +68,7 @@ func TestDismissMovesOnlyEarlierClients(t *testing.T) {
 		s := startDismissing(t, loop)
 		modern, old := s.connect(code.V5_5_0, code.SendMessage, nil), s.connect(code.V5_3_1, code.PopMessage, nil)
 		tool := s.connect(code.V5_5_0, code.HeartBeat, nil)
-		replica := s.connect(code.V5_5_0, code.SendMessage, forwarded{&Command{}, forwardMark, "192.0.2.7:1"})
+		replica := s.connect(code.V5_5_0, code.SendMessage, forwarded{&Command{}, rocketmq.HopField, "192.0.2.7:1"})
 		before := time.Now()
 		later := s.connect(code.V5_5_0, code.SendMessage, nil)
 		if n := s.Dismiss(before); n != 2 {

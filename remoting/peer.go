@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -141,7 +142,7 @@ func (t *TLS) recordUnproven(action, from string, refused bool) {
 // refuseNonMember refuses a request that only members may send, and reports whether it did.
 func (s *Server) refuseNonMember(r *Request) bool {
 	rc, t := code.Request(r.Code), s.cfg.Cluster
-	if _, forwarded := r.Ext(forwardMark); !forwarded && s.cfg.Public != nil && s.cfg.Public(rc) {
+	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded && s.cfg.Public != nil && s.cfg.Public(rc) {
 		return false
 	}
 	if r.Conn.adopted {

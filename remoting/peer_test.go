@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -164,7 +165,7 @@ func TestBadClusterKeysStopTheStart(t *testing.T) {
 func TestOnlyMembersForward(t *testing.T) {
 	p := newPKI(t)
 	s := p.load(p.secretKeys("a", "a"))
-	addr, mark := startMember(t, s), forwarded{&Command{}, forwardMark, "192.0.2.7:1"}
+	addr, mark := startMember(t, s), forwarded{&Command{}, rocketmq.HopField, "192.0.2.7:1"}
 	clients := map[*Client]code.Response{s.NewClient(nil): code.Success, NewClient(nil, nil): code.NoPermission}
 	for cl, want := range clients {
 		if r, err := cl.Call(t.Context(), addr, code.HeartBeat, mark, nil); err != nil || r.Code != int32(want) {

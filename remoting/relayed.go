@@ -2,11 +2,9 @@ package remoting
 
 import (
 	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-// forwardMark is the ext field of a request that one replica forwards to another.
-const forwardMark = "castorHop"
 
 // Relayed reports whether the peer dialed a broker that is down, whose port keeper relays it here.
 func (c *Conn) Relayed() bool { return c.relayed }
@@ -15,7 +13,7 @@ func (c *Conn) Relayed() bool { return c.relayed }
 // whether it did. Otherwise tools, controllers and replicas would mistake this broker for the one
 // that is down.
 func refuseRelayed(r *Request) bool {
-	if _, forwarded := r.Ext(forwardMark); !forwarded && !addressesProcess(code.Request(r.Code)) {
+	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded && !addressesProcess(code.Request(r.Code)) {
 		return false
 	}
 	r.Reply(code.ServiceNotAvailable,
@@ -76,7 +74,7 @@ func (c *Conn) track(r *Request) {
 		return
 	}
 	c.kind = replicaPeer
-	if _, forwarded := r.Ext(forwardMark); !forwarded {
+	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded {
 		c.kind = clientPeer
 		c.keeper.AddClients(1)
 		if r.Language == code.Java {

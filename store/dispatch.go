@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/queue"
@@ -16,7 +17,7 @@ import (
 )
 
 // ScheduleTopic holds delayed messages, one queue per delay level (TopicValidator.RMQ_SYS_SCHEDULE_TOPIC).
-const ScheduleTopic = "SCHEDULE_TOPIC_XXXX"
+const ScheduleTopic = rocketmq.ScheduleTopic
 
 var noHost = netip.AddrPortFrom(netip.AddrFrom4([4]byte{}), 0)
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -92,17 +92,11 @@ func (s *Store) readJava(fresh, importing bool) (*javaImport, error) {
 // keeps tells whether the records of a topic get queues. Those of a topic that was deleted are still in a Java broker's log, and
 // nothing there says that they are not wanted.
 func (im *javaImport) keeps(topic string) bool {
-	if im.topics == nil || im.topics[topic] || isJavaSystemTopic(topic) {
+	if im.topics == nil || im.topics[topic] || rocketmq.TopicIs(topic, rocketmq.System) {
 		return true
 	}
 	im.dropped[topic] = true
 	return false
-}
-
-// isJavaSystemTopic tells topics that a Java broker uses whether they are in its table or not (TopicValidator), and light queues.
-func isJavaSystemTopic(topic string) bool {
-	return topic == ScheduleTopic || topic == "TRANS_CHECK_MAX_TIME_TOPIC" || topic == "OFFSET_MOVED_EVENT" || topic == "SELF_TEST_TOPIC" ||
-		strings.HasPrefix(topic, "RMQ_SYS_") || strings.HasPrefix(topic, "rmq_sys_") || strings.HasPrefix(topic, "%LMQ%")
 }
 
 // takeOver appends the metadata as state records, and notes which topics in the log are deleted ones. What a Java broker has deleted

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -39,7 +40,7 @@ func (s *Store) warnOfUnlistedTopics() {
 	last := ""
 	for _, q := range s.Queues.All() {
 		_, listed := s.State.Topic(q.Topic)
-		if !listed && q.Topic != last && q.Max() > q.Min() && !isJavaSystemTopic(q.Topic) {
+		if !listed && q.Topic != last && q.Max() > q.Min() && !rocketmq.TopicIs(q.Topic, rocketmq.System) {
 			names, last = append(names, q.Topic), q.Topic
 		}
 	}

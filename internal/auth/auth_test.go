@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/header"
@@ -176,7 +177,7 @@ func TestPlainAccounts(t *testing.T) {
 		t.Errorf("the secret was read as %q", u.Secret.Reveal())
 	}
 	for topic, want := range map[string]Action{
-		"A": 0, "B": Pub, "C": Pub | Sub, "D": Sub, "%RETRY%G": Sub, "%RETRY%H": 0, traceTopic: Pub | Sub,
+		"A": 0, "B": Pub, "C": Pub | Sub, "D": Sub, "%RETRY%G": Sub, "%RETRY%H": 0, rocketmq.TraceTopic: Pub | Sub,
 	} {
 		for _, action := range []Action{Pub, Sub, Sub | Get, Delete} {
 			if got := u.Policy.Decide(Topic(topic), action, local).Allows(); got != (want&action != 0) {

@@ -13,11 +13,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
-
-// traceTopic is open to the producers of every RocketMQ 4 account.
-const traceTopic = "RMQ_SYS_TRACE_TOPIC"
 
 // plainDocument is a plain_acl.yml.
 type plainDocument struct {
@@ -111,7 +109,7 @@ func (a *plainAccount) user(path string) (*User, error) {
 	); err != nil {
 		return nil, err
 	}
-	trace := Scope{resource: Topic(traceTopic)}
+	trace := Scope{resource: Topic(rocketmq.TraceTopic)}
 	if _, listed := granted[trace]; !listed {
 		granted[trace] = granted[Scope{true, true, Topic("")}]
 	}

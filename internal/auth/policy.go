@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -108,7 +109,7 @@ func (p *Policy) search(fallback bool, res Resource, actions Action, source neti
 	if r := p.match(Scope{fallback, false, res}, actions, source); r != nil {
 		return r
 	}
-	if actions&Sub != 0 && res.kind == topicKind && IsStagingTopic(res.Name) {
+	if actions&Sub != 0 && res.kind == topicKind && rocketmq.TopicIs(res.Name, rocketmq.Staging) {
 		return nil // A wildcard would expose the pending messages of denied topics.
 	}
 	for _, n := range p.prefixLengths {

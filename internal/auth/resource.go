@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 )
@@ -112,7 +113,7 @@ func Topic(name string) Resource {
 // and a POP retry of the group, if one is given, to its original topic.
 func Stored(v *message.View, group string) Resource {
 	topic := string(v.Topic())
-	if target, ok := v.Properties().Get(message.PropRealTopic); ok && IsStagingTopic(topic) {
+	if target, ok := v.Properties().Get(message.PropRealTopic); ok && rocketmq.TopicIs(topic, rocketmq.Staging) {
 		topic = target
 	}
 	if group != "" {
@@ -148,12 +149,3 @@ func validName(name string) bool {
 func (r Resource) String() string { return kindNames[r.kind] + ":" + clip(r.Name) }
 
 func clip(name string) string { return name[:min(len(name), maxNameLen)] }
-
-// IsStagingTopic reports whether a system topic holds the pending messages of all other topics.
-func IsStagingTopic(name string) bool {
-	switch name {
-	case "SCHEDULE_TOPIC_XXXX", "rmq_sys_wheel_timer", "RMQ_SYS_TRANS_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC":
-		return true
-	}
-	return false
-}

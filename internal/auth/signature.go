@@ -13,6 +13,7 @@ import (
 	"sync"
 	"unsafe"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -26,7 +27,7 @@ const (
 
 // isForwardingField reports whether a forwarding server adds the field, after the client signed.
 func isForwardingField(key []byte) bool {
-	return bytes.HasPrefix(key, []byte("castorHop")) || string(key) == "castorPollSlice"
+	return bytes.HasPrefix(key, []byte(rocketmq.HopField)) || string(key) == rocketmq.PollSliceField
 }
 
 // isLateField reports whether some clients add the field after signing: the first by Java clients

@@ -9,16 +9,16 @@ import (
 	"path/filepath"
 
 	"github.com/castor-mq/castor/internal/logdir"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 )
 
 const (
 	bufferSize  = 1 << 20
-	halfTopic   = "RMQ_SYS_TRANS_HALF_TOPIC"
 	phyOffsetAt = 28
 	// A record's optional checksum is its last property, with the least significant digit first.
-	checksumName   = "__CRC32#\x01"
+	checksumName   = message.PropCRC32 + "\x01"
 	checksumDigits = 10
 )
 
@@ -47,7 +47,7 @@ func (w *logWriter) append(oldOffset int64, v *message.View) error {
 	}
 	b := v.Bytes()
 	be.PutUint64(b[phyOffsetAt:], uint64(w.position))
-	if string(v.Topic()) == halfTopic {
+	if string(v.Topic()) == rocketmq.HalfTopic {
 		w.halves[oldOffset] = w.position
 	} else if half, ok := w.halves[v.PreparedOffset()]; ok && isCommit(v) {
 		delete(w.halves, v.PreparedOffset())

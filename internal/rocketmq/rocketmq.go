@@ -4,3 +4,12 @@ package rocketmq
 
 // MaxPopMessages is the largest number of messages in one pop.
 const MaxPopMessages = 32
+
+// Ext fields that members of a cluster add to a client's request. Its signature does not cover them,
+// or any field whose name begins with HopField.
+const (
+	// HopField marks a request that a replica or proxy passes on, and holds the client's address.
+	HopField = "castorHop"
+	// PollSliceField limits how long the master holds one part of a forwarded poll.
+	PollSliceField = "castorPollSlice"
+)

@@ -3,11 +3,12 @@ package state
 import (
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // InternalPrefix starts the names of Castor's own topics. They are not shown to Java: exports leave them out.
-const InternalPrefix = "rmq_sys_castor_"
+const InternalPrefix = rocketmq.InternalPrefix
 
 // Topic is the topic whose records carry state changes.
 const Topic = InternalPrefix + "state"

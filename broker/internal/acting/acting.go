@@ -14,6 +14,7 @@ package acting
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,12 +22,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/broker/internal/pop"
-	"github.com/castor-mq/castor/broker/internal/timer"
-	"github.com/castor-mq/castor/broker/internal/txn"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -43,16 +40,28 @@ var (
 		"too few replicas are in sync for this change (minInSyncReplicas, minInSyncZones)")
 )
 
+// Settler is the projection of a kind of message whose delivered copy also records the progress.
+type Settler interface {
+	// Settlement returns the record that stands for that progress when the copy, v, goes to another
+	// broker. v has the mark of the settler's kind. The result is nil if v settles nothing.
+	Settlement(v *message.View) *message.Draft
+}
+
+// Awaiter is a Settler whose settlements are marked state records, which must not be repeated.
+type Awaiter interface {
+	// Awaits reports whether the message that v settles is pending. It may block on the disk.
+	Awaits(v *message.View) (bool, error)
+}
+
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Config       func() *conf.Broker
-	Store        *store.Store
-	Journal      *journal.Journal
-	Timers       *timer.State
-	Transactions *txn.Table
-	Client       *remoting.Client
-	FS           vfs.FS
-	Log          *zap.Logger
+	Config   func() *conf.Broker
+	Store    *store.Store
+	Journal  *journal.Journal
+	Settlers map[rocketmq.MarkKind]Settler
+	Client   *remoting.Client
+	FS       vfs.FS
+	Log      *zap.Logger
 }
 
 // Service implements ha.Progress.
@@ -93,9 +102,11 @@ func (s *Service) forkMaster(divert func(*message.View) error) error {
 	return nil
 }
 
+func isMarked(v *message.View) bool { return rocketmq.MarkOf(v) != rocketmq.Mark{} }
+
 // holdsOnly reports whether a record consists of state changes that are all allowed.
 func holdsOnly(v *message.View, allowed func(*state.Change) bool) bool {
-	if string(v.Topic()) != state.Topic || v.PreparedOffset() != 0 {
+	if string(v.Topic()) != state.Topic || isMarked(v) {
 		return false
 	}
 	all := true
@@ -170,7 +181,7 @@ func (s *Service) repeatable(c *state.Change) bool {
 func (s *Service) divert(v *message.View) error {
 	switch topic := string(v.Topic()); {
 	case topic == state.Topic:
-		empty := v.PreparedOffset() == 0
+		empty := !isMarked(v)
 		if err := state.Each(v.Body(), func(c state.Change) error {
 			if empty = false; !mergeable(c.Kind) {
 				return errNeedsMaster
@@ -179,8 +190,8 @@ func (s *Service) divert(v *message.View) error {
 		}); err != nil || empty {
 			return err
 		}
-	case topic == meta.OpTopic:
-	case meta.SendForbidden(topic):
+	case rocketmq.TopicIs(topic, rocketmq.Progress):
+	case rocketmq.TopicIs(topic, rocketmq.NoSends):
 		return errNeedsMaster
 	default:
 		return s.divertMessage(v)
@@ -193,10 +204,9 @@ func (s *Service) divert(v *message.View) error {
 
 // divertMessage writes the message before the progress, so a crash can repeat it but not lose it.
 func (s *Service) divertMessage(v *message.View) error {
-	d := redraft(v)
-	d.PreparedOffset, d.SysFlag = 0, d.SysFlag&^message.FlagTransactionMask
-	d.Properties = v.Properties().Without(nil, holdsBack)
-	plain, err := encode(d, v.StoreTimestamp())
+	d := rocketmq.Escape.Draft(v, v.StoreHost(), nil)
+	d.Topic, d.QueueID, d.SysFlag = string(v.Topic()), v.QueueID(), d.SysFlag&^message.FlagTransactionMask
+	plain, err := encode(&d, v.StoreTimestamp())
 	if err != nil {
 		return err
 	}
@@ -218,45 +228,21 @@ func (s *Service) divertMessage(v *message.View) error {
 	return s.Store.ApplyToFork(settlement)
 }
 
-// settlement returns the progress that a delivered message implies. It is nil for a delay level,
-// whose cursor follows in a record of its own.
+// settlement returns the progress that a delivered message implies, or nil.
 func (s *Service) settlement(v *message.View) (*message.View, error) {
-	d := timer.Settlement(v)
-	if change, ok := pop.Settlement(v); ok {
-		record, err := s.Journal.StateEntry(change)
-		if err != nil {
-			return nil, err
+	if settler := s.Settlers[rocketmq.MarkOf(v).Kind]; settler != nil {
+		if d := settler.Settlement(v); d != nil {
+			return encode(d, v.StoreTimestamp())
 		}
-		d = record.Draft
 	}
-	if d == nil {
-		d = s.Transactions.Settlement(v)
-	}
-	if d == nil {
-		return nil, nil
-	}
-	return encode(d, v.StoreTimestamp())
+	return nil, nil
 }
 
-// holdsBack reports whether a property would delay a message again, or refers to this broker.
-func holdsBack(name []byte) bool {
-	switch string(name) {
-	case message.PropDelay, message.PropTransaction, message.PropRealTopic, message.PropRealQueueID,
-		message.PropTimerDelaySec, message.PropTimerDelayMs, message.PropTimerDeliverMs, message.PropTimerOutMs,
-		timer.PropDueMs, receipt.PropOrigin, message.PropCRC32:
-		return true
-	}
-	return false
-}
-
-// redraft returns a draft of the same record. It aliases v.
-func redraft(v *message.View) *message.Draft {
-	return &message.Draft{
-		Topic: string(v.Topic()), QueueID: v.QueueID(), Flag: v.Flag(), SysFlag: v.SysFlag(),
-		BornTimestamp: v.BornTimestamp(), BornHost: v.BornHost(), StoreHost: v.StoreHost(),
-		ReconsumeTimes: v.ReconsumeTimes(), PreparedOffset: v.PreparedOffset(),
-		Body: v.Body(), Properties: v.Properties(),
-	}
+// replay returns a draft of the same record, with its mark. It aliases v.
+func replay(v *message.View, host netip.AddrPort) *message.Draft {
+	d := rocketmq.Replay.Draft(v, host, nil)
+	d.Topic, d.QueueID, d.PreparedOffset = string(v.Topic()), v.QueueID(), v.PreparedOffset()
+	return &d
 }
 
 func encode(d *message.Draft, storeMs int64) (*message.View, error) {

@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/pop"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -117,7 +117,7 @@ func (s *Service) send(ctx context.Context, to target, subscribed string, at int
 	v, c := e.record, s.Config()
 	h := header.SendMessageRequest{
 		ProducerGroup: fmt.Sprintf("InnerProducerGroup_%s_%d", c.BrokerName, c.BrokerId),
-		Topic:         string(v.Topic()), DefaultTopic: meta.AutoCreateTopic, DefaultTopicQueueNums: 1,
+		Topic:         string(v.Topic()), DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1,
 		SysFlag: v.SysFlag(), Flag: v.Flag(), BornTimestamp: v.BornTimestamp(), Properties: string(v.Properties()),
 		ReconsumeTimes: header.Some(v.ReconsumeTimes()), MaxReconsumeTimes: header.Some[int32](math.MaxInt32),
 	}

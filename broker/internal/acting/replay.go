@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/state"
@@ -52,14 +53,13 @@ func (s *Service) Discard() error {
 // Replayer implements ha.Progress.
 func (s *Service) Replayer(term *journal.Term, late bool) func(chunk []byte) error {
 	merge := s.newMerger(late)
-	replay := func(_ int64, kind entryKind, v *message.View) (err error) {
+	apply := func(_ int64, kind entryKind, v *message.View) (err error) {
 		var d *message.Draft
 		switch kind {
 		case kindProgress:
 			d, err = merge.progress(v)
 		case kindWaiting:
-			d = redraft(v)
-			d.StoreHost = s.Journal.StoreHost()
+			d = replay(v, s.Journal.StoreHost())
 		}
 		if d == nil {
 			return err
@@ -74,7 +74,7 @@ func (s *Service) Replayer(term *journal.Term, late bool) func(chunk []byte) err
 		return term.AppendCopies([]commitlog.Entry{record})
 	}
 	return func(chunk []byte) error {
-		end, err := scan(bytes.NewReader(chunk), 0, int64(len(chunk)), replay)
+		end, err := scan(bytes.NewReader(chunk), 0, int64(len(chunk)), apply)
 		if err == nil && end < int64(len(chunk)) {
 			err = errors.New("the side log was damaged in transit")
 		}
@@ -106,12 +106,15 @@ func (s *Service) newMerger(late bool) *merger {
 
 // progress returns the part of a record that is still news, or nil. Operations on transactions and
 // POP leases need no check, because outdated ones are void.
-func (m *merger) progress(v *message.View) (*message.Draft, error) {
-	d := redraft(v)
+func (m *merger) progress(v *message.View) (_ *message.Draft, err error) {
+	d := replay(v, v.StoreHost())
 	if d.Topic != state.Topic {
 		return d, nil
 	}
-	news, err := m.Timers.Awaits(v)
+	var news bool
+	if awaiter, ok := m.Settlers[rocketmq.MarkOf(v).Kind].(Awaiter); ok {
+		news, err = awaiter.Awaits(v)
+	}
 	d.Body = state.Append(nil)
 	err = errors.Join(err, state.Each(v.Body(), func(c state.Change) error {
 		if m.keeps(&c) {

@@ -9,19 +9,17 @@ package coldread
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -82,7 +80,7 @@ func (s *Service) Run(ctx context.Context) error {
 // does not allocate. Unless mayBlock is set, it returns brokerapi.ErrColdRead if it needs the disk.
 func (s *Service) Throttled(group string, q *queue.Queue, offset int64, mayBlock bool) (bool, error) {
 	c := &s.Config().ColdReads
-	if !c.ColdDataFlowControlEnable || q == nil || offset >= q.Max() || !s.exceeded(c, group) || isExempt(group) {
+	if !c.ColdDataFlowControlEnable || q == nil || offset >= q.Max() || !s.exceeded(c, group) || rocketmq.IsSystemGroup(group) {
 		return false, nil
 	}
 	var units [1]queue.Unit
@@ -105,7 +103,7 @@ func (s *Service) RecordThrottled() { s.throttled.Add(1) }
 // Record counts a read if it ended at a cold message. It allocates only for a group's first one.
 func (s *Service) Record(group string, plan *store.Plan) {
 	c := &s.Config().ColdReads
-	if !c.ColdDataFlowControlEnable || plan.Count == 0 || !s.isCold(c, plan.LastPhy) || isExempt(group) {
+	if !c.ColdDataFlowControlEnable || plan.Count == 0 || !s.isCold(c, plan.LastPhy) || rocketmq.IsSystemGroup(group) {
 		return
 	}
 	s.bytes.Add(int64(plan.Len()))
@@ -129,10 +127,4 @@ func (s *Service) exceeded(c *conf.ColdReads, group string) bool {
 func (s *Service) isCold(c *conf.ColdReads, phy int64) bool {
 	log, hotBytes := s.Store.Log, memlimit.Total()/100*int64(c.AccessMessageInMemoryHotRatio)
 	return phy < log.Min() || log.End()-phy > hotBytes && !s.resident.Load().Contains(phy)
-}
-
-// isExempt reports whether a group belongs to the system or its tools.
-func isExempt(group string) bool {
-	return strings.HasPrefix(group, "CID_RMQ_SYS_") || slices.Contains(meta.SystemGroups, group) ||
-		group == "DEFAULT_CONSUMER" || group == "SCHEDULE_CONSUMER" || group == "__MONITOR_CONSUMER"
 }

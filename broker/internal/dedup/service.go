@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -82,7 +83,8 @@ func (s *Service) Append(term *journal.Term, send *Send, mayBlock bool) error {
 	send.keys, send.originals = make([]key, len(send.Entries)), make([]*message.View, len(send.Entries))
 	for i, e := range send.Entries {
 		if unique := message.Props(e.Draft.Properties).Lookup(message.PropUniqueKey); unique != nil {
-			send.keys[i], e.Draft.PreparedOffset = keyOf([]byte(send.Topic), unique), send.mark()
+			send.keys[i] = keyOf([]byte(send.Topic), unique)
+			rocketmq.MarkDedup.Set(e.Draft, send.WindowSeconds)
 		}
 	}
 	for { // Each pass either appends, or reads at least one more original.
@@ -97,8 +99,6 @@ func (s *Service) Append(term *journal.Term, send *Send, mayBlock bool) error {
 		}
 	}
 }
-
-func (send *Send) mark() int64 { return markBit + send.WindowSeconds }
 
 // tryAppend appends nothing if it finds originals that are not read yet. It then returns their log
 // offsets by index, so that they are read without the lock.
@@ -135,7 +135,8 @@ func (s *Service) tryAppend(term *journal.Term, send *Send) (unread map[int]int6
 			continue
 		}
 		if k != (key{}) {
-			s.deps.Window.appended(newEntry(k, rest[0].Phy, s.deps.Window.now(rest[0].StoreTimestamp), send.mark()))
+			storedMs := s.deps.Window.now(rest[0].StoreTimestamp)
+			s.deps.Window.appended(newEntry(k, rest[0].Phy, storedMs, send.WindowSeconds))
 		}
 		rest = rest[1:]
 	}

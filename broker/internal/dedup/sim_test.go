@@ -12,7 +12,7 @@ import (
 
 const (
 	windowMs = 2000
-	testMark = markBit + windowMs/1000
+	testMark = 1<<62 + windowMs/1000
 )
 
 // send stores a message unless it is a duplicate, and checks the answer.
@@ -24,7 +24,7 @@ func send(g *logsim.Group[*Window], unique string) (duplicate bool) {
 			Topic: "T", Body: []byte(unique), PreparedOffset: testMark,
 			Properties: message.AppendProp(nil, message.PropUniqueKey, unique),
 		}).PhyOffset()
-		g.Master().appended(newEntry(k, offset, sentMs, testMark))
+		g.Master().appended(newEntry(k, offset, sentMs, windowMs/1000))
 	}
 	g.Await(func() {
 		if v := g.At(offset); v == nil || string(v.Body()) != unique || sentMs-v.StoreTimestamp() >= windowMs {

@@ -18,15 +18,14 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )
 
 const (
 	// capacity is the number of unexpired messages that a Window remembers, over all topics.
-	capacity = 1 << 18
-	// markBit is set in the prepared offset of a marked record. The rest is the window in seconds.
-	markBit         = 1 << 62
+	capacity        = 1 << 18
 	encodingVersion = 1
 )
 
@@ -45,10 +44,10 @@ func keyOf(topic, uniqueKey []byte) (k key) {
 // entry is a key, a log offset and an expiry time. It is kept encoded, so a checkpoint is a copy.
 type entry [len(key{}) + 16]byte
 
-func newEntry(k key, offset, storedMs, mark int64) (e entry) {
+func newEntry(k key, offset, storedMs, windowSeconds int64) (e entry) {
 	copy(e[:], k[:])
 	binary.BigEndian.PutUint64(e[len(k):], uint64(offset))
-	binary.BigEndian.PutUint64(e[len(k)+8:], uint64(storedMs+(mark-markBit)*1000))
+	binary.BigEndian.PutUint64(e[len(k)+8:], uint64(storedMs+windowSeconds*1000))
 	return e
 }
 
@@ -116,7 +115,8 @@ func (w *Window) now(floorMs int64) int64 {
 
 // Apply implements projection.State.
 func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
-	if v.PreparedOffset() < markBit {
+	windowSeconds, marked := rocketmq.MarkDedup.In(v)
+	if !marked {
 		if string(v.Topic()) == state.Topic {
 			return w.applyState(v.Body())
 		}
@@ -133,7 +133,7 @@ func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
 		w.removeLocked(slot)
 	}
 	w.storedMs = v.StoreTimestamp()
-	e, nowMs := newEntry(k, at, w.storedMs, v.PreparedOffset()), w.time.now(w.storedMs)
+	e, nowMs := newEntry(k, at, w.storedMs, windowSeconds), w.time.now(w.storedMs)
 	w.trimLocked(nowMs)
 	deadlineMs := nowMs + e.expiresMs() - w.storedMs
 	if own, ok := w.pending[k]; ok && own.offset() == at {

@@ -29,7 +29,7 @@ func newReplica(t *testing.T, capacity int) *replica {
 
 func (r *replica) store(topic, unique string, windowSeconds, storedMs int64) {
 	d := message.Draft{
-		Topic: topic, BornHost: logsim.Host, StoreHost: logsim.Host, PreparedOffset: markBit + windowSeconds,
+		Topic: topic, BornHost: logsim.Host, StoreHost: logsim.Host, PreparedOffset: 1<<62 + windowSeconds,
 		Properties: message.AppendProp(nil, message.PropUniqueKey, unique),
 	}
 	var v message.View

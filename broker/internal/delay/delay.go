@@ -15,7 +15,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"go.uber.org/zap"
@@ -24,7 +23,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -57,7 +55,7 @@ type Deps struct {
 // Service implements journal.MasterService. Its fields belong to the goroutine of RunMaster.
 type Service struct {
 	Deps
-	batch *journal.Redelivery
+	batch *batch
 
 	termStart time.Time
 	timeline  timeline
@@ -66,7 +64,7 @@ type Service struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{Deps: d, batch: d.Journal.NewRedelivery(d.Log, d.Topic)}
+	return &Service{Deps: d, batch: &batch{journal: d.Journal, log: d.Log, topic: d.Topic}}
 }
 
 // BeginTerm implements journal.MasterService.
@@ -191,7 +189,7 @@ func (s *Service) collect(q *queue.Queue, from int64) (next int64, wait time.Dur
 	s.batch.Reset()
 	delay := s.Store.DelayOf(int(levelOf(q.ID)))
 	deliveredBelow := s.Progress.deliveredBelow(levelOf(q.ID))
-	var units [journal.MaxRedeliveries]queue.Unit
+	var units [maxBatchMessages]queue.Unit
 	for next = from; next < q.Max(); {
 		n, err := q.Read(next, units[:])
 		if err != nil {
@@ -203,7 +201,7 @@ func (s *Service) collect(q *queue.Queue, from int64) (next int64, wait time.Dur
 				if left := s.timeline.remaining(u.Phy, u.Tags, delay); left > 0 || s.batch.Full() {
 					return next, left, nil
 				}
-				if err := s.batch.Add(u.Phy, s.editCopy); err != nil {
+				if err := s.batch.Add(u.Phy); err != nil {
 					return 0, 0, err
 				}
 			}
@@ -212,22 +210,6 @@ func (s *Service) collect(q *queue.Queue, from int64) (next int64, wait time.Dur
 	}
 	// An unconfirmed message is not in the queue yet, and is due in less than a full delay.
 	return next, max(delay/2, minSleep), nil
-}
-
-// editCopy sets the properties of a delivered message. As in Java, the consumer sees REAL_TOPIC,
-// REAL_QID and the delay level, which is capped at the highest configured one.
-func (s *Service) editCopy(d *message.Draft, original *message.View) {
-	props := original.Properties().Without(d.Properties, func(name []byte) bool {
-		switch string(name) {
-		case message.PropDelay, message.PropCRC32,
-			message.PropTimerDelaySec, message.PropTimerDelayMs, message.PropTimerDeliverMs:
-			return true
-		}
-		return false
-	})
-	d.Properties = message.AppendProp(props, message.PropDelay, strconv.Itoa(int(levelOf(original.QueueID()))))
-	d.CRC = s.Config().EnabledAppendPropCRC
-	journal.SetOrigin(d, journal.OriginDelay, original.PhyOffset())
 }
 
 func levelOf(queueID int32) int32 { return queueID + 1 }

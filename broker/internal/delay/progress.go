@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -25,11 +25,11 @@ type Progress struct {
 
 // Apply implements projection.State.
 func (p *Progress) Apply(_ int64, v *message.View) (changed bool, _ error) {
-	origin, ok := journal.Origin(v, journal.OriginDelay)
+	origin, ok := rocketmq.MarkDelay.In(v)
 	if !ok {
 		return false, nil
 	}
-	level, _ := strconv.ParseInt(string(v.Properties().Lookup(message.PropDelay)), 10, 32) // Set by editCopy.
+	level, _ := strconv.ParseInt(string(v.Properties().Lookup(message.PropDelay)), 10, 32) // Set by batch.Add.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.next == nil {

@@ -25,21 +25,14 @@ func (j *Journal) Entry(d *message.Draft) (commitlog.Entry, error) {
 // StateEntry returns a state record to append together with messages. A crash can keep a prefix of
 // an append, so it belongs last. The changes must not delete a topic.
 func (j *Journal) StateEntry(changes ...state.Change) (commitlog.Entry, error) {
-	noHost := netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
-	d := &message.Draft{
-		Topic: state.Topic, BornTimestamp: j.clock.NowMs(), BornHost: noHost, StoreHost: noHost,
-		Body: state.Append(nil, changes...),
-	}
-	return commitlog.Entry{Draft: d}, d.Prepare()
+	d := OwnDraft(state.Topic, j.clock.NowMs(), state.Append(nil, changes...))
+	return commitlog.Entry{Draft: &d}, d.Prepare()
 }
 
-// Redraft returns a draft that stores a message again. It aliases v's body. The caller sets the
-// topic, the queue and the properties.
-func (j *Journal) Redraft(v *message.View) message.Draft {
-	return message.Draft{
-		Flag: v.Flag(), SysFlag: v.SysFlag(), BornTimestamp: v.BornTimestamp(), BornHost: v.BornHost(),
-		StoreHost: j.StoreHost(), ReconsumeTimes: v.ReconsumeTimes(), Body: v.Body(),
-	}
+// OwnDraft returns a record that a service writes for itself, and that no client has sent.
+func OwnDraft(topic string, nowMs int64, body []byte) message.Draft {
+	noHost := netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
+	return message.Draft{Topic: topic, BornTimestamp: nowMs, BornHost: noHost, StoreHost: noHost, Body: body}
 }
 
 // ReadMessage reads the confirmed message at a log offset that a client supplied, and reports

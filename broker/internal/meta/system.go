@@ -5,32 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )
-
-// Names of system topics (Java: TopicValidator, MixAll).
-const (
-	AutoCreateTopic = "TBW102"
-	HalfTopic       = "RMQ_SYS_TRANS_HALF_TOPIC"
-	OpTopic         = "RMQ_SYS_TRANS_OP_HALF_TOPIC"
-	CheckMaxTopic   = "TRANS_CHECK_MAX_TIME_TOPIC"
-	TimerTopic      = "rmq_sys_wheel_timer"
-	SystemPrefix    = "rmq_sys_"
-	RevivePrefix    = "rmq_sys_REVIVE_LOG_"
-
-	selfTestTopic    = "SELF_TEST_TOPIC"
-	offsetMovedTopic = "OFFSET_MOVED_EVENT"
-	memberPrefix     = "rmq_sys_SYNC_BROKER_MEMBER_"
-	replySuffix      = "_REPLY_TOPIC"
-)
-
-// SystemGroups lists the consumer groups that every broker has.
-var SystemGroups = []string{
-	"TOOLS_CONSUMER", "FILTERSRV_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PULL",
-	"CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", "CID_RMQ_SYS_TRANS",
-}
 
 // builtinTopics lists the topics that the broker creates for itself.
 func (c *Catalog) builtinTopics() []*body.TopicConfig {
@@ -42,19 +20,19 @@ func (c *Catalog) builtinTopics() []*body.TopicConfig {
 		return PermInherit
 	}
 	list := []*body.TopicConfig{
-		newTopic(selfTestTopic, 1, PermReadWrite),
-		newTopic("BenchmarkTest", 1024, PermReadWrite),
+		newTopic(rocketmq.SelfTestTopic, 1, PermReadWrite),
+		newTopic(rocketmq.BenchmarkTopic, 1024, PermReadWrite),
 		newTopic(cfg.BrokerClusterName, 16, usableIf(cfg.ClusterTopicEnable)),
 		newTopic(cfg.BrokerName, 1, usableIf(cfg.BrokerTopicEnable)),
-		newTopic(offsetMovedTopic, 1, PermReadWrite),
-		newTopic(store.ScheduleTopic, int32(c.deps.Store.MaxDelayLevel()), PermReadWrite),
-		newTopic(cfg.BrokerClusterName+replySuffix, 1, PermReadWrite),
-		newTopic(memberPrefix+cfg.BrokerName, 1, PermInherit),
-		newTopic(HalfTopic, 1, PermReadWrite),
-		newTopic(OpTopic, 1, PermReadWrite),
+		newTopic(rocketmq.OffsetMovedTopic, 1, PermReadWrite),
+		newTopic(rocketmq.ScheduleTopic, int32(c.deps.Store.MaxDelayLevel()), PermReadWrite),
+		newTopic(cfg.BrokerClusterName+rocketmq.ReplySuffix, 1, PermReadWrite),
+		newTopic(rocketmq.MemberPrefix+cfg.BrokerName, 1, PermInherit),
+		newTopic(rocketmq.HalfTopic, 1, PermReadWrite),
+		newTopic(rocketmq.OpTopic, 1, PermReadWrite),
 	}
 	if cfg.AutoCreateTopicEnable {
-		list = append(list, newTopic(AutoCreateTopic, cfg.DefaultTopicQueueNums, PermInherit|PermReadWrite))
+		list = append(list, newTopic(rocketmq.AutoCreateTopic, cfg.DefaultTopicQueueNums, PermInherit|PermReadWrite))
 	}
 	if cfg.TraceTopicEnable {
 		list = append(list, newTopic(cfg.MsgTraceTopicName, 1, PermReadWrite))
@@ -67,11 +45,11 @@ func (c *Catalog) CreateSystem() error {
 	term := c.deps.Journal.Active()
 	var changes []state.Change
 	for _, t := range c.builtinTopics() {
-		if old := c.Topic(t.TopicName); old == nil || old.Perm != t.Perm && t.TopicName != AutoCreateTopic {
+		if old := c.Topic(t.TopicName); old == nil || old.Perm != t.Perm && t.TopicName != rocketmq.AutoCreateTopic {
 			changes = append(changes, state.TopicPut(t))
 		}
 	}
-	for _, name := range SystemGroups {
+	for _, name := range rocketmq.BuiltinGroups {
 		if c.Group(name) == nil {
 			g := DefaultGroup(name)
 			changes = append(changes, state.GroupPut(&g))
@@ -91,10 +69,10 @@ func (c *Catalog) CreateSystem() error {
 // defaultTemplateQueues is the default of defaultTopicQueueNums.
 const defaultTemplateQueues = 8
 
-// ResizeTemplate gives AutoCreateTopic defaultTopicQueueNums queues. It does not notify listeners.
+// ResizeTemplate gives rocketmq.AutoCreateTopic defaultTopicQueueNums queues. It does not notify listeners.
 func (c *Catalog) ResizeTemplate() error {
 	term := c.deps.Journal.Active()
-	old, queues := c.Topic(AutoCreateTopic), c.deps.Config().DefaultTopicQueueNums
+	old, queues := c.Topic(rocketmq.AutoCreateTopic), c.deps.Config().DefaultTopicQueueNums
 	if old == nil || old.ReadQueueNums == queues && old.WriteQueueNums == queues {
 		return nil
 	}
@@ -105,24 +83,15 @@ func (c *Catalog) ResizeTemplate() error {
 
 // IsSystemTopic reports whether a topic is protected from administration.
 func (c *Catalog) IsSystemTopic(name string) bool {
-	return c.system[name] || name == CheckMaxTopic || name == AutoCreateTopic || strings.HasPrefix(name, SystemPrefix)
+	return c.system[name] || rocketmq.TopicIs(name, rocketmq.Protected)
 }
 
 // SystemTopics returns the sorted names of the system topics, including those not created yet.
 func (c *Catalog) SystemTopics() []string {
-	names := slices.AppendSeq([]string{CheckMaxTopic, AutoCreateTopic, TimerTopic}, maps.Keys(c.system))
+	names := slices.AppendSeq([]string{rocketmq.CheckMaxTopic, rocketmq.AutoCreateTopic, rocketmq.TimerTopic}, maps.Keys(c.system))
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
 // IsInternalTopic reports whether a topic holds Castor's own records, which clients never see.
-func IsInternalTopic(name string) bool { return strings.HasPrefix(name, state.InternalPrefix) }
-
-// SendForbidden reports whether only the broker itself may write to a topic.
-func SendForbidden(name string) bool {
-	switch name {
-	case store.ScheduleTopic, HalfTopic, OpTopic, CheckMaxTopic, selfTestTopic, offsetMovedTopic, TimerTopic:
-		return true
-	}
-	return strings.HasPrefix(name, RevivePrefix) || IsInternalTopic(name)
-}
+func IsInternalTopic(name string) bool { return strings.HasPrefix(name, rocketmq.InternalPrefix) }

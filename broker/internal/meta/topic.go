@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -42,7 +43,7 @@ func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*b
 		if old != nil {
 			return old
 		}
-		allowed := template != AutoCreateTopic || c.deps.Config().AutoCreateTopicEnable
+		allowed := template != rocketmq.AutoCreateTopic || c.deps.Config().AutoCreateTopicEnable
 		var t *body.TopicConfig
 		switch parent := c.Topic(template); {
 		case allowed && parent != nil && parent.Perm&PermInherit != 0:

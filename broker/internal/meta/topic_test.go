@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
@@ -39,7 +40,7 @@ func newFirstMaster(t *testing.T) *Catalog {
 
 func TestSendBeforeTheSystemTopicsExist(t *testing.T) {
 	for name, queues := range map[string]int32{"Orders": 4, "RMQ_SYS_TRACE_TOPIC": 1} {
-		topic, err := newFirstMaster(t).CreateOnSend(name, AutoCreateTopic, 4, 0)
+		topic, err := newFirstMaster(t).CreateOnSend(name, rocketmq.AutoCreateTopic, 4, 0)
 		if err != nil || topic == nil || topic.WriteQueueNums != queues {
 			t.Errorf("%s: got %+v, %v; want a topic of %d queues", name, topic, err, queues)
 		}
@@ -51,10 +52,10 @@ func TestSendDoesNotRestoreADeletedTemplate(t *testing.T) {
 	if err := c.CreateSystem(); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.deps.Journal.Active().Commit(state.TopicDelete(AutoCreateTopic)); err != nil {
+	if err := c.deps.Journal.Active().Commit(state.TopicDelete(rocketmq.AutoCreateTopic)); err != nil {
 		t.Fatal(err)
 	}
-	if topic, err := c.CreateOnSend("Orders", AutoCreateTopic, 4, 0); topic != nil || err != nil {
+	if topic, err := c.CreateOnSend("Orders", rocketmq.AutoCreateTopic, 4, 0); topic != nil || err != nil {
 		t.Errorf("got %+v, %v; want no topic", topic, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/timer"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -69,5 +70,6 @@ func (s *scrape) admit() bool {
 
 // isSystem returns the label is_system. Either name may be empty.
 func (s *scrape) isSystem(topic, group string) string {
-	return strconv.FormatBool(s.Meta.IsSystemTopic(topic) || strings.HasPrefix(strings.ToUpper(group), "CID_RMQ_SYS_"))
+	systemGroup := strings.HasPrefix(strings.ToUpper(group), rocketmq.SystemGroupPrefix)
+	return strconv.FormatBool(s.Meta.IsSystemTopic(topic) || systemGroup)
 }

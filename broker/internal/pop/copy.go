@@ -9,24 +9,15 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 )
 
-// copyMark is the prepared-transaction offset of a retry copy. Clients cannot set that field, so it
-// proves that the broker wrote the copy's receipt.PropOrigin.
-const copyMark = -1
-
 // recordOffsetAt is where a record states its own log offset.
 const recordOffsetAt = 28
-
-// Properties that Java adds to a retry copy.
-const (
-	propFirstPopTime = "1ST_POP_TIME"
-	propOriginGroup  = "ORIGIN_GROUP"
-)
 
 // readLeased reads and verifies exactly the message of a lease. It may block on the disk. Its
 // errors are those of Journal.ReadOriginal.
@@ -61,33 +52,23 @@ func misplaced(s *store.Store, u queue.Unit) bool {
 		binary.BigEndian.Uint32(b) != uint32(u.Size) && binary.BigEndian.Uint64(b[recordOffsetAt:]) != uint64(u.Phy)
 }
 
-// retryProps returns the properties of the retry copy of an expired message.
-func retryProps(v *message.View, l lease.Lease) []byte {
-	old := v.Properties()
-	firstPop := old.Lookup(propFirstPopTime)
+// appendRetryProps appends the properties that the retry copy of an expired message gets.
+func appendRetryProps(props []byte, v *message.View, l lease.Lease) []byte {
+	firstPop := v.Properties().Lookup(rocketmq.PropFirstPopTime)
 	if firstPop == nil || v.ReconsumeTimes() == 0 {
 		firstPop = strconv.AppendInt(nil, l.PopTime, 10)
 	}
 	source, _ := receipt.SplitTopic(l.Group, l.Topic)
 	origin := fmt.Sprintf("%d %d %d %d %d", source, l.QueueID, l.Offset, l.PopTime, l.Deadline)
-	props := old.Without(make([]byte, 0, len(old)+192), replacedOnRetry)
-	props = message.AppendProp(props, propFirstPopTime, firstPop)
-	props = message.AppendProp(props, propOriginGroup, l.Group)
-	return message.AppendProp(props, receipt.PropOrigin, origin)
-}
-
-func replacedOnRetry(name []byte) bool {
-	switch string(name) {
-	case propFirstPopTime, propOriginGroup, receipt.PropOrigin, message.PropCRC32:
-		return true
-	}
-	return false
+	props = message.AppendProp(props, rocketmq.PropFirstPopTime, firstPop)
+	props = message.AppendProp(props, rocketmq.PropOriginGroup, l.Group)
+	return message.AppendProp(props, rocketmq.PropPopOrigin, origin)
 }
 
 // parseOrigin returns the lease that a retry copy replaces.
 func parseOrigin(v *message.View) (l lease.Lease, ok bool) {
 	var numbers [5]int64
-	fields := strings.Fields(string(v.Properties().Lookup(receipt.PropOrigin)))
+	fields := strings.Fields(string(v.Properties().Lookup(rocketmq.PropPopOrigin)))
 	if len(fields) != len(numbers) {
 		return l, false
 	}
@@ -97,15 +78,17 @@ func parseOrigin(v *message.View) (l lease.Lease, ok bool) {
 			return l, false
 		}
 	}
-	l.Group = string(v.Properties().Lookup(propOriginGroup))
+	l.Group = string(v.Properties().Lookup(rocketmq.PropOriginGroup))
 	_, topic := receipt.SplitTopic(l.Group, string(v.Topic()))
 	l.Topic, l.QueueID = receipt.Source(numbers[0]).Topic(l.Group, topic), int32(numbers[1])
 	l.Offset, l.PopTime, l.Deadline = numbers[2], numbers[3], numbers[4]
 	return l, true
 }
 
+func isRetryCopy(v *message.View) bool { return rocketmq.MarkOf(v).Kind == rocketmq.MarkPopRetry }
+
 // isForOtherGroup reports whether a retry copy belongs to another group. Group "a_b" with topic "c"
 // and group "a" with topic "b_c" share a retry topic of the first naming scheme.
 func isForOtherGroup(v *message.View, group string) bool {
-	return v.PreparedOffset() == copyMark && string(v.Properties().Lookup(propOriginGroup)) != group
+	return isRetryCopy(v) && string(v.Properties().Lookup(rocketmq.PropOriginGroup)) != group
 }

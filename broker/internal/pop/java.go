@@ -13,8 +13,6 @@ const (
 	javaKVStore       = "kvStore"
 	javaOrderFile     = "consumerOrderInfo.json"
 	javaCheckpointTag = "ck"
-	// javaReviveGroup commits the offset of the last checkpoint that it has finished, not the next.
-	javaReviveGroup = "CID_RMQ_SYS_REVIVE_GROUP"
 )
 
 // JavaConverter translates leases from and to the state of a Java broker. It must follow the

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -89,8 +88,8 @@ func exportBatch(s *store.Store, table *lease.Table) *batch {
 		}
 	}
 	for _, q := range s.Queues.All() {
-		if strings.HasPrefix(q.Topic, meta.RevivePrefix) && q.Max() > 0 {
-			b.offsets = append(b.offsets, state.OffsetPut(javaReviveGroup, q.Topic, q.ID, q.Max()-1))
+		if strings.HasPrefix(q.Topic, rocketmq.RevivePrefix) && q.Max() > 0 {
+			b.offsets = append(b.offsets, state.OffsetPut(rocketmq.ReviveGroup, q.Topic, q.ID, q.Max()-1))
 		}
 	}
 	return b
@@ -148,12 +147,12 @@ func (c *JavaConverter) appendCheckpoint(s *store.Store, ck *javaCheckpoint) err
 	dueMs := ck.PopTime + ck.InvisibleMs - javaSlotMs
 	key := fmt.Sprintf("%s@%d@%d@%s@%d@%s@ck", ck.Topic, ck.QueueID, ck.StartOffset, ck.Group, ck.PopTime, c.BrokerName)
 	d := message.Draft{
-		Topic: meta.TimerTopic, BornTimestamp: nowMs, BornHost: noHost, StoreHost: noHost, Body: fastjson.Marshal(ck),
+		Topic: rocketmq.TimerTopic, BornTimestamp: nowMs, BornHost: noHost, StoreHost: noHost, Body: fastjson.Marshal(ck),
 	}
 	for _, p := range [][2]string{
 		{message.PropTags, javaCheckpointTag},
 		{message.PropUniqueKey, key},
-		{message.PropRealTopic, meta.RevivePrefix + c.ClusterName},
+		{message.PropRealTopic, rocketmq.RevivePrefix + c.ClusterName},
 		{message.PropRealQueueID, "0"},
 		{message.PropTimerDeliverMs, strconv.FormatInt(dueMs, 10)},
 		{message.PropTimerOutMs, strconv.FormatInt(dueMs-dueMs%javaSlotMs, 10)},

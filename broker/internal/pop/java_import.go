@@ -13,9 +13,9 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 )
@@ -163,7 +163,7 @@ type checkpointScan struct {
 func openCheckpoints(s *store.Store, from int64) ([]*openCheckpoint, error) {
 	first := int64(math.MaxInt64)
 	for _, q := range s.Queues.All() {
-		if q.Min() < q.Max() && (q.Topic == meta.TimerTopic || strings.HasPrefix(q.Topic, meta.RevivePrefix)) {
+		if q.Min() < q.Max() && (q.Topic == rocketmq.TimerTopic || strings.HasPrefix(q.Topic, rocketmq.RevivePrefix)) {
 			unit, err := q.At(q.Min())
 			if err != nil {
 				return nil, err
@@ -182,11 +182,11 @@ func openCheckpoints(s *store.Store, from int64) ([]*openCheckpoint, error) {
 
 // visit skips malformed records, as Java does.
 func (c *checkpointScan) visit(_ int64, v *message.View) error {
-	topic, waiting := v.Topic(), string(v.Topic()) == meta.TimerTopic
+	topic, waiting := v.Topic(), string(v.Topic()) == rocketmq.TimerTopic
 	if waiting {
 		topic = v.Properties().Lookup(message.PropRealTopic)
 	}
-	if !strings.HasPrefix(string(topic), meta.RevivePrefix) {
+	if !strings.HasPrefix(string(topic), rocketmq.RevivePrefix) {
 		return nil
 	}
 	if string(v.Properties().Lookup(message.PropTags)) != javaCheckpointTag {
@@ -201,7 +201,7 @@ func (c *checkpointScan) visit(_ int64, v *message.View) error {
 	if fastjson.Unmarshal(v.Body(), &ck) != nil {
 		return nil
 	}
-	revived, ok := c.store.State.Offset(javaReviveGroup, string(topic), v.QueueID())
+	revived, ok := c.store.State.Offset(rocketmq.ReviveGroup, string(topic), v.QueueID())
 	if !waiting && ok && v.QueueOffset() <= revived {
 		delete(c.found, ck.JavaPop)
 	} else if c.found[ck.JavaPop] == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -90,17 +91,21 @@ func (m *master) revive(l lease.Lease) (size int, err error) {
 	if err := m.readLeased(l, &v); err != nil {
 		return 0, err
 	}
-	d := m.Journal.Redraft(&v)
+	d := rocketmq.PopRetry.Draft(&v, m.Journal.StoreHost(), nil)
 	if d.Topic, d.QueueID, err = m.retryQueue(l.Key); err != nil {
 		return 0, err
 	}
 	if !l.Suspended {
 		d.ReconsumeTimes++
 	}
-	d.Properties, d.PreparedOffset, d.CRC = retryProps(&v, l), copyMark, m.Config().EnabledAppendPropCRC
-	if d.Prepare() != nil {
+	plain := d
+	d.Properties = appendRetryProps(d.Properties, &v, l)
+	rocketmq.MarkPopRetry.Set(&d, 0)
+	marked := d.Prepare() == nil
+	if !marked {
 		// There is no room for more properties. A separate ack then ends the lease.
-		d.Properties, d.PreparedOffset, d.CRC = fittingProps(&v), 0, false
+		d, d.CRC = plain, false
+		d.Properties = d.Properties[:min(len(d.Properties), message.MaxProperties)] // Only a separator can be cut off.
 		if err := d.Prepare(); err != nil {
 			return 0, err
 		}
@@ -112,17 +117,11 @@ func (m *master) revive(l lease.Lease) (size int, err error) {
 	if err := m.term.Append([]commitlog.Entry{entry}, nil); err != nil {
 		return 0, err
 	}
-	if d.PreparedOffset != copyMark {
+	if !marked {
 		m.settle(l)
 	}
 	m.Stats.Delivered(d.Topic, stats.Normal, d.Size())
 	return d.Size(), nil
-}
-
-// fittingProps returns properties for a copy that are no longer than the original's.
-func fittingProps(v *message.View) []byte {
-	props := v.Properties().Without(nil, replacedOnRetry)
-	return props[:min(len(props), message.MaxProperties)] // At most the final separator is cut off.
 }
 
 // retryQueue returns the queue for the retries of a queue, creating it if needed.

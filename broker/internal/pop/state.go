@@ -74,7 +74,7 @@ func (s *State) Apply(at int64, v *message.View) (changed bool, err error) {
 		applied, err := s.applyChanges(at, v.Body())
 		return changed || applied, err
 	}
-	if v.PreparedOffset() == copyMark && s.applyCopy(v) {
+	if isRetryCopy(v) && s.applyCopy(v) {
 		changed = true
 	}
 	if m := s.master.Load(); m != nil && m.polls.count.Load() > 0 {

@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -15,7 +16,7 @@ import (
 func (p *pendingSend) appendSend(term *journal.Term, topic *body.TopicConfig, mayBlock bool) error {
 	seconds := meta.DedupWindowSeconds(topic)
 	// A unique key rightly recurs after a rollback, and in a consumer's successive retries.
-	if seconds == 0 || p.drafts[0].Topic == meta.HalfTopic || message.IsRetryTopic(topic.TopicName) {
+	if seconds == 0 || p.drafts[0].Topic == rocketmq.HalfTopic || message.IsRetryTopic(topic.TopicName) {
 		return p.append(term, p)
 	}
 	if err := p.prepare(); err != nil {

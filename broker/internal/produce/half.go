@@ -1,10 +1,7 @@
 package produce
 
 import (
-	"strings"
-
-	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/broker/internal/txn"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -18,7 +15,7 @@ func beginsTransaction(d *message.Draft, props *clientProps) bool {
 	if !props.transaction || d.ReconsumeTimes > 0 && props.delayLevel > 0 {
 		return false
 	}
-	return !message.IsRetryTopic(d.Topic) && !strings.HasPrefix(d.Topic, message.DLQPrefix)
+	return !rocketmq.IsGroupTopic(d.Topic)
 }
 
 // divertToHalfTopic holds a message back until its transaction is committed.
@@ -36,11 +33,7 @@ func (s *Service) divertToHalfTopic(p *pendingSend, d *message.Draft, props *cli
 			"PGROUP and UNIQ_KEY of a transactional message are limited to %d bytes", maxHalfNameLen)
 	}
 	// A message that was consumed or sent before can carry the broker's properties.
-	if props.text.Lookup(txn.PropID) != nil || props.text.Lookup(txn.PropChecks) != nil {
-		props.text = props.text.Without(nil, func(name []byte) bool {
-			return string(name) == txn.PropID || string(name) == txn.PropChecks
-		})
-	}
-	p.props = redirect(message.AppendProp(p.props, txn.PropID, p.uniqueKey), d, meta.HalfTopic, 0)
+	props.text = rocketmq.Half.Props(nil, props.text)
+	p.props = redirect(message.AppendProp(p.props, rocketmq.PropTransactionID, p.uniqueKey), d, rocketmq.HalfTopic, 0)
 	return nil
 }

@@ -4,12 +4,10 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
-
-// propPriority holds the priority of a message.
-const propPriority = "_SYS_MSG_PRIORITY_"
 
 // applyPriority moves a message to the queue whose id is its priority. A transactional, delayed or
 // ordered message loses its priority instead. As in Java, the type of the topic does not matter.
@@ -17,7 +15,7 @@ func applyPriority(p *pendingSend, d *message.Draft, props *clientProps, topic *
 	switch priority, err := strconv.ParseInt(string(props.priority), 10, 32); {
 	case err != nil || priority < 0 || d.Topic != topic.TopicName:
 	case props.kind() != stats.Normal:
-		props.text = props.text.Without(nil, func(name []byte) bool { return string(name) == propPriority })
+		props.text = props.text.Without(nil, func(name []byte) bool { return string(name) == rocketmq.PropPriority })
 	default:
 		d.QueueID = max(0, min(int32(priority), topic.WriteQueueNums-1))
 		p.result.QueueID, p.kind = d.QueueID, stats.Priority

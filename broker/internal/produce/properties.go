@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -38,7 +39,7 @@ func (p *clientProps) scan(text message.Props) error {
 			p.delayLevel, _ = strconv.Atoi(string(value))
 		case message.PropTransaction:
 			p.transaction = string(value) == "true"
-		case propPriority:
+		case rocketmq.PropPriority:
 			p.priority = value
 		case message.PropShardingKey:
 			p.ordered = true
@@ -50,15 +51,15 @@ func (p *clientProps) scan(text message.Props) error {
 			p.timer.DeliverMs = value
 		case message.PropTimerOutMs:
 			p.timer.Delivered = true
-		case timer.PropDeleteKey:
+		case rocketmq.PropTimerDeleteKey:
 			p.timer.DeleteKey = value
 		default:
-			hasReserved = hasReserved || isReserved(name)
+			hasReserved = hasReserved || rocketmq.Send.Drops(name)
 		}
 		return true
 	})
 	if hasReserved {
-		p.text = text.Without(nil, isReserved)
+		p.text = rocketmq.Send.Props(nil, text)
 	}
 	return nil
 }
@@ -74,16 +75,6 @@ func (p *clientProps) kind() stats.Kind {
 		return stats.FIFO
 	}
 	return stats.Normal
-}
-
-// isReserved reports whether a property is written only by the broker, or never stored.
-func isReserved(name []byte) bool {
-	switch string(name) {
-	case message.PropPopCK, message.PropMsgRegion, message.PropTraceOn, message.PropCluster, message.PropCRC32,
-		message.PropRealTopic, message.PropRealQueueID, timer.PropDueMs, timer.PropEra:
-		return true
-	}
-	return bytes.HasPrefix(name, []byte(message.TransientPrefix))
 }
 
 // cachedProps holds the result of brokerProps for one configuration.

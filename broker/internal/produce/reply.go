@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -83,7 +84,7 @@ func (s *Service) storeReply(term *journal.Term, p *pendingSend, reply *pendingR
 
 func (s *Service) replyEvent(call *brokerapi.Call, req *brokerapi.SendRequest, queueID int32) brokerapi.Event {
 	cfg, now := s.deps.Config(), s.deps.Clock.NowMs()
-	props := req.Properties.Without(make([]byte, 0, len(req.Properties)+96), isReserved)
+	props := rocketmq.Send.Props(make([]byte, 0, len(req.Properties)+96), req.Properties)
 	props = message.AppendProp(props, message.PropMsgRegion, cfg.RegionId)
 	props = message.AppendProp(props, message.PropTraceOn, strconv.FormatBool(cfg.TraceOn))
 	props = message.AppendProp(props, message.PropPushReplyTime, strconv.FormatInt(now, 10))

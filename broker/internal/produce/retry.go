@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -46,13 +47,7 @@ func (s *Service) deadLetterIfExhausted(
 	origin := props.text.Lookup(message.PropRetryTopic)
 	s.deps.Stats.DeadLettered(group.GroupName, string(origin))
 
-	text := props.text.Without(nil, func(name []byte) bool {
-		switch string(name) {
-		case message.PropDelay, message.PropDLQOriginTopic, message.PropDLQOriginID:
-			return true
-		}
-		return false
-	})
+	text := rocketmq.DeadLetter.Props(nil, props.text)
 	text = message.AppendProp(text, message.PropDelay, "-1")
 	text = message.AppendProp(text, message.PropDLQOriginTopic, origin)
 	text = message.AppendProp(text, message.PropDLQOriginID, props.uniqueKey)

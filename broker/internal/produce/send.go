@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -83,7 +84,7 @@ func (s *Service) resolveTopic(call *brokerapi.Call, req *brokerapi.SendRequest)
 	} else if topic.Order && cfg.BrokerPermission&meta.PermWrite == 0 {
 		return nil, brokerReadOnly(cfg)
 	}
-	if meta.SendForbidden(req.Topic) {
+	if rocketmq.TopicIs(req.Topic, rocketmq.NoSends) {
 		return nil, code.New(code.NoPermission, "Sending message to topic[%s] is forbidden.", req.Topic)
 	}
 	if topic == nil {

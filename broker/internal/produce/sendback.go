@@ -10,7 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -55,8 +55,8 @@ func (s *Service) SendBack(
 		return err
 	}
 
-	d := s.deps.Journal.Redraft(&v)
-	d.Topic, d.Properties, d.CRC = topic.TopicName, retryProps(&v, dead), s.deps.Config().EnabledAppendPropCRC
+	d := rocketmq.Retry.Draft(&v, s.deps.Journal.StoreHost(), nil)
+	d.Topic, d.Properties = topic.TopicName, appendRetryProps(d.Properties, &v, dead)
 	d.ReconsumeTimes++
 	if !dead {
 		// The count of attempts was supplied by a client and may be negative.
@@ -88,7 +88,7 @@ func (s *Service) readOriginal(req *brokerapi.SendBackRequest, mayBlock bool, v 
 		return code.New(code.SystemError, "look message by offset failed, %d", req.Offset)
 	case req.MsgID != "" && !hasID(v, req.MsgID):
 		return code.New(code.SystemError, "look message by offset failed, %d: the message there is another", req.Offset)
-	case auth.IsStagingTopic(string(v.Topic())):
+	case rocketmq.TopicIs(string(v.Topic()), rocketmq.Staging):
 		// A copy would deliver a message that is undecided, rolled back, recalled or not yet due.
 		return code.New(code.SystemError,
 			"look message by offset failed, %d: the message there is held in %s", req.Offset, v.Topic())
@@ -162,11 +162,10 @@ func originalTopic(v *message.View) string {
 	return string(v.Topic())
 }
 
-// retryProps returns the properties of a message's copy in the retry or dead-letter topic.
-func retryProps(v *message.View, dead bool) []byte {
+// appendRetryProps appends the properties that a copy gets in the retry or dead-letter topic.
+func appendRetryProps(text []byte, v *message.View, dead bool) []byte {
 	old, origin := v.Properties(), originalTopic(v)
 	firstID := cmp.Or(string(old.Lookup(message.PropOriginMessageID)), offsetID(v))
-	text := old.Without(make([]byte, 0, len(old)+128), droppedOnRetry)
 	text = message.AppendProp(text, message.PropRetryTopic, origin)
 	text = message.AppendProp(text, message.PropOriginMessageID, firstID)
 	if dead {
@@ -175,14 +174,4 @@ func retryProps(v *message.View, dead bool) []byte {
 		text = message.AppendProp(text, message.PropDLQOriginID, key)
 	}
 	return text
-}
-
-func droppedOnRetry(name []byte) bool {
-	switch string(name) {
-	case message.PropRetryTopic, message.PropOriginMessageID, message.PropDLQOriginTopic, message.PropDLQOriginID,
-		message.PropDelay, message.PropRealTopic, message.PropRealQueueID, message.PropCRC32,
-		message.PropTimerDelaySec, message.PropTimerDelayMs, message.PropTimerDeliverMs:
-		return true
-	}
-	return false
 }

@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"unsafe"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
@@ -18,7 +17,7 @@ func (s *Service) divertToTimer(p *pendingSend, d *message.Draft, props *clientP
 	if !message.IsRetryTopic(d.Topic) {
 		p.setRecallHandle(d.Topic, plan.DueMs)
 	}
-	p.props = redirect(plan.Mark(d, p.props), d, meta.TimerTopic, 0)
+	p.props = redirect(plan.Mark(d, p.props), d, rocketmq.TimerTopic, 0)
 	return nil
 }
 
@@ -34,7 +33,7 @@ func (p *pendingSend) setRecallHandle(topic string, dueMs int64) {
 func (p *pendingSend) useRecallHandleOf(v *message.View) {
 	p.result.RecallHandle = ""
 	outMs, err := strconv.ParseInt(string(v.Properties().Lookup(message.PropTimerOutMs)), 10, 64)
-	if err == nil && string(v.Topic()) == meta.TimerTopic {
+	if err == nil && string(v.Topic()) == rocketmq.TimerTopic {
 		p.setRecallHandle(string(v.Properties().Lookup(message.PropRealTopic)), outMs+1)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strconv"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/header"
@@ -52,7 +53,7 @@ func (r *Registrar) newRequest(role Role, read func() []*body.TopicConfig) *requ
 	// a version of its own. Odd increments are left to the standby name.
 	req.version.Timestamp += 2 * int64(c.BrokerPermission^permReadWrite)
 	for _, stored := range read() {
-		if stored.TopicName == routeext.DefaultTopic && !c.AutoCreateTopicEnable {
+		if stored.TopicName == rocketmq.AutoCreateTopic && !c.AutoCreateTopicEnable {
 			continue
 		}
 		t := *stored

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -46,7 +47,7 @@ func (r *Registrar) hasStandbyQueue(t *body.TopicConfig) bool {
 	if message.IsRetryTopic(name) || strings.HasPrefix(name, message.DLQPrefix) {
 		return false
 	}
-	return name == routeext.DefaultTopic || !r.opts.IsSystemTopic(name)
+	return name == rocketmq.AutoCreateTopic || !r.opts.IsSystemTopic(name)
 }
 
 // standbyRegistration is the state of the standby name at a name server that does not derive it.
@@ -97,7 +98,7 @@ func standbyRequest(own *request) *request {
 	req.version.Timestamp++ // Java's name server keeps one version per address.
 	// Java's name server refuses a first registration with a single topic.
 	req.topics = map[string]body.TopicConfig{}
-	for _, name := range []string{"SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT"} {
+	for _, name := range []string{rocketmq.SelfTestTopic, rocketmq.OffsetMovedTopic} {
 		req.topics[name] = body.TopicConfig{TopicName: name, TopicFilterType: "SINGLE_TAG"}
 	}
 	for name, t := range own.topics {

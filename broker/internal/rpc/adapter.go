@@ -15,20 +15,18 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-// HopField marks a request that a replica forwarded, and holds the client's address.
-const HopField = "castorHop"
 
 // Adapter holds the state that all handlers share.
 type Adapter struct {
 	Lanes   Lanes
 	Replies ReplyBatch
 	// IsReplica reports whether a replica of this broker connects from the address. Only replicas
-	// and members of the cluster may name another client in HopField. It may be nil.
+	// and members of the cluster may name another client in rocketmq.HopField. It may be nil.
 	IsReplica func(netip.Addr) bool
 	// IsPeer reports whether a replica of the group is registered at the address. Only those and
 	// members of the cluster may ask for a detour. It may be nil.
@@ -73,7 +71,7 @@ func (a *Adapter) clientAddr(r *remoting.Request) netip.AddrPort {
 	if !r.FromPeer() && (a.IsReplica == nil || !a.IsReplica(peer.Addr())) && !a.isDetourOfPeer(r) {
 		return peer
 	}
-	if text, ok := r.Ext(HopField); ok {
+	if text, ok := r.Ext(rocketmq.HopField); ok {
 		if client, err := netip.ParseAddrPort(text); err == nil && client.Addr().Zone() == "" {
 			return message.Unmapped(client)
 		}

@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 // detourField marks a forwarded request that its receiver may forward once more. Signatures omit
-// every field whose name begins with HopField. Earlier releases ignore it and pass the request back.
-const detourField = HopField + "Detour"
+// every field whose name begins with rocketmq.HopField. Earlier releases ignore it and pass the request back.
+const detourField = rocketmq.HopField + "Detour"
 
 // isDetourOfPeer reports whether another replica of the group asks for a detour.
 func (a *Adapter) isDetourOfPeer(r *remoting.Request) bool {
@@ -29,10 +30,10 @@ func (a *Adapter) Detoured() int64 { return a.detoured.Load() }
 // the attempt, because that replica may already be sending the request to the new master.
 func (f *Forwarder) takeDetour(r *remoting.Request, via string, timeout time.Duration) error {
 	fields := fieldsOf(&r.Command)
-	fields[HopField], fields[detourField] = r.Conn.RemoteAddr(), "true"
+	fields[rocketmq.HopField], fields[detourField] = r.Conn.RemoteAddr(), "true"
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	err := f.Client.ForwardWith(ctx, via, r, HopField, fields)
+	err := f.Client.ForwardWith(ctx, via, r, rocketmq.HopField, fields)
 	if err == nil {
 		f.Adapter.detoured.Add(1)
 	}
@@ -43,13 +44,13 @@ func (f *Forwarder) takeDetour(r *remoting.Request, via string, timeout time.Dur
 // It makes at most one attempt, so that only the first replica ever repeats a request.
 func (f *Forwarder) continueDetour(r *remoting.Request, role *ha.Role, timeout time.Duration) error {
 	if !f.Adapter.isDetourOfPeer(r) || !f.HA.HearsMaster() {
-		return r.PassOn(HopField)
+		return r.PassOn(rocketmq.HopField)
 	}
 	fields := fieldsOf(&r.Command)
 	delete(fields, detourField)
 	ctx, cancel := context.WithTimeout(role.Context(), timeout)
 	defer cancel()
-	if err := f.Client.ForwardWith(ctx, role.MasterAddr, r, HopField, fields); err != nil {
+	if err := f.Client.ForwardWith(ctx, role.MasterAddr, r, rocketmq.HopField, fields); err != nil {
 		return code.New(code.ServiceNotAvailable, "%v", err)
 	}
 	return nil

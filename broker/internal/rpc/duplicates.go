@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -55,7 +56,7 @@ func (f *DuplicateFilter) IsDuplicate(r *remoting.Request, arguments ...any) boo
 	}
 	all := [7]any{r.Code}
 	copy(all[1:], arguments)
-	_, forwarded := r.Ext(HopField)
+	_, forwarded := r.Ext(rocketmq.HopField)
 	return f.observe(queryKey{f.adapter.clientAddr(r).Addr(), all}, peerAddr(r), forwarded, time.Now())
 }
 

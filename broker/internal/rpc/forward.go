@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/readiness"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -131,7 +132,7 @@ func (f *Forwarder) serveAsMaster(r *remoting.Request, serve ServeFunc) error {
 func (f *Forwarder) forward(r *remoting.Request, serve ServeFunc, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout - r.Age())
 	r.AwaitTurn(time.Until(deadline))
-	_, forwarded := r.Ext(HopField)
+	_, forwarded := r.Ext(rocketmq.HopField)
 	var last error
 	for pause := minForwardPause; ; pause = min(2*pause, maxForwardPause) {
 		role := f.HA.Role()
@@ -174,7 +175,7 @@ func (f *Forwarder) attempt(r *remoting.Request, role *ha.Role, timeout time.Dur
 	}
 	ctx, cancel := context.WithTimeout(role.Context(), timeout)
 	defer cancel()
-	err = f.Client.Forward(ctx, role.MasterAddr, r, HopField)
+	err = f.Client.Forward(ctx, role.MasterAddr, r, rocketmq.HopField)
 	return !heard && errors.Is(err, context.DeadlineExceeded) && !f.HA.HearsMaster(), err
 }
 

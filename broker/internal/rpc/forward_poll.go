@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
-	// pollSliceField limits how long the master holds a forwarded long poll, in ms.
-	pollSliceField = "castorPollSlice"
-	// pollSlice is that limit. The master cannot see the client's connection, so the replica asks
+	// pollSlice limits how long the master holds a forwarded poll.
+	// The master cannot see the client's connection, so the replica asks
 	// again and again, and stops when the connection closes.
 	pollSlice = time.Second
 	// maxForwardedPolls bounds the long polls of one request code that a replica is forwarding.
@@ -29,7 +29,7 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		asked, _ := r.Ext("pollTime")
 		askedMs, _ := strconv.ParseInt(asked, 10, 64)
 		remaining := pollTime(r, askedMs)
-		if _, forwarded := r.Ext(HopField); forwarded || remaining <= 0 {
+		if _, forwarded := r.Ext(rocketmq.HopField); forwarded || remaining <= 0 {
 			return f.forward(r, serve, forwardTimeout)
 		}
 		if running.Add(1) > maxForwardedPolls {
@@ -40,7 +40,7 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 			forwarder: f, ticket: r.Hold(), code: code.Request(r.Code), fields: fieldsOf(&r.Command),
 			deadline: time.Now().Add(remaining),
 		}
-		p.fields[HopField] = r.Conn.RemoteAddr()
+		p.fields[rocketmq.HopField] = r.Conn.RemoteAddr()
 		go func() { // It ends within one slice of the connection's close.
 			defer running.Add(-1)
 			p.run()
@@ -94,7 +94,7 @@ func (p *forwardedPoll) ask(role *ha.Role) (*remoting.Reply, error) {
 		return nil, nil
 	}
 	slice := max(0, min(pollSlice, time.Until(p.deadline)))
-	p.fields[pollSliceField] = strconv.FormatInt(slice.Milliseconds(), 10)
+	p.fields[rocketmq.PollSliceField] = strconv.FormatInt(slice.Milliseconds(), 10)
 	ctx, cancel := context.WithTimeout(role.Context(), slice+forwardTimeout)
 	defer cancel()
 	reply, err := p.forwarder.Client.Call(ctx, role.MasterAddr, p.code, p.fields, nil)

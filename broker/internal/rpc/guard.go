@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store"
@@ -98,7 +99,7 @@ func (g *Guard) admit(r *remoting.Request, p *permission) (auth.Caller, error) {
 // the sender's address is unknown: it must not inherit the rights of a replica's address.
 func (g *Guard) Authenticate(r *remoting.Request) (auth.Caller, error) {
 	source := peerAddr(r).Addr()
-	if mark := auth.Field(&r.Command, HopField); mark != "" {
+	if mark := auth.Field(&r.Command, rocketmq.HopField); mark != "" {
 		source = g.clientAddr(r).Addr()
 		if stated, _ := netip.ParseAddrPort(mark); stated.Addr().Unmap() != source {
 			source = netip.Addr{}
@@ -107,7 +108,7 @@ func (g *Guard) Authenticate(r *remoting.Request) (auth.Caller, error) {
 	return g.Access.Authenticate(&r.Command, source)
 }
 
-func isForwarded(r *remoting.Request) bool { return auth.Field(&r.Command, HopField) != "" }
+func isForwarded(r *remoting.Request) bool { return auth.Field(&r.Command, rocketmq.HopField) != "" }
 
 // connWatch is the Data of a connection while access control is on.
 type connWatch struct {

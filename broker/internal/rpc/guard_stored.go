@@ -3,8 +3,8 @@ package rpc
 import (
 	"strconv"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -54,7 +54,7 @@ func (g *Guard) checkStored(
 	} else if !found {
 		return code.New(code.SystemError, "can not find message by the offset, %d", offset)
 	}
-	if topic := string(v.Topic()); actions&auth.Sub != 0 && (topic == meta.HalfTopic || topic == meta.CheckMaxTopic) {
+	if actions&auth.Sub != 0 && rocketmq.TopicIs(string(v.Topic()), rocketmq.Undecided) {
 		actions = auth.Get // The right to consume covers only committed messages.
 	}
 	return g.Access.Authorize(caller, auth.Stored(&v, group), actions)

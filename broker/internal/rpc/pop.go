@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -108,7 +109,7 @@ func (x *PopHandlers) Rollback(r *remoting.Request) error { return r.OK(nil, nil
 // another machine's clock, or 0.
 func pollTime(r *remoting.Request, askedMs int64) time.Duration {
 	remaining := time.Duration(min(max(askedMs, 0), math.MaxInt32))*time.Millisecond - pollMargin - r.Age()
-	if text, ok := r.Ext(pollSliceField); ok {
+	if text, ok := r.Ext(rocketmq.PollSliceField); ok {
 		sliceMs, _ := strconv.ParseInt(text, 10, 32)
 		remaining = min(remaining, time.Duration(sliceMs)*time.Millisecond)
 	}
@@ -160,15 +161,9 @@ func restoreTopic(m *brokerapi.PoppedMessage, topicLen int) []byte {
 	if v.Parse(m.Record) != nil || len(v.Topic()) < topicLen || v.Verify(v.PhyOffset()) != nil {
 		return m.Record
 	}
-	props := v.Properties().Without(nil, func(name []byte) bool {
-		return string(name) == receipt.PropOrigin || string(name) == message.PropCRC32
-	})
-	d := message.Draft{
-		Topic: string(v.Topic()[len(v.Topic())-topicLen:]), QueueID: v.QueueID(), Flag: v.Flag(), SysFlag: v.SysFlag(),
-		BornTimestamp: v.BornTimestamp(), BornHost: v.BornHost(), StoreHost: v.StoreHost(),
-		ReconsumeTimes: v.ReconsumeTimes(), Body: v.Body(),
-		Properties: message.AppendProp(props, message.PropPopCK, m.Handle.String()),
-	}
+	d := rocketmq.PopDelivery.Draft(&v, v.StoreHost(), nil)
+	d.Topic, d.QueueID = string(v.Topic()[len(v.Topic())-topicLen:]), v.QueueID()
+	d.Properties, d.CRC = message.AppendProp(d.Properties, message.PropPopCK, m.Handle.String()), false
 	if d.Prepare() != nil {
 		return m.Record
 	}

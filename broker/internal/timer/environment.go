@@ -6,8 +6,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -75,7 +75,7 @@ func (e *termEnvironment) append(d *message.Draft) (end int64, err error) {
 	end, err = e.write(d, e.term.AppendCopies)
 	switch {
 	case err != nil || d.Topic == state.Topic:
-	case d.Topic == meta.TimerTopic:
+	case d.Topic == rocketmq.TimerTopic:
 		e.service.rolled.Add(1)
 	default:
 		e.service.deps.Delivered(d.Topic, d.Size())
@@ -86,7 +86,7 @@ func (e *termEnvironment) append(d *message.Draft) (end int64, err error) {
 func (e *termEnvironment) mayDeliver() bool { return e.service.deps.Journal.MayDeliver() }
 
 func (e *termEnvironment) topic(name []byte) *body.TopicConfig {
-	if t := e.service.deps.Topic(string(name)); t != nil && !meta.SendForbidden(t.TopicName) {
+	if t := e.service.deps.Topic(string(name)); t != nil && !rocketmq.TopicIs(t.TopicName, rocketmq.NoSends) {
 		return t
 	}
 	return nil

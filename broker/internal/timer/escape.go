@@ -1,30 +1,22 @@
 package timer
 
 import (
-	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
-// Settlement returns the record that ends a timer whose delivered copy, v, goes to another broker.
-// It returns nil if v is no such copy.
-func Settlement(v *message.View) *message.Draft {
-	origin, ok := journal.Origin(v, journal.OriginTimer)
-	if !ok {
-		return nil
-	}
+// Settlement implements acting.Settler. Its record ends the timer.
+func (*State) Settlement(v *message.View) *message.Draft {
+	origin := rocketmq.MarkOf(v).Value
 	d, f := new(message.Draft), parseFields(v.Properties())
 	draftCancellation(d, index.Key{DueMs: f.dueMs, Phy: origin}, string(f.topic), weightOf(v, &f))
 	return d
 }
 
-// Awaits reports whether the timer that a record settles is pending. It may block on the disk.
+// Awaits implements acting.Awaiter.
 func (s *State) Awaits(v *message.View) (pending bool, err error) {
-	origin, ok := journal.Origin(v, journal.OriginTimer)
-	if !ok {
-		return false, nil
-	}
-	k := index.Key{DueMs: parseFields(v.Properties()).dueMs, Phy: origin}
+	k := index.Key{DueMs: parseFields(v.Properties()).dueMs, Phy: rocketmq.MarkOf(v).Value}
 	err = s.index.Scan(k, func(e index.Entry) bool {
 		pending = e.Key == k
 		return false

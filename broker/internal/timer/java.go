@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -112,7 +112,7 @@ func (s *State) ImportJava(st *store.Store) error {
 
 func (c *conversion) scanJava() (*javaScan, error) {
 	scan := &javaScan{read: c.read, pending: map[identity]int64{}, deletions: map[string][]int64{}}
-	q := c.store.Queues.Get(meta.TimerTopic, 0)
+	q := c.store.Queues.Get(rocketmq.TimerTopic, 0)
 	if q == nil || q.Min() >= q.Max() {
 		return scan, nil
 	}
@@ -141,8 +141,8 @@ func (c *conversion) adopt(scan *javaScan, phy int64) error {
 	if _, own := originOf(v); own || !scan.wanted(v, &f) {
 		return nil
 	}
-	redraft(&c.draft, v, journal.NoOrigin, PropDueMs, PropEra, propEnqueueMs, propDequeueMs)
-	c.draft.Properties = appendNumber(c.draft.Properties, PropDueMs, javaDueMs(v.Properties(), f.outMs))
+	copyTimer(&c.draft, v, rocketmq.TimerAdoption, rocketmq.NoOrigin)
+	c.draft.Properties = appendNumber(c.draft.Properties, rocketmq.PropTimerDueMs, javaDueMs(v.Properties(), f.outMs))
 	return c.appendDraft()
 }
 

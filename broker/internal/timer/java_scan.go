@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -38,7 +38,7 @@ type javaScan struct {
 
 func (j *javaScan) visit(at int64, v *message.View) error {
 	origin, own := originOf(v)
-	if own && origin != journal.NoOrigin {
+	if own && origin != rocketmq.NoOrigin {
 		if err := j.settled(origin); err != nil {
 			return err
 		}
@@ -48,13 +48,13 @@ func (j *javaScan) visit(at int64, v *message.View) error {
 		return nil
 	}
 	f := parseFields(props)
-	deleteKey := props.Lookup(PropDeleteKey)
+	deleteKey := props.Lookup(rocketmq.PropTimerDeleteKey)
 	switch {
-	case string(v.Topic()) != meta.TimerTopic:
+	case string(v.Topic()) != rocketmq.TimerTopic:
 		if f.topic, f.queueID = v.Topic(), v.QueueID(); !own {
 			delete(j.pending, identityOf(v, &f))
 		}
-	case meta.SendForbidden(string(f.topic)): // The checkpoints and acks of POP are not messages.
+	case rocketmq.TopicIs(string(f.topic), rocketmq.NoSends): // The checkpoints and acks of POP are not messages.
 	case deleteKey != nil:
 		prefix := string(f.topic) + "+"
 		name := prefix + string(bytes.TrimPrefix(deleteKey, []byte(prefix)))

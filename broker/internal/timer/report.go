@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -155,7 +155,7 @@ func encodeJavaCheckpoint(dueMs, queueOffset int64) (b []byte) {
 }
 
 func queueEnd(s *store.Store) int64 {
-	if q := s.Queues.Get(meta.TimerTopic, 0); q != nil {
+	if q := s.Queues.Get(rocketmq.TimerTopic, 0); q != nil {
 		return q.Max()
 	}
 	return 0

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -61,10 +61,10 @@ func (r *Request) plan(now instant, limitMs int64) (Plan, bool) {
 // to the timer topic. A deletion request is stored there too, but never delivered.
 func (p Plan) Mark(d *message.Draft, props []byte) []byte {
 	if !p.deletion {
-		journal.SetOrigin(d, journal.OriginTimer, journal.NoOrigin)
+		rocketmq.MarkTimer.Set(d, rocketmq.NoOrigin)
 	}
 	if p.era != wallEra {
-		props = appendNumber(props, PropEra, int64(p.era))
+		props = appendNumber(props, rocketmq.PropTimerEra, int64(p.era))
 	}
 	return appendNumber(props, message.PropTimerOutMs, p.DueMs-1)
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
@@ -291,17 +290,17 @@ func TestImportJava(t *testing.T) {
 	f := newFixture(t)
 	const slot = epochMs + 10_000
 	f.putJava("T", "ours, delivered", f.send("ours, delivered", after(time.Second)).DueMs-1)
-	f.putJava(meta.TimerTopic, "ours, rolled", f.send("ours, rolled", after(time.Second)).DueMs-1)
+	f.putJava(rocketmq.TimerTopic, "ours, rolled", f.send("ours, rolled", after(time.Second)).DueMs-1)
 	f.send("ours", after(3*time.Second))
 	check.NoError(f.t, f.recall("ours, recalled", f.send("ours, recalled", after(time.Second)).DueMs))
 	for _, key := range []string{"rolled", "rolled", "delivered", "a", "b", "c"} {
-		f.putJava(meta.TimerTopic, key, slot, message.PropTimerDelaySec, "10")
+		f.putJava(rocketmq.TimerTopic, key, slot, message.PropTimerDelaySec, "10")
 	}
-	f.putJava(meta.TimerTopic, "point", slot, message.PropTimerDeliverMs, strconv.Itoa(slot+300))
+	f.putJava(rocketmq.TimerTopic, "point", slot, message.PropTimerDeliverMs, strconv.Itoa(slot+300))
 	f.putJava("T", "delivered", slot)
-	f.putJava(meta.TimerTopic, "a", slot, PropDeleteKey, "a")
-	f.putJava(meta.TimerTopic, "b", slot, PropDeleteKey, "T+b")
-	f.putJava(meta.TimerTopic, "pop", slot, message.PropRealTopic, meta.RevivePrefix+"c")
+	f.putJava(rocketmq.TimerTopic, "a", slot, rocketmq.PropTimerDeleteKey, "a")
+	f.putJava(rocketmq.TimerTopic, "b", slot, rocketmq.PropTimerDeleteKey, "T+b")
+	f.putJava(rocketmq.TimerTopic, "pop", slot, message.PropRealTopic, rocketmq.RevivePrefix+"c")
 
 	s := f.deps.Store
 	check.NoError(f.t, f.deps.State.ImportJava(s))

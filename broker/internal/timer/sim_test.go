@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -210,7 +210,7 @@ func (w *world) overdueMs(m *simMessage) int64 {
 
 // timerDraft returns the record of a timer message for topic T, whose body is its unique key.
 func timerDraft(p Plan, key string) *message.Draft {
-	d := &message.Draft{Topic: meta.TimerTopic, BornHost: testHost, StoreHost: testHost, Body: []byte(key)}
+	d := &message.Draft{Topic: rocketmq.TimerTopic, BornHost: testHost, StoreHost: testHost, Body: []byte(key)}
 	props := message.AppendProp(nil, message.PropRealTopic, "T")
 	d.Properties = p.Mark(d, message.AppendProp(props, message.PropUniqueKey, key))
 	return d
@@ -262,7 +262,7 @@ func (w *world) replicate() {
 func (w *world) confirm(to int) {
 	for ; w.confirmed < to; w.confirmed++ {
 		switch v := w.log[w.confirmed]; string(v.Topic()) {
-		case meta.TimerTopic:
+		case rocketmq.TimerTopic:
 			w.messages[parseNumber(v.Body())].stored = true
 		case "T":
 			m := w.messages[parseNumber(v.Body())]

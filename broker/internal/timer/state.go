@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
@@ -80,9 +80,9 @@ func (s *State) Apply(at int64, v *message.View) error {
 	defer s.mu.Unlock()
 	s.changes++
 	switch string(v.Topic()) {
-	case meta.TimerTopic:
+	case rocketmq.TimerTopic:
 		s.addLocked(at, weightOf(v, &f), &f)
-		if origin == journal.NoOrigin {
+		if origin == rocketmq.NoOrigin {
 			s.trafficLocked(f.topic).observe(f.outMs - v.StoreTimestamp())
 		} else if bugs.TimerRollKeepsOriginal {
 			return nil

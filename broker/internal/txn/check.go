@@ -11,8 +11,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 )
 
 // pollInterval bounds the delay before a new interval or a delegated check takes effect.
@@ -106,7 +106,7 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly 
 	}
 	if r.discarded > 0 {
 		s.deps.Log.Warn("undecided transactions were discarded; mqadmin resumeCheckHalfMessage restarts their checks",
-			zap.Int("transactions", r.discarded), zap.String("topic", meta.CheckMaxTopic))
+			zap.Int("transactions", r.discarded), zap.String("topic", rocketmq.CheckMaxTopic))
 	}
 	err = cmp.Or(err, s.appendOps(term, opCheck, r.checked), s.appendOps(term, opAsk, r.delegated))
 	s.deps.Journal.Flush()
@@ -146,10 +146,10 @@ func (r *round) check(ctx context.Context, x *transaction) error {
 }
 
 func (r *round) discard(x *transaction) error {
-	if _, err := r.deps.Meta.EnsureTopic(meta.CheckMaxTopic, 1, true); err != nil {
+	if _, err := r.deps.Meta.EnsureTopic(rocketmq.CheckMaxTopic, 1, true); err != nil {
 		return err
 	}
-	moved, err := r.move(r.term, x, meta.CheckMaxTopic, nil)
+	moved, err := r.move(r.term, x, rocketmq.CheckMaxTopic, nil)
 	if moved {
 		r.discarded++
 	}

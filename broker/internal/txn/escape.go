@@ -1,13 +1,15 @@
 package txn
 
-import "github.com/castor-mq/castor/message"
+import (
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+)
 
-// Settlement returns the record that ends a transaction whose committed message, v, goes to another
-// broker. It returns nil if v commits none.
+// Settlement implements acting.Settler. Its record ends the transaction that v commits, if any.
 func (t *Table) Settlement(v *message.View) *message.Draft {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	x := t.findLocked(v.PreparedOffset())
+	x := t.findLocked(rocketmq.MarkOf(v).Value)
 	if x == nil || x.claim != committing || v.SysFlag()&message.FlagTransactionMask != message.FlagCommit {
 		return nil
 	}

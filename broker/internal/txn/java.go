@@ -4,15 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )
-
-// javaGroup is the consumer group that holds Java's progress in the half queue and the op queue.
-const javaGroup = "CID_RMQ_SYS_TRANS"
 
 // ImportJava implements store.JavaConverter. Apply has already seen Java's commits and rollbacks.
 // Half messages that Java's check service has passed remain, and each has a later copy.
@@ -24,7 +21,7 @@ func (t *Table) ImportJava(s *store.Store) error {
 	if err := s.RaiseLevel(format.Level2); err != nil {
 		return err
 	}
-	progress, _ := s.State.Offset(javaGroup, meta.HalfTopic, 0)
+	progress, _ := s.State.Offset(rocketmq.TransactionGroup, rocketmq.HalfTopic, 0)
 	var passed []int64
 	for _, x := range list {
 		if !x.discarded && x.atQueueOffset < progress {
@@ -41,7 +38,7 @@ func (t *Table) ImportJava(s *store.Store) error {
 
 // warnOfRocksDB reports half messages whose state a Java broker kept outside the log.
 func (s *Service) warnOfRocksDB() {
-	const topic = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
+	const topic = rocketmq.RocksDBHalfTopic
 	if q := s.deps.Store.Queues.Get(topic, 0); q != nil && q.Max() > q.Min() {
 		s.deps.Log.Warn("transactions begun with transRocksDBEnable=true are not taken over; they remain in " + topic)
 	}
@@ -50,13 +47,13 @@ func (s *Service) warnOfRocksDB() {
 // ExportJava implements store.JavaConverter. It copies the open transactions to the end of the half
 // queue, and makes Java's check service start there.
 func (t *Table) ExportJava(s *store.Store, _ string) error {
-	half := s.Queues.Get(meta.HalfTopic, 0)
+	half := s.Queues.Get(rocketmq.HalfTopic, 0)
 	if half == nil || s.Level() < format.Level2 { // Any transactions are still as Java left them.
 		return nil
 	}
-	progress := []state.Change{state.OffsetPut(javaGroup, meta.HalfTopic, 0, half.Max())}
-	if ops := s.Queues.Get(meta.OpTopic, 0); ops != nil {
-		progress = append(progress, state.OffsetPut(javaGroup, meta.OpTopic, 0, ops.Max()))
+	progress := []state.Change{state.OffsetPut(rocketmq.TransactionGroup, rocketmq.HalfTopic, 0, half.Max())}
+	if ops := s.Queues.Get(rocketmq.OpTopic, 0); ops != nil {
+		progress = append(progress, state.OffsetPut(rocketmq.TransactionGroup, rocketmq.OpTopic, 0, ops.Max()))
 	}
 	for _, x := range t.list() {
 		if x.discarded || x.void() {
@@ -68,7 +65,7 @@ func (t *Table) ExportJava(s *store.Store, _ string) error {
 			err = v.Verify(x.at)
 		}
 		if err == nil {
-			err = appendOffline(s, moveDraft(&x, &v, v.StoreHost(), meta.HalfTopic))
+			err = appendOffline(s, moveDraft(&x, &v, v.StoreHost(), rocketmq.HalfTopic))
 		}
 		if err != nil {
 			return fmt.Errorf("export transaction %q of topic %q: %w", x.key, x.topic, err)

@@ -8,21 +8,12 @@ import (
 	"net/netip"
 	"strconv"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
-// Properties of half messages.
-const (
-	// PropID repeats the unique key.
-	PropID = "__transactionId__"
-	// PropChecks counts the checks.
-	PropChecks = "TRANSACTION_CHECK_TIMES"
-
-	propImmunity = "CHECK_IMMUNITY_TIME_IN_SECONDS"
-)
-
-// Tags of the records in meta.OpTopic. Their bodies list transactions by id, except for opJavaEnd.
+// Tags of the records in rocketmq.OpTopic. Their bodies list transactions by id, except for opJavaEnd.
 const (
 	opJavaEnd = "d"     // ends half messages, which it lists by queue offset
 	opEnd     = "end"   // ends transactions without a delivery
@@ -56,9 +47,9 @@ func parse(at int64, v *message.View) *transaction {
 			tags = value
 		case message.PropKeys:
 			keys = value
-		case PropChecks:
+		case rocketmq.PropTransactionChecks:
 			x.checks = parseCount(value)
-		case propImmunity:
+		case rocketmq.PropCheckImmunity:
 			x.immunityMs = parseCount(value) * 1000
 		}
 		return true
@@ -83,23 +74,22 @@ func parseCount(text []byte) int64 {
 	return max(n, 0)
 }
 
-// redraft copies a half message, with a new count of checks. The draft aliases v.
-func redraft(v *message.View, host netip.AddrPort, checks int64) message.Draft {
-	d := message.Draft{
-		Flag: v.Flag(), SysFlag: v.SysFlag() &^ message.FlagTransactionMask, ReconsumeTimes: v.ReconsumeTimes(),
-		BornTimestamp: v.BornTimestamp(), BornHost: v.BornHost(), StoreHost: host, Body: v.Body(),
-	}
-	old := v.Properties()
-	d.Properties = old.Without(make([]byte, 0, len(old)+1), func(name []byte) bool {
-		d.CRC = d.CRC || string(name) == message.PropCRC32
-		return string(name) == message.PropCRC32 || string(name) == PropChecks
-	})
+// copyHalf copies a half message, with a new count of checks. The draft aliases v.
+func copyHalf(v *message.View, host netip.AddrPort, checks int64) message.Draft {
+	d := rocketmq.Transaction.Draft(v, host, nil)
+	d.SysFlag &^= message.FlagTransactionMask
 	// The count is informative, and must not make a message too large to commit.
 	const countSize = 64
-	if checks > 0 && len(old)+countSize <= message.MaxProperties {
-		d.MoreProperties = message.AppendProp(nil, PropChecks, strconv.FormatInt(checks, 10))
+	if checks > 0 && len(v.Properties())+countSize <= message.MaxProperties {
+		d.MoreProperties = message.AppendProp(nil, rocketmq.PropTransactionChecks, strconv.FormatInt(checks, 10))
 	}
 	return d
+}
+
+// movedID returns the transaction whose half message v has moved. It reports false for a new one.
+func movedID(v *message.View) (id int64, moved bool) {
+	value, ok := rocketmq.MarkTransaction.In(v)
+	return value - 1, ok && value > 0
 }
 
 func realQueueID(v *message.View) int32 {
@@ -108,25 +98,24 @@ func realQueueID(v *message.View) int32 {
 
 // commitDraft returns the message that consumers see. queues is the present size of its topic.
 func commitDraft(x *transaction, v *message.View, host netip.AddrPort, queues int32) message.Draft {
-	d := redraft(v, host, x.checks)
-	d.Topic, d.QueueID, d.PreparedOffset = x.topic, realQueueID(v)%max(queues, 1), x.id
+	d := copyHalf(v, host, x.checks)
+	d.Topic, d.QueueID = x.topic, realQueueID(v)%max(queues, 1)
+	rocketmq.MarkTransaction.Set(&d, x.id)
 	d.SysFlag |= message.FlagCommit
 	return d
 }
 
 // moveDraft returns the copy that moves a transaction to the half topic or the discard topic.
 func moveDraft(x *transaction, v *message.View, host netip.AddrPort, topic string) message.Draft {
-	d := redraft(v, host, x.checks)
-	d.Topic, d.PreparedOffset = topic, x.id+1 // 0 stands for a new transaction.
+	d := copyHalf(v, host, x.checks)
+	d.Topic = topic
+	rocketmq.MarkTransaction.Set(&d, x.id+1) // 0 stands for a new transaction.
 	return d
 }
 
 func opDraft(tag string, nowMs int64, ids ...int64) message.Draft {
-	noHost := netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
-	d := message.Draft{
-		Topic: meta.OpTopic, BornTimestamp: nowMs, BornHost: noHost, StoreHost: noHost,
-		Properties: message.AppendProp(nil, message.PropTags, tag),
-	}
+	d := journal.OwnDraft(rocketmq.OpTopic, nowMs, nil)
+	d.Properties = message.AppendProp(nil, message.PropTags, tag)
 	for _, id := range ids {
 		d.Body = append(strconv.AppendInt(d.Body, id, 10), ',')
 	}

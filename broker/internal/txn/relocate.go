@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -42,7 +42,7 @@ func (s *Service) Vacate(ctx context.Context, term *journal.Term, below int64) (
 		if !ok || x.discarded || x.at >= below || x.claim != unclaimed || ctx.Err() != nil {
 			continue
 		}
-		_, failure := s.move(term, &x, meta.HalfTopic, nil)
+		_, failure := s.move(term, &x, rocketmq.HalfTopic, nil)
 		err = cmp.Or(err, s.forgetIfLost(term, &x, failure))
 		s.deps.Journal.AwaitApplied(ctx, log.Appended()-maxUnconfirmedBytes)
 	}

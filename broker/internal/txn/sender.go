@@ -83,7 +83,7 @@ func (c *checkSender) event(x *transaction) (brokerapi.Event, error) {
 	if _, err := c.service.read(x, nil, &v); err != nil {
 		return brokerapi.Event{}, err
 	}
-	d := redraft(&v, v.StoreHost(), x.checks+1)
+	d := copyHalf(&v, v.StoreHost(), x.checks+1)
 	d.Topic, d.QueueID = x.topic, realQueueID(&v)
 	if err := d.Prepare(); err != nil {
 		return brokerapi.Event{}, err

@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -127,7 +128,7 @@ func (s *Service) EndTransaction(
 		var v message.View
 		if found, err := s.deps.Journal.ReadMessage(req.Offset, &v); err != nil {
 			return err
-		} else if !found || string(v.Topic()) != meta.HalfTopic {
+		} else if !found || string(v.Topic()) != rocketmq.HalfTopic {
 			return errNotFound
 		}
 		// The half message may have been applied since the first look.
@@ -141,7 +142,7 @@ func (s *Service) EndTransaction(
 	}
 	answer := &pendingEnd{service: s, done: done, topic: x.topic, beganMs: x.seenMs - x.priorMs}
 	switch {
-	case req.Commit && (x.orphaned || s.deps.Meta.Topic(x.topic) == nil || meta.SendForbidden(x.topic)):
+	case req.Commit && (x.orphaned || s.deps.Meta.Topic(x.topic) == nil || rocketmq.TopicIs(x.topic, rocketmq.NoSends)):
 		return code.New(code.TopicNotExist, "topic[%s] not exist, or was deleted after the half message was sent",
 			meta.Clip(x.topic))
 	case !unfinished:
@@ -282,8 +283,9 @@ func (s *Service) ResumeCheck(offset int64) error {
 	if !ok {
 		if found, err := s.deps.Journal.ReadMessage(offset, &v); err != nil {
 			return err
-		} else if found && string(v.Topic()) == meta.CheckMaxTopic {
-			x, ok = s.deps.Table.find(v.PreparedOffset() - 1) // The copy of an earlier discard.
+		} else if found && string(v.Topic()) == rocketmq.CheckMaxTopic {
+			id, _ := movedID(&v) // It is the copy of an earlier discard.
+			x, ok = s.deps.Table.find(id)
 		}
 	}
 	if !ok {
@@ -294,7 +296,7 @@ func (s *Service) ResumeCheck(offset int64) error {
 	}
 	x.checks = 0
 	outcome := make(chan error, 1)
-	moved, err := s.move(term, &x, meta.HalfTopic, journal.WaiterFunc(func(err error) {
+	moved, err := s.move(term, &x, rocketmq.HalfTopic, journal.WaiterFunc(func(err error) {
 		outcome <- cmp.Or(err, s.deps.HA.CheckAck())
 	}))
 	if !moved {

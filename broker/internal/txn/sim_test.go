@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/logsim"
 	"github.com/castor-mq/castor/message"
 )
@@ -26,7 +26,7 @@ type simulation struct {
 
 func halfDraft(key, body string) message.Draft {
 	props := "REAL_TOPIC\x01T\x02PGROUP\x01P\x02UNIQ_KEY\x01" + key
-	return message.Draft{Topic: meta.HalfTopic, Body: []byte(body), Properties: []byte(props)}
+	return message.Draft{Topic: rocketmq.HalfTopic, Body: []byte(body), Properties: []byte(props)}
 }
 
 func (s *simulation) begin() {
@@ -77,7 +77,7 @@ func (s *simulation) round(maxChecks int64) {
 				s.network = append(s.network, func() { s.end(o, x.id) })
 			}
 		case discard:
-			s.move(x, meta.CheckMaxTopic)
+			s.move(x, rocketmq.CheckMaxTopic)
 		case forget:
 			if table.claim(x.id, ending) {
 				s.Append(opDraft(opEnd, s.NowMs, x.id))
@@ -96,7 +96,7 @@ func (s *simulation) move(x transaction, topic string) {
 func (s *simulation) resumeAll() {
 	for _, x := range s.Master().list() {
 		x.checks = 0
-		s.move(x, meta.HalfTopic)
+		s.move(x, rocketmq.HalfTopic)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -108,11 +108,11 @@ func (t *Table) inheritLocked() {
 // Apply implements projection.State.
 func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
 	switch string(v.Topic()) {
-	case meta.HalfTopic:
+	case rocketmq.HalfTopic:
 		t.applyHalf(at, v, false)
-	case meta.CheckMaxTopic:
+	case rocketmq.CheckMaxTopic:
 		t.applyHalf(at, v, true)
-	case meta.OpTopic:
+	case rocketmq.OpTopic:
 		t.applyOp(v)
 	case state.Topic:
 		return t.applyDeletions(v)
@@ -124,8 +124,8 @@ func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
 
 func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 	x := parse(at, v)
-	if v.PreparedOffset() > 0 {
-		x.id = v.PreparedOffset() - 1
+	if id, moved := movedID(v); moved {
+		x.id = id
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,9 +151,10 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 func (t *Table) applyCommit(v *message.View) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	x := t.findLocked(v.PreparedOffset())
+	id, marked := rocketmq.MarkTransaction.In(v)
+	x := t.findLocked(id)
 	// A consumer's retry of a committed message keeps the flag, with a prepared offset of 0.
-	if x == nil || x.topic != string(v.Topic()) || bugs.TxnIgnoreCommitRecord {
+	if !marked || x == nil || x.topic != string(v.Topic()) || bugs.TxnIgnoreCommitRecord {
 		return false
 	}
 	t.removeLocked(x)

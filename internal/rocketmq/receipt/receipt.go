@@ -8,14 +8,12 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/castor-mq/castor/message"
 )
 
 // OrderedQueue is the revive queue id that marks the handles of an ordered pop.
 const OrderedQueue = 999
-
-// PropOrigin is the property by which a retry copy names the lease that it replaces. Transports
-// do not pass it on to consumers.
-const PropOrigin = "CASTOR_POP_ORIGIN"
 
 // StaleRemark is the remark of a successful CHANGE_MESSAGE_INVISIBLETIME that changed nothing.
 const StaleRemark = "the lease has already ended"
@@ -34,16 +32,16 @@ const (
 func (s Source) Topic(group, topic string) string {
 	switch s {
 	case RetryV1:
-		return "%RETRY%" + group + "_" + topic
+		return message.RetryPrefix + group + "_" + topic
 	case RetryV2:
-		return "%RETRY%" + group + "+" + topic
+		return message.RetryPrefix + group + "+" + topic
 	}
 	return topic
 }
 
 // SplitTopic is the inverse of Source.Topic. It needs the group, because both names may contain "_".
 func SplitTopic(group, name string) (Source, string) {
-	if rest, ok := strings.CutPrefix(name, "%RETRY%"); ok {
+	if rest, ok := strings.CutPrefix(name, message.RetryPrefix); ok {
 		if rest, ok = strings.CutPrefix(rest, group); ok && len(rest) > 1 {
 			switch rest[0] {
 			case '_':

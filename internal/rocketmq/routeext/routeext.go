@@ -2,6 +2,8 @@
 // servers read. Java's name server ignores them.
 package routeext
 
+import "github.com/castor-mq/castor/internal/rocketmq"
+
 // Ext fields of the request.
 const (
 	// FullTable marks a complete topic table: topics that it omits have been deleted.
@@ -29,8 +31,6 @@ const (
 	StandbyAttribute = "castor.standby"
 	// StandbySuffix turns a broker name into its standby name.
 	StandbySuffix = ".standby"
-	// DefaultTopic is the topic whose route producers use for topics that do not exist yet.
-	DefaultTopic = "TBW102"
 )
 
 // StandbyQueues returns a topic's permission and queue counts under the standby name, given its
@@ -40,7 +40,7 @@ func StandbyQueues(topic string, ownPerm, ownWriteQueues int32) (perm, readQueue
 	switch {
 	case ownPerm&permWrite == 0 || ownWriteQueues <= 0:
 		return 0, 0, 0
-	case topic == DefaultTopic:
+	case topic == rocketmq.AutoCreateTopic:
 		// Producers take a new topic's write queues from the read count. It must match the route
 		// that they get once the topic exists. Consumers skip the queue, which is not readable.
 		return permWrite, 1, 1

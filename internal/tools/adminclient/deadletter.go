@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -22,7 +23,7 @@ var deliveryProperties = []string{
 	message.PropDelay, message.PropRealTopic, message.PropRealQueueID, message.PropTransaction, message.PropWait,
 	message.PropReconsumeTime, message.PropMaxReconsumeTimes, message.PropRetryTopic, message.PropPopCK,
 	message.PropDLQOriginTopic, message.PropDLQOriginID, message.PropCRC32, message.PropMultiDispatch,
-	receipt.PropOrigin, "1ST_POP_TIME", "CONSUME_START_TIME", "__STARTDELIVERTIME",
+	rocketmq.PropPopOrigin, "1ST_POP_TIME", "CONSUME_START_TIME", "__STARTDELIVERTIME",
 }
 
 // OriginalTopic returns the topic that the producer of a dead letter sent it to, or "".

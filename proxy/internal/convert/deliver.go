@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -95,7 +96,7 @@ func ToClient(d *Delivery, topic *mqv2.Resource, maxBody int32) *mqv2.Message {
 	m := &mqv2.Message{Topic: topic, SystemProperties: sys, Body: v.Body()}
 	v.Properties().Each(func(name, value []byte) bool {
 		setSystemProperty(sys, v, name, value)
-		if !reserved[string(name)] {
+		if rocketmq.Properties[string(name)].Access == rocketmq.ByUser {
 			if m.UserProperties == nil {
 				m.UserProperties = map[string]string{}
 			}
@@ -126,16 +127,16 @@ func setSystemProperty(sys *mqv2.SystemProperties, v *message.View, name, value 
 		message.EachKey(value, func(key []byte) { sys.Keys = append(sys.Keys, validText(key)) })
 	case message.PropShardingKey:
 		sys.MessageGroup = new(validText(value))
-	case propTraceContext:
+	case rocketmq.PropTraceContext:
 		sys.TraceContext = new(validText(value))
-	case propBornHost:
+	case rocketmq.PropBornHost:
 		sys.BornHost = validText(value)
 	case message.PropTimerDeliverMs, message.PropTimerOutMs:
 		ms, err := strconv.ParseInt(string(value), 10, 64)
 		if err == nil && (sys.DeliveryTimestamp == nil || string(name) == message.PropTimerDeliverMs) {
 			sys.DeliveryTimestamp = timestamp(ms)
 		}
-	case propPriority:
+	case rocketmq.PropPriority:
 		if n, err := strconv.ParseInt(string(value), 10, 32); err == nil {
 			sys.Priority = new(int32(n))
 		}

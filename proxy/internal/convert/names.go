@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -20,28 +21,16 @@ const (
 	maxGroupTopicLen = 255
 )
 
-var systemTopics = setOf(`TBW102 SCHEDULE_TOPIC_XXXX BenchmarkTest RMQ_SYS_TRANS_HALF_TOPIC RMQ_SYS_TRACE_TOPIC
-	RMQ_SYS_TRANS_OP_HALF_TOPIC TRANS_CHECK_MAX_TIME_TOPIC SELF_TEST_TOPIC OFFSET_MOVED_EVENT
-	RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC`)
-
-func setOf(words string) map[string]bool {
-	set := map[string]bool{}
-	for word := range strings.FieldsSeq(words) {
-		set[word] = true
-	}
-	return set
-}
-
 // CheckTopic validates the name of a topic. As in Apache's proxy, namespaces are ignored.
 func CheckTopic(topic *mqv2.Resource) error {
 	name, limit := topic.GetName(), maxTopicLen
-	if IsGroupTopic(name) {
+	if rocketmq.IsGroupTopic(name) {
 		limit = maxGroupTopicLen
 	}
 	if len(topic.GetResourceNamespace()) > maxGroupTopicLen { // Responses repeat it.
 		return mqv2.Code_ILLEGAL_TOPIC.Errorf("the namespace is longer than %d bytes", maxGroupTopicLen)
 	}
-	if systemTopics[name] || strings.HasPrefix(name, "rmq_sys_") {
+	if rocketmq.TopicIs(name, rocketmq.NoGRPC) {
 		return mqv2.Code_ILLEGAL_TOPIC.Errorf("cannot access the system topic %.200q", name)
 	}
 	return checkName(mqv2.Code_ILLEGAL_TOPIC, "topic", name, limit)
@@ -49,7 +38,7 @@ func CheckTopic(topic *mqv2.Resource) error {
 
 // CheckGroup validates the name of a consumer group.
 func CheckGroup(group *mqv2.Resource) error {
-	if strings.HasPrefix(group.GetName(), "CID_RMQ_SYS_") {
+	if strings.HasPrefix(group.GetName(), rocketmq.SystemGroupPrefix) {
 		return mqv2.Code_ILLEGAL_CONSUMER_GROUP.Errorf("cannot use the system group %.200q", group.GetName())
 	}
 	return checkName(mqv2.Code_ILLEGAL_CONSUMER_GROUP, "group", group.GetName(), maxGroupLen)
@@ -58,11 +47,6 @@ func CheckGroup(group *mqv2.Resource) error {
 // CheckNames validates a topic and a consumer group.
 func CheckNames(topic, group *mqv2.Resource) error {
 	return cmp.Or(CheckTopic(topic), CheckGroup(group))
-}
-
-// IsGroupTopic reports whether a topic holds a group's retries or dead letters.
-func IsGroupTopic(name string) bool {
-	return message.IsRetryTopic(name) || strings.HasPrefix(name, message.DLQPrefix)
 }
 
 func checkName(failure mqv2.Code, kind, name string, limit int) error {

@@ -9,30 +9,12 @@ import (
 	"unicode"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting/header"
 )
-
-// Properties that hold fields of a gRPC message.
-const (
-	propBornHost      = "__BORNHOST"
-	propBornTimestamp = "BORN_TIMESTAMP"
-	propTraceContext  = "TRACE_CONTEXT"
-	propCheckImmunity = "CHECK_IMMUNITY_TIME_IN_SECONDS"
-	propPriority      = "_SYS_MSG_PRIORITY_"
-)
-
-// reserved lists the properties that producers cannot set and consumers do not see.
-var reserved = setOf(`TRACE_ON MSG_REGION KEYS TAGS WAIT DELAY RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP
-	MIN_OFFSET MAX_OFFSET BUYER_ID ORIGIN_MESSAGE_ID TRANSFER_FLAG CORRECTION_FLAG MQ2_FLAG RECONSUME_TIME
-	UNIQ_KEY MAX_RECONSUME_TIMES CONSUME_START_TIME POP_CK POP_CK_OFFSET 1ST_POP_TIME TRAN_PREPARED_QUEUE_OFFSET
-	DUP_INFO EXTEND_UNIQ_INFO INSTANCE_ID CORRELATION_ID REPLY_TO_CLIENT TTL ARRIVE_TIME PUSH_REPLY_TIME CLUSTER
-	MSG_TYPE INNER_MULTI_QUEUE_OFFSET TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS TIMER_ENQUEUE_MS
-	TIMER_DEQUEUE_MS TIMER_ROLL_TIMES TIMER_OUT_MS TIMER_DEL_UNIQKEY TIMER_DELAY_LEVEL __BORNHOST BORN_TIMESTAMP
-	DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# _SYS_MSG_PRIORITY_ __LITE_TOPIC ` + receipt.PropOrigin)
 
 // Outgoing is a message in the form that a broker stores. Its queue is not chosen yet.
 type Outgoing struct {
@@ -83,22 +65,22 @@ func encodeProperties(m *mqv2.Message, from netip.AddrPort, born int64) message.
 	add(message.PropKeys, strings.Join(sys.Keys, " "))
 	add(message.PropShardingKey, sys.GetMessageGroup())
 	add(message.PropProducerGroup, m.GetTopic().GetName())
-	add(propTraceContext, sys.GetTraceContext())
-	add(propBornTimestamp, strconv.FormatInt(born, 10))
-	if add(propBornHost, sys.BornHost); sys.BornHost == "" {
-		add(propBornHost, from.String())
+	add(rocketmq.PropTraceContext, sys.GetTraceContext())
+	add(rocketmq.PropBornTimestamp, strconv.FormatInt(born, 10))
+	if add(rocketmq.PropBornHost, sys.BornHost); sys.BornHost == "" {
+		add(rocketmq.PropBornHost, from.String())
 	}
 	if sys.MessageType == mqv2.MessageType_TRANSACTION {
 		add(message.PropTransaction, "true")
 		if recovery := sys.OrphanedTransactionRecoveryDuration; recovery != nil {
-			add(propCheckImmunity, strconv.FormatInt(recovery.Seconds, 10))
+			add(rocketmq.PropCheckImmunity, strconv.FormatInt(recovery.Seconds, 10))
 		}
 	}
 	if sys.DeliveryTimestamp != nil {
 		add(message.PropTimerDeliverMs, strconv.FormatInt(sys.DeliveryTimestamp.AsTime().UnixMilli(), 10))
 	}
 	if sys.Priority != nil {
-		add(propPriority, strconv.Itoa(int(*sys.Priority)))
+		add(rocketmq.PropPriority, strconv.Itoa(int(*sys.Priority)))
 	}
 	return props
 }
@@ -116,7 +98,7 @@ func typeOf(props message.Props) mqv2.MessageType {
 			kind = max(kind, mqv2.MessageType_DELAY)
 		case message.PropShardingKey:
 			kind = max(kind, mqv2.MessageType_FIFO)
-		case propPriority:
+		case rocketmq.PropPriority:
 			priority = true
 		}
 		return true
@@ -146,7 +128,7 @@ func checkProperties(m *mqv2.Message, limits *conf.ProxyMessaging) error {
 	tag := m.GetSystemProperties().GetTag()
 	size := len(tag)
 	for name, value := range m.UserProperties {
-		if reserved[name] || hasControl(name) || hasControl(value) {
+		if rocketmq.Properties[name].Access != rocketmq.ByUser || hasControl(name) || hasControl(value) {
 			return mqv2.Code_ILLEGAL_MESSAGE_PROPERTY_KEY.Errorf(
 				"the property %.200q is reserved or has a control character", name)
 		}

@@ -61,7 +61,7 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 func (s *Service) topicFor(c *call, name string, kind mqv2.MessageType) (topic *upstream.Topic, err error) {
 	for _, fresh := range [...]bool{false, true} {
 		topic, err = s.Cluster.Topic(c.ctx, name, fresh)
-		if err != nil || !s.Config.CheckMessageType || convert.IsGroupTopic(name) ||
+		if err != nil || !s.Config.CheckMessageType || rocketmq.IsGroupTopic(name) ||
 			topic.Type == mixedTopic || topic.Type == mqv2.MessageType_name[int32(kind)] {
 			return topic, err
 		}

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/proxy/internal/guard"
@@ -102,8 +103,8 @@ func (x *Relay) Router(log *zap.Logger) *remoting.Router {
 // route admits and copies a request. serve must not block, and must lead to one call of finish.
 func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 	return remoting.Route{Code: rc, Serve: func(r *remoting.Request) error {
-		if _, forwarded := r.Ext(upstream.HopField); forwarded {
-			return code.New(code.NoPermission, "a client may not set %s", upstream.HopField)
+		if _, forwarded := r.Ext(rocketmq.HopField); forwarded {
+			return code.New(code.NoPermission, "a client may not set %s", rocketmq.HopField)
 		}
 		e := &exchange{client: x.clientOf(r), relay: x, fields: fieldsOf(&r.Command), since: time.Now()}
 		if e.size = requestSize + e.fields.size() + len(r.Body); !x.Requests.Take(e.size) {

@@ -1,9 +1,9 @@
 package upstream
 
-import "github.com/castor-mq/castor/remoting/header"
-
-// HopField holds the address of the client for which a member of the cluster sends a request.
-const HopField = "castorHop"
+import (
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/header"
+)
 
 // markForwarded keeps a client's request from getting the rights of the proxy's membership.
 func (c *Cluster) markForwarded(caller *Caller, h header.Appender) header.Appender {
@@ -22,5 +22,5 @@ func (f forwardedHeader) AppendFields(w *header.Writer) {
 	if f.inner != nil {
 		f.inner.AppendFields(w)
 	}
-	w.String(HopField, f.caller.Addr.String())
+	w.String(rocketmq.HopField, f.caller.Addr.String())
 }
