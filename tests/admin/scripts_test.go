@@ -1,8 +1,14 @@
 package admin
 
 import (
+	"fmt"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 func (c *cluster) createTopic(name string) {
@@ -71,4 +77,28 @@ func TestResetsSkipOnlyRequestedMessages(t *testing.T) {
 	}
 	t.Setenv("JAVA_OPT_EXT", "-Xmx1g -Duser.timezone=GMT+08")
 	c.must(reset+"2020-1-1#8:0:0:0", `\[1577836800000\]`)
+}
+
+// A resend must arrive at once, whatever held the original back or would drop a repetition of it.
+func TestResendArrives(t *testing.T) {
+	c := start(t)
+	m := c.join()
+	c.createTopic("R")
+	c.must("updateTopic -c DefaultCluster -r 1 -w 1 -t R -a +dedup.window.seconds=600", "success")
+	for i, props := range []string{"", "TRAN_MSG\x01true\x02PGROUP\x01P\x02"} {
+		key := fmt.Sprintf("%032X", i)
+		var sent header.SendMessageResponse
+		check.NoError(t, m.call(c, code.SendMessage, &header.SendMessageRequest{
+			ProducerGroup: "P", Topic: "R", Properties: props + "UNIQ_KEY\x01" + key,
+		}, []byte("body")).Decode(&sent))
+		if props != "" {
+			m.call(c, code.EndTransaction, &header.EndTransactionRequest{
+				ProducerGroup: "P", TranStateTableOffset: sent.QueueOffset, MsgID: key, CommitOrRollback: 8,
+				CommitLogOffset: check.Must(strconv.ParseInt(sent.MsgID[16:], 16, 64)),
+			}, nil)
+		}
+		id := c.must(fmt.Sprintf("queryMsgByOffset -t R -b broker-a -i 0 -o %d", 2*i), `OffsetID: +(\w+)`)[0]
+		c.must("queryMsgById -t R -s true -i "+id, "SEND_OK")
+		c.must("topicStatus -t R", fmt.Sprintf(`broker-a +0 +0 +%d `, 2*i+2))
+	}
 }

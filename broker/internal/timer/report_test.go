@@ -79,9 +79,6 @@ func TestList(t *testing.T) {
 
 func TestSettlementOfADeliveryThatGoesElsewhere(t *testing.T) {
 	scenario(t, "cancels the timer", func(t *testing.T, m *master) {
-		plain := m.Record(m.Put("T", 0, "plain"))
-		check.Equal(t, "settlement of a plain message", timer.Settlement(plain), nil)
-		check.Equal(t, "a plain message is awaited", check.Must(m.state.Awaits(plain)), false)
 		m.send("a", 1)
 		m.send("b", 9)
 		m.Hold()
@@ -90,7 +87,7 @@ func TestSettlementOfADeliveryThatGoesElsewhere(t *testing.T) {
 		check.Must(m.Store.Log.Record(m.Store.Confirmed(), nil, &delivery))
 		check.Equal(t, "awaited", check.Must(m.state.Awaits(&delivery)), true)
 		var settlement message.View
-		d := timer.Settlement(&delivery)
+		d := m.state.Settlement(&delivery)
 		check.NoError(t, d.Prepare())
 		check.NoError(t, settlement.Parse(d.Encode(nil, 0, m.Store.Confirmed(), startMs)))
 		check.NoError(t, m.state.Apply(m.Store.Confirmed(), &settlement))

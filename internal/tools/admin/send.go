@@ -68,7 +68,7 @@ func (t *tool) resend(m *adminclient.Message) error {
 	if err != nil {
 		return err
 	}
-	r, err := t.client.Send(t.ctx, queues[rand.IntN(len(queues))], m.Copy())
+	r, err := t.client.Send(t.ctx, queues[rand.IntN(len(queues))], t.client.Copy(m, m.Topic()))
 	if err != nil {
 		return err
 	}

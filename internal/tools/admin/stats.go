@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -63,7 +64,7 @@ func statsAll(t *tool) error {
 	if err != nil {
 		return err
 	}
-	topics = slices.DeleteFunc(topics, adminclient.IsGroupTopic)
+	topics = slices.DeleteFunc(topics, rocketmq.IsGroupTopic)
 	if only := t.opts.text("t"); only != "" {
 		if topics = slices.DeleteFunc(topics, func(topic string) bool { return topic != only }); len(topics) == 0 {
 			t.warnf("there are no statistics for a topic %q", only)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -38,7 +39,7 @@ func topicList(t *tool) error {
 	case err != nil:
 		return err
 	case t.opts.has("c"):
-		return t.printTopicGroups(slices.DeleteFunc(topics, adminclient.IsGroupTopic))
+		return t.printTopicGroups(slices.DeleteFunc(topics, rocketmq.IsGroupTopic))
 	case t.wantsJSON():
 		t.printDocument(append([]string{}, topics...))
 	default:

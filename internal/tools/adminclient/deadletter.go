@@ -7,24 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-// deliveryProperties describe an earlier delivery. They would delay or divert a resent message.
-var deliveryProperties = []string{
-	message.PropDelay, message.PropRealTopic, message.PropRealQueueID, message.PropTransaction, message.PropWait,
-	message.PropReconsumeTime, message.PropMaxReconsumeTimes, message.PropRetryTopic, message.PropPopCK,
-	message.PropDLQOriginTopic, message.PropDLQOriginID, message.PropCRC32, message.PropMultiDispatch,
-	rocketmq.PropPopOrigin, "1ST_POP_TIME", "CONSUME_START_TIME", "__STARTDELIVERTIME",
-}
 
 // OriginalTopic returns the topic that the producer of a dead letter sent it to, or "".
 func (m *Message) OriginalTopic() string {
@@ -114,18 +103,14 @@ func (c *Client) checkReadsRetries(ctx context.Context, group string) error {
 }
 
 func (c *Client) resendDeadLetter(ctx context.Context, r Resend, m *Message, routes map[string][]Queue) (err error) {
-	topic, out := m.OriginalTopic(), m.Copy()
+	topic := m.OriginalTopic()
 	if topic == "" {
 		return errors.New("it does not name its original topic")
 	}
-	maps.DeleteFunc(out.Properties, func(name, _ string) bool {
-		return strings.HasPrefix(name, "TIMER_") || slices.Contains(deliveryProperties, name)
-	})
-	if r.ToTopic { // A deduplicating topic would drop the old id.
-		out.Properties[message.PropUniqueKey] = newMessageID(c.Clock.Now())
-	} else {
-		out.Properties[message.PropRetryTopic], topic = topic, message.RetryPrefix+r.Group
+	if !r.ToTopic {
+		topic = message.RetryPrefix + r.Group
 	}
+	out := c.Copy(m, topic)
 	if routes[topic] == nil {
 		if _, err := c.Route(ctx, topic); err != nil { // A send would recreate a deleted topic.
 			return err

@@ -8,15 +8,11 @@ import (
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
-
-var systemGroups = []string{
-	"DEFAULT_CONSUMER", ToolsGroup, "SCHEDULE_CONSUMER", "FILTERSRV_CONSUMER", "__MONITOR_CONSUMER",
-	"SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", "CID_ONSAPI_PULL",
-}
 
 // Groups returns the configuration of all consumer groups on a broker.
 func (c *Client) Groups(ctx context.Context, addr string) (*body.SubscriptionGroupWrapper, error) {
@@ -31,7 +27,7 @@ func (c *Client) UserGroups(ctx context.Context, addr string) (*body.Subscriptio
 		return nil, err
 	}
 	maps.DeleteFunc(all.SubscriptionGroupTable, func(name string, _ body.SubscriptionGroupConfig) bool {
-		return slices.Contains(systemGroups, name) || strings.HasPrefix(name, "CID_RMQ_SYS_")
+		return rocketmq.IsSystemGroup(name)
 	})
 	return all, nil
 }

@@ -5,12 +5,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
-
-// ToolsGroup is the consumer group that tools read as.
-const ToolsGroup = "TOOLS_CONSUMER"
 
 // PullStatus is the outcome of a pull, named as in Java.
 type PullStatus string
@@ -32,7 +30,7 @@ var pullStatuses = map[code.Response]PullStatus{
 type PullOptions struct {
 	Offset int64
 	Limit  int32
-	Group  string // Empty means ToolsGroup.
+	Group  string // Empty means rocketmq.ToolsGroup.
 	Tags   string // An expression such as "TagA || TagB". Empty means all messages.
 }
 
@@ -47,7 +45,7 @@ type PullResult struct {
 func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult, error) {
 	const flagSubscription = 4
 	r, err := c.Call(ctx, q.Addr, request{Code: code.PullMessage, Header: &header.PullMessageRequest{
-		ConsumerGroup: cmp.Or(o.Group, ToolsGroup), Topic: q.Topic, QueueID: q.QueueID, QueueOffset: o.Offset,
+		ConsumerGroup: cmp.Or(o.Group, rocketmq.ToolsGroup), Topic: q.Topic, QueueID: q.QueueID, QueueOffset: o.Offset,
 		MaxMsgNums: o.Limit, SysFlag: flagSubscription, Subscription: cmp.Or(o.Tags, "*"), ExpressionType: "TAG",
 	}})
 	if r == nil {
@@ -75,7 +73,8 @@ func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult,
 	for _, m := range list {
 		if m.matchesTags(o.Tags) {
 			// Java's consumer adds these two properties.
-			m.Properties["MIN_OFFSET"], m.Properties["MAX_OFFSET"] = fmt.Sprint(h.MinOffset), fmt.Sprint(h.MaxOffset)
+			m.Properties[rocketmq.PropMinOffset] = fmt.Sprint(h.MinOffset)
+			m.Properties[rocketmq.PropMaxOffset] = fmt.Sprint(h.MaxOffset)
 			result.Messages = append(result.Messages, m)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -22,8 +23,6 @@ const (
 )
 
 const (
-	// autoCreateTopic has the route that producers use for a topic that does not exist yet.
-	autoCreateTopic = "TBW102"
 	// autoCreateQueues is the queue count that producers request for such a topic.
 	autoCreateQueues = 4
 )
@@ -157,7 +156,7 @@ func (c *Client) WriteQueues(ctx context.Context, topic string) ([]Queue, error)
 	route, err := c.Route(ctx, topic)
 	limit := int32(1 << 20)
 	if Code(err) == code.TopicNotExist {
-		if template, templateErr := c.Route(ctx, autoCreateTopic); templateErr == nil {
+		if template, templateErr := c.Route(ctx, rocketmq.AutoCreateTopic); templateErr == nil {
 			route, limit, err = template, autoCreateQueues, nil
 		}
 	}

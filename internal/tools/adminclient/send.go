@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -32,11 +33,14 @@ type Outgoing struct {
 	Flag       int32
 }
 
-// Copy returns the message for sending again, without the properties that brokers add.
-func (m *Message) Copy() Outgoing {
-	props := m.Record.Properties().Map()
-	for _, name := range []string{message.PropMsgRegion, message.PropTraceOn, message.PropCluster} {
-		delete(props, name)
+// Copy returns a message for sending it again, to a topic. Outside a group's own topics it gets a new
+// id, because a deduplicating topic would drop the old one.
+func (c *Client) Copy(m *Message, topic string) Outgoing {
+	props := message.Props(rocketmq.Resend.Props(nil, m.Record.Properties())).Map()
+	if rocketmq.IsGroupTopic(topic) {
+		props[message.PropRetryTopic] = m.OriginalTopic()
+	} else {
+		props[message.PropUniqueKey] = newMessageID(c.Clock.Now())
 	}
 	return Outgoing{Body: m.Body, Properties: props, Flag: m.Record.Flag()}
 }
@@ -63,7 +67,7 @@ func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, er
 	}
 	h := &header.SendMessageRequestV2{
 		ProducerGroup: producerGroup, Topic: q.Topic, QueueID: q.QueueID, BName: q.BrokerName,
-		DefaultTopic: autoCreateTopic, DefaultTopicQueueNums: autoCreateQueues,
+		DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: autoCreateQueues,
 		BornTimestamp: now.UnixMilli(), Flag: m.Flag, Properties: string(encoded),
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false), Batch: header.Some(false),
 	}

@@ -10,26 +10,17 @@ import (
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// IsGroupTopic reports whether a topic holds a consumer group's retries or dead letters.
-func IsGroupTopic(topic string) bool {
-	return message.IsRetryTopic(topic) || strings.HasPrefix(topic, message.DLQPrefix)
-}
-
 // IsSystemTopic reports whether the given brokers keep a topic for themselves or for a group.
 func IsSystemTopic(name string, brokers []Broker) bool {
-	switch name {
-	case "TBW102", "SCHEDULE_TOPIC_XXXX", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "BenchmarkTest":
-		return true
-	}
-	return IsGroupTopic(name) || strings.HasPrefix(strings.ToLower(name), "rmq_sys_") ||
+	return rocketmq.IsGroupTopic(name) || rocketmq.TopicIs(name, rocketmq.System) ||
 		slices.ContainsFunc(brokers, func(b Broker) bool {
-			return name == b.Name || strings.TrimSuffix(name, "_REPLY_TOPIC") == b.Cluster
+			return name == b.Name || strings.TrimSuffix(name, rocketmq.ReplySuffix) == b.Cluster
 		})
 }
 
@@ -62,7 +53,7 @@ func (c *Client) UserTopics(
 		return nil, err
 	}
 	maps.DeleteFunc(all.TopicConfigTable, func(name string, _ body.TopicConfig) bool {
-		return slices.Contains(system.TopicList, name) || IsGroupTopic(name) && !groupTopics
+		return slices.Contains(system.TopicList, name) || rocketmq.IsGroupTopic(name) && !groupTopics
 	})
 	return all, nil
 }
@@ -79,7 +70,7 @@ func (c *Client) PutTopic(ctx context.Context, addr string, t *body.TopicConfig)
 	}
 	slices.Sort(changes)
 	return c.Do(ctx, addr, request{Code: code.UpdateAndCreateTopic, Header: &header.CreateTopicRequest{
-		Topic: t.TopicName, DefaultTopic: autoCreateTopic, ReadQueueNums: t.ReadQueueNums,
+		Topic: t.TopicName, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: t.ReadQueueNums,
 		WriteQueueNums: t.WriteQueueNums, Perm: t.Perm, TopicFilterType: cmp.Or(t.TopicFilterType, "SINGLE_TAG"),
 		TopicSysFlag: header.Some(t.TopicSysFlag), Order: t.Order, Attributes: strings.Join(changes, ","),
 	}})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -55,7 +56,7 @@ func (t *target) call(ctx context.Context, rc code.Request, h header.Appender) (
 func (t *target) createTopic(ctx context.Context, topic string, queues int32) error {
 	const readWrite = 6
 	h := header.CreateTopicRequest{
-		Topic: topic, DefaultTopic: defaultTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: readWrite,
+		Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: readWrite,
 		TopicFilterType: "SINGLE_TAG", TopicSysFlag: header.Some[int32](0),
 	}
 	if _, err := t.call(ctx, code.UpdateAndCreateTopic, &h); err != nil {

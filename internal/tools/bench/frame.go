@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -26,9 +27,7 @@ const (
 	// keyPrefix identifies client and process in a unique key (Java: MessageClientIDSetter).
 	keyPrefix = "7F000001CA5708B20E2F"
 	keyDigits = 12
-	// defaultTopic is the template for automatically created topics (Java: TopicValidator).
-	defaultTopic = "TBW102"
-	group        = "castor-bench"
+	group     = "castor-bench"
 )
 
 // outgoing holds the fields that vary between messages.
@@ -87,7 +86,7 @@ func newTemplate(topic, broker string, queue int32, body, moreProps []byte) (tem
 	props := message.AppendProp(nil, message.PropUniqueKey, keyPrefix+zeros)
 	props = message.AppendProp(props, message.PropWait, "true")
 	h := header.SendMessageRequestV2{
-		ProducerGroup: group, Topic: topic, DefaultTopic: defaultTopic, DefaultTopicQueueNums: 4, QueueID: queue,
+		ProducerGroup: group, Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4, QueueID: queue,
 		BornTimestamp: born, Properties: string(append(props, moreProps...)),
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false),
 		Batch: header.Some(false), BName: broker,

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -112,7 +113,7 @@ func (w *transactionWorker) transact(ctx context.Context, n int, now time.Time, 
 	props = message.AppendProp(props, message.PropProducerGroup, transactionGroup)
 	props = message.AppendProp(props, message.PropUniqueKey, key)
 	reply, err := w.conn.Call(ctx, code.SendMessageV2, &header.SendMessageRequestV2{
-		ProducerGroup: transactionGroup, Topic: w.options.topic, DefaultTopic: defaultTopic,
+		ProducerGroup: transactionGroup, Topic: w.options.topic, DefaultTopic: rocketmq.AutoCreateTopic,
 		QueueID: int32((w.id + n) % w.options.queues), SysFlag: message.FlagPrepared,
 		BornTimestamp: now.UnixMilli(), Properties: string(props),
 	}, body)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -94,7 +95,9 @@ func onNeighbourDisk(path string) bool { return strings.Contains(path, "/"+neigh
 
 // checkNeighbours checks that the second broker of each running container accepts a message.
 func (c *cluster) checkNeighbours(ctx context.Context) error {
-	h := header.SendMessageRequest{ProducerGroup: "chaos", Topic: "neighbour", DefaultTopic: "TBW102", BornTimestamp: 1}
+	h := header.SendMessageRequest{
+		ProducerGroup: "chaos", Topic: "neighbour", DefaultTopic: rocketmq.AutoCreateTopic, BornTimestamp: 1,
+	}
 	send := request{Code: code.SendMessage, Header: &h, Body: []byte("probe")}
 	for _, p := range c.brokers {
 		if p.neighbour == nil || !p.responsive.Load() {

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -94,7 +95,7 @@ func (l *load) do(ctx context.Context, r request) error {
 // createTopic creates a topic and waits for its route.
 func (l *load) createTopic(ctx context.Context, topic string, queues int) error {
 	h := header.CreateTopicRequest{
-		Topic: topic, DefaultTopic: "TBW102", Perm: 6, TopicFilterType: "SINGLE_TAG",
+		Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, Perm: 6, TopicFilterType: "SINGLE_TAG",
 		ReadQueueNums: int32(queues), WriteQueueNums: int32(queues),
 	}
 	err := retry(ctx, func() error { return l.do(ctx, request{Code: code.UpdateAndCreateTopic, Header: &h}) })
@@ -114,7 +115,8 @@ func (l *load) send(ctx context.Context, topic string, queue int32, number int, 
 		properties = message.AppendProp(properties, message.PropDelay, "1")
 	}
 	h := header.SendMessageRequest{
-		ProducerGroup: "chaos", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 4, QueueID: queue,
+		ProducerGroup: "chaos", Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4,
+		QueueID:       queue,
 		BornTimestamp: time.Now().UnixMilli(), Properties: string(properties),
 	}
 	data := make([]byte, bodySize)

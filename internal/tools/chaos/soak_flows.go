@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -96,7 +97,7 @@ func (s *soak) createTopics(ctx context.Context) error {
 	requests := []request{{Code: code.UpdateAndCreateSubscriptionGroup, Body: fastjson.Marshal(&group)}}
 	for _, f := range s.flows {
 		requests = append(requests, request{Code: code.UpdateAndCreateTopic, Header: &header.CreateTopicRequest{
-			Topic: f.topic(), DefaultTopic: "TBW102", Perm: 6, TopicFilterType: "SINGLE_TAG",
+			Topic: f.topic(), DefaultTopic: rocketmq.AutoCreateTopic, Perm: 6, TopicFilterType: "SINGLE_TAG",
 			ReadQueueNums: f.queues, WriteQueueNums: f.queues, Attributes: f.attributes,
 		}})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -36,8 +37,9 @@ func (f *flow) key(number int) string { return fmt.Sprintf(keyFormat, f.id, numb
 
 func (f *flow) sendHeader(number int, properties []byte) *header.SendMessageRequest {
 	return &header.SendMessageRequest{
-		ProducerGroup: soakProducers, Topic: f.topic(), DefaultTopic: "TBW102", DefaultTopicQueueNums: 4,
-		QueueID: int32(number) % f.queues, BornTimestamp: time.Now().UnixMilli(),
+		ProducerGroup: soakProducers, Topic: f.topic(), DefaultTopic: rocketmq.AutoCreateTopic,
+		DefaultTopicQueueNums: 4,
+		QueueID:               int32(number) % f.queues, BornTimestamp: time.Now().UnixMilli(),
 		Properties: string(message.AppendProp(properties, message.PropUniqueKey, f.key(number))),
 	}
 }

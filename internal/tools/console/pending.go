@@ -6,14 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
-)
-
-// The topics in which timers and half messages wait.
-const (
-	timerTopic = "rmq_sys_wheel_timer"
-	halfTopic  = "RMQ_SYS_TRANS_HALF_TOPIC"
 )
 
 type pendingRow struct {
@@ -56,7 +51,7 @@ func showTimers(r *request) error {
 	r.Title = r.T("Timers")
 	t := newTable("Message ID", "Topic", "Broker", "Due (UTC)")
 	for _, p := range r.addPending(t, r.admin.PendingTimers) {
-		t.add(p.link(timerTopic), topicLink(p.Topic), p.broker, formatTime(p.TimeMs))
+		t.add(p.link(rocketmq.TimerTopic), topicLink(p.Topic), p.broker, formatTime(p.TimeMs))
 	}
 	return nil
 }
@@ -65,7 +60,7 @@ func showTransactions(r *request) error {
 	r.Title = r.T("Transactions")
 	t := newTable("Message ID", "Topic", "Broker", "Producer", "Time (UTC)", "Checks")
 	for _, p := range r.addPending(t, r.admin.OpenTransactions) {
-		t.add(p.link(halfTopic), topicLink(p.Topic), p.broker, p.ProducerGroup, formatTime(p.TimeMs), p.Checks)
+		t.add(p.link(rocketmq.HalfTopic), topicLink(p.Topic), p.broker, p.ProducerGroup, formatTime(p.TimeMs), p.Checks)
 	}
 	return nil
 }

@@ -7,11 +7,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-const defaultTraceTopic = "RMQ_SYS_TRACE_TOPIC"
 
 // traceLayouts gives the positions of fields in the trace records of clients. Zero means absent.
 var traceLayouts = map[string]struct {
@@ -53,7 +52,7 @@ func parseTrace(data, id string) (events []traceEvent) {
 }
 
 func (r *request) addTrace(m *adminclient.Message) {
-	topic := cmp.Or(r.text("trace"), defaultTraceTopic)
+	topic := cmp.Or(r.text("trace"), rocketmq.TraceTopic)
 	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
 	r.warn(ignoring(err, code.TopicNotExist))
 	var events []traceEvent

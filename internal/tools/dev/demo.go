@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -97,7 +98,7 @@ func (d *demo) produce(ctx context.Context) (killed *Broker, err error) {
 // send sends a numbered message and returns its queue offset.
 func (d *demo) send(ctx context.Context, number int) (int64, error) {
 	h := header.SendMessageRequest{
-		ProducerGroup: "dev", Topic: demoTopic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 4,
+		ProducerGroup: "dev", Topic: demoTopic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4,
 		BornTimestamp: time.Now().UnixMilli(), Properties: string(message.AppendProp(nil, message.PropTags, "TagA")),
 	}
 	var sent header.SendMessageResponse

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -26,7 +27,7 @@ func (c *Cluster) AwaitSet(ctx context.Context, client *remoting.Client, n int) 
 // Master waits until the name server has a master other than previous, and returns its address.
 func (c *Cluster) Master(ctx context.Context, client *remoting.Client, previous string) (string, error) {
 	// In the routes of other topics, id 0 can be the group address or a replica.
-	const topic = "rmq_sys_SYNC_BROKER_MEMBER_" + Group
+	const topic = rocketmq.MemberPrefix + Group
 	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, pollInterval) {
 		route, err := cluster.Via(client, 0, c.Names).Route(ctx, topic)
 		if err != nil {

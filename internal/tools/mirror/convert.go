@@ -4,34 +4,18 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
 const (
 	// propBornTime holds the original born time of a copy that has the born time of its batch.
-	propBornTime = "MIRROR_BORN_TIME"
-	propPriority = "_SYS_MSG_PRIORITY_"
+	propBornTime = rocketmq.PropMirrorBornTime
 
 	compressionTypeMask = 0x700
 	keptSysFlags        = message.FlagCompressed | message.FlagMultiTags | compressionTypeMask
 	maxBatchBytes       = 256 << 10
 )
-
-// isDropped reports whether a property describes the storage at the source, or would make the
-// target hold the message back or acknowledge it early.
-func isDropped(name []byte) bool {
-	switch string(name) {
-	case propOrigin, message.PropWait, message.PropCRC32, message.PropPopCK,
-		message.PropCluster, message.PropMsgRegion, message.PropTraceOn,
-		message.PropRealTopic, message.PropRealQueueID, message.PropDelay,
-		message.PropTimerDelaySec, message.PropTimerDelayMs, message.PropTimerDeliverMs, message.PropTimerOutMs,
-		"TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_ROLL_TIMES", "TIMER_DEL_UNIQKEY", "TIMER_DUE_MS",
-		"TIMER_CLOCK_ERA", message.PropTransaction, message.PropProducerGroup, "TRANSACTION_CHECK_TIMES",
-		message.PropInnerNum, message.PropInnerBase, message.PropMultiDispatch, "INNER_MULTI_QUEUE_OFFSET":
-		return true
-	}
-	return false
-}
 
 // rules selects the messages of one source queue and turns them into copies.
 type rules struct {
@@ -91,7 +75,7 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 
 func (u *rules) properties(r *record, bornMs int64, from hop) message.Props {
 	path := append(slices.Clip(r.origin), from).encode(u.topic, bornMs)
-	props := r.props.Without(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+3), isDropped)
+	props := rocketmq.Mirror.Props(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+3), r.props)
 	if bornMs != r.bornMs && r.props.Lookup(propBornTime) == nil {
 		props = message.AppendProp(props, propBornTime, strconv.FormatInt(r.bornMs, 10))
 	}

@@ -8,14 +8,16 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
 )
 
 const (
 	// identityGroup holds the cluster's id on every broker group. Its prefix keeps it out of
 	// metadata exports. The mirror also reads and connects under this name.
-	identityGroup = "CID_RMQ_SYS_MIRROR"
+	identityGroup = rocketmq.SystemGroupPrefix + "MIRROR"
 	// builtinTopic exists on every broker. The mirror sends nothing to it.
-	builtinTopic = "SELF_TEST_TOPIC"
+	builtinTopic = rocketmq.SelfTestTopic
 
 	idLength              = 12
 	identityCheckInterval = 10 * time.Second

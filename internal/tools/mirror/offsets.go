@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -160,8 +161,8 @@ func (c *cluster) consumerGroups(ctx context.Context, topic string, counts shape
 }
 
 func isToolGroup(name string) bool {
-	return name == adminclient.ToolsGroup || strings.HasPrefix(name, groupPrefix) ||
-		strings.HasPrefix(name, "CID_RMQ_SYS_")
+	return name == rocketmq.ToolsGroup || strings.HasPrefix(name, groupPrefix) ||
+		strings.HasPrefix(name, rocketmq.SystemGroupPrefix)
 }
 
 func (m *mirror) planMoves(ctx context.Context, group string, topics []*mirroredTopic) (moves []move, _ error) {

@@ -196,8 +196,7 @@ func checkTopic(topic string, brokers []adminclient.Broker) error {
 	if !topicPattern.MatchString(topic) {
 		return fmt.Errorf("%q is not a topic name", topic)
 	}
-	if adminclient.IsSystemTopic(topic, brokers) || topic == "TRANS_CHECK_MAX_TIME_TOPIC" ||
-		strings.HasPrefix(topic, "%LMQ%") {
+	if adminclient.IsSystemTopic(topic, brokers) {
 		return fmt.Errorf("%s is a system topic, which cannot be mirrored", topic)
 	}
 	return nil

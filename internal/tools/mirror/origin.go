@@ -5,10 +5,12 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
 )
 
 // propOrigin is the property that marks a message as a copy.
-const propOrigin = "MIRROR_ORIGIN"
+const propOrigin = rocketmq.PropMirrorOrigin
 
 // queueID identifies a queue of a given topic among all clusters.
 type queueID struct {

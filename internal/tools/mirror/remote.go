@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -67,7 +68,7 @@ func (q remoteQueue) send(ctx context.Context, b batch) (int64, error) {
 		Flag: first.Flag, Properties: string(first.Properties), UnitMode: header.Some(false), Batch: header.Some(false),
 	}
 	// Only in a batch do brokers accept an empty body, and leave a priority message in its queue.
-	if len(b.items) > 1 || len(data) == 0 || first.Properties.Lookup(propPriority) != nil {
+	if len(b.items) > 1 || len(data) == 0 || first.Properties.Lookup(rocketmq.PropPriority) != nil {
 		rc, data = code.SendBatchMessage, nil
 		h.Batch, h.Properties = header.Some(true), string(message.AppendProp(nil, message.PropWait, "true"))
 		for _, item := range b.items {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -30,7 +31,6 @@ const (
 var allKinds = []string{kindRetries, kindPops, kindDelayed, kindTimers, kindTransactions}
 
 const (
-	scheduleTopic      = "SCHEDULE_TOPIC_XXXX"
 	defaultDelayLevels = 18
 	// maxCensusReads bounds the messages that one count reads from a queue of a system topic.
 	maxCensusReads = 100_000
@@ -268,7 +268,7 @@ func (c *census) countDelayLevels(ctx context.Context) error {
 		return err
 	}
 	for id := range int32(max(defaultDelayLevels, len(strings.Fields(c.config["messageDelayLevel"])))) {
-		q := c.queue(scheduleTopic, c.broker, id)
+		q := c.queue(rocketmq.ScheduleTopic, c.broker, id)
 		if err := c.readFrom(ctx, q, delivered.OffsetTable[id+1], func(r *record) error {
 			if group, isRetry := strings.CutPrefix(realTopic(r), message.RetryPrefix); isRetry {
 				c.add(kindRetries, group, 1)

@@ -10,20 +10,11 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
-)
-
-// Apache RocketMQ has no requests for transactions and pops, so the census reads its system topics.
-const (
-	halfTopic        = "RMQ_SYS_TRANS_HALF_TOPIC"
-	outcomeTopic     = "RMQ_SYS_TRANS_OP_HALF_TOPIC"
-	transactionGroup = "CID_RMQ_SYS_TRANS"
-	timerTopic       = "rmq_sys_wheel_timer"
-	revivePrefix     = "rmq_sys_REVIVE_LOG_"
-	reviveGroup      = "CID_RMQ_SYS_REVIVE_GROUP"
 )
 
 // requireFileStore fails if a key has moved some state to RocksDB, which no request reads.
@@ -40,12 +31,12 @@ func (c *census) countJavaTransactions(ctx context.Context) error {
 	if err := c.requireFileStore("transRocksDBEnable"); err != nil {
 		return err
 	}
-	halves, outcomes := c.queue(halfTopic, c.broker, 0), c.queue(outcomeTopic, c.broker, 0)
-	firstOutcome, err := outcomes.committed(ctx, transactionGroup)
+	halves, outcomes := c.queue(rocketmq.HalfTopic, c.broker, 0), c.queue(rocketmq.OpTopic, c.broker, 0)
+	firstOutcome, err := outcomes.committed(ctx, rocketmq.TransactionGroup)
 	if err != nil {
 		return err
 	}
-	firstHalf, err := halves.committed(ctx, transactionGroup)
+	firstHalf, err := halves.committed(ctx, rocketmq.TransactionGroup)
 	if err != nil {
 		return err
 	}
@@ -119,13 +110,13 @@ func (c *census) countJavaPops(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reviveQueueNum: %w", err)
 	}
-	topic, pops := revivePrefix+c.config["brokerClusterName"], popLedger{}
+	topic, pops := rocketmq.RevivePrefix+c.config["brokerClusterName"], popLedger{}
 	if err := c.readPopTimers(ctx, topic, pops); err != nil {
 		return err
 	}
 	for id := range int32(queues) {
 		q := c.queue(topic, c.broker, id)
-		last, err := q.committed(ctx, reviveGroup) // The last finished record, not the next one.
+		last, err := q.committed(ctx, rocketmq.ReviveGroup) // The last finished record, not the next one.
 		if err == nil {
 			err = c.readFrom(ctx, q, last+1, pops.add)
 		}
@@ -156,7 +147,7 @@ func (c *census) readPopTimers(ctx context.Context, reviveTopic string, pops pop
 	}); err != nil {
 		return err
 	}
-	if err := c.readFrom(ctx, c.queue(timerTopic, c.broker, 0), 0, func(r *record) error {
+	if err := c.readFrom(ctx, c.queue(rocketmq.TimerTopic, c.broker, 0), 0, func(r *record) error {
 		dueMs, err := strconv.ParseInt(string(r.props.Lookup(message.PropTimerOutMs)), 10, 64)
 		if realTopic(r) != reviveTopic || err == nil && dueMs < deliveredMs {
 			return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -168,7 +169,7 @@ func draft(text string, props ...string) (d message.Draft) {
 
 func TestUnfinishedMessagesOnApache(t *testing.T) {
 	a, b := startPair(t, 1, nil)
-	const revive = revivePrefix + "C"
+	const revive = rocketmq.RevivePrefix + "C"
 	pop := func(tag, dueMs, fields string) message.Draft {
 		return draft(`{"c":"G","t":"T","q":0,`+fields+"}", "TAGS", tag, "REAL_TOPIC", revive, "TIMER_OUT_MS", dueMs)
 	}
@@ -201,17 +202,17 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 			version: "5.3.3", timers: map[string]int64{"T": -1, "Other": 1}, info: keys{"timerCongestNum": "1"},
 		}, "timers unknown"},
 		{javaState{version: "4.9.7", queues: transactions, committed: finished}, "transactions T 1"},
-		{javaState{version: "4.9.7", queues: transactions, lacksTopic: halfTopic}, "transactions unknown"},
+		{javaState{version: "4.9.7", queues: transactions, lacksTopic: rocketmq.HalfTopic}, "transactions unknown"},
 		{javaState{version: "5.5.0", queues: transactions, extraMessages: maxCensusReads}, "transactions unknown"},
 		{javaState{version: "5.3.3", queues: pops, timers: popTimers, committed: finished}, "pops G 3"},
-		{javaState{version: "5.1.4", queues: pops, timers: popTimers, lacksTopic: timerTopic}, "pops unknown"},
+		{javaState{version: "5.1.4", queues: pops, timers: popTimers, lacksTopic: rocketmq.TimerTopic}, "pops unknown"},
 		{javaState{version: "5.5.0", queues: map[string][]message.Draft{revive: {pop("new", "1", `"n":1`)}}},
 			"pops unknown"},
 		{javaState{version: "5.5.0", config: keys{"popConsumerKVServiceEnable": "true"}}, "pops unknown"},
 		{javaState{version: "5.5.0", config: keys{"timerRocksDBEnable": "true"}}, "pops unknown, timers unknown"},
 		{javaState{version: "5.5.0", config: keys{"transRocksDBEnable": "true"}}, "transactions unknown"},
 		{javaState{
-			version: "5.5.0", lacksTopic: scheduleTopic, queues: map[string][]message.Draft{scheduleTopic: {half}},
+			version: "5.5.0", lacksTopic: rocketmq.ScheduleTopic, queues: map[string][]message.Draft{scheduleTopic: {half}},
 		}, "retries unknown, delayed unknown"},
 	} {
 		c.install(t, a)
