@@ -105,7 +105,12 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("access control", b.access.Run)
 	g.Go("sessions", b.sessions.Run)
 	g.Go("delegated transaction checks", b.transactions.Run)
-	g.Go("broadcast offsets", b.every(broadcastSweepInterval, b.broadcasts.Sweep))
+	g.Go("broadcast offsets", func(ctx context.Context) error {
+		for range lifecycle.Ticks(ctx, b.clk, broadcastSweepInterval, nil) {
+			b.broadcasts.Sweep(b.clk.NowMs())
+		}
+		return nil
+	})
 	g.Go("statistics", b.stats.Run)
 	g.Go("check of cold storage", b.coldCheck.Run)
 	g.Go("cold storage settings", b.archive.Run)
@@ -114,20 +119,4 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	b.server.Start(g)
 	g.Go("metrics", b.metrics.Run)
 	g.Go("name servers", b.names.Run)
-}
-
-// every returns a service that calls f periodically.
-func (b *Broker) every(interval time.Duration, f func(nowMs int64)) func(context.Context) error {
-	return func(ctx context.Context) error {
-		tick := b.clk.NewTicker(interval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-tick.C:
-				f(b.clk.NowMs())
-			}
-		}
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -34,14 +35,7 @@ type FencedMember struct {
 
 // fenceFormerMembers keeps telling excluded controllers to stop, unless they are voters again.
 func (s *Server) fenceFormerMembers(ctx context.Context) error {
-	tick := s.clock.NewTicker(fenceInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, s.clock, fenceInterval, nil) {
 		var calls sync.WaitGroup
 		s.node.view(func(st *State) {
 			for _, m := range st.quorum.Fenced {
@@ -52,6 +46,7 @@ func (s *Server) fenceFormerMembers(ctx context.Context) error {
 		})
 		calls.Wait()
 	}
+	return nil
 }
 
 func (s *Server) sendFence(ctx context.Context, m FencedMember) {

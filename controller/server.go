@@ -66,7 +66,7 @@ type Server struct {
 	metrics *metrics
 	admin   *remoting.Lane
 	work    *lifecycle.Group // set by Run
-	wake    chan struct{}    // something has changed that the overseer must look at
+	wake    lifecycle.Signal // something has changed that the overseer must look at
 	probes  chan struct{}    // one token per knock
 	led     atomic.Bool      // leadership has begun and the brokers were not told yet
 
@@ -110,7 +110,7 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 	s := &Server{
 		log: opts.Log, clock: opts.Clock, fs: opts.FS, net: opts.Net, group: cfg.ControllerDLegerGroup, tls: certificates,
 		client: certificates.NewClient(nil),
-		admin:  remoting.NewLane("admin", 1, maxAdmin, 0), wake: make(chan struct{}, 1), probes: make(chan struct{}, maxProbes),
+		admin:  remoting.NewLane("admin", 1, maxAdmin, 0), wake: lifecycle.NewSignal(), probes: make(chan struct{}, maxProbes),
 		table: NewLiveness(opts.Clock.Now()), electing: map[string]bool{}, relieved: map[string]recess{}, relief: map[string]bool{},
 		failed: map[string]failures{},
 	}
@@ -218,10 +218,7 @@ func (s *Server) leads(leading bool) {
 
 // look has the overseer look soon.
 func (s *Server) look() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Send()
 }
 
 // observe enters an event into the table of heartbeats.

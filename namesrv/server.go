@@ -64,8 +64,8 @@ type Server struct {
 	table *RouteTable
 
 	closedMu sync.Mutex
-	closed   []Link        // connections of brokers that have ended; as many as there were connections
-	wake     chan struct{} // closed is not empty
+	closed   []Link           // connections of brokers that have ended; as many as there were connections
+	wake     lifecycle.Signal // closed is not empty
 	notices  chan Notice
 	tls      *remoting.TLS
 }
@@ -81,7 +81,7 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 		liveness:      remoting.NewLane("liveness", 1, maxWaiting, 0),
 		admin:         remoting.NewLane("admin", 1, maxWaiting, 0),
 		warmup:        newWarmup(),
-		wake:          make(chan struct{}, 1), notices: make(chan Notice, maxNotices),
+		wake:          lifecycle.NewSignal(), notices: make(chan Notice, maxNotices),
 	}
 	s.cfg.Store(cfg)
 	s.editor.Current, s.editor.Files = &s.cfg, opts.FS
@@ -196,16 +196,10 @@ func (s *Server) record(e Event) {
 // scan removes brokers that have been silent for too long.
 func (s *Server) scan(ctx context.Context) error {
 	period := time.Duration(s.cfg.Load().ScanNotActiveBrokerInterval) * time.Millisecond
-	tick := s.clock.NewTicker(period)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			s.change(func(t *RouteTable) Effects { return t.Expire(s.clock.Now(), period) })
-		case <-ctx.Done():
-			return nil
-		}
+	for range lifecycle.Ticks(ctx, s.clock, period, nil) {
+		s.change(func(t *RouteTable) Effects { return t.Expire(s.clock.Now(), period) })
 	}
+	return nil
 }
 
 // registrar marks connections over which a broker has registered.
@@ -219,10 +213,7 @@ func (s *Server) disconnected(c *remoting.Conn) {
 	s.closedMu.Lock()
 	s.closed = append(s.closed, c)
 	s.closedMu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Send()
 }
 
 // departures removes the brokers of closed connections, all that have gathered at once, and those that were not replaced in time.

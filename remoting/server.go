@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/membership"
 	"github.com/castor-mq/castor/internal/netw"
@@ -375,21 +376,15 @@ func (s *Server) serveStream(c *Conn, stream, nc net.Conn) {
 
 // closeIdle ends connections on which nothing has moved for the idle timeout.
 func (s *Server) closeIdle(ctx context.Context) error {
-	tick := time.NewTicker(max(s.cfg.IdleTimeout/12, 10*time.Millisecond))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			limit := nowMs() - s.cfg.IdleTimeout.Milliseconds()
-			for _, c := range s.Conns() {
-				if c.idleSince() < limit {
-					c.Close()
-				}
+	for range lifecycle.Ticks(ctx, clock.Real{}, max(s.cfg.IdleTimeout/12, 10*time.Millisecond), nil) {
+		limit := nowMs() - s.cfg.IdleTimeout.Milliseconds()
+		for _, c := range s.Conns() {
+			if c.idleSince() < limit {
+				c.Close()
 			}
 		}
 	}
+	return nil
 }
 
 func (s *Server) badStream(c *Conn, err error) {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/membership"
 )
 
@@ -150,16 +151,10 @@ func (t *TLS) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	tick := t.clk.NewTicker(tlsPoll)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			t.follow()
-		}
+	for range lifecycle.Ticks(ctx, t.clk, tlsPoll, nil) {
+		t.follow()
 	}
+	return nil
 }
 
 // follow loads the files again if one has changed. As long as they do not fit together, which is normal while they are being

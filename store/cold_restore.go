@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/queue"
 )
@@ -22,16 +23,9 @@ const (
 
 // runCold follows the catalog on every replica.
 func (s *Store) runCold(ctx context.Context) error {
-	tick := s.clk.NewTicker(min(max(s.cfg.Retention.Interval, 10*time.Millisecond), time.Second))
-	defer tick.Stop()
 	var scrubErr error
 	scrubber, scrubbedAt, period := s.newObjectScrubber(), s.clk.Now(), s.cfg.Retention.Interval
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, s.clk, min(max(s.cfg.Retention.Interval, 10*time.Millisecond), time.Second), nil) {
 		err := s.followCatalog(ctx)
 		if s.clk.Now().Sub(scrubbedAt) >= period {
 			bytes := min(float64(s.live.Load().cold.ScrubBytesPerSecond)*period.Seconds(), float64(s.cfg.SegmentSize))
@@ -47,6 +41,7 @@ func (s *Store) runCold(ctx context.Context) error {
 			s.log.Info("this replica can use cold storage again")
 		}
 	}
+	return nil
 }
 
 // followCatalog drops expired units, checks new uploads, and restores missing units and keys.

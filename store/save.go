@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
@@ -91,16 +92,9 @@ func (s *Store) kept() checkpoint {
 
 // housekeeping saves regularly.
 func (s *Store) housekeeping(ctx context.Context) error {
-	tick := s.clk.NewTicker(saveInterval)
-	defer tick.Stop()
 	last, records, failing := int64(-1), s.stats.Dispatched.Load(), false
 	rested, synced := time.Time{}, s.clk.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, s.clk, saveInterval, nil) {
 		began := s.clk.Now()
 		if began.Before(rested) {
 			continue
@@ -128,6 +122,7 @@ func (s *Store) housekeeping(ctx context.Context) error {
 			last = -1
 		}
 	}
+	return nil
 }
 
 // markClean says that nothing has to be recovered, to this broker and to Java's.

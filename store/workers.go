@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 // tasksPerWorker is the number of tasks that justifies waking a worker.
@@ -35,7 +37,7 @@ func (s *Store) Defer(t Task) {
 func (s *Store) SetWorkers(n int, flush func()) {
 	w := &s.workers
 	w.count, w.flush = n, flush
-	w.advance, w.shares = make(chan struct{}, 1), make(chan *taskList)
+	w.advance, w.shares = lifecycle.NewSignal(), make(chan *taskList)
 }
 
 type taskList struct{ tasks []Task }
@@ -58,7 +60,7 @@ type workers struct {
 	count   int
 	flush   func()
 	running atomic.Int32
-	advance chan struct{}
+	advance lifecycle.Signal
 	shares  chan *taskList // Unbuffered, so that only an idle worker receives tasks.
 
 	deferred *taskList // Guarded by Store.advancing; nil if there are no tasks.
@@ -75,10 +77,7 @@ func (w *workers) requestAdvance() bool {
 	if w.running.Load() == 0 {
 		return false
 	}
-	select {
-	case w.advance <- struct{}{}:
-	default:
-	}
+	w.advance.Send()
 	return true
 }
 

@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -34,15 +35,7 @@ func (m *Member) heartbeat() *heartbeat {
 
 // beat sends heartbeats to every controller, from the registration on.
 func (m *Member) beat(ctx context.Context) error {
-	tick := m.clk.NewTicker(m.cfg.HeartbeatPeriod)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		case <-m.urgent:
-		}
+	for range lifecycle.Ticks(ctx, m.clk, m.cfg.HeartbeatPeriod, m.urgent) {
 		if !m.registered.Load() {
 			continue
 		}
@@ -56,6 +49,7 @@ func (m *Member) beat(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // takeTurn tells whether no heartbeat to addr is on its way, and says that one is.

@@ -116,7 +116,7 @@ func (m *Member) noteControllers(r *remoting.Reply) {
 	if m.quorum.learn(list, true) {
 		m.log.Info("controller quorum membership learned", zap.String("members", list))
 	}
-	signal(m.unsaved)
+	m.unsaved.Send()
 }
 
 func (m *Member) loadControllers() {

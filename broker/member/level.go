@@ -70,7 +70,7 @@ func (m *Member) noteLevels(r *remoting.Reply) {
 	next.group, next.founded = max(next.group, old.group), cmp.Or(next.founded, old.founded)
 	if next != *old {
 		m.levels.Store(&next)
-		signal(m.unsaved)
+		m.unsaved.Send()
 	}
 }
 

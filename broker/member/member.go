@@ -104,10 +104,10 @@ type Member struct {
 	log     *zap.Logger
 	quorum  *quorum
 	work    *lifecycle.Group
-	wake    chan struct{} // there is a reason to ask at once who is master
-	news    chan struct{} // role has changed
-	urgent  chan struct{} // a heartbeat is to be sent now
-	unsaved chan struct{} // Wakes persist.
+	wake    lifecycle.Signal // there is a reason to ask at once who is master
+	news    lifecycle.Signal // role has changed
+	urgent  lifecycle.Signal // a heartbeat is to be sent now
+	unsaved lifecycle.Signal // Wakes persist.
 
 	levels           atomic.Pointer[groupLevels] // Never nil. Replaced under mu.
 	level            atomic.Uint32               // The group's level as far as the store has recorded it.
@@ -174,8 +174,8 @@ func New(cfg Config, client *remoting.Client, replica Replica, fsys vfs.FS, clk 
 		cfg: cfg, replica: replica, files: files{fsys, cfg.IdentityFile}, clk: clk, log: log, work: work,
 		quorum: &quorum{client: client, directory: &directory{configured: cfg.Controllers}, log: log, work: work,
 			timeout: callTimeout},
-		wake: make(chan struct{}, 1), news: make(chan struct{}, 1), urgent: make(chan struct{}, 1), beating: map[string]bool{},
-		unsaved: make(chan struct{}, 1),
+		wake: lifecycle.NewSignal(), news: lifecycle.NewSignal(), urgent: lifecycle.NewSignal(),
+		unsaved: lifecycle.NewSignal(), beating: map[string]bool{},
 	}
 	m.roleFile.path, m.controllersFile.path = cfg.IdentityFile+"-role", cfg.IdentityFile+"-controllers"
 	m.levels.Store(&groupLevels{})
@@ -376,23 +376,16 @@ func codeOf(err error) code.Response {
 }
 
 // Look has the controllers asked soon who is master. It does not block.
-func (m *Member) Look() { signal(m.wake) }
+func (m *Member) Look() { m.wake.Send() }
 
 // Disown has the controllers told that this broker is Torn, although its process goes on. It does not block.
 func (m *Member) Disown() {
 	m.disowned.Store(true)
-	signal(m.wake)
+	m.wake.Send()
 }
 
 // Beat sends heartbeats now: this broker's Vitals have changed in a way that an election may depend on. It does not block.
-func (m *Member) Beat() { signal(m.urgent) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (m *Member) Beat() { m.urgent.Send() }
 
 // known returns the newest role.
 func (m *Member) known() Role {
@@ -410,9 +403,9 @@ func (m *Member) offer(r Role) {
 		r.Replicas = cmp.Or(r.Replicas, m.role.Replicas)
 		m.role = r
 		if m.mayAssume(r) {
-			signal(m.news)
+			m.news.Send()
 		}
-		signal(m.unsaved)
+		m.unsaved.Send()
 	}
 }
 

@@ -26,7 +26,7 @@ func (m *Member) persist(ctx context.Context) error {
 		}
 		if failing = err != nil; failing {
 			m.rest(ctx, retryPause, m.unsaved)
-			signal(m.unsaved)
+			m.unsaved.Send()
 		}
 	}
 }

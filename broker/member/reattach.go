@@ -48,7 +48,7 @@ func (m *Member) saveRole() error {
 	m.promotionBlocked.Store(err != nil)
 	if err == nil {
 		m.clearedEpoch.Store(role.Epoch)
-		if signal(m.news); role.Master == 0 && m.cfg.Election != nil {
+		if m.news.Send(); role.Master == 0 && m.cfg.Election != nil {
 			m.Look() // A report waits for this.
 		}
 	}

@@ -121,7 +121,7 @@ func (m *Member) noteRegistered(h *registration, r *remoting.Reply) {
 	}
 	if m.seals = groupLevel >= format.Level3; m.seals {
 		m.store.update(func(id *storeIdentity) { id.Replica = m.ID() })
-		signal(m.unsaved)
+		m.unsaved.Send()
 	}
 	if m.mayWeaken(r) {
 		m.promised.Store(h.minInSync)

@@ -74,7 +74,7 @@ func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	m.latest.Store(group)
 	if known.Group != 0 && group.Compare(&known) > 0 {
 		m.store.update(func(id *storeIdentity) { id.Known, id.Founded = *group, m.FoundedLevel() })
-		signal(m.unsaved)
+		m.unsaved.Send()
 	}
 	m.CaughtUp()
 	return true
@@ -93,7 +93,7 @@ func (m *Member) CaughtUp() {
 			id.Known, id.Founded = *group, founded
 		}
 	})
-	signal(m.unsaved)
+	m.unsaved.Send()
 }
 
 // resign ends the present role, which other controllers have given or which names a former id.

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
@@ -66,18 +67,7 @@ func (m *FixedMaster) Serve(ctx context.Context, l net.Listener) error {
 	m.cfg.Listener = l
 	g := lifecycle.New(ctx)
 	g.Go("replication port", m.accept)
-	tick := time.NewTicker(quorumTick)
-	defer tick.Stop()
-	for {
-		select {
-		case <-g.Context().Done():
-			_ = l.Close()
-			err := g.Stop()
-			m.serving.Wait()
-			return err
-		case <-m.checkNow:
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(g.Context(), clock.Real{}, quorumTick, m.checkNow) {
 		m.mu.Lock()
 		end, now := m.store.Log.End(), time.Now()
 		m.quorum.Quorum = m.rule()
@@ -86,6 +76,10 @@ func (m *FixedMaster) Serve(ctx context.Context, l net.Listener) error {
 		m.mu.Unlock()
 		m.advance()
 	}
+	_ = l.Close()
+	err := g.Stop()
+	m.serving.Wait()
+	return err
 }
 
 // Enough reports whether Quorum.MinCopies replicas are in sync. It takes no lock.

@@ -113,8 +113,8 @@ type Node struct {
 	caughtUp, firstEpoch atomic.Int32
 
 	assigned atomic.Pointer[Role] // The controllers' newest decision, perhaps not yet applied.
-	changed  chan struct{}        // Wakes runRoles.
-	checkNow chan struct{}        // Wakes maintainSyncStateSet.
+	changed  lifecycle.Signal     // Wakes runRoles.
+	checkNow lifecycle.Signal     // Wakes maintainSyncStateSet.
 
 	mu           sync.Mutex
 	role         Role
@@ -151,7 +151,7 @@ func New(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, erro
 		cfg.DialJava = cfg.Dial
 	}
 	n := &Node{cfg: cfg, fs: fsys, store: st, log: log, pause: retryOdd, holders: map[*source]struct{}{},
-		changed: make(chan struct{}, 1), checkNow: make(chan struct{}, 1),
+		changed: lifecycle.NewSignal(), checkNow: lifecycle.NewSignal(),
 		leaving: make(chan struct{}), left: make(chan struct{})}
 	n.started, n.cutter.n = time.Now(), n
 	n.sources.Store(&[]*source{})

@@ -55,10 +55,7 @@ func (n *Node) SetRole(r Role) {
 			break
 		}
 	}
-	select {
-	case n.changed <- struct{}{}:
-	default:
-	}
+	n.changed.Send()
 }
 
 // runRoles applies the newest assigned role. A promotion that lacks disk space or a file descriptor

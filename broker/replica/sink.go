@@ -136,7 +136,7 @@ func (k *sink) follow(ctx context.Context) error {
 	k.n.log.Info("following the master", zap.Int64("master", k.role.Master), zap.String("address", addr), zap.Int32("epoch", k.role.Epoch), zap.Int64("offset", k.n.store.Log.End()))
 	k.attached = true
 	k.startReports(ctx)
-	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr, in: frames{limit: maxData}, over: make(chan struct{}), unflushed: make(chan struct{}, 1)}
+	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr, in: frames{limit: maxData}, over: make(chan struct{}), unflushed: lifecycle.NewSignal()}
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
 	k.n.store.Pins.MasterEnd.Store(k.goal)
@@ -263,10 +263,10 @@ type link struct {
 	goal       int64         // An acknowledgement of this offset means that the replica has caught up.
 	mend       chan struct{} // It has, and the goroutine that runs the link is to tell the store.
 	addr       string
-	read, sent atomic.Int64  // ms
-	over       chan struct{} // closed when feed has ended
-	why        error         // by what of the master's, if any
-	unflushed  chan struct{} // what was appended is to be synced by the goroutine that runs the link
+	read, sent atomic.Int64     // ms
+	over       chan struct{}    // closed when feed has ended
+	why        error            // by what of the master's, if any
+	unflushed  lifecycle.Signal // what was appended is to be synced by the goroutine that runs the link
 
 	feed *remoting.Feed
 
@@ -399,10 +399,7 @@ func (l *link) answer() error {
 		if log.SyncTook() < quickSync {
 			err = log.Flush()
 		} else {
-			select {
-			case l.unflushed <- struct{}{}:
-			default:
-			}
+			l.unflushed.Send()
 			// The sync is followed by an acknowledgement. One before it is only a sign of life.
 			redundant = l.read.Load()-l.sent.Load() < news.Milliseconds()
 		}

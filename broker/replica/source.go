@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -60,11 +61,11 @@ type source struct {
 
 	feed   *remoting.Feed
 	acks   frames
-	moved  bool          // take only: the confirm offset may go on
-	over   chan struct{} // closed when feed has ended
-	why    error         // by what of the replica's, if any
-	heard  atomic.Int64  // when something came from it, in ns since the start of the Node
-	wanted chan struct{} // the goroutine has something to do
+	moved  bool             // take only: the confirm offset may go on
+	over   chan struct{}    // closed when feed has ended
+	why    error            // by what of the replica's, if any
+	heard  atomic.Int64     // when something came from it, in ns since the start of the Node
+	wanted lifecycle.Signal // the goroutine has something to do
 
 	mu      sync.Mutex
 	at      int64  // everything below it is sent
@@ -82,7 +83,7 @@ func (n *Node) serveReplica(ctx context.Context, nc net.Conn) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	r := bufio.NewReaderSize(nc, 4<<10)
-	s := &source{n: n, nc: nc, addr: nc.RemoteAddr().String(), acks: frames{limit: ackSize}, over: make(chan struct{}), wanted: make(chan struct{}, 1), busy: true}
+	s := &source{n: n, nc: nc, addr: nc.RemoteAddr().String(), acks: frames{limit: ackSize}, over: make(chan struct{}), wanted: lifecycle.NewSignal(), busy: true}
 	if a, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		s.from = a.AddrPort().Addr().Unmap()
 	}
@@ -319,10 +320,7 @@ func (s *source) handOver(rest []byte) {
 }
 
 func (s *source) wake() {
-	select {
-	case s.wanted <- struct{}{}:
-	default:
-	}
+	s.wanted.Send()
 }
 
 // run is the connection's goroutine.

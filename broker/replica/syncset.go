@@ -53,10 +53,7 @@ func (n *Node) checkInterval() time.Duration {
 
 // requestCheck schedules an immediate check.
 func (n *Node) requestCheck() {
-	select {
-	case n.checkNow <- struct{}{}:
-	default:
-	}
+	n.checkNow.Send()
 }
 
 // checkSyncStateSet ticks the Leader and sends its proposal, if any, to the controllers.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -107,14 +108,7 @@ func (c *Checker) WatchFiles(ctx context.Context, changed func()) {
 	if c.Files == nil {
 		return
 	}
-	tick := c.opts.Clock.NewTicker(reloadInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, c.opts.Clock, reloadInterval, nil) {
 		switch reloaded, err := c.Files.Reload(); {
 		case err != nil:
 			c.opts.Log.Error("the ACL files are broken; the last good rules stay in force", zap.Error(err))

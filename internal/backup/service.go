@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 )
@@ -58,17 +59,11 @@ func NewService(st *store.Store, fsys vfs.FS, clk clock.Clock, log *zap.Logger) 
 
 // Run drops abandoned backups until ctx ends, and then all others.
 func (s *Service) Run(ctx context.Context) error {
-	tick := s.clock.NewTicker(idleTimeout / 10)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			s.dropIdle(0)
-			return nil
-		case <-tick.C:
-			s.dropIdle(idleTimeout)
-		}
+	for range lifecycle.Ticks(ctx, s.clock, idleTimeout/10, nil) {
+		s.dropIdle(idleTimeout)
 	}
+	s.dropIdle(0)
+	return nil
 }
 
 // Begin takes a snapshot and returns the id under which the backup can be read.

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/codec"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -234,7 +235,7 @@ func (c *Catalog) dropPlan() {
 
 // Encode returns the operation as it is stored in the log.
 func (op Op) Encode() string {
-	data := op.appendTo(appendInts(nil, int64(op.Kind)))
+	data := op.appendTo(codec.AppendInts(nil, int64(op.Kind)))
 	if len(op.Holes) > 0 {
 		data = op.appendHoles(data)
 	}
@@ -243,15 +244,15 @@ func (op Op) Encode() string {
 
 // DecodeOp reverses Op.Encode.
 func DecodeOp(data string) (Op, error) {
-	d := decoder{data: []byte(data)}
-	op := Op{Kind: OpKind(d.int()), Segment: d.segment()}
+	d := codec.NewReader([]byte(data), ErrCorrupt)
+	op := Op{Kind: OpKind(d.Int()), Segment: readSegment(&d)}
 	hasObject := op.Kind == OpAdd || op.Kind == OpReplace
-	if hasObject && len(d.data) > 0 {
-		d.holes(&op.Segment)
+	if hasObject && d.Len() > 0 {
+		op.readHoles(&d)
 	}
-	d.require(op.Kind >= OpBegin && op.Kind < opEnd, "operation")
-	d.require(!hasObject || op.valid(), "segment")
-	return op, d.finish()
+	d.Require(op.Kind >= OpBegin && op.Kind < opEnd, "operation")
+	d.Require(!hasObject || op.valid(), "segment")
+	return op, d.Finish()
 }
 
 // Encode appends the catalog. An unused catalog appends nothing.
@@ -263,13 +264,13 @@ func (c *Catalog) Encode(dst []byte) []byte {
 	if c.Active {
 		active = 1
 	}
-	dst = appendInts(dst, c.Version, active, c.Start, c.End, int64(len(c.Segments)))
+	dst = codec.AppendInts(dst, c.Version, active, c.Start, c.End, int64(len(c.Segments)))
 	for i := range c.Segments {
 		dst = c.Segments[i].appendTo(dst)
 	}
-	dst = appendInts(c.Planned.appendTo(dst), int64(len(c.Garbage)))
+	dst = codec.AppendInts(c.Planned.appendTo(dst), int64(len(c.Garbage)))
 	for _, key := range c.Garbage {
-		dst = appendString(dst, key)
+		dst = codec.AppendString(dst, key)
 	}
 	return c.appendLevel3(dst)
 }
@@ -284,9 +285,10 @@ func (c *Catalog) appendLevel3(dst []byte) []byte {
 	if c.Retention.DeleteAll {
 		deleteAll = 1
 	}
-	dst = appendInts(dst, c.InheritedTo, c.Retention.Hours, c.Retention.CommandedAt, deleteAll, int64(len(c.Deletions)))
+	dst = codec.AppendInts(dst, c.InheritedTo, c.Retention.Hours, c.Retention.CommandedAt, deleteAll)
+	dst = codec.AppendInts(dst, int64(len(c.Deletions)))
 	for _, deletion := range c.Deletions {
-		dst = appendInts(appendString(dst, deletion.Topic), deletion.At)
+		dst = codec.AppendInts(codec.AppendString(dst, deletion.Topic), deletion.At)
 	}
 	for i := range c.Segments {
 		dst = c.Segments[i].appendHoles(dst)
@@ -294,30 +296,30 @@ func (c *Catalog) appendLevel3(dst []byte) []byte {
 	return dst
 }
 
-func (d *decoder) level3(c *Catalog) {
-	c.InheritedTo, c.Retention = d.int(), Retention{Hours: d.int(), CommandedAt: d.int(), DeleteAll: d.upTo(1) == 1}
-	for range d.count() {
-		c.Deletions = append(c.Deletions, Deletion{d.string(), d.int()})
+func (c *Catalog) readLevel3(d *codec.Reader) {
+	c.InheritedTo, c.Retention = d.Int(), Retention{Hours: d.Int(), CommandedAt: d.Int(), DeleteAll: d.UpTo(1) == 1}
+	for range d.Count() {
+		c.Deletions = append(c.Deletions, Deletion{d.Text(), d.Int()})
 	}
 	for i := range c.Segments {
-		d.holes(&c.Segments[i])
+		c.Segments[i].readHoles(d)
 	}
 }
 
 func (s *Segment) appendHoles(dst []byte) []byte {
-	dst = appendInts(dst, int64(len(s.Holes)))
+	dst = codec.AppendInts(dst, int64(len(s.Holes)))
 	end := s.Base
 	for _, h := range s.Holes {
-		dst, end = appendInts(dst, h.Base-end, h.End-h.Base), h.End
+		dst, end = codec.AppendInts(dst, h.Base-end, h.End-h.Base), h.End
 	}
 	return dst
 }
 
-func (d *decoder) holes(s *Segment) {
+func (s *Segment) readHoles(d *codec.Reader) {
 	end := s.Base
-	for range d.count() {
-		base := end + d.upTo(s.End-end)
-		end = base + d.upTo(s.End-base)
+	for range d.Count() {
+		base := end + d.UpTo(s.End-end)
+		end = base + d.UpTo(s.End-base)
 		s.Holes = append(s.Holes, Hole{base, end})
 	}
 }
@@ -327,36 +329,36 @@ func DecodeCatalog(data []byte) (*Catalog, error) {
 	if len(data) == 0 {
 		return &Catalog{}, nil
 	}
-	d := decoder{data: data}
-	c := &Catalog{Version: d.int(), Active: d.upTo(1) == 1, Start: d.int(), End: d.int()}
-	d.require(c.Version > 0, "version")
-	for n, end := d.count(), c.Start; n > 0 && d.err == nil; n-- {
-		s := d.segment()
-		d.require(s.valid() && s.Base >= end && s.End <= c.End, "segment")
+	d := codec.NewReader(data, ErrCorrupt)
+	c := &Catalog{Version: d.Int(), Active: d.UpTo(1) == 1, Start: d.Int(), End: d.Int()}
+	d.Require(c.Version > 0, "version")
+	for n, end := d.Count(), c.Start; n > 0 && d.Err() == nil; n-- {
+		s := readSegment(&d)
+		d.Require(s.valid() && s.Base >= end && s.End <= c.End, "segment")
 		c.Segments, end = append(c.Segments, s), s.End
 	}
-	c.Planned = d.segment()
-	for range d.count() {
-		c.Garbage = append(c.Garbage, d.string())
+	c.Planned = readSegment(&d)
+	for range d.Count() {
+		c.Garbage = append(c.Garbage, d.Text())
 	}
-	if len(d.data) > 0 {
-		d.level3(c)
+	if d.Len() > 0 {
+		c.readLevel3(&d)
 	}
-	return c, d.finish()
+	return c, d.Finish()
 }
 
 func (s *Segment) valid() bool { return s.Key != "" && s.End > s.Base && s.RecordBytes <= s.End-s.Base }
 
 func (s *Segment) appendTo(dst []byte) []byte {
-	return appendInts(appendString(dst, s.Key), s.Base, s.End, s.RecordBytes, s.SummaryBytes,
+	return codec.AppendInts(codec.AppendString(dst, s.Key), s.Base, s.End, s.RecordBytes, s.SummaryBytes,
 		s.MinTimeMs, s.MaxTimeMs, s.FirstKeyed, s.LastKeyed, s.AddedAt)
 }
 
-func (d *decoder) segment() Segment {
+func readSegment(d *codec.Reader) Segment {
 	const maxPartBytes = 1 << 40
 	return Segment{
-		Key: d.string(), Base: d.upTo(math.MaxInt64), End: d.upTo(math.MaxInt64),
-		RecordBytes: d.upTo(maxPartBytes), SummaryBytes: d.upTo(maxPartBytes),
-		MinTimeMs: d.int(), MaxTimeMs: d.int(), FirstKeyed: d.int(), LastKeyed: d.int(), AddedAt: d.int(),
+		Key: d.Text(), Base: d.UpTo(math.MaxInt64), End: d.UpTo(math.MaxInt64),
+		RecordBytes: d.UpTo(maxPartBytes), SummaryBytes: d.UpTo(maxPartBytes),
+		MinTimeMs: d.Int(), MaxTimeMs: d.Int(), FirstKeyed: d.Int(), LastKeyed: d.Int(), AddedAt: d.Int(),
 	}
 }

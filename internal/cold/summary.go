@@ -1,6 +1,10 @@
 package cold
 
-import "math"
+import (
+	"math"
+
+	"github.com/castor-mq/castor/internal/codec"
+)
 
 // QueueName identifies a consume queue.
 type QueueName struct {
@@ -39,14 +43,14 @@ func (w *summaryWriter) add(e *Entry) {
 	if q == nil {
 		q = &summaryQueue{number: int64(len(w.queues))}
 		w.queues[e.Queue] = q
-		w.data = appendString(appendInts(w.data, q.number, int64(e.Queue.ID)), e.Queue.Topic)
+		w.data = codec.AppendString(codec.AppendInts(w.data, q.number, int64(e.Queue.ID)), e.Queue.Topic)
 	} else {
-		w.data = appendInts(w.data, q.number)
+		w.data = codec.AppendInts(w.data, q.number)
 	}
-	w.data = appendInts(w.data, e.QueueOffset-q.next, e.Messages, e.Phy-w.end, e.Size, e.StoreTimeMs-w.timeMs,
+	w.data = codec.AppendInts(w.data, e.QueueOffset-q.next, e.Messages, e.Phy-w.end, e.Size, e.StoreTimeMs-w.timeMs,
 		e.TagsHash, e.DelayLevel, int64(len(e.KeyHashes)))
 	for _, hash := range e.KeyHashes {
-		w.data = appendInts(w.data, int64(hash))
+		w.data = codec.AppendInts(w.data, int64(hash))
 	}
 	q.next, w.end, w.timeMs = e.QueueOffset+e.Messages, e.Phy+e.Size, e.StoreTimeMs
 }
@@ -55,22 +59,22 @@ func (w *summaryWriter) add(e *Entry) {
 func (s *Segment) EachEntry(summary []byte, f func(*Entry) error) error {
 	var queues []summaryQueue
 	var e Entry
-	d, end, limit := decoder{data: summary}, s.Base, s.Base+s.RecordBytes
-	for len(d.data) > 0 {
-		number := int(d.upTo(int64(len(queues))))
+	d, end, limit := codec.NewReader(summary, ErrCorrupt), s.Base, s.Base+s.RecordBytes
+	for d.Len() > 0 {
+		number := int(d.UpTo(int64(len(queues))))
 		if number == len(queues) {
-			queues = append(queues, summaryQueue{name: QueueName{ID: int32(d.int()), Topic: d.string()}})
+			queues = append(queues, summaryQueue{name: QueueName{ID: int32(d.Int()), Topic: d.Text()}})
 		}
 		q := &queues[number]
-		e.Queue, e.QueueOffset, e.Messages = q.name, q.next+d.int(), d.upTo(math.MaxInt16)
-		e.Phy = end + d.upTo(limit-end)
-		e.Size = d.upTo(limit - e.Phy)
-		e.StoreTimeMs += d.int()
-		e.TagsHash, e.DelayLevel, e.KeyHashes = d.int(), d.int(), e.KeyHashes[:0]
-		for range d.count() {
-			e.KeyHashes = append(e.KeyHashes, int32(d.upTo(math.MaxInt32)))
+		e.Queue, e.QueueOffset, e.Messages = q.name, q.next+d.Int(), d.UpTo(math.MaxInt16)
+		e.Phy = end + d.UpTo(limit-end)
+		e.Size = d.UpTo(limit - e.Phy)
+		e.StoreTimeMs += d.Int()
+		e.TagsHash, e.DelayLevel, e.KeyHashes = d.Int(), d.Int(), e.KeyHashes[:0]
+		for range d.Count() {
+			e.KeyHashes = append(e.KeyHashes, int32(d.UpTo(math.MaxInt32)))
 		}
-		if !d.require(e.Size > 0, "record size") {
+		if !d.Require(e.Size > 0, "record size") {
 			break
 		}
 		if err := f(&e); err != nil {
@@ -78,5 +82,5 @@ func (s *Segment) EachEntry(summary []byte, f func(*Entry) error) error {
 		}
 		q.next, end = e.QueueOffset+e.Messages, e.Phy+e.Size
 	}
-	return d.err
+	return d.Err()
 }

@@ -7,6 +7,9 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 // Pusher sends gauges, counters and histograms to a destination. It has one caller at a time.
@@ -54,16 +57,9 @@ func (e *Endpoint) pushInterval() time.Duration {
 
 // pushPeriodically logs only the first of a run of failures.
 func (e *Endpoint) pushPeriodically(ctx context.Context) {
-	tick := time.NewTicker(e.pushInterval())
-	defer tick.Stop()
 	var increases deltas
 	start, failing := time.Now(), false
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, clock.Real{}, e.pushInterval(), nil) {
 		end := time.Now()
 		err := e.push(ctx, &increases, start, end)
 		if e.opts.Keys.MetricsInDelta {

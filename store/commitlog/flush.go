@@ -64,10 +64,7 @@ func (l *Log) Waits() (write, sync time.Duration) { return l.took(&l.writes), l.
 
 // WantFlush asks RunFlush to sync now.
 func (l *Log) WantFlush() {
-	select {
-	case l.wantFlush <- struct{}{}:
-	default:
-	}
+	l.wantFlush.Send()
 }
 
 // RunFlush syncs every interval and whenever WantFlush is called, and then calls done, which must not block, whether the sync has

@@ -47,6 +47,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/internal/logdir"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -144,8 +145,8 @@ type Log struct {
 
 	flushing  sync.Mutex // one sync at a time
 	making    sync.Mutex // one creation of a segment at a time
-	wantPrep  chan struct{}
-	wantFlush chan struct{}
+	wantPrep  lifecycle.Signal
+	wantFlush lifecycle.Signal
 
 	removing sync.Mutex // One RemoveBefore or Reset at a time.
 	expired  []int64    // Segments that have left the log but still have a file.
@@ -174,7 +175,7 @@ func Open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Log, erro
 	if cfg.HotBytes == 0 {
 		cfg.HotBytes = memlimit.Budget(4, 1<<30)
 	}
-	l := &Log{cfg: cfg, fs: fsys, clk: clk, log: log, began: clk.Now(), wantPrep: make(chan struct{}, 1), wantFlush: make(chan struct{}, 1),
+	l := &Log{cfg: cfg, fs: fsys, clk: clk, log: log, began: clk.Now(), wantPrep: lifecycle.NewSignal(), wantFlush: lifecycle.NewSignal(),
 		failed: make(chan struct{})}
 	l.views.New = func() any { return new(message.View) }
 	if cfg.Folders == nil {

@@ -45,10 +45,7 @@ func (l *Log) Prepare() {
 }
 
 func (l *Log) wantPrepare() {
-	select {
-	case l.wantPrep <- struct{}{}:
-	default:
-	}
+	l.wantPrep.Send()
 }
 
 // ensureSpare makes the next segment when the present one is half full, so that an idle broker holds one segment only.

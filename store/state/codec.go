@@ -7,6 +7,7 @@ import (
 	"math"
 	"unsafe"
 
+	"github.com/castor-mq/castor/internal/codec"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -155,24 +156,18 @@ func decodeChange(data []byte, c *Change) error {
 	if !c.Kind.known() {
 		return fmt.Errorf("unknown %v: %w", c.Kind, ErrNewer)
 	}
-	d := decoder{data: data[1:]}
+	d := decoder{codec.NewReader(data[1:], ErrMalformed)}
 	for _, f := range kinds[c.Kind].fields {
 		d.field(f, c)
-		if d.err != nil {
-			return fmt.Errorf("%v: %w", c.Kind, d.err)
-		}
 	}
-	if len(d.data) > 0 {
-		return fmt.Errorf("%v: %w: %d bytes behind the last field", c.Kind, ErrMalformed, len(d.data))
+	if err := d.Finish(); err != nil {
+		return fmt.Errorf("%v: %w", c.Kind, err)
 	}
 	return nil
 }
 
-// decoder takes fields from the front of data. After an error it returns zeros.
-type decoder struct {
-	data []byte
-	err  error
-}
+// decoder reads the fields of a change.
+type decoder struct{ codec.Reader }
 
 func (d *decoder) field(f field, c *Change) {
 	switch f {
@@ -183,13 +178,13 @@ func (d *decoder) field(f field, c *Change) {
 	case fieldQueueID:
 		c.QueueID = d.int32()
 	case fieldOffset:
-		c.Offset = d.int64()
+		c.Offset = d.Int()
 	case fieldClientID:
 		c.ClientID = d.string()
 	case fieldData:
 		c.Data = d.string()
 	case fieldTimeMs:
-		c.TimeMs = d.int64()
+		c.TimeMs = d.Int()
 	case fieldBits:
 		c.Bits = d.int32()
 	case fieldCleanOffsets:
@@ -213,24 +208,7 @@ func (d *decoder) field(f field, c *Change) {
 	}
 }
 
-func (d *decoder) fail(reason string) {
-	if d.err == nil {
-		d.err = fmt.Errorf("%w: %s", ErrMalformed, reason)
-	}
-	d.data = nil
-}
-
-func (d *decoder) bytes() []byte {
-	size, n := binary.Uvarint(d.data)
-	if n <= 0 || size > uint64(len(d.data)-n) {
-		d.fail("length of a text")
-		return nil
-	}
-	end := n + int(size)
-	b := d.data[n:end:end]
-	d.data = d.data[end:]
-	return b
-}
+func (d *decoder) bytes() []byte { return d.Bytes(d.Uint()) }
 
 // string returns a string that aliases the data.
 func (d *decoder) string() string {
@@ -238,41 +216,19 @@ func (d *decoder) string() string {
 	return unsafe.String(unsafe.SliceData(b), len(b))
 }
 
-func (d *decoder) int64() int64 {
-	v, n := binary.Varint(d.data)
-	if n <= 0 {
-		d.fail("number")
-		return 0
-	}
-	d.data = d.data[n:]
-	return v
-}
-
 func (d *decoder) int32() int32 {
-	v := d.int64()
-	if v < math.MinInt32 || v > math.MaxInt32 {
-		d.fail("number beyond 32 bits")
-		return 0
-	}
+	v := d.Int()
+	d.Require(v >= math.MinInt32 && v <= math.MaxInt32, "number of 32 bits")
 	return int32(v)
 }
 
 func (d *decoder) bool() bool {
-	if len(d.data) == 0 || d.data[0] > 1 {
-		d.fail("boolean")
-		return false
-	}
-	b := d.data[0] == 1
-	d.data = d.data[1:]
-	return b
+	b := d.Bytes(1)
+	return d.Require(len(b) == 1 && b[0] <= 1, "boolean") && b[0] == 1
 }
 
 func (d *decoder) json(v any) {
-	text := d.bytes()
-	if d.err != nil {
-		return
-	}
-	if err := fastjson.Unmarshal(text, v); err != nil {
-		d.fail(err.Error())
+	if err := fastjson.Unmarshal(d.bytes(), v); err != nil {
+		d.Require(false, "JSON: "+err.Error())
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/castor-mq/castor/internal/codec"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -174,23 +176,15 @@ func (m *meta) decode(data []byte) error {
 	if v := data[0]; v != formatVersion {
 		return fmt.Errorf("format %d, known is %d: %w", v, formatVersion, ErrNewer)
 	}
-	d := decoder{data: data[1:]}
-	applied := d.int64()
-	if d.err == nil && (len(d.data) == 0 || int(d.data[0]) != len(m.versions)) {
-		d.fail("number of data versions")
-	}
-	if d.err == nil {
-		d.data = d.data[1:]
-	}
+	d := codec.NewReader(data[1:], ErrMalformed)
+	applied := d.UpTo(math.MaxInt64)
+	d.Require(d.Uint() == uint64(len(m.versions)), "number of data versions")
 	var versions [versionedEnd]body.DataVersion
 	for i := range versions {
-		versions[i] = body.DataVersion{StateVersion: d.int64(), Timestamp: d.int64(), Counter: d.int64()}
+		versions[i] = body.DataVersion{StateVersion: d.Int(), Timestamp: d.Int(), Counter: d.Int()}
 	}
-	if d.err == nil && (len(d.data) > 0 || applied < 0) {
-		d.fail("applied offset")
-	}
-	if d.err != nil {
-		return d.err
+	if err := d.Finish(); err != nil {
+		return err
 	}
 	*m = meta{applied: applied, versions: versions}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -92,15 +93,15 @@ func (c *change) applyToPolicy(p *auth.Policy) (*auth.Policy, error) {
 
 // State holds the replicated users. It implements projection.State.
 type State struct {
-	keys    keyring       // Set before the store opens. Without keys, sealed passwords are only kept.
-	changed chan struct{} // Holds a token after a change.
+	keys    keyring          // Set before the store opens. Without keys, sealed passwords are only kept.
+	changed lifecycle.Signal // Holds a token after a change.
 
 	mu      sync.RWMutex
 	entries map[string]entry
 }
 
 // NewState returns a state without users.
-func NewState() *State { return &State{changed: make(chan struct{}, 1), entries: map[string]entry{}} }
+func NewState() *State { return &State{changed: lifecycle.NewSignal(), entries: map[string]entry{}} }
 
 // Apply implements projection.State.
 func (s *State) Apply(_ int64, v *message.View) (changed bool, err error) {
@@ -160,10 +161,7 @@ func (s *State) Decode(data []byte) error {
 }
 
 func (s *State) signal() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	s.changed.Send()
 }
 
 func (s *State) get(name string) (e entry, known bool) {

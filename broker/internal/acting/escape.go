@@ -14,7 +14,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/pop"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -45,15 +47,8 @@ func (s *Service) enqueue(at int64, v *message.View) {
 
 // Escape implements ha.Progress. A message that cannot escape is tried until the master returns.
 func (s *Service) Escape(ctx context.Context) error {
-	tick := time.NewTicker(escapeInterval)
-	defer tick.Stop()
 	failedAt := map[string]time.Time{}
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, clock.Real{}, escapeInterval, nil) {
 		s.mu.Lock()
 		outbox := maps.Clone(s.outbox)
 		s.mu.Unlock()
@@ -73,6 +68,7 @@ func (s *Service) Escape(ctx context.Context) error {
 			failedAt[topic] = time.Now()
 		}
 	}
+	return nil
 }
 
 func (s *Service) escapeTopic(ctx context.Context, topic string, positions []int64) error {

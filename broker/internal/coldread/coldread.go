@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -56,15 +57,8 @@ func New(d Deps) *Service {
 
 // Run samples the page cache, while that is enabled, until ctx is cancelled.
 func (s *Service) Run(ctx context.Context) error {
-	ticker := s.Clock.NewTicker(scanTick)
-	defer ticker.Stop()
 	var last time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for range lifecycle.Ticks(ctx, s.Clock, scanTick, nil) {
 		switch c, now := s.Config(), s.Clock.Now(); {
 		case !c.ColdDataFlowControlEnable || !c.ColdDataScanEnable:
 			s.resident.Store(nil)
@@ -74,6 +68,7 @@ func (s *Service) Run(ctx context.Context) error {
 			last = now
 		}
 	}
+	return nil
 }
 
 // Throttled reports whether a pull starts at a cold message while its group is over a limit. It

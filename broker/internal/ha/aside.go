@@ -10,6 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 // A master below its minimum confirms nothing, so the replicas that left the SyncStateSet remain
@@ -30,7 +32,7 @@ const (
 
 // aside holds the state of that fork.
 type aside struct {
-	wake chan struct{}
+	wake lifecycle.Signal
 
 	mu        sync.Mutex // Serializes the changes of the Role, and guards the rest.
 	since     time.Time  // When the master fell below its minimum; zero if it is not.
@@ -40,30 +42,20 @@ type aside struct {
 
 // checkAsideSoon does not block.
 func (c *Controlled) checkAsideSoon() {
-	select {
-	case c.aside.wake <- struct{}{}:
-	default:
-	}
+	c.aside.wake.Send()
 }
 
 // watchMinimum begins and ends the fork until ctx ends.
 func (c *Controlled) watchMinimum(ctx context.Context) error {
-	tick := time.NewTicker(asideInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			c.aside.mu.Lock()
-			defer c.aside.mu.Unlock()
-			c.endAsideLocked()
-			return c.aside.failure
-		case <-tick.C:
-		case <-c.aside.wake:
-		}
+	for range lifecycle.Ticks(ctx, clock.Real{}, asideInterval, c.aside.wake) {
 		if err := c.checkMinimum(time.Now()); err != nil {
 			return err
 		}
 	}
+	c.aside.mu.Lock()
+	defer c.aside.mu.Unlock()
+	c.endAsideLocked()
+	return c.aside.failure
 }
 
 func (c *Controlled) checkMinimum(now time.Time) error {

@@ -52,7 +52,7 @@ func newControlled(cfg Config) (Mode, error) {
 	}
 	c := &Controlled{roles: newRoles(cfg), haPort: l.Addr().(*net.TCPAddr).Port}
 	c.assigned.Store(&replica.Role{})
-	c.aside.wake = make(chan struct{}, 1)
+	c.aside.wake = lifecycle.NewSignal()
 	cfg.Store.SetForkPause(c.pauseAside)
 	if cfg.TLS != nil {
 		cfg.TLS.TrustRelays(c.hosts.contains)

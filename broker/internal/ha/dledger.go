@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 const (
@@ -20,15 +22,8 @@ func (c *Controlled) reclaimMastership(ctx context.Context) error {
 	if !c.cfg.Conf().IsPreferredLeader() {
 		return nil
 	}
-	tick := c.cfg.Clock.NewTicker(reclaimAfter / 6)
-	defer tick.Stop()
-	var now, asked time.Time
-	for ineligible := c.cfg.Clock.Now(); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case now = <-tick.C:
-		}
+	ineligible, asked := c.cfg.Clock.Now(), time.Time{}
+	for now := range lifecycle.Ticks(ctx, c.cfg.Clock, reclaimAfter/6, nil) {
 		id, r := c.member.ID(), c.Assigned()
 		if r.Master == id || !slices.Contains(r.SyncStateSet, id) || !c.HearsMaster() || c.CheckHealth() != nil {
 			ineligible = now
@@ -41,4 +36,5 @@ func (c *Controlled) reclaimMastership(ctx context.Context) error {
 			c.cfg.Log.Info("asked to become master, as preferredLeaderId says", zap.Error(err))
 		}
 	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -82,15 +83,8 @@ func (c *Controlled) CheckAck() error {
 // watchRedundancy logs when a master loses or regains its redundancy, whether through a change of
 // the SyncStateSet or of the configuration.
 func (c *Controlled) watchRedundancy(ctx context.Context) error {
-	tick := c.cfg.Clock.NewTicker(redundancyInterval)
-	defer tick.Stop()
 	var last Guarantee
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, c.cfg.Clock, redundancyInterval, nil) {
 		c.syncMinimum()
 		g := c.Status().Guarantee
 		if g == last {
@@ -109,4 +103,5 @@ func (c *Controlled) watchRedundancy(ctx context.Context) error {
 		}
 		last = g
 	}
+	return nil
 }

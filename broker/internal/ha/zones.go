@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/member"
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -87,15 +88,8 @@ func (c *Controlled) zoneRefusal(z ZoneGuarantee) error {
 // returnToPreferred asks for a planned switch to this replica once the controllers have named it as
 // the preferred master for preferredMasterDelay.
 func (c *Controlled) returnToPreferred(ctx context.Context) error {
-	tick := c.cfg.Clock.NewTicker(preferenceInterval)
-	defer tick.Stop()
 	var since time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, c.cfg.Clock, preferenceInterval, nil) {
 		keys, id, now := c.cfg.Conf(), c.member.ID(), c.cfg.Clock.Now()
 		switch {
 		case !keys.ReturnToPreferredMaster || c.leaving.Load() || !c.node.Hears() || c.member.Layout().Preferred != id:
@@ -108,4 +102,5 @@ func (c *Controlled) returnToPreferred(ctx context.Context) error {
 			c.cfg.Log.Info("asked for a planned switch to this preferred replica", zap.Error(err))
 		}
 	}
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -72,7 +73,7 @@ type watcher struct {
 // Service holds parked polls. It is safe for concurrent use.
 type Service struct {
 	clock  clock.Clock
-	wakeup chan struct{}
+	wakeup lifecycle.Signal
 
 	mu       sync.Mutex
 	watchers map[*queue.Queue][]watcher // a queue is Watched exactly while it has an entry
@@ -84,7 +85,7 @@ type Service struct {
 
 // New returns a service without polls.
 func New(clk clock.Clock) *Service {
-	return &Service{clock: clk, wakeup: make(chan struct{}, 1), watchers: map[*queue.Queue][]watcher{}}
+	return &Service{clock: clk, wakeup: lifecycle.NewSignal(), watchers: map[*queue.Queue][]watcher{}}
 }
 
 // Park holds p. A message that arrived since the caller's read wakes it at once. Park returns false

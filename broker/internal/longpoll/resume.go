@@ -143,8 +143,5 @@ func (s *Service) pushReady(p *Poll) {
 }
 
 func (s *Service) signal() {
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
+	s.wakeup.Send()
 }

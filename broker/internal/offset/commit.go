@@ -84,10 +84,7 @@ func (s *Service) enqueue(k Key, offset int64, done brokerapi.Completion[brokera
 	if done != nil {
 		s.open.commits = append(s.open.commits, done)
 	}
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
+	s.wakeup.Send()
 	return nil
 }
 

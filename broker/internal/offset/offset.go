@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -42,7 +43,7 @@ type Deps struct {
 // Service implements brokerapi.Offsets and journal.MasterService. It is safe for concurrent use.
 type Service struct {
 	Deps
-	wakeup chan struct{} // signalled when the open batch gains a commit
+	wakeup lifecycle.Signal // signalled when the open batch gains a commit
 
 	flushMu sync.Mutex // keeps batches in order in the log; taken before mu
 
@@ -58,7 +59,7 @@ type Service struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{Deps: d, wakeup: make(chan struct{}, 1), open: &batch{offsets: table{}}, pulled: table{}}
+	return &Service{Deps: d, wakeup: lifecycle.NewSignal(), open: &batch{offsets: table{}}, pulled: table{}}
 }
 
 // RecordPull notes the offset of a group's next read, for consume statistics.

@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -55,18 +56,12 @@ func (s *Service) BeginTerm(term *journal.Term) {
 // RunMaster deletes expired locks until ctx ends.
 func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 	t := s.table.Load()
-	tick := s.cfg.Clock.NewTicker(sweepInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, s.cfg.Clock, sweepInterval, nil) {
 		if err := t.propose(t.sweep(), func(error) {}); err != nil {
 			s.cfg.Log.Warn("cannot delete expired locks; will retry", zap.Error(err))
 		}
 	}
+	return nil
 }
 
 // Drain does nothing, because lock changes are not buffered.

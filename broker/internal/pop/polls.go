@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -47,14 +48,14 @@ type pollTable struct {
 	sets    map[pollKey]*pollSet
 	byTopic map[string]map[*pollSet]struct{}
 	ready   []*request
-	wakeup  signal
+	wakeup  lifecycle.Signal
 	closed  bool
 
 	livenessChecked int64
 }
 
 func (t *pollTable) init() {
-	t.sets, t.byTopic, t.wakeup = map[pollKey]*pollSet{}, map[string]map[*pollSet]struct{}{}, make(signal, 1)
+	t.sets, t.byTopic, t.wakeup = map[pollKey]*pollSet{}, map[string]map[*pollSet]struct{}{}, lifecycle.NewSignal()
 }
 
 func (r *request) pollKey() pollKey { return pollKey{r.GroupQueue, r.mode, r.Ordered} }
@@ -106,7 +107,7 @@ func (t *pollTable) wake(r *request) {
 
 func (t *pollTable) schedule(r *request) {
 	t.ready = append(t.ready, r)
-	t.wakeup.send()
+	t.wakeup.Send()
 }
 
 func (t *pollTable) wakeAll(selected func(*request) bool) {
@@ -149,7 +150,7 @@ func (m *master) park(r *request) {
 		}
 		m.recheckLocked(r) // A message may have arrived since the read.
 		m.mu.Unlock()
-		m.active.send()
+		m.active.Send()
 		return
 	}
 	m.mu.Unlock()
@@ -255,7 +256,7 @@ func (m *master) expirePollsLocked(now int64) {
 }
 
 func (m *master) runPolls(ctx context.Context) error {
-	for m.polls.wakeup.wait(ctx) {
+	for m.polls.wakeup.Wait(ctx) {
 		for r := m.nextReady(); r != nil; r = m.nextReady() {
 			r.resume()
 			m.flush()
@@ -273,7 +274,7 @@ func (m *master) nextReady() (r *request) {
 	}
 	r, ready[0], m.polls.ready = ready[0], nil, ready[1:]
 	if len(ready) > 1 {
-		m.polls.wakeup.send()
+		m.polls.wakeup.Send()
 	}
 	return r
 }

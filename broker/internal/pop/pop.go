@@ -87,9 +87,9 @@ type master struct {
 	startedMs int64 // the lease time at started
 
 	levelReached atomic.Bool
-	unflushed    atomic.Bool // the open batch is not empty
-	active       signal      // ends the pause of an idle ticker
-	expired      signal      // starts the reviver
+	unflushed    atomic.Bool      // the open batch is not empty
+	active       lifecycle.Signal // ends the pause of an idle ticker
+	expired      lifecycle.Signal // starts the reviver
 
 	mu       *sync.Mutex // State.mu, which guards the remaining fields
 	table    *lease.Table
@@ -104,26 +104,6 @@ type master struct {
 	clockChecked int64
 }
 
-// signal wakes one goroutine. Signals that are not received yet merge.
-type signal chan struct{}
-
-func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
-// wait reports whether a signal arrived before ctx ended.
-func (s signal) wait(ctx context.Context) bool {
-	select {
-	case <-s:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // BeginTerm implements journal.MasterService.
 func (s *Service) BeginTerm(t *journal.Term) {
 	s.State.mu.Lock()
@@ -131,7 +111,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	table := s.State.table
 	m := &master{
 		Service: s, term: t, started: s.Clock.Now(), startedMs: s.State.resumeTimeLocked(),
-		active: make(signal, 1), expired: make(signal, 1), leasesRun: true,
+		active: lifecycle.NewSignal(), expired: lifecycle.NewSignal(), leasesRun: true,
 		mu: &s.State.mu, table: table, planner: lease.NewPlanner(table), moved: map[lease.Key]struct{}{},
 	}
 	m.polls.init()
@@ -191,7 +171,7 @@ func (m *master) runTicker(ctx context.Context) {
 	ticker := m.Clock.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
-		if idle := m.tick(); idle && !m.active.wait(ctx) {
+		if idle := m.tick(); idle && !m.active.Wait(ctx) {
 			return
 		}
 		select {
@@ -216,7 +196,7 @@ func (m *master) tick() (idle bool) {
 			}
 		}
 		if m.table.NextDeadline() <= now && m.Store.Writeable() == nil {
-			m.expired.send()
+			m.expired.Send()
 		}
 	}
 	due := m.table.Len() > 0 && m.leasesRun || m.table.NextDeadline() != lease.Never

@@ -28,7 +28,7 @@ const (
 // runReviver copies expired messages to their retry topics. Each round starts when the previous one
 // and all earlier acks are applied, so that few copies turn out to be void.
 func (m *master) runReviver(ctx context.Context) error {
-	for m.expired.wait(ctx) {
+	for m.expired.Wait(ctx) {
 		for m.barrier(ctx) == nil && m.Journal.Accepting() == m.term && m.Store.Writeable() == nil {
 			m.mu.Lock()
 			expired := m.table.Expired(m.now(), roundMessages)

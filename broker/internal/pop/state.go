@@ -169,7 +169,7 @@ func (m *master) movedLocked(k lease.Key) {
 	}
 	if _, known := m.moved[k]; !known {
 		m.moved[k.Clone()] = struct{}{}
-		m.active.send()
+		m.active.Send()
 	}
 }
 

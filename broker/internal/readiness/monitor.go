@@ -28,6 +28,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
@@ -59,7 +60,7 @@ type Deps struct {
 // Monitor tracks the readiness of one broker. Its methods are safe for concurrent use.
 type Monitor struct {
 	deps Deps
-	wake chan struct{}
+	wake lifecycle.Signal
 
 	joined    atomic.Bool // The broker has been ready.
 	bypassed  atomic.Bool // See Bypassed.
@@ -75,7 +76,7 @@ type Monitor struct {
 }
 
 // New returns a monitor that only checks whether the broker has joined its group, until Run is called.
-func New(d Deps) *Monitor { return &Monitor{deps: d, wake: make(chan struct{}, 1)} }
+func New(d Deps) *Monitor { return &Monitor{deps: d, wake: lifecycle.NewSignal()} }
 
 // Run checks the replica until ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
@@ -84,17 +85,10 @@ func (m *Monitor) Run(ctx context.Context) error {
 		return nil
 	}
 	g := lifecycle.New(ctx)
-	tick := time.NewTicker(tickInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return g.Stop()
-		case <-tick.C:
-		case <-m.wake:
-		}
+	for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, m.wake) {
 		m.dismiss(m.step(g) != nil)
 	}
+	return g.Stop()
 }
 
 // step judges the replica, and starts the questions that are due.
@@ -194,8 +188,5 @@ func (m *Monitor) KnownPeers() int {
 }
 
 func (m *Monitor) checkSoon() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	m.wake.Send()
 }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/longlock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -23,7 +24,7 @@ type nameServer struct {
 	addr string
 	log  *zap.Logger
 
-	wake chan struct{}
+	wake lifecycle.Signal
 	due  atomic.Bool // A registration of all topics is scheduled.
 	// accepted is the role that the name server knows. While it is nil, the next heartbeat is
 	// followed by a registration of all topics.
@@ -39,7 +40,7 @@ type nameServer struct {
 
 func newNameServer(r *Registrar, addr string) *nameServer {
 	log := r.opts.Log.With(zap.String("nameServer", addr))
-	return &nameServer{r: r, addr: addr, log: log, wake: make(chan struct{}, 1)}
+	return &nameServer{r: r, addr: addr, log: log, wake: lifecycle.NewSignal()}
 }
 
 // schedule asks run for a registration of all topics, or else for a heartbeat.
@@ -47,10 +48,7 @@ func (s *nameServer) schedule(register bool) {
 	if register {
 		s.due.Store(true)
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Send()
 }
 
 func (s *nameServer) run() {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -73,7 +74,7 @@ type Options struct {
 // Registrar registers one broker. It is safe for concurrent use.
 type Registrar struct {
 	opts        Options
-	roleChanged chan struct{}
+	roleChanged lifecycle.Signal
 
 	ctx    context.Context // Ends when the registrar stops.
 	cancel context.CancelFunc
@@ -85,7 +86,7 @@ type Registrar struct {
 
 // New returns a Registrar. Periodic registration starts with Run.
 func New(opts Options) *Registrar {
-	r := &Registrar{opts: opts, servers: map[string]*nameServer{}, roleChanged: make(chan struct{}, 1)}
+	r := &Registrar{opts: opts, servers: map[string]*nameServer{}, roleChanged: lifecycle.NewSignal()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }
@@ -123,10 +124,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 // RoleChanged schedules a registration of all topics. It does not block. Without the call, a new
 // role is registered with the next heartbeat.
 func (r *Registrar) RoleChanged() {
-	select {
-	case r.roleChanged <- struct{}{}:
-	default:
-	}
+	r.roleChanged.Send()
 }
 
 // TopicsChanged registers topics that were created, changed or deleted. It returns when the name

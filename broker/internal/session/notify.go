@@ -33,10 +33,7 @@ func (r *Registry) Run(ctx context.Context) error {
 // markChangedLocked queues a group for notifyChanged. Changes in quick succession are coalesced.
 func (r *Registry) markChangedLocked(g *Group) {
 	r.changed[g.name] = struct{}{}
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.wake.Send()
 }
 
 func (r *Registry) notifyChanged() {

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -42,7 +43,7 @@ type Registry struct {
 	deps    Deps
 	filters filter.Cache
 	calls   callLimiter
-	wake    chan struct{} // signals that changed is not empty
+	wake    lifecycle.Signal // signals that changed is not empty
 
 	mu            sync.RWMutex
 	consumers     map[string]*Group
@@ -127,7 +128,7 @@ func New(deps Deps) *Registry {
 	return &Registry{
 		deps:          deps,
 		calls:         callLimiter{pending: map[brokerapi.Session]int{}},
-		wake:          make(chan struct{}, 1),
+		wake:          lifecycle.NewSignal(),
 		consumers:     map[string]*Group{},
 		producers:     map[string]memberSet{},
 		clients:       map[brokerapi.Session]*client{},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -232,14 +233,9 @@ func (s *Recorder) Answered(a remoting.Answer) {
 
 // Run samples the counters until ctx ends.
 func (s *Recorder) Run(ctx context.Context) error {
-	tick := s.clock.NewTicker(time.Second)
-	defer tick.Stop()
-	for n := 1; ; n++ {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	n := 0
+	for range lifecycle.Ticks(ctx, s.clock, time.Second, nil) {
+		n++
 		s.sampleRates()
 		if n%10 == 0 {
 			s.sampleHistory(s.clock.NowMs())
@@ -248,6 +244,7 @@ func (s *Recorder) Run(ctx context.Context) error {
 			s.putTimes.mark()
 		}
 	}
+	return nil
 }
 
 func (s *Recorder) sampleRates() {

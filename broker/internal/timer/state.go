@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/invariant/bugs"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
@@ -24,8 +25,8 @@ import (
 type State struct {
 	index       index.Index
 	segmentSize int64
-	wake        chan struct{} // signalled when a timer is added that is due before wakeBeforeMs
-	bytes       atomic.Int64  // a copy of summary.bytes, for sends
+	wake        lifecycle.Signal // signalled when a timer is added that is due before wakeBeforeMs
+	bytes       atomic.Int64     // a copy of summary.bytes, for sends
 
 	mu             sync.Mutex
 	summary        *summary
@@ -38,7 +39,7 @@ type State struct {
 
 // NewState returns the projection for a log with the given segment size.
 func NewState(segmentSize int64) *State {
-	s := &State{segmentSize: max(segmentSize, 1), wake: make(chan struct{}, 1), traffic: map[string]*Traffic{}}
+	s := &State{segmentSize: max(segmentSize, 1), wake: lifecycle.NewSignal(), traffic: map[string]*Traffic{}}
 	s.reset(newSummary(s.segmentSize))
 	return s
 }
@@ -241,10 +242,7 @@ func (s *State) wakeBefore(dueMs int64) {
 func (s *State) signalLocked() {
 	if s.leastAdded.DueMs < s.wakeBeforeMs {
 		s.wakeBeforeMs = 0
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
+		s.wake.Send()
 	}
 }
 

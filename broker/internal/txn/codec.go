@@ -5,6 +5,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
+
+	"github.com/castor-mq/castor/internal/codec"
 )
 
 const (
@@ -51,7 +53,7 @@ func (t *Table) Encode(dst []byte) []byte {
 			dst = binary.AppendVarint(dst, *n)
 		}
 		for _, s := range x.texts() {
-			dst = append(binary.AppendVarint(dst, int64(len(*s))), *s...)
+			dst = codec.AppendString(dst, *s)
 		}
 	}
 	return dst
@@ -68,55 +70,30 @@ func (t *Table) Decode(data []byte) error {
 	if data[0] != encodingVersion {
 		return errEncoding
 	}
-	r := reader{rest: data[1:]}
-	for n := r.number(); n > 0 && r.err == nil; n-- {
-		t.rememberLocked(r.fingerprint())
+	r := codec.NewReader(data[1:], errEncoding)
+	for n := r.Int(); n > 0 && r.Err() == nil; n-- {
+		t.rememberLocked(readFingerprint(&r))
 	}
-	for len(r.rest) > 0 {
-		x := &transaction{print: r.fingerprint()}
-		flags := r.number()
+	for r.Len() > 0 {
+		x := &transaction{print: readFingerprint(&r)}
+		flags := r.Int()
 		x.discarded, x.repeat, x.orphaned = flags&flagDiscarded != 0, flags&flagRepeat != 0, flags&flagOrphaned != 0
 		for _, n := range x.numbers() {
-			*n = r.number()
+			*n = r.Int()
 		}
 		for _, s := range x.texts() {
-			*s = string(r.take(r.number()))
+			*s = r.Text()
 		}
-		if r.err != nil || t.byID[x.id] != nil {
+		if r.Err() != nil || t.byID[x.id] != nil {
 			return errEncoding
 		}
 		t.addLocked(x)
 	}
 	t.inheritLocked()
-	return r.err
+	return r.Err()
 }
 
-// reader yields zero values after an error.
-type reader struct {
-	rest []byte
-	err  error
-}
-
-func (r *reader) take(n int64) (b []byte) {
-	if n < 0 || n > int64(len(r.rest)) {
-		r.rest, r.err = nil, errEncoding
-		return nil
-	}
-	b, r.rest = r.rest[:n], r.rest[n:]
-	return b
-}
-
-func (r *reader) number() int64 {
-	n, size := binary.Varint(r.rest)
-	if size <= 0 {
-		r.rest, r.err = nil, errEncoding
-		return 0
-	}
-	r.rest = r.rest[size:]
-	return n
-}
-
-func (r *reader) fingerprint() (p fingerprint) {
-	copy(p[:], r.take(int64(len(p))))
+func readFingerprint(r *codec.Reader) (p fingerprint) {
+	copy(p[:], r.Bytes(uint64(len(p))))
 	return p
 }

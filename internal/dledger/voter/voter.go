@@ -170,15 +170,8 @@ func (v *Voter) run(ctx context.Context, s *controller.Server) error {
 }
 
 func (v *Voter) watch(ctx context.Context, s *controller.Server) error {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
 	var resigned time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range lifecycle.Ticks(ctx, clock.Real{}, checkInterval, nil) {
 		isMaster := v.isMaster.Load()
 		switch {
 		case !s.HasElected(v.cfg.BrokerName):
@@ -195,6 +188,7 @@ func (v *Voter) watch(ctx context.Context, s *controller.Server) error {
 			resigned = time.Now()
 		}
 	}
+	return nil
 }
 
 // join takes a controller without a log one step towards membership in a running quorum.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 const (
@@ -39,17 +40,6 @@ type Hold struct {
 	For time.Duration
 }
 
-// Signal wakes one goroutine. Signals that it has not received yet are merged.
-type Signal chan struct{}
-
-// Send does not block.
-func (s Signal) Send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
 type report struct {
 	Room
 	member bool // Only a member of the SyncStateSet limits what the master accepts and delivers.
@@ -60,7 +50,7 @@ type report struct {
 // concurrent use, and calls nothing but the clock while it holds its lock.
 type Board struct {
 	// Retention asks for a pass, Relocation for copies, and Report for a report to the master.
-	Retention, Relocation, Report Signal
+	Retention, Relocation, Report lifecycle.Signal
 
 	// Floor is an offset below which this store needs no record, even after a power loss.
 	Floor atomic.Int64
@@ -94,7 +84,8 @@ type Board struct {
 // NewBoard returns a board without limits.
 func NewBoard(clk clock.Clock) *Board {
 	return &Board{
-		Retention: make(Signal, 1), Relocation: make(Signal, 1), Report: make(Signal, 1), clock: clk,
+		Retention: lifecycle.NewSignal(), Relocation: lifecycle.NewSignal(), Report: lifecycle.NewSignal(),
+		clock: clk,
 		local: Room{Capacity: Unlimited, Limit: Unlimited, Stop: Unlimited}, followers: map[int64]report{},
 	}
 }

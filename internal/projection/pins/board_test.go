@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 func newBoard() (*Board, *clock.Manual) {
@@ -12,7 +13,7 @@ func newBoard() (*Board, *clock.Manual) {
 	return NewBoard(clk), clk
 }
 
-func signalled(s Signal) bool {
+func signalled(s lifecycle.Signal) bool {
 	select {
 	case <-s:
 		return true

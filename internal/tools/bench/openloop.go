@@ -22,10 +22,7 @@ func (c *sendConn) openLoop(ctx context.Context) error {
 			if !more {
 				return err
 			}
-			select {
-			case c.freed <- struct{}{}:
-			default:
-			}
+			c.freed.Send()
 		}
 	})
 	return g.Wait()

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -43,14 +44,14 @@ type sendConn struct {
 	ended  bool // nothing more is sent
 	tally
 
-	freed chan struct{} // tells the open loop's writer that a slot has become free
+	freed lifecycle.Signal // tells the open loop's writer that a slot has become free
 }
 
 func newSendConn(l *sendLoad, index int, nc net.Conn, f *frameEncoder) *sendConn {
 	c := &sendConn{
 		load: l, index: index, nc: nc, in: newFrameReader(nc), frames: f, tally: newTally(),
 		slots: make([]slot, l.InFlight), acked: make([]int64, l.Queues), seen: make([]offsetSet, l.Queues),
-		left: 1<<63 - 1, queue: int32(index) % l.Queues, freed: make(chan struct{}, 1),
+		left: 1<<63 - 1, queue: int32(index) % l.Queues, freed: lifecycle.NewSignal(),
 		serial: int64(index) << 34, // connections do not share unique keys
 	}
 	if l.Messages > 0 {

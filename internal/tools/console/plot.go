@@ -14,6 +14,7 @@ import (
 
 	"github.com/go-analyze/charts/chartdraw"
 
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
@@ -55,14 +56,7 @@ type plot struct {
 
 // sample fills the histories and expires sessions until ctx ends.
 func (s *Server) sample(ctx context.Context) {
-	ticker := s.clock.NewTicker(sampleInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range lifecycle.Ticks(ctx, s.clock, sampleInterval, nil) {
 		now := s.clock.Now()
 		var wg sync.WaitGroup
 		for _, owner := range s.sessions.expire(now) {

@@ -51,10 +51,7 @@ func (g *Guard) Outdated(ctx context.Context, v Version) bool {
 		return false
 	}
 	loaded := *g.nextLoad.Load()
-	select {
-	case g.wanted <- struct{}{}:
-	default:
-	}
+	g.wanted.Send()
 	select {
 	case <-loaded:
 	case <-ctx.Done():

@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 )
@@ -29,13 +30,13 @@ type Guard struct {
 	own      auth.Credentials
 	log      *zap.Logger
 	users    atomic.Pointer[directory]
-	wanted   chan struct{}                 // Holds a token if a refused request waits for a reload.
+	wanted   lifecycle.Signal              // Holds a token if a refused request waits for a reload.
 	nextLoad atomic.Pointer[chan struct{}] // Closed at the end of a reload that has not begun yet.
 }
 
 // New validates the keys of access control.
 func New(cfg *conf.Proxy, log *zap.Logger) (_ *Guard, err error) {
-	g := &Guard{log: log, wanted: make(chan struct{}, 1)}
+	g := &Guard{log: log, wanted: lifecycle.NewSignal()}
 	g.nextLoad.Store(new(make(chan struct{})))
 	g.own, err = auth.ParseCredentials(cmp.Or(cfg.InnerClientAuthenticationCredentials, cfg.InitAuthenticationUser))
 	if err != nil {

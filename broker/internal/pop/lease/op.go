@@ -56,7 +56,7 @@ type Op struct {
 
 // Append appends the encoding of op, without its key.
 func (op *Op) Append(dst []byte) []byte {
-	c := codec{data: append(dst, byte(op.Kind))}
+	c := coder{data: append(dst, byte(op.Kind))}
 	op.code(&c)
 	return c.data
 }
@@ -67,12 +67,12 @@ func (op *Op) Decode(k Key, data []byte) error {
 		return fmt.Errorf("POP operation of unknown kind %.1x", data)
 	}
 	*op = Op{Kind: Kind(data[0]), Key: k, Offsets: op.Offsets[:0]}
-	c := codec{data: data[1:], decoding: true}
+	c := newDecoder(data[1:])
 	op.code(&c)
-	return c.finish()
+	return c.in.Finish()
 }
 
-func (op *Op) code(c *codec) {
+func (op *Op) code(c *coder) {
 	switch op.Kind {
 	case Clock:
 		c.ints(&op.Now, &op.Wall)

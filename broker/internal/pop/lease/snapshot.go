@@ -18,7 +18,7 @@ func (t *Table) Encode(dst []byte) []byte {
 	if len(t.queues) == 0 && t.fence == 0 && t.wall == 0 && t.exported == 0 {
 		return dst
 	}
-	c := codec{data: append(dst, snapshotVersion)}
+	c := coder{data: append(dst, snapshotVersion)}
 	t.code(&c)
 	return c.data
 }
@@ -30,9 +30,9 @@ func (t *Table) Decode(data []byte) error {
 		if data[0] != snapshotVersion {
 			return fmt.Errorf("POP state of unknown version %d", data[0])
 		}
-		c := codec{data: data[1:], decoding: true}
+		c := newDecoder(data[1:])
 		next.code(&c)
-		if err := c.finish(); err != nil {
+		if err := c.in.Finish(); err != nil {
 			return err
 		}
 	}
@@ -41,7 +41,7 @@ func (t *Table) Decode(data []byte) error {
 	return nil
 }
 
-func (t *Table) code(c *codec) {
+func (t *Table) code(c *coder) {
 	c.ints(&t.fence, &t.exported, &t.now, &t.wall)
 	keys := t.Keys()
 	codeList(c, &keys, func(k *Key) {
@@ -49,7 +49,7 @@ func (t *Table) code(c *codec) {
 		c.text(&k.Topic)
 		k.QueueID = int32(c.unsigned(uint64(k.QueueID)))
 		if c.decoding && t.queues[*k] != nil {
-			c.fail()
+			c.in.Require(false, "state")
 			return
 		}
 		q := t.ensure(*k)
@@ -61,7 +61,7 @@ func (t *Table) code(c *codec) {
 	})
 }
 
-func (q *queue) code(c *codec) {
+func (q *queue) code(c *coder) {
 	c.ints(&q.cursor, &q.since, &q.forgottenOffset, &q.forgottenPop)
 	c.text(&q.attempt)
 	codeList(c, &q.held, func(h *heldMessage) {
@@ -81,7 +81,7 @@ func (q *queue) code(c *codec) {
 }
 
 // codeBlocks codes the unordered leases. Times are differences from the queue's previous grant.
-func (t *Table) codeBlocks(c *codec, q *queue) {
+func (t *Table) codeBlocks(c *coder, q *queue) {
 	var previous grant
 	indexes := slices.Sorted(maps.Keys(q.blocks))
 	codeList(c, &indexes, func(index *int64) {
@@ -99,7 +99,7 @@ func (t *Table) codeBlocks(c *codec, q *queue) {
 			previous = *g
 		})
 		if c.decoding && !t.adopt(b) {
-			c.fail()
+			c.in.Require(false, "state")
 		}
 	})
 }

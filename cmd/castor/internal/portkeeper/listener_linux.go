@@ -91,10 +91,7 @@ func (l *listener) Close() error {
 
 func (l *listener) AddClients(delta int) {
 	if l.ports.clients.Add(int64(delta)) <= 1 {
-		select {
-		case l.ports.changed <- struct{}{}:
-		default:
-		}
+		l.ports.changed.Send()
 	}
 }
 

@@ -42,8 +42,8 @@ type Ports struct {
 	cfg     Config
 	log     *zap.Logger
 	clients atomic.Int64
-	ledgers atomic.Int64  // that are open
-	changed chan struct{} // the status may have changed
+	ledgers atomic.Int64     // that are open
+	changed lifecycle.Signal // the status may have changed
 	guards  chan *message
 
 	mu        sync.Mutex // held while sending, to order the messages
@@ -57,7 +57,7 @@ type Ports struct {
 // NewPorts returns the ports of one run of a broker.
 func NewPorts(cfg Config, log *zap.Logger) *Ports {
 	return &Ports{cfg: cfg, log: log, status: status{Config: cfg},
-		changed: make(chan struct{}, 1), guards: make(chan *message, maxQueuedGuards)}
+		changed: lifecycle.NewSignal(), guards: make(chan *message, maxQueuedGuards)}
 }
 
 // Listen binds addr, or takes it over from the keeper of an earlier broker. Call it before Run.
