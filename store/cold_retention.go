@@ -40,7 +40,7 @@ func (s *Store) releaseLocal(to int64, force bool) (int64, error) {
 		return to, nil
 	}
 	ends, at := s.encodeQueueEnds(), s.Confirmed()
-	err := s.save(true)
+	err := s.saveForDeletion()
 	saved := s.kept().hard
 	if saved >= at {
 		return to, s.updateCold(resets, func() error { return s.writeQueueEnds(ends) })

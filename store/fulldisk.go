@@ -13,6 +13,17 @@ const reserveFile = "castor.reserve"
 // the disk is full. It is for the small files without which a broker cannot start or be elected.
 func (s *Store) ReserveFS() vfs.FS { return vfs.WithReserve(s.fs, s.Dir(reserveFile)) }
 
+// saveForDeletion makes the checkpoint that a deletion needs. A follower that catches up can fill its
+// disk before any checkpoint covers the oldest segment. The reserve is then the only room for one.
+func (s *Store) saveForDeletion() error {
+	err := s.save(true)
+	if vfs.NoSpace(err) && s.segmentBase(s.kept().hard) <= s.Log.Min() &&
+		vfs.ReleaseReserve(s.fs, s.Dir(reserveFile), s.cfg.ReserveBytes) == nil {
+		return s.save(true)
+	}
+	return err
+}
+
 // writeAbort writes the file that tells a Java broker that the store was not closed. Castor relies
 // on its checkpoint instead, so on a full disk the file is left to restoreReserve.
 func (s *Store) writeAbort() error {

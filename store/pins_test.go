@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -116,4 +117,40 @@ func TestWaiverMakesAFollowerIncompleteUntilTheCopiesArrive(t *testing.T) {
 		t.Errorf("after a restart: %v", s.Ill())
 	}
 	noErrors(t, s.Clean(false), s.Ill())
+}
+
+func TestDiskThatFillsBeforeACheckpointFreesItself(t *testing.T) {
+	for _, reserveBytes := range []int64{0, 1 << 20} {
+		r := newFaultRun(t, false)
+		r.cfg.ReserveBytes = reserveBytes
+		r.reopen()
+		r.s.restoreReserve()
+		for r.s.Log.End() < 3*r.cfg.SegmentSize {
+			noErrors(t, r.put())
+		}
+		r.fs.SetFree(0)
+		deleted, err := r.s.deleteOld(decision{force: true}, &Retention{Batch: 1, Keep: time.Hour})
+		if deleted != (reserveBytes > 0) {
+			t.Errorf("with a reserve of %d bytes: deleted is %v, %v", reserveBytes, deleted, err)
+		}
+		r.fs.SetFree(1 << 30)
+		noErrors(t, r.s.Close())
+	}
+}
+
+func TestFullDiskDeletesWhatAnEarlierCheckpointCovers(t *testing.T) {
+	r := newFaultRun(t, false)
+	for segments := range int64(2) {
+		noErrors(t, r.s.Sync())
+		for r.s.Log.End() < (2*segments+2)*r.cfg.SegmentSize {
+			noErrors(t, r.put())
+		}
+	}
+	r.fs.SetFree(0)
+	_, err := r.s.deleteOld(decision{remove: true}, &Retention{Batch: 10, Keep: -time.Hour})
+	if r.s.Log.Min() != 2*r.cfg.SegmentSize {
+		t.Errorf("the log starts at %d: %v", r.s.Log.Min(), err)
+	}
+	r.fs.SetFree(1 << 30)
+	noErrors(t, r.s.Close())
 }

@@ -160,7 +160,9 @@ func (s *Store) deleteOld(d decision, r *Retention) (deleted bool, err error) {
 		return false, err
 	}
 	if s.kept().hard < to {
-		if err := s.save(true); s.kept().hard < to {
+		// On a full disk, the segments that an earlier checkpoint covers make room for the next one.
+		err := s.saveForDeletion()
+		if to = min(to, s.segmentBase(s.kept().hard)); to <= before {
 			return false, err
 		}
 	}

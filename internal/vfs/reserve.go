@@ -34,14 +34,15 @@ type reserveFS struct {
 
 func (r reserveFS) WriteFileAtomic(path string, data []byte) error {
 	err := r.FS.WriteFileAtomic(path, data)
-	if NoSpace(err) && r.release(int64(len(data))+reserveStep) == nil {
+	if NoSpace(err) && ReleaseReserve(r.FS, r.path, int64(len(data))+reserveStep) == nil {
 		return r.FS.WriteFileAtomic(path, data)
 	}
 	return err
 }
 
-func (r reserveFS) release(n int64) error {
-	f, err := r.Open(r.path)
+// ReleaseReserve gives up to n bytes of the reserve at path back to the disk.
+func ReleaseReserve(fsys FS, path string, n int64) error {
+	f, err := fsys.Open(path)
 	if err != nil {
 		return err
 	}
