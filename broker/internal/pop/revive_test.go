@@ -231,18 +231,22 @@ func TestSettlementOfARetryThatGoesElsewhere(t *testing.T) {
 	scenario(t, "ends the lease", func(t *testing.T, f *fixture) {
 		f.send("a")
 		f.pop(invisible(9000))
-		settlement := func(mark int64, origin string) (state.Change, bool) {
-			return pop.Settlement(f.Record(f.PutDraft(&message.Draft{
-				Topic: retryV1, BornHost: brokertest.Host, StoreHost: brokertest.Host, PreparedOffset: mark,
+		settlement := func(origin string) (change state.Change, isCopy bool) {
+			d := f.state.Settlement(f.Record(f.PutDraft(&message.Draft{
+				Topic: retryV1, BornHost: brokertest.Host, StoreHost: brokertest.Host, PreparedOffset: -1,
 				Properties: brokertest.Properties("ORIGIN_GROUP", "G", "CASTOR_POP_ORIGIN", origin),
 			})))
+			if d != nil {
+				check.NoError(t, state.Each(d.Body, func(c state.Change) error { change = c; return nil }))
+			}
+			return change, d != nil
 		}
 		origin := fmt.Sprint("0 0 0 ", startMs, " 1")
-		for text, mark := range map[string]int64{origin: 0, "0 0 0 1": -1, "0 0 0 x 1": -1} {
-			_, isCopy := settlement(mark, text)
+		for _, text := range []string{"0 0 0 1", "0 0 0 x 1"} {
+			_, isCopy := settlement(text)
 			check.Equal(t, text+" is a copy", isCopy, false)
 		}
-		change, _ := settlement(-1, origin)
+		change, _ := settlement(origin)
 		f.expectInFlight("1 0 1")
 		f.Commit(change)
 		f.expectInFlight("0 1 1")

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -35,7 +36,7 @@ func startProtectedSite(t *testing.T, password string, extra keys, topicActions 
 	for resource, actions := range map[string][]string{
 		"Topic:T": topicActions, "Topic:" + builtinTopic: {"Sub"}, "Cluster:DefaultCluster": {"Get"},
 		"Group:" + identityGroup: groupActions, "Group:" + groupPrefix + "*": groupActions,
-		"Topic:" + scheduleTopic: {"Get", "Sub"}, "Group:G*": {"Get"},
+		"Topic:" + rocketmq.ScheduleTopic: {"Get", "Sub"}, "Group:G*": {"Get"},
 	} {
 		must(t, s.admin.CreateACL(t.Context(), addr, body.AclInfo{Subject: "User:mirror", Policies: []body.PolicyInfo{{
 			Entries: []body.PolicyEntryInfo{{Resource: resource, Actions: actions, Decision: "Allow"}},

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -33,7 +34,7 @@ func startPair(t *testing.T, queues int32, targetKeys keys) (a, b *site) {
 func TestCopiesKeepTheirContent(t *testing.T) {
 	a, b := startPair(t, 2, nil)
 	a.putTopic(shape{"broker-a": 2}, keys{"message.type": "FIFO"})
-	kept := keys{"KEYS": "k1 k2", "TAGS": "A", "UNIQ_KEY": "U", "TIMER_OF_USER": "ü;=", propPriority: "1"}
+	kept := keys{"KEYS": "k1 k2", "TAGS": "A", "UNIQ_KEY": "U", "TIMER_OF_USER": "ü;=", rocketmq.PropPriority: "1"}
 	props := message.AppendProp(message.AppendProp(nil, "DELAY", "18"), "TIMER_DELAY_SEC", "999")
 	for name, value := range kept {
 		props = message.AppendProp(props, name, value)

@@ -175,11 +175,11 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 	}
 	half := draft("x", "REAL_TOPIC", "T")
 	transactions := map[string][]message.Draft{
-		halfTopic:    {half, half, half, half, half, draft("x", "REAL_TOPIC", "Other")},
-		outcomeTopic: {draft("1"), draft("2,3,")},
+		rocketmq.HalfTopic: {half, half, half, half, half, draft("x", "REAL_TOPIC", "Other")},
+		rocketmq.OpTopic:   {draft("1"), draft("2,3,")},
 	}
 	pops := map[string][]message.Draft{
-		timerTopic: {
+		rocketmq.TimerTopic: {
 			pop("ck", "999", `"pt":1,"so":0,"n":9`), pop("ck", "1000", `"pt":2,"so":10,"n":5,"bm":1,"d":[0,2,4,6,8]`),
 			pop("ack", "2000", `"pt":2,"ao":12`), pop("bAck", "2000", `"pt":2,"aol":[14,16]`),
 			pop("ack", "2000", `"pt":7,"ao":18`), pop("ack", "2000", `"pt":3,"ao":20`),
@@ -187,7 +187,7 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 		},
 		revive: {pop("ck", "999", `"pt":1,"so":0,"n":9`), pop("ck", "999", `"pt":3,"so":20,"n":3`)},
 	}
-	popTimers, finished := map[string]int64{revive: 6}, map[string]int64{revive: 0, halfTopic: 1}
+	popTimers, finished := map[string]int64{revive: 6}, map[string]int64{revive: 0, rocketmq.HalfTopic: 1}
 	for _, c := range []struct {
 		javaState
 		want string
@@ -212,7 +212,7 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 		{javaState{version: "5.5.0", config: keys{"timerRocksDBEnable": "true"}}, "pops unknown, timers unknown"},
 		{javaState{version: "5.5.0", config: keys{"transRocksDBEnable": "true"}}, "transactions unknown"},
 		{javaState{
-			version: "5.5.0", lacksTopic: rocketmq.ScheduleTopic, queues: map[string][]message.Draft{scheduleTopic: {half}},
+			version: "5.5.0", lacksTopic: rocketmq.ScheduleTopic, queues: map[string][]message.Draft{rocketmq.ScheduleTopic: {half}},
 		}, "retries unknown, delayed unknown"},
 	} {
 		c.install(t, a)
