@@ -122,8 +122,9 @@ func TestWaiverMakesAFollowerIncompleteUntilTheCopiesArrive(t *testing.T) {
 func TestDiskThatFillsBeforeACheckpointFreesItself(t *testing.T) {
 	for _, reserveBytes := range []int64{0, 1 << 20} {
 		r := newFaultRun(t, false)
+		noErrors(t, r.s.Close())
 		r.cfg.ReserveBytes = reserveBytes
-		r.reopen()
+		r.open()
 		r.s.restoreReserve()
 		for r.s.Log.End() < 3*r.cfg.SegmentSize {
 			noErrors(t, r.put())

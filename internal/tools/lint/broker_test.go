@@ -73,12 +73,17 @@ func TestBrokerRootIsSmall(t *testing.T) {
 	}
 }
 
+// forTests reports whether a package or a file serves tests, as proxytest and all of testkit do.
+func forTests(path string) bool {
+	ours := strings.HasPrefix(path, module) || strings.HasSuffix(path, ".go")
+	return ours && testPaths.MatchString(strings.TrimPrefix(path, module))
+}
+
+var testPaths = regexp.MustCompile(`^tests/|^internal/testkit/|test(/|$)|_test\.go$`)
+
 func TestTestkitIsForTestsOnly(t *testing.T) {
-	forTests := func(pkg string) bool {
-		return strings.HasPrefix(pkg, module+"internal/testkit/") || pkg == module+"broker/internal/brokertest"
-	}
 	for _, p := range packages(t) {
-		if forTests(p.ImportPath) || strings.HasPrefix(p.ImportPath, module+"tests/") {
+		if forTests(p.ImportPath) {
 			continue
 		}
 		for _, imported := range p.Imports {

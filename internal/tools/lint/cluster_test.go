@@ -103,11 +103,9 @@ func TestToolsTakeTheirConnectionsFromCluster(t *testing.T) {
 
 // eachSource calls f for the files of the product, except those under the given prefixes.
 func eachSource(t *testing.T, except []string, f func(path, text string)) {
-	except = slices.Concat(except, []string{"tests/", "internal/testkit/"})
 	eachFile(t, func(path string, text []byte) {
 		path = strings.TrimPrefix(path, root+"/")
-		exempt := slices.ContainsFunc(except, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
-		if !exempt && !strings.HasSuffix(path, "_test.go") {
+		if !hasAnyPrefix(path, except...) && !forTests(path) {
 			f(path, string(text))
 		}
 	})

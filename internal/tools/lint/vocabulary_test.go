@@ -16,11 +16,7 @@ import (
 
 // eachSourceNode visits the syntax of the product's hand-written files.
 func eachSourceNode(t *testing.T, visit func(path string, n ast.Node)) {
-	eachFile(t, func(path string, text []byte) {
-		path = strings.TrimPrefix(path, root+"/")
-		if strings.HasSuffix(path, "_test.go") || hasAnyPrefix(path, "tests/", "internal/testkit/", "broker/internal/brokertest/") {
-			return
-		}
+	eachSource(t, nil, func(path, text string) {
 		ast.Inspect(check.Must(parser.ParseFile(token.NewFileSet(), path, text, 0)), func(n ast.Node) bool {
 			visit(path, n)
 			return true
