@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
@@ -34,10 +34,10 @@ const (
 type aside struct {
 	wake lifecycle.Signal
 
-	mu        sync.Mutex // Serializes the changes of the Role, and guards the rest.
-	since     time.Time  // When the master fell below its minimum; zero if it is not.
-	snapshots int        // The snapshots in progress. There is no fork while there are any.
-	failure   error      // It stops the broker.
+	mu        longlock.Mutex // Serializes the changes of the Role, and guards the rest.
+	since     time.Time      // When the master fell below its minimum; zero if it is not.
+	snapshots int            // The snapshots in progress. There is no fork while there are any.
+	failure   error          // It stops the broker.
 }
 
 // checkAsideSoon does not block.
