@@ -125,6 +125,8 @@ func (r *runner) load(ctx context.Context, patterns []string) (files []string, e
 	format := "{{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}"
 	list, err := output(ctx, "go", append([]string{"list", "-f", format}, patterns...)...)
 	files = strings.Fields(strings.ReplaceAll(list, r.module+"/", ""))
+	// A package named like proxytest is a fixture, and no part of the product.
+	files = slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(filepath.Dir(file), "test") })
 	for _, file := range files {
 		r.targets = append(r.targets, filepath.Dir(file))
 	}
