@@ -87,8 +87,10 @@ func TestParsePop(t *testing.T) {
 		{reviveQueue: 999, counts: "0 qo1%30 9;0 qo1%3 7;0 1 8", want: "3 5 60 999 0 a 1 3 256, 7"},
 		{reviveQueue: 999, counts: "0 qo1%4 9", want: "3 5 60 999 0 a 1 3 256, 0"},
 	} {
-		h := &header.PopMessageResponse{PopTime: 5, InvisibleTime: 60, ReviveQid: c.reviveQueue, OrderCountInfo: c.counts}
-		data := append(record(message.Draft{}, ""), record(message.Draft{Topic: c.topic, ReconsumeTimes: 2}, c.props)...)
+		h := &header.PopMessageResponse{PopTime: 5, InvisibleTime: 60, ReviveQid: c.reviveQueue}
+		h.OrderCountInfo = c.counts
+		retried := record(message.Draft{Topic: c.topic, ReconsumeTimes: 2}, c.props)
+		data := append(record(message.Draft{}, ""), retried...)
 		d := check.Must(ParsePop(h, data, "a", "g"))[1]
 		check.Equal(t, "handle and retries", fmt.Sprint(d.Handle, ", ", d.Retries), c.want)
 		_, err := ParsePop(h, data[:len(data)-1], "a", "g")

@@ -143,10 +143,11 @@ func TestAGzipBodyIsStoredExpanded(t *testing.T) {
 
 func TestToBroker(t *testing.T) {
 	const usual = "UNIQ_KEY=id PGROUP=t BORN_TIMESTAMP=100000 __BORNHOST=127.0.0.3:1 "
+	full := property("a", "b") + system(`tag:"x" keys:"k" trace_context:"c" born_host:"h" born_timestamp{seconds:2}`)
 	for text, want := range map[string]string{
 		"": "NORMAL 0 100000 " + usual,
-		property("a", "b") + system(`tag:"x" keys:"k" trace_context:"c" born_host:"h" born_timestamp{seconds:2}`): "NORMAL " +
-			"0 2000 a=b UNIQ_KEY=id TAGS=x KEYS=k PGROUP=t TRACE_CONTEXT=c BORN_TIMESTAMP=2000 __BORNHOST=h",
+		full: "NORMAL 0 2000 a=b UNIQ_KEY=id TAGS=x KEYS=k PGROUP=t " +
+			"TRACE_CONTEXT=c BORN_TIMESTAMP=2000 __BORNHOST=h",
 		system(`priority:2`):                   "PRIORITY 0 100000 " + usual + "_SYS_MSG_PRIORITY_=2",
 		system(`message_group:"m" priority:2`): "FIFO 0 100000 " + usual + "__SHARDINGKEY=m _SYS_MSG_PRIORITY_=2",
 		system(`message_group:"m" delivery_timestamp{seconds:1}`): "DELAY 0 100000 " + usual +
@@ -193,13 +194,15 @@ func TestSettings(t *testing.T) {
 
 	asked := parse[mqv2.Settings](`subscription{} access_point{scheme:IPv6}`)
 	group := &body.SubscriptionGroupConfig{ConsumeMessageOrderly: true, RetryMaxTimes: 2}
-	same(t, Settings(asked, group, cfg).GetSubscription(), "fifo:true receive_batch_size:5 long_polling_timeout{seconds:2}")
+	same(t, Settings(asked, group, cfg).GetSubscription(),
+		"fifo:true receive_batch_size:5 long_polling_timeout{seconds:2}")
 	same(t, asked.GetSubscription(), "")
 	policy := func(p body.GroupRetryPolicy) *mqv2.RetryPolicy {
 		group.GroupRetryPolicy = p
 		return Settings(asked, group, cfg).BackoffPolicy
 	}
-	same(t, policy(body.GroupRetryPolicy{CustomizedRetryPolicy: &body.CustomizedRetryPolicy{Next: []int64{1000, 3000}}}),
+	listed := &body.CustomizedRetryPolicy{Next: []int64{1000, 3000}}
+	same(t, policy(body.GroupRetryPolicy{CustomizedRetryPolicy: listed}),
 		"max_attempts:3 customized_backoff{next{seconds:1} next{seconds:3}}")
 	for _, unset := range []*body.CustomizedRetryPolicy{nil, {}} {
 		delays := policy(body.GroupRetryPolicy{CustomizedRetryPolicy: unset}).GetCustomizedBackoff().Next

@@ -193,7 +193,9 @@ func TestWhoSignsForAClient(t *testing.T) {
 		"no authorization": {
 			fake.Guarded(fake.Keys{"authorizationEnabled": "false"}), fake.Login("local"), fake.Login("local"),
 		},
-		"a listed address":     {withFile(t, listed+withAdmin, fake.Guarded(nil)), fake.Login("owner"), fake.Login("inner")},
+		"a listed address": {
+			withFile(t, listed+withAdmin, fake.Guarded(nil)), fake.Login("owner"), fake.Login("inner"),
+		},
 		"a file and own keys":  {withFile(t, withAdmin, fake.Guarded(nil)), fake.Login("filed"), fake.Login("inner")},
 		"a file with an admin": {withFile(t, withAdmin, fake.Keys{}), fake.Login("filed"), fake.Login("admin")},
 		"a file alone":         {withFile(t, plainUser, fake.Keys{}), fake.Login("filed"), fake.Login("filed")},

@@ -60,7 +60,8 @@ func secure(conn net.Conn, text string, protocols ...string) {
 }
 
 func split(t *testing.T) (_ *Splitter, stop func()) {
-	s, g := check.Must(Listen([]string{"127.0.0.1:0", "127.0.0.1:0"}, zap.NewNop())), lifecycle.New(context.Background())
+	s := check.Must(Listen([]string{"127.0.0.1:0", "127.0.0.1:0"}, zap.NewNop()))
+	g := lifecycle.New(context.Background())
 	g.Go("ports", s.Run)
 	stop = func() { check.NoError(t, errors.Join(s.GRPC.Close(), s.Remoting.Close(), g.Stop())) }
 	t.Cleanup(stop)
@@ -85,7 +86,8 @@ func TestEveryPortServesBothProtocols(t *testing.T) {
 	s, _ := split(t)
 	for _, port := range s.ports {
 		for text, q := range map[string]*Queue{
-			preface: s.GRPC, proxyHeader + preface: s.GRPC, "\x00\x00\x01": s.Remoting, "PROXY nonsense\r\n": s.Remoting,
+			preface: s.GRPC, proxyHeader + preface: s.GRPC,
+			"\x00\x00\x01": s.Remoting, "PROXY nonsense\r\n": s.Remoting,
 		} {
 			dial(t, port.Addr(), text)
 			expectText(t, accept(t, q), text)

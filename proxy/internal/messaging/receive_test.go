@@ -188,7 +188,9 @@ func TestAClientThatDoesNotReadIsClosed(t *testing.T) {
 func TestPull(t *testing.T) {
 	run(t, nil, func(c *client) {
 		pulled := func(rc code.Response, body string) fake.Handler {
-			fields := fake.Fields{"suggestWhichBrokerId": "0", "nextBeginOffset": "9", "minOffset": "0", "maxOffset": "9"}
+			fields := fake.Fields{
+				"suggestWhichBrokerId": "0", "nextBeginOffset": "9", "minOffset": "0", "maxOffset": "10",
+			}
 			return func(r *fake.Request) { r.Reply(rc, "", fields, remoting.Bytes(body)) }
 		}
 		pull := func(text string, offsets ...int64) {

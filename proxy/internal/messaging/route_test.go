@@ -48,9 +48,10 @@ func TestQueryRoute(t *testing.T) {
 func TestQueryAssignment(t *testing.T) {
 	run(t, nil, func(c *client) {
 		const wide = `topic{name:"wide"} $G`
+		ordered := fake.Answer(nil, `{"consumeMessageOrderly":true}`)
 		for want, group := range map[string]fake.Handler{
 			"a-1:READ_WRITE b-1:READ_WRITE":                           fake.Refuse(code.SubscriptionGroupNotExist),
-			"a0:READ_WRITE a1:READ_WRITE b0:READ_WRITE b1:READ_WRITE": fake.Answer(nil, `{"consumeMessageOrderly":true}`),
+			"a0:READ_WRITE a1:READ_WRITE b0:READ_WRITE b1:READ_WRITE": ordered,
 		} {
 			c.A.On(code.GetSubscriptionGroupConfig, group)
 			c.Pass(6 * time.Second)

@@ -32,8 +32,9 @@ func TestChooseQueue(t *testing.T) {
 	shards := []upstream.Shard{{Broker: "a", Writable: 2}, {Broker: "b"}, {Broker: "c", Writable: 3}}
 	all := strings.Fields("a0 a1 c0 c1 c2")
 	for healthy, rotation := range map[string][]string{"abc": all, "bc": all[2:], "a": all[:2], "b": all, "": all} {
+		isHealthy := func(broker string) bool { return strings.Contains(healthy, broker) }
 		choose := func(group string, turn int) string {
-			broker, id := chooseQueue(shards, group, uint32(turn), func(b string) bool { return strings.Contains(healthy, b) })
+			broker, id := chooseQueue(shards, group, uint32(turn), isHealthy)
 			return fmt.Sprint(broker, id)
 		}
 		for turn := range 30 {
@@ -58,7 +59,8 @@ func TestSendStoresInOrderUntilOneFails(t *testing.T) {
 
 		c.A.On(code.SendMessageV2, stored, fake.Refuse(code.FlushDiskTimeout), stored)
 		answer := c.open("SendMessage", "$M $M $M").next().(*mqv2.SendMessageResponse)
-		check.Equal(c, "codes", fmt.Sprint(answer.Status.Code, answer.Entries[0].Status.Code, answer.Entries[2].Status.Code),
+		check.Equal(c, "codes",
+			fmt.Sprint(answer.Status.Code, answer.Entries[0].Status.Code, answer.Entries[2].Status.Code),
 			"MULTIPLE_RESULTS OK MASTER_PERSISTENCE_TIMEOUT")
 		c.A.Count(code.SendMessageV2, 2)
 		c.counted("SendMessage MULTIPLE_RESULTS")

@@ -57,7 +57,8 @@ func TestRefusedSettings(t *testing.T) {
 			if want == mqv2.Code_NOT_IMPLEMENTED {
 				outcome = codes.Internal
 			}
-			check.Equal(c, want.String(), status.Code(c.open("Telemetry", "settings{"+text+"}").has(want).end()), outcome)
+			err := c.open("Telemetry", "settings{"+text+"}").has(want).end()
+			check.Equal(c, want.String(), status.Code(err), outcome)
 		}
 		c.A.Count(code.HeartBeat, 0)
 		c.join("settings{" + topics(4096) + "}")
@@ -76,7 +77,8 @@ func TestAConsumerIsRegisteredWhileItsStreamIsOpen(t *testing.T) {
 		"PUSH_CONSUMER": body.ConsumePop, "PULL_CONSUMER": body.ConsumeActively,
 	} {
 		run(t, nil, func(c *client) {
-			s := c.join(`settings{client_type:` + kind + ` subscription{$G subscriptions{$T expression{expression:"x"}}}}`)
+			s := c.join(`settings{client_type:` + kind +
+				` subscription{$G subscriptions{$T expression{expression:"x"}}}}`)
 			beat := c.lastHeartbeat()
 			data := decode[body.HeartbeatData](beat.Body)
 			group := data.ConsumerDataSet[0]
@@ -179,7 +181,8 @@ func TestQuestionsToAConsumer(t *testing.T) {
 		conn, withStack := c.lastHeartbeat().Conn, fake.Fields{"jstackEnable": "true"}
 		info := func(reply *remoting.Reply) string {
 			info := decode[body.ConsumerRunningInfo](string(reply.Body))
-			return fmt.Sprint(info.Properties["PROP_CLIENT_VERSION"], " ", info.SubscriptionSet[0].Topic, " ", info.Jstack)
+			return fmt.Sprint(info.Properties["PROP_CLIENT_VERSION"], " ",
+				info.SubscriptionSet[0].Topic, " ", info.Jstack)
 		}
 		check.Equal(c, "info", info(<-fake.Ask(conn, code.GetConsumerRunningInfo, nil, "")), "5.0 t ")
 		reply := fake.Ask(conn, code.GetConsumerRunningInfo, withStack, "")
@@ -194,14 +197,16 @@ func TestQuestionsToAConsumer(t *testing.T) {
 			question := s.command().GetVerifyMessageCommand()
 			c.Pass(7 * ms)
 			s.write(fmt.Sprintf(`status{code:OK} verify_message_result{nonce:%q}`, nonce))
-			s.write(fmt.Sprintf(`status{code:%s message:"why"} verify_message_result{nonce:%q}`, outcome, question.Nonce))
+			s.write(fmt.Sprintf(`status{code:%s message:"why"} verify_message_result{nonce:%q}`,
+				outcome, question.Nonce))
 			result := decode[body.ConsumeMessageDirectlyResult](string((<-reply).Body))
 			check.Equal(c, outcome, fmt.Sprintln(result.ConsumeResult, result.Remark, result.SpentTimeMills),
 				fmt.Sprintln(want, "why", 7))
 		}
 		for _, rc := range []code.Request{code.ConsumeMessageDirectly, code.GetConsumerRunningInfo} {
 			c.Takes(5*time.Second, func() {
-				check.Equal(c, "unanswered", code.Response((<-fake.Ask(conn, rc, withStack, record(1))).Code), code.SystemBusy)
+				answer := <-fake.Ask(conn, rc, withStack, record(1))
+				check.Equal(c, "unanswered", code.Response(answer.Code), code.SystemBusy)
 			})
 		}
 		check.Equal(c, "open questions", len(c.s.sessions["me"].currentChannel().questions), 0)

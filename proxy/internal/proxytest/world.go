@@ -180,8 +180,8 @@ func (w *World) serveRoute(r *Request) {
 	Answer(nil, string(body.EncodeRoute(&route, false)))(r)
 }
 
-// SetBroker lists the addresses of a group by broker id. An empty address leaves that id out. A name
-// that starts with x belongs to the cluster X.
+// SetBroker lists the addresses of a group by broker id. An empty address leaves that id out. A
+// name that starts with x belongs to the cluster X.
 func (w *World) SetBroker(name string, addrs ...string) {
 	data := body.BrokerData{BrokerName: name, Cluster: "DefaultCluster", BrokerAddrs: map[int64]string{}}
 	if strings.HasPrefix(name, "x") {
@@ -249,7 +249,8 @@ func (s *Server) SetUsers(lines ...string) {
 					Actions: words[1:2], Decision: "Allow", Resource: parts[0], SourceIps: parts[1:],
 				})
 			}
-			acls = append(acls, body.AclInfo{Subject: "User:" + words[0], Policies: []body.PolicyInfo{{Entries: entries}}})
+			policies := []body.PolicyInfo{{Entries: entries}}
+			acls = append(acls, body.AclInfo{Subject: auth.SubjectPrefix + words[0], Policies: policies})
 		}
 		users = append(users, user)
 	}

@@ -23,8 +23,8 @@ func TestWhoMaySendEachRequest(t *testing.T) {
 		consumers  = "reader"
 		members    = "reader grouponly"
 		describers = "reader getter writer topiconly"
-		text       = `{"topic":"t", "consumerGroup":"g", "group":"g", "acks":[{"t":"t","c":"g"}], "mqSet":[{"topic":"t"}],
-			"consumerDataSet":[{"groupName":"g", "subscriptionDataSet":[{"topic":"t"}]}]}`
+		text       = `{"topic":"t", "consumerGroup":"g", "group":"g", "acks":[{"t":"t","c":"g"}],
+			"mqSet":[{"topic":"t"}], "consumerDataSet":[{"groupName":"g", "subscriptionDataSet":[{"topic":"t"}]}]}`
 	)
 	run(t, fake.Guarded(nil), func(c *tester) {
 		c.SetUsers(slices.Concat(fake.DefaultUsers,
@@ -95,7 +95,8 @@ func TestAnOffsetMustLeadToAPermittedTopic(t *testing.T) {
 
 func TestWhoseSignatureReachesTheBroker(t *testing.T) {
 	exempt := fmt.Sprint(int(code.GetMinOffset))
-	run(t, fake.Guarded(fake.Keys{"authenticationWhitelist": exempt, "authorizationWhitelist": exempt}), func(c *tester) {
+	keys := fake.Guarded(fake.Keys{"authenticationWhitelist": exempt, "authorizationWhitelist": exempt})
+	run(t, keys, func(c *tester) {
 		c.SetUsers("new Sub Topic:t", "local Sub Topic:t@"+fake.ClientHost, "far Sub Topic:t@"+fake.ProxyHost)
 		h := fake.Fields{"bname": "a", "topic": "t"}
 		for user, signer := range map[string]string{"new": "new", "local": "inner"} {
@@ -111,7 +112,8 @@ func TestWhoseSignatureReachesTheBroker(t *testing.T) {
 func TestARevocationClosesPollsAndMembers(t *testing.T) {
 	for rc, closes := range map[code.Request]bool{code.PopMessage: true, code.HeartBeat: true, code.AckMessage: false} {
 		run(t, fake.Guarded(nil), func(c *tester) {
-			h, text := fake.Fields{"bname": "a", "topic": "t", "consumerGroup": "g"}, `{"consumerDataSet":[{"groupName":"g"}]}`
+			h := fake.Fields{"bname": "a", "topic": "t", "consumerGroup": "g"}
+			text := `{"consumerDataSet":[{"groupName":"g"}]}`
 			c.as("other").expect(code.NoPermission, rc, h, text)
 			c.as("reader").expect(code.Success, rc, h, text)
 			c.SetUsers("reader Sub Topic:t")

@@ -207,7 +207,8 @@ func TestControllersAreReadFromTheBroker(t *testing.T) {
 	fake.Run(t, nil, func(w *fake.World) {
 		const poll = code.ControllerGetReplicaInfo
 		config := func(enabled bool) fake.Handler {
-			return fake.Answer(nil, fmt.Sprintf("controllerAddr=%s\nenableControllerMode=%t\n", w.Controller.Addr, enabled))
+			return fake.Answer(nil,
+				fmt.Sprintf("controllerAddr=%s\nenableControllerMode=%t\n", w.Controller.Addr, enabled))
 		}
 		refuse := fake.Refuse(code.NoPermission)
 		w.A.On(code.GetBrokerConfig, refuse, refuse, config(true), refuse, config(true), config(false))

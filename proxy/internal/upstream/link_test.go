@@ -151,7 +151,8 @@ func TestBroadcastReturnsAtTheFirstSuccess(t *testing.T) {
 		w.A.One(ping)
 		w.B.On(ping, fake.Refuse(code.NoPermission))
 		w.Takes(time.Second, func() {
-			check.Equal(w, "timed out", errors.Is(link.Broadcast(nil, req, time.Second), context.DeadlineExceeded), true)
+			err := link.Broadcast(nil, req, time.Second)
+			check.Equal(w, "timed out", errors.Is(err, context.DeadlineExceeded), true)
 		})
 		w.A.One(ping)
 		w.B.Count(ping, 2)
