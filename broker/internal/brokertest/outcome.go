@@ -2,6 +2,7 @@ package brokertest
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -51,5 +52,13 @@ func Refused(t testing.TB, err error, want code.Response, text string) {
 	var refusal *code.Error
 	if !errors.As(err, &refusal) || refusal.Code != want || !strings.Contains(err.Error(), text) {
 		t.Fatalf("got the error %v, want code %v with %q", err, want, text)
+	}
+}
+
+// Prints ends the test unless the values, printed with spaces between them, are want.
+func Prints(t testing.TB, want string, values ...any) {
+	t.Helper()
+	if got := fmt.Sprint(values); got != "["+want+"]" {
+		t.Fatalf("got %s, want [%s]", got, want)
 	}
 }
