@@ -1,0 +1,254 @@
+package auth
+
+import (
+	"errors"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+const (
+	aclPath = "/home/conf/plain_acl.yml"
+	aclText = `globalWhiteRemoteAddresses: [10.0.9.*]
+accounts: [{accessKey: filed, secretKey: pw, whiteRemoteAddress: 10.0.8.*, topicPerms: [T=PUB]}]`
+)
+
+var (
+	both            = conf.Auth{AuthenticationEnabled: true, AuthorizationEnabled: true}
+	withFiles       = conf.Auth{AclEnable: true}
+	errLookup       = errors.New("the users are unknown")
+	whiteForAll     = netip.MustParseAddr("10.0.9.1")
+	whiteForAccount = netip.MustParseAddr("10.0.8.1")
+)
+
+// fixture is a checker whose users all have the password "pw".
+type fixture struct {
+	*Checker
+	users     map[string]*User
+	lookupErr error
+	clock     *clock.Manual
+	fs        *vfs.Mem
+	logs      *observer.ObservedLogs
+}
+
+func newFixture(t *testing.T, cfg conf.Auth) *fixture {
+	policy := policyOf(t, "Custom Allow Pub Topic:T", "Custom Deny Pub Topic:D", "Custom Allow Pub Topic:N 10.0.0.0/24")
+	f := &fixture{clock: clock.NewManual(time.UnixMilli(5000)), fs: filesOf(t, aclPath, aclText)}
+	f.users = map[string]*User{
+		"app":  {Name: "app", Secret: NewSecret("pw"), Policy: policy},
+		"root": {Name: "root", Secret: NewSecret("pw"), Super: true},
+		"off":  {Name: "off", Secret: NewSecret("pw"), Super: true, Disabled: true, Policy: policy},
+		"lost": {Name: "lost"},
+	}
+	core, logs := observer.New(zap.InfoLevel)
+	cfg.AclFilePath = "conf/plain_acl.yml"
+	f.logs, f.Checker = logs, check.Must(NewChecker(Options{
+		Config: cfg, Home: "/home", FS: f.fs, Clock: f.clock, Log: zap.New(core),
+		Lookup: func(name string) (*User, error) { return f.users[name], f.lookupErr },
+	}))
+	return f
+}
+
+func (f *fixture) call(name, password string, source netip.Addr) (Caller, error) {
+	return f.AuthenticateGRPC("Send", Credentials{name, password}.SignGRPC("now"), "now", source)
+}
+
+func (f *fixture) caller(name string) *Caller {
+	caller := check.Must(f.call(name, "pw", local))
+	return &caller
+}
+
+func (f *fixture) logged(text string) int { return f.logs.FilterMessageSnippet(text).Len() }
+
+// expectError checks that err contains the text, or is nil if the text is empty.
+func expectError(t *testing.T, err error, text string) {
+	t.Helper()
+	if (err == nil) != (text == "") || err != nil && !strings.Contains(err.Error(), text) {
+		t.Errorf("got the error %v, want %q", err, text)
+	}
+}
+
+func TestSettings(t *testing.T) {
+	for _, c := range []struct {
+		cfg                    conf.Auth
+		enabled, authenticates bool
+		warnings               int
+	}{
+		{conf.Auth{}, false, false, 0}, {both, true, true, 0}, {withFiles, true, true, 0},
+		{conf.Auth{AuthenticationEnabled: true}, true, true, 0},
+		{conf.Auth{AuthorizationEnabled: true}, true, false, 1},
+	} {
+		f := newFixture(t, c.cfg)
+		check.Equal(t, "enabled", f.Enabled(), c.enabled)
+		check.Equal(t, "authenticates", f.Authenticates(), c.authenticates)
+		check.Equal(t, "warnings", f.logs.Len(), c.warnings)
+	}
+	_, err := NewChecker(Options{Config: withFiles, Home: "/home", FS: filesOf(t), Log: zap.NewNop()})
+	expectError(t, err, "aclEnable: no ACL file")
+}
+
+func TestAuthentication(t *testing.T) {
+	exempt := func(list string) conf.Auth {
+		return conf.Auth{AuthenticationEnabled: true, AuthenticationWhitelist: list}
+	}
+	for _, c := range []struct {
+		cfg            conf.Auth
+		name, password string
+		source         netip.Addr
+		verified       bool
+		refusal        string
+	}{
+		{both, "app", "pw", local, true, ""},
+		{both, "app", "other", local, false, "NO_PERMISSION: check signature failed."},
+		{both, "", "", local, false, "username cannot be null."},
+		{both, "filed", "pw", local, false, "User:filed is not found."},
+		{both, "off", "pw", local, false, "User:off is disabled."},
+		{both, "lost", "", local, false, "check signature failed."},
+		{conf.Auth{}, "app", "other", local, false, ""},
+		{exempt("11, 310,Send"), "", "", local, false, ""},
+		{exempt("11,Receive"), "", "", local, false, "cannot be null"},
+		{withFiles, "filed", "pw", local, true, ""},
+		{withFiles, "filed", "other", local, false, "check signature failed."},
+		{withFiles, "filed", "other", whiteForAccount, false, ""},
+		{withFiles, "app", "other", whiteForAccount, false, "check signature failed."},
+		{withFiles, "", "", whiteForAll, false, ""},
+		{withFiles, "", "", netip.MustParseAddr("::ffff:10.0.9.1"), false, ""},
+	} {
+		f := newFixture(t, c.cfg)
+		cmd := received(t, Credentials{c.name, c.password}.Sign(nil, []byte("x")), "x")
+		caller, err := f.Authenticate(cmd, c.source)
+		expectError(t, err, c.refusal)
+		check.Equal(t, "verified", caller.Verified, c.verified)
+		caller, err = f.call(c.name, c.password, c.source)
+		expectError(t, err, c.refusal)
+		check.Equal(t, "verified over gRPC", caller.Verified, c.verified)
+		check.Equal(t, "refusals are counted", f.Audit.Unauthenticated.Load() == 2, c.refusal != "")
+	}
+
+	f := newFixture(t, both)
+	_, err := f.AuthenticateGRPC("Send", Credentials{"app", "pw"}.SignGRPC(""), "", local)
+	expectError(t, err, "check signature failed")
+	_, err = f.AuthenticateGRPC("Send", Credentials{"app/region", "pw"}.SignGRPC("now"), "now", local)
+	expectError(t, err, "")
+	_, err = f.AuthenticateGRPC("Send", Credentials{"app", "pw"}.SignGRPC("now")+"z", "now", local)
+	expectError(t, err, "check signature failed")
+	f.lookupErr = errLookup
+	for name, want := range map[string]error{
+		"": nil, strings.Repeat("n", maxNameLen): errLookup, strings.Repeat("n", maxNameLen+1): nil,
+	} {
+		_, err = f.User(name)
+		check.Equal(t, "error of the lookup", err, want)
+	}
+	_, err = f.call("nobody", "pw", local)
+	check.Equal(t, "error without users", err, errLookup)
+}
+
+func TestAuthorization(t *testing.T) {
+	unsigned := conf.Auth{AuthorizationEnabled: true}
+	exempt := conf.Auth{AuthorizationEnabled: true, AuthorizationWhitelist: "Send"}
+	const noRule, denied, noSignature = "no matched policies.", "the decision is deny.", "needs a user's signature"
+	for _, c := range []struct {
+		cfg                   conf.Auth
+		name, password, topic string
+		source                netip.Addr
+		plain, signed         string // the refusals of Authorize and AuthorizeSigned
+	}{
+		{both, "app", "pw", "T", local, "", ""},
+		{both, "app", "pw", "D", local, denied, denied},
+		{both, "app", "pw", "X", local, "User:app has no permission to access Topic:X from 10.0.0.1, no", noRule},
+		{both, "app", "pw", "N", local, "", ""},
+		{both, "app", "pw", "N", whiteForAll, noRule, noRule},
+		{both, "root", "pw", "X", local, "", ""},
+		{conf.Auth{}, "app", "pw", "X", local, "", noRule},
+		{conf.Auth{}, "root", "other", "X", local, "", noSignature},
+		{exempt, "app", "pw", "X", local, "", noRule},
+		{unsigned, "", "", "T", local, noRule, noSignature},
+		{unsigned, "off", "pw", "T", local, noRule, noSignature},
+		{withFiles, "", "", "X", whiteForAll, "", noSignature},
+		{withFiles, "filed", "pw", "X", local, denied, denied},
+	} {
+		f := newFixture(t, c.cfg)
+		caller := check.Must(f.call(c.name, c.password, c.source))
+		expectError(t, f.Authorize(&caller, Topic(c.topic), Pub), c.plain)
+		check.Equal(t, "refusal is counted", f.Audit.Unauthorized.Load() == 1, c.plain != "")
+		expectError(t, f.AuthorizeSigned(&caller, Topic(c.topic), Pub), c.signed)
+		check.Equal(t, "super", caller.IsSuper(), c.name == "root" && c.password == "pw")
+	}
+}
+
+func TestExplain(t *testing.T) {
+	const rule = "Custom rule: Allow Pub on Topic:"
+	for _, c := range []struct {
+		cfg                 conf.Auth
+		name, topic, source string
+		want                Explanation
+	}{
+		{both, "app", "T", "", Explanation{true, rule + "T"}},
+		{both, "app", "N", "10.0.0.1", Explanation{true, rule + "N from 10.0.0.0/24"}},
+		{both, "app", "N", "", Explanation{false, "no rule grants Pub on Topic:N to every address"}},
+		{both, "app", "N", "10.0.1.1", Explanation{false, "no rule covers Pub on Topic:N from 10.0.1.1"}},
+		{both, "root", "X", "", Explanation{true, "the user is a super user"}},
+		{both, "off", "T", "", Explanation{false, "User:off is disabled."}},
+		{both, "lost", "T", "", Explanation{false, "check signature failed."}},
+		{conf.Auth{}, "app", "T", "", Explanation{true, "authorization is off; otherwise " + rule + "T"}},
+		{conf.Auth{}, "app", "X", "", Explanation{true, "authorization is off"}},
+		{withFiles, "app", "X", "10.0.9.1", Explanation{true, "the address is in globalWhiteRemoteAddresses"}},
+		{withFiles, "filed", "T", "", Explanation{true, rule + "T, in " + aclPath}},
+	} {
+		got, err := newFixture(t, c.cfg).Explain(Question{"user:" + c.name, "Topic:" + c.topic, "Pub", c.source})
+		check.NoError(t, err)
+		check.Equal(t, "explanation", got, c.want)
+	}
+	f := newFixture(t, conf.Auth{})
+	f.lookupErr = errLookup
+	for q, want := range map[Question]string{
+		{"Role:app", "Topic:T", "Pub", ""}:     "is not User:name",
+		{"User:", "Topic:T", "Pub", ""}:        "is not User:name",
+		{"User:app", "T", "Pub", ""}:           "is not Topic:name",
+		{"User:app", "Topic:T", "Eat", ""}:     `the action "Eat"`,
+		{"User:app", "Topic:T", "All", ""}:     `the action "All"`,
+		{"User:app", "Topic:T", "Pub", "host"}: "not an IP address",
+		{"User:app", "Topic:T", "Pub", ""}:     errLookup.Error(),
+	} {
+		_, err := f.Explain(q)
+		expectError(t, err, want)
+	}
+}
+
+func TestAuditCountsTheLinesThatItOmits(t *testing.T) {
+	f := newFixture(t, both)
+	caller := &Caller{Source: local, operation: operation{code: code.SendMessage}}
+	refuse := func(n int) map[string]any {
+		for range n {
+			expectError(t, f.Refuse(caller, "no"), "NO_PERMISSION: no")
+		}
+		return f.logs.All()[f.logs.Len()-1].ContextMap()
+	}
+	check.Equal[any](t, "request", refuse(refusalsPerSecond + 2)["request"], "SEND_MESSAGE")
+	f.clock.Advance(999 * time.Millisecond)
+	check.Equal(t, "omitted at first", refuse(1)["omittedBefore"], nil)
+	f.clock.Advance(time.Millisecond)
+	check.Equal[any](t, "omitted", refuse(1)["omittedBefore"], int64(3))
+	check.Equal(t, "omitted later", refuse(1)["omittedBefore"], nil)
+	check.Equal(t, "lines", f.logs.Len(), refusalsPerSecond+2)
+
+	f.logs.TakeAll()
+	f.Audit.Changed(f.caller("app"), nil)
+	f.Audit.Changed(f.caller("root"), errLookup)
+	f.Audit.WarnOfSamplePasswords(f.users["app"], f.users["lost"], &User{Name: "new", Secret: NewSecret("12345678")})
+	var got []any
+	for _, line := range f.logs.All() {
+		got = append(got, line.Message[:11], line.ContextMap()["user"], line.ContextMap()["request"])
+	}
+	expectPrinted(t, got, "[change made app Send change fail root Send a user has  new <nil>]")
+}
