@@ -152,6 +152,13 @@ func (s *sim) checkRetained() {
 	}
 }
 
+// leftOutLocked reports whether cold storage may lack a message: its object was destroyed, or its
+// record was damaged and had no replica to repair it.
+func (s *sim) leftOutLocked(m stored) bool {
+	f := s.flips[m.body]
+	return s.destroyedLocked(m.position) || s.retention.cold && f != nil && f.mayBeLost && f.position == m.position
+}
+
 func (s *sim) checkRetainedQueue(b *server, topic string) {
 	var queue []stored
 	s.locked(func() { queue = s.followed[topic] })
@@ -160,13 +167,16 @@ func (s *sim) checkRetainedQueue(b *server, topic string) {
 		records, next, err := s.operator.pull(b.addr, topic, at, 0)
 		s.mu.Lock()
 		for _, r := range records {
+			for at < min(r.QueueOffset(), int64(len(queue))) && s.leftOutLocked(queue[at]) {
+				at++
+			}
 			if got := (stored{s.receivedLocked(r), r.PhyOffset()}); at < int64(len(queue)) && got != queue[at] {
 				s.failLocked(logsDiffer, "%s serves %v at offset %d of %s, and %v was read there",
 					b, got, at, topic, queue[at])
 			}
 			at++
 		}
-		gone := len(records) == 0 && (s.destroyedLocked(queue[at].position) ||
+		gone := len(records) == 0 && (s.leftOutLocked(queue[at]) ||
 			!s.retention.cold && next > at && queue[at].position < b.disk.start())
 		s.mu.Unlock()
 		switch {

@@ -37,6 +37,7 @@ type Controlled struct {
 	member   *member.Member
 	node     *replica.Node
 	hosts    replicaHosts
+	listing  listing
 	haPort   int
 	assigned atomic.Pointer[replica.Role]
 	leaving  atomic.Bool
@@ -95,7 +96,7 @@ func (c *Controlled) memberConfig() member.Config {
 
 func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg := c.baseNodeConfig()
-	cfg.Peers, cfg.CaughtUp = c.Peers, c.member.CaughtUp
+	cfg.Peers, cfg.CaughtUp = c.repairPeers, c.member.CaughtUp
 	cfg.ID, cfg.Life, cfg.Listener = c.member.ID, c.member.Life, l
 	cfg.MinInSync = func(*replica.Role) int { return c.minimum() }
 	cfg.RegisteredMinInSync = func() int { return int(c.member.MinInSync()) }

@@ -3,16 +3,53 @@ package ha
 import (
 	"context"
 	"net/netip"
+	"sync/atomic"
+	"time"
 )
 
 // Peers asks the controllers for the addresses of the group's other replicas, those in sync first.
 // It also records their hosts as sources of relayed connections.
 func (c *Controlled) Peers(ctx context.Context) ([]string, error) {
-	peers, err := c.member.Peers(ctx)
+	peers, err := c.listing.refresh(ctx, c.member.Peers)
 	if err == nil {
 		c.hosts.refresh(ctx, peers)
 	}
 	return peers, err
+}
+
+// listingTimeout is how long a repair waits for the controllers before it uses their last answer.
+const listingTimeout = time.Second
+
+// listing remembers the peers that the controllers have last listed. A repair must not depend on the
+// controllers, because a message is given up if its repair takes too long.
+type listing struct{ last atomic.Pointer[[]string] }
+
+type askFunc func(context.Context) ([]string, error)
+
+func (l *listing) refresh(ctx context.Context, ask askFunc) ([]string, error) {
+	peers, err := ask(ctx)
+	if err == nil {
+		l.last.Store(&peers)
+	}
+	return peers, err
+}
+
+// orLast returns the answer of ask, or the last one if it fails or takes long.
+func (l *listing) orLast(ctx context.Context, ask askFunc) ([]string, error) {
+	last := l.last.Load()
+	if last == nil {
+		return ask(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	if peers, err := ask(ctx); err == nil {
+		return peers, nil
+	}
+	return *last, nil
+}
+
+func (c *Controlled) repairPeers(ctx context.Context) ([]string, error) {
+	return c.listing.orLast(ctx, c.Peers)
 }
 
 // HasPeerAt reports whether Peers has lately listed a replica at addr.
