@@ -184,7 +184,8 @@ func TestEveryToolReachesAStrictCluster(t *testing.T) {
 	t.Run("backup also takes a broker's settings", func(t *testing.T) {
 		t.Setenv("TLS_CONFIG_FILE", "")
 		for variable, value := range map[string]string{
-			"JAVA_OPT": "-Dtls.enable=true", "JAVA_OPT_EXT": "-Dtls.server.mode=enforcing", "ROCKETMQ_TLS_ENABLE": "true",
+			"JAVA_OPT": "-Dtls.enable=true", "JAVA_OPT_EXT": "-Dtls.server.mode=enforcing",
+			"ROCKETMQ_TLS_ENABLE": "true",
 		} {
 			t.Run(variable, func(t *testing.T) {
 				t.Setenv(variable, value)
