@@ -3,7 +3,15 @@ package broker
 import "github.com/castor-mq/castor/broker/internal/metrics"
 
 // Metric describes one metric of a broker.
-type Metric metrics.Metric
+type Metric struct {
+	Name    string
+	Type    string   // "gauge", "counter" or "histogram".
+	Unit    string   // The suffix that Java's exporter adds. Both spellings are exported.
+	Labels  []string // The labels besides CommonLabels.
+	Stored  bool     // The series also have StoredLabels.
+	Grouped bool     // Only brokers with replicas export the metric.
+	Help    string
+}
 
 // Metrics lists the metrics of a broker, apart from those of the Go runtime and the process.
 func Metrics() []Metric { return publicMetrics(metrics.All()) }
@@ -14,7 +22,7 @@ func ExporterMetrics() []Metric { return publicMetrics(metrics.Compat()) }
 func publicMetrics(all []metrics.Metric) []Metric {
 	var list []Metric
 	for _, m := range all {
-		list = append(list, Metric(m))
+		list = append(list, Metric{m.Name, m.Type, m.Unit, m.Labels, m.Stored, m.Grouped, m.Help})
 	}
 	return list
 }

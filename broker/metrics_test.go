@@ -134,7 +134,7 @@ func TestMetricTable(t *testing.T) {
 	name := regexp.MustCompile(`^rocketmq_[a-z_]+$`)
 	seen := map[string]bool{}
 	for _, m := range Metrics() {
-		for _, n := range metrics.Metric(m).Names() {
+		for _, n := range (metrics.Metric{Name: m.Name, Unit: m.Unit}).Names() {
 			if seen[n] || !name.MatchString(n) || m.Help == "" || m.Type == "counter" != strings.HasSuffix(n, "_total") {
 				t.Errorf("%s: twice, odd or without help", n)
 			}

@@ -1,14 +1,6 @@
 package controller
 
-import (
-	"github.com/castor-mq/castor/internal/telemetry"
-	"github.com/castor-mq/castor/remoting/code"
-)
-
-var unprovenFamily = telemetry.Family{
-	Name: "rocketmq_controller_unproven_requests_total", Type: telemetry.Counter,
-	Help: "Requests and connections that lacked a proof of cluster membership.",
-}
+import "github.com/castor-mq/castor/remoting/code"
 
 // isPublic reports whether monitoring tools may send a request. Every other request, including any
 // that is added to the route table later, is reserved for members of the cluster.

@@ -13,46 +13,34 @@ import (
 
 // The names without a prefix are those of Java's ControllerMetricsManager.
 var (
-	requestsFamily = telemetry.Family{
+	requestsMetric = metric{
 		Name: "request_total", Type: telemetry.Counter, Labels: []string{"request_type", "request_handle_status"},
 		Help: "Requests.",
 	}
-	requestLatencyFamily = telemetry.Family{
+	requestLatencyMetric = metric{
 		Name: "request_latency", Type: telemetry.Histogram, Unit: "microseconds", Labels: []string{"request_type"},
 		Help: "Time to answer a request that needs the quorum, in microseconds.",
 	}
-	appendsFamily = telemetry.Family{
+	appendsMetric = metric{
 		Name: "dledger_op_total", Type: telemetry.Counter,
 		Labels: []string{"dledger_operation", "dLedger_operation_status"}, Help: "Commands proposed to the quorum.",
 	}
-	appendLatencyFamily = telemetry.Family{
+	appendLatencyMetric = metric{
 		Name: "dledger_op_latency", Type: telemetry.Histogram, Unit: "microseconds",
 		Labels: []string{"dledger_operation"}, Help: "Time to commit a command, in microseconds.",
 	}
-	electionsFamily = telemetry.Family{
+	electionsMetric = metric{
 		Name: "election_total", Type: telemetry.Counter, Labels: []string{"cluster", "broker_set", "election_result"},
 		Help: "Elections of masters.",
 	}
-	refusedFamily = telemetry.Family{
+	refusedMetric = metric{
 		Name: "rocketmq_controller_refused_messages_total", Type: telemetry.Counter,
 		Help: "Messages between controllers that were refused.",
 	}
 )
 
 // Metrics lists the metrics that are specific to a controller.
-func Metrics() []telemetry.Family {
-	all := []telemetry.Family{
-		requestsFamily, requestLatencyFamily, appendsFamily, appendLatencyFamily, electionsFamily, refusedFamily,
-		unprovenFamily,
-	}
-	for _, g := range quorumGauges {
-		all = append(all, g.family())
-	}
-	for _, g := range groupGauges {
-		all = append(all, g.family(groupLabels...))
-	}
-	return all
-}
+func Metrics() []telemetry.Family { return metricTable.Families() }
 
 // metrics holds the controller's counters and the endpoint that exports them.
 type metrics struct {
@@ -83,23 +71,22 @@ func newMetrics(s *Server, self Member, guest *telemetry.Guest) (*metrics, error
 	}
 	registry := prometheus.NewRegistry()
 	m := &metrics{
-		requests: requestsFamily.NewCounterVec(), latencies: registerLatency(registry, requestLatencyFamily),
-		appends: appendsFamily.NewCounterVec(), appended: registerLatency(registry, appendLatencyFamily),
-		elections: electionsFamily.NewCounterVec(), strangers: refusedFamily.NewCounterVec().WithLabelValues(),
+		requests: requestsMetric.NewCounterVec(), latencies: registerLatency(registry, requestLatencyMetric),
+		appends: appendsMetric.NewCounterVec(), appended: registerLatency(registry, appendLatencyMetric),
+		elections: electionsMetric.NewCounterVec(), strangers: refusedMetric.NewCounterVec().WithLabelValues(),
 		endpoint: endpoint,
 	}
 	registry.MustRegister(m.requests, m.appends, m.elections, m.strangers)
-	registry.MustRegister(unprovenFamily.NewCounterFunc(s.tls.Unproven))
 	endpoint.Attach(telemetry.Source{Ready: s.ready, Collect: func(x *telemetry.Export) {
 		x.Gather(registry, x.Labels)
-		s.collectGauges(x)
+		metricTable.Write(x, x.Labels, &scrape{x, s, s.Status(), s.groups()})
 	}})
 	return m, nil
 }
 
 // registerLatency returns two histograms, because some Java versions append the unit to the name.
-func registerLatency(registry *prometheus.Registry, f telemetry.Family) (both []*prometheus.HistogramVec) {
-	for _, name := range []string{f.Name, f.Name + "_" + f.Unit} {
+func registerLatency(registry *prometheus.Registry, f metric) (both []*prometheus.HistogramVec) {
+	for _, name := range f.Names() {
 		options := prometheus.HistogramOpts{Name: name, Help: f.Help, Buckets: latencyBuckets}
 		h := prometheus.NewHistogramVec(options, f.Labels)
 		registry.MustRegister(h)

@@ -13,33 +13,32 @@ import (
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
+// scrape is what one export reads.
+type scrape struct {
+	*telemetry.Export
+	server *Server
+}
+
 var (
-	brokersFamily = telemetry.Family{
-		Name: "rocketmq_namesrv_brokers", Type: telemetry.Gauge, Help: "Registered brokers.",
-	}
-	topicsFamily = telemetry.Family{
-		Name: "rocketmq_namesrv_topics", Type: telemetry.Gauge, Help: "Topics with a route.",
-	}
-	routesFamily = telemetry.Family{
-		Name: "rocketmq_namesrv_route_requests_total", Type: telemetry.Counter, Labels: []string{"result"},
-		Help: "Route lookups.",
-	}
-	registrationsFamily = telemetry.Family{
-		Name: "rocketmq_namesrv_registrations_total", Type: telemetry.Counter, Labels: []string{"result"},
-		Help: "Registrations of brokers, renewals included.",
-	}
-	departuresFamily = telemetry.Family{
-		Name: "rocketmq_namesrv_broker_departures_total", Type: telemetry.Counter, Labels: []string{"reason"},
-		Help: "Brokers that left.",
-	}
+	brokersMetric = telemetry.GaugeOf[scrape]("rocketmq_namesrv_brokers", "Registered brokers.", nil, nil)
+	topicsMetric  = telemetry.GaugeOf[scrape]("rocketmq_namesrv_topics", "Topics with a route.", nil, nil)
+	routesMetric  = telemetry.CounterOf[scrape]("rocketmq_namesrv_route_requests_total",
+		"Route lookups.", []string{"result"}, nil)
+	registrationsMetric = telemetry.CounterOf[scrape]("rocketmq_namesrv_registrations_total",
+		"Registrations of brokers, renewals included.", []string{"result"}, nil)
+	departuresMetric = telemetry.CounterOf[scrape]("rocketmq_namesrv_broker_departures_total",
+		"Brokers that left.", []string{"reason"}, nil)
 )
 
-// Metrics lists the metrics that are specific to a name server.
-func Metrics() []telemetry.Family {
-	return []telemetry.Family{
-		brokersFamily, topicsFamily, routesFamily, registrationsFamily, departuresFamily, unprovenFamily,
-	}
+var metricTable = telemetry.Table[scrape]{
+	brokersMetric, topicsMetric, routesMetric, registrationsMetric, departuresMetric,
+	telemetry.CounterOf("rocketmq_namesrv_unproven_requests_total",
+		"Requests and connections that lacked a proof of cluster membership.", nil,
+		func(s scrape) { s.Add(float64(s.server.tls.Unproven())) }),
 }
+
+// Metrics lists the metrics that are specific to a name server.
+func Metrics() []telemetry.Family { return metricTable.Families() }
 
 // metrics holds the name server's counters and the endpoint that exports them.
 type metrics struct {
@@ -56,11 +55,11 @@ type metrics struct {
 
 // newMetrics creates the counters, and also registers them with external unless that is nil.
 func newMetrics(external prometheus.Registerer) (m *metrics, err error) {
-	routes := routesFamily.NewCounterVec()
+	routes := routesMetric.NewCounterVec()
 	m = &metrics{
 		foundRoutes: routes.WithLabelValues("found"), unknownRoutes: routes.WithLabelValues("unknown"),
-		brokers: brokersFamily.NewGauge(), topics: topicsFamily.NewGauge(),
-		registrations: registrationsFamily.NewCounterVec(), departures: departuresFamily.NewCounterVec(),
+		brokers: brokersMetric.NewGauge(), topics: topicsMetric.NewGauge(),
+		registrations: registrationsMetric.NewCounterVec(), departures: departuresMetric.NewCounterVec(),
 		registry: prometheus.NewRegistry(),
 	}
 	for _, c := range []prometheus.Collector{m.brokers, m.topics, routes, m.registrations, m.departures} {
@@ -84,7 +83,6 @@ func (s *Server) openEndpoint(guest *telemetry.Guest) (err error) {
 	if cfg.EnableControllerInNamesrv { // The controller reads the same keys, and binds the ports.
 		options.Keys = conf.Metrics{}
 	}
-	s.metrics.registry.MustRegister(unprovenFamily.NewCounterFunc(s.tls.Unproven))
 	s.metrics.guest = guest
 	s.metrics.endpoint, err = telemetry.Open(options)
 	return err
@@ -94,10 +92,10 @@ func (s *Server) openEndpoint(guest *telemetry.Guest) (err error) {
 func (s *Server) runEndpoint(ctx context.Context) error {
 	m := s.metrics
 	defer m.endpoint.Close()
-	source := telemetry.Source{
-		Ready:   s.ready,
-		Collect: func(x *telemetry.Export) { x.Gather(m.registry, x.UserLabels) },
-	}
+	source := telemetry.Source{Ready: s.ready, Collect: func(x *telemetry.Export) {
+		x.Gather(m.registry, x.UserLabels)
+		metricTable.Write(x, x.UserLabels, scrape{x, s})
+	}}
 	if m.guest != nil {
 		m.guest.Set(&source)
 		defer m.guest.Set(nil)

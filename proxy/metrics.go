@@ -14,39 +14,57 @@ import (
 	"github.com/castor-mq/castor/remoting"
 )
 
+// scrape is what one export reads.
+type scrape struct {
+	*telemetry.Export
+	*Server
+}
+
 var (
-	upFamily      = gauge("up", "Always 1.")
-	connsFamily   = gauge("connections", "Connections of clients.", "protocol")
-	clientsFamily = gauge("grpc_clients", "Open telemetry streams.")
-	activeFamily  = gauge("grpc_calls", "Calls in progress, which grpcMaxConcurrentCalls limits.")
-	leasesFamily  = gauge("renewed_messages", "Messages that are kept invisible for push consumers.")
-	buffersFamily = gauge("buffer_bytes", "Memory that proxyBufferBytes limits.", "buffer")
-	heldFamily    = gauge("held_requests", "Requests that wait for a master.")
-	changesFamily = counter("master_changes_total", "Changes of a group's master.")
-	callsFamily   = counter("grpc_requests_total", "Finished calls, by the status in the response.", "method", "code")
-	relayedFamily = counter("remoting_requests_total", "Finished remoting requests.", "request", "code")
-	refusedFamily = counter("auth_refusals_total", "Requests that failed authentication or authorization.", "check")
-	latencyFamily = telemetry.Family{
+	callsMetric = telemetry.CounterOf[scrape]("rocketmq_proxy_grpc_requests_total",
+		"Finished calls, by the status in the response.", []string{"method", "code"}, nil)
+	relayedMetric = telemetry.CounterOf[scrape]("rocketmq_proxy_remoting_requests_total",
+		"Finished remoting requests.", []string{"request", "code"}, nil)
+	latencyMetric = telemetry.Metric[scrape]{
 		Name: "rocketmq_proxy_grpc_latency_seconds", Type: telemetry.Histogram, Labels: []string{"method"},
 		Help: "Duration of calls, long polls included.",
 	}
 )
 
-func gauge(name, help string, labels ...string) telemetry.Family {
-	return telemetry.Family{Name: "rocketmq_proxy_" + name, Type: telemetry.Gauge, Help: help, Labels: labels}
-}
-
-func counter(name, help string, labels ...string) telemetry.Family {
-	return telemetry.Family{Name: "rocketmq_proxy_" + name, Type: telemetry.Counter, Help: help, Labels: labels}
+var metricTable = telemetry.Table[scrape]{
+	telemetry.GaugeOf("rocketmq_proxy_up", "Always 1.", nil, func(s scrape) { s.Add(1) }),
+	telemetry.GaugeOf("rocketmq_proxy_connections", "Connections of clients.", []string{"protocol"}, func(s scrape) {
+		conns, _ := s.messaging.Transport.Usage()
+		s.Add(float64(conns), "grpc")
+		s.Add(float64(len(s.remoting.Conns())), "remoting")
+	}),
+	telemetry.GaugeOf("rocketmq_proxy_grpc_clients", "Open telemetry streams.", nil,
+		func(s scrape) { s.Add(float64(s.messaging.Clients())) }),
+	telemetry.GaugeOf("rocketmq_proxy_grpc_calls", "Calls in progress, which grpcMaxConcurrentCalls limits.", nil,
+		func(s scrape) { s.Add(float64(s.messaging.Calls.Used())) }),
+	telemetry.GaugeOf("rocketmq_proxy_renewed_messages", "Messages that are kept invisible for push consumers.", nil,
+		func(s scrape) { s.Add(float64(s.messaging.Leases.Used())) }),
+	telemetry.GaugeOf("rocketmq_proxy_buffer_bytes", "Memory that proxyBufferBytes limits.", []string{"buffer"},
+		func(s scrape) {
+			_, partial := s.messaging.Transport.Usage()
+			s.Add(float64(partial), "partial")
+			s.Add(float64(s.messaging.Requests.Used()), "requests")
+			s.Add(float64(s.messaging.Unread.Used()), "unread")
+		}),
+	telemetry.GaugeOf("rocketmq_proxy_held_requests", "Requests that wait for a master.", nil,
+		func(s scrape) { s.Add(float64(s.cluster.Held.Load())) }),
+	telemetry.CounterOf("rocketmq_proxy_master_changes_total", "Changes of a group's master.", nil,
+		func(s scrape) { s.Add(float64(s.cluster.MasterChanges.Load())) }),
+	callsMetric, latencyMetric, relayedMetric,
+	telemetry.CounterOf("rocketmq_proxy_auth_refusals_total", "Requests that failed authentication or authorization.",
+		[]string{"check"}, func(s scrape) {
+			s.Add(float64(s.guard.Audit.Unauthenticated.Load()), "authentication")
+			s.Add(float64(s.guard.Audit.Unauthorized.Load()), "authorization")
+		}),
 }
 
 // Metrics lists the metrics that are specific to a proxy.
-func Metrics() []telemetry.Family {
-	return []telemetry.Family{
-		upFamily, connsFamily, clientsFamily, activeFamily, leasesFamily, buffersFamily, heldFamily,
-		changesFamily, callsFamily, latencyFamily, relayedFamily, refusedFamily,
-	}
-}
+func Metrics() []telemetry.Family { return metricTable.Families() }
 
 // counters holds the metrics of finished requests.
 type counters struct {
@@ -57,10 +75,10 @@ type counters struct {
 
 func newCounters() *counters {
 	c := &counters{
-		registry: prometheus.NewRegistry(), calls: callsFamily.NewCounterVec(), relayed: relayedFamily.NewCounterVec(),
+		registry: prometheus.NewRegistry(), calls: callsMetric.NewCounterVec(), relayed: relayedMetric.NewCounterVec(),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: latencyFamily.Name, Help: latencyFamily.Help, Buckets: prometheus.ExponentialBuckets(0.0005, 3, 11),
-		}, latencyFamily.Labels),
+			Name: latencyMetric.Name, Help: latencyMetric.Help, Buckets: prometheus.ExponentialBuckets(0.0005, 3, 11),
+		}, latencyMetric.Labels),
 	}
 	c.registry.MustRegister(c.calls, c.relayed, c.latency)
 	return c
@@ -87,26 +105,6 @@ func openEndpoint(cfg *conf.Proxy, log *zap.Logger) (*telemetry.Endpoint, error)
 }
 
 func (s *Server) collect(x *telemetry.Export) {
-	single := func(f telemetry.Family, value int64) {
-		x.Begin(f, x.Labels)
-		x.Add(float64(value))
-	}
-	single(upFamily, 1)
-	single(clientsFamily, s.messaging.Clients())
-	single(activeFamily, s.messaging.Calls.Used())
-	single(leasesFamily, s.messaging.Leases.Used())
-	single(heldFamily, s.cluster.Held.Load())
-	single(changesFamily, s.cluster.MasterChanges.Load())
-	conns, partial := s.messaging.Transport.Usage()
-	x.Begin(connsFamily, x.Labels)
-	x.Add(float64(conns), "grpc")
-	x.Add(float64(len(s.remoting.Conns())), "remoting")
-	x.Begin(buffersFamily, x.Labels)
-	x.Add(float64(partial), "partial")
-	x.Add(float64(s.messaging.Requests.Used()), "requests")
-	x.Add(float64(s.messaging.Unread.Used()), "unread")
-	x.Begin(refusedFamily, x.Labels)
-	x.Add(float64(s.guard.Audit.Unauthenticated.Load()), "authentication")
-	x.Add(float64(s.guard.Audit.Unauthorized.Load()), "authorization")
+	metricTable.Write(x, x.Labels, scrape{x, s})
 	x.Gather(s.counters.registry, x.Labels)
 }

@@ -10,36 +10,12 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// The types of metrics.
-const (
-	Gauge     = "gauge"
-	Counter   = "counter"
-	Histogram = "histogram"
-)
-
 var metricTypes = map[string]dto.MetricType{
 	Gauge: dto.MetricType_GAUGE, Counter: dto.MetricType_COUNTER, Histogram: dto.MetricType_HISTOGRAM,
 }
 
 // batchSize is the number of series that an Export holds.
 const batchSize = 64
-
-// Family describes a metric.
-type Family struct {
-	Name, Type, Help string
-	Unit             string // Sent with pushed metrics.
-	Labels           []string
-}
-
-// NewCounterVec returns unregistered counters for the family.
-func (f Family) NewCounterVec() *prometheus.CounterVec {
-	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: f.Name, Help: f.Help}, f.Labels)
-}
-
-// NewGauge returns an unregistered gauge for a family without labels.
-func (f Family) NewGauge() prometheus.Gauge {
-	return prometheus.NewGauge(prometheus.GaugeOpts{Name: f.Name, Help: f.Help})
-}
 
 // Export receives the metrics of one scrape or push. Each family is written once, by Gather or by
 // Begin and the calls that follow it.
@@ -180,9 +156,3 @@ func withLabels(own []*dto.LabelPair, constant map[string]string) []*dto.LabelPa
 }
 
 func validText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
-
-// NewCounterFunc returns a counter without labels whose value is read at each scrape.
-func (f Family) NewCounterFunc(read func() int64) prometheus.CounterFunc {
-	options := prometheus.CounterOpts{Name: f.Name, Help: f.Help}
-	return prometheus.NewCounterFunc(options, func() float64 { return float64(read()) })
-}

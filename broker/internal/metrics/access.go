@@ -5,7 +5,7 @@ var accessSection = section{
 		{
 			Name: "rocketmq_go_auth_refusals_total", Type: counter, Labels: []string{"check"},
 			Help: "Requests that failed authentication or authorization.",
-			collect: func(s *scrape) {
+			Collect: func(s *scrape) {
 				s.add(float64(s.Access.Audit.Unauthenticated.Load()), "authentication")
 				s.add(float64(s.Access.Audit.Unauthorized.Load()), "authorization")
 			},
@@ -13,7 +13,7 @@ var accessSection = section{
 		{
 			Name: "rocketmq_go_auth_faults", Type: gauge,
 			Help: "Passwords that no key decrypts, plus one while the ACL files are broken.",
-			collect: func(s *scrape) {
+			Collect: func(s *scrape) {
 				faults := s.Access.Undecryptable()
 				if s.Access.Files.Broken() {
 					faults++

@@ -12,34 +12,34 @@ var brokerSection = section{status: brokerStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_broker_permission", Type: gauge,
 		Help:    "The broker's permission: 2 write, 4 read, 6 both.",
-		collect: func(s *scrape) { s.add(float64(s.Config().BrokerPermission)) },
+		Collect: func(s *scrape) { s.add(float64(s.Config().BrokerPermission)) },
 	},
 	{
 		Name: "rocketmq_topic_number", Type: gauge,
 		Help:    "Topics configured here.",
-		collect: func(s *scrape) { s.add(float64(len(s.Store.State.Topics()))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.Store.State.Topics()))) },
 	},
 	{
 		Name: "rocketmq_consumer_group_number", Type: gauge,
 		Help:    "Consumer groups configured here.",
-		collect: func(s *scrape) { s.add(float64(len(s.Store.State.Groups()))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.Store.State.Groups()))) },
 	},
 	{
 		Name: "rocketmq_topic_create_execution_time", Type: histogram, Unit: "milliseconds",
 		Labels:  []string{"invocation_status", "is_system"},
 		Help:    "Duration of the creation or change of topics.",
-		collect: collectTopicUpdates,
+		Collect: collectTopicUpdates,
 	},
 	{
 		Name: "rocketmq_consumer_group_create_execution_time", Type: histogram, Unit: "milliseconds",
 		Labels:  []string{"invocation_status"},
 		Help:    "Duration of the creation or change of consumer groups.",
-		collect: collectGroupUpdates,
+		Collect: collectGroupUpdates,
 	},
 	{
 		Name: "rocketmq_go_broker_info", Type: gauge, Labels: []string{"version", "broker_id", "role"},
 		Help:    "Always 1. The version is the one reported to clients.",
-		collect: collectBrokerInfo,
+		Collect: collectBrokerInfo,
 	},
 }}
 

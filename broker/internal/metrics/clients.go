@@ -11,28 +11,28 @@ var clientSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_producer_connections", Type: gauge, Labels: []string{"language", "version", "protocol_type"},
 		Help:    "Producers that are online.",
-		collect: collectProducers,
+		Collect: collectProducers,
 	},
 	{
 		Name: "rocketmq_consumer_connections", Type: gauge,
 		Labels:  []string{"consumer_group", "language", "version", "consume_mode", "protocol_type", "is_system"},
 		Help:    "Consumers that are online.",
-		collect: collectConsumers,
+		Collect: collectConsumers,
 	},
 	{
 		Name: "rocketmq_go_consumer_group_online", Type: gauge, Labels: []string{"consumer_group"},
 		Help:    "Whether a configured group has a member that is online.",
-		collect: collectOnlineGroups,
+		Collect: collectOnlineGroups,
 	},
 	{
 		Name: "rocketmq_go_relayed_connections", Type: gauge, Grouped: true,
 		Help:    "Connections that arrive through the port keeper of a replica that is down.",
-		collect: func(s *scrape) { s.add(float64(s.RelayedConnections())) },
+		Collect: func(s *scrape) { s.add(float64(s.RelayedConnections())) },
 	},
 	{
 		Name: "rocketmq_go_unproven_requests_total", Type: counter,
 		Help:    "Requests and connections that lacked a proof of cluster membership.",
-		collect: func(s *scrape) { s.add(float64(s.Unproven())) },
+		Collect: func(s *scrape) { s.add(float64(s.Unproven())) },
 	},
 }}
 

@@ -12,62 +12,62 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_cold_store_bytes", Type: gauge,
 		Help:    "Size of the group's segments in cold storage.",
-		collect: func(s *scrape) { s.add(float64(coldStoreBytes(s.Store.ColdStatus()))) },
+		Collect: func(s *scrape) { s.add(float64(coldStoreBytes(s.Store.ColdStatus()))) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_backlog_bytes", Type: gauge,
 		Help:    "Size of the full segments that wait for their upload.",
-		collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().BacklogBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().BacklogBytes)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_failing", Type: gauge,
 		Help:    "Whether this broker's last attempt to upload, delete, check or restore a segment failed.",
-		collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Failing || s.ArchiveFailing()) },
+		Collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Failing || s.ArchiveFailing()) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_bad_objects", Type: gauge, Labels: []string{"fault"},
 		Help:    "Objects that this broker has found to be missing, damaged, archived or unreadable.",
-		collect: collectBadObjects,
+		Collect: collectBadObjects,
 	},
 	{
 		Name: "rocketmq_go_cold_store_unchecked_objects", Type: gauge,
 		Help:    "Objects that this broker has not been able to look for since its start or a failed read.",
-		collect: func(s *scrape) { s.add(float64(len(s.Store.ColdStatus().Objects.Unchecked))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.Store.ColdStatus().Objects.Unchecked))) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_reuploads_total", Type: counter,
 		Help:    "Bad objects that this broker has uploaded again from its local segments.",
-		collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reuploads)) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reuploads)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_given_up_bytes", Type: gauge,
 		Help:    "Size of the damaged records that are left out of the objects in cold storage.",
-		collect: func(s *scrape) { s.add(float64(coldStoreHoleBytes(s.Store.ColdStatus()))) },
+		Collect: func(s *scrape) { s.add(float64(coldStoreHoleBytes(s.Store.ColdStatus()))) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_settings_conflict", Type: gauge,
 		Help:    "Whether this broker's coldStoreReservedTime or coldStoreDeleteAll disagrees with its group.",
-		collect: func(s *scrape) { s.addBool(s.ColdSettings.Conflict() != "") },
+		Collect: func(s *scrape) { s.addBool(s.ColdSettings.Conflict() != "") },
 	},
 	{
 		Name: "rocketmq_go_cold_store_restoring", Type: gauge,
 		Help:    "Whether the consume queues or the key index still lack cold messages.",
-		collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Restoring) },
+		Collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Restoring) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_read_bytes_total", Type: counter,
 		Help:    "Bytes downloaded from cold storage, apart from checks of the objects.",
-		collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.LoadedBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.LoadedBytes)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_read_failures_total", Type: counter,
 		Help:    "Reads of cold messages that failed or timed out.",
-		collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.Failures)) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.Failures)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_cache_bytes", Type: gauge,
 		Help:    "Size of the cached blocks of cold storage.",
-		collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.CacheBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.CacheBytes)) },
 	},
 }}
 

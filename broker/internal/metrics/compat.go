@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -26,50 +27,46 @@ func Compat() []Metric {
 	return slices.Concat(compatMetrics, compatClientMetrics, compatRuntimeMetrics())
 }
 
-func compatGauge(name, help string, labels []string, collect func(*scrape)) Metric {
-	return Metric{Name: name, Type: gauge, Help: help, Labels: labels, collect: collect}
-}
-
 var compatMetrics = []Metric{
-	compatGauge("rocketmq_broker_tps", "Messages stored per second.",
+	telemetry.GaugeOf("rocketmq_broker_tps", "Messages stored per second.",
 		compatBrokerLabels, brokerRate("BROKER_PUT_NUMS")),
-	compatGauge("rocketmq_broker_qps", "Messages delivered per second.",
+	telemetry.GaugeOf("rocketmq_broker_qps", "Messages delivered per second.",
 		compatBrokerLabels, brokerRate("BROKER_GET_NUMS")),
-	compatGauge("rocketmq_broker_commitlog_diff", "Bytes of the log that a connected replica lacks.",
+	telemetry.GaugeOf("rocketmq_broker_commitlog_diff", "Bytes of the log that a connected replica lacks.",
 		compatBrokerLabels, collectLogDiffs),
-	compatGauge("rocketmq_producer_tps", "Messages stored per second.",
+	telemetry.GaugeOf("rocketmq_producer_tps", "Messages stored per second.",
 		compatTopicLabels, topicRate("TOPIC_PUT_NUMS")),
-	compatGauge("rocketmq_producer_message_size", "Bytes stored per second.",
+	telemetry.GaugeOf("rocketmq_producer_message_size", "Bytes stored per second.",
 		compatTopicLabels, topicRate("TOPIC_PUT_SIZE")),
-	compatGauge("rocketmq_producer_offset", "Sum of the end offsets of a topic's queues.",
+	telemetry.GaugeOf("rocketmq_producer_offset", "Sum of the end offsets of a topic's queues.",
 		compatTopicLabels, topicOffsets(isPlainTopic)),
-	compatGauge("rocketmq_topic_retry_offset", "Sum of the end offsets of a retry topic's queues.",
+	telemetry.GaugeOf("rocketmq_topic_retry_offset", "Sum of the end offsets of a retry topic's queues.",
 		compatTopicLabels, topicOffsets(message.IsRetryTopic)),
-	compatGauge("rocketmq_topic_dlq_offset", "End offset of a group's dead letters.",
+	telemetry.GaugeOf("rocketmq_topic_dlq_offset", "End offset of a group's dead letters.",
 		compatGroupLabels, topicOffsets(isDeadLetterTopic)),
-	compatGauge("rocketmq_producer_count", "Producers that are online.",
+	telemetry.GaugeOf("rocketmq_producer_count", "Producers that are online.",
 		compatGroupLabels, collectProducerCounts),
-	compatGauge("rocketmq_consumer_tps", "Messages delivered per second.",
+	telemetry.GaugeOf("rocketmq_consumer_tps", "Messages delivered per second.",
 		compatPairLabels, groupStatistic("GROUP_GET_NUMS", minuteRate)),
-	compatGauge("rocketmq_group_consume_tps", "The same as rocketmq_consumer_tps.",
+	telemetry.GaugeOf("rocketmq_group_consume_tps", "The same as rocketmq_consumer_tps.",
 		compatPairLabels, groupStatistic("GROUP_GET_NUMS", minuteRate)),
-	compatGauge("rocketmq_consumer_message_size", "Bytes delivered per second.",
+	telemetry.GaugeOf("rocketmq_consumer_message_size", "Bytes delivered per second.",
 		compatPairLabels, groupStatistic("GROUP_GET_SIZE", minuteRate)),
-	compatGauge("rocketmq_send_back_nums", "Messages returned for a retry in the last minute.",
+	telemetry.GaugeOf("rocketmq_send_back_nums", "Messages returned for a retry in the last minute.",
 		compatPairLabels, groupStatistic("SNDBCK_PUT_NUMS", minuteSum)),
-	compatGauge("rocketmq_consumer_offset", "Sum of a group's committed offsets.",
+	telemetry.GaugeOf("rocketmq_consumer_offset", "Sum of a group's committed offsets.",
 		compatPairLabels, collectCommittedOffsets),
-	compatGauge("rocketmq_group_consume_total_offset", "The same as rocketmq_consumer_offset.",
+	telemetry.GaugeOf("rocketmq_group_consume_total_offset", "The same as rocketmq_consumer_offset.",
 		compatPairLabels, collectCommittedOffsets),
-	compatGauge("rocketmq_group_get_latency_by_storetime", "Age of the oldest unconsumed message in milliseconds.",
+	telemetry.GaugeOf("rocketmq_group_get_latency_by_storetime", "Age of the oldest unconsumed message in milliseconds.",
 		compatPairLabels, collectUnconsumedAges),
-	compatGauge("rocketmq_group_diff", "Messages after a group's committed offsets.",
+	telemetry.GaugeOf("rocketmq_group_diff", "Messages after a group's committed offsets.",
 		compatDiffLabels, groupDiffs(isPlainTopic)),
-	compatGauge("rocketmq_group_retrydiff", "Retries after a group's committed offsets.",
+	telemetry.GaugeOf("rocketmq_group_retrydiff", "Retries after a group's committed offsets.",
 		compatDiffLabels, groupDiffs(message.IsRetryTopic)),
-	compatGauge("rocketmq_group_dlqdiff", "Dead letters after the committed offsets of a group that reads them.",
+	telemetry.GaugeOf("rocketmq_group_dlqdiff", "Dead letters after the committed offsets of a group that reads them.",
 		compatDiffLabels, groupDiffs(isDeadLetterTopic)),
-	compatGauge("rocketmq_group_count", "Consumers that are online.",
+	telemetry.GaugeOf("rocketmq_group_count", "Consumers that are online.",
 		[]string{"caddr", "localaddr", "group"}, collectConsumerCounts),
 }
 

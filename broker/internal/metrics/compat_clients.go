@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -35,7 +36,7 @@ var compatClientMetrics = []Metric{
 }
 
 func clientGauge(name, help string, value func(body.ConsumeStatus) float64) Metric {
-	return compatGauge(name, help, []string{"clientAddr", "clientId", "group", "topic"}, func(s *scrape) {
+	return telemetry.GaugeOf(name, help, []string{"clientAddr", "clientId", "group", "topic"}, func(s *scrape) {
 		for _, r := range s.compat.reports {
 			if topics := r.topics.Load(); topics != nil {
 				for topic, status := range *topics {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/telemetry"
 )
 
 // runtimeKeys maps the suffix of a rocketmq_brokeruntime_ metric to its key in brokerStatus.
@@ -97,7 +99,7 @@ func statusColumn(suffix, key string, column int) Metric {
 
 func runtimeGauge(suffix, key string, value func(*scrape) (float64, error)) Metric {
 	labels := []string{"cluster", "brokerIP", "brokerHost", "des", "boottime", "broker_version"}
-	return compatGauge("rocketmq_brokeruntime_"+suffix, "From "+key+" of brokerStatus.", labels, func(s *scrape) {
+	return telemetry.GaugeOf("rocketmq_brokeruntime_"+suffix, "From "+key+" of brokerStatus.", labels, func(s *scrape) {
 		if v, err := value(s); err == nil {
 			t := s.compat.status
 			s.add(v, s.Config().BrokerClusterName, s.exporter.brokerAddr, "",

@@ -5,12 +5,12 @@ var dedupSection = section{
 		{
 			Name: "rocketmq_go_dedup_duplicates_total", Type: counter,
 			Help:    "Messages that were not stored because they repeat an earlier send.",
-			collect: func(s *scrape) { s.add(float64(s.Dedup.Stats().Duplicates)) },
+			Collect: func(s *scrape) { s.add(float64(s.Dedup.Stats().Duplicates)) },
 		},
 		{
 			Name: "rocketmq_go_dedup_evictions_total", Type: counter,
 			Help:    "Unique keys that were forgotten for lack of room before their window ended.",
-			collect: func(s *scrape) { s.add(float64(s.Dedup.Stats().Evictions)) },
+			Collect: func(s *scrape) { s.add(float64(s.Dedup.Stats().Evictions)) },
 		},
 	},
 	status: func(s *Sources, table statusTable) {

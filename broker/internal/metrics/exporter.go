@@ -21,7 +21,7 @@ var exporterSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_go_metrics_dropped_series_total", Type: counter,
 		Help:    "Series omitted because their metric has too many, and events that no table had room for.",
-		collect: func(s *scrape) { s.add(float64(s.exporter.dropped.Load() + s.Stats.Dropped())) },
+		Collect: func(s *scrape) { s.add(float64(s.exporter.dropped.Load() + s.Stats.Dropped())) },
 	},
 }}
 

@@ -17,27 +17,27 @@ var lagSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_consumer_lag_messages", Type: gauge, Labels: lagLabels,
 		Help:    "Messages behind the committed offset of a group that has committed one, filtered ones included.",
-		collect: perLag(func(l lag) int64 { return l.inflight + l.ready }),
+		Collect: perLag(func(l lag) int64 { return l.inflight + l.ready }),
 	},
 	{
 		Name: "rocketmq_consumer_lag_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
 		Help:    "Age of the oldest message that a group has not consumed, 0 if there is none.",
-		collect: perLag(func(l lag) int64 { return l.unconsumedAgeMs }),
+		Collect: perLag(func(l lag) int64 { return l.unconsumedAgeMs }),
 	},
 	{
 		Name: "rocketmq_consumer_inflight_messages", Type: gauge, Labels: lagLabels,
 		Help:    "Messages that a group has pulled or popped but not consumed.",
-		collect: perLag(func(l lag) int64 { return l.inflight }),
+		Collect: perLag(func(l lag) int64 { return l.inflight }),
 	},
 	{
 		Name: "rocketmq_consumer_queueing_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
 		Help:    "Age of the oldest message that a group has not pulled, 0 if there is none.",
-		collect: perLag(func(l lag) int64 { return l.readyAgeMs }),
+		Collect: perLag(func(l lag) int64 { return l.readyAgeMs }),
 	},
 	{
 		Name: "rocketmq_consumer_ready_messages", Type: gauge, Labels: lagLabels,
 		Help:    "Messages that a group has not pulled.",
-		collect: perLag(func(l lag) int64 { return l.ready }),
+		Collect: perLag(func(l lag) int64 { return l.ready }),
 	},
 }}
 

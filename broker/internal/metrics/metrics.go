@@ -8,7 +8,6 @@
 package metrics
 
 import (
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/access"
@@ -25,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/txn"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -106,23 +106,13 @@ var sections = []section{
 
 // Types of metrics.
 const (
-	gauge     = "gauge"
-	counter   = "counter"
-	histogram = "histogram"
+	gauge     = telemetry.Gauge
+	counter   = telemetry.Counter
+	histogram = telemetry.Histogram
 )
 
-// Metric describes one metric.
-type Metric struct {
-	Name    string
-	Type    string   // "gauge", "counter" or "histogram".
-	Unit    string   // The suffix that Java's exporter adds. Both spellings are exported.
-	Labels  []string // The labels besides CommonLabels.
-	Stored  bool     // The series also have StoredLabels.
-	Grouped bool     // Only brokers with replicas export the metric.
-	Help    string
-
-	collect func(*scrape)
-}
+// Metric is a row of the broker's table.
+type Metric = telemetry.Metric[*scrape]
 
 var (
 	// CommonLabels are the labels of every series.
@@ -137,12 +127,4 @@ func All() (all []Metric) {
 		all = append(all, s.metrics...)
 	}
 	return all
-}
-
-// Names returns the names under which the metric is exported.
-func (m Metric) Names() []string {
-	if m.Unit == "" || strings.Contains(m.Name, m.Unit) {
-		return []string{m.Name}
-	}
-	return []string{m.Name, m.Name + "_" + m.Unit}
 }

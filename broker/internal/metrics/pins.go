@@ -9,7 +9,7 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_log_pinned_offset", Type: gauge, Labels: []string{"service"},
 		Help: "Log offset from which a service keeps the log from being deleted.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			pins, _ := s.Store.Pins.Pins()
 			for _, pin := range pins {
 				s.add(float64(pin.Offset), pin.Service)
@@ -19,7 +19,7 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_retention_held_seconds", Type: gauge, Labels: []string{"service"},
 		Help: "Time for which the oldest segment has been due for deletion and pinned by a service.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			pins, hold := s.Store.Pins.Pins()
 			if len(pins) == 0 {
 				s.add(0, "none")
@@ -36,12 +36,12 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_log_records_lost_total", Type: counter,
 		Help:    "Messages that a service gave up because their records are damaged.",
-		collect: func(s *scrape) { s.add(float64(s.Journal.LostRecords())) },
+		Collect: func(s *scrape) { s.add(float64(s.Journal.LostRecords())) },
 	},
 	{
 		Name: "rocketmq_go_transactions_dropped_total", Type: counter,
 		Help:    "Open transactions that were ended as unreadable, as repeated, or with their topic.",
-		collect: func(s *scrape) { s.add(float64(s.Transactions.Dropped())) },
+		Collect: func(s *scrape) { s.add(float64(s.Transactions.Dropped())) },
 	},
 }}
 

@@ -10,19 +10,19 @@ var popSection = section{status: popStatus, metrics: []Metric{
 		Name: "rocketmq_pop_revive_in_message_total", Type: counter,
 		Labels:  []string{"consumer_group", "topic", "revive_message_type", "put_status"},
 		Help:    "Confirmed POP records: CK for a pop from one queue or a changed invisible time, ACK per message.",
-		collect: popRecords("PUT_OK"),
+		Collect: popRecords("PUT_OK"),
 	},
 	{
 		Name: "rocketmq_pop_revive_out_message_total", Type: counter,
 		Labels:  []string{"consumer_group", "topic", "revive_message_type", "queue_id"},
 		Help:    "Applied POP records. A record is applied as soon as it is confirmed.",
-		collect: popRecords(reviveQueueID),
+		Collect: popRecords(reviveQueueID),
 	},
 	{
 		Name: "rocketmq_pop_revive_retry_messages_total", Type: counter,
 		Labels: []string{"consumer_group", "topic", "put_status"},
 		Help:   "Attempts to copy an unacknowledged message to its retry topic.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for _, c := range s.Pop.Counts() {
 				s.add(float64(c.Retries), c.Group, c.Topic, "PUT_OK")
 				s.add(float64(c.Failures), c.Group, c.Topic, "UNKNOWN_ERROR")
@@ -32,37 +32,37 @@ var popSection = section{status: popStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_pop_revive_lag", Type: gauge, Labels: []string{"queue_id"},
 		Help:    "Popped messages whose invisible time has ended and that are not in their retry topic yet.",
-		collect: popGauge(func(g pop.Gauges) int64 { return g.Overdue }, reviveQueueID),
+		Collect: popGauge(func(g pop.Gauges) int64 { return g.Overdue }, reviveQueueID),
 	},
 	{
 		Name: "rocketmq_pop_revive_latency", Type: gauge, Unit: "milliseconds", Labels: []string{"queue_id"},
 		Help:    "Time by which the oldest of those messages is overdue.",
-		collect: popGauge(func(g pop.Gauges) int64 { return g.OverdueMs }, reviveQueueID),
+		Collect: popGauge(func(g pop.Gauges) int64 { return g.OverdueMs }, reviveQueueID),
 	},
 	{
 		Name: "rocketmq_pop_buffer_scan_time_consume", Type: histogram, Unit: "milliseconds",
 		Help:    "Time taken to copy one batch of unacknowledged messages to their retry topics.",
-		collect: func(s *scrape) { s.addHistogram(s.Pop.ReviveTimes()) },
+		Collect: func(s *scrape) { s.addHistogram(s.Pop.ReviveTimes()) },
 	},
 	{
 		Name: "rocketmq_pop_checkpoint_buffer_size", Type: gauge,
 		Help:    "Popped messages that are not acknowledged. Replicas report it too.",
-		collect: popGauge(func(g pop.Gauges) int64 { return g.InFlight }),
+		Collect: popGauge(func(g pop.Gauges) int64 { return g.InFlight }),
 	},
 	{
 		Name: "rocketmq_pop_offset_buffer_size", Type: gauge,
 		Help:    "Pops from one queue that await their confirmation.",
-		collect: popGauge(func(g pop.Gauges) int64 { return g.UnconfirmedTakes }),
+		Collect: popGauge(func(g pop.Gauges) int64 { return g.UnconfirmedTakes }),
 	},
 	{
 		Name: "rocketmq_go_pop_waiting_requests", Type: gauge,
 		Help:    "Pops and notifications that wait for a message.",
-		collect: popGauge(func(g pop.Gauges) int64 { return g.Waiting }),
+		Collect: popGauge(func(g pop.Gauges) int64 { return g.Waiting }),
 	},
 	{
 		Name: "rocketmq_go_pop_dropped_messages_total", Type: counter, Labels: []string{"consumer_group", "topic"},
 		Help: "Popped messages that were deleted or damaged before they were acknowledged.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for _, c := range s.Pop.Counts() {
 				s.add(float64(c.Dropped), c.Group, c.Topic)
 			}

@@ -6,12 +6,12 @@ var readySection = section{status: readyStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_detoured_requests_total", Type: counter, Grouped: true,
 		Help:    "Requests that reached the master through another replica, because this one could not reach it.",
-		collect: func(s *scrape) { s.add(float64(s.DetouredRequests())) },
+		Collect: func(s *scrape) { s.add(float64(s.DetouredRequests())) },
 	},
 	{
 		Name: "rocketmq_go_dismissed_connections_total", Type: counter, Grouped: true,
 		Help:    "Connections whose clients were made to connect again, because this replica was not ready.",
-		collect: func(s *scrape) { s.add(float64(s.Readiness.Dismissed())) },
+		Collect: func(s *scrape) { s.add(float64(s.Readiness.Dismissed())) },
 	},
 }}
 

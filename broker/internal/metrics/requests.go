@@ -17,17 +17,17 @@ var requestSection = section{status: requestStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_processor_watermark", Type: gauge, Labels: []string{"processor"},
 		Help:    "Requests that wait: sends for their confirmation, others for a worker.",
-		collect: collectWatermarks,
+		Collect: collectWatermarks,
 	},
 	{
 		Name: "rocketmq_rpc_latency", Type: histogram, Unit: "milliseconds", Labels: rpcLabels,
 		Help:    "Time from the arrival of a request to its answer. Unsupported requests have the code unknown.",
-		collect: collectCalls,
+		Collect: collectCalls,
 	},
 	{
 		Name: "rocketmq_go_held_pulls", Type: gauge,
 		Help:    "Pulls that wait for a message.",
-		collect: func(s *scrape) { s.add(float64(s.HeldPulls())) },
+		Collect: func(s *scrape) { s.add(float64(s.HeldPulls())) },
 	},
 }}
 

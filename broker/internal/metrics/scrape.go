@@ -32,10 +32,10 @@ func (s *scrape) write(m Metric, constant map[string]string) {
 	if s.out.Pushed {
 		names = names[:1]
 	}
-	for _, name := range names {
+	for _, m.Name = range names {
 		s.series = 0
-		s.out.Begin(telemetry.Family{Name: name, Type: m.Type, Help: m.Help, Unit: m.Unit, Labels: m.Labels}, constant)
-		m.collect(s)
+		s.out.Begin(m.Family(), constant)
+		m.Collect(s)
 	}
 	s.exporter.dropped.Add(int64(max(s.series-s.exporter.MaxSeries, 0)))
 }

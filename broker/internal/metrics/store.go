@@ -10,62 +10,62 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_storage_size", Type: gauge, Unit: "bytes", Stored: true,
 		Help:    "Used bytes of the partitions of the commit log.",
-		collect: collectStorageSize,
+		Collect: collectStorageSize,
 	},
 	{
 		Name: "rocketmq_storage_flush_behind_bytes", Type: gauge, Unit: "bytes", Stored: true,
 		Help:    "Bytes of the log that are not durable yet.",
-		collect: func(s *scrape) { s.add(float64(max(s.Store.Log.End()-s.Store.Log.Flushed(), 0))) },
+		Collect: func(s *scrape) { s.add(float64(max(s.Store.Log.End()-s.Store.Log.Flushed(), 0))) },
 	},
 	{
 		Name: "rocketmq_storage_dispatch_behind_bytes", Type: gauge, Unit: "bytes", Stored: true,
 		Help:    "Bytes of the log that are in no consume queue yet.",
-		collect: func(s *scrape) { s.add(float64(max(s.Store.Log.End()-s.Store.Dispatched(), 0))) },
+		Collect: func(s *scrape) { s.add(float64(max(s.Store.Log.End()-s.Store.Dispatched(), 0))) },
 	},
 	{
 		Name: "rocketmq_storage_message_reserve_time", Type: gauge, Unit: "milliseconds", Stored: true,
 		Help:    "Age of the oldest message.",
-		collect: collectOldestAge,
+		Collect: collectOldestAge,
 	},
 	{
 		Name: "rocketmq_go_log_end_offset", Type: gauge,
 		Help:    "End of the commit log in bytes.",
-		collect: func(s *scrape) { s.add(float64(s.Store.Log.End())) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.Log.End())) },
 	},
 	{
 		Name: "rocketmq_go_confirm_offset", Type: gauge,
 		Help:    "End of the confirmed part of the commit log, in bytes.",
-		collect: func(s *scrape) { s.add(float64(s.Store.Confirmed())) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.Confirmed())) },
 	},
 	{
 		Name: "rocketmq_go_log_delayed_writes_total", Type: counter,
 		Help:    "Writes of the commit log that waited for further sends to share their sync.",
-		collect: func(s *scrape) { s.add(float64(s.Store.Stats().DelayedWrites.Load())) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.Stats().DelayedWrites.Load())) },
 	},
 	{
 		Name: "rocketmq_go_log_damaged", Type: gauge,
 		Help:    "Whether damage has been found in the commit log.",
-		collect: func(s *scrape) { s.addBool(s.Store.Damaged()) },
+		Collect: func(s *scrape) { s.addBool(s.Store.Damaged()) },
 	},
 	{
 		Name: "rocketmq_go_log_repairs_total", Type: counter,
 		Help:    "Repairs of damaged commit log segments from another replica.",
-		collect: func(s *scrape) { s.add(float64(s.Store.Repairs())) },
+		Collect: func(s *scrape) { s.add(float64(s.Store.Repairs())) },
 	},
 	{
 		Name: "rocketmq_go_last_backup_timestamp_seconds", Type: gauge,
 		Help:    "Unix time of the last completed backup from this process, or 0.",
-		collect: func(s *scrape) { s.add(float64(s.LastBackup())) },
+		Collect: func(s *scrape) { s.add(float64(s.LastBackup())) },
 	},
 	{
 		Name: "rocketmq_go_disk_used_ratio", Type: gauge, Labels: []string{"path"},
 		Help:    "Used part of the partitions of the commit log and of the other files.",
-		collect: collectDiskUsage,
+		Collect: collectDiskUsage,
 	},
 	{
 		Name: "rocketmq_go_log_folder_segments", Type: gauge, Labels: []string{"path"},
 		Help: "Segments in a folder of the commit log.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for _, folder := range s.Store.LogFolders() {
 				s.add(float64(folder.Segments), folder.Path)
 			}
@@ -74,7 +74,7 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_log_folder_failed", Type: gauge, Labels: []string{"path"},
 		Help: "Whether a folder of the commit log is inaccessible or has refused a segment within a minute.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for _, folder := range s.Store.LogFolders() {
 				s.addBool(folder.Failed, folder.Path)
 			}

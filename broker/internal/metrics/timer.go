@@ -11,7 +11,7 @@ var timerSection = section{status: timerStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_timing_messages", Type: gauge, Stored: true, Labels: []string{"topic"},
 		Help: "Pending timer messages.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for topic, n := range s.timers().Pending {
 				s.add(float64(n), topic)
 			}
@@ -20,7 +20,7 @@ var timerSection = section{status: timerStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_timer_enqueue_total", Type: counter, Stored: true, Labels: []string{"topic"},
 		Help: "Timer messages accepted.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for topic, t := range s.timers().Traffic {
 				s.add(float64(t.Scheduled), topic)
 			}
@@ -29,7 +29,7 @@ var timerSection = section{status: timerStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_timer_dequeue_total", Type: counter, Stored: true, Labels: []string{"topic"},
 		Help: "Timer messages delivered.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for topic, t := range s.timers().Traffic {
 				s.add(float64(t.Delivered), topic)
 			}
@@ -38,27 +38,27 @@ var timerSection = section{status: timerStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_timer_enqueue_lag", Type: gauge, Stored: true,
 		Help:    "Always 0, because a timer message is indexed before it is acknowledged.",
-		collect: func(s *scrape) { s.add(0) },
+		Collect: func(s *scrape) { s.add(0) },
 	},
 	{
 		Name: "rocketmq_timer_enqueue_latency", Type: gauge, Unit: "milliseconds", Stored: true,
 		Help:    "Always 0, because a timer message is indexed before it is acknowledged.",
-		collect: func(s *scrape) { s.add(0) },
+		Collect: func(s *scrape) { s.add(0) },
 	},
 	{
 		Name: "rocketmq_timer_dequeue_lag", Type: gauge, Stored: true,
 		Help:    "Timer messages that are due and not yet delivered.",
-		collect: func(s *scrape) { s.add(float64(s.timers().Overdue)) },
+		Collect: func(s *scrape) { s.add(float64(s.timers().Overdue)) },
 	},
 	{
 		Name: "rocketmq_timer_dequeue_latency", Type: gauge, Unit: "milliseconds", Stored: true,
 		Help:    "Time for which the oldest undelivered timer message has been due.",
-		collect: func(s *scrape) { s.add(float64(s.timers().BehindMs)) },
+		Collect: func(s *scrape) { s.add(float64(s.timers().BehindMs)) },
 	},
 	{
 		Name: "rocketmq_timer_message_snapshot", Type: gauge, Stored: true, Labels: []string{"timer_bound_s"},
 		Help: "Timer messages that are due between the previous bound and this one, in seconds from now.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for i, n := range s.timers().DueWithin {
 				s.add(float64(n), strconv.FormatInt(timer.DueBounds[i], 10))
 			}
@@ -68,12 +68,12 @@ var timerSection = section{status: timerStatus, metrics: []Metric{
 		Name: "rocketmq_delay_message_latency", Type: histogram, Unit: "seconds", Stored: true,
 		Labels:  []string{"topic"},
 		Help:    "Delays that the producers of timer messages asked for.",
-		collect: collectTimerDelays,
+		Collect: collectTimerDelays,
 	},
 	{
 		Name: "rocketmq_go_timer_events_total", Type: counter, Labels: []string{"event"},
 		Help: "Timer messages recalled, rolled to the end of the log, or dropped as undeliverable.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			s.add(float64(s.timers().Recalled), "recalled")
 			s.add(float64(s.timers().Rolled), "rolled")
 			s.add(float64(s.timers().Dropped), "dropped")

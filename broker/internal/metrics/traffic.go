@@ -18,38 +18,38 @@ var trafficSection = section{status: trafficStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_messages_in_total", Type: counter, Labels: inLabels,
 		Help:    "Messages stored, without retries and dead letters. A delayed message counts when it is due.",
-		collect: perTopic(func(s *scrape, h stats.Histogram, labels ...string) { s.add(float64(h.Count), labels...) }),
+		Collect: perTopic(func(s *scrape, h stats.Histogram, labels ...string) { s.add(float64(h.Count), labels...) }),
 	},
 	{
 		Name: "rocketmq_throughput_in_total", Type: counter, Labels: inLabels,
 		Help:    "Bytes of these messages, as stored.",
-		collect: perTopic(func(s *scrape, h stats.Histogram, labels ...string) { s.add(h.Sum, labels...) }),
+		Collect: perTopic(func(s *scrape, h stats.Histogram, labels ...string) { s.add(h.Sum, labels...) }),
 	},
 	{
 		Name: "rocketmq_message_size", Type: histogram, Labels: inLabels,
 		Help:    "Sizes of these messages in bytes, as stored.",
-		collect: perTopic((*scrape).addHistogram),
+		Collect: perTopic((*scrape).addHistogram),
 	},
 	{
 		Name: "rocketmq_messages_out_total", Type: counter, Labels: outLabels,
 		Help:    "Messages delivered to groups, without retries and dead letters.",
-		collect: perGroup(func(c stats.Consumption) int64 { return c.Messages }),
+		Collect: perGroup(func(c stats.Consumption) int64 { return c.Messages }),
 	},
 	{
 		Name: "rocketmq_throughput_out_total", Type: counter, Labels: outLabels,
 		Help:    "Bytes of these messages.",
-		collect: perGroup(func(c stats.Consumption) int64 { return c.Bytes }),
+		Collect: perGroup(func(c stats.Consumption) int64 { return c.Bytes }),
 	},
 	{
 		Name: "rocketmq_send_to_dlq_messages_total", Type: counter,
 		Labels:  []string{"consumer_group", "topic", "is_system"},
 		Help:    "Messages that a group could not consume; topic is the one they were sent to.",
-		collect: collectDeadLetters,
+		Collect: collectDeadLetters,
 	},
 	{
 		Name: "rocketmq_go_put_latency_seconds", Type: histogram,
 		Help:    "Time from the append of a message to its acknowledgement.",
-		collect: func(s *scrape) { s.addHistogram(s.Stats.PutLatency()) },
+		Collect: func(s *scrape) { s.addHistogram(s.Stats.PutLatency()) },
 	},
 }}
 

@@ -12,7 +12,7 @@ var transactionSection = section{status: transactionStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_finish_message_latency", Type: histogram, Unit: "milliseconds", Labels: []string{"topic"},
 		Help: "Time from a half message to its commit. As in Java, the values are seconds.",
-		collect: func(s *scrape) {
+		Collect: func(s *scrape) {
 			for topic, t := range s.Transactions.Stats() {
 				s.addHistogram(t.Latency(), topic)
 			}
@@ -25,7 +25,7 @@ var transactionSection = section{status: transactionStatus, metrics: []Metric{
 }}
 
 func transactionMetric(name, kind, help string, value func(txn.TopicStats) int64) Metric {
-	return Metric{Name: name, Type: kind, Labels: []string{"topic"}, Help: help, collect: func(s *scrape) {
+	return Metric{Name: name, Type: kind, Labels: []string{"topic"}, Help: help, Collect: func(s *scrape) {
 		if kind == gauge && s.Journal.Active() == nil { // Dashboards add up all brokers.
 			return
 		}

@@ -115,7 +115,7 @@ func TestRetentionOvertakesAStoppedMirror(t *testing.T) {
 		text, err := io.ReadAll(response.Body)
 		must(t, err)
 		must(t, response.Body.Close())
-		_, series, _ := strings.Cut(string(text), "\n"+metricPrefix+expiredTotal)
+		_, series, _ := strings.Cut(string(text), "\n"+metricPrefix+"expired_messages_total")
 		values = append(values, strings.Fields(series)[1])
 	}
 	if values[0] != "0" || values[1] == "0" {

@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
-const (
-	metricPrefix = "rocketmq_go_mirror_"
-	expiredTotal = "expired_messages_total"
-)
+const metricPrefix = "rocketmq_go_mirror_"
 
 func copiedMessages(h *shard) int64 { return h.counts.copied.Load() }
 func lagMessages(h *shard) int64    { return h.gauges.Load().lag }
@@ -31,42 +29,57 @@ func age(storedMs int64) time.Duration {
 	return max(0, time.Since(time.UnixMilli(storedMs))).Truncate(time.Second)
 }
 
-var shardMetrics = []struct {
-	name, kind, help string
-	read             func(*shard) int64
-}{
-	{"lag_messages", telemetry.Gauge, "Source messages that the mirror has not passed yet.", lagMessages},
-	{"lag_seconds", telemetry.Gauge, "Age of the oldest message that is known to be waiting.", lagSeconds},
-	{"stalled_queues", telemetry.Gauge, "Queues whose last attempt failed.", stalledQueues},
-	{"lost_messages", telemetry.Gauge, "Expired and skipped messages according to the checkpoints, over all runs.",
-		lostMessages},
-	{"active", telemetry.Gauge, "Whether this instance holds the lock.", locksHeld},
-	{"copied_messages_total", telemetry.Counter, "Copies that the target has acknowledged.", copiedMessages},
-	{"copied_bytes_total", telemetry.Counter, "Body bytes of the acknowledged copies.",
-		func(h *shard) int64 { return h.counts.bytes.Load() }},
-	{"filtered_messages_total", telemetry.Counter, "Messages left out for their tag, their origin or -skip.",
-		func(h *shard) int64 { return h.counts.filtered.Load() }},
-	{expiredTotal, telemetry.Counter, "Messages that the source deleted before they were copied.",
-		func(h *shard) int64 { return h.counts.expired.Load() }},
-	{"truncations_total", telemetry.Counter, "Queues of either side that lost their tail or were recreated.",
-		func(h *shard) int64 { return h.counts.truncations.Load() }},
-	{"failures_total", telemetry.Counter, "Failed attempts to copy from a queue.",
-		func(h *shard) int64 { return h.counts.failures.Load() }},
+// scrape is what one export reads.
+type scrape struct {
+	*telemetry.Export
+	mirror *mirror
 }
 
-var missingFamily = telemetry.Family{
-	Name: metricPrefix + "missing_topics", Type: telemetry.Gauge, Help: "Topics without a usable route at the source.",
+var metricTable = telemetry.Table[scrape]{
+	perShard("lag_messages", "Source messages that the mirror has not passed yet.", lagMessages),
+	perShard("lag_seconds", "Age of the oldest message that is known to be waiting.", lagSeconds),
+	perShard("stalled_queues", "Queues whose last attempt failed.", stalledQueues),
+	perShard("lost_messages", "Expired and skipped messages according to the checkpoints, over all runs.",
+		lostMessages),
+	perShard("active", "Whether this instance holds the lock.", locksHeld),
+	perShard("copied_messages_total", "Copies that the target has acknowledged.", copiedMessages),
+	perShard("copied_bytes_total", "Body bytes of the acknowledged copies.",
+		func(h *shard) int64 { return h.counts.bytes.Load() }),
+	perShard("filtered_messages_total", "Messages left out for their tag, their origin or -skip.",
+		func(h *shard) int64 { return h.counts.filtered.Load() }),
+	perShard("expired_messages_total", "Messages that the source deleted before they were copied.", expiredMessages),
+	perShard("truncations_total", "Queues of either side that lost their tail or were recreated.",
+		func(h *shard) int64 { return h.counts.truncations.Load() }),
+	perShard("failures_total", "Failed attempts to copy from a queue.",
+		func(h *shard) int64 { return h.counts.failures.Load() }),
+	telemetry.GaugeOf(metricPrefix+"missing_topics", "Topics without a usable route at the source.", nil,
+		func(s scrape) { s.Add(float64(s.mirror.missingTopics.Load())) }),
+}
+
+// perShard returns a counter if the name ends in _total, and otherwise a gauge.
+func perShard(name, help string, read func(*shard) int64) telemetry.Metric[scrape] {
+	m := telemetry.GaugeOf(metricPrefix+name, help, []string{"topic", "broker_name"}, func(s scrape) {
+		for _, h := range *s.mirror.shards.Load() {
+			s.Add(float64(read(h)), h.topic, h.broker)
+		}
+	})
+	if strings.HasSuffix(name, "_total") {
+		m.Type = telemetry.Counter
+	}
+	return m
+}
+
+// expiredMessages reports 0 the first time. A mirror finds them as soon as it starts, and
+// increase() would miss a series that begins with that count.
+func expiredMessages(h *shard) int64 {
+	if !h.scraped.Swap(true) {
+		return 0
+	}
+	return h.counts.expired.Load()
 }
 
 // Families lists the metrics of a mirror.
-func Families() (list []telemetry.Family) {
-	for _, m := range shardMetrics {
-		list = append(list, telemetry.Family{
-			Name: metricPrefix + m.name, Type: m.kind, Help: m.help, Labels: []string{"topic", "broker_name"},
-		})
-	}
-	return append(list, missingFamily)
-}
+func Families() []telemetry.Family { return metricTable.Families() }
 
 func (m *mirror) total(read func(*shard) int64) (sum int64) {
 	for _, h := range *m.shards.Load() {
@@ -75,22 +88,7 @@ func (m *mirror) total(read func(*shard) int64) (sum int64) {
 	return sum
 }
 
-// collect reports a shard's expired messages as 0 the first time. A mirror finds them as soon as
-// it starts, and increase() would miss a series that begins with that count.
-func (m *mirror) collect(x *telemetry.Export) {
-	for i, family := range Families()[:len(shardMetrics)] {
-		x.Begin(family, x.Labels)
-		for _, h := range *m.shards.Load() {
-			value := shardMetrics[i].read(h)
-			if family.Name == metricPrefix+expiredTotal && !h.scraped.Swap(true) {
-				value = 0
-			}
-			x.Add(float64(value), h.topic, h.broker)
-		}
-	}
-	x.Begin(missingFamily, x.Labels)
-	x.Add(float64(m.missingTopics.Load()))
-}
+func (m *mirror) collect(x *telemetry.Export) { metricTable.Write(x, x.Labels, scrape{x, m}) }
 
 // openMetrics serves /metrics and the probes at the address of -metrics.
 func (m *mirror) openMetrics() (*telemetry.Endpoint, error) {
