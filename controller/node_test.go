@@ -2,6 +2,7 @@ package controller
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,7 +16,9 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
 )
 
 // founder returns the first of some members. It does not run, and its messages are lost.
@@ -178,4 +181,82 @@ func TestSightingsOfUnregisteredBrokersAreDropped(t *testing.T) {
 		{Broker: broker(2)}}}
 	got := check.Must(s.report(envelope{From: from, Content: sent.encodeCompact()}))
 	check.Equal(t, "sightings", fmt.Sprint(got.Alive), fmt.Sprint(sent.Alive[2:]))
+}
+
+func TestReadsOfManyGroupsShareARound(t *testing.T) {
+	for groups, rounds := range map[int]int{99: 2, 100: 1} {
+		n := founder(t, 1)
+		for i := range groups {
+			n.state.groups[fmt.Sprint(i)] = &Group{}
+		}
+		for range 2 {
+			n.queueRead(waiter{})
+			n.askReadIndex()
+		}
+		check.Equal(t, fmt.Sprint("rounds for ", groups), len(n.reads), rounds)
+	}
+}
+
+func TestLogIsCutAtItsLimits(t *testing.T) {
+	for _, c := range []struct {
+		entries int
+		bytes   int64
+		cut     bool
+	}{{9999, 64<<20 - 1, false}, {10_000, 0, true}, {1, 64 << 20, true}} {
+		n := founder(t, 1)
+		n.fresh, n.Store.bytes = c.entries, c.bytes
+		check.NoError(t, n.maybeCompact())
+		check.Equal(t, fmt.Sprint(c), n.fresh == 0 && n.Store.bytes == 0, c.cut)
+	}
+}
+
+func TestPeersAreBoundedAndForgotten(t *testing.T) {
+	n := founder(t, 3)
+	hear := func(id uint64, kind pb.MessageType) {
+		n.stepFrom(id, peerInfo{}, []*pb.Message{{Type: kind.Enum(), From: &id}})
+		(<-n.inbox)()
+	}
+	member := raftID("n1")
+	for _, kind := range []pb.MessageType{pb.MsgPreVoteResp, pb.MsgHeartbeatResp} {
+		hear(member, kind)
+		check.Equal(t, fmt.Sprint("a voter after ", kind), n.standing(member) == Voter, kind == pb.MsgHeartbeatResp)
+	}
+	for id := range uint64(40) {
+		hear(id+1, pb.MsgHeartbeatResp)
+	}
+	check.Equal(t, "peers and participants", fmt.Sprint(len(n.active), len(n.participants)), "30 1")
+	n.now += electionTicks - 1
+	hear(member, pb.MsgHeartbeatResp)
+	n.expirePeers()
+	check.Equal(t, "peers before the timeout", len(n.active), 30)
+	n.now++
+	n.expirePeers()
+	check.Equal(t, "peers after it", len(n.active), 1)
+}
+
+func TestWaitingParcelsShareEnvelopes(t *testing.T) {
+	arrived := make(chan string, 9)
+	addr := serveRoutes(t, remoting.Route{Code: quorumCode, Serve: func(r *remoting.Request) error {
+		e, err := parseEnvelope(r.Body)
+		arrived <- fmt.Sprintf("%d %q", e.What, e.Content)
+		return err
+	}})
+	n, client := founder(t, 3), remoting.NewClient(nil, nil)
+	defer client.Close()
+	l := &line{addr: addr, queue: make(chan parcel, 9)}
+	for _, p := range []parcel{
+		{whatRaft, []byte("a"), false}, {whatRaft, []byte("b"), false}, {whatRaft, []byte("c"), true},
+		{whatReport, []byte("d"), false},
+	} {
+		l.queue <- p
+	}
+	check.Must(client.Conn(t.Context(), addr)) // The line allows only a second for this.
+	carrier, run := &transport{node: n, store: n.Store, client: client}, lifecycle.New(t.Context())
+	run.Go("line", func(ctx context.Context) error { return carrier.run(ctx, l) })
+	check.Eventually(t, "three envelopes arrive", func() bool { return len(arrived) >= 3 })
+	check.NoError(t, run.Stop())
+	for _, want := range []string{`2 "\x00\x00\x00\x01a\x00\x00\x00\x01b"`, `2 "\x00\x00\x00\x01c"`, `3 "d"`} {
+		check.Equal(t, "envelope", <-arrived, want)
+	}
+	check.Equal(t, "reports of snapshots", len(n.inbox), 1)
 }
