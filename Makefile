@@ -46,7 +46,7 @@ fuzz: ## every fuzz target for a few seconds
 verify: ## formatting, vet, lint, generated files, layers
 	scripts/verify
 
-lint: ## golangci-lint, ruff and mypy on new code; the exported API against the releases
+lint: ## golangci-lint on new code; ruff and mypy; the exported API against the releases
 	scripts/lint && scripts/apidiff
 
 interop: build ## official clients and tools against a real cluster; JOBS=2 suites at a time; PEER=1 runs the same against the Java broker

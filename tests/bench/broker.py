@@ -1,225 +1,156 @@
-"""The brokers that are compared: the interop suites' cluster, with a large heap and the time to the first message."""
-import json
-import pathlib
-import signal
-import socket
-import struct
+"""The brokers that are compared: the clusters of tests/lib, with a large heap and the time to the first message."""
 import threading
 import time
+from pathlib import Path
+from typing import Any, Self
 
-import cluster
-import maven
-import programs
-import quorum
-from model import CASTOR, RELEASE
+from tests.bench import programs
+from tests.bench.model import CASTOR, RELEASE
+from tests.lib import BIN, builds, frames
+from tests.lib.checks import check, wait
+from tests.lib.clusters import CONTROLLER_KEYS, REPLICA_KEYS, TOLERANT, Cluster
+from tests.lib.frames import Fields
+from tests.lib.servers import Server
 
-HERE = pathlib.Path(__file__).resolve().parent
+ARTIFACTS = "namesrv,broker,example:5.5.0"  # The last has the official client's own load program.
 PROBE_TOPIC = "castor-bench-probe"
 PROBE_PAUSE = 0.002
-UPDATE_AND_CREATE_TOPIC, SEND_MESSAGE_V2, GET_BROKER_HA_STATUS = 17, 310, 907
 # Java's broker gets its heap's pages before it starts to serve, as production settings have it, if the heap is large.
 LARGE_HEAP = "4g"
 
 
-def jars():
-    """The class path of everything Java."""
-    return f"{maven.dependencies(HERE / 'pom.xml')}/*"
+def heap_flags(heap: str, direct: str, *more: str) -> list[str]:
+    return [f"-Xms{heap}", f"-Xmx{heap}", f"-XX:MaxDirectMemorySize={direct}", *more]
 
 
-def release_command(name):
-    """The command that starts a process of the first release."""
-    return [str(programs.release() / f"mq{name.rstrip('0123456789')}")]
+class Measured(Cluster):
+    """Servers that run while they are entered. impl may also be the first release."""
+
+    def __init__(self, impl: str, directory: str | Path, keys: Fields, brokers: int, controllers: int) -> None:
+        kind = CASTOR if impl == RELEASE else impl
+        super().__init__(Path(directory), kind, keys, brokers, controllers, CONTROLLER_KEYS)
+        self.servers = [self.namesrv, *self.controllers, *self.brokers]
+        self.use_release(impl == RELEASE)
+
+    def use_release(self, released: bool) -> None:
+        """Selects the build for the next starts."""
+        self.released = released
+        for server in self.servers:
+            server.program = [(programs.release() if released else BIN) / f"mq{server.kind}"]
+            server.artifacts = ARTIFACTS
+
+    def __enter__(self) -> Self:
+        return self.start()
 
 
-class Broker(cluster.Cluster):
-    """A name server and a broker. first_ack is the time in s from the broker's last start to its first acknowledgement."""
+class Broker(Measured):
+    """A name server and a broker. first_ack is the time in s from the last start to its first acknowledgement."""
 
-    def __init__(self, impl, directory, conf, heap):
-        self.heap = heap
-        self.first_ack = None
-        self.released = impl == RELEASE
-        super().__init__(CASTOR if self.released else impl, directory, conf)
+    def __init__(self, impl: str, directory: str | Path, conf: Fields, heap: str) -> None:
+        features = {"autoCreateTopicEnable": "true", "enablePropertyFilter": "true"}
+        super().__init__(impl, directory, {**TOLERANT, **features, **conf}, 1, 0)
+        self.heap, self.first_ack = heap, 0.0
+        self.namesrv.jvm = heap_flags("128m", "512m", "-XX:+UseSerialGC")
+        self.broker.jvm = heap_flags(heap, "1g", "-XX:+UseG1GC", *["-XX:+AlwaysPreTouch"] * (heap == LARGE_HEAP))
+        self.push(lambda error, *_: None if error else self.stop())
 
-    def start(self, name):
-        if name != "broker" or "authenticationEnabled" in self.conf[name]:  # The probe does not sign.
-            super().start(name)
-            return
-        probe = Probe(self.ports["broker"])
+    def heal(self) -> None:
+        if not self.namesrv.running:
+            self.namesrv.start()
+        if "authenticationEnabled" in self.keys:  # The probe does not sign.
+            return super().heal()
+        self.broker.arguments()  # The file is written, and the jars are fetched, before the clock starts.
+        probe = Probe(self.broker.port)
         try:
-            super().start(name)
+            super().heal()
             self.first_ack = probe.result()
         finally:
             probe.stop()
 
-    def kill(self):
-        self._end("broker", signal.SIGKILL)
-
-    def shut_down(self):
-        self._end("broker", signal.SIGTERM)
-
-    def pid(self):
-        return self.processes["broker"].pid
-
-    def store(self):
-        return pathlib.Path(self.conf["broker"]["storePathRootDir"])
-
-    def _command(self, name, folder):
-        if self.released:
-            return release_command(name)
-        if self.impl != "java" or name != "broker":
-            return super()._command(name, folder)
-        flags = [f"-Xms{self.heap}", f"-Xmx{self.heap}", "-XX:+UseG1GC", "-XX:MaxDirectMemorySize=1g"]
-        if self.heap == LARGE_HEAP:
-            flags.append("-XX:+AlwaysPreTouch")
-        return ["java", *flags, f"-Duser.home={folder}", f"-Drocketmq.home.dir={folder}", "-cp", jars(),
-                cluster.JAVA_MAIN[name][0]]
-
-    def _broker_conf(self):
-        unlike = {"messageDelayLevel", "mappedFileSizeCommitLog", "traceTopicEnable"}  # made for short tests
-        return {key: value for key, value in super()._broker_conf().items() if key not in unlike}
+    def pid(self) -> int:
+        return self.broker.process.pid
 
 
-class Group(quorum.Quorum):
-    """A name server, three controllers and some brokers, all of one kind, as Broker is to those who measure.
+class Group(Measured):
+    """A name server, three controllers and some brokers, all of one kind.
 
     classic: without controllers, the first broker is SYNC_MASTER and the others are its slaves.
     """
 
-    KINDS = ("namesrv", "controller", "broker")
-    SEGMENT = 256 << 20
+    def __init__(self, impl: str, directory: str, conf: Fields, heap: str, brokers: int, classic: bool = False) -> None:
+        keys = {**REPLICA_KEYS, "mappedFileSizeCommitLog": 256 << 20, **conf}
+        if classic or "enableDLegerCommitLog" in conf:
+            del keys["allAckInSyncStateSet"]
+        super().__init__(impl, directory, keys, brokers, 0 if classic else 3)
+        for server in self.servers:
+            server.jvm = heap_flags("96m", "256m", *builds.QUICK_JVM)
+        for number, broker in enumerate(self.brokers):
+            broker.jvm = heap_flags(heap, "512m", "-XX:+UseG1GC")
+            if classic:
+                broker.keys |= {"brokerId": number, "brokerRole": "SLAVE" if number else "SYNC_MASTER"}
 
-    def __init__(self, impl, directory, conf, heap, brokers, classic=False):
-        self.released = impl == RELEASE
-        super().__init__(CASTOR if self.released else impl, directory, brokers, self.KINDS,
-                         {"mappedFileSizeCommitLog": self.SEGMENT} | conf)
-        self.heap, self.classic = heap, classic
+    def heal(self) -> None:
+        super().heal()
+        if not self.controllers:
+            wait("all slaves", lambda: slaves(self.broker) == len(self.brokers) - 1)
 
-    @property
-    def namesrv(self):
-        return self.address("namesrv")
-
-    @property
-    def broker(self):
-        """The address of the master that the controllers have elected."""
-        return self.address(self.master())
-
-    def __enter__(self):
-        try:
-            if self.classic:
-                self.start("namesrv", *self.brokers)
-                quorum.wait("all slaves", lambda: self.slaves() == len(self.brokers) - 1)
-            else:
-                self.start("namesrv", *self.controllers)
-                self.start(*self.brokers)
-                quorum.wait("all brokers in sync", lambda: self.in_sync() == self.brokers)
-        except BaseException:
-            self.stop()
-            raise
-        return self
-
-    def __exit__(self, *_):
-        self.stop()
-
-    def connections(self, master):
-        """The state of a master's replication connections."""
-        _, body = quorum.request(self.ports[master], GET_BROKER_HA_STATUS)
-        return json.loads(body or b"{}").get("haConnectionInfo", [])
-
-    def slaves(self, master=None):
-        """How many slaves are in sync with a master, by default the first broker."""
-        return sum(c.get("inSync", False) for c in self.connections(master or self.brokers[0]))
-
-    def check_in_sync(self):
+    def check_in_sync(self) -> None:
         """Fails if a replica has dropped out, because the rate would then be that of a smaller group."""
-        count = 1 + self.slaves() if self.classic else len(self.in_sync())
-        if count != len(self.brokers):
-            raise RuntimeError(f"only {count} of {len(self.brokers)} replicas are in sync after the load")
+        count = len(self.in_sync()) if self.controllers else 1 + slaves(self.broker)
+        check(count == len(self.brokers), f"only {count} of {len(self.brokers)} replicas are in sync after the load")
 
-    def await_sync(self, brokers):
-        """Waits until so many brokers are in sync."""
-        quorum.wait(f"{brokers} brokers in sync", lambda: len(self.in_sync()) == brokers)
+    def await_sync(self, brokers: int) -> None:
+        """Waits until the SyncStateSet has so many members, dead or alive."""
+        wait(f"{brokers} brokers in sync", lambda: len(self.state().get("inSyncReplicas", [])) == brokers)
 
-    def store(self, name):
-        """The folder of a broker's files."""
-        return self.directory / name / "store"
-
-    def _conf(self, name, folder):
-        conf = super()._conf(name, folder)
-        if self.classic and name in self.brokers:
-            index = self.brokers.index(name)
-            del conf["controllerAddr"]
-            conf |= {"enableControllerMode": "false", "allAckInSyncStateSet": "false", "brokerId": index, "brokerRole": "SLAVE" if index else "SYNC_MASTER"}
-        return conf
-
-    def pid(self):
-        """The ids of all processes, and of those that they have started: what a message costs, it costs all of them."""
-        return ",".join(str(pid) for process in self.processes.values() for pid in [process.pid, *children(process.pid)])
-
-    def _command(self, name, folder):
-        if self.released:
-            return release_command(name)
-        command = super()._command(name, folder)
-        if self.impl != "java" or name not in self.brokers:
-            return command
-        return ["java", f"-Xms{self.heap}", f"-Xmx{self.heap}", "-XX:+UseG1GC", "-XX:MaxDirectMemorySize=512m", f"-Duser.home={folder}",
-                f"-Drocketmq.home.dir={folder}", "-cp", jars(), cluster.JAVA_MAIN["broker"][0]]
+    def pid(self) -> str:
+        """The ids of all processes and of their children: what a message costs, it costs all of them."""
+        pids = [str(server.process.pid) for server in self.servers if server.running]
+        tasks = [task for pid in pids for task in Path(f"/proc/{pid}/task").glob("*/children")]
+        return ",".join(pids + [child for task in tasks for child in task.read_text().split()])
 
 
-def children(pid):
-    return [int(child) for task in pathlib.Path(f"/proc/{pid}/task").glob("*/children") for child in task.read_text().split()]
+def connections(master: Server) -> list[dict[str, Any]]:
+    """The state of a master's replication connections."""
+    return list(master.call(frames.HA_STATUS).json().get("haConnectionInfo", []))
+
+
+def slaves(master: Server) -> int:
+    """How many slaves are in sync with a master."""
+    return sum(c.get("inSync", False) for c in connections(master))
 
 
 class Probe:
     """Tries from now on to have one message acknowledged, on a thread of its own."""
 
-    def __init__(self, port):
+    def __init__(self, port: int) -> None:
         self.port = port
         self.began = time.monotonic()
-        self.seconds = None
+        self.seconds: float | None = None
         self.last = "it was not tried"
         self.ended = threading.Event()
         self.thread = threading.Thread(target=self._run, daemon=True)
         self.thread.start()
 
-    def result(self, timeout=60):
+    def result(self, timeout: float = 60) -> float:
         """Seconds from the start to the acknowledgement."""
         self.thread.join(timeout)
         if self.seconds is None:
             raise RuntimeError(f"no message was acknowledged within {timeout} s, the last time because: {self.last}")
         return self.seconds
 
-    def stop(self):
+    def stop(self) -> None:
         self.ended.set()
         self.thread.join()
 
-    def _run(self):
+    def _run(self) -> None:
+        message = {"a": "castor-bench", "b": PROBE_TOPIC, "c": "TBW102", "d": 4, "e": 0, "f": 0, "h": 0,
+                   "g": int(time.time() * 1000), "i": "WAIT\x01true\x02", "j": 0, "k": "false", "m": "false"}
+        requests = [frames.encode(frames.CREATE_TOPIC, frames.topic_fields(PROBE_TOPIC, 1)),
+                    frames.encode(frames.SEND, message, b"probe")]
         while not self.ended.wait(PROBE_PAUSE):
-            try:
-                send_one(self.port)
+            replies = (frames.exchange(self.port, [request], seconds=2)[0] for request in requests)
+            if not (refusal := next((reply for reply in replies if not reply.ok), None)):
                 self.seconds = time.monotonic() - self.began
                 return
-            except (OSError, ValueError, struct.error) as error:
-                self.last = repr(error)  # not there yet
-
-
-def send_one(port):
-    """Creates the probe's topic and sends one message. ValueError: the broker refused."""
-    topic = {"topic": PROBE_TOPIC, "defaultTopic": "TBW102", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6,
-             "topicFilterType": "SINGLE_TAG", "topicSysFlag": 0, "order": "false"}
-    message = {"a": "castor-bench", "b": PROBE_TOPIC, "c": "TBW102", "d": 4, "e": 0, "f": 0,
-               "g": int(time.time() * 1000), "h": 0, "i": "WAIT\x01true\x02", "j": 0, "k": "false", "m": "false"}
-    with socket.create_connection(("127.0.0.1", port), 2) as connection:
-        for code, fields, body in (UPDATE_AND_CREATE_TOPIC, topic, b""), (SEND_MESSAGE_V2, message, b"probe"):
-            answer = call(connection, code, fields, body)
-            if answer["code"] != 0:
-                raise ValueError(f"request {code} was answered with {answer}")
-
-
-def call(connection, code, fields, body):
-    """The answer's header."""
-    header = json.dumps({"code": code, "flag": 0, "language": "OTHER", "opaque": code, "version": 513,
-                         "extFields": {key: str(value) for key, value in fields.items()}}).encode()
-    connection.sendall(struct.pack(">ii", 4 + len(header) + len(body), len(header)) + header + body)
-    with connection.makefile("rb") as answer:
-        size, header_size = struct.unpack(">ii", answer.read(8))
-        return json.loads(answer.read(size - 4)[:header_size & 0xFFFFFF])
+            self.last = str(refusal)

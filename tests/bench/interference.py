@@ -7,11 +7,11 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-import programs
-import quorum
+from tests.lib import CASTOR
+from tests.lib.checks import wait
 
 if TYPE_CHECKING:
-    from steps import Steps
+    from tests.bench.steps import Steps
 
 RATE = 5000  # Messages per second.
 IN_FLIGHT = 4096  # A stall of the broker does not reduce the offered rate.
@@ -56,11 +56,11 @@ def latencies_during(steps: "Steps", activity: Activity) -> list[int]:
     log = steps.broker.directory / "latencies"
     log.unlink(missing_ok=True)
     time.sleep(SETTLE_SECONDS)
-    command = [f"{programs.castor()}/castor", "bench", "send", "-b", steps.broker.broker, "-t", "beside", "--json",
+    command = [str(CASTOR), "bench", "send", "-b", steps.broker.master().address, "-t", "beside", "--json",
                f"--rate={RATE}", f"--inflight={IN_FLIGHT}", "--seconds=3600", f"--latency-log={log}"]
     with subprocess.Popen(command, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as producer:
         try:
-            quorum.wait("the producer", lambda: log.exists() or producer.poll() is not None)
+            wait("the producer", lambda: log.exists() or producer.poll() is not None)
             time.sleep(steps.timing.warmup)
             began, ended = activity()
             time.sleep(MARGIN_SECONDS)

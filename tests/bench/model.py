@@ -23,7 +23,6 @@ class Scenario:
     group: int = 0  # The number of replicas, which run with three controllers.
     classic: bool = False  # Apache's group is a SYNC_MASTER and slaves, without controllers.
     same_files: bool = False  # Castor's group is classic too.
-    dledger: bool = False  # The group has the files of DLedger mode.
     # start(impl, directory, scenario) replaces the default servers. Its value becomes Steps.broker.
     start: Callable[[str, str, "Scenario"], AbstractContextManager] | None = None
 

@@ -1,19 +1,18 @@
 """Three-node clusters of RabbitMQ and NATS JetStream. Every listener is on loopback, on a free port."""
 
 import abc
-import contextlib
 import json
 import os
 import secrets
-import signal
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
-import cluster
-import programs
-import quorum
-from model import JETSTREAM, RABBITMQ
+from tests.bench import programs
+from tests.bench.model import JETSTREAM, RABBITMQ
+from tests.lib.ports import free_ports, listens
+from tests.lib.processes import Process
 
 NODES = range(3)
 COMMAND_SECONDS = 180
@@ -26,9 +25,9 @@ class Peer(abc.ABC):
 
     def __init__(self, directory: str) -> None:
         self.directory = Path(directory)
-        ports = cluster.free_ports(8)
+        ports = free_ports(8)
         self.client_ports, self.cluster_ports, self.other_ports = ports[:3], ports[3:6], ports[6:]
-        self.processes: dict[str, subprocess.Popen] = {}
+        self.processes: dict[str, Process] = {}
         # The user's own RABBITMQ_* and ERL_* variables must not reach the nodes.
         self.env = {"PATH": os.environ["PATH"], "HOME": directory, "LANG": "C.UTF-8"}
 
@@ -44,9 +43,7 @@ class Peer(abc.ABC):
 
     def __exit__(self, *_: object) -> None:
         for process in reversed(self.processes.values()):
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)  # The group includes the children of a start script.
-            process.wait()
+            process.close()
 
     def bench(self, load: str, *arguments: str) -> dict:
         """Runs peerload with the arguments of `castor bench`."""
@@ -61,19 +58,12 @@ class Peer(abc.ABC):
         """Starts the processes."""
 
     def _spawn(self, name: str, *command: str | Path, **env: str) -> None:
-        with (self.directory / f"{name}.log").open("w") as log:
-            self.processes[name] = subprocess.Popen(
-                command, cwd=self.directory, env=self.env | env, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                start_new_session=True)
-
-    def _log(self, name: str) -> str:
-        return (self.directory / f"{name}.log").read_text(errors="replace")
+        # A Process has its folder as its home, but the nodes must share one for their cookie.
+        home = "env", f"HOME={self.directory}"
+        self.processes[name] = Process(self.directory / name, *home, *command, env=self.env | env).launch()
 
     def _await_port(self, name: str, port: int) -> None:
-        process = self.processes[name]
-        quorum.wait(f"{name} to listen", lambda: process.poll() is not None or cluster.listens(port))
-        if process.returncode is not None:
-            raise RuntimeError(f"{name} ended with {process.returncode}: {self._log(name)[-2000:]}")
+        self.processes[name].wait("the port", lambda: listens(port))
 
     def _output(self, *command: str | Path) -> str:
         done = subprocess.run(command, cwd=self.directory, env=self.env, stdin=subprocess.DEVNULL, text=True,
@@ -114,7 +104,7 @@ class RabbitMQ(Peer):
         status = self._output("rabbitmq-queues", "-n", "node0@localhost", "quorum_status", queue, "--formatter", "json")
         check_members([dict(member) for member in json.loads(status)], result["stored"])
         for node in NODES:
-            if "resource limit alarm set" in self._log(f"node{node}"):
+            if "resource limit alarm set" in self.processes[f"node{node}"].log():
                 raise RuntimeError(f"node{node} raised a memory or disk alarm")
         return result
 
@@ -148,7 +138,8 @@ class RabbitMQ(Peer):
         for node in NODES:
             name = f"node{node}"
             self._await_port(name, self.client_ports[node])
-            quorum.wait(f"{name} to boot", lambda name=name: "Server startup complete" in self._log(name))
+            process = self.processes[name]
+            process.wait("the boot", lambda: "Server startup complete" in process.log())
 
 
 def check_members(members: list[dict], messages: int) -> None:
@@ -159,4 +150,4 @@ def check_members(members: list[dict], messages: int) -> None:
         raise RuntimeError(f"expected three replicas with {messages} messages, led by node0: {members}")
 
 
-PEERS = {RABBITMQ: RabbitMQ, JETSTREAM: JetStream}
+PEERS: dict[str, Callable[[str], Peer]] = {RABBITMQ: RabbitMQ, JETSTREAM: JetStream}

@@ -1,16 +1,14 @@
 """Finds, installs or builds the programs that Castor is compared with. They are kept in $CASTOR_TOOLS."""
 
-import functools
 import os
 import shutil
 import subprocess
 import tempfile
 from pathlib import Path
 
-from model import JAVA, JETSTREAM, RABBITMQ, RELEASE, VERSIONS
+from tests.bench.model import JAVA, JETSTREAM, RABBITMQ, RELEASE, VERSIONS
+from tests.lib import REPOSITORY, builds
 
-HERE = Path(__file__).resolve().parent
-REPOSITORY = HERE.parents[1]
 TOOLS = Path(os.environ.get("CASTOR_TOOLS") or Path.home() / ".cache" / "castor-tools").absolute()
 
 
@@ -32,11 +30,6 @@ def prepare(impl: str) -> None:
     elif impl == JETSTREAM:
         nats_server()
         peerload()
-
-
-def castor() -> Path:
-    """Returns the folder with the binaries under test."""
-    return Path(os.environ.get("CASTOR_BIN") or REPOSITORY / "bin").absolute()
 
 
 def release() -> Path:
@@ -74,12 +67,12 @@ def nats_server() -> Path:
     return binary
 
 
-@functools.cache
 def peerload() -> Path:
     """Builds the load generator for RabbitMQ and JetStream, and returns its binary."""
-    binary = REPOSITORY / "out" / "peerload"
-    _run("build tests/bench/peerload", "go", "build", "-o", binary, ".", cwd=HERE / "peerload")
-    return binary
+    try:
+        return builds.go(REPOSITORY / "tests/bench/peerload")
+    except (OSError, RuntimeError) as error:
+        raise MissingError(f"cannot build tests/bench/peerload: {error}") from None
 
 
 def _run(purpose: str, program: str, *arguments: str | Path, cwd: Path = REPOSITORY, **env: str) -> None:

@@ -7,8 +7,8 @@ import re
 import statistics
 from typing import Any
 
-from model import CASTOR, PRODUCTS, VERSIONS
-from rows import ROWS
+from tests.bench.model import CASTOR, PRODUCTS, VERSIONS
+from tests.bench.rows import ROWS
 
 BEGIN, END = "<!-- bench:begin -->", "<!-- bench:end -->"
 COLUMNS = ["Measurement", "Castor", "Compared with", "Its figure", "Ratio", "Floor", "Aim"]
@@ -89,7 +89,7 @@ def table(entries):
                  + ["-" * max(widths[-1], 3)])
     out = []
     for line in lines:
-        cells = [line[0].ljust(widths[0]), *(cell.rjust(width) for cell, width in zip(line[1:-1], widths[1:-1])),
+        cells = [line[0].ljust(widths[0]), *map(str.rjust, line[1:-1], widths[1:-1]),
                  line[-1].ljust(max(widths[-1], 3))]
         out.append("| " + " | ".join(cells) + " |")
     return "\n".join(out)

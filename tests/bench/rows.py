@@ -6,7 +6,7 @@ import dataclasses
 import importlib
 import pathlib
 
-from model import ALL_ACK, JAVA, JETSTREAM, RABBITMQ, Load, Row, Scenario, figure
+from tests.bench.model import ALL_ACK, JAVA, JETSTREAM, RABBITMQ, Load, Row, Scenario, figure
 
 ACCESS_CONTROL = {
     "authenticationEnabled": "true", "authorizationEnabled": "true",
@@ -33,7 +33,7 @@ SCENARIOS = {
     "pair": Scenario(conf=ALL_ACK, heap="1g", group=2, classic=True),
     "slave": Scenario(conf=ALL_ACK, heap="1g", group=2, classic=True, same_files=True),
     "group-pop": Scenario(conf=ALL_ACK | {"timerWheelEnable": "true"}, heap="1g", group=3, warm=False),
-    "dledger": Scenario(heap="1g", group=3, dledger=True),
+    "dledger": Scenario(conf={"enableDLegerCommitLog": "true"}, heap="1g", group=3),
     "container": Scenario(warm=False),
     "group-idle": Scenario(conf=ALL_ACK, heap="256m", group=3, warm=False),
 }
@@ -115,7 +115,8 @@ ROWS = [
         ("queues", "queues-8"), True, absolute=True, aim=0.6),
     _rate("signed", "signed sends, 64 in flight", 2),
     Row("signed-kept", "rate kept with 10,000 rules", "of 10 rules",
-        lambda r: r["signed-rules"]["rate"] / r["signed"]["rate"], ("signed", "signed-rules"), True, absolute=True, aim=0.9),
+        lambda r: r["signed-rules"]["rate"] / r["signed"]["rate"], ("signed", "signed-rules"), True, absolute=True,
+        aim=0.9),
     _rate("java-client", "official client's benchmark, 64 threads", 1),
     _less("delivery", "delivery by long poll, p99", "ms", "p99_ms", bound=1),
     _rate("group-64", "three replicas, 64 in flight", 10, floor=4),
@@ -140,7 +141,7 @@ ROWS = [
 ]
 
 for _file in sorted(pathlib.Path(__file__).parent.glob("rows_*.py")):
-    _module = importlib.import_module(_file.stem)
+    _module = importlib.import_module(f"tests.bench.{_file.stem}")
     if _taken := SCENARIOS.keys() & _module.SCENARIOS.keys() or LOADS.keys() & _module.LOADS.keys():
         raise ValueError(f"{_file.name} redefines {', '.join(sorted(_taken))}")
     SCENARIOS |= _module.SCENARIOS

@@ -1,17 +1,16 @@
 """A producer's p99 beside a replica's catch-up and beside a consumer of old messages, against the producer alone."""
 
-import json
 import shutil
 import signal
 import time
 from pathlib import Path
 
-import interference
-import pagecache
-import quorum
-from broker import Broker
-from model import ALL_ACK, Load, Row, Scenario, figure
-from steps import OLD_TOPIC, Steps, disk_speed
+from tests.bench import interference, pagecache
+from tests.bench.broker import Broker, connections, slaves
+from tests.bench.model import ALL_ACK, Load, Row, Scenario, figure
+from tests.bench.steps import OLD_TOPIC, Steps, disk_speed
+from tests.lib.checks import wait
+from tests.lib.servers import start_all
 
 BACKLOG_GIB = 1
 SEGMENT_BYTES = 256 << 20
@@ -19,27 +18,23 @@ MAX_CACHED = 0.05  # The share of the backlog that may remain in the page cache.
 CATCH_UP_AIM = 500  # MB/s, if the disk is as fast.
 READ_WINDOWS = 4  # In a single measuring time, one stall of 40 ms would decide the p99.
 POLL_SECONDS = 0.025
-GET_BROKER_RUNTIME_INFO = 28
 
 
 def cold_reader(steps: Steps) -> dict:
     """A consumer reads a backlog from the local disk."""
     steps.fill(BACKLOG_GIB)
-    return _compare_reader(steps, steps.broker.store() / "commitlog")
+    return _compare_reader(steps, steps.broker.broker.store / "commitlog")
 
 
 def cold_store_reader(steps: Steps) -> dict:
     """A consumer reads a backlog that is only in cold storage."""
-    def status(key: str) -> int:
-        _, body = quorum.request(steps.broker.ports["broker"], GET_BROKER_RUNTIME_INFO)
-        return int(json.loads(body)["table"][key])
-
+    status = steps.broker.broker.figure
     steps.fill(BACKLOG_GIB)
     end, size, limit = status("commitLogMaxOffset"), 64 << 10, interference.TIMEOUT_SECONDS
     padding = -end % SEGMENT_BYTES // size + 1  # Only full segments are uploaded.
     steps.castor(limit, "send", "-t", "padding", f"--size={size}", f"--messages={padding}", f"--seconds={limit}")
-    quorum.wait("the deletion of the local backlog", lambda: status("commitLogMinOffset") >= end, limit)
-    return _compare_reader(steps, steps.broker.conf["broker"]["coldStorePath"])
+    wait("the deletion of the local backlog", lambda: status("commitLogMinOffset") >= end, limit)
+    return _compare_reader(steps, steps.broker.keys["coldStorePath"])
 
 
 def _start_with_cold_store(impl: str, directory: str, scenario: Scenario) -> Broker:
@@ -52,8 +47,8 @@ def _compare_reader(steps: Steps, source: Path) -> dict:
     messages = []
 
     def prepare() -> None:
-        steps.broker.shut_down()  # A restart releases the broker's mappings and caches.
-        steps.broker.start("broker")
+        steps.broker.broker.terminate()  # A restart releases the broker's mappings and caches.
+        steps.broker.heal()
         _evict(steps, source)
 
     def read() -> tuple[float, float]:
@@ -71,36 +66,36 @@ def replica(steps: Steps) -> dict:
     """A replica that has lost its disk copies the log, while the other two acknowledge the producer."""
     group = steps.broker
     steps.fill(BACKLOG_GIB)
-    empty = next(name for name in group.brokers if name != group.master())
-    others = [name for name in group.brokers if name != empty]
+    empty = group.followers()[0]
+    others = [broker for broker in group.brokers if broker is not empty]
     copied = []
 
     def prepare() -> None:
         group.await_sync(len(group.brokers))
-        group.kill(empty)
-        shutil.rmtree(group.store(empty))
+        empty.end()
+        shutil.rmtree(empty.store)
         group.await_sync(len(others))
-        for name in sorted(others, key=lambda name: name == group.master()):
-            group.kill(name, signal.SIGTERM)  # A restart releases the broker's mappings.
-        group.start(*others)
-        quorum.wait("a master and a replica", lambda: (master := group.master()) and group.slaves(master) == 1)
+        for broker in sorted(others, key=lambda broker: broker is group.master()):
+            broker.end(signal.SIGTERM)  # A restart releases the broker's mappings.
+        start_all(*others)
+        wait("a master and a replica", lambda: (master := group.elected()) and slaves(master) == 1)
         group.await_sync(len(others))
-        _evict(steps, group.store(group.master()) / "commitlog")
+        _evict(steps, group.master().store / "commitlog")
 
     def catch_up() -> tuple[float, float]:
         master, began = group.master(), time.time()
         deadline = began + interference.TIMEOUT_SECONDS
-        group.start(empty)
+        empty.start()
         while time.time() < deadline:
-            connections = group.connections(master)
-            offsets = [connection["slaveAckOffset"] for connection in connections]
+            links = connections(master)
+            offsets = [connection["slaveAckOffset"] for connection in links]
             if len(offsets) < 2 or min(offsets) <= 0:
                 began = time.time()  # The transfer has not begun.
-            elif all(connection["inSync"] for connection in connections):
+            elif all(connection["inSync"] for connection in links):
                 copied.append(min(offsets))
                 return began, time.time()
             time.sleep(POLL_SECONDS)
-        raise RuntimeError(f"{empty} did not catch up in {interference.TIMEOUT_SECONDS} s")
+        raise RuntimeError(f"{empty.name} did not catch up in {interference.TIMEOUT_SECONDS} s")
 
     result = interference.compare(steps, prepare, catch_up)
     return result | {"rate": sum(copied) / result["seconds"] / 1e6,

@@ -3,9 +3,9 @@
 from functools import partial
 from typing import Any
 
-import quorum
-from broker import Group
-from model import Load, Row, Scenario, figure
+from tests.bench.broker import Group
+from tests.bench.model import Load, Row, Scenario, figure
+from tests.lib.checks import wait
 
 GROUPS = 1000
 IDLE_SECONDS = 4
@@ -21,8 +21,8 @@ class ControlPlane(Group):
 def lose_masters(flags: str, steps: Any) -> dict:
     """Returns the figures of `castor bench elections`, which fails if a healthy group has an election."""
     servers = steps.broker
-    quorum.wait("a leader", servers.leader)
-    controllers = ";".join(map(servers.address, servers.controllers))
+    wait("a leader", servers.leader)
+    controllers = servers.controller_addresses()
     return steps.castor(IDLE_SECONDS, "elections", "--controllers", controllers, "--groups", str(GROUPS),
                         "--seconds", str(IDLE_SECONDS), *flags.split())
 

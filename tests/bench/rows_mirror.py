@@ -7,22 +7,23 @@ import time
 from pathlib import Path
 from typing import Any
 
-import programs
-from broker import Broker
-from model import CASTOR, Load, Row, Scenario, figure
+from tests.bench.broker import Broker
+from tests.bench.model import CASTOR, Load, Row, Scenario, figure
+from tests.lib import BIN
 
 MESSAGES, TIMEOUT_SECONDS = 100_000, 120
 
 
 def copy(name: str, queues: int, options: list[str], steps: Any) -> dict[str, float]:
     """Measures from the start of the mirror until its log counts every message."""
-    source, castor = steps.broker, programs.castor() / "castor"
-    create = f"admin updateTopic -n {source.namesrv} -b {source.broker} -t {name} -r {queues} -w {queues}"
-    subprocess.run([castor, *create.split()], check=True, stdout=subprocess.DEVNULL)
+    source, castor = steps.broker, BIN / "castor"
+    create = f"admin updateTopic -b {source.broker.address} -t {name} -r {queues} -w {queues}"
+    subprocess.run([castor, *create.split(), "-n", source.namesrv.address], check=True, stdout=subprocess.DEVNULL)
     fill = f"send -t {name} --queues {queues} --messages {MESSAGES} --seconds {TIMEOUT_SECONDS}"
     steps.castor(TIMEOUT_SECONDS, *fill.split())
     with Broker(CASTOR, source.directory / name, {}, source.heap) as target:
-        command = f"mirror -from {source.namesrv} -to {target.namesrv} -topics {name} -report 20ms".split()
+        command = ["mirror", "-from", source.namesrv.address, "-to", target.namesrv.address, "-topics", name,
+                   "-report", "20ms"]
         began = time.monotonic()
         with subprocess.Popen([castor, *command, *options], text=True, stderr=subprocess.PIPE) as mirror:
             try:

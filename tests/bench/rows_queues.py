@@ -1,65 +1,46 @@
 """Start time and memory with 80,000 used queues. Castor and the first release run on the same store."""
 
 import contextlib
+import functools
 import http.client
-import json
-import socket
-import struct
 import time
 from pathlib import Path
 from typing import Any
-from unittest import mock
 
-import cluster
-from broker import SEND_MESSAGE_V2, UPDATE_AND_CREATE_TOPIC, Broker
-from model import RELEASE, Load, Row, Scenario, figure
+from tests.bench.broker import Broker
+from tests.bench.model import RELEASE, Load, Row, Scenario, figure
+from tests.lib import frames
+from tests.lib.ports import free_ports
 
 TOPICS, QUEUES_PER_TOPIC, TOPICS_PER_BATCH, SCRAPES = 10_000, 8, 50, 3
-UPDATE_CONSUMER_OFFSET, UPDATE_AND_CREATE_GROUP = 15, 200
 TIMEOUT_SECONDS, SETTLE_SECONDS = 300, 3
 
 
 def with_metrics(impl: str, directory: str, scenario: Scenario) -> Broker:
     """Returns a broker that serves /metrics on loopback."""
     conf = {"metricsExporterType": "PROM", "metricsPromExporterHost": "127.0.0.1",
-            "metricsPromExporterPort": cluster.free_ports(1)[0]}
+            "metricsPromExporterPort": free_ports(1)[0]}
     return Broker(impl, directory, conf, scenario.heap)
-
-
-def pipeline(connection: socket.socket, code: int, requests: list[dict[str, Any]], body: bytes = b"") -> None:
-    """Sends all requests at once, and checks that each succeeds."""
-    common = {"code": code, "flag": 0, "language": "OTHER", "version": 513}
-    headers = [json.dumps(common | {"opaque": i, "extFields": {k: str(v) for k, v in fields.items()}}).encode()
-               for i, fields in enumerate(requests)]
-    connection.sendall(b"".join(struct.pack(">ii", 4 + len(h) + len(body), len(h)) + h + body for h in headers))
-    with connection.makefile("rb") as replies:
-        for _ in headers:
-            size, header_size = struct.unpack(">ii", replies.read(8))
-            reply = json.loads(replies.read(size - 4)[:header_size & 0xFFFFFF])
-            if reply["code"] != 0:
-                raise RuntimeError(f"request {code} was answered with {reply}")
 
 
 def use_queues(port: int) -> None:
     """Gives each queue two small messages, and a consumer offset before them."""
-    config = {"defaultTopic": "TBW102", "readQueueNums": QUEUES_PER_TOPIC, "writeQueueNums": QUEUES_PER_TOPIC,
-              "perm": 6, "topicFilterType": "SINGLE_TAG", "order": "false"}
     message = {"a": "castor-bench", "c": "TBW102", "d": QUEUES_PER_TOPIC, "f": 0, "g": 1, "h": 0}
-    with socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS) as connection:
-        pipeline(connection, UPDATE_AND_CREATE_GROUP, [{}], b'{"groupName":"G"}')
-        for first in range(0, TOPICS, TOPICS_PER_BATCH):
-            topics = [f"T{i}" for i in range(first, first + TOPICS_PER_BATCH)]
-            queues = [(topic, queue) for topic in topics for queue in range(QUEUES_PER_TOPIC)]
-            pipeline(connection, UPDATE_AND_CREATE_TOPIC, [config | {"topic": topic} for topic in topics])
-            pipeline(connection, SEND_MESSAGE_V2, 2 * [message | {"b": t, "e": q} for t, q in queues], b"x")
-            pipeline(connection, UPDATE_CONSUMER_OFFSET,
-                     [{"consumerGroup": "G", "topic": t, "queueId": q, "commitOffset": 0} for t, q in queues])
+    pipeline = functools.partial(frames.pipeline, port, seconds=TIMEOUT_SECONDS)
+    pipeline(frames.CREATE_GROUP, [{}], b'{"groupName":"G"}')
+    for first in range(0, TOPICS, TOPICS_PER_BATCH):
+        topics = [f"T{i}" for i in range(first, first + TOPICS_PER_BATCH)]
+        queues = [(topic, queue) for topic in topics for queue in range(QUEUES_PER_TOPIC)]
+        pipeline(frames.CREATE_TOPIC, [frames.topic_fields(topic, QUEUES_PER_TOPIC) for topic in topics])
+        pipeline(frames.SEND, 2 * [message | {"b": t, "e": q} for t, q in queues], b"x")
+        pipeline(frames.COMMIT_OFFSET,
+                 [{"consumerGroup": "G", "topic": t, "queueId": q, "commitOffset": 0} for t, q in queues])
 
 
 def memory_after_scrapes(broker: Broker) -> float:
     """Returns the broker's resident memory in MiB, including mapped files."""
     time.sleep(SETTLE_SECONDS)
-    port = broker.conf["broker"]["metricsPromExporterPort"]
+    port = int(str(broker.keys["metricsPromExporterPort"]))
     for _ in range(SCRAPES):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, TIMEOUT_SECONDS)) as connection:
             connection.request("GET", "/metrics")
@@ -70,44 +51,41 @@ def memory_after_scrapes(broker: Broker) -> float:
 
 
 def stop_cleanly(broker: Broker) -> float:
-    """Returns the duration of a shutdown in seconds. Broker.shut_down would kill a slow one."""
-    began, process = time.monotonic(), broker.processes["broker"]
-    process.terminate()
-    if process.wait(TIMEOUT_SECONDS) != 0:
-        raise RuntimeError(f"the broker did not stop cleanly: {broker.tail('broker')}")
+    """Returns the duration of a shutdown in seconds."""
+    began = time.monotonic()
+    broker.broker.terminate(TIMEOUT_SECONDS)
     return time.monotonic() - began
 
 
 def measure_castor(broker: Broker) -> dict[str, float]:
     """Measures the process that creates the queues, a start after its shutdown, and a start after kill -9."""
-    use_queues(broker.ports["broker"])
+    use_queues(broker.broker.port)
     result = {"used_mib": memory_after_scrapes(broker), "stop_s": stop_cleanly(broker)}
-    broker.start("broker")
+    broker.heal()
     result |= {"start_s": broker.first_ack, "restarted_mib": memory_after_scrapes(broker)}
-    broker.restart("broker")
+    broker.restart()
     return result | {"crash_start_s": broker.first_ack, "mib": max(result["used_mib"], result["restarted_mib"])}
 
 
 def measure_release(broker: Broker) -> dict[str, float]:
     """Measures a start on the filled store, and the memory once the queues have been used again."""
     switch_build(broker, released=True)
-    use_queues(broker.ports["broker"])
+    use_queues(broker.broker.port)
     result = {"start_s": broker.first_ack, "mib": memory_after_scrapes(broker)}
-    broker.kill()
+    broker.broker.end()
     return result
 
 
 def switch_build(broker: Broker, released: bool) -> None:
     """Stops the broker cleanly and starts the given build on its store."""
     stop_cleanly(broker)
-    broker.released = released
-    broker.start("broker")
+    broker.use_release(released)
+    broker.heal()
 
 
 castor_results: list[dict[str, float]] = []  # Measured during the release's turn, which comes first.
 
 
-@mock.patch.object(cluster, "START_SECONDS", TIMEOUT_SECONDS)  # The release can need minutes on a busy machine.
 def many_queues(steps: Any) -> dict[str, float]:
     """Returns the figures of one build. If both are wanted, one store serves both."""
     broker = steps.broker

@@ -8,11 +8,10 @@ import statistics
 import subprocess
 import time
 
-import broker as brokers
-import hosted
-import peers
-import programs
-import quorum
+from tests.bench import broker as brokers
+from tests.bench import hosted, peers
+from tests.lib import BIN, CASTOR, builds, frames
+from tests.lib.processes import execute
 
 SLACK_SECONDS = 180           # beyond a load's own time, before it is given up
 FILL_SECONDS = 3600
@@ -20,7 +19,6 @@ RECORD_BYTES = 1280           # about what a message of 1 KiB takes in the log
 OLD_TOPIC = "old"
 WARM_MESSAGES = 400_000
 JAVA_WARMUP_REPORTS = 3       # reports of the official client's benchmark before its rate counts
-POP_MESSAGE = 200050
 TPS = re.compile(r"\bTPS: (\d+)")
 BENCHMARK = "org.apache.rocketmq.example.benchmark.Producer"
 
@@ -70,7 +68,8 @@ class Steps:
         """A load that is not measured. It is the same amount of work for both brokers: a log that grows quickly through memory that
         the machine has not used before would slow the faster one down."""
         seconds = self.timing.broker_warmup
-        self.castor(seconds, "send", "-t", "warm", "--seconds", str(seconds), "--messages", str(WARM_MESSAGES), "--coalesce")
+        self.castor(seconds, "send", "-t", "warm", "--seconds", str(seconds), "--messages", str(WARM_MESSAGES),
+                    "--coalesce")
 
     def signed(self) -> dict:
         """The rate of a normal user with ten rules."""
@@ -84,13 +83,13 @@ class Steps:
         return self.bench("signed", "send --inflight 64")
 
     def _become_user(self, rules: int) -> None:
-        mqadmin = programs.castor() / "mqadmin"
+        mqadmin = BIN / "mqadmin"
         user, resources = f"user{rules}", ["Topic:*", "Group:*", *(f"Topic:t{i}-*" for i in range(rules - 2))]
         lines = [f"createAcl -s User:{user} -a All -d Allow -r {','.join(resources[first:first + 2000])}"
                  for first in range(0, rules, 2000)]
         self.env |= {"ROCKETMQ_ACCESS_KEY": "root", "ROCKETMQ_SECRET_KEY": "benchmark"}
         for line in f"createUser -u {user} -p benchmark", *lines:
-            subprocess.run([mqadmin, *line.split(), "-b", self.broker.broker], env=self.env, check=True,
+            subprocess.run([mqadmin, *line.split(), "-b", self.broker.broker.address], env=self.env, check=True,
                            stdout=subprocess.DEVNULL)
         self.env["ROCKETMQ_ACCESS_KEY"] = user
 
@@ -124,9 +123,12 @@ class Steps:
         reports = JAVA_WARMUP_REPORTS + max(2, round(self.timing.seconds))
         process = subprocess.Popen(
             ["java", "-Xms512m", "-Xmx512m", "-XX:+UseG1GC", f"-Duser.home={self.broker.directory}", "-cp",
-             brokers.jars(), BENCHMARK, "-n", self.broker.namesrv, "-t", "java-client", "-s", "1024", "-w", "64", "-ri", "1000"],
+             builds.jars(brokers.ARTIFACTS), BENCHMARK, "-n", self.broker.namesrv.address,
+             "-t", "java-client", "-s", "1024", "-w", "64", "-ri", "1000"],
             text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        rates, end = [], time.monotonic() + SLACK_SECONDS
+        assert process.stdout
+        rates: list[int] = []
+        end = time.monotonic() + SLACK_SECONDS
         try:
             for line in process.stdout:
                 rates += map(int, TPS.findall(line))
@@ -159,7 +161,8 @@ class Steps:
 
     def container_memory(self) -> dict:
         """Anonymous memory of each further idle broker in a container."""
-        mib = hosted.container_memory(self.broker.directory, self.broker.namesrv, self.timing.idle, anonymous_mib)
+        mib = hosted.container_memory(self.broker.directory, self.broker.namesrv.address, self.timing.idle,
+                                      anonymous_mib)
         return {"anonymous_mib": mib}
 
     def restart(self):
@@ -167,10 +170,9 @@ class Steps:
         self.fill(self.timing.log_gib)
         times = []
         for _ in range(self.timing.restarts):
-            self.broker.kill()
-            self.broker.start("broker")
+            self.broker.restart()
             times.append(self.broker.first_ack)
-        return {"seconds": statistics.median(times), "log_bytes": log_bytes(self.broker.store())}
+        return {"seconds": statistics.median(times), "log_bytes": log_bytes(self.broker.broker.store)}
 
     def leases(self) -> dict[str, float]:
         """The master's memory with a million unacknowledged messages, and how soon its successor confirms a pop."""
@@ -178,13 +180,13 @@ class Steps:
         self.castor(FILL_SECONDS, "pop", "-t", "leases", "--ack", "none", "--fill", "1000000", "--size", "64",
                      "--seconds", str(FILL_SECONDS))
         master = group.master()
-        mib, began = anonymous_mib(group.processes[master].pid), time.monotonic()
-        group.kill(master)
+        mib, began = anonymous_mib(master.process.pid), time.monotonic()
+        master.end()
         while time.monotonic() < began + SLACK_SECONDS:
-            name = group.master()
-            if name not in (None, master) and quorum.request(
-                    group.ports[name], POP_MESSAGE, consumerGroup="probe", topic="leases", queueId=-1, maxMsgNums=1,
-                    invisibleTime=60_000, pollTime=0, bornTime=0, initMode=0)[0].get("code") == 0:
+            new = group.elected()
+            if new not in (None, master) and new.call(
+                    frames.POP, consumerGroup="probe", topic="leases", queueId=-1, maxMsgNums=1,
+                    invisibleTime=60_000, pollTime=0, bornTime=0, initMode=0).ok:
                 return {"mib": mib, "seconds": time.monotonic() - began}
             time.sleep(0.005)
         raise RuntimeError("no new master serves a pop")
@@ -199,9 +201,8 @@ class Steps:
         """The result of `castor bench` with these arguments, which is expected to take so many seconds."""
         if isinstance(self.broker, peers.Peer):
             return self.broker.bench(*arguments)
-        castor = programs.castor() / "castor"
-        done = subprocess.run([castor, "bench", *arguments, "-n", self.broker.namesrv, "--pid", str(self.broker.pid()),
-                               "--json"], text=True, capture_output=True, timeout=seconds + SLACK_SECONDS, env=self.env)
+        done = execute(CASTOR, "bench", *arguments, "-n", self.broker.namesrv.address, "--pid", self.broker.pid(),
+                       "--json", env=self.env, seconds=seconds + SLACK_SECONDS)
         if not done.stdout:
             raise RuntimeError(done.stderr.strip() or f"castor bench ended with {done.returncode}")
         result = json.loads(done.stdout)
@@ -212,7 +213,7 @@ class Steps:
 
 def anonymous_mib(pid):
     status = pathlib.Path(f"/proc/{pid}/status").read_text()
-    return int(re.search(r"^RssAnon:\s+(\d+) kB", status, re.M)[1]) / 1024
+    return int(re.findall(r"^RssAnon:\s+(\d+) kB", status, re.M)[0]) / 1024
 
 
 def cpu_seconds(pid):

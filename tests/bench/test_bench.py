@@ -8,24 +8,14 @@ import re
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
-import types
 import unittest
 from unittest import mock
 
+from tests.bench import broker, interference, model, pagecache, peers, programs, report, rows, steps
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "interop" / "lib"), str(HERE.parent / "interop" / "controller")]
-import broker  # noqa: E402
-import interference  # noqa: E402
-import model  # noqa: E402
-import pagecache  # noqa: E402
-import peers  # noqa: E402
-import programs  # noqa: E402
-import report  # noqa: E402
-import rows  # noqa: E402
-import steps  # noqa: E402
 
 
 def row(name, more_is_better, aim, **more):
@@ -182,7 +172,7 @@ class Interference(unittest.TestCase):
 
     def test_passes_are_pooled_and_both_sides_have_equal_counts(self):
         runs = [[600] * 61 + [100] * 2939, [100] * 3000, [200] * 6000 + [9999] * 1000]
-        prepare, one_second = mock.Mock(), types.SimpleNamespace(timing=types.SimpleNamespace(seconds=1))
+        prepare, one_second = mock.Mock(), mock.Mock(timing=mock.Mock(seconds=1))
         with mock.patch.object(interference, "latencies_during", side_effect=runs):
             result = interference.compare(one_second, prepare, mock.Mock())
         self.assertEqual((3, 6000, 2, 3), (result["slowdown"], result["samples"], result["passes"], prepare.call_count))
@@ -228,9 +218,9 @@ class ProbeAgainstAFake(unittest.TestCase):
                     connection.sendall(struct.pack(">ii", 4 + len(reply), len(reply)) + reply)
 
     def test_probe(self):
-        seen = []
+        seen: list[tuple[int, bytes]] = []
         with socket.create_server(("127.0.0.1", 0)) as listener:
-            server = threading.Thread(target=self.serve, args=(listener, [[1], [0, 14], [], [0, 0]], seen))
+            server = threading.Thread(target=self.serve, args=(listener, [[1], [0], [14], [], [0], [0]], seen))
             server.start()
             probe = broker.Probe(listener.getsockname()[1])
             self.assertGreater(probe.result(30), 0)
@@ -252,7 +242,7 @@ class Properties(unittest.TestCase):
     def test_both_sides_get_the_same(self):
         conf = {}
         for impl in model.JAVA, model.CASTOR:
-            made = broker.Broker(impl, "/nowhere", {"flushDiskType": "SYNC_FLUSH"}, "4g").conf["broker"]
+            made = broker.Broker(impl, "/nowhere", {"flushDiskType": "SYNC_FLUSH"}, "4g").broker.keys
             conf[impl] = {key: re.sub(r":\d+", "", str(value)) for key, value in made.items() if not key.endswith("Port")}
         self.assertEqual(conf[model.JAVA], conf[model.CASTOR])
         self.assertEqual("SYNC_FLUSH", conf[model.JAVA]["flushDiskType"])

@@ -8,8 +8,8 @@ import tempfile
 from pathlib import Path
 from string import Template
 
-from machine import Machine, run
-from support import REPOSITORY, VERSION
+from tests.deploy.machine import Machine, run
+from tests.deploy.support import REPOSITORY, VERSION
 
 
 @functools.cache

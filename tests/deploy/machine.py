@@ -6,8 +6,6 @@ import shlex
 import signal
 import subprocess
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 if "CASTOR_DEPLOY_TEST" not in os.environ:
@@ -31,19 +29,6 @@ def run(*command: str | Path, cwd: Path | None = None, env: dict[str, str] | Non
             raise AssertionError(f"{error}\n{output.read()[-4000:]}") from None
         output.seek(0)
         return output.read()
-
-
-def eventually(condition: Callable[[], object]) -> None:
-    """Repeats a function until it neither fails an assertion nor returns False."""
-    deadline = time.monotonic() + 60
-    while True:
-        try:
-            assert condition() is not False, "the condition did not become true"
-            return
-        except AssertionError:
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(0.3)
 
 
 class Machine:

@@ -4,11 +4,11 @@ import json
 import re
 import signal
 import unittest
-from pathlib import Path
 
-from machine import Machine, eventually
+from tests.deploy.machine import Machine
+from tests.lib import REPOSITORY
+from tests.lib.checks import Failed, until
 
-REPOSITORY = Path(__file__).resolve().parents[2]
 DIST = REPOSITORY / "dist"
 VERSION = json.loads((DIST / "metadata.json").read_text())["version"]
 
@@ -43,8 +43,8 @@ class DeploymentTest(unittest.TestCase):
     def until(self, machine: Machine, script: str, expected: str = "") -> None:
         """Repeats a script until it succeeds and prints a match. A failure shows the daemons' logs."""
         try:
-            eventually(lambda: self.assertRegex(machine.sh(script), expected or "^"))
-        except AssertionError as error:
+            until(script, lambda: self.assertRegex(machine.sh(script), expected or "^"), 60, 0.3)
+        except Failed as error:
             self.fail("\n".join([str(error), *(f"--- {m.address}\n{m.log()[-1500:]}" for m in self._machines)]))
 
     def send_and_receive(self, client: Machine, body: str, admin: str = "mqadmin") -> None:

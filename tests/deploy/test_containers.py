@@ -4,10 +4,11 @@ import json
 import shlex
 import signal
 
-import image
 import yaml
-from machine import run
-from support import REPOSITORY, VERSION, DeploymentTest, publish_names
+
+from tests.deploy import image
+from tests.deploy.machine import run
+from tests.deploy.support import REPOSITORY, VERSION, DeploymentTest, publish_names
 
 CHART = REPOSITORY / "deploy/helm/castor"
 

@@ -2,7 +2,7 @@
 
 import re
 
-from support import DIST, VERSION, DeploymentTest, recipe
+from tests.deploy.support import DIST, VERSION, DeploymentTest, recipe
 
 TOP = f"castor_{VERSION}_linux_amd64"
 

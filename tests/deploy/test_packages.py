@@ -6,8 +6,8 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from machine import run
-from support import DIST, REPOSITORY, VERSION, DeploymentTest, publish_names, recipe
+from tests.deploy.machine import run
+from tests.deploy.support import DIST, REPOSITORY, VERSION, DeploymentTest, publish_names, recipe
 
 # The offset and the bytes that identify the processor in an ELF or Mach-O file.
 SIGNATURES = {
@@ -27,7 +27,9 @@ class PackageTest(DeploymentTest):
             self.assertEqual(f"{top}.deb: OK" in checked, target.startswith("linux"))
             with tarfile.open(DIST / f"{top}.tar.gz") as archive:
                 offset, signature = SIGNATURES[target]
-                self.assertRegex(archive.extractfile(f"{top}/bin/castor").read(32)[offset:].hex(), f"^{signature}")
+                binary = archive.extractfile(f"{top}/bin/castor")
+                assert binary
+                self.assertRegex(binary.read(32)[offset:].hex(), f"^{signature}")
                 for script in ("mqnamesrv", "mqbroker", "mqcontroller", "mqadmin", "mqshutdown"):
                     self.assertEqual(archive.getmember(f"{top}/bin/{script}").mode & 0o555, 0o555)
                 names = archive.getnames()

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf
 
-from deployment import Deployment
+from tests.failover.deployment import Deployment
 
 
 @dataclass(frozen=True)
@@ -50,20 +50,17 @@ def _restart_all(deployment: Deployment) -> None:
     # Starting with the master is the worst order: mastership moves at least twice.
     for broker in [deployment.master(), *deployment.followers()]:
         broker.terminate()
-        deployment.wait_in_sync([other for other in deployment.brokers if other is not broker])
+        deployment.await_in_sync([other for other in deployment.brokers if other is not broker])
         broker.start()
-        deployment.wait_in_sync(deployment.brokers)
+        deployment.await_in_sync(deployment.brokers)
 
 
 def _lose_host(deployment: Deployment) -> None:
-    host = deployment.master().host
-    assert host
-    host.drop_packets()
+    deployment.hosts[deployment.master()].drop_packets()
 
 
 def _cut_link(deployment: Deployment) -> None:
-    master, follower = deployment.master().host, deployment.followers()[0].host
-    assert master and follower
+    master, follower = deployment.hosts[deployment.master()], deployment.hosts[deployment.followers()[0]]
     master.drop_packets_to(follower)
     follower.drop_packets_to(master)
 

@@ -18,8 +18,8 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 
-from deployment import wait_for
-from history import History
+from tests.failover.history import History
+from tests.lib.checks import wait
 
 
 class Probe:
@@ -75,7 +75,7 @@ class Session:
         self._done.discard(name)
         with contextlib.suppress(BrokenPipeError):
             process.stdin.write(f"{self.topic} {name} {arguments}\n")
-        wait_for(f"{name} of {self.topic}", lambda: name in self._done or process.poll() is not None)
+        wait(f"{name} of {self.topic}", lambda: name in self._done or process.poll() is not None)
         if name not in self._done:
             raise RuntimeError(f"the {self.probe.name} probe has exited; see {self.probe.log}")
 

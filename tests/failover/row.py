@@ -5,11 +5,13 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from deployment import QUEUES, Deployment, Server, eventually, wait_for
-from faults import Fault
-from history import CONSUMERS, PRODUCERS, History
-from probes import Probe, Session
-from table import Line, judge, may_block
+from tests.failover.deployment import QUEUES, Deployment
+from tests.failover.faults import Fault
+from tests.failover.history import CONSUMERS, PRODUCERS, History
+from tests.failover.probes import Probe, Session
+from tests.failover.table import Line, judge, may_block
+from tests.lib.checks import eventually, wait
+from tests.lib.servers import Server
 
 FAST_PERIOD_MS, SLOW_PERIOD_MS = 15, 200
 ROUTE_POLL = 30  # Clients ask for routes at this interval, counted from their start.
@@ -22,24 +24,25 @@ DRAIN_TIMEOUT = 75
 class Row:
     """Rows take turns in strike, which is under full load, and overlap in finish."""
 
-    def __init__(self, fault: Fault, replicas: int, probes: list[Probe], directory: Path) -> None:
+    def __init__(self, fault: Fault, replicas: int, probes: list[Probe], directory: Path,
+                 broker_keys: Mapping[str, str]) -> None:
         self.fault, self.replicas = fault, replicas
         name = f"{fault.name}-{replicas}"
-        self.deployment = Deployment(directory / name, replicas, fault.own_hosts, bool(fault.proxy_to))
+        self.deployment = Deployment(directory / name, replicas, fault.own_hosts, bool(fault.proxy_to), broker_keys)
         self.sessions = [Session(probe, f"{probe.name}-{name}") for probe in probes]
         self.window = (0.0, 0.0)
         self.next_poll = 0.0  # By this time every client has asked for routes again.
 
-    def strike(self, broker_keys: Mapping[str, str]) -> None:
+    def strike(self) -> None:
         """Starts everything, injects the fault and waits until the producers have recovered."""
-        deployment = self.deployment
-        deployment.start(broker_keys)
+        deployment = self.deployment.start()
         master = deployment.master()
         entry = deployment.followers()[0] if self.fault.proxy_to == "follower" else master
         if deployment.proxy:
             deployment.start_proxy(entry)
         for session in self.sessions:
-            deployment.create_topic(session.topic)
+            deployment.create_topic(session.topic, QUEUES, entry=deployment.proxy)
+            deployment.await_route(session.topic, deployment.proxy or master)
         self._start_clients()
         begin = time.time()
         time.sleep(0.5)
@@ -56,7 +59,7 @@ class Row:
         try:
             time.sleep(max(0, self.next_poll - time.time()))
             polled = time.time()
-            wait_for("sends after the route poll", lambda: all(self._resumed(s, polled) for s in self.sessions))
+            wait("sends after the route poll", lambda: all(self._resumed(s, polled) for s in self.sessions))
             time.sleep(KEY_CYCLE)
             self._command("stop")
             eventually(lambda: self._all(lambda h: len(h.acked) + len(h.errors) >= len(h.sent)), MAX_OBSERVATION)
@@ -78,7 +81,7 @@ class Row:
         self._command("start", f"{self.deployment.namesrv.address} {FAST_PERIOD_MS}")
         started = time.time()
         self.next_poll = started + ROUTE_POLL
-        wait_for(
+        wait(
             "messages on all queues",
             lambda: self._all(lambda h: h.producing(started + 1) and h.consuming(started + 1, QUEUES)),
         )
@@ -91,7 +94,7 @@ class Row:
         if self.deployment.master() is not master:
             raise RuntimeError("the master changed before the fault")
         clients = len(self.sessions) * len(PRODUCERS + CONSUMERS)
-        if entry.host and entry.host.connections(entry.port) < clients:
+        if (host := self.deployment.hosts.get(entry)) and host.connections(entry.port) < clients:
             raise RuntimeError(f"not all clients are connected to {entry.address}")
 
     def _resumed(self, session: Session, since: float) -> bool:

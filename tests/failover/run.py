@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
 """Measures what the official Java and Go clients see of a failover, with default settings.
 
 A lost message, an order violation, a moved key or a wait for the route poll fails the run. Other
@@ -10,24 +10,21 @@ namespaces; without these they are skipped, unless they are named or --strict is
 
 import argparse
 import contextlib
-import importlib
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
-import hosts
-import table
-from faults import FAULTS, Fault
-from probes import Probe
-from row import Row
+from tests.failover import hosts, table
+from tests.failover.faults import FAULTS, Fault
+from tests.failover.probes import Probe
+from tests.failover.row import Row
+from tests.lib import builds
+from tests.lib.suites import exit_on_sigterm
 
-HERE = Path(__file__).resolve().parent
-INTEROP = HERE.parent / "interop"
 SHORT = ["kill:3", "host:3", "kill:2", "stop:3", "rolling:3", "replica:2"]
 ROW_ERRORS = (RuntimeError, OSError, subprocess.SubprocessError)
 
@@ -56,37 +53,25 @@ def parse_arguments() -> tuple[argparse.Namespace, Selection]:
     return options, [(f, n) for f, n in rows if wanted & {f.name, f"{f.name}:{n}"}]
 
 
-def build(client: str, directory: Path) -> None:
-    """Builds a probe into the directory. This may need the network, so it precedes unshare."""
+def build(client: str, directory: Path) -> list[str]:
+    """Returns the command of a probe. The first call may need the network, so one precedes unshare."""
     if client == "go":
-        subprocess.run(["go", "build", "-o", directory / "probe", "./probe"], cwd=INTEROP / "goclient", check=True)
-        return
-    sys.path.append(str(INTEROP / "lib"))
-    jars = importlib.import_module("maven").dependencies(INTEROP / "java" / "pom.xml")
-    (directory / "jars").symlink_to(jars)
-    javac = ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{jars}/*"]
-    subprocess.run([*javac, "-d", directory, HERE / "Probe.java"], check=True)
-
-
-def start_probe(client: str, directory: Path) -> Probe:
-    """Starts a probe that was built into the directory."""
-    if client == "go":
-        return Probe(client, [str(directory / "probe")], directory)
-    java = ["java", "-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
-    paths = [f"-Duser.home={directory}", "-cp", f"{directory}:{directory}/jars/*"]
-    return Probe(client, [*java, *paths, "Probe"], directory)
+        return [str(builds.go(builds.GO_CLIENT / "probe"))]
+    java, *arguments = builds.java(directory, "Probe", Path(__file__).resolve().with_name("Probe.java"), heap="768m")
+    return [java, "-XX:-UsePerfData", *arguments]
 
 
 def measure(options: argparse.Namespace, selection: Selection, directory: Path) -> bool:
     """Runs the rows, prints the table and reports whether the run passed."""
     results: list[tuple[Row, Future[list[table.Line]]]] = []
     with ThreadPoolExecutor(len(selection)) as pool, contextlib.ExitStack() as stack:
-        probes = [stack.enter_context(contextlib.closing(start_probe(c, directory))) for c in options.clients]
+        probes = [stack.enter_context(contextlib.closing(Probe(client, build(client, directory), directory)))
+                  for client in options.clients]
         for number, (fault, replicas) in enumerate(selection, 1):
             print(f"[{number}/{len(selection)}] {fault.title}, {replicas} replicas", flush=True)
-            row = Row(fault, replicas, probes, directory)
+            row = Row(fault, replicas, probes, directory, dict(pair.split("=", 1) for pair in options.set))
             try:
-                row.strike(dict(pair.split("=", 1) for pair in options.set))
+                row.strike()
                 result = pool.submit(row.finish)
             except BaseException as error:
                 row.close()
@@ -121,7 +106,7 @@ def report(results: list[tuple[Row, Future[list[table.Line]]]], strict: bool) ->
 def main() -> int:
     """Builds the probes, enters namespaces if a row needs them, and measures."""
     options, selection = parse_arguments()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    exit_on_sigterm()
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     directory = options.isolated
     if directory:

@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from math import inf
 
-from faults import Fault
-from history import CONSUMERS, PRODUCERS, History
+from tests.failover.faults import Fault
+from tests.failover.history import CONSUMERS, PRODUCERS, History
 
 # A fault comes at least 18 s before the clients' route poll, so waiting for the poll exceeds this.
 GROSS_GAP = 15.0

@@ -2,9 +2,9 @@
 
 import unittest
 
-from faults import FAULTS
-from history import PRODUCERS, READERS, History
-from table import judge
+from tests.failover.faults import FAULTS
+from tests.failover.history import PRODUCERS, READERS, History
+from tests.failover.table import judge
 
 KILL, TERM, HOST = (f for f in FAULTS if f.name in ("kill", "term", "host"))
 

@@ -76,7 +76,7 @@ func eventually(t *testing.T, goal string, reached func() bool) {
 }
 
 // freePort returns a port that is free together with a broker's fast port and replication port.
-// They lie below the ephemeral range. As in tests/interop/lib/ports.py, a UDP socket on each keeps
+// They lie below the ephemeral range. As in tests/lib/ports.py, a UDP socket on each keeps
 // other tests away while its server is down.
 func freePort(t *testing.T) int32 {
 	reserve := func(port int32) bool {

@@ -7,18 +7,18 @@ import os
 import secrets
 import select
 import socket
-import subprocess
 import threading
 from pathlib import Path
 
-from cluster import free_ports, listens
+from tests.lib.ports import free_ports, listens
+from tests.lib.processes import Process
+from tests.lib.servers import LOOPBACK
 
-LOOPBACK = "127.0.0.1"
 ACCESS_KEY = "castor"
 DIRECTORY_MODE = 1 << 31
 
 
-class SeaweedFS:
+class SeaweedFS(Process):
     """One process that is master, volume server, filer and S3 gateway."""
 
     def __init__(self, directory: Path) -> None:
@@ -33,9 +33,8 @@ class SeaweedFS:
         command += ["-s3", "-s3.config=s3.json", "-s3.iam=false", "-s3.port.iceberg=0"]
         for name, port in self.ports.items():
             command += [f"-{name}.port={port}", f"-{name}.port.grpc={port + 1}"]
-        env = {"HOME": str(directory), "PATH": os.environ["PATH"]}  # It would adopt AWS_* variables.
-        with (directory / "log").open("wb") as log:
-            self.process = subprocess.Popen(command, cwd=directory, env=env, stdout=log, stderr=log)
+        super().__init__(directory, *command, env={"PATH": os.environ["PATH"]})  # It would adopt AWS_* variables.
+        self.launch()
 
     def create_bucket(self, name: str) -> bool:
         """Creates a bucket, or returns False if the server is not ready."""
@@ -43,7 +42,7 @@ class SeaweedFS:
 
     def files(self, folder: str) -> list[str]:
         """Lists the files below BUCKET/FOLDER, without using Castor's client."""
-        found = []
+        found: list[str] = []
         for entry in json.loads(self._filer("GET", f"{folder}/?limit=1000") or "{}").get("Entries") or []:
             path = entry["FullPath"].removeprefix("/buckets/")
             found += self.files(path) if entry["Mode"] & DIRECTORY_MODE else [path]
@@ -67,8 +66,7 @@ class SeaweedFS:
 
     def close(self) -> None:
         """Kills the server, and removes the Unix sockets that it always creates in /tmp."""
-        self.process.kill()
-        self.process.wait()
+        super().close()
         for name, port in self.ports.items():
             for suffix in port, f"grpc-{port + 1}":
                 Path(f"/tmp/seaweedfs-{name}-{suffix}.sock").unlink(missing_ok=True)

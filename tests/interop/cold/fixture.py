@@ -1,26 +1,23 @@
 """The servers and Java clients of one case, and the checks that the cases share."""
 
 import contextlib
-import importlib
 import json
 import re
-import subprocess
-import sys
 import time
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import maven
-from bucket import ACCESS_KEY, LOOPBACK, Relay, SeaweedFS
-
-INTEROP = Path(__file__).resolve().parents[1]
-sys.path += [str(INTEROP.parent / "failover"), str(INTEROP / "mqadmin")]
-deployment, mqadmin = importlib.import_module("deployment"), importlib.import_module("mqadmin")
-wait_for, check, expect = deployment.wait_for, mqadmin.check, mqadmin.expect
+from tests.interop.cold.bucket import ACCESS_KEY, Relay, SeaweedFS
+from tests.lib import clusters
+from tests.lib.checks import check, expect, wait
+from tests.lib.clusters import Cluster
+from tests.lib.mqadmin import MQAdmin
+from tests.lib.processes import castor
+from tests.lib.servers import LOOPBACK, Server
 
 TOPIC = "old"
 CLUSTER = ("-c", "DefaultCluster")
-GET_RUNTIME_INFO, SYSTEM_BUSY = 28, 2
+SYSTEM_BUSY = 2
 PULL_BATCH = 32
 SEGMENT_BYTES = 10 << 20  # An upload has two parts.
 # With these keys a local segment is deleted as soon as that is allowed.
@@ -41,19 +38,19 @@ class Sent(NamedTuple):
     before_ms: int  # Later than the previous message's store time.
 
 
-def status(broker: Any, key: str) -> Any:
+def status(broker: Server, key: str) -> Any:
     """Returns a number or flag of brokerStatus, or -1 if the broker has none."""
-    return json.loads(json.loads(broker.call(GET_RUNTIME_INFO) or '{"table":{}}')["table"].get(key, "-1"))
+    return json.loads(broker.status(key) or "-1")
 
 
-def local_segments(broker: Any) -> list[int]:
+def local_segments(broker: Server) -> list[int]:
     """Returns the offsets of a broker's segment files."""
     return sorted(int(path.name) for path in broker.directory.glob("store/commitlog*/" + "[0-9]" * 20))
 
 
-def log_of(broker: Any) -> str:
+def log_of(broker: Server) -> str:
     """Returns all output of a broker."""
-    return "".join(path.read_text() for path in [broker.directory / "log", *broker.directory.rglob("*.log")])
+    return "".join(path.read_text() for path in [broker.directory / "out", *broker.directory.rglob("*.log")])
 
 
 class Case(contextlib.ExitStack):
@@ -64,7 +61,7 @@ class Case(contextlib.ExitStack):
         directory.mkdir()
         self.directory, self.weed = directory, weed
         self.bucket = directory.name.replace("_", "-")
-        wait_for("the bucket", lambda: weed.create_bucket(self.bucket))
+        wait("the bucket", lambda: weed.create_bucket(self.bucket))
         self.relay = self.enter_context(contextlib.closing(Relay(weed.ports["s3"])))
         self.sent: list[Sent] = []
         self.s3_keys = {
@@ -74,60 +71,35 @@ class Case(contextlib.ExitStack):
             "objectStoreSecretKey": weed.secret,
         }
 
-    def _deploy(self, replicas: int) -> None:
-        self.group = deployment.Deployment(self.directory, replicas, False, False)
-        self.callback(self.group.close)
-        jars = maven.dependencies(INTEROP / "mqadmin" / "pom.xml")
-        self.java = mqadmin.MQAdmin(self.directory, self.group.namesrv.address, jars)
-        self.callback(self.java.close)
-
-    def start_single(self, keys: dict[str, str]) -> Any:
+    def start_single(self, keys: dict[str, str]) -> Server:
         """Starts and returns a broker without controllers."""
-        self._deploy(1)
-        namesrv, broker = self.group.namesrv, self.group.brokers[0]
-        namesrv.configure("namesrv", {})
-        namesrv.start()
-        own = {"brokerName": deployment.GROUP, "brokerIP1": LOOPBACK, "brokerIP2": LOOPBACK}
-        own |= {"namesrvAddr": namesrv.address, "storePathRootDir": broker.directory / "store"}
-        broker.configure("broker", KEYS | own | keys)
-        broker.start()
-        wait_for("the broker", lambda: broker.call(GET_RUNTIME_INFO))
-        self._create_topic(broker)
-        return broker
+        return self._start(Cluster(self.directory, keys=KEYS | keys))
 
-    def start_group(self) -> Any:
+    def start_group(self) -> Server:
         """Starts three replicas on S3, and returns the master."""
-        self._deploy(3)
-        self.group.start(KEYS | self.s3_keys)
-        self._create_topic(self.group.master())
-        return self.group.master()
+        return self._start(clusters.default_group(self.directory, KEYS | self.s3_keys))
 
-    def _create_topic(self, master: Any) -> None:
+    def _start(self, cluster: Cluster) -> Server:
+        self.group = self.enter_context(cluster)
+        self.java, master = MQAdmin(cluster), cluster.start().master()
         self.java("updateTopic", "-b", master.address, "-t", TOPIC, "-r", 1, "-w", 1).has("success")
         self.await_route(master)
         self.java("@producer", "producer", "").ok()
+        return master
 
-    def await_route(self, master: Any) -> None:
+    def await_route(self, master: Server) -> None:
         """Waits until new clients are sent to the given master."""
-        pattern, call = f'0"?:"{master.address}"'.encode(), self.group.namesrv.call
-        wait_for("the route", lambda: re.search(pattern, call(deployment.GET_ROUTE, topic=TOPIC) or b""))
-
-    def castor(self, *words: object) -> str:
-        """Runs a Castor command that must succeed."""
-        command = [deployment.CASTOR, *map(str, words)]
-        done = subprocess.run(command, text=True, capture_output=True, timeout=90)
-        check(done.returncode == 0, f"{words}: {done.stdout}{done.stderr}")
-        return done.stdout
+        self.group.await_route(TOPIC, master)
 
     def admin(self, *words: object) -> str:
         """Runs a command of Castor's mqadmin."""
-        return self.castor("admin", *words, "-n", self.group.namesrv.address)
+        return castor("admin", *words, "-n", self.group.namesrv.address)
 
     def set_key(self, key: str, value: object) -> None:
         """Changes a key on all brokers."""
         self.admin("updateBrokerConfig", *CLUSTER, "-a", "true", "-k", key, "-v", value)
 
-    def fill_segment(self, master: Any) -> None:
+    def fill_segment(self, master: Server) -> None:
         """Sends messages to TOPIC, and then fills their segment with another topic."""
         for _ in range(40):
             time.sleep(0.002)  # Gives each message its own store time.
@@ -135,13 +107,13 @@ class Case(contextlib.ExitStack):
             unique_id, offset_id, offset = self.java("@send", "producer", TOPIC, 0, "tag", body, body).ok().out.split()
             expect(int(offset), len(self.sent), "the queue offset")
             self.sent.append(Sent(body, unique_id, offset_id, now_ms))
-        self.castor("bench", "send", "-b", master.address, "-t", "filler", "--messages", SEGMENT_BYTES // 1024)
+        castor("bench", "send", "-b", master.address, "-t", "filler", "--messages", SEGMENT_BYTES // 1024)
 
-    def await_cold(self, *brokers: Any) -> None:
+    def await_cold(self, *brokers: Server) -> None:
         """Waits until only the last segment is local, and checks that it has no message of TOPIC."""
         tail = max(status(b, "commitLogMaxOffset") for b in brokers) // SEGMENT_BYTES * SEGMENT_BYTES
         check(tail > int(self.sent[-1].offset_id[-16:], 16), "the last message is in the last segment")
-        wait_for("the deletion of local segments", lambda: all(local_segments(b)[0] >= tail for b in brokers))
+        wait("the deletion of local segments", lambda: all(local_segments(b)[0] >= tail for b in brokers))
 
     def objects(self) -> list[int]:
         """Returns the log offset of each object in the case's folder or prefix."""
@@ -151,7 +123,7 @@ class Case(contextlib.ExitStack):
 
     def keys(self) -> list[str]:
         """Returns the keys of the objects in the case's bucket, as `castor cold list` prints them."""
-        listing = self.castor("cold", "list", "-c", self.group.brokers[0].directory / "conf")
+        listing = castor("cold", "list", "-c", self.group.broker.conf)
         return [json.loads(line.split("\t")[0]) for line in listing.splitlines()]
 
     def delete_object(self, message: Sent) -> str:
@@ -161,11 +133,11 @@ class Case(contextlib.ExitStack):
         self.weed.delete(f"{self.bucket}/prefix/{key}")
         return key
 
-    def check_objects(self, master: Any) -> None:
+    def check_objects(self, master: Server) -> None:
         """Checks that each deleted segment has exactly one object."""
         expect(self.objects(), list(range(0, local_segments(master)[0], SEGMENT_BYTES)), "the objects")
 
-    def start_consumers(self, name: str, master: Any) -> list[str]:
+    def start_consumers(self, name: str, master: Server) -> list[str]:
         """Starts a push consumer and a POP consumer, and returns their groups."""
         push, pop = f"{name}-push", f"{name}-pop"
         self.admin("setConsumeMode", "-b", master.address, "-t", TOPIC, "-g", pop, "-m", "POP")
@@ -175,15 +147,15 @@ class Case(contextlib.ExitStack):
 
     def finish_consumer(self, group: str) -> None:
         """Checks that a consumer receives every message once, and stops it."""
-        wait_for(f"the messages of {group}", lambda: len(self.java("@consumed", group).lines()) >= len(self.sent))
+        wait(f"the messages of {group}", lambda: len(self.java("@consumed", group).lines()) >= len(self.sent))
         expect(sorted(self.java("@consumed", group).lines()), sorted(m.body for m in self.sent), group)
         self.java("@stop", group).ok()
 
     def pull(self, group: str, offset: int) -> list[str]:
         """Returns the bodies of one successful pull."""
-        return list(self.java("@pull", group, TOPIC, 0, offset).has("FOUND").lines()[1:])
+        return self.java("@pull", group, TOPIC, 0, offset).has("FOUND").lines()[1:]
 
-    def check_reads(self, name: str, master: Any) -> None:
+    def check_reads(self, name: str, master: Server) -> None:
         """Reads the messages in every way, in new groups."""
         consumers = self.start_consumers(name, master)
         pulled: list[str] = []
@@ -206,10 +178,10 @@ class Case(contextlib.ExitStack):
         self.java("updateColdDataFlowCtrGroupConfig", *CLUSTER, "-g", "slow-push", "-v", 0).has("success")
         self.admin("updateColdDataFlowCtrGroupConfig", *CLUSTER, "-g", "slow-pull", "-v", 0)
 
-    def check_flow_control(self, master: Any) -> None:
+    def check_flow_control(self, master: Server) -> None:
         """Checks that the groups of limit_groups are throttled until their limits are removed."""
         self.java("@consumer", "slow-push", TOPIC, "*").ok()
-        wait_for("the first batch", lambda: self.java("@consumed", "slow-push").lines())
+        wait("the first batch", lambda: self.java("@consumed", "slow-push").lines())
         expect(len(self.pull("slow-pull", 0)), PULL_BATCH, "the first pull")
         expect(self.pull("slow-pull", PULL_BATCH), [f"m{PULL_BATCH}"], "the throttled pull")
         expect(len(self.java("@consumed", "slow-push").lines()), PULL_BATCH, "the throttled push consumer")
@@ -222,10 +194,10 @@ class Case(contextlib.ExitStack):
         expect(len(self.pull("slow-pull", 0)), PULL_BATCH, "the pull without a limit")
         self.finish_consumer("slow-push")
 
-    def check_retention(self, *brokers: Any) -> None:
+    def check_retention(self, *brokers: Server) -> None:
         """Deletes all cold segments. Only then does a consumer's offset move."""
         self.set_key("coldStoreDeleteAll", "true")
-        wait_for("the deletion of the objects", lambda: not self.objects())
-        wait_for("empty catalogs", lambda: all(status(b, "coldStoreSegments") == 0 for b in brokers))
+        wait("the deletion of the objects", lambda: not self.objects())
+        wait("empty catalogs", lambda: all(status(b, "coldStoreSegments") == 0 for b in brokers))
         moved = f"OFFSET_ILLEGAL {len(self.sent)}"
-        wait_for("a moved offset", lambda: moved in self.java("@pull", "late", TOPIC, 0, 0).out)
+        wait("a moved offset", lambda: moved in self.java("@pull", "late", TOPIC, 0, 0).out)

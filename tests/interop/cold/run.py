@@ -1,47 +1,32 @@
-#!/usr/bin/env python3
 """The cold suite: cold storage and cold-read flow control with the official Java client and mqadmin.
 
 The contract with the caller is in ../run. The cases run concurrently, each with its own brokers and
 bucket. They share one SeaweedFS process, so `weed` must be on PATH.
 """
 
-import contextlib
-import os
 import shutil
-import signal
-import subprocess
-import sys
-import time
-import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
-from bucket import LOOPBACK, SeaweedFS
-from fixture import (
-    CLUSTER,
-    SYSTEM_BUSY,
-    TOPIC,
-    Case,
-    check,
-    deployment,
-    expect,
-    local_segments,
-    log_of,
-    status,
-    wait_for,
-)
+from tests.interop.cold.bucket import SeaweedFS
+from tests.interop.cold.fixture import CLUSTER, SYSTEM_BUSY, TOPIC, Case, local_segments, log_of, status
+from tests.lib import REPOSITORY
+from tests.lib.checks import check, eventually, expect, wait
+from tests.lib.clusters import BROKER_NAME
+from tests.lib.processes import output
+from tests.lib.servers import LOOPBACK, Server
+from tests.lib.suites import Suite, main
 
 
 def conformance(case: Case) -> None:
     """The Go tests of an object store pass on a real S3 server."""
     case.weed.create_bucket("cold")
     endpoint = f"http://{LOOPBACK}:{case.weed.ports['s3']}"
-    env = os.environ | {"CASTOR_TEST_S3_ENDPOINT": endpoint, "CASTOR_TEST_S3_SECRET": case.weed.secret}
+    env = {"CASTOR_TEST_S3_ENDPOINT": endpoint, "CASTOR_TEST_S3_SECRET": case.weed.secret}
     command = ["go", "test", "-count=1", "-v", "-run=TestS3Server", "./internal/cold/objstore"]
-    done = subprocess.run(command, cwd=deployment.REPOSITORY, env=env, text=True, capture_output=True)
-    check("--- PASS: TestS3Server " in done.stdout, done.stdout + done.stderr)
+    printed = output(*command, cwd=REPOSITORY, env=env, seconds=None)
+    check("--- PASS: TestS3Server " in printed, printed)
 
 
 def folder(case: Case) -> None:
@@ -66,20 +51,18 @@ def folder(case: Case) -> None:
     case.check_retention(broker)
 
 
-def check_uploads_fail(broker: Any, cause: str, first_local: int) -> None:
+def check_uploads_fail(broker: Server, cause: str, first_local: int) -> None:
     """Checks that the log names the cause, and that retention keeps the local segments."""
-    wait_for(f"{cause!r} in the log", lambda: cause in log_of(broker))
+    wait(f"{cause!r} in the log", lambda: cause in log_of(broker))
     check(status(broker, "coldStoreFailing") is True, "the status shows no failure")
-    check(not deployment.eventually(lambda: local_segments(broker)[0] != first_local, 1), "a segment was deleted")
+    check(not eventually(lambda: local_segments(broker)[0] != first_local, 1), "a segment was deleted")
 
 
-def restart_with_secret(case: Case, broker: Any, secret: str) -> None:
+def restart_with_secret(case: Case, broker: Server, secret: str) -> None:
     """Kills a broker and starts it with another secret key."""
-    broker.close()
-    with (broker.directory / "conf").open("a") as conf:
-        conf.write(f"objectStoreSecretKey={secret}\n")
-    broker.start()
-    wait_for("the restart", lambda: status(broker, "commitLogMaxOffset") > 0)
+    broker.end()
+    broker.start(objectStoreSecretKey=secret)
+    wait("the restart", lambda: status(broker, "commitLogMaxOffset") > 0)
     case.await_route(broker)
 
 
@@ -121,7 +104,7 @@ def outage(case: Case) -> None:
         for group in consumers:
             expect(case.java("@consumed", group).lines(), [], f"the messages of {group}")
             progress = case.java("consumerProgress", "-g", group, "-t", TOPIC)
-            progress.match(rf"^{TOPIC} +{deployment.GROUP} +0 +{len(case.sent)} +0 ")
+            progress.match(rf"^{TOPIC} +{BROKER_NAME} +0 +{len(case.sent)} +0 ")
     case.relay.restore()
     for group in consumers:
         case.finish_consumer(group)
@@ -138,31 +121,27 @@ def failover(case: Case) -> None:
     case.limit_groups()
     case.relay.trap = b"partNumber=2"
     case.fill_segment(old)
-    wait_for("the second part of an upload", case.relay.trapped.is_set)
-    wait_for("the first part, which is sent beside it", lambda: case.weed.unfinished_parts(case.bucket))
+    wait("the second part of an upload", case.relay.trapped.is_set)
+    wait("the first part, which is sent beside it", lambda: case.weed.unfinished_parts(case.bucket))
     for broker in group.brokers:
         case.check_objects(broker)
-    old.send_signal(signal.SIGKILL)
+    old.end()
 
-    wait_for("a new master", lambda: group.master() is not old)
-    master = group.master()
+    master = group.successor(old, 60)
     case.await_route(master)
     case.await_cold(*survivors)
     case.check_objects(master)
-    wait_for("the removal of the first part", lambda: not case.weed.unfinished_parts(case.bucket))
+    wait("the removal of the first part", lambda: not case.weed.unfinished_parts(case.bucket))
     case.check_reads("survivor", master)
     case.check_flow_control(master)
 
-    shutil.rmtree(old.directory / "store")
-    with (old.directory / "conf").open("a") as conf:
-        conf.write("fileReservedTime=72\n")  # It keeps every segment that it copies.
-    old.start()
-    group.wait_in_sync(group.brokers)
-    members = group.state()["inSyncReplicas"]
-    number = next(r["brokerId"] for r in members if r["alive"] and r["brokerAddress"] == old.address)
-    case.admin("electMaster", "-a", group.controllers[0].address, *CLUSTER, "-bn", deployment.GROUP, "-b", number)
+    shutil.rmtree(old.store)
+    old.start(fileReservedTime=72)  # It keeps every segment that it copies.
+    group.await_in_sync(group.brokers)
+    number = group.id_of(old)
+    case.admin("electMaster", "-a", group.controllers[0].address, *CLUSTER, "-bn", BROKER_NAME, "-b", number)
     case.await_route(old)
-    wait_for("the queues of the cold messages", lambda: status(old, "coldStoreRestoring") is False)
+    wait("the queues of the cold messages", lambda: status(old, "coldStoreRestoring") is False)
     case.check_reads("newcomer", old)
     expect(local_segments(old)[0], local_segments(master)[0], "the new replica's first segment")
     case.check_objects(old)
@@ -170,54 +149,36 @@ def failover(case: Case) -> None:
     case.check_retention(*survivors)
 
 
-def check_lost_objects(case: Case, master: Any) -> None:
+def check_lost_objects(case: Case, master: Server) -> None:
     """An object is replaced by the only replica that has its segment. Another is lost for good."""
     before = len(case.sent)
     case.fill_segment(master)
     case.await_cold(*(b for b in case.group.brokers if b is not master))
     mended = case.delete_object(case.sent[-1])
-    wait_for("the repeated upload", lambda: mended in case.keys())
-    master.send_signal(signal.SIGKILL)
-    wait_for("a new master", lambda: case.group.master() is not master)
-    case.await_route(case.group.master())
+    wait("the repeated upload", lambda: mended in case.keys())
+    master.end()
+    case.await_route(case.group.successor(master, 60))
     expect(case.pull("mended", before)[0], f"m{before}", "a message of the replaced object")
 
     lost = case.delete_object(case.sent[0])
-    wait_for("the scrub", lambda: status(case.group.master(), "coldStoreBadObjects") == 1)
+    wait("the scrub", lambda: status(case.group.master(), "coldStoreBadObjects") == 1)
     case.java("queryMsgByKey", "-t", TOPIC, "-k", case.sent[-1].body).has(case.sent[-1].unique_id)
     case.admin("giveUpColdObject", "-b", case.group.master().address, "-k", lost)
-    wait_for("a moved offset", lambda: "OFFSET_ILLEGAL 40" in case.java("@pull", "behind", TOPIC, 0, 0).out)
+    wait("a moved offset", lambda: "OFFSET_ILLEGAL 40" in case.java("@pull", "behind", TOPIC, 0, 0).out)
     expect(case.pull("behind", 40)[0], "m40", "the first message after the lost object")
 
 
-def passes(run: Callable[[Case], None], directory: Path, weed: SeaweedFS) -> bool:
-    """Runs one case and prints its result."""
-    began = time.monotonic()
-    try:
-        with Case(directory / run.__name__, weed) as case:
-            run(case)
-    except Exception as error:
-        traceback.print_exc()
-        print(f"FAIL {run.__name__}: {error!r}", flush=True)
-        return False
-    print(f"ok {run.__name__} {(time.monotonic() - began) * 1000:.0f}", flush=True)
-    return True
+def play(steps: Callable[[Case], None], directory: Path, weed: SeaweedFS) -> None:
+    with Case(directory / steps.__name__, weed) as case:
+        steps(case)
 
 
-def main() -> int:
-    """Runs the selected cases. None applies to the Java broker."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    only = sys.argv[2] if sys.argv[1:2] == ["--only"] else ""
-    cases = [run for run in (failover, outage, folder, wrong_credentials, conformance) if only in run.__name__]
-    results = []
-    if cases and os.environ["IMPL"] == "castor":
-        directory = Path(os.environ["CLUSTER_DIR"]) / "cold"
-        directory.mkdir()
-        with contextlib.closing(SeaweedFS(directory / "seaweedfs")) as weed, ThreadPoolExecutor(2) as pool:
-            results = list(pool.map(lambda run: passes(run, directory, weed), cases))
-    print(f"{results.count(True)} passed, {results.count(False)} failed")
-    return 0 if all(results) else 1
+def run(suite: Suite) -> None:
+    """No case applies to the Java broker."""
+    if suite.castor and (cases := suite.select([failover, outage, folder, wrong_credentials, conformance])):
+        with SeaweedFS(suite.directory / "seaweedfs") as weed, ThreadPoolExecutor(2) as pool:
+            list(pool.map(lambda steps: suite.case(steps.__name__, play, steps, suite.directory, weed), cases))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main(run)

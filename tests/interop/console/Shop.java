@@ -1,5 +1,5 @@
-import java.util.Arrays;
-import java.util.Scanner;
+import castor.Protocol;
+import castor.Push;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
@@ -7,16 +7,13 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
-import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
-import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.TopicConfig;
-import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 import org.apache.rocketmq.remoting.protocol.subscription.SubscriptionGroupConfig;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
-/** The applications that the console shows. Each command on standard input gets a line that starts with "@". */
+/** The applications that the console shows. */
 public class Shop {
     static final int INVOICES = 60;
     static final DefaultMQAdminExt admin = new DefaultMQAdminExt(20_000);
@@ -25,22 +22,17 @@ public class Shop {
     static SendResult order;
 
     public static void main(String[] args) {
-        for (Scanner in = new Scanner(System.in); in.hasNext(); ) {
-            try {
-                switch (in.next()) {
-                    case "start" -> start();
-                    case "repair" -> repaired = true;
-                    case "awaitInvoices" -> await("all invoices", () -> billed.size() == INVOICES);
-                    case "adminCalls" -> new AdminCalls(admin, master(), order).run();
-                    case "accessCalls" -> AdminCalls.access(in.next());
-                    default -> throw new IllegalArgumentException("unknown command");
-                }
-                System.out.println("@ok");
-            } catch (Exception e) {
-                System.out.println(("@" + e + Arrays.toString(e.getStackTrace())).replace('\n', ' '));
+        Protocol.serve(words -> {
+            switch (words[0]) {
+                case "start" -> start();
+                case "repair" -> repaired = true;
+                case "awaitInvoices" -> await("all invoices", () -> billed.size() == INVOICES);
+                case "adminCalls" -> new AdminCalls(admin, master(), order).run();
+                case "accessCalls" -> AdminCalls.access(words[1]);
+                default -> throw new IllegalArgumentException("unknown command");
             }
-        }
-        System.exit(0);
+            return null;
+        });
     }
 
     static void await(String name, Callable<Boolean> condition) throws InterruptedException {
@@ -75,13 +67,9 @@ public class Shop {
         createGroup(group);
         var consumer = new DefaultMQPushConsumer(group, group.equals("shipping"), null);
         consumer.setInstanceName(group + "-" + tag);
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setConsumeThreadMin(1);
         consumer.setMaxReconsumeTimes(0);
-        consumer.subscribe(topic, tag);
-        consumer.registerMessageListener((MessageListenerConcurrently) (batch, context) -> accept.test(batch.get(0))
-            ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER);
-        consumer.start();
+        Push.start(consumer, topic, tag, accept);
     }
 
     static void start() throws Exception {

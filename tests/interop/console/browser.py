@@ -5,56 +5,38 @@ import json
 import os
 import re
 import shutil
-import signal
-import subprocess
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from cluster import free_ports, listens
+from tests.lib.checks import wait
+from tests.lib.ports import free_ports, listens
+from tests.lib.processes import Process
 
 FLAGS = """--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --hide-scrollbars
 --disable-component-update --disable-sync --disable-dev-shm-usage --window-size=1360,1100
 --disable-features=BackForwardCache,RenderDocument,SpareRendererForSitePerProcess""".split()
 TAB, ENTER = "\ue004", "\ue007"
+WAIT_SECONDS = 40
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def wait_for(condition: Callable[[], object], failure: Callable[[], str]) -> None:
-    """Waits for a condition."""
-    deadline = time.monotonic() + 40
-    while not condition():
-        if time.monotonic() > deadline:
-            raise RuntimeError(failure())
-        time.sleep(0.1)
-
-
-class Browser:
+class Browser(Process):
     """One window. Links and buttons are operated with the Enter key."""
 
     def __init__(self, directory: Path) -> None:
-        self.downloads, self.base = directory / "Downloads", ""
         port = free_ports(1)[0]
+        super().__init__(directory, "chromedriver", f"--port={port}", "--silent")
+        self.downloads, self.base, self.port = directory / "Downloads", "", port
         self.endpoint = f"http://127.0.0.1:{port}/session"
-        command, env = ["chromedriver", f"--port={port}", "--silent"], {**os.environ, "HOME": str(directory)}
-        self.driver = subprocess.Popen(command, env=env, start_new_session=True)
-        flags = [*FLAGS, f"--user-data-dir={directory / 'profile'}", *(["--no-sandbox"] if os.geteuid() == 0 else [])]
-        options = {"binary": shutil.which("chromium"), "args": flags}
-        try:
-            wait_for(lambda: listens(port), lambda: "chromedriver does not listen")
-            session = self.call("", capabilities={"alwaysMatch": {"goog:chromeOptions": options}})
-        except BaseException:
-            self.close()
-            raise
-        self.endpoint += "/" + session["sessionId"]
 
-    def close(self) -> None:
-        """Ends the driver and its browser."""
-        os.killpg(self.driver.pid, signal.SIGKILL)
-        self.driver.wait()
+    def start(self) -> None:
+        self.launch().wait("the port", lambda: listens(self.port))
+        flags = [*FLAGS, f"--user-data-dir={self.directory / 'profile'}", *["--no-sandbox"] * (os.geteuid() == 0)]
+        options = {"binary": shutil.which("chromium"), "args": flags}
+        self.endpoint += "/" + self.call("", capabilities={"alwaysMatch": {"goog:chromeOptions": options}})["sessionId"]
 
     def call(self, path: str, **fields: object) -> Any:
         """Sends a WebDriver command."""
@@ -86,7 +68,7 @@ class Browser:
                 self.call("/url", url=self.call("/url"))
             return found
 
-        wait_for(matches, lambda: f"no {pattern!r} in {self.text()[:1500]!r}")
+        wait(lambda: f"{pattern!r} in {self.text()[:1500]!r}", matches, WAIT_SECONDS)
 
     def keys(self, *keys: str) -> None:
         """Presses keys."""
@@ -107,7 +89,7 @@ class Browser:
         self.keys(ENTER)
         if navigates:
             loaded = "return !window.leaving && document.readyState === 'complete'"
-            wait_for(lambda: self.script(loaded), lambda: f"{pattern!r} loads no page")
+            wait(f"the page of {pattern!r}", lambda: self.script(loaded), WAIT_SECONDS)
 
     def screenshot(self, name: str) -> None:
         """Saves a picture in the folder $SCREENSHOTS, if that is set."""

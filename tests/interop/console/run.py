@@ -1,76 +1,59 @@
-#!/usr/bin/env python3
 """The console suite: Chromium against three replicas that official Java clients use.
 
 The contract with the caller is in ../run. SCREENSHOTS=DIR saves pictures of the pages. LONG=1 adds
 a case with 10,000 topics and groups, which prints the load times of the lists.
 """
 
-import argparse
-import contextlib
-import importlib
 import json
-import os
 import re
-import signal
-import socket
-import struct
-import subprocess
-import sys
-import time
+from collections.abc import Callable
 from pathlib import Path
 
-import maven
-from browser import ENTER, TAB, Browser, wait_for
-from cluster import Cluster, listens
-
-HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parents[1] / "failover"))
-deployment = importlib.import_module("deployment")
+from tests.interop.console.browser import ENTER, TAB, WAIT_SECONDS, Browser
+from tests.lib import CASTOR, builds, clusters, frames
+from tests.lib.checks import wait
+from tests.lib.clusters import Cluster
+from tests.lib.drivers import Driver
+from tests.lib.ports import free_ports, listens
+from tests.lib.processes import Process
+from tests.lib.suites import LONG, Suite, main
 
 MARKUP = '<b id="markup">订单</b>'
 MESSAGE_ID = "…?[0-9A-F]{32}"
-COMMIT_OFFSET, CREATE_TOPICS, CREATE_GROUPS, GROUPS_OF_TOPIC = 15, 18, 225, 300
 
 
-class Suite(contextlib.ExitStack):
-    """Owns the cluster, the clients, the console and the browser."""
+def start_console(cluster: Cluster, *flags: str) -> str:
+    """Starts a console and returns its URL."""
+    port = free_ports(1)[0]
+    command = CASTOR, "console", "-n", cluster.namesrv.address, "-listen", f"127.0.0.1:{port}", *flags
+    console = cluster.enter_context(Process(cluster.directory / "console", *command))
+    console.launch().wait("the port", lambda: listens(port))
+    return f"http://127.0.0.1:{port}"
 
-    def start(self, directory: Path) -> None:
-        """Starts all processes."""
-        self.directory, namesrv = directory, os.environ["NAMESRV"]
-        if os.environ["IMPL"] == "castor":
-            self.group = self.enter_context(contextlib.closing(deployment.Deployment(directory, 3, False, False)))
-            self.group.start({"traceTopicEnable": "true"})
-            namesrv = self.group.namesrv.address
-        jars = f"{maven.dependencies(HERE.parent / 'java' / 'pom.xml')}/*"
-        javac = ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", jars, "-d", str(directory)]
-        subprocess.run([*javac, *map(str, HERE.glob("*.java"))], check=True)
-        java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Duser.home={directory}"]
-        java += [f"-Drocketmq.namesrv.addr={namesrv}", "-cp", f"{directory}:{jars}", "Shop"]
-        self.shop = self.enter_context(subprocess.Popen(java, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
-        self.callback(self.shop.kill)
-        self.browser = self.enter_context(contextlib.closing(Browser(directory)))
-        self.url = self.browser.base = self.console("console", namesrv)
+
+class Shop:
+    """The clients, the console and the browser, which end with the cluster."""
+
+    def __init__(self, group: Cluster) -> None:
+        self.group, self.directory, home = group, group.directory, group.directory / "shop"
+        command = builds.java(home, "Shop", *Path(__file__).parent.glob("*.java"))
+        command.insert(1, f"-Drocketmq.namesrv.addr={group.namesrv.address}")
+        self.java = group.enter_context(Driver(home, *command, seconds=300))
+        self.browser = group.enter_context(Browser(group.directory / "browser"))
+        self.browser.start()
+        self.url = self.browser.base = start_console(group)
         self.browser.open("/")
         self.java("start")
 
-    def console(self, name: str, namesrv: str, *flags: str) -> str:
-        """Starts a console and returns its URL."""
-        server = self.enter_context(contextlib.closing(deployment.Server(self.directory / name, "127.0.0.1")))
-        server.command = [deployment.CASTOR, "console", "-n", namesrv, "-listen", server.address, *flags]
-        server.start()
-        wait_for(lambda: listens(server.port), lambda: "the console does not listen")
-        return f"http://{server.address}"
-
-    def java(self, command: str) -> None:
-        """Runs a command of Shop.java."""
-        assert self.shop.stdin and self.shop.stdout
-        print(command, file=self.shop.stdin, flush=True)
-        answer = next((line for line in self.shop.stdout if line.startswith("@")), "the JVM ended").strip()
-        assert answer == "@ok", answer
+    def play(self, case: Callable[["Shop", Browser], None]) -> None:
+        """Runs a case, during which the browser must log no error."""
+        self.browser.base = self.url
+        case(self, self.browser)
+        log = self.browser.call("/se/log", type="browser")
+        assert not [entry for entry in log if entry.get("source") in ("javascript", "security")], log[:3]
 
 
-def setup(_: Suite, b: Browser) -> None:
+def setup(_: Shop, b: Browser) -> None:
     """Topics, groups and a test message, whose markup stays text."""
     b.open("/topics")
     b.keys(TAB, ENTER, TAB, ENTER)  # The skip link, and then the first action.
@@ -100,7 +83,7 @@ def setup(_: Suite, b: Browser) -> None:
     b.expect("Done(?!.*refunds)")
 
 
-def lag(_: Suite, b: Browser) -> None:
+def lag(_: Shop, b: Browser) -> None:
     """An offline group that is behind, and a group whose clients disagree."""
     b.open("/groups?sort=age")
     b.expect(r"State archive 60 [1-9]\w*s 0.0 No consumer", reload=True)
@@ -116,7 +99,7 @@ def lag(_: Suite, b: Browser) -> None:
     b.expect("Thread stacks.*RebalanceService")
 
 
-def find_message(_: Suite, b: Browser) -> None:
+def find_message(_: Shop, b: Browser) -> None:
     """Searches, body formats, the trace, timers and transactions."""
     b.open("/messages")
     b.press("Search", topic="orders", key="order-1001")
@@ -145,7 +128,7 @@ def find_message(_: Suite, b: Browser) -> None:
         b.expect(body)
 
 
-def recover(suite: Suite, b: Browser) -> None:
+def recover(shop: Shop, b: Browser) -> None:
     """Dead letters are exported and reach their consumer again, and offsets move as previewed."""
     b.open("/dead")
     b.expect("billing 60", reload=True)
@@ -153,15 +136,15 @@ def recover(suite: Suite, b: Browser) -> None:
     b.screenshot("dead-letters")
     b.press("Export", navigates=False)
     export = b.downloads / "dead-letters.jsonl"
-    wait_for(lambda: export.exists() and export.stat().st_size, lambda: "no download")
+    wait("the download", lambda: export.exists() and export.stat().st_size, WAIT_SECONDS)
     bodies = [json.loads(line)["body"] for line in export.read_text().splitlines()]
     assert sorted(bodies) == sorted(f"invoice {i}" for i in range(60)), bodies
-    suite.java("repair")
+    shop.java("repair")
     b.press("Resend all")
     b.expect("Resend 60 dead letters of billing")
     b.press("Resend")
     b.expect("Finished Sent 60 / 60")
-    suite.java("awaitInvoices")
+    shop.java("awaitInvoices")
     for target, skipped, replayed in ("end", 60, 0), ("start", 0, 60):
         b.open("/reset?group=archive")
         b.press("Preview", topic="invoices", to=target)
@@ -173,15 +156,15 @@ def recover(suite: Suite, b: Browser) -> None:
         b.expect("Done")
 
 
-def dashboard_and_exporter_calls(suite: Suite, _: Browser) -> None:
+def dashboard_and_exporter_calls(shop: Shop, _: Browser) -> None:
     """The calls of Apache's dashboard and exporter, through Java's admin library."""
-    suite.java("adminCalls")
+    shop.java("adminCalls")
 
 
-def failover(suite: Suite, b: Browser) -> None:
+def failover(shop: Shop, b: Browser) -> None:
     """A planned switch, and then a crash that the open page follows without a reload."""
-    suite.group.wait_in_sync(suite.group.brokers)
-    first = suite.group.master()
+    shop.group.await_in_sync(shop.group.brokers)
+    first = shop.group.master()
     b.open("/")
     b.expect(f"in per second [1-9].*An acknowledgement means.*{first.address} Master")
     assert b.script("return document.querySelectorAll('svg path.line').length") >= 3
@@ -189,8 +172,8 @@ def failover(suite: Suite, b: Browser) -> None:
     b.press("Make master")
     b.expect(f"Every broker group accepts.*{first.address} In sync.*Planned broker . was named")
     b.screenshot("cluster")
-    second = suite.group.master()
-    second.send_signal(signal.SIGKILL)
+    second = shop.group.master()
+    second.end()
     b.expect(rf"(?=.*{second.address} Down)(?=.*\d Master Bytes).*Automatic \w.*Planned")
     b.press("中文")
     b.expect("离线.*最近的选举")
@@ -199,12 +182,12 @@ def failover(suite: Suite, b: Browser) -> None:
     b.expect("invoices 4 60", reload=True)
 
 
-def users(suite: Suite, b: Browser) -> None:
+def users(shop: Shop, b: Browser) -> None:
     """A super user creates a user and a rule, and that user has only those rights."""
     keys = {"authenticationEnabled": "true", "authorizationEnabled": "true"}
     keys["initAuthenticationUser"] = json.dumps({"username": "root", "password": "root-secret"})
-    with Cluster("castor", suite.directory / "secured", keys) as cluster:
-        b.base = suite.console("secured-console", cluster.namesrv, "-login")
+    with clusters.single(shop.directory / "secured", keys=keys).start() as cluster:
+        b.base = start_console(cluster, "-login")
         b.open("/topic/edit")
         b.press("Log in", user="root", password="wrong")
         b.expect("Wrong user name or password")
@@ -223,7 +206,7 @@ def users(suite: Suite, b: Browser) -> None:
         b.press("Delete")
         b.expect("^(?!.*Topic:other).*Topic:orders .* Allow broker-a")
         assert "-secret" not in b.call("/source")
-        suite.java(f"accessCalls {cluster.broker}")
+        shop.java("accessCalls", cluster.broker.address)
         b.press("Log out.*")
         b.press("Log in", user="reader", password="reader-secret")
         b.open("/topic?topic=orders")
@@ -232,34 +215,22 @@ def users(suite: Suite, b: Browser) -> None:
         b.expect("The request failed.*no permission")
 
 
-def commit_offsets(port: int, names: list[str]) -> None:
-    """Makes each group a consumer of the topic of the same name."""
-    with socket.create_connection(("127.0.0.1", port), 60) as conn, conn.makefile("rb") as responses:
-        for first in range(0, len(names), 200):
-            batch = names[first : first + 200]
-            for name in batch:
-                fields = {"consumerGroup": name, "topic": name, "queueId": "0", "commitOffset": "0"}
-                header = json.dumps({"code": COMMIT_OFFSET, "language": "OTHER", "extFields": fields}).encode()
-                conn.sendall(struct.pack(">ii", 4 + len(header), len(header)) + header)
-            for _ in batch:
-                response = json.loads(responses.read(int.from_bytes(responses.read(4), "big"))[4:])
-                assert response["code"] == 0, response
-
-
-def many_topics(suite: Suite, b: Browser) -> None:
+def many_topics(shop: Shop, b: Browser) -> None:
     """Lists stay paged with 10,000 topics and groups."""
-    with Cluster("castor", suite.directory / "large") as cluster:
-        broker = deployment.Server(suite.directory / "requests", "127.0.0.1")
-        broker.port = cluster.ports["broker"]
+    with clusters.single(shop.directory / "large").start() as cluster:
+        broker = cluster.broker
         for first in range(0, 10_000, 1000):
             names = [f"bulk{i}" for i in range(first, first + 1000)]
             topics = {"topicConfigList": [{"topicName": n, "readQueueNums": 8, "writeQueueNums": 8} for n in names]}
             groups = {"groupConfigList": [{"groupName": n} for n in names]}
-            for code, body in (CREATE_TOPICS, topics), (CREATE_GROUPS, groups):
-                assert broker.call(code, json.dumps(body).encode()) is not None
-        commit_offsets(broker.port, [f"bulk{i}" for i in range(10_000)])
-        wait_for(lambda: b"bulk9999" in (broker.call(GROUPS_OF_TOPIC, topic="bulk9999") or b""), lambda: "no offset")
-        b.base = suite.console("large-console", cluster.namesrv)
+            broker.must(frames.CREATE_TOPICS, topics)
+            broker.must(frames.CREATE_GROUPS, groups)
+        for first in range(0, 10_000, 200):  # Each group becomes a consumer of the topic of the same name.
+            frames.pipeline(broker.port, frames.COMMIT_OFFSET, [
+                {"consumerGroup": f"bulk{i}", "topic": f"bulk{i}", "queueId": 0, "commitOffset": 0}
+                for i in range(first, first + 200)])
+        wait("the last offset", lambda: b"bulk9999" in broker.call(frames.GROUPS_OF_TOPIC, topic="bulk9999").body)
+        b.base = start_console(cluster)
         pages = {"/topics?q=bulk&page=200": "9951–10000 / 10000", "/groups?q=bulk": "1–50 / 10000"}
         for path, pattern in (pages | {"/dead": "Nothing to show", "/": "accepts sends"}).items():
             b.open(path)
@@ -269,35 +240,16 @@ def many_topics(suite: Suite, b: Browser) -> None:
             print(f"{path}: served in {t['responseStart'] - t['requestStart']:.0f} ms, shown in {t['duration']:.0f} ms")
 
 
-def main() -> int:
-    """Runs the selected cases."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default="", metavar="PATTERN")
-    only = parser.parse_args().only
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    cases = [setup, lag, find_message, recover, dashboard_and_exporter_calls, failover, users]
-    if os.environ.get("LONG") == "1":
-        cases.append(many_topics)
-    if os.environ["IMPL"] != "castor":
-        cases = [dashboard_and_exporter_calls]
-    cases, failed = [case for case in cases if re.search(only, case.__name__)], 0
-    directory = Path(os.environ["CLUSTER_DIR"]) / "console"
-    directory.mkdir()
-    with Suite() as suite:
-        suite.start(directory)
-        for case in cases:
-            began, suite.browser.base = time.monotonic(), suite.url
-            try:
-                case(suite, suite.browser)
-                log = suite.browser.call("/se/log", type="browser")
-                assert not [entry for entry in log if entry.get("source") in ("javascript", "security")], log[:3]
-                print(f"ok {case.__name__} {(time.monotonic() - began) * 1000:.0f}", flush=True)
-            except (AssertionError, RuntimeError, OSError) as error:
-                failed += 1
-                print(f"FAIL {case.__name__}: {error!r}", flush=True)
-    print(f"{len(cases) - failed} passed, {failed} failed")
-    return 1 if failed else 0
+def run(suite: Suite) -> None:
+    cases: list[Callable[[Shop, Browser], None]] = [dashboard_and_exporter_calls]
+    if suite.castor:
+        cases = [setup, lag, find_message, recover, *cases, failover, users, *[many_topics] * LONG]
+    with (clusters.default_group(suite.directory, {"traceTopicEnable": "true"}) if suite.castor else
+          clusters.single(suite.directory, "java")) as group:
+        shop = Shop(group.start())
+        for case in suite.select(cases):
+            suite.case(case.__name__, shop.play, case)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main(run)

@@ -1,6 +1,6 @@
+import castor.Protocol;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Scanner;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
@@ -11,7 +11,7 @@ import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
-/** The official clients. Each line of input is a command, answered with "ok RESULT" or "error REASON". */
+/** The official clients. */
 @SuppressWarnings("deprecation")
 public class Client implements TransactionListener {
     private static final String TOPIC = "Orders";
@@ -28,14 +28,7 @@ public class Client implements TransactionListener {
         client.producer.start();
         client.consumer.start();
         client.admin.start();
-        for (Scanner in = new Scanner(System.in); in.hasNextLine(); ) {
-            try {
-                System.out.println("ok " + client.run(in.nextLine().split(" ")));
-            } catch (Exception e) {
-                System.out.println(("error " + e + " " + e.getCause()).replace('\n', ' '));
-            }
-        }
-        System.exit(0);
+        Protocol.serve(client::run);
     }
 
     private Object run(String[] words) throws Exception {

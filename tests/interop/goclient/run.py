@@ -1,67 +1,53 @@
-#!/usr/bin/env python3
-"""The Go client suite: the tests of this folder's module. The contract with its caller is in ../run.
-
-With --ha those that want a group of brokers, whose master is killed: they are part of the suite in ../ha.
-"""
-import argparse
+"""The Go client suite: the tests of this folder's module. The contract with its caller is in ../run."""
 import collections
 import json
 import os
-import pathlib
 import re
 import subprocess
-import sys
-import tempfile
+from collections.abc import Iterator, Mapping
 
-HERE = pathlib.Path(__file__).resolve().parent
+from tests.lib import builds, clusters
+from tests.lib.clusters import Cluster
+from tests.lib.suites import Suite, main
 
 
-def events(only, ha, offsets):
-    """Yields what `go test -json` reports. offsets is where broadcasting consumers keep theirs."""
-    which = ["-skip", "^TestHa", "-run", re.escape(only)]
+def go_results(cluster: Cluster, only: str, env: Mapping[str, str] = {}) -> Iterator[str]:
+    """Yields a line for each test. With HA_CONTROL they are the tests of the suite in ../ha."""
+    which, ha = ["-skip", "^TestHa", "-run", re.escape(only)], "HA_CONTROL" in env
     if ha:
         which = ["-run", "^TestHa" if only in "TestHa" else "^TestHa.*" + re.escape(only)]
     command = ["go", "test", "-json", "-count=1", "-parallel=8", "-timeout=150s", *which, "."]
-    env = os.environ | {"rocketmq.client.localOffsetStoreDir": offsets}
-    with subprocess.Popen(command, cwd=HERE, env=env, text=True, stdin=subprocess.DEVNULL,
+    env = {**os.environ, **env, "NAMESRV": cluster.namesrv.address, "BROKER_ADDR": cluster.master().address,
+           "rocketmq.client.localOffsetStoreDir": str(cluster.directory / "go-offsets")}
+    output: dict[str, list[str]] = collections.defaultdict(list)
+    running, ran = set(), False
+    with subprocess.Popen(command, cwd=builds.GO_CLIENT, env=env, text=True, stdin=subprocess.DEVNULL,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
-        for line in process.stdout:
+        for line in process.stdout or ():
             try:
-                yield json.loads(line)
+                event = json.loads(line)
             except ValueError:  # a word of the go command itself
-                yield {"Action": "output", "Output": line}
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default="", metavar="PATTERN")
-    parser.add_argument("--ha", action="store_true")
-    options = parser.parse_args()
-    output, running, passed, failed = collections.defaultdict(list), set(), 0, 0
-    with tempfile.TemporaryDirectory() as offsets:
-        for event in events(options.only, options.ha, offsets):
+                event = {"Action": "output", "Output": line}
             test, action = event.get("Test", ""), event["Action"]
             if action in ("output", "build-output") and not event["Output"].startswith(("===", "---", "FAIL", "PASS")):
                 output[test].append(event["Output"].strip())
             elif action == "run":
                 running.add(test)
-            elif test and action == "pass":
+            elif test and action in ("pass", "fail"):
                 running.remove(test)
-                passed += 1
-                print(f"ok {test} {event['Elapsed'] * 1000:.0f}", flush=True)
-            elif test and action == "fail":
-                running.remove(test)
-                failed += 1
-                print(f"FAIL {test}: {' | '.join(output[test]) or 'no message'}", flush=True)
-    for test in sorted(running):
-        failed += 1
-        print(f"FAIL {test}: did not end")
-    if passed + failed == 0 and not (options.ha and options.only):
-        failed = 1
-        print(f"FAIL build: {' | '.join(output[''])}")
-    print(f"{passed} passed, {failed} failed")
-    return 1 if failed else 0
+                ran = True
+                yield (f"ok {test} {event['Elapsed'] * 1000:.0f}" if action == "pass" else
+                       f"FAIL {test}: {' | '.join(output[test]) or 'no message'}")
+    yield from (f"FAIL {test}: did not end" for test in sorted(running))
+    if not (ran or running or ha and only):
+        yield f"FAIL build: {' | '.join(output[''])}"
+
+
+def run(suite: Suite) -> None:
+    with clusters.single(suite.directory, suite.impl).start() as cluster:
+        for line in go_results(cluster, suite.only):
+            suite.record(line)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main(run)

@@ -1,13 +1,13 @@
+import castor.Protocol;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Map;
-import java.util.Scanner;
 import org.apache.rocketmq.client.apis.*;
 import org.apache.rocketmq.client.apis.consumer.*;
 import org.apache.rocketmq.client.apis.message.*;
 import org.apache.rocketmq.client.apis.producer.*;
 
-/** Drives rocketmq-client-java; see drivers.py. Methods that 5.0.8 lacks are called by reflection. */
+/** Drives rocketmq-client-java; see run.py. Methods that 5.0.8 lacks are called by reflection. */
 public class Driver {
     static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
     static ClientConfiguration config;
@@ -19,20 +19,13 @@ public class Driver {
         producer = PROVIDER.newProducerBuilder().setClientConfiguration(config)
             .setTransactionChecker(m -> text(m).equals("orphan")
                 ? TransactionResolution.COMMIT : TransactionResolution.UNKNOWN).build();
-        for (Scanner in = new Scanner(System.in); in.hasNext(); System.out.println("@ done")) {
-            String verb = in.next(), topic = in.next(), word = in.next();
-            switch (verb) {
-                case "push" -> push(topic, word);
-                case "simple" -> simple(topic, word);
-                default -> send(verb, topic, word);
+        Protocol.serve(words -> {
+            switch (words[0]) {
+                case "push" -> push(words[1], words[2]);
+                case "simple" -> simple(words[1], words[2]);
+                default -> send(words[0], words[1], words[2]);
             }
-        }
-    }
-
-    static {
-        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
-            error.printStackTrace();
-            Runtime.getRuntime().halt(1);
+            return null;
         });
     }
 
@@ -89,7 +82,7 @@ public class Driver {
     }
 
     static String report(String group, MessageView m) {
-        System.out.println("@ " + group + " " + text(m));
+        Protocol.report(group, text(m));
         return text(m);
     }
 

@@ -1,25 +1,22 @@
-import java.util.Scanner;
+import castor.Protocol;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 
-/** Drives the remoting client, with a proxy as its name server; see drivers.py. */
+/** Drives the remoting client, with a proxy as its name server; see run.py. */
 public class RemotingDriver implements TransactionListener {
     public static void main(String[] args) throws Exception {
-        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
-            error.printStackTrace();
-            Runtime.getRuntime().halt(1);
-        });
         System.setProperty("rocketmq.namesrv.addr", args[0]);
         TransactionMQProducer producer = new TransactionMQProducer("remoting");
         producer.setTransactionListener(new RemotingDriver());
         producer.setSendMsgTimeout(1000 * Integer.parseInt(args[1]));
         producer.setMqClientApiTimeout(producer.getSendMsgTimeout());
+        producer.setHeartbeatBrokerInterval(1000); // The proxy passes checks on only after a heartbeat.
         producer.start();
-        for (Scanner in = new Scanner(System.in); in.hasNext(); System.out.println("@ done")) {
-            String verb = in.next(), topic = in.next(), word = in.next();
+        Protocol.serve(words -> {
+            String verb = words[0], topic = words[1], word = words[2];
             if (!verb.equals("push")) producer.fetchPublishMessageQueues(topic);
             Message m = new Message(topic, "tag", word.getBytes());
             switch (verb) {
@@ -27,7 +24,8 @@ public class RemotingDriver implements TransactionListener {
                 case "transaction" -> producer.sendMessageInTransaction(m, word);
                 default -> consume(topic, word);
             }
-        }
+            return null;
+        });
     }
 
     static void consume(String topic, String group) throws Exception {
@@ -35,7 +33,7 @@ public class RemotingDriver implements TransactionListener {
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(topic, "tag");
         consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
-            messages.forEach(m -> System.out.println("@ " + group + " " + new String(m.getBody())));
+            messages.forEach(m -> Protocol.report(group, new String(m.getBody())));
             return ConsumeOrderlyStatus.SUCCESS;
         });
         consumer.start();

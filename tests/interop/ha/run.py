@@ -1,110 +1,106 @@
-#!/usr/bin/env python3
 """The ha suite: a name server, three controllers and three brokers of one group, whose master changes under official
 clients and tools. The contract with its caller is in ../run.
 
 First mqadmin, Java's and ours, looks at the group and commands it; then the Java and the Go client work while the
 master is killed.
 """
-import argparse
-import concurrent.futures
-import os
-import pathlib
-import re
-import signal
-import subprocess
-import sys
-import time
-import traceback
+import http.server
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[1:1] = [str(HERE.parent / "mqadmin"), str(HERE.parent / "controller")]
-
-import maven  # noqa: E402
-from group import Control, Group  # noqa: E402
-from mqadmin import Failed  # noqa: E402
-import tools  # noqa: E402
-
-SUMMARY = re.compile(r"(\d+) passed, (\d+) failed$")
+from tests.interop.goclient.run import go_results
+from tests.interop.ha import tools
+from tests.interop.java.run import java_results
+from tests.lib import clusters
+from tests.lib.checks import check
+from tests.lib.clusters import Cluster
+from tests.lib.servers import Server
+from tests.lib.suites import Suite, main
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default="", metavar="PATTERN")
-    only = parser.parse_args().only
-    directory = pathlib.Path(os.environ["CLUSTER_DIR"]) / "ha"
-    group = Group(os.environ["IMPL"], directory)
-    passed = failed = 0
-    try:
-        group.start_all()
-        for suite in (tools_cases, clients):
-            ok, bad = suite(group, directory, only)
-            passed, failed = passed + ok, failed + bad
-    finally:
-        group.stop()
-    print(f"{passed} passed, {failed} failed")
-    return 1 if failed or not passed else 0
+class Control:
+    """Lets programs with clients break the group by HTTP. Each answer is the address of the master afterwards.
+
+    GET /together   kills the master when all programs have asked for it, or have ended
+    GET /alone      waits until the other programs have ended, and mends everything
+    GET /stop, /handover, /heal
+    """
+
+    SECONDS = 150
+
+    def __init__(self, group: Cluster, programs: int) -> None:
+        self.group, self.programs, self.asked = group, programs, 0
+        self.successor: Server | None = None
+        self.changed = threading.Condition()
+        actions: dict[str, Callable[[], Server]] = {
+            "together": self.together, "alone": self.alone, "stop": group.stop_master, "handover": group.hand_over,
+            "heal": self.heal}
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                try:
+                    status, text = 200, actions[self.path.strip("/")]().address
+                except Exception as error:
+                    status, text = 500, repr(error)
+                self.send_response(status)
+                self.end_headers()
+                self.wfile.write(text.encode())
+
+            def log_message(self, format: str, *_: object) -> None:
+                pass
+
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.url = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+
+    def together(self) -> Server:
+        with self.changed:
+            self.asked += 1
+            self.changed.notify_all()
+            self.changed.wait_for(lambda: self.asked >= self.programs, self.SECONDS)
+            self.successor = self.successor or self.group.kill_master()
+            return self.successor
+
+    def alone(self) -> Server:
+        with self.changed:
+            self.changed.wait_for(lambda: self.programs == 1, self.SECONDS)
+        return self.heal()
+
+    def heal(self) -> Server:
+        self.group.heal()
+        return self.group.master()
+
+    def ended(self) -> None:
+        """A program has ended."""
+        with self.changed:
+            self.programs -= 1
+            self.changed.notify_all()
 
 
-def tools_cases(group, directory, only):
-    cases = [c for c in tools.CASES if only in c.__name__]
-    if not cases:
-        return 0, 0
-    world = tools.World(group, directory)
-    try:
-        results = [run(case, world) for case in cases]
-    finally:
-        world.close()
-    return results.count(True), results.count(False)
+def run(suite: Suite) -> None:
+    group = suite.enter_context(clusters.group(suite.directory, suite.impl).start())
+    if cases := suite.select(tools.CASES):
+        world = tools.World(group)
+        for case in cases:
+            suite.case(case.__name__, case, world)
+        world.admin.driver.close()
+    group.heal()
+    control = Control(group, 2)
 
+    def follow(results: Iterator[str]) -> None:
+        try:
+            for line in results:
+                suite.record(line)
+        finally:
+            control.ended()
 
-def run(case, world):
-    """Runs a case and prints how it went."""
-    start = time.monotonic()
-    try:
-        case(world)
-    except (Failed, RuntimeError) as error:
-        print(f"FAIL {case.__name__}: {' | '.join(str(error).splitlines())}", flush=True)
-    except Exception:  # output of another shape than the parsers know
-        print(f"FAIL {case.__name__}: {' | '.join(traceback.format_exc().splitlines()[-5:])}", flush=True)
-    else:
-        print(f"ok {case.__name__} {(time.monotonic() - start) * 1000:.0f}", flush=True)
-        return True
-    return False
-
-
-def clients(group, directory, only):
-    """The programs with the clients, at the same time: the master is killed once, under all of them."""
-    project = HERE.parent / "java"
-    classpath = f"{maven.package(project)}/*:{maven.dependencies(project / 'pom.xml')}/*"
-    commands = [
-        ["java", "-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Duser.home={directory}", "-cp", classpath,
-         "castor.interop.Main", group.address("namesrv"), "--ha", "--only", only],
-        [sys.executable, HERE.parent / "goclient" / "run.py", "--ha", "--only", only]]
-    master = group.heal()
-    control = Control(group, len(commands))
-    environment = os.environ | {"NAMESRV": group.address("namesrv"), "BROKER_ADDR": master, "HA_CONTROL": control.url}
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        results = list(pool.map(lambda command: program(command, environment, control), commands))
-    return tuple(map(sum, zip(*results)))
-
-
-def program(command, environment, control):
-    """Runs a program with clients; returns how many of its cases passed and failed."""
-    passed = failed = 0
-    with subprocess.Popen(command, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, env=environment) as process:
-        for line in process.stdout:
-            summary = SUMMARY.match(line)
-            if summary:
-                passed, failed = map(int, summary.groups())
-            else:
-                print(line, end="", flush=True)
-    control.ended()
-    if process.returncode != 0 and failed == 0:
-        print(f"FAIL {pathlib.Path(str(command[0])).name}: ended with {process.returncode}", flush=True)
-        failed = 1
-    return passed, failed
+    # The programs run at the same time, so the master is killed once, under both.
+    env = {"HA_CONTROL": control.url}
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(follow, [java_results(group, suite.only, env), go_results(group, suite.only, env)]))
+    check(suite.results, "no case ran")
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    sys.exit(main())
+    main(run)

@@ -1,21 +1,11 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
 """Runs Load of the Java suite: load.py NAMESRV TOPIC [THREADS [PER_SECOND]]. It is meant for castor chaos -load."""
 import os
-import pathlib
 import sys
 import tempfile
+from pathlib import Path
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "lib"))
-
-import maven  # noqa: E402
-
-
-def main():
-    classpath = f"{maven.package(HERE)}/*:{maven.dependencies(HERE / 'pom.xml')}/*"
-    os.execvp("java", ["java", "-Xmx256m", "-XX:+UseSerialGC", f"-Duser.home={tempfile.mkdtemp(prefix='castor-load-')}",
-                       "-cp", classpath, "castor.interop.Load", *sys.argv[1:]])
-
+from tests.interop.java.run import command
 
 if __name__ == "__main__":
-    main()
+    os.execvp("java", [*command(Path(tempfile.mkdtemp(prefix="castor-load-")), "Load"), *sys.argv[1:]])

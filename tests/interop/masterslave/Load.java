@@ -1,14 +1,14 @@
+import castor.Protocol;
+import castor.Push;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
-import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.*;
-import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 
-/** Sends plain, delayed, timer and transactional messages, and answers each input line with counts. */
+/** Sends plain, delayed, timer and transactional messages, and answers each command with counts. */
 public class Load {
     static final String TOPIC = "Load";
     static final String[] KINDS = {"plain", "delay", "timer", "transaction", "checked"};
@@ -33,15 +33,14 @@ public class Load {
         });
         producer.start();
         Executors.newScheduledThreadPool(1).scheduleWithFixedDelay(() -> send(producer), 0, 5, TimeUnit.MILLISECONDS);
-        for (Scanner in = new Scanner(System.in); in.hasNextLine(); report()) {
-            String[] command = in.nextLine().split(" ");
+        Protocol.serve(command -> {
             switch (command[0]) {
                 case "consume" -> consume(command[1]);
                 case "pause", "resume" -> setSending(command[0].equals("resume"));
                 default -> { }
             }
-        }
-        Runtime.getRuntime().halt(0);
+            return report();
+        });
     }
 
     static <C extends ClientConfig> C configure(C client) {
@@ -86,25 +85,22 @@ public class Load {
         Set<String> seen = ConcurrentHashMap.newKeySet();
         received.put(group, seen);
         DefaultMQPushConsumer consumer = configure(new DefaultMQPushConsumer(group));
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setClientRebalance(!group.equals("pop"));
         consumer.setPopInvisibleTime(5000);
-        consumer.subscribe(TOPIC, "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            messages.stream().filter(m -> !seen.add(m.getKeys())).forEach(m -> count("repeated-" + group));
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        Push.start(consumer, TOPIC, "*", m -> {
+            if (!seen.add(m.getKeys())) count("repeated-" + group);
+            return true;
         });
-        consumer.start();
     }
 
     static void count(String name) {
         counts.merge(name, 1, Integer::sum);
     }
 
-    static void report() {
+    static Map<String, Integer> report() {
         Map<String, Integer> all = new TreeMap<>(counts);
         received.forEach((group, seen) -> acked.stream().filter(key -> !seen.contains(key))
             .forEach(key -> all.merge("missing-" + group + "-" + key.replaceAll("\\d", ""), 1, Integer::sum)));
-        System.out.println("counts " + all);
+        return all;
     }
 }

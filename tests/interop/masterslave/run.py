@@ -3,150 +3,147 @@
 LONG=1 adds the way back and controller mode. ROCKETMQ_CONF, the conf folder of Apache's distribution,
 adds its 2m-* samples.
 """
-import argparse
 import os
-import pathlib
 import signal
-import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 
-from servers import SEGMENT, Keys, Load, Server, World, wait
+from tests.interop.masterslave.servers import SEGMENT, Load, await_slaves, create_topic, start_broker
+from tests.lib import frames
+from tests.lib.checks import check, until, wait
+from tests.lib.clusters import CLUSTER_NAME, Cluster
+from tests.lib.servers import Server
+from tests.lib.suites import LONG, Suite, main
 
-ALL_TOPICS, UPDATE_CONFIG, ELECT_MASTER = 21, 25, 1002
+Keys = dict[str, object]
 SLAVE: Keys = {"brokerRole": "SLAVE", "brokerId": 1}
 MASTER: Keys = {"brokerRole": "SYNC_MASTER", "brokerId": 0}
 
 
 def await_segments(master: Server) -> None:
-    wait("a second segment", lambda: int(master.status("commitLogMaxOffset") or 0) > SEGMENT)
+    wait("a second segment", lambda: master.figure("commitLogMaxOffset") > SEGMENT)
 
 
 def await_copy(slave: Server) -> None:
     wait("a complete copy of the Java master", lambda: slave.status("javaCopyAgeMillis"))
 
 
-def migrate_classic(w: World) -> None:
+def migrate_classic(w: Cluster) -> None:
     load = Load(w)
-    old = w.broker("java", "a", **MASTER)
+    old = start_broker(w, "java", "a", **MASTER)
     load.begin(old)
     await_segments(old)
-    new = w.broker("castor", "a", enableJavaReplication="true", **SLAVE)
+    new = start_broker(w, "castor", "a", enableJavaReplication="true", **SLAVE)
     await_copy(new)
-    new.stop(signal.SIGKILL)
+    new.end()
     await_copy(new.start())
-    old.must(UPDATE_CONFIG, b"inSyncReplicas=2")
+    until("the new key", lambda: old.must(frames.UPDATE_CONFIG, b"inSyncReplicas=2"))
     load.await_more("a")
-    old.stop(signal.SIGKILL)
-    new.stop()
+    old.end()
+    new.end(signal.SIGTERM)
     new.start(**MASTER)
     load.await_more("a")
     load.audit("on-castor")
 
 
-def way_back(w: World) -> None:
+def way_back(w: Cluster) -> None:
     load = Load(w)
-    castor = w.broker("castor", "a", enableJavaReplication="true", inSyncReplicas=2, **MASTER)
-    apache = w.broker("java", "a", **SLAVE)
+    castor = start_broker(w, "castor", "a", enableJavaReplication="true", inSyncReplicas=2, **MASTER)
+    apache = start_broker(w, "java", "a", **SLAVE)
     load.begin(castor)
     await_segments(castor)
     load.await_more("a")
     load.audit("on-castor")
     load.ask("pause")
-    wait("the metadata on the Java slave", lambda: b'"Load"' in apache.body(ALL_TOPICS))
+    wait("the metadata on the Java slave", lambda: b'"Load"' in apache.call(frames.ALL_TOPICS).body)
     load.ask("resume")
     load.await_more("a")
-    castor.stop()
+    castor.end(signal.SIGTERM)
     load.ask("pause")
-    apache.stop()
-    apache.start("java", **MASTER)
+    apache.end(signal.SIGTERM)
+    apache.start(**MASTER)
     load.ask("resume")
     load.await_more("a")
     load.audit("on-apache")
 
 
-def migrate_with_controller(w: World) -> None:
+def migrate_with_controller(w: Cluster) -> None:
     load = Load(w)
-    controller = Server(w, "controller")
-    controller.start("java", controllerDLegerGroup="g", controllerDLegerPeers=f"n0-{controller.address}",
-                     controllerDLegerSelfId="n0", controllerStorePath=controller.folder / "data",
-                     mappedFileSize=4 << 20)
-    keys: Keys = {"enableControllerMode": "true", "controllerAddr": controller.address, "allAckInSyncStateSet": "true",
-                  "minInSyncReplicas": 1, "controllerHeartBeatTimeoutMills": 10000}
-    old = w.broker("java", "a", **keys)
+    controller = w.controllers[0]
+    controller.impl = "java"
+    controller.start(mappedFileSize=4 << 20)
+    keys: Keys = {"allAckInSyncStateSet": "true", "minInSyncReplicas": 1, "controllerHeartBeatTimeoutMills": 10000}
+    old = start_broker(w, "java", "a", **keys)
     load.begin(old)
     await_segments(old)
     keys |= {"enableJavaReplication": "true", "portKeeperMillis": 0, "watchdogTimeoutMillis": 0}
-    new = w.broker("castor", "a", **keys)
+    new = start_broker(w, "castor", "a", **keys)
     await_copy(new)
-    spare = w.broker("castor", "a", **keys)
+    spare = start_broker(w, "castor", "a", **keys)
     await_copy(spare)
-    old.await_slaves(2)
-    controller.must(ELECT_MASTER, clusterName="DefaultCluster", brokerName="a", brokerId=2, designateElect="true")
-    new.await_slaves(1)
-    old.stop(signal.SIGKILL)
+    await_slaves(old, 2)
+    election = {"clusterName": CLUSTER_NAME, "brokerName": "a", "brokerId": 2, "designateElect": "true"}
+    until("the election", lambda: controller.must(frames.ELECT_MASTER, **election))
+    await_slaves(new, 1)
+    old.end()
     load.await_more("a")
-    new.stop(signal.SIGKILL)
+    new.end()
     load.await_more("a")
     load.audit("on-castor")
 
 
-def acting_master(w: World) -> None:
+def acting_master(w: Cluster) -> None:
     load = Load(w)
     keys: Keys = {"enableSlaveActingMaster": "true", "enableRemoteEscape": "true", "inSyncReplicas": 2}
-    master, slave = w.broker("castor", "a", **MASTER, **keys), w.broker("castor", "a", **SLAVE, **keys)
-    master.await_slaves(1)
+    master, slave = start_broker(w, "castor", "a", **MASTER, **keys), start_broker(w, "castor", "a", **SLAVE, **keys)
+    await_slaves(master, 1)
     load.begin(master)
     load.await_more("a", 100)
-    master.stop(signal.SIGKILL)
-    print(f"# the slave acts after {wait('the acting master', lambda: slave.status('brokerActive') == 'true'):.1f} s")
+    master.end()
+    began = time.monotonic()
+    wait("the acting master", lambda: slave.status("brokerActive") == "true")
+    print(f"# the slave acts after {time.monotonic() - began:.1f} s")
     load.audit("without-master")
     master.start()
     load.await_more("a")
     load.audit("with-master")
 
 
-def samples(w: World) -> None:
-    folders = sorted(pathlib.Path(os.environ["ROCKETMQ_CONF"]).glob("2m-*"))
-    if not folders:
-        raise RuntimeError("ROCKETMQ_CONF has no 2m-* folder")
+def from_file(w: Cluster, file: Path) -> Server:
+    """Starts a broker whose file has only its paths and addresses replaced."""
+    broker = w.add_broker()
+    del broker.keys["brokerName"]
+    text = broker.configure().read_text()
+    broker.conf.write_text(f"{file.read_text()}\n{text}")
+    return broker.start()
+
+
+def samples(w: Cluster) -> None:
+    folders = sorted(Path(os.environ["ROCKETMQ_CONF"]).glob("2m-*"))
+    check(folders, "ROCKETMQ_CONF has no 2m-* folder")
     for folder in folders:
-        brokers = {file.stem: w.from_file(file.read_text()).start() for file in folder.glob("*.properties")}
+        brokers = {file.stem: from_file(w, file) for file in folder.glob("*.properties")}
         for name, broker in brokers.items():
             if not name.endswith("-s"):
-                broker.await_slaves(int(f"{name}-s" in brokers))
-                broker.create_topic()
+                await_slaves(broker, int(f"{name}-s" in brokers))
+                create_topic(w, broker)
         for broker in brokers.values():
-            broker.stop()
+            broker.end(signal.SIGTERM)
         print(f"# {folder.name}: {len(brokers)} brokers", flush=True)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default="")
-    only = parser.parse_args().only
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    cases: list[Callable[[World], None]] = [migrate_classic, acting_master]
-    if os.environ.get("LONG") == "1":
-        cases += [way_back, migrate_with_controller]
-    if "ROCKETMQ_CONF" in os.environ:
-        cases.append(samples)
-    cases = [case for case in cases if only in case.__name__]
-    failed = 0
-    for case in cases:
-        world, start = World(pathlib.Path(os.environ["CLUSTER_DIR"], "masterslave", case.__name__)), time.monotonic()
-        try:
-            world.names.start(supportActingMaster="true")
-            case(world)
-            print(f"ok {case.__name__} {1000 * (time.monotonic() - start):.0f}", flush=True)
-        except RuntimeError as error:
-            failed += 1
-            print(f"FAIL {case.__name__}: {error}", flush=True)
-        finally:
-            world.close()
-    print(f"{len(cases) - failed} passed, {failed} failed")
-    return int(failed > 0)
+def play(case: Callable[[Cluster], None], directory: Path) -> None:
+    with Cluster(directory, brokers=0, controllers=int(case is migrate_with_controller)) as w:
+        w.namesrv.start(supportActingMaster="true")
+        case(w)
+
+
+def run(suite: Suite) -> None:
+    cases = [migrate_classic, acting_master, *([way_back, migrate_with_controller] if LONG else [])]
+    for case in suite.select(cases + [samples] * ("ROCKETMQ_CONF" in os.environ)):
+        suite.case(case.__name__, play, case, suite.directory / case.__name__)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main(run)

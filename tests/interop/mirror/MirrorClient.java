@@ -1,20 +1,18 @@
+import castor.Protocol;
+import castor.Push;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Scanner;
 import java.util.TreeSet;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
-import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
-import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.TransactionListener;
 import org.apache.rocketmq.client.producer.TransactionMQProducer;
 import org.apache.rocketmq.client.producer.selector.SelectMessageQueueByHash;
-import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
@@ -40,18 +38,12 @@ public class MirrorClient implements TransactionListener {
 
     public static void main(String[] args) throws Exception {
         Map<String, MirrorClient> clusters = new HashMap<>();
-        for (Scanner in = new Scanner(System.in); in.hasNextLine(); ) {
-            String[] words = in.nextLine().split(" ");
-            try {
-                if (!clusters.containsKey(words[1])) {
-                    clusters.put(words[1], new MirrorClient(words[1]));
-                }
-                System.out.println("ok " + String.join(" ", clusters.get(words[1]).run(words[2], words)));
-            } catch (Exception e) {
-                System.out.println(("error " + e + " " + e.getCause()).replace('\n', ' '));
+        Protocol.serve(words -> {
+            if (!clusters.containsKey(words[1])) {
+                clusters.put(words[1], new MirrorClient(words[1]));
             }
-        }
-        System.exit(0);
+            return String.join(" ", clusters.get(words[1]).run(words[2], words));
+        });
     }
 
     private List<String> run(String topic, String[] words) throws Exception {
@@ -114,15 +106,9 @@ public class MirrorClient implements TransactionListener {
         received.clear();
         consumer = new DefaultMQPushConsumer("billing");
         consumer.setNamesrvAddr(producer.getNamesrvAddr());
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setAwaitTerminationMillisWhenShutdown(10_000);
-        consumer.subscribe(topic, "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            messages.forEach(m -> received.add(m.getKeys()));
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
-        });
         consumer.setMqClientApiTimeout(20_000);
-        consumer.start();
+        Push.start(consumer, topic, "*", m -> received.add(m.getKeys()));
     }
 
     @Override

@@ -1,34 +1,31 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
 """castor mirror against several releases of Apache RocketMQ, one at a time: matrix.py [RELEASE...].
 
 Each release runs cases of run.py, and is the source of a shrinking topic and of unfinished messages of every kind.
 """
 
 import argparse
-import json
 import os
 import re
 import shutil
 import signal
 import socket
-import struct
 import sys
 import tempfile
 import time
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "lib"))
-
-import maven
-import run
-from cluster import HERE as LIB
-from cluster import JAVA_MAIN, Cluster
-from run import Mirror, Suite, castor, wait_for
+from tests.interop.mirror import run
+from tests.interop.mirror.run import Mirror, Sites
+from tests.lib import clusters, frames
+from tests.lib.checks import wait
+from tests.lib.clusters import Cluster
+from tests.lib.frames import ACK, COMMIT_OFFSET, END_TRANSACTION, MIN_OFFSET, POP, SEND, SEND_BACK, UPDATE_CONFIG
+from tests.lib.processes import castor, castor_fails
+from tests.lib.suites import Suite, exit_on_sigterm
 
 RELEASES = ["4.9.7", "5.0.0", "5.1.4", "5.3.3", "5.5.0"]
-SEND, SEND_BACK, END_TRANSACTION, COMMIT_OFFSET, POP, ACK = 310, 36, 37, 15, 200050, 200051
-UPDATE_CONFIG, MIN_OFFSET = 25, 31
 HALF, COMMIT = 4, 8
 # Level 1 is for messages that must arrive. The others wait long enough to be counted first.
 BROKER_CONF = {
@@ -43,40 +40,36 @@ BROKER_CONF = {
 }
 
 
-class Release(Cluster):  # type: ignore[misc]
-    """A name server and a broker of one release."""
+def release(version: str, directory: Path) -> Cluster:
+    """Returns a name server and a broker of one release."""
+    cluster = clusters.single(directory, "java", BROKER_CONF)
+    opened = ("java.nio", "java.lang", "sun.nio.ch", "jdk.internal.ref")
+    for server in cluster.namesrv, cluster.broker:
+        server.artifacts = f"namesrv,broker:{version}"
+        server.jvm = [*server.jvm, *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in opened)]
+        server.conf = server.directory / "server.conf"
+        file = server.directory / "conf" / f"logback_{server.kind}.xml"
+        file.parent.mkdir(parents=True)
+        file.write_text('<configuration><root level="OFF"/></configuration>')  # Up to 5.0, a server needs this file.
+    return cluster
 
-    def __init__(self, version: str, directory: Path) -> None:
-        super().__init__("java", directory, BROKER_CONF)
-        self.version = version
-        pom = directory / f"{version}.xml"
-        directory.mkdir()
-        pom.write_text(re.sub(r"(?<=<rocketmq.version>)[^<]+", version, (LIB / "peer-pom.xml").read_text()))
-        self.jars = maven.dependencies(pom)
 
-    def _command(self, name: str, folder: Path) -> list[str]:
-        (folder / "conf").mkdir(exist_ok=True)  # Up to 5.0, a server does not start without this file.
-        (folder / "conf" / f"logback_{name}.xml").write_text('<configuration><root level="OFF"/></configuration>')
-        opened = ("java.nio", "java.lang", "sun.nio.ch", "jdk.internal.ref")
-        return [
-            *("java", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"),
-            *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in opened),
-            *(f"-Duser.home={folder}", f"-Drocketmq.home.dir={folder}", "-cp", f"{self.jars}/*", JAVA_MAIN[name][0]),
-        ]
+class Source:
+    """Requests to the Apache broker."""
+
+    def __init__(self, s: Sites) -> None:
+        self.namesrv, self.port, self.version = s.old, s.apache.broker.port, s.apache.broker.artifacts.split(":")[1]
 
     def request(self, code: int, body: bytes = b"", oneway: bool = False, **fields: object) -> dict[str, Any]:
         """Returns the fields of the broker's response."""
-        texts = {name: str(value) for name, value in fields.items()}
-        command = {"code": code, "language": "JAVA", "version": 475, "flag": 2 * oneway, "extFields": texts}
-        header = json.dumps(command).encode()
-        with socket.create_connection(("127.0.0.1", self.ports["broker"]), 30) as peer, peer.makefile("rb") as answer:
-            peer.sendall(struct.pack(">ii", 4 + len(header) + len(body), len(header)) + header + body)
-            if oneway:
-                return {}
-            size, header_size = struct.unpack(">ii", answer.read(8))
-            response = json.loads(answer.read(size - 4)[: header_size & 0xFFFFFF])
-        assert response["code"] == 0, response
-        return dict(response.get("extFields", {}))
+        frame = frames.encode(code, fields, body, language="JAVA", version=475, flag=2 * oneway)
+        if oneway:
+            with socket.create_connection(("127.0.0.1", self.port), 30) as peer:
+                peer.sendall(frame)
+            return {}
+        (reply,) = frames.exchange(self.port, [frame], seconds=30)
+        assert reply.ok, reply
+        return reply.fields
 
     def send(self, topic: str, flag: int = 0, size: int = 4, **properties: object) -> dict[str, Any]:
         """Sends one message."""
@@ -96,9 +89,9 @@ def unfinished(output: str) -> dict[str, str]:
     return {f"{kind} {owner}": count for kind, owner, count in rows}
 
 
-def shrinking_topic_and_restart(s: Suite) -> None:
+def shrinking_topic_and_restart(s: Sites) -> None:
     """Two of four queues are only read. The mirror is killed, and later stopped."""
-    old = s.apache
+    old = Source(s)
     s.fill(old.namesrv, "Shrinks", 40, queues=4)
     castor("admin", "updateTopic", "-n", old.namesrv, "-c", "DefaultCluster", "-t", "Shrinks", "-r", 4, "-w", 2)
     mirror = Mirror(s, old.namesrv, s.single, "Shrinks")
@@ -106,17 +99,17 @@ def shrinking_topic_and_restart(s: Suite) -> None:
     for total, how in (41, signal.SIGKILL), (42, signal.SIGTERM):
         mirror.end(how)
         old.send("Shrinks")
-        assert "Total lag: 1" in castor("mirror", "status", *mirror.arguments)
-        mirror.start()
+        assert "Total lag: 1" in castor("mirror", "status", *mirror.flags)
+        mirror.launch()
         mirror.verify(total)
     castor("admin", "updateSubGroup", "-n", old.namesrv, "-c", "DefaultCluster", "-g", "slow")
     old.request(COMMIT_OFFSET, consumerGroup="slow", topic="Shrinks", queueId=3, commitOffset=2)
-    assert re.search(r"slow +Shrinks +broker-a/3 +- +2 ", castor("mirror", "offsets", *mirror.arguments))
+    assert re.search(r"slow +Shrinks +broker-a/3 +- +2 ", castor("mirror", "offsets", *mirror.flags))
 
 
-def unfinished_messages(s: Suite) -> None:
+def unfinished_messages(s: Sites) -> None:
     """The gate and offsets refuse while messages of any kind are unfinished, and pass afterwards."""
-    old, topic = s.apache, "Busy"
+    old, topic = Source(s), "Busy"
     castor("admin", "updateTopic", "-n", old.namesrv, "-c", "DefaultCluster", "-t", topic, "-r", 1, "-w", 1)
     sent = [old.send(topic) for _ in range(10)]
     mirror = Mirror(s, old.namesrv, s.single, topic)
@@ -137,33 +130,28 @@ def unfinished_messages(s: Suite) -> None:
         old.request(ACK, **queue, offset=1, extraInfo=handle)
         want |= {"timers Busy": "1"} | ({"pops simple": "3"} if old.version >= "5.3" else {"pops -": "unknown"})
 
-    def expect(counts: dict[str, str]) -> None:
-        deadline = time.monotonic() + 90
-        while True:
-            output = castor("mirror", "status", *mirror.arguments, "-wait", "1ms", succeeds=False)
-            if unfinished(output) == counts:
-                return
-            assert time.monotonic() < deadline, f"want {counts}: {output}"
-            time.sleep(0.2)
+    def await_counts(counts: dict[str, str]) -> None:
+        status = "mirror", "status", *mirror.flags, "-wait", "1ms"
+        wait(lambda: f"{counts}: {castor_fails(*status)}", lambda: unfinished(castor_fails(*status)) == counts)
 
-    expect(want)
-    assert "no group's offsets" in castor("mirror", "offsets", *mirror.arguments, succeeds=False)
-    castor("mirror", "status", *mirror.arguments, "-wait", "1m", "-ignore", "all")
+    await_counts(want)
+    assert "no group's offsets" in castor_fails("mirror", "offsets", *mirror.flags)
+    castor("mirror", "status", *mirror.flags, "-wait", "1m", "-ignore", "all")
     end = {"commitLogOffset": position(half), "tranStateTableOffset": half["queueOffset"], "commitOrRollback": COMMIT}
     old.request(END_TRANSACTION, oneway=True, producerGroup="writers", msgId=half["msgId"], **end)
-    expect({"retries push": "5"} | ({"retries simple": "3"} if old.version >= "5" else {}))
+    await_counts({"retries push": "5"} | ({"retries simple": "3"} if old.version >= "5" else {}))
     old.request(COMMIT_OFFSET, consumerGroup="push", topic="%RETRY%push", queueId=0, commitOffset=5)
     if old.version >= "5":
-        castor("mirror", "offsets", *mirror.arguments, "-groups", "push")
+        castor("mirror", "offsets", *mirror.flags, "-groups", "push")
         old.request(COMMIT_OFFSET, consumerGroup="simple", topic="%RETRY%simple_Busy", queueId=0, commitOffset=3)
     mirror.catch_up()
     assert run.stored(s.single, topic) == (13 if old.version >= "5" else 12)
-    castor("mirror", "offsets", *mirror.arguments)
+    castor("mirror", "offsets", *mirror.flags)
 
 
-def retention_overtakes(s: Suite) -> None:
+def retention_overtakes(s: Sites) -> None:
     """The source deletes messages while the mirror is stopped."""
-    old, topic = s.apache, "Expires"
+    old, topic = Source(s), "Expires"
     s.fill(old.namesrv, topic, 1, queues=1)
     mirror = Mirror(s, old.namesrv, s.single, topic)
     mirror.verify(1)
@@ -176,29 +164,26 @@ def retention_overtakes(s: Suite) -> None:
 
     hours = ";".join(f"{hour:02}" for hour in range(24))
     old.request(UPDATE_CONFIG, f"fileReservedTime=0\ndeleteWhen={hours}".encode())
-    deadline = time.monotonic() + 120  # Retention first runs a minute after the start.
-    while oldest() < 2:
-        assert time.monotonic() < deadline, "nothing expires"
-        time.sleep(0.2)
+    wait("messages to expire", lambda: oldest() >= 2, 120)  # Retention first runs a minute after the start.
     old.request(UPDATE_CONFIG, b"fileReservedTime=72")
     lost = oldest() - 1
-    assert f"Total lost: {lost}" in castor("mirror", "status", *mirror.arguments, succeeds=False)
-    mirror.start()
-    assert f"-accept-loss {lost}" in castor("mirror", "status", *mirror.arguments, "-wait", "1m", succeeds=False)
-    castor("mirror", "status", *mirror.arguments, "-wait", "1m", "-accept-loss", lost)
+    assert f"Total lost: {lost}" in castor_fails("mirror", "status", *mirror.flags)
+    mirror.launch()
+    assert f"-accept-loss {lost}" in castor_fails("mirror", "status", *mirror.flags, "-wait", "1m")
+    castor("mirror", "status", *mirror.flags, "-wait", "1m", "-accept-loss", lost)
     assert run.stored(s.single, topic) == 5 - lost
 
 
-def apache_restarted(s: Suite) -> None:
+def apache_restarted(s: Sites) -> None:
     """The cluster id and the state outlive the broker."""
-    s.fill(s.apache.namesrv, "Restart", 30)
-    mirror = Mirror(s, s.apache.namesrv, s.single, "Restart")
+    s.fill(s.old, "Restart", 30)
+    mirror = Mirror(s, s.old, s.single, "Restart")
     mirror.verify(30)
     assert mirror.end(signal.SIGTERM) == 0
-    s.apache.restart("broker")
-    wait_for("the topic", lambda: run.stored(s.apache.namesrv, "Restart") == 30)
-    s.apache.send("Restart")
-    mirror.start()
+    s.apache.restart()
+    wait("the topic", lambda: run.stored(s.old, "Restart") == 30)
+    Source(s).send("Restart")
+    mirror.launch()
     mirror.verify(31)
 
 
@@ -208,19 +193,19 @@ def main() -> int:
     parser.add_argument("releases", nargs="*", default=RELEASES)
     parser.add_argument("--only", default="", metavar="PATTERN")
     arguments = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    exit_on_sigterm()
     cases = [run.every_kind_in_each_direction, run.cut_over_and_back]
     cases += [shrinking_topic_and_restart, unfinished_messages, retention_overtakes, apache_restarted]
     failed = []
     for version in arguments.releases:
         print(f"Apache RocketMQ {version}", flush=True)
         directory = Path(tempfile.mkdtemp(prefix="mirror-matrix-"))
-        with Cluster("castor", directory) as new, Release(version, directory / "apache") as old:
-            os.environ.update(new.env())
-            with Suite() as suite:
-                suite.apache = old
-                results = [run.passes(suite, case) for case in cases if arguments.only in case.__name__]
-        if results and all(results):
+        suite = Suite(directory, "castor", arguments.only)
+        with clusters.single(directory / "single").start() as new, release(version, directory / "apache") as old:
+            sites = Sites(new, old.start())
+            for case in suite.select(cases):
+                suite.case(case.__name__, sites.play, case)
+        if suite.results and all(suite.results):
             shutil.rmtree(directory)
         else:
             failed.append(version)

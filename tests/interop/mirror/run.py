@@ -1,144 +1,108 @@
-#!/usr/bin/env python3
 """The mirror suite: castor mirror between Apache RocketMQ and Castor, checked with the official Java client.
 
-The contract with the caller is in ../run. The suite adds an Apache cluster and a group of three Castor replicas to the
-caller's cluster. All three are called DefaultCluster and broker-a. LONG=1 adds kill -9 of the Apache broker.
+The contract with the caller is in ../run. The suite has a single broker, an Apache cluster and a group of three Castor
+replicas. All three are called DefaultCluster and broker-a. LONG=1 adds kill -9 of the Apache broker.
 """
 
-import argparse
-import contextlib
-import functools
-import importlib
-import os
 import re
 import signal
-import subprocess
-import sys
-import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
-import maven
-from cluster import Cluster
+from tests.lib import CASTOR, builds, clusters
+from tests.lib.checks import wait
+from tests.lib.clusters import Cluster
+from tests.lib.drivers import Driver
+from tests.lib.processes import Process, castor, castor_fails, execute
+from tests.lib.suites import LONG, Suite, main
 
-HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parents[1] / "failover"))
-deployment = importlib.import_module("deployment")
-wait_for = deployment.wait_for
 BACKLOG = 4000
-
-
-def castor(*arguments: object, succeeds: bool = True) -> str:
-    """Runs a command and returns its output."""
-    done = subprocess.run([deployment.CASTOR, *map(str, arguments)], text=True, capture_output=True, timeout=120)
-    assert (done.returncode == 0) == succeeds, f"{arguments}: {done.stdout}{done.stderr}"
-    return done.stdout + done.stderr
 
 
 def stored(namesrv: str, topic: str) -> int:
     """Returns the number of messages in a topic, which need not exist."""
-    command = [deployment.CASTOR, "admin", "topicStatus", "-n", namesrv, "-t", topic]
-    table = subprocess.run(command, text=True, capture_output=True).stdout
+    table = execute(CASTOR, "admin", "topicStatus", "-n", namesrv, "-t", topic).stdout
     return sum(map(int, re.findall(r"^broker-a +\d+ +\d+ +(\d+)", table, re.M)))
 
 
-class Mirror:
+class Mirror(Process):
     """A castor mirror process."""
 
-    def __init__(self, suite: "Suite", source: str, target: str, topic: str) -> None:
-        self.suite, self.source, self.target, self.topic = suite, source, target, topic
-        self.arguments = ["-from", source, "-to", target, "-topics", topic]
-        self.start()
-        suite.mirrors.append(self)
-
-    def start(self) -> None:
-        """Starts the process."""
-        with (self.suite.directory / f"{self.topic}.log").open("ab") as log:
-            self.process = subprocess.Popen([deployment.CASTOR, "mirror", *self.arguments], stdout=log, stderr=log)
-
-    def end(self, how: int) -> int:
-        """Signals the process and returns its exit code."""
-        self.process.send_signal(how)
-        return self.process.wait(60)
+    def __init__(self, sites: "Sites", source: str, target: str, topic: str) -> None:
+        self.sites, self.source, self.target, self.topic = sites, source, target, topic
+        self.flags = ["-from", source, "-to", target, "-topics", topic]
+        super().__init__(sites.directory / f"{topic}{len(sites.mirrors)}", CASTOR, "mirror", *self.flags)
+        sites.mirrors.append(self.launch())
 
     def catch_up(self) -> None:
         """Waits for a lag of 0."""
-        castor("mirror", "status", *self.arguments, "-wait", "1m")
+        castor("mirror", "status", *self.flags, "-wait", "1m")
 
     def pause_midway(self) -> None:
         """Suspends the process when it has copied a part of the backlog."""
-        deadline = time.monotonic() + 60
-        while True:
-            self.process.send_signal(signal.SIGSTOP)
-            if count := stored(self.target, self.topic):
-                assert count < BACKLOG, "the copy ended before the fault"
-                return
-            assert time.monotonic() < deadline, "nothing is copied"
-            self.process.send_signal(signal.SIGCONT)
-            time.sleep(0.005)
+        def copied() -> int:
+            self.send_signal(signal.SIGSTOP)
+            if not (count := stored(self.target, self.topic)):
+                self.send_signal(signal.SIGCONT)
+            return count
+
+        assert wait("a first copy", copied, 60, 0.005) < BACKLOG, "the copy ended before the fault"
 
     def verify(self, count: int) -> None:
         """Checks that both sides have the same messages, in the same queues and order."""
-        wait_for(f"{count} messages at the target", lambda: stored(self.target, self.topic) >= count)
+        wait(f"{count} messages at the target", lambda: stored(self.target, self.topic) >= count)
         self.catch_up()
-        want, got = (self.suite.java("dump", side, self.topic) for side in (self.source, self.target))
+        want, got = (self.sites.java("dump", side, self.topic) for side in (self.source, self.target))
         assert len(want) == len(got) == count, f"{len(want)} originals and {len(got)} copies, want {count}"
         assert want == got, f"first difference: {next(p for p in zip(want, got, strict=True) if p[0] != p[1])}"
 
 
-class Suite(contextlib.ExitStack):
-    """Owns the processes that the cases share."""
+class Sites:
+    """The processes that the cases share. The client ends with the single cluster."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.directory = Path(os.environ["CLUSTER_DIR"]) / "mirror"
-        self.directory.mkdir()
-        self.single = os.environ["NAMESRV"]
+    def __init__(self, single: Cluster, apache: Cluster) -> None:
+        self.directory, self.impl, self.single = single.directory, single.impl, single.namesrv.address
+        self.apache, self.old = apache, apache.namesrv.address
         self.mirrors: list[Mirror] = []
-        jars = f"{maven.dependencies(HERE.parent / 'java' / 'pom.xml')}/*"
-        command = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Duser.home={self.directory}"]
-        command += ["-cp", jars, str(HERE / "MirrorClient.java")]
-        self.client = self.enter_context(
-            subprocess.Popen(command, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        )
-        self.callback(self.client.kill)
-
-    @functools.cached_property
-    def apache(self) -> Any:
-        """A name server and a broker of Apache RocketMQ."""
-        return self.enter_context(Cluster("java", self.directory / "apache"))
+        command = builds.java(self.directory / "client", "MirrorClient", Path(__file__).with_name("MirrorClient.java"))
+        self.client = single.enter_context(Driver(self.directory / "client", *command, seconds=300))
 
     def java(self, *words: object) -> list[str]:
         """Runs a command of MirrorClient.java."""
-        assert self.client.stdout
-        print(*words, file=self.client.stdin, flush=True)
-        answer = next((line for line in self.client.stdout if line.startswith(("ok ", "error "))), "no answer")
-        assert answer.startswith("ok "), f"{words}: {answer}"
-        return answer.split()[1:]
+        return self.client(*words).split()
+
+    def play(self, case: Callable[["Sites"], None]) -> None:
+        """Runs a case, whose mirrors must then stop cleanly."""
+        try:
+            case(self)
+            for mirror in self.mirrors:
+                mirror.terminate()
+        finally:
+            while self.mirrors:
+                self.mirrors.pop().close()
 
     def fill(self, namesrv: str, topic: str, count: int, queues: int = 3, attributes: str = "") -> None:
         """Creates a topic with the messages first0, first1 and so on."""
         shape = ["-r", queues, "-w", queues, "-a", "+message.type=FIFO" + attributes]
         castor("admin", "updateTopic", "-n", namesrv, "-c", "DefaultCluster", "-t", topic, *shape)
-        route = [deployment.CASTOR, "admin", "topicRoute", "-n", namesrv, "-t", topic]
-        wait_for("the route", lambda: subprocess.run(route, capture_output=True).returncode == 0)
+        route = [CASTOR, "admin", "topicRoute", "-n", namesrv, "-t", topic]
+        wait("the route", lambda: execute(*route).returncode == 0)
         self.java("send", namesrv, topic, "first", count)
 
     def consume(self, namesrv: str, names: list[str]) -> None:
         """Starts the group billing, which must receive exactly the 30 messages of each name."""
         want = sorted(f"{name}{i}" for name in names for i in range(30))
         self.java("consume", namesrv, "Orders")
-        wait_for(f"the messages {names}", lambda: set(want) <= set(self.java("received", namesrv, "Orders")))
+        wait(f"the messages {names}", lambda: set(want) <= set(self.java("received", namesrv, "Orders")))
         got = sorted(self.java("stop", namesrv, "Orders"))
         assert got == want, f"received {got}"
 
 
-def every_kind_in_each_direction(s: Suite) -> None:
+def every_kind_in_each_direction(s: Sites) -> None:
     """Ordered, compressed, batched, delayed, timer and transactional messages."""
     for source, target, topic, attributes in (
-        (s.apache.namesrv, s.single, "ToCastor", ""),
-        (s.single, s.apache.namesrv, "ToApache", ",+dedup.window.seconds=60" if os.environ["IMPL"] == "castor" else ""),
+        (s.old, s.single, "ToCastor", ""),
+        (s.single, s.old, "ToApache", ",+dedup.window.seconds=60" if s.impl == "castor" else ""),
     ):
         s.fill(source, topic, 100, attributes=attributes)
         s.java("kinds", source, topic)
@@ -149,46 +113,46 @@ def every_kind_in_each_direction(s: Suite) -> None:
         assert copies.count("MIRROR_ORIGIN") == 107 and "REAL_TOPIC" not in copies, "a copy was held back"
 
 
-def cut_over_and_back(s: Suite) -> None:
+def cut_over_and_back(s: Sites) -> None:
     """The recipe of docs/mirror.md, with mirrors in both directions."""
-    old, new = s.apache.namesrv, s.single
+    old, new = s.old, s.single
     s.fill(old, "Orders", 30)
     there, back = Mirror(s, old, new, "Orders"), Mirror(s, new, old.replace("127.0.0.1", "localhost"), "Orders")
     s.consume(old, ["first"])
     s.java("send", old, "Orders", "second", 30)
     group = ["-groups", "billing", "-ignore", "delayed,timers,transactions"]
-    castor("mirror", "status", *there.arguments, *group, "-wait", "1m")
-    castor("mirror", "offsets", *there.arguments, *group)
+    castor("mirror", "status", *there.flags, *group, "-wait", "1m")
+    castor("mirror", "offsets", *there.flags, *group)
     s.java("send", new, "Orders", "third", 30)
     s.consume(new, ["second", "third"])
     there.catch_up()
     s.java("send", new, "Orders", "fourth", 30)
     back.catch_up()
-    castor("mirror", "offsets", *back.arguments)
+    castor("mirror", "offsets", *back.flags)
     s.consume(old, ["fourth"])
     s.java("consume", old, "Orders")
-    assert "is online" in castor("mirror", "offsets", *back.arguments, succeeds=False)
+    assert "is online" in castor_fails("mirror", "offsets", *back.flags)
     s.java("stop", old, "Orders")
     for mirror in there, back:
         mirror.verify(120)
 
 
-def mirror_killed(s: Suite) -> None:
+def mirror_killed(s: Sites) -> None:
     """In each direction, the mirror dies in the middle of a backlog and two instances replace it."""
     killed = []
-    for source, target, topic in (s.apache.namesrv, s.single, "KilledA"), (s.single, s.apache.namesrv, "KilledC"):
+    for source, target, topic in (s.old, s.single, "KilledA"), (s.single, s.old, "KilledC"):
         s.fill(source, topic, BACKLOG, queues=1)
         mirror = Mirror(s, source, target, topic)
         mirror.pause_midway()
         mirror.end(signal.SIGKILL)
-        mirror.start()
+        mirror.launch()
         Mirror(s, source, target, topic)
         killed.append(mirror)
     for mirror in killed:
         mirror.verify(BACKLOG)
 
 
-def break_both_directions(s: Suite, namesrv: str, prefix: str, fault: Callable[[], None]) -> None:
+def break_both_directions(s: Sites, namesrv: str, prefix: str, fault: Callable[[], object]) -> None:
     """Applies a fault to a cluster while it is the source of one backlog and the target of another."""
     directions = (namesrv, s.single, prefix + "Source"), (s.single, namesrv, prefix + "Target")
     for source, _, topic in directions:
@@ -196,57 +160,35 @@ def break_both_directions(s: Suite, namesrv: str, prefix: str, fault: Callable[[
     for direction in directions:
         Mirror(s, *direction).pause_midway()
     for mirror in s.mirrors:
-        mirror.process.send_signal(signal.SIGCONT)
+        mirror.send_signal(signal.SIGCONT)
     fault()
     for mirror in s.mirrors:
         mirror.verify(BACKLOG)
         assert mirror.end(signal.SIGTERM) == 0
 
 
-def master_killed(s: Suite) -> None:
+def master_killed(s: Sites) -> None:
     """The master of three replicas dies."""
-    with contextlib.closing(deployment.Deployment(s.directory / "group", 3, False, False)) as group:
-        group.start({})
-        group.create_topic("Ready")
-        kill = functools.partial(group.master().send_signal, signal.SIGKILL)
-        break_both_directions(s, group.namesrv.address, "Group", kill)
+    with clusters.default_group(s.directory / "group").start() as group:
+        group.create_topic("Ready", 8)
+        break_both_directions(s, group.namesrv.address, "Group", group.master().end)
 
 
-def apache_killed(s: Suite) -> None:
+def apache_killed(s: Sites) -> None:
     """The Apache broker dies, and forgets its locks and recent offsets."""
-    break_both_directions(s, s.apache.namesrv, "Apache", lambda: s.apache.restart("broker"))
+    break_both_directions(s, s.old, "Apache", s.apache.restart)
 
 
-def passes(suite: Suite, case: Callable[[Suite], None]) -> bool:
-    """Runs a case, whose mirrors must then stop cleanly."""
-    began = time.monotonic()
-    try:
-        case(suite)
-        assert not any(mirror.end(signal.SIGTERM) for mirror in suite.mirrors), "a mirror did not stop cleanly"
-    except (AssertionError, RuntimeError, OSError, subprocess.TimeoutExpired) as error:
-        print(f"FAIL {case.__name__}: {error!r}", flush=True)
-        return False
-    finally:
-        while suite.mirrors:
-            suite.mirrors.pop().end(signal.SIGKILL)
-    print(f"ok {case.__name__} {(time.monotonic() - began) * 1000:.0f}", flush=True)
-    return True
-
-
-def main() -> int:
-    """Runs the selected cases."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default="", metavar="PATTERN")
-    only = parser.parse_args().only
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+def run(suite: Suite) -> None:
     cases = [every_kind_in_each_direction, cut_over_and_back, mirror_killed, master_killed]
-    if os.environ.get("LONG") == "1":
-        cases.append(apache_killed)
-    with Suite() as suite:
-        results = [passes(suite, case) for case in cases if only in case.__name__]
-    print(f"{results.count(True)} passed, {results.count(False)} failed")
-    return 0 if all(results) else 1
+    with (clusters.single(suite.directory / "single", suite.impl).start() as single,
+          clusters.single(suite.directory / "apache", "java") as apache):
+        shared = Sites(single, apache)
+        for case in suite.select(cases + [apache_killed] * LONG):
+            if case is not master_killed:
+                apache.heal()
+            suite.case(case.__name__, shared.play, case)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main(run)

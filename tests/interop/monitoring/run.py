@@ -1,26 +1,20 @@
-#!/usr/bin/env python3
 """The monitoring suite: probes, dashboards and alert rules under a real Prometheus. See ../run for the contract.
 
 Each case builds on the previous ones, so --only stops after the last case that matches.
 """
-import argparse
 import json
 import os
-import pathlib
 import re
-import signal
-import subprocess
-import sys
-import time
 import urllib.parse
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[1:1] = [str(HERE.parent / "ha"), str(HERE.parent / "controller")]
+from tests.interop.monitoring.monitored import RULES, Monitored
+from tests.lib import REPOSITORY, clusters, frames
+from tests.lib.checks import wait
+from tests.lib.clusters import BROKER_NAME, CLUSTER_NAME
+from tests.lib.processes import castor, castor_fails, output
+from tests.lib.servers import start_all
+from tests.lib.suites import Suite, main
 
-from monitored import REPOSITORY, RULES, MonitoredGroup  # noqa: E402
-from quorum import BROKER_NAME, CLUSTER_NAME, request  # noqa: E402
-
-UPDATE_CONSUMER_OFFSET = 15
 SENT = 200
 DASHBOARDS = [json.loads(path.read_text()) for path in sorted((REPOSITORY / "conf" / "grafana").glob("*.json"))
               if path.stem not in ("proxy", "mirror")]  # Neither runs here. Their Go tests check the names.
@@ -31,46 +25,43 @@ VARIABLES = {"cluster": CLUSTER_NAME, "broker": BROKER_NAME, "topic": "orders", 
 ALERTS = 'ALERTS{alertname!~"CastorDiskAlmostFull|CastorSlowSends|CastorDeadLetters"}'
 
 
-def expand(expression):
+def expand(expression: str) -> str:
     return re.sub(r"\$(\w+)", lambda match: VARIABLES[match[1]], expression)
 
 
-def panel(title):
+def panel(title: str) -> str:
     return expand(next(p for p in PANELS if p["title"] == title)["targets"][0]["expr"])
 
 
-def firing(name):
+def firing(name: str) -> str:
     return f'count(ALERTS{{alertname="{name}", alertstate="firing"}})'
 
 
-def daemons_are_live_before_they_are_ready(g):
+def daemons_are_live_before_they_are_ready(g: Monitored) -> None:
     g.start_prometheus()
-    g.start("namesrv", "controller0", "broker0")
-    for name in ("controller0", "broker0"):
-        g.await_status(name, "/livez", 200)
-        assert g.get(name, "/readyz")[0] == 503, f"{name} is ready without a quorum"
-    g.heal()
-    for name in g.ports:
-        g.await_status(name, "/readyz", 200)
-    for name in g.brokers:
-        doctor = g.run_tool("doctor", "-b", g.address(name))
-        assert doctor.returncode == 0, doctor.stdout
+    first = g.group.controllers[0], g.group.broker
+    start_all(g.group.namesrv, *first)
+    for server in first:
+        g.await_status(server, "/livez", 200)
+        assert g.get(server, "/readyz")[0] == 503, f"{server.name} is ready without a quorum"
+    g.group.heal()
+    for server in g.servers:
+        g.await_status(server, "/readyz", 200)
+    for server in g.group.brokers:
+        castor("doctor", "-b", server.address)
 
 
-def figures_match_what_was_sent(g):
-    master = g.master()
+def figures_match_what_was_sent(g: Monitored) -> None:
+    master = g.group.master()
     for command in ("updateTopic -t orders -r 4 -w 4", "updateSubGroup -g audit"):
-        done = g.run_tool("admin", *command.split(), "-n", g.address("namesrv"), "-b", g.address(master))
-        assert done.returncode == 0, done.stdout
+        castor("admin", *command.split(), "-n", g.group.namesrv.address, "-b", master.address)
     for queue in range(4):  # The group audit stays at the start.
-        header, _ = request(g.ports[master], UPDATE_CONSUMER_OFFSET,
-                            consumerGroup="audit", topic="orders", queueId=queue, commitOffset=0)
-        assert header.get("code") == 0, header
+        master.must(frames.COMMIT_OFFSET, consumerGroup="audit", topic="orders", queueId=queue, commitOffset=0)
     g.start_clients()
-    g.await_status("prometheus", "/-/ready", 200)
-    g.send("bad", 1)
+    g.await_status(g.prometheus, "/-/ready", 200)
+    g.clients("bad", 1)
     g.expect(panel("Dead letters since the brokers started"), 1)
-    g.send("good", SENT - 1)
+    g.clients("good", SENT - 1)
     g.expect('sum(rocketmq_messages_in_total{topic="orders"})', SENT)
     g.expect('sum(rocketmq_messages_out_total{topic="orders"})', SENT)
     g.expect('sum(rocketmq_consumer_lag_messages{consumer_group="audit"})', SENT)
@@ -81,19 +72,19 @@ def figures_match_what_was_sent(g):
     g.expect(ALERTS)
 
 
-def every_query_has_data(g):
+def every_query_has_data(g: Monitored) -> None:
     assert len(DASHBOARDS) >= 3
     for target in (target for p in PANELS for target in p["targets"]):
         g.expect(f"group(({expand(target['expr'])}) >= 0)", 1)
     for variable in (v for d in DASHBOARDS for v in d["templating"]["list"] if v["type"] == "query"):
-        selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", expand(variable["query"])).groups()
-        _, text = g.get("prometheus", f"/api/v1/label/{label}/values?" + urllib.parse.urlencode({"match[]": selector}))
+        ((selector, label),) = re.findall(r"^label_values\((.*), (\w+)\)$", expand(variable["query"]))
+        _, text = g.get(g.prometheus, f"/api/v1/label/{label}/values?" + urllib.parse.urlencode({"match[]": selector}))
         assert any(re.fullmatch(VARIABLES[variable["name"]], value) for value in json.loads(text)["data"]), text
     for name in set(re.findall(r"rocketmq_(?!go_mirror_)\w+", RULES.read_text())):  # No mirror runs here.
         g.expect(f"group({name})", 1)
 
 
-def exporter_names_are_served_once(g):
+def exporter_names_are_served_once(g: Monitored) -> None:
     g.expect('sum(rocketmq_producer_offset{topic="orders"})', SENT)
     g.expect('sum(rocketmq_consumer_offset{topic="orders", group="billing"})', SENT)
     g.expect('sum(rocketmq_group_diff{group="audit"})', SENT)
@@ -104,9 +95,9 @@ def exporter_names_are_served_once(g):
     g.expect('count({__name__=~"rocketmq_client_.*", group="billing", topic="orders"})', 6)
 
 
-def alerts_fire_when_the_master_dies(g):
-    g.kill("clients")
-    g.kill_master()
+def alerts_fire_when_the_master_dies(g: Monitored) -> None:
+    g.clients.end()
+    g.group.kill_master()
     g.expect(firing("CastorProcessDown"), 1)
     g.expect(firing("CastorReplicaOutOfSync"), 1)
     g.expect(panel("Ready brokers"), 2)
@@ -115,41 +106,40 @@ def alerts_fire_when_the_master_dies(g):
     g.expect(firing("CastorGroupRefusesSends"))
 
 
-def alerts_end_when_the_replica_returns(g):
-    g.heal()
+def alerts_end_when_the_replica_returns(g: Monitored) -> None:
+    g.group.heal()
     g.expect(ALERTS)
 
 
-def doctor_and_alerts_notice_dead_controllers(g):
-    master = g.master()
-    leader = g.leader()
-    first, second = [name for name in g.controllers if name != leader]
-    g.kill(first)
-    doctor = g.run_tool("doctor", "-b", g.address(master))
-    assert doctor.returncode != 0 and f"controller {g.address(first)} does not answer" in doctor.stdout, doctor.stdout
-    g.kill(leader)
+def doctor_and_alerts_notice_dead_controllers(g: Monitored) -> None:
+    master, leader = g.group.master(), wait("a leader", g.group.leader)
+    first, second = [controller for controller in g.group.controllers if controller is not leader]
+    first.end()
+    findings = castor_fails("doctor", "-b", master.address)
+    assert f"controller {first.address} does not answer" in findings, findings
+    leader.end()
     g.await_status(second, "/readyz", 503)
-    assert "no leader" in g.run_tool("doctor", "-b", g.address(master)).stdout
+    assert "no leader" in castor_fails("doctor", "-b", master.address)
     assert g.get(master, "/readyz")[0] == 200, "the master needs no controller to serve"
-    g.kill(master)
+    master.end()
     g.expect(firing("CastorControllersHaveNoLeader"), 1)
     g.expect(firing("CastorGroupRefusesSends"), 1)
     g.expect(firing("CastorProcessNotReady"), 1)
 
 
-def embedded_controller_shares_the_port(g):
-    g.stop()
-    with open(g.directory / "namesrv" / "conf", "a") as conf:
-        conf.write(f"enableControllerInNamesrv=true\ncontrollerStorePath={g.directory / 'embedded'}\n"
-                   "controllerDLegerGroup=embedded\ncontrollerDLegerSelfId=n0\n"
-                   f"controllerDLegerPeers=n0-{g.address('controller0')};n1-{g.address('controller1')}\n")
-    g.start("namesrv")
-    g.await_status("namesrv", "/readyz", 200)  # Routes are served without a quorum.
-    _, text = g.get("namesrv", "/metrics")
+def embedded_controller_shares_the_port(g: Monitored) -> None:
+    for server in g.servers:
+        server.end()
+    namesrv = g.group.namesrv.start(
+        enableControllerInNamesrv="true", controllerStorePath=g.group.directory / "embedded",
+        controllerDLegerGroup="embedded", controllerDLegerSelfId="n0",
+        controllerDLegerPeers=g.group.peers.rpartition(";")[0])
+    g.await_status(namesrv, "/readyz", 200)  # Routes are served without a quorum.
+    _, text = g.get(namesrv, "/metrics")
     assert "rocketmq_namesrv_brokers 0" in text and "rocketmq_controller_term{" in text, text
 
 
-def other_alerts_fire_on_recorded_series(g):
+def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
     series = {
         "CastorSingleCopy": {"rocketmq_go_single_copy": "1+0x20"},
         "CastorFrequentElections": {"rocketmq_controller_master_epoch": "1+1x20"},
@@ -172,15 +162,14 @@ def other_alerts_fire_on_recorded_series(g):
         "CastorMirrorLostMessages": {"rocketmq_go_mirror_expired_messages_total": "_ 50+0x19"},
         "CastorMetricsIncomplete": {"rocketmq_go_metrics_dropped_series_total": "0+1x20"},
     }
-    path = g.directory / "rules_test.yml"
+    path = g.group.directory / "rules_test.yml"
     path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
         "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in inputs.items()],
         "promql_expr_test": [
             {"expr": firing(alert), "eval_time": "0m", "exp_samples": []},
             {"expr": firing(alert), "eval_time": "20m", "exp_samples": [{"labels": "{}", "value": 1}]}],
     } for alert, inputs in series.items()]}))
-    done = subprocess.run(["promtool", "test", "rules", path], capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
+    output("promtool", "test", "rules", path)
 
 
 CASES = [
@@ -190,30 +179,13 @@ CASES = [
 ]
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", default="", metavar="PATTERN")
-    only = parser.parse_args().only
-    count = max((i + 1 for i, case in enumerate(CASES) if only in case.__name__), default=0)
-    group = MonitoredGroup(pathlib.Path(os.environ["CLUSTER_DIR"]) / "monitoring")
-    group.directory.mkdir(parents=True)
-    os.environ |= {"CASTOR_LOG_DIR": "off", "CASTOR_RUN_DIR": "off"}
-    passed = failed = 0
-    try:
-        for case in CASES[:count] if os.environ["IMPL"] == "castor" else []:
-            start = time.monotonic()
-            case(group)
-            print(f"ok {case.__name__} {(time.monotonic() - start) * 1000:.0f}", flush=True)
-            passed += 1
-    except (AssertionError, RuntimeError, OSError) as error:
-        print(f"FAIL {CASES[passed].__name__}: {' | '.join(str(error).splitlines())}", flush=True)
-        failed = 1
-    finally:
-        group.stop()
-    print(f"{passed} passed, {failed} failed")
-    return failed
+def run(suite: Suite) -> None:
+    count = max((i + 1 for i, case in enumerate(CASES) if suite.castor and suite.only in case.__name__), default=0)
+    os.environ.update(CASTOR_LOG_DIR="off", CASTOR_RUN_DIR="off")
+    keys = {"metricsExporterCompat": "true", "portKeeperMillis": 0, "watchdogTimeoutMillis": 0}
+    with clusters.group(suite.directory, keys=keys) as group:
+        suite.story(CASES[:count], Monitored(group))
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    sys.exit(main())
+    main(run)

@@ -1,10 +1,10 @@
 """mqadmin's commands for brokers, clusters, statistics, name servers and exports."""
 import re
 
-import group_cases
-import topic_cases
-from mqadmin import check, expect, relaxed_json
-from world import PER_QUEUE, QUEUES
+from tests.interop.mqadmin import group_cases, topic_cases
+from tests.interop.mqadmin.world import PER_QUEUE, QUEUES
+from tests.lib.checks import check, expect
+from tests.lib.frames import relaxed_json
 
 NUMERIC_RUNTIME_KEYS = """
     bootTimestamp earliestMessageTimeStamp startAcceptSendRequestTimeStamp putMessageEntireTimeMax

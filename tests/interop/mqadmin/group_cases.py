@@ -2,8 +2,8 @@
 import json
 import re
 
-from mqadmin import check, expect
-from world import PER_QUEUE, QUEUES
+from tests.interop.mqadmin.world import PER_QUEUE, QUEUES
+from tests.lib.checks import check, expect
 
 TOTAL = QUEUES * PER_QUEUE
 

@@ -2,8 +2,8 @@
 import pathlib
 import re
 
-from mqadmin import check, expect
-from world import PER_QUEUE, QUEUES, TAGS
+from tests.interop.mqadmin.world import PER_QUEUE, QUEUES, TAGS
+from tests.lib.checks import check, expect
 
 
 def _shown(w, result, sent):
@@ -110,7 +110,7 @@ def queryCq(w):
     units = re.findall(r"idx: (\d+)\nConsumeQueueData\{physicOffset=(\d+), physicSize=(\d+), tagsCode=(-?\d+),",
                        result.out)
     expect([int(unit[0]) for unit in units], [2, 3, 4], "indexes")
-    for (index, physical, size, code), sent in zip(units, first[2:5]):
+    for (index, physical, size, code), sent in zip(units, first[2:5], strict=True):
         expect(int(physical), int(sent.offset_id[-16:], 16), f"position of unit {index}")
         expect(int(code), _java_hash(sent.tag), f"tags code of unit {index}")
         check(int(size) > len(sent.body), f"size {size} of unit {index}")

@@ -1,8 +1,8 @@
 """mqadmin's topic commands."""
 import time
 
-from mqadmin import check, expect
-from world import QUEUES
+from tests.interop.mqadmin.world import QUEUES
+from tests.lib.checks import check, expect
 
 
 def updateTopic_on_broker(w):

@@ -3,7 +3,9 @@ import collections
 import json
 import time
 
-from mqadmin import Failed, check, expect
+from tests.lib.checks import check, expect, until
+from tests.lib.clusters import Cluster
+from tests.lib.mqadmin import MQAdmin
 
 QUEUES = 4
 PER_QUEUE = 6
@@ -23,14 +25,16 @@ class World:
     The second half of the messages was stored after `middle`, a time in milliseconds.
     """
 
-    def __init__(self, admin, namesrv, broker, directory, impl):
-        self.admin, self.namesrv, self.broker, self.directory, self.impl = admin, namesrv, broker, directory, impl
+    def __init__(self, cluster: Cluster) -> None:
+        self.admin, self.namesrv, self.broker = MQAdmin(cluster), cluster.namesrv.address, cluster.broker.address
+        self.directory, self.impl = self.admin.directory, cluster.impl
         suffix = f"{time.time_ns() // 1000 % 10**9:09d}"
         self.topic, self.producer = f"AdmTopic_{suffix}", f"AdmProducer_{suffix}"
         self.online, self.offline = f"AdmOnline_{suffix}", f"AdmOffline_{suffix}"
-        self.suffix, self.sent, self.middle = suffix, [], 0
+        self.suffix, self.middle = suffix, 0
+        self.sent: list[Sent] = []
         self.cluster = self.broker_name = ""
-        self.made = set()
+        self.made: set[str] = set()
 
     def name(self, purpose):
         """A name that no other run uses."""
@@ -86,16 +90,7 @@ class World:
 
     def until(self, what, condition, pause=0.05, seconds=DEADLINE_SECONDS):
         """Waits for a condition. A check that fails inside counts as not yet."""
-        end, reason = time.monotonic() + seconds, ""
-        while True:
-            try:
-                if condition() is not False:
-                    return
-            except Failed as error:
-                reason = f": {error}"
-            if time.monotonic() > end:
-                raise Failed(f"waited {seconds} s for {what}{reason}")
-            time.sleep(pause)
+        until(what, condition, seconds, pause)
 
     def route(self, topic):
         """Read queues, write queues and permission of a topic."""

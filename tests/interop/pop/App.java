@@ -1,31 +1,16 @@
-import java.io.BufferedReader;
-import java.io.InputStreamReader;
-import java.util.Queue;
-import java.util.concurrent.ConcurrentLinkedQueue;
+import castor.Protocol;
 
-/** An application that run.py drives. It answers each command line with "= RESULT" or "! ERROR". */
+/** An application that run.py drives. */
 abstract class App {
-    /** Deliveries to the push consumer, as BODY#RETRIES. */
-    final Queue<String> pushed = new ConcurrentLinkedQueue<>();
-
     abstract String execute(String[] words) throws Exception;
 
-    /** Records a delivery and returns whether it succeeds. The first delivery of "fail" does not. */
+    /** Reports a delivery to the push consumer and returns whether it succeeds. The first of "fail" does not. */
     boolean consume(String body, int retries) {
-        pushed.add(body + "#" + retries);
+        Protocol.report("pushed", body + "#" + retries);
         return !body.equals("fail") || retries > 0;
     }
 
-    void serve() throws Exception {
-        var in = new BufferedReader(new InputStreamReader(System.in));
-        for (String line; (line = in.readLine()) != null; ) {
-            try {
-                String result = line.equals("pushed") ? String.join(" ", pushed) : execute(line.split(" "));
-                System.out.println("= " + result);
-            } catch (Exception e) {
-                System.out.println(("! " + e + ", caused by " + e.getCause()).replace('\n', ' '));
-            }
-        }
-        Runtime.getRuntime().halt(0);
+    void serve() {
+        Protocol.serve(this::execute);
     }
 }

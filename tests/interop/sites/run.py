@@ -1,55 +1,40 @@
 """The official Java client in zone mode, beside a read-only replica, while the master is killed."""
 import os
-import pathlib
-import signal
-import sys
-import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "masterslave"))
-from servers import Keys, Load, Server, World, wait  # noqa: E402
+from tests.interop.masterslave.servers import Load, await_slaves, start_broker
+from tests.lib.checks import wait
+from tests.lib.clusters import Cluster
+from tests.lib.servers import start_all
+from tests.lib.suites import Suite, main
 
 
-def zone_clients(w: World) -> None:
+def zone_clients(w: Cluster) -> None:
     os.environ.update(ROCKETMQ_ZONE="edge", ROCKETMQ_ZONE_MODE="true")
     load = Load(w)
-    w.names.start()
-    controller = Server(w, "controller")
-    controller.start(controllerDLegerGroup="g", controllerDLegerPeers=f"n0-{controller.address}",
-                     controllerDLegerSelfId="n0", controllerStorePath=controller.folder / "data")
-    keys: Keys = {"enableControllerMode": "true", "controllerAddr": controller.address, "minInSyncZones": 2,
-                  "portKeeperMillis": 0, "watchdogTimeoutMillis": 0, "controllerHeartBeatTimeoutMills": 10000}
-    preferred = w.broker("castor", "a", brokerZone="east", brokerElectionPriority=0,
-                         returnToPreferredMaster="true", preferredMasterDelay=0, **keys)
-    neighbour = w.broker("castor", "a", brokerZone="east", **keys)
-    w.broker("castor", "a", brokerZone="west", **keys)
-    reader = w.broker("castor", "a", asyncLearner="true", **keys)  # Its zone comes from the environment.
-    preferred.await_slaves(2)
-    reader.create_topic()
-    for command in "consume pull", "consume pop", "resume":
-        load.ask(command)
+    start_all(w.namesrv, *w.controllers)
+    keys = {"minInSyncZones": 2, "portKeeperMillis": 0, "watchdogTimeoutMillis": 0,
+            "controllerHeartBeatTimeoutMills": 10000}
+    preferred = start_broker(w, "castor", "a", brokerZone="east", brokerElectionPriority=0,
+                             returnToPreferredMaster="true", preferredMasterDelay=0, **keys)
+    neighbour = start_broker(w, "castor", "a", brokerZone="east", **keys)
+    start_broker(w, "castor", "a", brokerZone="west", **keys)
+    reader = start_broker(w, "castor", "a", asyncLearner="true", **keys)  # Its zone comes from the environment.
+    await_slaves(preferred, 2)
+    load.begin_on(reader)
     load.await_more("a")
-    preferred.stop(signal.SIGKILL)
-    neighbour.await_slaves(1)
+    preferred.end()
+    await_slaves(neighbour, 1)
     load.await_more("a")
-    preferred.start().await_slaves(2)
+    await_slaves(preferred.start(), 2)
     load.await_more("a")
     load.audit("late")
-    wait("pulls served by the read-only replica", lambda: int(reader.status("msgGetTotalTodayNow") or 0) >= 150)
+    wait("pulls served by the read-only replica", lambda: reader.figure("msgGetTotalTodayNow") >= 150)
 
 
-def main() -> int:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    world, start = World(pathlib.Path(os.environ["CLUSTER_DIR"], "sites")), time.monotonic()
-    try:
-        zone_clients(world)
-    except RuntimeError as error:
-        print(f"FAIL zone_clients: {error}\n0 passed, 1 failed")
-        return 1
-    finally:
-        world.close()
-    print(f"ok zone_clients {1000 * (time.monotonic() - start):.0f}\n1 passed, 0 failed")
-    return 0
+def run(suite: Suite) -> None:
+    with Cluster(suite.directory, brokers=0, controllers=1) as w:
+        suite.case("zone_clients", zone_clients, w)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main(run)

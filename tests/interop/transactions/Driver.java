@@ -1,16 +1,14 @@
 package castor.transactions;
 
+import castor.Protocol;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.Map;
-import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executors;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.common.message.Message;
-import org.apache.rocketmq.common.message.MessageExt;
 
 /** Serves the commands that run.py describes. */
 abstract class Driver {
@@ -21,7 +19,6 @@ abstract class Driver {
 
     private static final CompletableFuture<Void> holding = new CompletableFuture<>();
     private static final CompletableFuture<Void> decided = new CompletableFuture<>();
-    private static final Map<String, String> received = new ConcurrentHashMap<>();
     private final Map<String, Message> sent = new HashMap<>();
 
     abstract DefaultMQProducer producer();
@@ -48,10 +45,6 @@ abstract class Driver {
         return decided.isDone() ? outcome(body) : Outcome.UNKNOWN;
     }
 
-    static void receive(MessageExt m) {
-        received.put(m.getQueueId() + "/" + m.getQueueOffset(), text(m.getBody()) + "@" + m.getStoreTimestamp());
-    }
-
     static Message message(String body) {
         return new Message(TOPIC, body.getBytes(StandardCharsets.UTF_8));
     }
@@ -76,14 +69,7 @@ abstract class Driver {
 
     void serve() {
         awaitRoute();
-        for (Scanner in = new Scanner(System.in); in.hasNextLine(); ) {
-            try {
-                System.out.println("= " + run(in.nextLine().split(" ")));
-            } catch (Exception e) {
-                System.out.println("! " + e.toString().replace('\n', ' '));
-            }
-        }
-        Runtime.getRuntime().halt(0);
+        Protocol.serve(this::run);
     }
 
     private Object run(String[] words) throws Exception {
@@ -102,9 +88,9 @@ abstract class Driver {
                 return schedule(words[1], Long.parseLong(words[2])).getSendStatus();
             case "resume":
                 return resume(words[1]);
-            case "read":
+            case "consume":
                 consume();
-                return String.join(" ", received.values());
+                return null;
             default:
                 throw new IllegalArgumentException(words[0]);
         }

@@ -1,14 +1,12 @@
 package castor.transactions;
 
+import castor.Push;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
-import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
-import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.TransactionListener;
 import org.apache.rocketmq.client.producer.TransactionMQProducer;
-import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
@@ -16,7 +14,6 @@ import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 /** An application of the Java client, which compiles with versions 4.9 and 5. */
 public class Plain extends Driver implements TransactionListener {
     private final TransactionMQProducer producer = new TransactionMQProducer(TOPIC + "-producers");
-    private DefaultMQPushConsumer consumer;
 
     public static void main(String[] args) throws Exception {
         Plain app = new Plain();
@@ -57,18 +54,9 @@ public class Plain extends Driver implements TransactionListener {
 
     @Override
     void consume() throws Exception {
-        if (consumer != null) {
-            return;
-        }
-        consumer = new DefaultMQPushConsumer(TOPIC + "-consumers");
+        var consumer = new DefaultMQPushConsumer(TOPIC + "-consumers");
         consumer.setNamesrvAddr(NAMESRV);
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.subscribe(TOPIC, "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            messages.forEach(Driver::receive);
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
-        });
-        consumer.start();
+        Push.report(consumer, TOPIC, "*");
     }
 
     @Override

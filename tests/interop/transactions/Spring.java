@@ -1,5 +1,6 @@
 package castor.transactions;
 
+import castor.Push;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.common.message.MessageExt;
@@ -62,7 +63,7 @@ public class Spring extends Driver {
     public static class Consumer implements RocketMQListener<MessageExt> {
         @Override
         public void onMessage(MessageExt m) {
-            receive(m);
+            Push.report(TOPIC + "-consumers", m);
         }
     }
 

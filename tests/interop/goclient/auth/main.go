@@ -3,60 +3,34 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"fmt"
 	"log"
 	"os"
-	"strings"
-	"sync"
 	"time"
 
 	rocketmq "github.com/apache/rocketmq-client-go/v2"
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
+
+	"github.com/castor-mq/castor/tests/interop/goclient/driver"
 )
 
 func main() {
-	rlog.SetLogLevel("fatal")
-	namesrv, name := os.Args[1:2], os.Args[2]
-	keys := primitive.Credentials{AccessKey: name, SecretKey: os.Args[3], SecurityToken: "unsigned"}
+	namesrv := os.Args[1:2]
+	keys := primitive.Credentials{AccessKey: os.Args[3], SecretKey: os.Args[4], SecurityToken: "unsigned"}
 	p, err := rocketmq.NewProducer(producer.WithNameServer(namesrv), producer.WithInstanceName("producer"),
 		producer.WithCredentials(keys), producer.WithSendMsgTimeout(20*time.Second))
-	check(err)
-	check(p.Start())
-
-	var consumed sync.Map
-	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(namesrv), consumer.WithGroupName(name),
-		consumer.WithCredentials(keys), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
-	check(err)
-	check(c.Subscribe(name, consumer.MessageSelector{},
-		func(_ context.Context, list ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-			for _, m := range list {
-				consumed.Store(string(m.Body), nil)
-			}
-			return consumer.ConsumeSuccess, nil
-		}))
-	check(c.Start())
-
-	ctx := context.Background()
-	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		answer := "ok"
-		if words := strings.Fields(lines.Text()); words[0] == "read" {
-			for body := range consumed.Range {
-				answer += " " + body.(string)
-			}
-		} else if _, err := p.SendSync(ctx, primitive.NewMessage(words[1], []byte(words[2]))); err != nil {
-			answer = fmt.Sprintf("%q", err)
-		}
-		fmt.Println("=", answer)
+	if err == nil {
+		err = p.Start()
 	}
-}
-
-func check(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+	driver.Serve(func(ctx context.Context, words []string) (any, error) {
+		if words[0] == "push" {
+			return "", driver.Push(namesrv, words[2], words[1], "*", consumer.WithCredentials(keys))
+		}
+		return p.SendSync(ctx, primitive.NewMessage(words[1], []byte(words[2])))
+	})
 }

@@ -2,42 +2,31 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	rocketmq "github.com/apache/rocketmq-client-go/v2"
-	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
-	"github.com/apache/rocketmq-client-go/v2/rlog"
+
+	"github.com/castor-mq/castor/tests/interop/goclient/driver"
 )
 
-var topic = os.Getenv("TOPIC")
+var namesrv, topic = []string{os.Getenv("NAMESRV")}, os.Getenv("TOPIC")
 
 type application struct {
 	plain            rocketmq.Producer
 	transactional    rocketmq.TransactionProducer
-	consumer         rocketmq.PushConsumer
 	holding, decided chan struct{}
 	sent             map[string]*primitive.Message
-	received         sync.Map
 }
 
 func main() {
-	rlog.SetLogLevel("fatal")
 	a := &application{holding: make(chan struct{}), decided: make(chan struct{}), sent: map[string]*primitive.Message{}}
-	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
-		if answer, err := a.run(context.Background(), strings.Fields(in.Text())); err != nil {
-			fmt.Println("!", err)
-		} else {
-			fmt.Println("=", answer)
-		}
-	}
+	driver.Serve(a.run)
 }
 
 func (a *application) run(ctx context.Context, words []string) (any, error) {
@@ -70,8 +59,8 @@ func (a *application) run(ctx context.Context, words []string) (any, error) {
 		m := message(words[1])
 		m.WithProperty("TIMER_DELIVER_MS", words[2])
 		return a.plain.SendSync(ctx, m)
-	case "read":
-		return a.read()
+	case "consume":
+		return "", driver.Push(namesrv, topic+"-consumers", topic, "*")
 	}
 	return nil, fmt.Errorf("unknown command %s", words[0])
 }
@@ -79,7 +68,7 @@ func (a *application) run(ctx context.Context, words []string) (any, error) {
 func (a *application) startProducers() (err error) {
 	options := func(group string) []producer.Option {
 		return []producer.Option{
-			producer.WithNsResolver(resolver()), producer.WithSendMsgTimeout(15 * time.Second),
+			producer.WithNameServer(namesrv), producer.WithSendMsgTimeout(15 * time.Second),
 			producer.WithGroupName(group), producer.WithInstanceName(primitive.CreateUniqID()),
 		}
 	}
@@ -93,31 +82,6 @@ func (a *application) startProducers() (err error) {
 		return err
 	}
 	return a.transactional.Start()
-}
-
-func (a *application) read() (text string, err error) {
-	if a.consumer != nil {
-		for _, m := range a.received.Range {
-			text += fmt.Sprint(m, " ")
-		}
-		return text, nil
-	}
-	a.consumer, err = rocketmq.NewPushConsumer(consumer.WithNsResolver(resolver()),
-		consumer.WithGroupName(topic+"-consumers"), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
-	if err != nil {
-		return "", err
-	}
-	if err := a.consumer.Subscribe(topic, consumer.MessageSelector{}, a.receive); err != nil {
-		return "", err
-	}
-	return "", a.consumer.Start()
-}
-
-func (a *application) receive(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-	for _, m := range messages {
-		a.received.Store(m.CommitLogOffset, fmt.Sprintf("%s@%d", m.Body, m.StoreTimestamp))
-	}
-	return consumer.ConsumeSuccess, nil
 }
 
 // ExecuteLocalTransaction implements primitive.TransactionListener.
@@ -150,7 +114,3 @@ func outcome(body []byte) primitive.LocalTransactionState {
 }
 
 func message(body string) *primitive.Message { return primitive.NewMessage(topic, []byte(body)) }
-
-func resolver() primitive.NsResolver {
-	return primitive.NewPassthroughResolver([]string{os.Getenv("NAMESRV")})
-}

@@ -1,34 +1,28 @@
 package castor.interop.wayback;
 
-import java.io.BufferedReader;
-import java.io.InputStreamReader;
-import java.io.PrintStream;
-import java.nio.charset.StandardCharsets;
+import castor.Protocol;
 
 /**
- * Fills brokers and reads from brokers, as lines on standard input say: {@code write NAMESRV BROKER LABEL},
- * {@code read ...} and {@code read-again ...}, with spaces. What the last write noted is what reads expect; the second expects
+ * Fills brokers and reads from brokers, as commands say: {@code write NAMESRV BROKER LABEL},
+ * {@code read ...} and {@code read-again ...}. What the last write noted is what reads expect; the second expects
  * what the first has done, too.
  *
- * <p>Prints a line for each case, as in ../run, and {@code done} after each command.
+ * <p>Reports a line for each case, as in ../run, to the group {@code cases}.
  */
 public final class Main {
     private interface Case {
         void run() throws Exception;
     }
 
-    private static final PrintStream OUT = System.out;
     private Ledger ledger;
     private String label;
 
     public static void main(String[] args) throws Exception {
-        BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         Main main = new Main();
-        for (String line = lines.readLine(); line != null; line = lines.readLine()) {
-            main.obey(line.split(" "));
-            OUT.println("done");
-        }
-        System.exit(0); // client threads are not daemons
+        Protocol.serve(words -> {
+            main.obey(words);
+            return null;
+        });
     }
 
     private void obey(String[] words) throws Exception {
@@ -63,9 +57,9 @@ public final class Main {
         long start = System.nanoTime();
         try {
             c.run();
-            OUT.printf("ok %s/%s %d%n", label, name, (System.nanoTime() - start) / 1_000_000);
+            Protocol.report("cases", "ok %s/%s %d".formatted(label, name, (System.nanoTime() - start) / 1_000_000));
         } catch (Throwable e) {
-            OUT.printf("FAIL %s/%s: %s%n", label, name, String.valueOf(e).replace('\n', ' '));
+            Protocol.report("cases", "FAIL %s/%s: %s".formatted(label, name, e));
         }
     }
 }

@@ -1,10 +1,10 @@
-import java.io.BufferedReader;
+import castor.Protocol;
+import castor.Push;
 import java.io.ByteArrayOutputStream;
-import java.io.InputStreamReader;
-import java.io.OutputStream;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.Base64;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -13,13 +13,9 @@ import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
-import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
-import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
-import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
-import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
 import org.apache.rocketmq.tools.command.MQAdminStartup;
 import org.apache.rocketmq.tools.command.offset.ResetOffsetByTimeOldCommand;
@@ -27,12 +23,11 @@ import org.apache.rocketmq.tools.command.offset.ResetOffsetByTimeOldCommand;
 /**
  * Runs mqadmin commands one after the other in one JVM, and the clients whose traces the commands show.
  *
- * Reads lines of words separated by tabs. A first word with @ is one of ours (see {@link #own}); anything else goes to
- * mqadmin as it is. Answers each line with a header, "OUT ERR", and then OUT bytes of standard output and ERR bytes
- * of standard error. A usage error ends the JVM, because mqadmin then calls System.exit.
+ * A first word with @ is one of ours (see {@link #own}); anything else goes to mqadmin as it is. The result is standard
+ * output and standard error, in Base64 and with a comma between. A usage error ends the JVM: mqadmin calls System.exit.
  */
 @SuppressWarnings("deprecation") // Only DefaultMQPullConsumer exposes single pulls.
-public final class Driver {
+public final class MQAdminDriver {
     private final Map<String, DefaultMQProducer> producers = new HashMap<>();
     private final Map<String, DefaultMQPushConsumer> consumers = new HashMap<>();
     private final Map<String, DefaultMQPullConsumer> pullers = new HashMap<>();
@@ -40,25 +35,17 @@ public final class Driver {
     private final String namesrv = System.getProperty("rocketmq.namesrv.addr");
 
     public static void main(String[] args) throws Exception {
-        OutputStream reply = System.out;
-        BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        Driver driver = new Driver();
+        MQAdminDriver driver = new MQAdminDriver();
         startHurry(Thread.currentThread());
-        for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+        Protocol.serve(words -> {
             ByteArrayOutputStream out = new ByteArrayOutputStream();
             ByteArrayOutputStream err = new ByteArrayOutputStream();
             System.setOut(new PrintStream(out, true, StandardCharsets.UTF_8));
             System.setErr(new PrintStream(err, true, StandardCharsets.UTF_8));
-            driver.run(line.split("\t", -1));
-            byte[] printed = out.toByteArray();
-            byte[] failed = err.toByteArray();
-            reply.write((printed.length + " " + failed.length + "\n").getBytes(StandardCharsets.UTF_8));
-            reply.write(printed);
-            reply.write(failed);
-            reply.flush();
-        }
-        // Client threads are not daemons.
-        System.exit(0);
+            driver.run(words);
+            Base64.Encoder encoder = Base64.getEncoder();
+            return encoder.encodeToString(out.toByteArray()) + "," + encoder.encodeToString(err.toByteArray());
+        });
     }
 
     /**
@@ -145,16 +132,8 @@ public final class Driver {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
         consumer.setNamesrvAddr(namesrv);
         consumer.setInstanceName(group);
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setClientRebalance(!pop);
-        consumer.subscribe(topic, tags);
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            for (MessageExt m : messages) {
-                bodies.add(new String(m.getBody(), StandardCharsets.UTF_8));
-            }
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
-        });
-        consumer.start();
+        Push.start(consumer, topic, tags, m -> bodies.add(new String(m.getBody(), StandardCharsets.UTF_8)));
         consumers.put(group, consumer);
     }
 

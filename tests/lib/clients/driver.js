@@ -1,11 +1,14 @@
-// Drives rocketmq-client-nodejs; see drivers.py.
+// Drives rocketmq-client-nodejs; driver.py has the same arguments and commands.
 const readline = require('node:readline');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { ConsumeResult, Producer, PushConsumer, SimpleConsumer } = require('rocketmq-client-nodejs');
 
 const UNKNOWN = 0, COMMIT = 1;
-const config = { endpoints: process.argv[2], namespace: '', requestTimeout: 1000 * process.argv[3] };
-const producer = new Producer({ ...config, checker: { check: async m => `${m.body}` === 'orphan' ? COMMIT : UNKNOWN } });
+const [endpoints, seconds, accessKey, accessSecret] = process.argv.slice(2);
+const sessionCredentials = accessKey && { accessKey, accessSecret };
+const config = { endpoints, namespace: '', requestTimeout: 1000 * seconds, sessionCredentials };
+const checker = { check: async m => `${m.body}` === 'orphan' ? COMMIT : UNKNOWN };
+const producer = new Producer({ ...config, topic: accessKey, checker });
 
 function report(group, m) {
   console.log(`@ ${group} ${m.body}`);
@@ -52,7 +55,6 @@ async function run(verb, topic, word) {
 
 producer.startup().then(async () => {
   for await (const line of readline.createInterface({ input: process.stdin })) {
-    await run(...line.split(' '));
-    console.log('@ done');
+    console.log(await run(...line.split('\t')).then(() => '@ done ', e => `@ failed ${JSON.stringify(`${e}`)}`));
   }
 });

@@ -1,22 +1,28 @@
-"""Drives rocketmq-python-client; see drivers.py. The verb `script` runs a file."""
+"""Drives rocketmq-python-client: driver.py ENDPOINT REQUEST_SECONDS [USER PASSWORD]. A user has a topic of its name.
+
+tests/interop/grpc/run.py describes the commands. The verb `script` runs a file.
+"""
 import importlib
 import os
 import runpy
 import sys
 import threading
 import time
-import traceback
 from types import SimpleNamespace
 from typing import Any
 
 mq: Any = importlib.import_module("rocketmq")
 # The client would look up its own address by connecting a UDP socket to a public one.
 importlib.import_module("rocketmq.v5.util.misc").Misc._Misc__LOCAL_IP = "127.0.0.1"
-CONFIG = mq.ClientConfiguration(sys.argv[1], mq.Credentials(), request_timeout=int(sys.argv[2]))
+CONFIG = mq.ClientConfiguration(sys.argv[1], mq.Credentials(*sys.argv[3:]), request_timeout=int(sys.argv[2]))
+
+
+def report(group: str, body: str) -> None:
+    os.write(1, f"@ {group} {body}\n".encode())
 
 
 def is_poison(group: str, message: Any) -> bool:
-    os.write(1, b"@ %s %s\n" % (group.encode(), message.body))
+    report(group, message.body.decode())
     return bool(message.body == b"poison")
 
 
@@ -67,20 +73,23 @@ def send(producer: Any, verb: str, topic: str, body: str) -> None:
 
 def main() -> None:
     checker = SimpleNamespace(check=lambda m: mq.TransactionResolution.COMMIT if m.body == b"orphan" else 0)
-    producer = mq.Producer(CONFIG, checker=checker)
+    producer = mq.Producer(CONFIG, sys.argv[3:4], checker=checker)
     producer.startup()
     for verb, topic, word in map(str.split, sys.stdin):
-        if verb == "script":
-            runpy.run_path(word, {"print": lambda text: os.write(1, f"@ printed {text}\n".encode())})
-        elif verb in ("push", "simple"):
-            consume(verb, topic, word)
-        else:
-            send(producer, verb, topic, word)
-        os.write(1, b"@ done\n")
+        try:
+            if verb == "script":
+                runpy.run_path(word, {"print": lambda text: report("printed", text)})
+            elif verb in ("push", "simple"):
+                consume(verb, topic, word)
+            else:
+                send(producer, verb, topic, word)
+            report("done", "")
+        except Exception as error:
+            report("failed", repr(str(error)))
 
 
 try:
     main()
-except Exception:
-    traceback.print_exc()
+except Exception as error:
+    print(error, file=sys.stderr)
 os._exit(1)

@@ -24,3 +24,9 @@ def free_ports(count: int) -> range:
             _reservations.push(marks.pop_all())
             return range(first, first + count)
     raise OSError(f"found no run of {count} free ports")
+
+
+def listens(port: int, ip: str = "127.0.0.1") -> bool:
+    with contextlib.suppress(OSError), socket.create_connection((ip, port), 1):
+        return True
+    return False

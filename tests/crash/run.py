@@ -1,0 +1,162 @@
+#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
+"""Kill a broker under load, again and again, and check that everything it has acknowledged is still there.
+
+  run [--kills N] [--seed N] [--keep]
+
+A round: messages are sent (load/), the broker is killed with SIGKILL at a random moment, sometimes once more while it
+starts or after it was told to stop, and started again; then everything that was ever acknowledged is compared
+(load/doc.go says what that is). The first half of the rounds runs with SYNC_FLUSH, the second with ASYNC_FLUSH, each on
+one store; after the last round of a half the broker stops in order and `castor doctor` looks at the store.
+
+Takes the binaries from $CASTOR_BIN or bin/. Prints a line for each round and finally `N passed, N failed`; the exit
+code is 1 if a round failed. A failed round leaves its store, which the next rounds do not touch. --seed repeats the
+moments of an earlier run.
+"""
+import argparse
+import random
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from tests.lib import REPOSITORY, builds
+from tests.lib.checks import Failed, check
+from tests.lib.clusters import SMALL_SEGMENTS, TOLERANT
+from tests.lib.ports import listens
+from tests.lib.processes import castor, execute
+from tests.lib.servers import Server
+from tests.lib.suites import exit_on_sigterm
+
+START_SECONDS = 30
+LOAD_SECONDS = (0.05, 1.0)  # from the first message to the kill
+AGAIN = 0.3  # how often a broker is killed once more while it starts
+AGAIN_SECONDS = 0.06
+STOPPING = 0.2  # how often it is told to stop before it is killed
+STOPPING_SECONDS = 0.1
+
+# Files small enough for several of each kind.
+CONF = {
+    "brokerName": "crash", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "fastListenPort": -1,
+    "mappedFileSizeConsumeQueue": 60000, "maxHashSlotNum": 20000, "maxIndexNum": 60000,
+    "maxTransferCountOnMessageInMemory": 1024, "maxTransferBytesOnMessageInMemory": 4 << 20,
+    "maxTransferCountOnMessageInDisk": 1024, "maxTransferBytesOnMessageInDisk": 4 << 20,
+    **SMALL_SEGMENTS, **TOLERANT,
+}
+
+
+class Broker(Server):
+    """The broker on one store, over its many lives, with the log of what clients were told."""
+
+    def __init__(self, directory: Path, flush: str) -> None:
+        super().__init__(directory, "broker", keys=CONF)
+        self.keys |= {"haListenPort": self.port + 1, "flushDiskType": flush, "storePathRootDir": self.store}
+        self.load = ["-b", self.address, "-log", str(directory / "load.log")]
+
+    def serve(self) -> float:
+        """Starts the broker and returns how long it took to serve, in seconds."""
+        begin = time.monotonic()
+        self.launch().wait("the port", lambda: listens(self.port), START_SECONDS, 0.005)
+        return time.monotonic() - begin
+
+    def kill(self, may_have_stopped: bool = False) -> None:
+        """Kills the broker, which must be alive, or have been told to stop and have done so in order."""
+        code = self.process.poll()
+        check(code is None or may_have_stopped and code == 0, f"the broker ended by itself with {code}")
+        self.end()
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--kills", type=int, default=20, metavar="N", help="rounds")
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
+    parser.add_argument("--keep", action="store_true", help="leave the stores")
+    options = parser.parse_args()
+    exit_on_sigterm()
+    directory = Path(tempfile.mkdtemp(prefix="castor-crash-"))
+    print(f"seed {options.seed}, in {directory}", flush=True)
+    load = builds.go(REPOSITORY / "tests/crash/load")
+    rng = random.Random(options.seed)
+    sync = (options.kills + 1) // 2
+    failed = half("SYNC_FLUSH", range(1, sync + 1), directory, load, rng)
+    failed += half("ASYNC_FLUSH", range(sync + 1, options.kills + 1), directory, load, rng)
+    if failed or options.keep:
+        print(f"stores and logs are in {directory}")
+    else:
+        shutil.rmtree(directory, ignore_errors=True)
+    print(f"{options.kills - failed} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+def half(flush: str, numbers: range, directory: Path, load: Path, rng: random.Random) -> int:
+    """Runs the rounds with one kind of flush; the value is how many failed."""
+    failed, broker = 0, None
+    try:
+        for number in numbers:
+            try:
+                if broker is None:
+                    broker = Broker(directory / f"{flush}-{number}", flush)
+                    broker.serve()
+                print(f"ok {number} {flush}: {one(broker, number, load, rng)}", flush=True)
+                if number == numbers[-1]:
+                    broker.terminate(START_SECONDS)
+                    castor("doctor", "-c", broker.conf)
+            except Failed as error:
+                failed += 1
+                print(f"FAIL {number} {flush}: {error}", flush=True)
+                if broker is not None:
+                    broker.close()
+                broker = None
+    finally:
+        if broker is not None:
+            broker.close()
+    return failed
+
+
+def one(broker: Broker, number: int, load: Path, rng: random.Random) -> str:
+    """One round on a broker that serves; it serves again at the end. Returns what happened."""
+    seconds, stopping, again = rng.uniform(*LOAD_SECONDS), rng.random() < STOPPING, rng.random() < AGAIN
+    pause, seed = rng.random(), rng.randrange(1 << 32)
+    sender = subprocess.Popen([load, "send", *broker.load, "-run", str(number)],
+                              text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert sender.stdout
+    try:
+        if sender.stdout.readline() != "loading\n":
+            raise Failed(f"no message was sent: {sender.communicate()[0]}")
+        time.sleep(seconds)
+        if sender.poll() is not None:
+            raise Failed(f"the senders ended before the kill: {sender.stdout.read()}")
+        if stopping:
+            broker.process.terminate()
+            time.sleep(pause * STOPPING_SECONDS)
+        broker.kill(may_have_stopped=stopping)
+        sent = finish(sender)
+    finally:
+        sender.kill()
+        sender.communicate()
+    if again:
+        broker.launch()
+        time.sleep(pause * AGAIN_SECONDS)
+        broker.kill()
+    took = broker.serve()
+    verdict = execute(load, "verify", *broker.load, "-seed", seed)
+    found = (verdict.stdout + verdict.stderr).strip()
+    check(verdict.returncode == 0, f"after {sent}: {found}")
+    how = " while it stopped" * stopping + ", and while it started" * again
+    return f"killed after {seconds:.2f} s{how}: {sent}; open in {took:.2f} s: {found}"
+
+
+def finish(sender: subprocess.Popen[str]) -> str:
+    """What the senders say at their end, which a dead broker brings about."""
+    try:
+        text = sender.communicate(timeout=60)[0].strip()
+    except subprocess.TimeoutExpired:
+        raise Failed("the senders do not see that the broker is gone") from None
+    if sender.returncode != 0:
+        raise Failed(f"senders: {text}")
+    return text
+
+
+if __name__ == "__main__":
+    sys.exit(main())

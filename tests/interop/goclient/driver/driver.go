@@ -1,0 +1,50 @@
+// Package driver is the program's side of the protocol of tests/lib/drivers.py.
+package driver
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	rocketmq "github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
+)
+
+// Serve answers commands until its input ends.
+func Serve(run func(ctx context.Context, words []string) (any, error)) {
+	rlog.SetLogLevel("fatal")
+	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
+		if result, err := run(context.Background(), strings.Split(in.Text(), "\t")); err != nil {
+			report("failed", err)
+		} else {
+			report("done", result)
+		}
+	}
+}
+
+// Push starts a consumer at the first offset. It reports each message as BODY@LOG_OFFSET@STORE_TIME_MS.
+func Push(namesrv []string, group, topic, tags string, options ...consumer.Option) error {
+	c, err := rocketmq.NewPushConsumer(append(options, consumer.WithNameServer(namesrv),
+		consumer.WithGroupName(group), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
+	if err != nil {
+		return err
+	}
+	receive := func(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		for _, m := range messages {
+			report(group, fmt.Sprintf("%s@%d@%d", m.Body, m.CommitLogOffset, m.StoreTimestamp))
+		}
+		return consumer.ConsumeSuccess, nil
+	}
+	if err := c.Subscribe(topic, consumer.MessageSelector{Type: consumer.TAG, Expression: tags}, receive); err != nil {
+		return err
+	}
+	return c.Start()
+}
+
+func report(group string, body any) {
+	fmt.Println("@", group, strings.ReplaceAll(fmt.Sprint(body), "\n", " "))
+}
