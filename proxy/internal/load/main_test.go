@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	assert "github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -25,14 +27,19 @@ type stub struct {
 
 func (p *stub) serve(_ any, s grpc.ServerStream) error {
 	ok := &mqv2.Status{Code: mqv2.Code_OK}
-	switch method, _ := grpc.MethodFromServerStream(s); filepath.Base(method) {
+	method, _ := grpc.MethodFromServerStream(s)
+	var raw emptypb.Empty // It keeps all fields as unknown ones.
+	if err := s.RecvMsg(&raw); err != nil {
+		return err
+	}
+	switch filepath.Base(method) {
 	case "SendMessage":
 		p.sent.Add(1)
 	case "AckMessage":
 		p.acked.Add(1)
 	case "ReceiveMessage":
 		var req mqv2.ReceiveMessageRequest
-		if err := s.RecvMsg(&req); err != nil {
+		if err := proto.Unmarshal(raw.ProtoReflect().GetUnknown(), &req); err != nil {
 			return err
 		}
 		if req.MessageQueue.Topic.Name == "idle" {

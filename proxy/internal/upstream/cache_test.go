@@ -99,7 +99,7 @@ func TestCacheDropsUnusedValues(t *testing.T) {
 		time.Sleep(expireAfter)
 		s.expire()
 		check.Equal(s, "entries at the limit", len(s.entries), 1)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		s.delay = time.Second
 		s.expect(false, 1, staleWait)
 		s.expire()
