@@ -17,7 +17,8 @@ import (
 )
 
 func ackAt(topic string, offset, popTimeMs int64) brokerapi.Ack {
-	return brokerapi.Ack{GroupQueue: brokerapi.GroupQueue{Group: "G", Topic: topic}, Offset: offset, PopTimeMs: popTimeMs}
+	k := brokerapi.GroupQueue{Group: "G", Topic: topic}
+	return brokerapi.Ack{GroupQueue: k, Offset: offset, PopTimeMs: popTimeMs}
 }
 
 // ack returns the ack of one of the messages.
@@ -83,7 +84,8 @@ func TestAck(t *testing.T) {
 		second := f.pop().is("d")
 		stranger := first.ack(1)
 		stranger.Group = "unknown"
-		check.Equal(t, "acks", f.ack(first.ack(0), second.ack(0), other.ack(1), first.ack(2), ackAt("T", 1, 7), stranger),
+		check.Equal(t, "acks",
+			f.ack(first.ack(0), second.ack(0), other.ack(1), first.ack(2), ackAt("T", 1, 7), stranger),
 			"ok ok ok ok stale stale")
 		check.Equal(t, "repeated ack", f.ack(first.ack(0)), "stale")
 		f.expectInFlight("1 1 4")
@@ -103,7 +105,8 @@ func TestAck(t *testing.T) {
 			_, err := o.Wait(t)
 			check.Equal(t, "error of an ack", err, brokerapi.ErrNotMaster)
 		}
-		for _, o := range []*brokertest.Outcome[brokerapi.ChangeInvisibleResult]{changed, f.change(r.ack(0), 5, false)} {
+		late := f.change(r.ack(0), 5, false)
+		for _, o := range []*brokertest.Outcome[brokerapi.ChangeInvisibleResult]{changed, late} {
 			_, err := o.Wait(t)
 			check.Equal(t, "error of a change", err, brokerapi.ErrNotMaster)
 		}
@@ -208,7 +211,8 @@ func TestOrderedPop(t *testing.T) {
 		check.Equal(t, "revive queue", r.Messages[0].Handle.ReviveQueue, receipt.OrderedQueue)
 		f.pop(ordered("2")).is(nothing)
 		waiting := f.pop(ordered("2"), wait(time.Minute))
-		check.Equal(t, "acks", f.ack(r.ack(0), r.ack(2), ackAt("T", 3, r.PopTimeMs)), "ok ok "+code.MessageIllegal.String())
+		check.Equal(t, "acks", f.ack(r.ack(0), r.ack(2), ackAt("T", 3, r.PopTimeMs)),
+			"ok ok "+code.MessageIllegal.String())
 		check.Equal(t, "an acknowledged lease is found", f.extend(r.ack(2), 9), false)
 		f.Pass(tick)
 		waiting.is(pending)
@@ -230,7 +234,8 @@ func TestOrderedPop(t *testing.T) {
 		check.Equal(t, "without leave to block", f.pop(ordered("3")).err, brokerapi.ErrColdRead)
 		f.call.MayBlock = true
 		third := f.pop(ordered("3")).is("b c")
-		check.Equal(t, "redeliveries", fmt.Sprint(third.Messages[0].Redeliveries, third.Messages[1].Redeliveries), "2 1")
+		check.Equal(t, "redeliveries", fmt.Sprint(third.Messages[0].Redeliveries, third.Messages[1].Redeliveries),
+			"2 1")
 		check.Equal(t, "pop time", third.PopTimeMs, waiting.PopTimeMs+1)
 		check.Equal(t, "retry copies", len(f.Messages(retryV1, 0)), 0)
 	})
@@ -269,7 +274,8 @@ func TestOrderedPop(t *testing.T) {
 		f.Journal.ReportDamage(f.Log, func() bool { return repairable })
 		f.send("first second")
 		f.Damage(f.pop(ordered("1"), invisible(0)).view(0).PhyOffset(), "first")
-		check.Equal(t, "waits for a repair", strings.Contains(f.pop(ordered("2")).summary(), "waits for a repair"), true)
+		check.Equal(t, "waits for a repair", strings.Contains(f.pop(ordered("2")).summary(), "waits for a repair"),
+			true)
 		f.sendTo("T", 1, strings.Repeat("x ", 20))
 		for range 20 {
 			f.ack(f.pop(ordered("2"), inQueue(-1), upTo(1)).is("x").ack(0))

@@ -93,9 +93,10 @@ func TestImportJava(t *testing.T) {
 		check.NoError(t, f.importJava())
 		f.expectInFlight("1 1 1")
 	})
-	const batch = "\ufeff" + `{"table":{"T@G":{"0":{"a":"x","cm":5,"i":1000,"o":[1,1,2,3],"oc":{"2":4},"ot":{"4":~2000},"popTime":~0000}}}}`
+	const batch = "\ufeff" + `{"table":{"T@G":{"0":{"a":"x","cm":5,"i":1000,"o":[1,1,2,3],` +
+		`"oc":{"2":4},"ot":{"4":~2000},"popTime":~0000}}}}`
 	for committed, want := range map[int64]string{0: "0 -1 -1", 1: "3 2 5", 2: "3 2 5", 4: "1 4 5", 5: "0 -1 -1"} {
-		scenario(t, fmt.Sprint("continues an ordered batch at the consumer offset ", committed), func(t *testing.T, f *fixture) {
+		scenario(t, fmt.Sprint("continues an ordered batch at offset ", committed), func(t *testing.T, f *fixture) {
 			f.send("a b c d e f")
 			f.Commit(state.OffsetPut("G", "T", 0, committed))
 			f.write(orderFile, "")
@@ -139,7 +140,8 @@ func TestExportJava(t *testing.T) {
 		check.Equal(t, "bodies", string(records[0].Body())+string(records[1].Body()), withTimes(
 			`{"bm":0,"bn":"b","c":"G","d":[0,2],"it":5000,"n":2,"pt":~0500,"q":0,"so":0,"sp":false,"t":"T"}`+
 				`{"bm":0,"bn":"b","c":"G","d":[0],"it":7000,"n":1,"pt":~0500,"q":0,"so":3,"sp":true,"t":"T"}`))
-		check.Equal(t, "properties", strings.NewReplacer("\x01", "=", "\x02", " ").Replace(string(records[0].Properties())),
+		readable := strings.NewReplacer("\x01", "=", "\x02", " ")
+		check.Equal(t, "properties", readable.Replace(string(records[0].Properties())),
 			withTimes("TAGS=ck UNIQ_KEY=T@0@0@G@~0500@b@ck REAL_TOPIC="+reviveTopic+
 				" REAL_QID=0 TIMER_DELIVER_MS=~4500 TIMER_OUT_MS=~4000 "))
 		revived, _ := f.Store.State.Offset(reviveGroup, reviveTopic, 0)

@@ -174,7 +174,9 @@ func (r *reply) is(want string) *reply {
 	return r
 }
 
-type operation func(brokerapi.Call, *brokerapi.PopRequest, brokerapi.Completion[brokerapi.PopResult]) (brokerapi.Poll, error)
+type operation func(
+	brokerapi.Call, *brokerapi.PopRequest, brokerapi.Completion[brokerapi.PopResult],
+) (brokerapi.Poll, error)
 
 // submit starts a request, without the flush that a transport adds.
 func (f *fixture) submit(serve operation, options ...option) *reply {
@@ -271,7 +273,9 @@ func TestAccessRefusals(t *testing.T) {
 			func(f *fixture) { f.Configure(func(c *conf.Broker) { c.BrokerPermission = meta.PermWrite }) },
 			code.NoPermission, "pop message is forbidden",
 		},
-		"missing topic": {func(f *fixture) { f.Commit(state.TopicDelete("T")) }, code.TopicNotExist, "topic[T] not exist"},
+		"missing topic": {
+			func(f *fixture) { f.Commit(state.TopicDelete("T")) }, code.TopicNotExist, "topic[T] not exist",
+		},
 		"topic permission": {
 			func(f *fixture) { f.PutTopic("T", 2, func(c *body.TopicConfig) { c.Perm = meta.PermWrite }) },
 			code.NoPermission, "topic[T] peeking message is forbidden",
@@ -326,7 +330,10 @@ func TestLimitsOfARequest(t *testing.T) {
 			{ordered(strings.Repeat("a", 256)), ordered(strings.Repeat("a", 257)), code.InvalidParameter, "attemptId"},
 			{invisible(3_600_000), invisible(3_600_001), code.SystemError, "timerMaxDelaySec allows 3600000"},
 			{as(group, topic), as(group, topic+"t"), code.InvalidParameter, "would exceed 255"},
-			{as(group, receipt.RetryV1.Topic(group, topic)), tagged("||"), code.SubscriptionParseFailed, "subscription"},
+			{
+				as(group, receipt.RetryV1.Topic(group, topic)), tagged("||"), code.SubscriptionParseFailed,
+				"subscription",
+			},
 		} {
 			f.pop(c.good).is(nothing)
 			brokertest.Refused(t, f.pop(c.bad).err, c.code, c.text)
@@ -448,9 +455,13 @@ func TestFirstOffset(t *testing.T) {
 		"recent messages":   {func(*fixture) {}, "a b c"},
 		"the last message":  {withoutMemory, "c"},
 		"a consumer offset": {func(f *fixture) { f.Commit(state.OffsetPut("G", "T", 0, 1)) }, "b c"},
-		"an offset of zero": {func(f *fixture) { withoutMemory(f); f.Commit(state.OffsetPut("G", "T", 0, 0)) }, "a b c"},
-		"after retention":   {func(f *fixture) { f.Expire(); f.send("d e") }, "e"},
-		"an expired offset": {func(f *fixture) { f.Commit(state.OffsetPut("G", "T", 0, 1)); f.Expire(); f.send("d e") }, "d e"},
+		"an offset of zero": {
+			func(f *fixture) { withoutMemory(f); f.Commit(state.OffsetPut("G", "T", 0, 0)) }, "a b c",
+		},
+		"after retention": {func(f *fixture) { f.Expire(); f.send("d e") }, "e"},
+		"an expired offset": {
+			func(f *fixture) { f.Commit(state.OffsetPut("G", "T", 0, 1)); f.Expire(); f.send("d e") }, "d e",
+		},
 		"since another queue": {func(f *fixture) {
 			withoutMemory(f)
 			f.pop(inQueue(1))
@@ -590,7 +601,9 @@ func TestConsumerOffset(t *testing.T) {
 			r.is("b c")
 		})
 	}
-	for name, deletion := range map[string]state.Change{"topic": state.TopicDelete("T"), "group": state.GroupDelete("G", true)} {
+	for name, deletion := range map[string]state.Change{
+		"topic": state.TopicDelete("T"), "group": state.GroupDelete("G", true),
+	} {
 		scenario(t, "goes with its "+name, func(t *testing.T, f *fixture) {
 			f.PutTopic("U", 1)
 			f.sendTo("U", 0, "x")
@@ -601,7 +614,8 @@ func TestConsumerOffset(t *testing.T) {
 			f.Pass(tick)
 			f.expectInFlight("0 -1 -1")
 			check.Equal(t, "offset", f.committed("T"), -1)
-			check.Equal(t, "counts", fmt.Sprint(f.service.Counts()), fmt.Sprint([]pop.Counts{{Group: "H", Topic: "U", Checkpoints: 1}}))
+			check.Equal(t, "counts", fmt.Sprint(f.service.Counts()),
+				fmt.Sprint([]pop.Counts{{Group: "H", Topic: "U", Checkpoints: 1}}))
 		})
 	}
 }

@@ -39,7 +39,8 @@ func TestExpiredMessage(t *testing.T) {
 		}
 		check.Equal(t, "subscribed topic", pop.SubscribedTopic(r.view(0)), "T")
 		check.Equal(t, "retries, unacknowledged, rounds, log lines",
-			fmt.Sprint(f.counts().Retries, f.service.Unacked("G", "T"), f.service.ReviveTimes().Count, f.logs.Len()), "1 1 3 0")
+			fmt.Sprint(f.counts().Retries, f.service.Unacked("G", "T"), f.service.ReviveTimes().Count, f.logs.Len()),
+			"1 1 3 0")
 	})
 	scenario(t, "goes where the configuration says", func(t *testing.T, f *fixture) {
 		f.sendTo("T", 1, "a")
@@ -53,14 +54,17 @@ func TestExpiredMessage(t *testing.T) {
 			{true, false, false, receipt.RetryV2, 0}, {false, true, false, receipt.RetryV2, 0},
 		} {
 			f.Configure(func(b *conf.Broker) {
-				b.EnableRetryTopicV2, b.RetrieveMessageFromPopRetryTopicV1, b.UseSeparateRetryQueue = c.v2, c.readV1, c.separate
+				b.EnableRetryTopicV2, b.RetrieveMessageFromPopRetryTopicV1 = c.v2, c.readV1
+				b.UseSeparateRetryQueue = c.separate
 			})
 			f.Pass(time.Second)
 			r := f.pop().is("a")
-			check.Equal(t, fmt.Sprint("place with ", c), fmt.Sprint(r.Messages[0].Handle.Source, r.Messages[0].Handle.QueueID),
+			check.Equal(t, fmt.Sprint("place with ", c),
+				fmt.Sprint(r.Messages[0].Handle.Source, r.Messages[0].Handle.QueueID),
 				fmt.Sprint(c.source, c.queueID))
 		}
-		check.Equal(t, "queues", fmt.Sprint(f.Meta.Topic(retryV1).ReadQueueNums, f.Meta.Topic(retryV2).ReadQueueNums), "2 1")
+		check.Equal(t, "queues", fmt.Sprint(f.Meta.Topic(retryV1).ReadQueueNums, f.Meta.Topic(retryV2).ReadQueueNums),
+			"2 1")
 	})
 	scenario(t, "gets a retry queue although its topic has shrunk", func(t *testing.T, f *fixture) {
 		f.Configure(func(c *conf.Broker) { c.EnableRetryTopicV2, c.UseSeparateRetryQueue = true, true })

@@ -50,7 +50,8 @@ func scenario(t *testing.T, name string, test func(*testing.T, *master)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := &master{t: t, state: timer.NewState(brokertest.SegmentSize)}
-			m.Broker = brokertest.New(t, map[string]string{"timerMaxDelaySec": "3600", "recallMessageEnable": "true"}, m.state)
+			m.Broker = brokertest.New(t, map[string]string{"timerMaxDelaySec": "3600", "recallMessageEnable": "true"},
+				m.state)
 			m.JumpingClock = &brokertest.JumpingClock{Manual: m.Clock}
 			core, logs := observer.New(zap.WarnLevel)
 			m.logs, m.service = logs, timer.New(timer.Deps{
@@ -137,7 +138,8 @@ func TestSchedule(t *testing.T) {
 			{timer.Request{DelaySec: number(2), DelayMs: number(5), DeliverMs: number(startMs + 9)}, 2001},
 			{timer.Request{DelayMs: number(5), DeliverMs: number(startMs + 9)}, 6},
 			{timer.Request{DelaySec: number(3600)}, 3_600_001}, {timer.Request{DelaySec: number(3601)}, refused},
-			{timer.Request{DelayMs: number(3_600_000)}, 3_600_001}, {timer.Request{DelayMs: number(3_600_001)}, refused},
+			{timer.Request{DelayMs: number(3_600_000)}, 3_600_001},
+			{timer.Request{DelayMs: number(3_600_001)}, refused},
 			{at(3_600_000), 3_600_000}, {at(3_600_001), refused}, {at(1), 1}, {at(0), atOnce},
 			{timer.Request{DelayMs: number(1)}, 2}, {timer.Request{DelayMs: number(0)}, atOnce},
 			{timer.Request{DelaySec: number(-1)}, atOnce}, {timer.Request{DelaySec: []byte("soon")}, refused},
@@ -175,7 +177,8 @@ func TestSchedule(t *testing.T) {
 		}
 		for afterMs, full := range map[int64]bool{1000: false, 1001: true, 2000: true, 2001: false} {
 			if _, err := m.service.Schedule("T", at(afterMs), true); full {
-				brokertest.Refused(t, err, code.SystemError, "is 2 or the current value is greater than 1 and less than 2")
+				brokertest.Refused(t, err, code.SystemError,
+					"is 2 or the current value is greater than 1 and less than 2")
 			} else {
 				check.NoError(t, err)
 			}

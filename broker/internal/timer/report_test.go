@@ -72,7 +72,8 @@ func TestList(t *testing.T) {
 		check.Equal(t, "first of all topics", list.Messages[0], want)
 		m.Damage(other, "other")
 		want.ID = ""
-		check.Equal(t, "damaged", slices.Equal(check.Must(m.service.List("U")).Messages, []adminext.Pending{want}), true)
+		check.Equal(t, "damaged", slices.Equal(check.Must(m.service.List("U")).Messages, []adminext.Pending{want}),
+			true)
 	})
 }
 

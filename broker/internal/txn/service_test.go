@@ -98,7 +98,8 @@ func (f *fixture) beginWith(key, text string, properties ...string) *decision {
 	properties = append([]string{"REAL_TOPIC", "T", "REAL_QID", "3", "PGROUP", "P", "UNIQ_KEY", key}, properties...)
 	at := f.Put(halfTopic, 0, text, properties...)
 	return &decision{
-		ProducerGroup: "P", Topic: "T", Offset: at, QueueOffset: f.Record(at).QueueOffset(), UniqueKey: key, Commit: true,
+		ProducerGroup: "P", Topic: "T", Offset: at, QueueOffset: f.Record(at).QueueOffset(), UniqueKey: key,
+		Commit: true,
 	}
 }
 
@@ -246,8 +247,10 @@ func TestEndRefusals(t *testing.T) {
 		code  code.Response
 		text  string
 	}{
-		"replica":      {func(f *fixture, _ *decision) { f.Demote() }, code.ServiceNotAvailable, "not the master"},
-		"draining":     {func(f *fixture, _ *decision) { f.Term.SetDraining(true) }, code.ServiceNotAvailable, "master"},
+		"replica": {func(f *fixture, _ *decision) { f.Demote() }, code.ServiceNotAvailable, "not the master"},
+		"draining": {
+			func(f *fixture, _ *decision) { f.Term.SetDraining(true) }, code.ServiceNotAvailable, "master",
+		},
 		"no record":    {func(_ *fixture, d *decision) { d.Offset++ }, code.SystemError, notFound},
 		"other record": {func(f *fixture, d *decision) { d.Offset = f.Put("T", 0, "a") }, code.SystemError, notFound},
 		"key":          {func(_ *fixture, d *decision) { d.UniqueKey = "b" }, code.SystemError, notFound},
@@ -351,7 +354,8 @@ func TestAttemptsOfOneSendAreCommittedOnce(t *testing.T) {
 	})
 	scenario(t, "other tags or keys, or no unique key, make another message", func(t *testing.T, f *fixture) {
 		for _, d := range []*decision{
-			f.begin("a"), f.begin("a", "TAGS", "x"), f.begin("a", "KEYS", "x"), f.beginWith("", "b"), f.beginWith("", "b"),
+			f.begin("a"), f.begin("a", "TAGS", "x"), f.begin("a", "KEYS", "x"), f.beginWith("", "b"),
+			f.beginWith("", "b"),
 		} {
 			check.NoError(t, f.end(d))
 		}
