@@ -58,7 +58,7 @@ func Refused(t testing.TB, err error, want code.Response, text string) {
 // Prints ends the test unless the values, printed with spaces between them, are want.
 func Prints(t testing.TB, want string, values ...any) {
 	t.Helper()
-	if got := fmt.Sprint(values); got != "["+want+"]" {
-		t.Fatalf("got %s, want [%s]", got, want)
+	if got := strings.TrimSuffix(fmt.Sprintln(values...), "\n"); got != want {
+		t.Fatalf("got %q, want %q", got, want)
 	}
 }
