@@ -1,0 +1,35 @@
+#!/usr/bin/env python3
+"""Lists the lines that were added since a commit and are too wide: width.py COMMIT PATTERN...
+
+The lines of a file that has only moved are not new. Generated files are exempt.
+"""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+COLUMNS, TAB = 120, 4
+GENERATED = re.compile(r"^(//|#) Code generated .* DO NOT EDIT\.$", re.MULTILINE)
+
+
+def main(commit: str, *patterns: str) -> int:
+    options = ["--no-color", "--no-ext-diff", "--no-prefix", "--find-renames", "-l0", "--unified=0"]
+    patch = subprocess.check_output(["git", "diff", *options, commit, "--", *patterns], text=True)
+    file, number, wide = "", 0, 0
+    for line in patch.split("\n"):
+        if line.startswith("+++ "):
+            file = line[4:]
+        elif hunk := re.match(r"@@ \S+ \+(\d+)", line):
+            number = int(hunk[1])
+        elif line.startswith("+"):
+            width = len(line[1:].replace("\t", " " * TAB))
+            if width > COLUMNS and not GENERATED.search(Path(file).read_text()):
+                print(f"{file}:{number}: {width} columns, of at most {COLUMNS}")
+                wide += 1
+            number += 1
+    return 1 if wide else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
