@@ -83,9 +83,14 @@ func (m *master) draft(key string, r timer.Request, properties ...string) *messa
 	return d
 }
 
+// PutDraft also waits for the service, which may be the one that applies the record.
+func (m *master) PutDraft(d *message.Draft) int64 {
+	defer synctest.Wait()
+	return m.Broker.PutDraft(d)
+}
+
 // send returns the log offset of the timer.
 func (m *master) send(key string, afterMs int64, properties ...string) int64 {
-	defer synctest.Wait()
 	return m.PutDraft(m.draft(key, at(afterMs), properties...))
 }
 
@@ -315,7 +320,9 @@ func TestPin(t *testing.T) {
 		phy := m.send("b", 9)
 		check.NoError(t, write())
 		check.Equal(t, "pin", m.service.Pinned(), phy-phy%brokertest.SegmentSize)
-		check.NoError(t, m.state.Checkpoint(m.Store.Dispatched())())
+		write = m.state.Checkpoint(m.Store.Dispatched())
+		check.Equal(t, "the timer needs a further checkpoint", write != nil, true)
+		check.NoError(t, write())
 		check.Equal(t, "a checkpoint without a change", m.state.Checkpoint(m.Store.Dispatched()) == nil, true)
 		m.Expire()
 		check.Equal(t, "start of the log", m.Store.Log.Min(), phy-phy%brokertest.SegmentSize)

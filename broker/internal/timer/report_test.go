@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
@@ -106,6 +107,7 @@ func (m *master) putJava(key string, slotMs int64, properties ...string) {
 // pendingKeys lists the timers with their due times, relative to the start.
 func (m *master) pendingKeys() string {
 	m.Journal.Flush()
+	synctest.Wait()
 	var keys []string
 	for _, p := range check.Must(m.service.List("")).Messages {
 		keys = append(keys, fmt.Sprint(p.ID, "@", p.TimeMs-startMs))
@@ -131,7 +133,7 @@ func TestJavaFiles(t *testing.T) {
 		check.Equal(t, "level", m.Store.Level(), format.Level2)
 	})
 	scenario(t, "export hands back timers that were never taken over", func(t *testing.T, m *master) {
-		m.Configure(func(c *conf.Broker) { c.TimerStopDequeue = true })
+		m.Journal.Close() // A conversion has the store to itself.
 		config := m.Store.Dir("config")
 		exported := func() bool { _, err := m.FS.Stat(config + "/timercheck"); return err == nil }
 		check.NoError(t, m.FS.MkdirAll(config))
