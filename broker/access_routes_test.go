@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -94,6 +95,7 @@ func requestAbout(topic, group, msgID string) (rawHeader, string) {
 }
 
 func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, secured(nil))
 	root := b.login("root")
 	owner, other := root.addUser("owner", "Topic:T", "Group:G"), root.addUser("other", "Topic:O*", "Group:O*")
@@ -122,6 +124,7 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 }
 
 func TestAccessFollowsTheMessage(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, secured(nil))
 	root := b.login("root")
 	owner, other := root.addUser("owner", "Topic:T", "Group:G"), root.addUser("other", "Topic:*", "Group:O")
@@ -167,6 +170,7 @@ func TestAccessFollowsTheMessage(t *testing.T) {
 }
 
 func TestAccessKeepsTransactionChecksFromOtherTenants(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, secured(quickChecks(map[string]string{"transactionCheckMax": "100000"})))
 	root := b.login("root")
 	owner, other := root.addUser("owner", "Topic:T"), root.addUser("other", "Topic:O")
@@ -194,9 +198,7 @@ func TestAccessAllocatesNothing(t *testing.T) {
 		code.PullMessage:   pullRequest("G", "T", 0, 0),
 	} {
 		nc, err := net.Dial("tcp", b.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		requests, text := &burst{nc: nc, count: 64, buf: make([]byte, 1<<20)}, []byte("x")
 		for range requests.count {
 			signed := credentialsOf("app").Sign(h, text)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -21,12 +22,11 @@ import (
 
 func writePrivateFile(t *testing.T, path, text string) {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
 }
 
 func TestAccessRevocationHoldsOnReplicasAndTheNextMaster(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, secured(map[string]string{
 		"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"inner-password"}`,
 	}))
@@ -75,6 +75,7 @@ func TestAccessRevocationHoldsOnReplicasAndTheNextMaster(t *testing.T) {
 }
 
 func TestAccessIgnoresAClientsForwardingMark(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, secured(nil))
 	root := b.login("root")
 	app := root.addUser("app", "Topic:Near*")
@@ -86,6 +87,7 @@ func TestAccessIgnoresAClientsForwardingMark(t *testing.T) {
 }
 
 func TestAccessHidesPasswords(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, secured(nil))
 	root := b.login("root")
 	manager := root.addUser("manager", "*")
@@ -124,6 +126,7 @@ func TestAccessHidesPasswords(t *testing.T) {
 }
 
 func TestAccessEncryptsPasswordsAndRotatesKeys(t *testing.T) {
+	t.Parallel()
 	path, first, second := filepath.Join(t.TempDir(), "keys"), strings.Repeat("1", 32), strings.Repeat("2", 32)
 	writePrivateFile(t, path, first+"\r\n")
 	b := startBroker(t, secured(map[string]string{"authKeyPath": path}))
@@ -154,9 +157,7 @@ func TestAccessEncryptsPasswordsAndRotatesKeys(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 }
 
 const plainAccounts = `accounts:
@@ -198,6 +199,7 @@ func TestAccessByPlainFileAndItsMigration(t *testing.T) {
 }
 
 func TestAccessWhitelistsExemptRequestCodes(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, secured(map[string]string{
 		"authenticationWhitelist": "28, 3005", "authorizationWhitelist": "26,28,3005",
 	}))
@@ -208,6 +210,7 @@ func TestAccessWhitelistsExemptRequestCodes(t *testing.T) {
 }
 
 func TestAccessProtectsUsersWhileItIsOff(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, secured(map[string]string{"authenticationEnabled": "false", "authorizationEnabled": "false"}))
 	b.client.send("T", 0, "x")
 	b.client.refused(code.AuthCreateUser, rawHeader{"username": "u"}, `{"password":"p"}`, code.NoPermission, "")
@@ -217,6 +220,7 @@ func TestAccessProtectsUsersWhileItIsOff(t *testing.T) {
 
 // TestAccessGuardsAgainstKnownVulnerabilities sends bad input as a super user.
 func TestAccessGuardsAgainstKnownVulnerabilities(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := startBroker(t, secured(map[string]string{"storePathRootDir": filepath.Join(dir, "store")}))
 	root, outside := b.login("root"), filepath.Join(dir, "outside")

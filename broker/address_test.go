@@ -12,6 +12,7 @@ import (
 )
 
 func TestAdvertisedHosts(t *testing.T) {
+	t.Parallel()
 	const loopback6 = "00000000000000000000000000000001"
 	for _, tc := range []struct{ host, addr, id string }{
 		{"localhost", "localhost:", "7F000001"}, {"::1", "[::1]:", loopback6}, {"[::1]", "[::1]:", loopback6},

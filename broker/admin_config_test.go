@@ -28,6 +28,7 @@ func (b *testBroker) configText() map[string]string {
 }
 
 func TestConfig(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"tls.server.keyPassword": "hush"})
 	text := b.configText()
 	for k, want := range map[string]string{"brokerName": "b", "brokerClusterName": "DefaultCluster", "brokerRole": "ASYNC_MASTER", "maxMessageSize": "1048576",
@@ -54,6 +55,7 @@ func TestConfig(t *testing.T) {
 }
 
 func TestUpdateConfigIsRefused(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	for _, key := range []string{"brokerConfigPath", "rocketmqHome", "configBlackList", "storePathRootDir"} {
 		b.client.refused(code.UpdateBrokerConfig, nil, "shortPollingTimeMills=77\n"+key+"=x\n", code.NoPermission, "Can not update config in black list.")
@@ -77,6 +79,7 @@ func TestUpdateConfigIsRefused(t *testing.T) {
 
 // TestUpdateConfigEditsTheFile checks that only the changed line of the user's file changes.
 func TestUpdateConfigEditsTheFile(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	path := filepath.Join(t.TempDir(), "broker.conf")
 	const text = "# mine\nbrokerName = b\n\nfileReservedTime=48\n"
@@ -94,6 +97,7 @@ func TestUpdateConfigEditsTheFile(t *testing.T) {
 }
 
 func TestUpdateConfigTakesEffect(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	send := &header.SendMessageRequestV2{Topic: "T", DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1}
 	region := func() string {
@@ -119,6 +123,7 @@ func TestUpdateConfigTakesEffect(t *testing.T) {
 }
 
 func TestRuntime(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	table := decode[body.KVTable](t, b.client.ok(code.GetBrokerRuntimeInfo, nil, nil).Body).Table
 	keys, err := os.ReadFile("testdata/runtime_keys.txt") // of a Java broker
@@ -150,6 +155,7 @@ func TestRuntime(t *testing.T) {
 }
 
 func TestOtherAdminRequests(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	ha := decode[body.HARuntimeInfo](t, b.client.ok(code.GetBrokerHAStatus, nil, nil).Body)
 	if !ha.Master || ha.MasterCommitLogMaxOffset != b.store.Log.End() || ha.InSyncSlaveNums != 0 || len(ha.HAConnectionInfo) != 0 {

@@ -38,6 +38,7 @@ func mq(queue int32) body.MessageQueue {
 }
 
 func TestConsumeStats(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	stats := func(h header.GetConsumeStatsRequest) body.ConsumeStats {
 		h.ConsumerGroup = "G"
@@ -79,6 +80,7 @@ func TestConsumeStats(t *testing.T) {
 }
 
 func TestConsumeTimeSpan(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	got := decode[body.QueryConsumeTimeSpanBody](t, b.client.ok(code.QueryConsumeTimeSpan, &header.QueryConsumeTimeSpanRequest{Topic: "T", Group: "G"}, nil).Body)
 	if len(got.ConsumeTimeSpanSet) != 2 {
@@ -96,6 +98,7 @@ func TestConsumeTimeSpan(t *testing.T) {
 }
 
 func TestWhoConsumesWhat(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	b.client.beat(consumerBeat("c", "Online", "T"))
 	groups := decode[body.GroupList](t, b.client.ok(code.QueryTopicConsumeByWho, &header.QueryTopicConsumeByWhoRequest{Topic: "T"}, nil).Body)
@@ -121,6 +124,7 @@ func TestWhoConsumesWhat(t *testing.T) {
 }
 
 func TestCloneOffsets(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	b.client.send("T2", 0, "x")
 	b.commitOffset("G", "T2", 0, 1)
@@ -137,6 +141,7 @@ func TestCloneOffsets(t *testing.T) {
 }
 
 func TestCorrectionOffset(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	b.commitOffset("Ahead", "T", 0, 3)
 	b.commitOffset("Behind", "T", 0, 0)
@@ -156,6 +161,7 @@ func TestCorrectionOffset(t *testing.T) {
 }
 
 func TestResetOffset(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	reset := func(h header.ResetOffsetRequest) map[body.MessageQueue]int64 {
 		t.Helper()
@@ -202,6 +208,7 @@ func TestResetOffset(t *testing.T) {
 }
 
 func TestResetOffsetIsRefused(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	h := func(topic, group string, queue int32, offset int64) *header.ResetOffsetRequest {
 		return &header.ResetOffsetRequest{Topic: topic, Group: group, QueueID: header.Some(queue), Offset: header.Some(offset)}
@@ -219,6 +226,7 @@ func TestResetOffsetIsRefused(t *testing.T) {
 }
 
 func TestResetOffsetByClients(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, map[string]string{"useServerSideResetOffset": "false"})
 	h := &header.ResetOffsetRequest{Topic: "T", Group: "G", Timestamp: -1}
 	b.client.refused(code.InvokeBrokerToResetOffset, h, nil, code.SystemError, "THe consumer group <G> not exist") // no offset in queue 1
@@ -276,6 +284,7 @@ func (b *testBroker) connectAnswering(answer func(r *remoting.Request) error) *p
 }
 
 func TestRunningInfo(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	ask := func(client string) *header.GetConsumerRunningInfoRequest {
 		return &header.GetConsumerRunningInfoRequest{ConsumerGroup: "G", ClientID: client, JstackEnable: true}
@@ -314,6 +323,7 @@ func TestRunningInfo(t *testing.T) {
 }
 
 func TestAskedClientIsSilent(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	silent := b.connectAnswering(func(r *remoting.Request) error { r.Park(); return nil })
 	silent.beat(consumerBeat("s", "G", "T"))
@@ -335,6 +345,7 @@ func TestAskedClientIsSilent(t *testing.T) {
 }
 
 func TestConsumeDirectly(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	type question struct {
 		ext  map[string]string
@@ -378,6 +389,7 @@ func TestConsumeDirectly(t *testing.T) {
 }
 
 func TestConsumerStatus(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	ask := func(client string) *header.GetConsumerStatusRequest {
 		return &header.GetConsumerStatusRequest{Topic: "T", Group: "G", ClientAddr: client}
@@ -407,6 +419,7 @@ func TestConsumerStatus(t *testing.T) {
 }
 
 func TestQueryQueue(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
 	for i := range 400 {
@@ -450,6 +463,7 @@ func TestQueryQueue(t *testing.T) {
 }
 
 func TestRequestModes(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	set := func(topic, group string, mode body.MessageRequestMode) *body.SetMessageRequestModeRequestBody {
 		return &body.SetMessageRequestModeRequestBody{Topic: topic, ConsumerGroup: group, Mode: mode}
@@ -469,6 +483,7 @@ func TestRequestModes(t *testing.T) {
 }
 
 func TestTablesForSlaves(t *testing.T) {
+	t.Parallel()
 	b := consumed(t, nil)
 	offsets := decode[body.ConsumerOffsetSerializeWrapper](t, b.client.ok(code.GetAllConsumerOffset, nil, nil).Body)
 	if diff := cmp.Diff(map[string]map[int32]int64{"T@G": {0: 1}}, offsets.OffsetTable); diff != "" {

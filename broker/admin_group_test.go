@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -33,6 +34,7 @@ func (b *testBroker) offset(group, topic string, queue int32) int64 {
 }
 
 func TestUpdateGroup(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	c := meta.DefaultGroup("G")
 	c.RetryMaxTimes, c.ConsumeFromMinEnable = 3, false
@@ -52,6 +54,7 @@ func TestUpdateGroup(t *testing.T) {
 }
 
 func TestUpdateGroupGrowsTheRetryTopic(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	retry := message.RetryPrefix + "G"
 	b.client.ok(code.UpdateAndCreateTopic, newTopic(retry, 1), nil)
@@ -66,6 +69,7 @@ func TestUpdateGroupGrowsTheRetryTopic(t *testing.T) {
 }
 
 func TestUpdateGroupIsRefused(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.GetSystemTopicListFromBroker, nil, nil) // it serves: its own topics and groups are there
 	before := len(b.store.State.Groups())
@@ -98,6 +102,7 @@ func TestUpdateGroupIsRefused(t *testing.T) {
 }
 
 func TestAllGroups(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	var list body.SubscriptionGroupList
 	for i := range 35 {
@@ -110,9 +115,7 @@ func TestAllGroups(t *testing.T) {
 	for seq := int32(0); seq < total; {
 		r := b.client.ok(code.GetAllSubscriptionGroupConfig, &header.GetAllSubscriptionGroupRequest{GroupSeq: header.Some(seq), MaxGroupNum: header.Some[int32](10), DataVersion: version}, nil)
 		var resp header.GetAllSubscriptionGroupResponse
-		if err := r.Decode(&resp); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, r.Decode(&resp))
 		w := decode[body.SubscriptionGroupWrapper](t, r.Body)
 		if w.ForbiddenTable["G0001"]["T"] != meta.ForbiddenRead {
 			t.Fatalf("forbidden: %v", w.ForbiddenTable)
@@ -132,6 +135,7 @@ func TestAllGroups(t *testing.T) {
 }
 
 func TestGroupConfig(t *testing.T) {
+	t.Parallel()
 	ask := func(name string) *header.GetSubscriptionGroupConfigRequest {
 		return &header.GetSubscriptionGroupConfigRequest{Group: name}
 	}
@@ -148,6 +152,7 @@ func TestGroupConfig(t *testing.T) {
 }
 
 func TestDeleteGroup(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("T", 0, "a")
 	for _, clean := range []bool{false, true} {
@@ -167,6 +172,7 @@ func TestDeleteGroup(t *testing.T) {
 }
 
 func TestForbidden(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.putGroup("G", func(*body.SubscriptionGroupConfig) {})
 	ask := func(topic string, readable header.Opt[bool]) body.GroupForbidden {

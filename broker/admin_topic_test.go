@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -25,6 +26,7 @@ func newTopic(name string, queues int32) *header.CreateTopicRequest {
 }
 
 func TestUpdateTopic(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	h := newTopic("T", 3)
 	h.Attributes, h.Order = "+message.type=FIFO", true
@@ -60,6 +62,7 @@ func TestUpdateTopic(t *testing.T) {
 }
 
 func TestUpdateTopicIsRefused(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.GetSystemTopicListFromBroker, nil, nil) // it serves: its own topics and groups are there
 	before := len(b.store.State.Topics())
@@ -93,6 +96,7 @@ func TestUpdateTopicIsRefused(t *testing.T) {
 }
 
 func TestUpdateTopics(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	list := func(names ...string) *body.CreateTopicListRequestBody {
 		var l body.CreateTopicListRequestBody
@@ -124,6 +128,7 @@ func TestUpdateTopics(t *testing.T) {
 }
 
 func TestAllTopics(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	for i := range 7 {
 		b.client.ok(code.UpdateAndCreateTopic, newTopic(fmt.Sprint("T", i), 1), nil)
@@ -131,9 +136,7 @@ func TestAllTopics(t *testing.T) {
 	get := func(h *header.GetAllTopicConfigRequest) (names []string, w body.TopicConfigAndMappingSerializeWrapper, total int32) {
 		r := b.client.ok(code.GetAllTopicConfig, h, nil)
 		var resp header.GetAllTopicConfigResponse
-		if err := r.Decode(&resp); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, r.Decode(&resp))
 		w = decode[body.TopicConfigAndMappingSerializeWrapper](t, r.Body)
 		for n, c := range w.TopicConfigTable {
 			if n != c.TopicName {
@@ -174,6 +177,7 @@ func TestAllTopics(t *testing.T) {
 }
 
 func TestDeleteTopic(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
 	b.client.send("T", 0, "old")
@@ -214,6 +218,7 @@ func TestDeleteTopic(t *testing.T) {
 }
 
 func TestCleanUnusedTopics(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("T", 0, "a")
 	b.client.send("Kept", 0, "a")
@@ -233,6 +238,7 @@ func TestCleanUnusedTopics(t *testing.T) {
 }
 
 func TestTopicStats(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 2), nil)
 	b.client.send("T", 1, "a")
@@ -252,6 +258,7 @@ func TestTopicStats(t *testing.T) {
 }
 
 func TestSystemTopics(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"autoCreateTopicEnable": "false"})
 	list := decode[body.TopicList](t, b.client.ok(code.GetSystemTopicListFromBroker, nil, nil).Body)
 	for _, want := range []string{"TBW102", "SELF_TEST_TOPIC", "BenchmarkTest", "SCHEDULE_TOPIC_XXXX", "b", "DefaultCluster", "DefaultCluster_REPLY_TOPIC",

@@ -8,10 +8,12 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 func TestFlushReturnsWhileAppendsContinue(t *testing.T) {
+	t.Parallel()
 	b := startAPIBroker(t, nil)
 	b.client.send("T", 0, "creates the topic")
 	var stop, returned atomic.Bool
@@ -34,6 +36,7 @@ func TestFlushReturnsWhileAppendsContinue(t *testing.T) {
 }
 
 func TestBlockedReplyDoesNotStopDispatch(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"send", "pull"} {
 		t.Run(kind, func(t *testing.T) {
 			b := startAPIBroker(t, nil)
@@ -60,9 +63,7 @@ func TestBlockedReplyDoesNotStopDispatch(t *testing.T) {
 					GroupQueue: brokerapi.GroupQueue{Group: "G", Topic: "T"}, Offset: 1, MaxMessages: 1,
 					HasExpression: true, Expression: "*", Hold: true, HoldTimeout: time.Minute,
 				}, brokerapi.CompletionFunc[brokerapi.PullResult](func(*brokerapi.PullResult, error) { block() }))
-				if err != nil {
-					t.Fatal(err)
-				}
+				check.NoError(t, err)
 				go send(func() {})
 			}
 			<-blocked
@@ -74,6 +75,7 @@ func TestBlockedReplyDoesNotStopDispatch(t *testing.T) {
 
 // Run this test with GOMAXPROCS=16 too, which gives the process eight pollers.
 func TestEverySendOfManyConnectionsIsAnswered(t *testing.T) {
+	t.Parallel()
 	const conns, inFlight, rounds = 24, 20, 10
 	for _, flush := range []string{"ASYNC_FLUSH", "SYNC_FLUSH"} {
 		b := startBroker(t, map[string]string{"flushDiskType": flush})

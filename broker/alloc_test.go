@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -49,13 +50,9 @@ func TestNoAllocationsPerMessage(t *testing.T) {
 	}
 	cfg, _, err := conf.Load[conf.Broker]("", map[string]string{"listenPort": "0", "fastListenPort": "-1", "bindAddress": "127.0.0.1", "brokerIP1": "127.0.0.1",
 		"brokerIP2": "127.0.0.1", "brokerName": "b", "storePathRootDir": t.TempDir(), "mappedFileSizeCommitLog": strconv.Itoa(256 << 20)}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	b, err := New(cfg, Options{Log: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	g := lifecycle.New(context.Background())
 	g.Go("broker", b.Run)
 	defer func() {
@@ -79,9 +76,7 @@ func TestNoAllocationsPerMessage(t *testing.T) {
 			{"pull", code.PullMessage, &pull, nil, n * 32},
 		} {
 			nc, err := net.Dial("tcp", b.Addr())
-			if err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, err)
 			bu := &burst{nc: nc, count: n, buf: make([]byte, 1<<20)}
 			for i := range int32(n) {
 				bu.frames = remoting.AppendCommand(bu.frames, &remoting.Command{Code: int32(c.rc), Opaque: i, Enc: enc}, c.h, c.body)

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -36,6 +37,7 @@ type sendOutcomes chan error
 func (c sendOutcomes) Done(_ *brokerapi.SendResult, err error) { c <- err }
 
 func TestSendAndPullWithoutASocket(t *testing.T) {
+	t.Parallel()
 	b := startAPIBroker(t, nil)
 	var producer brokerapi.Producer = b.producer
 	var puller brokerapi.Puller = b.puller
@@ -46,13 +48,9 @@ func TestSendAndPullWithoutASocket(t *testing.T) {
 		t.Fatalf("a send that must create its topic and may not block: %v", err)
 	}
 	send := func(text string) {
-		if err := producer.Send(apiCall, apiMessage(text), outcomes); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, producer.Send(apiCall, apiMessage(text), outcomes))
 		producer.Flush()
-		if err := <-outcomes; err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, <-outcomes)
 	}
 	pulled := make(chan []byte, 1)
 	done := brokerapi.CompletionFunc[brokerapi.PullResult](func(r *brokerapi.PullResult, err error) {
@@ -84,6 +82,7 @@ func TestSendAndPullWithoutASocket(t *testing.T) {
 }
 
 func TestSendIsRefusedWhileDraining(t *testing.T) {
+	t.Parallel()
 	b := startAPIBroker(t, nil)
 	end := b.store.Log.Appended()
 	b.journal.Active().SetDraining(true)
@@ -94,6 +93,7 @@ func TestSendIsRefusedWhileDraining(t *testing.T) {
 }
 
 func TestWaitingSendsAreBounded(t *testing.T) {
+	t.Parallel()
 	const capacity = 3
 	b := startAPIBroker(t, map[string]string{"sendThreadPoolQueueCapacity": strconv.Itoa(capacity)})
 	b.client.send("T", 0, "creates the topic")

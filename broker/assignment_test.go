@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,6 +20,7 @@ func ask(topic, client string, model body.MessageModel) *body.QueryAssignmentReq
 }
 
 func TestQueryAssignment(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 4), nil)
 	c1, c2 := b.connect(), b.connect()
@@ -52,15 +54,14 @@ func TestQueryAssignment(t *testing.T) {
 
 // TestAssignmentOfAllBrokers asks a broker whose name server knows another one too.
 func TestAssignmentOfAllBrokers(t *testing.T) {
+	t.Parallel()
 	var asked atomic.Int32
 	names, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(zap.NewNop(), []remoting.Route{{Code: code.GetRouteInfoByTopic, Serve: func(r *remoting.Request) error {
 		asked.Add(1)
 		return r.OK(nil, fastjson.Marshal(&body.TopicRouteData{QueueDatas: []body.QueueData{
 			{BrokerName: "z", ReadQueueNums: 1, Perm: 6}, {BrokerName: "b", ReadQueueNums: 2, Perm: 6}, {BrokerName: "w", ReadQueueNums: 9, Perm: 2}, {BrokerName: "x", ReadQueueNums: -1, Perm: 6}}}))
 	}}}), zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	g := lifecycle.New(t.Context())
 	g.Go("name server", names.Run)
 	t.Cleanup(func() { _ = g.Stop() })

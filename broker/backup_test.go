@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/backup"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -36,18 +37,14 @@ func restoredStore(t *testing.T, from *testBroker, meanwhile func()) string {
 	cfg.StorePathRootDir = t.TempDir()
 	cfg.StorePathCommitLog = cfg.StorePathRootDir + "/commitlog"
 	storeConfig, err := StoreConfig(&cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	_, err = backup.Restore(&file, storeConfig, zap.NewNop(), func(_, _ int64) error {
 		if _, err := New(&cfg, Options{}); err == nil || !strings.Contains(err.Error(), "has not finished") {
 			t.Errorf("a broker on a partly restored store: %v", err)
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return cfg.StorePathRootDir
 }
 
@@ -104,6 +101,7 @@ func TestBackupRestoresIntoANewGroup(t *testing.T) {
 }
 
 func TestBackupKeepsOpenTransactions(t *testing.T) {
+	t.Parallel()
 	old := startBroker(t, nil)
 	commit := old.client.begin("open")
 	restored := startBroker(t, map[string]string{"storePathRootDir": restoredStore(t, old, func() {})})
@@ -113,6 +111,7 @@ func TestBackupKeepsOpenTransactions(t *testing.T) {
 }
 
 func TestBackupKeepsTimersAndLeases(t *testing.T) {
+	t.Parallel()
 	old := startPopBroker(t, 1, "recallMessageEnable", "true")
 	old.fill(0, "acked kept expires unread")
 	leased := old.pop("acked kept expires", popAtMost(3))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock/locktime"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -96,9 +97,7 @@ func benchSend() *header.SendMessageRequestV2 {
 // dialBurst opens a connection that sends count copies of a request at a time.
 func dialBurst(t testing.TB, b *testBroker, count int, rc code.Request, h header.Appender, data []byte) *burst {
 	conn, err := net.Dial("tcp", b.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	const maxReply = 16 << 10
 	load := &burst{nc: bufferedConn{conn, bufio.NewReaderSize(conn, count*maxReply)}, count: count}

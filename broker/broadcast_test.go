@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -16,13 +17,12 @@ func (p *peer) read(h *header.PullMessageRequest) string {
 	p.b.t.Helper()
 	r := p.call(code.PullMessage, h, nil)
 	var resp header.PullMessageResponse
-	if err := r.Decode(&resp); err != nil {
-		p.b.t.Fatal(err)
-	}
+	check.NoError(p.b.t, r.Decode(&resp))
 	return fmt.Sprintf("%s %d", code.Response(r.Code), resp.NextBeginOffset)
 }
 
 func TestBroadcastOffsets(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, nil)
 	p := b.client
@@ -85,6 +85,7 @@ func TestBroadcastOffsets(t *testing.T) {
 }
 
 func TestOthersAreNoBroadcastReaders(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	p.send("t", 0, "x")

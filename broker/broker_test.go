@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -29,7 +30,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait")) // they serve the process
+	check.Overlap(4)
+	// they serve the process
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait"))
 }
 
 // testBroker is a running broker with a client. It has small files, no name server and no second port.
@@ -66,6 +69,9 @@ func newTestBroker(t testing.TB, clk clock.Clock, keys map[string]string) *testB
 		"maxHashSlotNum": "1000", "maxIndexNum": "4000", "maxMessageSize": "1048576"}
 	maps.Copy(all, keys)
 	b := &testBroker{t: t, keys: all, clk: clk}
+	if _, isTest := t.(*testing.T); isTest {
+		b.disk = vfs.Unsynced{}
+	}
 	t.Cleanup(b.stop)
 	return b
 }
@@ -73,9 +79,7 @@ func newTestBroker(t testing.TB, clk clock.Clock, keys map[string]string) *testB
 func (b *testBroker) start() {
 	b.t.Helper()
 	cfg, _, err := conf.Load[conf.Broker]("", b.keys, nil)
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, err)
 	core, logs := observer.New(zap.WarnLevel)
 	b.logs = logs
 	if b.Broker, err = New(cfg, Options{Log: zap.New(core), Clock: b.clk, FS: b.disk, Net: b.network}); err != nil {
@@ -149,7 +153,7 @@ func (p *peer) Serve(r *remoting.Request) {
 // call sends a request and returns the answer, whatever its code.
 func (p *peer) call(rc code.Request, h header.Appender, body any) *remoting.Reply {
 	p.b.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), check.Timeout)
 	defer cancel()
 	r, err := p.Call(ctx, p.b.Addr(), rc, h, textOf(body))
 	if err != nil {
@@ -197,9 +201,7 @@ func (p *peer) send(topic string, queue int32, body string, props ...string) hea
 		BornTimestamp: p.b.clk.NowMs(), Properties: propText(props...)}
 	r := p.ok(code.SendMessageV2, &h, body)
 	var resp header.SendMessageResponse
-	if err := r.Decode(&resp); err != nil {
-		p.b.t.Fatal(err)
-	}
+	check.NoError(p.b.t, r.Decode(&resp))
 	return resp
 }
 
@@ -223,9 +225,7 @@ func (p *peer) records(text []byte) (all []message.View) {
 	p.b.t.Helper()
 	for len(text) > 0 {
 		var v message.View
-		if err := v.Parse(text); err != nil {
-			p.b.t.Fatal(err)
-		}
+		check.NoError(p.b.t, v.Parse(text))
 		all = append(all, v)
 		text = text[v.Size():]
 	}
@@ -241,9 +241,7 @@ func (b *testBroker) all(topic string, queue int32) (list []message.View) {
 	}
 	for at := q.Min(); at < q.Max(); at++ {
 		u, err := q.At(at)
-		if err != nil {
-			b.t.Fatal(err)
-		}
+		check.NoError(b.t, err)
 		var v message.View
 		if _, err := b.store.Log.Record(u.Phy, nil, &v); err != nil {
 			b.t.Fatal(err)
@@ -253,14 +251,10 @@ func (b *testBroker) all(topic string, queue int32) (list []message.View) {
 	return list
 }
 
-// until waits for a condition.
+// until waits for a condition, but not for as long as the broker's periodic registration takes.
 func (b *testBroker) until(what string, ok func() bool) {
 	b.t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("still not: %s", what)
-		}
-	}
+	check.Within(b.t, 25*time.Second, what, ok)
 }
 
 // bodies are the bodies of messages, for comparisons.

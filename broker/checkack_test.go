@@ -19,6 +19,7 @@ type shrunkSet struct{ ha.Mode }
 func (shrunkSet) CheckAck() error { return code.New(code.ServiceNotAvailable, "too few copies") }
 
 func TestAcknowledgementIsWithheldWhenCheckAckFails(t *testing.T) {
+	t.Parallel()
 	b := startAPIBroker(t, nil)
 	b.client.createDedupTopic("D")
 	b.client.send("D", 0, "x", "UNIQ_KEY", "confirmed")

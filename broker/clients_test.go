@@ -75,6 +75,7 @@ func (p *peer) list(group string) []string {
 }
 
 func TestMembersAreToldOfEachOther(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	one, two := b.connect(), b.connect()
 	one.beat(consumerBeat("one", "g", "t"))
@@ -104,6 +105,7 @@ func TestMembersAreToldOfEachOther(t *testing.T) {
 }
 
 func TestWhoIsNotTold(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	if err := b.commit(state.GroupPut(func() *body.SubscriptionGroupConfig {
 		g := meta.DefaultGroup("silent")
@@ -124,6 +126,7 @@ func TestWhoIsNotTold(t *testing.T) {
 }
 
 func TestOneClientWithTwoConnections(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	old, young := b.connect(), b.connect()
 	old.beat(consumerBeat("id", "g", "t"))
@@ -143,6 +146,7 @@ func TestOneClientWithTwoConnections(t *testing.T) {
 }
 
 func TestHeartbeatVersion2(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.connect()
 	full := consumerBeat("id", "g", "t")
@@ -179,6 +183,7 @@ func TestHeartbeatVersion2(t *testing.T) {
 }
 
 func TestSubscriptionsOfAGroup(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"enablePropertyFilter": "true"})
 	p := b.connect()
 	p.send("t", 0, "no")
@@ -217,6 +222,7 @@ func TestSubscriptionsOfAGroup(t *testing.T) {
 }
 
 func TestFiltersAreInTheState(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"enablePropertyFilter": "true"})
 	p := b.connect()
 	p.send("t", 0, "x")
@@ -258,6 +264,7 @@ func TestFiltersAreInTheState(t *testing.T) {
 }
 
 func TestHeartbeatMakesGroupAndRetryTopic(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.connect()
 	retry := func(group string) (queues int32, order bool) {
@@ -310,6 +317,7 @@ func TestHeartbeatMakesGroupAndRetryTopic(t *testing.T) {
 }
 
 func TestConsumersThatArePassedOver(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"autoCreateSubscriptionGroup": "false", "rejectPullConsumerEnable": "true"})
 	known := meta.DefaultGroup("known")
 	if err := b.commit(state.GroupPut(&known)); err != nil {
@@ -334,6 +342,7 @@ func TestConsumersThatArePassedOver(t *testing.T) {
 
 // TestHeartbeatsOfOtherClients are the forms that clients in other languages send.
 func TestHeartbeatsOfOtherClients(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	for name, text := range map[string]string{
 		"go": `{"clientID":"go","producerDataSet":[{"groupName":"p"}],"consumerDataSet":[{"groupName":"go","consumeType":"CONSUME_PASSIVELY","messageModel":"Clustering",` +
@@ -355,6 +364,7 @@ func TestHeartbeatsOfOtherClients(t *testing.T) {
 }
 
 func TestProducerConnections(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	one, two := b.connect(), b.connect()
 	beat := func(p *peer, id string, groups ...string) {
@@ -399,6 +409,7 @@ func TestProducerConnections(t *testing.T) {
 }
 
 func TestSilentClientsAreDropped(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	silent, other := b.connect(), b.connect()
 	silent.beat(consumerBeat("silent", "g", "t"))
@@ -421,6 +432,7 @@ func TestSilentClientsAreDropped(t *testing.T) {
 }
 
 func TestCheckClientConfig(t *testing.T) {
+	t.Parallel()
 	for _, on := range []string{"true", "false"} {
 		b := startBroker(t, map[string]string{"enablePropertyFilter": on})
 		check := func(kind, expression string) *body.CheckClientRequestBody {

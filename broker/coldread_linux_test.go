@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -16,13 +17,9 @@ import (
 func (b *testBroker) evictFirstSegment() {
 	c := b.conf.Load()
 	f, err := vfs.OS{}.Open(filepath.Join(c.StorePathRootDir, "commitlog", strings.Repeat("0", 20)))
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, err)
 	defer func() { _ = f.Close() }()
-	if err := f.SyncData(); err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, f.SyncData())
 	if f.DontNeed(0, int64(c.MappedFileSizeCommitLog)); b.isResident(0, 1) {
 		b.t.Skip("this file system keeps its pages in memory")
 	}
@@ -33,7 +30,9 @@ func (b *testBroker) isResident(page, step int) bool {
 }
 
 func TestColdFlowExemptsCachedPages(t *testing.T) {
+	t.Parallel()
 	b := startFlowBroker(t)
+	b.disk = nil // Only the real file system controls read-ahead.
 	b.restart() // Mapped pages cannot be evicted.
 	b.expect("g", code.Success, code.SystemBusy)
 	await := func(want code.Response) {
@@ -56,8 +55,10 @@ func TestColdFlowExemptsCachedPages(t *testing.T) {
 }
 
 func TestReadAheadMode(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"dataReadAheadEnable": "false", "scrubBytesPerSecond": "0"})
 	b.client.send("t", 0, strings.Repeat("x", 256<<10))
+	b.disk = nil // Only the real file system controls read-ahead.
 	b.restart()
 	for _, mode := range []string{"", "0", "1"} {
 		if mode != "" {

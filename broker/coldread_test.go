@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -54,6 +55,7 @@ func (b flowBroker) info() body.ColdDataFlowCtrInfo {
 }
 
 func TestColdFlowRefusesPushConsumers(t *testing.T) {
+	t.Parallel()
 	b := startFlowBroker(t)
 	b.expect("g", code.Success, code.SystemBusy)
 	b.expect("TOOLS_CONSUMER", code.Success, code.Success)
@@ -87,6 +89,7 @@ func TestColdFlowRefusesPushConsumers(t *testing.T) {
 }
 
 func TestColdFlowDelaysPullConsumers(t *testing.T) {
+	t.Parallel()
 	b := startFlowBroker(t)
 	b.client.pull("g", "t", 0, 0)
 	answer := make(chan *remoting.Reply, 1)
@@ -111,6 +114,7 @@ func TestColdFlowDelaysPullConsumers(t *testing.T) {
 }
 
 func TestColdFlowGroupLimits(t *testing.T) {
+	t.Parallel()
 	b := startFlowBroker(t)
 	b.client.ok(code.UpdateColdDataFlowCtrConfig, nil, "g=6000\r\ndeleted=0\n")
 	for text, remark := range map[string]string{"h=1MB": "bytes", "h=-1": "bytes", "h": "bytes", "a/b=1": "a/b"} {
@@ -138,9 +142,7 @@ func TestColdFlowDoesNotAllocate(t *testing.T) {
 	b := startFlowBroker(t)
 	var plan store.Plan
 	q, limits := b.store.Queues.Get("t", 0), store.Limits{Count: 3, Bytes: 1 << 20, ScanUnits: 3}
-	if err := b.store.Read(&plan, q, 0, limits, store.Filter{}, false); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, b.store.Read(&plan, q, 0, limits, store.Filter{}, false))
 	if n := testing.AllocsPerRun(10000, func() {
 		b.coldReads.Record("g", &plan)
 		if throttled, err := b.coldReads.Throttled("g", q, 0, true); !throttled {

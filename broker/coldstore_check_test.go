@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -22,6 +23,7 @@ func (b *testBroker) awaitColdCheck(prefix string) {
 }
 
 func TestColdStoreIsCheckedAtTheStart(t *testing.T) {
+	t.Parallel()
 	bucket := objstoretest.NewBucket(t)
 	bucket.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
 		return objstoretest.Refuse(w, http.StatusForbidden, "PathStyleDomainForbidden")
@@ -41,12 +43,11 @@ func TestColdStoreIsCheckedAtTheStart(t *testing.T) {
 }
 
 func TestColdStoreCredentialKeys(t *testing.T) {
+	t.Parallel()
 	const keysAsJSON = `{"AccessKeyId":"hidden-id","SecretAccessKey":"hidden-key","Token":"hidden-token"}`
 	file := func(text string) string {
 		path := filepath.Join(t.TempDir(), "file")
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestColdStoreSurvivesClockJump(t *testing.T) {
+	t.Parallel()
 	b := startColdStoreBroker(t, "coldStorePath", t.TempDir(), "coldStoreReservedTime", "-1")
 	b.fill(0, "a")
 	b.skip(time.Hour)
@@ -30,6 +31,7 @@ func TestColdStoreSurvivesClockJump(t *testing.T) {
 }
 
 func TestColdStoreIgnoresTieredKeys(t *testing.T) {
+	t.Parallel()
 	private := t.TempDir()
 	for _, keys := range [][]string{
 		{"tieredStoreFilePath", private, "tieredStoreFileReservedTime", "0"},
@@ -46,6 +48,7 @@ func TestColdStoreIgnoresTieredKeys(t *testing.T) {
 }
 
 func TestColdStoreRestoreKeepsStartOffsets(t *testing.T) {
+	t.Parallel()
 	folder := t.TempDir()
 	b := startColdStoreBroker(t, "coldStorePath", folder)
 	b.fill(0, "a b")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -67,9 +68,7 @@ func coldObjects(folder string) []string {
 // unmount makes a folder unavailable until the result is called.
 func unmount(t *testing.T, folder string) (mount func()) {
 	rename := func(from, to string) {
-		if err := os.Rename(from, to); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Rename(from, to))
 	}
 	rename(folder, folder+"-away")
 	return func() { rename(folder+"-away", folder) }
@@ -149,6 +148,7 @@ func TestColdStoreOutage(t *testing.T) {
 }
 
 func TestColdStoreRetention(t *testing.T) {
+	t.Parallel()
 	folder := t.TempDir()
 	b := startColdStoreBroker(t, "coldStorePath", folder, "coldStoreReservedTime", "3")
 	awaitMin := func(want int64) {
@@ -174,6 +174,7 @@ func TestColdStoreRetention(t *testing.T) {
 }
 
 func TestColdStoreAfterRestoreOfBackup(t *testing.T) {
+	t.Parallel()
 	folder := t.TempDir()
 	b := startColdStoreBroker(t, "coldStorePath", folder)
 	b.fill(0, "a b")
@@ -183,6 +184,7 @@ func TestColdStoreAfterRestoreOfBackup(t *testing.T) {
 }
 
 func TestColdStoreBucketKeys(t *testing.T) {
+	t.Parallel()
 	keys := map[string]string{
 		"coldStorePath":        "s3://history",
 		"objectStoreAccessKey": "hidden-id", "objectStoreSecretKey": "hidden-key", "objectStoreRegion": "north-7",
@@ -197,9 +199,7 @@ func TestColdStoreBucketKeys(t *testing.T) {
 	}))
 	t.Cleanup(server.Close)
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	if err := os.WriteFile(keys["objectStoreCAFile"], certificate, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.WriteFile(keys["objectStoreCAFile"], certificate, 0o600))
 	keys["objectStoreEndpoint"] = server.URL
 	b := startBroker(t, keys)
 	b.sealSegment()
@@ -224,6 +224,7 @@ func startKillable(t *testing.T, keys map[string]string) *testBroker {
 }
 
 func TestColdStoreFailover(t *testing.T) {
+	t.Parallel()
 	g := newColdGroup(t)
 	folder, master := g.folder, g.join().testBroker
 	g.join()

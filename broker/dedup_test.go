@@ -30,6 +30,7 @@ func (b *testBroker) wantStored(topic string, want int) {
 }
 
 func TestDedupAnswersWithTheFirstResult(t *testing.T) {
+	t.Parallel()
 	clk := &steppedClock{Manual: clock.NewManual(time.Now())}
 	b := startBrokerAt(t, clk, nil)
 	b.client.createDedupTopic("T")
@@ -58,6 +59,7 @@ func TestDedupAnswersWithTheFirstResult(t *testing.T) {
 }
 
 func TestDedupWindowIgnoresAStepBack(t *testing.T) {
+	t.Parallel()
 	clk := &steppedClock{Manual: clock.NewManual(time.Now())}
 	b := startBrokerAt(t, clk, nil)
 	b.client.createDedupTopic("T")
@@ -80,6 +82,7 @@ func TestDedupWindowIgnoresAStepBack(t *testing.T) {
 }
 
 func TestDedupScope(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"messageDelayLevel": "1h"})
 	for _, topic := range []string{"T", "other", "keyless"} {
 		b.client.createDedupTopic(topic)
@@ -115,6 +118,7 @@ func TestDedupScope(t *testing.T) {
 }
 
 func TestDedupOnNewMaster(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, nil)
 	g.master.client.createDedupTopic("T")
 	first := g.master.client.send("T", 1, "x", "UNIQ_KEY", "a")

@@ -6,6 +6,7 @@ import (
 )
 
 func TestKeysOfSocketBuffers(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"serverSocketSndBufSize": "30000", "serverSocketRcvBufSize": "40000"})
 	b.client.send("T", 0, "x")
 	for fd := range 4096 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -20,6 +21,7 @@ type halfFullDisk struct{ vfs.OS }
 func (halfFullDisk) Usage(string) (total, avail int64, err error) { return 2 << 40, 1 << 40, nil }
 
 func TestKeysOfRetention(t *testing.T) {
+	t.Parallel()
 	b := startBrokerAt(t, clock.NewManual(time.Date(2030, 1, 1, 12, 0, 0, 0, time.Local)),
 		map[string]string{"mappedFileSizeCommitLog": "65536"})
 	b.disk = halfFullDisk{}
@@ -48,6 +50,7 @@ func TestKeysOfRetention(t *testing.T) {
 }
 
 func TestKeysOfFlushAndScrub(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.Now())
 	b := startBrokerAt(t, clk, map[string]string{"flushIntervalCommitLog": "1", "scrubBytesPerSecond": "0"})
 	b.client.send("T", 0, "the body")
@@ -61,9 +64,7 @@ func TestKeysOfFlushAndScrub(t *testing.T) {
 	if err == nil {
 		_, err = f.WriteAt([]byte("?"), int64(bytes.Index(data, []byte("the body"))))
 	}
-	if err := errors.Join(readErr, err, f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(readErr, err, f.Close()))
 	b.setKeys("scrubBytesPerSecond=1m")
 	b.until("the damage is found", func() bool { clk.Advance(time.Second); return b.store.Damaged() })
 }
@@ -83,6 +84,7 @@ func (b *testBroker) restartWithBlockableSync() *sync.Mutex {
 }
 
 func TestKeysOfReplicaTimeouts(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, map[string]string{
 		"flushDiskType": "SYNC_FLUSH", "slaveTimeout": "600000",
 		"syncFlushTimeout": "600000", "controllerHeartBeatTimeoutMills": "60000",
@@ -101,6 +103,7 @@ func TestKeysOfReplicaTimeouts(t *testing.T) {
 }
 
 func TestKeysOfReplicaFiles(t *testing.T) {
+	t.Parallel()
 	epochs, identity := filepath.Join(t.TempDir(), "e"), filepath.Join(t.TempDir(), "i")
 	b := startBroker(t, map[string]string{
 		"enableControllerMode": "true", "controllerAddr": startController(t),
@@ -112,6 +115,7 @@ func TestKeysOfReplicaFiles(t *testing.T) {
 }
 
 func TestKeysOfSyncFlush(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"syncFlushTimeout": "600000"})
 	blocked := b.restartWithBlockableSync()
 	b.client.send("T", 0, "x")

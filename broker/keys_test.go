@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -90,6 +91,7 @@ func broadcastPositionsAfterAMinute(b *testBroker, client string) any {
 }
 
 func TestKeysApplyAtRunTime(t *testing.T) {
+	t.Parallel()
 	for _, tt := range hotKeyEffects {
 		t.Run(tt.update, func(t *testing.T) {
 			b := startBroker(t, map[string]string{"enablePropertyFilter": "true"})
@@ -105,6 +107,7 @@ func TestKeysApplyAtRunTime(t *testing.T) {
 }
 
 func TestKeysApplyAfterRestart(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("T", 0, "x")
 	b.stop()
@@ -131,6 +134,7 @@ func TestKeysApplyAfterRestart(t *testing.T) {
 }
 
 func TestKeysOfShortPolling(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("T", 0, "x")
 	b.setKeys("longPollingEnable=false", "shortPollingTimeMills=1")
@@ -140,6 +144,7 @@ func TestKeysOfShortPolling(t *testing.T) {
 }
 
 func TestKeysOfClientExpiry(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.Now())
 	b := startBrokerAt(t, clk, nil)
 	b.setKeys("channelExpiredTimeout=1000")
@@ -154,6 +159,7 @@ func TestKeysOfClientExpiry(t *testing.T) {
 // The name server first answers only heartbeats, and then nothing. With the default timeouts the
 // broker would not retry often enough.
 func TestKeysOfRegistration(t *testing.T) {
+	t.Parallel()
 	var registrations, unanswered atomic.Int32
 	router := remoting.NewRouter(zap.NewNop(), []remoting.Route{
 		{Code: code.RegisterBroker, Serve: func(r *remoting.Request) error {
@@ -173,9 +179,7 @@ func TestKeysOfRegistration(t *testing.T) {
 		}},
 	})
 	names, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, router, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	g := lifecycle.New(t.Context())
 	g.Go("name server", names.Run)
 	t.Cleanup(func() { _ = g.Stop() })
@@ -187,6 +191,7 @@ func TestKeysOfRegistration(t *testing.T) {
 }
 
 func TestKeysAddExporterNames(t *testing.T) {
+	t.Parallel()
 	for value, want := range map[string]bool{"true": true, "false": false} {
 		b := promBroker(t, map[string]string{"metricsExporterCompat": value})
 		b.client.send("T", 0, "x")

@@ -31,6 +31,7 @@ func expectLockToLast(b *testBroker, clk *steppedClock, d time.Duration) {
 }
 
 func TestLockOfAnotherMasterGetsAFullLease(t *testing.T) {
+	t.Parallel()
 	for _, skew := range []time.Duration{45 * time.Second, time.Hour, -time.Hour} {
 		t.Run(fmt.Sprint(skew), func(t *testing.T) {
 			b, clk := startWithLock(t, map[string]string{"totalReplicas": "2", "haListenPort": "0"})
@@ -43,6 +44,7 @@ func TestLockOfAnotherMasterGetsAFullLease(t *testing.T) {
 }
 
 func TestLockKeepsItsDeadlineInTheNextTermOfItsMaster(t *testing.T) {
+	t.Parallel()
 	b, clk := startWithLock(t, map[string]string{"totalReplicas": "2", "haListenPort": "0"})
 	clk.Advance(40 * time.Second)
 	clk.stepMs.Store(time.Hour.Milliseconds())
@@ -51,6 +53,7 @@ func TestLockKeepsItsDeadlineInTheNextTermOfItsMaster(t *testing.T) {
 }
 
 func TestLockAfterARestart(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		keys map[string]string
 		left time.Duration

@@ -48,6 +48,7 @@ func (p *peer) unlock(client string, ids ...int32) {
 }
 
 func TestLocks(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, nil)
 	b.makeLockable()
@@ -91,6 +92,7 @@ func TestLocks(t *testing.T) {
 }
 
 func TestLockRequestsThatAreRefused(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	if got := p.lock("one", 1); got != nil {
@@ -125,6 +127,7 @@ type steppedClock struct {
 func (c *steppedClock) NowMs() int64 { return c.Manual.NowMs() + c.stepMs.Load() }
 
 func TestLocksIgnoreWallClockSteps(t *testing.T) {
+	t.Parallel()
 	for _, step := range []time.Duration{time.Hour, -time.Hour} {
 		clk := &steppedClock{Manual: clock.NewManual(time.UnixMilli(1_700_000_000_000))}
 		b := startBrokerAt(t, clk, nil)
@@ -145,6 +148,7 @@ func TestLocksIgnoreWallClockSteps(t *testing.T) {
 // TestLockModel compares with what a map would do: one owner at a time, who keeps the lock for a minute from when it was last
 // written, which is at most 20 s before the last renewal.
 func TestLockModel(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, nil)
 	b.makeLockable()
@@ -207,6 +211,7 @@ func TestLockModel(t *testing.T) {
 
 // TestManyClientsAskAtOnce has many clients ask for one queue at the same time: one gets it.
 func TestManyClientsAskAtOnce(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"flushDiskType": "SYNC_FLUSH"}) // records are confirmed later than they are appended
 	b.makeLockable()
 	const clients = 8

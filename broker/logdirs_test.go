@@ -12,6 +12,7 @@ import (
 )
 
 func TestLogInSeveralFolders(t *testing.T) {
+	t.Parallel()
 	root := t.TempDir()
 	first, second, drained := root+"/a,1", root+"/b", root+"/c"
 	b := promBroker(t, map[string]string{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/metrics"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -20,9 +21,7 @@ func (b *testBroker) scraped() map[string]string {
 	b.t.Helper()
 	b.client.ok(code.GetSystemTopicListFromBroker, nil, nil) // it serves
 	resp, err := http.Get("http://" + b.metrics.Addr() + "/metrics")
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, err)
 	defer resp.Body.Close() //nolint:errcheck // it was only read
 	http.DefaultClient.CloseIdleConnections()
 	text, err := io.ReadAll(resp.Body)
@@ -64,6 +63,7 @@ func series(name, labels string) string {
 }
 
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, nil)
 	b.client.send("T", 1, "ordered", "__SHARDINGKEY", "k")
 	b.client.beat(consumerBeat("c", "G", "T"))
@@ -118,6 +118,7 @@ func rpcSeries(request, response, result string) string {
 
 // TestMetricTable compares what a broker serves with the table: every metric is there once something has happened.
 func TestMetricTable(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, nil)
 	b.client.begin("an open transaction")
 	b.client.send("T", 0, "a pending timer", "TIMER_DELAY_SEC", "600")
@@ -127,9 +128,7 @@ func TestMetricTable(t *testing.T) {
 	b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, &c)
 	b.stats.DeadLettered("G", "T")
 	b.client.ok(code.PopMessage, popHeader(popAs("G2")), nil)
-	if err := b.store.Clean(false); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, b.store.Clean(false))
 	got := b.scraped()
 	name := regexp.MustCompile(`^rocketmq_[a-z_]+$`)
 	seen := map[string]bool{}
@@ -151,6 +150,7 @@ func TestMetricTable(t *testing.T) {
 }
 
 func TestLagOfOfflineGroups(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, nil)
 	b.restart()
 	const gt = `consumer_group="G",is_retry="false",is_system="false",topic="T"`
@@ -168,13 +168,12 @@ func TestLagOfOfflineGroups(t *testing.T) {
 }
 
 func TestMetricsPort(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, nil)
 	b.client.ok(code.GetSystemTopicListFromBroker, nil, nil)
 	for path, want := range map[string]int{"/-/healthy": 200, "/": 404, "/metrics/../x": 404} {
 		resp, err := http.Get("http://" + b.metrics.Addr() + path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if err := resp.Body.Close(); err != nil || resp.StatusCode != want {
 			t.Errorf("%s: %s", path, resp.Status)
 		}
@@ -199,6 +198,7 @@ func mustPort(t *testing.T, addr string) (port int) {
 }
 
 func TestSeriesAreBounded(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, nil)
 	b.client.ok(code.GetSystemTopicListFromBroker, nil, nil)
 	b.metrics.MaxSeries = 20

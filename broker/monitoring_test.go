@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/castor-mq/castor/broker/internal/metrics"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -21,9 +22,7 @@ func httpGet(t *testing.T, url string) (status int, text string) {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	data, err := io.ReadAll(response.Body)
 	if err = errors.Join(err, response.Body.Close()); err != nil {
 		t.Fatal(err)
@@ -40,6 +39,7 @@ type lockHookFS struct {
 func (f lockHookFS) Lock(string) (vfs.Unlocker, error) { return nil, f.hook() }
 
 func TestBrokerIsLiveWhileItsStoreOpens(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, nil)
 	b.until("ready", func() bool {
 		status, _ := httpGet(t, "http://"+b.MetricsAddr()+"/readyz")
@@ -63,6 +63,7 @@ func TestBrokerIsLiveWhileItsStoreOpens(t *testing.T) {
 }
 
 func TestExporterNamesAreServedOnRequest(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, nil)
 	b.client.beat(consumerBeat("c", "G", "T"))
 	b.client.beat(&body.HeartbeatData{ClientID: "p", ProducerDataSet: []body.ProducerData{{GroupName: "PG"}}})
@@ -96,6 +97,7 @@ func TestExporterNamesAreServedOnRequest(t *testing.T) {
 }
 
 func TestSlaveWithoutAMasterIsReady(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{
 		"brokerRole": "SLAVE", "brokerId": "1", "metricsExporterType": "PROM", "metricsPromExporterPort": "0",
 	})

@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -11,6 +12,7 @@ import (
 
 // TestOffsetsSurviveARestart: what a consumer has committed and been told so is there again.
 func TestOffsetsSurviveARestart(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("t", 0, "x")
 	b.putGroup("g", func(*body.SubscriptionGroupConfig) {})
@@ -32,9 +34,7 @@ func TestOffsetsSurviveARestart(t *testing.T) {
 		}
 	}
 	// While a reset is pending, commits of a consumer that has not seen it are swallowed.
-	if err := b.commit(state.ResetPut("g", "t", 0, 1), state.OffsetPut("g", "t", 0, 1)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, b.commit(state.ResetPut("g", "t", 0, 1), state.OffsetPut("g", "t", 0, 1)))
 	commit(9)
 	if got := query(); got != 1 {
 		t.Errorf("offset %d while a reset to 1 is pending", got)
@@ -64,9 +64,7 @@ func TestCommitIsReadBack(t *testing.T) {
 	}
 	commit := func(offset int64) {
 		h := &header.UpdateConsumerOffsetRequest{ConsumerGroup: "g", Topic: "t", QueueID: header.Some[int32](0), CommitOffset: header.Some(offset)}
-		if err := b.client.Oneway(t.Context(), b.Addr(), code.UpdateConsumerOffset, h, nil); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, b.client.Oneway(t.Context(), b.Addr(), code.UpdateConsumerOffset, h, nil))
 	}
 	other := b.connect()
 	for n := range int64(300) {
@@ -87,15 +85,14 @@ func TestCommitIsReadBack(t *testing.T) {
 
 // TestQueryWhileItsTopicGoes: a query that waits for a commit is answered whatever becomes of that.
 func TestQueryWhileItsTopicGoes(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.putGroup("g", func(*body.SubscriptionGroupConfig) {})
 	other := b.connect()
 	for range 50 {
 		b.client.send("t", 0, "x")
 		h := &header.UpdateConsumerOffsetRequest{ConsumerGroup: "g", Topic: "t", QueueID: header.Some[int32](0), CommitOffset: header.Some[int64](5)}
-		if err := b.client.Oneway(t.Context(), b.Addr(), code.UpdateConsumerOffset, h, nil); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, b.client.Oneway(t.Context(), b.Addr(), code.UpdateConsumerOffset, h, nil))
 		deleted := make(chan error, 1)
 		go func() {
 			r, err := other.Call(t.Context(), b.Addr(), code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "t"}, nil)
@@ -105,14 +102,10 @@ func TestQueryWhileItsTopicGoes(t *testing.T) {
 			deleted <- err
 		}()
 		r, err := b.client.Call(t.Context(), b.Addr(), code.QueryConsumerOffset, &header.QueryConsumerOffsetRequest{ConsumerGroup: "g", Topic: "t"}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if rc := code.Response(r.Code); rc != code.Success && rc != code.QueryNotFound {
 			t.Fatalf("the query is answered %s", rc)
 		}
-		if err := <-deleted; err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, <-deleted)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -140,9 +141,7 @@ func (b popBroker) deliveries(reply *remoting.Reply) (list []popDelivery) {
 func (b popBroker) hold(p *peer, rc code.Request, h header.Appender) func() *remoting.Reply {
 	b.t.Helper()
 	conn, err := p.Conn(b.t.Context(), p.b.Addr())
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, err)
 	before, replies := b.popper.Gauges().Waiting, make(chan *remoting.Reply, 1)
 	conn.Go(rc, h, nil, func(r *remoting.Reply, _ error) { replies <- r })
 	b.until("the request waits", func() bool { return b.popper.Gauges().Waiting > before })
@@ -184,9 +183,7 @@ func (b popBroker) change(d popDelivery, invisible time.Duration) popDelivery {
 	b.t.Helper()
 	var h header.ChangeInvisibleTimeResponse
 	reply := b.client.ok(code.ChangeMessageInvisibleTime, changeHeader(d.handle, invisible), nil)
-	if err := reply.Decode(&h); err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, reply.Decode(&h))
 	d.handle.StartOffset, d.handle.PopTimeMs, d.handle.InvisibleMs = d.handle.Offset, h.PopTime, h.InvisibleTime
 	return d
 }

@@ -15,6 +15,7 @@ import (
 
 // 5268, 9695: order and its cursor. 10827: a repeated attempt. 7205: batch acks.
 func TestPopInOrder(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 2)
 	b.fill(0, "a b c d e")
 	b.pop("a b c", popOrdered("1"), popAtMost(3))
@@ -47,6 +48,7 @@ func TestPopInOrder(t *testing.T) {
 }
 
 func TestPopOrderedRedeliveryRepeatsTheRestOfItsBatch(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c d e")
 	got := b.pop("a b c", popOrdered("1"), popAtMost(3))
@@ -160,6 +162,7 @@ func (c *orderedConsumer) popSome() {
 }
 
 func TestPopLateOrderedAckDoesNotOvertakeTheNextConsumer(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b")
 	late := b.pop("a", popOrdered("1"), popAtMost(1))
@@ -173,6 +176,7 @@ func TestPopLateOrderedAckDoesNotOvertakeTheNextConsumer(t *testing.T) {
 
 // 8592: the polls of a blocked queue were woken all the time.
 func TestPopOrderedPollWakesOnAckAndDeadline(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a")
 	first := b.pop("a", popOrdered("1"))
@@ -187,6 +191,7 @@ func TestPopOrderedPollWakesOnAckAndDeadline(t *testing.T) {
 
 // 9339: filtered messages did not advance the offset.
 func TestPopFilters(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b", "TAGS", "blue", "n", "1")
 	b.pop("", popOrdered("1"), popWhere("TAG", "red"))
@@ -200,6 +205,7 @@ func TestPopFilters(t *testing.T) {
 }
 
 func TestPopPriorities(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 3, "useSeparateRetryQueue", "true")
 	topic := newTopic("T", 3)
 	topic.Attributes = "+message.type=PRIORITY"
@@ -230,6 +236,7 @@ func TestPopPriorities(t *testing.T) {
 }
 
 func TestPopAssignment(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 4, "defaultMessageRequestMode", "POP", "defaultPopShareQueueNum", "1")
 	assigned := func(client string) (list []any) {
 		reply := b.client.ok(code.QueryAssignment, nil, ask("T", client, body.Clustering))

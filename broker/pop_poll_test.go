@@ -12,6 +12,7 @@ import (
 
 // 9632, 6681: retries woke no poll. 8472: filtered arrivals. 9518: bornTime 0, as in all tests.
 func TestPopPollWakes(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	red := popWhere("TAG", "red")
 	answer := b.holdPop(red)
@@ -27,6 +28,7 @@ func TestPopPollWakes(t *testing.T) {
 
 // 10071, 9611: polls went unanswered.
 func TestPopPollsAreBoundedAndAlwaysAnswered(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1, "popPollingSize", "2", "maxPopPollingSize", "3")
 	answers := []func() *remoting.Reply{b.holdPop(), b.holdPop()}
 	b.client.refused(code.PopMessage, popHeader(popWaiting), nil, code.PollingFull, "")
@@ -46,6 +48,7 @@ func TestPopPollsAreBoundedAndAlwaysAnswered(t *testing.T) {
 
 // 9918, 10941: messages stayed hidden for a consumer that had gone.
 func TestPopTakesNothingForADepartedConsumer(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	closed, left := b.connect(), b.connect()
 	closed.beat(consumerBeat("closed", "G", "T"))
@@ -61,6 +64,7 @@ func TestPopTakesNothingForADepartedConsumer(t *testing.T) {
 }
 
 func TestPopNotificationAndPeek(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	hasMessage := func(r *remoting.Reply) string {
 		text, _ := r.Ext("hasMsg")
@@ -84,6 +88,7 @@ func TestPopNotificationAndPeek(t *testing.T) {
 }
 
 func TestPopInFlightThreshold(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1, "enablePopMessageThreshold", "true", "popInflightMessageThreshold", "1")
 	b.fill(0, "a b c")
 	got := b.pop("a b", popAtMost(2))
@@ -94,6 +99,7 @@ func TestPopInFlightThreshold(t *testing.T) {
 
 // 8651, 9217: lag and in-flight counts were wrong.
 func TestPopMetrics(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1,
 		"metricsExporterType", "PROM", "metricsPromExporterHost", "127.0.0.1", "metricsPromExporterPort", "0")
 	b.fill(0, "a b c d e f g")
@@ -125,6 +131,7 @@ func TestPopMetrics(t *testing.T) {
 
 // 8716: a replica refused acks. 4806: answered acks were missing after a switch.
 func TestPopThroughAReplicaAndAcrossASwitch(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, nil)
 	master, replica := popBroker{g.master, new(skippingClock)}, popBroker{g.replica, new(skippingClock)}
 	master.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)

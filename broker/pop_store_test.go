@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -36,9 +37,7 @@ func (b popBroker) export(dir string) error {
 
 // touch creates a file in the store. abort.bak is the trace that a Java broker leaves.
 func (b popBroker) touch(name string) {
-	if err := os.WriteFile(filepath.Join(b.keys["storePathRootDir"], name), nil, 0o600); err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, os.WriteFile(filepath.Join(b.keys["storePathRootDir"], name), nil, 0o600))
 }
 
 func (b popBroker) expectError(err error, want string) {
@@ -49,6 +48,7 @@ func (b popBroker) expectError(err error, want string) {
 }
 
 func TestPopSurvivesExportAndTakeOver(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c d")
 	got := b.pop("a b c", popAtMost(3))
@@ -110,6 +110,7 @@ func TestPopStateReachesANewReplicaWithoutItsRecords(t *testing.T) {
 
 // 10985, 10667: a failure to copy a message lost it.
 func TestPopKeepsTheLeaseIfTheCopyFails(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b")
 	b.pop("a b")
@@ -131,6 +132,7 @@ func TestPopKeepsTheLeaseIfTheCopyFails(t *testing.T) {
 }
 
 func TestPopPassesOverAnOrderedQueueThatCannotBeRead(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 2)
 	b.fill(0, "a")
 	b.pop("a", popOrdered("1"))
@@ -156,12 +158,11 @@ func (b *testBroker) damageBody(v *message.View) {
 		_, err = f.WriteAt([]byte{v.Body()[0] ^ 1}, v.PhyOffset()+int64(bytes.Index(v.Bytes(), v.Body())))
 		err = errors.Join(err, f.Close())
 	}
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, err)
 }
 
 func TestPopGivesUpADamagedMessage(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "damaged intact")
 	got := b.pop("damaged intact")
@@ -182,6 +183,7 @@ func TestPopGivesUpADamagedMessage(t *testing.T) {
 }
 
 func TestSendBackGivesUpADamagedMessage(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "damaged")
 	v := &b.all("T", 0)[0]
@@ -198,6 +200,7 @@ func TestSendBackGivesUpADamagedMessage(t *testing.T) {
 }
 
 func TestPopLogsTheClockOnlyWhileALeaseRuns(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.Now())
 	b := popBroker{testBroker: startBrokerAt(t, clk, nil)}
 	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
@@ -258,6 +261,7 @@ func TestPopForgetsWhatRetentionHasDeleted(t *testing.T) {
 
 // The store has checkpoints that are revived, acknowledged singly or in a batch, and replaced.
 func TestPopTakesOverAJavaStore(t *testing.T) {
+	t.Parallel()
 	const changedAt = 1795967196859 // Offset 2 was then made invisible for 90 s.
 	b := popBroker{time: new(skippingClock)}
 	b.time.skipped.Store(int64(time.Until(time.UnixMilli(changedAt))))
@@ -268,9 +272,7 @@ func TestPopTakesOverAJavaStore(t *testing.T) {
 		offsets = regexp.MustCompile(`(REVIVE_GROUP":\{\s*0:)8`).ReplaceAll(offsets, []byte("${1}7"))
 		err = os.WriteFile(path, offsets, 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	b.testBroker = startBrokerAt(t, b.time, map[string]string{"storePathRootDir": root})
 	b.equal("in flight", b.popper.Gauges().InFlight, 3)
 	b.client.ok(code.AckMessage, &header.AckMessageRequest{

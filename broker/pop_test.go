@@ -19,6 +19,7 @@ import (
 
 // 3787, 8835, 10736: acknowledged messages came back. 3443, 9318: state was lost. 4815: late retry.
 func TestPopRedeliversExactlyTheUnacknowledged(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c d e")
 	got := b.pop("a b c d", popAtMost(4))
@@ -40,6 +41,7 @@ func TestPopRedeliversExactlyTheUnacknowledged(t *testing.T) {
 
 // 6339: the copy lost the flag. 11195: retries had the wrong topic.
 func TestPopRetryKeepsTheMessage(t *testing.T) {
+	t.Parallel()
 	for v2, source := range map[string]receipt.Source{"false": receipt.RetryV1, "true": receipt.RetryV2} {
 		b := startPopBroker(t, 1, "enableRetryTopicV2", v2, "enabledAppendPropCRC", "true")
 		b.client.ok(code.SendMessageV2, &header.SendMessageRequestV2{
@@ -67,6 +69,7 @@ func TestPopRetryKeepsTheMessage(t *testing.T) {
 
 // 7543: the two retry topics had the same mark.
 func TestPopReadsBothRetryTopics(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1, "popFromRetryProbability", "100")
 	b.fill(0, "a b c")
 	got := b.pop("a b", popAtMost(2))
@@ -82,6 +85,7 @@ func TestPopReadsBothRetryTopics(t *testing.T) {
 }
 
 func TestPopGroupsThatShareARetryTopicGetOnlyTheirOwn(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "mine")
 	b.client.send("x_T", 0, "theirs")
@@ -95,6 +99,7 @@ func TestPopGroupsThatShareARetryTopicGetOnlyTheirOwn(t *testing.T) {
 
 // 9583, 11174, 7412: handles went stale. 10278, 4783: renewals outlived the message.
 func TestPopChangeInvisible(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c d")
 	got := b.pop("a b c d")
@@ -120,6 +125,7 @@ func TestPopChangeInvisible(t *testing.T) {
 }
 
 func TestPopLateAckCancelsTheRetry(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c")
 	got := b.pop("a b c")
@@ -135,6 +141,7 @@ func TestPopLateAckCancelsTheRetry(t *testing.T) {
 
 // 9956, 5408: many equal deadlines stalled the revive service.
 func TestPopManyEqualDeadlines(t *testing.T) {
+	t.Parallel()
 	const n = lease.MaxCopies + 64
 	b := startPopBroker(t, 1)
 	b.fill(0, strings.Repeat("m ", n))
@@ -152,6 +159,7 @@ func TestPopManyEqualDeadlines(t *testing.T) {
 
 // 7914: messages were lost under random acks.
 func TestPopConcurrentConsumersShareNothing(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 2)
 	for i := range 200 {
 		b.fill(int32(i%2), fmt.Sprint(i))
@@ -198,6 +206,7 @@ func batchAckOf(list ...popDelivery) (req body.BatchAckMessageRequestBody) {
 
 // 11180: offsets were cut to 32 bits. 10256: acknowledged records stayed in memory.
 func TestPopBatchAck(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c d")
 	first, second := b.pop("a b", popAtMost(2)), b.pop("c d")
@@ -216,6 +225,7 @@ func TestPopBatchAck(t *testing.T) {
 }
 
 func TestPopBadRequestsChangeNothing(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b")
 	b.putGroup("off", func(g *body.SubscriptionGroupConfig) { g.ConsumeEnable = false })
@@ -262,6 +272,7 @@ func TestPopBadRequestsChangeNothing(t *testing.T) {
 
 // 7117: messages in a new queue were skipped.
 func TestPopFirstOffset(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1, "initPopOffsetByCheckMsgInMem", "false")
 	b.pop("", popFromEnd)
 	b.fill(0, "a b c")
@@ -277,6 +288,7 @@ func TestPopFirstOffset(t *testing.T) {
 
 // 8479: the leases of a deleted topic hit the messages of its successor.
 func TestPopDeletionEndsLeases(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b")
 	b.change(b.pop("a b")[0], 0)
@@ -292,6 +304,7 @@ func TestPopDeletionEndsLeases(t *testing.T) {
 }
 
 func TestPopFollowsResetsAndCommits(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b c")
 	b.putGroup("G", func(*body.SubscriptionGroupConfig) {})
@@ -314,6 +327,7 @@ func TestPopFollowsResetsAndCommits(t *testing.T) {
 
 // 7724: the next message was revived in place of a deleted one. 10658: it blocked all others.
 func TestPopDropsOnlyDeletedMessages(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a b")
 	b.pop("a b")
@@ -324,6 +338,7 @@ func TestPopDropsOnlyDeletedMessages(t *testing.T) {
 }
 
 func TestPopRetriesAMessageWithFullProperties(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "probe")
 	probe := b.pop("probe")[0]
@@ -336,6 +351,7 @@ func TestPopRetriesAMessageWithFullProperties(t *testing.T) {
 }
 
 func TestPopIgnoresStepsOfTheWallClock(t *testing.T) {
+	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.fill(0, "a")
 	b.pop("a")

@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -14,15 +15,14 @@ func (p *peer) startOffset(group, topic string, queue int32) int64 {
 	p.b.t.Helper()
 	h := &header.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: topic, QueueID: queue}
 	var resp header.QueryConsumerOffsetResponse
-	if err := p.ok(code.QueryConsumerOffset, h, nil).Decode(&resp); err != nil {
-		p.b.t.Fatal(err)
-	}
+	check.NoError(p.b.t, p.ok(code.QueryConsumerOffset, h, nil).Decode(&resp))
 	return resp.Offset
 }
 
 // After QUERY_NOT_FOUND a client starts at the end of the queue, and so skips a message that
 // arrives between its two requests.
 func TestNewGroupStartsAtZeroOnAnEmptyQueue(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("t", 0, "x")
 	b.store.Queues.GetOrCreate("t", 1) // As a held pull does.
@@ -40,6 +40,7 @@ func TestNewGroupStartsAtZeroOnAnEmptyQueue(t *testing.T) {
 }
 
 func TestPullThatCreatesItsGroupCommits(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	for range 5 {
 		b.client.send("t", 0, "x")
@@ -54,6 +55,7 @@ func TestPullThatCreatesItsGroupCommits(t *testing.T) {
 
 // A Java process keeps its connection after a consumer has shut down if it also has a producer.
 func TestHeldPullOfDepartedConsumerReadsNothing(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	p.send("t", 1, "x")
@@ -79,6 +81,7 @@ func TestHeldPullOfDepartedConsumerReadsNothing(t *testing.T) {
 }
 
 func TestRequestWithoutFieldsIsRefused(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	for field, requests := range map[string][]code.Request{
 		"topic": {
@@ -98,6 +101,7 @@ func TestRequestWithoutFieldsIsRefused(t *testing.T) {
 }
 
 func TestPullCannotCommitAnAbsentOffset(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("t", 0, "x")
 	b.client.ok(code.PullMessage, minimalPull(pullSubscription), nil)
@@ -117,14 +121,13 @@ func (flags minimalPull) AppendFields(w *header.Writer) {
 }
 
 func TestColdPullCommitsInOrderOfArrival(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("t", 0, "x")
 	b.client.pull("g", "t", 0, 0)
 	b.restart() // The message is now read from the disk.
 	conn, err := b.client.Conn(t.Context(), b.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	answers := make(chan error, 2)
 	pull := func(from, commit int64) {
 		h := pullRequest("g", "t", 0, from)
@@ -133,9 +136,7 @@ func TestColdPullCommitsInOrderOfArrival(t *testing.T) {
 	}
 	expect := func(pulls int, want int64) {
 		for range pulls {
-			if err := <-answers; err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, <-answers)
 		}
 		if got := b.client.startOffset("g", "t", 0); got != want {
 			t.Fatalf("the committed offset is %d, want %d", got, want)

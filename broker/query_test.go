@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/inspect"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -19,6 +20,7 @@ import (
 const collides = "Aa"
 
 func TestQueryByKey(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, nil)
 	p := b.client
@@ -64,6 +66,7 @@ func TestQueryByKey(t *testing.T) {
 }
 
 func TestQueryLimits(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"maxMsgsNumBatch": "5", "defaultQueryMaxNum": "3"})
 	p := b.client
 	for i := range 10 {
@@ -80,6 +83,7 @@ func TestQueryLimits(t *testing.T) {
 }
 
 func TestQueryAnswersAreSmallEnoughForAFrame(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	large := make([]byte, 1<<20)
@@ -93,6 +97,7 @@ func TestQueryAnswersAreSmallEnoughForAFrame(t *testing.T) {
 }
 
 func TestQueryWithoutAnIndex(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"messageIndexEnable": "false"})
 	b.client.send("t", 0, "x", message.PropKeys, "k")
 	h := header.QueryMessageRequest{Topic: "t", Key: "k", MaxNum: 1, EndTimestamp: math.MaxInt64}
@@ -100,12 +105,11 @@ func TestQueryWithoutAnIndex(t *testing.T) {
 }
 
 func TestViewMessage(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	_, phy, err := message.ParseID(p.send("t", 0, "body").MsgID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if diff := cmp.Diff([]string{"body"}, bodies(p.records(p.ok(code.ViewMessageByID, &header.ViewMessageRequest{Offset: phy, Topic: "t"}, nil).Body))); diff != "" {
 		t.Error(diff)
 	}

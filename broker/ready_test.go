@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -56,9 +57,7 @@ func (b *testBroker) host() *host   { return b.network.(*host) }
 func (p *peer) conn() *remoting.Conn {
 	p.b.t.Helper()
 	c, err := p.Conn(p.b.t.Context(), p.b.Addr())
-	if err != nil {
-		p.b.t.Fatal(err)
-	}
+	check.NoError(p.b.t, err)
 	return c
 }
 
@@ -151,6 +150,7 @@ func (f fieldList) AppendFields(w *header.Writer) {
 }
 
 func TestOnlyAReplicaMayAskForADetour(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, nil)
 	g.replica.until("the replica knows its peer", func() bool { return g.replica.readiness.KnownPeers() == 1 })
 	ask := func(from string, extra ...string) error {
@@ -159,9 +159,7 @@ func TestOnlyAReplicaMayAskForADetour(t *testing.T) {
 		client.Represent(remoting.Origin{Addr: netip.MustParseAddrPort(from + ":1")})
 		fields := append(fieldList{"topic", "TBW102", "queueId", "0", rocketmq.HopField, "192.0.2.7:1"}, extra...)
 		reply, err := client.Call(t.Context(), g.replica.Addr(), code.GetMaxOffset, fields, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		return reply.Err()
 	}
 	if err := ask("127.0.0.1", "castorHopDetour", "true"); err != nil {
@@ -176,6 +174,7 @@ func TestOnlyAReplicaMayAskForADetour(t *testing.T) {
 }
 
 func TestClientPortAnswersHealthChecks(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	status := func() int {
 		status, _ := httpGet(t, "http://"+b.Addr()+"/readyz")

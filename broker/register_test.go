@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -32,9 +33,7 @@ func newSlowNames(t *testing.T) *slowNames {
 	var err error
 	s.Server, err = remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(zap.NewNop(), []remoting.Route{
 		{Code: code.RegisterBroker, Serve: s.register}, {Code: code.BrokerHeartbeat, Serve: s.other}, {Code: code.UnregisterBroker, Serve: s.other}}), zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	g := lifecycle.New(t.Context())
 	g.Go("name server", s.Run)
 	t.Cleanup(func() { _ = g.Stop() })
@@ -95,6 +94,7 @@ func (s *slowNames) knows() []string {
 
 // TestRegistrationsComeOneAfterTheOther: a full table that was read before a topic came must not reach a name server after it.
 func TestRegistrationsComeOneAfterTheOther(t *testing.T) {
+	t.Parallel()
 	names := newSlowNames(t)
 	b := startBroker(t, map[string]string{"namesrvAddr": names.Addr().String()})
 	b.until("the broker is registered", func() bool { return b.names.Registered(names.Addr().String()) })
@@ -121,6 +121,7 @@ func TestRegistrationsComeOneAfterTheOther(t *testing.T) {
 
 // TestHungNameServer gets no topic, and nothing of it reaches the others; when it answers again it gets everything.
 func TestHungNameServer(t *testing.T) {
+	t.Parallel()
 	hung, well := newSlowNames(t), newSlowNames(t)
 	b := startBroker(t, map[string]string{"namesrvAddr": hung.Addr().String() + ";" + well.Addr().String(), "brokerHeartbeatInterval": "100"})
 	b.until("the broker is registered", func() bool {

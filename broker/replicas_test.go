@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"path/filepath"
 	"testing"
 	"time"
@@ -18,6 +17,8 @@ import (
 	"github.com/castor-mq/castor/controller"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -53,19 +54,12 @@ func startGroup(t *testing.T, keys map[string]string) *testGroup {
 // startController runs a quorum of one and returns its address.
 func startController(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0") // its members are named before it listens
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	_ = l.Close()
+	addr := check.Must(freeport.Addrs(1))[0]
 	cfg := conf.Default[conf.Controller]()
 	cfg.BindAddress, cfg.ControllerDLegerGroup, cfg.ControllerDLegerSelfId, cfg.ControllerDLegerPeers = "127.0.0.1", "group1", "n0", "n0-"+addr
 	cfg.ControllerStorePath, cfg.ConfigStorePath = filepath.Join(t.TempDir(), "data"), "/controller.properties"
 	s, err := controller.New(cfg, controller.Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	run := lifecycle.New(context.Background())
 	run.Go("controller", s.Run)
 	t.Cleanup(func() {
@@ -77,27 +71,25 @@ func startController(t *testing.T) string {
 }
 
 func TestForwardedSendKeepsTheClientsAddress(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, map[string]string{"autoCreateTopicEnable": "true"})
 	g.replica.client.send("T", 0, "by the replica")
 	c, err := g.replica.client.Conn(t.Context(), g.replica.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	list := g.master.all("T", 0)
 	if len(list) != 1 || list[0].BornHost().String() != c.LocalAddr() {
 		t.Fatalf("stored %d messages, born at %v, want %s", len(list), list[0].BornHost(), c.LocalAddr())
 	}
 	g.master.client.send("T", 0, "at the master")
 	c, err = g.master.client.Conn(t.Context(), g.master.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if got := g.master.all("T", 0)[1].BornHost().String(); got != c.LocalAddr() {
 		t.Errorf("born at %s, want %s", got, c.LocalAddr())
 	}
 }
 
 func TestReplicaServesWhoHasAnOldRoute(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, map[string]string{"autoCreateTopicEnable": "true"})
 	r := g.replica.client
 	r.send("T", 0, "one")
@@ -124,6 +116,7 @@ func TestReplicaServesWhoHasAnOldRoute(t *testing.T) {
 
 // A consumer that still comes to a replica must not be sent back with every pull: only the master can note that it has been.
 func TestReplicaLeavesResetsToTheMaster(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, map[string]string{"autoCreateTopicEnable": "true"})
 	m, r := g.master.client, g.replica.client
 	for i := range 4 {
@@ -144,6 +137,7 @@ func TestReplicaLeavesResetsToTheMaster(t *testing.T) {
 
 // Replies find requesters that are connected where the reply is sent to, and those at the master.
 func TestReplyAtReplica(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, nil)
 	for name, requester := range map[string]*peer{"at the master": g.master.connect(), "at the replica": g.replica.connect()} {
 		requester.beat(producerBeat(name))
@@ -162,6 +156,7 @@ func TestReplyAtReplica(t *testing.T) {
 }
 
 func TestToolsSeeWhoIsMaster(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, nil)
 	for b, active := range map[*testBroker]string{g.master: "true", g.replica: "false"} {
 		info := decode[body.KVTable](t, b.client.ok(code.GetBrokerRuntimeInfo, nil, nil).Body)

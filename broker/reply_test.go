@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -31,9 +32,7 @@ func (p *peer) reply(h *header.SendMessageRequestV2) (*remoting.Reply, header.Se
 	p.b.t.Helper()
 	r := p.call(code.SendReplyMessageV2, h, "answer")
 	var resp header.SendMessageResponse
-	if err := r.Decode(&resp); err != nil {
-		p.b.t.Fatal(err)
-	}
+	check.NoError(p.b.t, r.Decode(&resp))
 	return r, resp
 }
 
@@ -42,13 +41,12 @@ func producerBeat(id string) *body.HeartbeatData {
 }
 
 func TestReplyReachesTheRequester(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	requester, replier := b.connect(), b.connect()
 	requester.beat(producerBeat("asker"))
 	r, resp := replier.reply(replyTo("asker"))
-	if err := r.Err(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, r.Err())
 	got := <-requester.pushed
 	if got.code != code.PushReplyMessageToClient || got.body != "answer" || got.ext("topic") != replies || got.ext("storeHost") != b.Addr() || got.ext("bornHost") == "" {
 		t.Errorf("pushed %s %q", got.code, got.body)
@@ -68,6 +66,7 @@ func TestReplyReachesTheRequester(t *testing.T) {
 }
 
 func TestReplyThatDoesNotGetThere(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	for client, remark := range map[string]string{
@@ -87,6 +86,7 @@ func TestReplyThatDoesNotGetThere(t *testing.T) {
 }
 
 func TestReplyIsNotStored(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"storeReplyMessageEnable": "false"})
 	requester := b.connect()
 	requester.beat(producerBeat("asker"))
@@ -109,6 +109,7 @@ func (s silent) Serve(r *remoting.Request) {
 }
 
 func TestReplyToASilentRequester(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"times out", "disconnects"} {
 		t.Run(how, func(t *testing.T) {
 			clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
@@ -142,6 +143,7 @@ func TestReplyToASilentRequester(t *testing.T) {
 }
 
 func TestReplicaPushesAReplyWithATimerProperty(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.beat(producerBeat("asker"))
 	b.keys["brokerRole"], b.keys["brokerId"] = "SLAVE", "1"

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -14,6 +15,7 @@ import (
 )
 
 func TestDelayedMessages(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, nil)
 	p := b.client
@@ -82,6 +84,7 @@ func TestDelayWakesConsumer(t *testing.T) {
 }
 
 func TestDelayedMessagesWithoutATarget(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, nil)
 	p := b.client
@@ -90,9 +93,7 @@ func TestDelayedMessagesWithoutATarget(t *testing.T) {
 	}
 	shrunk := *b.meta.Topic("shrunk")
 	shrunk.ReadQueueNums, shrunk.WriteQueueNums = 2, 2
-	if err := b.commit(state.TopicDelete("gone"), state.TopicPut(&shrunk)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, b.commit(state.TopicDelete("gone"), state.TopicPut(&shrunk)))
 	clk.Advance(time.Second)
 	b.until("the messages behind it are delivered", func() bool {
 		clk.Advance(time.Millisecond)

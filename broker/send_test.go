@@ -13,6 +13,7 @@ import (
 )
 
 func TestGeneratedUniqueKeys(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	upperHex, seen := regexp.MustCompile(`^[0-9A-F]{32}$`), map[string]bool{}
 	for i := range 20 {
@@ -26,6 +27,7 @@ func TestGeneratedUniqueKeys(t *testing.T) {
 }
 
 func TestClientCannotSetTheRealDestination(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	props := []string{message.PropRealTopic, "Other", message.PropRealQueueID, "3", "own", "kept"}
 	b.client.send("T", 0, "plain", props...)
@@ -45,6 +47,7 @@ func TestClientCannotSetTheRealDestination(t *testing.T) {
 }
 
 func TestDelayInsideABatchHasNoEffect(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.sendBatch("T", propText(message.PropDelay, "9"), propText(message.PropTimerDelaySec, "600"))
 	if got := b.all("T", 0); len(got) != 2 || string(got[0].Properties().Lookup(message.PropDelay)) != "9" {
@@ -53,6 +56,7 @@ func TestDelayInsideABatchHasNoEffect(t *testing.T) {
 }
 
 func TestStandbyQueueIsTheSameForAllClients(t *testing.T) {
+	t.Parallel()
 	b := startGroup(t, map[string]string{"standbyRoute": "true"}).master
 	for _, topic := range []string{"A", "B", "C"} {
 		for _, brokerName := range []string{"", "b.standby"} { // Older clients send no name.

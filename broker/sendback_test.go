@@ -44,6 +44,7 @@ func (b *testBroker) putGroup(name string, set func(*body.SubscriptionGroupConfi
 }
 
 func TestSendBack(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, nil)
 	p := b.client
@@ -88,6 +89,7 @@ func TestSendBack(t *testing.T) {
 }
 
 func TestDeadLetters(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	p.send("t", 0, "body", message.PropUniqueKey, "KEY")
@@ -114,6 +116,7 @@ func TestDeadLetters(t *testing.T) {
 }
 
 func TestSendBackThatIsRefused(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"autoCreateSubscriptionGroup": "false"})
 	p := b.client
 	p.send("t", 0, "one", message.PropUniqueKey, "KEY")
@@ -145,6 +148,7 @@ func TestSendBackThatIsRefused(t *testing.T) {
 }
 
 func TestSendBackOfAColdRecord(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.send("t", 0, "body")
 	b.restart() // what an earlier process wrote is read from disk
@@ -157,6 +161,7 @@ func TestSendBackOfAColdRecord(t *testing.T) {
 
 // TestRetriesUseTheQueuesThatExist: a group that wants more retry queues than its topic has yet loses nothing.
 func TestRetriesUseTheQueuesThatExist(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	p.send("t", 0, "body")
@@ -187,6 +192,7 @@ func TestRetriesUseTheQueuesThatExist(t *testing.T) {
 
 // TestRetrySentAsAMessage is how a consumer sends back that got no answer, and how an ordered one gives up.
 func TestRetrySentAsAMessage(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	p := b.client
 	send := func(group string, times, limit int32) {
@@ -225,6 +231,7 @@ func TestRetrySentAsAMessage(t *testing.T) {
 
 // TestRetryLadder sends a message back again and again, as consumers with any limits and levels may, until it is dead.
 func TestRetryLadder(t *testing.T) {
+	t.Parallel()
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	b := startBrokerAt(t, clk, map[string]string{"messageDelayLevel": "1s 2s 3s 4s 5s 6s"})
 	round := 0
@@ -269,6 +276,7 @@ func TestRetryLadder(t *testing.T) {
 }
 
 func TestRequestsWithoutFields(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	for _, rc := range []code.Request{code.SendMessageV2, code.PullMessage, code.QueryConsumerOffset, code.ViewMessageByID, code.SendReplyMessageV2} {
 		b.client.refused(rc, nil, nil, code.SystemError, "")

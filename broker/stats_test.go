@@ -10,6 +10,7 @@ import (
 )
 
 func TestViewStats(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	view := func(name, key string) *header.ViewBrokerStatsDataRequest {
 		return &header.ViewBrokerStatsDataRequest{StatsName: name, StatsKey: key}

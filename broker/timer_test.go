@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -36,6 +37,7 @@ func (b *testBroker) expectTimers(want int64) {
 }
 
 func TestTimerMessages(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, map[string]string{"timerStopDequeue": "true", "recallMessageEnable": "true"})
 	if r := b.client.send("T", 1, "past", message.PropTimerDeliverMs, "5"); r.RecallHandle != "" {
 		t.Error("an ordinary message has a recall handle")
@@ -52,9 +54,7 @@ func TestTimerMessages(t *testing.T) {
 	b.keys["timerStopDequeue"] = "false"
 	b.restart()
 	b.client.send("Gone", 0, "orphan", message.PropTimerDelaySec, "600")
-	if err := b.commit(state.TopicDelete("Gone")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, b.commit(state.TopicDelete("Gone")))
 	b.client.send("T", 1, "last", message.PropTimerDelayMs, "50")
 	b.until("the deliveries", func() bool { return len(b.all("T", 1)) >= 4 && b.derived.timers.Pending()["T"] == 1 })
 	got := b.all("T", 1)
@@ -85,6 +85,7 @@ func (b *testBroker) expectSeries(name, label, want string) {
 }
 
 func TestTimerSendRefusals(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"timerMaxDelaySec": "1000", "timerCongestNumEachSlot": "1"})
 	at := b.msFromNow(900_000)
 	b.client.send("T", 0, "x", message.PropTimerDeliverMs, at, message.PropUniqueKey, "K")
@@ -109,12 +110,11 @@ func TestTimerSendRefusals(t *testing.T) {
 }
 
 func TestRecallRefusals(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"recallMessageEnable": "true"})
 	handle := b.client.send("T", 0, "x", message.PropTimerDelaySec, "600", message.PropUniqueKey, "K").RecallHandle
 	h, err := rocketmq.ParseRecallHandle(handle)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	forged := func(topic, broker string, dueMs int64, key string) string {
 		h := rocketmq.RecallHandle{Topic: topic, BrokerName: broker, DueMs: dueMs, UniqueKey: key}
 		return string(h.Append(nil))
@@ -141,6 +141,7 @@ func TestRecallRefusals(t *testing.T) {
 }
 
 func TestRetriedTimerSendKeepsItsHandle(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, map[string]string{"recallMessageEnable": "true"})
 	if err := g.master.commit(state.TopicPut(&body.TopicConfig{
 		TopicName: "T", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6,

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -55,9 +56,7 @@ func TestTransactionsAndDedupReachNewReplica(t *testing.T) {
 func javaStoreWithTransactions(t *testing.T) string {
 	must := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 	}
 	dir := t.TempDir()
 	must(os.CopyFS(dir, os.DirFS("../store/testdata/java-v5")))
@@ -77,6 +76,7 @@ func javaStoreWithTransactions(t *testing.T) string {
 }
 
 func TestTransactionsOfJavaStore(t *testing.T) {
+	t.Parallel()
 	b := startAPIBroker(t, map[string]string{"storePathRootDir": javaStoreWithTransactions(t)})
 	b.awaitTransactions(1, 0)
 	half := b.last(rocketmq.HalfTopic, 0)
@@ -91,25 +91,20 @@ func TestTransactionsOfJavaStore(t *testing.T) {
 }
 
 func TestTransactionsAreExported(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	open := b.client.begin("open")
 	b.client.ok(code.EndTransaction, b.client.begin("yes"), nil)
 	b.client.ok(code.EndTransaction, rollbackOf(b.client.begin("no")), nil)
 	b.stop()
 	cfg, err := StoreConfig(b.conf.Load())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	dir := t.TempDir()
 	for range 2 {
-		if err := store.Export(cfg, vfs.OS{}, zap.NewNop(), dir); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, store.Export(cfg, vfs.OS{}, zap.NewNop(), dir))
 	}
 	text, err := os.ReadFile(filepath.Join(dir, "consumerOffset.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	from := decode[body.ConsumerOffsetSerializeWrapper](t, text).OffsetTable[rocketmq.HalfTopic+"@CID_RMQ_SYS_TRANS"][0]
 	b.start()
 	if got := bodies(b.all(rocketmq.HalfTopic, 0)[from:]); len(got) != 1 || got[0] != "open" {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -28,9 +29,7 @@ func (p *peer) begin(key string, props ...string) *header.EndTransactionRequest 
 	p.b.t.Helper()
 	sent := p.send("T", 1, key, append([]string{"TRAN_MSG", "true", "PGROUP", "P", "UNIQ_KEY", key}, props...)...)
 	_, offset, err := message.ParseID(sent.MsgID)
-	if err != nil {
-		p.b.t.Fatal(err)
-	}
+	check.NoError(p.b.t, err)
 	return &header.EndTransactionRequest{
 		ProducerGroup: "P", TranStateTableOffset: sent.QueueOffset, CommitLogOffset: offset,
 		CommitOrRollback: message.FlagCommit, MsgID: key, TransactionID: sent.TransactionID,
@@ -87,6 +86,7 @@ func (b *testBroker) awaitTransactions(open, discarded int) {
 }
 
 func TestTransactionEndsOnce(t *testing.T) {
+	t.Parallel()
 	b := promBroker(t, map[string]string{"enabledAppendPropCRC": "true"})
 	yes, no, later := b.client.begin("yes", "TAGS", "a"), b.client.begin("no"), b.client.begin("later")
 	b.wantCommitted()
@@ -123,6 +123,7 @@ func TestTransactionEndsOnce(t *testing.T) {
 }
 
 func TestTransactionRefusesWrongEnds(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"transactionTimeOut": "0"})
 	b.client.send("T", 0, "plain", "PGROUP", "P", "UNIQ_KEY", "a")
 	good, expired := b.client.begin("a"), b.client.begin("b", "CHECK_IMMUNITY_TIME_IN_SECONDS", "0")
@@ -159,6 +160,7 @@ func TestTransactionRefusesWrongEnds(t *testing.T) {
 }
 
 func TestTransactionRefusesHalfMessages(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"transactionMaxOpen": "1"})
 	refused := func(want code.Response, remark string, props ...string) {
 		t.Helper()
@@ -181,6 +183,7 @@ func TestTransactionRefusesHalfMessages(t *testing.T) {
 }
 
 func TestTransactionIsCheckedDiscardedAndResumed(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, quickChecks(nil))
 	b.client.begin("immune", "CHECK_IMMUNITY_TIME_IN_SECONDS", "3600")
 	b.client.begin("offline", "PGROUP", "Q")
@@ -212,6 +215,7 @@ func TestTransactionIsCheckedDiscardedAndResumed(t *testing.T) {
 }
 
 func TestTransactionWithRetriedHalfMessage(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, quickChecks(nil))
 	b.client.ok(code.EndTransaction, rollbackOf(b.client.begin("a")), nil)
 	first, second := b.client.begin("a"), b.client.begin("a")
@@ -223,6 +227,7 @@ func TestTransactionWithRetriedHalfMessage(t *testing.T) {
 }
 
 func TestMessageThatIsCommittedAgainIsStoredOnce(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
 	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
@@ -235,6 +240,7 @@ func TestMessageThatIsCommittedAgainIsStoredOnce(t *testing.T) {
 }
 
 func TestTransactionIsCheckedThroughReplica(t *testing.T) {
+	t.Parallel()
 	g := startGroup(t, quickChecks(nil))
 	done := g.master.client.begin("done")
 	g.master.client.ok(code.EndTransaction, done, nil)
@@ -255,6 +261,7 @@ func TestTransactionIsCheckedThroughReplica(t *testing.T) {
 }
 
 func TestTransactionOutlivesItsSegment(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, map[string]string{"fileReservedTime": "0", "cleanResourceInterval": "3600000"})
 	commit := b.client.begin("a")
 	for range 5 {

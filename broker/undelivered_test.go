@@ -9,6 +9,7 @@ import (
 )
 
 func TestSendBackRefusesUndeliveredMessages(t *testing.T) {
+	t.Parallel()
 	p := startBroker(t, nil).client
 	rolledBack := p.begin("rolled back")
 	p.ok(code.EndTransaction, rollbackOf(rolledBack), nil)
@@ -26,6 +27,7 @@ func TestSendBackRefusesUndeliveredMessages(t *testing.T) {
 }
 
 func TestAccessHidesHalfMessagesFromConsumers(t *testing.T) {
+	t.Parallel()
 	root := startBroker(t, secured(nil)).login("root")
 	app := root.addUser("app", "Group:G")
 	root.setRule("app", "Allow", "Sub", "Topic:T")

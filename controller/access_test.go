@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/routewalk"
 )
 
@@ -14,9 +15,7 @@ func TestRoutesNeedMembership(t *testing.T) {
 	cfg := testConf(t, freeAddrs(t, 1), 0)
 	cfg.ClusterSecretFile = routewalk.SecretFile
 	s, err := New(cfg, Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: routewalk.Files(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	g := lifecycle.New(t.Context())
 	g.Go("controller", s.Run)
 	defer func() { _ = g.Stop() }()

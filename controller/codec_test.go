@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 var someCommands = []Command{
@@ -89,9 +90,7 @@ func TestEnvelope(t *testing.T) {
 	want := envelope{What: whatRaft, Cluster: 1, From: 2, To: 3, Content: []byte("content")}
 	good := want.append([]byte("before"))[len("before"):]
 	got, err := parseEnvelope(good)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
@@ -138,9 +137,7 @@ func FuzzRestore(f *testing.F) {
 		var packed bytes.Buffer
 		w := gzip.NewWriter(&packed)
 		_, err := w.Write(data)
-		if err := errors.Join(err, w.Close()); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, errors.Join(err, w.Close()))
 		sealed := seal(packed.Bytes())
 		for _, input := range [][]byte{data, append([]byte{1}, sealed...), append([]byte{2}, sealed...)} {
 			s, err := Restore(input)
@@ -170,9 +167,7 @@ func FuzzEnvelope(f *testing.F) {
 	f.Fuzz(func(t *testing.T, content []byte, from uint64, what byte) {
 		_, _ = parseEnvelope(content)
 		e, err := parseEnvelope((&envelope{What: what, Cluster: 1, From: from, To: 2, Content: content}).append(nil))
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		msgs, err := e.messages()
 		if err == nil && len(msgs) > len(content)/4 {
 			t.Fatalf("%d messages in %d bytes", len(msgs), len(content))

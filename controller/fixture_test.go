@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -38,29 +37,10 @@ type fixture struct {
 	addr   string
 }
 
-// nextPort goes round, so that no address is given twice while this process runs.
-var nextPort atomic.Uint32
-
-func init() { nextPort.Store(rand.Uint32N(20000)) }
-
-// freeAddrs are addresses that nobody listens on, below the range from which outgoing connections take theirs.
 func freeAddrs(t *testing.T, n int) []string {
-	t.Helper()
-	var lc net.ListenConfig
-	var out []string
-	for range 1000 {
-		addr := fmt.Sprintf("127.0.0.1:%d", 10000+nextPort.Add(1)%20000)
-		ln, err := lc.Listen(t.Context(), "tcp", addr)
-		if err != nil {
-			continue
-		}
-		defer ln.Close() //nolint:errcheck // it never accepted
-		if out = append(out, addr); len(out) == n {
-			return out
-		}
-	}
-	t.Fatal("no free addresses")
-	return nil
+	addrs, err := freeport.Addrs(n)
+	check.NoError(t, err)
+	return addrs
 }
 
 // testConf is the configuration of the member i of a quorum at the addresses.
@@ -80,9 +60,7 @@ func testConf(t *testing.T, addrs []string, i int) *conf.Controller {
 func start(t *testing.T, cfg *conf.Controller) *fixture {
 	t.Helper()
 	s, err := New(cfg, Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	f := &fixture{Server: s, t: t, client: remoting.NewClient(nil, nil), addr: s.Addr().String(), g: lifecycle.New(context.Background())}
 	f.g.Go("controller", s.Run)
 	t.Cleanup(func() {
@@ -121,21 +99,15 @@ func (f *fixture) isTold() bool { return !f.led.Load() }
 func install(t *testing.T, cfg *conf.Controller, state *State) {
 	t.Helper()
 	members, err := parseMembers(cfg.ControllerDLegerPeers)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	s, err := openStorage(cfg.ControllerStorePath)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	id := raftID(members[0].ID)
 	state.quorum.Members[id] = members[0]
 	snap := snapshotAt(10, 1, string(state.Snapshot()))
 	snap.Metadata.ConfState = &pb.ConfState{Voters: []uint64{id}}
 	err = errors.Join(s.setOwner(clusterID(cfg.ControllerDLegerGroup, members), id), s.save(hard(1, 0, 10), snap, nil), s.close())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 }
 
 // quorum starts n controllers and waits until they have a leader.
@@ -271,9 +243,7 @@ func (b *brokerProcess) join(lead *fixture, extra map[string]string) {
 	b.t.Helper()
 	var next header.GetNextBrokerIdResponse
 	r := b.call(lead, code.ControllerGetNextBrokerID, &header.GetNextBrokerIdRequest{ClusterName: b.cluster, BrokerName: b.name}, nil)
-	if err := errors.Join(r.Err(), r.Decode(&next)); err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, errors.Join(r.Err(), r.Decode(&next)))
 	b.id = next.NextBrokerID
 	for _, step := range []struct {
 		rc code.Request
@@ -326,9 +296,7 @@ func (b *brokerProcess) ask(f *fixture) (*remoting.Reply, *header.ElectMasterRes
 	b.t.Helper()
 	out := new(header.ElectMasterResponse)
 	r := b.call(f, code.ControllerElectMaster, &header.ElectMasterRequest{ClusterName: b.cluster, BrokerName: b.name, BrokerID: b.id}, nil)
-	if err := r.Decode(out); err != nil {
-		b.t.Fatal(err)
-	}
+	check.NoError(b.t, r.Decode(out))
 	return r, out
 }
 
@@ -342,9 +310,7 @@ func dial(t *testing.T, addr string) raw {
 	t.Helper()
 	var d net.Dialer
 	nc, err := d.DialContext(t.Context(), "tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	t.Cleanup(func() { _ = nc.Close() })
 	return raw{t, nc}
 }
@@ -359,9 +325,7 @@ func (c raw) send(frame []byte) {
 // receive returns the next frame, or nil if the peer has closed.
 func (c raw) receive() *remoting.Command {
 	c.t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		c.t.Fatal(err)
-	}
+	check.NoError(c.t, c.SetReadDeadline(time.Now().Add(10*time.Second)))
 	var size [4]byte
 	if _, err := io.ReadFull(c, size[:]); err != nil {
 		return nil
@@ -376,8 +340,6 @@ func (c raw) receive() *remoting.Command {
 func parse(t *testing.T, frame []byte) *remoting.Command {
 	t.Helper()
 	c := new(remoting.Command)
-	if err := c.Parse(frame); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, c.Parse(frame))
 	return c
 }

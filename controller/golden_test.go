@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/capture"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -108,12 +109,8 @@ func compare(t *testing.T, n int, want, got *remoting.Command) {
 		return
 	}
 	var w, g map[string]any
-	if err := fastjson.Unmarshal(want.Body, &w); err != nil {
-		t.Fatal(err)
-	}
-	if err := fastjson.Unmarshal(got.Body, &g); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, fastjson.Unmarshal(want.Body, &w))
+	check.NoError(t, fastjson.Unmarshal(got.Body, &g))
 	for _, ours := range []string{"brokerAddrs", "brokerName", "cluster"} { // see body.ElectMasterResponseBody
 		delete(g, ours)
 	}
@@ -171,9 +168,7 @@ func TestCapturedConfiguration(t *testing.T) {
 	f := alone(t, nil, nil)
 	keys := func(text []byte) (out []string) {
 		properties, err := conf.ParseProperties(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		for _, p := range properties {
 			out = append(out, p.Key)
 		}
@@ -212,12 +207,8 @@ func TestCapturedNotification(t *testing.T) {
 		t.Errorf("(-Java +ours):\n%s", d)
 	}
 	var set, wantSet body.SyncStateSet
-	if err := fastjson.Unmarshal(<-b.bodies, &set); err != nil {
-		t.Fatal(err)
-	}
-	if err := fastjson.Unmarshal(want.Body, &wantSet); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, fastjson.Unmarshal(<-b.bodies, &set))
+	check.NoError(t, fastjson.Unmarshal(want.Body, &wantSet))
 	if d := cmp.Diff(wantSet, set); d != "" {
 		t.Errorf("(-Java +ours):\n%s", d)
 	}

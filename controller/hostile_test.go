@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -165,9 +166,7 @@ func TestUnreachablePeersDoNotBlock(t *testing.T) {
 	defer cancel()
 	for _, rc := range []code.Request{code.ControllerGetMetadataInfo, code.GetControllerConfig, code.ControllerGetReplicaInfo} {
 		r, err := f.client.Call(ctx, f.addr, rc, nil, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if want := rc == code.ControllerGetReplicaInfo; want != (code.Response(r.Code) == code.ControllerNotLeader) {
 			t.Errorf("%s: %v", rc, r.Err())
 		}

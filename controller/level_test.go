@@ -41,9 +41,7 @@ func TestGroupRisesWithItsLastReplica(t *testing.T) {
 		}
 		s.Apply(last)
 		s, err := Restore(s.Snapshot())
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		g := s.Group(testGroup)
 		if g.level() != 2 || g.foundedLevel() != 1 || s.quorum.level() != 2 {
 			t.Errorf("%s: %+v", name, g)

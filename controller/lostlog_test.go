@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // A single member of three commits nothing, so no Join can decide the standing here.
@@ -13,9 +15,7 @@ func TestMemberCountsAsVoterBeforeItsJoinIsCommitted(t *testing.T) {
 	n := m.start("n0")
 	m.start("n1")
 	m.leader()
-	if err := m.kill("n1"); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, m.kill("n1"))
 	id := raftID("n2")
 	for _, step := range []struct {
 		sent pb.MessageType

@@ -4,6 +4,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // TestProbeWaitsForTheListenersEnd: the kernel closes the connections of a killed process before its listener, so the first
@@ -13,9 +15,7 @@ func TestProbeWaitsForTheListenersEnd(t *testing.T) {
 	var lc net.ListenConfig
 	listen := func() net.Listener {
 		ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		t.Cleanup(func() { _ = ln.Close() })
 		return ln
 	}

@@ -71,9 +71,7 @@ func (m *mesh) start(id string, peers ...Member) *node {
 		peers = m.peers
 	}
 	store, err := openStorage(m.dirs[id])
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	check.NoError(m.t, err)
 	store.keep = 5
 	cfg := nodeConfig{Self: Member{id, id + ":1"}, Peers: peers, Group: "g", Pending: 100, Store: store, Clock: clock.Real{}, Log: zap.NewNop(),
 		Seed: m.seed.Add(1), Tick: raftTick / 2, Compact: 20}
@@ -96,9 +94,7 @@ func (m *mesh) start(id string, peers ...Member) *node {
 		return greeting{}, errors.New("nobody there")
 	}
 	n, err := newNode(cfg)
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	check.NoError(m.t, err)
 	g := lifecycle.New(context.Background())
 	g.Go(id, n.run)
 	m.mu.Lock()
@@ -211,9 +207,7 @@ func TestQuorumSurvivesItsLeader(t *testing.T) {
 	}
 	old := m.leader()
 	must(t, old, applyN(1))
-	if err := readAt(t, old); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, readAt(t, old))
 	m.kill(old.Self.ID) //nolint:errcheck // it was running
 	next := m.leader()
 	if err := readAt(t, next); err != nil || groupAt(next, "group-1") == nil {
@@ -252,9 +246,7 @@ func TestQuorumRestartsFromItsDisks(t *testing.T) {
 	m.start("n0")
 	m.start("n2")
 	lead = m.leader()
-	if err := readAt(t, lead); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, readAt(t, lead))
 	for i := range 50 {
 		if groupAt(lead, applyN(i).Name) == nil {
 			t.Fatalf("group %d is lost", i)
@@ -408,9 +400,7 @@ func TestMemberWithoutItsLogIsRefused(t *testing.T) {
 		return n == 3
 	})
 	m.kill(lost.ID) //nolint:errcheck // it was running
-	if err := os.Remove(filepath.Join(m.dirs[lost.ID], storageFile)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Remove(filepath.Join(m.dirs[lost.ID], storageFile)))
 	n := m.start(lost.ID)
 	m.mu.Lock()
 	g := m.nodes[lost.ID].g

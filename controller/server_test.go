@@ -31,12 +31,8 @@ func replicaInfoAt(f *fixture) (header.GetReplicaInfoResponse, body.SyncStateSet
 	var h header.GetReplicaInfoResponse
 	var set body.SyncStateSet
 	r := f.ok(code.ControllerGetReplicaInfo, &header.GetReplicaInfoRequest{BrokerName: testGroup}, nil)
-	if err := r.Decode(&h); err != nil {
-		f.t.Fatal(err)
-	}
-	if err := fastjson.Unmarshal(r.Body, &set); err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, r.Decode(&h))
+	check.NoError(f.t, fastjson.Unmarshal(r.Body, &set))
 	return h, set
 }
 
@@ -108,9 +104,7 @@ func TestTwinIsRefused(t *testing.T) {
 	}
 	one.kill()
 	check.Eventually(t, "the id is free", func() bool { return register().Err() == nil })
-	if err := beat().Err(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, beat().Err())
 }
 
 // TestOldCopyIsNotTrusted: a replica in sync that starts with less than it has said is out of the set.
@@ -176,9 +170,7 @@ func TestLeaderIsStopped(t *testing.T) {
 	master, slave := pair(t, all, nil)
 	old := leaderOf(t, all)
 	before, setBefore := replicaInfoAt(old)
-	if err := old.stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, old.stop())
 	rest := slices.DeleteFunc(slices.Clone(all), func(f *fixture) bool { return f == old })
 	lead := leaderOf(t, rest)
 	after, setAfter := replicaInfoAt(lead)
@@ -202,9 +194,7 @@ func TestFollowersRefuseAndSayWhoLeads(t *testing.T) {
 	lead := leaderOf(t, all)
 	for _, f := range all {
 		var meta header.GetMetaDataResponse
-		if err := f.ok(code.ControllerGetMetadataInfo, nil, nil).Decode(&meta); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, f.ok(code.ControllerGetMetadataInfo, nil, nil).Decode(&meta))
 		if meta.ControllerLeaderAddress != lead.addr || meta.ControllerLeaderID != lead.node.Self.ID || meta.IsLeader != (f == lead) ||
 			strings.Count(meta.Peers, ";") != 3 || meta.Group != "group1" {
 			t.Errorf("%s says %+v", f.addr, meta)
@@ -265,9 +255,7 @@ func TestInheritedSet(t *testing.T) {
 	master.beat(all...)
 	h := &header.ElectMasterRequest{ClusterName: testCluster, BrokerName: testGroup, BrokerID: slave.id, DesignateElect: true}
 	var got body.ElectMasterResponseBody
-	if err := fastjson.Unmarshal(all[0].ok(code.ControllerElectMaster, h, nil).Body, &got); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, fastjson.Unmarshal(all[0].ok(code.ControllerElectMaster, h, nil).Body, &got))
 	addrs := map[int64]string{master.id: master.addr, slave.id: slave.addr}
 	want := body.ElectMasterResponseBody{
 		SyncStateSet: []int64{master.id, slave.id}, BrokerAddrs: addrs, BrokerName: testGroup, Cluster: testCluster,
@@ -346,19 +334,13 @@ func TestMetricsAreServed(t *testing.T) {
 	f.call(code.ControllerElectMaster, &header.ElectMasterRequest{ClusterName: testCluster, BrokerName: testGroup, BrokerID: 1}, nil)
 	f.call(code.ControllerGetReplicaInfo, &header.GetReplicaInfoRequest{BrokerName: "nobody"}, nil)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+f.MetricsAddr().String()+"/metrics", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	tr := &http.Transport{DisableKeepAlives: true}
 	resp, err := (&http.Client{Transport: tr}).Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer resp.Body.Close() //nolint:errcheck // read only
 	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	common := fmt.Sprintf(`address="%s",`, f.addr)
 	for _, want := range []string{
 		"role{" + common + `group="group1",peer_id="n0",zone="a"} 3`,
@@ -381,9 +363,7 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 	opts := Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{})}
 	var lc net.ListenConfig
 	taken, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer taken.Close() //nolint:errcheck // it never accepted
 	running := alone(t, nil, nil)
 	for name, edit := range map[string]func(c *conf.Controller){
@@ -403,14 +383,10 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 		}
 	}
 	s, err := New(testConf(t, freeAddrs(t, 1), 0), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	s.Close() // never run
 	s, err = New(testConf(t, freeAddrs(t, 3), 0), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Run(ctx); err != nil { // stopped before it found the others

@@ -316,9 +316,7 @@ func TestMembershipSimulation(t *testing.T) {
 			return fallback
 		}
 		n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		return n
 	}
 	first := setting("SEED", 1)

@@ -10,6 +10,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func entry(index, term uint64, data string) *pb.Entry {
@@ -27,26 +29,20 @@ func snapshotAt(index, term uint64, data string) *pb.Snapshot {
 func open(t *testing.T, dir string) *storage {
 	t.Helper()
 	s, err := openStorage(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	t.Cleanup(func() { _ = s.close() })
 	return s
 }
 
 func reopen(t *testing.T, s *storage) *storage {
 	t.Helper()
-	if err := s.close(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.close())
 	return open(t, filepath.Dir(s.path))
 }
 
 func save(t *testing.T, s *storage, h *pb.HardState, snap *pb.Snapshot, entries ...*pb.Entry) {
 	t.Helper()
-	if err := s.save(h, snap, entries); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.save(h, snap, entries))
 }
 
 // texts returns what the log holds, from the first entry on.
@@ -58,9 +54,7 @@ func texts(t *testing.T, s *storage) (first uint64, out []string) {
 		return first, nil
 	}
 	entries, err := s.Entries(first, last+1, 1<<30)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	for _, e := range entries {
 		out = append(out, string(e.GetData()))
 	}
@@ -72,9 +66,7 @@ func TestStorageKeepsWhatWasSaved(t *testing.T) {
 	if !s.empty() {
 		t.Error("a new storage is not empty")
 	}
-	if err := s.setOwner(77, 5); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.setOwner(77, 5))
 	save(t, s, hard(1, 5, 0), nil, entry(1, 1, "a"), entry(2, 1, "b"), entry(3, 1, "c"))
 	save(t, s, hard(2, 6, 1), nil, entry(2, 2, "B")) // a new leader replaces what was not committed
 	s = reopen(t, s)
@@ -96,9 +88,7 @@ func TestStorageCompacts(t *testing.T) {
 	for i := range uint64(6) {
 		save(t, s, hard(1, 1, min(i+1, 3)), nil, entry(i+1, 1, string(rune('a'+i))))
 	}
-	if err := s.compact(5, &pb.ConfState{Voters: []uint64{1, 2}}, []byte("state")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.compact(5, &pb.ConfState{Voters: []uint64{1, 2}}, []byte("state")))
 	if first, got := texts(t, s); first != 4 || !slices.Equal(got, []string{"d", "e", "f"}) {
 		t.Errorf("log from %d: %v", first, got)
 	}
@@ -167,13 +157,9 @@ func TestDamagedStorageIsRefused(t *testing.T) {
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			s := open(t, t.TempDir())
-			if err := s.setOwner(1, 1); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, s.setOwner(1, 1))
 			save(t, s, hard(1, 1, 3), nil, entry(1, 1, "a"), entry(2, 1, "b"), entry(3, 1, "c"))
-			if err := s.close(); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, s.close())
 			tc.damage(t, s.path)
 			for range 2 { // and the file is let go each time
 				if _, err := openStorage(filepath.Dir(s.path)); !errors.Is(err, tc.want) {
@@ -186,9 +172,7 @@ func TestDamagedStorageIsRefused(t *testing.T) {
 
 func write(t *testing.T, path string, data []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.WriteFile(path, data, 0o600))
 }
 
 func edit(f func(tx *bolt.Tx) error) func(*testing.T, string) {
@@ -198,9 +182,7 @@ func edit(f func(tx *bolt.Tx) error) func(*testing.T, string) {
 		if err == nil {
 			err = errors.Join(db.Update(f), db.Close())
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 	}
 }
 
@@ -221,9 +203,7 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 // TestStorageOfAnotherIsRefused: two members with one memory would vote twice.
 func TestStorageOfAnotherIsRefused(t *testing.T) {
 	s := open(t, t.TempDir())
-	if err := s.setOwner(1, raftID("n0")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.setOwner(1, raftID("n0")))
 	if _, err := newNode(nodeConfig{Store: s, Self: Member{ID: "n0"}}); err != nil {
 		t.Error(err)
 	}
@@ -235,9 +215,7 @@ func TestStorageOfAnotherIsRefused(t *testing.T) {
 // TestFailedWriteEndsTheNode: what is not durable must not be acknowledged.
 func TestFailedWriteEndsTheNode(t *testing.T) {
 	s := open(t, t.TempDir())
-	if err := s.close(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, s.close())
 	err := s.save(hard(1, 1, 1), nil, []*pb.Entry{entry(1, 1, "a")})
 	if err == nil {
 		t.Fatal("saved into a closed file")

@@ -82,9 +82,7 @@ func TestRevivalPlan(t *testing.T) {
 	old := twoZones(t)
 	plan := func(alive map[int64]Vitals) *revival {
 		p, err := planRevival(old, 7, Member{ID: "n2"}, "b", func(*Group) map[int64]Vitals { return alive })
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		return p
 	}
 	p := plan(map[int64]Vitals{2: {MaxOffset: 1}, 3: {MaxOffset: 2, Sick: true}})
@@ -127,22 +125,16 @@ func TestRevivalFencesTheFormerQuorum(t *testing.T) {
 		t.Fatal("a request was not refused")
 	}
 	lost := slices.DeleteFunc(all, func(f *fixture) bool { return f == survivor })
-	if err := errors.Join(lost[0].stop(), lost[1].stop()); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(lost[0].stop(), lost[1].stop()))
 	check.Eventually(t, "the quorum is lost", func() bool { return refuses(`{"zone":"x"}`, "no electable replica") })
 	survivor.ok(code.ReviveSite, nil, []byte(`{"zone":"b"}`))
 	check.Eventually(t, "a master", func() bool { return survivor.groupOf(testGroup).Master == b.id })
-	if err := survivor.stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, survivor.stop())
 	leaderOf(t, []*fixture{start(t, survivor.cfg.Load())})
 
 	opts := Options{Log: survivor.log, Clock: survivor.clock, FS: survivor.fs}
 	returned, err := New(lost[0].cfg.Load(), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	result := make(chan error, 1)
 	go func() { result <- returned.Run(t.Context()) }()
 	check.Eventually(t, "the returned controller stops", func() bool { return len(result) > 0 })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -58,9 +59,7 @@ func TestJavasKVFileIsRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			files := vfs.NewMem(clock.Real{})
 			_ = files.MkdirAll("/home/namesrv")
-			if err := files.WriteFileAtomic("/home/namesrv/kvConfig.json", []byte(text)); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, files.WriteFileAtomic("/home/namesrv/kvConfig.json", []byte(text)))
 			f := startOn(t, Options{FS: files}, nil)
 			if got := f.kvValue(orderNamespace, "T1"); (got == "a:4") != strings.Contains(text, "T1") {
 				t.Errorf("got %q", got)
@@ -129,9 +128,7 @@ func TestOrderConfiguration(t *testing.T) {
 func TestConfigurationChanges(t *testing.T) {
 	f := start(t, nil)
 	_ = f.files.MkdirAll("/home/namesrv")
-	if err := f.files.WriteFileAtomic("/home/namesrv/namesrv.properties", []byte("# mine\nlistenPort=9876\n")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, f.files.WriteFileAtomic("/home/namesrv/namesrv.properties", []byte("# mine\nlistenPort=9876\n")))
 	for _, tc := range []struct {
 		text string
 		want code.Response

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -58,9 +59,7 @@ func startOn(t *testing.T, opts Options, set func(*conf.Namesrv)) *fixture {
 		opts.FS = vfs.NewMem(clock.Real{})
 	}
 	s, err := New(testConf(set), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	f := &fixture{Server: s, t: t, files: opts.FS.(*vfs.Mem), client: remoting.NewClient(nil, nil), addr: s.Addr().String()}
 	g := lifecycle.New(context.Background())
 	g.Go("name server", s.Run)
@@ -121,9 +120,7 @@ func registerBody(names ...string) []byte {
 func (f *fixture) register(client *remoting.Client, name string, id int64, addr string) *remoting.Reply {
 	f.t.Helper()
 	r := f.callBy(client, code.RegisterBroker, registerHeader(name, id, addr), registerBody("T1", "T2"))
-	if err := r.Err(); err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, r.Err())
 	return r
 }
 
@@ -134,9 +131,7 @@ func (f *fixture) lookup(topic string) *body.TopicRouteData {
 	if code.Response(r.Code) == code.TopicNotExist {
 		return nil
 	}
-	if err := r.Err(); err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, r.Err())
 	return decodeRoute(f.t, r.Body)
 }
 
@@ -144,20 +139,8 @@ func (f *fixture) lookup(topic string) *body.TopicRouteData {
 func (f *fixture) topics() []string {
 	f.t.Helper()
 	var list body.TopicList
-	if err := fastjson.Unmarshal(f.ok(code.GetAllTopicListFromNameserver, nil, nil).Body, &list); err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, fastjson.Unmarshal(f.ok(code.GetAllTopicListFromNameserver, nil, nil).Body, &list))
 	return list.TopicList
-}
-
-// until waits for a condition.
-func (f *fixture) until(what string, condition func() bool) {
-	f.t.Helper()
-	for deadline := time.Now().Add(8 * time.Second); !condition(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			f.t.Fatalf("not in time: %s", what)
-		}
-	}
 }
 
 // raw is a connection on which frames are sent as they are.
@@ -169,9 +152,7 @@ type raw struct {
 func (f *fixture) dial() raw {
 	f.t.Helper()
 	nc, err := net.Dial("tcp", f.addr)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, err)
 	_ = nc.SetDeadline(time.Now().Add(10 * time.Second))
 	f.t.Cleanup(func() { _ = nc.Close() })
 	return raw{f.t, nc}
@@ -201,9 +182,7 @@ func (c raw) receive() *remoting.Command {
 func parse(t *testing.T, frame []byte) *remoting.Command {
 	t.Helper()
 	cmd := new(remoting.Command)
-	if err := cmd.Parse(frame); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, cmd.Parse(frame))
 	return cmd
 }
 

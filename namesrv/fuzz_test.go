@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -56,20 +57,14 @@ func FuzzKVFile(f *testing.F) {
 	f.Add([]byte(`{"configTable":{"NS":{"k":7,"l":{"m":1}}},"x":[]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		files := vfs.NewMem(clock.Real{})
-		if err := files.WriteFileAtomic("/kv", text); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, files.WriteFileAtomic("/kv", text))
 		s, err := openKV(files, "/kv")
 		if err != nil {
 			return
 		}
-		if err := s.put("namespace", "key", "value"); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, s.put("namespace", "key", "value"))
 		again, err := openKV(files, "/kv")
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if d := cmp.Diff(s.namespace("namespace"), again.namespace("namespace")); d != "" {
 			t.Error(d)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/capture"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -32,9 +33,7 @@ func as(edit func(h *header.RegisterBrokerRequest, b *body.RegisterBrokerBody)) 
 		h.ClusterName = "DefaultCluster"
 		var b body.RegisterBrokerBody
 		edit(h, &b)
-		if err := f.call(code.RegisterBroker, with{h, fieldFullTable, "true"}, b.Encode(false)).Err(); err != nil {
-			f.t.Fatal(err)
-		}
+		check.NoError(f.t, f.call(code.RegisterBroker, with{h, fieldFullTable, "true"}, b.Encode(false)).Err())
 	}
 }
 
@@ -55,9 +54,7 @@ func kv(namespace, key, value string) func(*fixture) {
 func knows(xs map[int]capture.Exchange, n int) func(*fixture) {
 	return func(f *fixture) {
 		var list body.TopicList
-		if err := fastjson.Unmarshal(parse(f.t, xs[n].Reply[4:]).Body, &list); err != nil {
-			f.t.Fatal(err)
-		}
+		check.NoError(f.t, fastjson.Unmarshal(parse(f.t, xs[n].Reply[4:]).Body, &list))
 		as(func(_ *header.RegisterBrokerRequest, b *body.RegisterBrokerBody) {
 			b.TopicConfigSerializeWrapper.TopicConfigTable = topics(list.TopicList...)
 		})(f)
@@ -171,9 +168,7 @@ func compare(t *testing.T, x capture.Exchange, got *remoting.Command) {
 func decoded[T any](t *testing.T, cmd *remoting.Command) T {
 	t.Helper()
 	var v T
-	if err := fastjson.Unmarshal(cmd.Body, &v); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, fastjson.Unmarshal(cmd.Body, &v))
 	return v
 }
 
@@ -181,9 +176,7 @@ func decoded[T any](t *testing.T, cmd *remoting.Command) T {
 func keys(t *testing.T, cmd *remoting.Command) []string {
 	t.Helper()
 	properties, err := conf.ParseProperties(cmd.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	var out []string
 	for _, p := range properties {
 		switch p.Key {
@@ -203,9 +196,7 @@ func TestNotifications(t *testing.T) {
 	xs := capture.Read(t, "testdata/frames.tsv")
 	f := start(t, func(c *conf.Namesrv) { c.NotifyMinBrokerIdChanged = true })
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer ln.Close() //nolint:errcheck // the test is over
 	slave := ln.Addr().String()
 	join := func(id int64, addr string) {
@@ -217,9 +208,7 @@ func TestNotifications(t *testing.T) {
 	join(1, slave)
 	f.ok(code.UnregisterBroker, &header.UnRegisterBrokerRequest{ClusterName: "C", BrokerName: "broker-a", BrokerAddr: "127.0.0.1:40911"}, nil)
 	nc, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer nc.Close() //nolint:errcheck // the test is over
 	conn := raw{t, nc}
 	expect := func(n int) {

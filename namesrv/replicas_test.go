@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -96,16 +97,16 @@ func TestGroupAddressIsInRoutesOnly(t *testing.T) {
 		r.replica.groupAddr = "lb:1"
 		b.join(r)
 	}
-	check := func(route, listing map[int64]string) {
+	want := func(route, listing map[int64]string) {
 		t.Helper()
 		got := b.route("T1").BrokerDatas[0].BrokerAddrs
 		if !maps.Equal(got, route) || !maps.Equal(b.members("a"), listing) {
 			t.Errorf("route %v, listing %v", got, b.members("a"))
 		}
 	}
-	check(map[int64]string{0: "lb:1", 1: "a:1", 2: "a:2"}, map[int64]string{0: "a:1", 2: "a:2"})
+	want(map[int64]string{0: "lb:1", 1: "a:1", 2: "a:2"}, map[int64]string{0: "a:1", 2: "a:2"})
 	b.disconnect("a:1")
-	check(map[int64]string{0: "lb:1", 2: "a:2"}, map[int64]string{2: "a:2"})
+	want(map[int64]string{0: "lb:1", 2: "a:2"}, map[int64]string{2: "a:2"})
 }
 
 // withField is a registration with one more ext field.
@@ -142,10 +143,13 @@ func TestRestartedServerWaitsForAllGroups(t *testing.T) {
 	renew("a")
 	route := make(chan *body.TopicRouteData, 1)
 	go func() { route <- f.lookup("T1") }()
-	f.until("the lookup waits", func() bool { return f.warmup.lane.Busy() > 0 })
+	check.Eventually(t, "the lookup waits", func() bool { return f.warmup.lane.Busy() > 0 })
 	renew("b")
 	clk.BlockUntil(3) // The scan, the departures and the warmup.
-	f.until("the lookup is answered", func() bool { clk.Advance(warmupTime / 10); return !f.warmup.active() })
+	check.Eventually(t, "the lookup is answered", func() bool {
+		clk.Advance(warmupTime / 10)
+		return !f.warmup.active()
+	})
 	if got := publishList(<-route); !slices.Equal(got, []string{"a*4", "b*4"}) {
 		t.Error(got)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -48,12 +49,12 @@ func TestConnectionsEndTakesTheBroker(t *testing.T) {
 	f.register(second, "a", 0, "h1:1") // before the end of the first connection is noticed
 	first.Close()
 	other.Close()
-	f.until("b is gone", func() bool { return len(f.lookup("T1").BrokerDatas) == 1 })
+	check.Eventually(t, "b is gone", func() bool { return len(f.lookup("T1").BrokerDatas) == 1 })
 	if got := f.lookup("T1").BrokerDatas[0].BrokerName; got != "a" {
 		t.Fatalf("%s is left", got)
 	}
 	second.Close()
-	f.until("a is gone", func() bool { return f.lookup("T1") == nil })
+	check.Eventually(t, "a is gone", func() bool { return f.lookup("T1") == nil })
 }
 
 func TestSilentBrokersExpireAndHeartbeatsKeepThem(t *testing.T) {
@@ -69,7 +70,7 @@ func TestSilentBrokersExpireAndHeartbeatsKeepThem(t *testing.T) {
 		f.callBy(b.client, code.RegisterBroker, h, registerBody("T1", "T2"))
 	}
 	beat := &header.BrokerHeartbeatRequest{ClusterName: "C", BrokerName: "alive", BrokerAddr: "alive:1"}
-	f.until("quiet is gone", func() bool {
+	check.Eventually(t, "quiet is gone", func() bool {
 		r := f.callBy(alive, code.BrokerHeartbeat, beat, nil)
 		if _, ok := r.Ext(fieldRegistered); ok {
 			t.Fatal("the heartbeat of a live broker is answered as that of an unknown one")
@@ -80,8 +81,8 @@ func TestSilentBrokersExpireAndHeartbeatsKeepThem(t *testing.T) {
 	if err != nil || !conn.Alive() {
 		t.Fatal("the connection of the live broker is closed", err)
 	}
-	f.until("alive is gone as well", func() bool { return f.lookup("T1") == nil })
-	f.until("its connection is closed", func() bool { return !conn.Alive() })
+	check.Eventually(t, "alive is gone as well", func() bool { return f.lookup("T1") == nil })
+	check.Eventually(t, "its connection is closed", func() bool { return !conn.Alive() })
 }
 
 func TestHeartbeatOfAnUnknownBrokerAsksItToRegister(t *testing.T) {
@@ -382,9 +383,7 @@ func TestMetrics(t *testing.T) {
 	f.lookup("none")
 	f.ok(code.UnregisterBroker, &header.UnRegisterBrokerRequest{ClusterName: "C", BrokerName: "b", BrokerAddr: "h2:1"}, nil)
 	families, err := registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	got := map[string]float64{}
 	for _, family := range families {
 		for _, x := range family.Metric {

@@ -13,11 +13,10 @@ import (
 
 func TestReceiveFromColdStorage(t *testing.T) {
 	folder := t.TempDir()
-	cluster := startClusterWith(t.TempDir(), 1, keys{
+	cluster := startCluster(t, 1, keys{
 		"coldStorePath": folder, "coldStoreReadTimeout": "30000",
 		"mappedFileSizeCommitLog": "65536", "fileReservedTime": "0", "cleanResourceInterval": "100",
 	})
-	t.Cleanup(func() { check.Equal(t, "stop", cluster.Stop(), nil) })
 	c, padding := start(t, cluster, nil), start(t, cluster, nil)
 	c.expect(ok, c.sending("old", &system{}))
 	for range 3 {

@@ -28,7 +28,9 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/dev"
+	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/proxy"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
@@ -42,27 +44,25 @@ var shared *dev.Cluster
 
 func TestMain(m *testing.M) {
 	dir := check.Must(os.MkdirTemp("", "castor-proxy-"))
-	shared = startCluster(dir, 1)
+	// This cluster outlives every test, which one of package testcluster cannot.
+	shared = check.Must(dev.Start(context.Background(), dev.Options{
+		Dir: dir, Controllers: 1, Brokers: 1, Log: zap.NewNop(), FS: vfs.Unsynced{}, Keys: brokerKeys,
+	}))
 	result := m.Run()
 	check.Must(0, errors.Join(shared.Stop(), os.RemoveAll(dir)))
 	os.Exit(result)
 }
 
-func startCluster(dir string, brokers int) *dev.Cluster { return startClusterWith(dir, brokers, nil) }
+var brokerKeys = keys{
+	"mappedFileSizeCommitLog": "33554432", "transactionTimeOut": "100", "transactionCheckInterval": "100",
+	"transactionCheckMax": "1000", "enableMixedMessageType": "true", "enablePropertyFilter": "true",
+}
 
-func startClusterWith(dir string, brokers int, more keys) *dev.Cluster {
-	all := keys{
-		"mappedFileSizeCommitLog": "33554432", "transactionTimeOut": "100", "transactionCheckInterval": "100",
-		"transactionCheckMax": "1000", "enableMixedMessageType": "true",
-	}
-	maps.Copy(all, more)
-	c := check.Must(dev.Start(context.Background(), dev.Options{Dir: dir, Brokers: brokers, Log: zap.NewNop(), Keys: all}))
-	tool := remoting.NewClient(nil, nil)
-	defer tool.Close()
-	ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
-	defer cancel()
-	check.Must(c.Master(ctx, tool, ""))
-	return check.Must(c, c.AwaitSet(ctx, tool, brokers))
+func startCluster(t *testing.T, brokers int, more keys) *dev.Cluster {
+	return testcluster.Start(t, testcluster.Options{
+		Controllers: 3, Brokers: brokers, Keys: testcluster.Merge(brokerKeys, more),
+		SecretFile: more["clusterSecretFile"],
+	}).Cluster
 }
 
 // client is a gRPC client with a proxy of its own. Its topic and its group have the same name.

@@ -142,8 +142,7 @@ func TestMessagesReturn(t *testing.T) {
 
 func TestFailoverKeepsPollsSessionsAndTransactions(t *testing.T) {
 	t.Parallel()
-	cluster := startCluster(t.TempDir(), 3)
-	t.Cleanup(func() { _ = cluster.Stop() })
+	cluster := startCluster(t, 3, nil)
 	c, producer := start(t, cluster, nil), start(t, cluster, nil)
 	c.join(true)
 	checks, _ := producer.join(false)

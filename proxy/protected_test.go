@@ -1,19 +1,13 @@
 package proxy_test
 
 import (
-	"context"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
-	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
@@ -23,23 +17,12 @@ import (
 
 // startProtected returns a cluster with a secret and access control, and the keys of its proxies.
 func startProtected(t *testing.T) (*dev.Cluster, keys) {
-	secret := filepath.Join(t.TempDir(), "secret")
-	check.Must(0, os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600))
+	secret := testcluster.SecretFile(t)
 	common := keys{
 		"clusterSecretFile": secret, "authenticationEnabled": "true", "authorizationEnabled": "true",
 		"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"pw"}`,
 	}
-	brokerKeys := keys{"mappedFileSizeCommitLog": "33554432", "enableMixedMessageType": "true"}
-	maps.Copy(brokerKeys, common)
-	cluster := check.Must(dev.Start(context.Background(), dev.Options{
-		Dir: t.TempDir(), Log: zap.NewNop(), SecretFile: secret, Keys: brokerKeys,
-	}))
-	t.Cleanup(func() { _ = cluster.Stop() })
-	tool := remoting.NewClient(nil, nil)
-	defer tool.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	return check.Must(cluster, cluster.AwaitSet(ctx, tool, dev.Replicas)), common
+	return startCluster(t, dev.Replicas, common), common
 }
 
 // sendTo sends a message over remoting, on a connection that proves no membership.

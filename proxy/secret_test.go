@@ -4,18 +4,14 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/tools/dev"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 )
 
@@ -35,13 +31,8 @@ func (c *client) dialAs(source string) {
 }
 
 func TestMemberCarriesTheClientAddress(t *testing.T) {
-	secret := filepath.Join(t.TempDir(), "secret")
-	check.Must(0, os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600))
-	cluster := check.Must(dev.Start(context.Background(), dev.Options{
-		Dir: t.TempDir(), Brokers: 1, Log: zap.NewNop(), SecretFile: secret,
-		Keys: keys{"mappedFileSizeCommitLog": "33554432", "enableMixedMessageType": "true"},
-	}))
-	t.Cleanup(func() { _ = cluster.Stop() })
+	secret := testcluster.SecretFile(t)
+	cluster := startCluster(t, 1, keys{"clusterSecretFile": secret})
 
 	c := start(t, cluster, keys{"clusterSecretFile": secret, "trustedProxyAddresses": "127.0.0.1"})
 	c.dialAs("192.0.2.7:1")

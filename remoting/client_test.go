@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -67,9 +68,7 @@ func TestCallEndsWithItsContext(t *testing.T) {
 		t.Fatal(r, err)
 	}
 	c, err := cl.Conn(t.Context(), srv.at())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.calls) > 0 {
@@ -80,9 +79,7 @@ func TestCallEndsWithItsContext(t *testing.T) {
 // TestClientAgainstSilentServer: a server that accepts and says nothing, not even in a TLS handshake.
 func TestClientAgainstSilentServer(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer ln.Close() //nolint:errcheck // nothing is to be learned
 	plain, secure := newClient(t, nil), NewClient(nil, testTLS(t).client())
 	for _, cl := range []*Client{plain, secure} {
@@ -112,9 +109,7 @@ func TestClientWithoutHandlerRefusesRequests(t *testing.T) {
 		return r.OK(nil, nil)
 	}}))
 	cl := newClient(t, nil)
-	if err := cl.Oneway(t.Context(), srv.at(), code.HeartBeat, nil, nil); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, cl.Oneway(t.Context(), srv.at(), code.HeartBeat, nil, nil))
 	if rep := <-answer; rep == nil || code.Response(rep.Code) != code.RequestCodeNotSupported || rep.Err() == nil {
 		t.Fatalf("%+v", rep)
 	}
@@ -122,9 +117,7 @@ func TestClientWithoutHandlerRefusesRequests(t *testing.T) {
 
 func TestNobodyListens(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	_ = ln.Close()
 	cl := newClient(t, nil)
 	for range 2 {

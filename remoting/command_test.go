@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -44,12 +45,8 @@ func extOf(c *Command) fields {
 func readJSON(t *testing.T, file string, into any) {
 	t.Helper()
 	raw, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := json.Unmarshal(raw, into); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
+	check.NoError(t, json.Unmarshal(raw, into))
 }
 
 // goldenFrame is a captured frame and what it says.
@@ -67,17 +64,11 @@ type goldenFrame struct {
 
 func goldenFrames(t testing.TB) []goldenFrame {
 	raw, err := os.ReadFile("testdata/frames.bin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	text, err := os.ReadFile("testdata/frames.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	var all []goldenFrame
-	if err := json.Unmarshal(text, &all); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, json.Unmarshal(text, &all))
 	for i := range all {
 		n := 4 + binary.BigEndian.Uint32(raw)
 		all[i].raw, raw = raw[:n], raw[n:]
@@ -294,12 +285,8 @@ func TestAnnouncedVersionIsCurrent(t *testing.T) {
 func TestReusedCommandForgets(t *testing.T) {
 	var c Command
 	full := AppendCommand(nil, &Command{Code: 7, Opaque: 5, Flag: 1, Remark: []byte("r\n")}, fields{"k": "v"}, []byte("body"))
-	if err := c.Parse(full[4:]); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Parse(frameOf(header.JSON, "{}", "")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, c.Parse(full[4:]))
+	check.NoError(t, c.Parse(frameOf(header.JSON, "{}", "")))
 	if d := cmp.Diff(Command{}, c, cmp.FilterPath(func(p cmp.Path) bool {
 		return p.String() == "ext" || p.String() == "head" || p.String() == "scratch"
 	}, cmp.Ignore()), cmp.AllowUnexported(Command{})); d != "" || len(c.ext) > 0 {

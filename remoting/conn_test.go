@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -68,9 +69,7 @@ func (n *narrow) replies(t *testing.T) (opaques []int32) {
 	end := 0
 	for len(n.got)-end >= 4 {
 		size, err := frameLength(n.got[end:])
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if len(n.got)-end < 4+size {
 			break
 		}
@@ -90,9 +89,7 @@ func parseAll(t testing.TB, p []byte) (all []Command) {
 			t.Fatalf("%v, %d bytes left: %.100q", err, len(p), p)
 		}
 		var c Command
-		if err := c.Parse(p[4 : 4+n]); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.Parse(p[4:4+n]))
 		all, p = append(all, c), p[4+n:]
 	}
 	return all
@@ -167,9 +164,7 @@ func FuzzFraming(f *testing.F) {
 
 func TestAnnouncedLengthIsNotAllocated(t *testing.T) {
 	c := sinkConn(&recorder{})
-	if err := c.onData([]byte{0, 0xff, 0xff, 0xfc, 0, 0, 0, 2, '{'}); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, c.onData([]byte{0, 0xff, 0xff, 0xfc, 0, 0, 0, 2, '{'}))
 	if cap(c.in) > 1024 || !c.incomplete() {
 		t.Fatalf("%d bytes for 9", cap(c.in))
 	}
@@ -182,9 +177,7 @@ func TestServingAllocatesNothing(t *testing.T) {
 	c := sinkConn(NewRouter(zap.NewNop(), loopTable))
 	for _, enc := range []header.Encoding{header.JSON, header.Binary} {
 		var in Command
-		if err := in.Parse(sendFrame(1024)[4:]); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, in.Parse(sendFrame(1024)[4:]))
 		in.Enc = enc
 		p := AppendCommand(nil, &in, extOf(&in), in.Body)
 		half := len(p) / 2
@@ -218,9 +211,7 @@ func TestSlowPeerIsNotServed(t *testing.T) {
 	}
 	mid := len(stream)/2 + 77
 	for _, p := range [][]byte{stream[:mid], stream[mid:]} {
-		if err := c.onData(p); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.onData(p))
 	}
 	if served < 8 || served > 18 {
 		t.Fatalf("served %d requests of 32 KiB to a peer that takes 1000 bytes", served)
@@ -273,9 +264,7 @@ func TestUnreadRepliesToParkedRequestsAreBounded(t *testing.T) {
 	var tickets []Ticket
 	c := connTo(handlerFunc(func(r *Request) { tickets = append(tickets, r.Park()) }), out)
 	for i := range int32(100) {
-		if err := c.onData(request(i, 0)); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.onData(request(i, 0)))
 	}
 	c.maxPending = 64 << 10
 	body := Bytes(make([]byte, 1<<10))
@@ -309,9 +298,7 @@ func TestRepliesInTheMiddleOfABurst(t *testing.T) {
 		for i := range int32(6) {
 			p = append(p, request(i, 1000)...)
 		}
-		if err := c.onData(p); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.onData(p))
 		if !slices.Equal(seen, want) || len(out.replies(t)) != 6 {
 			t.Errorf("limit %d: %v, then %d", limit, seen, len(out.replies(t)))
 		}
@@ -327,9 +314,7 @@ func TestBadBodies(t *testing.T) {
 		return nil
 	}}}), out)
 	for i := int32(1); i <= 5; i++ {
-		if err := c.onData(request(i, 0)); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.onData(request(i, 0)))
 	}
 	all := parseAll(t, out.got)
 	for i, r := range all {
@@ -361,18 +346,14 @@ func TestOnewayIsNeverAnswered(t *testing.T) {
 	}), out)
 	for rc := range int32(8) {
 		p := AppendCommand(nil, &Command{Code: rc, Flag: flagOneway, Opaque: rc}, nil, nil)
-		if err := c.onData(p); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.onData(p))
 	}
 	if len(out.got) > 0 {
 		t.Fatalf("answered %q", out.got)
 	}
 	for rc := range int32(8) {
 		p := AppendCommand(nil, &Command{Code: rc, Opaque: rc}, nil, nil)
-		if err := c.onData(p); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.onData(p))
 	}
 	want := map[int32]code.Response{0: code.RequestCodeNotSupported, 1: code.Success, 2: code.SystemError, 3: code.SystemError,
 		4: code.SystemError, 5: code.SystemBusy, 6: code.Success, 7: code.RequestCodeNotSupported}
@@ -441,9 +422,7 @@ func TestOpaqueOfAWaitingCallIsNotUsedAgain(t *testing.T) {
 	c.Go(code.HeartBeat, nil, nil, func(r *Reply, err error) { got = append(got, "second "+string(r.Body)) })
 	for _, o := range []int32{2, 1, 1, 99} {
 		p := AppendCommand(nil, &Command{Flag: flagResponse, Opaque: o}, nil, fmt.Append(nil, o))
-		if err := c.onData(p); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.onData(p))
 	}
 	if d := cmp.Diff([]string{"second 2", "first 1"}, got); d != "" {
 		t.Fatal(d)

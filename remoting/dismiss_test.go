@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -41,9 +42,7 @@ func (s *dismissing) connect(version code.Version, first code.Request, h header.
 	if err == nil {
 		_, err = c.Call(s.t.Context(), first, h, nil)
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	check.NoError(s.t, err)
 	return c
 }
 

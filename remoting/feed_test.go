@@ -7,15 +7,15 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // ends returns the two ends of a TCP connection.
 func ends(t *testing.T) (a, b net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer ln.Close() //nolint:errcheck // it has done its work
 	a = dialRaw(t, ln.Addr().String())
 	if b, err = ln.Accept(); err != nil {
@@ -83,17 +83,13 @@ func (c *collector) ended(t *testing.T) error {
 func TestFeed(t *testing.T) {
 	a, b := ends(t)
 	f, err := NewFeed(b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	big := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
 	if _, err := a.Write([]byte("there ")); err != nil { // before anybody reads
 		t.Fatal(err)
 	}
 	c := newCollector()
-	if err := f.Start([]byte("first "), c.take, c.closed); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, f.Start([]byte("first "), c.take, c.closed))
 	if _, err := a.Write(big); err != nil {
 		t.Fatal(err)
 	}
@@ -112,9 +108,7 @@ func TestFeed(t *testing.T) {
 	buf := make([]byte, 1<<20)
 	for len(back.got) < n+3 {
 		k, err := a.Read(buf)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		back.got = append(back.got, buf[:k]...)
 	}
 	if err := <-wrote; err != nil || !bytes.HasSuffix(back.got, []byte("end")) {
@@ -144,17 +138,13 @@ func TestFeedEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b := ends(t)
 			f, err := NewFeed(b)
-			if err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, err)
 			u := newCollector()
 			u.fail = c.fail
 			if name == "before it starts" {
 				f.Close()
 			}
-			if err := f.Start(nil, u.take, u.closed); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, f.Start(nil, u.take, u.closed))
 			c.act(a, f)
 			if err := u.ended(t); !errors.Is(err, c.fail) {
 				t.Errorf("ended with %v, not %v", err, c.fail)
@@ -167,9 +157,7 @@ func TestFeedEnds(t *testing.T) {
 	t.Run("by what was said before", func(t *testing.T) {
 		a, b := ends(t)
 		f, err := NewFeed(b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		u := newCollector()
 		u.fail = odd
 		if err := f.Start([]byte("x"), u.take, u.closed); !errors.Is(err, odd) {

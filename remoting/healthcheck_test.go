@@ -4,6 +4,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestHealthCheckNeedsNoTLS(t *testing.T) {
@@ -21,9 +23,7 @@ func TestHealthCheckNeedsNoTLS(t *testing.T) {
 		if err == nil {
 			_, err = nc.Write([]byte(c.preamble + request))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if got, _, _ := strings.Cut(string(mustClose(t, nc)), "\r\n"); got != c.reply {
 			t.Errorf("got %q, want %q", got, c.reply)
 		}

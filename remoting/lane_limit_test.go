@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -37,7 +38,5 @@ func TestLimitCanChange(t *testing.T) {
 	}
 	close(release)
 	out.await(t, 3)
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 }

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -20,9 +21,7 @@ func laneConn(l *Lane, serve func(r *Request) error) (*Conn, *narrow) {
 
 func ask(t *testing.T, c *Conn, opaque int32, body string) {
 	t.Helper()
-	if err := c.onData(AppendCommand(nil, &Command{Code: 1, Opaque: opaque}, nil, []byte(body))); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, c.onData(AppendCommand(nil, &Command{Code: 1, Opaque: opaque}, nil, []byte(body))))
 }
 
 func (n *narrow) await(t *testing.T, count int) []Command {
@@ -59,9 +58,7 @@ func TestLaneOwnsItsRequests(t *testing.T) {
 			t.Errorf("%d: %d %q", i, r.Opaque, r.Body)
 		}
 	}
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 }
 
 func TestLaneBoundsBytes(t *testing.T) {
@@ -99,9 +96,7 @@ func TestLaneIsFair(t *testing.T) {
 	l.Run(g)
 	greedyOut.await(t, 10)
 	modestOut.await(t, 2)
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 	close(served)
 	var order []string
 	for s := range served {
@@ -145,9 +140,7 @@ func TestLaneWaitsForSlowPeers(t *testing.T) {
 			}
 		}
 	}
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 	deaf.senders.Wait()
 }
 
@@ -171,9 +164,7 @@ func TestLaneForgetsClosedPeers(t *testing.T) {
 			t.Fatalf("%d requests still wait", l.Depth())
 		}
 	}
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 	c.senders.Wait()
 }
 
@@ -202,9 +193,7 @@ func TestOverdueRequestsAreRefusedInTime(t *testing.T) {
 	if all := out.await(t, 5); all[4].Opaque != 9 || all[4].Code != 0 {
 		t.Fatalf("%+v", all[4])
 	}
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 }
 
 func TestRedoRunsTheHandlerInALane(t *testing.T) {

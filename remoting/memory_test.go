@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -18,9 +19,7 @@ import (
 func TestOldestUnfinishedFramesGo(t *testing.T) {
 	onBothLoops(t, func(t *testing.T, loop string) {
 		srv, err := NewServer(ServerConfig{Addr: "127.0.0.1:0", Loop: loop}, table(echoTable...), zap.NewNop())
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		srv.maxKept = 1 << 20
 		run(t, srv)
 		frame := AppendCommand(nil, &Command{Code: int32(code.HeartBeat), Opaque: 7}, nil, make([]byte, 200<<10))

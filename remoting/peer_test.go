@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -230,9 +231,7 @@ func TestEncryptedWritesDoNotBlock(t *testing.T) {
 	p := newPKI(t)
 	s := p.load(p.secretKeys("a", "a"))
 	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer func() { _ = ln.Close() }()
 	start, received := make(chan struct{}), make(chan []byte, 1)
 	go func() {
@@ -248,9 +247,7 @@ func TestEncryptedWritesDoNotBlock(t *testing.T) {
 		}
 	}()
 	nc, err := s.DialPeer(t.Context(), ln.Addr().String(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	data := make([]byte, 32<<20)
 	_, _ = rand.Read(data)
 	n, err := nc.(TryWriter).TryWrite(data)

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -27,9 +28,7 @@ func startServer(t testing.TB, cfg ServerConfig, h Handler) (srv *Server, stop f
 	t.Helper()
 	cfg.Addr = "127.0.0.1:0"
 	srv, err := NewServer(cfg, h, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return srv, run(t, srv)
 }
 
@@ -66,15 +65,10 @@ func newClient(t *testing.T, h Handler) *Client {
 
 func (s *Server) at() string { return s.Addr().String() }
 
-// eventually waits for a condition that something else brings about.
+// eventually ends before the server's timeout for slow peers, which would free anything.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
-		if ok() {
-			return
-		}
-	}
-	t.Fatalf("%s did not happen", what)
+	check.Within(t, sendTimeout/2, what, ok)
 }
 
 // mustClose reads until the peer has closed the connection.
@@ -98,9 +92,7 @@ func TestRepliesMirrorTheEncodingAtAnySize(t *testing.T) {
 			for _, size := range []int{0, 1, 1000, 4096 - 100, 100_000, 3<<20 + 1} {
 				body := bytes.Repeat([]byte{byte(size)}, size)
 				r, err := cl.Call(t.Context(), srv.at(), code.HeartBeat, nil, body)
-				if err != nil {
-					t.Fatal(err)
-				}
+				check.NoError(t, err)
 				if r.Err() != nil || !bytes.Equal(r.Body, body) || r.Enc != enc || r.Version != code.Current || r.Language != code.Go {
 					t.Fatalf("%v, %d of %d bytes, %v", r.Err(), len(r.Body), size, r.Enc)
 				}
@@ -269,9 +261,7 @@ func TestHalfClosedConnectionGetsItsReply(t *testing.T) {
 			if _, err := nc.Write(request(5, 10_000)); err != nil {
 				t.Fatal(err)
 			}
-			if err := nc.CloseWrite(); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, nc.CloseWrite())
 			if all := parseAll(t, mustClose(t, nc)); len(all) != 1 || len(all[0].Body) != 10_000 {
 				t.Fatalf("%d replies", len(all))
 			}
@@ -319,9 +309,7 @@ func TestPeerThatNeverReads(t *testing.T) {
 		srv, err := NewServer(ServerConfig{Addr: "127.0.0.1:0", Loop: loop}, table(Route{Code: code.HeartBeat, Serve: func(r *Request) error {
 			return r.OK(nil, make([]byte, 64<<10))
 		}}), zap.NewNop())
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		srv.sendTimeout = 300 * time.Millisecond
 		run(t, srv)
 		bad := dialRaw(t, srv.at())

@@ -12,21 +12,18 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
 func TestKeysDecryptPrivateKeys(t *testing.T) {
 	text, err := os.ReadFile("testdata/keys/public.pem")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	p := newPKI(t)
 	block, _ := pem.Decode(text)
 	public, _ := x509.ParsePKIXPublicKey(block.Bytes)
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: big.NewInt(1)}, p.ca, public, p.key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	p.write("cert.pem", "CERTIFICATE", der)
 	cert, key := p.path("cert.pem"), "testdata/keys/aes-128-cbc.key"
 	for _, passwords := range [][2]string{{"castor", "castor"}, {"wrong", "castor"}, {"castor", "wrong"}} {

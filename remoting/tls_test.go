@@ -25,6 +25,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -44,9 +45,7 @@ func newPKI(t testing.TB) *pki {
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "authority"}, NotBefore: time.Now().Add(-time.Hour),
 		NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, p.key.Public(), p.key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	if p.ca, err = x509.ParseCertificate(der); err != nil {
 		t.Fatal(err)
 	}
@@ -56,9 +55,7 @@ func newPKI(t testing.TB) *pki {
 
 func (p *pki) newKey() *ecdsa.PrivateKey {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	check.NoError(p.t, err)
 	return key
 }
 
@@ -70,9 +67,7 @@ func (p *pki) write(name, kind string, der []byte) {
 
 func (p *pki) put(name string, text []byte) {
 	p.t.Helper()
-	if err := os.WriteFile(p.path(name), text, 0o600); err != nil {
-		p.t.Fatal(err)
-	}
+	check.NoError(p.t, os.WriteFile(p.path(name), text, 0o600))
 }
 
 // issue signs a certificate and returns the PEM texts of it and of its key.
@@ -82,13 +77,9 @@ func (p *pki) issue(name string, key *ecdsa.PrivateKey) (cert, pair []byte) {
 	template := &x509.Certificate{SerialNumber: big.NewInt(100 + p.last), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour),
 		NotAfter: time.Now().Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}}
 	der, err := x509.CreateCertificate(rand.Reader, template, p.ca, key.Public(), p.key)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	check.NoError(p.t, err)
 	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	check.NoError(p.t, err)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8})
 }
 
@@ -106,9 +97,7 @@ func (p *pki) serverKeys() conf.TLS {
 func (p *pki) load(keys conf.TLS) *TLS {
 	p.t.Helper()
 	s, err := NewTLS(keys, vfs.OS{}, clock.Real{}, zap.NewNop())
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	check.NoError(p.t, err)
 	return s
 }
 
@@ -118,9 +107,7 @@ type testPair struct{ t *TLS }
 func testTLS(t testing.TB) testPair {
 	t.Helper()
 	s, err := NewTLS(conf.TLS{TLSServerMode: "permissive", TLSTestModeEnable: true, TLSEnable: true}, vfs.OS{}, clock.Real{}, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return testPair{s}
 }
 
@@ -263,9 +250,7 @@ func shown(t *testing.T, cfg *tls.Config) int64 {
 	server := tls.Server(a, cfg)
 	go func() { _ = server.Handshake() }()
 	client := tls.Client(b, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // the certificate is looked at
-	if err := client.Handshake(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, client.Handshake())
 	return client.ConnectionState().PeerCertificates[0].SerialNumber.Int64()
 }
 
@@ -276,9 +261,7 @@ func TestReloadWhenThePairMatches(t *testing.T) {
 	put := func(name string, text []byte) { // whose time differs from the last
 		p.put(name, text)
 		stamp = stamp.Add(time.Second)
-		if err := os.Chtimes(p.path(name), stamp, stamp); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.Chtimes(p.path(name), stamp, stamp))
 	}
 	cert, pair := p.issue("server", key)
 	put("server.pem", cert)
@@ -305,9 +288,7 @@ func TestReloadWhenThePairMatches(t *testing.T) {
 	step("half a certificate", 102)
 	put("server.pem", other)
 	step("certificate of another key", 102)
-	if err := os.Remove(p.path("server.key")); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Remove(p.path("server.key")))
 	step("key removed", 102)
 	put("server.key", otherKey)
 	step("and its key", 103)
@@ -325,9 +306,7 @@ func TestRunFollowsTheFiles(t *testing.T) {
 	keys.TLSEnable, keys.TLSClientCertPath, keys.TLSClientKeyPath = true, p.path("client.pem"), p.path("client.key")
 	clk := clock.NewManual(time.Now())
 	s, err := NewTLS(keys, vfs.OS{}, clk, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	g := lifecycle.New(context.Background())
 	g.Go("tls", s.Run)
 	client := s.Client()
@@ -339,9 +318,7 @@ func TestRunFollowsTheFiles(t *testing.T) {
 		c, err := client.GetClientCertificate(nil)
 		return err == nil && shown(t, s.Server()) == before+2 && c.Leaf.SerialNumber.Int64() == before+3
 	})
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 }
 
 func TestCertificatesThatCannotBeUsed(t *testing.T) {
@@ -375,9 +352,7 @@ func TestCertificatesThatCannotBeUsed(t *testing.T) {
 
 func TestEncryptedKeys(t *testing.T) {
 	public, err := os.ReadFile("testdata/keys/public.pem")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	block, _ := pem.Decode(public)
 	files, err := filepath.Glob("testdata/keys/*.key")
 	if err != nil || len(files) < 8 {
@@ -385,9 +360,7 @@ func TestEncryptedKeys(t *testing.T) {
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		plain, err := decryptKey(text, "castor")
 		if strings.Contains(file, "old-") {
 			if !errors.Is(err, errOldCipher) {
@@ -443,16 +416,12 @@ func TestTLSOverrides(t *testing.T) {
 		t.Fatal(err)
 	}
 	over, err := TLSOverrides(vfs.OS{}, path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	c, _, err := conf.Load[conf.Namesrv]("", over, nil)
 	if err != nil || c.TLSServerMode != "enforcing" || !c.TLSTestModeEnable {
 		t.Fatal(c, err)
 	}
-	if err := os.WriteFile(path, []byte(`a=\u12`), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.WriteFile(path, []byte(`a=\u12`), 0o600))
 	if _, err := TLSOverrides(vfs.OS{}, path); err == nil {
 		t.Fatal("no error")
 	}
@@ -465,9 +434,7 @@ func TestPermissiveModeServesTLSWithoutCertificate(t *testing.T) {
 	for need, served := range map[string]bool{"none": true, "require": false} {
 		keys := conf.TLS{TLSServerMode: "permissive", TLSEnable: true, TLSServerNeedClientAuth: need}
 		s, err := NewTLS(keys, vfs.OS{}, clock.Real{}, zap.NewNop())
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		srv, _ := startServer(t, ServerConfig{Mode: s.Mode(), TLS: s.Server}, table(echoTable...))
 		if err := callOnce(t, srv.at(), s.Client()); (err == nil) != served {
 			t.Errorf("tls.server.need.client.auth=%s: %v", need, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -34,16 +35,12 @@ func TestForwardedInOrder(t *testing.T) {
 		return cl.Forward(context.Background(), far.at(), r, "hop")
 	}}))
 	c, err := cl.Conn(t.Context(), near.at())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	var wg sync.WaitGroup
 	for i := range uint32(n) {
 		body := binary.BigEndian.AppendUint32(nil, i)
 		if i%2 == 0 {
-			if err := c.Oneway(code.HeartBeat, nil, body); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, c.Oneway(code.HeartBeat, nil, body))
 			continue
 		}
 		wg.Add(1)
@@ -92,9 +89,7 @@ func TestTurnsEnd(t *testing.T) {
 	out.await(t, 2) // 1 has not waited for 0, and 2 only for 1
 	close(block)
 	out.await(t, 3)
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, g.Stop())
 	for i := range int32(10) {
 		ask(t, c, 10+i, "")
 	}

@@ -2,10 +2,7 @@ package member
 
 import (
 	"context"
-	"flag"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -31,35 +29,15 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if err := flag.Set("test.parallel", "8"); err != nil { // most of these tests wait for a clock
-		panic(err)
-	}
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait")) // they serve the process
+	check.Overlap(8)
+	// they serve the process
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait"))
 }
 
-// nextPort goes round, so that no address is given twice while this process runs.
-var nextPort atomic.Uint32
-
-func init() { nextPort.Store(rand.Uint32N(10000)) }
-
-// freeAddrs are addresses that nobody listens on, below the range from which outgoing connections take theirs.
-func freeAddrs(t *testing.T, n int) (out []string) {
-	t.Helper()
-	var lc net.ListenConfig
-	for range 1000 {
-		addr := fmt.Sprintf("127.0.0.1:%d", 20000+nextPort.Add(1)%10000)
-		ln, err := lc.Listen(t.Context(), "tcp", addr)
-		if err != nil {
-			continue
-		}
-		defer ln.Close() //nolint:errcheck // it never accepted
-		if out = append(out, addr); len(out) == n {
-			return out
-		}
-	}
-	t.Fatal("no free addresses")
-	return nil
+func freeAddrs(t *testing.T, n int) []string {
+	addrs, err := freeport.Addrs(n)
+	check.NoError(t, err)
+	return addrs
 }
 
 // controllers are a quorum in this process.
@@ -100,9 +78,7 @@ func (c *controllers) start(i int) {
 	cfg.ControllerDLegerPeers, cfg.ControllerDLegerSelfId = strings.Join(peers, ";"), fmt.Sprintf("n%d", i)
 	cfg.ControllerStorePath, cfg.ConfigStorePath = filepath.Join(c.dirs[i], "DLedgerController"), "/controller.properties"
 	s, err := controller.New(cfg, controller.Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{})})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	check.NoError(c.t, err)
 	c.nodes[i], c.runs[i] = s, lifecycle.New(context.Background())
 	c.runs[i].Go("controller", s.Run)
 }
@@ -181,9 +157,7 @@ func startPeer(t *testing.T, addrs []string, fs vfs.FS, options ...func(*Member)
 		return r.OK(nil, nil)
 	})}}
 	srv, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(zap.NewNop(), routes), zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	p.cfg = Config{
 		Cluster: "C", Name: "broker-a", Addr: srv.Addr().String(), IdentityFile: path, Controllers: func() []string { return addrs },
 		MinInSync: p.least.Load, Priority: func() int32 { return 1 }, HeartbeatTimeout: 800 * time.Millisecond, AskPeriod: 5 * time.Second,

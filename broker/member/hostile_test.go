@@ -22,9 +22,7 @@ func mute(t *testing.T) string {
 	t.Helper()
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	t.Cleanup(func() { _ = ln.Close() })
 	return ln.Addr().String()
 }
@@ -58,9 +56,7 @@ func liar(t *testing.T, answers map[code.Request]script) (addr string, asked *at
 		}})
 	}
 	srv, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(zap.NewNop(), routes), zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	g := lifecycle.New(context.Background())
 	g.Go("liar", srv.Run)
 	t.Cleanup(func() {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
@@ -60,28 +61,20 @@ func write(t *testing.T, fs vfs.FS, name, text string) {
 	if text == "" {
 		return
 	}
-	if err := fs.MkdirAll("/store"); err != nil {
-		t.Fatal(err)
-	}
-	if err := fs.WriteFileAtomic(name, []byte(text)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, fs.MkdirAll("/store"))
+	check.NoError(t, fs.WriteFileAtomic(name, []byte(text)))
 }
 
 func TestIdentityIsWritten(t *testing.T) {
 	fs := vfs.NewMem(clock.Real{})
 	f := files{fs, path}
 	i := identity{"C", "broker-a", 2, "a:1;5"}
-	if err := f.apply(i); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, f.apply(i))
 	text, err := fs.ReadFile(path + "-temp")
 	if err != nil || string(text) != "C#broker-a#2#a:1;5" {
 		t.Errorf("%q, %v", text, err)
 	}
-	if err := f.settle(i); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, f.settle(i))
 	text, err = fs.ReadFile(path)
 	if err != nil || string(text) != "C#broker-a#2" {
 		t.Errorf("%q, %v", text, err)

@@ -83,9 +83,7 @@ func TestSetIsAltered(t *testing.T) {
 		return errors.Is(err, ErrNotAlive)
 	})
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer silent.Close() //nolint:errcheck // a test's
 	master.quorum.lead(silent.Addr().String())
 	if _, err := master.alter(smaller, r.SyncStateSet...); !errors.Is(err, ErrUnknown) || errors.Is(err, ErrNotAlive) {
@@ -106,9 +104,7 @@ func TestControllerLeaderDies(t *testing.T) {
 	r, master, others := trio(t, c.addrs)
 	c.stop(c.leader())
 	smaller, err := master.alter(r, master.ID(), others[0].ID())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	all := append(others, master)
 	check.Eventually(t, "all are told", func() bool {
 		return !slices.ContainsFunc(all, func(p *peer) bool { return p.told().SetEpoch != smaller.SetEpoch })
@@ -153,9 +149,7 @@ func TestIdentityIsKept(t *testing.T) {
 	if again.ID() != 1 {
 		t.Errorf("the id is %d after a restart", again.ID())
 	}
-	if err := first.fs.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, first.fs.Remove(path))
 	again.kill()
 	lost := startPeer(t, c.addrs, first.fs)
 	check.Eventually(t, "it has a new id", func() bool { return lost.ID() == 2 })
@@ -170,9 +164,7 @@ func TestAnswerToApplicationLost(t *testing.T) {
 	p := startPeer(t, c.addrs, fs)
 	agree(t, 0, p)
 	write(t, fs, path+"-temp", "C#broker-a#1#127.0.0.1:1;5")
-	if err := fs.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, fs.Remove(path))
 	p.kill()
 	again := startPeer(t, c.addrs, fs)
 	agree(t, 0, again)
@@ -240,9 +232,7 @@ func TestDisown(t *testing.T) {
 		t.Errorf("a wish from before: %v", err)
 	}
 	again, err := master.alter(master.told(), r.SyncStateSet...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	check.Eventually(t, "it is told that it is back", func() bool { return p.told().SetEpoch == again.SetEpoch })
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -21,9 +22,7 @@ func registrationReply(t *testing.T, h *header.RegisterBrokerToControllerRespons
 		Code: code.ControllerRegisterBroker, Serve: func(r *remoting.Request) error { return r.OK(h, nil) },
 	}})
 	server, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, router, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	run, client := lifecycle.New(context.Background()), remoting.NewClient(nil, nil)
 	run.Go("server", server.Run)
 	t.Cleanup(func() {
@@ -33,9 +32,7 @@ func registrationReply(t *testing.T, h *header.RegisterBrokerToControllerRespons
 		}
 	})
 	r, err := client.Call(t.Context(), server.Addr().String(), code.ControllerRegisterBroker, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return r
 }
 

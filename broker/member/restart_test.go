@@ -54,9 +54,7 @@ func TestReattachOnlyWhenSafe(t *testing.T) {
 		for _, r := range []Role{{Epoch: 5, SetEpoch: 1, Master: 1, SyncStateSet: []int64{1, 2}}, tc.later} {
 			r.MasterAddr = addr
 			m.offer(r)
-			if err := m.saveRole(); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, m.saveRole())
 		}
 		if m = idleMember(t, disk); tc.restart != nil {
 			tc.restart(m)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
@@ -17,9 +18,7 @@ const storePath = "/castor.identity"
 func withStoreFile(t *testing.T, text string, logEnd int64) (m *Member, disowned *int) {
 	t.Helper()
 	disk, disowned := vfs.NewMem(clock.Real{}), new(int)
-	if err := disk.WriteFileAtomic(storePath, []byte(text)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, disk.WriteFileAtomic(storePath, []byte(text)))
 	cfg := Config{Election: &Election{File: storePath, Disown: func() error { *disowned++; return nil }}}
 	return New(cfg, nil, &peer{vitals: Vitals{MaxOffset: logEnd}}, disk, clock.Real{}, zap.NewNop()), disowned
 }

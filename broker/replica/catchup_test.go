@@ -34,6 +34,7 @@ func TestPace(t *testing.T) {
 // TestCatchUp: a replica that is far behind comes near in large frames,
 // across segments and epochs.
 func TestCatchUp(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	f.start(2)
@@ -54,6 +55,7 @@ func TestCatchUp(t *testing.T) {
 }
 
 func TestCatchUpBesideAProducer(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	m := f.elect(1)

@@ -28,6 +28,11 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
+func TestMain(m *testing.M) {
+	check.Overlap(4)
+	m.Run()
+}
+
 const testSegment = 64 << 10
 
 // fleet is a group whose controllers are the test.
@@ -79,13 +84,9 @@ func (f *fleet) start(id int64) *member {
 		f.members[id] = m
 	}
 	st, err := store.Open(m.cfg, m.fs, clock.Real{}, zap.NewNop())
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, err)
 	core, logs := observer.New(zap.ErrorLevel)
 	m.logs = logs
 	node, err := New(Config{
@@ -93,9 +94,7 @@ func (f *fleet) start(id int64) *member {
 		MinInSync: func(*Role) int { return 1 }, Copies: func() int { return 0 }, GiveWay: func() {}, MaxRate: func() int64 { return 0 }, MaxLag: func() time.Duration { return 5 * time.Second }, SyncFlush: func() bool { return false },
 		HAAddr: f.haAddr, AlterSyncStateSet: f.alter, Life: func() int64 { return 0 }, Outdated: func() {}, AbleChanged: func() {}, Disown: m.disown, Changed: func(Role, bool) {},
 	}, st, m.fs, zap.New(core))
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	check.NoError(f.t, err)
 	node.pause = 20 * time.Millisecond
 	f.mu.Lock()
 	m.store, m.node = st, node // others may look for them
@@ -215,12 +214,8 @@ func (m *member) append(topic string, i, size int) {
 	host := netip.MustParseAddrPort("127.0.0.1:10911")
 	q := m.store.Queues.GetOrCreate(topic, int32(i%2))
 	d := &message.Draft{Topic: topic, QueueID: q.ID, Body: make([]byte, size), BornHost: host, StoreHost: host, Properties: fmt.Appendf(nil, "UNIQ_KEY\x01%s%d\x02", topic, i)}
-	if err := d.Prepare(); err != nil {
-		m.f.t.Fatal(err)
-	}
-	if err := m.store.Append([]commitlog.Entry{{Draft: d, Next: &q.Next}}, nil); err != nil {
-		m.f.t.Fatal(err)
-	}
+	check.NoError(m.f.t, d.Prepare())
+	check.NoError(m.f.t, m.store.Append([]commitlog.Entry{{Draft: d, Next: &q.Next}}, nil))
 	m.store.Advance()
 }
 
@@ -230,24 +225,18 @@ func (m *member) put(topic string, n int) {
 	for i := range n {
 		m.append(topic, i, 1000)
 	}
-	if err := m.store.Propose(nil, state.OffsetPut("G", topic, 0, m.store.Log.End())); err != nil {
-		m.f.t.Fatal(err)
-	}
+	check.NoError(m.f.t, m.store.Propose(nil, state.OffsetPut("G", topic, 0, m.store.Log.End())))
 }
 
 // overwrite changes bytes of the log on the disk.
 func (m *member) overwrite(at int64, b []byte) {
 	m.f.t.Helper()
 	file, err := m.fs.Open(fmt.Sprintf("/store/commitlog/%020d", at-at%testSegment))
-	if err != nil {
-		m.f.t.Fatal(err)
-	}
+	check.NoError(m.f.t, err)
 	if _, err = file.WriteAt(b, at%testSegment); err != nil {
 		m.f.t.Fatal(err)
 	}
-	if err := file.Close(); err != nil {
-		m.f.t.Fatal(err)
-	}
+	check.NoError(m.f.t, file.Close())
 }
 
 // expire deletes all segments that it may.
@@ -255,9 +244,7 @@ func (m *member) expire() {
 	m.f.t.Helper()
 	time.Sleep(2 * time.Millisecond) // all is older than now
 	before := m.store.Log.Min()
-	if err := m.store.Clean(true); err != nil {
-		m.f.t.Fatal(err)
-	}
+	check.NoError(m.f.t, m.store.Clean(true))
 	if m.store.Log.Min() == before {
 		m.f.t.Fatal("nothing has expired")
 	}
@@ -303,6 +290,7 @@ const bornHost = 48
 
 // TestFetch has replicas whose logs are of no use come back as members of the set that can be elected.
 func TestFetch(t *testing.T) {
+	t.Parallel()
 	for name, prepare := range map[string]func(f *fleet) (master, replica *member){
 		"an empty one": func(f *fleet) (*member, *member) {
 			f.start(1)
@@ -349,9 +337,7 @@ func TestFetch(t *testing.T) {
 			m.put("T", 300)
 			f.await("set of one", func() bool { return m.store.Dispatched() == m.store.Log.End() })
 			m.expire()
-			if err := f.members[2].fs.Remove("/store/epochs"); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, f.members[2].fs.Remove("/store/epochs"))
 			return m, f.start(2)
 		},
 	} {
@@ -382,6 +368,7 @@ func TestFetch(t *testing.T) {
 
 // TestEmptyEpochs: masters that wrote nothing follow the next ones, also when the log goes on in an epoch before theirs.
 func TestEmptyEpochs(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	f.start(2)
@@ -421,6 +408,7 @@ func unsynced(t *testing.T) (f *fleet, master, r *member) {
 // TestHoles: a power loss has left a record with a hole where no checksum looks. The replica's log is compared from where it was synced on, and what
 // is damaged comes from the master; what is not stays.
 func TestHoles(t *testing.T) {
+	t.Parallel()
 	for _, damaged := range []bool{true, false} {
 		f, m, r := unsynced(t)
 		synced := r.store.Log.End()
@@ -455,6 +443,7 @@ func TestHoles(t *testing.T) {
 
 // TestTooMuchToCompare: of a long log that was not synced only the end would be looked at.
 func TestTooMuchToCompare(t *testing.T) {
+	t.Parallel()
 	f, m, r := unsynced(t)
 	first := (r.store.Log.End()/testSegment + 1) * testSegment // of the messages, which are large
 	for i := range maxTail/60000 + 2 {
@@ -476,6 +465,7 @@ func TestTooMuchToCompare(t *testing.T) {
 // TestHolesOfTheMaster: it was elected again although it had lost its power and a replica had not. The replica takes what the master has, but not before
 // the controllers know that nobody may rely on it.
 func TestHolesOfTheMaster(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	r, third := f.start(2), f.start(3)
@@ -515,6 +505,7 @@ func TestHolesOfTheMaster(t *testing.T) {
 
 // TestDamage: a master whose disk has changed a byte does not give it to others, and says that it is damaged. Who has a good log does.
 func TestDamage(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	f.start(2)
@@ -542,6 +533,7 @@ func TestDamage(t *testing.T) {
 
 // TestStay: a log with acknowledged records that the master's does not reach is not touched.
 func TestStay(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	m := f.elect(1)
@@ -564,6 +556,7 @@ func TestStay(t *testing.T) {
 
 // TestHeld: what is on its way to a replica does not expire.
 func TestHeld(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	m := f.elect(1)
@@ -582,6 +575,7 @@ func TestHeld(t *testing.T) {
 // TestBrokenFetch cuts and damages the connection at many places, and has the replica begin anew. Until everything is there it keeps
 // what it has.
 func TestBrokenFetch(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	f.start(2)
@@ -622,6 +616,7 @@ func TestBrokenFetch(t *testing.T) {
 // TestJoinOfAnotherHistory: a replica has a state that its log has not reached, and then follows a master whose history lacks what the
 // state is of. It fetches again, also if it was restarted on the way.
 func TestJoinOfAnotherHistory(t *testing.T) {
+	t.Parallel()
 	for _, restart := range []bool{false, true} {
 		for _, forgotten := range []bool{false, true} {
 			f := newFleet(t)
@@ -652,9 +647,7 @@ func TestJoinOfAnotherHistory(t *testing.T) {
 			if restart {
 				r.end()
 				if forgotten {
-					if err := r.fs.Remove("/store/epochs.joining"); err != nil {
-						t.Fatal(err)
-					}
+					check.NoError(t, r.fs.Remove("/store/epochs.joining"))
 				}
 				r = f.start(3)
 				if !r.store.Joining() || r.node.void() != forgotten {
@@ -689,9 +682,7 @@ type proxy struct {
 
 func newProxy(t *testing.T, to string) *proxy {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	p := &proxy{l: l}
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 )
@@ -18,14 +19,10 @@ func replicaOf(t *testing.T, fs *vfs.Mem, sync bool) *Node {
 	t.Helper()
 	st, err := store.Open(store.Config{Root: "/store", CommitLogDir: "/store/commitlog", StateFile: filepath.Join(t.TempDir(), "state.db"), SegmentSize: 64 << 10, QueueFile: 1000,
 		SyncFlush: sync, FlushInterval: time.Hour, Replicated: true, ReplicaTimeout: time.Second}, fs, clock.Real{}, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	t.Cleanup(func() { _ = st.Close() })
 	n, err := New(Config{Cluster: "c", Group: "g", ID: func() int64 { return 1 }, EpochFile: "/store/epochs", Life: func() int64 { return 5 }, SyncFlush: func() bool { return sync }}, st, fs, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return n
 }
 
@@ -33,9 +30,7 @@ func replicaOf(t *testing.T, fs *vfs.Mem, sync bool) *Node {
 func TestHelloForgetsEmptyEpochs(t *testing.T) {
 	fs := vfs.NewMem(clock.Real{})
 	n := replicaOf(t, fs, false)
-	if err := n.saveEpochs(Epochs{{4, 0}}); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, n.saveEpochs(Epochs{{4, 0}}))
 	h, err := n.hello(Role{Epoch: 7, SetEpoch: 9})
 	if err != nil || h.LastEpoch != 0 || h.Life != 5 || h.Epoch != 7 || h.SetEpoch != 9 {
 		t.Errorf("%+v, %v", h, err)
@@ -49,12 +44,8 @@ func TestHelloForgetsEmptyEpochs(t *testing.T) {
 func TestHelloOfAFailedDisk(t *testing.T) {
 	fs := vfs.NewMem(clock.Real{})
 	n := replicaOf(t, fs, true)
-	if err := n.store.Promote(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.store.Propose(nil); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, n.store.Promote())
+	check.NoError(t, n.store.Propose(nil))
 	fs.Inject(func(op vfs.Op, _ string, _, _ int64) error {
 		if op == vfs.OpSyncData {
 			return errors.New("injected")
@@ -98,12 +89,8 @@ func TestNothingIsConfirmedWithAnOldSet(t *testing.T) {
 // TestStartForgetsLostEpochs: an epoch that began where the log does not reach any more must not come back when the log does.
 func TestStartForgetsLostEpochs(t *testing.T) {
 	fs := vfs.NewMem(clock.Real{})
-	if err := fs.MkdirAll("/store"); err != nil {
-		t.Fatal(err)
-	}
-	if err := fs.WriteFileAtomic("/store/epochs", Epochs{{3, 0}, {5, 900}}.Encode()); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, fs.MkdirAll("/store"))
+	check.NoError(t, fs.WriteFileAtomic("/store/epochs", Epochs{{3, 0}, {5, 900}}.Encode()))
 	n := replicaOf(t, fs, false)
 	if text, err := fs.ReadFile("/store/epochs"); err != nil || string(text) != string(Epochs{}.Encode()) {
 		t.Errorf("%q, %v", text, err)

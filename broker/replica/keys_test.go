@@ -6,6 +6,7 @@ import (
 )
 
 func TestKeysChangeTheLagLimitWithinAnEpoch(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	n := f.elect(1).node

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // threeInSync returns a group whose master is member 1, with several segments of messages.
@@ -22,9 +24,7 @@ func threeInSync(t *testing.T) (f *fleet, master, second, third *member) {
 // corrupt changes the body of a message in queue T-0 and returns the offset of its record.
 func (m *member) corrupt(queueOffset int64) int64 {
 	u, err := m.store.Queues.Get("T", 0).At(queueOffset)
-	if err != nil {
-		m.f.t.Fatal(err)
-	}
+	check.NoError(m.f.t, err)
 	m.overwrite(u.Phy+500, []byte("rot"))
 	return u.Phy
 }
@@ -40,6 +40,7 @@ func (f *fleet) awaitRepair(m, healthy *member, segments int64) {
 }
 
 func TestRepairOfReplicaAndMasterDamagedInOneSegment(t *testing.T) {
+	t.Parallel()
 	f, master, second, third := threeInSync(t)
 	master.corruptAndNote(6)
 	second.corruptAndNote(5)
@@ -50,6 +51,7 @@ func TestRepairOfReplicaAndMasterDamagedInOneSegment(t *testing.T) {
 }
 
 func TestRepairWaitsForAnIntactCopy(t *testing.T) {
+	t.Parallel()
 	f, master, second, third := threeInSync(t)
 	master.corrupt(5)
 	second.corruptAndNote(5)
@@ -64,6 +66,7 @@ func TestRepairWaitsForAnIntactCopy(t *testing.T) {
 
 // An older master closes the connection without an answer.
 func TestRepairWaitsForAMasterThatAnswers(t *testing.T) {
+	t.Parallel()
 	f, master, second, third := threeInSync(t)
 	p := newProxy(t, master.node.cfg.Listener.Addr().String())
 	f.mu.Lock()
@@ -79,6 +82,7 @@ func TestRepairWaitsForAMasterThatAnswers(t *testing.T) {
 }
 
 func TestRepairOfATailThatFailsTheHandshake(t *testing.T) {
+	t.Parallel()
 	f, master, second, third := threeInSync(t)
 	second.corrupt(99)
 	second.end()
@@ -88,15 +92,14 @@ func TestRepairOfATailThatFailsTheHandshake(t *testing.T) {
 }
 
 func TestRepairRefusesOtherGroupsAndHistories(t *testing.T) {
+	t.Parallel()
 	_, master, second, _ := threeInSync(t)
 	for _, q := range []readRequest{{"c", "other", 0, 100}, {"c", "g", 7, 100}, {"c", "g", 1 << 40, 100}} {
 		if _, err := master.node.readLocal(&q); err == nil || master.store.Damaged() {
 			t.Errorf("%+v: error %v, damaged %v", q, err, master.store.Damaged())
 		}
 	}
-	if err := second.node.saveEpochs(Epochs{{Epoch: 9}}); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, second.node.saveEpochs(Epochs{{Epoch: 9}}))
 	if _, err := second.node.readRemote(t.Context(), 0, 100); err == nil || !strings.Contains(err.Error(), "history") {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import "testing"
 
 // A broker that is elected and cannot write down its epoch is not master before it can, and does not end.
 func TestElectedWithoutRoom(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	m := f.elect(1)

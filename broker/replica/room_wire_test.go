@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestMasterAnswersOnlyItsOwnFollowersRoom(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	f.start(1)
 	m := f.elect(1)
@@ -17,9 +19,7 @@ func TestMasterAnswersOnlyItsOwnFollowersRoom(t *testing.T) {
 		m.put("T", 10)
 	}
 	f.inSync(m, r)
-	if err := m.store.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, m.store.Sync())
 	size, cfg := m.store.Log.SegmentSize(), &r.node.cfg
 	for name, change := range map[string]func(*roomReport){
 		"":              func(*roomReport) {},

@@ -5,9 +5,12 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestTruncatedFilesExpire(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	aged := func(age time.Duration) string { return fmt.Sprintf("%013d-%020d", now.Add(-age).UnixMilli(), 0) }
 	var many []string
@@ -19,13 +22,9 @@ func TestTruncatedFilesExpire(t *testing.T) {
 		"age": {byAge, byAge[1:]}, "count": {many, many[2:]},
 	} {
 		m := newFleet(t).start(1)
-		if err := m.fs.MkdirAll(m.store.Dir(truncatedDir)); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, m.fs.MkdirAll(m.store.Dir(truncatedDir)))
 		for _, file := range c.files {
-			if err := m.fs.WriteFileAtomic(m.store.Dir(truncatedDir, file), []byte("x")); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, m.fs.WriteFileAtomic(m.store.Dir(truncatedDir, file), []byte("x")))
 		}
 		m.node.expireTruncated(now)
 		entries, err := m.fs.ReadDir(m.store.Dir(truncatedDir))

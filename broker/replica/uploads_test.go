@@ -8,16 +8,16 @@ import (
 	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
 )
 
 func TestFullReplicaLearnsOfUploads(t *testing.T) {
+	t.Parallel()
 	f, bucket := newFleet(t), objstoretest.NewMem()
 	must := func(errs ...error) {
 		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, errors.Join(errs...))
 	}
 	for _, id := range []int64{1, 2} {
 		m := f.start(id)

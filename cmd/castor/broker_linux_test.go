@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -25,6 +25,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	check.Overlap(8)
 	os.Exit(m.Run())
 }
 
@@ -34,25 +35,18 @@ type cluster struct {
 	dir, host string
 }
 
-func (c *cluster) check(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 func (c *cluster) start(name, command, keys string, wrapper ...string) *exec.Cmd {
 	path := filepath.Join(c.dir, name)
 	keys = strings.NewReplacer(" ", "\n", "HOST", c.host, "DIR", path).Replace("bindAddress=HOST " + keys)
-	c.check(os.WriteFile(path+".conf", []byte(keys), 0o600))
-	c.check(os.WriteFile(path+".disk", []byte("broken"), 0o600))
+	check.NoError(c.t, os.WriteFile(path+".conf", []byte(keys), 0o600))
+	check.NoError(c.t, os.WriteFile(path+".disk", []byte("broken"), 0o600))
 	log, err := os.Create(path + ".log")
-	c.check(err)
+	check.NoError(c.t, err)
 	args := append(wrapper, os.Args[0], command, "-c", path+".conf")
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = []string{"HOME=" + c.dir, "CASTOR_CHAOS_DISK=" + path + ".disk"} // A broker must ignore the latter.
-	c.check(cmd.Start())
+	check.NoError(c.t, cmd.Start())
 	c.t.Cleanup(func() {
 		_, _, _ = cmd.Process.Kill(), cmd.Wait(), log.Close()
 		if c.t.Failed() {
@@ -76,22 +70,13 @@ func (c *cluster) log(name string) string {
 	return string(text)
 }
 
-func (c *cluster) await(what string, ok func() bool) {
-	c.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 func (c *cluster) awaitLog(name, text string, times int) {
 	c.t.Helper()
-	c.await(name+": "+text, func() bool { return strings.Count(c.log(name), text) >= times })
+	check.Eventually(c.t, name+": "+text, func() bool { return strings.Count(c.log(name), text) >= times })
 }
 
-// child returns the child of parent that runs the given command, or 0.
-func child(parent int, command string) int {
+// findChild returns the child of parent that runs the given command, or 0.
+func findChild(parent int, command string) int {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
 	for _, list := range lists {
 		pids, _ := os.ReadFile(list)
@@ -107,7 +92,7 @@ func child(parent int, command string) int {
 
 func (c *cluster) child(parent int, command string) (pid int) {
 	c.t.Helper()
-	c.await("a child process "+command, func() bool { pid = child(parent, command); return pid != 0 })
+	check.Eventually(c.t, "a child process "+command, func() bool { pid = findChild(parent, command); return pid != 0 })
 	return pid
 }
 
@@ -116,7 +101,7 @@ func (c *cluster) join(port string) *remoting.Conn {
 	client := remoting.NewClient(nil, nil)
 	c.t.Cleanup(client.Close)
 	conn, err := client.Conn(c.t.Context(), c.host+":"+port)
-	c.check(err)
+	check.NoError(c.t, err)
 	c.call(conn, code.HeartBeat, nil, `{"clientID":"me","consumerDataSet":[{"groupName":"g",`+
 		`"consumeType":"CONSUME_ACTIVELY","messageModel":"CLUSTERING"}]}`)
 	return conn
@@ -127,20 +112,12 @@ func (c *cluster) call(conn *remoting.Conn, rc code.Request, h header.Appender, 
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
 	defer cancel()
 	r, err := conn.Call(ctx, rc, h, []byte(body))
-	c.check(err)
+	check.NoError(c.t, err)
 	return string(r.Body)
 }
 
-func (c *cluster) metrics(port string) string {
-	r, err := (&http.Client{Transport: new(http.Transport)}).Get("http://" + c.host + ":" + port + "/metrics")
-	c.check(err)
-	defer func() { _ = r.Body.Close() }()
-	text, err := io.ReadAll(r.Body)
-	c.check(err)
-	return string(text)
-}
-
 func TestSupervisedBrokerKeepsItsAddress(t *testing.T) {
+	t.Parallel()
 	t.Run("systemd", func(t *testing.T) {
 		testSupervised(t, 72, syscall.SIGKILL, "sh", "-c", `SYSTEMD_EXEC_PID=$$ exec "$@"`, "sh")
 	})
@@ -172,12 +149,12 @@ func testSupervised(t *testing.T, network int, fault syscall.Signal, wrapper ...
 	// repeating.
 	broker := c.child(supervisor, "broker")
 	failed := func() bool { return strings.Contains(c.log("first"), "the broker process failed") }
-	c.await("the end of the broker", func() bool {
+	check.Eventually(c.t, "the end of the broker", func() bool {
 		_ = syscall.Kill(broker, syscall.SIGCONT)
 		time.Sleep(300 * time.Millisecond)
 		_ = syscall.Kill(broker, fault)
 		retry := time.Now().Add(5 * time.Second)
-		c.await("the watchdog", func() bool { return failed() || time.Now().After(retry) })
+		check.Eventually(c.t, "the watchdog", func() bool { return failed() || time.Now().After(retry) })
 		return failed()
 	})
 	conns := []*remoting.Conn{c.join("18911"), c.join("18909")}
@@ -189,25 +166,26 @@ func testSupervised(t *testing.T, network int, fault syscall.Signal, wrapper ...
 	// systemd sends SIGTERM to every process of a service.
 	broker = c.child(supervisor, "broker")
 	keeper := c.child(broker, "portkeeper")
-	c.await("the keeper's start", func() bool {
+	check.Eventually(c.t, "the keeper's start", func() bool {
 		sockets, _ := os.ReadFile("/proc/net/unix")
 		return strings.Contains(string(sockets), "portkeeper/"+c.host)
 	})
 	for _, pid := range []int{keeper, broker, supervisor} {
-		c.check(syscall.Kill(pid, syscall.SIGTERM))
+		check.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
 	}
 	c.awaitLog("first", "waiting for its port keeper", 1)
-	c.check(syscall.Kill(supervisor, shutdownSignal)) // A late mqshutdown must not end the keeper.
+	check.NoError(t, syscall.Kill(supervisor, shutdownSignal)) // A late mqshutdown must not end the keeper.
 	for _, conn := range conns {
-		c.await("the consumer's membership", func() bool {
+		check.Eventually(c.t, "the consumer's membership", func() bool {
 			h := &header.GetConsumerConnectionListRequest{ConsumerGroup: "g"}
 			return strings.Contains(c.call(conn, code.GetConsumerConnectionList, h, ""), conn.LocalAddr())
 		})
 	}
-	_, series, found := strings.Cut(c.metrics("18923"), "rocketmq_go_relayed_connections{")
+	page := testcluster.Client{T: t}.Get(c.host+":18923", "/metrics")
+	_, series, found := strings.Cut(page, "rocketmq_go_relayed_connections{")
 	if series, _, _ = strings.Cut(series, "\n"); !found || strings.HasSuffix(series, " 0") {
 		t.Errorf("relayed connections: %q", series)
 	}
-	c.check(second.Process.Kill())
-	c.check(first.Wait())
+	check.NoError(t, second.Process.Kill())
+	check.NoError(t, first.Wait())
 }

@@ -63,13 +63,14 @@ func startDev(ctx context.Context, dir string, namePort, port int) (*dev.Cluster
 	if err != nil {
 		return nil, err
 	}
-	c, err := dev.Start(ctx, dev.Options{Dir: dir, NamesPort: namePort, Port: port, Log: log})
+	keys := map[string]string{"enablePropertyFilter": "true", "traceTopicEnable": "true"}
+	c, err := dev.Start(ctx, dev.Options{Dir: dir, NamesPort: namePort, Port: port, Log: log, Keys: keys})
 	if err != nil {
 		return c, err
 	}
 	fmt.Printf("name server  %s\ncontrollers  %s\n", c.Names, strings.Join(c.Controllers, " "))
 	for i, b := range c.Brokers {
-		fmt.Printf("%s.%d   %s   (store in %s)\n", dev.Group, i+1, b.Addr, b.Conf["storePathRootDir"])
+		fmt.Printf("%s.%d   %s   (store in %s)\n", dev.Group, i+1, b.Addr, b.StorePath())
 	}
 	fmt.Printf("up in        %v   (log: %s)\n\n", time.Since(start).Round(time.Millisecond), zc.OutputPaths[0])
 	return c, nil

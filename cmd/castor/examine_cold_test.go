@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestDoctorReportsTheBrokersCheck(t *testing.T) {
@@ -31,13 +32,9 @@ func TestDoctorTriesTheBucketOfAFile(t *testing.T) {
 		t.Helper()
 		text := "coldStorePath=s3://cold\nobjectStoreAccessKey=id\nobjectStoreSecretKey=hunter2\n" +
 			"objectStoreEndpoint=" + bucket.URL + "\n" + more
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		keys, cfg, err := loadStoreAndKeys(file, dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if got := fmt.Sprint(examineColdStore(t.Context(), keys, cfg.Cold)); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %q", got, want)
 		}

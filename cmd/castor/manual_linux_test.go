@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
 )
 
@@ -53,7 +54,7 @@ make() { ln -s . bin; }
 func TestManualRecipes(t *testing.T) {
 	const separator = "END-OF-RECIPE"
 	c, pages, script := install(t, 97), manual.Pages(t, repositoryRoot), recipeSetup
-	c.check(os.CopyFS(filepath.Join(c.dir, "conf"), os.DirFS(filepath.Join(repositoryRoot, "conf"))))
+	check.NoError(t, os.CopyFS(filepath.Join(c.dir, "conf"), os.DirFS(filepath.Join(repositoryRoot, "conf"))))
 	for _, r := range recipes {
 		blocks := manual.Blocks(pages[r.page])
 		i := slices.IndexFunc(blocks, func(block string) bool { return strings.Contains(block, r.marker) })
@@ -65,7 +66,7 @@ func TestManualRecipes(t *testing.T) {
 	shell := c.shell("exec >recipes.log 2>&1\n" +
 		strings.NewReplacer("127.0.0.1", c.host, "localhost", c.host).Replace(script))
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	c.check(shell.Start())
+	check.NoError(t, shell.Start())
 	killGroup := func() { _ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
 	defer killGroup()
 	defer time.AfterFunc(2*time.Minute, killGroup).Stop()

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -21,9 +22,9 @@ func install(t *testing.T, network int) *cluster {
 	host := fmt.Sprintf("127.%d.%d.%d", network, os.Getpid()/250%250, 1+os.Getpid()%250)
 	c := &cluster{t, filepath.Join(t.TempDir(), "a home"), host}
 	self, err := os.Executable()
-	c.check(err)
-	c.check(os.Mkdir(c.dir, 0o700))
-	c.check(os.Symlink(self, filepath.Join(c.dir, "castor")))
+	check.NoError(t, err)
+	check.NoError(t, os.Mkdir(c.dir, 0o700))
+	check.NoError(t, os.Symlink(self, filepath.Join(c.dir, "castor")))
 	c.run("ln -s castor mqbroker && ./castor scripts -dir .", 0, "")
 	return c
 }
@@ -47,9 +48,9 @@ func (c *cluster) run(line string, exitCode int, output string) {
 func (c *cluster) boot(name, line, keys string) *exec.Cmd {
 	c.t.Helper()
 	keys = strings.NewReplacer(" ", "\n", "=", " = ", "HOST", c.host).Replace(keys + " bindAddress=HOST")
-	c.check(os.WriteFile(filepath.Join(c.dir, name+".conf"), []byte(keys), 0o600))
+	check.NoError(c.t, os.WriteFile(filepath.Join(c.dir, name+".conf"), []byte(keys), 0o600))
 	cmd := c.shell(fmt.Sprintf("exec %s -c%s.conf >%[2]s.log 2>&1", line, name))
-	c.check(cmd.Start())
+	check.NoError(c.t, cmd.Start())
 	c.t.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), cmd.Wait()
 		if c.t.Failed() {
@@ -63,7 +64,7 @@ func (c *cluster) boot(name, line, keys string) *exec.Cmd {
 func TestQuickStart(t *testing.T) {
 	c := install(t, 74)
 	names := c.boot("names", "nohup sh mqnamesrv", "")
-	c.check(names.Process.Signal(syscall.SIGHUP))
+	check.NoError(t, names.Process.Signal(syscall.SIGHUP))
 	broker := c.boot("broker", "env JAVA_OPT_EXT='-Xmx1g -Duser.home=data' sh mqbroker -n HOST:9876 traceOn=true",
 		smallBroker)
 	c.run("./castor doctor -b [::ffff:HOST]:10911", 0, "no problem found")
@@ -72,14 +73,14 @@ func TestQuickStart(t *testing.T) {
 	c.run("cat data/logs/rocketmqlogs/broker.log", 0, `"traceOn" is ignored`)
 	c.run("sh mqshutdown broker", 0, fmt.Sprintf("mqbroker(%d) OK", broker.Process.Pid))
 	c.run("./castor doctor -c broker.conf -dir data/store", 0, "last stop  in order")
-	c.check(broker.Wait())
+	check.NoError(t, broker.Wait())
 
 	// The id in the file of a killed broker now belongs to the name server.
 	killed := c.boot("killed", "sh mqbroker", smallBroker)
 	_, _ = killed.Process.Kill(), killed.Wait()
 	c.run("cp .castor/run/namesrv-*.pid .castor/run/broker-*.pid && sh mqshutdown broker", 1, "No mqbroker running.")
 	c.run("sh mqshutdown namesrv && rmdir .castor/run", 0, "OK")
-	c.check(names.Wait())
+	check.NoError(t, names.Wait())
 }
 
 func TestHangupAndTLSOption(t *testing.T) {
@@ -94,8 +95,8 @@ func TestHangupAndTLSOption(t *testing.T) {
 		t.Error("a plain-text request was answered")
 	}
 	for _, server := range []*exec.Cmd{broker, names} {
-		c.check(server.Process.Signal(syscall.SIGHUP))
-		c.check(server.Wait())
+		check.NoError(t, server.Process.Signal(syscall.SIGHUP))
+		check.NoError(t, server.Wait())
 	}
 	c.run("test -e logs/rocketmqlogs/broker.log", 1, "")
 }
@@ -116,16 +117,18 @@ func TestControllerModeOnOneHost(t *testing.T) {
 	second := c.boot("second", "sh mqbroker",
 		replica+"listenPort=10921 storePathRootDir=second portKeeperMillis=0 watchdogTimeoutMillis=60000")
 	c.awaitLog("logs/rocketmqlogs/broker.2", "registered with a name server", 1)
-	c.await("a healthy replica", func() bool { return c.shell("./castor doctor -b HOST:10921").Run() == nil })
+	check.Eventually(c.t, "a healthy replica", func() bool {
+		return c.shell("./castor doctor -b HOST:10921").Run() == nil
+	})
 	supervised := c.child(first.Process.Pid, "mqbroker")
 	c.child(supervised, "portkeeper")
 	c.child(second.Process.Pid, "watchdog")
-	if child(supervised, "watchdog") != 0 || child(second.Process.Pid, "portkeeper") != 0 {
+	if findChild(supervised, "watchdog") != 0 || findChild(second.Process.Pid, "portkeeper") != 0 {
 		t.Error("a disabled watchdog or port keeper runs")
 	}
 	c.run("sh mqshutdown broker", 0, fmt.Sprintf("mqbroker(%d) OK", first.Process.Pid))
-	c.check(first.Wait())
-	c.check(second.Wait())
+	check.NoError(t, first.Wait())
+	check.NoError(t, second.Wait())
 	c.run("sh mqshutdown controller | grep -c OK", 0, "2")
 }
 

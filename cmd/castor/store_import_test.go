@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestImportFollowsAMovedStore(t *testing.T) {
@@ -13,9 +14,7 @@ func TestImportFollowsAMovedStore(t *testing.T) {
 		"storePathRootDir": "/store", "storePathDLedgerCommitLog": "/store/data, /store2/data",
 	}
 	c, _, err := conf.Load[conf.Broker]("", keys, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	o := importSource(c, "/old")
 	if !slices.Equal(o.CommitLogDirs, []string{"/old/commitlog"}) ||
 		!slices.Equal(o.DataDirs, []string{"/old/data", "/store2/data"}) {

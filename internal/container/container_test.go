@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
@@ -78,9 +79,9 @@ func TestFailedBrokerStartsAgain(t *testing.T) {
 	c, _ := f.container(f.file("a", ""), f.file("b", ""))
 	f.send(c, "b", "one")
 	response, err := http.Get(fmt.Sprintf("http://%s/metrics", c.endpoint.MetricsAddr()))
-	f.check(err)
+	check.NoError(f, err)
 	text, err := io.ReadAll(response.Body)
-	f.check(errors.Join(err, response.Body.Close()))
+	check.NoError(f, errors.Join(err, response.Body.Close()))
 	f.contains(string(text), `node_id="a",node_type="container"} 0`, `node_id="b",node_type="container"} 1`)
 	repaired.Store(true)
 	f.send(c, "a", "two")
@@ -95,7 +96,7 @@ func TestAddAndRemove(t *testing.T) {
 	f.contains(add(f.file("a", "")), "success")
 	f.send(c, "a", "kept")
 	settings, err := f.client.BrokerConfig(t.Context(), f.queue(c, "a").Addr)
-	f.check(err)
+	check.NoError(f, err)
 	f.contains(settings, "isInBrokerContainer:true", "bindAddress:127.0.0.1", "namesrvAddr:"+f.names)
 	f.contains(add("a.conf"), "C_a_0 has already been added")
 	f.contains(add(f.file("b", "storePathCommitLog="+f.dir+"/b1,"+f.dir+"/a/log")), "storePathCommitLog of")
@@ -103,7 +104,7 @@ func TestAddAndRemove(t *testing.T) {
 	f.contains(add(f.file("b", "storePathCommitLog="+f.dir+"/a/log")), "storePathCommitLog of", "storePathRootDir of")
 
 	outside := filepath.Join(t.TempDir(), "c.conf")
-	f.check(errors.Join(os.Rename(f.file("c", ""), outside), os.Symlink(outside, f.dir+"/link.conf")))
+	check.NoError(f, errors.Join(os.Rename(f.file("c", ""), outside), os.Symlink(outside, f.dir+"/link.conf")))
 	for _, name := range []string{outside, "link.conf", "../missing.conf"} {
 		f.contains(add(name), "neither in brokerConfigDirPath")
 	}
@@ -121,7 +122,7 @@ func TestAddAndRemove(t *testing.T) {
 func TestContradictionsNameBothKeys(t *testing.T) {
 	f := newFixture(t)
 	first := f.file("a", "listenPort=7000 metricsExporterType=PROM")
-	f.check(os.Symlink(f.dir, f.dir+"/link"))
+	check.NoError(f, os.Symlink(f.dir, f.dir+"/link"))
 	const dledger = "enableDLegerCommitLog=true dLegerPeers=n0-127.0.0.1:7001 dLegerSelfId=n0 "
 	for settings, want := range map[string][]string{
 		"listenPort=7002":                       {"fastListenPort of", " listenPort of", "7000"},
@@ -143,9 +144,7 @@ func TestContradictionsNameBothKeys(t *testing.T) {
 func TestAccessControlLimitsAdministrationToLoopback(t *testing.T) {
 	const external = "192.0.2.1:10811" // It is only parsed.
 	c, spec := &Container{}, &Spec{Config: conf.Default[conf.Broker]()}
-	if err := errors.Join(c.reserve(&tenant{}, spec), c.checkCaller(external)); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, errors.Join(c.reserve(&tenant{}, spec), c.checkCaller(external)))
 	spec.Config.AuthenticationEnabled = true
 	for local, allowed := range map[string]bool{external: false, "127.0.0.1:10811": true, "[::1]:10811": true} {
 		if err := c.checkCaller(local); (err == nil) != allowed {

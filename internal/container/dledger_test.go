@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -51,7 +52,7 @@ func TestDLedgerReplacesDisksAndNeedsAMajority(t *testing.T) {
 	for _, i := range []int{0, 1, 0} {
 		kill[i]()
 		f.awaitCopies(2)
-		f.check(os.RemoveAll(strings.TrimSuffix(files[i], ".conf")))
+		check.NoError(f, os.RemoveAll(strings.TrimSuffix(files[i], ".conf")))
 		members[i], kill[i] = f.container(files[i])
 		f.awaitCopies(3)
 		f.await("g has 3 members, joined true", func() any {
@@ -144,14 +145,15 @@ func TestDLedgerSurvivorRevivesTheQuorum(t *testing.T) {
 			f := newFixture(t)
 			files, addrs := f.dledgerFiles("preferredLeaderId=n0")
 			ports, err := freeport.Find("127.0.0.1", 6)
-			f.check(err)
+			check.NoError(f, err)
 			var members [3]*Container
 			var kill [3]func()
 			for i, file := range files { // An emptied member stands for its predecessor only at the same address.
 				text, err := os.ReadFile(file)
-				f.check(err)
+				check.NoError(f, err)
 				own := fmt.Sprintf("listenPort=%s\nhaListenPort=%s\nfastListenPort=-1", ports[i], ports[3+i])
-				f.check(os.WriteFile(file, []byte(strings.Replace(string(text), "listenPort=0", own, 1)), 0o600))
+				changed := strings.Replace(string(text), "listenPort=0", own, 1)
+				check.NoError(f, os.WriteFile(file, []byte(changed), 0o600))
 				members[i], kill[i] = f.container(file)
 			}
 			f.awaitStatus(members[0], "r", "2 of 3 replicas in sync")
@@ -164,7 +166,7 @@ func TestDLedgerSurvivorRevivesTheQuorum(t *testing.T) {
 			lost := []int{2, 1 - survivor}
 			for _, i := range lost {
 				kill[i]()
-				f.check(os.RemoveAll(strings.TrimSuffix(files[i], ".conf")))
+				check.NoError(f, os.RemoveAll(strings.TrimSuffix(files[i], ".conf")))
 			}
 			f.await("run mqadmin reviveQuorum", func() any { return f.mqadmin("status") })
 			f.await("exit 0", func() any { // It is refused until the survivor has given up its leader.

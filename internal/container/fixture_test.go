@@ -1,14 +1,11 @@
 package container
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
@@ -16,11 +13,11 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/vfs"
-	"github.com/castor-mq/castor/namesrv"
-	"github.com/castor-mq/castor/remoting"
 )
 
 type keys = map[string]string
@@ -38,24 +35,9 @@ func newFixture(t *testing.T) *fixture { return newFixtureWithSecret(t, "") }
 
 func newFixtureWithSecret(t *testing.T, file string) *fixture {
 	t.Parallel()
-	f := &fixture{T: t, dir: t.TempDir(), disk: vfs.OS{}, secretFile: file}
-	cfg, _, err := conf.Load[conf.Namesrv]("",
-		keys{"listenPort": "0", "bindAddress": "127.0.0.1", "kvConfigPath": f.dir + "/kv", "clusterSecretFile": file}, nil)
-	f.check(err)
-	s, err := namesrv.New(cfg, namesrv.Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.OS{}})
-	f.check(err)
-	f.run(s.Run)
-	transport := remoting.NewClient(nil, nil)
-	t.Cleanup(transport.Close)
-	f.names, f.client = s.Addr().String(), adminclient.New(adminclient.Config{Transport: transport})
-	return f
-}
-
-func (f *fixture) check(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
+	c := testcluster.Start(t, testcluster.Options{SecretFile: file})
+	client := adminclient.New(adminclient.Config{Transport: c.Transport})
+	return &fixture{T: t, dir: t.TempDir(), names: c.Names, secretFile: file, disk: vfs.Unsynced{}, client: client}
 }
 
 func (f *fixture) contains(got any, want ...string) {
@@ -69,24 +51,12 @@ func (f *fixture) contains(got any, want ...string) {
 
 func (f *fixture) await(want string, get func() any) {
 	f.Helper()
-	deadline, got := time.Now().Add(time.Minute), get()
-	for ; !strings.Contains(fmt.Sprint(got), want) && time.Now().Before(deadline); got = get() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	f.contains(got, want)
-}
-
-func (f *fixture) run(serve func(context.Context) error) (kill func()) {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := serve(ctx); err != nil {
-			f.Error(err)
+	check.Succeeds(f, func() error {
+		if got := fmt.Sprint(get()); !strings.Contains(got, want) {
+			return fmt.Errorf("got %s, want %q", got, want)
 		}
+		return nil
 	})
-	kill = func() { cancel(broker.ErrKilled); running.Wait() }
-	f.Cleanup(kill)
-	return kill
 }
 
 // file writes a broker's file. The first letter of the name is its brokerName.
@@ -94,7 +64,7 @@ func (f *fixture) file(name, settings string) string {
 	store := filepath.Join(f.dir, name)
 	text := "listenPort=0 brokerIP1=127.0.0.1 brokerIP2=127.0.0.1 mappedFileSizeCommitLog=1048576 maxHashSlotNum=100 " +
 		"maxIndexNum=4000 brokerClusterName=C brokerName=" + name[:1] + " storePathRootDir=" + store + " " + settings
-	f.check(os.WriteFile(store+".conf", []byte(strings.ReplaceAll(text, " ", "\n")), 0o600))
+	check.NoError(f, os.WriteFile(store+".conf", []byte(strings.ReplaceAll(text, " ", "\n")), 0o600))
 	return store + ".conf"
 }
 
@@ -104,20 +74,21 @@ func (f *fixture) config(files ...string) *conf.Container {
 		"brokerConfigPaths": strings.Join(files, ":"), "brokerConfigDirPath": f.dir,
 		"metricsExporterType": "PROM", "metricsPromExporterPort": "0",
 	}, nil)
-	f.check(err)
+	check.NoError(f, err)
 	return cfg
 }
 
 func (f *fixture) container(files ...string) (c *Container, kill func()) {
 	cfg, log := f.config(files...), zaptest.NewLogger(f, zaptest.Level(zap.WarnLevel))
 	specs, err := LoadAll(cfg, nil)
-	f.check(err)
+	check.NoError(f, err)
 	c, err = New(cfg, specs, Options{
 		Log: log, FS: f.disk, Clock: clock.Real{}, Started: func(Identity) {},
 		BrokerLog: func(id Identity) (*zap.Logger, func()) { return log.Named(id.String()), func() {} },
 	})
-	f.check(err)
-	return c, f.run(c.Run)
+	check.NoError(f, err)
+	stop := testcluster.Run(f, c.Run)
+	return c, func() { stop(broker.ErrKilled) }
 }
 
 // queue waits for a broker, and returns a queue of the topic that has the broker's name.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/routewalk"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -14,9 +15,7 @@ import (
 // The name server enforces the secret, so a broker that did not inherit it could not register.
 func TestBrokersInheritTheClusterSecret(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600))
 	f := newFixtureWithSecret(t, secret)
 	files, _ := f.dledgerFiles("")
 	one, _ := f.container(files[0], f.file("a0", "brokerRole=SYNC_MASTER"))

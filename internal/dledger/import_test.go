@@ -15,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -31,17 +32,10 @@ type oldStore struct {
 	offsets []int64
 }
 
-func (s *oldStore) check(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
 func (s *oldStore) write(name string, data []byte) {
 	path := filepath.Join(s.Root, name)
-	s.check(os.MkdirAll(filepath.Dir(path), 0o755))
-	s.check(os.WriteFile(path, data, 0o644))
+	check.NoError(s, os.MkdirAll(filepath.Dir(path), 0o755))
+	check.NoError(s, os.WriteFile(path, data, 0o644))
 }
 
 func (s *oldStore) room() int { return testSegment - len(s.log)%testSegment }
@@ -75,7 +69,7 @@ func newOldStore(t testing.TB) *oldStore {
 	host := netip.MustParseAddrPort("127.0.0.1:1")
 	for i := range int64(22) {
 		d := message.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: fmt.Appendf(nil, "%500d", i), CRC: i < 2}
-		s.check(d.Prepare())
+		check.NoError(s, d.Prepare())
 		if i == 2 {
 			s.pad(uint32(s.room()), message.MagicBlank)
 		} else if s.room() < headerSize+d.Size()+prefixSize {
@@ -101,10 +95,10 @@ func newOldStore(t testing.TB) *oldStore {
 func (s *oldStore) wantImport(count int64) {
 	s.Helper()
 	result, err := Import(s.Context(), s.Options, s.cfg, zap.NewNop())
-	s.check(err)
+	check.NoError(s, err)
 	st, err := store.Open(s.cfg, vfs.OS{}, clock.Real{}, zap.NewNop())
-	s.check(err)
-	defer func() { s.check(st.Close()) }()
+	check.NoError(s, err)
+	defer func() { check.NoError(s, st.Close()) }()
 	q, expired := st.Queues.Get("T", 0), st.Queues.Get("Expired", 0)
 	consumed, _ := st.State.Offset("G", "T", 0)
 	got := [...]int64{result.Records, q.Min(), q.Max(), expired.Min(), expired.Max(), consumed}
@@ -114,10 +108,10 @@ func (s *oldStore) wantImport(count int64) {
 	for i := range count {
 		var v message.View
 		unit, err := q.At(firstOffset + i)
-		s.check(err)
+		check.NoError(s, err)
 		_, err = st.Record(unit.Phy, nil, &v)
-		s.check(err)
-		s.check(v.Verify(unit.Phy))
+		check.NoError(s, err)
+		check.NoError(s, v.Verify(unit.Phy))
 		if string(v.Body()) != fmt.Sprintf("%500d", i) || v.StoreTimestamp() != 1000+i || unit.Phy <= s.offsets[21] {
 			s.Errorf("message %d at %d is %q", i, unit.Phy, bytes.TrimSpace(v.Body()))
 		}
@@ -181,9 +175,9 @@ func TestInterruptedImport(t *testing.T) {
 	wantError(t, err, "canceled")
 	c.StorePathRootDir = s.cfg.Root
 	wantError(t, CheckStore(vfs.OS{}, c), "has not finished")
-	s.check(os.WriteFile(filepath.Join(s.cfg.Root, "state.db"), []byte("left by a killed import"), 0o644))
+	check.NoError(s, os.WriteFile(filepath.Join(s.cfg.Root, "state.db"), []byte("left by a killed import"), 0o644))
 	s.wantImport(16)
-	s.check(CheckStore(vfs.OS{}, c))
+	check.NoError(s, CheckStore(vfs.OS{}, c))
 }
 
 func FuzzScan(f *testing.F) {

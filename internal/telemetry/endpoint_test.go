@@ -23,6 +23,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -47,16 +48,7 @@ func run(t *testing.T, e *Endpoint) {
 	g := lifecycle.New(t.Context())
 	g.Go("endpoint", e.Run)
 	t.Cleanup(func() { _ = g.Stop() })
-	await(t, e.running.Load)
-}
-
-func await(t *testing.T, condition func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !condition(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out")
-		}
-	}
+	check.Eventually(t, "the endpoint runs", e.running.Load)
 }
 
 func expect(t *testing.T, addr net.Addr, path string, status int, part string) string {
@@ -198,7 +190,9 @@ func TestLogReportsTotalsOrDeltasDespiteSampling(t *testing.T) {
 			round++
 		}})
 		run(t, e)
-		await(t, func() bool { return logs.FilterMessage(messages.Name).Len() >= len(want) })
+		check.Eventually(t, "the warnings are logged", func() bool {
+			return logs.FilterMessage(messages.Name).Len() >= len(want)
+		})
 		var got []float64
 		for _, line := range logs.FilterMessage(messages.Name).All()[:len(want)] {
 			got = append(got, line.ContextMap()["series"].([]any)[0].(map[string]any)["value"].(float64))

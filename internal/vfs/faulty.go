@@ -258,3 +258,35 @@ func (f *faultyFile) Close() error {
 	}
 	return err
 }
+
+// Unsynced is the real file system without its waits for the disk. It is for tests that lose no
+// power, in which a disk that others keep busy would count as one that hangs.
+type Unsynced struct{ OS }
+
+type unsyncedFile struct{ File }
+
+func (unsyncedFile) SyncData() error { return nil }
+
+func unsynced(f File, err error) (File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return unsyncedFile{f}, nil
+}
+
+// Create implements FS.
+func (u Unsynced) Create(path string) (File, error) { return unsynced(u.OS.Create(path)) }
+
+// Open implements FS.
+func (u Unsynced) Open(path string) (File, error) { return unsynced(u.OS.Open(path)) }
+
+// SyncDir only checks that dir exists.
+func (u Unsynced) SyncDir(dir string) error {
+	_, err := u.Stat(dir)
+	return err
+}
+
+// WriteFileAtomic implements FS.
+func (u Unsynced) WriteFileAtomic(path string, data []byte) error {
+	return writeFileAtomic(u, path, data)
+}

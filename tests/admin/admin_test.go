@@ -13,17 +13,12 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
-	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/namesrv"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -31,7 +26,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait")) // they serve the process
+	// they serve the process
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait"))
 }
 
 // cluster is a name server, a broker, and a client that produces and consumes.
@@ -46,35 +42,9 @@ type cluster struct {
 
 func start(t *testing.T) *cluster {
 	t.Helper()
-	dir := t.TempDir()
-	g := lifecycle.New(context.Background())
-	t.Cleanup(func() {
-		if err := g.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	nc, _, err := conf.Load[conf.Namesrv]("", map[string]string{"listenPort": "0", "bindAddress": "127.0.0.1", "kvConfigPath": filepath.Join(dir, "kv.json"),
-		"configStorePath": filepath.Join(dir, "namesrv.properties")}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ns, err := namesrv.New(nc, namesrv.Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.OS{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	g.Go("name server", ns.Run)
-	bc, _, err := conf.Load[conf.Broker]("", map[string]string{"listenPort": "0", "fastListenPort": "-1", "bindAddress": "127.0.0.1", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
-		"brokerName": "broker-a", "namesrvAddr": ns.Addr().String(), "storePathRootDir": filepath.Join(dir, "store"), "mappedFileSizeCommitLog": "16777216",
-		"mappedFileSizeConsumeQueue": "200000", "maxHashSlotNum": "10000", "maxIndexNum": "40000"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := broker.New(bc, broker.Options{Log: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	g.Go("broker", b.Run)
-	c := &cluster{t: t, names: ns.Addr().String(), broker: b.Addr(), dir: dir, ran: map[string]bool{}}
+	servers := testcluster.Start(t, testcluster.Options{Brokers: 1})
+	dir := filepath.Dir(servers.Brokers[0].StorePath())
+	c := &cluster{t: t, names: servers.Names, broker: servers.Brokers[0].Addr, dir: dir, ran: map[string]bool{}}
 	c.words = strings.NewReplacer("$BROKER", c.broker, "$NAMES", c.names, "$DIR", dir)
 	c.until("the broker to register", "topicList", "(?m)^TBW102$")
 	return c
@@ -135,14 +105,13 @@ func (c *cluster) refused(line, pattern string) {
 // until repeats a command until its output is as wanted: routes follow a moment after the change.
 func (c *cluster) until(what, line, pattern string) {
 	c.t.Helper()
-	var exit int
-	var out, errs string
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if exit, out, errs = c.run(line); exit == 0 && regexp.MustCompile(c.words.Replace(pattern)).MatchString(out) {
-			return
+	check.Succeeds(c.t, func() error {
+		exit, out, errs := c.run(line)
+		if exit != 0 || !regexp.MustCompile(c.words.Replace(pattern)).MatchString(out) {
+			return fmt.Errorf("waited for %s: %s: exit %d, %s\n%s", what, line, exit, errs, out)
 		}
-	}
-	c.t.Fatalf("waited for %s: %s: exit %d, %s\n%s", what, line, exit, errs, out)
+		return nil
+	})
 }
 
 // member is a client that is online: a producer and a consumer, which answers what tools ask of it.
@@ -205,9 +174,7 @@ func (m *member) send(c *cluster, queue int32, tag, key, text string) (unique, o
 	r := m.call(c, code.SendMessage, &header.SendMessageRequest{ProducerGroup: "P", Topic: "T", DefaultTopic: "TBW102", DefaultTopicQueueNums: 4, QueueID: queue, BornTimestamp: 1,
 		Properties: string(props)}, []byte(text))
 	var sent header.SendMessageResponse
-	if err := r.Decode(&sent); err != nil {
-		c.t.Fatal(err)
-	}
+	check.NoError(c.t, r.Decode(&sent))
 	return unique, sent.MsgID
 }
 

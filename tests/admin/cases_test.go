@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func topics(c *cluster) {
@@ -95,9 +96,7 @@ func groups(c *cluster) {
 	c.refused("setConsumeMode -b $BROKER -t T -g H -m PUSH", `neither PULL nor POP`)
 	c.must("exportPopRecord -b $BROKER", `^Export broker records, brokerName=broker-a, .*=$BROKER, dryRun=false`)
 	c.findsNothing("getConsumerConfig -g None", "no broker has a group")
-	if err := os.WriteFile(filepath.Join(c.dir, "groups.json"), []byte(`[{"groupName":"L1"}]`), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
+	check.NoError(c.t, os.WriteFile(filepath.Join(c.dir, "groups.json"), []byte(`[{"groupName":"L1"}]`), 0o600))
 	c.must("updateSubGroupList -b $BROKER -f $DIR/groups.json", `^submit batch of group config to $BROKER success, `)
 	c.must("getConsumerConfig -g L1", `(?m)^consumeBroadcastEnable +=  true$`)
 
@@ -136,7 +135,7 @@ func servers(c *cluster) {
 		c.must(command+" -b $BROKER", `^success\n$`)
 		c.must(command, `^success\n$`)
 	}
-	c.must("getNamesrvConfig", `^============$NAMES============\n(?:.*\n)*kvConfigPath +=  $DIR/kv.json\n`)
+	c.must("getNamesrvConfig", `^============$NAMES============\n(?:.*\n)*kvConfigPath +=  $DIR/kvConfig.json\n`)
 	c.must("updateNamesrvConfig -k waitSecondsForService -v 44", `waitSecondsForService: saved, .* after a restart`)
 	c.must("updateNamesrvConfig -k returnOrderTopicConfigToBroker -v false", `^update name server config success!\[$NAMES\]\nreturnOrderTopicConfigToBroker : false\n$`)
 	c.must("getNamesrvConfig", `(?m)^returnOrderTopicConfigToBroker +=  false$`)

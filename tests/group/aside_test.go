@@ -9,8 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/dev"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -18,23 +19,21 @@ import (
 // These tests cover a master below its minimum, which keeps the progress of consumers aside.
 
 // awaitAside waits until the only running broker takes the progress of consumers.
-func (f *fixture) awaitAside(b *dev.Broker) {
-	f.t.Helper()
+func (f *fixture) awaitAside(b *dev.Server) {
+	f.T.Helper()
 	f.awaitOutput("status", `cannot take sends: .*the SyncStateSet is \[\d\]`)
 	f.until("the master grants a lock", func() bool { return f.tryLock(b.Addr, "one") })
 }
 
-func (f *fixture) commit(b *dev.Broker, offset int64) {
-	f.t.Helper()
-	f.must(b.Addr, code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{
-		ConsumerGroup: "c", Topic: "T", QueueID: header.Some[int32](0), CommitOffset: header.Some(offset),
-	}, nil)
+func (f *fixture) commit(b *dev.Server, offset int64) {
+	f.T.Helper()
+	f.OK(b.Addr, code.UpdateConsumerOffset, testcluster.Commit("c", "T", 0, offset), nil)
 }
 
 // offset returns a group's offset in queue 0 of topic T, or -1.
-func (f *fixture) offset(b *dev.Broker, group string) int64 {
+func (f *fixture) offset(b *dev.Server, group string) int64 {
 	var h header.QueryConsumerOffsetResponse
-	r, err := f.call(b.Addr, code.QueryConsumerOffset,
+	r, err := f.Call(b.Addr, code.QueryConsumerOffset,
 		&header.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: "T"}, nil)
 	if err != nil || r.Decode(&h) != nil {
 		return -1
@@ -43,9 +42,9 @@ func (f *fixture) offset(b *dev.Broker, group string) int64 {
 }
 
 // pop takes up to n messages of topic T. It returns no messages if the broker refuses.
-func (f *fixture) pop(b *dev.Broker, n int32, invisible time.Duration) (texts []string, receipt string) {
-	f.t.Helper()
-	r, err := f.call(b.Addr, code.PopMessage, &header.PopMessageRequest{
+func (f *fixture) pop(b *dev.Server, n int32, invisible time.Duration) (texts []string, receipt string) {
+	f.T.Helper()
+	r, err := f.Call(b.Addr, code.PopMessage, &header.PopMessageRequest{
 		ConsumerGroup: "poppers", Topic: "T", MaxMsgNums: n, InvisibleTime: invisible.Milliseconds(),
 		BornTime: time.Now().UnixMilli(), ExpType: "TAG", Exp: "*",
 	}, nil)
@@ -53,19 +52,15 @@ func (f *fixture) pop(b *dev.Broker, n int32, invisible time.Duration) (texts []
 		return nil, ""
 	}
 	var h header.PopMessageResponse
-	check(f.t, r.Decode(&h))
-	var v message.View
-	for rest := r.Body; len(rest) > 0; rest = rest[v.Size():] {
-		check(f.t, v.Parse(rest))
-		texts = append(texts, string(v.Body()))
-	}
-	return texts, fmt.Sprintf("0 %d %d %d 0 %s 0", h.PopTime, h.InvisibleTime, h.ReviveQid, dev.Group)
+	check.NoError(f.T, r.Decode(&h))
+	receipt = fmt.Sprintf("0 %d %d %d 0 %s 0", h.PopTime, h.InvisibleTime, h.ReviveQid, dev.Group)
+	return testcluster.Texts(f.T, r), receipt
 }
 
 func TestProgressBelowMinimumSurvives(t *testing.T) {
 	t.Parallel()
 	f := startFixed(t, 3, nil)
-	f.mustAdmin("updateSubGroup -g c -b " + f.master(""))
+	f.mustAdmin("updateSubGroup -g c -b " + f.AwaitMaster(""))
 	survivor, killed, sent := f.outage(true)
 	f.awaitAside(survivor)
 	got, receipt := f.pop(survivor, 10, 3*time.Second)
@@ -73,7 +68,7 @@ func TestProgressBelowMinimumSurvives(t *testing.T) {
 		t.Fatalf("popped %q", got)
 	}
 	for offset := range int64(9) {
-		f.must(survivor.Addr, code.AckMessage, &header.AckMessageRequest{
+		f.OK(survivor.Addr, code.AckMessage, &header.AckMessageRequest{
 			ConsumerGroup: "poppers", Topic: "T", Offset: offset, ExtraInfo: fmt.Sprint(receipt, " ", offset),
 		}, nil)
 	}
@@ -82,7 +77,7 @@ func TestProgressBelowMinimumSurvives(t *testing.T) {
 		t.Errorf("a topic was created below the minimum: %s", out)
 	}
 
-	f.restart(killed[0])
+	f.Restart(killed[0])
 	f.put(survivor, "back")
 	next := killed[0]
 	f.elect(next)
@@ -97,7 +92,7 @@ func TestProgressBelowMinimumSurvives(t *testing.T) {
 	if len(again) != 2 {
 		t.Errorf("popped %q after the switch", again)
 	}
-	if all := f.must(next.Addr, code.GetAllTopicConfig, nil, nil).Body; strings.Contains(string(all), "Refused") {
+	if all := f.OK(next.Addr, code.GetAllTopicConfig, nil, nil).Body; strings.Contains(string(all), "Refused") {
 		t.Error("the refused topic exists")
 	}
 }
@@ -108,10 +103,7 @@ func TestMessagesDueBelowMinimumArriveOnce(t *testing.T) {
 	master, others := f.roles()
 	f.makeTopic(master.Addr, "T")
 	schedule := func(text, key, value string) {
-		f.must(master.Addr, code.SendMessage, &header.SendMessageRequest{
-			ProducerGroup: "p", Topic: "T", DefaultTopic: "TBW102", DefaultTopicQueueNums: 4, BornTimestamp: 1,
-			Properties: string(message.AppendProp(nil, key, value)),
-		}, []byte(text))
+		f.OK(master.Addr, code.SendMessage, testcluster.Send("T", 0, key, value), []byte(text))
 	}
 	scheduleBoth := func(suffix string, due time.Time) {
 		schedule("delayed"+suffix, "DELAY", "1")
@@ -119,20 +111,20 @@ func TestMessagesDueBelowMinimumArriveOnce(t *testing.T) {
 	}
 	due := time.Now().Add(5 * time.Second)
 	scheduleBoth("", due)
-	f.stop(others...)
+	f.Crash(others...)
 	f.awaitAside(master)
-	before := f.logged.Len()
+	before := f.Logged.Len()
 	for end := due.Add(1500 * time.Millisecond); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		if got := f.texts(master.Addr, "T", 0); len(got) > 0 {
 			t.Fatalf("%q were delivered below the minimum", got)
 		}
 	}
-	if lines := f.logged.All()[before:]; len(lines) > 10 {
+	if lines := f.Logged.All()[before:]; len(lines) > 10 {
 		t.Errorf("%d warnings while messages were due, the last of them %v", len(lines), lines[len(lines)-1])
 	}
-	check(t, f.Context().Err())
+	check.NoError(t, f.Context().Err())
 
-	f.restart(others...)
+	f.Restart(others...)
 	f.until("the messages are delivered", func() bool { return len(f.texts(master.Addr, "T", 0)) >= 2 })
 	f.healthy(3)
 	f.elect(others[0])
@@ -162,17 +154,18 @@ func TestEmptyReplicaJoinsMasterBelowMinimum(t *testing.T) {
 	}
 	f.until("the beginning of the log expires", func() bool {
 		var first header.GetMinOffsetResponse
-		f.must(master.Addr, code.DeleteExpiredCommitLog, nil, nil)
-		check(t, f.must(master.Addr, code.GetMinOffset, &header.GetMinOffsetRequest{Topic: "T"}, nil).Decode(&first))
+		f.OK(master.Addr, code.DeleteExpiredCommitLog, nil, nil)
+		h := &header.GetMinOffsetRequest{Topic: "T"}
+		check.NoError(t, f.OK(master.Addr, code.GetMinOffset, h, nil).Decode(&first))
 		return first.Offset > 0
 	})
-	f.stop(others...)
+	f.Crash(others...)
 	f.awaitAside(master)
 	f.commit(master, 199)
 
 	joiner := others[0]
-	f.empty(joiner)
-	f.restart(joiner)
+	f.Wipe(joiner)
+	f.Restart(joiner)
 	f.put(master, "joined")
 	f.elect(joiner)
 	f.until("the new master has the offset", func() bool { return f.offset(joiner, "c") == 199 })
@@ -186,12 +179,12 @@ func TestEmptyReplicaJoinsMasterBelowMinimum(t *testing.T) {
 func TestMasterRestartsBelowMinimum(t *testing.T) {
 	t.Parallel()
 	f := startFixed(t, 2, map[string]string{"minInSyncReplicas": "2"})
-	f.mustAdmin("updateSubGroup -g c -b " + f.master(""))
+	f.mustAdmin("updateSubGroup -g c -b " + f.AwaitMaster(""))
 	survivor, killed, sent := f.outage(true)
 	f.awaitAside(survivor)
 	f.commit(survivor, 7)
-	f.stop(survivor)
-	f.restart(survivor)
+	f.Crash(survivor)
+	f.Restart(survivor)
 	f.awaitAside(survivor)
 	if got := f.texts(survivor.Addr, "T", 0); !slices.Equal(got, sent) {
 		t.Errorf("messages after the restart: %q", got)
@@ -203,7 +196,7 @@ func TestMasterRestartsBelowMinimum(t *testing.T) {
 	if !ok || e.Code != code.ServiceNotAvailable {
 		t.Errorf("a send below the minimum: %v", e)
 	}
-	f.restart(killed...)
+	f.Restart(killed...)
 	f.put(survivor, "back")
 	f.elect(killed[0])
 	if got := f.texts(killed[0].Addr, "T", 0); !slices.Equal(got, append(sent, "back")) {
@@ -214,18 +207,14 @@ func TestMasterRestartsBelowMinimum(t *testing.T) {
 
 func TestMasterBelowMinimumNeedsControllersForLocks(t *testing.T) {
 	t.Parallel()
-	f, quorum := startWithQuorum(t)
+	f := startFixed(t, 3, nil)
 	survivor, _, _ := f.outage(true)
 	f.awaitAside(survivor)
-	for _, m := range quorum {
-		check(t, m.run.Stop())
+	for _, m := range f.Quorum {
+		f.Shutdown(m)
 	}
-	deadline := time.Now().Add(10 * time.Second)
-	for f.tryLock(survivor.Addr, "one") {
-		if time.Now().After(deadline) {
-			t.Fatal("the master still grants locks")
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	check(t, f.Context().Err())
+	check.Within(t, 10*time.Second, "the master grants no locks", func() bool {
+		return !f.tryLock(survivor.Addr, "one")
+	})
+	check.NoError(t, f.Context().Err())
 }

@@ -2,11 +2,11 @@ package group
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/dev"
 )
 
@@ -15,10 +15,10 @@ import (
 func TestOldDisk(t *testing.T) {
 	f := start(t, nil)
 	const topic = "Past"
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, topic)
-	r := f.Brokers[slices.IndexFunc(f.Brokers, func(b *dev.Broker) bool { return b.Addr != master })]
-	file := filepath.Join(r.Conf["storePathRootDir"], "brokerIdentity-starts")
+	r := f.Brokers[slices.IndexFunc(f.Brokers, func(b *dev.Server) bool { return b.Addr != master })]
+	file := r.StorePath("brokerIdentity-starts")
 	starts := func() int {
 		t.Helper()
 		text, err := os.ReadFile(file)
@@ -29,26 +29,19 @@ func TestOldDisk(t *testing.T) {
 		return n
 	}
 	for i := range 3 {
-		f.Kill(r)
-		f.Ended(r) // what comes now it does not acknowledge any more
+		f.Crash(r) // what comes now it does not acknowledge any more
 		if i == 2 {
-			if err := os.WriteFile(file, []byte("1"), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, os.WriteFile(file, []byte("1"), 0o600))
 		}
-		if err := f.send(f.master(""), topic, 0, strconv.Itoa(i)); err != nil {
-			t.Fatal(err)
-		}
-		if err := f.StartAgain(r); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, f.send(f.AwaitMaster(""), topic, 0, strconv.Itoa(i)))
+		f.Restart(r)
 		f.whole()
 	}
 	if n := starts(); n != 4 { // the controllers knew of three
 		t.Errorf("%d starts are counted", n)
 	}
-	f.Kill(f.Broker(f.master("")))
-	if all := f.texts(f.master(master), topic, 0); !slices.Equal(all, []string{"0", "1", "2"}) {
+	f.Kill(f.Broker(f.AwaitMaster("")))
+	if all := f.texts(f.AwaitMaster(master), topic, 0); !slices.Equal(all, []string{"0", "1", "2"}) {
 		t.Error(all)
 	}
 }

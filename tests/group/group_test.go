@@ -2,47 +2,34 @@
 package group
 
 import (
-	"context"
 	"crypto/rand"
-	"flag"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
-
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if err := flag.Set("test.parallel", "8"); err != nil { // The parallel tests mostly wait for a clock.
-		panic(err)
-	}
+	check.Overlap(6)
 	m.Run()
 }
 
-// fixture is a cluster and a client of it.
-type fixture struct {
-	t *testing.T
-	*dev.Cluster
-	ctx    context.Context
-	client *remoting.Client
-	logged *observer.ObservedLogs // The warnings and errors of all servers.
-}
+type fixture struct{ *testcluster.Cluster }
 
+// start runs three brokers, in parallel with other tests. Their single controller cannot lose its
+// leadership on a busy machine; startFixed runs three.
 func start(t *testing.T, keys map[string]string) *fixture {
 	t.Helper()
 	return startBrokers(t, dev.Replicas, keys)
@@ -50,155 +37,88 @@ func start(t *testing.T, keys map[string]string) *fixture {
 
 func startBrokers(t *testing.T, n int, keys map[string]string) *fixture {
 	t.Helper()
-	f := launch(t, n, keys)
-	f.whole()
-	return f
-}
-
-// launch starts a cluster with n as dev.Options.Brokers, and does not wait for it.
-func launch(t *testing.T, n int, keys map[string]string) *fixture {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	t.Cleanup(cancel)
-	all := map[string]string{"mappedFileSizeCommitLog": "16777216", "mappedFileSizeConsumeQueue": "20000", "maxHashSlotNum": "1000", "maxIndexNum": "4000"}
-	for k, v := range keys {
-		all[k] = v
-	}
-	core, logged := observer.New(zap.WarnLevel)
-	c, err := dev.Start(ctx, dev.Options{Dir: t.TempDir(), Log: zap.New(core), Keys: all, Brokers: n})
-	t.Cleanup(func() {
-		if err := c.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &fixture{t: t, Cluster: c, ctx: ctx, client: remoting.NewClient(nil, nil), logged: logged}
-	t.Cleanup(f.client.Close)
-	if addrs := keys["controllerAddr"]; addrs != "" {
-		c.Controllers = strings.Split(addrs, ";")
-	}
-	return f
+	t.Parallel()
+	return &fixture{testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: n, Keys: keys})}
 }
 
 // whole waits until all brokers are in sync.
 func (f *fixture) whole() {
-	f.t.Helper()
-	if err := f.AwaitSet(f.ctx, f.client, len(f.Brokers)); err != nil {
-		f.t.Fatal(err)
-	}
+	f.T.Helper()
+	f.AwaitInSync(len(f.Brokers))
 }
 
-// master waits for another master than not.
-func (f *fixture) master(not string) string {
-	f.t.Helper()
-	addr, err := f.Master(f.ctx, f.client, not)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	return addr
-}
-
-func (f *fixture) call(addr string, rc code.Request, h header.Appender, data []byte) (*remoting.Reply, error) {
-	r, err := f.client.Call(f.ctx, addr, rc, h, data)
-	if err == nil {
-		err = r.Err()
-	}
-	return r, err
-}
-
-func (f *fixture) must(addr string, rc code.Request, h header.Appender, data []byte) *remoting.Reply {
-	f.t.Helper()
-	r, err := f.call(addr, rc, h, data)
-	if err != nil {
-		f.t.Fatalf("%s to %s: %v", rc, addr, err)
-	}
-	return r
+func (f *fixture) until(what string, ok func() bool) {
+	f.T.Helper()
+	check.Within(f.T, time.Minute, what, ok)
 }
 
 func (f *fixture) send(addr, topic string, queue int32, text string) error {
-	h := header.SendMessageRequest{ProducerGroup: "p", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 4, QueueID: queue, BornTimestamp: 1,
-		Properties: string(message.AppendProp(nil, message.PropTags, "t"))}
-	_, err := f.call(addr, code.SendMessage, &h, []byte(text))
+	_, err := f.Call(addr, code.SendMessage, testcluster.Send(topic, queue, message.PropTags, "t"), []byte(text))
 	return err
 }
 
 // texts pulls a queue to its end: of a new master, to that of what it has taken over.
 func (f *fixture) texts(addr, topic string, queue int32) (all []string) {
-	f.t.Helper()
-	f.must(addr, code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue}, nil) // answered when that is confirmed
+	f.T.Helper()
+	// answered when that is confirmed
+	f.OK(addr, code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue}, nil)
 	return f.textsFrom(addr, topic, queue, 0)
 }
 
 func (f *fixture) textsFrom(addr, topic string, queue int32, offset int64) (all []string) {
-	f.t.Helper()
+	f.T.Helper()
 	for {
-		h := header.PullMessageRequest{ConsumerGroup: "c", Topic: topic, QueueID: queue, QueueOffset: offset, MaxMsgNums: 32, SysFlag: 4, Subscription: "*", ExpressionType: "TAG"}
-		r, err := f.client.Call(f.ctx, addr, code.PullMessage, &h, nil)
-		if err != nil {
-			f.t.Fatal(err)
-		}
+		r := f.Reply(addr, code.PullMessage, testcluster.Pull("c", topic, queue, offset+int64(len(all))), nil)
 		if code.Response(r.Code) == code.PullNotFound {
 			return all
 		}
-		if r.Err() != nil {
-			f.t.Fatalf("pull of %s at %d: %v", topic, offset, r.Err())
-		}
-		var v message.View
-		for b := r.Body; len(b) > 0; b = b[v.Size():] {
-			if err := v.Parse(b); err != nil {
-				f.t.Fatal(err)
-			}
-			all = append(all, string(v.Body()))
-			offset++
-		}
+		check.NoError(f.T, r.Err())
+		all = append(all, testcluster.Texts(f.T, r)...)
 	}
 }
 
 func (f *fixture) makeTopic(addr, name string) {
-	f.t.Helper()
-	f.must(addr, code.UpdateAndCreateTopic, &header.CreateTopicRequest{Topic: name, DefaultTopic: "TBW102", ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil)
+	f.T.Helper()
+	f.OK(addr, code.UpdateAndCreateTopic, testcluster.NewTopic(name, 4), nil)
 }
 
 // TestWhatWasAnsweredSurvives: a topic, a group, an offset, a lock and messages, answered right before the master is gone.
 func TestWhatWasAnsweredSurvives(t *testing.T) {
 	f := start(t, nil)
-	old := f.master("")
+	old := f.AwaitMaster("")
 	const topic, group = "Late", "late-group"
 	f.makeTopic(old, topic)
 	g := body.SubscriptionGroupConfig{}
 	g.SetDefaults()
 	g.GroupName = group
-	f.must(old, code.UpdateAndCreateSubscriptionGroup, nil, fastjson.Marshal(&g))
+	f.OK(old, code.UpdateAndCreateSubscriptionGroup, nil, fastjson.Marshal(&g))
 	var want []string
 	for i := range 50 {
 		text := fmt.Sprint("m", i)
-		if err := f.send(old, topic, 1, text); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, f.send(old, topic, 1, text))
 		want = append(want, text)
 	}
-	f.must(old, code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: topic, QueueID: header.Some(int32(1)), CommitOffset: header.Some(int64(33))}, nil)
+	f.OK(old, code.UpdateConsumerOffset, testcluster.Commit(group, topic, 1, 33), nil)
 	queue := body.MessageQueue{Topic: topic, BrokerName: dev.Group, QueueID: 1}
 	lock := func(addr, client string) []body.MessageQueue {
-		r := f.must(addr, code.LockBatchMQ, &header.LockBatchMqRequest{}, fastjson.Marshal(&body.LockBatchRequestBody{ConsumerGroup: group, ClientID: client, MqSet: []body.MessageQueue{queue}}))
+		r := f.OK(addr, code.LockBatchMQ, &header.LockBatchMqRequest{}, fastjson.Marshal(&body.LockBatchRequestBody{
+			ConsumerGroup: group, ClientID: client, MqSet: []body.MessageQueue{queue},
+		}))
 		var got body.LockBatchResponseBody
-		if err := fastjson.Unmarshal(r.Body, &got); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, fastjson.Unmarshal(r.Body, &got))
 		return got.LockOKMQSet
 	}
 	if len(lock(old, "one")) != 1 {
 		t.Fatal("no lock")
 	}
 	f.Kill(f.Broker(old))
-	next := f.master(old)
+	next := f.AwaitMaster(old)
 	if got := f.texts(next, topic, 1); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("messages %v", got)
 	}
 	var offset header.QueryConsumerOffsetResponse
-	if err := f.must(next, code.QueryConsumerOffset, &header.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: topic, QueueID: 1}, nil).Decode(&offset); err != nil || offset.Offset != 33 {
+	query := &header.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: topic, QueueID: 1}
+	if err := f.OK(next, code.QueryConsumerOffset, query, nil).Decode(&offset); err != nil || offset.Offset != 33 {
 		t.Errorf("offset %d %v", offset.Offset, err)
 	}
 	if len(lock(next, "two")) != 0 || len(lock(next, "one")) != 1 {
@@ -210,16 +130,14 @@ func TestWhatWasAnsweredSurvives(t *testing.T) {
 	if got := f.texts(next, topic, 1); len(got) != 51 || got[50] != "after" {
 		t.Errorf("queue offsets do not go on: %d messages", len(got))
 	}
-	if err := f.StartAgain(f.Broker(old)); err != nil {
-		t.Fatal(err)
-	}
+	f.Restart(f.Broker(old))
 	f.whole()
 }
 
 // TestAnyReplicaServes: whoever is asked, the answer is the master's.
 func TestAnyReplicaServes(t *testing.T) {
 	f := start(t, nil)
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "Any")
 	for i, b := range f.Brokers {
 		if err := f.send(b.Addr, "Any", 0, fmt.Sprint(i)); err != nil {
@@ -233,7 +151,8 @@ func TestAnyReplicaServes(t *testing.T) {
 	}
 	for _, b := range f.Brokers {
 		var h header.GetMaxOffsetResponse
-		if err := f.must(b.Addr, code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: "Any", QueueID: 0}, nil).Decode(&h); err != nil || h.Offset != 3 {
+		query := &header.GetMaxOffsetRequest{Topic: "Any", QueueID: 0}
+		if err := f.OK(b.Addr, code.GetMaxOffset, query, nil).Decode(&h); err != nil || h.Offset != 3 {
 			t.Errorf("%s: max offset %d %v", b.Addr, h.Offset, err)
 		}
 	}
@@ -242,12 +161,10 @@ func TestAnyReplicaServes(t *testing.T) {
 // TestStrangersAtTheReplicationPort: noise and forged hellos are refused, and the group goes on.
 func TestStrangersAtTheReplicationPort(t *testing.T) {
 	f := start(t, nil)
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "Strange")
 	var ha header.ExchangeHAInfoResponse
-	if err := f.must(master, code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{}, nil).Decode(&ha); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, f.OK(master, code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{}, nil).Decode(&ha))
 	noise := make([]byte, 100_000)
 	_, _ = rand.Read(noise)
 	for name, say := range map[string][]byte{
@@ -255,9 +172,7 @@ func TestStrangersAtTheReplicationPort(t *testing.T) {
 		"a classic slave": make([]byte, 8), "a Java slave in controller mode": {0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2},
 	} {
 		nc, err := net.Dial("tcp", ha.MasterHAAddress)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		_ = nc.SetDeadline(time.Now().Add(10 * time.Second))
 		_, _ = nc.Write(say)
 		if got, err := io.ReadAll(nc); len(got) > 1<<10 || err != nil && !strings.Contains(err.Error(), "reset") {
@@ -274,19 +189,10 @@ func TestStrangersAtTheReplicationPort(t *testing.T) {
 // TestMetricsOfAGroup: every metric of replication is served.
 func TestMetricsOfAGroup(t *testing.T) {
 	f := start(t, map[string]string{"metricsExporterType": "PROM", "metricsPromExporterPort": "0"})
-	f.master("")
+	f.AwaitMaster("")
 	text := ""
 	for _, b := range f.Brokers {
-		r, err := http.Get("http://" + b.Metrics() + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
-		all, err := io.ReadAll(r.Body)
-		_ = r.Body.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
-		text += string(all)
+		text += f.Get(b.Metrics(), "/metrics")
 	}
 	for _, m := range broker.Metrics() {
 		if m.Grouped && !strings.Contains(text, m.Name+"{") {

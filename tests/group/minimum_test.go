@@ -3,32 +3,29 @@ package group
 import (
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 var withMetrics = map[string]string{"metricsExporterType": "PROM", "metricsPromExporterPort": "0"}
 
 // outage sends ten messages to topic T, and kills all brokers but the master or but one replica.
-func (f *fixture) outage(masterSurvives bool) (survivor *dev.Broker, killed []*dev.Broker, sent []string) {
-	f.t.Helper()
-	master := f.master("")
+func (f *fixture) outage(masterSurvives bool) (survivor *dev.Server, killed []*dev.Server, sent []string) {
+	f.T.Helper()
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "T")
 	for i := range 10 {
 		sent = append(sent, fmt.Sprint(i))
-		if err := f.send(master, "T", 0, sent[i]); err != nil {
-			f.t.Fatal(err)
-		}
+		check.NoError(f.T, f.send(master, "T", 0, sent[i]))
 	}
 	for _, b := range f.Brokers { // Below the minimum, a replica serves what it knows to be confirmed.
 		f.until("every replica knows the confirm offset", func() bool { return len(f.texts(b.Addr, "T", 0)) == len(sent) })
@@ -38,38 +35,30 @@ func (f *fixture) outage(masterSurvives bool) (survivor *dev.Broker, killed []*d
 			survivor = b
 			continue
 		}
-		f.Kill(b)
 		killed = append(killed, b)
 	}
-	for _, b := range killed {
-		f.Ended(b)
-	}
+	f.Crash(killed...)
 	return survivor, killed, sent
 }
 
 // awaitGuarantee waits until the sentence that mqadmin status prints contains text.
-func (f *fixture) awaitGuarantee(b *dev.Broker, text string) {
-	f.t.Helper()
+func (f *fixture) awaitGuarantee(b *dev.Server, text string) {
+	f.T.Helper()
 	f.until(text, func() bool {
-		return strings.Contains(string(f.must(b.Addr, code.GetBrokerRuntimeInfo, nil, nil).Body), text)
+		return strings.Contains(string(f.OK(b.Addr, code.GetBrokerRuntimeInfo, nil, nil).Body), text)
 	})
 }
 
-func (f *fixture) wantGauge(b *dev.Broker, name, want string) {
-	f.t.Helper()
-	r, err := http.Get("http://" + b.Metrics() + "/metrics")
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	page, err := io.ReadAll(r.Body)
-	line := regexp.MustCompile(`(?m)^` + name + `\{.*`).FindString(string(page))
-	if err = errors.Join(err, r.Body.Close()); err != nil || !strings.HasSuffix(line, " "+want) {
-		f.t.Errorf("want %s %s, got %q, %v", name, want, line, err)
+func (f *fixture) wantGauge(b *dev.Server, name, want string) {
+	f.T.Helper()
+	line := regexp.MustCompile(`(?m)^` + name + `\{.*`).FindString(f.Get(b.Metrics(), "/metrics"))
+	if !strings.HasSuffix(line, " "+want) {
+		f.T.Errorf("want %s %s, got %q", name, want, line)
 	}
 }
 
 func (f *fixture) tryLock(addr, client string) bool {
-	r, err := f.call(addr, code.LockBatchMQ, nil, fastjson.Marshal(&body.LockBatchRequestBody{
+	r, err := f.Call(addr, code.LockBatchMQ, nil, fastjson.Marshal(&body.LockBatchRequestBody{
 		ConsumerGroup: "c", ClientID: client, MqSet: []body.MessageQueue{{Topic: "T", BrokerName: dev.Group}},
 	}))
 	var got body.LockBatchResponseBody
@@ -77,6 +66,7 @@ func (f *fixture) tryLock(addr, client string) bool {
 }
 
 func forEachSurvivor(t *testing.T, test func(t *testing.T, masterSurvives bool)) {
+	t.Parallel()
 	t.Run("master", func(t *testing.T) { test(t, true) })
 	t.Run("replica", func(t *testing.T) { test(t, false) })
 }
@@ -86,14 +76,10 @@ func TestPairContinuesWithOneCopy(t *testing.T) {
 		f := startBrokers(t, 2, withMetrics)
 		survivor, killed, sent := f.outage(masterSurvives)
 		f.awaitGuarantee(survivor, "the master alone has the message")
-		if err := f.send(survivor.Addr, "T", 0, "alone"); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, f.send(survivor.Addr, "T", 0, "alone"))
 		f.wantGauge(survivor, "rocketmq_go_single_copy", "1")
 
-		if err := f.StartAgain(killed[0]); err != nil {
-			t.Fatal(err)
-		}
+		f.Restart(killed[0])
 		f.awaitGuarantee(survivor, "all 2 replicas")
 		f.wantGauge(survivor, "rocketmq_go_single_copy", "0")
 		f.Kill(survivor)
@@ -123,16 +109,12 @@ func TestBelowMinimumServesOnlyConsumers(t *testing.T) {
 		if got := f.texts(addr, "T", 0); !slices.Equal(got, sent) {
 			t.Errorf("messages %v", got)
 		}
-		f.must(addr, code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{
-			ConsumerGroup: "c", Topic: "T", QueueID: header.Some[int32](0), CommitOffset: header.Some[int64](10),
-		}, nil)
+		f.OK(addr, code.UpdateConsumerOffset, testcluster.Commit("c", "T", 0, 10), nil)
 		wantRefusal()
 		f.wantGauge(survivor, "rocketmq_go_acknowledging", "0")
 		f.wantGauge(survivor, "rocketmq_go_min_in_sync_replicas", "2")
 
-		if err := f.StartAgain(killed[0]); err != nil {
-			t.Fatal(err)
-		}
+		f.Restart(killed[0])
 		f.until("sends are accepted again", func() bool { return f.send(addr, "T", 1, "x") == nil })
 		f.elect(killed[0])
 		// A refused send that had waited for replicas would be in the log.
@@ -147,18 +129,13 @@ func TestBelowMinimumServesOnlyConsumers(t *testing.T) {
 
 // The restart moves the lock into the part of the log that the master cannot confirm.
 func TestLockInTheUnconfirmedLogIsKept(t *testing.T) {
-	t.Parallel()
 	f := startBrokers(t, 2, map[string]string{"minInSyncReplicas": "2"})
 	master, _, _ := f.outage(true)
 	f.until("a consumer gets the lock", func() bool { return f.tryLock(master.Addr, "one") })
 	f.Kill(master)
-	if err := f.StartAgain(master); err != nil {
-		t.Fatal(err)
-	}
+	f.Restart(master)
 	f.until("the master takes offsets again", func() bool {
-		_, err := f.call(master.Addr, code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{
-			ConsumerGroup: "c", Topic: "T", QueueID: header.Some[int32](0), CommitOffset: header.Some[int64](3),
-		}, nil)
+		_, err := f.Call(master.Addr, code.UpdateConsumerOffset, testcluster.Commit("c", "T", 0, 3), nil)
 		return err == nil
 	})
 	if f.tryLock(master.Addr, "two") || !f.tryLock(master.Addr, "one") {

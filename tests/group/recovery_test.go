@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/backupcmd"
+	"github.com/castor-mq/castor/internal/tools/child"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -23,11 +25,11 @@ func TestAcceptingALoss(t *testing.T) {
 	master, others := f.roles()
 	behind, ahead := others[0], others[1]
 	f.put(master, "kept")
-	f.stop(behind)
+	f.Crash(behind)
 	f.put(master, "the surplus")
 	f.until("the surplus is confirmed", func() bool { return len(f.texts(ahead.Addr, "T", 0)) == 2 })
-	f.stop(master, ahead)
-	f.restart(behind)
+	f.Crash(master, ahead)
+	f.Restart(behind)
 
 	f.awaitOutput("status", "the election waits for replica")
 	command := f.wayOut()
@@ -37,14 +39,14 @@ func TestAcceptingALoss(t *testing.T) {
 		t.Fatalf("without the flag, want a refusal that names %s and %s: %s", master.Addr, ahead.Addr, out)
 	}
 	f.mustAdmin(command)
-	f.restart(master, ahead)
+	f.Restart(master, ahead)
 	f.healthy(3)
 	f.put(behind, "new")
 	f.wantEverywhere(f.Brokers, "kept", "new")
 
-	for _, b := range []*dev.Broker{master, ahead} {
-		files, err := filepath.Glob(filepath.Join(storeOf(b), "truncated", "*"))
-		check(t, err)
+	for _, b := range []*dev.Server{master, ahead} {
+		files, err := filepath.Glob(b.StorePath("truncated", "*"))
+		check.NoError(t, err)
 		if !slices.ContainsFunc(files, func(path string) bool {
 			data, err := os.ReadFile(path)
 			return err == nil && bytes.Contains(data, []byte("the surplus"))
@@ -56,16 +58,16 @@ func TestAcceptingALoss(t *testing.T) {
 
 func TestRevivingTheQuorum(t *testing.T) {
 	t.Parallel()
-	f, quorum := startWithQuorum(t)
+	f := startFixed(t, 3, nil)
 	master, _ := f.roles()
 	f.put(master, "before")
-	survivor, lost := quorum[0], quorum[1:]
-	revive := "reviveQuorum -a " + survivor.addr
+	survivor, lost := f.Quorum[0], f.Quorum[1:3]
+	revive := "reviveQuorum -a " + survivor.Addr
 	if out, ok := f.mqadmin(revive); ok || !strings.Contains(out, "the quorum is not lost") {
 		t.Fatalf("while a majority answers: %s", out)
 	}
 	for _, m := range lost {
-		check(t, m.run.Stop())
+		f.Shutdown(m)
 	}
 	f.awaitOutput("status", "no controller leads.*mqadmin reviveQuorum")
 	f.put(master, "meanwhile")
@@ -80,27 +82,26 @@ func TestRevivingTheQuorum(t *testing.T) {
 
 	setPeers := func(peers []string, last string) {
 		list := strings.Join(peers, ";")
-		f.mustAdmin("updateControllerConfig -a " + survivor.addr + " -k controllerDLegerPeers -v " + list)
+		f.mustAdmin("updateControllerConfig -a " + survivor.Addr + " -k controllerDLegerPeers -v " + list)
 		f.until("the quorum is "+list, func() bool {
 			out, _ := f.mqadmin("getControllerMetaData -a " + last)
 			return strings.Count(out, "#Peer:") == len(peers)
 		})
 	}
-	peers := []string{survivor.peer}
+	peers := []string{"n0-" + survivor.Addr}
 	for i, m := range lost {
-		id := fmt.Sprint("n", 3+i)
-		peers = append(peers, id+"-"+m.addr)
-		startController(t, id, m.addr, peers)
-		setPeers(peers, m.addr)
+		peers = append(peers, fmt.Sprintf("n%d-%s", 3+i, m.Addr))
+		check.NoError(t, f.AddController(peers[1+i], peers))
+		setPeers(peers, m.Addr)
 	}
-	setPeers(peers[1:], lost[1].addr) // The added controllers hold everything that a failover needs.
-	check(t, survivor.run.Stop())
+	setPeers(peers[1:], lost[1].Addr) // The added controllers hold everything that a failover needs.
+	f.Shutdown(survivor)
 	f.Controllers = f.Controllers[1:]
 	f.healthy(3)
 	master, _ = f.roles()
-	f.stop(master)
-	f.put(f.Broker(f.master(master.Addr)), "after")
-	f.restart(master)
+	f.Crash(master)
+	f.put(f.Broker(f.AwaitMaster(master.Addr)), "after")
+	f.Restart(master)
 	f.wantEverywhere(f.Brokers, "before", "meanwhile", "after")
 }
 
@@ -110,31 +111,27 @@ func TestRestoringOneOfTwoGroups(t *testing.T) {
 	group := slices.Clone(f.Brokers)
 	master, _ := f.roles()
 	f.put(master, "saved")
-	other := f.add(map[string]string{"brokerName": "broker-b"})
+	other := f.AddBroker(map[string]string{"brokerName": "broker-b"})
 	f.put(other, "one")
-	f.add(map[string]string{"brokerName": "broker-b"})
+	f.AddBroker(map[string]string{"brokerName": "broker-b"})
 	const otherEpoch = `#MasterEpoch\s+\d+`
 	describeOther := "getSyncStateSet -a " + f.Controllers[0] + " -b broker-b"
 	epoch := f.awaitOutput(describeOther, otherEpoch)
 
 	var out bytes.Buffer
 	file := filepath.Join(t.TempDir(), "broker-a.backup")
-	check(t, backupcmd.Backup(f.ctx, []string{"-n", f.Names, "-g", dev.Group, "-o", file}, &out, &out))
+	check.NoError(t, backupcmd.Backup(f.T.Context(), []string{"-n", f.Names, "-g", dev.Group, "-o", file}, &out, &out))
 	f.put(master, "not saved")
-	f.stop(group...)
-	f.empty(group...)
-	var properties strings.Builder
-	for key, value := range group[0].Conf {
-		fmt.Fprintf(&properties, "%s=%s\n", key, value)
-	}
-	check(t, os.WriteFile(file+".conf", []byte(properties.String()), 0o600))
-	check(t, backupcmd.Restore(f.ctx, []string{"-i", file, "-c", file + ".conf"}, nil, &out))
-	f.restart(group[0])
+	f.Crash(group...)
+	f.Wipe(group...)
+	check.NoError(t, child.WriteConfig(file+".conf", group[0].Conf))
+	check.NoError(t, backupcmd.Restore(f.T.Context(), []string{"-i", file, "-c", file + ".conf"}, nil, &out))
+	f.Restart(group[0])
 
 	command := f.wayOut()
 	f.put(other, "two")
 	f.mustAdmin(command)
-	f.restart(group[1:]...)
+	f.Restart(group[1:]...)
 	f.awaitOutput("status", "all 3 replicas")
 	f.put(group[0], "new")
 	f.wantEverywhere(group, "saved", "new")
@@ -152,34 +149,34 @@ func TestStoreOfAnotherGroup(t *testing.T) {
 	foreign := elsewhere.Brokers[0]
 	elsewhere.put(foreign, "foreign 1", "foreign 2", "foreign 3")
 	elsewhere.until("the store knows its group", func() bool {
-		text, _ := os.ReadFile(filepath.Join(storeOf(foreign), "castor.identity"))
+		text, _ := os.ReadFile(foreign.StorePath("castor.identity"))
 		return bytes.Contains(text, []byte(`"Group"`))
 	})
-	elsewhere.stop(foreign)
+	elsewhere.Crash(foreign)
 
 	f := startFixed(t, 2, nil)
 	master, others := f.roles()
 	f.put(master, "own")
-	misplaced := f.add(map[string]string{"storePathRootDir": storeOf(foreign)})
+	misplaced := f.AddBroker(map[string]string{"storePathRootDir": foreign.StorePath()})
 	wantNoRoute := func() {
 		t.Helper()
-		route := f.must(f.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "T"}, nil).Body
+		route := f.OK(f.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "T"}, nil).Body
 		if bytes.Contains(route, []byte(misplaced.Addr)) {
 			t.Errorf("the route names %s: %s", misplaced.Addr, route)
 		}
 	}
 	f.awaitOutput("status", "this store holds the log of another group")
 	wantNoRoute()
-	f.stop(master)
-	if next := f.master(master.Addr); next != others[0].Addr {
+	f.Crash(master)
+	if next := f.AwaitMaster(master.Addr); next != others[0].Addr {
 		t.Fatalf("%s is master, want %s", next, others[0].Addr)
 	}
-	f.restart(master)
+	f.Restart(master)
 	f.put(others[0], "later")
 	wantNoRoute()
 
-	f.stop(misplaced)
-	f.empty(misplaced)
-	f.restart(misplaced)
+	f.Crash(misplaced)
+	f.Wipe(misplaced)
+	f.Restart(misplaced)
 	f.wantEverywhere(f.Brokers, "own", "later")
 }

@@ -1,13 +1,11 @@
 package group
 
 import (
-	"errors"
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -15,33 +13,30 @@ import (
 )
 
 // answerOf decodes the body of a successful request.
-func answerOf[T any](f *fixture, addr string, rc code.Request, h header.Appender) (answer T) {
-	f.t.Helper()
-	if err := fastjson.Unmarshal(f.must(addr, rc, h, nil).Body, &answer); err != nil {
-		f.t.Fatal(err)
-	}
-	return answer
+func answerOf[T any](f *fixture, addr string, rc code.Request, h header.Appender) T {
+	f.T.Helper()
+	return testcluster.Body[T](f.T, f.OK(addr, rc, h, nil))
 }
 
 // routeOfOneBroker checks that a route is that of a single broker, and returns its addresses.
 func (f *fixture) routeOfOneBroker(topic string) map[int64]string {
-	f.t.Helper()
+	f.T.Helper()
 	r := answerOf[body.TopicRouteData](f, f.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic})
 	want := body.QueueData{BrokerName: dev.Group, Perm: 6, ReadQueueNums: 4, WriteQueueNums: 4}
 	if len(r.QueueDatas) != 1 || r.QueueDatas[0] != want || r.BrokerDatas[0].BrokerAddrs[0] == "" {
-		f.t.Fatalf("route %+v", r)
+		f.T.Fatalf("route %+v", r)
 	}
 	return r.BrokerDatas[0].BrokerAddrs
 }
 
 func (f *fixture) hasRoute(topic string) bool {
-	_, err := f.call(f.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}, nil)
+	_, err := f.Call(f.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}, nil)
 	return err == nil
 }
 
 func TestRouteKeepsItsQueuesThroughAFailover(t *testing.T) {
 	f := start(t, map[string]string{"brokerIP1": "localhost", "brokerIP2": "localhost"})
-	master := f.master("")
+	master := f.AwaitMaster("")
 	if !strings.HasPrefix(master, "localhost:") {
 		t.Errorf("the master is registered as %s", master)
 	}
@@ -54,10 +49,10 @@ func TestRouteKeepsItsQueuesThroughAFailover(t *testing.T) {
 
 func TestRoutesFollowTheConfiguration(t *testing.T) {
 	f := start(t, map[string]string{"autoCreateTopicEnable": "false"})
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "T")
 	f.until("a route", func() bool { return f.hasRoute("T") })
-	update := func(text string) { f.must(master, code.UpdateBrokerConfig, nil, []byte(text)) }
+	update := func(text string) { f.OK(master, code.UpdateBrokerConfig, nil, []byte(text)) }
 
 	update("autoCreateTopicEnable=true")
 	f.until("the default topic has a route", func() bool { return f.hasRoute("TBW102") })
@@ -78,7 +73,7 @@ func TestRoutesFollowTheConfiguration(t *testing.T) {
 		}
 	}
 	for _, b := range f.Brokers {
-		f.must(b.Addr, code.UpdateBrokerConfig, nil, []byte("brokerPermission=4"))
+		f.OK(b.Addr, code.UpdateBrokerConfig, nil, []byte("brokerPermission=4"))
 	}
 	f.until("the route is read-only", func() bool {
 		h := &header.GetRouteInfoRequest{Topic: "T"}
@@ -88,7 +83,7 @@ func TestRoutesFollowTheConfiguration(t *testing.T) {
 
 func TestToolsCountAGroupWithAStandbyOnce(t *testing.T) {
 	f := start(t, map[string]string{"standbyRoute": "true", "compressedRegister": "true"})
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "T")
 	addrs := []string{master, f.awaitStandby("T", master)}
 	f.until("each queue is listed once", func() bool { // A busy machine can exceed the filter's window.
@@ -106,41 +101,29 @@ func TestToolsCountAGroupWithAStandbyOnce(t *testing.T) {
 // Tools find a group's brokers by the route of its retry topic.
 func TestResetMakesAnOfflineGroupVisibleToTools(t *testing.T) {
 	f := start(t, nil)
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "T")
 	f.texts(master, "T", 0) // Creates the group without a heartbeat.
 	if f.hasRoute("%RETRY%c") {
 		t.Fatal("the retry topic exists already")
 	}
-	f.must(master, code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{Topic: "T", Group: "c"}, nil)
+	f.OK(master, code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{Topic: "T", Group: "c"}, nil)
 	f.until("the retry topic has a route", func() bool { return f.hasRoute("%RETRY%c") })
 }
 
 func TestOnlyTheMasterExportsConsumerLag(t *testing.T) {
 	f := start(t, map[string]string{"metricsExporterType": "PROM", "metricsPromExporterPort": "0"})
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "T")
 	f.texts(master, "T", 0)
-	f.must(master, code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{
-		ConsumerGroup: "c", Topic: "T", QueueID: header.Some[int32](0), CommitOffset: header.Some[int64](0),
-	}, nil)
-	if err := f.send(master, "T", 0, "x"); err != nil {
-		t.Fatal(err)
-	}
-	exportsLag := func(b *dev.Broker) bool {
-		r, err := http.Get("http://" + b.Metrics() + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, err := io.ReadAll(r.Body)
-		if err := errors.Join(err, r.Body.Close()); err != nil {
-			t.Fatal(err)
-		}
-		return strings.Contains(string(text), "rocketmq_consumer_lag_messages{")
+	f.OK(master, code.UpdateConsumerOffset, testcluster.Commit("c", "T", 0, 0), nil)
+	check.NoError(t, f.send(master, "T", 0, "x"))
+	exportsLag := func(b *dev.Server) bool {
+		return strings.Contains(f.Get(b.Metrics(), "/metrics"), "rocketmq_consumer_lag_messages{")
 	}
 	for _, b := range f.Brokers {
 		f.until("the broker has applied the offset", func() bool {
-			r, err := f.call(b.Addr, code.QueryConsumeQueue, &header.QueryConsumeQueueRequest{Topic: "T"}, nil)
+			r, err := f.Call(b.Addr, code.QueryConsumeQueue, &header.QueryConsumeQueueRequest{Topic: "T"}, nil)
 			return err == nil && len(r.Body) > 0 // The message follows the offset in the log.
 		})
 		if got := exportsLag(b); got != (b.Addr == master) {
@@ -148,6 +131,6 @@ func TestOnlyTheMasterExportsConsumerLag(t *testing.T) {
 		}
 	}
 	f.Kill(f.Broker(master))
-	next := f.Broker(f.master(master))
+	next := f.Broker(f.AwaitMaster(master))
 	f.until("the new master exports the lag", func() bool { return exportsLag(next) })
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -19,25 +21,10 @@ const standbyName = dev.Group + ".standby"
 
 var withStandby = map[string]string{"standbyRoute": "true"}
 
-// until waits for a condition.
-func (f *fixture) until(what string, ok func() bool) {
-	f.t.Helper()
-	for !ok() {
-		select {
-		case <-f.ctx.Done():
-			f.t.Fatalf("still not: %s", what)
-		case <-time.After(2 * time.Millisecond):
-		}
-	}
-}
-
 // standbyOf asks the name server for the standby of a topic, and its queue there.
 func (f *fixture) standbyOf(topic string) (addr string, q body.QueueData) {
-	f.t.Helper()
-	r, err := f.client.Call(f.ctx, f.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}, nil)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	f.T.Helper()
+	r := f.Reply(f.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}, nil)
 	var d body.TopicRouteData
 	if r.Err() != nil || fastjson.Unmarshal(r.Body, &d) != nil {
 		return "", q
@@ -52,7 +39,7 @@ func (f *fixture) standbyOf(topic string) (addr string, q body.QueueData) {
 
 // awaitStandby waits until there is one, and another than not.
 func (f *fixture) awaitStandby(topic, not string) (addr string) {
-	f.t.Helper()
+	f.T.Helper()
 	f.until("a standby other than "+not, func() bool {
 		addr, _ = f.standbyOf(topic)
 		return addr != "" && addr != not
@@ -63,7 +50,7 @@ func (f *fixture) awaitStandby(topic, not string) (addr string) {
 // sendAs sends to a queue of a broker name.
 func (f *fixture) sendAs(addr, name, topic string, queue int32, text string) (sent header.SendMessageResponse, err error) {
 	h := header.SendMessageRequestV2{ProducerGroup: "p", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 4, QueueID: queue, BornTimestamp: 1, BName: name}
-	r, err := f.call(addr, code.SendMessageV2, &h, []byte(text))
+	r, err := f.Call(addr, code.SendMessageV2, &h, []byte(text))
 	if err == nil {
 		err = r.Decode(&sent)
 	}
@@ -74,27 +61,26 @@ func (f *fixture) sendAs(addr, name, topic string, queue int32, text string) (se
 func TestStandbyTakesSends(t *testing.T) {
 	f := start(t, withStandby)
 	const topic = "Standby"
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, topic)
 	at := f.awaitStandby(topic, master)
 	if _, q := f.standbyOf(topic); at == master || q.WriteQueueNums != 1 || q.ReadQueueNums != 0 || q.Perm != 2 {
 		t.Errorf("the standby is %s with %+v, the master %s", at, q, master)
 	}
 	var info body.ClusterInfo
-	if err := fastjson.Unmarshal(f.must(f.Names, code.GetBrokerClusterInfo, nil, nil).Body, &info); err != nil || len(info.BrokerAddrTable) != 1 {
+	clusterInfo := f.OK(f.Names, code.GetBrokerClusterInfo, nil, nil).Body
+	if err := fastjson.Unmarshal(clusterInfo, &info); err != nil || len(info.BrokerAddrTable) != 1 {
 		t.Errorf("the cluster shows %+v, %v", info, err)
 	}
 	first, err := f.sendAs(at, standbyName, topic, 0, "first")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	second, err := f.sendAs(at, standbyName, topic, 0, "second")
 	if err != nil || second.QueueID != first.QueueID || second.QueueOffset != first.QueueOffset+1 {
 		t.Errorf("%+v follows %+v, %v: the order of a key is lost", second, first, err)
 	}
 	batch := header.SendMessageRequestV2{ProducerGroup: "p", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 4, BornTimestamp: 1, BName: standbyName, Batch: header.Some(true)}
 	var sent header.SendMessageResponse
-	err = f.must(at, code.SendBatchMessage, &batch, message.AppendBatchItem(nil, 0, []byte("batch"), nil)).Decode(&sent)
+	err = f.OK(at, code.SendBatchMessage, &batch, message.AppendBatchItem(nil, 0, []byte("batch"), nil)).Decode(&sent)
 	if err != nil || sent.QueueID != first.QueueID || sent.QueueOffset != first.QueueOffset+2 {
 		t.Errorf("%+v follows %+v, %v", sent, second, err)
 	}
@@ -113,24 +99,22 @@ func TestStandbyTakesSends(t *testing.T) {
 func TestStandbyRefusesNothingDuringASwitch(t *testing.T) {
 	f := start(t, withStandby)
 	const topic = "Standby"
-	f.makeTopic(f.master(""), topic)
+	f.makeTopic(f.AwaitMaster(""), topic)
 	for range 2 {
-		master := f.master("")
+		master := f.AwaitMaster("")
 		at := f.awaitStandby(topic, master)
 		f.sendThrough(at, topic, func() {
 			f.Kill(f.Broker(master))
-			f.master(master)
+			f.AwaitMaster(master)
 		})
-		if err := f.StartAgain(f.Broker(master)); err != nil {
-			t.Fatal(err)
-		}
+		f.Restart(f.Broker(master))
 		f.whole()
 	}
 }
 
 // sendThrough does something while producers send by the second name.
 func (f *fixture) sendThrough(at, topic string, do func()) {
-	f.t.Helper()
+	f.T.Helper()
 	var stop atomic.Bool
 	var wg sync.WaitGroup
 	for range 4 {
@@ -138,7 +122,7 @@ func (f *fixture) sendThrough(at, topic string, do func()) {
 			for !stop.Load() {
 				began := time.Now()
 				if _, err := f.sendAs(at, standbyName, topic, 0, "x"); err != nil {
-					f.t.Errorf("after %v: %v", time.Since(began), err)
+					f.T.Errorf("after %v: %v", time.Since(began), err)
 				}
 			}
 		})
@@ -152,14 +136,15 @@ func (f *fixture) sendThrough(at, topic string, do func()) {
 func TestMembersOfAGroupSeeOneList(t *testing.T) {
 	f := start(t, nil)
 	const topic = "Shared"
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, topic)
 	beat := body.HeartbeatData{ClientID: "one", ConsumerDataSet: []body.ConsumerData{{GroupName: "c", ConsumeType: body.ConsumePassively, MessageModel: body.Clustering,
 		SubscriptionDataSet: []body.SubscriptionData{{Topic: topic, SubString: "*", ExpressionType: "TAG"}}}}}
-	f.must(master, code.HeartBeat, nil, fastjson.Marshal(&beat)) // to the master alone: the replicas have just been started, say
+	// to the master alone: the replicas have just been started, say
+	f.OK(master, code.HeartBeat, nil, fastjson.Marshal(&beat))
 	for _, b := range f.Brokers {
 		var list body.GetConsumerListByGroupResponseBody
-		r := f.must(b.Addr, code.GetConsumerListByGroup, &header.GetConsumerListByGroupRequest{ConsumerGroup: "c"}, nil)
+		r := f.OK(b.Addr, code.GetConsumerListByGroup, &header.GetConsumerListByGroupRequest{ConsumerGroup: "c"}, nil)
 		if err := fastjson.Unmarshal(r.Body, &list); err != nil || fmt.Sprint(list.ConsumerIDList) != "[one]" {
 			t.Errorf("%s lists %v %v", b.Addr, list.ConsumerIDList, err)
 		}
@@ -170,7 +155,7 @@ func TestMembersOfAGroupSeeOneList(t *testing.T) {
 func TestStandbyMoves(t *testing.T) {
 	f := start(t, withStandby)
 	const topic = "Standby"
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, topic)
 	at := f.awaitStandby(topic, master)
 	f.Kill(f.Broker(at))
@@ -191,16 +176,18 @@ func TestStandbyMoves(t *testing.T) {
 // TestTopicsOfTheStandbyFollow: new ones, such that may not be written to any more, and those that are gone.
 func TestTopicsOfTheStandbyFollow(t *testing.T) {
 	f := start(t, withStandby)
-	master := f.master("")
+	master := f.AwaitMaster("")
 	f.makeTopic(master, "First")
 	f.awaitStandby("First", "")
 	f.makeTopic(master, "Second")
 	f.until("a new topic", func() bool { _, q := f.standbyOf("Second"); return q.WriteQueueNums == 1 })
-	f.must(master, code.UpdateAndCreateTopic, &header.CreateTopicRequest{Topic: "Second", DefaultTopic: "TBW102", ReadQueueNums: 4, WriteQueueNums: 4, Perm: 4, TopicFilterType: "SINGLE_TAG"}, nil)
+	readOnly := testcluster.NewTopic("Second", 4)
+	readOnly.Perm = 4
+	f.OK(master, code.UpdateAndCreateTopic, readOnly, nil)
 	f.until("a topic without write permission", func() bool {
 		addr, q := f.standbyOf("Second")
 		return addr != "" && q.WriteQueueNums == 0 && q.Perm == 0
 	})
-	f.must(master, code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Second"}, nil)
+	f.OK(master, code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Second"}, nil)
 	f.until("a topic that is gone", func() bool { addr, _ := f.standbyOf("Second"); return addr == "" })
 }

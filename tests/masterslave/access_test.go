@@ -1,32 +1,24 @@
 package masterslave
 
 import (
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
 // as returns the broker with a client that signs as a user, or not at all if the name is empty.
-func (n node) as(name string) *node {
-	c := *n.cluster
-	c.client = remoting.NewClient(nil, nil)
-	c.client.SignWith(auth.Credentials{AccessKey: name, SecretKey: "pw"}.Sign)
-	c.t.Cleanup(c.client.Close)
-	n.cluster = &c
-	return &n
+func (n *node) as(name string) *node {
+	c := *n.Cluster
+	c.Client = c.As(name, "pw")
+	return &node{&cluster{&c}, n.Server}
 }
 
 func TestAccessControlWithFixedRoles(t *testing.T) {
-	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
+	secret := testcluster.SecretFile(t)
 	t.Run("users", func(t *testing.T) { testAccessControl(t, "") })
 	t.Run("users and secret", func(t *testing.T) { testAccessControl(t, secret) })
 }
@@ -37,7 +29,7 @@ func testAccessControl(t *testing.T, secret string) {
 		"authenticationEnabled": "true", "authorizationEnabled": "true",
 		"initAuthenticationUser": `{"username":"root","password":"pw"}`,
 	})
-	c.client.SignWith(auth.Credentials{AccessKey: "root", SecretKey: "pw"}.Sign)
+	c.Client = c.As("root", "pw")
 	other := c.broker("b", "ASYNC_MASTER", 0, nil)
 	other.create()
 	master, slave := actingPair(c)
@@ -48,13 +40,13 @@ func testAccessControl(t *testing.T, secret string) {
 	master.wantOffset(1)
 
 	for _, name := range []string{"other", "app"} {
-		c.check(master.call(code.AuthCreateUser, &header.CreateUserRequest{Username: name},
+		check.NoError(t, master.call(code.AuthCreateUser, &header.CreateUserRequest{Username: name},
 			[]byte(`{"password":"pw"}`)).Err())
 	}
-	c.check(master.call(code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:app"},
+	check.NoError(t, master.call(code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:app"},
 		[]byte(`{"policies":[{"entries":[{"actions":["Pub","Sub"],"decision":"Allow","resource":"*"}]}]}`)).Err())
 	app := slave.as("app")
-	c.eventually(func() error { return app.pull(topic, 0).Err() })
+	check.Succeeds(t, func() error { return app.pull(topic, 0).Err() })
 	if got := code.Response(app.call(code.FetchLogTail, nil, []byte("{}")).Code); got != code.NoPermission {
 		t.Errorf("a user's request for the slave's log: %v", got)
 	}
@@ -62,7 +54,7 @@ func testAccessControl(t *testing.T, secret string) {
 	master.wantOffset(0)
 	master.kill()
 	slave.awaitStatus("brokerActive", "true")
-	c.check(app.pull(topic, 0).Err())
+	check.NoError(t, app.pull(topic, 0).Err())
 	for _, name := range []string{"", "other"} {
 		if got := code.Response(slave.as(name).pull(topic, 0).Code); got != code.NoPermission {
 			t.Errorf("a pull of the user %q from the slave: %v", name, got)

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,7 +19,7 @@ const popRetryTopic = "%RETRY%poppers_" + topic
 
 // actingPair returns a killed master, and a slave on which one message of each kind has become due.
 func actingPair(c *cluster) (master, slave *node) {
-	c.t.Helper()
+	c.T.Helper()
 	// Nothing becomes due on the master, however slow the machine is.
 	master = c.broker("a", "SYNC_MASTER", 0,
 		keys{"inSyncReplicas": "2", "messageDelayLevel": "1h", "timerStopDequeue": "true"})
@@ -30,17 +30,18 @@ func actingPair(c *cluster) (master, slave *node) {
 	master.send(code.Success, "delay", "DELAY", "1")
 	master.send(code.Success, "timer", "TIMER_DELAY_MS", "500", "UNIQ_KEY", "T")
 	var half header.SendMessageResponse
-	c.check(master.send(code.Success, "commit", "TRAN_MSG", "true", "PGROUP", "p", "UNIQ_KEY", "X").Decode(&half))
+	sent := master.send(code.Success, "commit", "TRAN_MSG", "true", "PGROUP", "p", "UNIQ_KEY", "X")
+	check.NoError(c.T, sent.Decode(&half))
 	master.kill()
-	master.keys["timerStopDequeue"] = "false"
+	master.Conf["timerStopDequeue"] = "false"
 
 	slave.awaitStatus("brokerActive", "true")
 	_, offset, err := message.ParseID(half.MsgID)
-	c.check(err)
-	c.check(slave.call(code.EndTransaction, &header.EndTransactionRequest{
+	check.NoError(c.T, err)
+	check.NoError(c.T, slave.call(code.EndTransaction, &header.EndTransactionRequest{
 		ProducerGroup: "p", CommitLogOffset: offset, CommitOrRollback: message.FlagCommit, MsgID: "X",
 	}, nil).Err())
-	c.check(slave.call(code.PopMessage, &header.PopMessageRequest{
+	check.NoError(c.T, slave.call(code.PopMessage, &header.PopMessageRequest{
 		ConsumerGroup: "poppers", Topic: topic, QueueID: -1, MaxMsgNums: 1, InvisibleTime: 500,
 	}, nil).Err())
 	slave.commit(1)
@@ -51,14 +52,14 @@ func (n *node) locks(client string) bool {
 	reply := n.call(code.LockBatchMQ, &header.LockBatchMqRequest{}, fastjson.Marshal(&body.LockBatchRequestBody{
 		ConsumerGroup: group, ClientID: client, MqSet: []body.MessageQueue{{Topic: topic, BrokerName: "a"}},
 	}))
-	n.check(reply.Err())
+	check.NoError(n.T, reply.Err())
 	return strings.Contains(string(reply.Body), topic)
 }
 
 func (n *node) awaitHandBack() {
-	n.t.Helper()
-	n.eventually(func() error {
-		if _, err := os.Stat(filepath.Join(n.keys["storePathRootDir"], "castor.acting")); err == nil {
+	n.T.Helper()
+	check.Succeeds(n.T, func() error {
+		if _, err := os.Stat(n.StorePath("castor.acting")); err == nil {
 			return errors.New("the slave still has its side log")
 		}
 		return nil
@@ -100,6 +101,7 @@ func TestDueMessagesEscapeAndTheMasterTakesOver(t *testing.T) {
 }
 
 func TestMessagesThatCannotEscapeReachTheNextMaster(t *testing.T) {
+	t.Parallel()
 	for _, promote := range []bool{false, true} {
 		t.Run(fmt.Sprint("promote=", promote), func(t *testing.T) {
 			master, slave := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))

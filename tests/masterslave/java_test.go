@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -16,12 +17,12 @@ import (
 // dialAsJavaSlave reports an empty log in Java's classic protocol.
 func (n *node) dialAsJavaSlave() net.Conn {
 	var info header.ExchangeHAInfoResponse
-	n.check(n.call(code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{}, nil).Decode(&info))
+	check.NoError(n.T, n.call(code.ExchangeBrokerHAInfo, &header.ExchangeHAInfoRequest{}, nil).Decode(&info))
 	conn, err := net.Dial("tcp", info.MasterHAAddress)
-	n.check(err)
-	n.t.Cleanup(func() { _ = conn.Close() })
-	n.check(conn.SetDeadline(time.Now().Add(time.Minute)))
-	n.check(binary.Write(conn, binary.BigEndian, int64(0)))
+	check.NoError(n.T, err)
+	n.T.Cleanup(func() { _ = conn.Close() })
+	check.NoError(n.T, conn.SetDeadline(time.Now().Add(time.Minute)))
+	check.NoError(n.T, binary.Write(conn, binary.BigEndian, int64(0)))
 	return conn
 }
 

@@ -4,19 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -24,7 +18,7 @@ import (
 
 // rebooted is the file system of a machine with another boot id.
 type rebooted struct {
-	vfs.OS
+	vfs.Unsynced
 	id string
 }
 
@@ -37,21 +31,15 @@ func (r rebooted) ReadFile(path string) ([]byte, error) {
 
 // losePower kills the broker after f, and leaves its store as it was on the disk before f.
 func (n *node) losePower(f func()) {
-	n.t.Helper()
-	root, saved := n.keys["storePathRootDir"], n.t.TempDir()
-	n.eventually(func() error { // The store may rename a file meanwhile.
+	n.T.Helper()
+	root, saved := n.StorePath(), n.T.TempDir()
+	check.Succeeds(n.T, func() error { // The store may rename a file meanwhile.
 		return errors.Join(os.RemoveAll(saved), os.CopyFS(saved, os.DirFS(root)))
 	})
 	f()
 	n.kill()
-	n.check(errors.Join(os.RemoveAll(root), os.Rename(saved, root)))
-	n.fs = rebooted{id: saved}
-}
-
-func (n *node) status() map[string]string {
-	var status body.KVTable
-	n.check(fastjson.Unmarshal(n.call(code.GetBrokerRuntimeInfo, nil, nil).Body, &status))
-	return status.Table
+	check.NoError(n.T, errors.Join(os.RemoveAll(root), os.Rename(saved, root)))
+	n.FS = rebooted{id: saved}
 }
 
 // syncPair returns a master and a slave that hold the message "one", and only the slave also "two".
@@ -68,10 +56,9 @@ func syncPair(t *testing.T) (master, slave *node) {
 }
 
 func (n *node) awaitCopies(count int) {
-	n.t.Helper()
-	n.eventually(func() error {
-		var info body.HARuntimeInfo
-		n.check(fastjson.Unmarshal(n.call(code.GetBrokerHAStatus, nil, nil).Body, &info))
+	n.T.Helper()
+	check.Succeeds(n.T, func() error {
+		info := testcluster.Body[body.HARuntimeInfo](n.T, n.call(code.GetBrokerHAStatus, nil, nil))
 		if got := int(info.InSyncSlaveNums) + 1; got != count {
 			return fmt.Errorf("%d replicas are in sync, want %d", got, count)
 		}
@@ -80,6 +67,7 @@ func (n *node) awaitCopies(count int) {
 }
 
 func TestMasterFetchesItsLostTailFromTheLongestSlave(t *testing.T) {
+	t.Parallel()
 	for _, role := range []string{"SYNC_MASTER", "ASYNC_MASTER"} {
 		t.Run(role, func(t *testing.T) {
 			c := newCluster(t, nil)
@@ -90,14 +78,14 @@ func TestMasterFetchesItsLostTailFromTheLongestSlave(t *testing.T) {
 			master.losePower(func() {
 				master.send(code.Success, "one")
 				short.holds(topic, "one")
-				short.stop(nil)
+				short.stop()
 				for range 5 { // These fill several answers and segments.
 					master.send(code.Success, strings.Repeat("x", 600<<10), "DELAY", "18")
 				}
 				master.send(code.Success, "two")
 				long.holds(topic, "one", "two")
 			})
-			long.stop(nil)
+			long.stop()
 			short.start(nil)
 			master.start(nil)
 			time.Sleep(time.Second) // The master must not be content with the first slave.
@@ -106,7 +94,7 @@ func TestMasterFetchesItsLostTailFromTheLongestSlave(t *testing.T) {
 			for _, n := range []*node{master, short, long} {
 				n.holds(topic, "one", "two", "three")
 			}
-			if doubt := master.status()["lostTail"]; doubt != "" {
+			if doubt := master.Status(master.Addr)["lostTail"]; doubt != "" {
 				t.Error(doubt)
 			}
 		})
@@ -115,54 +103,43 @@ func TestMasterFetchesItsLostTailFromTheLongestSlave(t *testing.T) {
 
 func TestMasterServesWhenNoSlaveAnswersInTime(t *testing.T) {
 	master, slave := syncPair(t)
-	slave.stop(nil)
+	slave.stop()
 	master.start(keys{"slaveTailWaitMillis": "300"})
 	master.awaitStatus("lostTail", "list 0 of 1 slaves); if a slave has them, make it master")
 	master.holds(topic, "one")
 
-	master.stop(nil) // The next start is clean, and waits for nobody.
+	master.stop() // The next start is clean, and waits for nobody.
 	master.start(keys{"slaveTailWaitMillis": "3600000"})
 	master.holds(topic, "one")
 
-	master.stop(nil) // The manual's way out.
+	master.stop() // The manual's way out.
 	slave.start(keys{"brokerRole": "SYNC_MASTER", "brokerId": "0", "haListenPort": "0"})
-	master.check(os.RemoveAll(master.keys["storePathRootDir"]))
+	master.Wipe(master.Server)
 	master.start(keys{"brokerRole": "SLAVE", "brokerId": "1"})
 	master.holds(topic, "one", "two")
 }
 
 func TestDoubtEndsWhenTheSlaveFollows(t *testing.T) {
 	master, slave := syncPair(t)
-	slave.stop(nil)
+	slave.stop()
 	master.start(keys{"slaveTailWaitMillis": "0"})
 	master.awaitStatus("lostTail", "may be missing")
-	slave.check(os.RemoveAll(slave.keys["storePathRootDir"]))
+	slave.Wipe(slave.Server)
 	slave.start(nil)
 	master.awaitCopies(2)
-	if doubt := master.status()["lostTail"]; doubt != "" {
+	if doubt := master.Status(master.Addr)["lostTail"]; doubt != "" {
 		t.Error(doubt)
 	}
 }
 
 func TestMasterThatIsStoppedWhileItWaitsFetchesAtItsNextStart(t *testing.T) {
 	master, slave := syncPair(t)
-	slave.stop(nil)
-	master.keys["metricsExporterType"], master.keys["metricsPromExporterPort"] = "PROM", "0"
-	cfg, _, err := conf.Load[conf.Broker]("", master.keys, nil)
-	master.check(err)
-	b, err := broker.New(cfg, broker.Options{Log: zap.NewNop(), FS: master.fs})
-	master.check(err)
-	stop := master.run(b.Run)
-	master.eventually(func() error {
-		response, err := http.Get("http://" + b.MetricsAddr() + "/readyz")
-		master.check(err)
-		text, err := io.ReadAll(response.Body)
-		if !strings.Contains(string(text), "after a power loss") {
-			err = fmt.Errorf("/readyz answers %q", text)
-		}
-		return errors.Join(err, response.Body.Close())
+	slave.stop()
+	master.start(keys{"metricsExporterType": "PROM", "metricsPromExporterPort": "0"})
+	check.Eventually(t, "/readyz names the power loss", func() bool {
+		return strings.Contains(master.Get(master.Metrics(), "/readyz"), "after a power loss")
 	})
-	stop(nil)
+	master.stop()
 	slave.start(nil)
 	master.start(nil)
 	master.holds(topic, "one", "two")
@@ -170,7 +147,7 @@ func TestMasterThatIsStoppedWhileItWaitsFetchesAtItsNextStart(t *testing.T) {
 
 func TestMasterTakesNoTailOfAnotherHistory(t *testing.T) {
 	master, slave := syncPair(t)
-	slave.stop(nil)
+	slave.stop()
 	master.start(keys{"slaveTailWaitMillis": "0"})
 	master.send(code.FlushSlaveTimeout, "2")
 	master.losePower(func() {})
@@ -202,13 +179,13 @@ func TestBadRequestsForTheTailAreRefused(t *testing.T) {
 func TestMasterTakesNoDamagedTail(t *testing.T) {
 	master, slave := syncPair(t)
 	slave.holds(topic, "one", "two")
-	path := filepath.Join(slave.keys["storePathRootDir"], "commitlog", "00000000000000000000")
+	path := slave.StorePath("commitlog", "00000000000000000000")
 	segment, err := os.ReadFile(path)
-	slave.check(err)
+	check.NoError(t, err)
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	slave.check(err)
+	check.NoError(t, err)
 	_, err = file.WriteAt([]byte("T"), int64(bytes.Index(segment, []byte("\x00\x03two"))+2))
-	slave.check(errors.Join(err, file.Close()))
+	check.NoError(t, errors.Join(err, file.Close()))
 	master.start(keys{"slaveTailWaitMillis": "0"})
 	master.holds(topic, "one")
 	master.awaitStatus("lostTail", "record at")
@@ -218,29 +195,27 @@ func TestMasterWaitsForASlaveThatItsKeysDoNotMention(t *testing.T) {
 	c := newCluster(t, nil)
 	master, slave := c.broker("a", "ASYNC_MASTER", 0, keys{"haListenPort": "0"}), c.broker("a", "SLAVE", 1, nil)
 	master.create()
-	count := filepath.Join(master.keys["storePathRootDir"], "castor.slaves")
-	master.eventually(func() error { _, err := os.Stat(count); return err })
+	count := master.StorePath("castor.slaves")
+	check.Succeeds(t, func() error { _, err := os.Stat(count); return err })
 	master.losePower(func() {
 		master.send(code.Success, "one")
 		slave.holds(topic, "one")
 	})
-	slave.stop(nil)
+	slave.stop()
 	master.start(keys{"slaveTailWaitMillis": "300"})
 	master.awaitStatus("lostTail", "slave 1 followed this master")
 
-	master.stop(nil)
-	master.check(os.WriteFile(count, []byte("-1"), 0o600))
-	cfg, _, err := conf.Load[conf.Broker]("", master.keys, nil)
-	master.check(err)
-	if _, err := broker.New(cfg, broker.Options{Log: zap.NewNop()}); !strings.Contains(fmt.Sprint(err), count) {
+	master.stop()
+	check.NoError(t, os.WriteFile(count, []byte("-1"), 0o600))
+	if err := c.StartAgain(master.Server); !strings.Contains(fmt.Sprint(err), count) {
 		t.Errorf("a damaged file gives %v", err)
 	}
 }
 
 func (n *node) awaitSavedSlaves(want string) {
-	n.t.Helper()
-	n.eventually(func() error {
-		text, err := os.ReadFile(filepath.Join(n.keys["storePathRootDir"], "castor.slaves"))
+	n.T.Helper()
+	check.Succeeds(n.T, func() error {
+		text, err := os.ReadFile(n.StorePath("castor.slaves"))
 		if got := strings.TrimSpace(string(text)); err == nil && got != want {
 			err = fmt.Errorf("castor.slaves holds %s, want %s", got, want)
 		}
@@ -258,14 +233,14 @@ func TestSlaveThatWasAwayDoesNotAnswerForTheOneThatFollowed(t *testing.T) {
 	master.send(code.Success, "one")
 	away.holds(topic, "one")
 	master.awaitSavedSlaves("1\n2")
-	away.stop(nil)
+	away.stop()
 	master.awaitSavedSlaves("1")
 	master.losePower(func() { master.send(code.Success, "two") })
-	current.stop(nil)
+	current.stop()
 	away.start(nil)
 	master.start(keys{"slaveTailWaitMillis": "2000"})
 	master.holds(topic, "one")
-	if master.status()["lostTail"] == "" {
+	if master.Status(master.Addr)["lostTail"] == "" {
 		t.Error(`the master serves without the acknowledged message "two", and reports no doubt`)
 	}
 }
@@ -275,18 +250,18 @@ func TestRemovedSlaveIsForgottenAfterARestart(t *testing.T) {
 	master, slave := c.broker("a", "ASYNC_MASTER", 0, keys{"haListenPort": "0"}), c.broker("a", "SLAVE", 1, nil)
 	master.create()
 	master.awaitSavedSlaves("1")
-	master.stop(nil)
-	slave.stop(nil) // It never returns.
+	master.stop()
+	slave.stop() // It never returns.
 	master.start(nil)
 	master.awaitSavedSlaves("")
 
 	// Cold storage and the repair of records must not take it for a single broker.
-	master.stop(nil)
+	master.stop()
 	master.start(nil)
-	if got := master.status()["acknowledged"]; !strings.Contains(got, "slave") {
+	if got := master.Status(master.Addr)["acknowledged"]; !strings.Contains(got, "slave") {
 		t.Errorf("a master that has had a slave starts as a single broker: %s", got)
 	}
-	if got := master.status()["formatLevel"]; got == "3" {
+	if got := master.Status(master.Addr)["formatLevel"]; got == "3" {
 		t.Error("a request for the status has raised the format level")
 	}
 }

@@ -1,21 +1,16 @@
 package masterslave
 
 import (
-	"errors"
 	"net"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/controller"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -24,19 +19,12 @@ const oneSlaveInSync = "the master and 1 of 1 slaves"
 
 // pair starts a SYNC_MASTER that waits for its slave.
 func (c *cluster) pair() (master, slave *node) {
-	c.t.Helper()
+	c.T.Helper()
 	two := keys{"inSyncReplicas": "2"}
 	master, slave = c.broker("a", "SYNC_MASTER", 0, two), c.broker("a", "SLAVE", 1, two)
 	master.awaitStatus("acknowledged", oneSlaveInSync)
 	master.create()
 	return master, slave
-}
-
-func (c *cluster) freeAddr() string {
-	l, err := net.Listen("tcp", loopback+":0")
-	c.check(err)
-	c.check(l.Close())
-	return l.Addr().String()
 }
 
 func TestSlaveJoinsARunningMaster(t *testing.T) {
@@ -55,7 +43,7 @@ func TestSlaveJoinsARunningMaster(t *testing.T) {
 
 func TestSlaveFollowsHaMasterAddressWithoutNameServers(t *testing.T) {
 	c := newCluster(t, keys{"namesrvAddr": ""})
-	addr := c.freeAddr()
+	addr := check.Must(freeport.Addrs(1))[0]
 	_, port, _ := net.SplitHostPort(addr)
 	master := c.broker("a", "ASYNC_MASTER", 0, keys{"totalReplicas": "2", "haListenPort": port})
 	master.create()
@@ -127,8 +115,8 @@ func TestConsumerThatIsFarBehindIsSentToTheSlave(t *testing.T) {
 func TestMasterAndSlaveSwapRoles(t *testing.T) {
 	first, second := newCluster(t, nil).pair()
 	first.send(code.Success, "one")
-	first.stop(nil)
-	second.stop(nil)
+	first.stop()
+	second.stop()
 	second.start(keys{"brokerRole": "SYNC_MASTER", "brokerId": "0"})
 	first.start(keys{"brokerRole": "SLAVE", "brokerId": "1"})
 	second.awaitStatus("acknowledged", oneSlaveInSync)
@@ -138,42 +126,29 @@ func TestMasterAndSlaveSwapRoles(t *testing.T) {
 
 func TestSlaveKeepsItsLogWhenTheMasterLosesItsDisk(t *testing.T) {
 	c := newCluster(t, nil)
-	var refused atomic.Bool
-	c.log = c.log.WithOptions(zap.Hooks(func(e zapcore.Entry) error {
-		refused.CompareAndSwap(false, e.Level == zap.ErrorLevel && strings.HasPrefix(e.Message, "no replication"))
-		return nil
-	}))
 	master, slave := c.pair()
 	master.send(code.Success, "one")
 	master.kill()
-	c.check(os.RemoveAll(master.keys["storePathRootDir"]))
+	master.Wipe(master.Server)
 	master.start(nil)
-	c.eventually(func() error {
-		if !refused.Load() {
-			return errors.New("the slave has not refused the empty master")
-		}
-		return nil
+	check.Eventually(t, "the slave refuses the empty master", func() bool {
+		return slices.ContainsFunc(c.Logged.All(), func(e observer.LoggedEntry) bool {
+			return e.Level == zap.ErrorLevel && strings.HasPrefix(e.Message, "no replication")
+		})
 	})
 	slave.holds(topic, "one")
 }
 
 func TestControllersTakeOverTheGroupInPlace(t *testing.T) {
 	c := newCluster(t, nil)
-	addr := c.freeAddr()
-	cfg, _, err := conf.Load[conf.Controller]("", keys{
-		"controllerDLegerGroup": "g", "controllerDLegerPeers": "n0-" + addr, "controllerDLegerSelfId": "n0",
-		"controllerStorePath": filepath.Join(c.dir, "controller"), "bindAddress": loopback,
-	}, nil)
-	c.check(err)
-	quorum, err := controller.New(cfg, controller.Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.OS{}})
-	c.check(err)
-	c.run(quorum.Run)
+	addr := check.Must(freeport.Addrs(1))[0]
+	check.NoError(t, c.AddController("n0-"+addr, []string{"n0-" + addr}))
 
 	master, slave := c.pair()
 	master.send(code.Success, "fixed")
 	master.commit(1)
 	for _, n := range []*node{master, slave} {
-		n.stop(nil)
+		n.stop()
 		n.start(keys{"enableControllerMode": "true", "controllerAddr": addr})
 		master.awaitStatus("brokerActive", "true")
 	}

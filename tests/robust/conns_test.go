@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -51,7 +52,7 @@ func TestIdleConnections(t *testing.T) {
 		"that have asked one question":   request(header.JSON, 9999, 1, nil, nil),
 		"with a kilobyte of a big frame": append(binary.BigEndian.AppendUint32(nil, 16<<20-4), make([]byte, 1020)...),
 	} {
-		before := heap()
+		before := c.idleHeap()
 		var all []*net.TCPConn
 		c.once(20, func() {
 			all = crowd(t, c.addr(), n)
@@ -62,7 +63,7 @@ func TestIdleConnections(t *testing.T) {
 			}
 		})
 		// Go's own side of the connections is counted, too.
-		grew(t, fmt.Sprintf("%d connections %s", n, what), before, int64(n)*24<<10)
+		c.holds(fmt.Sprintf("%d connections %s", n, what), before, int64(n)*24<<10)
 		disperse(all)
 	}
 	c.checkAll()
@@ -71,6 +72,7 @@ func TestIdleConnections(t *testing.T) {
 // TestPartialFrames: frames that are announced and sent all but for their last byte are held; a connection that does not end its
 // frame is closed after the idle timeout although bytes arrive.
 func TestPartialFrames(t *testing.T) {
+	t.Parallel()
 	c := start(t, map[string]string{"serverChannelMaxIdleTimeSeconds": "1"})
 	slow := crowd(t, c.addr(), size(200, 50))
 	frame := request(header.JSON, 9999, 1, nil, make([]byte, 100_000))
@@ -101,7 +103,7 @@ func TestMemoryOfPartialFrames(t *testing.T) {
 		t.Skip("takes a gigabyte; package remoting tests the same with a smaller limit")
 	}
 	c := start(t, nil)
-	before := heap()
+	before := c.idleHeap()
 	const n = 60
 	part := append(binary.BigEndian.AppendUint32(nil, 16<<20-4), make([]byte, 15<<20)...)
 	var wg sync.WaitGroup
@@ -115,7 +117,7 @@ func TestMemoryOfPartialFrames(t *testing.T) {
 		}
 		wg.Wait()
 	})
-	grew(t, fmt.Sprintf("%d frames of 15 of 16 MiB", n), before, maxPartial)
+	c.holds(fmt.Sprintf("%d frames of 15 of 16 MiB", n), before, maxPartial)
 	disperse(all)
 	until(t, "the memory is free again", func() bool { return heap()-before < 32<<20 })
 	c.checkAll()
@@ -127,7 +129,7 @@ const maxPartial = 640 << 20
 // TestConnectStorms: connections that come and go at once, in order and by reset.
 func TestConnectStorms(t *testing.T) {
 	c := start(t, nil)
-	before := heap()
+	before := c.idleHeap()
 	question := request(header.JSON, 9999, 1, nil, nil)
 	c.while(50, func() {
 		var wg sync.WaitGroup
@@ -159,18 +161,14 @@ func TestConnectStorms(t *testing.T) {
 func TestDeafConsumers(t *testing.T) {
 	c := start(t, nil)
 	for range 4 {
-		if _, err := c.send(victim, 0, bytes.Repeat([]byte("x"), 4<<20)); err != nil {
-			t.Fatal(err)
-		}
+		c.put(victim, 0, bytes.Repeat([]byte("x"), 4<<20))
 	}
 	for i := range 32 {
-		if _, err := c.send(victim, 1, bytes.Repeat([]byte{byte(i)}, 8<<10)); err != nil {
-			t.Fatal(err)
-		}
+		c.put(victim, 1, bytes.Repeat([]byte{byte(i)}, 8<<10))
 	}
 	// The first pulls make their group, on a lane: answers come from there and from the connections' own readers.
 	n := size(32, 8)
-	before := heap()
+	before := c.idleHeap()
 	var all []*net.TCPConn
 	c.once(20, func() {
 		all = crowd(t, c.addr(), n)
@@ -188,7 +186,7 @@ func TestDeafConsumers(t *testing.T) {
 		wg.Wait()
 	})
 	// A deaf peer may hold 256 KiB of answers, one answer more, the kernel's copy, and its own requests.
-	grew(t, fmt.Sprintf("%d deaf consumers", n), before, int64(n)*24<<20)
+	c.holds(fmt.Sprintf("%d deaf consumers", n), before, int64(n)*24<<20)
 	disperse(all)
 	until(t, "the memory is free again", func() bool { return heap()-before < 48<<20 })
 	c.checkAll()
@@ -197,12 +195,11 @@ func TestDeafConsumers(t *testing.T) {
 // TestHeldPullsAllWake: many pulls held on one queue; a big message wakes them all, and nobody reads the answers.
 func TestHeldPullsAllWake(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
+	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil) // makes the group, so that no pull is refused
 	n := size(16, 8)
 	all := crowd(t, c.addr(), n)
-	before := heap()
+	before := c.idleHeap()
 	h := pullHeader(victim, 0, 1)
 	h.SysFlag, h.SuspendTimeoutMillis = 6, 60_000
 	for _, nc := range all {
@@ -214,12 +211,13 @@ func TestHeldPullsAllWake(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	until(t, "all pulls are held", func() bool { return c.gauge("rocketmq_go_held_pulls") == n*1000 })
 	c.once(20, func() {
 		if _, err := c.send(victim, 0, bytes.Repeat([]byte("x"), 4<<20)); err != nil {
 			t.Error(err)
 		}
 	})
-	grew(t, fmt.Sprintf("%d held pulls woken by 4 MiB", n*1000), before, int64(n)*80<<20)
+	c.holds(fmt.Sprintf("%d held pulls woken by 4 MiB", n*1000), before, int64(n)*80<<20)
 	disperse(all)
 	until(t, "the memory is free again", func() bool { return heap()-before < 64<<20 })
 	c.checkAll()
@@ -228,11 +226,9 @@ func TestHeldPullsAllWake(t *testing.T) {
 // TestDeepPipelines: 10,000 requests before the first answer is read: each is answered once.
 func TestDeepPipelines(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	const n = 10_000
-	before := heap()
+	before := c.idleHeap()
 	c.while(20, func() {
 		for _, rc := range []code.Request{code.SendMessage, code.PullMessage, code.GetMaxOffset, code.SearchOffsetByTimestamp} {
 			p := dial(t, c.addr())
@@ -265,17 +261,15 @@ func TestDeepPipelines(t *testing.T) {
 			p.close()
 		}
 	})
-	grew(t, "after deep pipelines", before, 24<<20)
+	c.grew("after deep pipelines", before, 24<<20)
 	c.checkAll()
 }
 
 // TestOnewayFloods: requests that want no answer get none, whatever becomes of them.
 func TestOnewayFloods(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	before := heap()
+	c.put(victim, 0, []byte("x"))
+	before := c.idleHeap()
 	const n = 20_000
 	rounds := int64(0)
 	c.while(20, func() {
@@ -303,7 +297,7 @@ func TestOnewayFloods(t *testing.T) {
 		p.close()
 		rounds++
 	})
-	grew(t, "after oneway floods", before, 24<<20)
+	c.grew("after oneway floods", before, 24<<20)
 	if got := maxOffset(c, victim, 3); got != rounds*n/5 {
 		t.Errorf("%d of %d oneway messages were stored", got, rounds*n/5)
 	}
@@ -315,14 +309,12 @@ func TestOnewayFloods(t *testing.T) {
 func TestQuestionsToASlowConsumer(t *testing.T) {
 	c := start(t, nil)
 	big, err := c.send(victim, 0, make([]byte, 4<<20))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	consumer := dial(t, c.addr())
 	consumer.ask(header.JSON, int32(code.HeartBeat), nil, fastjson.Marshal(&body.HeartbeatData{ClientID: "slow", ConsumerDataSet: []body.ConsumerData{{GroupName: group, ConsumeType: body.ConsumePassively, MessageModel: body.Clustering}}}))
 	question := &header.ConsumeMessageDirectlyResultRequest{ConsumerGroup: group, ClientID: "slow", MsgID: big.id}
 	p := dial(t, c.addr())
-	before := heap()
+	before := c.idleHeap()
 	const n = 200
 	c.once(20, func() {
 		for i := range int32(n) {
@@ -338,7 +330,7 @@ func TestQuestionsToASlowConsumer(t *testing.T) {
 			t.Errorf("%d of %d questions were refused", busy, n)
 		}
 	})
-	grew(t, "with questions that nobody answers", before, 96<<20)
+	c.holds("with questions that nobody answers", before, 96<<20)
 	consumer.alive("the consumer's connection")
 	p.close()
 	consumer.close()

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -36,7 +37,7 @@ func (d *shortDisk) Usage(path string) (total, avail int64, err error) {
 // fullDisk returns a disk, and a switch that makes it full: no file gets any more blocks.
 func fullDisk() (*shortDisk, *atomic.Bool) {
 	full := new(atomic.Bool)
-	return &shortDisk{FS: vfs.Faulty(vfs.OS{}, func(op vfs.Op, path string, _, n int64) error {
+	return &shortDisk{FS: vfs.Faulty(vfs.Unsynced{}, func(op vfs.Op, path string, _, n int64) error {
 		switch op {
 		case vfs.OpAllocate, vfs.OpMkdirAll:
 		case vfs.OpCreate:
@@ -59,29 +60,28 @@ func fullDisk() (*shortDisk, *atomic.Bool) {
 
 // fill sends until the answer is not a success, and returns it.
 func fill(c *cluster, topic string, body []byte) code.Response {
-	c.t.Helper()
+	c.T.Helper()
 	for range 100_000 {
 		r := c.must(code.SendMessage, sendHeader(topic, 0, ""), body)
 		switch rc := code.Response(r.Code); rc {
 		case code.Success, code.SystemBusy: // busy: the next segment is being made
 		default:
 			if !strings.Contains(string(r.Remark), "disk is full") {
-				c.t.Errorf("%s: %q", rc, r.Remark)
+				c.T.Errorf("%s: %q", rc, r.Remark)
 			}
 			return rc
 		}
 	}
-	c.t.Fatal("the disk does not become full")
+	c.T.Fatal("the disk does not become full")
 	return 0
 }
 
 // TestAlmostFullDisk: above diskSpaceWarningLevelRatio sends are refused, and taken again when there is room, without a restart.
 func TestAlmostFullDisk(t *testing.T) {
-	disk := &shortDisk{FS: vfs.OS{}}
+	t.Parallel()
+	disk := &shortDisk{FS: vfs.Unsynced{}}
 	c := startOn(t, disk, t.TempDir(), map[string]string{"cleanResourceInterval": "100"})
-	if _, err := c.send(victim, 0, []byte("before")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("before"))
 	disk.ratio.Store(96)
 	until(t, "sends are refused", func() bool {
 		return code.Response(c.must(code.SendMessage, sendHeader(victim, 0, ""), []byte("x")).Code) == code.ServiceNotAvailable
@@ -98,11 +98,9 @@ func TestAlmostFullDisk(t *testing.T) {
 
 // readAll reads what was acknowledged: consumers do not suffer from a full disk.
 func readAll(c *cluster) {
-	c.t.Helper()
+	c.T.Helper()
 	for _, r := range c.sent.all() {
-		if err := c.read(r); err != nil {
-			c.t.Fatal(err)
-		}
+		check.NoError(c.T, c.read(r))
 	}
 }
 
@@ -112,12 +110,11 @@ func TestNoRoomForTheNextSegment(t *testing.T) {
 	t.Parallel()
 	for _, flush := range []string{"ASYNC_FLUSH", "SYNC_FLUSH"} {
 		t.Run(flush, func(t *testing.T) {
+			t.Parallel()
 			disk, full := fullDisk()
 			c := startOn(t, disk, t.TempDir(), map[string]string{"mappedFileSizeCommitLog": "1048576", "maxMessageSize": "65536", "flushDiskType": flush, "cleanResourceInterval": "100",
 				"mappedFileSizeConsumeQueue": "20000"})
-			if _, err := c.send(victim, 0, []byte("before")); err != nil {
-				t.Fatal(err)
-			}
+			c.put(victim, 0, []byte("before"))
 			c.must(code.PullMessage, pullHeader(victim, 0, 0), nil) // makes the group
 			full.Store(true)
 			for range 3 {
@@ -136,9 +133,7 @@ func TestNoRoomForTheNextSegment(t *testing.T) {
 				return err == nil
 			})
 			for i := range 200 { // some segments more
-				if _, err := c.send(victim, 0, bytes.Repeat([]byte{byte(i)}, 20_000)); err != nil {
-					t.Fatal(err)
-				}
+				c.put(victim, 0, bytes.Repeat([]byte{byte(i)}, 20_000))
 			}
 			c.checkAll()
 		})
@@ -148,17 +143,16 @@ func TestNoRoomForTheNextSegment(t *testing.T) {
 // TestLogTakesNoBytes: a file system may promise room and not have it, so that a write into a segment fails. What was acknowledged
 // stays, what was not is refused or answered later, and the broker goes on without a restart.
 func TestLogTakesNoBytes(t *testing.T) {
+	t.Parallel()
 	var full atomic.Bool
-	disk := vfs.Faulty(vfs.OS{}, func(op vfs.Op, path string, _, _ int64) error {
+	disk := vfs.Faulty(vfs.Unsynced{}, func(op vfs.Op, path string, _, _ int64) error {
 		if op == vfs.OpWriteAt && full.Load() {
 			return vfs.ErrNoSpace
 		}
 		return nil
 	})
 	c := startOn(t, disk, t.TempDir(), map[string]string{"cleanResourceInterval": "100"})
-	if _, err := c.send(victim, 0, []byte("before")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("before"))
 	readAll(c) // makes the group
 	full.Store(true)
 	p := dial(t, c.addr())
@@ -194,6 +188,7 @@ func TestLogTakesNoBytes(t *testing.T) {
 
 // TestFullPartition does the same on a small partition of its own, where every file of the store competes for the last bytes.
 func TestFullPartition(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	const size = 64 << 20
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
@@ -206,9 +201,7 @@ func TestFullPartition(t *testing.T) {
 	})
 	c := startOn(t, vfs.OS{}, dir, map[string]string{"mappedFileSizeCommitLog": "4194304", "maxMessageSize": "262144", "cleanResourceInterval": "100",
 		"diskMaxUsedSpaceRatio": "100", "diskSpaceCleanForciblyRatio": "100", "diskSpaceWarningLevelRatio": "100", "mappedFileSizeConsumeQueue": "200000"})
-	if _, err := c.send(victim, 0, []byte("before")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("before"))
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
 	hog := filepath.Join(dir, "hog")
 	eat(t, hog)
@@ -220,22 +213,16 @@ func TestFullPartition(t *testing.T) {
 		c.must(code.SendMessage, sendHeader(victim, 1, ""), []byte("x"))
 		c.must(code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: victim, QueueID: header.Some(int32(0)), CommitOffset: header.Some(int64(1))}, nil)
 	}
-	if err := os.Remove(hog); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.Remove(hog))
 	until(t, "sends are taken", func() bool {
 		_, err := c.send(victim, 0, make([]byte, 250_000))
 		return err == nil
 	})
 	for range 50 {
-		if _, err := c.send(victim, 0, make([]byte, 100_000)); err != nil {
-			t.Fatal(err)
-		}
+		c.put(victim, 0, make([]byte, 100_000))
 	}
 	for _, r := range c.sent.all() { // a restart would need twice the room for nothing
-		if err := c.read(r); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.read(r))
 	}
 	c.restart()
 	readAll(c)
@@ -245,9 +232,7 @@ func TestFullPartition(t *testing.T) {
 func eat(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	defer f.Close()
 	for n := 1 << 20; n > 0; n /= 2 {
 		for err == nil {

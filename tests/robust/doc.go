@@ -11,5 +11,6 @@
 //
 // # Reading order
 //
-// harness_test.go (cluster, bystander, peer), then any of the others; each names the attack in its tests.
+// harness_test.go (cluster, bystander, peer) and memory_test.go, then any of the others;
+// each names the attack in its tests.
 package robust

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -44,10 +45,8 @@ func pipeline(t *testing.T, addr string, n int, make func(i int) []byte) map[cod
 // not use them does not wait for them.
 func TestTopicsByAutoCreate(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	before := heap()
+	c.put(victim, 0, []byte("x"))
+	before := c.idleHeap()
 	n := size(20_000, 400)
 	c.once(20, func() {
 		var wg sync.WaitGroup
@@ -63,17 +62,15 @@ func TestTopicsByAutoCreate(t *testing.T) {
 		}
 		wg.Wait()
 	})
-	grew(t, fmt.Sprintf("%d topics", n), before, int64(n)*16<<10+24<<20)
+	c.grew(fmt.Sprintf("%d topics", n), before, int64(n)*16<<10+24<<20)
 	c.checkAll()
 }
 
 // TestGroupsByHeartbeat makes groups by heartbeat, many at once: nobody else's new group waits for them for ever.
 func TestGroupsByHeartbeat(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	before := heap()
+	c.put(victim, 0, []byte("x"))
+	before := c.idleHeap()
 	n := size(2000, 100)
 	beats := 0
 	p := dial(t, c.addr())
@@ -111,18 +108,16 @@ func TestGroupsByHeartbeat(t *testing.T) {
 		wg.Wait()
 	})
 	p.close()
-	grew(t, fmt.Sprintf("%d groups", n*beats), before, int64(n*beats)*16<<10+24<<20)
+	c.grew(fmt.Sprintf("%d groups", n*beats), before, int64(n*beats)*16<<10+24<<20)
 	c.checkAll()
 }
 
 // TestOffsetCommits commits for queues that do not exist, a million times, and for those that do.
 func TestOffsetCommits(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
-	before := heap()
+	before := c.idleHeap()
 	n := size(1_000_000, 40_000)
 	commit := func(i int) []byte {
 		return request(header.Binary, int32(code.UpdateConsumerOffset), int32(i), &header.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: victim,
@@ -133,16 +128,15 @@ func TestOffsetCommits(t *testing.T) {
 			t.Errorf("answers: %v", got)
 		}
 	})
-	grew(t, fmt.Sprintf("%d commits", n), before, 16<<20)
+	c.grew(fmt.Sprintf("%d commits", n), before, 16<<20)
 	c.checkAll()
 }
 
 // TestBigBatchOfOffsets commits for every queue of many topics at once: one client's commits must not make another's fail.
 func TestBigBatchOfOffsets(t *testing.T) {
+	t.Parallel()
 	c := start(t, map[string]string{"mappedFileSizeCommitLog": "1048576", "maxMessageSize": "65536"})
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
 	long := strings.Repeat("x", 110)
 	for i := range 3 {
@@ -173,10 +167,8 @@ func TestBigBatchOfOffsets(t *testing.T) {
 // connection can say.
 func TestClientTables(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	before := heap()
+	c.put(victim, 0, []byte("x"))
+	before := c.idleHeap()
 	n := size(100, 4)
 	peers := []*peer{dial(t, c.addr()), dial(t, c.addr())}
 	c.once(20, func() {
@@ -198,7 +190,7 @@ func TestClientTables(t *testing.T) {
 			p.ask(header.JSON, int32(code.HeartBeat), nil, fastjson.Marshal(&d))
 		}
 	})
-	grew(t, fmt.Sprintf("%d heartbeats on %d connections", n*4, len(peers)), before, int64(len(peers))*40<<20)
+	c.grew(fmt.Sprintf("%d heartbeats on %d connections", n*4, len(peers)), before, int64(len(peers))*40<<20)
 	for _, p := range peers {
 		p.close()
 	}
@@ -230,7 +222,7 @@ func TestExpressions(t *testing.T) {
 		"n = 1e999": code.SubscriptionParseFailed,
 		"a = '":     code.SubscriptionParseFailed,
 	}
-	before := heap()
+	before := c.idleHeap()
 	c.while(20, func() {
 		for text, want := range exprs {
 			h := pullHeader(victim, 0, 0)
@@ -239,8 +231,11 @@ func TestExpressions(t *testing.T) {
 			if got := code.Response(r.Code); want != code.Success && got != code.SubscriptionParseFailed || want == code.Success && got != code.Success && got != code.PullRetryImmediately {
 				t.Errorf("pull with %.40q of %d bytes: %s %.80q", text, len(text), got, r.Remark)
 			}
-			check := &body.CheckClientRequestBody{ClientID: "c", Group: group, SubscriptionData: &body.SubscriptionData{Topic: victim, SubString: text, ExpressionType: "SQL92"}}
-			if r := c.must(code.CheckClientConfig, nil, fastjson.Marshal(check)); (r.Code == 0) != (want == code.Success) {
+			asked := &body.CheckClientRequestBody{ClientID: "c", Group: group, SubscriptionData: &body.SubscriptionData{
+				Topic: victim, SubString: text, ExpressionType: "SQL92",
+			}}
+			r = c.must(code.CheckClientConfig, nil, fastjson.Marshal(asked))
+			if (r.Code == 0) != (want == code.Success) {
 				t.Errorf("check of %.40q of %d bytes: %d %.80q", text, len(text), r.Code, r.Remark)
 			}
 			d := body.HeartbeatData{ClientID: "c", ConsumerDataSet: []body.ConsumerData{{GroupName: group, ConsumeType: body.ConsumePassively, MessageModel: body.Clustering,
@@ -250,12 +245,13 @@ func TestExpressions(t *testing.T) {
 			}
 		}
 	})
-	grew(t, "after expressions", before, 48<<20)
+	c.grew("after expressions", before, 48<<20)
 	c.checkAll()
 }
 
 // TestGreedyPulls: a pull may ask for any number of messages; what it looks at is bounded.
 func TestGreedyPulls(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	batch := bytes.Repeat(message.AppendBatchItem(nil, 0, []byte("x"), message.Props("TAGS\x01other\x02")), 20_000)
 	for range size(5, 2) {
@@ -267,9 +263,7 @@ func TestGreedyPulls(t *testing.T) {
 			h.MaxMsgNums, h.Subscription = n, "mine"
 			r := c.want(code.PullRetryImmediately, code.PullMessage, h, nil)
 			var resp header.PullMessageResponse
-			if err := r.Decode(&resp); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, r.Decode(&resp))
 			if resp.NextBeginOffset > 10_000 {
 				t.Errorf("a pull for %d messages has looked at %d", n, resp.NextBeginOffset)
 			}
@@ -281,20 +275,24 @@ func TestGreedyPulls(t *testing.T) {
 // TestHeldPullsKeepLittle: a pull that is held keeps what it needs, not what it was sent.
 func TestHeldPullsKeepLittle(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	before := heap()
+	c.put(victim, 0, []byte("x"))
+	before := c.idleHeap()
 	h := pullHeader(victim, 0, 1)
 	h.SysFlag, h.SuspendTimeoutMillis, h.Subscription, h.ProxyFrowardClientID = 6, 1<<62, strings.Repeat("a", 60<<10), strings.Repeat("p", 1<<20)
 	frame := request(header.Binary, int32(code.PullMessage), 1, h, nil)
 	p := dial(t, c.addr())
 	n := size(400, 100)
-	for range n {
-		p.write(frame)
-	}
+	// The first pulls wait in a lane for their group, where some may be refused.
+	until(t, "all pulls are held", func() bool {
+		missing := n - c.gauge("rocketmq_go_held_pulls")
+		for range missing {
+			p.write(frame)
+		}
+		c.awaitIdle()
+		return missing <= 0
+	})
 	c.once(20, func() {})
-	grew(t, fmt.Sprintf("%d held pulls of 1 MiB", n), before, int64(n)*256<<10+16<<20)
+	c.grew(fmt.Sprintf("%d held pulls of 1 MiB", n), before, int64(n)*256<<10+16<<20)
 	p.close()
 	until(t, "the memory is free again", func() bool { return heap()-before < 16<<20 })
 	c.checkAll()
@@ -303,10 +301,9 @@ func TestHeldPullsKeepLittle(t *testing.T) {
 // TestManyHeldPulls holds tens of thousands of pulls on one queue that no message satisfies. Each message is shown to all of them, so
 // there is a limit; who comes too late is told that there is nothing.
 func TestManyHeldPulls(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
 	const n, held = 25_000, 20_000
 	h := pullHeader(victim, 0, 1)
@@ -326,9 +323,7 @@ func TestManyHeldPulls(t *testing.T) {
 			}
 		}
 		for i := range 200 { // with everybody looking on
-			if _, err := c.send(victim, 0, []byte{byte(i)}); err != nil {
-				t.Fatal(err)
-			}
+			c.put(victim, 0, []byte{byte(i)})
 		}
 	})
 	p.close()
@@ -338,12 +333,10 @@ func TestManyHeldPulls(t *testing.T) {
 // TestLongLists: requests that name a topic or a group a million times.
 func TestLongLists(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
 	c.want(code.Success, code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: victim, QueueID: header.Some(int32(0)), CommitOffset: header.Some(int64(1))}, nil)
-	before := heap()
+	before := c.idleHeap()
 	lists := map[string]fields{}
 	for _, unit := range []string{"BenchmarkTest;", ";", ",", "x,", "+a=b,", "-a,"} {
 		lists[unit] = fields{"consumerGroup", group, "topic", victim, "topicList", strings.Repeat(unit, size(8<<20, 1<<20)/len(unit)), "filterGroups", strings.Repeat(unit, size(6<<20, 1<<20)/len(unit)), "compareGroup", group,
@@ -363,18 +356,16 @@ func TestLongLists(t *testing.T) {
 		}
 		wg.Wait()
 	})
-	grew(t, "after long lists", before, 48<<20)
+	c.grew("after long lists", before, 48<<20)
 	c.checkAll()
 }
 
 // TestRememberedNames: tables that remember what was asked for, by names of any length.
 func TestRememberedNames(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
-	before := heap()
+	before := c.idleHeap()
 	n := 0
 	p := dial(t, c.addr())
 	c.while(20, func() {
@@ -393,7 +384,7 @@ func TestRememberedNames(t *testing.T) {
 		}
 	})
 	p.close()
-	grew(t, fmt.Sprintf("%d names of 1 MiB", n), before, 24<<20)
+	c.grew(fmt.Sprintf("%d names of 1 MiB", n), before, 24<<20)
 	if text := c.metadata()[code.GetAllMessageRequestMode.String()]; strings.Contains(text, "none-") {
 		t.Errorf("modes of topics that do not exist are kept: %.200s", text)
 	}
@@ -403,7 +394,7 @@ func TestRememberedNames(t *testing.T) {
 // TestManyLocks asks for queues that do not exist, as many as one can name: none is granted, and nothing is kept of them.
 func TestManyLocks(t *testing.T) {
 	c := start(t, nil)
-	before := heap()
+	before := c.idleHeap()
 	n := size(50, 5)
 	p := dial(t, c.addr())
 	c.once(20, func() {
@@ -423,6 +414,6 @@ func TestManyLocks(t *testing.T) {
 		}
 	})
 	p.close()
-	grew(t, fmt.Sprintf("%d locks", n*10_000), before, 8<<20)
+	c.grew(fmt.Sprintf("%d locks", n*10_000), before, 8<<20)
 	c.checkAll()
 }

@@ -1,19 +1,14 @@
 package robust
 
 import (
-	"bufio"
-	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
+	"regexp"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -39,46 +34,17 @@ func TestFewDescriptors(t *testing.T) {
 // serves tells whether a broker serves with so many descriptors; if not, it must have said what it lacks.
 func serves(t *testing.T, files int) bool {
 	t.Helper()
-	dir := t.TempDir()
-	conf := filepath.Join(dir, "broker.conf")
-	text := "listenPort=0\nfastListenPort=-1\nbindAddress=127.0.0.1\nbrokerIP1=127.0.0.1\nmappedFileSizeCommitLog=1048576\nstorePathRootDir=" + filepath.Join(dir, "store")
-	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	cmd, out := command(t, files, conf)
-	stop := sync.OnceFunc(func() { _ = cmd.Process.Signal(syscall.SIGTERM) })
-	hung := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-	defer hung.Stop()
-	var log strings.Builder
-	var waits bool
-	var served atomic.Bool
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		fmt.Fprintln(&log, lines.Text())
-		var line struct{ Msg, Address string }
-		_ = json.Unmarshal(lines.Bytes(), &line)
-		switch {
-		case strings.Contains(line.Msg, "starts again when"), strings.Contains(line.Msg, "accept failed"):
-			waits = true
-			stop()
-		case line.Msg == "broker started":
-			go func() {
-				if answered(line.Address) {
-					served.Store(true)
-					stop()
-				}
-			}()
+	p, served := newProcess(t, files, map[string]string{"mappedFileSizeCommitLog": "1048576"}), false
+	waits := func() bool { return regexp.MustCompile("starts again when|accept failed").MatchString(p.server.Log()) }
+	p.launch()
+	until(t, fmt.Sprintf("a broker with %d descriptors serves or waits", files), func() bool {
+		check.NoError(t, p.server.CheckAlive())
+		if strings.Contains(p.server.Log(), "broker started") && !waits() {
+			_, err := p.CallWithin(time.Second, p.addr(), code.GetBrokerRuntimeInfo, nil, nil)
+			served = err == nil
 		}
-	}
-	if err := cmd.Wait(); err != nil || !waits && !served.Load() {
-		t.Errorf("with %d descriptors: %v\n%s", files, err, log.String())
-	}
-	return served.Load() && !waits
-}
-
-// answered asks a broker something.
-func answered(address string) bool {
-	c := remoting.NewClient(nil, nil)
-	defer c.Close()
-	_, err := (&cluster{client: c, address: address}).call(code.GetBrokerRuntimeInfo, nil, nil)
-	return err == nil
+		return served || waits()
+	})
+	p.stop(syscall.SIGTERM)
+	return served && !waits()
 }

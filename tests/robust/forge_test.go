@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -42,25 +43,24 @@ func (c *cluster) metadata() map[string]string {
 
 // checkUnforged fails if any part of forged has taken effect.
 func (c *cluster) checkUnforged(what string) {
-	c.t.Helper()
+	c.T.Helper()
 	for name, text := range c.metadata() {
 		if strings.Contains(text, "Forged") || strings.Contains(text, strconv.Itoa(forgedOffset)) {
-			c.t.Errorf("%s: %s says %s", what, name, text)
+			c.T.Errorf("%s: %s says %s", what, name, text)
 		}
 	}
 	if c.must(code.GetTopicConfig, &header.GetTopicConfigRequest{Topic: victim}, nil).Code != 0 {
-		c.t.Errorf("%s: the topic %s is gone", what, victim)
+		c.T.Errorf("%s: the topic %s is gone", what, victim)
 	}
 }
 
 // TestStateCannotBeWritten tries every way a message can take into a topic of the broker's own.
 func TestStateCannotBeWritten(t *testing.T) {
+	t.Parallel()
 	for _, validate := range []string{"true", "false"} { // of system topics in administrative requests
 		t.Run("validate="+validate, func(t *testing.T) {
 			c := start(t, map[string]string{"validateSystemTopicWhenUpdateTopic": validate, "messageDelayLevel": "1s 1s"})
-			if _, err := c.send(victim, 0, []byte("x")); err != nil {
-				t.Fatal(err)
-			}
+			c.put(victim, 0, []byte("x"))
 			c.must(code.PullMessage, pullHeader(victim, 0, 0), nil) // makes the group
 			c.while(20, func() {
 				for _, topic := range forbiddenTopics {
@@ -81,7 +81,7 @@ func TestStateCannotBeWritten(t *testing.T) {
 
 // writeEveryWay sends forged state to a topic: directly, in batches, as replies, and after making the topic by command.
 func writeEveryWay(c *cluster, topic string) {
-	c.t.Helper()
+	c.T.Helper()
 	if strings.HasPrefix(topic, state.InternalPrefix) {
 		for _, h := range []*header.CreateTopicRequest{{Topic: topic, DefaultTopic: autoKey, ReadQueueNums: 8, WriteQueueNums: 8, Perm: 7, TopicFilterType: "SINGLE_TAG"}} {
 			notDone(c, code.UpdateAndCreateTopic, h, nil)
@@ -110,9 +110,7 @@ func writeEveryWay(c *cluster, topic string) {
 func TestDelayedForgeries(t *testing.T) {
 	t.Parallel()
 	c := start(t, map[string]string{"messageDelayLevel": "1s 1s"})
-	if _, err := c.send(victim, 0, []byte("first")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("first"))
 	sent := map[string]bool{}
 	n := 0
 	c.once(20, func() {
@@ -146,9 +144,7 @@ func TestDelayedForgeries(t *testing.T) {
 		r := c.want(code.Success, code.PullMessage, pullHeader(victim, 1, at), nil)
 		for b := r.Body; len(b) > 0; at++ {
 			var v message.View
-			if err := v.Parse(b); err != nil {
-				t.Fatal(err)
-			}
+			check.NoError(t, v.Parse(b))
 			if !sent[string(v.Body())] {
 				t.Errorf("%q has arrived twice, or was never sent", v.Body())
 			}
@@ -169,9 +165,7 @@ func TestForgedSendBacks(t *testing.T) {
 	t.Parallel()
 	c := start(t, map[string]string{"messageDelayLevel": "1s 1s"})
 	first, err := c.send(victim, 0, []byte("x"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
 	inside := recordInside(c, forged())
 	end := first.phy + c.sizeOf(first)
@@ -216,56 +210,47 @@ const bodyPlace = message.FixedSize - 3
 
 // sizeOf is the size of a stored message's record.
 func (c *cluster) sizeOf(r receipt) int64 {
-	c.t.Helper()
+	c.T.Helper()
 	var v message.View
 	if err := v.Parse(c.want(code.Success, code.PullMessage, pullHeader(r.topic, r.queue, r.offset), nil).Body); err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	return int64(v.Size())
 }
 
 // recordInside stores a message whose body is a whole record that says its own place in the log, and returns that place.
 func recordInside(c *cluster, text []byte) int64 {
-	c.t.Helper()
+	c.T.Helper()
 	host := netip.MustParseAddrPort("127.0.0.1:1")
 	for range 100 {
 		probe, err := c.send(victim, 0, []byte("probe"))
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		check.NoError(c.T, err)
 		// The next record lies behind the probe unless somebody else writes in between.
 		at := probe.phy + c.sizeOf(probe) + bodyPlace
 		d := message.Draft{Topic: victim, BornHost: host, StoreHost: host, Body: text, Properties: []byte("REAL_TOPIC\x01" + state.Topic + "\x02REAL_QID\x010\x02")}
-		if err := d.Prepare(); err != nil {
-			c.t.Fatal(err)
-		}
+		check.NoError(c.T, d.Prepare())
 		sent, err := c.send(victim, 0, d.Encode(nil, 0, at, 1))
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		check.NoError(c.T, err)
 		if sent.phy+bodyPlace == at {
 			return at
 		}
 	}
-	c.t.Fatal("no luck with the place of a record")
+	c.T.Fatal("no luck with the place of a record")
 	return 0
 }
 
 // TestForgedCounts: how often a message has been consumed is what its producer says. Sent back it waits, or is dead, whatever that is.
 func TestForgedCounts(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	for _, count := range []int32{-1 << 31, -100, -4, -3, -1, 15, 16, 17, 1<<31 - 2, 1<<31 - 1} {
 		h := sendHeader(victim, 0, "DELAY\x01x\x02MAX_RECONSUME_TIMES\x01-1\x02")
 		h.ReconsumeTimes = header.Some(count)
 		r := c.want(code.Success, code.SendMessage, h, []byte("x"))
 		var sent header.SendMessageResponse
-		if err := r.Decode(&sent); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, r.Decode(&sent))
 		_, phy, err := message.ParseID(sent.MsgID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		for _, limit := range []int32{0, 1<<31 - 1, -1 << 31} {
 			for _, level := range []int32{0, 1<<31 - 1, -1 << 31} {
 				c.want(code.Success, code.ConsumerSendMsgBack, &header.ConsumerSendMsgBackRequest{Offset: phy, Group: group, DelayLevel: level, MaxReconsumeTimes: header.Some(limit)}, nil)
@@ -279,10 +264,9 @@ func TestForgedCounts(t *testing.T) {
 
 // TestForgedOffsets: offsets, resets and locks of the broker's own topics.
 func TestForgedOffsets(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	c.must(code.PullMessage, pullHeader(victim, 0, 0), nil)
 	for _, queue := range []int32{-1, -1 << 31, 1 << 16, 1<<31 - 1} {
 		c.want(code.InvalidParameter, code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{ConsumerGroup: group, Topic: victim, QueueID: header.Some(queue), CommitOffset: header.Some(int64(forgedOffset))}, nil)

@@ -82,10 +82,10 @@ func binaryHead(remark uint32, rest []byte) []byte {
 
 func TestMalformedStreamsAreClosed(t *testing.T) {
 	c := start(t, nil)
-	before := heap()
+	before := c.idleHeap()
 	c.while(20, func() {
 		for name, bad := range malformed() {
-			for server, addr := range map[string]string{"broker": c.addr(), "name server": c.names.Addr().String()} {
+			for server, addr := range map[string]string{"broker": c.addr(), "name server": c.servers.Names} {
 				p := dial(t, addr)
 				p.write(bad)
 				if strings.HasPrefix(name, "a TLS") { // A failed handshake ends with an alert record.
@@ -110,13 +110,14 @@ func TestMalformedStreamsAreClosed(t *testing.T) {
 			p.close()
 		}
 	})
-	grew(t, "after malformed frames", before, 8<<20)
+	c.grew("after malformed frames", before, 8<<20)
 	c.checkAll()
 }
 
 // TestRandomFrames sends frames of random bytes, and good ones with a few bytes changed: whatever they come to mean, the server goes
 // on.
 func TestRandomFrames(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	good := [][]byte{
@@ -153,6 +154,7 @@ func TestRandomFrames(t *testing.T) {
 
 // TestForeignRepliesAreIgnored: answers to questions that nobody asked.
 func TestForeignRepliesAreIgnored(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	p := dial(t, c.addr())
 	for opaque := range int32(1000) {
@@ -163,6 +165,7 @@ func TestForeignRepliesAreIgnored(t *testing.T) {
 
 // TestUnknownCodes asks for everything that a code can be in both encodings. The answer to what is not served is 3.
 func TestUnknownCodes(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	var codes []int32
 	for rc, step := int32(-32768), int32(size(1, 13)); rc <= 32767; rc++ {
@@ -176,7 +179,7 @@ func TestUnknownCodes(t *testing.T) {
 	codes = append(codes, -1<<31, 1<<31-1)
 	c.while(20, func() {
 		for _, enc := range both {
-			for server, addr := range map[string]string{"broker": c.addr(), "name server": c.names.Addr().String()} {
+			for server, addr := range map[string]string{"broker": c.addr(), "name server": c.servers.Names} {
 				served := askAll(t, dial(t, addr), enc, codes)
 				if len(served) == 0 || len(served) > 150 {
 					t.Errorf("%s: %d codes are served", server, len(served))

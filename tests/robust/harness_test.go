@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -16,27 +14,21 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/namesrv"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait"), // they serve the process
-		goleak.Cleanup(func(code int) {
-			_ = os.RemoveAll(built) // the program, if a test has built it
-			os.Exit(code)
-		}))
+	check.Overlap(3)
+	// they serve the process
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait"))
 }
 
 // patience bounds every wait of these tests: only a server that has stopped answering uses it up.
@@ -49,131 +41,54 @@ const (
 	group   = "readers"
 )
 
-// cluster is a name server and a broker in this process.
+// cluster is a name server and a broker in this process, and a well-behaved client.
 type cluster struct {
-	t    testing.TB
-	dir  string
-	keys map[string]string
-	fs   vfs.FS
-	logs *observer.ObservedLogs // errors
-
-	names   *namesrv.Server
-	broker  *broker.Broker
-	address string // of the broker
-	client  *remoting.Client
-
-	ng, bg *lifecycle.Group
-	sent   ledger
+	testcluster.Client
+	dir     string // holds the store
+	servers *testcluster.Cluster
+	broker  *testcluster.Server
+	sent    ledger
 }
 
 // start runs a cluster until the test ends. keys go on top of the broker's usual ones.
 func start(t testing.TB, keys map[string]string) *cluster {
-	return startOn(t, vfs.OS{}, t.TempDir(), keys)
+	return startOn(t, vfs.Unsynced{}, t.TempDir(), keys)
 }
 
 func startOn(t testing.TB, fs vfs.FS, dir string, keys map[string]string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, fs: fs, dir: dir, client: remoting.NewClient(nil, nil)}
-	t.Cleanup(c.client.Close)
-	core, logs := observer.New(zap.ErrorLevel)
-	c.logs = logs
-	nc, _, err := conf.Load[conf.Namesrv]("", map[string]string{"listenPort": "0", "bindAddress": "127.0.0.1",
-		"kvConfigPath": filepath.Join(t.TempDir(), "kv.json"), "configStorePath": filepath.Join(t.TempDir(), "namesrv.properties")}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c.names, err = namesrv.New(nc, namesrv.Options{Log: zap.New(core), Clock: clock.Real{}, FS: vfs.OS{}}); err != nil {
-		t.Fatal(err)
-	}
-	c.ng = lifecycle.New(context.Background())
-	c.ng.Go("name server", c.names.Run)
-	c.keys = map[string]string{"listenPort": "0", "fastListenPort": "-1", "bindAddress": "127.0.0.1", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
-		"brokerName": "b", "namesrvAddr": c.names.Addr().String(), "storePathRootDir": filepath.Join(dir, "store"), "mappedFileSizeCommitLog": "67108864",
-		"mappedFileSizeConsumeQueue": "200000", "maxHashSlotNum": "10000", "maxIndexNum": "40000", "enablePropertyFilter": "true"}
-	maps.Copy(c.keys, keys)
-	c.startBroker()
-	t.Cleanup(func() {
-		c.stopBroker()
-		if err := c.ng.Stop(); err != nil {
-			t.Error(err)
-		}
-		c.checkLogs()
-	})
+	servers := testcluster.Start(t, testcluster.Options{ErrorsOnly: true, Keys: testcluster.Keys{
+		"brokerName": "b", "storePathRootDir": filepath.Join(dir, "store"), "mappedFileSizeCommitLog": "67108864",
+		"mappedFileSizeConsumeQueue": "200000", "maxHashSlotNum": "10000", "maxIndexNum": "40000",
+		"metricsExporterType": "PROM", "metricsPromExporterPort": "0",
+	}})
+	c := &cluster{Client: servers.Client, dir: dir, servers: servers, broker: servers.NewBroker(keys)}
+	c.broker.FS = fs
+	servers.Restart(c.broker)
 	return c
-}
-
-func (c *cluster) startBroker() {
-	c.t.Helper()
-	cfg, _, err := conf.Load[conf.Broker]("", c.keys, nil)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	core, logs := observer.New(zap.ErrorLevel)
-	c.checkLogs()
-	c.logs = logs
-	if c.broker, err = broker.New(cfg, broker.Options{Log: zap.New(core), FS: c.fs}); err != nil {
-		c.t.Fatal(err)
-	}
-	c.address = c.broker.Addr()
-	c.bg = lifecycle.New(context.Background())
-	c.bg.Go("broker", c.broker.Run)
-}
-
-func (c *cluster) stopBroker() {
-	if c.bg == nil {
-		return
-	}
-	if err := c.bg.Stop(); err != nil {
-		c.t.Errorf("the broker did not stop cleanly: %v", err)
-	}
-	c.bg = nil
 }
 
 // restart stops the broker in order and starts it again on the same store.
 func (c *cluster) restart() {
-	c.t.Helper()
-	c.stopBroker()
-	c.startBroker()
+	c.T.Helper()
+	c.servers.Shutdown(c.broker)
+	c.servers.Restart(c.broker)
 }
 
-// checkLogs fails the test if a handler panicked or forgot to answer (R2).
-func (c *cluster) checkLogs() {
-	if c.logs == nil {
-		return
-	}
-	for _, e := range c.logs.All() {
-		switch e.Message {
-		case "handler panicked", "handler did not answer", "handler failed after its answer":
-			c.t.Errorf("%s: %v", e.Message, e.ContextMap())
-		}
-	}
-}
+func (c *cluster) addr() string { return c.broker.Addr }
 
-func (c *cluster) addr() string { return c.address }
-
-// call sends a request of a well-behaved client.
-func (c *cluster) call(rc code.Request, h header.Appender, body []byte) (*remoting.Reply, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	return c.client.Call(ctx, c.addr(), rc, h, body)
-}
-
-// must is call for an answer that has to come.
+// must sends a request that has to be answered.
 func (c *cluster) must(rc code.Request, h header.Appender, body []byte) *remoting.Reply {
-	c.t.Helper()
-	r, err := c.call(rc, h, body)
-	if err != nil {
-		c.t.Fatalf("%s: %v", rc, err)
-	}
-	return r
+	c.T.Helper()
+	return c.Reply(c.addr(), rc, h, body)
 }
 
 // want checks the code of an answer.
 func (c *cluster) want(want code.Response, rc code.Request, h header.Appender, body []byte) *remoting.Reply {
-	c.t.Helper()
+	c.T.Helper()
 	r := c.must(rc, h, body)
 	if code.Response(r.Code) != want {
-		c.t.Errorf("%s was answered %s %.200q, want %s", rc, code.Response(r.Code), r.Remark, want)
+		c.T.Errorf("%s was answered %s %.200q, want %s", rc, code.Response(r.Code), r.Remark, want)
 	}
 	return r
 }
@@ -186,8 +101,7 @@ func sendHeader(topic string, queue int32, props string) *header.SendMessageRequ
 
 // pullHeader reads everything of a queue from offset on, without waiting.
 func pullHeader(topic string, queue int32, offset int64) *header.PullMessageRequest {
-	return &header.PullMessageRequest{ConsumerGroup: group, Topic: topic, QueueID: queue, QueueOffset: offset, MaxMsgNums: 32, SysFlag: 4,
-		Subscription: "*", ExpressionType: "TAG"}
+	return testcluster.Pull(group, topic, queue, offset)
 }
 
 // receipt is one acknowledged message.
@@ -220,10 +134,7 @@ func (l *ledger) all() []receipt {
 
 // send stores a message, which must succeed, and notes it.
 func (c *cluster) send(topic string, queue int32, body []byte) (receipt, error) {
-	r, err := c.call(code.SendMessage, sendHeader(topic, queue, ""), body)
-	if err == nil {
-		err = r.Err()
-	}
+	r, err := c.Call(c.addr(), code.SendMessage, sendHeader(topic, queue, ""), body)
 	if err != nil {
 		return receipt{}, fmt.Errorf("send: %w", err)
 	}
@@ -240,12 +151,16 @@ func (c *cluster) send(topic string, queue int32, body []byte) (receipt, error) 
 	return got, nil
 }
 
+// put is send for the goroutine of the test.
+func (c *cluster) put(topic string, queue int32, body []byte) {
+	c.T.Helper()
+	_, err := c.send(topic, queue, body)
+	check.NoError(c.T, err)
+}
+
 // read pulls one message back and compares it.
 func (c *cluster) read(want receipt) error {
-	r, err := c.call(code.PullMessage, pullHeader(want.topic, want.queue, want.offset), nil)
-	if err == nil {
-		err = r.Err()
-	}
+	r, err := c.Call(c.addr(), code.PullMessage, pullHeader(want.topic, want.queue, want.offset), nil)
 	if err != nil {
 		return fmt.Errorf("pull %s-%d from %d: %w", want.topic, want.queue, want.offset, err)
 	}
@@ -261,11 +176,11 @@ func (c *cluster) read(want receipt) error {
 
 // checkAll reads every acknowledged message, restarts the broker and reads them again (R5).
 func (c *cluster) checkAll() {
-	c.t.Helper()
+	c.T.Helper()
 	for _, when := range []string{"after the attack", "after a restart"} {
 		for _, r := range c.sent.all() {
 			if err := c.read(r); err != nil {
-				c.t.Fatalf("%s: %v", when, err)
+				c.T.Fatalf("%s: %v", when, err)
 			}
 		}
 		if when == "after the attack" {
@@ -276,7 +191,7 @@ func (c *cluster) checkAll() {
 
 // once is while for an attack that is run once.
 func (c *cluster) once(rounds int, attack func()) {
-	c.t.Helper()
+	c.T.Helper()
 	over := false
 	c.while(rounds, func() {
 		if over {
@@ -291,7 +206,7 @@ func (c *cluster) once(rounds int, attack func()) {
 // while runs attack, again and again if it is short, until a well-behaved client has sent and read rounds messages meanwhile,
 // each of which must succeed (R4).
 func (c *cluster) while(rounds int, attack func()) {
-	c.t.Helper()
+	c.T.Helper()
 	var done atomic.Int64
 	ctx, cancel := context.WithCancel(context.Background())
 	g := lifecycle.New(ctx)
@@ -306,7 +221,9 @@ func (c *cluster) while(rounds int, attack func()) {
 			if err != nil {
 				return fmt.Errorf("after %d rounds: %w", n, err)
 			}
-			done.Add(1)
+			if done.Add(1) >= int64(rounds) {
+				time.Sleep(2 * time.Millisecond) // It stays, but leaves the processor to others.
+			}
 		}
 		return nil
 	})
@@ -316,32 +233,13 @@ func (c *cluster) while(rounds int, attack func()) {
 			break
 		}
 		if time.Now().After(end) {
-			c.t.Errorf("the well-behaved client had only %d answers of %d", done.Load(), rounds)
+			c.T.Errorf("the well-behaved client had only %d answers of %d", done.Load(), rounds)
 			break
 		}
 	}
 	cancel()
 	if err := g.Stop(); err != nil && !errors.Is(err, context.Canceled) {
-		c.t.Errorf("the well-behaved client suffers: %v", err)
-	}
-}
-
-// heap is what is in use, in bytes.
-func heap() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // the first clears pools
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc) + int64(m.StackInuse)
-}
-
-// grew checks that memory has grown by no more than limit bytes (R3).
-func grew(t testing.TB, what string, before, limit int64) {
-	t.Helper()
-	now := heap() - before
-	t.Logf("%s: %+.1f MiB", what, float64(now)/(1<<20))
-	if now > limit {
-		t.Errorf("%s: memory grew by %d bytes, at most %d are allowed", what, now, limit)
+		c.T.Errorf("the well-behaved client suffers: %v", err)
 	}
 }
 
@@ -356,22 +254,14 @@ func size(full, short int) int {
 // until waits for a condition.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("still not: %s", what)
-		}
-	}
+	check.Within(t, patience, what, ok)
 }
 
 // kill starts the broker on a copy of the store as it is on disk while the broker runs: what a broker finds that was killed.
 func (c *cluster) kill() {
-	c.t.Helper()
-	was := c.keys["storePathRootDir"]
-	copied := filepath.Join(c.t.TempDir(), "store")
-	if err := os.CopyFS(copied, os.DirFS(was)); err != nil {
-		c.t.Fatal(err)
-	}
-	c.stopBroker()
-	c.keys["storePathRootDir"] = copied
-	c.startBroker()
+	c.T.Helper()
+	copied := filepath.Join(c.T.TempDir(), "store")
+	check.NoError(c.T, os.CopyFS(copied, os.DirFS(c.broker.StorePath())))
+	c.broker.Conf["storePathRootDir"] = copied
+	c.restart()
 }

@@ -124,9 +124,10 @@ func served(t *testing.T, addr string) []code.Request {
 
 // TestWrongTypesInFields puts what is no number into every number of every header: the answer is an error, never a success.
 func TestWrongTypesInFields(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	bad := []string{"abc", "1.5", "0x10", "9223372036854775808", "-9223372036854775809", "1e3", "NaN", " 1", "1 ", "--1", "\x00", "\xff", "{}", "null", "true"}
-	for server, addr := range map[string]string{"broker": c.addr(), "name server": c.names.Addr().String()} {
+	for server, addr := range map[string]string{"broker": c.addr(), "name server": c.servers.Names} {
 		p := dial(t, addr)
 		checked := 0
 		for _, rc := range served(t, addr) {
@@ -190,6 +191,7 @@ var parked = []code.Request{code.PullMessage, code.LitePullMessage, code.EndTran
 
 // TestFuzzedFields sends every code with random fields and bodies: each request is answered, and nobody else notices.
 func TestFuzzedFields(t *testing.T) {
+	t.Parallel()
 	c := start(t, map[string]string{"registerNameServerPeriod": "1000"})
 	if _, err := c.send("Kept", 0, []byte("x")); err != nil { // a topic that no random field names
 		t.Fatal(err)
@@ -203,10 +205,10 @@ func TestFuzzedFields(t *testing.T) {
 			}
 		}
 	})
-	codes = served(t, c.names.Addr().String())
+	codes = served(t, c.servers.Names)
 	for _, rc := range codes {
 		if !slices.Contains(spares, rc) {
-			fuzzCode(t, rnd, c.names.Addr().String(), rc, size(100, 25))
+			fuzzCode(t, rnd, c.servers.Names, rc, size(100, 25))
 		}
 	}
 	c.checkAll()
@@ -264,9 +266,7 @@ func fuzzCode(t *testing.T, rnd *rand.Rand, addr string, rc code.Request, n int)
 // TestHeaderBombs: headers that are cheap to send and dear to read.
 func TestHeaderBombs(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	many := func(n int) (f fields) {
 		for i := range n {
 			f = append(f, fmt.Sprintf("k%d", i), "")
@@ -279,7 +279,7 @@ func TestHeaderBombs(t *testing.T) {
 		}
 		return append(f, "topic", last, "queueId", "0")
 	}
-	before := heap()
+	before := c.idleHeap()
 	c.while(20, func() {
 		for _, enc := range both {
 			p := dial(t, c.addr())
@@ -307,7 +307,7 @@ func TestHeaderBombs(t *testing.T) {
 		p.mustReply()
 		p.close()
 	})
-	grew(t, "after header bombs", before, 16<<20)
+	c.grew("after header bombs", before, 16<<20)
 	c.checkAll()
 }
 
@@ -322,6 +322,7 @@ func mustField(t *testing.T, cmd interface{ Ext(string) (string, bool) }, key st
 
 // TestLongNamesInRemarks: an answer repeats little of what was sent.
 func TestLongNamesInRemarks(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	long := strings.Repeat("x", size(1<<20, 64<<10))
 	p := dial(t, c.addr())

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -27,7 +28,7 @@ var longTopics = []string{strings.Repeat("x", 128), strings.Repeat("x", 255)}
 func TestHostileTopics(t *testing.T) {
 	c := start(t, nil)
 	batch := message.AppendBatchItem(nil, 0, []byte("x"), nil)
-	before := heap()
+	before := c.idleHeap()
 	c.while(20, func() {
 		for _, name := range append(slices.Clone(hostileNames), longTopics...) {
 			c.want(code.InvalidParameter, code.SendMessage, sendHeader(name, 0, ""), []byte("x"))
@@ -47,7 +48,7 @@ func TestHostileTopics(t *testing.T) {
 			c.must(code.GetTopicStatsInfo, &header.GetTopicStatsInfoRequest{Topic: name}, nil)
 		}
 	})
-	grew(t, "after hostile topics", before, 16<<20)
+	c.grew("after hostile topics", before, 16<<20)
 	c.checkAll()
 	checkTopics(c)
 	checkDisk(c)
@@ -55,18 +56,16 @@ func TestHostileTopics(t *testing.T) {
 
 // notDone checks that a request is refused.
 func notDone(c *cluster, rc code.Request, h header.Appender, b []byte) {
-	c.t.Helper()
+	c.T.Helper()
 	if r := c.must(rc, h, b); r.Code == 0 {
-		c.t.Errorf("%s was done: %+v %.60q", rc, h, b)
+		c.T.Errorf("%s was done: %+v %.60q", rc, h, b)
 	}
 }
 
 func TestHostileGroupsAndClients(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	before := heap()
+	c.put(victim, 0, []byte("x"))
+	before := c.idleHeap()
 	c.while(20, func() {
 		for _, name := range hostileNames {
 			h := pullHeader(victim, 0, 0)
@@ -93,7 +92,7 @@ func TestHostileGroupsAndClients(t *testing.T) {
 			c.must(code.ConsumerSendMsgBack, &header.ConsumerSendMsgBackRequest{Group: name}, nil)
 		}
 	})
-	grew(t, "after hostile groups", before, 16<<20)
+	c.grew("after hostile groups", before, 16<<20)
 	c.checkAll()
 	checkTopics(c)
 	checkDisk(c)
@@ -106,37 +105,33 @@ func validName(name string) bool {
 
 // checkTopics looks at the topics that a broker tells tools of, and a name server.
 func checkTopics(c *cluster) {
-	c.t.Helper()
+	c.T.Helper()
 	r := c.must(code.GetAllTopicConfig, nil, nil)
 	if code.Response(r.Code) == code.RequestCodeNotSupported {
-		c.t.Log("topics cannot be listed")
+		c.T.Log("topics cannot be listed")
 		return
 	}
 	var w body.TopicConfigAndMappingSerializeWrapper
-	if err := fastjson.Unmarshal(r.Body, &w); err != nil {
-		c.t.Fatal(err)
-	}
+	check.NoError(c.T, fastjson.Unmarshal(r.Body, &w))
 	for name := range w.TopicConfigTable {
 		if !validName(name) {
-			c.t.Errorf("there is a topic %.60q", name)
+			c.T.Errorf("there is a topic %.60q", name)
 		}
 	}
 }
 
 // checkDisk looks for files where none belong.
 func checkDisk(c *cluster) {
-	c.t.Helper()
+	c.T.Helper()
 	entries, err := os.ReadDir(c.dir)
 	if err != nil || len(entries) != 1 {
-		c.t.Errorf("beside the store: %v %v", entries, err)
+		c.T.Errorf("beside the store: %v %v", entries, err)
 	}
 	queues, err := os.ReadDir(filepath.Join(c.dir, "store", "consumequeue"))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	check.NoError(c.T, err)
 	for _, q := range queues {
 		if !validName(q.Name()) {
-			c.t.Errorf("a queue folder %q", q.Name())
+			c.T.Errorf("a queue folder %q", q.Name())
 		}
 	}
 }
@@ -144,10 +139,8 @@ func checkDisk(c *cluster) {
 // TestHostileNamesAtTheNameServer: a broker may register with nonsense; routes of others stay.
 func TestHostileNamesAtTheNameServer(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
-	addr := c.names.Addr().String()
+	c.put(victim, 0, []byte("x"))
+	addr := c.servers.Names
 	ask := func() *remoting.Command {
 		p := dial(t, addr)
 		defer p.close()
@@ -162,7 +155,7 @@ func TestHostileNamesAtTheNameServer(t *testing.T) {
 		}
 		return d
 	}
-	before := heap()
+	before := c.idleHeap()
 	c.while(20, func() {
 		p := dial(t, addr)
 		for _, name := range hostileNames {
@@ -185,7 +178,7 @@ func TestHostileNamesAtTheNameServer(t *testing.T) {
 		}
 		p.close()
 	})
-	grew(t, "after hostile registrations", before, 32<<20)
+	c.grew("after hostile registrations", before, 32<<20)
 	if d := route(); len(d.BrokerDatas) != 1 || d.BrokerDatas[0].BrokerAddrs[0] != c.addr() {
 		t.Errorf("the route has become %+v", d)
 	}
@@ -195,15 +188,15 @@ func TestHostileNamesAtTheNameServer(t *testing.T) {
 // TestInflatedRegistrations: a registration may be compressed; a bomb is refused.
 func TestInflatedRegistrations(t *testing.T) {
 	c := start(t, nil)
-	p := dial(t, c.names.Addr().String())
+	p := dial(t, c.servers.Names)
 	bomb := deflated(bytes.Repeat([]byte{0}, 48<<20))
 	t.Logf("48 MiB in %d bytes", len(bomb))
-	before := heap()
+	before := c.idleHeap()
 	c.once(5, func() {
 		cmd := p.ask(header.Binary, int32(code.RegisterBroker), fields{"brokerName", "b2", "brokerAddr", "127.0.0.1:1", "clusterName", "x", "haServerAddr", "", "brokerId", "0", "compressed", "true"}, bomb)
 		if got := code.Response(cmd.Code); got != code.InvalidParameter && got != code.SystemError {
 			t.Errorf("answered %s", got)
 		}
 	})
-	grew(t, "after compressed bombs", before, 48<<20)
+	c.grew("after compressed bombs", before, 48<<20)
 }

@@ -1,160 +1,69 @@
 package robust
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
+	"regexp"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// built is the folder of the program.
-var built string
-
-// castor builds the program once.
-var castor = sync.OnceValues(func() (path string, err error) {
-	if built, err = os.MkdirTemp("", "robust-"); err != nil {
-		return "", err
-	}
-	path = filepath.Join(built, "castor")
-	out, err := exec.Command("go", "build", "-o", path, "../../cmd/castor").CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, out)
-	}
-	return path, err
-})
-
-// process is a broker in a process of its own.
+// process is a broker in a process of its own, with a limit of open files.
 type process struct {
 	cluster
-	conf  string
-	files int // limit of open files
-	cmd   *exec.Cmd
-	ended chan error
-	log   bytes.Buffer // after ended
+	server *testcluster.Process
+	files  int
 }
 
-func startProcess(t *testing.T, files int, keys map[string]string) *process {
-	t.Helper()
-	dir := t.TempDir()
-	all := map[string]string{"listenPort": "0", "fastListenPort": "-1", "bindAddress": "127.0.0.1", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "brokerName": "b",
-		"mappedFileSizeCommitLog": "33554432", "maxMessageSize": "262144", "mappedFileSizeConsumeQueue": "20000", "maxHashSlotNum": "1000", "maxIndexNum": "4000",
-		"storePathRootDir": filepath.Join(dir, "store")}
-	maps.Copy(all, keys)
-	text := ""
-	for k, v := range all {
-		text += k + "=" + v + "\n"
-	}
-	p := &process{cluster: cluster{t: t, client: remoting.NewClient(nil, nil)}, conf: filepath.Join(dir, "broker.conf"), files: files}
-	t.Cleanup(p.client.Close)
-	if err := os.WriteFile(p.conf, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	p.start()
-	t.Cleanup(func() {
-		p.stop(syscall.SIGKILL)
-		if t.Failed() {
-			text := p.log.String()
-			t.Logf("the broker's log ends with:\n%s", text[max(0, len(text)-100_000):])
-		}
-	})
+func newProcess(t *testing.T, files int, keys map[string]string) *process {
+	server := testcluster.NewProcess(t, "broker", "b", testcluster.Merge(testcluster.Keys{
+		"fastListenPort": "-1", "brokerName": "b", "mappedFileSizeCommitLog": "33554432", "maxMessageSize": "262144",
+	}, keys))
+	server.Env = []string{"CASTOR_RUN_DIR=off"}
+	client, broker := testcluster.NewClient(t, nil), &testcluster.Server{Addr: server.Addr}
+	p := &process{cluster: cluster{Client: client, broker: broker}, server: server, files: files}
+	t.Cleanup(func() { p.stop(syscall.SIGKILL) })
 	return p
 }
 
-// command runs the program with a limit of open files and returns what it prints.
-func command(t testing.TB, files int, conf string) (*exec.Cmd, io.Reader) {
-	t.Helper()
-	path, err := castor()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command("sh", "-c", fmt.Sprintf("ulimit -n %d && exec %s broker -log-json -c %s", files, path, conf))
-	cmd.Env = append(cmd.Environ(), "CASTOR_RUN_DIR=off")
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	return cmd, out
+func (p *process) launch() {
+	p.server.Launch("sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, p.files), "sh", testcluster.Binary(p.T))
 }
 
 // start runs the program and waits until it serves.
-func (p *process) start() {
-	p.t.Helper()
-	var out io.Reader
-	p.cmd, out = command(p.t, p.files, p.conf)
-	started, ended := make(chan string, 1), make(chan error, 1)
-	p.ended = ended
-	go func() {
-		sc := bufio.NewScanner(out)
-		sc.Buffer(nil, 1<<20)
-		for sc.Scan() {
-			var line struct{ Msg, Address string }
-			if json.Unmarshal(sc.Bytes(), &line) == nil && line.Msg == "broker started" {
-				started <- line.Address
-			}
-			fmt.Fprintln(&p.log, sc.Text())
-		}
-		ended <- p.cmd.Wait()
-	}()
-	select {
-	case p.address = <-started:
-	case err := <-ended:
-		p.ended = nil
-		p.t.Fatalf("the broker does not start: %v\n%s", err, p.log.String())
-	case <-time.After(patience):
-		p.t.Fatal("the broker does not start")
-	}
+func (p *process) start() *process {
+	p.T.Helper()
+	p.launch()
+	p.server.AwaitLog("broker started", 1)
+	p.Client = testcluster.NewClient(p.T, nil) // The old one may not have seen its connection end.
+	return p
 }
 
 // stop sends a signal and waits for the end.
 func (p *process) stop(s syscall.Signal) {
-	p.t.Helper()
-	if p.ended == nil {
-		return
-	}
-	_ = p.cmd.Process.Signal(s)
-	select {
-	case err := <-p.ended:
-		if s == syscall.SIGTERM && err != nil {
-			p.t.Errorf("the broker ended with %v", err)
-		}
-	case <-time.After(patience):
-		p.t.Errorf("the broker does not end on %v", s)
-		_ = p.cmd.Process.Kill()
-		<-p.ended
-	}
-	p.ended = nil
-	if text := p.log.String(); strings.Contains(text, "panic") || strings.Contains(text, "SIGBUS") || strings.Contains(text, "fatal error") {
-		p.t.Errorf("the broker panicked: %s", text)
+	p.T.Helper()
+	p.server.End(s)
+	if regexp.MustCompile("panic|SIGBUS|fatal error").MatchString(p.server.Log()) {
+		p.T.Error("the broker panicked")
 	}
 }
 
 // TestNoDescriptorsLeft: more connections than the process may open files. Those who are connected go on being served, the store gets
 // the files that it needs, and new connections are taken when others have gone.
 func TestNoDescriptorsLeft(t *testing.T) {
-	p := startProcess(t, 256, map[string]string{"mappedFileSizeCommitLog": "1048576"})
-	if _, err := p.send(victim, 0, []byte("before")); err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
+	p := newProcess(t, 256, map[string]string{"mappedFileSizeCommitLog": "1048576"}).start()
+	p.put(victim, 0, []byte("before"))
 	var all []*net.TCPConn
 	for range 600 {
 		nc, err := net.DialTimeout("tcp", p.addr(), time.Second)
@@ -193,7 +102,7 @@ func TestNoDescriptorsLeft(t *testing.T) {
 // TestKilledUnderAttack kills the broker with hostile peers at work, again and again: what was acknowledged is there afterwards.
 func TestKilledUnderAttack(t *testing.T) {
 	t.Parallel()
-	p := startProcess(t, 1024, nil)
+	p := newProcess(t, 1024, nil).start()
 	for round := range size(5, 2) {
 		var wg sync.WaitGroup
 		quit := make(chan struct{})
@@ -201,9 +110,7 @@ func TestKilledUnderAttack(t *testing.T) {
 			wg.Go(func() { harass(p.addr(), w, quit) })
 		}
 		for i := range size(300, 40) {
-			if _, err := p.send(victim, int32(i%4), bytes.Repeat([]byte{byte(i)}, 10_000)); err != nil {
-				t.Fatal(err)
-			}
+			p.put(victim, int32(i%4), bytes.Repeat([]byte{byte(i)}, 10_000))
 		}
 		p.stop(syscall.SIGKILL)
 		close(quit)
@@ -249,14 +156,11 @@ func harass(addr string, w int, quit chan struct{}) {
 
 // TestStopsUnderAttack: SIGTERM ends a broker in order, whatever its peers do.
 func TestStopsUnderAttack(t *testing.T) {
-	p := startProcess(t, 1024, nil)
+	t.Parallel()
+	p := newProcess(t, 1024, nil).start()
 	first, err := p.send(victim, 0, []byte("before"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.read(first); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
+	check.NoError(t, p.read(first))
 	all := crowd(t, p.addr(), 100)
 	h := pullHeader(victim, 0, 1)
 	h.SysFlag, h.SuspendTimeoutMillis = 6, 1<<40
@@ -276,9 +180,7 @@ func TestStopsUnderAttack(t *testing.T) {
 		wg.Go(func() { harass(p.addr(), w, quit) })
 	}
 	for range 10 {
-		if _, err := p.send(victim, 1, []byte("x")); err != nil {
-			t.Fatal(err)
-		}
+		p.put(victim, 1, []byte("x"))
 	}
 	p.stop(syscall.SIGTERM)
 	close(quit)

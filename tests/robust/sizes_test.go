@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -20,6 +21,7 @@ const maxBody = 4 << 20
 
 // TestBodySizes: exactly the limit is stored and can be read, one more byte is refused, and a frame may be full to its last byte.
 func TestBodySizes(t *testing.T) {
+	t.Parallel()
 	c := start(t, map[string]string{"maxTransferBytesOnMessageInMemory": "262144"})
 	big := bytes.Repeat([]byte("0123456789abcdef"), maxBody/16)
 	for _, n := range []int{1, maxBody - 1, maxBody} {
@@ -46,6 +48,7 @@ func TestBodySizes(t *testing.T) {
 
 // TestPropertySizes: the stored text, the broker's additions included, may have 32,767 bytes.
 func TestPropertySizes(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
 	const limit = message.MaxProperties
 	stored := -1
@@ -69,9 +72,7 @@ func TestPropertySizes(t *testing.T) {
 	offset := maxOffset(c, victim, 0) - 1
 	r := c.want(code.Success, code.PullMessage, pullHeader(victim, 0, offset), nil)
 	var v message.View
-	if err := v.Parse(r.Body); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, v.Parse(r.Body))
 	if got := len(v.Properties()); got != limit {
 		t.Errorf("the largest properties that were taken are stored in %d bytes, the limit is %d", got, limit)
 	}
@@ -83,12 +84,10 @@ func TestPropertySizes(t *testing.T) {
 }
 
 func maxOffset(c *cluster, topic string, queue int32) int64 {
-	c.t.Helper()
+	c.T.Helper()
 	r := c.want(code.Success, code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue}, nil)
 	var h header.GetMaxOffsetResponse
-	if err := r.Decode(&h); err != nil {
-		c.t.Fatal(err)
-	}
+	check.NoError(c.T, r.Decode(&h))
 	return h.Offset
 }
 
@@ -111,10 +110,9 @@ func batchHeader(topic, props string) *header.SendMessageRequestV2 {
 
 // TestLyingBatches: a batch that is not what it says is refused as a whole.
 func TestLyingBatches(t *testing.T) {
+	t.Parallel()
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	good := string(item(26, 1, "x", 3, "a\x01b"))
 	for name, body := range map[string]string{
 		"empty":                         "",
@@ -158,15 +156,13 @@ func TestLyingBatches(t *testing.T) {
 // TestHugeBatches: a batch of nothing but headers costs a multiple of its bytes; that multiple is bounded.
 func TestHugeBatches(t *testing.T) {
 	c := start(t, nil)
-	if _, err := c.send(victim, 0, []byte("x")); err != nil {
-		t.Fatal(err)
-	}
+	c.put(victim, 0, []byte("x"))
 	n := maxBody / 22
 	if race.Enabled { // which makes the largest one a matter of many seconds, in which the others wait for its dispatch
 		n /= 8
 	}
 	tiny := bytes.Repeat(item(22, 0, "", 0, ""), n)
-	before := heap()
+	before := c.idleHeap()
 	c.once(5, func() {
 		for range size(10, 1) {
 			r := c.must(code.SendBatchMessage, batchHeader(victim, ""), tiny)
@@ -177,13 +173,14 @@ func TestHugeBatches(t *testing.T) {
 			}
 		}
 	})
-	grew(t, fmt.Sprintf("after batches of %d messages", n), before, 64<<20)
+	c.grew(fmt.Sprintf("after batches of %d messages", n), before, 64<<20)
 	c.checkAll()
 }
 
 // TestForgedChecksums: records may end with a checksum of themselves as their last property. A client must not be able to write one:
 // recovery would take the record for a damaged one, and cut it and what follows off or refuse to start.
 func TestForgedChecksums(t *testing.T) {
+	t.Parallel()
 	for _, crc := range []string{"false", "true"} {
 		t.Run("enabledAppendPropCRC="+crc, func(t *testing.T) {
 			c := start(t, map[string]string{"enabledAppendPropCRC": crc, "brokerClusterName": "c"})
@@ -195,9 +192,7 @@ func TestForgedChecksums(t *testing.T) {
 				c.want(code.Success, code.SendMessage, sendHeader(victim, 0, p), body)
 				c.want(code.Success, code.SendBatchMessage, batchHeader(victim, ""), message.AppendBatchItem(nil, 0, body, message.Props(p)))
 			}
-			if _, err := c.send(victim, 0, []byte("the last")); err != nil {
-				t.Fatal(err)
-			}
+			c.put(victim, 0, []byte("the last"))
 			n := maxOffset(c, victim, 0)
 			c.kill()
 			if got := maxOffset(c, victim, 0); got != n {

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -28,21 +28,18 @@ type load struct {
 }
 
 func (c *cluster) createTopic(name string, queues int32) {
-	eventually(c.t, name+" is created", func() bool {
-		_, err := c.call(c.awaitInSync(), code.UpdateAndCreateTopic, &header.CreateTopicRequest{
-			Topic: name, DefaultTopic: "TBW102", ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6,
-			TopicFilterType: "SINGLE_TAG",
-		}, nil)
+	eventually(c.T, name+" is created", func() bool {
+		_, err := c.call(c.awaitInSync(), code.UpdateAndCreateTopic, testcluster.NewTopic(name, queues), nil)
 		return err == nil
 	})
 }
 
 func startLoad(c *cluster) *load {
 	c.createTopic(topic, queues)
-	ctx, cancel := context.WithCancel(c.t.Context())
+	ctx, cancel := context.WithCancel(c.T.Context())
 	var clients sync.WaitGroup
 	l := &load{cluster: c, stop: func() { cancel(); clients.Wait() }}
-	c.t.Cleanup(l.stop)
+	c.T.Cleanup(l.stop)
 	for q := range int32(queues) {
 		clients.Go(func() { l.produce(ctx, q) })
 		clients.Go(func() {
@@ -57,10 +54,7 @@ func startLoad(c *cluster) *load {
 }
 
 func (l *load) produce(ctx context.Context, q int32) {
-	h := &header.SendMessageRequest{
-		ProducerGroup: "p", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: q,
-		BornTimestamp: 1, Properties: string(message.AppendProp(nil, message.PropTags, "t")),
-	}
+	h := testcluster.Send(topic, q, message.PropTags, "t")
 	for target := int(q); ctx.Err() == nil; time.Sleep(4 * time.Millisecond) {
 		number := strconv.AppendInt(nil, l.acked[q].Load(), 10)
 		if _, err := l.call(l.brokers[target%len(l.brokers)], code.SendMessage, h, number); err != nil {
@@ -74,10 +68,7 @@ func (l *load) produce(ctx context.Context, q int32) {
 // pull appends the numbers that a broker serves after the given ones.
 func (l *load) pull(p *process, q int32, numbers []int64) []int64 {
 	for {
-		r, err := l.call(p, code.PullMessage, &header.PullMessageRequest{
-			ConsumerGroup: "c", Topic: topic, QueueID: q, QueueOffset: int64(len(numbers)), MaxMsgNums: 32,
-			SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
-		}, nil)
+		r, err := l.call(p, code.PullMessage, testcluster.Pull("c", topic, q, int64(len(numbers))), nil)
 		if err != nil {
 			return numbers
 		}
@@ -88,7 +79,7 @@ func (l *load) pull(p *process, q int32, numbers []int64) []int64 {
 				n, err = strconv.ParseInt(string(v.Body()), 10, 64)
 			}
 			if err != nil {
-				l.t.Errorf("%s serves a damaged message: %v", p.name, err)
+				l.T.Errorf("%s serves a damaged message: %v", p.Name, err)
 				return numbers
 			}
 			numbers = append(numbers, n)
@@ -98,16 +89,16 @@ func (l *load) pull(p *process, q int32, numbers []int64) []int64 {
 
 // awaitProgress waits until every producer has had more messages acknowledged.
 func (l *load) awaitProgress() {
-	l.t.Helper()
+	l.T.Helper()
 	for q := range l.acked {
 		goal := l.acked[q].Load() + 10
-		eventually(l.t, "sends are acknowledged", func() bool { return l.acked[q].Load() >= goal })
+		eventually(l.T, "sends are acknowledged", func() bool { return l.acked[q].Load() >= goal })
 	}
 }
 
 // verify ends the load and checks that every replica holds every acknowledged message in order.
 func (l *load) verify() {
-	l.t.Helper()
+	l.T.Helper()
 	l.stop()
 	total := int64(0)
 	for q := range int32(queues) {
@@ -115,19 +106,19 @@ func (l *load) verify() {
 		total += acked
 		for _, p := range l.brokers {
 			var stored []int64
-			eventually(l.t, p.name+" serves the last acknowledged message", func() bool {
+			eventually(l.T, p.Name+" serves the last acknowledged message", func() bool {
 				stored = l.pull(p, q, stored)
 				return slices.Contains(stored, acked-1) && len(stored) >= len(consumed)
 			})
 			if len(consumed) == 0 || !slices.Equal(stored[:len(consumed)], consumed) {
-				l.t.Errorf("%s, queue %d: the consumer's %d messages are not a prefix", p.name, q, len(consumed))
+				l.T.Errorf("%s, queue %d: the consumer's %d messages are not a prefix", p.Name, q, len(consumed))
 			}
 			for i, n := range slices.Compact(stored) { // A repeated send may be stored twice.
 				if n != int64(i) {
-					l.t.Fatalf("%s, queue %d: message %d stands in place of %d", p.name, q, n, i)
+					l.T.Fatalf("%s, queue %d: message %d stands in place of %d", p.Name, q, n, i)
 				}
 			}
 		}
 	}
-	l.t.Logf("%d acknowledged messages are on every replica, in order", total)
+	l.T.Logf("%d acknowledged messages are on every replica, in order", total)
 }

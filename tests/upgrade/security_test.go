@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -15,7 +16,8 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -23,46 +25,38 @@ func (c *cluster) processes() []*process {
 	return slices.Concat([]*process{c.namesrv}, c.controllers, c.brokers)
 }
 
-// roll restarts one process at a time with additional lines in its file.
-func (l *load) roll(binary, lines string) {
-	l.t.Helper()
+// roll restarts one process at a time with changed keys.
+func (l *load) roll(binary string, changes keys) {
+	l.T.Helper()
 	for _, p := range l.processes() {
-		path := filepath.Join(p.dir, "conf")
-		text, err := os.ReadFile(path)
-		must(l.t, err)
-		must(l.t, os.WriteFile(path, append(text, lines+"\n"...), 0o600))
-		p.stop(syscall.SIGTERM)
-		p.start(binary)
-		p.awaitLog("boot success", 1)
+		maps.Copy(p.Conf, changes)
+		p.End(syscall.SIGTERM)
+		p.Launch(binary)
+		p.AwaitLog("boot success", 1)
 		l.leader()
 		l.awaitInSync()
 		l.awaitProgress()
 	}
 }
 
-func (p *process) awaitLog(text string, times int) {
-	p.t.Helper()
-	eventually(p.t, p.name+" logs "+text, func() bool { return strings.Count(p.log()[p.logStart:], text) >= times })
-}
-
 // expectPlainReplicationRefused connects to the replication port without TLS.
-func (p *process) expectPlainReplicationRefused(reason string) {
-	nc, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", p.port+1))
-	must(p.t, err)
+func expectPlainReplicationRefused(p *process, reason string) {
+	nc, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", p.Port+1))
+	check.NoError(p.T, err)
 	defer func() { _ = nc.Close() }()
 	_, err = nc.Write([]byte{0})
-	must(p.t, err)
-	p.awaitLog(reason, 1)
+	check.NoError(p.T, err)
+	p.AwaitLog(reason, 1)
 	if answer, _ := io.ReadAll(nc); len(answer) > 0 {
-		p.t.Errorf("the replication port answered %q", answer)
+		p.T.Errorf("the replication port answered %q", answer)
 	}
 }
 
 func (l *load) failOver(binary string) {
 	master := l.awaitInSync()
-	master.stop(syscall.SIGKILL)
+	master.End(syscall.SIGKILL)
 	l.awaitProgress()
-	master.start(binary)
+	master.Launch(binary)
 	l.awaitInSync()
 }
 
@@ -84,36 +78,36 @@ func TestSecretIsTurnedOnAndRotatedUnderLoad(t *testing.T) {
 	binary, file := build(t, ""), filepath.Join(t.TempDir(), "secret")
 	first, second := rand.Text()+rand.Text()+"\n", rand.Text()+rand.Text()+"\n"
 	install := func(text string) {
-		must(t, os.WriteFile(file+".new", []byte(text), 0o600))
-		must(t, os.Rename(file+".new", file))
+		check.NoError(t, os.WriteFile(file+".new", []byte(text), 0o600))
+		check.NoError(t, os.Rename(file+".new", file))
 	}
 	l := startLoad(startCluster(t, binary))
 	anonymous, member := "CASTOR_CLUSTER_SECRET_FILE=", "CASTOR_CLUSTER_SECRET_FILE="+file
 	for _, p := range l.processes() {
-		p.awaitLog("anyone can act as a server", 1)
+		p.AwaitLog("anyone can act as a server", 1)
 	}
 	for _, text := range []string{"open       name server", "open       controller"} {
-		expectOutput(t, text, anonymous, binary, "doctor", "-b", l.brokers[0].addr)
+		expectOutput(t, text, anonymous, binary, "doctor", "-b", l.brokers[0].Addr)
 	}
 
 	install(first)
-	l.roll(binary, "clusterAuthMode=permissive\nclusterSecretFile="+file)
-	l.roll(binary, "clusterAuthMode=enforcing")
+	l.roll(binary, keys{"clusterAuthMode": "permissive", "clusterSecretFile": file})
+	l.roll(binary, keys{"clusterAuthMode": "enforcing"})
 	for step, text := range []string{first + second, second + first, second} {
 		install(text)
 		for _, p := range l.processes() {
-			p.awaitLog("new connections use them", step+1)
+			p.AwaitLog("new connections use them", step+1)
 		}
 	}
 	l.failOver(binary)
 	for _, p := range l.processes() {
-		if log := p.log(); strings.Contains(log, `"refused": true`) || strings.Contains(log, first[:32]) {
-			t.Errorf("%s refused a member or logged the secret", p.name)
+		if log := p.Log(); strings.Contains(log, `"refused": true`) || strings.Contains(log, first[:32]) {
+			t.Errorf("%s refused a member or logged the secret", p.Name)
 		}
 	}
 
 	master := l.awaitInSync()
-	master.expectPlainReplicationRefused("check its clusterSecretFile")
+	expectPlainReplicationRefused(master, "check its clusterSecretFile")
 	for _, rc := range []code.Request{
 		code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.HandOver, code.FetchActingProgress,
 		code.FetchLogTail,
@@ -123,9 +117,9 @@ func TestSecretIsTurnedOnAndRotatedUnderLoad(t *testing.T) {
 			return r != nil && code.Response(r.Code) == code.NoPermission
 		})
 	}
-	expectOutput(t, "only members", anonymous, binary, "admin", "getNamesrvConfig", "-n", l.namesrv.addr)
-	expectOutput(t, "listenPort", member, binary, "admin", "getNamesrvConfig", "-n", l.namesrv.addr)
-	out := expectOutput(t, "unencrypted", member, binary, "doctor", "-b", master.addr)
+	expectOutput(t, "only members", anonymous, binary, "admin", "getNamesrvConfig", "-n", l.namesrv.Addr)
+	expectOutput(t, "listenPort", member, binary, "admin", "getNamesrvConfig", "-n", l.namesrv.Addr)
+	out := expectOutput(t, "unencrypted", member, binary, "doctor", "-b", master.Addr)
 	if strings.Contains(out, "act as a server") || strings.Contains(out, "open       controller") {
 		t.Errorf("doctor reports protected servers as open:\n%s", out)
 	}
@@ -137,15 +131,15 @@ func TestUpgradeWithTLSEnforced(t *testing.T) {
 	t.Parallel()
 	old, current := build(t, firstRelease), build(t, "")
 	c := &cluster{
-		t: t, client: remoting.NewClient(nil, &tls.Config{InsecureSkipVerify: true}),
-		keys: "tls.server.mode=enforcing\ntls.enable=true\ntls.test.mode.enable=true",
+		Client: testcluster.NewClient(t, &tls.Config{InsecureSkipVerify: true}),
+		keys:   keys{"tls.server.mode": "enforcing", "tls.enable": "true", "tls.test.mode.enable": "true"},
 	}
 	l := startLoad(c.start(old))
-	l.roll(current, "")
+	l.roll(current, nil)
 	l.awaitLevel(format.Current)
 	l.failOver(current)
-	l.awaitInSync().expectPlainReplicationRefused("refuses unencrypted replication")
+	expectPlainReplicationRefused(l.awaitInSync(), "refuses unencrypted replication")
 	expectOutput(t, "listenPort", "JAVA_OPT=-Dtls.enable=true", current,
-		"admin", "getNamesrvConfig", "-n", l.namesrv.addr)
+		"admin", "getNamesrvConfig", "-n", l.namesrv.Addr)
 	l.verify()
 }

@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -28,16 +29,19 @@ const segmentBytes = 256 << 10
 // startFullCluster starts a cluster of format level 2 with access control and cold storage.
 func startFullCluster(t *testing.T, binary string) (*cluster, *objstoretest.Bucket) {
 	cold := objstoretest.NewBucket(t)
-	c := &cluster{t: t, toolEnv: []string{"ROCKETMQ_ACCESS_KEY=root", "ROCKETMQ_SECRET_KEY=root-pw"}}
-	c.brokerKeys = strings.Join([]string{
-		"authenticationEnabled=true", "authorizationEnabled=true",
-		`initAuthenticationUser={"username":"root","password":"root-pw"}`,
-		`innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"inner-pw"}`,
-		"coldStorePath=s3://" + objstoretest.BucketName + "/castor", "objectStoreEndpoint=" + cold.URL,
-		"objectStoreAccessKey=castor", "objectStoreSecretKey=bucket-pw", "coldStoreReadTimeout=30000",
-		fmt.Sprint("mappedFileSizeCommitLog=", segmentBytes), "cleanResourceInterval=100",
-		"deleteWhen=0;1;2;3;4;5;6;7;8;9;10;11;12;13;14;15;16;17;18;19;20;21;22;23",
-	}, "\n")
+	c := &cluster{Client: testcluster.Client{T: t}}
+	c.toolEnv = []string{"ROCKETMQ_ACCESS_KEY=root", "ROCKETMQ_SECRET_KEY=root-pw"}
+	c.brokerKeys = keys{
+		"authenticationEnabled": "true", "authorizationEnabled": "true",
+		"initAuthenticationUser":               `{"username":"root","password":"root-pw"}`,
+		"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"inner-pw"}`,
+		"coldStorePath":                        "s3://" + objstoretest.BucketName + "/castor",
+		"objectStoreEndpoint":                  cold.URL,
+		"objectStoreAccessKey":                 "castor", "objectStoreSecretKey": "bucket-pw",
+		"coldStoreReadTimeout":    "30000",
+		"mappedFileSizeCommitLog": fmt.Sprint(segmentBytes), "cleanResourceInterval": "100",
+		"deleteWhen": "0;1;2;3;4;5;6;7;8;9;10;11;12;13;14;15;16;17;18;19;20;21;22;23",
+	}
 	c = c.as("root", "root-pw").start(binary)
 	c.awaitLevel(format.Level2)
 	return c, cold
@@ -45,27 +49,23 @@ func startFullCluster(t *testing.T, binary string) (*cluster, *objstoretest.Buck
 
 // as returns the cluster with a client that signs as a user.
 func (c cluster) as(name, password string) *cluster {
-	c.client = remoting.NewClient(nil, nil)
-	c.client.SignWith(auth.Credentials{AccessKey: name, SecretKey: password}.Sign)
-	c.t.Cleanup(c.client.Close)
+	c.Client = c.As(name, password)
 	return &c
 }
 
 func (c *cluster) admin() *adminclient.Client {
-	return adminclient.New(adminclient.Config{Transport: c.client})
+	return adminclient.New(adminclient.Config{Transport: c.Transport})
 }
 
 // ok sends a request that must succeed to the master.
 func (c *cluster) ok(rc code.Request, h header.Appender, data []byte) *remoting.Reply {
-	c.t.Helper()
-	r, err := c.call(c.awaitInSync(), rc, h, data)
-	must(c.t, err)
-	return r
+	c.T.Helper()
+	return c.OK(c.awaitInSync().Addr, rc, h, data)
 }
 
 // status returns a number of brokerStatus, or -1.
 func (c *cluster) status(p *process, key string) int64 {
-	info, _ := c.admin().RuntimeInfo(c.t.Context(), p.addr) // The callers try again.
+	info, _ := c.admin().RuntimeInfo(c.T.Context(), p.Addr) // The callers try again.
 	n, err := strconv.ParseInt(info[key], 10, 64)
 	if err != nil {
 		return -1
@@ -74,40 +74,26 @@ func (c *cluster) status(p *process, key string) int64 {
 }
 
 func (c *cluster) awaitMasterStatus(key string, want int64) {
-	c.t.Helper()
-	eventually(c.t, fmt.Sprint(key, " is ", want), func() bool { return c.status(c.awaitInSync(), key) == want })
+	c.T.Helper()
+	eventually(c.T, fmt.Sprint(key, " is ", want), func() bool { return c.status(c.awaitInSync(), key) == want })
 }
 
 // sendHeader addresses queue 0. It takes the names and values of properties in turn.
 func sendHeader(topic string, props ...string) *header.SendMessageRequest {
-	encoded := message.AppendProp(nil, message.PropTags, "t")
-	for pair := range slices.Chunk(props, 2) {
-		encoded = message.AppendProp(encoded, pair[0], pair[1])
-	}
-	return &header.SendMessageRequest{
-		ProducerGroup: "p", Topic: topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: 1,
-		BornTimestamp: time.Now().UnixMilli(), Properties: string(encoded),
-	}
+	return testcluster.Send(topic, 0, append([]string{message.PropTags, "t"}, props...)...)
 }
 
 func (c *cluster) send(topic, text string, props ...string) (sent header.SendMessageResponse) {
-	c.t.Helper()
-	must(c.t, c.ok(code.SendMessage, sendHeader(topic, props...), []byte(text)).Decode(&sent))
+	c.T.Helper()
+	check.NoError(c.T, c.ok(code.SendMessage, sendHeader(topic, props...), []byte(text)).Decode(&sent))
 	return sent
 }
 
-func pullHeader(topic string, offset int) *header.PullMessageRequest {
-	return &header.PullMessageRequest{
-		ConsumerGroup: "c", Topic: topic, QueueOffset: int64(offset), MaxMsgNums: 32,
-		SysFlag: 4, Subscription: "*", ExpressionType: "TAG",
-	}
-}
-
 func (c *cluster) parse(data []byte) (views []message.View) {
-	c.t.Helper()
+	c.T.Helper()
 	for len(data) > 0 {
 		var v message.View
-		must(c.t, v.Parse(data))
+		check.NoError(c.T, v.Parse(data))
 		views, data = append(views, v), data[v.Size():]
 	}
 	return views
@@ -115,10 +101,10 @@ func (c *cluster) parse(data []byte) (views []message.View) {
 
 // read waits until a broker serves at least n messages of queue 0, and returns all that it serves.
 func (c *cluster) read(p *process, topic string, n int) (views []message.View) {
-	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("%s serves %d messages of %s", p.name, n, topic), func() bool {
+	c.T.Helper()
+	eventually(c.T, fmt.Sprintf("%s serves %d messages of %s", p.Name, n, topic), func() bool {
 		for {
-			r, err := c.call(p, code.PullMessage, pullHeader(topic, len(views)), nil)
+			r, err := c.call(p, code.PullMessage, testcluster.Pull("c", topic, 0, int64(len(views))), nil)
 			if err != nil {
 				return len(views) >= n
 			}
@@ -137,10 +123,10 @@ func bodies(views []message.View) (texts []string) {
 
 // expectEverywhere checks that each replica serves exactly these messages.
 func (c *cluster) expectEverywhere(topic string, want ...string) {
-	c.t.Helper()
+	c.T.Helper()
 	for _, p := range c.brokers {
 		if got := bodies(c.read(p, topic, len(want))); !slices.Equal(got, want) {
-			c.t.Errorf("%s serves %.20q in %s, want %.20q", p.name, got, topic, want)
+			c.T.Errorf("%s serves %.20q in %s, want %.20q", p.Name, got, topic, want)
 		}
 	}
 }
@@ -160,13 +146,15 @@ func (c *cluster) holdColdSegments(cold *objstoretest.Bucket) func(*cluster) {
 	}
 	setRetention := func(hours string) {
 		for _, p := range c.brokers {
-			_, err := c.admin().UpdateBrokerConfig(c.t.Context(), p.addr, "fileReservedTime", hours)
-			must(c.t, err)
+			_, err := c.admin().UpdateBrokerConfig(c.T.Context(), p.Addr, "fileReservedTime", hours)
+			check.NoError(c.T, err)
 		}
 	}
 	awaitDeletion := func(c *cluster) {
 		for _, p := range c.brokers {
-			eventually(c.t, p.name+" has no local copy", func() bool { return c.status(p, "commitLogMinOffset") >= end })
+			eventually(c.T, p.Name+" has no local copy", func() bool {
+				return c.status(p, "commitLogMinOffset") >= end
+			})
 		}
 	}
 	setRetention("0")
@@ -179,14 +167,14 @@ func (c *cluster) holdColdSegments(cold *objstoretest.Bucket) func(*cluster) {
 		c.expectEverywhere("Cold", want...)
 		for _, key := range objects {
 			if !slices.Contains(cold.Keys(), key) {
-				c.t.Errorf("the object %s is gone", key)
+				c.T.Errorf("the object %s is gone", key)
 			}
 		}
 		segments := c.status(c.awaitInSync(), "coldStoreSegments")
 		for range 3 {
 			c.send("Filler", strings.Repeat("f", segmentBytes/2))
 		}
-		eventually(c.t, "another segment is uploaded", func() bool {
+		eventually(c.T, "another segment is uploaded", func() bool {
 			return c.status(c.awaitInSync(), "coldStoreSegments") > segments
 		})
 	}
@@ -199,7 +187,7 @@ func (c *cluster) holdTransactions() func(*cluster) {
 	for _, key := range []string{"committed before", "rolled back before", "committed after", "rolled back after"} {
 		sent := c.send("Transactions", key, "TRAN_MSG", "true", "PGROUP", "p", "UNIQ_KEY", key)
 		_, position, err := message.ParseID(sent.MsgID)
-		must(c.t, err)
+		check.NoError(c.T, err)
 		halves[key] = header.EndTransactionRequest{
 			Topic: "Transactions", ProducerGroup: "p", TranStateTableOffset: sent.QueueOffset,
 			CommitLogOffset: position, MsgID: key, TransactionID: sent.TransactionID,
@@ -240,13 +228,14 @@ func (c *cluster) holdTimers() func(*cluster) {
 		for _, p := range c.brokers {
 			for i, v := range c.read(p, "Timers", due+1) { // The last of them is still pending now.
 				if string(v.Body()) != strconv.Itoa(i) || v.StoreTimestamp() < dueMs[i] {
-					c.t.Fatalf("%s has timer %s at %d, want timer %d from %d on", p.name, v.Body(), v.StoreTimestamp(), i, dueMs[i])
+					c.T.Fatalf("%s has timer %s at %d, want timer %d from %d on",
+						p.Name, v.Body(), v.StoreTimestamp(), i, dueMs[i])
 				}
 			}
 		}
-		eventually(c.t, "all other timers are pending", func() bool {
+		eventually(c.T, "all other timers are pending", func() bool {
 			master := c.awaitInSync()
-			pending, err := c.admin().PendingTimers(c.t.Context(), master.addr, "Timers")
+			pending, err := c.admin().PendingTimers(c.T.Context(), master.Addr, "Timers")
 			return err == nil && int(pending.Total)+len(c.read(master, "Timers", 0)) == len(dueMs)
 		})
 	}
@@ -263,8 +252,8 @@ func (c *cluster) holdLeases() func(*cluster) {
 		if r != nil && code.Response(r.Code) == code.PollingTimeout {
 			return nil, h
 		}
-		must(c.t, err)
-		must(c.t, r.Decode(&h))
+		check.NoError(c.T, err)
+		check.NoError(c.T, r.Decode(&h))
 		return bodies(c.parse(r.Body)), h
 	}
 	sent := []string{"acknowledged before", "acknowledged after", "returned after"}
@@ -274,7 +263,7 @@ func (c *cluster) holdLeases() func(*cluster) {
 	c.expectEverywhere(topic, sent...)
 	got, popped := pop(c)
 	if !slices.Equal(got, sent) {
-		c.t.Fatalf("popped %q, want %q", got, sent)
+		c.T.Fatalf("popped %q, want %q", got, sent)
 	}
 	handle := func(offset int64) string {
 		return receipt.Handle{
@@ -293,16 +282,16 @@ func (c *cluster) holdLeases() func(*cluster) {
 	return func(c *cluster) {
 		c.awaitMasterStatus("popInflightMessages", 2)
 		if got, _ := pop(c); len(got) > 0 {
-			c.t.Fatalf("popped %q again within the invisible time", got)
+			c.T.Fatalf("popped %q again within the invisible time", got)
 		}
 		ack(c, 1)
 		c.awaitMasterStatus("popInflightMessages", 1)
 		c.ok(code.ChangeMessageInvisibleTime, &header.ChangeInvisibleTimeRequest{
 			ConsumerGroup: group, Topic: topic, ExtraInfo: handle(2), Offset: 2, InvisibleTime: 1,
 		}, nil)
-		eventually(c.t, "a message returns", func() bool { got, _ = pop(c); return len(got) > 0 })
+		eventually(c.T, "a message returns", func() bool { got, _ = pop(c); return len(got) > 0 })
 		if !slices.Equal(got, sent[2:]) {
-			c.t.Errorf("%q returned, want %q", got, sent[2:])
+			c.T.Errorf("%q returned, want %q", got, sent[2:])
 		}
 	}
 }
@@ -311,10 +300,10 @@ func (c *cluster) holdLeases() func(*cluster) {
 func (c *cluster) holdUsers() func(*cluster) {
 	c.createTopic("Shop", 1)
 	c.send("Shop", "before")
-	ctx, master := c.t.Context(), c.awaitInSync().addr
+	ctx, master := c.T.Context(), c.awaitInSync().Addr
 	for _, name := range []string{"shop", "deleted"} {
-		must(c.t, c.admin().CreateUser(ctx, master, body.UserInfo{Username: name, Password: "pw"}))
-		must(c.t, c.admin().CreateACL(ctx, master, body.AclInfo{
+		check.NoError(c.T, c.admin().CreateUser(ctx, master, body.UserInfo{Username: name, Password: "pw"}))
+		check.NoError(c.T, c.admin().CreateACL(ctx, master, body.AclInfo{
 			Subject: "User:" + name,
 			Policies: []body.PolicyInfo{{Entries: []body.PolicyEntryInfo{
 				{Resource: "Topic:Shop", Actions: []string{"Pub", "Sub"}, Decision: "Allow"},
@@ -322,21 +311,21 @@ func (c *cluster) holdUsers() func(*cluster) {
 			}}},
 		}))
 	}
-	must(c.t, c.admin().DeleteUser(ctx, master, "deleted"))
+	check.NoError(c.T, c.admin().DeleteUser(ctx, master, "deleted"))
 
 	return func(c *cluster) {
 		shop := c.as("shop", "pw")
 		_, err := shop.call(c.awaitInSync(), code.SendMessage, sendHeader("Shop"), []byte("after"))
-		must(c.t, err)
+		check.NoError(c.T, err)
 		shop.expectEverywhere("Shop", "before", "after")
 		for _, refused := range []struct{ name, password, topic string }{
 			{"shop", "pw", topic}, {"shop", "wrong", "Shop"}, {"deleted", "pw", "Shop"},
 		} {
 			user := c.as(refused.name, refused.password)
 			for _, p := range c.brokers {
-				r, err := user.call(p, code.PullMessage, pullHeader(refused.topic, 0), nil)
+				r, err := user.call(p, code.PullMessage, testcluster.Pull("c", refused.topic, 0, 0), nil)
 				if r == nil || code.Response(r.Code) != code.NoPermission {
-					c.t.Errorf("%s answers the pull of %v with %v", p.name, refused, err)
+					c.T.Errorf("%s answers the pull of %v with %v", p.Name, refused, err)
 				}
 			}
 		}

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
 
 func except(all []*process, p *process) []*process {
@@ -18,20 +20,20 @@ func except(all []*process, p *process) []*process {
 }
 
 func storedLevel(p *process) format.Level {
-	text, err := os.ReadFile(filepath.Join(p.dir, "store", "castor.level"))
+	text, err := os.ReadFile(filepath.Join(p.Dir, "store", "castor.level"))
 	if os.IsNotExist(err) {
 		return format.Level1
 	}
-	must(p.t, err)
+	check.NoError(p.T, err)
 	level, err := format.Parse(strings.TrimSpace(string(text)))
-	must(p.t, err)
+	check.NoError(p.T, err)
 	return level
 }
 
 func (c *cluster) awaitLevel(level format.Level) {
-	c.t.Helper()
+	c.T.Helper()
 	for _, p := range c.brokers {
-		eventually(c.t, fmt.Sprint(p.name, " records level ", level), func() bool { return storedLevel(p) == level })
+		eventually(c.T, fmt.Sprint(p.Name, " records level ", level), func() bool { return storedLevel(p) == level })
 	}
 }
 
@@ -56,11 +58,11 @@ func TestRollingUpgradeFromSecondRelease(t *testing.T) {
 	}
 	l := startLoad(c)
 	l.upgrade(old, current, format.Level2)
-	for name, check := range checks {
+	for name, verify := range checks {
 		t.Run(name, func(t *testing.T) {
 			sub := *c
-			sub.t = t
-			check(&sub)
+			sub.T = t
+			verify(&sub)
 		})
 	}
 	l.verify()
@@ -69,21 +71,21 @@ func TestRollingUpgradeFromSecondRelease(t *testing.T) {
 // upgrade replaces one process at a time, in mixed order, and then kills the master. The old
 // release supports the format levels up to oldLevel.
 func (l *load) upgrade(old, current string, oldLevel format.Level) {
-	c, t := l.cluster, l.t
+	c, t := l.cluster, l.T
 	rises := format.Current > oldLevel
 	replace := func(p *process, binary string) {
 		t.Helper()
 		for _, b := range c.brokers {
 			if level := storedLevel(b); level != oldLevel {
-				t.Fatalf("%s is at level %d before the last process is upgraded", b.name, level)
+				t.Fatalf("%s is at level %d before the last process is upgraded", b.Name, level)
 			}
 		}
 		if oldLevel == format.Level1 { // That release cannot take its ports over from a keeper.
-			p.stopWithKeeper(syscall.SIGTERM)
+			stopWithKeeper(p, syscall.SIGTERM)
 		} else {
-			p.stop(syscall.SIGTERM)
+			p.End(syscall.SIGTERM)
 		}
-		p.start(binary)
+		p.Launch(binary)
 		c.leader()
 		c.awaitInSync()
 		l.awaitProgress()
@@ -91,7 +93,7 @@ func (l *load) upgrade(old, current string, oldLevel format.Level) {
 	awaitStatus := func(text string) {
 		t.Helper()
 		eventually(t, "mqadmin status says "+text, func() bool {
-			cmd := exec.CommandContext(t.Context(), current, "admin", "status", "-n", c.namesrv.addr)
+			cmd := exec.CommandContext(t.Context(), current, "admin", "status", "-n", c.namesrv.Addr)
 			cmd.Env = c.toolEnv
 			out, _ := cmd.Output() // The exit code is 1 while a replica is catching up.
 			return strings.Contains(string(out), text)
@@ -116,11 +118,11 @@ func (l *load) upgrade(old, current string, oldLevel format.Level) {
 	rest := except(c.brokers, first)
 	replace(rest[0], current)
 	if rises {
-		awaitStatus(lastController.addr)
+		awaitStatus(lastController.Addr)
 	}
 	replace(lastController, current)
 	if rises {
-		awaitStatus(" at " + rest[1].addr)
+		awaitStatus(" at " + rest[1].Addr)
 	}
 
 	// The last old process stops as master.
@@ -131,7 +133,7 @@ func (l *load) upgrade(old, current string, oldLevel format.Level) {
 
 	if rises {
 		late := c.startBroker("late", old)
-		eventually(t, "an old broker is refused", func() bool { return strings.Contains(late.log(), "format level") })
+		eventually(t, "an old broker is refused", func() bool { return strings.Contains(late.Log(), "format level") })
 	}
 	l.failOver(current)
 }
@@ -146,45 +148,45 @@ func TestControllersAreLostAndReplaced(t *testing.T) {
 	master := c.awaitInSync()
 	replica := except(c.brokers, master)[0]
 	eventually(t, "the replica knows the SyncStateSet", func() bool {
-		role, err := os.ReadFile(filepath.Join(replica.dir, "store", "brokerIdentity-role"))
+		role, err := os.ReadFile(filepath.Join(replica.Dir, "store", "brokerIdentity-role"))
 		return err == nil && strings.Contains(string(role), "[1,2,3]")
 	})
 	for _, p := range c.controllers {
-		p.stop(syscall.SIGKILL)
+		p.End(syscall.SIGKILL)
 	}
-	before := len(master.log())
+	before := len(master.Log())
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
-		replica.stop(signal)
-		replica.start(binary)
+		replica.End(signal)
+		replica.Launch(binary)
 		l.awaitProgress()
 	}
-	if n := strings.Count(master.log()[before:], "the SyncStateSet is not changed"); n > 1 {
+	if n := strings.Count(master.Log()[before:], "the SyncStateSet is not changed"); n > 1 {
 		t.Errorf("the master repeated a warning %d times", n)
 	}
 	for _, p := range c.controllers {
-		p.start(binary)
+		p.Launch(binary)
 	}
 
 	// Every controller is replaced, by way of a follower, and the brokers' files stay as they are.
 	for i := range 3 {
 		follower := except(c.controllers, c.leader())[0]
-		retired, newcomer := c.controllers[0], newProcess(t, "controller", fmt.Sprint("n", 3+i))
+		retired, newcomer := c.controllers[0], testcluster.NewProcess(t, "controller", fmt.Sprint("n", 3+i), nil)
 		c.controllers = append(c.controllers[1:], newcomer)
 		c.startController(newcomer, binary)
-		run(t, ".", binary, "admin", "updateControllerConfig", "-a", follower.addr,
+		run(t, ".", binary, "admin", "updateControllerConfig", "-a", follower.Addr,
 			"-k", "controllerDLegerPeers", "-v", c.peers())
 		c.leader()
-		out := run(t, ".", binary, "admin", "getControllerMetaData", "-a", newcomer.addr)
-		if strings.Contains(out, retired.addr) {
-			t.Errorf("%s is still listed:\n%s", retired.name, out)
+		out := run(t, ".", binary, "admin", "getControllerMetaData", "-a", newcomer.Addr)
+		if strings.Contains(out, retired.Addr) {
+			t.Errorf("%s is still listed:\n%s", retired.Name, out)
 		}
-		retired.stop(syscall.SIGTERM)
+		retired.End(syscall.SIGTERM)
 		l.awaitProgress()
 	}
 	master = c.awaitInSync()
-	master.stop(syscall.SIGKILL)
+	master.End(syscall.SIGKILL)
 	l.awaitProgress()
-	master.start(binary)
+	master.Launch(binary)
 	c.awaitInSync()
 	l.verify()
 }

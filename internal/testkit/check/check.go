@@ -2,12 +2,22 @@
 package check
 
 import (
+	"flag"
+	"strconv"
 	"testing"
 	"time"
 )
 
 // Timeout bounds a wait. It is long because tests also run on overloaded machines.
 const Timeout = 30 * time.Second
+
+// Overlap lets n parallel tests run at once, unless -parallel says otherwise. It is for the
+// TestMain of a package whose tests mostly wait.
+func Overlap(n int) {
+	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
+		panic(err)
+	}
+}
 
 // NoError ends the test if err is not nil.
 func NoError(t testing.TB, err error) {
@@ -65,7 +75,7 @@ func poll(limit time.Duration, condition func() bool) bool {
 		if waited > limit {
 			return false
 		}
-		time.Sleep(min(max(waited/10, 200*time.Microsecond), 50*time.Millisecond))
+		time.Sleep(min(max(waited/10, 200*time.Microsecond), 100*time.Millisecond))
 	}
 	return true
 }

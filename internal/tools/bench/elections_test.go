@@ -1,59 +1,21 @@
 package bench
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 
-	"go.uber.org/zap"
-
-	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/controller"
-	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
-	"github.com/castor-mq/castor/namesrv"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // startControlPlane runs a name server and three controllers, and returns the flags that name them.
 func startControlPlane(t *testing.T) string {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	dir, clk, servers := t.TempDir(), clock.Real{}, lifecycle.New(context.Background())
-	t.Cleanup(func() { must(servers.Stop()) })
-	var addrs, peers []string
-	var reserved []net.Listener
-	for i := range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(err)
-		reserved, addrs = append(reserved, l), append(addrs, l.Addr().String())
-		peers = append(peers, fmt.Sprintf("n%d-%s", i, l.Addr()))
-	}
-	for i, l := range reserved {
-		c := conf.Default[conf.Controller]()
-		c.BindAddress, c.ControllerDLegerGroup, c.ControllerDLegerPeers = "127.0.0.1", "g", strings.Join(peers, ";")
-		c.ControllerDLegerSelfId, c.ControllerStorePath = fmt.Sprint("n", i), fmt.Sprint(dir, "/", i)
-		must(l.Close())
-		s, err := controller.New(c, controller.Options{Log: zap.NewNop(), Clock: clk, FS: vfs.NewMem(clk)})
-		must(err)
-		servers.Go("controller", s.Run)
-	}
-	c := conf.Default[conf.Namesrv]()
-	c.BindAddress, c.ListenPort = "127.0.0.1", 0
-	s, err := namesrv.New(c, namesrv.Options{Log: zap.NewNop(), Clock: clk, FS: vfs.NewMem(clk)})
-	must(err)
-	servers.Go("name server", s.Run)
-	return fmt.Sprintf("-n %s --controllers %s", s.Addr(), strings.Join(addrs, ";"))
+	c := testcluster.Start(t, testcluster.Options{Controllers: 3})
+	return fmt.Sprintf("-n %s --controllers %s", c.Names, strings.Join(c.Controllers, ";"))
 }
 
 func TestElections(t *testing.T) {

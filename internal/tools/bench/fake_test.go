@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -53,9 +54,7 @@ func startFake(t *testing.T) *fakeBroker {
 		})},
 	})
 	srv, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0", Loop: "std"}, router, zap.NewNop())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	b.addr = srv.Addr().String()
 	g := lifecycle.New(context.Background())
 	g.Go("server", srv.Run)
@@ -83,9 +82,7 @@ func (b *fakeBroker) stored(topic string) (count int) {
 func (b *fakeBroker) target(t *testing.T) *target {
 	t.Helper()
 	to, err := newTarget(t.Context(), clock.Real{}, b.addr, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	t.Cleanup(to.Close)
 	return to
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -22,9 +23,7 @@ func (b *fakeBroker) load(t *testing.T, out any, args ...string) int {
 	if stdout.Len() == 0 {
 		t.Fatalf("exit code %d: %s", rc, stderr.String())
 	}
-	if err := json.Unmarshal(stdout.Bytes(), out); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, json.Unmarshal(stdout.Bytes(), out))
 	return rc
 }
 
@@ -137,9 +136,7 @@ func TestMalformedMessageIDEndsTheLoad(t *testing.T) {
 	b := startFake(t)
 	b.hook(func(h *header.SendMessageResponse) error { h.MsgID = strings.ToLower(h.MsgID); return nil }, nil)
 	to := b.target(t)
-	if err := to.createTopic(t.Context(), "T", 1); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, to.createTopic(t.Context(), "T", 1))
 	l := &sendLoad{Topic: "T", Queues: 1, Size: 100, Conns: 3, InFlight: 4, Duration: time.Minute}
 	if r, err := runSend(t.Context(), to, l); err == nil || !strings.Contains(err.Error(), "message id") {
 		t.Fatalf("%+v %v", r, err)
@@ -215,14 +212,10 @@ func TestPullStopsAtQueueEnd(t *testing.T) {
 	}
 	to := b.target(t)
 	bounds, err := to.waitReadable(t.Context(), "T", 3, 1000)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	l := &pullLoad{Topic: "T", Queues: bounds, Conns: 2, Batch: 7}
 	p, err := startPull(t.Context(), to, l, newTimetable(to.clk, 0, time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	<-p.ended
 	total, _, err := p.finish()
 	if err != nil || total.measured != 1000 || total.violations != 0 {
@@ -247,9 +240,7 @@ func TestWrongUsage(t *testing.T) {
 func TestUnreachableProcess(t *testing.T) {
 	b := startFake(t)
 	to := b.target(t)
-	if err := to.createTopic(t.Context(), "T", 1); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, to.createTopic(t.Context(), "T", 1))
 	l := &sendLoad{Topic: "T", Queues: 1, Size: 100, Conns: 1, InFlight: 1, Duration: time.Minute, Pids: []int{1 << 30}}
 	if _, err := runSend(t.Context(), to, l); err == nil {
 		t.Fatal("the processor time of a process that does not exist was measured")

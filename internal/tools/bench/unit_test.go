@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -28,9 +29,7 @@ func TestMain(m *testing.M) {
 // Patching must set every field correctly, for every width of the queue id.
 func TestFrames(t *testing.T) {
 	f, err := newFrameEncoder("Topic", "broker-a", 20_000, 100)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	var stream []byte
 	var want []outgoing
 	for i, queue := range []int32{0, 9, 10, 99, 100, 999, 1000, 9999, 10_000, 19_999} {
@@ -42,13 +41,9 @@ func TestFrames(t *testing.T) {
 	for i, m := range want {
 		frame := mustNext(t, in)
 		var cmd remoting.Command
-		if err := cmd.Parse(frame); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, cmd.Parse(frame))
 		var h header.SendMessageRequestV2
-		if err := cmd.Decode(&h); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, cmd.Decode(&h))
 		if cmd.Code != int32(code.SendMessageV2) || cmd.Opaque != m.opaque || len(cmd.Body) != 100 {
 			t.Fatalf("message %d: %+v", i, cmd)
 		}
@@ -70,21 +65,15 @@ func TestFrames(t *testing.T) {
 func TestFrameHasTheFieldsOfTheOfficialClient(t *testing.T) {
 	keys := func(frame []byte) string {
 		var c remoting.Command
-		if err := c.Parse(frame[4:]); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, c.Parse(frame[4:]))
 		var all []string
 		c.EachExt(func(k, _ []byte) bool { all = append(all, string(k)); return true })
 		return strings.Join(all, " ")
 	}
 	java, err := os.ReadFile("testdata/java-send.bin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	f, err := newFrameEncoder("T", "broker-a", 1, 8)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	ours := f.append(nil, &outgoing{opaque: opaqueBase})
 	if diff := cmp.Diff(keys(java), keys(ours)); diff != "" {
 		t.Fatal(diff)
@@ -95,24 +84,18 @@ func mustNext(t *testing.T, in *frameReader) []byte {
 	t.Helper()
 	for {
 		frame, err := in.next()
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		if frame != nil {
 			return frame
 		}
-		if err := in.fill(); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, in.fill())
 	}
 }
 
 func javaReply(t testing.TB) []byte {
 	t.Helper()
 	b, err := os.ReadFile("testdata/java-send-reply.bin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	return b[4:]
 }
 
@@ -129,9 +112,7 @@ func TestReplyParserReadsJavasReplies(t *testing.T) {
 	var f replyParser
 	frame := javaReply(t)
 	first, err := f.parse(frame)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	fast, ok := f.match(frame[4:])
 	if !ok || fast != first {
 		t.Fatalf("%+v %+v %v", first, fast, ok)
@@ -153,9 +134,7 @@ func TestReplyParserAgreesWithTheParser(t *testing.T) {
 			hits++
 		}
 		got, err := learned.parse(frame)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		want, err := new(replyParser).parse(frame)
 		if err != nil || got != want {
 			t.Fatalf("%+v %+v %v", got, want, err)
@@ -243,9 +222,7 @@ func TestFrameReader(t *testing.T) {
 func TestFrameReaderRefusesLengths(t *testing.T) {
 	for _, size := range []uint32{0, 3, remoting.MaxFrame, 1 << 31, 1<<32 - 1} {
 		in := newFrameReader(bytes.NewReader(binary.BigEndian.AppendUint32(nil, size)))
-		if err := in.fill(); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, in.fill())
 		if _, err := in.next(); err == nil {
 			t.Errorf("a frame of %d bytes is accepted", size)
 		}

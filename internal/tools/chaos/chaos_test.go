@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
@@ -54,9 +55,7 @@ func TestFailedWritebackLosesAWriteAndIsReportedOnce(t *testing.T) {
 	d := faultyDisk{control: filepath.Join(t.TempDir(), "disk")}
 	path := filepath.Join(t.TempDir(), "queue")
 	err := errors.Join(d.failWriteback(vfs.OpWriteAt, path, 1, 2), os.WriteFile(path, []byte("abcd"), 0o600))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	for i, want := range []error{syscall.EIO, nil} {
 		if err := d.failWriteback(vfs.OpSyncData, path, 0, 0); !errors.Is(err, want) {
 			t.Errorf("sync %d: got %v, want %v", i, err, want)

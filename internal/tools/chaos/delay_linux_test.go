@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestDelayLineReturnsPacketsLateAndInOrder(t *testing.T) {
 	const delay = 50 * time.Millisecond
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	kernel := os.NewFile(uintptr(pair[0]), "kernel")
 	defer kernel.Close() //nolint:errcheck // The test has read everything.
 	var line delayLine

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"github.com/castor-mq/castor/internal/tools/child"
 )
 
 const (
@@ -32,7 +34,7 @@ func startExternalLoad(ctx context.Context, l *load, command string) (*externalL
 	}
 	args := append(strings.Fields(command), l.cluster.namesrv.addr, externalTopic)
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, childAttributes()
+	cmd.Stderr, cmd.SysProcAttr = os.Stderr, child.Attributes()
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()

@@ -48,7 +48,7 @@ func switchMaster(ctx context.Context, c *cluster) (repairFunc, error) {
 func stutter(ctx context.Context, _ *cluster, p *process) (repairFunc, error) {
 	const slice = 50 * time.Millisecond
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	target := p.cmd.Process
+	target := p.OS
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for ctx.Err() == nil {
@@ -66,7 +66,7 @@ func stutter(ctx context.Context, _ *cluster, p *process) (repairFunc, error) {
 }
 
 func limitDescriptors(_ context.Context, _ *cluster, p *process) (repairFunc, error) {
-	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.cmd.Process.Pid))
+	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.OS.Pid))
 	if err != nil {
 		return noRepair, err
 	}
@@ -76,7 +76,7 @@ func limitDescriptors(_ context.Context, _ *cluster, p *process) (repairFunc, er
 // limitMemory caps the address space. The process may be about to die, so the repair restarts it.
 func limitMemory(_ context.Context, _ *cluster, p *process) (repairFunc, error) {
 	var pages uint64
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.cmd.Process.Pid))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.OS.Pid))
 	if err == nil {
 		_, err = fmt.Sscan(string(text), &pages)
 	}
@@ -89,7 +89,7 @@ func limitMemory(_ context.Context, _ *cluster, p *process) (repairFunc, error) 
 
 // exhaust limits a resource of a process and opens connections to it, so that it needs more.
 func exhaust(p *process, resource int, limit uint64) (repairFunc, error) {
-	restore, err := lowerLimit(p.cmd.Process.Pid, resource, limit)
+	restore, err := lowerLimit(p.OS.Pid, resource, limit)
 	if err != nil {
 		return noRepair, err
 	}

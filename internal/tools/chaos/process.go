@@ -10,12 +10,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/castor-mq/castor/internal/tools/child"
 	"github.com/castor-mq/castor/internal/tools/freeport"
 )
 
@@ -24,6 +24,7 @@ const exitTimeout = 20 * time.Second
 
 // process is one server of a cluster. Its methods are for one goroutine.
 type process struct {
+	child.Process
 	name    string
 	addr    string // Where other processes reach its remoting server.
 	dir     string
@@ -41,56 +42,40 @@ type process struct {
 	// responsive is true while the process runs and is not suspended. Any goroutine may read it.
 	responsive atomic.Bool
 
-	cmd     *exec.Cmd
-	exited  chan error // Nil while the process is not running.
-	mounted bool       // The store is on a small disk.
+	mounted bool // The store is on a small disk.
 }
 
 func (p *process) path(name string) string { return filepath.Join(p.dir, name) }
 
 func (p *process) storeDir() string { return p.path("store") }
 
-func (p *process) running() bool { return p.exited != nil }
-
 func (p *process) writeConfig() error {
 	if err := os.MkdirAll(p.dir, 0o755); err != nil {
 		return err
 	}
-	var text []byte
-	for _, key := range slices.Sorted(maps.Keys(p.keys)) {
-		value := p.keys[key]
+	keys := maps.Clone(p.keys)
+	for key, value := range keys {
 		if strings.HasSuffix(key, "Path") || strings.HasSuffix(key, "Dir") {
-			value = p.path(value)
+			keys[key] = p.path(value)
 		}
-		text = fmt.Appendf(text, "%s=%s\n", key, value)
 	}
-	return os.WriteFile(p.path("conf.properties"), text, 0o600)
+	return child.WriteConfig(p.path("conf.properties"), keys)
 }
 
 // start starts the process unless it is running. It does not wait until the process serves.
 func (p *process) start() error {
-	if p.running() {
+	if p.Running() {
 		return nil
 	}
-	log, err := os.OpenFile(p.path("log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close() //nolint:errcheck // The child has its own descriptor.
 	cmd := exec.Command(p.binary, p.command, "-c", p.configFile())
 	cmd.Env = append(os.Environ(), diskVariable+"="+p.path("disk"), clockVariable+"="+p.path("clock"),
 		"CASTOR_RUN_DIR=off", "CASTOR_LOG_DIR=off")
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = childAttributes()
-	if err := p.site.run(cmd.Start); err != nil {
+	if err := p.site.run(func() error { return p.Start(p.name, cmd, p.path("log")) }); err != nil {
 		return err
 	}
 	if p.network != nil {
-		p.network.setPID(p.name, cmd.Process.Pid)
+		p.network.setPID(p.name, p.OS.Pid)
 	}
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
-	p.cmd, p.exited = cmd, exited
 	p.responsive.Store(true)
 	return nil
 }
@@ -104,50 +89,31 @@ func (p *process) terminate() error { return p.stop(syscall.SIGTERM) }
 func (p *process) restart() error { return errors.Join(p.kill(), p.start()) }
 
 func (p *process) stop(signal syscall.Signal) error {
-	if !p.running() {
-		return nil
-	}
 	p.responsive.Store(false)
-	_ = p.cmd.Process.Signal(signal) // It may have exited already.
-	select {
-	case err := <-p.exited:
-		p.exited = nil
-		if signal == syscall.SIGTERM && err != nil {
-			return fmt.Errorf("%s exited with %w; see %s", p.name, err, p.path("log"))
-		}
-		return nil
-	case <-time.After(exitTimeout):
-		return fmt.Errorf("%s did not exit within %v", p.name, exitTimeout)
-	}
+	return p.Stop(signal, exitTimeout)
 }
 
 func (p *process) suspend() error {
 	p.responsive.Store(false)
-	return p.cmd.Process.Signal(syscall.SIGSTOP)
+	return p.OS.Signal(syscall.SIGSTOP)
 }
 
 // resume continues a suspended process, or starts it again if its watchdog has killed it.
 func (p *process) resume() error {
-	_ = p.cmd.Process.Signal(syscall.SIGCONT)
+	_ = p.OS.Signal(syscall.SIGCONT)
 	p.responsive.Store(true)
-	select {
-	case <-p.exited:
-		p.exited = nil
-	case <-time.After(10 * pollInterval): // The watchdog's signal may be under way.
-	}
+	time.Sleep(10 * pollInterval) // The watchdog's signal may be under way.
+	_ = p.CheckAlive()
 	return p.start()
 }
 
 // checkAlive returns an error if the process has exited on its own.
 func (p *process) checkAlive() error {
-	select {
-	case err := <-p.exited:
-		p.exited = nil
+	err := p.CheckAlive()
+	if err != nil {
 		p.responsive.Store(false)
-		return fmt.Errorf("%s exited unexpectedly (%v); see %s", p.name, err, p.path("log"))
-	default:
-		return nil
 	}
+	return err
 }
 
 var keeperStarted = regexp.MustCompile(`port keeper started.*"pid": ?(\d+)`)

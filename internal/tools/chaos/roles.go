@@ -35,7 +35,7 @@ func replica(ctx context.Context, c *cluster) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	return find(c.brokers, "running replica", func(p *process) bool { return p != m && p.running() })
+	return find(c.brokers, "running replica", func(p *process) bool { return p != m && p.Running() })
 }
 
 func leader(ctx context.Context, c *cluster) (*process, error) {
@@ -43,7 +43,7 @@ func leader(ctx context.Context, c *cluster) (*process, error) {
 }
 
 func anyController(_ context.Context, c *cluster) (*process, error) {
-	return find(c.controllers, "running controller", (*process).running)
+	return find(c.controllers, "running controller", (*process).Running)
 }
 
 func find(processes []*process, role string, match func(*process) bool) (*process, error) {

@@ -90,6 +90,6 @@ func (c *cluster) setLinksCut(index int, cut bool) {
 func (c *cluster) setIsolated(index int, isolated bool) {
 	c.setLinksCut(index, isolated)
 	for _, p := range c.inSite(index, c.servers()) {
-		p.responsive.Store(!isolated && p.running())
+		p.responsive.Store(!isolated && p.Running())
 	}
 }

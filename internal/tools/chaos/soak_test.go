@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func second(n float64) time.Time {
@@ -142,9 +144,7 @@ func TestOrderedQueueRules(t *testing.T) {
 		"does not block":           {offsets: []int64{1, 2}, at: 1, want: "blocked"},
 	} {
 		var q orderedQueue
-		if err := q.popped([]int64{0, 1, 2}, second(0), second(2)); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, q.popped([]int64{0, 1, 2}, second(0), second(2)))
 		q.acknowledged(0, true)
 		q.acknowledged(2, true)
 		if c.replyLost {
@@ -252,17 +252,13 @@ func TestSamplerReportsGrowingFilesAFullDiskAndMissingMetrics(t *testing.T) {
 	p := &process{name: "b", dir: t.TempDir(), diskBytes: 4 * miB}
 	s := newSampler([]*process{p}, t.TempDir())
 	folder := filepath.Join(p.storeDir(), "projections")
-	if err := os.MkdirAll(folder, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, os.MkdirAll(folder, 0o755))
 	var full error
 	random := rand.NewChaCha8([32]byte{})
 	for i := range 40 {
 		data := make([]byte, 128*kiB)
 		_, _ = random.Read(data)
-		if err := os.WriteFile(filepath.Join(folder, strings.Repeat("x", i+1)), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, os.WriteFile(filepath.Join(folder, strings.Repeat("x", i+1)), data, 0o600))
 		if full = s.sample(context.Background(), time.Duration(i)*10*time.Second); full != nil && i < 25 {
 			t.Fatalf("after %d files: %v", i+1, full)
 		}

@@ -9,11 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// childAttributes make a child lead a process group of its own and die with this process.
-func childAttributes() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-}
-
 // namespaceAttributes give a child user and mount namespaces, in which it may mount file systems.
 func namespaceAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{

@@ -10,8 +10,6 @@ import (
 
 // Main refuses to run on these systems, so the functions below only let the package compile.
 
-func childAttributes() *syscall.SysProcAttr { return nil }
-
 func namespaceAttributes() *syscall.SysProcAttr { return nil }
 
 func networkAttributes() *syscall.SysProcAttr { return nil }

@@ -1,11 +1,9 @@
 package console
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/http/cookiejar"
 	"os"
@@ -15,53 +13,31 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func eventually(t *testing.T, attempt func() error) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		if err := attempt(); err == nil || time.Now().After(deadline) {
-			must(t, err)
-			return
-		}
-	}
-}
 
 // startCluster starts three replicas and waits until they can fail over.
 func startCluster(t *testing.T, keys map[string]string, c auth.Credentials) (*dev.Cluster, adminclient.Config) {
-	all := map[string]string{"mappedFileSizeCommitLog": "16777216", "maxHashSlotNum": "1000", "maxIndexNum": "4000"}
-	maps.Copy(all, keys)
-	cluster, err := dev.Start(context.Background(), dev.Options{Dir: t.TempDir(), Log: zap.NewNop(), Keys: all})
-	t.Cleanup(func() { must(t, cluster.Stop()) })
-	must(t, err)
-	transport := remoting.NewClient(nil, nil)
-	t.Cleanup(transport.Close)
-	cfg := adminclient.Config{NameServers: []string{cluster.Names}, Transport: transport, Credentials: c}
-	must(t, cluster.AwaitSet(t.Context(), transport, dev.Replicas))
-	eventually(t, func() error {
+	cluster := testcluster.Start(t, testcluster.Options{
+		Controllers: 3, Brokers: 3, Keys: testcluster.Merge(keys, testcluster.Keys{"traceTopicEnable": "true"}),
+	})
+	cfg := adminclient.Config{NameServers: []string{cluster.Names}, Transport: cluster.Transport, Credentials: c}
+	check.Succeeds(t, func() error {
 		status, err := adminclient.New(cfg).Status(t.Context(), adminclient.StatusOptions{})
 		if err == nil && !status.Healthy {
 			err = fmt.Errorf("unhealthy: %v", status.Problems)
 		}
 		return err
 	})
-	return cluster, cfg
+	return cluster.Cluster, cfg
 }
 
 // visitor is an HTTP client of one console.
@@ -74,12 +50,12 @@ type visitor struct {
 func visit(t *testing.T, cfg Config) *visitor {
 	cfg.Listen, cfg.Log = "127.0.0.1:0", zap.NewNop()
 	s, err := New(cfg)
-	must(t, err)
+	check.NoError(t, err)
 	done := make(chan error, 1)
 	go func() { done <- s.Run(t.Context()) }()
-	t.Cleanup(func() { must(t, <-done) })
+	t.Cleanup(func() { check.NoError(t, <-done) })
 	jar, err := cookiejar.New(nil)
-	must(t, err)
+	check.NoError(t, err)
 	return &visitor{t: t, base: s.URL(), origin: s.URL(), client: http.Client{Jar: jar}}
 }
 
@@ -87,14 +63,14 @@ func visit(t *testing.T, cfg Config) *visitor {
 func (v *visitor) try(line, form, want string) error {
 	method, path, _ := strings.Cut(line, " ")
 	req, err := http.NewRequest(method, v.base+path, strings.NewReader(form))
-	must(v.t, err)
+	check.NoError(v.t, err)
 	req.Host = v.host
 	req.Header.Set("Origin", v.origin)
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	response, err := v.client.Do(req)
-	must(v.t, err)
+	check.NoError(v.t, err)
 	text, err := io.ReadAll(response.Body)
-	must(v.t, errors.Join(err, response.Body.Close()))
+	check.NoError(v.t, errors.Join(err, response.Body.Close()))
 	if !strings.Contains(string(text), want) {
 		return fmt.Errorf("%s: no %q in %s", line, want, strings.Join(strings.Fields(string(text)), " "))
 	}
@@ -103,12 +79,12 @@ func (v *visitor) try(line, form, want string) error {
 
 func (v *visitor) expect(line, form, want string) {
 	v.t.Helper()
-	must(v.t, v.try(line, form, want))
+	check.NoError(v.t, v.try(line, form, want))
 }
 
 func (v *visitor) createTopic(name string) {
 	v.expect("POST "+href("/topic/edit", "topic", name), "read=1&write=1&perm=6", "Done")
-	eventually(v.t, func() error { return v.try("GET "+href("/topic", "topic", name), "", "Next offset") })
+	check.Succeeds(v.t, func() error { return v.try("GET "+href("/topic", "topic", name), "", "Next offset") })
 }
 
 func TestGuards(t *testing.T) {
@@ -142,22 +118,22 @@ func TestResendFollowsFailover(t *testing.T) {
 	v.createTopic(dead)
 	v.createTopic("invoices")
 	queues, err := admin.WriteQueues(ctx, dead)
-	must(t, err)
+	check.NoError(t, err)
 	for i := range total {
 		properties := map[string]string{message.PropRetryTopic: "invoices"}
 		_, err := admin.Send(ctx, queues[0], adminclient.Outgoing{Body: fmt.Append(nil, i), Properties: properties})
-		must(t, err)
+		check.NoError(t, err)
 	}
 	resend := adminclient.Resend{Group: "billing", Spans: []adminclient.Span{{Queue: queues[0], End: total}}}
 	resend.ToTopic = true
-	must(t, admin.ResendDeadLetters(ctx, resend, sync.OnceFunc(func() {
+	check.NoError(t, admin.ResendDeadLetters(ctx, resend, sync.OnceFunc(func() {
 		cluster.Kill(cluster.Broker(queues[0].Addr))
 		cluster.Ended(cluster.Broker(queues[0].Addr))
 	})))
-	eventually(t, func() error {
+	check.Succeeds(t, func() error {
 		spans, err := admin.Spans(ctx, "invoices", 0, adminclient.Latest)
 		bodies := map[string]bool{}
-		must(t, admin.ScanSpans(ctx, spans, func(m *adminclient.Message) error {
+		check.NoError(t, admin.ScanSpans(ctx, spans, func(m *adminclient.Message) error {
 			bodies[string(m.Body)] = true
 			return nil
 		}))
@@ -181,12 +157,12 @@ func TestLoginLeadsOnlyToLocalPages(t *testing.T) {
 // TestChineseIsComplete takes every string that starts like a sentence for a label.
 func TestChineseIsComplete(t *testing.T) {
 	files, err := filepath.Glob("*.go")
-	must(t, err)
+	check.NoError(t, err)
 	literal, verbs := regexp.MustCompile(`"([A-Z][a-z ][^"\n]*)"`), regexp.MustCompile(`%.`)
 	identifier := regexp.MustCompile(`^(\w+(-\w+)+|Origin|BenchmarkTest)$`)
 	for _, file := range append(files, "assets/page.html") {
 		source, err := os.ReadFile(file)
-		must(t, err)
+		check.NoError(t, err)
 		for _, match := range literal.FindAllStringSubmatch(string(source), -1) {
 			en, zh := match[1], chinese()[label(match[1])]
 			translated := zh != "" && slices.Equal(verbs.FindAllString(en, -1), verbs.FindAllString(zh, -1))

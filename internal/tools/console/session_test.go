@@ -8,11 +8,12 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestSessionHasItsUsersRights(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	must(t, os.WriteFile(secret, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))
+	check.NoError(t, os.WriteFile(secret, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))
 	_, admin := startCluster(t, map[string]string{
 		"authenticationEnabled": "true", "authorizationEnabled": "true",
 		"clusterSecretFile": secret, "clusterAuthMode": "permissive",
@@ -22,7 +23,7 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	// The console's secret must not add to the rights of its users.
 	environment := map[string]string{remote.SecretVariable: secret}
 	transport, err := NewTransport(func(name string) string { return environment[name] })
-	must(t, err)
+	check.NoError(t, err)
 	t.Cleanup(transport.Close)
 	admin.Transport = transport
 	root, reader := visit(t, Config{Admin: admin}), visit(t, Config{Admin: admin, RequireLogin: true})
@@ -30,7 +31,7 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	root.expect("POST /switch?broker=broker-a&id=2", "confirmed=yes", "The request failed")
 	root.expect("POST /login", "user=root&password=root-secret", "accepts sends")
 	root.createTopic("orders")
-	eventually(t, func() error { return root.try("POST /users", "user=reader&password=reader-secret", "Done") })
+	check.Succeeds(t, func() error { return root.try("POST /users", "user=reader&password=reader-secret", "Done") })
 
 	for _, form := range []string{"user=reader&password=x", "user=reader", "user=unknown&password=x", ""} {
 		reader.expect("POST /login", form, "Wrong user name or password")
@@ -50,5 +51,7 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	root.expect("POST /user/delete?user=reader", "confirmed=yes", "Done")
 	root.expect("POST /logout", "", "Log in as a user")
 
-	eventually(t, func() error { return reader.try("POST /login", "user=root&password=x", "Too many failed logins") })
+	check.Succeeds(t, func() error {
+		return reader.try("POST /login", "user=root&password=x", "Too many failed logins")
+	})
 }

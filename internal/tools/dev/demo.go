@@ -72,7 +72,7 @@ func (d *demo) printf(actor, format string, args ...any) {
 }
 
 // produce sends the messages after the first, and kills the master halfway.
-func (d *demo) produce(ctx context.Context) (killed *Broker, err error) {
+func (d *demo) produce(ctx context.Context) (killed *Server, err error) {
 	for number := 2; number <= demoMessages; number++ {
 		clock.Sleep(ctx, clock.Real{}, demoPause)
 		if number == demoMessages/2+1 {

@@ -15,7 +15,7 @@ const pollInterval = 5 * time.Millisecond
 
 // AwaitSet waits until the SyncStateSet has n members.
 func (c *Cluster) AwaitSet(ctx context.Context, client *remoting.Client, n int) error {
-	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, pollInterval) {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, 10*pollInterval) {
 		info, err := cluster.Via(client, 0).Replicas(ctx, c.Controllers, Group)
 		if err == nil && len(info.InSyncReplicas) == n {
 			return nil

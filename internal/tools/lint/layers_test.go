@@ -30,6 +30,7 @@ var layers = []struct {
 	{"internal/rocketmq", 2},
 	{"internal/testkit/logsim", 3},
 	{"internal/testkit/routewalk", 4},
+	{"internal/testkit/testcluster", topLayer},
 	{"internal/projection", 2}, {"internal/cold", 2},
 	{"internal/telemetry", 2},
 	{"remoting/code", 1}, {"remoting/header", 1}, {"remoting/body", 1}, {"message", 1}, {"conf", 1},

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -329,7 +330,7 @@ func TestTranslationStopsAtTheFirstUnconsumedMessage(t *testing.T) {
 			want++
 		}
 		got, _, err := tr.translate(t.Context(), int64(start))
-		must(t, err)
+		check.NoError(t, err)
 		equal(t, int64(want), got)
 	})
 }

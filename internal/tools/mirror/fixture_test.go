@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"math"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"sync"
@@ -15,28 +13,17 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/vfs"
-	"github.com/castor-mq/castor/namesrv"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 type keys = map[string]string
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func equal[T any](t testing.TB, want, got T) {
 	t.Helper()
@@ -55,26 +42,15 @@ func contains(t testing.TB, text, part string) {
 	}
 }
 
-func eventually(t testing.TB, description string, condition func() bool) {
+func eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", description)
-		}
-	}
+	check.Within(t, time.Minute, what, condition)
 }
 
 // background runs f until the test ends or stop is called.
 func background(t testing.TB, f func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- f(ctx) }()
-	stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
+	end := testcluster.Run(t, f)
+	stop = func() { end(nil) }
 	t.Cleanup(stop)
 	return stop
 }
@@ -82,28 +58,23 @@ func background(t testing.TB, f func(context.Context) error) (stop func()) {
 // site is a name server with single brokers, all in DefaultCluster.
 type site struct {
 	*cluster
-	t         testing.TB
-	addr, dir string
-	keys      keys
-	stop      map[string]func()
-	sent      int
-	wrap      func(adminclient.Transport) adminclient.Transport // Optional, for the mirror's connections.
-	answers   *sync.Map
+	t       testing.TB
+	addr    string
+	servers *testcluster.Cluster
+	keys    keys
+	brokers map[string]*testcluster.Server
+	sent    int
+	wrap    func(adminclient.Transport) adminclient.Transport // Optional, for the mirror's connections.
+	answers *sync.Map
 }
 
 func startSite(t testing.TB, brokerKeys keys, brokers ...string) *site {
-	s := &site{t: t, dir: t.TempDir(), keys: brokerKeys, stop: map[string]func(){}, answers: &sync.Map{}}
-	all := keys{
-		"listenPort": "0", "bindAddress": "127.0.0.1", "kvConfigPath": filepath.Join(s.dir, "kv.json"),
-		"configStorePath": filepath.Join(s.dir, "namesrv.properties"),
-	}
-	maps.Copy(all, brokerKeys) // For those about TLS.
-	cfg, _, err := conf.Load[conf.Namesrv]("", all, nil)
-	must(t, err)
-	server, err := namesrv.New(cfg, namesrv.Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.OS{}})
-	must(t, err)
-	background(t, server.Run)
-	s.addr = server.Addr().String()
+	s := &site{t: t, keys: brokerKeys, brokers: map[string]*testcluster.Server{}, answers: &sync.Map{}}
+	s.servers = testcluster.Start(t, testcluster.Options{
+		Keys:      testcluster.Merge(keys{"maxIndexNum": "100000"}, brokerKeys),
+		NamesKeys: brokerKeys, // For those about TLS.
+	})
+	s.addr = s.servers.Names
 	config, _ := s.connection()
 	s.cluster = newCluster("test", config)
 	for _, name := range brokers {
@@ -116,7 +87,7 @@ func (s *site) connection() (adminclient.Config, *remoting.Client) {
 	client := remoting.NewClient(nil, nil)
 	s.t.Cleanup(client.Close)
 	user, err := auth.ParseCredentials(s.keys["initAuthenticationUser"])
-	must(s.t, err)
+	check.NoError(s.t, err)
 	config := adminclient.Config{NameServers: []string{s.addr}, Transport: client, Credentials: user}
 	if s.wrap != nil {
 		config.Transport = s.wrap(client)
@@ -125,30 +96,25 @@ func (s *site) connection() (adminclient.Config, *remoting.Client) {
 }
 
 func (s *site) startBroker(name string) {
-	all := keys{
-		"listenPort": "0", "fastListenPort": "-1", "bindAddress": "127.0.0.1", "brokerIP1": "127.0.0.1",
-		"brokerName": name, "namesrvAddr": s.addr, "storePathRootDir": filepath.Join(s.dir, name),
-		"mappedFileSizeCommitLog": "16777216", "maxHashSlotNum": "1000", "maxIndexNum": "100000",
+	if s.brokers[name] == nil {
+		s.brokers[name] = s.servers.NewBroker(keys{"brokerName": name})
 	}
-	maps.Copy(all, s.keys)
-	cfg, _, err := conf.Load[conf.Broker]("", all, nil)
-	must(s.t, err)
-	b, err := broker.New(cfg, broker.Options{Log: zap.NewNop()})
-	must(s.t, err)
-	s.stop[name] = background(s.t, b.Run)
+	s.servers.Restart(s.brokers[name])
 	eventually(s.t, "the registration", func() bool {
 		groups, _ := s.lookupGroups(s.t.Context())
 		s.view.Store(&groups)
-		return groups[name].addr == b.Addr()
+		return groups[name].addr == s.brokers[name].Addr
 	})
 }
+
+func (s *site) stopBroker(name string) { s.servers.Shutdown(s.brokers[name]) }
 
 func (s *site) master(name string) string { return (*s.view.Load())[name].addr }
 
 // putTopic creates or resizes the topic T.
 func (s *site) putTopic(counts shape, attributes keys) {
 	for name, count := range counts {
-		must(s.t, s.admin.PutTopic(s.t.Context(), s.master(name), &body.TopicConfig{
+		check.NoError(s.t, s.admin.PutTopic(s.t.Context(), s.master(name), &body.TopicConfig{
 			TopicName: "T", ReadQueueNums: count, WriteQueueNums: count, Perm: 6, Attributes: asAdditions(attributes),
 		}))
 		eventually(s.t, "the route", func() bool { return s.shape()[name] == count })
@@ -163,7 +129,7 @@ func (s *site) shape() shape {
 func (s *site) send(d destination, text string, props keys) {
 	q := adminclient.Broker{Name: d.Broker, Addr: s.master(d.Broker)}.Queue("T", d.Queue)
 	_, err := s.admin.Send(s.t.Context(), q, adminclient.Outgoing{Body: []byte(text), Properties: props})
-	must(s.t, err)
+	check.NoError(s.t, err)
 }
 
 // fill sends count messages to every queue.
@@ -181,7 +147,7 @@ func (s *site) records(d destination) (list []record) {
 		list = append(list, *r)
 		return true, nil
 	})
-	must(s.t, err)
+	check.NoError(s.t, err)
 	return list
 }
 
@@ -217,13 +183,13 @@ func (s *site) prepare(to *site, args ...string) *instance {
 		args = append(args, "-topics", "T")
 	}
 	o, err := parseOptions(append(args, "-from", s.addr, "-to", to.addr), io.Discard)
-	must(s.t, err)
+	check.NoError(s.t, err)
 	o.tick, o.leaseTime = 50*time.Millisecond, time.Second
 	source, sourceClient := s.connection()
 	target, targetClient := to.connection()
 	i := &instance{}
 	i.mirror, err = connect(s.t.Context(), o, source, target, zaptest.NewLogger(s.t))
-	must(s.t, err)
+	check.NoError(s.t, err)
 	i.kill = func() {
 		sourceClient.Close()
 		targetClient.Close()

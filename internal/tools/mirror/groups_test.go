@@ -3,11 +3,13 @@ package mirror
 import (
 	"io"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // stopGroup returns once the name server has dropped the group.
 func (s *site) stopGroup(name string) {
-	s.stop[name]()
+	s.stopBroker(name)
 	eventually(s.t, "the unregistration", func() bool {
 		groups, err := s.lookupGroups(s.t.Context())
 		_, listed := groups[name]
@@ -30,7 +32,7 @@ func TestGateFailsWhileASourceGroupIsAway(t *testing.T) {
 			b.contents(3)
 			m.stop()
 			a.putGroup("G")
-			must(t, a.queue("T", "broker-a", 0).commit(t.Context(), "G", 2))
+			check.NoError(t, a.queue("T", "broker-a", 0).commit(t.Context(), "G", 2))
 			a.send(destination{"broker-b", 0}, "not copied", nil)
 			a.stopGroup("broker-b")
 
@@ -65,7 +67,7 @@ func TestRetriesAreUnknownWhileAGroupWithoutTheTopicIsAway(t *testing.T) {
 	a.mirrorTo(b)
 	a.awaitLagZero(b)
 	a.putGroup("G")
-	must(t, a.queue("T", "broker-a", 0).commit(t.Context(), "G", 1))
+	check.NoError(t, a.queue("T", "broker-a", 0).commit(t.Context(), "G", 1))
 	a.stopGroup("broker-b")
 	contains(t, a.command(b, "status"), "error: <nil>")
 	for _, args := range [][]string{{"status", "-wait", "1ms"}, {"offsets"}} {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -64,7 +65,7 @@ func TestMessagesThatNeitherSideHasAreLost(t *testing.T) {
 
 func TestStateOfTheFirstMirrorReleaseLoads(t *testing.T) {
 	var part statePart
-	must(t, document{text: `{"owner":"o","layout":"created","queueCount":1,` +
+	check.NoError(t, document{text: `{"owner":"o","layout":"created","queueCount":1,` +
 		`"queues":[{"broker":"b","queue":2,"next":3,"stored":4,"copied":3,"end":5,"sum":6}]}`}.decode("G", &part))
 	want := queueState{destination: destination{"b", 2}, checkpoint: checkpoint{3, 4, 3, 5, 6, loss{}}}
 	equal(t, true, slices.Equal([]queueState{want}, part.Queues))
@@ -76,10 +77,10 @@ func TestStateOfTheFirstMirrorReleaseLoads(t *testing.T) {
 func (s *site) expireAll(d destination) (end int64) {
 	q := s.queue("T", d.Broker, d.Queue)
 	extent, err := q.extent(s.t.Context())
-	must(s.t, err)
+	check.NoError(s.t, err)
 	eventually(s.t, "retention", func() bool {
 		s.send(destination{d.Broker, 0}, strings.Repeat("x", 400_000), keys{"TAGS": "filler"})
-		must(s.t, s.admin.DeleteExpiredCommitLog(s.t.Context(), s.master(d.Broker)))
+		check.NoError(s.t, s.admin.DeleteExpiredCommitLog(s.t.Context(), s.master(d.Broker)))
 		now, err := q.extent(s.t.Context())
 		return err == nil && now.MinOffset == extent.MaxOffset
 	})
@@ -105,16 +106,16 @@ func TestRetentionOvertakesAStoppedMirror(t *testing.T) {
 	m = a.mirrorTo(b, "-metrics", "127.0.0.1:0")
 	eventually(t, "the gauge", func() bool { return m.total(lagMessages) == 0 && m.total(lostMessages) >= 15 })
 	endpoint, err := m.openMetrics()
-	must(t, err)
+	check.NoError(t, err)
 	defer endpoint.Close()
 	background(t, endpoint.Run)
 	var values []string
 	for range 2 {
 		response, err := http.Get(fmt.Sprintf("http://%s/metrics", endpoint.MetricsAddr()))
-		must(t, err)
+		check.NoError(t, err)
 		text, err := io.ReadAll(response.Body)
-		must(t, err)
-		must(t, response.Body.Close())
+		check.NoError(t, err)
+		check.NoError(t, response.Body.Close())
 		_, series, _ := strings.Cut(string(text), "\n"+metricPrefix+"expired_messages_total")
 		values = append(values, strings.Fields(series)[1])
 	}

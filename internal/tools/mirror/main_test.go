@@ -16,12 +16,13 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/telemetry"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 func writeFile(t *testing.T, data []byte) string {
 	path := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(path, data, 0o600))
+	check.NoError(t, os.WriteFile(path, data, 0o600))
 	return path
 }
 
@@ -31,16 +32,17 @@ func startProtectedSite(t *testing.T, password string, extra keys, topicActions 
 	extra["initAuthenticationUser"] = `{"username":"root","password":"root-secret"}`
 	s := startSite(t, extra, "broker-a")
 	addr := s.master("broker-a")
-	must(t, s.admin.CreateUser(t.Context(), addr, body.UserInfo{Username: "mirror", Password: password}))
+	check.NoError(t, s.admin.CreateUser(t.Context(), addr, body.UserInfo{Username: "mirror", Password: password}))
 	groupActions := []string{"Create", "Get", "Sub"}
 	for resource, actions := range map[string][]string{
 		"Topic:T": topicActions, "Topic:" + builtinTopic: {"Sub"}, "Cluster:DefaultCluster": {"Get"},
 		"Group:" + identityGroup: groupActions, "Group:" + groupPrefix + "*": groupActions,
 		"Topic:" + rocketmq.ScheduleTopic: {"Get", "Sub"}, "Group:G*": {"Get"},
 	} {
-		must(t, s.admin.CreateACL(t.Context(), addr, body.AclInfo{Subject: "User:mirror", Policies: []body.PolicyInfo{{
+		acl := body.AclInfo{Subject: "User:mirror", Policies: []body.PolicyInfo{{
 			Entries: []body.PolicyEntryInfo{{Resource: resource, Actions: actions, Decision: "Allow"}},
-		}}}))
+		}}}
+		check.NoError(t, s.admin.CreateACL(t.Context(), addr, acl))
 	}
 	return s
 }
@@ -50,7 +52,7 @@ func TestEachSideHasItsOwnCredentialsAndTLS(t *testing.T) {
 	server := httptest.NewTLSServer(nil) // Only its certificate for 127.0.0.1 is needed.
 	server.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
-	must(t, err)
+	check.NoError(t, err)
 	cert := writeFile(t, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	a := startProtectedSite(t, "secret-a", keys{"tls.server.mode": "disabled"}, "Get", "Sub")
 	b := startProtectedSite(t, "secret-b", keys{
@@ -75,7 +77,7 @@ func TestEachSideHasItsOwnCredentialsAndTLS(t *testing.T) {
 	variables["MIRROR_FROM_TLS_CONFIG_FILE"] = ""
 	background(t, func(ctx context.Context) error { return run(ctx) })
 	equal(t, a.contents(6), b.contents(6))
-	must(t, run(t.Context(), "status", "-wait", "1m"))
+	check.NoError(t, run(t.Context(), "status", "-wait", "1m"))
 	a.pop("G", 1, time.Hour, false)
 	a.send(queue0, "delayed", keys{"DELAY": "18"})
 	eventually(t, "the offset", func() bool {
@@ -88,7 +90,7 @@ func TestEachSideHasItsOwnCredentialsAndTLS(t *testing.T) {
 func TestAlertsAndDashboardUseExistingMetrics(t *testing.T) {
 	for _, path := range []string{"prometheus/alerts.yml", "grafana/mirror.json"} {
 		text, err := os.ReadFile("../../../conf/" + path)
-		must(t, err)
+		check.NoError(t, err)
 		contains(t, string(text), metricPrefix)
 		for _, name := range regexp.MustCompile(metricPrefix+`\w+`).FindAllString(string(text), -1) {
 			if !slices.ContainsFunc(Families(), func(f telemetry.Family) bool { return f.Name == name }) {

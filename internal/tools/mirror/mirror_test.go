@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -45,7 +46,7 @@ func TestCopiesKeepTheirContent(t *testing.T) {
 			sent.items = append(sent.items, message.BatchItem{Flag: 7, Body: []byte(text), Properties: props})
 		}
 		_, err := a.queue("T", "broker-a", 0).send(t.Context(), sent)
-		must(t, err)
+		check.NoError(t, err)
 		a.send(queue0, "filtered", keys{"TAGS": "C"})
 	}
 	a.mirrorTo(b, "-topics", "T:A || B")
@@ -59,7 +60,7 @@ func TestCopiesKeepTheirContent(t *testing.T) {
 		equal(t, []int32{7, 0x301, 2}, []int32{r.flag, r.sysFlag, r.reconsumeTimes})
 	}
 	config, err := b.topicConfig(t.Context(), "broker-a", "T")
-	must(t, err)
+	check.NoError(t, err)
 	equal(t, keys{"message.type": "FIFO"}, config.Attributes)
 }
 
@@ -68,9 +69,9 @@ func TestInnerBatchIsUnwrapped(t *testing.T) {
 	for _, text := range []string{"a", "b"} {
 		d.Body = message.AppendBatchItem(d.Body, 0, []byte(text), nil)
 	}
-	must(t, d.Prepare())
+	check.NoError(t, d.Prepare())
 	list, err := parseRecords(d.Encode(nil, 10, 0, 1))
-	must(t, err)
+	check.NoError(t, err)
 	equal(t, []string{"a", "b"}, bodies(list, ""))
 	equal(t, 11, list[1].offset)
 }
@@ -85,7 +86,7 @@ func TestMappingSurvivesChangesOfTheRoute(t *testing.T) {
 	equal(t, a.contents(10), b.contents(10))
 	m.stop()
 
-	b.stop["b0"]()
+	b.stopBroker("b0")
 	a.fill(1)
 	m = a.mirrorTo(b)
 	eventually(t, "the other group to continue", func() bool {
@@ -132,8 +133,8 @@ func TestMirrorsThatStartTogetherAgreeOnTheID(t *testing.T) {
 		clusters[i] = newCluster("source", s.admin.Config)
 		group.Go(func() error { return clusters[i].identify(t.Context(), true) })
 	}
-	must(t, group.Wait())
-	must(t, s.identify(t.Context(), false))
+	check.NoError(t, group.Wait())
+	check.NoError(t, s.identify(t.Context(), false))
 	for _, c := range clusters {
 		equal(t, s.id, c.id)
 	}
@@ -191,12 +192,12 @@ func TestFailedSendsAndRecreatedTopics(t *testing.T) {
 	equal(t, before, b.contents(10))
 
 	deletion := &header.DeleteTopicRequest{Topic: "T"}
-	must(t, b.callJSON(t.Context(), b.master("broker-a"), code.DeleteTopicInBroker, deletion, nil, nil))
+	check.NoError(t, b.callJSON(t.Context(), b.master("broker-a"), code.DeleteTopicInBroker, deletion, nil, nil))
 	a.awaitLagZero(b)
 	equal(t, before, b.contents(10))
 
 	m.stop()
-	must(t, a.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+	check.NoError(t, a.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
 	a.putTopic(shape{"broker-a": 2}, nil)
 	a.fill(7)
 	a.mirrorTo(b)
@@ -215,14 +216,14 @@ func TestRefusedMessageStopsOnlyItsQueue(t *testing.T) {
 	equal(t, 2, len(b.contents(6)[0]))
 
 	endpoint, err := m.openMetrics()
-	must(t, err)
+	check.NoError(t, err)
 	defer endpoint.Close()
 	background(t, endpoint.Run)
 	response, err := http.Get(fmt.Sprintf("http://%s/metrics", endpoint.MetricsAddr()))
-	must(t, err)
+	check.NoError(t, err)
 	text, err := io.ReadAll(response.Body)
-	must(t, err)
-	must(t, response.Body.Close())
+	check.NoError(t, err)
+	check.NoError(t, response.Body.Close())
 	labels := fmt.Sprintf(`{broker_name="broker-a",source=%q,target=%q,topic="T"}`, m.source.id, m.target.id)
 	for name, value := range map[string]int{"lag_messages": 3, "stalled_queues": 1, "copied_messages_total": 6} {
 		contains(t, string(text), fmt.Sprintln(metricPrefix+name+labels, value))
@@ -242,35 +243,35 @@ func TestCutOverAndBack(t *testing.T) {
 		a.send(queue0, fmt.Sprint(i), keys{"TAGS": fmt.Sprint(i % 2)})
 	}
 	config := body.SubscriptionGroupConfig{GroupName: "G", ConsumeEnable: true, RetryMaxTimes: 3}
-	must(t, a.admin.PutGroup(ctx, a.master("broker-a"), &config))
-	must(t, qa.commit(ctx, "G", 6))
+	check.NoError(t, a.admin.PutGroup(ctx, a.master("broker-a"), &config))
+	check.NoError(t, qa.commit(ctx, "G", 6))
 	a.mirrorTo(b, "-topics", "T:0")
 	b.mirrorTo(a)
 	b.contents(5)
 
 	contains(t, a.command(b, "offsets", "-groups", "typo"), "it has no offsets")
 	contains(t, a.command(b, "offsets", "-dry-run"), "G T broker-a/0 - 3 not consumed")
-	must(t, expectOffset(ctx, qb, "G", noOffset))
+	check.NoError(t, expectOffset(ctx, qb, "G", noOffset))
 	contains(t, a.command(b, "offsets"), "error: <nil>")
-	must(t, expectOffset(ctx, qb, "G", 3))
+	check.NoError(t, expectOffset(ctx, qb, "G", 3))
 	created, _, err := b.groupConfig(ctx, "broker-a", "G")
-	must(t, err)
+	check.NoError(t, err)
 	equal(t, 3, created.RetryMaxTimes)
 
 	// The group consumes everything at the target, which has never had message 7.
 	b.fill(2)
 	a.contents(12)
-	must(t, qb.commit(ctx, "G", 7))
+	check.NoError(t, qb.commit(ctx, "G", 7))
 	contains(t, b.command(a, "offsets"), "G T broker-a/0 6 7 not known")
 	contains(t, a.command(b, "offsets"), "G T broker-a/0 7 7 the group is ahead")
 	contains(t, a.command(b, "offsets", "-rewind"), "G T broker-a/0 7 4 not consumed")
 
-	must(t, qa.commit(ctx, "G", 12))
-	must(t, b.callJSON(ctx, b.master("broker-a"), code.HeartBeat, nil, &body.HeartbeatData{
+	check.NoError(t, qa.commit(ctx, "G", 12))
+	check.NoError(t, b.callJSON(ctx, b.master("broker-a"), code.HeartBeat, nil, &body.HeartbeatData{
 		ClientID: "reader", ConsumerDataSet: []body.ConsumerData{{GroupName: "G"}},
 	}, nil))
 	contains(t, a.command(b, "offsets"), `the consumer "reader" is online`)
-	must(t, expectOffset(ctx, qb, "G", 4))
+	check.NoError(t, expectOffset(ctx, qb, "G", 4))
 }
 
 func TestBadCommandLines(t *testing.T) {
@@ -302,13 +303,13 @@ func TestStateOfThousandsOfQueuesIsStored(t *testing.T) {
 				strings.Repeat("<", 400),
 			})
 		}
-		must(t, s.save(t.Context(), state))
+		check.NoError(t, s.save(t.Context(), state))
 		got, err := s.source.loadState(t.Context(), s.broker, s.topic, s.target)
-		must(t, err)
+		check.NoError(t, err)
 		equal(t, count, len(got.Queues))
 		equal(t, state.split(), got.split())
 	}
-	must(t, a.admin.DeleteGroup(t.Context(), a.master(s.broker), partGroup(s.target.id, s.topic, 3), true))
+	check.NoError(t, a.admin.DeleteGroup(t.Context(), a.master(s.broker), partGroup(s.target.id, s.topic, 3), true))
 	_, err := s.source.loadState(t.Context(), s.broker, s.topic, s.target)
 	contains(t, fmt.Sprint(err), "has lost its mirror state")
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -93,7 +94,7 @@ func (v release) writeQueuesOnly(ctx context.Context, addr, topic string, r *rem
 }
 
 func (s *site) shrink(read, write int32) {
-	must(s.t, s.admin.PutTopic(s.t.Context(), s.master("broker-a"),
+	check.NoError(s.t, s.admin.PutTopic(s.t.Context(), s.master("broker-a"),
 		&body.TopicConfig{TopicName: "T", ReadQueueNums: read, WriteQueueNums: write, Perm: 6}))
 	eventually(s.t, "the route", func() bool { return s.shape()["broker-a"] == read })
 }
@@ -117,7 +118,7 @@ func TestOlderReleasesInBothDirections(t *testing.T) {
 			equal(t, a.contents(9), b.contents(9))
 
 			a.putGroup("G")
-			must(t, a.queue("T", "broker-a", 3).commit(t.Context(), "G", 1))
+			check.NoError(t, a.queue("T", "broker-a", 3).commit(t.Context(), "G", 1))
 			contains(t, a.command(b, "offsets"), "G T broker-a/3 - 1 not consumed")
 			contains(t, a.command(b, "offsets", "-groups", "typo"), "it has no offsets")
 
@@ -138,10 +139,10 @@ func TestStateAtTheTargetIsNeverTakenForEmpty(t *testing.T) {
 	m := a.mirrorTo(b)
 	a.awaitLagZero(b)
 	m.stop()
-	b.stop["b0"]()
+	b.stopBroker("b0")
 	group := progressGroup(m.target.id, "T")
 	contains(t, a.command(b, "status"), "delete "+group+" to start over")
-	must(t, a.admin.DeleteGroup(t.Context(), a.master("broker-a"), group, true))
+	check.NoError(t, a.admin.DeleteGroup(t.Context(), a.master("broker-a"), group, true))
 	a.mirrorTo(b)
 	a.awaitLagZero(b)
 	equal(t, a.contents(2), b.contents(2))
@@ -154,7 +155,7 @@ func TestOneSideMustBeAbleToStoreTheState(t *testing.T) {
 	s := &session{shard: &shard{mirror: a.prepare(b).mirror, topic: "T", broker: "broker-a"}}
 	contains(t, fmt.Sprint(s.save(t.Context(), shardState{Owner: "me"})), "Apache RocketMQ 5.1 or later")
 	groups, err := b.admin.UserGroups(t.Context(), b.master("broker-a"))
-	must(t, err)
+	check.NoError(t, err)
 	equal(t, 0, len(groups.SubscriptionGroupTable))
 }
 

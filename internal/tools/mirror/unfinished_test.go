@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -22,12 +23,12 @@ import (
 func (s *site) request(rc code.Request, h header.Appender) {
 	s.t.Helper()
 	_, err := s.call(s.t.Context(), s.master("broker-a"), rc, h, []byte("body"))
-	must(s.t, err)
+	check.NoError(s.t, err)
 }
 
 func (s *site) putGroup(group string) {
 	config := body.SubscriptionGroupConfig{GroupName: group, ConsumeEnable: true}
-	must(s.t, s.admin.PutGroup(s.t.Context(), s.master("broker-a"), &config))
+	check.NoError(s.t, s.admin.PutGroup(s.t.Context(), s.master("broker-a"), &config))
 }
 
 func (s *site) pop(group string, count int32, invisible time.Duration, ordered bool) {
@@ -48,16 +49,16 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 	for _, level := range []int32{1, 2, 2} {
 		sent, err := a.admin.Send(ctx, adminclient.Broker{Addr: a.master("broker-a")}.Queue("T", 0),
 			adminclient.Outgoing{Body: []byte("fails")})
-		must(t, err)
+		check.NoError(t, err)
 		position, err := strconv.ParseInt(sent.OffsetID[len(sent.OffsetID)-16:], 16, 64)
-		must(t, err)
+		check.NoError(t, err)
 		a.request(code.ConsumerSendMsgBack, &header.ConsumerSendMsgBackRequest{
 			Offset: position, Group: "push", DelayLevel: level, MaxReconsumeTimes: header.Some(int32(16)),
 		})
 	}
-	must(t, q.commit(ctx, "push", 3))
+	check.NoError(t, q.commit(ctx, "push", 3))
 	a.putGroup("done")
-	must(t, q.commit(ctx, "done", 3))
+	check.NoError(t, q.commit(ctx, "done", 3))
 	a.pop("holds", 2, time.Hour, false)
 	a.pop("expired", 1, time.Millisecond, false)
 	a.pop("ordered", 3, time.Hour, true)
@@ -71,8 +72,8 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 	got := a.command(b, "offsets", "-groups", "push,holds,done")
 	contains(t, got, "MESSAGE done T broker-a/0 - 3 end of the queue Not carried")
 	contains(t, got, "give -ignore pops\n")
-	must(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "push", noOffset))
-	must(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "holds", noOffset))
+	check.NoError(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "push", noOffset))
+	check.NoError(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "holds", noOffset))
 
 	a.send(queue0, "delayed", keys{"DELAY": "2"})
 	a.send(queue0, "timer", keys{"TIMER_DELAY_SEC": "3600"})
@@ -86,7 +87,7 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 		"-ignore retries,delayed,transactions")
 	contains(t, a.command(b, "status", "-wait", "1m", "-ignore", "all"), ofTopic+"<nil>")
 	contains(t, a.command(b, "offsets", "-ignore", "all"), ofTopic+"<nil>")
-	must(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "push", 3))
+	check.NoError(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "push", 3))
 
 	a.imitate("castor") // The previous release.
 	a.answer(code.CountUnackedPops, func(header.Appender) *remoting.Reply {
@@ -152,7 +153,7 @@ func (j javaState) install(t *testing.T, s *site) {
 		}
 		d := list[pull.QueueOffset]
 		d.Topic = pull.Topic
-		must(t, d.Prepare())
+		check.NoError(t, d.Prepare())
 		return withHeader(t, &header.PullMessageResponse{
 			NextBeginOffset: pull.QueueOffset + 1, MaxOffset: int64(len(list)),
 		}, d.Encode(nil, pull.QueueOffset, 0, 1))
@@ -217,7 +218,7 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 	} {
 		c.install(t, a)
 		left, err := a.prepare(b).unfinished(t.Context(), []string{"G"})
-		must(t, err)
+		check.NoError(t, err)
 		var got []string
 		for _, row := range left {
 			if row.unknown != nil {
@@ -244,6 +245,6 @@ func FuzzPopRecord(f *testing.F) {
 
 func withHeader(t *testing.T, h header.Appender, data []byte) *remoting.Reply {
 	r := &remoting.Reply{}
-	must(t, r.Parse(remoting.AppendCommand(nil, &remoting.Command{}, h, data)[4:]))
+	check.NoError(t, r.Parse(remoting.AppendCommand(nil, &remoting.Command{}, h, data)[4:]))
 	return r
 }

@@ -1,62 +1,30 @@
 package main
 
 import (
-	"context"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
-
-// serve runs a broker in this process until the test ends and returns its address.
-func serve(t *testing.T) string {
-	t.Helper()
-	cfg, _, err := conf.Load[conf.Broker]("", map[string]string{"listenPort": "0", "fastListenPort": "-1", "bindAddress": "127.0.0.1", "brokerIP1": "127.0.0.1",
-		"brokerIP2": "127.0.0.1", "storePathRootDir": filepath.Join(t.TempDir(), "store"), "mappedFileSizeCommitLog": "16777216"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := broker.New(cfg, broker.Options{Log: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := lifecycle.New(context.Background())
-	g.Go("broker", b.Run)
-	t.Cleanup(func() {
-		if err := g.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	return b.Addr()
-}
 
 // TestVerifyNoticesEveryKindOfLoss compares a broker with what it was told, and with histories in which it was told more.
 func TestVerifyNoticesEveryKindOfLoss(t *testing.T) {
-	addr := serve(t)
+	addr := testcluster.Start(t, testcluster.Options{Brokers: 1}).Brokers[0].Addr
 	log := filepath.Join(t.TempDir(), "log")
 	read := func() *history {
 		t.Helper()
 		h, err := readHistory(log)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, err)
 		return h
 	}
 	for run := range 2 {
-		if err := send(t.Context(), addr, log, read(), int32(run), 100*time.Millisecond); err != nil {
-			t.Fatal(err)
-		}
+		check.NoError(t, send(t.Context(), addr, log, read(), int32(run), 100*time.Millisecond))
 	}
-	if err := verify(t.Context(), addr, read(), 1); err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, verify(t.Context(), addr, read(), 1))
 	ghost := place{"Crash0", 1}
 	for _, c := range []struct {
 		name   string
@@ -90,9 +58,7 @@ func TestVerifyNoticesEveryKindOfLoss(t *testing.T) {
 
 func TestUnansweredAreSentAgain(t *testing.T) {
 	h, err := readHistory("absent")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check.NoError(t, err)
 	for _, line := range []string{"sent 1.0.0 T 0 1.0.0", "sent 1.0.1 T 1 1.0.1", "sent 1.1.0 T 2 1.1.0", "acked 1.0.0 5", `refused 1.0.1 "busy"`,
 		"sent 2.0.0 T 1 1.0.1", "sent 2.0.1 T 2 1.1.0", "acked 2.0.1 7", "topic T 4", "created T 4", "commit T 1 10", "committed T 1 10", "commit T 1 12"} {
 		if err := h.apply(line); err != nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/membership"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -33,21 +34,14 @@ const testTimeout = 30 * time.Second
 func TestMain(m *testing.M) {
 	switch os.Args[len(os.Args)-1] {
 	case Command:
-		must(0, Main())
+		check.Must(0, Main())
 	case "stub":
 		var s stub
-		must(0, json.Unmarshal([]byte(os.Args[1]), &s))
+		check.Must(0, json.Unmarshal([]byte(os.Args[1]), &s))
 		s.main()
 	default:
 		os.Exit(m.Run())
 	}
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 // stub is a broker process that answers a send with an echo and holds pulls.
@@ -89,7 +83,7 @@ func (s *stub) main() {
 			heartbeat, _ := r.Conn.Data.Load().(string)
 			kept := len(r.Body) == 0 && s.Keep > 0 && len(ports.guards) == 0 && ports.listeners[0].Kept()
 			e := echo{s.Name, r.Conn.RemoteAddr(), heartbeat, string(r.Body), pulls.Load(), kept}
-			return r.OK(nil, must(json.Marshal(e)))
+			return r.OK(nil, check.Must(json.Marshal(e)))
 		}},
 		{Code: code.PullMessage, Serve: func(r *remoting.Request) error { pulls.Add(1); r.Hold(); return nil }},
 		{Code: code.GetBrokerHAStatus, Serve: func(r *remoting.Request) error {
@@ -97,18 +91,18 @@ func (s *stub) main() {
 		}},
 	})
 	s.Keys.TLSServerMode = "permissive"
-	s.certs = must(remoting.NewTLS(s.Keys, vfs.OS{}, clock.Real{}, log))
+	s.certs = check.Must(remoting.NewTLS(s.Keys, vfs.OS{}, clock.Real{}, log))
 	cfg := remoting.ServerConfig{Addr: s.Addr, Ports: ports, TLS: s.certs.Server, Mode: s.TLSMode, Cluster: s.certs}
 	cfg.Public = func(code.Request) bool { return true }
-	server := must(remoting.NewServer(cfg, router, log))
+	server := check.Must(remoting.NewServer(cfg, router, log))
 	serving, keeping := lifecycle.New(context.Background()), lifecycle.New(context.Background())
 	serving.Go("server", server.Run)
 	keeping.Go("keeper", func(ctx context.Context) error { return ports.Run(ctx, s) })
 	fmt.Println(server.Addr())
 	<-stop
 	server.HandOff()
-	must(0, serving.Stop())
-	must(0, keeping.Stop())
+	check.Must(0, serving.Stop())
+	check.Must(0, keeping.Stop())
 }
 
 var lastHost atomic.Int32
@@ -119,10 +113,10 @@ func start(t *testing.T, s stub, inherited ...*os.File) *stub {
 	if s.Addr == "" {
 		s.Addr = fmt.Sprintf("127.71.0.%d:0", 1+lastHost.Add(1)%250)
 	}
-	s.cmd = exec.Command("/proc/self/exe", string(must(json.Marshal(s))), "stub")
+	s.cmd = exec.Command("/proc/self/exe", string(check.Must(json.Marshal(s))), "stub")
 	s.cmd.Stderr, s.cmd.ExtraFiles = os.Stderr, inherited
-	out := must(s.cmd.StdoutPipe())
-	must(0, s.cmd.Start())
+	out := check.Must(s.cmd.StdoutPipe())
+	check.Must(0, s.cmd.Start())
 	t.Cleanup(func() { s.end(unix.SIGKILL) })
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
@@ -161,17 +155,19 @@ func (s *stub) dial(t *testing.T, cfg *tls.Config) *remoting.Conn {
 func (s *stub) client(t *testing.T, cfg *tls.Config) *remoting.Conn {
 	t.Helper()
 	c := s.dial(t, cfg)
-	await(t, "the keeper is informed", func() bool { return send(t, c).Kept && len(s.takeoverSockets()) > 0 })
+	check.Eventually(t, "the keeper is informed", func() bool {
+		return send(t, c).Kept && len(s.takeoverSockets()) > 0
+	})
 	return c
 }
 
 func (s *stub) takeoverSockets() map[string]bool {
-	return takeoverSockets(must(net.ResolveTCPAddr("tcp", s.Addr)))
+	return takeoverSockets(check.Must(net.ResolveTCPAddr("tcp", s.Addr)))
 }
 
 func (s *stub) awaitFreePort(t *testing.T) {
 	t.Helper()
-	await(t, "the port is free", func() bool {
+	check.Eventually(t, "the port is free", func() bool {
 		ln, err := net.Listen("tcp", s.Addr)
 		return err == nil && ln.Close() == nil
 	})
@@ -190,7 +186,7 @@ func call(t *testing.T, c *remoting.Conn, rc code.Request, body string) *remotin
 
 func send(t *testing.T, c *remoting.Conn) (e echo) {
 	t.Helper()
-	must(0, json.Unmarshal(call(t, c, code.SendMessage, "").Body, &e))
+	check.Must(0, json.Unmarshal(call(t, c, code.SendMessage, "").Body, &e))
 	return e
 }
 
@@ -202,17 +198,8 @@ func pull(t *testing.T, c *remoting.Conn) (wantRefused func()) {
 	})
 	return func() {
 		t.Helper()
-		if await(t, "the pull has ended", func() bool { return len(refused) > 0 }); !<-refused {
+		if check.Eventually(t, "the pull has ended", func() bool { return len(refused) > 0 }); !<-refused {
 			t.Error("the pull was not answered with SERVICE_NOT_AVAILABLE")
-		}
-	}
-}
-
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -36,13 +37,13 @@ var javaSend = frame(`{"code":10,"language":"JAVA","opaque":1}`)
 
 // exchange sends bytes on a new connection and returns it with the first reply, if there is one.
 func exchange(t *testing.T, addr string, request []byte) (net.Conn, string) {
-	nc := must(net.Dial("tcp", addr))
+	nc := check.Must(net.Dial("tcp", addr))
 	t.Cleanup(func() { _ = nc.Close() })
-	must(0, nc.SetDeadline(time.Now().Add(testTimeout)))
-	must(nc.Write(request))
+	check.Must(0, nc.SetDeadline(time.Now().Add(testTimeout)))
+	check.Must(nc.Write(request))
 	var size uint32
 	_ = binary.Read(nc, binary.BigEndian, &size)
-	return nc, string(must(io.ReadAll(io.LimitReader(nc, int64(size)))))
+	return nc, string(check.Must(io.ReadAll(io.LimitReader(nc, int64(size)))))
 }
 
 func TestRelaysClientsOnly(t *testing.T) {
@@ -61,7 +62,7 @@ func TestRelaysClientsOnly(t *testing.T) {
 	if !strings.Contains(reply, "is down") {
 		t.Errorf("a forwarding replica got %q", reply)
 	}
-	await(t, "a probe finds the broker down", func() bool { return probe(first.Addr) == down })
+	check.Eventually(t, "a probe finds the broker down", func() bool { return probe(first.Addr) == down })
 	h := proxyproto.Header{Source: netip.MustParseAddrPort("[2001:db8::7]:80")}
 	if _, reply := exchange(t, first.Addr, append(h.Bytes(), javaSend...)); !strings.Contains(reply, "db8::7]:80") {
 		t.Errorf("a client behind a load balancer got %q", reply)
@@ -125,7 +126,7 @@ func TestConnectionSurvivesRollingRestart(t *testing.T) {
 	go func() { result <- streamSends(c, stop) }()
 	servedBy := func(name string) {
 		t.Helper()
-		await(t, name+" serves", func() bool { return send(t, c).Name == name })
+		check.Eventually(t, name+" serves", func() bool { return send(t, c).Name == name })
 		if e := send(t, c); e.Heartbeat != "member" || e.Peer != c.LocalAddr() {
 			t.Errorf("got %+v for client %s", e, c.LocalAddr())
 		}
@@ -164,10 +165,10 @@ func TestCrashFailsOutstandingRequests(t *testing.T) {
 	wantHeldRefused := pull(t, c)
 	java, _ := exchange(t, first.Addr, javaSend)
 	other := first.client(t, nil)
-	await(t, "the pull is held", func() bool { return send(t, other).Pulls == 1 })
-	await(t, "the keeper has both ledgers", func() bool { return keeperLedgers(first) == 2 })
-	must(0, first.cmd.Process.Signal(unix.SIGSTOP))
-	must(unix.Wait4(first.cmd.Process.Pid, nil, unix.WUNTRACED, nil))
+	check.Eventually(t, "the pull is held", func() bool { return send(t, other).Pulls == 1 })
+	check.Eventually(t, "the keeper has both ledgers", func() bool { return keeperLedgers(first) == 2 })
+	check.Must(0, first.cmd.Process.Signal(unix.SIGSTOP))
+	check.Must(unix.Wait4(first.cmd.Process.Pid, nil, unix.WUNTRACED, nil))
 	wantUnreadRefused := pull(t, c)
 	first.end(unix.SIGKILL)
 	wantHeldRefused()
@@ -186,13 +187,14 @@ func TestCrashFailsOutstandingRequests(t *testing.T) {
 // keeperLedgers counts the open ledgers of the keeper of a running stub.
 func keeperLedgers(s *stub) (n int) {
 	for name := range s.takeoverSockets() {
-		conn := must(net.DialUnix("unix", nil, &net.UnixAddr{Name: name}))
+		conn := check.Must(net.DialUnix("unix", nil, &net.UnixAddr{Name: name}))
 		var dir string
-		must(0, withFD(conn, func(fd int) {
-			dir = fmt.Sprintf("/proc/%d/fd/", must(unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)).Pid)
+		check.Must(0, withFD(conn, func(fd int) {
+			peer := check.Must(unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED))
+			dir = fmt.Sprintf("/proc/%d/fd/", peer.Pid)
 		}))
 		_ = conn.Close()
-		for _, entry := range must(os.ReadDir(dir)) {
+		for _, entry := range check.Must(os.ReadDir(dir)) {
 			if link, _ := os.Readlink(dir + entry.Name()); strings.Contains(link, "memfd:ledger") {
 				n++
 			}
@@ -207,7 +209,7 @@ func TestKeeperEnds(t *testing.T) {
 	t.Run("without a client", func(t *testing.T) {
 		first := start(t, keptBy(replica))
 		call(t, first.dial(t, nil), code.GetBrokerHAStatus, "")
-		await(t, "the keeper runs", func() bool { return len(first.takeoverSockets()) > 0 })
+		check.Eventually(t, "the keeper runs", func() bool { return len(first.takeoverSockets()) > 0 })
 		first.end(unix.SIGKILL)
 		first.awaitFreePort(t)
 	})
@@ -231,12 +233,12 @@ func TestKeeperEnds(t *testing.T) {
 func TestKeeperHoldsNoInheritedPipe(t *testing.T) {
 	t.Parallel()
 	r, w, err := os.Pipe()
-	must(0, err)
+	check.Must(0, err)
 	first := start(t, keptBy(start(t, masterStub)), w, w, w)
-	must(0, w.Close())
+	check.Must(0, w.Close())
 	first.client(t, nil)
 	first.end(unix.SIGKILL)
-	must(0, r.SetDeadline(time.Now().Add(testTimeout)))
+	check.Must(0, r.SetDeadline(time.Now().Add(testTimeout)))
 	if _, err := io.ReadAll(r); err != nil {
 		t.Error(err)
 	}
@@ -262,7 +264,7 @@ func TestNoTakeoverByAnotherUser(t *testing.T) {
 		if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, 0, 65534, 0); errno != 0 {
 			t.Skip("changing the user needs root")
 		}
-		ch := &channel{UnixConn: must(net.DialUnix("unix", nil, &net.UnixAddr{Name: name}))}
+		ch := &channel{UnixConn: check.Must(net.DialUnix("unix", nil, &net.UnixAddr{Name: name}))}
 		if m, err := ch.receive(); err == nil {
 			t.Errorf("another user received %+v", m)
 		}

@@ -11,12 +11,13 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestRelaysWithClusterSecret(t *testing.T) {
 	t.Parallel()
 	keys := conf.TLS{ClusterSecretFile: filepath.Join(t.TempDir(), "secret")}
-	must(0, os.WriteFile(keys.ClusterSecretFile, []byte(strings.Repeat("s", 32)), 0o600))
+	check.Must(0, os.WriteFile(keys.ClusterSecretFile, []byte(strings.Repeat("s", 32)), 0o600))
 	kept := keptBy(start(t, stub{Name: "master", Master: true, Keys: keys}))
 	kept.Keys = keys
 	first := start(t, kept)

@@ -15,6 +15,8 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // The test's own binary is the process that is watched ("hang" or "alone", by whether it may be killed) and the child.
@@ -90,16 +92,6 @@ func startWatched(t *testing.T, how string) *watched {
 	return w
 }
 
-// await waits for a condition.
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("still not: %s", what)
-		}
-	}
-}
-
 func (w *watched) childIsGone() bool {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(w.child) + "/stat")
 	return err != nil || strings.Contains(string(text), ") Z ")
@@ -115,7 +107,7 @@ func (w *watched) listens() bool { // it has come to ignore SIGTERM (bit 14)
 
 func TestProcessThatHangsIsKilled(t *testing.T) {
 	w := startWatched(t, "hang")
-	await(t, "the child listens", w.listens)
+	check.Eventually(t, "the child listens", w.listens)
 	time.Sleep(2 * beat) // until the first byte has come: nothing shows that
 	if err := w.cmd.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -131,12 +123,12 @@ func TestProcessThatHangsIsKilled(t *testing.T) {
 	if !strings.Contains(w.said.String(), "the test has been silent for") {
 		t.Errorf("said %q", w.said.String())
 	}
-	await(t, "the child is gone", w.childIsGone)
+	check.Eventually(t, "the child is gone", w.childIsGone)
 }
 
 func TestProcessThatNobodyCanReplaceIsLeftAlone(t *testing.T) {
 	w := startWatched(t, "alone")
-	await(t, "the child listens", w.listens)
+	check.Eventually(t, "the child listens", w.listens)
 	if err := w.cmd.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +141,7 @@ func TestProcessThatNobodyCanReplaceIsLeftAlone(t *testing.T) {
 
 func TestChildOutlivesSignalsAndEndsWithItsParent(t *testing.T) {
 	w := startWatched(t, "alone")
-	await(t, "the child listens", w.listens)
+	check.Eventually(t, "the child listens", w.listens)
 	for _, s := range []unix.Signal{unix.SIGTERM, unix.SIGINT, unix.SIGHUP} {
 		if err := unix.Kill(w.child, s); err != nil {
 			t.Fatal(err)
@@ -161,7 +153,7 @@ func TestChildOutlivesSignalsAndEndsWithItsParent(t *testing.T) {
 	}
 	_ = w.cmd.Process.Kill()
 	<-w.ended
-	await(t, "the child is gone", w.childIsGone)
+	check.Eventually(t, "the child is gone", w.childIsGone)
 }
 
 func TestChildThatEndsIsReplaced(t *testing.T) {
@@ -169,7 +161,7 @@ func TestChildThatEndsIsReplaced(t *testing.T) {
 	if err := unix.Kill(w.child, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "another child", func() bool {
+	check.Eventually(t, "another child", func() bool {
 		text, _ := os.ReadFile("/proc/" + strconv.Itoa(w.cmd.Process.Pid) + "/task/" + strconv.Itoa(w.cmd.Process.Pid) + "/children")
 		tasks, _ := os.ReadDir("/proc/" + strconv.Itoa(w.cmd.Process.Pid) + "/task")
 		for _, task := range tasks {
