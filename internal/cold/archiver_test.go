@@ -344,7 +344,7 @@ func TestDamagedSegmentIsUploadedWithHoles(t *testing.T) {
 			g.fails(ErrUnreadable)
 			time.Sleep(c.wait - 1)
 			g.fails(ErrUnreadable)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			g.steps("plan", "deleted add")
 			check.Equal(t, "holes", fmt.Sprint(g.segment(0).Holes), "[{100000 400000} {500000 600000}]")
 			want := bytes.Clone(logBytes[:segmentBytes])

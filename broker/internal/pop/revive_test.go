@@ -33,7 +33,7 @@ func TestExpiredMessage(t *testing.T) {
 			f.pop().is(nothing)
 			f.Pass(tick)
 			r = f.pop().is("a")
-			check.Equal(t, "retry", describeRetry(r.view(0)), fmt.Sprint(retryV1, " ", retries, " G ", startMs))
+			check.Equal(t, "retry", describeRetry(r.view(0)), fmt.Sprintf("%s %d G %d", retryV1, retries, startMs))
 			check.Equal(t, "properties", strings.Count(string(r.view(0).Properties()), "\x01"), 4)
 			check.Equal(t, "source", r.Messages[0].Handle.Source, receipt.RetryV1)
 		}
