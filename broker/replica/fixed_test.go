@@ -159,7 +159,7 @@ func TestClassicJavaMasterIsFollowed(t *testing.T) {
 		}
 		acks, err := r.followsJava(fixedEpoch, JavaMaster{End: end}, c.frames...)
 		wantError(t, name, err, c.want)
-		check.Equal(t, name+": acknowledged", fmt.Sprint(acks), fmt.Sprint(java(c.acks)))
+		check.Equal(t, name+": acknowledged", fmt.Sprintf("%x", acks), fmt.Sprintf("%x", java(c.acks)))
 		check.Equal(t, name+": copied", r.end() == end, c.acks[len(c.acks)-1] == end)
 		check.Equal(t, "metadata is imported later", check.Must(r.store.JavaImportDeferred()), true)
 	}
