@@ -290,3 +290,13 @@ func TestTimeLimitsOfTheTable(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadOrSickMasterIsSealedAsUnfit(t *testing.T) {
+	for name, alive := range map[string]map[int64]Vitals{
+		"dead": {2: {}}, "sick": {1: {Sick: true}, 2: {}}, "well": {1: {}, 2: {}},
+	} {
+		s := newSealing(t, 0)
+		s.apply(&Elect{Name: testGroup, Trigger: ByOperator, Broker: 2, Alive: alive})
+		check.Equal(t, name, s.group().Seal.Unfit, name != "well")
+	}
+}

@@ -156,3 +156,11 @@ func TestFieldsOfFramesHaveLimits(t *testing.T) {
 	check.NoError(t, stream.add(frame[:5], refuse))
 	wantError(t, "a frame in two parts", stream.add(frame[5:], refuse), errEpoch)
 }
+
+func TestConfiguredLearnerIsNeverReleased(t *testing.T) {
+	l := three()
+	l.Attach(4, 40, 100, 0, true, t0)
+	l.holdBack(4, 50, 0)
+	l.releaseHeldBack(100)
+	check.Equal(t, "learner", l.peers[4].learner, true)
+}
