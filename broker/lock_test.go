@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -28,7 +28,7 @@ func lockQueues(ids ...int32) (set []body.MessageQueue) {
 // makeLockable makes the topic of lockQueues.
 func (b *testBroker) makeLockable() {
 	b.t.Helper()
-	b.client.ok(code.UpdateAndCreateTopic, &header.CreateTopicRequest{Topic: "t", ReadQueueNums: 10_000, WriteQueueNums: 10_000, Perm: meta.PermRead | meta.PermWrite}, nil)
+	b.client.ok(code.UpdateAndCreateTopic, &header.CreateTopicRequest{Topic: "t", ReadQueueNums: 10_000, WriteQueueNums: 10_000, Perm: rocketmq.PermRead | rocketmq.PermWrite}, nil)
 }
 
 // lock asks for queues and returns those that the client holds then.

@@ -102,7 +102,7 @@ func TestDeadLetters(t *testing.T) {
 	if diff := cmp.Diff(want, dead.Properties().Map()); diff != "" {
 		t.Error(diff)
 	}
-	if c := b.meta.Topic("%DLQ%g"); c.Perm != meta.PermRead|meta.PermWrite || c.WriteQueueNums != 1 || dead.ReconsumeTimes() != 1 {
+	if c := b.meta.Topic("%DLQ%g"); c.Perm != rocketmq.PermRead|rocketmq.PermWrite || c.WriteQueueNums != 1 || dead.ReconsumeTimes() != 1 {
 		t.Errorf("topic %+v", c)
 	}
 	h = back("g", first.PhyOffset(), 1)
@@ -140,7 +140,7 @@ func TestSendBackThatIsRefused(t *testing.T) {
 		}
 	}
 	closed := *b.meta.Topic("%RETRY%g")
-	closed.Perm = meta.PermRead
+	closed.Perm = rocketmq.PermRead
 	if err := b.commit(state.TopicPut(&closed)); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -35,7 +36,7 @@ func replicaOf(name string, id int64, master, standbyRoute bool) *Registration {
 // publishList returns the broker names and queue counts that a producer hashes keys over.
 func publishList(r *body.TopicRouteData) (list []string) {
 	for i, q := range r.QueueDatas {
-		if q.Perm&permWrite != 0 && r.BrokerDatas[i].BrokerAddrs[masterID] != "" {
+		if q.Perm&rocketmq.PermWrite != 0 && r.BrokerDatas[i].BrokerAddrs[masterID] != "" {
 			list = append(list, fmt.Sprint(q.BrokerName, "*", q.WriteQueueNums))
 		}
 	}

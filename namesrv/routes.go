@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -15,8 +16,6 @@ import (
 const (
 	// masterID is the broker id of a master (MixAll.MASTER_ID).
 	masterID = 0
-	// permWrite is the write bit of a queue's permission (PermName).
-	permWrite = 2
 )
 
 // Link identifies the connection of a registration. Links are compared with ==.
@@ -315,7 +314,7 @@ func (t *RouteTable) aheadOf(r *Registration) *group {
 // standbyQueue is what the standby of a group has of a topic: a queue to write to, if the topic has any and they are not in order.
 func standbyQueue(broker string, c *body.TopicConfig) body.QueueData {
 	q := body.QueueData{BrokerName: broker, TopicSysFlag: c.TopicSysFlag}
-	if perm := c.Perm & permWrite; perm != 0 && c.WriteQueueNums > 0 && !c.Order {
+	if perm := c.Perm & rocketmq.PermWrite; perm != 0 && c.WriteQueueNums > 0 && !c.Order {
 		q.Perm, q.WriteQueueNums = perm, 1
 	}
 	return q

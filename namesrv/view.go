@@ -99,13 +99,13 @@ func (w *world) route(name string, topic *Topic) body.TopicRouteData {
 			continue
 		}
 		if b.ReadOnly {
-			q.Perm &^= permWrite
+			q.Perm &^= rocketmq.PermWrite
 		}
 		data := b.BrokerData
 		if !strings.HasPrefix(name, rocketmq.MemberPrefix) {
 			data.BrokerAddrs = b.routeAddrs
 		}
-		if w.acting && data.EnableActingMaster && q.Perm&permWrite == 0 && !strings.HasPrefix(name, rocketmq.MemberPrefix) {
+		if w.acting && data.EnableActingMaster && q.Perm&rocketmq.PermWrite == 0 && !strings.HasPrefix(name, rocketmq.MemberPrefix) {
 			data.BrokerAddrs = actingMaster(data.BrokerAddrs)
 		}
 		r.QueueDatas = append(r.QueueDatas, q)

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/cmd/castor/internal/otlp"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
 	"github.com/castor-mq/castor/internal/clock"
@@ -147,3 +148,5 @@ func whileScarce(ctx context.Context, log *zap.Logger, name string, run func(ctx
 		}
 	}
 }
+
+func init() { telemetry.NewOTLPPusher = otlp.NewPusher }

@@ -2,6 +2,7 @@
 package clock
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -138,4 +139,16 @@ func (a *aligned) begin() (turn int) {
 // AfterFunc is time.AfterFunc: f runs in its own goroutine.
 func (Real) AfterFunc(d time.Duration, f func()) *Timer {
 	return &Timer{engine: time.AfterFunc(d, f)}
+}
+
+// Sleep waits for d on c. It returns false if ctx ends first.
+func Sleep(ctx context.Context, c Clock, d time.Duration) bool {
+	timer := c.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-timer.C:
+		return true
+	}
 }

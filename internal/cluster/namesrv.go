@@ -8,16 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
-)
-
-// Permission bits of a topic.
-const (
-	permWrite = 2
-	permRead  = 4
 )
 
 // ErrNoNameServer is returned when a request needs a name server and none is configured.
@@ -130,10 +125,10 @@ func Shards(route *body.TopicRouteData) (shards []Shard) {
 	masters := RouteMasters(route)
 	for _, q := range route.QueueDatas {
 		s := Shard{Broker: q.BrokerName}
-		if q.Perm&permRead != 0 {
+		if q.Perm&rocketmq.PermRead != 0 {
 			s.Readable = max(q.ReadQueueNums, 0)
 		}
-		if q.Perm&permWrite != 0 && masters[s.Broker] != "" {
+		if q.Perm&rocketmq.PermWrite != 0 && masters[s.Broker] != "" {
 			s.Writable = max(q.WriteQueueNums, 0)
 		}
 		shards = append(shards, s)

@@ -13,3 +13,18 @@ const (
 	// PollSliceField limits how long the master holds one part of a forwarded poll.
 	PollSliceField = "castorPollSlice"
 )
+
+// Permission bits of topics and brokers (Java: PermName).
+const (
+	PermInherit   = 1
+	PermWrite     = 2
+	PermRead      = 4
+	PermReadWrite = PermRead | PermWrite
+)
+
+// Bits of a pull's sysFlag (Java: PullSysFlag).
+const (
+	PullCommit       = 1
+	PullSuspend      = 2
+	PullSubscription = 4
+)

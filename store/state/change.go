@@ -1,6 +1,7 @@
 package state
 
 import (
+	"encoding/binary"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -139,4 +140,53 @@ func (c Change) Clone() Change {
 	c.ClientID = strings.Clone(c.ClientID)
 	c.Data = strings.Clone(c.Data)
 	return c
+}
+
+// ColdOp carries an encoded change of the cold storage catalog. The tables ignore it; a projection
+// applies it. It does not share a record with other kinds.
+func ColdOp(data string) Change { return Change{Kind: KindColdOp, Data: data} }
+
+// ColdReadLimitPut sets a group's limit on cold reads, in bytes. A negative value removes it.
+func ColdReadLimitPut(group string, limit int64) Change {
+	return Change{Kind: KindColdReadLimitPut, Group: group, Offset: limit}
+}
+
+// ColdReadLimit returns a group's own limit on cold reads.
+func (t *Tables) ColdReadLimit(group string) (int64, bool) { return t.coldReads.get(key{first: group}) }
+
+// ColdReadLimits returns a ColdReadLimitPut for each group that has its own limit.
+func (t *Tables) ColdReadLimits() []Change {
+	return list(&t.coldReads, "", "", func(e entry[int64]) Change { return ColdReadLimitPut(e.key.first, e.value) })
+}
+
+// PopOp carries an encoded operation on POP leases. The tables ignore it; a projection applies it.
+func PopOp(group, topic string, queueID int32, data string) Change {
+	return Change{Kind: KindPopOp, Group: group, Topic: topic, QueueID: queueID, Data: data}
+}
+
+// PopOffset sets a consumer offset to the position that POP has reached. Unlike OffsetPut it does
+// not move that position, and has no effect if the topic or the group was deleted.
+func PopOffset(group, topic string, queueID int32, offset int64) Change {
+	return Change{Kind: KindPopOffset, Group: group, Topic: topic, QueueID: queueID, Offset: offset}
+}
+
+func (t *Tables) applyPopOffset(c *Change, timeMs int64) {
+	_, hasTopic := t.Topic(c.Topic)
+	if _, hasGroup := t.Group(c.Group); hasTopic && hasGroup {
+		put := OffsetPut(c.Group, c.Topic, c.QueueID, c.Offset)
+		t.put(&put, timeMs)
+	}
+}
+
+// UserOp carries an encoded change of a user or its rules. The tables ignore it; a projection
+// applies it. It does not share a record with other kinds.
+func UserOp(data string) Change { return Change{Kind: KindUserOp, Data: data} }
+
+// StartsWith reports whether the first change of a record body has the kind, without decoding it.
+func StartsWith(record []byte, k Kind) bool {
+	if len(record) == 0 {
+		return false
+	}
+	_, n := binary.Uvarint(record[1:])
+	return n > 0 && 1+n < len(record) && Kind(record[1+n]) == k
 }

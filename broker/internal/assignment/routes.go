@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -52,7 +52,7 @@ func (s *Service) fetch(topic string) (queues []body.MessageQueue, _ error) {
 	defer cancel()
 	route, err := cluster.Via(s.Client, routeTimeout, s.NameServers()...).Route(ctx, topic)
 	if errors.Is(err, cluster.ErrNoNameServer) {
-		if c := s.Topic(topic); c != nil && c.Perm&meta.PermRead != 0 {
+		if c := s.Topic(topic); c != nil && c.Perm&rocketmq.PermRead != 0 {
 			queues = appendQueues(nil, s.Config().BrokerName, topic, c.ReadQueueNums)
 		}
 	} else if err != nil && cluster.Code(err) != code.TopicNotExist {

@@ -25,6 +25,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
@@ -171,7 +172,7 @@ func (b *Broker) Commit(changes ...state.Change) {
 func (b *Broker) PutTopic(name string, queues int32, edits ...func(*body.TopicConfig)) {
 	b.t.Helper()
 	topic := &body.TopicConfig{
-		TopicName: name, ReadQueueNums: queues, WriteQueueNums: queues, Perm: meta.PermReadWrite,
+		TopicName: name, ReadQueueNums: queues, WriteQueueNums: queues, Perm: rocketmq.PermReadWrite,
 		TopicFilterType: "SINGLE_TAG", Attributes: map[string]string{},
 	}
 	for _, edit := range edits {

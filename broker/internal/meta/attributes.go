@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -147,4 +149,38 @@ func (a *attribute) check(value string) error {
 		}
 	}
 	return nil
+}
+
+// DedupWindowAttribute names the attribute that makes a topic store a retried send once.
+const DedupWindowAttribute = "dedup.window.seconds"
+
+// DedupWindowSeconds returns how long a topic recognizes a retried send, or 0 if it does not.
+func DedupWindowSeconds(t *body.TopicConfig) int64 {
+	text, ok := t.Attributes[DedupWindowAttribute]
+	if !ok {
+		return 0
+	}
+	seconds, _ := strconv.ParseInt(text, 10, 64) // 0 if malformed.
+	return min(max(seconds, 0), math.MaxInt32)
+}
+
+// PriorityFactorAttribute names the group attribute that holds the percentage of pops that follow
+// the priorities of a priority topic.
+const PriorityFactorAttribute = "priority.factor"
+
+// EnsureQueues creates or grows a topic of the broker's own, so that it has at least that many
+// queues. It does not validate the name.
+func (c *Catalog) EnsureQueues(name string, queues int32) error {
+	if t := c.Topic(name); t != nil && t.ReadQueueNums >= queues {
+		return nil
+	}
+	_, err := c.putTopic(name, func(old *body.TopicConfig) *body.TopicConfig {
+		if old == nil {
+			return newTopic(name, queues, rocketmq.PermReadWrite)
+		}
+		t := *old
+		t.ReadQueueNums, t.WriteQueueNums = max(t.ReadQueueNums, queues), max(t.WriteQueueNums, queues)
+		return &t
+	})
+	return err
 }

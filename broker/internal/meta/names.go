@@ -7,14 +7,6 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// Permission bits of topics and brokers (Java: PermName).
-const (
-	PermInherit   = 1
-	PermWrite     = 2
-	PermRead      = 4
-	PermReadWrite = PermRead | PermWrite
-)
-
 // Bits of a topic's system flag (Java: TopicSysFlag).
 const (
 	FlagUnit           = 1

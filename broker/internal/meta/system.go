@@ -15,27 +15,27 @@ func (c *Catalog) builtinTopics() []*body.TopicConfig {
 	cfg := c.deps.Config()
 	usableIf := func(enabled bool) int32 {
 		if enabled {
-			return PermInherit | PermReadWrite
+			return rocketmq.PermInherit | rocketmq.PermReadWrite
 		}
-		return PermInherit
+		return rocketmq.PermInherit
 	}
 	list := []*body.TopicConfig{
-		newTopic(rocketmq.SelfTestTopic, 1, PermReadWrite),
-		newTopic(rocketmq.BenchmarkTopic, 1024, PermReadWrite),
+		newTopic(rocketmq.SelfTestTopic, 1, rocketmq.PermReadWrite),
+		newTopic(rocketmq.BenchmarkTopic, 1024, rocketmq.PermReadWrite),
 		newTopic(cfg.BrokerClusterName, 16, usableIf(cfg.ClusterTopicEnable)),
 		newTopic(cfg.BrokerName, 1, usableIf(cfg.BrokerTopicEnable)),
-		newTopic(rocketmq.OffsetMovedTopic, 1, PermReadWrite),
-		newTopic(rocketmq.ScheduleTopic, int32(c.deps.Store.MaxDelayLevel()), PermReadWrite),
-		newTopic(cfg.BrokerClusterName+rocketmq.ReplySuffix, 1, PermReadWrite),
-		newTopic(rocketmq.MemberPrefix+cfg.BrokerName, 1, PermInherit),
-		newTopic(rocketmq.HalfTopic, 1, PermReadWrite),
-		newTopic(rocketmq.OpTopic, 1, PermReadWrite),
+		newTopic(rocketmq.OffsetMovedTopic, 1, rocketmq.PermReadWrite),
+		newTopic(rocketmq.ScheduleTopic, int32(c.deps.Store.MaxDelayLevel()), rocketmq.PermReadWrite),
+		newTopic(cfg.BrokerClusterName+rocketmq.ReplySuffix, 1, rocketmq.PermReadWrite),
+		newTopic(rocketmq.MemberPrefix+cfg.BrokerName, 1, rocketmq.PermInherit),
+		newTopic(rocketmq.HalfTopic, 1, rocketmq.PermReadWrite),
+		newTopic(rocketmq.OpTopic, 1, rocketmq.PermReadWrite),
 	}
 	if cfg.AutoCreateTopicEnable {
-		list = append(list, newTopic(rocketmq.AutoCreateTopic, cfg.DefaultTopicQueueNums, PermInherit|PermReadWrite))
+		list = append(list, newTopic(rocketmq.AutoCreateTopic, cfg.DefaultTopicQueueNums, rocketmq.PermInherit|rocketmq.PermReadWrite))
 	}
 	if cfg.TraceTopicEnable {
-		list = append(list, newTopic(cfg.MsgTraceTopicName, 1, PermReadWrite))
+		list = append(list, newTopic(cfg.MsgTraceTopicName, 1, rocketmq.PermReadWrite))
 	}
 	return list
 }

@@ -46,11 +46,11 @@ func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*b
 		allowed := template != rocketmq.AutoCreateTopic || c.deps.Config().AutoCreateTopicEnable
 		var t *body.TopicConfig
 		switch parent := c.Topic(template); {
-		case allowed && parent != nil && parent.Perm&PermInherit != 0:
-			t = newTopic(name, max(0, min(queues, parent.WriteQueueNums)), parent.Perm&^PermInherit)
+		case allowed && parent != nil && parent.Perm&rocketmq.PermInherit != 0:
+			t = newTopic(name, max(0, min(queues, parent.WriteQueueNums)), parent.Perm&^rocketmq.PermInherit)
 			t.TopicFilterType = parent.TopicFilterType
 		case message.IsRetryTopic(name):
-			t = newTopic(name, 1, PermReadWrite)
+			t = newTopic(name, 1, rocketmq.PermReadWrite)
 		default:
 			return nil
 		}
@@ -69,7 +69,7 @@ func (c *Catalog) EnsureTopic(name string, queues int32, mayBlock bool) (*body.T
 		return nil, brokerapi.ErrWouldBlock
 	}
 	t, err := c.putTopic(name, func(old *body.TopicConfig) *body.TopicConfig {
-		return cmp.Or(old, newTopic(name, queues, PermReadWrite))
+		return cmp.Or(old, newTopic(name, queues, rocketmq.PermReadWrite))
 	})
 	if t == nil && err == nil { // It was deleted concurrently.
 		return nil, UnknownTopic(name)
@@ -94,7 +94,7 @@ func (c *Catalog) EnsureRetryTopic(group *body.SubscriptionGroupConfig, ordered,
 		if upToDate(old) {
 			return old
 		}
-		t := newTopic(name, queues, PermReadWrite)
+		t := newTopic(name, queues, rocketmq.PermReadWrite)
 		if old != nil {
 			*t = *old
 		} else if unitMode {

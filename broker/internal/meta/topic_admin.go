@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -64,7 +65,7 @@ func (c *Catalog) checkTopic(t *body.TopicConfig) error {
 	case min(t.ReadQueueNums, t.WriteQueueNums) < 0 || max(t.ReadQueueNums, t.WriteQueueNums) > queue.MaxQueueID:
 		return code.New(code.InvalidParameter, "a topic has 0 to %d queues, not %d to read and %d to write",
 			queue.MaxQueueID, t.ReadQueueNums, t.WriteQueueNums)
-	case t.Perm < 0 || t.Perm > PermInherit|PermReadWrite:
+	case t.Perm < 0 || t.Perm > rocketmq.PermInherit|rocketmq.PermReadWrite:
 		return code.New(code.InvalidParameter,
 			"perm %d is no combination of 4 (read), 2 (write) and 1 (inherit)", t.Perm)
 	case t.TopicFilterType != "SINGLE_TAG" && t.TopicFilterType != "MULTI_TAG":

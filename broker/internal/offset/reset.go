@@ -3,6 +3,7 @@ package offset
 import (
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
@@ -117,4 +118,20 @@ func (s *Service) offsetAt(topic string, queueID int32, timestampMs int64) (int6
 		return q.Max(), nil
 	}
 	return s.Store.OffsetByTime(q, timestampMs, store.Lower)
+}
+
+// Clone copies a group's offsets in the selected topics to another group. It blocks until the
+// copies are applied.
+func (s *Service) Clone(fromGroup, toGroup string, selected func(topic string) bool) error {
+	term := s.Journal.Active()
+	if err := meta.ValidateGroup(toGroup); err != nil {
+		return err
+	}
+	var changes []state.Change
+	for _, o := range s.Store.State.OffsetsOfGroup(fromGroup) {
+		if s.Topic(o.Topic) != nil && selected(o.Topic) {
+			changes = append(changes, state.OffsetPut(toGroup, o.Topic, o.QueueID, o.Offset))
+		}
+	}
+	return term.Commit(changes...)
 }

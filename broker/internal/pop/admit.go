@@ -38,11 +38,11 @@ func (s *Service) checkAccess(
 ) (*body.TopicConfig, *body.SubscriptionGroupConfig, error) {
 	c, topic := s.Config(), s.Meta.Topic(k.Topic)
 	switch {
-	case c.BrokerPermission&meta.PermRead == 0:
+	case c.BrokerPermission&rocketmq.PermRead == 0:
 		return nil, nil, code.New(code.NoPermission, "the broker[%s] pop message is forbidden", c.BrokerIP1)
 	case topic == nil:
 		return nil, nil, errUnknownTopic(k.Topic)
-	case topic.Perm&meta.PermRead == 0:
+	case topic.Perm&rocketmq.PermRead == 0:
 		return nil, nil, code.New(code.NoPermission, "the topic[%s] peeking message is forbidden", k.Topic)
 	case k.QueueID >= topic.ReadQueueNums:
 		return nil, nil, errIllegalQueue(code.InvalidParameter, call, topic, k.QueueID)

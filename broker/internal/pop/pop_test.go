@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -270,14 +271,14 @@ func TestAccessRefusals(t *testing.T) {
 		"replica":  {func(f *fixture) { f.Demote() }, code.ServiceNotAvailable, "not the master"},
 		"draining": {func(f *fixture) { f.Term.SetDraining(true) }, code.ServiceNotAvailable, "not the master"},
 		"broker permission": {
-			func(f *fixture) { f.Configure(func(c *conf.Broker) { c.BrokerPermission = meta.PermWrite }) },
+			func(f *fixture) { f.Configure(func(c *conf.Broker) { c.BrokerPermission = rocketmq.PermWrite }) },
 			code.NoPermission, "pop message is forbidden",
 		},
 		"missing topic": {
 			func(f *fixture) { f.Commit(state.TopicDelete("T")) }, code.TopicNotExist, "topic[T] not exist",
 		},
 		"topic permission": {
-			func(f *fixture) { f.PutTopic("T", 2, func(c *body.TopicConfig) { c.Perm = meta.PermWrite }) },
+			func(f *fixture) { f.PutTopic("T", 2, func(c *body.TopicConfig) { c.Perm = rocketmq.PermWrite }) },
 			code.NoPermission, "topic[T] peeking message is forbidden",
 		},
 		"queue": {func(f *fixture) { f.PutTopic("T", 1) }, code.InvalidParameter, "queueId[1] is illegal"},

@@ -81,7 +81,7 @@ func (s *Service) resolveTopic(call *brokerapi.Call, req *brokerapi.SendRequest)
 		if err := meta.ValidateTopic(req.Topic); err != nil {
 			return nil, err
 		}
-	} else if topic.Order && cfg.BrokerPermission&meta.PermWrite == 0 {
+	} else if topic.Order && cfg.BrokerPermission&rocketmq.PermWrite == 0 {
 		return nil, brokerReadOnly(cfg)
 	}
 	if rocketmq.TopicIs(req.Topic, rocketmq.NoSends) {

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -144,7 +145,7 @@ func TestSettingsThatRefuseSends(t *testing.T) {
 	refused(t, f.refuse(single("")), code.SystemError, "broker unable to service")
 	f.Clock.Advance(time.Millisecond)
 	f.send(single("", to("Ordered", 0)))
-	f.Configure(func(c *conf.Broker) { c.BrokerPermission = meta.PermRead })
+	f.Configure(func(c *conf.Broker) { c.BrokerPermission = rocketmq.PermRead })
 	refused(t, f.refuse(single("", to("Ordered", 0))), code.NoPermission, "the broker[127.0.0.1]")
 	f.send(single("")) // As in Java, only the routes keep other producers away.
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -34,7 +33,7 @@ func (s *Service) SendBack(
 	if err != nil {
 		return err
 	}
-	if cfg := s.deps.Config(); cfg.BrokerPermission&meta.PermWrite == 0 {
+	if cfg := s.deps.Config(); cfg.BrokerPermission&rocketmq.PermWrite == 0 {
 		return brokerReadOnly(cfg)
 	}
 	if group.RetryQueueNums <= 0 { // The group has disabled retries.
@@ -109,7 +108,7 @@ func (s *Service) retryTopic(group *body.SubscriptionGroupConfig, dead, mayBlock
 		name, queues = message.DLQPrefix+group.GroupName, 1
 	}
 	topic, err := s.deps.Meta.EnsureTopic(name, queues, mayBlock)
-	if err == nil && (topic.Perm&meta.PermWrite == 0 || topic.WriteQueueNums <= 0) {
+	if err == nil && (topic.Perm&rocketmq.PermWrite == 0 || topic.WriteQueueNums <= 0) {
 		return nil, code.New(code.NoPermission, "the topic[%s] sending message is forbidden", name)
 	}
 	return topic, err

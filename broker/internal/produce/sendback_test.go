@@ -7,8 +7,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/brokertest"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -172,9 +172,9 @@ func TestSendBackNeedsPermissionAndMayHaveToBlock(t *testing.T) {
 
 	f.PutTopic("%RETRY%G", 0)
 	refused(t, f.refuseBack(req), code.NoPermission, "the topic[%RETRY%G]")
-	f.PutTopic("%RETRY%G", 1, func(c *body.TopicConfig) { c.Perm = meta.PermRead })
+	f.PutTopic("%RETRY%G", 1, func(c *body.TopicConfig) { c.Perm = rocketmq.PermRead })
 	refused(t, f.refuseBack(req), code.NoPermission, "the topic[%RETRY%G]")
-	f.Configure(func(c *conf.Broker) { c.BrokerPermission, c.AutoCreateSubscriptionGroup = meta.PermRead, false })
+	f.Configure(func(c *conf.Broker) { c.BrokerPermission, c.AutoCreateSubscriptionGroup = rocketmq.PermRead, false })
 	refused(t, f.refuseBack(req), code.NoPermission, "the broker[127.0.0.1]")
 	refused(t, f.refuseBack(backRequest{Group: "New"}), code.SubscriptionGroupNotExist, "New")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/offset"
 	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -15,7 +16,7 @@ import (
 func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r read, err error) {
 	c := s.Config()
 	switch {
-	case c.BrokerPermission&meta.PermRead == 0:
+	case c.BrokerPermission&rocketmq.PermRead == 0:
 		return r, forbid(brokerapi.BrokerForbidden, "the broker[%s] pulling message is forbidden", c.BrokerIP1)
 	case req.Lite && !c.LitePullMessageEnable:
 		return r, forbid(brokerapi.BrokerForbidden, "the broker[%s] for lite pull consumer is forbidden", c.BrokerIP1)
@@ -32,7 +33,7 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		return r, forbid(brokerapi.GroupForbidden, "subscription group no permission, %s", req.Group)
 	case topic == nil:
 		return r, code.New(code.TopicNotExist, "topic[%s] not exist, apply first please!%s", req.Topic, meta.FAQ)
-	case topic.Perm&meta.PermRead == 0:
+	case topic.Perm&rocketmq.PermRead == 0:
 		return r, forbid(brokerapi.TopicForbidden, "the topic[%s] pulling message is forbidden", req.Topic)
 	case req.QueueID < 0 || req.QueueID >= topic.ReadQueueNums:
 		return r, code.New(code.InvalidParameter,

@@ -11,10 +11,10 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/coldread"
 	"github.com/castor-mq/castor/broker/internal/longpoll"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/offset"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -161,7 +161,7 @@ func TestRefusals(t *testing.T) {
 		reason brokerapi.ForbiddenType
 	}{
 		"the broker[127.0.0.1] pulling": {
-			setting(func(c *conf.Broker) { c.BrokerPermission = meta.PermWrite }), from(0),
+			setting(func(c *conf.Broker) { c.BrokerPermission = rocketmq.PermWrite }), from(0),
 			code.NoPermission, brokerapi.BrokerForbidden,
 		},
 		"lite pull consumer": {
@@ -175,7 +175,7 @@ func TestRefusals(t *testing.T) {
 			code.NoPermission, brokerapi.GroupForbidden,
 		},
 		"the topic[T] pulling": {
-			func(f *fixture) { f.PutTopic("T", 2, func(c *body.TopicConfig) { c.Perm = meta.PermWrite }) }, from(0),
+			func(f *fixture) { f.PutTopic("T", 2, func(c *body.TopicConfig) { c.Perm = rocketmq.PermWrite }) }, from(0),
 			code.NoPermission, brokerapi.TopicForbidden,
 		},
 		"broadcast way": {

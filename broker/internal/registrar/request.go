@@ -10,12 +10,6 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// Permission bits of topics and brokers.
-const (
-	permInherit   = 1
-	permReadWrite = 6
-)
-
 // request is a REGISTER_BROKER. Package routeext describes the fields that Java's header lacks.
 type request struct {
 	header.RegisterBrokerRequest
@@ -51,13 +45,13 @@ func (r *Registrar) newRequest(role Role, read func() []*body.TopicConfig) *requ
 	req.version.StateVersion = max(req.version.StateVersion, int64(role.Epoch))
 	// Java's name server skips the topics of a version that it knows, so each brokerPermission gets
 	// a version of its own. Odd increments are left to the standby name.
-	req.version.Timestamp += 2 * int64(c.BrokerPermission^permReadWrite)
+	req.version.Timestamp += 2 * int64(c.BrokerPermission^rocketmq.PermReadWrite)
 	for _, stored := range read() {
 		if stored.TopicName == rocketmq.AutoCreateTopic && !c.AutoCreateTopicEnable {
 			continue
 		}
 		t := *stored
-		t.Perm &= c.BrokerPermission | permInherit
+		t.Perm &= c.BrokerPermission | rocketmq.PermInherit
 		if standbyRoute && r.hasStandbyQueue(stored) {
 			t.Attributes = map[string]string{routeext.StandbyAttribute: "true"}
 			maps.Copy(t.Attributes, stored.Attributes)

@@ -11,16 +11,10 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/pacing"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
-)
-
-// Bits of a pull's sysFlag (Java's PullSysFlag).
-const (
-	pullFlagCommit       = 0x1
-	pullFlagSuspend      = 0x2
-	pullFlagSubscription = 0x4
 )
 
 // sourceProxyBroadcast is Java's RequestSource.PROXY_FOR_BROADCAST.
@@ -51,7 +45,7 @@ var (
 
 // Pull serves PULL_MESSAGE and LITE_PULL_MESSAGE.
 func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) error {
-	commit := h.SysFlag&pullFlagCommit != 0 && !x.Lanes.repeatsRead(r) // The first attempt has committed.
+	commit := h.SysFlag&rocketmq.PullCommit != 0 && !x.Lanes.repeatsRead(r) // The first attempt has committed.
 	if commit && h.CommitOffset == 0 {
 		if _, ok := r.Ext("commitOffset"); !ok {
 			return brokerapi.MissingField("commitOffset")
@@ -65,9 +59,9 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) e
 		Lite:           code.Request(r.Code) == code.LitePullMessage,
 		Commit:         commit,
 		CommitOffset:   h.CommitOffset,
-		Hold:           h.SysFlag&pullFlagSuspend != 0,
+		Hold:           h.SysFlag&rocketmq.PullSuspend != 0,
 		HoldTimeout:    time.Duration(min(max(h.SuspendTimeoutMillis, 0), math.MaxInt32)) * time.Millisecond,
-		HasExpression:  h.SysFlag&pullFlagSubscription != 0,
+		HasExpression:  h.SysFlag&rocketmq.PullSubscription != 0,
 		Expression:     h.Subscription,
 		ExpressionType: h.ExpressionType,
 		SubVersion:     h.SubVersion,

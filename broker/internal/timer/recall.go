@@ -5,7 +5,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -54,7 +53,7 @@ func (s *Service) checkRecall(req *brokerapi.RecallRequest) (rocketmq.RecallHand
 	case s.deps.Journal.Accepting() == nil:
 		err = brokerapi.ErrNotMaster
 	case s.deps.Clock.NowMs() < cfg.StartAcceptSendRequestTimeStamp,
-		cfg.BrokerPermission&meta.PermWrite == 0 && !cfg.AllowRecallWhenBrokerNotWriteable:
+		cfg.BrokerPermission&rocketmq.PermWrite == 0 && !cfg.AllowRecallWhenBrokerNotWriteable:
 		err = code.New(code.ServiceNotAvailable, unavailable)
 	case s.deps.Topic(req.Topic) == nil:
 		err = code.New(code.TopicNotExist, "recall failed, the topic[%.255s] not exist", req.Topic)

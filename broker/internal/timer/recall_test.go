@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -60,7 +59,7 @@ func TestRecallRefusals(t *testing.T) {
 		req.Topic = "U"
 		m.Configure(func(c *conf.Broker) { c.AllowRecallWhenBrokerNotWriteable = false })
 		refused(code.TopicNotExist, "topic[U] not exist")
-		m.Configure(func(c *conf.Broker) { c.BrokerPermission = meta.PermRead })
+		m.Configure(func(c *conf.Broker) { c.BrokerPermission = rocketmq.PermRead })
 		refused(code.ServiceNotAvailable, "broker service not available")
 		m.Configure(func(c *conf.Broker) {
 			c.AllowRecallWhenBrokerNotWriteable, c.StartAcceptSendRequestTimeStamp = true, startMs

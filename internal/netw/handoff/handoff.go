@@ -2,9 +2,13 @@
 package handoff
 
 import (
+	"encoding/binary"
 	"net"
 	"net/netip"
 	"os"
+	"time"
+
+	"github.com/castor-mq/castor/internal/netw/proxyproto"
 )
 
 // RelayTag is the PROXY header tag of a connection that a port keeper relays.
@@ -47,4 +51,34 @@ type Listener interface {
 	// Guard gives the keeper a duplicate of a socket, and returns the connection's ledger or nil.
 	// It closes the file and does not block.
 	Guard(socket *os.File) *Ledger
+}
+
+// A broker or a port keeper dismisses a client to make it connect again, through its load balancer.
+// Requests are answered with GO_AWAY if the client understands that, and long polls are refused
+// otherwise. The connection is closed when no request is outstanding.
+const (
+	// DismissWait is how long a dismissed connection stays open at least. In that time a client
+	// moves by itself after GO_AWAY, or repeats the polls that were released and then pauses.
+	DismissWait = 500 * time.Millisecond
+	// DismissQuiet is the silence after which a dismissed connection is closed. A busier one is
+	// closed right after a reply, when the client is least likely to be writing.
+	DismissQuiet = 200 * time.Millisecond
+	// DismissRemark is the remark of the refusals.
+	DismissRemark = "this replica cannot serve now; connect again"
+)
+
+const (
+	// ProbeTag is the PROXY header tag of a probe.
+	ProbeTag = "castor-probe"
+	// BrokerDown is a port keeper's answer to a probe. No frame starts with this byte.
+	BrokerDown = 0xFF
+)
+
+// Probe returns the bytes that tell a broker from its port keeper. A keeper answers BrokerDown. A
+// broker of any release answers GET_BROKER_HA_STATUS, or closes the connection if it requires TLS.
+func Probe() []byte {
+	const request = `{"code":907,"flag":0,"language":"GO","opaque":1,"version":0}`
+	b := proxyproto.Header{Tag: ProbeTag}.Bytes()
+	b = binary.BigEndian.AppendUint32(b, uint32(4+len(request)))
+	return append(binary.BigEndian.AppendUint32(b, uint32(len(request))), request...)
 }

@@ -36,14 +36,13 @@ const (
 // StandbyQueues returns a topic's permission and queue counts under the standby name, given its
 // permission and write queues under the group's own name.
 func StandbyQueues(topic string, ownPerm, ownWriteQueues int32) (perm, readQueues, writeQueues int32) {
-	const permWrite = 2
 	switch {
-	case ownPerm&permWrite == 0 || ownWriteQueues <= 0:
+	case ownPerm&rocketmq.PermWrite == 0 || ownWriteQueues <= 0:
 		return 0, 0, 0
 	case topic == rocketmq.AutoCreateTopic:
 		// Producers take a new topic's write queues from the read count. It must match the route
 		// that they get once the topic exists. Consumers skip the queue, which is not readable.
-		return permWrite, 1, 1
+		return rocketmq.PermWrite, 1, 1
 	}
-	return permWrite, 0, 1
+	return rocketmq.PermWrite, 0, 1
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -18,7 +18,7 @@ import (
 // permText formats a permission as three letters, such as RW-.
 func permText(perm int32) string {
 	text := []byte("---")
-	for i, bit := range []int32{adminclient.PermRead, adminclient.PermWrite, adminclient.PermInherit} {
+	for i, bit := range []int32{rocketmq.PermRead, rocketmq.PermWrite, rocketmq.PermInherit} {
 		if perm&bit != 0 {
 			text[i] = "RWX"[i]
 		}

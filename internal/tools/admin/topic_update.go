@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -58,7 +59,7 @@ func updateTopic(t *tool) error {
 	}
 	c := &body.TopicConfig{
 		TopicName: t.opts.text("t"), ReadQueueNums: t.opts.int32("r", 8), WriteQueueNums: t.opts.int32("w", 8),
-		Perm: t.opts.int32("p", adminclient.PermRead|adminclient.PermWrite), Order: t.opts.bool("o", false),
+		Perm: t.opts.int32("p", rocketmq.PermRead|rocketmq.PermWrite), Order: t.opts.bool("o", false),
 		TopicFilterType: "SINGLE_TAG", Attributes: attributes,
 	}
 	if t.opts.bool("u", false) {

@@ -99,3 +99,34 @@ func (c *Client) traffic(ctx context.Context, brokers []Broker, name, key string
 	}
 	return sum, nil
 }
+
+// SwitchTimerEngine selects a broker's timer engine: "F" for files or "R" for RocksDB.
+func (c *Client) SwitchTimerEngine(ctx context.Context, addr, engine string) error {
+	h := &header.SwitchTimerEngineRequest{EngineType: engine}
+	return c.Do(ctx, addr, request{Code: code.SwitchTimerEngine, Header: h})
+}
+
+const containerTimeout = 20 * time.Second
+
+// AddBroker makes a container start the broker of a file on its host.
+func (c *Client) AddBroker(ctx context.Context, addr, file string) error {
+	h := &header.AddBrokerRequest{ConfigPath: file}
+	return c.Do(ctx, addr, request{Code: code.AddBroker, Header: h, Timeout: containerTimeout})
+}
+
+// RemoveBroker makes a container stop a broker. The store is kept.
+func (c *Client) RemoveBroker(ctx context.Context, addr string, b Broker) error {
+	h := &header.RemoveBrokerRequest{BrokerClusterName: b.Cluster, BrokerName: b.Name, BrokerID: b.ID}
+	return c.Do(ctx, addr, request{Code: code.RemoveBroker, Header: h, Timeout: containerTimeout})
+}
+
+// GiveUpColdObject removes an unreadable object from a group's cold storage. The master first tries
+// to read all of it.
+func (c *Client) GiveUpColdObject(ctx context.Context, master, key string) error {
+	return c.Do(ctx, master, request{Code: code.GiveUpColdObject, Body: []byte(key), Timeout: 3 * time.Minute})
+}
+
+// TakeOverColdObjects makes a restored group the owner of the objects that it has inherited.
+func (c *Client) TakeOverColdObjects(ctx context.Context, master string) error {
+	return c.Do(ctx, master, request{Code: code.TakeOverColdObjects})
+}

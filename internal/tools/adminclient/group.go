@@ -122,3 +122,13 @@ func (c *Client) Producers(ctx context.Context, brokers []Broker, group string) 
 func (c *Client) AllProducers(ctx context.Context, addr string) (*body.ProducerTableInfo, error) {
 	return cluster.Body[body.ProducerTableInfo](c.Call(ctx, addr, request{Code: code.GetAllProducerInfo}))
 }
+
+// SetRequestMode switches a group between pulling and popping a topic on a broker.
+func (c *Client) SetRequestMode(ctx context.Context, addr string, mode *body.SetMessageRequestModeRequestBody) error {
+	return c.Do(ctx, addr, request{Code: code.SetMessageRequestMode, Body: fastjson.Marshal(mode)})
+}
+
+// ExportPopRecords makes a Java broker move its POP state from RocksDB into its CommitLog.
+func (c *Client) ExportPopRecords(ctx context.Context, addr string) error {
+	return c.Do(ctx, addr, request{Code: code.PopRollback})
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"compress/zlib"
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -12,7 +13,10 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // maxBodySize bounds the size of a decompressed body.
@@ -102,4 +106,18 @@ func decompress(sysFlag int32, data []byte, limit int) (plain []byte, err error)
 		return nil, fmt.Errorf("larger than %d bytes", limit)
 	}
 	return plain, nil
+}
+
+// ResumeCheck restarts the checks of a discarded transaction, given an id of its discarded message.
+func (c *Client) ResumeCheck(ctx context.Context, id string) error {
+	brokers, err := c.TopicBrokers(ctx, rocketmq.CheckMaxTopic)
+	if err != nil {
+		return err
+	}
+	m, err := c.MessageByID(ctx, brokers, rocketmq.CheckMaxTopic, id)
+	if err != nil {
+		return err
+	}
+	h := &header.ResumeCheckHalfMessageRequest{Topic: rocketmq.CheckMaxTopic, MsgID: m.OffsetID()}
+	return c.Do(ctx, m.Broker.Addr, request{Code: code.ResumeCheckHalfMessage, Header: h})
 }

@@ -15,13 +15,6 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// Permission bits of topics and brokers.
-const (
-	PermInherit = 1
-	PermWrite   = 2
-	PermRead    = 4
-)
-
 const (
 	// autoCreateQueues is the queue count that producers request for such a topic.
 	autoCreateQueues = 4

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -192,7 +193,7 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) strin
 		return "the master is not active"
 	case !master.registered || master.ID != 0:
 		return "the master is not registered with the name servers"
-	case master.config["brokerPermission"] != "" && master.number("brokerPermission")&PermWrite == 0:
+	case master.config["brokerPermission"] != "" && master.number("brokerPermission")&rocketmq.PermWrite == 0:
 		return "brokerPermission forbids writing"
 	case set != nil && int64(len(set.InSyncReplicas)) < master.number("minInSyncReplicas"):
 		return "the SyncStateSet is smaller than minInSyncReplicas"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -63,13 +64,12 @@ type cursor struct {
 func (c *cluster) pull(
 	ctx context.Context, addr string, at *cursor, wait time.Duration, visit func(body []byte),
 ) error {
-	const flagSuspend, flagSubscription = 2, 4
 	h := header.PullMessageRequest{
 		ConsumerGroup: consumerGroup, Topic: at.topic, QueueID: at.queue, QueueOffset: at.offset,
-		MaxMsgNums: 32, SysFlag: flagSubscription, Subscription: "*", ExpressionType: "TAG",
+		MaxMsgNums: 32, SysFlag: rocketmq.PullSubscription, Subscription: "*", ExpressionType: "TAG",
 	}
 	if wait > 0 {
-		h.SysFlag |= flagSuspend
+		h.SysFlag |= rocketmq.PullSuspend
 		h.SuspendTimeoutMillis = wait.Milliseconds()
 	}
 	response, err := c.ask(wait+requestTimeout).Call(ctx, addr, request{Code: code.PullMessage, Header: &h})

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -44,7 +45,7 @@ func editTopic(r *request) error {
 		r.Title = r.T("New topic")
 		brokers, err := r.masters()
 		defaults := body.TopicConfig{ReadQueueNums: 8, WriteQueueNums: 8}
-		defaults.Perm = adminclient.PermRead | adminclient.PermWrite
+		defaults.Perm = rocketmq.PermRead | rocketmq.PermWrite
 		f := topicForm(defaults, r.textField("Name", "topic").required(), brokerChoice(brokers))
 		types := []option{{Value: "NORMAL"}, {Value: "FIFO"}, {Value: "DELAY"}, {Value: "TRANSACTION"}}
 		f.Fields = append(f.Fields, choice("Type", "type", "", types...))

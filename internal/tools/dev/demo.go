@@ -115,10 +115,9 @@ func (d *demo) send(ctx context.Context, number int) (int64, error) {
 
 // consume receives all messages by long polling, starting at a queue offset.
 func (d *demo) consume(ctx context.Context, offset int64) error {
-	const flagSuspend, flagSubscription = 2, 4
 	h := header.PullMessageRequest{
 		ConsumerGroup: "dev-readers", Topic: demoTopic, QueueOffset: offset, MaxMsgNums: 1,
-		SysFlag: flagSuspend | flagSubscription, SuspendTimeoutMillis: 5000,
+		SysFlag: rocketmq.PullSuspend | rocketmq.PullSubscription, SuspendTimeoutMillis: 5000,
 		Subscription: "TagA", ExpressionType: "TAG",
 	}
 	for last := 0; last < demoMessages; h.QueueOffset++ {

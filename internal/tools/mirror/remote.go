@@ -28,11 +28,10 @@ func (c *cluster) queue(topic, broker string, id int32) remoteQueue {
 }
 
 func (q remoteQueue) read(ctx context.Context, offset int64, limit int) (p page, _ error) {
-	const flagSubscription = 4
 	err := q.on.onMaster(q.broker, func(addr string) error {
 		r, err := q.on.call(ctx, addr, code.PullMessage, &header.PullMessageRequest{
 			ConsumerGroup: identityGroup, Topic: q.topic, QueueID: q.id, QueueOffset: offset,
-			MaxMsgNums: int32(limit), SysFlag: flagSubscription, Subscription: "*", ExpressionType: "TAG",
+			MaxMsgNums: int32(limit), SysFlag: rocketmq.PullSubscription, Subscription: "*", ExpressionType: "TAG",
 		}, nil)
 		rc := adminclient.Code(err)
 		if err != nil && rc != code.PullNotFound && rc != code.PullRetryImmediately && rc != code.PullOffsetMoved {

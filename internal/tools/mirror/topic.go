@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -104,7 +105,7 @@ func (s *session) ensureTopic(ctx context.Context, broker string) (int32, error)
 	if adminclient.Code(err) == code.TopicNotExist {
 		config = original
 		config.ReadQueueNums, config.WriteQueueNums = 0, 0
-		config.Perm |= adminclient.PermRead | adminclient.PermWrite
+		config.Perm |= rocketmq.PermRead | rocketmq.PermWrite
 		config.Attributes = asAdditions(original.Attributes)
 	} else if err != nil {
 		return 0, err

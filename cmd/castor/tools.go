@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/castor-mq/castor/internal/tools/backupcmd"
+	"github.com/castor-mq/castor/internal/tools/mirror"
 )
 
 func runBackup(ctx context.Context, args []string) error {
@@ -17,4 +18,8 @@ func runRestore(ctx context.Context, args []string) error {
 
 func runCold(ctx context.Context, args []string) error {
 	return done(backupcmd.Cold(ctx, args, os.Stdout, os.Stderr))
+}
+
+func runMirror(ctx context.Context, args []string) error {
+	return done(mirror.Main(ctx, args, os.LookupEnv, os.Stdout, os.Stderr))
 }
