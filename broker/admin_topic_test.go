@@ -22,7 +22,8 @@ import (
 var hostileNames = []string{"", " ", "a b", "../../etc/passwd", "a/b", "a\x00b", "a\nb", "ü", "a.b", strings.Repeat("x", 5000)}
 
 func newTopic(name string, queues int32) *header.CreateTopicRequest {
-	return &header.CreateTopicRequest{Topic: name, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"}
+	return &header.CreateTopicRequest{Topic: name, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: queues,
+		WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"}
 }
 
 func TestUpdateTopic(t *testing.T) {
@@ -147,7 +148,8 @@ func TestAllTopics(t *testing.T) {
 		return sorted(names), w, resp.TotalTopicNum
 	}
 	whole, w, total := get(&header.GetAllTopicConfigRequest{})
-	if int(total) != len(whole) || !slices.Contains(whole, "T6") || !slices.Contains(whole, rocketmq.AutoCreateTopic) || w.DataVersion != b.meta.TopicsVersion() {
+	if int(total) != len(whole) || !slices.Contains(whole, "T6") || !slices.Contains(whole, rocketmq.AutoCreateTopic) ||
+		w.DataVersion != b.meta.TopicsVersion() {
 		t.Fatalf("total %d, version %+v: %v", total, w.DataVersion, whole)
 	}
 	if slices.ContainsFunc(whole, meta.IsInternalTopic) {

@@ -197,7 +197,8 @@ func (p *peer) refused(rc code.Request, h header.Appender, body any, want code.R
 // send stores a message and returns what the broker says of it. props are names and values in turn.
 func (p *peer) send(topic string, queue int32, body string, props ...string) header.SendMessageResponse {
 	p.b.t.Helper()
-	h := header.SendMessageRequestV2{ProducerGroup: "producers", Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4, QueueID: queue,
+	h := header.SendMessageRequestV2{ProducerGroup: "producers", Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic,
+		DefaultTopicQueueNums: 4, QueueID: queue,
 		BornTimestamp: p.b.clk.NowMs(), Properties: propText(props...)}
 	r := p.ok(code.SendMessageV2, &h, body)
 	var resp header.SendMessageResponse

@@ -28,7 +28,8 @@ func lockQueues(ids ...int32) (set []body.MessageQueue) {
 // makeLockable makes the topic of lockQueues.
 func (b *testBroker) makeLockable() {
 	b.t.Helper()
-	b.client.ok(code.UpdateAndCreateTopic, &header.CreateTopicRequest{Topic: "t", ReadQueueNums: 10_000, WriteQueueNums: 10_000, Perm: rocketmq.PermRead | rocketmq.PermWrite}, nil)
+	b.client.ok(code.UpdateAndCreateTopic, &header.CreateTopicRequest{Topic: "t", ReadQueueNums: 10_000,
+		WriteQueueNums: 10_000, Perm: rocketmq.PermRead | rocketmq.PermWrite}, nil)
 }
 
 // lock asks for queues and returns those that the client holds then.

@@ -23,7 +23,8 @@ func replyTo(client string) *header.SendMessageRequestV2 {
 	if client != "" {
 		props = append(props, message.PropReplyToClient, client)
 	}
-	return &header.SendMessageRequestV2{ProducerGroup: "repliers", Topic: replies, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4, BornTimestamp: 77, Flag: 5,
+	return &header.SendMessageRequestV2{ProducerGroup: "repliers", Topic: replies,
+		DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4, BornTimestamp: 77, Flag: 5,
 		Properties: propText(props...)}
 }
 
@@ -82,7 +83,8 @@ func TestReplyThatDoesNotGetThere(t *testing.T) {
 			t.Errorf("%q: the reply is not stored", client)
 		}
 	}
-	p.refused(code.SendReplyMessageV2, &header.SendMessageRequestV2{Topic: rocketmq.HalfTopic, DefaultTopic: rocketmq.AutoCreateTopic}, "x", code.NoPermission, "forbidden")
+	p.refused(code.SendReplyMessageV2, &header.SendMessageRequestV2{Topic: rocketmq.HalfTopic,
+		DefaultTopic: rocketmq.AutoCreateTopic}, "x", code.NoPermission, "forbidden")
 }
 
 func TestReplyIsNotStored(t *testing.T) {

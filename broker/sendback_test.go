@@ -102,7 +102,8 @@ func TestDeadLetters(t *testing.T) {
 	if diff := cmp.Diff(want, dead.Properties().Map()); diff != "" {
 		t.Error(diff)
 	}
-	if c := b.meta.Topic("%DLQ%g"); c.Perm != rocketmq.PermRead|rocketmq.PermWrite || c.WriteQueueNums != 1 || dead.ReconsumeTimes() != 1 {
+	if c := b.meta.Topic("%DLQ%g"); c.Perm != rocketmq.PermRead|rocketmq.PermWrite || c.WriteQueueNums != 1 ||
+		dead.ReconsumeTimes() != 1 {
 		t.Errorf("topic %+v", c)
 	}
 	h = back("g", first.PhyOffset(), 1)
@@ -197,7 +198,8 @@ func TestRetrySentAsAMessage(t *testing.T) {
 	p := b.client
 	send := func(group string, times, limit int32) {
 		t.Helper()
-		h := header.SendMessageRequestV2{ProducerGroup: "p", Topic: "%RETRY%" + group, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1, BornTimestamp: 1,
+		h := header.SendMessageRequestV2{ProducerGroup: "p", Topic: "%RETRY%" + group,
+			DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1, BornTimestamp: 1,
 			ReconsumeTimes: header.Some(times), MaxReconsumeTimes: header.Some(limit),
 			Properties: propText(message.PropRetryTopic, "t", message.PropUniqueKey, "KEY", message.PropDelay, "4")}
 		p.ok(code.SendMessageV2, &h, "body")

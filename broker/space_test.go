@@ -221,7 +221,8 @@ func TestSendsDoNotFillTheFollowersThatMustConfirmTheCopies(t *testing.T) {
 		p := master.connect()
 		go func() {
 			defer func() { clients <- struct{}{} }()
-			for end := time.Now().Add(2 * time.Minute); master.store.Log.End() < 130*smallSegment && time.Now().Before(end); {
+			for end := time.Now().Add(2 * time.Minute); master.store.Log.End() < 130*smallSegment &&
+				time.Now().Before(end); {
 				if r, err := p.Call(t.Context(), master.Addr(), code.SendMessage, sendToQueueZero("bulk"), []byte(bulk)); err != nil || r.Err() != nil {
 					time.Sleep(time.Millisecond)
 				}

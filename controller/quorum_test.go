@@ -312,7 +312,10 @@ func TestLateMemberGetsASnapshot(t *testing.T) {
 		t.Error(err)
 	}
 	n = m.start(late)
-	check.Eventually(t, "it knows everything after a restart", func() bool { return groupAt(n, "group-60") != nil && groupAt(n, "group-0") != nil })
+	check.Eventually(t, "it knows everything after a restart", func() bool {
+		return groupAt(n, "group-60") != nil &&
+			groupAt(n, "group-0") != nil
+	})
 }
 
 // TestMembersAreReplaced replaces one member by another while commands go on.
@@ -344,7 +347,10 @@ func TestMembersAreReplaced(t *testing.T) {
 		return len(got) == 3 && newcomer.status.Load().Leader.ID != "" && fmt.Sprint(got) == fmt.Sprint(byID(wanted))
 	})
 	must(t, m.leader(), applyN(30))
-	check.Eventually(t, "the newcomer knows everything", func() bool { return groupAt(newcomer, "group-30") != nil && groupAt(newcomer, "group-0") != nil })
+	check.Eventually(t, "the newcomer knows everything", func() bool {
+		return groupAt(newcomer, "group-30") != nil &&
+			groupAt(newcomer, "group-0") != nil
+	})
 	check.Eventually(t, "it is known to have joined", func() bool {
 		joined := false
 		newcomer.view(func(s *State) { joined = s.quorum.Joined[raftID("n3")] && len(s.quorum.Learners) == 0 })
@@ -474,7 +480,8 @@ func TestCallersAreBounded(t *testing.T) {
 				}
 			})
 		}
-		check.Eventually(t, "every caller has an answer", func() bool { return done.Load()+busy.Load()+failed.Load() == callers })
+		check.Eventually(t, "every caller has an answer",
+			func() bool { return done.Load()+busy.Load()+failed.Load() == callers })
 		if failed.Load() > 0 {
 			continue // a busy machine has unseated the leader
 		}

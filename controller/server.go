@@ -110,7 +110,8 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 	s := &Server{
 		log: opts.Log, clock: opts.Clock, fs: opts.FS, net: opts.Net, group: cfg.ControllerDLegerGroup, tls: certificates,
 		client: certificates.NewClient(nil),
-		admin:  remoting.NewLane("admin", 1, maxAdmin, 0), wake: lifecycle.NewSignal(), probes: make(chan struct{}, maxProbes),
+		admin:  remoting.NewLane("admin", 1, maxAdmin, 0),
+		wake:   lifecycle.NewSignal(), probes: make(chan struct{}, maxProbes),
 		table: NewLiveness(opts.Clock.Now()), electing: map[string]bool{}, relieved: map[string]recess{}, relief: map[string]bool{},
 		failed: map[string]failures{},
 	}

@@ -105,7 +105,8 @@ func (w *world) route(name string, topic *Topic) body.TopicRouteData {
 		if !strings.HasPrefix(name, rocketmq.MemberPrefix) {
 			data.BrokerAddrs = b.routeAddrs
 		}
-		if w.acting && data.EnableActingMaster && q.Perm&rocketmq.PermWrite == 0 && !strings.HasPrefix(name, rocketmq.MemberPrefix) {
+		if w.acting && data.EnableActingMaster && q.Perm&rocketmq.PermWrite == 0 &&
+			!strings.HasPrefix(name, rocketmq.MemberPrefix) {
 			data.BrokerAddrs = actingMaster(data.BrokerAddrs)
 		}
 		r.QueueDatas = append(r.QueueDatas, q)

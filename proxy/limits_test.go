@@ -119,10 +119,12 @@ func TestTLSAndHealth(t *testing.T) {
 func TestFile(t *testing.T) {
 	load := func(text string) (*conf.Proxy, error) {
 		path := filepath.Join(t.TempDir(), "rmq-proxy.json")
-		cfg, _, err := conf.LoadTolerant[conf.Proxy](check.Must(path, os.WriteFile(path, []byte(text), 0o600)), nil, nil)
+		cfg, _, err := conf.LoadTolerant[conf.Proxy](check.Must(path, os.WriteFile(path, []byte(text), 0o600)), nil,
+			nil)
 		return cfg, err
 	}
-	cfg := check.Must(load("\uFEFF" + `{"tlsCertPath": "c", "tlsKeyPath": "k", "tlsKeyPassword": "p", "grpcServerPort": null,
+	cfg := check.Must(load("\uFEFF" +
+		`{"tlsCertPath": "c", "tlsKeyPath": "k", "tlsKeyPassword": "p", "grpcServerPort": null,
 		"proxyMode": "local", "brokerConfigPath": "b", "rocketMQClusterName": "r"}`))
 	check.Equal(t, "keys", fmt.Sprint(cfg.TLSServerCertPath, cfg.TLSServerKeyPath, cfg.TLSServerKeyPassword,
 		cfg.GrpcServerPort, cfg.ProxyMode, cfg.BrokerConfigPath, cfg.RocketMQClusterName), "ckp8081LOCALbr")

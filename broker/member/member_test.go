@@ -122,7 +122,8 @@ func TestMasterDies(t *testing.T) {
 			t.Parallel()
 			c := startControllers(t, 3)
 			r, master, others := trio(t, c.addrs)
-			check.Eventually(t, "the leader may take silent brokers for dead", func() bool { return time.Since(c.since) > 2500*time.Millisecond })
+			check.Eventually(t, "the leader may take silent brokers for dead",
+				func() bool { return time.Since(c.since) > 2500*time.Millisecond })
 			start := time.Now()
 			end(master)
 			now := agree(t, r.Epoch, others...)
@@ -223,7 +224,10 @@ func TestDisown(t *testing.T) {
 	p := others[0]
 	p.torn.Store(true)
 	p.Disown()
-	check.Eventually(t, "the controllers know", func() bool { return !p.torn.Load() && !slices.Contains(p.told().SyncStateSet, p.ID()) })
+	check.Eventually(t, "the controllers know", func() bool {
+		return !p.torn.Load() &&
+			!slices.Contains(p.told().SyncStateSet, p.ID())
+	})
 	check.Eventually(t, "the master knows", func() bool { return master.told().SetEpoch == p.told().SetEpoch })
 	if got := master.told(); got.Epoch != r.Epoch || got.Master != master.ID() {
 		t.Fatalf("another role: %+v", got)
@@ -251,7 +255,8 @@ func TestHungControllers(t *testing.T) {
 	if _, err := master.alter(r, master.ID(), others[1].ID()); err != nil {
 		t.Error(err)
 	}
-	check.Eventually(t, "the brokers have lived longer than their timeout", func() bool { return time.Since(start) > 1500*time.Millisecond })
+	check.Eventually(t, "the brokers have lived longer than their timeout",
+		func() bool { return time.Since(start) > 1500*time.Millisecond })
 	if now := agree(t, 0, master, others[1]); now.Epoch != r.Epoch {
 		t.Errorf("%+v: a master whose heartbeats to two controllers hang was taken for dead", now)
 	}

@@ -136,7 +136,8 @@ func (k *sink) follow(ctx context.Context) error {
 	k.n.log.Info("following the master", zap.Int64("master", k.role.Master), zap.String("address", addr), zap.Int32("epoch", k.role.Epoch), zap.Int64("offset", k.n.store.Log.End()))
 	k.attached = true
 	k.startReports(ctx)
-	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr, in: frames{limit: maxData}, over: make(chan struct{}), unflushed: lifecycle.NewSignal()}
+	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr,
+		in: frames{limit: maxData}, over: make(chan struct{}), unflushed: lifecycle.NewSignal()}
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
 	k.n.store.Pins.MasterEnd.Store(k.goal)

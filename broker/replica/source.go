@@ -83,7 +83,8 @@ func (n *Node) serveReplica(ctx context.Context, nc net.Conn) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	r := bufio.NewReaderSize(nc, 4<<10)
-	s := &source{n: n, nc: nc, addr: nc.RemoteAddr().String(), acks: frames{limit: ackSize}, over: make(chan struct{}), wanted: lifecycle.NewSignal(), busy: true}
+	s := &source{n: n, nc: nc, addr: nc.RemoteAddr().String(), acks: frames{limit: ackSize},
+		over: make(chan struct{}), wanted: lifecycle.NewSignal(), busy: true}
 	if a, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		s.from = a.AddrPort().Addr().Unmap()
 	}

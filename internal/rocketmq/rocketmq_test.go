@@ -74,8 +74,9 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		dlq     = " DLQ_ORIGIN_MESSAGE_ID DLQ_ORIGIN_TOPIC"
 		broker  = " CLUSTER MSG_REGION TRACE_ON POP_CK"
 		history = " TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS"
-		held    = times + real + " DELAY TRAN_MSG TIMER_OUT_MS TIMER_DUE_MS TIMER_CLOCK_ERA TIMER_DEL_UNIQKEY CASTOR_POP_ORIGIN"
-		tools   = held + broker + history + " WAIT TIMER_ROLL_TIMES INNER_MULTI_DISPATCH"
+		held    = times + real + " DELAY TRAN_MSG TIMER_OUT_MS TIMER_DUE_MS TIMER_CLOCK_ERA TIMER_DEL_UNIQKEY " +
+			"CASTOR_POP_ORIGIN"
+		tools = held + broker + history + " WAIT TIMER_ROLL_TIMES INNER_MULTI_DISPATCH"
 	)
 	drops := map[Copy]string{
 		Send:          broker + real + " TIMER_DUE_MS TIMER_CLOCK_ERA __RMQ.TRANSIENT.x",
@@ -120,8 +121,9 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		c.Topic = "U"
 		v := stored(t, &c)
 		check.NoError(t, v.Verify(0))
-		if v.Flag() != 3 || v.SysFlag() != message.FlagCompressed || v.ReconsumeTimes() != 4 || v.BornTimestamp() != 5 ||
-			v.BornHost() != born || v.StoreHost() != host || string(v.Body()) != "body" || MarkOf(v) != (Mark{}) || !c.CRC {
+		if v.Flag() != 3 || v.SysFlag() != message.FlagCompressed || v.ReconsumeTimes() != 4 ||
+			v.BornTimestamp() != 5 || v.BornHost() != born || v.StoreHost() != host ||
+			string(v.Body()) != "body" || MarkOf(v) != (Mark{}) || !c.CRC {
 			t.Errorf("step %b gives %+v", step, c)
 		}
 	}

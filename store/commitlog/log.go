@@ -175,8 +175,9 @@ func Open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Log, erro
 	if cfg.HotBytes == 0 {
 		cfg.HotBytes = memlimit.Budget(4, 1<<30)
 	}
-	l := &Log{cfg: cfg, fs: fsys, clk: clk, log: log, began: clk.Now(), wantPrep: lifecycle.NewSignal(), wantFlush: lifecycle.NewSignal(),
-		failed: make(chan struct{})}
+	l := &Log{cfg: cfg, fs: fsys, clk: clk, log: log, began: clk.Now(), wantPrep: lifecycle.NewSignal(),
+		wantFlush: lifecycle.NewSignal(),
+		failed:    make(chan struct{})}
 	l.views.New = func() any { return new(message.View) }
 	if cfg.Folders == nil {
 		l.cfg.Folders = logdir.New(logdir.Config{Dirs: []string{cfg.Dir}}, fsys, clk)

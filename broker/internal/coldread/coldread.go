@@ -75,7 +75,8 @@ func (s *Service) Run(ctx context.Context) error {
 // does not allocate. Unless mayBlock is set, it returns brokerapi.ErrColdRead if it needs the disk.
 func (s *Service) Throttled(group string, q *queue.Queue, offset int64, mayBlock bool) (bool, error) {
 	c := &s.Config().ColdReads
-	if !c.ColdDataFlowControlEnable || q == nil || offset >= q.Max() || !s.exceeded(c, group) || rocketmq.IsSystemGroup(group) {
+	if !c.ColdDataFlowControlEnable || q == nil || offset >= q.Max() || !s.exceeded(c, group) ||
+		rocketmq.IsSystemGroup(group) {
 		return false, nil
 	}
 	var units [1]queue.Unit

@@ -32,7 +32,7 @@ func (c *Catalog) builtinTopics() []*body.TopicConfig {
 		newTopic(rocketmq.OpTopic, 1, rocketmq.PermReadWrite),
 	}
 	if cfg.AutoCreateTopicEnable {
-		list = append(list, newTopic(rocketmq.AutoCreateTopic, cfg.DefaultTopicQueueNums, rocketmq.PermInherit|rocketmq.PermReadWrite))
+		list = append(list, newTopic(rocketmq.AutoCreateTopic, cfg.DefaultTopicQueueNums, usableIf(true)))
 	}
 	if cfg.TraceTopicEnable {
 		list = append(list, newTopic(cfg.MsgTraceTopicName, 1, rocketmq.PermReadWrite))
@@ -88,7 +88,8 @@ func (c *Catalog) IsSystemTopic(name string) bool {
 
 // SystemTopics returns the sorted names of the system topics, including those not created yet.
 func (c *Catalog) SystemTopics() []string {
-	names := slices.AppendSeq([]string{rocketmq.CheckMaxTopic, rocketmq.AutoCreateTopic, rocketmq.TimerTopic}, maps.Keys(c.system))
+	names := []string{rocketmq.CheckMaxTopic, rocketmq.AutoCreateTopic, rocketmq.TimerTopic}
+	names = slices.AppendSeq(names, maps.Keys(c.system))
 	slices.Sort(names)
 	return slices.Compact(names)
 }

@@ -116,7 +116,8 @@ func TestQueryBehindAFailedCommit(t *testing.T) {
 	s.CommitAsync(testKey, 7)
 	s.Journal.Active().Drain()
 	var got, strict queryOutcome
-	check.NoError(t, s.QueryOffset(brokerapi.Call{}, brokerapi.OffsetQuery{GroupQueue: testKey, AllowStale: true}, &got))
+	check.NoError(t, s.QueryOffset(brokerapi.Call{}, brokerapi.OffsetQuery{GroupQueue: testKey, AllowStale: true},
+		&got))
 	check.NoError(t, s.QueryOffset(brokerapi.Call{}, brokerapi.OffsetQuery{GroupQueue: testKey}, &strict))
 	s.Store.Demote(brokerapi.ErrNotMaster)
 	if got != (queryOutcome{offset: 5}) {

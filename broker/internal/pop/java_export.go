@@ -147,7 +147,8 @@ func (c *JavaConverter) appendCheckpoint(s *store.Store, ck *javaCheckpoint) err
 	dueMs := ck.PopTime + ck.InvisibleMs - javaSlotMs
 	key := fmt.Sprintf("%s@%d@%d@%s@%d@%s@ck", ck.Topic, ck.QueueID, ck.StartOffset, ck.Group, ck.PopTime, c.BrokerName)
 	d := message.Draft{
-		Topic: rocketmq.TimerTopic, BornTimestamp: nowMs, BornHost: noHost, StoreHost: noHost, Body: fastjson.Marshal(ck),
+		Topic: rocketmq.TimerTopic, BornTimestamp: nowMs, BornHost: noHost, StoreHost: noHost,
+		Body: fastjson.Marshal(ck),
 	}
 	for _, p := range [][2]string{
 		{message.PropTags, javaCheckpointTag},

@@ -24,7 +24,8 @@ const (
 // a deduplicating topic, the mark of package dedup has replaced that of Plan.Mark.
 func originOf(v *message.View) (phy int64, ok bool) {
 	if rocketmq.MarkOf(v).Kind == rocketmq.MarkDedup {
-		return rocketmq.NoOrigin, string(v.Topic()) == rocketmq.TimerTopic && v.Properties().Lookup(rocketmq.PropTimerDeleteKey) == nil
+		deletion := v.Properties().Lookup(rocketmq.PropTimerDeleteKey) != nil
+		return rocketmq.NoOrigin, string(v.Topic()) == rocketmq.TimerTopic && !deletion
 	}
 	return rocketmq.MarkTimer.In(v)
 }
@@ -52,7 +53,8 @@ func weightOf(v *message.View, f *fields) int64 {
 func parseFields(props message.Props) (f fields) {
 	props.Each(func(name, value []byte) bool {
 		switch string(name) {
-		case rocketmq.PropTimerEra, rocketmq.PropTimerEnqueueMs, rocketmq.PropTimerDequeueMs, rocketmq.PropTimerRollTimes, message.PropCRC32:
+		case rocketmq.PropTimerEra, rocketmq.PropTimerEnqueueMs, rocketmq.PropTimerDequeueMs,
+			rocketmq.PropTimerRollTimes, message.PropCRC32:
 		default:
 			f.ownBytes += int64(len(name) + len(value) + 2)
 		}

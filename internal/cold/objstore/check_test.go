@@ -135,7 +135,8 @@ func TestEncryptionHeaders(t *testing.T) {
 		c := s3Config(bucket.URL)
 		c.Encryption, c.EncryptionKeyID = test.kind, test.key
 		s := open(t, c)
-		check.NoError(t, errors.Join(s.Put(t.Context(), "a", zeros{}, 1), s.Put(t.Context(), "a", zeros{}, partBytes+1)))
+		check.NoError(t, errors.Join(s.Put(t.Context(), "a", zeros{}, 1),
+			s.Put(t.Context(), "a", zeros{}, partBytes+1)))
 		if _, err := objstoretest.Read(t.Context(), s, "a", 0, 1); err != nil || creations != 2 {
 			t.Errorf("%d objects were created: %v", creations, err)
 		}

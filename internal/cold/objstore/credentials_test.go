@@ -255,7 +255,8 @@ func TestRoleIsRenewedAndOutlastsItsIssuer(t *testing.T) {
 		s := b.open(c)
 		b.wantGeneration(s, 1)
 		i.change(func() { i.generation = 2 })
-		check.Eventually(b.T, "the role is renewed", func() bool { check.NoError(b.T, b.put(s)); return b.used.Load() == 2 })
+		check.Eventually(b.T, "the role is renewed",
+			func() bool { check.NoError(b.T, b.put(s)); return b.used.Load() == 2 })
 		i.change(func() { i.fault = http.NotFound })
 		check.Eventually(b.T, "the check warns", func() bool {
 			warning, err := objstore.Check(b.Context(), s, "", "id")

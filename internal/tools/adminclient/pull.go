@@ -45,7 +45,8 @@ type PullResult struct {
 func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult, error) {
 	r, err := c.Call(ctx, q.Addr, request{Code: code.PullMessage, Header: &header.PullMessageRequest{
 		ConsumerGroup: cmp.Or(o.Group, rocketmq.ToolsGroup), Topic: q.Topic, QueueID: q.QueueID, QueueOffset: o.Offset,
-		MaxMsgNums: o.Limit, SysFlag: rocketmq.PullSubscription, Subscription: cmp.Or(o.Tags, "*"), ExpressionType: "TAG",
+		MaxMsgNums: o.Limit, SysFlag: rocketmq.PullSubscription, Subscription: cmp.Or(o.Tags, "*"),
+		ExpressionType: "TAG",
 	}})
 	if r == nil {
 		return nil, err

@@ -56,7 +56,8 @@ func (t *target) call(ctx context.Context, rc code.Request, h header.Appender) (
 func (t *target) createTopic(ctx context.Context, topic string, queues int32) error {
 	const readWrite = 6
 	h := header.CreateTopicRequest{
-		Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: queues, WriteQueueNums: queues, Perm: readWrite,
+		Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: queues, WriteQueueNums: queues,
+		Perm:            readWrite,
 		TopicFilterType: "SINGLE_TAG", TopicSysFlag: header.Some[int32](0),
 	}
 	if _, err := t.call(ctx, code.UpdateAndCreateTopic, &h); err != nil {

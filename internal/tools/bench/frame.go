@@ -86,7 +86,8 @@ func newTemplate(topic, broker string, queue int32, body, moreProps []byte) (tem
 	props := message.AppendProp(nil, message.PropUniqueKey, keyPrefix+zeros)
 	props = message.AppendProp(props, message.PropWait, "true")
 	h := header.SendMessageRequestV2{
-		ProducerGroup: group, Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4, QueueID: queue,
+		ProducerGroup: group, Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4,
+		QueueID:       queue,
 		BornTimestamp: born, Properties: string(append(props, moreProps...)),
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false),
 		Batch: header.Some(false), BName: broker,

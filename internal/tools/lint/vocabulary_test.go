@@ -78,7 +78,8 @@ func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 			t.Errorf("%s uses the prepared offset; use rocketmq.Mark", path)
 		}
 		// A priority is dropped by its value, and a policy is no record.
-		if name == "Without" && !hasAnyPrefix(path, "internal/rocketmq/", "broker/internal/produce/priority.go", "broker/internal/access/") {
+		if name == "Without" && !hasAnyPrefix(path, "internal/rocketmq/", "broker/internal/produce/priority.go",
+			"broker/internal/access/") {
 			t.Errorf("%s drops properties; use rocketmq.Copy", path)
 		}
 	})
@@ -103,6 +104,7 @@ func TestStoreGainsNoMethods(t *testing.T) {
 		}
 	})
 	if methods > limit {
-		t.Errorf("store.Store has %d exported methods, the limit is %d; give the caller a small interface", methods, limit)
+		t.Errorf("store.Store has %d exported methods, the limit is %d; give the caller a small interface", methods,
+			limit)
 	}
 }

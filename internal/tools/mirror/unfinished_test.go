@@ -213,7 +213,8 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 		{javaState{version: "5.5.0", config: keys{"timerRocksDBEnable": "true"}}, "pops unknown, timers unknown"},
 		{javaState{version: "5.5.0", config: keys{"transRocksDBEnable": "true"}}, "transactions unknown"},
 		{javaState{
-			version: "5.5.0", lacksTopic: rocketmq.ScheduleTopic, queues: map[string][]message.Draft{rocketmq.ScheduleTopic: {half}},
+			version: "5.5.0", lacksTopic: rocketmq.ScheduleTopic,
+			queues: map[string][]message.Draft{rocketmq.ScheduleTopic: {half}},
 		}, "retries unknown, delayed unknown"},
 	} {
 		c.install(t, a)
