@@ -2,10 +2,13 @@ package broker
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
@@ -35,4 +38,19 @@ func TestEveryKindIsRegisteredEverywhere(t *testing.T) {
 			t.Errorf("%s belongs to no kind; those have %v", row.Name, slices.Collect(maps.Keys(staging)))
 		}
 	}
+}
+
+// A pin without a mover would fill the disk.
+func TestEveryKindThatPinsHasAMover(t *testing.T) {
+	b := newTestBroker(t, clock.Real{}, nil)
+	b.start()
+	pinning := 0
+	state := reflect.ValueOf(b.derived).Elem()
+	for field := range state.Type().Fields() {
+		pinner := reflect.TypeFor[projection.Pinner]()
+		if field.Type.Implements(pinner) || reflect.PointerTo(field.Type).Implements(pinner) {
+			pinning++
+		}
+	}
+	check.Equal(t, "movers", len(b.movers), pinning)
 }

@@ -56,6 +56,7 @@ type services struct {
 	timers       *timer.Service
 	transactions *txn.Service
 	dedup        *dedup.Service
+	movers       []relocate.Mover
 
 	inspector *inspect.Service
 	archive   *archive.Service
@@ -193,9 +194,10 @@ func (b *Broker) createProducerServices() {
 	})
 	b.journal.Register("transactions", b.transactions)
 	b.meta.Subscribe(meta.Listener{TopicDeleted: b.transactions.ForgetTopic})
+	b.movers = []relocate.Mover{b.timers, b.transactions}
 	b.journal.Register("relocation", &relocate.Service{
 		Board: b.store.Pins, Journal: b.journal, Clock: b.clk, Log: b.log,
-		Movers: []relocate.Mover{b.timers, b.transactions}, LogEnd: b.store.Log.Appended, Forked: b.store.Forked,
+		Movers: b.movers, LogEnd: b.store.Log.Appended, Forked: b.store.Forked,
 	})
 	b.dedup = dedup.New(dedup.Deps{
 		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup, RequireLevel: b.ha.RequireLevel,

@@ -34,7 +34,7 @@ var progressKinds = []state.Kind{state.KindOffsetPut, state.KindLockPut, state.K
 // operators and of cold storage may use that room, because they are few and can free more.
 func (s *Store) mayPropose(body []byte) bool {
 	return !slices.ContainsFunc(progressKinds, func(k state.Kind) bool { return state.StartsWith(body, k) }) ||
-		s.Pins.MaySend(s.Log.End()-pins.ProgressBytes(s.cfg.SegmentSize))
+		s.Forked() || s.Pins.MayProgress(s.Log.End(), s.cfg.SegmentSize)
 }
 
 // listPins returns the pins of the projections that have one, lowest first.

@@ -436,8 +436,8 @@ func (s *Store) Propose(w Waiter, changes ...state.Change) error {
 	return s.ProposeBody(state.Append(nil, changes...), w)
 }
 
-// ProposeBody appends an encoded batch of changes. It does not keep body. It is not refused on a disk that is almost full: those
-// who read need it to make room.
+// ProposeBody appends an encoded batch of changes. It does not keep body. A disk that is almost
+// full refuses it only where the room is kept for copies of pinned records.
 func (s *Store) ProposeBody(body []byte, w Waiter) error { return s.ProposeFenced(nil, body, w) }
 
 // ProposeFenced is like ProposeBody, but returns commitlog.ErrFenced if fence is no longer valid.

@@ -70,6 +70,16 @@ func (c Copy) Drops(name []byte) bool {
 // Props appends the properties that the step keeps to dst.
 func (c Copy) Props(dst []byte, props message.Props) []byte { return props.Without(dst, c.Drops) }
 
+// Filter is Props without an allocation if the step drops nothing. Its result may alias props.
+func (c Copy) Filter(props message.Props) message.Props {
+	drops := false
+	props.Each(func(name, _ []byte) bool { drops = c.Drops(name); return !drops })
+	if drops {
+		return c.Props(nil, props)
+	}
+	return props
+}
+
 // Draft returns an unmarked copy of v, which the caller has verified, for the broker at host. It
 // aliases v's body and reuses buf, which may be nil. The caller sets the topic and the queue. The
 // copy gets a checksum of its properties if v has one.

@@ -89,8 +89,8 @@ var Properties = map[string]Property{
 
 	message.PropTransaction:   {ByClient, sentAgain},
 	message.PropProducerGroup: {ByClient, Mirror},
-	PropTransactionID:         {ByUser, Half},
-	PropTransactionChecks:     {ByUser, Half | Transaction | Mirror},
+	PropTransactionID:         {ByUser, Half | Resend},
+	PropTransactionChecks:     {ByUser, Half | Transaction | byTools},
 	PropCheckImmunity:         {ByUser, 0},
 
 	message.PropTimerDelaySec:  {ByClient, sentAgain | Retry | DelayDelivery},

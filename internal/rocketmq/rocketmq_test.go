@@ -93,7 +93,7 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		Escape:        held,
 		Replay:        "",
 		Resend: tools + dlq + " RETRY_TOPIC RECONSUME_TIME MAX_RECONSUME_TIMES CONSUME_START_TIME 1ST_POP_TIME" +
-			" TIMER_DELAY_LEVEL TIMER_WEIGHT __STARTDELIVERTIME",
+			" TIMER_DELAY_LEVEL TIMER_WEIGHT __STARTDELIVERTIME __transactionId__ TRANSACTION_CHECK_TIMES",
 		Mirror: tools + " PGROUP TRANSACTION_CHECK_TIMES INNER_NUM INNER_BASE INNER_MULTI_QUEUE_OFFSET MIRROR_ORIGIN",
 	}
 	born, host := netip.MustParseAddrPort("10.0.0.1:1"), netip.MustParseAddrPort("10.0.0.2:2")
@@ -118,6 +118,8 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		if got := message.Props(c.Properties).Map(); !maps.Equal(got, want) {
 			t.Errorf("step %b keeps %v, want %v", step, got, want)
 		}
+		check.Equal(t, "filtered", string(step.Filter(original.Properties())), string(c.Properties))
+		check.Equal(t, "allocations without a drop", testing.AllocsPerRun(1, func() { step.Filter(c.Properties) }), 0)
 		c.Topic = "U"
 		v := stored(t, &c)
 		check.NoError(t, v.Verify(0))

@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -94,7 +95,10 @@ func (s *Service) escapeTopic(ctx context.Context, topic string, positions []int
 // findTarget picks one of the other groups in a topic's route.
 func (s *Service) findTarget(ctx context.Context, topic string) (target, error) {
 	c := s.Config()
-	route, err := cluster.Via(s.Client, requestTimeout, cluster.SplitAddrs(c.NamesrvAddr)...).Route(ctx, topic)
+	// Each name server is asked, because one that has just started knows no topic.
+	route, err := cluster.First(cluster.SplitAddrs(c.NamesrvAddr), func(addr string) (*body.TopicRouteData, error) {
+		return cluster.Via(s.Client, requestTimeout, addr).Route(ctx, topic)
+	})
 	targets := slices.DeleteFunc(cluster.Shards(route), func(other cluster.Shard) bool {
 		return other.Broker == c.BrokerName || other.Writable == 0
 	})

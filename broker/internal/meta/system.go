@@ -88,8 +88,12 @@ func (c *Catalog) IsSystemTopic(name string) bool {
 
 // SystemTopics returns the sorted names of the system topics, including those not created yet.
 func (c *Catalog) SystemTopics() []string {
-	names := []string{rocketmq.CheckMaxTopic, rocketmq.AutoCreateTopic, rocketmq.TimerTopic}
-	names = slices.AppendSeq(names, maps.Keys(c.system))
+	names := slices.AppendSeq([]string{rocketmq.AutoCreateTopic}, maps.Keys(c.system))
+	for _, t := range rocketmq.Topics {
+		if t.Traits&rocketmq.Staging != 0 {
+			names = append(names, t.Name)
+		}
+	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }

@@ -33,7 +33,7 @@ func (s *Service) divertToHalfTopic(p *pendingSend, d *message.Draft, props *cli
 			"PGROUP and UNIQ_KEY of a transactional message are limited to %d bytes", maxHalfNameLen)
 	}
 	// A message that was consumed or sent before can carry the broker's properties.
-	props.text = rocketmq.Half.Props(nil, props.text)
+	props.text = rocketmq.Half.Filter(props.text)
 	p.props = redirect(message.AppendProp(p.props, rocketmq.PropTransactionID, p.uniqueKey), d, rocketmq.HalfTopic, 0)
 	return nil
 }

@@ -70,6 +70,8 @@ type Board struct {
 	clock clock.Clock
 	// These are lower bounds of what the reports allow. A request beyond them reads the reports.
 	capacity, limit, stop atomic.Int64
+	// stoppedAt is the end of the log when MayProgress first found sends refused, or 0.
+	stoppedAt atomic.Int64
 
 	mu          sync.Mutex
 	local       Room
@@ -250,6 +252,17 @@ func (b *Board) MaySend(end int64) bool {
 		b.Retention.Send()
 	}
 	return end < stop
+}
+
+// MayProgress is MaySend for the offsets, locks and leases of consumers. They may add a quarter of a
+// segment after sends have stopped, wherever that was.
+func (b *Board) MayProgress(end, segmentSize int64) bool {
+	if b.MaySend(end) {
+		b.stoppedAt.Store(0)
+		return true
+	}
+	b.stoppedAt.CompareAndSwap(0, end)
+	return end < b.stoppedAt.Load()+segmentSize/progressShare
 }
 
 func (b *Board) lowerLocked(room Room) {

@@ -128,3 +128,19 @@ func TestNothingWaitsForFutileCopies(t *testing.T) {
 		t.Error("copies are waited for that are never made")
 	}
 }
+
+func TestConsumersGetTheirShareWhereverSendsStop(t *testing.T) {
+	b := NewBoard(clock.Real{})
+	for _, c := range []struct {
+		stop, end int64
+		want      bool
+	}{
+		{100, 99, true}, {100, 500, true}, {100, 509, true}, {100, 510, false},
+		{600, 510, true}, {600, 600, true}, {600, 610, false},
+	} {
+		b.Post(Room{Capacity: Unlimited, Stop: c.stop}, timers)
+		if got := b.MayProgress(c.end, 40); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

@@ -7,6 +7,8 @@ const (
 	Unlimited = math.MaxInt64
 	// keptSegments is the room for the copies of one segment, which can reach into a second.
 	keptSegments = 2
+	// progressShare divides a segment into the part that consumers may write after sends have stopped.
+	progressShare = 4
 )
 
 // Room is what the retention of one replica reports after a pass. Offsets are those of the log.
@@ -77,7 +79,7 @@ func (d Disk) Limits(end int64, freeing, willFree bool) (limit, stop int64) {
 		limit = end + max(d.below(float64(d.FullRatio)), spare, 0)
 	}
 	if d.Pinned && d.Segments > 1 {
-		stop = min(stop, max(d.copiesOnly()-ProgressBytes(d.SegmentSize), 0))
+		stop = min(stop, max(d.copiesOnly()-d.SegmentSize/progressShare, 0))
 	}
 	return min(limit, stop), stop
 }
@@ -89,9 +91,6 @@ func (d Disk) copiesOnly() int64 {
 	kept := min(3*d.SegmentSize/2, (d.Free-d.below(float64(d.FullRatio)))/2)
 	return d.Allocated + d.Free - d.Free%d.SegmentSize - kept
 }
-
-// ProgressBytes returns how far the offsets, locks and leases of consumers may go beyond Room.Stop.
-func ProgressBytes(segmentSize int64) int64 { return segmentSize / 4 }
 
 // below returns how many bytes the disk is below a ratio.
 func (d Disk) below(ratio float64) int64 { return d.Free - int64(float64(d.Total)*(100-ratio)/100) }

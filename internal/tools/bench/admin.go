@@ -54,10 +54,9 @@ func (t *target) call(ctx context.Context, rc code.Request, h header.Appender) (
 
 // createTopic creates a topic or sets its number of queues.
 func (t *target) createTopic(ctx context.Context, topic string, queues int32) error {
-	const readWrite = 6
 	h := header.CreateTopicRequest{
 		Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, ReadQueueNums: queues, WriteQueueNums: queues,
-		Perm:            readWrite,
+		Perm:            rocketmq.PermReadWrite,
 		TopicFilterType: "SINGLE_TAG", TopicSysFlag: header.Some[int32](0),
 	}
 	if _, err := t.call(ctx, code.UpdateAndCreateTopic, &h); err != nil {
