@@ -38,7 +38,7 @@ bugs: ## faults put into the code on purpose, each of which the simulation must 
 	GOGC=400 go test -count=1 -v -tags bugs -timeout 60m -run TestBugsAreCaught ./tests/sim ./tests/clustersim ./controller ./broker/replica ./broker/internal/txn ./broker/internal/dedup ./broker/internal/timer ./broker/internal/pop/lease
 
 mutate: ## how many of MUTANTS=150 random faults in PKGS the tests catch (SEED=n; SURVIVORS=file tries a run's survivors again)
-	go run ./internal/tools/mutate -mutants $(or $(MUTANTS),150) -seed $(or $(SEED),0) -survivors '$(SURVIVORS)' $(filter-out ./...,$(PKGS))
+	go run ./tests/mutate -mutants $(or $(MUTANTS),150) -seed $(or $(SEED),0) -survivors '$(SURVIVORS)' $(filter-out ./...,$(PKGS))
 
 fuzz: ## every fuzz target for a few seconds
 	scripts/fuzz

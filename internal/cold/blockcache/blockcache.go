@@ -91,22 +91,6 @@ func (c *Cache[K]) Get(ctx context.Context, key K, load func(context.Context) ([
 	}
 }
 
-// RemoveFunc drops the blocks whose keys match, and keeps their running loads from being cached.
-// The match function must not use the cache.
-func (c *Cache[K]) RemoveFunc(match func(K) bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for key, e := range c.blocks {
-		if match(key) {
-			c.removeLocked(e)
-		}
-	}
-	for key := range c.flights {
-		if match(key) {
-			delete(c.flights, key)
-		}
-	}
-}
 
 // Stats returns the current statistics.
 func (c *Cache[K]) Stats() Stats {
@@ -132,10 +116,8 @@ func (c *Cache[K]) startLocked(ctx context.Context, key K, load func(context.Con
 			f.data = nil
 			c.stats.Errors++
 		}
-		if c.flights[key] == f {
-			delete(c.flights, key)
-			c.insertLocked(key, f.data)
-		}
+		delete(c.flights, key)
+		c.insertLocked(key, f.data)
 	}()
 	return f
 }

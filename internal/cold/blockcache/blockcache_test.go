@@ -82,15 +82,3 @@ func TestHungLoadIsCancelledAndNotDuplicated(t *testing.T) {
 	})
 }
 
-func TestRemoveCoversRunningLoads(t *testing.T) {
-	c := New[string](10)
-	mustGet(t, c, "kept", 1)
-	mustGet(t, c, "removed", 2)
-	if _, err := c.Get(t.Context(), "loading", func(context.Context) ([]byte, error) {
-		c.RemoveFunc(func(key string) bool { return key != "kept" })
-		return make([]byte, 4), nil
-	}); err != nil {
-		t.Fatal(err)
-	}
-	wantStats(t, c, Stats{Misses: 3, Loads: 3, Blocks: 1, Bytes: 1})
-}
