@@ -33,7 +33,7 @@ func TestColdFlowExemptsCachedPages(t *testing.T) {
 	t.Parallel()
 	b := startFlowBroker(t)
 	b.disk = nil // Only the real file system controls read-ahead.
-	b.restart() // Mapped pages cannot be evicted.
+	b.restart()  // Mapped pages cannot be evicted.
 	b.expect("g", code.Success, code.SystemBusy)
 	await := func(want code.Response) {
 		b.until("the page cache is sampled", func() bool {

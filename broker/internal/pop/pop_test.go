@@ -244,6 +244,7 @@ func (f *fixture) refuseRecords(on bool) {
 		room.Stop = -brokertest.SegmentSize
 	}
 	f.Store.Pins.Post(room, nil)
+	f.Store.Pins.MayProgress(-brokertest.SegmentSize, 0) // The share of consumers is used up.
 }
 
 // fillDisk makes the store refuse messages, but not state records.

@@ -91,7 +91,6 @@ func (c *Cache[K]) Get(ctx context.Context, key K, load func(context.Context) ([
 	}
 }
 
-
 // Stats returns the current statistics.
 func (c *Cache[K]) Stats() Stats {
 	c.mu.Lock()

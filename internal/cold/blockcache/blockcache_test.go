@@ -81,4 +81,3 @@ func TestHungLoadIsCancelledAndNotDuplicated(t *testing.T) {
 		wantStats(t, c, Stats{Misses: 2, Loads: 2, Errors: 1, Blocks: 1, Bytes: 4})
 	})
 }
-

@@ -250,6 +250,8 @@ func (b *Board) MaySend(end int64) bool {
 	}
 	if b.stop.Store(stop); end >= b.local.Stop {
 		b.Retention.Send()
+	} else if end < stop {
+		b.stoppedAt.Store(0)
 	}
 	return end < stop
 }
@@ -258,7 +260,6 @@ func (b *Board) MaySend(end int64) bool {
 // segment after sends have stopped, wherever that was.
 func (b *Board) MayProgress(end, segmentSize int64) bool {
 	if b.MaySend(end) {
-		b.stoppedAt.Store(0)
 		return true
 	}
 	b.stoppedAt.CompareAndSwap(0, end)

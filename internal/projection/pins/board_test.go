@@ -143,4 +143,8 @@ func TestConsumersGetTheirShareWhereverSendsStop(t *testing.T) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
+	b.Post(Room{Capacity: Unlimited, Stop: 900}, timers)
+	if !b.MaySend(610) || !b.MayProgress(900, 40) {
+		t.Error("consumers that were idle while sends went on get no new share")
+	}
 }
