@@ -15,6 +15,9 @@ import (
 // bugSeeds is how many seeds a bug may take if SEEDS does not say.
 const bugSeeds = 2000
 
+// knownTries is how often a bug's own seed runs. On a busy machine a run can take another course.
+const knownTries = 5
+
 // TestBugsAreCaught puts one fault after the other into the code, and runs seeds until one of them finds it, the one that found it before first. BUG is a
 // list of names.
 func TestBugsAreCaught(t *testing.T) {
@@ -25,9 +28,9 @@ func TestBugsAreCaught(t *testing.T) {
 			continue
 		}
 		began, found, seed := time.Now(), "", uint64(0)
-		for n := uint64(0); found == "" && n <= most; n++ {
-			if seed = n; n == 0 {
-				seed = b.Seed
+		for n := uint64(1); found == "" && n <= knownTries+most; n++ {
+			if seed = b.Seed; n > knownTries {
+				seed = n - knownTries
 			}
 			*b.On = true
 			found, _, _ = run(t, seed)

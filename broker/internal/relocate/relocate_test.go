@@ -105,6 +105,7 @@ func TestMasterRetriesAndReportsRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.first.err = io.EOF
+		f.service.LogEnd = f.Store.Dispatched // The first step must not wait for the records of the start.
 		f.Journal.Register("relocation", f.service)
 		f.Start()
 		expectAfter := func(d time.Duration, want string) {
