@@ -226,3 +226,15 @@ func TestFailedWriteEndsTheNode(t *testing.T) {
 }
 
 var _ raft.Storage = (*storage)(nil)
+
+func TestOnlyAMembershipChangeImpliesTheCommitOfTheOneBefore(t *testing.T) {
+	var entries []*pb.Entry
+	for i, want := range []uint64{0, 0, 0, 0, 2, 2, 2, 5} {
+		e := entry(uint64(i+1), 1, "")
+		if i%3 == 1 {
+			e.Type = pb.EntryConfChange.Enum()
+		}
+		entries = append(entries, e)
+		check.Equal(t, "the implied commit", impliedCommit(entries), want)
+	}
+}

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 var t0 = time.Unix(1_700_000_000, 0)
@@ -354,4 +357,16 @@ func TestWhatCannotBeConfirmedIsNotTaken(t *testing.T) {
 	able(l, 1000, true)
 	able(l, 1010, true)
 	able(l, 1400, false)
+}
+
+// The controllers may have committed a proposal whose answer is still on its way.
+func TestStricterProposedMinimumAppliesUntilItIsAnswered(t *testing.T) {
+	l := NewLeader(1, 7, []int64{1, 2, 3}, 4, 1, time.Second, time.Now())
+	weak := election.Rule{MinInSync: 1}
+	l.rule, l.proposed, l.proposedRule = weak, []int64{1, 2, 3}, election.Rule{MinInSync: 3, MinZones: 2}
+	l.want(weak)
+	check.Equal(t, "the minimums during the proposal", [2]int{l.MinInSync, l.minZones}, [2]int{3, 2})
+	l.proposed = nil
+	l.want(weak)
+	check.Equal(t, "the minimums after its refusal", [2]int{l.MinInSync, l.minZones}, [2]int{1, 0})
 }
