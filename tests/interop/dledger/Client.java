@@ -36,6 +36,8 @@ public class Client implements TransactionListener {
         switch (words[0]) {
             case "read":
                 return read(new MessageQueue(TOPIC, words[1], 0));
+            case "route":
+                return producer.fetchPublishMessageQueues(words[1]).size();
             case "addBroker":
                 admin.addBrokerToContainer(words[1], words[2]);
                 return "";

@@ -67,6 +67,8 @@ class Story:
         start_all(group.namesrv, *group.brokers[:2])
         leader = self.leader = self.routed_master()
         group.create_topic("Orders", 1, entry=leader)
+        # The first lookup of a cold JVM can take longer than its fixed 3 s, and a send is not repeated.
+        wait("the client's route", lambda: self.client.attempt("route", "Orders")[0])
         self.send(*(f"send m{i}" for i in range(200)), "batch b0 b1", "transaction COMMIT_MESSAGE")
         leader.must(frames.COMMIT_OFFSET, commitOffset=77, **QUEUE)
         offsets = leader.store / "config/consumerOffset.json"
