@@ -13,6 +13,7 @@
 //   - A reply answers a request in flight, once, and names the requested queue.
 //   - A queue offset exceeds all offsets of its queue that the connection had seen before the send.
 //   - The acknowledged offsets of a queue are distinct and, unless a send failed, contiguous.
+//   - The reply to a batch has an id for each message, and its offset is that of the first.
 //   - A pulled record has a valid checksum, the next queue offset and an increasing log offset.
 //
 // No other producer may use the topic during a load.

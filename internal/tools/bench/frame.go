@@ -27,6 +27,7 @@ const (
 	// keyPrefix identifies client and process in a unique key (Java: MessageClientIDSetter).
 	keyPrefix = "7F000001CA5708B20E2F"
 	keyDigits = 12
+	zeros     = "000000000000" // the digits of a key before they are patched
 	group     = "castor-bench"
 )
 
@@ -35,11 +36,11 @@ type outgoing struct {
 	opaque int32
 	queue  int32
 	bornMs int64
-	serial int64 // becomes the unique key
+	serial int64 // becomes the unique key; the further messages of a batch count on from it
 	stamp  int64
 }
 
-// template is an encoded SEND_MESSAGE_V2 frame with the positions of its variable fields. Queue ids
+// template is the encoded frame of a send with the positions of its variable fields. Queue ids
 // with the same number of digits share a template.
 type template struct {
 	frame                            []byte
@@ -51,15 +52,28 @@ type template struct {
 type frameEncoder struct {
 	byWidth [6]template
 	secret  *auth.Secret // Nil without credentials.
+	// Positions in the body of a request: the timestamp, and the key of each message of a batch.
+	stampAt  int
+	itemKeys []int
 }
 
-// newFrameEncoder renders templates for queue ids below queues and bodies of size bytes.
-func newFrameEncoder(topic, broker string, queues int32, size int, moreProps ...byte) (*frameEncoder, error) {
+// newFrameEncoder renders templates for queue ids below queues and bodies of size bytes. A request
+// is a batch of so many messages, unless batch is 0.
+func newFrameEncoder(topic, broker string, queues int32, size, batch int, moreProps ...byte) (*frameEncoder, error) {
 	f := &frameEncoder{}
 	body := make([]byte, size)
 	fillBody(body)
+	rc := code.SendMessageV2
+	if batch > 0 {
+		item := batchItem(body)
+		key := bytes.LastIndex(item, []byte(keyPrefix)) + len(keyPrefix)
+		for i := range batch {
+			f.itemKeys = append(f.itemKeys, i*len(item)+key)
+		}
+		rc, f.stampAt, body = code.SendBatchMessage, bytes.Index(item, body), bytes.Repeat(item, batch)
+	}
 	for width, first := 1, int32(1); first <= max(queues, 2) && width < len(f.byWidth); width++ {
-		t, err := newTemplate(topic, broker, first, body, moreProps)
+		t, err := newTemplate(rc, topic, broker, first, body, moreProps)
 		if err != nil {
 			return nil, err
 		}
@@ -80,19 +94,25 @@ func fillBody(b []byte) {
 	}
 }
 
-func newTemplate(topic, broker string, queue int32, body, moreProps []byte) (template, error) {
-	const born = 1_000_000_000_000 // thirteen digits, like every present time in ms
-	zeros := "000000000000"
+// clientProps returns the properties that the Java client gives to every message.
+func clientProps() []byte {
 	props := message.AppendProp(nil, message.PropUniqueKey, keyPrefix+zeros)
-	props = message.AppendProp(props, message.PropWait, "true")
+	return message.AppendProp(props, message.PropWait, "true")
+}
+
+// batchItem encodes one message of a batch.
+func batchItem(body []byte) []byte { return message.AppendBatchItem(nil, 0, body, clientProps()) }
+
+func newTemplate(rc code.Request, topic, broker string, queue int32, body, moreProps []byte) (template, error) {
+	const born = 1_000_000_000_000 // thirteen digits, like every present time in ms
 	h := header.SendMessageRequestV2{
 		ProducerGroup: group, Topic: topic, DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 4,
 		QueueID:       queue,
-		BornTimestamp: born, Properties: string(append(props, moreProps...)),
+		BornTimestamp: born, Properties: string(append(clientProps(), moreProps...)),
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false),
-		Batch: header.Some(false), BName: broker,
+		Batch: header.Some(rc == code.SendBatchMessage), BName: broker,
 	}
-	cmd := remoting.Command{Code: int32(code.SendMessageV2), Opaque: opaqueBase, Enc: header.JSON}
+	cmd := remoting.Command{Code: int32(rc), Opaque: opaqueBase, Enc: header.JSON}
 	t := template{frame: remoting.AppendCommand(nil, &cmd, &h, body)}
 	if len(t.frame) > remoting.MaxFrame {
 		return t, fmt.Errorf("a frame of %d bytes is too large", len(t.frame))
@@ -118,7 +138,7 @@ func newTemplate(topic, broker string, queue int32, body, moreProps []byte) (tem
 	return t, nil
 }
 
-// append appends the frame of one message.
+// append appends the frame of one request.
 func (f *frameEncoder) append(dst []byte, m *outgoing) []byte {
 	t := &f.byWidth[decimalWidth(m.queue)]
 	start := len(dst)
@@ -128,7 +148,11 @@ func (f *frameEncoder) append(dst []byte, m *outgoing) []byte {
 	putDecimal(b[t.queue:t.queue+t.width], int64(m.queue))
 	putDecimal(b[t.born:t.born+13], m.bornMs)
 	putHex(b[t.key:t.key+keyDigits], m.serial)
-	binary.BigEndian.PutUint64(b[t.bodyAt:], uint64(m.stamp))
+	body := b[t.bodyAt:]
+	binary.BigEndian.PutUint64(body[f.stampAt:], uint64(m.stamp))
+	for i, at := range f.itemKeys {
+		putHex(body[at:at+keyDigits], m.serial+int64(i))
+	}
 	return dst
 }
 

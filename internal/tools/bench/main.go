@@ -43,7 +43,8 @@ type options struct {
 	allowRepeats           bool
 	queues, batch          int
 	size, conns, inFlight  int
-	coalesce, json         bool
+	sendBatch              int
+	coalesce, json, bare   bool
 	rate                   float64
 	messages, fill         int64
 	seconds, warmup        float64
@@ -85,7 +86,7 @@ func loads() []load {
 		return func(w io.Writer, out outcome) { out.(*Result).print(w, title) }
 	}
 	return []load{
-		{"send", loggedSendFlags, benchSend, single("send")},
+		{"send", plainSendFlags, benchSend, single("send")},
 		{"pull", pullFlags, benchPull, single("pull")},
 		{"read", readFlags, benchRead, single("read")},
 		{"txn", transactionFlags, benchTransactions, single("transactions")},
@@ -191,6 +192,12 @@ func sendFlags(f *flag.FlagSet, o *options) {
 	f.Int64Var(&o.messages, "messages", 0, "stop after `count` messages")
 }
 
+func plainSendFlags(f *flag.FlagSet, o *options) {
+	loggedSendFlags(f, o)
+	f.IntVar(&o.sendBatch, "batch", 0, "send batches of `count` messages; --messages is rounded up to whole batches")
+	f.BoolVar(&o.bare, "bare", false, "the server only acknowledges: create no topic, and expect no offsets")
+}
+
 func pullFlags(f *flag.FlagSet, o *options) {
 	warmupFlag(f, o)
 	f.IntVar(&o.queues, "queues", 8, "queues of the topic, each with one request in flight")
@@ -217,6 +224,7 @@ func (o *options) sendLoad(inFlight int) *sendLoad {
 		Topic: o.topic, Queues: int32(min(o.queues, maxQueues)), Size: o.size, Conns: o.conns,
 		InFlight: max(o.inFlight, inFlight), Coalesce: o.coalesce, Rate: o.rate, Messages: o.messages,
 		Warmup: duration(o.warmup), Duration: duration(o.seconds), Pids: o.pids, Delay: o.delay,
+		Batch: o.sendBatch, Bare: o.bare,
 	}
 }
 
@@ -226,8 +234,10 @@ func duration(seconds float64) time.Duration {
 }
 
 func benchSend(ctx context.Context, t *target, o *options) (outcome, error) {
-	if err := t.createTopic(ctx, o.topic, int32(o.queues)); err != nil {
-		return nil, err
+	if !o.bare {
+		if err := t.createTopic(ctx, o.topic, int32(o.queues)); err != nil {
+			return nil, err
+		}
 	}
 	if o.latencyLog != "" {
 		return runLoggedSend(ctx, t, o.sendLoad(1), o.latencyLog)

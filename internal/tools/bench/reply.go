@@ -45,6 +45,8 @@ const (
 type replyParser struct {
 	parts []patternPart
 	cmd   remoting.Command
+	batch int  // as in sendLoad
+	bare  bool // as in sendLoad
 }
 
 // patternPart is literal text and the value that follows it.
@@ -67,14 +69,14 @@ func (f *replyParser) parse(frame []byte) (sendReply, error) {
 		return sendReply{}, errNoReply
 	}
 	r := sendReply{opaque: f.cmd.Opaque, code: code.Response(f.cmd.Code), remark: string(f.cmd.Remark)}
-	if r.code != code.Success {
+	if r.code != code.Success || f.bare {
 		return r, nil
 	}
 	var h header.SendMessageResponse
 	if err := f.cmd.Decode(&h); err != nil {
 		return r, fmt.Errorf("%w: %w", errReply, err)
 	}
-	if !isMsgID([]byte(h.MsgID)) {
+	if !f.hasMsgIDs([]byte(h.MsgID)) {
 		return r, fmt.Errorf("%w: message id %q", errReply, h.MsgID)
 	}
 	r.queue, r.offset = h.QueueID, h.QueueOffset
@@ -103,7 +105,7 @@ func (f *replyParser) match(b []byte) (r sendReply, ok bool) {
 		case fieldOffset:
 			r.offset, n = intPrefix(b)
 		case fieldMsgID:
-			if n = bytes.IndexByte(b, '"'); n < 0 || !isMsgID(b[:n]) {
+			if n = bytes.IndexByte(b, '"'); n < 0 || !f.hasMsgIDs(b[:n]) {
 				return r, false
 			}
 		case fieldTransactionID:
@@ -161,6 +163,18 @@ func (f *replyParser) buildPattern(text []byte, h *header.SendMessageResponse) {
 		}
 		done = next.at + next.size
 	}
+}
+
+// hasMsgIDs reports whether b has one id for each message of a request, with commas between them.
+func (f *replyParser) hasMsgIDs(b []byte) bool {
+	for range f.batch - 1 {
+		id, rest, _ := bytes.Cut(b, []byte{','})
+		if !isMsgID(id) {
+			return false
+		}
+		b = rest
+	}
+	return isMsgID(b)
 }
 
 // isMsgID reports whether b is an offset message id: host and log offset in 32 (IPv4) or 56 (IPv6)

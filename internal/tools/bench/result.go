@@ -81,10 +81,13 @@ func newTally() tally {
 }
 
 // count records one message in the measurement period.
-func (t *tally) count(latency time.Duration, now time.Time) {
-	t.measured++
+func (t *tally) count(latency time.Duration, now time.Time) { t.countMany(1, latency, now) }
+
+// countMany records n messages with the same latency.
+func (t *tally) countMany(n int64, latency time.Duration, now time.Time) {
+	t.measured += n
 	t.last = now
-	_ = t.latency.RecordValue(int64(min(max(latency, 1), maxLatency))) // A clamped value cannot fail.
+	_ = t.latency.RecordValues(int64(min(max(latency, 1), maxLatency)), n) // A clamped value cannot fail.
 }
 
 func (t *tally) fail(rc code.Response) { t.errors[strconv.Itoa(int(rc))]++ }

@@ -23,6 +23,10 @@ type sendLoad struct {
 	Size     int // of a body, bytes
 	Conns    int
 	InFlight int // requests of one connection that wait for their replies
+	// Batch is the number of messages in a SEND_BATCH_MESSAGE. 0 selects single sends.
+	Batch int
+	// Bare means that a reply has only a code and an opaque, as those of tests/bench/bareloop do.
+	Bare bool
 	// Coalesce sends all ready requests in one write.
 	Coalesce bool
 	// Rate is the total number of messages per second of an open loop. 0 selects a closed loop.
@@ -35,7 +39,7 @@ type sendLoad struct {
 	Delay    time.Duration // makes them timer messages, unless 0
 	// Stop, if set, ends the load early when it is closed.
 	Stop <-chan struct{}
-	// OnAck, if set, is called on the connection's goroutine for each acknowledged message.
+	// OnAck, if set, is called on the connection's goroutine for each acknowledged request.
 	OnAck func(due, now time.Time)
 }
 
@@ -90,7 +94,7 @@ func runSend(ctx context.Context, t *target, l *sendLoad) (*Result, error) {
 
 // openSend opens the load's connections. The caller closes them, even after an error.
 func openSend(ctx context.Context, t *target, l *sendLoad) ([]*sendConn, error) {
-	f, err := newFrameEncoder(l.Topic, t.name, l.Queues, l.Size, l.timerProps()...)
+	f, err := newFrameEncoder(l.Topic, t.name, l.Queues, l.Size, l.Batch, l.timerProps()...)
 	if err != nil {
 		return nil, err
 	}
@@ -189,6 +193,12 @@ func sharePerConn(messages int64, i, n int) int64 {
 	return share
 }
 
+// perRequest returns the number of messages in a request.
+func (l *sendLoad) perRequest() int64 { return int64(max(l.Batch, 1)) }
+
+// itemSize returns the bytes that a message takes in a batch.
+func (l *sendLoad) itemSize() int { return len(batchItem(nil)) + max(l.Size, 0) }
+
 func (l *sendLoad) check() error {
 	for _, c := range []struct {
 		bad  bool
@@ -199,6 +209,8 @@ func (l *sendLoad) check() error {
 		{l.Size < minBody || l.Size > maxBody, fmt.Sprintf("--size is from %d to %d", minBody, maxBody)},
 		{l.Conns < 1 || l.Conns > 10_000, "--conns is from 1 to 10000"},
 		{l.InFlight < 1 || l.InFlight > 65_536, "--inflight is from 1 to 65536"},
+		{l.Batch < 0 || l.Batch > maxBody/l.itemSize(), "--batch is not negative, and a batch has at most 4 MiB"},
+		{l.Batch > 0 && l.Rate > 0, "--batch needs a closed loop: leave out --rate"},
 		{l.Rate < 0, "--rate is not negative"},
 		{l.Messages < 0, "--messages is not negative"},
 		{l.Messages > 0 && l.Warmup > 0, "--messages are all measured: leave out --warmup"},

@@ -54,6 +54,7 @@ func newSendConn(l *sendLoad, index int, nc net.Conn, f *frameEncoder) *sendConn
 		left: 1<<63 - 1, queue: int32(index) % l.Queues, freed: lifecycle.NewSignal(),
 		serial: int64(index) << 34, // connections do not share unique keys
 	}
+	c.parser.batch, c.parser.bare = l.Batch, l.Bare
 	if l.Messages > 0 {
 		c.left = sharePerConn(l.Messages, index, l.Conns)
 	}
@@ -117,7 +118,7 @@ func (c *sendConn) fillSlots() error {
 func (c *sendConn) prepare(due, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.left == 0 || c.times.over(now) {
+	if c.left <= 0 || c.times.over(now) {
 		c.ended = true
 		return false
 	}
@@ -135,8 +136,8 @@ func (c *sendConn) prepare(due, now time.Time) bool {
 		stamp: int64(due.Sub(c.times.start)),
 	})
 	c.frames.sign(c.out[start:], &c.parsed)
-	c.serial++
-	c.left--
+	c.serial += c.load.perRequest()
+	c.left -= c.load.perRequest()
 	if c.queue++; c.queue == int32(len(c.acked)) {
 		c.queue = 0
 	}
@@ -201,8 +202,15 @@ func (c *sendConn) handleReply(r *sendReply, now time.Time, measured bool) {
 		c.load.OnAck(s.due, now)
 	}
 	if measured {
-		c.count(now.Sub(s.due), now)
+		c.countMany(c.load.perRequest(), now.Sub(s.due), now)
 	}
+	if !c.load.Bare {
+		c.checkPlace(&s, r)
+	}
+}
+
+// checkPlace validates the queue and the offsets that a reply gives to the messages of a request.
+func (c *sendConn) checkPlace(s *slot, r *sendReply) {
 	if r.queue != s.queue {
 		c.violate("a message for queue %d was stored in queue %d", s.queue, r.queue)
 		return
@@ -211,10 +219,13 @@ func (c *sendConn) handleReply(r *sendReply, now time.Time, measured bool) {
 		c.violate("queue %d: offset %d was given out after offset %d had been acknowledged",
 			s.queue, r.offset, s.floor)
 	}
-	if !c.seen[s.queue].add(r.offset) {
-		c.violate("queue %d: offset %d was given out twice", s.queue, r.offset)
+	last := r.offset + c.load.perRequest() - 1
+	for offset := r.offset; offset <= last; offset++ {
+		if !c.seen[s.queue].add(offset) {
+			c.violate("queue %d: offset %d was given out twice", s.queue, offset)
+		}
 	}
-	c.acked[s.queue] = max(c.acked[s.queue], r.offset)
+	c.acked[s.queue] = max(c.acked[s.queue], last)
 }
 
 // idle reports whether sending has ended and all replies have arrived.

@@ -16,7 +16,7 @@ import (
 
 // answerSends is a minimal server. It answers each frame with a patched copy of one reply.
 func answerSends(nc net.Conn) error {
-	sends, err := newFrameEncoder("T", "", 1, 1024)
+	sends, err := newFrameEncoder("T", "", 1, 1024, 0)
 	if err != nil {
 		return err
 	}

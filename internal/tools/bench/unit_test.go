@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 
 // Patching must set every field correctly, for every width of the queue id.
 func TestFrames(t *testing.T) {
-	f, err := newFrameEncoder("Topic", "broker-a", 20_000, 100)
+	f, err := newFrameEncoder("Topic", "broker-a", 20_000, 100, 0)
 	check.NoError(t, err)
 	var stream []byte
 	var want []outgoing
@@ -72,7 +72,7 @@ func TestFrameHasTheFieldsOfTheOfficialClient(t *testing.T) {
 	}
 	java, err := os.ReadFile("testdata/java-send.bin")
 	check.NoError(t, err)
-	f, err := newFrameEncoder("T", "broker-a", 1, 8)
+	f, err := newFrameEncoder("T", "broker-a", 1, 8, 0)
 	check.NoError(t, err)
 	ours := f.append(nil, &outgoing{opaque: opaqueBase})
 	if diff := cmp.Diff(keys(java), keys(ours)); diff != "" {
@@ -331,7 +331,7 @@ func BenchmarkReplyParser(b *testing.B) {
 }
 
 func BenchmarkFrame(b *testing.B) {
-	f, err := newFrameEncoder("Topic", "broker-a", 8, 1024)
+	f, err := newFrameEncoder("Topic", "broker-a", 8, 1024, 0)
 	if err != nil {
 		b.Fatal(err)
 	}
