@@ -12,7 +12,6 @@ from tests.lib.clusters import CONTROLLER_KEYS, REPLICA_KEYS, TOLERANT, Cluster
 from tests.lib.frames import Fields
 from tests.lib.servers import Server
 
-ARTIFACTS = "namesrv,broker,example:5.5.0"  # The last has the official client's own load program.
 PROBE_TOPIC = "castor-bench-probe"
 PROBE_PAUSE = 0.002
 # Java's broker gets its heap's pages before it starts to serve, as production settings have it, if the heap is large.
@@ -37,7 +36,6 @@ class Measured(Cluster):
         self.released = released
         for server in self.servers:
             server.program = [(programs.release() if released else BIN) / f"mq{server.kind}"]
-            server.artifacts = ARTIFACTS
 
     def __enter__(self) -> Self:
         return self.start()

@@ -6,8 +6,11 @@ from contextlib import AbstractContextManager
 from typing import Any
 
 CASTOR, JAVA, RABBITMQ, JETSTREAM, RELEASE = "castor", "java", "rabbitmq", "jetstream", "release"
-VERSIONS = {JAVA: "5.5.0", RABBITMQ: "4.2.5", JETSTREAM: "2.14.10", RELEASE: "95bb8e5"}
-PRODUCTS = {JAVA: "Apache", RABBITMQ: "RabbitMQ", JETSTREAM: "JetStream", RELEASE: "Castor"}
+KAFKA, LOOP = "kafka", "loop"
+VERSIONS = {JAVA: "5.5.0", RABBITMQ: "4.2.5", JETSTREAM: "2.14.10", RELEASE: "95bb8e5", KAFKA: "4.2.0", LOOP: ""}
+PRODUCTS = {JAVA: "Apache", RABBITMQ: "RabbitMQ", JETSTREAM: "JetStream", RELEASE: "Castor", KAFKA: "Kafka",
+            LOOP: "bare loop"}
+SLOW_TO_START = {JAVA, RABBITMQ, KAFKA}
 
 ALL_ACK = {"allAckInSyncStateSet": "true", "minInSyncReplicas": 2, "inSyncReplicas": 2}
 
@@ -19,7 +22,8 @@ class Scenario:
     conf: dict = dataclasses.field(default_factory=dict)  # Additional broker properties.
     heap: str = "4g"  # The heap of each Apache broker.
     warm: bool = True  # An unmeasured load runs first, so that a JVM compiles its hot paths.
-    once: bool = False  # The scenario runs in the first round only.
+    once: bool = False  # The scenario has one round, unless --rounds is given.
+    reuse: bool = False  # A side that is slow to start has all of its rounds on the same servers.
     group: int = 0  # The number of replicas, which run with three controllers.
     classic: bool = False  # Apache's group is a SYNC_MASTER and slaves, without controllers.
     same_files: bool = False  # Castor's group is classic too.
@@ -36,6 +40,7 @@ class Load:
     step: str = ""  # The name of a method of Steps.
     run: Callable[[Any], dict] | None = None  # A function that takes the Steps.
     quick: bool = True  # The load is part of --quick.
+    once: bool = False  # As for a scenario.
 
 
 @dataclasses.dataclass(frozen=True)

@@ -1,11 +1,13 @@
-"""Three-node clusters of RabbitMQ and NATS JetStream. Every listener is on loopback, on a free port."""
+"""Clusters of other products, and those of RabbitMQ and NATS JetStream with three nodes.
+
+Every listener is on loopback, on a free port.
+"""
 
 import abc
 import json
 import os
 import secrets
 import subprocess
-from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
@@ -22,9 +24,10 @@ class Peer(abc.ABC):
     """A cluster that runs while it is entered."""
 
     impl: str
+    combines_writes = True  # Its client does so by itself.
 
-    def __init__(self, directory: str) -> None:
-        self.directory = Path(directory)
+    def __init__(self, directory: str, nodes: int = len(NODES)) -> None:
+        self.directory, self.nodes = Path(directory), NODES[:nodes]
         ports = free_ports(8)
         self.client_ports, self.cluster_ports, self.other_ports = ports[:3], ports[3:6], ports[6:]
         self.processes: dict[str, Process] = {}
@@ -34,7 +37,7 @@ class Peer(abc.ABC):
     def __enter__(self) -> Self:
         try:
             self._start()
-            for node in NODES:
+            for node in self.nodes:
                 self._await_port(f"node{node}", self.client_ports[node])
         except BaseException:
             self.__exit__()
@@ -148,6 +151,3 @@ def check_members(members: list[dict], messages: int) -> None:
     expected = {f"node{node}@localhost": ("follower" if node else "leader", "voter") for node in NODES}
     if states != expected or any(member["Last Written"] < messages for member in members):
         raise RuntimeError(f"expected three replicas with {messages} messages, led by node0: {members}")
-
-
-PEERS: dict[str, Callable[[str], Peer]] = {RABBITMQ: RabbitMQ, JETSTREAM: JetStream}

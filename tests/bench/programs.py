@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.bench.model import JAVA, JETSTREAM, RABBITMQ, RELEASE, VERSIONS
+from tests.bench.model import JAVA, JETSTREAM, KAFKA, LOOP, PRODUCTS, RABBITMQ, RELEASE, VERSIONS
 from tests.lib import REPOSITORY, builds
 
 TOOLS = Path(os.environ.get("CASTOR_TOOLS") or Path.home() / ".cache" / "castor-tools").absolute()
@@ -18,10 +18,14 @@ class MissingError(Exception):
 
 def prepare(impl: str) -> None:
     """Installs the programs of an implementation, so that no installation runs during a measurement."""
-    if impl == JAVA:
+    if impl in (JAVA, KAFKA):
         for program in "java", "mvn":
             if not shutil.which(program):
-                raise MissingError(f"Apache RocketMQ needs a JDK and Maven: {program} is not on PATH")
+                raise MissingError(f"{PRODUCTS[impl]} needs a JDK and Maven: {program} is not on PATH")
+    if impl == KAFKA:
+        kafka()
+    elif impl == LOOP:
+        bare_loop()
     elif impl == RELEASE:
         release()
     elif impl == RABBITMQ:
@@ -67,12 +71,29 @@ def nats_server() -> Path:
     return binary
 
 
+def kafka() -> str:
+    """Returns the class path of Kafka's server and client, which Maven fetches into $CASTOR_CACHE."""
+    try:
+        return builds.jars(f"kafka_2.13:{VERSIONS[KAFKA]}", "org.apache.kafka", "")
+    except (OSError, RuntimeError) as error:
+        raise MissingError(f"cannot fetch Kafka: {error}") from None
+
+
 def peerload() -> Path:
     """Builds the load generator for RabbitMQ and JetStream, and returns its binary."""
+    return _build("tests/bench/peerload")
+
+
+def bare_loop() -> Path:
+    """Builds the bare loop and returns its binary."""
+    return _build("tests/bench/bareloop")
+
+
+def _build(package: str) -> Path:
     try:
-        return builds.go(REPOSITORY / "tests/bench/peerload")
+        return builds.go(REPOSITORY / package)
     except (OSError, RuntimeError) as error:
-        raise MissingError(f"cannot build tests/bench/peerload: {error}") from None
+        raise MissingError(f"cannot build {package}: {error}") from None
 
 
 def _run(purpose: str, program: str, *arguments: str | Path, cwd: Path = REPOSITORY, **env: str) -> None:

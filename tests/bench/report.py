@@ -11,7 +11,7 @@ from tests.bench.model import CASTOR, PRODUCTS, VERSIONS
 from tests.bench.rows import ROWS
 
 BEGIN, END = "<!-- bench:begin -->", "<!-- bench:end -->"
-COLUMNS = ["Measurement", "Castor", "Compared with", "Its figure", "Ratio", "Floor", "Aim"]
+COLUMNS = ["Measurement", "Castor", "Compared with", "Its figure", "Ratio", "Floor", "Aim", "Result"]
 
 
 def evaluate(rows, samples):
@@ -68,22 +68,20 @@ def ratio(value):
 def verdict(entry):
     if entry["floor_met"] is False:
         return "FLOOR MISSED"
-    if entry["aim_met"]:
-        return "aim met"
-    if entry["floor_met"]:
-        return "floor met"
-    return "–" if entry["aim_met"] is None else "aim missed"
+    if entry["aim_met"] is not None:
+        return "aim met" if entry["aim_met"] else "aim missed"
+    return "floor met" if entry["floor_met"] else "–"
 
 
 def _cells(e):
-    against = f"{PRODUCTS[e['against']]} {VERSIONS[e['against']]}" if e["against"] else "–"
+    against = f"{PRODUCTS[e['against']]} {VERSIONS[e['against']]}".strip() if e["against"] else "–"
     return [f"{e['title']} ({e['unit']})", number(e[CASTOR]), against, number(e["other"]), ratio(e["ratio"]),
-            e["floor"], e["aim"]]
+            e["floor"], e["aim"], verdict(e)]
 
 
 def table(entries):
     """A Markdown table, which also reads well in a terminal."""
-    lines = [[*COLUMNS, ""], *([*_cells(e), verdict(e)] for e in entries)]
+    lines = [COLUMNS, *map(_cells, entries)]
     widths = [max(len(line[column]) for line in lines) for column in range(len(lines[0]))]
     lines.insert(1, ["-" * width for width in widths[:1]] + ["-" * (width - 1) + ":" for width in widths[1:-1]]
                  + ["-" * max(widths[-1], 3)])
@@ -104,7 +102,7 @@ def machine():
 
 
 def write_docs(docs: pathlib.Path, entries: list[dict[str, Any]], run: dict[str, Any]) -> None:
-    """Updates the measured rows of the manual. Other rows stay only if the machine is unchanged."""
+    """Updates the measured rows of the manual. Other rows stay only after a partial run on the same machine."""
     page = docs / "performance.md"
     text = page.read_text()
     before, after = around_markers(text)
@@ -112,12 +110,12 @@ def write_docs(docs: pathlib.Path, entries: list[dict[str, Any]], run: dict[str,
     host = run["machine"]
     caption = f"Measured on {host['cpus']} × {host['cpu']}, {host['memory_gib']} GiB, Linux {host['kernel']}."
     lines = dict.fromkeys((row.name for row in ROWS), "")
-    if caption in old:
+    if caption in old and not run.get("whole"):
         lines |= {m[1]: m[0] for m in re.finditer(r"^\| `(.+?)` .*\n", old, re.MULTILINE) if m[1] in lines}
     for e in entries:
         if e["castor_samples"]:
             lines[e["name"]] = f"| `{e['name']}` | {' | '.join(_cells(e))} | {len(e['castor_samples'])} |\n"
-    head = f"| Row | {' | '.join(COLUMNS)} | Rounds |\n|---|---|--:|---|--:|--:|--:|--:|--:|\n"
+    head = f"| Row | {' | '.join(COLUMNS)} | Rounds |\n|---|---|--:|---|--:|--:|--:|--:|---|--:|\n"
     page.write_text(f"{before}{BEGIN}\n{head}{''.join(lines.values())}\n{caption}\n{END}{after}")
 
 

@@ -18,61 +18,46 @@ ACCESS_CONTROL = {
 }
 
 SCENARIOS = {
-    "async": Scenario(),
-    "sync": Scenario(conf={"flushDiskType": "SYNC_FLUSH"}),
+    "async": Scenario(reuse=True),
+    "sync": Scenario(conf={"flushDiskType": "SYNC_FLUSH"}, once=True),
     # The smallest heap that Java's broker works with, and no page of it touched in advance.
-    "idle": Scenario(heap="256m", warm=False),
+    "idle": Scenario(heap="256m", warm=False, once=True),
     # Java's broker keeps a processor busy after its first transaction, so no other load shares it.
-    "txn": Scenario(),
-    "signed": Scenario(conf=ACCESS_CONTROL, warm=False),
-    "timer": Scenario(),
+    "txn": Scenario(once=True),
+    "signed": Scenario(conf=ACCESS_CONTROL, warm=False, once=True),
     "timer-pending": Scenario(warm=False, once=True),
-    "big": Scenario(warm=False, once=True),
-    "group": Scenario(conf=ALL_ACK, heap="1g", group=3),
-    "group-sync": Scenario(conf=ALL_ACK | {"flushDiskType": "SYNC_FLUSH"}, heap="1g", group=3),
-    "pair": Scenario(conf=ALL_ACK, heap="1g", group=2, classic=True),
-    "slave": Scenario(conf=ALL_ACK, heap="1g", group=2, classic=True, same_files=True),
-    "group-pop": Scenario(conf=ALL_ACK | {"timerWheelEnable": "true"}, heap="1g", group=3, warm=False),
-    "dledger": Scenario(conf={"enableDLegerCommitLog": "true"}, heap="1g", group=3),
-    "container": Scenario(warm=False),
-    "group-idle": Scenario(conf=ALL_ACK, heap="256m", group=3, warm=False),
+    "group": Scenario(conf=ALL_ACK, heap="1g", group=3, reuse=True),
+    "group-sync": Scenario(conf=ALL_ACK | {"flushDiskType": "SYNC_FLUSH"}, heap="1g", group=3, reuse=True),
+    "slave": Scenario(conf=ALL_ACK, heap="1g", group=2, classic=True, same_files=True, once=True),
+    "group-pop": Scenario(conf=ALL_ACK | {"timerWheelEnable": "true"}, heap="1g", group=3, warm=False, once=True),
+    "dledger": Scenario(conf={"enableDLegerCommitLog": "true"}, heap="1g", group=3, once=True),
+    "container": Scenario(warm=False, once=True),
 }
 
 # Loads of a scenario run in this order on one broker.
 LOADS = {
     "send-64": Load("async", "send --inflight 64"),
-    "coalesce": Load("async", "send --inflight 64 --coalesce"),
     "send-1": Load("async", "send --inflight 1"),
-    "conns-64": Load("async", "send --inflight 1 --conns 64"),
-    "delivery": Load("async", "latency --rate 1000"),
+    "delivery": Load("async", "latency --rate 1000", once=True),
     "pull": Load("async", "pull --batch 32"),
-    "pop": Load("async", "pop --ack each", quick=False),
-    "pop-batch": Load("async", "pop --ack batch", quick=False),
-    "java-client": Load("async", step="java_client", quick=False),
-    # Last, since it leaves the disk thousands of files to write, and next to what it is compared with.
-    "queues-8": Load("async", "send --inflight 64 --queues 8", quick=False),
-    "queues": Load("async", "send --inflight 64 --queues 10000", quick=False),
+    # These two leave a broker with work in the background, so they come last.
+    "pop": Load("async", "pop --ack each", quick=False, once=True),
+    "timer-send": Load("async", step="timer_send", quick=False, once=True),
     "signed": Load("signed", step="signed", quick=False),
     "signed-rules": Load("signed", step="signed_many_rules", quick=False),
     "txn": Load("txn", step="transactions", quick=False),
-    "timer-send": Load("timer", step="timer_send", quick=False),
     "timer-1m": Load("timer-pending", step="million_timers", quick=False),
     "timer-10m": Load("timer-pending", step="ten_million_timers", quick=False),
-    "sync-1": Load("sync", "send --inflight 1"),
     "sync-64": Load("sync", "send --inflight 64"),
     "group-64": Load("group", "send --inflight 64"),
     "group-coalesce": Load("group", "send --inflight 64 --coalesce", quick=False),
-    "group-1": Load("group", "send --inflight 1"),
     "group-sync-64": Load("group-sync", "send --inflight 64", quick=False),
     "slave-64": Load("slave", "send --inflight 64"),
-    "pair-64": Load("pair", "send --inflight 64", quick=False),
     "leases": Load("group-pop", step="leases", quick=False),
     "dledger-64": Load("dledger", "send --inflight 64", quick=False),
     "container-memory": Load("container", step="container_memory"),
-    "group-idle": Load("group-idle", step="idle"),
     "first-ack": Load("idle", step="first_ack"),
     "memory": Load("idle", step="memory"),
-    "restart": Load("big", step="restart", quick=False),
 }
 
 
@@ -84,60 +69,47 @@ def _cpu(load, title, aim):
     return Row(f"{load}-cpu", f"{title}: broker CPU", "µs/msg", figure(load, "broker_cpu_us"), (load,), False, aim=aim)
 
 
-def _less(load, title, unit, *path, name=None, aim=1, bound=None, against=JAVA):
-    """A row where less is better. bound is an aim for Castor's own figure."""
-    return Row(name or load, title, unit, figure(load, *path), (load,), False, against=against, aim=bound or aim,
-               absolute=bound is not None)
+def _at_most(load, title, unit, key, aim, floor=None, name=None, against=None):
+    """A row whose floor and aim are upper limits of Castor's own figure."""
+    return Row(name or load, title, unit, figure(load, key), (load,), False, against=against, floor=floor, aim=aim,
+               absolute=True)
 
 
 ROWS = [
     _rate("send-64", "async flush, 64 in flight", 6, floor=3),
     _cpu("send-64", "async flush, 64 in flight", 10),
-    _rate("coalesce", "async flush, 64 in flight, coalesced writes", 20),
     _rate("send-1", "1 in flight", 2),
-    _rate("conns-64", "64 connections × 1", 3),
     _rate("sync-64", "SYNC_FLUSH, 64 in flight", 5),
-    _rate("sync-1", "SYNC_FLUSH, 1 in flight", 5),
     _rate("pull", "pull, 32 per request", 5, floor=2),
     _cpu("pull", "pull, 32 per request", 1),
-    _rate("txn", "transactions, 64 in flight", 1.5),
-    _cpu("txn", "transactions, 64 in flight", 1),
-    _rate("timer-send", "timer messages, 64 in flight", 1.5),
-    _less("timer-1m", "timer lateness p99, 1 million pending", "ms", "p99_ms", name="timer-lateness", bound=200),
-    _less("timer-1m", "memory with 1 million timers, anonymous", "MiB", "anonymous_mib", bound=256),
-    _less("timer-10m", "memory with 10 million timers, anonymous", "MiB", "anonymous_mib", bound=256),
-    _rate("pop", "pop 32, ack each", 5),
-    _rate("pop-batch", "pop 32, one batch ack", 5),
-    _less("leases", "1 million popped: master's anonymous memory", "MiB", "mib", name="leases-memory", bound=64),
-    _less("leases", "1 million popped: kill -9 to the next pop", "s", "seconds", name="leases-failover", bound=0.3),
-    _rate("queues", "64 in flight on 10,000 queues", 1),
-    Row("queues-kept", "rate kept with 10,000 queues", "of 8 queues", lambda r: r["queues"]["rate"] / r["queues-8"]["rate"],
-        ("queues", "queues-8"), True, absolute=True, aim=0.6),
-    _rate("signed", "signed sends, 64 in flight", 2),
+    _rate("txn", "transactions, 64 in flight", 5, floor=1.5),
+    _rate("timer-send", "timer messages, 64 in flight", 5, floor=1.5),
+    _at_most("timer-1m", "timer lateness p99, 1 million pending", "ms", "p99_ms", 10, floor=200, name="timer-lateness"),
+    _at_most("timer-1m", "memory with 1 million timers, anonymous", "MiB", "anonymous_mib", 64, floor=256),
+    _at_most("timer-10m", "memory with 10 million timers, anonymous", "MiB", "anonymous_mib", 64, floor=256),
+    _rate("pop", "pop 32, ack each", 5, floor=1.5),
+    _at_most("leases", "1 million popped: master's anonymous memory", "MiB", "mib", 64, floor=256,
+             name="leases-memory"),
+    _at_most("leases", "1 million popped: kill -9 to the next pop", "s", "seconds", 0.3, floor=3,
+             name="leases-failover"),
+    _rate("signed", "signed sends, 64 in flight", 5, floor=2),
     Row("signed-kept", "rate kept with 10,000 rules", "of 10 rules",
         lambda r: r["signed-rules"]["rate"] / r["signed"]["rate"], ("signed", "signed-rules"), True, absolute=True,
         aim=0.9),
-    _rate("java-client", "official client's benchmark, 64 threads", 1),
-    _less("delivery", "delivery by long poll, p99", "ms", "p99_ms", bound=1),
+    _at_most("delivery", "delivery by long poll, p99", "ms", "p99_ms", 1, against=JAVA),
     _rate("group-64", "three replicas, 64 in flight", 10, floor=4),
     _cpu("group-64", "three replicas, 64 in flight", 12),
-    _rate("group-1", "three replicas, 1 in flight", 7),
-    _rate("group-sync-64", "three replicas, SYNC_FLUSH on each, 64 in flight", 4),
-    _rate("group-sync-64", "three replicas, SYNC_FLUSH on each, 64 in flight", 8, floor=4, name="rabbitmq",
-          against=RABBITMQ),
-    _rate("group-64", "three replicas, 64 in flight", 4, floor=1.8, name="jetstream", against=JETSTREAM),
+    _rate("group-sync-64", "three replicas, SYNC_FLUSH on each, 64 in flight", 8, name="rabbitmq", against=RABBITMQ),
+    _rate("group-64", "three replicas, 64 in flight", 4, name="jetstream", against=JETSTREAM),
     _rate("group-coalesce", "three replicas, 64 in flight, both clients combine writes", None,
           name="jetstream-coalesce", against=JETSTREAM),
-    _rate("slave-64", "SYNC_MASTER and a slave, the same files, 64 in flight", 2.5),
-    _rate("dledger-64", "three brokers, the same DLedger files, 64 in flight", 2.5),
-    _rate("pair-64", "two replicas against SYNC_MASTER and a slave, 64 in flight", 6),
-    _less("group-idle", "three replicas, idle: memory of all, anonymous", "MiB", "anonymous_mib", name="group-memory", bound=200),
-    _less("group-idle", "three replicas, idle: CPU of all", "% of one", "cpu_percent", name="group-idle", bound=2),
-    _less("container-memory", "idle memory of each further broker in a container", "MiB", "anonymous_mib", bound=20,
-          against=None),
-    _less("memory", "idle memory, anonymous", "MiB", "anonymous_mib", bound=25),
-    _less("first-ack", "start to first acknowledgement", "s", "seconds", bound=0.1),
-    _less("restart", "restart after kill -9 over a large log", "s", "seconds", aim=10),
+    _rate("slave-64", "SYNC_MASTER and a slave, the same files, 64 in flight", 8, floor=2.5),
+    # Apache's rate on these files is so low, for no known reason, that a ratio would mislead.
+    _rate("dledger-64", "three brokers, DLedger files, 64 in flight", None, against=None),
+    _at_most("container-memory", "idle memory of each further broker in a container", "MiB", "anonymous_mib", 5,
+             floor=20),
+    _at_most("memory", "idle memory, anonymous", "MiB", "anonymous_mib", 25, against=JAVA),
+    _at_most("first-ack", "start to first acknowledgement", "s", "seconds", 0.1, against=JAVA),
 ]
 
 for _file in sorted(pathlib.Path(__file__).parent.glob("rows_*.py")):
@@ -158,9 +130,8 @@ class Timing:
     broker_warmup: float
     idle: float
     fill: int          # messages of a pull's topic
-    log_gib: float     # of the large log
-    restarts: int
+    repeat_all: bool = False  # Loads that usually run once have all rounds too.
 
 
-FULL = Timing(rounds=3, seconds=4, warmup=1, broker_warmup=15, idle=5, fill=500_000, log_gib=6, restarts=3)
-QUICK = Timing(rounds=1, seconds=2, warmup=1, broker_warmup=3, idle=1, fill=50_000, log_gib=0.5, restarts=1)
+FULL = Timing(rounds=3, seconds=4, warmup=1, broker_warmup=15, idle=5, fill=500_000)
+QUICK = Timing(rounds=1, seconds=2, warmup=1, broker_warmup=3, idle=1, fill=50_000)

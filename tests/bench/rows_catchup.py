@@ -125,9 +125,9 @@ MOVE_AT_ONCE = {"coldStoreUploadBytesPerSecond": 0, "fileReservedTime": 0, "clea
                 "deleteWhen": ";".join(f"{hour:02}" for hour in range(24))}
 
 SCENARIOS = {
-    "replica": Scenario(conf=CONF | ALL_ACK, group=3, warm=False),
-    "catchup": Scenario(conf=CONF, warm=False),
-    "coldstore": Scenario(conf=CONF | MOVE_AT_ONCE, warm=False, start=_start_with_cold_store),
+    "replica": Scenario(conf=CONF | ALL_ACK, group=3, warm=False, once=True),
+    "catchup": Scenario(conf=CONF, warm=False, once=True),
+    "coldstore": Scenario(conf=CONF | MOVE_AT_ONCE, warm=False, once=True, start=_start_with_cold_store),
 }
 LOADS = {
     "replica": Load("replica", run=replica, quick=False),

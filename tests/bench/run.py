@@ -1,7 +1,7 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
-"""Measure Castor against Apache RocketMQ, RabbitMQ, NATS JetStream and its own first release, on this machine.
+"""Measure Castor against Apache RocketMQ, Kafka, RabbitMQ, NATS JetStream, a bare loop and its own first release.
 
-  run [--quick] [--rows PATTERN] [--floors] [--impl IMPL] [--rounds N] [--write] [--list]
+  run [--quick] [--rows PATTERN] [--floors] [--impl IMPL] [--rounds N] [--resume] [--write] [--list]
 
 One implementation runs at a time, each on a fresh store of the same file system; a figure is the median of the rounds.
 Each row shows Castor's figure, the figure that it is compared with, how many times better Castor is, a floor and an
@@ -11,12 +11,13 @@ aim. All results are written to out/bench.json. The exit code is 1 if a measurem
   --rows PATTERN  rows by name, with * and ?; several with commas
   --floors        only the rows that have a floor, and those that the same measurements yield
   --impl IMPL     only one side
-  --write         update the measured rows in docs/performance.md; rows from other hardware are removed
-  --rounds N      rounds for each scenario (3)
+  --write         replace the table in docs/performance.md; with --rows or --floors, keep this machine's other rows
+  --rounds N      rounds for each scenario (3, and 1 for those that take long)
+  --resume        keep the results that the last run saved in out/bench-progress.json, and measure the rest
   --list          names of the rows
 
-Needs bin/castor with its names mqnamesrv and mqbroker (or another folder, $CASTOR_BIN). Apache needs a JDK and Maven,
-which fetches the artifacts once into $CASTOR_CACHE. The others are installed once into $CASTOR_TOOLS
+Needs bin/castor with its names mqnamesrv and mqbroker (or another folder, $CASTOR_BIN). Apache and Kafka need a JDK and
+Maven, which fetches the artifacts once into $CASTOR_CACHE. The others are installed once into $CASTOR_TOOLS
 (~/.cache/castor-tools): RabbitMQ with micromamba, NATS with Go, and the release from the git history.
 """
 import argparse
@@ -30,18 +31,24 @@ import tempfile
 
 from tests.bench import programs, report
 from tests.bench.broker import Broker, Group
-from tests.bench.model import CASTOR, JAVA, VERSIONS
-from tests.bench.peers import PEERS
+from tests.bench.kafka import Kafka
+from tests.bench.loop import BareLoop
+from tests.bench.model import CASTOR, JAVA, SLOW_TO_START, VERSIONS
+from tests.bench.peers import JetStream, RabbitMQ
+from tests.bench.progress import Progress, conditions
 from tests.bench.rows import FULL, LOADS, QUICK, ROWS, SCENARIOS
 from tests.bench.steps import Steps
 from tests.lib import REPOSITORY
 from tests.lib.suites import exit_on_sigterm
 
+PEERS = {peer.impl: peer for peer in (RabbitMQ, JetStream, Kafka, BareLoop)}
+OUT = REPOSITORY / "out"
+
 
 def main():
     options = arguments()
     if options.list:
-        print("\n".join(f"{row.name:18} {row.title}" for row in ROWS))
+        print("\n".join(f"{row.name:24} {row.title}" for row in ROWS))
         return 0
     exit_on_sigterm()
     rows = choose(options)
@@ -50,18 +57,19 @@ def main():
     if options.write:  # before half an hour of work
         report.around_markers((REPOSITORY / "docs" / "performance.md").read_text())
     timing = QUICK if options.quick else FULL
-    timing = dataclasses.replace(timing, rounds=options.rounds or timing.rounds)
-    samples, failures = measure(rows, timing, options.impl)
+    timing = dataclasses.replace(timing, rounds=options.rounds or timing.rounds, repeat_all=bool(options.rounds))
+    OUT.mkdir(exist_ok=True)
+    progress = Progress(OUT / "bench-progress.json", conditions(timing), timing.rounds, options.resume)
+    failures, samples = measure(rows, timing, options.impl, progress), progress.samples
     entries = report.evaluate(rows, samples)
     failures += [f"{name} missed its floor" for name in report.missed_floors(entries)]
     print(report.table(entries), flush=True)
     for failure in failures:
         say(f"FAIL {failure}")
     run = {"date": datetime.date.today().isoformat(), "machine": report.machine(), "versions": VERSIONS,
-           "rounds": timing.rounds, "quick": options.quick, "failures": failures, "rows": entries, "samples": samples}
-    out = REPOSITORY / "out"
-    out.mkdir(exist_ok=True)
-    (out / "bench.json").write_text(json.dumps(run, indent=1) + "\n")
+           "rounds": timing.rounds, "quick": options.quick, "failures": failures, "rows": entries, "samples": samples,
+           "whole": rows == ROWS}
+    (OUT / "bench.json").write_text(json.dumps(run, indent=1) + "\n")
     if options.write:
         report.write_docs(REPOSITORY / "docs", entries, run)
     return 1 if failures else 0
@@ -74,6 +82,7 @@ def arguments():
     parser.add_argument("--impl", choices=[CASTOR, *VERSIONS])
     parser.add_argument("--floors", action="store_true")
     parser.add_argument("--rounds", type=int, choices=range(1, 10), metavar="N")
+    parser.add_argument("--resume", action="store_true")
     parser.add_argument("--write", action="store_true")
     parser.add_argument("--list", action="store_true")
     options = parser.parse_args()
@@ -95,8 +104,8 @@ def choose(options):
     return [row for row in rows if options.floors or not options.quick or all(LOADS[load].quick for load in row.loads)]
 
 
-def measure(rows, timing, only):
-    """Runs the loads that rows need: for each scenario its rounds, in each round every implementation."""
+def measure(rows, timing, only, progress):
+    """Runs the loads that rows need and progress lacks, and returns what went wrong."""
     wanted, failures = {}, []
     for impl in [only] if only else [*VERSIONS, CASTOR]:
         if names := {load for row in rows if impl in (CASTOR, row.against) for load in row.loads}:
@@ -107,14 +116,30 @@ def measure(rows, timing, only):
             except programs.MissingError as error:
                 failures.append(f"{impl}: {error}")
                 say(f"  FAIL {error}")
-    samples: dict[str, list[dict]] = {impl: [{} for _ in range(timing.rounds)] for impl in wanted}
+    for impl, name, turn in plan(wanted, timing, progress):
+        rounds = ", ".join(sorted({str(number + 1) for number, _ in turn}))
+        say(f"{datetime.datetime.now():%T} {impl}, {name}, round {rounds}")
+        failures += measure_one(impl, SCENARIOS[name], turn, timing, progress)
+    return failures
+
+
+def plan(wanted, timing, progress):
+    """Yields an implementation, a scenario, and the pairs of round and load that one start of its servers measures.
+
+    The implementations of a scenario take turns in each round.
+    """
     for name, scenario in SCENARIOS.items():
-        for number in range(1 if scenario.once else timing.rounds):
+        for first in range(timing.rounds):
             for impl, names in wanted.items():
-                if loads := {load: spec for load, spec in LOADS.items() if spec.scenario == name and load in names}:
-                    say(f"{datetime.datetime.now():%T} {impl}, {name}, round {number + 1}")
-                    failures += measure_one(impl, scenario, loads, timing, samples[impl][number])
-    return samples, failures
+                numbers = [first]
+                if scenario.reuse and impl in SLOW_TO_START:
+                    numbers = [] if first else list(range(timing.rounds))
+                loads = [load for load, spec in LOADS.items() if spec.scenario == name and load in names]
+                turn = [(number, load) for number in numbers for load in loads
+                        if number == 0 or timing.repeat_all or not (scenario.once or LOADS[load].once)]
+                turn = [(number, load) for number, load in turn if not progress.has(impl, number, load)]
+                if turn:
+                    yield impl, name, sorted(turn, key=lambda pair: len(numbers) > 1 and LOADS[pair[1]].once)
 
 
 def start(impl, directory, scenario):
@@ -122,27 +147,26 @@ def start(impl, directory, scenario):
     if scenario.start:
         return scenario.start(impl, directory, scenario)
     if impl in PEERS:
-        return PEERS[impl](directory)
+        return PEERS[impl](directory, scenario.group or 1)
     if scenario.group:
         classic = scenario.same_files or scenario.classic and impl == JAVA
         return Group(impl, directory, scenario.conf, scenario.heap, scenario.group, classic)
     return Broker(impl, directory, scenario.conf, scenario.heap)
 
 
-def measure_one(impl, scenario, loads, timing, results):
-    """Puts the result of each load into results and returns what went wrong."""
-    out = REPOSITORY / "out"
-    out.mkdir(exist_ok=True)
-    directory, failures = tempfile.mkdtemp(prefix=f"bench-{impl}-", dir=out), []
+def measure_one(impl, scenario, turn, timing, progress):
+    """Saves the result of each load of a turn and returns what went wrong."""
+    directory, failures = tempfile.mkdtemp(prefix=f"bench-{impl}-", dir=OUT), []
     try:
         with start(impl, directory, scenario) as broker:
-            steps = Steps(broker, timing)
+            steps = {number: Steps(broker, timing) for number, _ in turn}
             if scenario.warm:
-                steps.warm_up()
-            for name, load in loads.items():
+                Steps(broker, timing).warm_up()
+            for number, name in turn:
                 try:
-                    results[name] = steps.run(name, load)
-                    say(f"  {name}: {brief(results[name])}")
+                    result = steps[number].run(f"{name}-{number}", LOADS[name])
+                    progress.add(impl, number, name, result)
+                    say(f"  {name}: {brief(result)}")
                 except Exception as error:  # the other loads are still worth their time
                     failures.append(f"{impl} {name}: {error}")
                     say(f"  FAIL {name}: {error}")

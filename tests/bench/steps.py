@@ -3,14 +3,12 @@ import json
 import os
 import pathlib
 import re
-import signal
-import statistics
 import subprocess
 import time
 
 from tests.bench import broker as brokers
 from tests.bench import hosted, peers
-from tests.lib import BIN, CASTOR, builds, frames
+from tests.lib import BIN, CASTOR, frames
 from tests.lib.processes import execute
 
 SLACK_SECONDS = 180           # beyond a load's own time, before it is given up
@@ -18,9 +16,6 @@ FILL_SECONDS = 3600
 RECORD_BYTES = 1280           # about what a message of 1 KiB takes in the log
 OLD_TOPIC = "old"
 WARM_MESSAGES = 400_000
-JAVA_WARMUP_REPORTS = 3       # reports of the official client's benchmark before its rate counts
-TPS = re.compile(r"\bTPS: (\d+)")
-BENCHMARK = "org.apache.rocketmq.example.benchmark.Producer"
 
 
 class Steps:
@@ -37,7 +32,7 @@ class Steps:
         """The figures of one load."""
         if load.run:
             return load.run(self)
-        if isinstance(self.broker, peers.Peer):
+        if isinstance(self.broker, peers.Peer) and self.broker.combines_writes:
             return self.bench_peer(name, load.bench)
         if load.bench:
             return self.bench(name, load.bench)
@@ -118,30 +113,6 @@ class Steps:
         self.timers = count
         return self.memory()
 
-    def java_client(self):
-        """The rate that the official client's own benchmark prints, with as many threads as others have in flight."""
-        reports = JAVA_WARMUP_REPORTS + max(2, round(self.timing.seconds))
-        process = subprocess.Popen(
-            ["java", "-Xms512m", "-Xmx512m", "-XX:+UseG1GC", f"-Duser.home={self.broker.directory}", "-cp",
-             builds.jars(brokers.ARTIFACTS), BENCHMARK, "-n", self.broker.namesrv.address,
-             "-t", "java-client", "-s", "1024", "-w", "64", "-ri", "1000"],
-            text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        assert process.stdout
-        rates: list[int] = []
-        end = time.monotonic() + SLACK_SECONDS
-        try:
-            for line in process.stdout:
-                rates += map(int, TPS.findall(line))
-                if len(rates) >= reports or time.monotonic() > end:
-                    break
-        finally:
-            process.send_signal(signal.SIGKILL)  # its shutdown hook would only print
-            process.wait()
-            process.stdout.close()
-        if len(rates) < reports:
-            raise RuntimeError(f"{BENCHMARK} printed {len(rates)} reports of {reports}")
-        return {"rate": statistics.mean(rates[JAVA_WARMUP_REPORTS:])}
-
     def first_ack(self):
         return {"seconds": self.broker.first_ack}
 
@@ -150,29 +121,11 @@ class Steps:
         time.sleep(self.timing.idle)
         return {"anonymous_mib": anonymous_mib(self.broker.pid())}
 
-    def idle(self):
-        """Anonymous memory and processor time of all idle processes of a group."""
-        pids = self.broker.pid().split(",")
-        time.sleep(self.timing.idle)
-        begin, before = time.monotonic(), sum(map(cpu_seconds, pids))
-        time.sleep(self.timing.idle)
-        spent = sum(map(cpu_seconds, pids)) - before
-        return {"anonymous_mib": sum(map(anonymous_mib, pids)), "cpu_percent": 100 * spent / (time.monotonic() - begin)}
-
     def container_memory(self) -> dict:
         """Anonymous memory of each further idle broker in a container."""
         mib = hosted.container_memory(self.broker.directory, self.broker.namesrv.address, self.timing.idle,
                                       anonymous_mib)
         return {"anonymous_mib": mib}
-
-    def restart(self):
-        """Kill -9 under a large log, start, first acknowledgement."""
-        self.fill(self.timing.log_gib)
-        times = []
-        for _ in range(self.timing.restarts):
-            self.broker.restart()
-            times.append(self.broker.first_ack)
-        return {"seconds": statistics.median(times), "log_bytes": log_bytes(self.broker.broker.store)}
 
     def leases(self) -> dict[str, float]:
         """The master's memory with a million unacknowledged messages, and how soon its successor confirms a pop."""
@@ -214,15 +167,6 @@ class Steps:
 def anonymous_mib(pid):
     status = pathlib.Path(f"/proc/{pid}/status").read_text()
     return int(re.findall(r"^RssAnon:\s+(\d+) kB", status, re.M)[0]) / 1024
-
-
-def cpu_seconds(pid):
-    """As the scheduler has it: what is spent between two ticks counts, too."""
-    return sum(int(task.read_text().split()[0]) for task in pathlib.Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e9
-
-
-def log_bytes(store):
-    return sum(file.stat().st_size for file in (store / "commitlog").iterdir())
 
 
 def disk_speed(folder, size):

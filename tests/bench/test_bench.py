@@ -1,10 +1,12 @@
 """Tests of the comparison that need no broker: python3 -m unittest discover -s tests/bench"""
 import contextlib
+import dataclasses
 import io
 import json
 import os
 import pathlib
 import re
+import signal
 import socket
 import struct
 import subprocess
@@ -13,7 +15,22 @@ import threading
 import unittest
 from unittest import mock
 
-from tests.bench import broker, interference, model, pagecache, peers, programs, report, rows, steps
+from tests.bench import (
+    broker,
+    followers,
+    interference,
+    loop,
+    model,
+    pagecache,
+    peers,
+    programs,
+    progress,
+    report,
+    rows,
+    run,
+    steps,
+)
+from tests.lib.checks import wait
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -49,7 +66,7 @@ class Evaluate(unittest.TestCase):
         relative, alone = row("x", True, 8, floor=4), row("x", False, 1.5, floor=3, against=None)
         for tested, figures in (relative, (39, 40, 80)), (alone, (3.1, 3, 0)):
             entries = [report.evaluate([tested], samples([10], [castor]))[0] for castor in figures]
-            self.assertEqual(["FLOOR MISSED", "floor met", "aim met"], [report.verdict(e) for e in entries])
+            self.assertEqual(["FLOOR MISSED", "aim missed", "aim met"], [report.verdict(e) for e in entries])
             self.assertEqual([["x"], [], []], [report.missed_floors([e]) for e in entries])
         self.assertEqual([], report.missed_floors(report.evaluate([relative], samples([], [1]))))
 
@@ -101,7 +118,8 @@ class Docs(unittest.TestCase):
             self.assertTrue(first.startswith(f"before\n{report.BEGIN}\n|"))
             self.assertTrue(first.endswith(f"{run['machine']['kernel']}.\n{report.END}\nafter\n"))
             self.assertNotIn("old", first)
-            self.assertIn("| `x` | title of x (u) | 7.00 | Apache 5.5.0 | 1.00 | 7.00× | – | 5× | 1 |\n", first)
+            self.assertIn("| `x` | title of x (u) | 7.00 | Apache 5.5.0 | 1.00 | 7.00× | – | 5× | aim met | 1 |\n",
+                          first)
 
     def test_partial_runs_merge_only_on_the_same_machine(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -111,6 +129,15 @@ class Docs(unittest.TestCase):
                 run = {"machine": report.machine() | {"cpus": cpus}}
                 report.write_docs(page.parent, report.evaluate([row(name, True, 1)], samples([1], [2], name)), run)
                 self.assertEqual(want, re.findall(r"`(.+)`", page.read_text()))
+
+    def test_a_whole_run_leaves_no_row_of_an_earlier_one(self):
+        with tempfile.TemporaryDirectory() as folder:
+            page = pathlib.Path(folder) / "performance.md"
+            page.write_text(report.BEGIN + report.END)
+            for name in "pull", "pop":
+                entries = report.evaluate([row(name, True, 1)], samples([1], [2], name))
+                report.write_docs(page.parent, entries, {"machine": report.machine(), "whole": True})
+            self.assertEqual(["pop"], re.findall(r"`(.+)`", page.read_text()))
 
     def test_a_page_without_markers_is_refused(self):
         for page in "", report.BEGIN, report.END + report.BEGIN, (report.BEGIN + report.END) * 2:
@@ -144,11 +171,56 @@ class Rows(unittest.TestCase):
             self.assertNotEqual(0, subprocess.run([HERE / "run", *arguments], capture_output=True).returncode)
 
 
-class Processes(unittest.TestCase):
-    def test_the_official_benchmarks_reports(self):
-        line = "Current Time: 2026-11-30 02:55:00,001 | TPS: 4990 | Max RT(ms): 105 | Average RT(ms):  12.8 | Send Failed: 0"
-        self.assertEqual(["4990"], steps.TPS.findall(line))
+class Plan(unittest.TestCase):
+    def setUp(self):
+        self.file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "progress.json"
 
+    def saved(self, resume, build="a"):
+        return progress.Progress(self.file, {"build": build}, rows.FULL.rounds, resume)
+
+    def turns(self, loads, timing=rows.FULL, resume=False):
+        wanted = {model.JAVA: loads, model.CASTOR: loads}
+        return [(impl, turn) for impl, _, turn in run.plan(wanted, timing, self.saved(resume))]
+
+    def test_a_slow_side_starts_once_and_has_its_single_loads_last(self):
+        self.assertEqual([(model.JAVA, [(0, "pull"), (1, "pull"), (2, "pull"), (0, "pop")]),
+                          (model.CASTOR, [(0, "pull"), (0, "pop")]), (model.CASTOR, [(1, "pull")]),
+                          (model.CASTOR, [(2, "pull")])], self.turns({"pull", "pop"}))
+
+    def test_given_rounds_repeat_every_scenario_on_new_servers(self):
+        turns = [(impl, [(number, "first-ack")]) for number in range(3) for impl in (model.JAVA, model.CASTOR)]
+        self.assertEqual(turns[:2], self.turns({"first-ack"}))
+        self.assertEqual(turns, self.turns({"first-ack"}, dataclasses.replace(rows.FULL, repeat_all=True)))
+
+    def test_a_resumed_run_measures_only_the_rest(self):
+        self.saved(False).add(model.JAVA, 0, "txn", {"rate": 1})
+        self.assertEqual([(model.CASTOR, [(0, "txn")])], self.turns({"txn"}, resume=True))
+        self.assertEqual({"txn": {"rate": 1}}, self.saved(True).samples[model.JAVA][0])
+        self.assertEqual(2, len(self.turns({"txn"})))
+
+    def test_only_the_same_run_is_resumed(self):
+        with self.assertRaisesRegex(SystemExit, "no run to resume"):
+            self.saved(True)
+        self.saved(False).add(model.JAVA, 0, "txn", {})
+        with self.assertRaisesRegex(SystemExit, "differs in its build"):
+            self.saved(True, build="b")
+
+
+class Followers(unittest.TestCase):
+    def test_the_longest_gap_is_between_replies_and_includes_both_ends(self):
+        log = "1000000 0\n5000000 0\n6000000 2000000\n7000000 1000000\n"  # Replies at 1, 5, 8 and 8 s.
+        for began, ended, gap in (4, 7, 3), (1.5, 8, 3.5), (4, 13, 5), (9, 10, 1):
+            self.assertEqual(gap, followers.longest_gap(log, began, ended))
+
+    def test_pauses_repeat_and_leave_the_process_running(self):
+        process = mock.Mock()
+        with mock.patch.multiple(followers, PAUSE_SECONDS=0.001, PERIOD_SECONDS=0.002), followers.pauses(process):
+            wait("three pauses", lambda: process.send_signal.call_count >= 5, pause=0.01)
+        signals = [call.args[0] for call in process.send_signal.call_args_list]
+        self.assertEqual([signal.SIGSTOP, signal.SIGCONT] * (len(signals) // 2), signals)
+
+
+class Processes(unittest.TestCase):
     def test_forgetting_pages_keeps_the_files(self):
         with tempfile.TemporaryDirectory() as folder:
             file = pathlib.Path(folder) / "commitlog" / "0"
@@ -156,7 +228,6 @@ class Processes(unittest.TestCase):
             file.write_bytes(b"x" * 10_000)
             pagecache.evict(pathlib.Path(folder))
             self.assertEqual(b"x" * 10_000, file.read_bytes())
-            self.assertEqual(10_000, steps.log_bytes(pathlib.Path(folder)))
 
 
 class Interference(unittest.TestCase):
@@ -191,11 +262,18 @@ class Peers(unittest.TestCase):
         peer = mock.create_autospec(peers.JetStream, instance=True)
         peer.bench.side_effect = [{"rate": rate, "latency_us": {"p99": 1}} for rate in (10, 20, 30)]
         measuring = steps.Steps(peer, rows.QUICK)
-        rates = [measuring.run(name, rows.LOADS[name])["rate"] for name in ("group-64", "group-coalesce", "group-1")]
+        rates = [measuring.run(name, rows.LOADS[name])["rate"] for name in ("group-64", "group-coalesce", "send-1")]
         self.assertEqual([10, 10, 20], rates)
 
+    def test_the_bare_loop_gets_the_flags_that_castor_gets(self):
+        bare = loop.BareLoop("/nowhere", 1)
+        with mock.patch.object(bare, "bench", return_value={"latency_us": {"p99": 1}}) as bench:
+            steps.Steps(bare, rows.QUICK).run("deep", rows.LOADS["deep"])
+        self.assertEqual(("send", "--inflight", "4096", "--coalesce"), bench.call_args.args[:4])
+
     def test_a_missing_installer_is_named(self):
-        needs = {model.RABBITMQ: "micromamba", model.JETSTREAM: "go", model.RELEASE: "git", model.JAVA: "java"}
+        needs = {model.RABBITMQ: "micromamba", model.JETSTREAM: "go", model.RELEASE: "git", model.JAVA: "java",
+                 model.KAFKA: "java"}
         with tempfile.TemporaryDirectory() as empty, mock.patch.dict(os.environ, PATH=empty), \
                 mock.patch.object(programs, "TOOLS", pathlib.Path(empty)):
             for impl, program in needs.items():

@@ -30,12 +30,11 @@ MQADMIN = "org.apache.rocketmq.tools.command.MQAdminStartup"
 PYTHON_CLIENT, NODE_CLIENT = "rocketmq-python-client==5.1.2", "rocketmq-client-nodejs@1.0.8"
 
 
-def jars(artifacts: str) -> str:
+def jars(artifacts: str, group: str = "org.apache.rocketmq", prefix: str = "rocketmq-") -> str:
     """Returns the class path of some artifacts."""
     names, version = artifacts.split(":")
-    group = "<groupId>org.apache.rocketmq</groupId>"
-    wanted = "".join(f"<dependency>{group}<artifactId>rocketmq-{name}</artifactId><version>{version}</version>"
-                     "</dependency>" for name in names.split(","))
+    wanted = "".join(f"<dependency><groupId>{group}</groupId><artifactId>{prefix}{name}</artifactId>"
+                     f"<version>{version}</version></dependency>" for name in names.split(","))
 
     def fetch(out: Path) -> None:
         (out / "pom.xml").write_text("<project><modelVersion>4.0.0</modelVersion><groupId>castor</groupId>"
