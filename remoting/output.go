@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -161,6 +162,19 @@ func (c *Conn) flushLocked() {
 	if sealed {
 		c.Close()
 	}
+}
+
+// closeAfterFlush sends the replies that are pending, also in the middle of a burst, and closes the
+// connection. It waits for another goroutine's write until ctx ends, but not for a slow peer.
+func (c *Conn) closeAfterFlush(ctx context.Context) {
+	c.mu.Lock()
+	c.flushLocked()
+	pollUntil(ctx, func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return !c.sending || c.slow || c.closed
+	})
+	c.Close()
 }
 
 func (c *Conn) takeLocked() *header.Writer {

@@ -102,6 +102,8 @@ const (
 	handshakeTimeout = 10 * time.Second
 	// aliveTimeout is how long a peer's host may be silent about bytes that were sent to it.
 	aliveTimeout = 30 * time.Second
+	// lastFlushTimeout bounds the wait of a stopping server for writes that are under way.
+	lastFlushTimeout = time.Second
 )
 
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: aliveTimeout / 2, Interval: aliveTimeout / 6, Count: 3}
@@ -176,9 +178,10 @@ func (s *Server) Run(ctx context.Context) error {
 		_ = nc.Close()
 	}
 	s.mu.Unlock()
+	flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlushTimeout)
+	defer cancel()
 	for _, c := range s.Conns() {
-		c.Flush()
-		c.Close()
+		c.closeAfterFlush(flushing)
 	}
 	err := g.Stop()
 	s.live.Wait()
