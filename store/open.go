@@ -251,7 +251,9 @@ func (s *Store) plan(cp checkpoint, fresh bool) recoveryPlan {
 	if cp.clean || cp.boot != "" && cp.boot == bootID(s.fs) {
 		good, p.powerLoss = cp.soft, false
 	}
-	p.synced = cp.durable
+	if p.synced = cp.durable; p.synced >= 0 && !cp.joining {
+		p.synced = max(p.synced, s.State.Applied()) // The log is synced before the state is.
+	}
 	// Unsynced queue files are not trusted even in the same boot: their writeback may have failed.
 	queues := min(good, cp.hard)
 	if bugs.TrustSoftQueues {

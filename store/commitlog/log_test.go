@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -161,6 +162,45 @@ func TestDamageInTheMiddleIsReportedNotCut(t *testing.T) {
 	var d *DamageError
 	if _, _, err := l.Recover(Recovery{Synced: end, PowerLoss: true}); !errors.As(err, &d) || d.Offset != offsets[10] || d.Next < offsets[11] {
 		t.Fatal(err)
+	}
+}
+
+// Under SYNC_FLUSH the records above the last checkpoint have been acknowledged too.
+func TestAlteredRecordAboveTheCheckpointIsNoTornTail(t *testing.T) {
+	for name, c := range map[string]struct {
+		at      int64
+		written []byte
+		torn    bool
+	}{
+		"a changed byte":             {at: 600, written: []byte{'y'}},
+		"a missing checksum":         {at: 8, written: make([]byte, 4), torn: true},
+		"a missing sector":           {at: 512, written: make([]byte, 512), torn: true},
+		"a sector without its start": {at: 512, written: make([]byte, 9), torn: true},
+		"a sector without its end":   {at: 1020, written: make([]byte, 4), torn: true},
+		"a record without its end":   {at: 1100, written: make([]byte, 200), torn: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, next := t.TempDir(), int64(0)
+			l := open(t, vfs.OS{}, dir, Recovery{Synced: -1, PowerLoss: true})
+			d := &message.Draft{Topic: "T", Body: bytes.Repeat([]byte{'x'}, 1100), BornHost: host, StoreHost: host}
+			failure := d.Prepare()
+			_, err := l.Append([]Entry{{Draft: d, Next: &next}})
+			fill(t, l, 20, &next)
+			f, openErr := vfs.OS{}.Open(filepath.Join(dir, fileName(0)))
+			if err := errors.Join(failure, err, l.Close(), openErr); err != nil {
+				t.Fatal(err)
+			}
+			if _, err = f.WriteAt(c.written, c.at); errors.Join(err, f.Close()) != nil {
+				t.Fatal(err)
+			}
+			if l, err = Open(Config{Dir: dir, SegmentSize: testSegment}, vfs.OS{}, clock.Real{}, zap.NewNop()); err != nil {
+				t.Fatal(err)
+			}
+			end, _, err := l.Recover(Recovery{PowerLoss: true})
+			if _, damaged := errors.AsType[*DamageError](err); damaged == c.torn || c.torn && (err != nil || end != 0) {
+				t.Fatalf("the log ends at %d: %v", end, err)
+			}
+		})
 	}
 }
 

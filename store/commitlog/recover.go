@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 
 	"go.uber.org/zap"
@@ -32,8 +33,9 @@ type Recovery struct {
 	From int64
 	// Synced is the end of what is known to have been synced; -1 if nothing is known.
 	Synced int64
-	// PowerLoss tells that the machine may have lost power since: then damage at or above Synced is a torn tail, whatever follows,
-	// and anything may lie behind the end. Otherwise everything that was written is there, and what is torn is one write.
+	// PowerLoss tells that the machine may have lost power since: then a hole at or above Synced is a
+	// torn tail, whatever follows, and anything may lie behind the end. Otherwise everything that was
+	// written is there, and what is torn is one write.
 	PowerLoss bool
 	// Need is an offset that the log must reach: what has been derived from it goes that far.
 	Need int64
@@ -68,7 +70,7 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 		return 0, 0, fmt.Errorf("commit log: %s is full, but no segment follows it; %w", segs[len(segs)-1].path, err)
 	}
 	t := l.tornAt(end, limit, r.PowerLoss)
-	if !r.mayTear(end) {
+	if !r.mayTear(end) || l.alteredAt(end) {
 		if next := l.validBehind(t, limit); next >= 0 {
 			return 0, 0, &DamageError{Path: l.segmentOf(end).path, Offset: end, Next: next, Err: why}
 		}
@@ -99,6 +101,34 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 // mayTear tells whether damage at an offset can come from a power loss, so that valid records behind it mean nothing.
 func (r *Recovery) mayTear(offset int64) bool {
 	return r.PowerLoss && r.Synced >= 0 && offset >= r.Synced
+}
+
+// sectorSize is the smallest unit in which a disk writes.
+const sectorSize = 512
+
+// alteredAt reports whether the body of the record at an offset fails its checksum although both were
+// written. An interrupted write leaves zeros at the start or the end of a sector.
+func (l *Log) alteredAt(offset int64) bool {
+	var v message.View
+	if _, err := l.Record(offset, nil, &v); err != nil || v.Holed() {
+		return false
+	}
+	const (
+		sumAt       = 8 // The checksum follows the size and the magic.
+		lengthBytes = 4 // The lengths of the topic and the properties take no more.
+	)
+	b := v.Bytes()
+	sum := b[sumAt:][:crc32.Size]
+	if message.BodyCRC(v.Body()) == binary.BigEndian.Uint32(sum) || slices.Contains(sum, 0) {
+		return false
+	}
+	body := len(b) - len(v.Properties()) - len(v.Topic()) - lengthBytes - len(v.Body())
+	for i := sectorSize - int(offset%l.cfg.SegmentSize%sectorSize); i < len(b); i += sectorSize {
+		if i >= body && (b[i-1] == 0 || b[i] == 0) {
+			return false
+		}
+	}
+	return true
 }
 
 // create makes the first segment of an empty log.
