@@ -139,7 +139,7 @@ func (s *sim) checkSendLocked(m *sent, final finalLog) {
 	switch {
 	case m.kind == ordered: // Each attempt may be stored.
 	// A replica that forwards a send may repeat it, as a client would. Each stored timer is due once.
-	case copies > 1 && (m.kind == half || m.kind == deduplicated),
+	case copies > 1 && (m.kind == half || m.kind == deduplicated && !s.forgottenKeys[m.body]),
 		m.delay > 0 && copies > 0 && copies > final.timers[m.body]:
 		s.failLocked(duplicate, "%s is stored at the offsets %v", m.body, final.offsets[m.body])
 	case m.kind == half && !s.commits[m.body]:

@@ -94,10 +94,12 @@ type history struct {
 	locks   []lockAttempt
 
 	// The following fields are used on small disks.
-	followed    map[string][]stored // It holds each topic's queue from its first offset on.
-	flips       map[string]*flip    // The keys are bodies.
-	faultsBegan time.Time
-	recreated   bool // The deleted topic was created again before its timers were due.
+	followed map[string][]stored // It holds each topic's queue from its first offset on.
+	flips    map[string]*flip    // The keys are bodies.
+	// forgottenKeys holds the deduplicated messages whose only copy retention has deleted.
+	forgottenKeys map[string]bool
+	faultsBegan   time.Time
+	recreated     bool // The deleted topic was created again before its timers were due.
 }
 
 type seenAt struct {
@@ -110,7 +112,7 @@ func newHistory() history {
 		firstTry: map[string]*sent{}, seen: map[sighting]seenAt{}, commits: map[string]bool{},
 		popAcks: map[string]request{}, popDone: map[string]bool{}, popReturns: map[string]request{},
 		offsets: map[int32]request{}, topics: map[string]span{},
-		followed: map[string][]stored{}, flips: map[string]*flip{},
+		followed: map[string][]stored{}, flips: map[string]*flip{}, forgottenKeys: map[string]bool{},
 	}
 }
 

@@ -32,6 +32,8 @@ type oracle struct {
 
 	// members is the latest SyncStateSet that could acknowledge sends.
 	members []*server
+	// grown is when members last gained a replica.
+	grown time.Time
 	// unproven is set if the last to leave members was an emptied store, under a quota. Nothing shows
 	// that the others hold its records, so an election needs as many reports as before.
 	unproven bool
@@ -171,6 +173,10 @@ func (s *sim) judgeDamageLocked() {
 		_, complete := s.frontierLocked(b)
 		return complete || s.quota > 0
 	})
+	// Without the controllers' record, nothing shows that a newcomer was in the set.
+	if !s.forgotten.IsZero() && s.forgotten.Sub(s.grown) < time.Second {
+		s.mayWait = true
+	}
 	if len(survivors) > len(s.members)-s.copiesInSet() {
 		s.exerciseLocked(oneSurvives)
 		return
@@ -212,12 +218,21 @@ func (s *sim) viewChangedLocked(old view) {
 	shrunk := old.master != nil && old.time.Before(old.master.halted.Add(observeTimeout)) &&
 		slices.Contains(v.set, old.master) && len(without(v.set, s.members...)) == 0 &&
 		(v.master == nil || v.epoch == old.epoch)
-	if shrunk || v.master != nil {
+	// It can also miss a whole term of a master, or learn that a replaced store has come back.
+	missedTerm := v.epoch > old.epoch+1 || v.epoch > old.epoch && old.master == nil
+	if v.master == nil && !shrunk && !missedTerm {
+		s.members = filter(s.brokers, func(b *server) bool {
+			return slices.Contains(s.members, b) || b.harm == restored && slices.Contains(v.set, b)
+		})
+	} else {
+		if len(without(v.set, s.members...)) > 0 {
+			s.grown = time.Now()
+		}
 		replaced := filter(without(s.members, v.set...), func(b *server) bool { return b.harm == emptied })
 		s.unproven = len(replaced) > 0 && s.quota > 0
 		s.members = v.set
 	}
-	if shrunk {
+	if shrunk || v.master == nil {
 		s.judgeDamageLocked()
 	}
 }

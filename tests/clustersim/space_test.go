@@ -38,7 +38,7 @@ func (s *sim) calm(d time.Duration) bool {
 // watchDisksLocked requires all replicas to be in sync and to have room, unless a fault is recent.
 func (s *sim) watchDisksLocked() {
 	s.judgeFlipsLocked()
-	s.judgeDelayLevelsLocked()
+	s.judgeDeletionsLocked()
 	for _, b := range s.brokers {
 		used := b.disk.percentUsed()
 		if used <= fullPercent {
@@ -46,6 +46,9 @@ func (s *sim) watchDisksLocked() {
 		}
 		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended {
 			continue
+		}
+		if len(s.flips) > 0 && time.Since(b.process.started) < startRepairWait+restartDelay {
+			continue // Its start may be waiting for a repair.
 		}
 		s.expectLocked(retentionGoesOn, time.Since(b.hadRoom) < overflowTime,
 			"the disk of %s is %d %% full at %s", b, used, s.stamp(time.Now()))
@@ -56,9 +59,10 @@ func (s *sim) watchDisksLocked() {
 	}
 }
 
-// judgeDelayLevelsLocked notes the messages that forced retention has reached before their delay
-// level was over. They pin nothing, so they go as unread messages of the same age do.
-func (s *sim) judgeDelayLevelsLocked() {
+// judgeDeletionsLocked notes the messages that forced retention has reached before their delay level
+// was over, or before their send was repeated. They pin nothing, so they go as unread messages of the
+// same age do.
+func (s *sim) judgeDeletionsLocked() {
 	start := int64(0)
 	for _, b := range s.brokers {
 		start = max(start, b.disk.start())
@@ -66,6 +70,13 @@ func (s *sim) judgeDelayLevelsLocked() {
 	for _, m := range s.acks {
 		if m.kind == delayed && !s.retention.cold && m.position < start && time.Since(m.end) < m.delay+overflowTime {
 			m.overtaken = true
+		}
+	}
+	for _, m := range s.followed[dedupTopic] {
+		if m.position < start && !slices.ContainsFunc(s.followed[dedupTopic], func(other stored) bool {
+			return other.body == m.body && other != m
+		}) {
+			s.forgottenKeys[m.body] = true
 		}
 	}
 }
