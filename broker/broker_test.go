@@ -67,6 +67,9 @@ func newTestBroker(t testing.TB, clk clock.Clock, keys map[string]string) *testB
 	all := map[string]string{"listenPort": "0", "fastListenPort": "-1", "bindAddress": "127.0.0.1", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
 		"brokerName": "b", "storePathRootDir": t.TempDir(), "mappedFileSizeCommitLog": "4194304", "mappedFileSizeConsumeQueue": "20000",
 		"maxHashSlotNum": "1000", "maxIndexNum": "4000", "maxMessageSize": "1048576"}
+	if keys["enableControllerMode"] == "true" { // A busy machine must not cause an election.
+		all["controllerHeartBeatTimeoutMills"] = "5000"
+	}
 	maps.Copy(all, keys)
 	b := &testBroker{t: t, keys: all, clk: clk}
 	if _, isTest := t.(*testing.T); isTest {

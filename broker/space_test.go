@@ -312,7 +312,9 @@ func TestSmallFollowerJoinsAMasterThatCannotCopyWithoutIt(t *testing.T) {
 	master.client.send("T", 0, "timer", "TIMER_DELAY_SEC", "86400")
 	small.stop()
 	master.awaitInSync(2)
-	master.sendSegments(40)
+	for range 40 {
+		master.trySegment()
+	}
 	other.stop()
 	small.start()
 	small.until("it deletes the timer", func() bool { return small.store.Log.Min() > 0 })
