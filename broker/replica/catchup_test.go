@@ -1,8 +1,12 @@
 package replica
 
 import (
+	"fmt"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // TestPace: a sender keeps to its rate, also when that changes, and does not
@@ -72,4 +76,44 @@ func TestCatchUpBesideAProducer(t *testing.T) {
 	}
 	f.inSync(m, r)
 	f.same(m, r)
+}
+
+func TestTimeLeftFollowsTheGainOnTheLog(t *testing.T) {
+	var e estimator
+	for _, c := range []struct {
+		ms        int
+		bytesLeft int64
+		want      string
+	}{
+		{0, 1200, "an unknown time"}, {1000, 1100, "an unknown time"}, {2000, 1000, "about 10s"},
+		{4000, 400, "about 2s"}, {6000, 1000, "an unknown time"}, {8000, 1000, "an unknown time"},
+		{10_000, 0, "an unknown time"}, {10_001, 1, "about 1s"},
+	} {
+		check.Equal(t, fmt.Sprint(c), e.observe(c.bytesLeft, at(c.ms)).String(), c.want)
+	}
+}
+
+func TestBudgetAppliesOnlyWhileAnotherReplicaIsInSync(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.start(1)
+	m := f.elect(1)
+	for m.store.Log.End() < far+arrived {
+		m.put("T", 1000)
+	}
+	second := f.start(2)
+	f.inSync(m, second)
+	check.Equal(t, "looks at the budget for the second copy", f.budgetReads.Load(), 0)
+
+	f.holdBudget.Lock()
+	release := sync.OnceFunc(f.holdBudget.Unlock)
+	defer release()
+	third := f.start(3)
+	f.await("a look at the budget", func() bool { return f.budgetReads.Load() > 0 })
+	if left := m.node.Status().CatchingUp[3].BytesLeft; left < far {
+		t.Errorf("the status says that %d bytes are left", left)
+	}
+	release()
+	f.inSync(m, third)
+	check.Equal(t, "replicas that catch up", len(m.node.Status().CatchingUp), 0)
 }

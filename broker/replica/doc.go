@@ -6,8 +6,10 @@
 //	epochs.go    which master wrote which part of a log, and where two logs part (pure)
 //	leader.go    what a master knows of the others: acknowledgements, SyncStateSet, the offset that all have (pure)
 //	rule.go      how many copies confirm a record, and when a proposal may be sent (pure)
+//	slow.go      which replicas are too slow for the SyncStateSet (pure)
 //	wire.go      the frames between master and replica
 //	source.go    a master's side of one connection
+//	catchup.go   the same while the replica is far behind
 //	sink.go      a replica's side
 //	align.go     what becomes of a log that the master's does not go on from (pure)
 //	snapshot.go  how such a replica gets the master's state

@@ -8,11 +8,13 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +39,9 @@ const testSegment = 64 << 10
 
 // fleet is a group whose controllers are the test.
 type fleet struct {
+	budgetReads atomic.Int64
+	holdBudget  sync.Mutex // A look at the budget waits for it.
+
 	t       *testing.T
 	members map[int64]*member
 
@@ -92,6 +97,12 @@ func (f *fleet) start(id int64) *member {
 	node, err := New(Config{
 		Cluster: "c", Group: "g", ID: func() int64 { return id }, EpochFile: "/store/epochs", Listener: l,
 		MinInSync: func(*Role) int { return 1 }, Copies: func() int { return 0 }, GiveWay: func() {}, MaxRate: func() int64 { return 0 }, MaxLag: func() time.Duration { return 5 * time.Second }, SyncFlush: func() bool { return false },
+		CatchUpBudget: func() int64 {
+			f.budgetReads.Add(1)
+			f.holdBudget.Lock()
+			defer f.holdBudget.Unlock()
+			return 0
+		},
 		HAAddr: f.haAddr, AlterSyncStateSet: f.alter, Life: func() int64 { return 0 }, Outdated: func() {}, AbleChanged: func() {}, Disown: m.disown, Changed: func(Role, bool) {},
 	}, st, m.fs, zap.New(core))
 	check.NoError(f.t, err)
@@ -405,6 +416,14 @@ func unsynced(t *testing.T) (f *fleet, master, r *member) {
 	return f, master, f.start(2)
 }
 
+// losePower ends a member, and takes back what its orderly end has written.
+func (m *member) losePower() {
+	after, state := m.fs.CrashClone(nil, vfs.CrashKeep), check.Must(os.ReadFile(m.cfg.StateFile))
+	m.end()
+	m.fs = after
+	check.NoError(m.f.t, os.WriteFile(m.cfg.StateFile, state, 0o600))
+}
+
 // TestHoles: a power loss has left a record with a hole where no checksum looks. The replica's log is compared from where it was synced on, and what
 // is damaged comes from the master; what is not stays.
 func TestHoles(t *testing.T) {
@@ -415,9 +434,7 @@ func TestHoles(t *testing.T) {
 		m.put("T", 40)
 		f.inSync(m, r)
 		end := r.store.Log.End()
-		after := r.fs.CrashClone(nil, vfs.CrashKeep)
-		r.end()
-		if r.fs = after; damaged {
+		if r.losePower(); damaged {
 			r.overwrite(synced+bornHost, make([]byte, 4))
 		}
 		m.end()       // so that there is nobody to compare with yet
@@ -450,9 +467,7 @@ func TestTooMuchToCompare(t *testing.T) {
 		m.append("T", i, 60000)
 	}
 	f.inSync(m, r)
-	after := r.fs.CrashClone(nil, vfs.CrashKeep)
-	r.end()
-	r.fs = after
+	r.losePower()
 	r.overwrite(first+bornHost, make([]byte, 4))
 	r = f.start(2)
 	f.inSync(m, r)

@@ -68,6 +68,8 @@ type Leader struct {
 
 	peers map[int64]*peer
 	start time.Time
+	// ticked is the time of the last Tick.
+	ticked time.Time
 
 	quorum *quorum // Replaces the set if roles are fixed.
 
@@ -89,11 +91,13 @@ type peer struct {
 	mark    int64     // the end of the log at the time marked: caught will be that when acked is this
 	marked  time.Time
 	refused time.Time // when the controllers last refused to have it in the set
+	slowness
 }
 
 // NewLeader begins an epoch with the set that the controllers have committed.
 func NewLeader(self int64, epoch int32, set []int64, setEpoch int32, minInSync int, maxLag time.Duration, now time.Time) *Leader {
 	l := &Leader{Self: self, Epoch: epoch, MinInSync: minInSync, MaxLag: maxLag, peers: map[int64]*peer{}, start: now}
+	l.ticked = now
 	l.Committed(set, setEpoch)
 	return l
 }
@@ -152,7 +156,13 @@ func (l *Leader) Refused(now time.Time) {
 // Attach starts a connection of a replica, in a life of it, whose log ends at end, the same as ours below. Earlier connections of it do not count any more.
 func (l *Leader) Attach(id int64, session uint64, end, life int64, learner bool, now time.Time) {
 	p := l.peer(id)
-	*p = peer{session: session, acked: end, life: life, learner: learner, moved: now, mark: math.MaxInt64, caught: p.caught, refused: p.refused}
+	if life != p.life { // A restart may have removed the cause.
+		p.slowness = slowness{}
+	}
+	*p = peer{
+		session: session, acked: end, life: life, learner: learner, moved: now, mark: math.MaxInt64,
+		caught: p.caught, refused: p.refused, slowness: p.slowness,
+	}
 	if p.caught.IsZero() {
 		p.caught = now
 	}
@@ -188,7 +198,7 @@ func (l *Leader) Ack(id int64, session uint64, acked, end int64, now time.Time) 
 		p.moved = now
 	}
 	if p.acked = acked; acked >= p.mark {
-		p.caught, p.mark = p.marked, math.MaxInt64
+		p.caught, p.mark, p.latency = p.marked, math.MaxInt64, now.Sub(p.marked)
 	}
 	return true
 }
@@ -248,9 +258,11 @@ func (l *Leader) Tick(end int64, now time.Time) []int64 {
 	} else if l.hurt.IsZero() {
 		l.hurt = now
 	}
+	l.trackSlowness(keep, now)
 	if l.sent {
 		return l.proposed
 	}
+	keep = l.withoutSlow(keep)
 	switch {
 	case len(keep) < len(l.set):
 		if !slices.Equal(l.proposed, keep) {
@@ -289,6 +301,7 @@ func (l *Leader) trackProgress(end int64, now time.Time) {
 		switch {
 		case p.session != 0 && p.acked >= end:
 			p.moved, p.caught, p.mark = now, now, math.MaxInt64
+			p.latency = max(0, p.latency-now.Sub(l.ticked)/repayment) // An old delay must not excuse the others'.
 		case p.mark == math.MaxInt64:
 			p.mark, p.marked = end, now
 		}
@@ -299,6 +312,9 @@ func (l *Leader) trackProgress(end int64, now time.Time) {
 func (l *Leader) Calm(end int64) bool {
 	for id, p := range l.peers {
 		if p.leaving || p.session == 0 || p.acked < end || !p.learner && !slices.Contains(l.set, id) {
+			return false
+		}
+		if p.debt > 0 {
 			return false
 		}
 	}
@@ -334,6 +350,9 @@ func (l *Leader) invite(end int64, now time.Time) {
 	var best int64
 	for id, p := range l.peers {
 		if p.session == 0 || p.learner || slices.Contains(l.set, id) || end-p.acked > near || now.Sub(p.caught) > recent || l.left(p, end, now) {
+			continue
+		}
+		if l.barred(p) {
 			continue
 		}
 		if best == 0 || cmp.Or(p.refused.Compare(l.peers[best].refused), cmp.Compare(id, best)) < 0 {

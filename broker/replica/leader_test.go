@@ -132,6 +132,7 @@ func TestWhoHangsLeavesTheSet(t *testing.T) {
 
 func TestWhoIsTooSlowLeavesTheSet(t *testing.T) {
 	l := three()
+	l.Copies = 2 // Otherwise it leaves earlier, because it holds up the group.
 	end := int64(100)
 	for ms := 50; ; ms += 50 {
 		end += 1000

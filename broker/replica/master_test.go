@@ -311,3 +311,14 @@ func TestPortOutlivesAFailedAccept(t *testing.T) {
 	check.NoError(t, m.accept(t.Context()))
 	check.Equal(t, "tried again after a pause", l.accepts == 2 && time.Since(start) >= retry, true)
 }
+
+func TestMasterNoticesItsOwnPause(t *testing.T) {
+	for elapsed, want := range map[time.Duration]time.Duration{
+		calmTick + standstill - 1: 0, calmTick + time.Second: time.Second,
+	} {
+		m := stillMaster(t, noRule, 0, 2, 3)
+		began := m.leader.start
+		m.discountPause(elapsed, calmTick, began.Add(time.Minute))
+		check.Equal(t, "the discounted time", m.leader.start.Sub(began), want)
+	}
+}

@@ -32,6 +32,10 @@ type Config struct {
 	GiveWay        func()       // Lowers the scheduling priority of the calling thread.
 	MaxRate        func() int64 // Bytes per second to a replica that is far behind; 0 is unlimited.
 
+	// CatchUpBudget returns the bytes per second that such a replica gets beside producers if there is
+	// no MaxRate, or 0 for the default. It may be nil.
+	CatchUpBudget func() int64
+
 	// RegisteredMinInSync returns the largest minimum that the controllers may believe this broker
 	// to keep; nothing is confirmed with fewer replicas. It applies below format level 3.
 	RegisteredMinInSync func() int
@@ -146,6 +150,9 @@ func New(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, erro
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", addr)
 		}
+	}
+	if cfg.CatchUpBudget == nil {
+		cfg.CatchUpBudget = func() int64 { return 0 }
 	}
 	if cfg.DialJava == nil {
 		cfg.DialJava = cfg.Dial

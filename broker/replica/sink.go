@@ -311,7 +311,7 @@ func (l *link) tend(ctx context.Context) error {
 	tick := time.NewTicker(silence / 2)
 	defer tick.Stop()
 	leaving := l.n.leaving
-	for {
+	for looked, wasLate := time.Now(), false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -336,8 +336,13 @@ func (l *link) tend(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-		case now := <-tick.C:
+		case <-tick.C:
+			now := time.Now()
+			wasLate = !wasLate && now.Sub(looked) > silence/2+standstill
+			looked = now
 			switch {
+			case wasLate: // This process has stood still, so what the master has sent is unread.
+				tick.Reset(silence / 2)
 			case now.UnixMilli()-l.read.Load() > silence.Milliseconds():
 				return errSilent
 			case l.life != l.n.cfg.Life():

@@ -10,14 +10,12 @@ import (
 	"math"
 	"net"
 	"net/netip"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/pacing"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/invariant/bugs"
@@ -58,6 +56,8 @@ type source struct {
 	level   format.Level // The highest that the replica supports; 0 if it has not said.
 	java    bool         // see javaSource
 	needs   atomic.Int64 // the log from here on is still to be sent
+
+	progress atomic.Pointer[CatchUp] // It is nil unless the replica is far behind.
 
 	feed   *remoting.Feed
 	acks   frames
@@ -329,7 +329,7 @@ func (s *source) run(ctx context.Context) error {
 	tick := time.NewTimer(news)
 	defer tick.Stop()
 	own := cutter{n: s.n}
-	for {
+	for wasSilent := false; ; {
 		if err := s.drain(ctx, &own); err != nil {
 			return err
 		}
@@ -343,10 +343,16 @@ func (s *source) run(ctx context.Context) error {
 			continue
 		case <-tick.C:
 		}
-		if s.n.uptime()-s.heard.Load() > int64(silence) {
+		// After a pause of this process, what the replica has sent is still unread.
+		silent := s.n.uptime()-s.heard.Load() > int64(silence)
+		if silent && wasSilent {
 			return errSilent
 		}
-		tick.Reset(s.look(&own))
+		if wasSilent = silent; silent {
+			tick.Reset(standstill)
+		} else {
+			tick.Reset(s.look(&own))
+		}
 	}
 }
 
@@ -472,48 +478,6 @@ func (c *cutter) cut(epoch int32, at int64, batch int) (*piece, error) {
 	d.putHeader(frame)
 	c.last = piece{epoch: epoch, from: at, to: to, confirm: d.Confirm, frame: frame}
 	return &c.last, nil
-}
-
-// catchUp sends to a replica that is far behind until it is nearly there. Nobody waits for that, so it leaves the processors to others, and is
-// as slow as it is told to be.
-func (s *source) catchUp(ctx context.Context, from int64) (err error) {
-	log := s.n.store.Log
-	done := make(chan struct{})
-	begun, at := time.Now(), from
-	go func() {
-		defer close(done)
-		runtime.LockOSThread() // for good: the thread ends with the goroutine
-		s.n.cfg.GiveWay()
-		c := cutter{n: s.n}
-		var pace pace
-		var pacer pacing.Pacer
-		reported := begun
-		for err == nil && ctx.Err() == nil && log.End()-at > arrived {
-			if time.Since(reported) >= progressInterval {
-				reported = time.Now()
-				s.n.log.Info("a replica is catching up", zap.Int64("replica", s.id), zap.Int64("bytesSent", at-from),
-					zap.Int64("bytesLeft", log.End()-at))
-			}
-			batch := farBatch
-			if pacer.Active() {
-				batch = pacedBatch
-			}
-			if err = s.sendFrame(&c, at, batch); err == nil {
-				n, now := c.last.to-at, time.Now()
-				pause := pacer.Pause(0, n, log.End(), now)
-				if rate := s.n.cfg.MaxRate(); rate > 0 { // A configured rate replaces the automatic one.
-					pause = pace.pause(n, rate, now)
-				}
-				err = sleep(ctx, pause)
-				at = c.last.to
-			}
-		}
-	}()
-	<-done
-	if took := time.Since(begun); err == nil && at-from >= far {
-		s.n.log.Info("a replica has caught up", zap.Int64("replica", s.id), zap.Int64("bytes", at-from), zap.Duration("took", took))
-	}
-	return errors.Join(err, ctx.Err())
 }
 
 // pace keeps a sender to a rate.

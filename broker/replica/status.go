@@ -16,6 +16,10 @@ type Status struct {
 	Addrs  map[int64]string
 	Behind map[int64]time.Duration // Time since the replica last had the whole log.
 	Enough bool                    // The SyncStateSet is large enough to acknowledge sends.
+	// Slow are the replicas that stay out of the SyncStateSet while it is large enough without them.
+	Slow []int64
+	// CatchingUp has the replicas that are far behind.
+	CatchingUp map[int64]CatchUp
 
 	// These fields are set on a connected replica: the master's replication address, and the Unix
 	// times in milliseconds of the last frame in each direction.
@@ -41,8 +45,12 @@ func (n *Node) Status() Status {
 			}
 		}
 		s.Addrs, s.Behind = map[int64]string{}, n.leader.Behind(n.store.Log.End(), time.Now())
+		s.Slow, s.CatchingUp = n.leader.slowReplicas(), map[int64]CatchUp{}
 		for _, c := range *n.sources.Load() {
 			s.Addrs[c.id] = c.addr
+			if progress := c.progress.Load(); progress != nil {
+				s.CatchingUp[c.id] = *progress
+			}
 		}
 	}
 	return s

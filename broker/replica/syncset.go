@@ -15,6 +15,10 @@ import (
 // unableTimeout is how long requests wait for confirmation while the master is not Able.
 const unableTimeout = time.Second
 
+// standstill is how late a check must be, or how long a sync must take, to count as a pause of the
+// master itself.
+const standstill = 100 * time.Millisecond
+
 // Intervals between checks of the SyncStateSet.
 const (
 	busyTick = 10 * time.Millisecond  // A replica is missing or behind.
@@ -26,15 +30,34 @@ const (
 func (n *Node) maintainSyncStateSet(ctx context.Context) error {
 	tick := clock.Real{}.NewTicker(busyTick)
 	defer tick.Stop()
-	for {
+	for last, interval := time.Now(), busyTick; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-n.checkNow:
 		case <-tick.C:
 		}
-		n.checkSyncStateSet(ctx, time.Now())
-		tick.Reset(n.checkInterval())
+		now := time.Now()
+		n.discountPause(now.Sub(last), interval, now)
+		n.checkSyncStateSet(ctx, now)
+		last, interval = now, n.checkInterval()
+		tick.Reset(interval)
+	}
+}
+
+// discountPause tells the Leader for how much of the time since the last check this process did not
+// run, or waited for its own disk. The replicas are likely to have met the same stall.
+func (n *Node) discountPause(elapsed, interval time.Duration, now time.Time) {
+	pause := elapsed - interval
+	if write, sync := n.store.Log.Waits(); write > standstill || sync > standstill && n.cfg.SyncFlush() {
+		pause = elapsed
+	} else if pause < standstill {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.leader != nil {
+		n.leader.discount(pause, now)
 	}
 }
 
@@ -67,7 +90,9 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	n.leader.MaxLag = n.cfg.MaxLag()
 	n.applyRuleLocked()
 	leader.releaseHeldBack(n.store.Log.Min())
+	wereSlow := leader.slowReplicas()
 	want := leader.Tick(n.store.Log.End(), now)
+	slow := leader.slowReplicas()
 	set, setEpoch := leader.Set()
 	lives := leader.Lives(want)
 	proposal := Role{
@@ -77,6 +102,12 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	ask := want != nil && !n.proposing
 	n.proposing = n.proposing || ask
 	n.mu.Unlock()
+	for _, id := range slow {
+		if !slices.Contains(wereSlow, id) {
+			n.log.Warn("a replica is much slower than the others, and stays out of the SyncStateSet until it keeps up; "+
+				"check its disk, its processors and its link", zap.Int64("replica", id))
+		}
+	}
 	n.appendEpochRecord()
 	n.advance() // A proposal may have begun or been abandoned.
 	if n.unable.Load() {

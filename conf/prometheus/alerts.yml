@@ -53,6 +53,14 @@ groups:
         annotations:
           summary: "{{ $labels.node_id }} acknowledges messages that only its master has."
 
+      - alert: CastorReplicaSlow
+        expr: rocketmq_go_replica_slow == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is too slow for the SyncStateSet."
+          description: "Check its disk, its processors and its link to the master."
+
       - alert: CastorFrequentElections
         expr: max by (cluster, broker_set) (changes(rocketmq_controller_master_epoch[15m])) > 5
         labels: {severity: warning}

@@ -42,6 +42,8 @@ func scenarios() map[string]scenario {
 		"SealStopsAWorkingMaster":              {twoCopies, (*sim).deposeWorkingMaster},
 		"ElectionHearsEnoughReplicas":          {twoCopies, (*sim).hearOnlyTheLaggard},
 		"MemberLeavesWhenOthersHoldEverything": {twoCopies, (*sim).loseBothCopiesInTurn},
+		"SlowFollowerDelaysNoSend":             {three, func(s *sim) { s.delayFollower(false) }},
+		"SlowFollowerStaysInAMajority":         {twoCopies, func(s *sim) { s.delayFollower(true) }},
 		"TornReplicasAreNoMajority":            {three, (*sim).returnLongestLogLast},
 		"NameServerKnowsTheSurvivor": {
 			with(func(t *topology) { t.replicas, t.sharedHosts = 2, true }), (*sim).rebuildHostBesideSurvivor,
@@ -71,6 +73,23 @@ func TestScenarios(t *testing.T) {
 }
 
 func (s *sim) followers() []*server { return without(s.brokers, s.master()) }
+
+// delayFollower makes the acknowledgements of one follower late for a while.
+func (s *sim) delayFollower(stays bool) {
+	const delay, slowMember = 200 * time.Millisecond, "a slow follower is not handled"
+	master, slow := s.master(), s.followers()[0]
+	s.net.AddDelay(slow.host, master.host, delay)
+	defer s.net.AddDelay(slow.host, master.host, -delay)
+	time.Sleep(5 * time.Second)
+	for range 100 {
+		m := s.send(s.operator, master.addr, s.draft(plain, mainTopic))
+		v := s.currentView()
+		if !m.acknowledged() || m.end.Sub(m.begin) > delay/2 || slices.Contains(v.set, slow) != stays {
+			s.fail(slowMember, "a send ends with %v after %v, and the controllers say %v", m.code, m.end.Sub(m.begin), v)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
 
 // deposeLoneMaster cuts off a master whose followers have just gone, and lets them elect another.
 func (s *sim) deposeLoneMaster(lowerMinimum bool) {

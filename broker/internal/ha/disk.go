@@ -16,6 +16,9 @@ const (
 	stallCheckInterval = 50 * time.Millisecond
 	// staleRouteLifetime is how long clients may use an outdated route. They poll every 30 s.
 	staleRouteLifetime = 35 * time.Second
+	// briefStall is how long a follower bears a stall that it has noticed. Its removal from the set does
+	// not show that other disks work, as the election of another master does.
+	briefStall = 2500 * time.Millisecond
 )
 
 // WatchDisk stops the broker when its log fails, so that another replica is elected at once. It
@@ -25,8 +28,8 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 	st := c.cfg.Store
 	tick := c.cfg.Clock.NewTicker(diskCheckInterval)
 	defer tick.Stop()
-	stalled := false
-	var now, lastInSync time.Time
+	stalled, wasMaster := false, false
+	var now, lastInSync, exitAt time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,12 +41,18 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 		if st.Stalled() != stalled {
 			if stalled = !stalled; stalled {
 				tick.Reset(stallCheckInterval)
+				if exitAt = now; !wasMaster {
+					exitAt = now.Add(briefStall)
+				}
 			} else {
 				tick.Reset(diskCheckInterval)
 			}
 		}
 		r := c.Assigned()
 		inSync := slices.Contains(r.SyncStateSet, c.member.ID())
+		if write, sync := st.Log.Waits(); max(write, sync) < diskCheckInterval {
+			wasMaster = r.Master == c.member.ID()
+		}
 		switch {
 		case r.Master == 0:
 		case inSync && stalled:
@@ -52,7 +61,7 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 			c.member.Look() // Notifications may not reach a stalled broker.
 		case inSync:
 			lastInSync = now
-		case stalled && now.Sub(lastInSync) < staleRouteLifetime:
+		case stalled && !now.Before(exitAt) && now.Sub(lastInSync) < staleRouteLifetime:
 			c.cfg.Log.Error("the disk hangs, and the others go on without this broker: "+
 				"it stops, so that clients turn to them; check the disk, then restart",
 				zap.Int64("master", r.Master), zap.Int32("epoch", r.Epoch))

@@ -35,6 +35,7 @@ func (l *roles) baseNodeConfig() replica.Config {
 			return 0
 		},
 	}
+	cfg.CatchUpBudget = func() int64 { return l.cfg.Conf().HaCatchUpBytesPerSecond }
 	l.secure(&cfg)
 	if keys.EnableJavaReplication {
 		cfg.InspectJava, cfg.AcceptJava = l.java.Inspect, keys.FixedRoles()

@@ -2,10 +2,12 @@ package metrics
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -54,6 +56,16 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 		Name: "rocketmq_go_replica_behind_milliseconds", Type: gauge, Grouped: true, Labels: []string{"replica"},
 		Help:    "On a master, the time since a connected replica last had the whole log.",
 		Collect: collectReplicaLagTime,
+	},
+	{
+		Name: "rocketmq_go_replica_slow", Type: gauge, Grouped: true, Labels: []string{"replica"},
+		Help:    "On a master, whether a connected replica is kept out of the SyncStateSet because it is slow.",
+		Collect: collectSlowReplicas,
+	},
+	{
+		Name: "rocketmq_go_replica_catch_up_seconds", Type: gauge, Grouped: true, Labels: []string{"replica"},
+		Help:    "On a master, the estimated time until a replica that is far behind has caught up; absent if unknown.",
+		Collect: collectCatchUpTimes,
 	},
 	{
 		Name: "rocketmq_go_replication_sent_bytes_total", Type: counter, Grouped: true,
@@ -110,7 +122,35 @@ func collectReplicaLagTime(s *scrape) {
 	}
 }
 
+func collectSlowReplicas(s *scrape) {
+	status := s.HA.Status()
+	for id := range status.Acked {
+		s.addBool(slices.Contains(status.Slow, id), strconv.FormatInt(id, 10))
+	}
+}
+
+func collectCatchUpTimes(s *scrape) {
+	for id, progress := range s.HA.Status().CatchingUp {
+		if progress.TimeLeft > 0 {
+			s.add(progress.TimeLeft.Seconds(), strconv.FormatInt(id, 10))
+		}
+	}
+}
+
+// replicaNotes says by id what keeps a replica out of the SyncStateSet.
+func replicaNotes(status *replica.Status, t statusTable) {
+	key := func(id int64) string { return "replicaNote." + strconv.FormatInt(id, 10) }
+	for _, id := range status.Slow {
+		t[key(id)] = "much slower than the other replicas"
+	}
+	for id, progress := range status.CatchingUp {
+		t[key(id)] = "catches up in " + progress.String()
+	}
+}
+
 func replicationStatus(s *Sources, t statusTable) {
+	status := s.HA.Status()
+	replicaNotes(&status.Status, t)
 	t["brokerActive"] = strconv.FormatBool(s.Journal.Active() != nil)
 	t["acknowledged"] = s.HA.Status().Guarantee.String()
 	if ms := s.HA.Status().JavaCopyMs; ms != 0 {

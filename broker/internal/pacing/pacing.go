@@ -4,6 +4,7 @@
 package pacing
 
 import (
+	"cmp"
 	"maps"
 	"runtime"
 	"sync"
@@ -35,9 +36,17 @@ type Pacer struct {
 	sampled   int64     // the end of the log at sampledAt
 	growth    float64   // of the log, in bytes per second
 	budget    float64   // in bytes per second
+	chosen    int64     // The budget that SetBudget has set, or 0.
 	next      time.Time // when the budget covers all reads so far
 	// readers holds, for each recent reader, when its guaranteed rate covers its reads.
 	readers map[uint64]time.Time
+}
+
+// SetBudget replaces the budget by a number of bytes per second, or with 0 restores the default.
+func (p *Pacer) SetBudget(bytesPerSecond int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.chosen = bytesPerSecond
 }
 
 // Pause returns how long a reader waits after reading n bytes of a log that now ends at end.
@@ -63,7 +72,7 @@ func (p *Pacer) sampleLocked(end int64, now time.Time) {
 	if elapsed > time.Second && end > p.sampled { // The average is stale, so begin with care.
 		p.growth = max(p.growth, activeRate)
 	}
-	p.budget = ratePerProcessor * float64(max(1, runtime.GOMAXPROCS(0)-1))
+	p.budget = cmp.Or(float64(p.chosen), ratePerProcessor*float64(max(1, runtime.GOMAXPROCS(0)-1)))
 	p.sampledAt, p.sampled = now, end
 	if p.readers == nil {
 		p.readers = map[uint64]time.Time{}

@@ -70,3 +70,17 @@ func TestPauseIsBoundedAndEndsWithTheProducers(t *testing.T) {
 		}
 	}
 }
+
+func TestChosenBudgetReplacesTheDefault(t *testing.T) {
+	var p Pacer
+	p.Pause(0, 0, 0, time.Unix(0, 0))
+	for i, c := range []struct {
+		budget int64
+		want   time.Duration
+	}{{100 << 20, 10 * time.Millisecond}, {200 << 20, 5 * time.Millisecond}} {
+		p.SetBudget(c.budget)
+		if got := p.Pause(0, 1<<20, int64(i+1)<<20, time.Unix(int64(i+1), 0)); got != c.want-maxCredit {
+			t.Errorf("with %d bytes/s the pause is %v, want %v", c.budget, got, c.want-maxCredit)
+		}
+	}
+}

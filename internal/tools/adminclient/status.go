@@ -74,7 +74,7 @@ type ReplicaStatus struct {
 	UnconfirmedBytes int64  `json:"unconfirmedBytes"`
 	Unhealthy        string `json:"unhealthy,omitempty"` // The broker's own diagnosis.
 	Error            string `json:"error,omitempty"`     // Why the broker is absent.
-	Note             string `json:"note,omitempty"`      // A special duty of a replica.
+	Note             string `json:"note,omitempty"`      // A special duty or state of a replica.
 	Retention        string `json:"retention,omitempty"` // The pin that holds up retention.
 }
 
@@ -130,7 +130,11 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport) GroupStatus {
 		}
 	}
 	for _, b := range brokers {
-		g.Replicas = append(g.Replicas, b.status(master, set))
+		r := b.status(master, set)
+		if master != nil && b != master {
+			r.Note = cmp.Or(r.Note, master.info["replicaNote."+strconv.FormatInt(r.ID, 10)])
+		}
+		g.Replicas = append(g.Replicas, r)
 	}
 	slices.SortFunc(g.Replicas, func(a, b ReplicaStatus) int { return cmp.Compare(a.ID, b.ID) })
 	if g.SendProblem = s.sendProblem(master, set); waiting != "" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
@@ -98,6 +99,10 @@ var faults = []fault{
 		inject: degradeDisk(master, diskBroken)},
 	{name: "broken-copy", description: "each write and sync of a replica's disk fails",
 		inject: degradeDisk(replica, diskBroken)},
+	{name: "stall-hosts", description: "the hosts of all brokers stand still for 2 s",
+		inject: stallBrokers(signalHost(syscall.SIGSTOP), signalHost(syscall.SIGCONT)), halts: true, lengthy: true},
+	{name: "stall-disks", description: "the disks of all brokers hang for 2 s",
+		inject: stallBrokers(diskIn(diskHung), diskIn(diskHealthy)), halts: true, lengthy: true},
 	{name: "kill-two", description: "kill -9 of the master and a replica",
 		inject: combine(kill(replica), kill(master)), halts: true},
 	{name: "kill-quorum", description: "kill -9 of the master and two controllers",

@@ -142,6 +142,7 @@ def embedded_controller_shares_the_port(g: Monitored) -> None:
 def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
     series = {
         "CastorSingleCopy": {"rocketmq_go_single_copy": "1+0x20"},
+        "CastorReplicaSlow": {'rocketmq_go_replica_slow{replica="2"}': "1+0x20"},
         "CastorFrequentElections": {"rocketmq_controller_master_epoch": "1+1x20"},
         "CastorDiskAlmostFull": {"rocketmq_go_disk_used_ratio": "0.82+0x20"},
         "CastorRetentionHeld": {'rocketmq_go_retention_held_seconds{instance="b"}': "0+60x20",

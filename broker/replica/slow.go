@@ -1,0 +1,135 @@
+package replica
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// This file holds the part of a Leader that keeps slow replicas out of the SyncStateSet. It decides
+// only what is proposed, so the rule for confirming records does not depend on it.
+
+const (
+	// A replica holds up the group while an acknowledgement takes slowMargin more than slowFactor times
+	// as long as those of the fastest replicas that are enough.
+	slowMargin = 50 * time.Millisecond
+	slowFactor = 2
+	// A member leaves when its debt reaches maxDebt. Out of the set it is at most probationDebt.
+	maxDebt       = time.Second
+	probationDebt = 250 * time.Millisecond
+	// repayment is the time that a replica must keep up for each unit of debt.
+	repayment = 20
+	// The wait before a return starts at firstWait and doubles, unless the last return was maxWait ago.
+	firstWait = 5 * time.Second
+	maxWait   = 10 * time.Minute
+)
+
+// slowness is the record of one replica's delays.
+type slowness struct {
+	latency time.Duration // The time that the last timed acknowledgement took.
+	debt    time.Duration // The time for which it has held up the group, less the repayments.
+	// slow means that the replica is kept out of the set until its debt is zero and returnAt has passed.
+	slow     bool
+	returnAt time.Time
+	wait     time.Duration // The last wait that was imposed.
+}
+
+// waited returns how long the master has been waiting for the timed acknowledgement, or 0.
+func (p *peer) waited(now time.Time) time.Duration {
+	if p.session == 0 || p.mark == math.MaxInt64 {
+		return 0
+	}
+	return now.Sub(p.marked)
+}
+
+// delay is an estimate of the time that an acknowledgement takes.
+func (p *peer) delay(now time.Time) time.Duration { return max(p.latency, p.waited(now)) }
+
+// suffices reports whether the replicas confirm records, and in more than one copy.
+func (l *Leader) suffices(ids []int64) bool {
+	return len(ids) >= max(2, l.MinInSync) && l.spans(ids, l.minZones)
+}
+
+// neededDelay returns the delay of the fastest of the replicas that suffice together with the master.
+func (l *Leader) neededDelay(ids []int64, now time.Time) (delay time.Duration, found bool) {
+	others := slices.DeleteFunc(slices.Clone(ids), func(id int64) bool { return id == l.Self || l.peer(id).session == 0 })
+	slices.SortFunc(others, func(a, b int64) int { return cmp.Compare(l.peer(a).delay(now), l.peer(b).delay(now)) })
+	fastest := []int64{l.Self}
+	for _, id := range others {
+		if fastest = append(fastest, id); l.suffices(fastest) {
+			return l.peer(id).delay(now), true
+		}
+	}
+	return 0, false
+}
+
+// trackSlowness charges the time since the last tick to the replicas that hold up the group. present
+// are the members that have not been left behind. With a majority, no replica holds it up.
+func (l *Leader) trackSlowness(present []int64, now time.Time) {
+	elapsed := now.Sub(l.ticked)
+	l.ticked = now
+	needed, comparable := l.neededDelay(present, now)
+	for id, p := range l.peers {
+		watched := comparable && l.Copies == 0 && (p.slow || slices.Contains(present, id))
+		if waited := p.waited(now); watched && waited > 0 && p.delay(now) > slowMargin+slowFactor*needed {
+			p.debt += min(elapsed, waited)
+		} else {
+			p.debt = max(0, p.debt-elapsed/repayment)
+		}
+		switch {
+		case p.slow:
+			p.debt = min(p.debt, probationDebt)
+			p.slow = l.Copies == 0 && (p.debt > 0 || now.Before(p.returnAt))
+		case p.debt >= maxDebt:
+			if now.Sub(p.returnAt) > maxWait {
+				p.wait = 0
+			}
+			p.wait = min(max(2*p.wait, firstWait), maxWait)
+			p.slow, p.debt, p.returnAt = true, probationDebt, now.Add(p.wait)
+		}
+	}
+}
+
+// withoutSlow removes slow replicas from the members as long as the rest suffice.
+func (l *Leader) withoutSlow(members []int64) []int64 {
+	for _, id := range members {
+		if id == l.Self || !l.peer(id).slow {
+			continue
+		}
+		rest := slices.DeleteFunc(slices.Clone(members), func(other int64) bool { return other == id })
+		if l.suffices(rest) {
+			members = rest
+		}
+	}
+	return members
+}
+
+// barred reports whether a replica must stay out of the set. A slow one is better than none.
+func (l *Leader) barred(p *peer) bool { return p.slow && l.suffices(l.set) }
+
+// slowReplicas returns the connected replicas that are slow, in ascending order.
+func (l *Leader) slowReplicas() (ids []int64) {
+	for id, p := range l.peers {
+		if p.slow && p.session != 0 {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// discount takes a time for which the master itself has stood still out of every wait, so that no
+// replica is blamed for it.
+func (l *Leader) discount(pause time.Duration, now time.Time) {
+	times := []*time.Time{&l.start, &l.ticked, &l.hurt, &l.since}
+	for _, p := range l.peers {
+		times = append(times, &p.gone, &p.moved, &p.caught, &p.marked)
+		p.latency = max(0, p.latency-pause)
+	}
+	for _, t := range times {
+		if !t.IsZero() {
+			*t = t.Add(min(pause, max(0, now.Sub(*t))))
+		}
+	}
+}
