@@ -53,7 +53,9 @@ func (l *Leader) suffices(ids []int64) bool {
 
 // neededDelay returns the delay of the fastest of the replicas that suffice together with the master.
 func (l *Leader) neededDelay(ids []int64, now time.Time) (delay time.Duration, found bool) {
-	others := slices.DeleteFunc(slices.Clone(ids), func(id int64) bool { return id == l.Self || l.peer(id).session == 0 })
+	others := slices.DeleteFunc(slices.Clone(ids), func(id int64) bool {
+		return id == l.Self || l.peer(id).session == 0
+	})
 	slices.SortFunc(others, func(a, b int64) int { return cmp.Compare(l.peer(a).delay(now), l.peer(b).delay(now)) })
 	fastest := []int64{l.Self}
 	for _, id := range others {

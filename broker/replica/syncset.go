@@ -104,7 +104,7 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	n.mu.Unlock()
 	for _, id := range slow {
 		if !slices.Contains(wereSlow, id) {
-			n.log.Warn("a replica is much slower than the others, and stays out of the SyncStateSet until it keeps up; "+
+			n.log.Warn("a replica is much slower than the others, and leaves the SyncStateSet until it keeps up; "+
 				"check its disk, its processors and its link", zap.Int64("replica", id))
 		}
 	}

@@ -193,7 +193,8 @@ func TestAlteredRecordAboveTheCheckpointIsNoTornTail(t *testing.T) {
 			if _, err = f.WriteAt(c.written, c.at); errors.Join(err, f.Close()) != nil {
 				t.Fatal(err)
 			}
-			if l, err = Open(Config{Dir: dir, SegmentSize: testSegment}, vfs.OS{}, clock.Real{}, zap.NewNop()); err != nil {
+			l, err = Open(Config{Dir: dir, SegmentSize: testSegment}, vfs.OS{}, clock.Real{}, zap.NewNop())
+			if err != nil {
 				t.Fatal(err)
 			}
 			end, _, err := l.Recover(Recovery{PowerLoss: true})

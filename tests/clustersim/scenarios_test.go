@@ -85,7 +85,7 @@ func (s *sim) delayFollower(stays bool) {
 		m := s.send(s.operator, master.addr, s.draft(plain, mainTopic))
 		v := s.currentView()
 		if !m.acknowledged() || m.end.Sub(m.begin) > delay/2 || slices.Contains(v.set, slow) != stays {
-			s.fail(slowMember, "a send ends with %v after %v, and the controllers say %v", m.code, m.end.Sub(m.begin), v)
+			s.fail(slowMember, "a send ends with %v after %v; the controllers say %v", m.code, m.end.Sub(m.begin), v)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

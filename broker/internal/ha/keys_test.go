@@ -19,7 +19,10 @@ func TestKeysReachMemberAndReplication(t *testing.T) {
 	}
 	keys = conf.Default[conf.Broker]()
 	keys.HaFlowControlEnable, keys.MaxHaTransferByteInSecond, keys.BrokerElectionPriority = true, 1<<21, 7
-	keys.HaMaxTimeSlaveNotCatchup = 1000
+	keys.HaMaxTimeSlaveNotCatchup, keys.HaCatchUpBytesPerSecond = 1000, 1<<30
+	if budget := node.CatchUpBudget(); budget != 1<<30 {
+		t.Errorf("after an update: a budget of %d", budget)
+	}
 	if member.Priority() != 7 || node.MaxRate() != 1<<21 || node.MaxLag() != time.Second {
 		t.Errorf("after an update: priority %d, rate %d, lag %v", member.Priority(), node.MaxRate(), node.MaxLag())
 	}

@@ -134,3 +134,15 @@ func TestConcurrentCallsTryNameServersInTurn(t *testing.T) {
 		t.Errorf("error after cancellation: %v", err)
 	}
 }
+
+func TestStatusShowsWhatTheMasterSaysOfAReplica(t *testing.T) {
+	f := newFakeCluster()
+	f.info["b1"]["replicaNote.3"] = "catches up in about 2m0s"
+	s, err := New(Config{NameServers: []string{"ns"}, Transport: f}).Status(t.Context(), StatusOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := s.Groups[0].Replicas; r[1].Note != "" || r[2].Note != "catches up in about 2m0s" {
+		t.Errorf("replicas %+v", r)
+	}
+}
