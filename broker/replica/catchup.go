@@ -45,14 +45,6 @@ func (e *estimator) observe(bytesLeft int64, now time.Time) CatchUp {
 	return CatchUp{BytesLeft: bytesLeft}
 }
 
-// lacksCopies reports whether this master is the only replica in sync, or has too few to confirm
-// records. A master with a fixed role has no such set.
-func (n *Node) lacksCopies() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.leader != nil && n.leader.quorum == nil && !n.leader.suffices(n.leader.set)
-}
-
 // catchUp sends to a replica that is far behind until it is nearly there. It runs on a thread of low
 // priority, because no send waits for it.
 func (s *source) catchUp(ctx context.Context, from int64) error {
@@ -98,7 +90,7 @@ func (s *source) sendBacklog(ctx context.Context, from int64) error {
 		switch sent, rate := c.last.to-at, s.n.cfg.MaxRate(); {
 		case rate > 0:
 			pause = limit.pause(sent, rate, time.Now())
-		case !s.n.lacksCopies():
+		case !s.n.lacksCopies.Load():
 			pacer.SetBudget(s.n.cfg.CatchUpBudget())
 			pause = pacer.Pause(0, sent, log.End(), time.Now())
 		}

@@ -349,10 +349,10 @@ func (l *Leader) left(p *peer, end int64, now time.Time) bool {
 func (l *Leader) invite(end int64, now time.Time) {
 	var best int64
 	for id, p := range l.peers {
-		if p.session == 0 || p.learner || slices.Contains(l.set, id) || end-p.acked > near || now.Sub(p.caught) > recent || l.left(p, end, now) {
+		if p.session == 0 || p.learner || slices.Contains(l.set, id) {
 			continue
 		}
-		if l.barred(p) {
+		if end-p.acked > near || !l.fit(id, now) || l.left(p, end, now) {
 			continue
 		}
 		if best == 0 || cmp.Or(p.refused.Compare(l.peers[best].refused), cmp.Compare(id, best)) < 0 {

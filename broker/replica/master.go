@@ -124,6 +124,7 @@ func (n *Node) advance() {
 	n.mu.Lock()
 	if n.leader != nil {
 		n.watermark.Store(n.leader.Watermark())
+		n.lacksCopies.Store(n.leader.quorum == nil && !n.leader.suffices(n.leader.set))
 		if unable := !n.leader.Able(time.Now()); n.unable.Swap(unable) != unable {
 			n.cfg.AbleChanged()
 		}

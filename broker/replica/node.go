@@ -97,6 +97,7 @@ type Node struct {
 
 	unable           atomic.Bool  // This master cannot expect new records to be confirmed.
 	promotionBlocked atomic.Bool  // This broker is elected but cannot write its epoch.
+	lacksCopies      atomic.Bool  // This elected master is alone in its set, or the set is too small.
 	diverged         atomic.Bool  // See Diverged.
 	watermark        atomic.Int64 // Leader.Watermark on a master; the master's confirm offset on a replica.
 	sources          atomic.Pointer[[]*source]

@@ -51,7 +51,13 @@ func (l *Leader) suffices(ids []int64) bool {
 	return len(ids) >= max(2, l.MinInSync) && l.spans(ids, l.minZones)
 }
 
-// neededDelay returns the delay of the fastest of the replicas that suffice together with the master.
+// replaces reports whether a part of the members can stand for all. It must suffice, and lie in a
+// second zone if they do, because the loss of a zone would otherwise lose records.
+func (l *Leader) replaces(part, members []int64) bool {
+	return l.suffices(part) && l.zones.Count(part) >= min(2, l.zones.Count(members))
+}
+
+// neededDelay returns the delay of the fastest members that, with the master, can stand for all.
 func (l *Leader) neededDelay(ids []int64, now time.Time) (delay time.Duration, found bool) {
 	others := slices.DeleteFunc(slices.Clone(ids), func(id int64) bool {
 		return id == l.Self || l.peer(id).session == 0
@@ -59,7 +65,7 @@ func (l *Leader) neededDelay(ids []int64, now time.Time) (delay time.Duration, f
 	slices.SortFunc(others, func(a, b int64) int { return cmp.Compare(l.peer(a).delay(now), l.peer(b).delay(now)) })
 	fastest := []int64{l.Self}
 	for _, id := range others {
-		if fastest = append(fastest, id); l.suffices(fastest) {
+		if fastest = append(fastest, id); l.replaces(fastest, ids) {
 			return l.peer(id).delay(now), true
 		}
 	}
@@ -93,22 +99,27 @@ func (l *Leader) trackSlowness(present []int64, now time.Time) {
 	}
 }
 
-// withoutSlow removes slow replicas from the members as long as the rest suffice.
+// withoutSlow removes slow replicas from the members as long as the rest can stand for all.
 func (l *Leader) withoutSlow(members []int64) []int64 {
 	for _, id := range members {
 		if id == l.Self || !l.peer(id).slow {
 			continue
 		}
 		rest := slices.DeleteFunc(slices.Clone(members), func(other int64) bool { return other == id })
-		if l.suffices(rest) {
+		if l.replaces(rest, members) {
 			members = rest
 		}
 	}
 	return members
 }
 
-// barred reports whether a replica must stay out of the set. A slow one is better than none.
-func (l *Leader) barred(p *peer) bool { return p.slow && l.suffices(l.set) }
+// fit reports whether a replica keeps up well enough to be proposed. A slow one is better than none.
+func (l *Leader) fit(id int64, now time.Time) bool {
+	if p := l.peer(id); !p.slow {
+		return now.Sub(p.caught) <= recent
+	}
+	return !l.replaces(l.set, append(slices.Clone(l.set), id))
+}
 
 // slowReplicas returns the connected replicas that are slow, in ascending order.
 func (l *Leader) slowReplicas() (ids []int64) {

@@ -123,11 +123,27 @@ func TestSlowMembersLeaveOnlyWhileEnoughRemain(t *testing.T) {
 }
 
 func TestSlowReplicaReturnsWhenItIsNeeded(t *testing.T) {
-	g := newTimedGroup(t, steady(1), steady(80)).run(3000)
-	g.expect("[1 2]", "[3]")
-	delete(g.followers, 2)
-	g.Detach(2, 2, at(g.ms))
-	g.run(400).expect("[1 3]", "[3]")
+	for _, minimum := range []int{1, 2} {
+		g := newTimedGroup(t, steady(1), steady(250))
+		g.MinInSync = minimum
+		g.run(3000).expect("[1 2]", "[3]")
+		delete(g.followers, 2)
+		g.Detach(2, 2, at(g.ms))
+		g.run(400).expect("[1 3]", "[3]")
+	}
+}
+
+func TestSlownessNeverLeavesTheSetInOneZone(t *testing.T) {
+	g := newTimedGroup(t, steady(1), steady(70))
+	g.zones.Zones = map[int64]string{1: "near", 2: "near", 3: "far"}
+	g.run(20_000).expect("[1 2 3]", "[]")
+
+	g = newTimedGroup(t, steady(1), steady(1), steady(70))
+	g.zones.Zones = map[int64]string{1: "a", 2: "a", 3: "b", 4: "c"}
+	g.run(5000).expect("[1 2 3]", "[4]")
+	delete(g.followers, 3)
+	g.Detach(3, 3, at(g.ms))
+	g.run(400).expect("[1 2 4]", "[4]")
 }
 
 func TestSlowReplicaReturnsAfterAWaitThatGrows(t *testing.T) {

@@ -58,7 +58,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is too slow for the SyncStateSet."
+          summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is much slower than the others."
           description: "Check its disk, its processors and its link to the master."
 
       - alert: CastorFrequentElections

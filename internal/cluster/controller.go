@@ -127,3 +127,12 @@ func (c *Client) ReplicationAddr(ctx context.Context, broker string) (string, er
 	}
 	return h.MasterHAAddress, err
 }
+
+// RuntimeInfo returns a broker's table of counters and gauges.
+func (c *Client) RuntimeInfo(ctx context.Context, addr string) (map[string]string, error) {
+	info, err := Body[body.KVTable](c.Call(ctx, addr, Request{Code: code.GetBrokerRuntimeInfo}))
+	if err != nil {
+		return nil, err
+	}
+	return info.Table, nil
+}

@@ -101,6 +101,16 @@ func (s *sim) helpStartLocked(f *flip) {
 	}
 }
 
+// flippedLocked reports whether a replica has had a flip in a segment that it still holds.
+func (s *sim) flippedLocked(b *server) bool {
+	for _, f := range s.flips {
+		if f.replica == b && f.position >= b.disk.start() {
+			return true
+		}
+	}
+	return false
+}
+
 // startableLocked returns the replicas whose start needs no repair from a master.
 func (s *sim) startableLocked() []*server {
 	replicas := s.brokers

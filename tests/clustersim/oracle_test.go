@@ -174,7 +174,7 @@ func (s *sim) judgeDamageLocked() {
 		return complete || s.quota > 0
 	})
 	// Without the controllers' record, nothing shows that a newcomer was in the set.
-	if !s.forgotten.IsZero() && s.forgotten.Sub(s.grown) < time.Second {
+	if age := s.forgotten.Sub(s.grown); !s.forgotten.IsZero() && age > -observeTimeout && age < time.Second {
 		s.mayWait = true
 	}
 	if len(survivors) > len(s.members)-s.copiesInSet() {

@@ -1,6 +1,7 @@
 package clustersim
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -47,7 +48,7 @@ func (s *sim) watchDisksLocked() {
 		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended {
 			continue
 		}
-		if len(s.flips) > 0 && time.Since(b.process.started) < startRepairWait+restartDelay {
+		if s.flippedLocked(b) && time.Since(b.process.started) < startRepairWait+restartDelay {
 			continue // Its start may be waiting for a repair.
 		}
 		s.expectLocked(retentionGoesOn, time.Since(b.hadRoom) < overflowTime,
@@ -72,6 +73,7 @@ func (s *sim) judgeDeletionsLocked() {
 			m.overtaken = true
 		}
 	}
+	start = cmp.Or(s.view.lastMaster, s.brokers[0]).disk.start()
 	for _, m := range s.followed[dedupTopic] {
 		if m.position < start && !slices.ContainsFunc(s.followed[dedupTopic], func(other stored) bool {
 			return other.body == m.body && other != m

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/cluster"
 )
 
 const (
@@ -16,8 +19,8 @@ const (
 	stallCheckInterval = 50 * time.Millisecond
 	// staleRouteLifetime is how long clients may use an outdated route. They poll every 30 s.
 	staleRouteLifetime = 35 * time.Second
-	// briefStall is how long a follower bears a stall that it has noticed. Its removal from the set does
-	// not show that other disks work, as the election of another master does.
+	// briefStall is how long a broker bears a stall that it has noticed, unless it knows that other
+	// disks work. Neither its removal from the set nor an election shows that.
 	briefStall = 2500 * time.Millisecond
 )
 
@@ -41,9 +44,7 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 		if st.Stalled() != stalled {
 			if stalled = !stalled; stalled {
 				tick.Reset(stallCheckInterval)
-				if exitAt = now; !wasMaster {
-					exitAt = now.Add(briefStall)
-				}
+				exitAt = now.Add(briefStall)
 			} else {
 				tick.Reset(diskCheckInterval)
 			}
@@ -61,11 +62,21 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 			c.member.Look() // Notifications may not reach a stalled broker.
 		case inSync:
 			lastInSync = now
-		case stalled && !now.Before(exitAt) && now.Sub(lastInSync) < staleRouteLifetime:
+		case !stalled || now.Sub(lastInSync) >= staleRouteLifetime:
+		case !now.Before(exitAt) || wasMaster && c.overtakenBy(ctx, r.MasterAddr) && st.Stalled():
 			c.cfg.Log.Error("the disk hangs, and the others go on without this broker: "+
 				"it stops, so that clients turn to them; check the disk, then restart",
 				zap.Int64("master", r.Master), zap.Int32("epoch", r.Epoch))
 			return errors.New("the disk hangs")
 		}
 	}
+}
+
+// overtakenBy reports whether the successor of this master has confirmed more than it. That includes a
+// record of the new epoch, so the disks of the others work.
+func (c *Controlled) overtakenBy(ctx context.Context, successor string) bool {
+	info, _ := cluster.Via(c.cfg.Client, diskCheckInterval).RuntimeInfo(ctx, successor) // No answer shows nothing.
+	end, endErr := strconv.ParseInt(info["commitLogMaxOffset"], 10, 64)
+	unconfirmed, err := strconv.ParseInt(info["dispatchBehindBytes"], 10, 64)
+	return endErr == nil && err == nil && end-unconfirmed > c.cfg.Store.Confirmed()
 }

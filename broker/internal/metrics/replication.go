@@ -59,7 +59,7 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_replica_slow", Type: gauge, Grouped: true, Labels: []string{"replica"},
-		Help:    "On a master, whether a connected replica is kept out of the SyncStateSet because it is slow.",
+		Help:    "On a master, whether a connected replica is much slower than the others.",
 		Collect: collectSlowReplicas,
 	},
 	{

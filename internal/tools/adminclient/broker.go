@@ -12,15 +12,6 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// RuntimeInfo returns a broker's table of counters and gauges.
-func (c *Client) RuntimeInfo(ctx context.Context, addr string) (map[string]string, error) {
-	info, err := cluster.Body[body.KVTable](c.Call(ctx, addr, request{Code: code.GetBrokerRuntimeInfo}))
-	if err != nil {
-		return nil, err
-	}
-	return info.Table, nil
-}
-
 // BrokerConfig returns the configuration of a broker.
 func (c *Client) BrokerConfig(ctx context.Context, addr string) (map[string]string, error) {
 	return cluster.Properties(c.Call(ctx, addr, request{Code: code.GetBrokerConfig}))
