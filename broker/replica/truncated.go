@@ -22,8 +22,10 @@ const (
 	// keepTruncated and maxTruncatedFiles bound the files; the oldest go first.
 	keepTruncated     = 72 * time.Hour
 	maxTruncatedFiles = 16
-	// maxTruncatedBytes bounds one file.
+	// One file takes at most maxTruncatedBytes, and the free space divided by freeShare. The master's
+	// records will need the space of those that are removed, so the copy cannot have it.
 	maxTruncatedBytes = 1 << 30
+	freeShare         = 8
 	truncatedChunk    = 1 << 20
 	// expiryInterval is the time between two searches for old files.
 	expiryInterval = time.Hour
@@ -37,7 +39,11 @@ func (n *Node) keepAside(from int64) {
 		return
 	}
 	path := n.store.Dir(truncatedDir, fmt.Sprintf("%013d-%020d", time.Now().UnixMilli(), from))
-	to, err := n.copyLog(path, from, min(log.End(), from+maxTruncatedBytes))
+	size := min(log.End()-from, maxTruncatedBytes)
+	if _, free, err := n.fs.Usage(n.store.Dir()); err == nil {
+		size = min(size, free/freeShare)
+	}
+	to, err := n.copyLog(path, from, from+size)
 	fields := []zap.Field{zap.String("file", path), zap.Int64("from", from), zap.Int64("logEnd", log.End())}
 	if err != nil {
 		_ = n.fs.Remove(path)

@@ -37,3 +37,21 @@ func TestTruncatedFilesExpire(t *testing.T) {
 		}
 	}
 }
+
+func TestTruncatedRecordsLeaveRoomForTheLog(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.start(1)
+	m := f.elect(1)
+	for m.store.Log.End() < 4*testSegment {
+		m.put("T", 100)
+	}
+	const free = 4 * testSegment
+	m.fs.SetFree(free)
+	m.node.keepAside(0)
+	files := check.Must(m.fs.ReadDir(m.store.Dir(truncatedDir)))
+	kept := check.Must(m.fs.ReadFile(m.store.Dir(truncatedDir, files[0].Name())))
+	if len(kept) == 0 || len(kept) > free/freeShare {
+		t.Errorf("%d bytes are kept on a disk with room for %d", len(kept), free)
+	}
+}
