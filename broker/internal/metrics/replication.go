@@ -64,7 +64,7 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_replica_catch_up_seconds", Type: gauge, Grouped: true, Labels: []string{"replica"},
-		Help:    "On a master, the estimated time until a replica that is far behind has caught up; absent if unknown.",
+		Help:    "On a master, the estimated time until a connected replica is near the log's end; absent if unknown.",
 		Collect: collectCatchUpTimes,
 	},
 	{
@@ -130,8 +130,9 @@ func collectSlowReplicas(s *scrape) {
 }
 
 func collectCatchUpTimes(s *scrape) {
-	for id, progress := range s.HA.Status().CatchingUp {
-		if progress.TimeLeft > 0 {
+	status := s.HA.Status()
+	for id := range status.Acked {
+		if progress, far := status.CatchingUp[id]; !far || progress.TimeLeft > 0 {
 			s.add(progress.TimeLeft.Seconds(), strconv.FormatInt(id, 10))
 		}
 	}
