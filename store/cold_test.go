@@ -363,7 +363,8 @@ func TestLostFilesAreRestoredFromColdStorage(t *testing.T) {
 func TestColdRetention(t *testing.T) {
 	n := newColdMaster(t)
 	n.moveToCold()
-	pin := &offsetList{pinned: n.cfg.SegmentSize}
+	pin := &offsetList{}
+	pin.pinned.Store(n.cfg.SegmentSize)
 	n.cfg.Projections = append(n.cfg.Projections, projection.InMemory("pin", pin))
 	n.restartWithout()
 	n.bucket.Fail(objstoretest.Delete, errOutage)

@@ -163,9 +163,10 @@ func (s *Store) postRoom(d decision, deleted bool) {
 			_ = s.save(true) // The deletion tries again, and reports a failure.
 		}
 	}
+	end := s.Log.End() // It is read first, so that the room is not granted on top of what has used it since.
 	if disk, err := s.measureRoom(r, len(list) > 0); err == nil {
 		room.Capacity = disk.Capacity()
-		room.Limit, room.Stop = disk.Limits(s.Log.End(), d.force && (deleted || room.Below > 0), r.Force && !d.force)
+		room.Limit, room.Stop = disk.Limits(end, d.force && (deleted || room.Below > 0), r.Force && !d.force)
 	}
 	if s.Pins.Post(room, list) {
 		s.log.Info("retention waits until the master has copied the records that a service still needs",

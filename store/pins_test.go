@@ -17,7 +17,7 @@ import (
 func pinnedStore(t *testing.T) (*testStore, *offsetList) {
 	s, list := openWithList(t, testConfig(t.TempDir(), false))
 	t.Cleanup(s.stop)
-	list.pinned = 0
+	list.pinned.Store(0)
 	var acked []stored
 	s.fill(300, rand.New(rand.NewPCG(1, 2)), &acked)
 	noErrors(t, s.Sync())
@@ -34,7 +34,7 @@ func TestPinIsLiftedOnlyByASyncedRecord(t *testing.T) {
 		noErrors(t, r.put())
 	}
 	noErrors(t, r.s.Sync(), r.put())
-	list.pinned = math.MaxInt64
+	list.pinned.Store(math.MaxInt64)
 	r.s.forceRetention()
 	if log := r.s.Log; log.Min() == 0 || log.Flushed() < log.End() {
 		t.Errorf("the log runs from %d to %d, and is synced up to %d", log.Min(), log.End(), log.Flushed())
@@ -45,7 +45,7 @@ func TestPinIsLiftedOnlyByASyncedRecord(t *testing.T) {
 func TestForkLiftsNoPin(t *testing.T) {
 	s, list := pinnedStore(t)
 	noErrors(t, s.BeginMasterFork(func(*message.View) error { return nil }))
-	list.pinned = math.MaxInt64
+	list.pinned.Store(math.MaxInt64)
 	s.forceRetention()
 	noErrors(t, s.EndFork())
 	if s.Log.Min() != 0 {
@@ -98,7 +98,7 @@ func TestCopiesMayUseAPartOfAFullLogsReserve(t *testing.T) {
 func TestWaiverMakesAFollowerIncompleteUntilTheCopiesArrive(t *testing.T) {
 	cfg := testConfig(t.TempDir(), false)
 	s, list := openWithList(t, cfg)
-	list.pinned = 0
+	list.pinned.Store(0)
 	var acked []stored
 	s.fill(300, rand.New(rand.NewPCG(1, 2)), &acked)
 	s.Demote(ErrNotMaster)
@@ -153,5 +153,29 @@ func TestFullDiskDeletesWhatAnEarlierCheckpointCovers(t *testing.T) {
 		t.Errorf("the log starts at %d: %v", r.s.Log.Min(), err)
 	}
 	r.fs.SetFree(1 << 30)
+	noErrors(t, r.s.Close())
+}
+
+func TestRoomIsNotGrantedOnTopOfWhatArrivesDuringTheMeasurement(t *testing.T) {
+	r := newFaultRun(t, false)
+	noErrors(t, r.s.Close())
+	r.cfg.Retention.Force = true
+	r.open()
+	noErrors(t, r.put())
+	r.fs.SetFree(100 * r.cfg.SegmentSize)
+	r.s.postRoom(decision{}, false)
+	before, end := r.s.Pins.Local().Limit, r.s.Log.End()
+	var arrived bool
+	r.fs.Inject(func(op vfs.Op, _ string, _, _ int64) error {
+		if op == vfs.OpUsage && !arrived {
+			arrived = true
+			return r.put()
+		}
+		return nil
+	})
+	r.s.postRoom(decision{}, false)
+	if after := r.s.Pins.Local().Limit; r.s.Log.End() == end || after > before {
+		t.Errorf("the limit has moved from %d to %d, and the end from %d to %d", before, after, end, r.s.Log.End())
+	}
 	noErrors(t, r.s.Close())
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"go.uber.org/zap"
@@ -24,7 +25,7 @@ import (
 // offsetList records the offset of every message, so that a skipped or repeated record shows.
 type offsetList struct {
 	offsets []byte
-	pinned  int64
+	pinned  atomic.Int64 // Retention reads it while a test changes it.
 }
 
 func (l *offsetList) Apply(at int64, v *message.View) (bool, error) {
@@ -37,7 +38,7 @@ func (l *offsetList) Apply(at int64, v *message.View) (bool, error) {
 
 func (l *offsetList) Encode(dst []byte) []byte { return append(dst, l.offsets...) }
 func (l *offsetList) Decode(b []byte) error    { l.offsets = slices.Clone(b); return nil }
-func (l *offsetList) Pinned() int64            { return l.pinned }
+func (l *offsetList) Pinned() int64            { return l.pinned.Load() }
 
 func (l *offsetList) check(t *testing.T, acked []stored) {
 	t.Helper()
@@ -52,7 +53,8 @@ func (l *offsetList) check(t *testing.T, acked []stored) {
 
 func openWithList(t *testing.T, cfg Config) (*testStore, *offsetList) {
 	t.Helper()
-	list := &offsetList{pinned: math.MaxInt64}
+	list := &offsetList{}
+	list.pinned.Store(math.MaxInt64)
 	cfg.Projections = []projection.Projection{projection.InMemory("list", list)}
 	s := openStore(t, cfg, vfs.OS{})
 	if err := s.RaiseLevel(format.Level2); err != nil {
@@ -96,9 +98,9 @@ func TestProjectionPinsTheLog(t *testing.T) {
 	defer s.stop()
 	var acked []stored
 	s.fill(300, rand.New(rand.NewPCG(1, 2)), &acked)
-	list.pinned = acked[100].entry.Phy
+	list.pinned.Store(acked[100].entry.Phy)
 	s.forceRetention()
-	if got, want := s.Log.Min(), list.pinned-list.pinned%s.cfg.SegmentSize; got != want || want == 0 {
+	if got, want := s.Log.Min(), list.Pinned()-list.Pinned()%s.cfg.SegmentSize; got != want || want == 0 {
 		t.Fatalf("the log starts at %d, want %d", got, want)
 	}
 }
