@@ -42,6 +42,7 @@ CONF = {
     "mappedFileSizeConsumeQueue": 60000, "maxHashSlotNum": 20000, "maxIndexNum": 60000,
     "maxTransferCountOnMessageInMemory": 1024, "maxTransferBytesOnMessageInMemory": 4 << 20,
     "maxTransferCountOnMessageInDisk": 1024, "maxTransferBytesOnMessageInDisk": 4 << 20,
+    "cleanFileForciblyEnable": "false",  # Other tests may fill the disk, and every message is checked.
     **SMALL_SEGMENTS, **TOLERANT,
 }
 
