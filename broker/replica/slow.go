@@ -77,9 +77,9 @@ func (l *Leader) neededDelay(ids []int64, now time.Time) (delay time.Duration, f
 func (l *Leader) trackSlowness(present []int64, now time.Time) {
 	elapsed := now.Sub(l.ticked)
 	l.ticked = now
-	needed, comparable := l.neededDelay(present, now)
+	needed, found := l.neededDelay(present, now)
 	for id, p := range l.peers {
-		watched := comparable && l.Copies == 0 && (p.slow || slices.Contains(present, id))
+		watched := found && l.Copies == 0 && (p.slow || slices.Contains(present, id))
 		if waited := p.waited(now); watched && waited > 0 && p.delay(now) > slowMargin+slowFactor*needed {
 			p.debt += min(elapsed, waited)
 		} else {
