@@ -163,16 +163,20 @@ func (s *Store) postRoom(d decision, deleted bool) {
 			_ = s.save(true) // The deletion tries again, and reports a failure.
 		}
 	}
+	// One forced pass can free nothing because the disk has only just filled, or a pin has only just
+	// been lifted. Retention counts as unable to make room when the next pass is as fruitless.
+	fruitless := d.force && !deleted && room.Below == 0
+	stuck := s.fruitless.Swap(fruitless) && fruitless
 	end := s.Log.End() // It is read first, so that the room is not granted on top of what has used it since.
 	if disk, err := s.measureRoom(r, len(list) > 0); err == nil {
 		room.Capacity = disk.Capacity()
-		room.Limit, room.Stop = disk.Limits(end, d.force && (deleted || room.Below > 0), r.Force && !d.force)
+		room.Limit, room.Stop = disk.Limits(end, d.force && !stuck, r.Force && !d.force)
 	}
 	if s.Pins.Post(room, list) {
 		s.log.Info("retention waits until the master has copied the records that a service still needs",
 			zap.String("service", list[0].Service), zap.Int64("offset", list[0].Offset))
 	}
-	if deleted && d.force {
+	if deleted && d.force || fruitless && !stuck {
 		s.Pins.Retention.Send()
 	}
 }

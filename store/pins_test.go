@@ -179,3 +179,15 @@ func TestRoomIsNotGrantedOnTopOfWhatArrivesDuringTheMeasurement(t *testing.T) {
 	}
 	noErrors(t, r.s.Close())
 }
+
+func TestDeliveriesWaitUntilRetentionHasFailedTwice(t *testing.T) {
+	r := newFaultRun(t, false)
+	noErrors(t, r.put())
+	for pass, limited := range []bool{true, false} {
+		r.s.postRoom(decision{force: true}, false)
+		if limit := r.s.Pins.Local().Limit; limited != (limit < math.MaxInt64) {
+			t.Errorf("after pass %d, deliveries may go up to %d", pass, limit)
+		}
+	}
+	noErrors(t, r.s.Close())
+}

@@ -202,6 +202,7 @@ type Store struct {
 
 	bootTime   time.Time
 	saving     sync.Mutex   // held over I/O by those who write projections and checkpoint
+	fruitless  atomic.Bool  // The last pass of retention was forced, freed nothing and waited for no pin.
 	soundTo    atomic.Int64 // see Sound; MaxInt64: all of it
 	checkpoint checkpoint
 	unlock     vfs.Unlocker
