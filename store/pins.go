@@ -167,7 +167,9 @@ func (s *Store) postRoom(d decision, deleted bool) {
 	// been lifted. Retention counts as unable to make room when the next pass is as fruitless.
 	fruitless := d.force && !deleted && room.Below == 0
 	stuck := s.fruitless.Swap(fruitless) && fruitless
-	end := s.Log.End() // It is read first, so that the room is not granted on top of what has used it since.
+	// The end is read before the disk is measured, so that records which arrive in between count
+	// against the room.
+	end := s.Log.End()
 	if disk, err := s.measureRoom(r, len(list) > 0); err == nil {
 		room.Capacity = disk.Capacity()
 		room.Limit, room.Stop = disk.Limits(end, d.force && !stuck, r.Force && !d.force)

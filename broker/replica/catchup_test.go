@@ -58,14 +58,20 @@ func TestCatchUp(t *testing.T) {
 	f.same(m, r)
 }
 
-func TestCatchUpBesideAProducer(t *testing.T) {
-	t.Parallel()
+// farAhead returns a fleet with one member, a master that a new replica must catch up with.
+func farAhead(t *testing.T) (*fleet, *member) {
 	f := newFleet(t)
 	f.start(1)
 	m := f.elect(1)
 	for m.store.Log.End() < far+arrived {
 		m.put("T", 1000)
 	}
+	return f, m
+}
+
+func TestCatchUpBesideAProducer(t *testing.T) {
+	t.Parallel()
+	f, m := farAhead(t)
 	r := f.start(2)
 	for deadline := time.Now().Add(time.Minute); m.store.Log.End()-r.store.Log.End() > near; {
 		if time.Now().After(deadline) {
@@ -95,12 +101,7 @@ func TestTimeLeftFollowsTheGainOnTheLog(t *testing.T) {
 
 func TestBudgetAppliesOnlyWhileAnotherReplicaIsInSync(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t)
-	f.start(1)
-	m := f.elect(1)
-	for m.store.Log.End() < far+arrived {
-		m.put("T", 1000)
-	}
+	f, m := farAhead(t)
 	second := f.start(2)
 	f.inSync(m, second)
 	check.Equal(t, "looks at the budget for the second copy", f.budgetReads.Load(), 0)

@@ -153,12 +153,12 @@ func replicationStatus(s *Sources, t statusTable) {
 	status := s.HA.Status()
 	replicaNotes(&status.Status, t)
 	t["brokerActive"] = strconv.FormatBool(s.Journal.Active() != nil)
-	t["acknowledged"] = s.HA.Status().Guarantee.String()
-	if ms := s.HA.Status().JavaCopyMs; ms != 0 {
+	t["acknowledged"] = status.Guarantee.String()
+	if ms := status.JavaCopyMs; ms != 0 {
 		t.setInt("javaCopyAgeMillis", s.Clock.NowMs()-ms)
 	}
 	if s.HA.Role().Acting {
-		t.setInt("escapeWaitingMessages", s.HA.Status().WaitingMessages)
+		t.setInt("escapeWaitingMessages", status.WaitingMessages)
 	}
 	t.setInt("formatLevel", int64(s.Store.Level()))
 	if mode, ok := s.HA.(interface{ Controllers() []string }); ok {
@@ -167,12 +167,12 @@ func replicationStatus(s *Sources, t statusTable) {
 			t["formatLevelBlocked"] = err.Error()
 		}
 		t["controllers"] = strings.Join(mode.Controllers(), ";")
-		t.setInt("minInSyncReplicas", int64(s.HA.Status().Guarantee.MinInSync))
-		if s.HA.Status().Guarantee.Zones.Suspended {
+		t.setInt("minInSyncReplicas", int64(status.Guarantee.MinInSync))
+		if status.Guarantee.Zones.Suspended {
 			t.setInt("minInSyncZones", 1)
 		}
 	}
-	if err := cmp.Or(s.Store.Writeable(), s.HA.CheckSend()); err != nil && s.HA.Status().Master {
+	if err := cmp.Or(s.Store.Writeable(), s.HA.CheckSend()); err != nil && status.Master {
 		t["sendRefusal"] = err.Error()
 	}
 	if err := s.HA.CheckHealth(); err != nil {
