@@ -192,7 +192,9 @@ func TestAlmostFullDisk(t *testing.T) {
 		t.Fatal("the store accepts sends")
 	}
 	f.expectRetention()
-	check.NoError(f.t, f.deps.Store.Clean(false)) // Retention has nothing left to delete.
+	for range 2 { // Deliveries wait until two passes of retention have found nothing to delete.
+		check.NoError(t, f.deps.Store.Clean(false))
+	}
 	f.expectAfter(time.Minute, "soon")
 	f.expectAfter(day, "later")
 }
