@@ -138,6 +138,9 @@ func (c *controllers) elected(r controller.Result) {
 	}
 	c.w.note("controllers: master %d, epoch %d, set %v (%d), was %d, %s: %s", r.Group.Master, r.Group.MasterEpoch, r.Group.SyncStateSet, r.Group.SyncStateSetEpoch,
 		r.Election.OldMaster, r.Election.Basis, r.Election.Reason)
+	if c.w.machines[r.Group.Master-1].withoutPower() && r.Election.OldMaster != 0 {
+		c.w.fail(noPromise)
+	}
 	role := c.roleLocked()
 	for id := int64(1); id <= c.w.size(); id++ {
 		if c.rng.Float64() < c.lossy {

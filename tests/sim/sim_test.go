@@ -105,6 +105,10 @@ func (w *world) note(format string, args ...any) {
 	w.mu.Unlock()
 }
 
+// noPromise ends a run in which the controllers, going by heartbeats, have replaced a master with
+// a replica that had just lost power. docs/guarantees.md states that this can lose messages.
+const noPromise = "a replica without power was elected"
+
 // fail notes what must not be; the first one ends the run.
 func (w *world) fail(format string, args ...any) {
 	w.mu.Lock()
@@ -319,8 +323,12 @@ func run(t *testing.T, seed uint64) (violation string, events []string, acks int
 		violation, events, acks, ops = w.violation, w.events, w.acks, w.operations()
 	})
 	hung.Stop()
-	if violation == "" {
+	switch violation {
+	case "":
 		violation = checkHistory(ops)
+	case noPromise:
+		t.Logf("seed %d leaves no promise: %s", seed, violation)
+		violation = ""
 	}
 	return violation, events, acks
 }
@@ -528,6 +536,13 @@ func (w *world) mayLosePower(m *machine) bool {
 		return true
 	}
 	return w.keepsTwoCopies() && !w.anyWounded()
+}
+
+// withoutPower reports whether a machine is down and may have lost records.
+func (m *machine) withoutPower() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.wounded && m.p == nil
 }
 
 func (w *world) anyWounded() bool {
