@@ -53,6 +53,7 @@ type fleet struct {
 
 // member is one broker of it.
 type member struct {
+	peers []string // The replicas that it may ask for a repair, from its next start on.
 	f     *fleet
 	id    int64
 	fs    *vfs.Mem
@@ -94,6 +95,7 @@ func (f *fleet) start(id int64) *member {
 	check.NoError(f.t, err)
 	core, logs := observer.New(zap.ErrorLevel)
 	m.logs = logs
+	peers := m.peers
 	node, err := New(Config{
 		Cluster: "c", Group: "g", ID: func() int64 { return id }, EpochFile: "/store/epochs", Listener: l,
 		MinInSync: func(*Role) int { return 1 }, Copies: func() int { return 0 }, GiveWay: func() {}, MaxRate: func() int64 { return 0 }, MaxLag: func() time.Duration { return 5 * time.Second }, SyncFlush: func() bool { return false },
@@ -103,6 +105,7 @@ func (f *fleet) start(id int64) *member {
 			defer f.holdBudget.Unlock()
 			return 0
 		},
+		Peers:  func(context.Context) ([]string, error) { return peers, nil },
 		HAAddr: f.haAddr, AlterSyncStateSet: f.alter, Life: func() int64 { return 0 }, Outdated: func() {}, AbleChanged: func() {}, Disown: m.disown, Changed: func(Role, bool) {},
 	}, st, m.fs, zap.New(core))
 	check.NoError(f.t, err)

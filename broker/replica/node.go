@@ -101,7 +101,7 @@ type Node struct {
 	diverged         atomic.Bool  // See Diverged.
 	watermark        atomic.Int64 // Leader.Watermark on a master; the master's confirm offset on a replica.
 	sources          atomic.Pointer[[]*source]
-	mismatch         atomic.Int64 // The end of the log when its tail last differed from the master's.
+	mismatch         atomic.Int64 // An offset before which the logs of master and follower differ, or 0.
 	snapshotSeq      atomic.Int64
 	sent             atomic.Int64 // Bytes sent to replicas.
 	received         atomic.Int64 // Bytes received from masters.

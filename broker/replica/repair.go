@@ -75,13 +75,17 @@ func (n *Node) serveRead(nc net.Conn, request []byte) error {
 	return err
 }
 
+// knowsHistory reports whether the bytes of a part of the log are known to be the group's. Those
+// from before the first epoch are so only on a master, or once the log is aligned with the master's.
+func (s *Status) knowsHistory(part Epoch) bool { return part.Epoch != 0 || s.Master || s.From != "" }
+
 // readLocal returns the data frame for a request. Its records belong to one epoch.
 func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	status := n.Status()
-	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.Master && status.From == "" {
+	part, end := status.Epochs.At(q.Offset)
+	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.knowsHistory(part) {
 		return nil, errors.New("this broker is not the master of that group, and does not follow it")
 	}
-	part, end := status.Epochs.At(q.Offset)
 	body, err := n.store.ReadIntact(nil, q.Offset, int(min(int64(q.Limit), farBatch, end-q.Offset)))
 	// Other errors may only mean that the offset is not a record boundary.
 	if errors.Is(err, message.ErrCRC) && n.store.Unreadable(q.Offset, err) {
@@ -98,11 +102,11 @@ func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 // repair repairs the log whenever it is damaged and the group has a master. A damaged master also
 // reports itself as sick, but the controllers may have no replica to hand over to.
 func (n *Node) repair(ctx context.Context) error {
-	verified, reported := int64(0), ""
+	verified, reported := map[int64]bool{}, "" // A refused follower repeats its hello.
 	for sleep(ctx, min(n.pause, damageCheckInterval)) == nil {
-		if end := n.mismatch.Load(); end != verified {
-			verified = end
-			n.store.Verify(ctx, max(0, end-tailBytes))
+		if end := n.mismatch.Swap(0); end > 0 && !verified[end] {
+			verified[end] = true
+			n.store.VerifyRange(ctx, max(0, end-tailBytes), end)
 		}
 		if !n.store.Damaged() || n.Status().Role.Master == 0 {
 			continue
@@ -110,6 +114,7 @@ func (n *Node) repair(ctx context.Context) error {
 		err := n.store.Repair(ctx, n.readRemote)
 		if err == nil {
 			reported = ""
+			clear(verified)
 			n.cfg.AbleChanged()
 			continue
 		}
@@ -173,8 +178,7 @@ func ReadFromMaster(ctx context.Context, cfg Config, fsys vfs.FS, role Role, off
 func readPeer(ctx context.Context, cfg *Config, status Status, addr string, offset int64, limit int) ([]byte, error) {
 	role := status.Role
 	part, end := status.Epochs.At(offset)
-	// Bytes from before the first epoch are known to match only once the logs are aligned.
-	if role.Master == 0 || part.Epoch == 0 && !status.Master && status.From == "" {
+	if role.Master == 0 || !status.knowsHistory(part) {
 		return nil, errors.New("this broker does not follow a master")
 	}
 	q := readRequest{cfg.Cluster, cfg.Group, offset, int32(min(int64(limit), end-offset))}

@@ -91,6 +91,26 @@ func TestRepairOfATailThatFailsTheHandshake(t *testing.T) {
 	f.inSync(master, second)
 }
 
+// The followers cannot follow such a master, so they serve its repair without following.
+func TestRepairOfAMastersTailThatFailsTheHandshake(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	master := f.start(1)
+	master.end()
+	master.peers = []string{"2"}
+	f.start(1)
+	second := f.start(2)
+	f.elect(1).put("T", 200)
+	f.inSync(master, second)
+	f.await("confirmation", func() bool { return second.store.Confirmed() == master.store.Log.End() })
+	second.end()
+	master.corrupt(99)
+	second = f.start(2)
+	f.awaitRepair(master, second, 1)
+	master.put("T", 2)
+	f.inSync(master, second)
+}
+
 func TestRepairRefusesOtherGroupsAndHistories(t *testing.T) {
 	t.Parallel()
 	_, master, second, _ := threeInSync(t)

@@ -175,7 +175,9 @@ func (n *Node) welcome(h *hello) *welcome {
 		}
 	default:
 		sound, _ := n.store.Sound()
-		w.judge(h, epochs, sound, n.sumOf)
+		if w.judge(h, epochs, sound, n.sumOf); w.Verdict == differs {
+			n.mismatch.Store(h.End)
+		}
 	}
 	return w
 }
