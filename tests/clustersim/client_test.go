@@ -3,6 +3,7 @@ package clustersim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"go.uber.org/zap"
@@ -101,7 +102,8 @@ func (c *client) readQueue(addr, topic string) (bodies []string, _ error) {
 		}
 		for _, r := range records {
 			if r.QueueOffset() != int64(len(bodies)) {
-				return nil, errors.New("the queue offsets are not consecutive")
+				return nil, fmt.Errorf("offset %d of %s leads to %s, of offset %d, at %d in the log",
+					len(bodies), topic, r.Body(), r.QueueOffset(), r.PhyOffset())
 			}
 			bodies = append(bodies, string(r.Body()))
 		}

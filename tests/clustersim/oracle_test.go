@@ -183,7 +183,9 @@ func (s *sim) judgeDamageLocked() {
 	}
 	lostDisks := len(s.harmed(restored, emptied)) > 0
 	s.mayWait, s.mayStrand = s.mayWait || lostDisks, s.mayStrand || lostDisks
-	if len(s.harmed(emptied)) == len(s.members) {
+	// An old copy brings back a store that the controllers may still count as a member.
+	comesBack := slices.ContainsFunc(s.brokers, func(b *server) bool { return b.harm == restored })
+	if len(s.harmed(emptied)) == len(s.members) && !comesBack {
 		s.eventLocked("oracle: all of %v have lost their disks, so the group must wait", s.members)
 		s.exerciseLocked(allLoseDisks)
 		return
