@@ -95,14 +95,19 @@ func (s *Store) dispatch(at int64, v *message.View) error {
 
 // queued returns the topic of a message that belongs into a queue, nil if it does not.
 func (s *Store) queued(at int64, v *message.View) *topicEntry {
-	switch v.SysFlag() & message.FlagTransactionMask {
-	case message.FlagPrepared, message.FlagRollback:
+	if !isQueued(v) {
 		return nil
 	}
 	if t := s.topicEntry(v.Topic()); at >= t.deleted {
 		return t
 	}
 	return nil
+}
+
+// isQueued reports whether a message is of a kind that has a queue offset.
+func isQueued(v *message.View) bool {
+	kind := v.SysFlag() & message.FlagTransactionMask
+	return kind != message.FlagPrepared && kind != message.FlagRollback
 }
 
 // enqueue puts the unit of a record into its queue and tells who watches that.

@@ -154,7 +154,7 @@ func (s *Store) recover() error {
 		need = 0
 	}
 	end, cut, err := s.Log.Recover(commitlog.Recovery{From: plan.log, Synced: plan.synced, PowerLoss: plan.powerLoss, Need: need,
-		StoreTime: cp.storeTime, Progress: s.progress("recovering the commit log")})
+		StoreTime: cp.storeTime, Follows: sequence{}.follows, Progress: s.progress("recovering the commit log")})
 	if err != nil {
 		return err
 	}

@@ -41,6 +41,9 @@ type Recovery struct {
 	Need int64
 	// StoreTime is the store time of the last record below From in ms, if it is known.
 	StoreTime int64
+	// Follows reports whether a record continues its queue. After a power loss it sees each record
+	// that is read, in order. It may be nil.
+	Follows func(v *message.View) bool
 	// Progress is called now and then with the offset reached; it may be nil.
 	Progress func(offset, end int64)
 }
@@ -106,6 +109,13 @@ func (r *Recovery) mayTear(offset int64) bool {
 // sectorSize is the smallest unit in which a disk writes.
 const sectorSize = 512
 
+// splitsHeader reports whether a sector begins so early in the record at an offset that a torn write
+// can have zeroed its queue id or queue offset, and nothing that Verify checks.
+func (l *Log) splitsHeader(offset int64) bool {
+	const logOffsetEnd = 36 // The leading bytes of the log offset are zero anyway.
+	return sectorSize-offset%l.cfg.SegmentSize%sectorSize < logOffsetEnd
+}
+
 // alteredAt reports whether the body of the record at an offset fails its checksum although both were
 // written. An interrupted write leaves zeros at the start or the end of a sector.
 func (l *Log) alteredAt(offset int64) bool {
@@ -149,7 +159,8 @@ func (l *Log) findEnd(r Recovery, from, limit int64) (end int64, why error, err 
 		if bad = v.Verify(at); bad != nil {
 			return bad
 		}
-		if prev, holed = at, v.Holed(); holed && r.mayTear(at) {
+		tornHeader := r.PowerLoss && r.Synced >= 0 && r.Follows != nil && !r.Follows(v) && l.splitsHeader(at)
+		if prev, holed = at, v.Holed(); (holed || tornHeader) && r.mayTear(at) {
 			bad = message.ErrHoled
 			return bad
 		}
