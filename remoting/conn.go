@@ -216,16 +216,31 @@ func (c *Conn) hold(p []byte) error {
 
 func (c *Conn) serveBurst(p []byte) error {
 	r := requests.Get().(*Request)
-	served, err := c.frames(r, p)
+	limit, onBacklog := c.maxBurst.Load(), c.backlogHook(len(p))
+	if onBacklog != nil {
+		limit = 0
+	}
+	served, err := c.frames(r, p, limit)
 	r.release()
 	requests.Put(r)
-	if served {
+	switch {
+	case served && onBacklog != nil:
+		onBacklog()
+	case served:
 		c.endBurst()
 	}
 	c.mu.Lock()
 	c.burst = false
 	c.flushLocked()
 	return err
+}
+
+// backlogHook returns Router.OnBacklog if it applies to a read of n bytes, and otherwise nil.
+func (o *owner) backlogHook(n int) func() {
+	if router, ok := o.handler.(*Router); ok && n >= readChunk {
+		return router.OnBacklog
+	}
+	return nil
 }
 
 // endBurst calls BurstEnd, or has it called for this connection and others.
@@ -243,14 +258,15 @@ func (c *Conn) endBurst() {
 const crowd = 8
 
 // frames serves the complete frames of c.in and p and keeps the rest in c.in. It tells whether there was one.
-func (c *Conn) frames(r *Request, p []byte) (served bool, err error) {
+// A burst ends after each limit bytes, unless limit is 0.
+func (c *Conn) frames(r *Request, p []byte, limit int64) (served bool, err error) {
 	if len(c.in) > 0 {
 		if p, err = c.completeFrame(r, p); err != nil {
 			return true, err
 		}
 		served = len(c.in) == 0
 	}
-	limit, since := c.maxBurst.Load(), 0
+	since := 0
 	for len(p) >= 4 {
 		if limit > 0 && int64(since) >= limit {
 			since = 0

@@ -20,10 +20,10 @@ const (
 	// pollBuffer is netpoll's buffer for one connection. It is small because idle connections keep it; what does not fit is
 	// read into a buffer that all connections share.
 	pollBuffer = 4 << 10
-	readChunk  = 128 << 10
+	readChunk  = 256 << 10
 	// maxReads bounds how long one connection keeps its poller from the others. After a chunk that has taken more than slowChunk ms
 	// it is their turn at once: its requests are dear ones, or refused ones that cost their sender less than the server.
-	maxReads  = 8
+	maxReads  = 4
 	slowChunk = 1
 )
 

@@ -62,6 +62,9 @@ type Router struct {
 	OnBurst  func()                 // see Handler.BurstEnd
 	Before   func(r *Request) error // an error refuses the request
 	OnAnswer func(a Answer)         // see Handler.Answered
+	// OnBacklog replaces OnBurst and the limit of Server.SetBurst for a read that has filled the
+	// reader's buffer. The peer is ahead then, so the hook should leave its work to another goroutine.
+	OnBacklog func()
 }
 
 // lowCodes is above every code but those of POP and of lite topics.

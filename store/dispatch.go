@@ -31,7 +31,8 @@ type dispatcher struct {
 	queuesFrom, indexFrom int64
 	java                  *javaImport // nil unless a Java store is being taken over
 
-	odd int // records that are in no queue
+	odd     int   // records that are in no queue
+	records int64 // Stats.Dispatched is a copy, made once for each pass.
 }
 
 // topicEntry is what dispatch needs of a topic.
@@ -40,6 +41,22 @@ type topicEntry struct {
 	hash    index.TopicHash
 	tags    index.TopicHash // of the keys under which tags are indexed (T#tags)
 	deleted int64           // records below this log offset belong to a topic that was deleted by a Java broker
+	// queues spares dispatch the locks of the set, which appenders take. It is indexed by queue id.
+	// Whoever removes a topic from the set drops its entry.
+	queues []*queue.Queue
+}
+
+// queue returns what set.GetOrCreate does.
+func (t *topicEntry) queue(set *queue.Set, id int32) *queue.Queue {
+	if id >= 0 && int(id) < len(t.queues) && t.queues[id] != nil {
+		return t.queues[id]
+	}
+	q := set.GetOrCreate(t.name, id)
+	if q != nil {
+		t.queues = append(t.queues, make([]*queue.Queue, max(0, int(id)+1-len(t.queues)))...)
+		t.queues[id] = q
+	}
+	return q
 }
 
 // dispatchTo brings every projection up to the log offset to.
@@ -55,6 +72,7 @@ func (s *Store) dispatchTo(to int64) error {
 	if s.Index != nil {
 		s.Index.SetIndexed(to)
 	}
+	s.stats.Dispatched.Store(s.dispatcher.records)
 	s.dispatched.Store(to)
 	if from < s.segmentBase(to) { // The disk's use grows by segments.
 		s.Pins.Retention.Send()
@@ -64,7 +82,7 @@ func (s *Store) dispatchTo(to int64) error {
 
 // dispatch hands one record to the projections.
 func (s *Store) dispatch(at int64, v *message.View) error {
-	s.stats.Dispatched.Add(1)
+	s.dispatcher.records++
 	if topic := v.Topic(); string(topic) == state.Topic {
 		return s.applyState(at, v)
 	}
@@ -112,7 +130,7 @@ func isQueued(v *message.View) bool {
 
 // enqueue puts the unit of a record into its queue and tells who watches that.
 func (s *Store) enqueue(at int64, v *message.View, t *topicEntry, props *dispatchProps) error {
-	q := s.Queues.GetOrCreate(t.name, v.QueueID())
+	q := t.queue(s.Queues, v.QueueID())
 	if q == nil {
 		s.oddRecord("a record of an impossible queue", at, v, nil)
 		return nil

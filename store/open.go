@@ -386,6 +386,7 @@ func (s *Store) dropBeyond(plan recoveryPlan, d *dispatcher, end int64) error {
 
 // reached notes that everything below the log offset at has been dispatched.
 func (s *Store) reached(at int64) {
+	s.stats.Dispatched.Store(s.dispatcher.records)
 	s.dispatched.Store(at)
 	s.confirmed.Store(at)
 	s.State.Advance(at)

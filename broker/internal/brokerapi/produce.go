@@ -21,6 +21,9 @@ type Producer interface {
 	// Flush writes and replicates the preceding appends. A transport must call it after each
 	// request or burst of requests.
 	Flush()
+	// StartFlush is Flush for a transport that has further requests at hand. It leaves the work to
+	// another goroutine, but waits for that one if it has fallen behind.
+	StartFlush()
 }
 
 // SendRequest is one message, or a batch of messages for one queue.

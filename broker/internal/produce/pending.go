@@ -59,6 +59,10 @@ func (p *pendingSend) prepare() error {
 		if err := p.drafts[i].Prepare(); err != nil {
 			return code.New(code.MessageIllegal, "%v: %s", err, sizeLimits(deps.Config()))
 		}
+		if i > 0 { // A batch has one queue.
+			p.entries = append(p.entries, commitlog.Entry{Draft: &p.drafts[i], Next: p.entries[0].Next})
+			continue
+		}
 		entry, err := deps.Journal.Entry(&p.drafts[i])
 		if err != nil {
 			return err

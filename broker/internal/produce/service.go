@@ -76,3 +76,8 @@ func New(deps Deps) *Service {
 
 // Flush implements brokerapi.Producer.
 func (s *Service) Flush() { s.deps.Journal.Flush() }
+
+// StartFlush implements brokerapi.Producer. Most of the send queue stays free for the next requests.
+func (s *Service) StartFlush() {
+	s.deps.Store.StartAdvance(int(s.deps.Config().SendThreadPoolQueueCapacity) / 4)
+}

@@ -39,6 +39,10 @@ func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Lo
 		h.Pop.Popper.Flush()
 		h.Send.Producer.Flush()
 	}
+	router.OnBacklog = func() {
+		h.Pop.Popper.Flush()
+		h.Send.Producer.StartFlush()
+	}
 	router.OnAnswer = func(a remoting.Answer) { h.Status.Stats.Answered(a) }
 	router.OnOpen = s.Guard.opened
 	router.OnClose = func(conn *remoting.Conn) {
