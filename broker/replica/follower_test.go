@@ -126,6 +126,21 @@ func TestLinkEnds(t *testing.T) {
 	}
 }
 
+func TestLinkDiscountsItsOwnPause(t *testing.T) {
+	t.Parallel()
+	r := stillReplica(t, noRule)
+	l, _ := r.linked(0)
+	l.read.Store(time.Now().Add(-silence).UnixMilli())
+	var resumed time.Time
+	r.cfg.CaughtUp = func() {
+		time.Sleep(silence/2 + 2*standstill)
+		resumed = time.Now()
+	}
+	l.mend <- struct{}{}
+	wantError(t, "the link", l.tend(t.Context()), errSilent)
+	check.Equal(t, "waits for what the master has sent meanwhile", time.Since(resumed) >= silence/2, true)
+}
+
 func TestOnlyAFollowerWaitsToLeave(t *testing.T) {
 	stillMaster(t, noRule, 0).Leave(t.Context())
 	newStill(t, 1).Leave(t.Context())

@@ -130,7 +130,9 @@ func TestConnectionOfATalkativeOrSilentReplicaEnds(t *testing.T) {
 	s := &source{n: m.Node, nc: c, id: 2, epoch: 3}
 	wantError(t, "before the first frame", s.send(t.Context(), c.in, emptyHello()), errFrame)
 	m.started = m.started.Add(-silence)
+	began := time.Now()
 	wantError(t, "silent", s.run(t.Context()), errSilent)
+	check.Equal(t, "looks twice, in case it has paused itself", time.Since(began) >= standstill, true)
 }
 
 func TestLeaverIsDisconnectedOnceItIsOutOfTheSet(t *testing.T) {
