@@ -11,8 +11,6 @@ import (
 const (
 	// maxPasses is the number of passes after which Advance leaves further requests to a worker.
 	maxPasses = 2
-	// maxUnwritten is the number of bytes by which callers of StartAdvance may be ahead of the file.
-	maxUnwritten = 1 << 20
 	// quickSync is the longest sync that Advance makes itself for a sole client.
 	quickSync = 500 * time.Microsecond
 )
@@ -40,15 +38,6 @@ func (s *Store) Advance() {
 		if done {
 			return
 		}
-	}
-}
-
-// StartAdvance has a worker call Advance, so that the caller can append meanwhile. If more than
-// maxWaiting appends wait, or maxUnwritten bytes, it waits for the current pass and makes the next
-// itself. A caller that is faster than the store is thus slowed down, and not refused.
-func (s *Store) StartAdvance(maxWaiting int) {
-	if s.Waiting() > maxWaiting || s.Log.Appended()-s.Log.End() > maxUnwritten || !s.workers.requestAdvance() {
-		s.exclusive(func() {})
 	}
 }
 

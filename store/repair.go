@@ -58,12 +58,9 @@ func (s *Store) ReadIntact(buf []byte, offset int64, limit int) ([]byte, error) 
 }
 
 // Verify reads the confirmed log from the segment that holds offset on, and notes the first damage.
-func (s *Store) Verify(ctx context.Context, offset int64) { s.VerifyRange(ctx, offset, s.Confirmed()) }
-
-// VerifyRange is Verify, but ends with the record that holds the last byte before end.
-func (s *Store) VerifyRange(ctx context.Context, offset, end int64) {
+func (s *Store) Verify(ctx context.Context, offset int64) {
 	resets := s.repairs.resets.Load()
-	_, at, err := s.findDamage(ctx, max(s.Log.Min(), s.segmentBase(offset)), min(end, s.Confirmed()))
+	_, at, err := s.findDamage(ctx, max(s.Log.Min(), s.segmentBase(offset)), s.Confirmed())
 	if err != nil && ctx.Err() == nil && resets == s.repairs.resets.Load() {
 		s.Unreadable(at, err)
 	}

@@ -106,7 +106,9 @@ func (n *Node) repair(ctx context.Context) error {
 	for sleep(ctx, min(n.pause, damageCheckInterval)) == nil {
 		if end := n.mismatch.Swap(0); end > 0 && !verified[end] {
 			verified[end] = true
-			n.store.VerifyRange(ctx, max(0, end-tailBytes), end)
+			limited, cancel := context.WithTimeout(ctx, readTimeout) // The follower may be far behind.
+			n.store.Verify(limited, max(0, end-tailBytes))
+			cancel()
 		}
 		if !n.store.Damaged() || n.Status().Role.Master == 0 {
 			continue

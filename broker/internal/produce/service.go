@@ -79,5 +79,5 @@ func (s *Service) Flush() { s.deps.Journal.Flush() }
 
 // StartFlush implements brokerapi.Producer. Most of the send queue stays free for the next requests.
 func (s *Service) StartFlush() {
-	s.deps.Store.StartAdvance(int(s.deps.Config().SendThreadPoolQueueCapacity) / 4)
+	store.NewPipeline(s.deps.Store).Advance(int(s.deps.Config().SendThreadPoolQueueCapacity) / 4)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/castor-mq/castor/store/commitlog"
 )
 
-func TestStartAdvanceWaitsOnlyForAStoreThatIsBehind(t *testing.T) {
+func TestPipelineWaitsOnlyForAStoreThatIsBehind(t *testing.T) {
 	for name, test := range map[string]struct {
 		bytes, maxWaiting, workers int
 		waits                      bool
@@ -37,7 +37,7 @@ func TestStartAdvanceWaitsOnlyForAStoreThatIsBehind(t *testing.T) {
 			confirmed, returned := make(waitErr, 1), make(chan struct{})
 			noErrors(t, d.Prepare(), s.Append([]commitlog.Entry{{Draft: d}}, confirmed))
 			go func() {
-				s.StartAdvance(test.maxWaiting)
+				NewPipeline(s.Store).Advance(test.maxWaiting)
 				close(returned)
 			}()
 			patience := check.Timeout
