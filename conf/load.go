@@ -89,6 +89,9 @@ func loadSources[T any, P Of[T]](
 	for _, key := range slices.Sorted(maps.Keys(overrides)) {
 		l.set("command line", 0, key, overrides[key])
 	}
+	if tolerant {
+		l.refuseNearMisses()
+	}
 	if err := errors.Join(l.errs...); err != nil {
 		return nil, l.report, err
 	}
@@ -132,6 +135,8 @@ type loader struct {
 	report *Report
 	errs   []error
 
+	nearMisses []nearMiss
+
 	tolerant bool // See LoadTolerant.
 	env      func(string) (string, bool)
 	home     string
@@ -161,6 +166,7 @@ func (l *loader) set(source string, line int, key, text string) {
 		f.Detail = "a key of " + java.Class + ", which this process does not read"
 	} else if near := l.nearest(key); near != "" {
 		f.Detail = "did you mean " + near + "?"
+		l.nearMisses = append(l.nearMisses, nearMiss{f, near})
 	}
 	l.report.add(f)
 }

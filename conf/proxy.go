@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/vfs"
 )
 
 // Proxy is the configuration of mqproxy. Its file is JSON. Java: ProxyConfig.
@@ -34,6 +34,8 @@ type ProxyServer struct {
 	BrokerConfigPath string `conf:"brokerConfigPath" apply:"restart"`
 	// Installation directory.
 	RocketmqHome string `conf:"rocketmqHome" apply:"restart"`
+	// The switch of Apache's earlier proxies. It means aclEnable, but is ignored beside authenticationEnabled.
+	EnableACL bool `conf:"enableACL" default:"false" apply:"deny"`
 	// Name servers, separated by semicolons.
 	NamesrvAddr string `conf:"namesrvAddr" form:"addrs" apply:"restart"`
 	// Controllers to watch for elections. Empty: those that each broker is configured with.
@@ -112,13 +114,22 @@ func (*Proxy) classes() classes {
 
 func (p *Proxy) configFile() *string { return &p.file }
 
-// complete translates the proxy's own TLS keys to those that all servers share.
-func (p *Proxy) complete(string, *Report) {
+// complete translates the proxy's own keys of TLS and access control to those that all servers share.
+func (p *Proxy) complete(_ string, r *Report) {
+	if p.EnableACL && p.AuthenticationEnabled {
+		r.adjusted("enableACL", "true", "ignored beside authenticationEnabled")
+	} else if p.EnableACL {
+		p.AclEnable = true
+		r.adjusted("enableACL", "true", "read as aclEnable")
+	}
 	if p.ProxyName == "" {
 		p.ProxyName, _ = os.Hostname() // The label may stay empty.
 	}
 	if p.CertPath != "" || !p.SelfSigned && p.TLSServerCertPath == "" && p.TLSServerMode != "disabled" {
 		dir := filepath.Join(p.RocketmqHome, "conf", "tls")
+		if !exists(dir) { // Without rocketmqHome, that was the working directory's, which releases have read.
+			dir = filepath.Join(vfs.Home(p.RocketmqHome), "conf", "tls")
+		}
 		p.TLSServerCertPath = cmp.Or(p.CertPath, filepath.Join(dir, "rocketmq.crt"))
 		p.TLSServerKeyPath = cmp.Or(p.KeyPath, filepath.Join(dir, "rocketmq.key"))
 		p.TLSServerKeyPassword = p.KeyPassword
@@ -160,13 +171,13 @@ func (l *loader) jsonFile(path string, text []byte) error {
 	if err := fastjson.Unmarshal(bytes.TrimPrefix(text, []byte("\uFEFF")), &members); err != nil {
 		return fmt.Errorf("%s is not a JSON object: %w", path, err)
 	}
-	if acl := members["enableACL"]; acl != nil && !strings.EqualFold(string(*acl), "false") {
-		return fmt.Errorf("%s: enableACL is not supported; use aclEnable", path)
-	}
 	for _, key := range slices.Sorted(maps.Keys(members)) {
 		_, declared := l.declared[key]
 		switch value := members[key]; {
 		case value == nil || key == "useEndpointPortFromRequest" && *value == "true":
+		case key == "nameSrvAddr": // The right spelling sorts after this one, and so overrides it.
+			l.report.add(Finding{Adjusted, path, 0, key, string(*value), "read as namesrvAddr"})
+			l.set(path, 0, "namesrvAddr", string(*value))
 		case !declared && javaProxyTuning.MatchString(key):
 			l.report.add(Finding{Kind: NotSupported, Source: path, Key: key, Value: string(*value)})
 		default:

@@ -130,7 +130,7 @@ func TestFile(t *testing.T) {
 		cfg.GrpcServerPort, cfg.ProxyMode, cfg.BrokerConfigPath, cfg.RocketMQClusterName), "ckp8081LOCALbr")
 	_, err := proxy.New(check.Must(load(`{"tlsTestModeEnable": false}`)), proxy.Options{})
 	check.Equal(t, "missing certificate", errors.Is(err, os.ErrNotExist), true)
-	for _, text := range []string{"", "a=b", "[]", `{"enableACL": true}`} {
+	for _, text := range []string{"", "a=b", "[]"} {
 		_, err := load(text)
 		check.Equal(t, "refused: "+text, err != nil, true)
 	}

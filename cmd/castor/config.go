@@ -15,9 +15,16 @@ import (
 func load[T any, P conf.Of[T]](f *serverFlags) (*T, []conf.Finding, error) {
 	properties := conf.JavaProperties(os.LookupEnv)
 	tlsFile := cmp.Or(os.Getenv("TLS_CONFIG_FILE"), properties["tls.config.file"])
-	overrides, err := remoting.TLSOverrides(vfs.OS{}, cmp.Or(tlsFile, remoting.TLSConfigFile))
+	tlsPath := cmp.Or(tlsFile, remoting.TLSConfigFile)
+	overrides, err := remoting.TLSOverrides(vfs.OS{}, tlsPath)
 	if err != nil {
 		return nil, nil, err
+	}
+	if f.file != "" {
+		f.read = append(f.read, f.file)
+	}
+	if overrides != nil {
+		f.read = append(f.read, tlsPath)
 	}
 	var findings []conf.Finding
 	if overrides == nil {

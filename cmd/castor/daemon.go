@@ -118,6 +118,7 @@ func (d *daemon) startLog() *zap.Logger {
 		}
 	}
 	d.log.Info(versionLine())
+	d.log.Info("configuration read", zap.Strings("files", slices.Compact(slices.Sorted(slices.Values(d.flags.read)))))
 	for _, warning := range d.flags.warnings {
 		d.log.Warn(warning)
 	}

@@ -18,6 +18,7 @@ type serverFlags struct {
 	enableProxy                       bool
 	proxy                             proxyFlags
 	warnings                          []string // About arguments that have no effect.
+	read                              []string // The configuration files that have been loaded.
 }
 
 // parseServerFlags returns flag.ErrHelp after it has printed the help or the version.

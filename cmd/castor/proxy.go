@@ -70,8 +70,11 @@ func runProxy(ctx context.Context, args []string) error {
 func loadProxy(f *serverFlags) (*conf.Proxy, []conf.Finding, error) {
 	file := cmp.Or(f.proxy.file, conf.JavaProperties(os.LookupEnv)["com.rocketmq.proxy.configPath"],
 		installedFile(os.Getenv("RMQ_PROXY_HOME"), "rmq-proxy.json"),
-		installedFile(os.Getenv("ROCKETMQ_HOME"), "rmq-proxy.json"))
-	return load[conf.Proxy](&serverFlags{file: file, names: f.names})
+		installedFile(vfs.Home(os.Getenv("ROCKETMQ_HOME")), "rmq-proxy.json"))
+	own := &serverFlags{file: file, names: f.names}
+	cfg, findings, err := load[conf.Proxy](own)
+	f.read = append(f.read, own.read...)
+	return cfg, findings, err
 }
 
 // installedFile returns the path of a file in an installation's conf folder, or "" if it is missing.
@@ -93,7 +96,7 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	f.file = cmp.Or(f.file, p.BrokerConfigPath, installedFile(p.RocketmqHome, "broker.conf"))
+	f.file = cmp.Or(f.file, p.BrokerConfigPath, installedFile(vfs.Home(p.RocketmqHome), "broker.conf"))
 	f.names = p.NamesrvAddr
 	b, more, err := load[conf.Broker](f)
 	if err != nil {
@@ -104,6 +107,10 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 	}
 	p.ProxyMode, p.NamesrvAddr, p.RocketMQClusterName = "LOCAL", b.NamesrvAddr, b.BrokerClusterName
 	// The proxy must not be an easier way in than the broker's own port.
+	if p.EnableACL && p.AclEnable && b.AuthenticationEnabled {
+		p.AclEnable = false
+		f.warnings = append(f.warnings, "the proxy's enableACL is ignored, because its broker has authenticationEnabled")
+	}
 	inheritAccessControl(p, b)
 	own := p.TLS
 	p.TLS, p.BindAddress = b.TLS, cmp.Or(strings.TrimPrefix(p.BindAddress, "0.0.0.0"), b.BindAddress)

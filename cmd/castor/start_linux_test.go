@@ -142,3 +142,17 @@ func TestNoArgumentIsDropped(t *testing.T) {
 	c.run("sh mqnamesrv -c f -p --strict", 1, "did you mean listenPort?")
 	c.run("test -e logs -o -e .castor", 1, "")
 }
+
+// The binary is linked, not copied, because its real place decides which installation it reads.
+func TestProxyReadsTheFilesOfItsInstallation(t *testing.T) {
+	c := install(t, 78)
+	c.run(`mkdir bin conf && { ln -L castor bin/castor || cp castor bin/castor; } && bin/castor scripts &&
+		echo '{"grpcServerPort": 18081, "enableACL": true}' >conf/rmq-proxy.json &&
+		printf 'brokerName=installed\nauthenticationEnabled=true\n' >conf/broker.conf`, 0, "")
+	c.run("cd / && sh \"$HOME/bin/mqproxy\" -n HOST:9876 -p", 0, "\ngrpcServerPort=18081\n")
+	c.run("sh bin/mqproxy -n HOST:9876", 1, "a home/conf/rmq-proxy.json")
+	c.run("sh bin/mqbroker -n HOST:9876 --enable-proxy -p", 0, "\nbrokerName=installed\n")
+	// The broker has users, so the left-over switch must not let the accounts of an old file in.
+	c.run("sh bin/mqbroker -n HOST:9876 --enable-proxy -p | grep -c aclEnable=false", 0, "2")
+	c.run("ROCKETMQ_HOME=/ sh bin/mqproxy -n HOST:9876 -p", 0, "\ngrpcServerPort=8081\n")
+}

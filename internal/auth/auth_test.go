@@ -162,7 +162,7 @@ const plainSample = `accounts:
     secretKey: 0012345
     whiteRemoteAddress:
     defaultTopicPerm: SUB
-    topicPerms: [A=DENY, B=PUB, "C = PUB|SUB", "*=PUB"]
+    topicPerms: [A=DENY, B=PUB, "C = PUB | SUB", "*=PUB"]
     groupPerms: [G=SUB]
 dataVersion: [{counter: 1}]
 `

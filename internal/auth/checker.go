@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
@@ -36,7 +37,7 @@ type Options struct {
 // of type *code.Error, have Java's wording, and are recorded in Audit.
 type Checker struct {
 	Audit *Audit
-	Files *Files // It is nil unless aclEnable is set.
+	Files *Files // It is nil unless aclEnable is in effect.
 
 	opts                          Options
 	authentication, authorization requirement
@@ -77,20 +78,25 @@ func (r requirement) covers(o operation) bool {
 	return r.enabled && (len(r.exempt) == 0 || !r.exempt[o])
 }
 
-// NewChecker returns an error if aclEnable is set and the files are missing or broken.
-func NewChecker(o Options) (c *Checker, err error) {
+// NewChecker returns an error if aclEnable is set and the files are broken, or are missing although
+// no other users exist.
+func NewChecker(o Options) (*Checker, error) {
 	cfg := &o.Config
-	c = &Checker{
-		Audit: newAudit(o.Log, o.Clock), opts: o,
-		authentication: newRequirement(cfg.AuthenticationEnabled || cfg.AclEnable, cfg.AuthenticationWhitelist),
-		authorization:  newRequirement(cfg.AuthorizationEnabled || cfg.AclEnable, cfg.AuthorizationWhitelist),
-	}
+	c := &Checker{Audit: newAudit(o.Log, o.Clock), opts: o}
 	if cfg.AclEnable {
-		if c.Files, err = OpenFiles(o.FS, o.Home, cfg.AclFilePath); err != nil {
+		switch files, err := OpenFiles(o.FS, o.Home, cfg.AclFilePath); {
+		case cfg.AuthenticationEnabled && (errors.Is(err, ErrNoFiles) || cfg.MigrateAuthFromV1Enabled):
+			o.Log.Warn("aclEnable is ignored, because the users of authenticationEnabled replace the ACL files")
+		case err != nil:
 			return nil, fmt.Errorf("aclEnable: %w", err)
+		default:
+			c.Files = files
+			o.Log.Info("ACL files read", zap.Strings("files", files.paths()))
+			c.Audit.WarnOfSamplePasswords(files.Users()...)
 		}
-		c.Audit.WarnOfSamplePasswords(c.Files.Users()...)
 	}
+	c.authentication = newRequirement(cfg.AuthenticationEnabled || c.Files != nil, cfg.AuthenticationWhitelist)
+	c.authorization = newRequirement(cfg.AuthorizationEnabled || c.Files != nil, cfg.AuthorizationWhitelist)
 	if c.authorization.enabled && !c.authentication.enabled {
 		o.Log.Warn("authorizationEnabled is set without authenticationEnabled: a client can claim to be any user")
 	}

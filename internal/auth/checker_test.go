@@ -91,7 +91,8 @@ func TestSettings(t *testing.T) {
 		f := newFixture(t, c.cfg)
 		check.Equal(t, "enabled", f.Enabled(), c.enabled)
 		check.Equal(t, "authenticates", f.Authenticates(), c.authenticates)
-		check.Equal(t, "warnings", f.logs.Len(), c.warnings)
+		check.Equal(t, "warnings", f.logs.FilterLevelExact(zap.WarnLevel).Len(), c.warnings)
+		check.Equal(t, "names the files", f.logs.FilterMessage("ACL files read").Len() == 1, c.cfg.AclEnable)
 	}
 	_, err := NewChecker(Options{Config: withFiles, Home: "/home", FS: filesOf(t), Log: zap.NewNop()})
 	expectError(t, err, "aclEnable: no ACL file")

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/vfs"
 )
 
 // Credentials identify a client. The zero value signs nothing.
@@ -29,7 +30,7 @@ func ParseCredentials(text string) (c Credentials, err error) {
 }
 
 // ToolCredentials returns the credentials of a command-line tool: ROCKETMQ_ACCESS_KEY and
-// ROCKETMQ_SECRET_KEY, or else those in conf/tools.yml under Home, or else none.
+// ROCKETMQ_SECRET_KEY, or else those in conf/tools.yml of the installation, or else none.
 func ToolCredentials(getenv func(string) string) (Credentials, error) {
 	c := Credentials{getenv("ROCKETMQ_ACCESS_KEY"), getenv("ROCKETMQ_SECRET_KEY")}
 	if (c.AccessKey == "") != (c.SecretKey == "") {
@@ -38,7 +39,7 @@ func ToolCredentials(getenv func(string) string) (Credentials, error) {
 	if c.AccessKey != "" {
 		return c, nil
 	}
-	path := filepath.Join(Home(getenv("ROCKETMQ_HOME")), "conf", "tools.yml")
+	path := filepath.Join(vfs.Home(getenv("ROCKETMQ_HOME")), "conf", "tools.yml")
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
@@ -53,13 +54,4 @@ func ToolCredentials(getenv func(string) string) (Credentials, error) {
 		return Credentials{}, nil
 	}
 	return c, nil
-}
-
-// Home returns the installation directory: the configured one or, as in Apache RocketMQ's scripts,
-// the parent of the executable's directory.
-func Home(configured string) string {
-	if executable, err := os.Executable(); configured == "" && err == nil {
-		return filepath.Dir(filepath.Dir(executable))
-	}
-	return configured
 }

@@ -46,7 +46,7 @@ func (s fileSet) equal(o fileSet) bool {
 // OpenFiles reads the files of an installation. As in Java, path is relative to home even if it
 // starts with a slash, unless only the absolute path exists.
 func OpenFiles(fsys vfs.FS, home, path string) (*Files, error) {
-	home = Home(home)
+	home = vfs.Home(home)
 	f := &Files{fs: fsys, path: filepath.Join(home, path), dir: filepath.Join(home, "conf", "acl")}
 	if _, err := fsys.Stat(f.path); err != nil && filepath.IsAbs(path) {
 		f.path = path
@@ -66,6 +66,14 @@ func (f *Files) Reload() (changed bool, err error) {
 	}
 	err = f.install(current)
 	return err == nil, err
+}
+
+// paths lists the files that were read last.
+func (f *Files) paths() (paths []string) {
+	for _, file := range f.handled.files {
+		paths = append(paths, file.path)
+	}
+	return paths
 }
 
 // Broken reports whether the files on disk were refused.

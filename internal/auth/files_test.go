@@ -211,5 +211,5 @@ func TestToolCredentials(t *testing.T) {
 		expectError(t, err, c.err)
 		check.Equal(t, "credentials", got, c.want)
 	}
-	check.Equal(t, "default home", Home(""), filepath.Dir(filepath.Dir(check.Must(os.Executable()))))
+	check.Equal(t, "default home", vfs.Home(""), filepath.Dir(filepath.Dir(check.Must(os.Executable()))))
 }

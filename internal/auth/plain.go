@@ -141,7 +141,7 @@ func addPermissions(
 }
 
 func parsePermission(text string) (Action, error) {
-	switch strings.TrimSpace(text) {
+	switch strings.Join(strings.Fields(text), "") {
 	case "DENY":
 		return 0, nil
 	case "PUB":

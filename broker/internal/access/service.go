@@ -86,7 +86,7 @@ func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
 	if !cfg.MigrateAuthFromV1Enabled {
 		return nil
 	}
-	if cfg.AclEnable {
+	if cfg.AclEnable && !cfg.AuthenticationEnabled {
 		return errors.New("migrateAuthFromV1Enabled would hide later edits of the ACL files: " +
 			"replace aclEnable by authenticationEnabled and authorizationEnabled")
 	}

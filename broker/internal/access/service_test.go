@@ -69,6 +69,17 @@ func TestConfiguredUsersAreValidWithoutAMaster(t *testing.T) {
 	}
 }
 
+func TestLeftOverAclEnableOnlyWarns(t *testing.T) {
+	for _, files := range []map[string]string{nil, {aclPath: aclText}} {
+		cfg := conf.Auth{AuthenticationEnabled: true, AclEnable: true, MigrateAuthFromV1Enabled: files != nil}
+		f := check.Must(open(t, cfg, files))
+		check.Equal(t, "warnings", f.logged("aclEnable is ignored"), 1)
+		check.Equal(t, "authenticates without the files", f.Authenticates() && f.Files == nil, true)
+	}
+	_, err := open(t, conf.Auth{AuthenticationEnabled: true, AclEnable: true}, map[string]string{aclPath: "accounts: 1"})
+	expectError(t, err, "aclEnable: "+aclPath)
+}
+
 func TestConfiguredUserIsStoredOnce(t *testing.T) {
 	f := master(t, conf.Auth{InitAuthenticationUser: rootJSON, InnerClientAuthenticationCredentials: innerJSON}, nil)
 	check.Equal(t, "stored users", len(f.state.all()), 2)

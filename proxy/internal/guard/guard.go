@@ -45,7 +45,7 @@ func New(cfg *conf.Proxy, log *zap.Logger) (_ *Guard, err error) {
 	g.Checker, err = auth.NewChecker(auth.Options{
 		Config: cfg.Auth, Home: cfg.RocketmqHome, Lookup: g.lookup, FS: vfs.OS{}, Clock: clock.Real{}, Log: log,
 	})
-	if err == nil && g.Enabled() && !cfg.AclEnable && !g.copiesUsers() {
+	if err == nil && g.Enabled() && g.Files == nil && !g.copiesUsers() {
 		err = errors.New("the proxy needs innerClientAuthenticationCredentials to read the users from the brokers")
 	}
 	return g, err

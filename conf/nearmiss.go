@@ -1,0 +1,32 @@
+package conf
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// protectiveKey matches the keys without which a server lets more clients in.
+var protectiveKey = regexp.MustCompile(
+	`^(aclEnable|enableACL|auth(entic|oriz)ationEnabled|clusterSecretFile|tls\.server\.(mode|need\.client\.auth))$`)
+
+// nearMiss is an unknown key that resembles a known one.
+type nearMiss struct {
+	Finding
+	meant string
+}
+
+// refuseNearMisses adds an error for each unknown key that was evidently meant to protect the
+// server. A key that asks for the default, or whose right spelling is set too, removes nothing.
+func (l *loader) refuseNearMisses() {
+	for _, miss := range l.nearMisses {
+		k, declared := l.declared[miss.meant]
+		if _, given := l.given[miss.meant]; given || !declared || !protectiveKey.MatchString(miss.meant) {
+			continue
+		}
+		if value := plainValue(miss.Value); value != "" && !strings.EqualFold(k.intended(value), k.Default) {
+			l.errs = append(l.errs, fmt.Errorf("%s: the unknown key %s would leave the server open; write %s, or remove it",
+				place(miss.Source, miss.Line), quoteOdd(miss.Key), miss.meant))
+		}
+	}
+}
