@@ -153,8 +153,12 @@ func (s *Store) recover() error {
 		s.joins.Store(need)
 		need = 0
 	}
+	offsets, err := newSequence(plan, s.Queues)
+	if err != nil {
+		return err
+	}
 	end, cut, err := s.Log.Recover(commitlog.Recovery{From: plan.log, Synced: plan.synced, PowerLoss: plan.powerLoss, Need: need,
-		StoreTime: cp.storeTime, Follows: sequence{}.follows, Progress: s.progress("recovering the commit log")})
+		StoreTime: cp.storeTime, Expect: offsets.expect, Progress: s.progress("recovering the commit log")})
 	if err != nil {
 		return err
 	}

@@ -1,36 +1,78 @@
 package store
 
 import (
+	"maps"
+	"strings"
+
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
 
-// sequence follows the queue offsets of the records that recovery reads, because no checksum covers
-// them. It maps each queue to the offset that its next record must have.
-type sequence map[queueName]int64
+// sequence predicts the queue offsets of the records that recovery reads after a power loss,
+// because no checksum covers them.
+type sequence struct {
+	from    int64      // Records below this log offset are in queues.
+	queues  *queue.Set // It is nil if the queues cannot be trusted.
+	next    map[queueName]int64
+	deleted map[string]bool // These topics have been deleted at or above from.
+}
 
 type queueName struct {
 	topic string
 	id    int32
 }
 
-// follows reports whether a record continues its queue. It knows nothing before the first record
-// of a queue, or after the deletion of a topic, and then reports true.
-func (s sequence) follows(v *message.View) bool {
-	if string(v.Topic()) == state.Topic {
-		_ = state.Each(v.Body(), func(c state.Change) error { // Dispatch reports a bad record.
-			if c.Kind == state.KindTopicDelete || c.Kind == state.KindDeletedBefore {
-				clear(s)
-			}
-			return nil
-		})
-		return true
+// unpredictable is the next offset of a queue of which nothing is known.
+const unpredictable = -1
+
+// newSequence cuts the queues back to the part that the plan trusts, as the rebuild would.
+func newSequence(plan recoveryPlan, queues *queue.Set) (*sequence, error) {
+	s := &sequence{from: plan.queues, next: map[queueName]int64{}, deleted: map[string]bool{}}
+	if plan.reset || !plan.powerLoss {
+		return s, nil
 	}
-	if !isQueued(v) {
-		return true
+	s.queues = queues
+	return s, queues.Truncate(plan.queues)
+}
+
+// expect returns the queue offset that a record should have, or a negative number if that is not
+// known. It must see the records in order.
+func (s *sequence) expect(at int64, v *message.View) int64 {
+	switch {
+	case at < s.from || !isQueued(v):
+		return unpredictable
+	case string(v.Topic()) == state.Topic:
+		s.noteDeletions(v.Body())
+		return unpredictable
 	}
 	name, props := queueName{string(v.Topic()), v.QueueID()}, keyProps(v.Properties())
-	next, known := s[name]
-	s[name] = v.QueueOffset() + batchSize(v, &props)
-	return !known || next == v.QueueOffset()
+	expected, seen := s.next[name]
+	if !seen {
+		expected = s.stored(name)
+	}
+	s.next[name] = v.QueueOffset() + batchSize(v, &props)
+	if expected != unpredictable && expected != v.QueueOffset() {
+		s.next[name] = unpredictable // This record or the previous one is damaged.
+	}
+	return expected
+}
+
+func (s *sequence) stored(name queueName) int64 {
+	if s.queues != nil && !s.deleted[name.topic] {
+		if q := s.queues.Get(name.topic, name.id); q != nil {
+			return q.Max()
+		}
+	}
+	return unpredictable
+}
+
+func (s *sequence) noteDeletions(body []byte) {
+	_ = state.Each(body, func(c state.Change) error { // Dispatch reports a bad record.
+		if c.Kind == state.KindTopicDelete || c.Kind == state.KindDeletedBefore {
+			s.deleted[strings.Clone(c.Topic)] = true
+			maps.DeleteFunc(s.next, func(name queueName, _ int64) bool { return name.topic == c.Topic })
+		}
+		return nil
+	})
 }

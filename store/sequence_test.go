@@ -25,6 +25,10 @@ func (r *faultRun) appendUpTo(position int64) commitlog.Entry {
 	return e[0]
 }
 
+func (r *faultRun) overwrite(at int64, b []byte) {
+	check.Must(check.Must(r.fs.Open(fmt.Sprintf("%s/%020d", r.cfg.CommitLogDir, 0))).WriteAt(b, at))
+}
+
 // losePower restarts the store after a power loss that has left all that was written.
 func (r *faultRun) losePower() {
 	noErrors(r.t, r.s.db.Close(), r.s.unlock.Close())
@@ -35,16 +39,19 @@ func (r *faultRun) losePower() {
 func TestRecoveryCutsARecordWithATornQueueOffset(t *testing.T) {
 	for _, test := range []struct {
 		position int64 // It is where the damaged record begins in its sector.
+		synced   bool  // The records before it are below the checkpoint.
 		cut      bool
-	}{{512 - 29, true}, {512 - queueOffsetAt, true}, {100, false}} {
+	}{{512 - 29, false, true}, {512 - queueOffsetAt, false, true}, {512 - 28, true, true}, {100, false, false}} {
 		r := newFaultRun(t, false)
 		r.appendUpTo(0)
 		r.appendUpTo(test.position)
+		if test.synced {
+			check.NoError(t, r.s.Sync())
+		}
 		torn := r.appendUpTo(0)
 		r.appendUpTo(0)
 		want := r.s.Log.End()
-		f := check.Must(r.fs.Open(fmt.Sprintf("%s/%020d", r.cfg.CommitLogDir, 0)))
-		check.Must(f.WriteAt(make([]byte, 8), torn.Phy+queueOffsetAt))
+		r.overwrite(torn.Phy+queueOffsetAt, make([]byte, 8))
 		if r.losePower(); test.cut {
 			want = torn.Phy
 			check.Equal(t, "messages", r.s.Queues.Get("T", 0).Max(), torn.QueueOffset)
@@ -53,16 +60,30 @@ func TestRecoveryCutsARecordWithATornQueueOffset(t *testing.T) {
 	}
 }
 
+func TestRecoveryTakesNoFlippedBitForATornQueueOffset(t *testing.T) {
+	for flipped := range 2 {
+		r := newFaultRun(t, true)
+		r.appendUpTo(100)
+		records := []commitlog.Entry{r.appendUpTo(512 - queueOffsetAt), r.appendUpTo(0), r.appendUpTo(0)}
+		end := r.s.Log.End()
+		r.overwrite(records[flipped].Phy+queueOffsetAt+2, []byte{0x10})
+		r.losePower()
+		check.Equal(t, fmt.Sprint("the end after a flip in record ", flipped), r.s.Log.End(), end)
+	}
+}
+
 func TestRecoveryKeepsAQueueThatStartsOver(t *testing.T) {
-	r := newFaultRun(t, false)
-	r.appendUpTo(0)
-	before := r.s.Log.End()
-	check.NoError(t, r.s.Propose(nil, state.TopicDelete("T")))
-	deletion := r.s.Log.End() - before
-	r.appendUpTo(512 - queueOffsetAt - deletion)
-	check.NoError(t, r.s.Propose(nil, state.TopicDelete("T")))
-	check.Equal(t, "queue offset", r.appendUpTo(0).QueueOffset, 0)
-	end := r.s.Log.End()
-	r.losePower()
-	check.Equal(t, "end", r.s.Log.End(), end)
+	for _, synced := range []bool{false, true} {
+		r := newFaultRun(t, false)
+		check.NoError(t, r.s.Propose(nil, state.TopicDelete("T")))
+		deletion := r.s.Log.End()
+		if r.appendUpTo(512 - queueOffsetAt - deletion); synced {
+			check.NoError(t, r.s.Sync())
+		}
+		check.NoError(t, r.s.Propose(nil, state.TopicDelete("T")))
+		check.Equal(t, "queue offset", r.appendUpTo(0).QueueOffset, 0)
+		end := r.s.Log.End()
+		r.losePower()
+		check.Equal(t, "end", r.s.Log.End(), end)
+	}
 }

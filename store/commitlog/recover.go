@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math/bits"
 	"slices"
 
 	"go.uber.org/zap"
@@ -41,9 +42,9 @@ type Recovery struct {
 	Need int64
 	// StoreTime is the store time of the last record below From in ms, if it is known.
 	StoreTime int64
-	// Follows reports whether a record continues its queue. After a power loss it sees each record
-	// that is read, in order. It may be nil.
-	Follows func(v *message.View) bool
+	// Expect returns the queue offset that a record should have, or a negative number. After a power
+	// loss it sees each record that is read, in order. It may be nil.
+	Expect func(offset int64, v *message.View) int64
 	// Progress is called now and then with the offset reached; it may be nil.
 	Progress func(offset, end int64)
 }
@@ -109,11 +110,17 @@ func (r *Recovery) mayTear(offset int64) bool {
 // sectorSize is the smallest unit in which a disk writes.
 const sectorSize = 512
 
-// splitsHeader reports whether a sector begins so early in the record at an offset that a torn write
-// can have zeroed its queue id or queue offset, and nothing that Verify checks.
-func (l *Log) splitsHeader(offset int64) bool {
-	const logOffsetEnd = 36 // The leading bytes of the log offset are zero anyway.
-	return sectorSize-offset%l.cfg.SegmentSize%sectorSize < logOffsetEnd
+// tornQueueOffset reports whether the queue offset of the record at a log offset differs from the
+// expected one, and only by a run of zeros that begins or ends at the edge of a sector.
+func (l *Log) tornQueueOffset(offset int64, v *message.View, expected int64) bool {
+	const fieldAt, fieldEnd = 20, 28
+	differing := uint64(v.QueueOffset() ^ expected)
+	if expected < 0 || differing == 0 {
+		return false
+	}
+	b, edge := v.Bytes(), sectorSize-int(offset%l.cfg.SegmentSize%sectorSize)
+	first, end := fieldAt+bits.LeadingZeros64(differing)/8, fieldEnd-bits.TrailingZeros64(differing)/8
+	return edge <= len(b) && allZero(b[min(first, edge):max(end, edge)])
 }
 
 // alteredAt reports whether the body of the record at an offset fails its checksum although both were
@@ -159,7 +166,7 @@ func (l *Log) findEnd(r Recovery, from, limit int64) (end int64, why error, err 
 		if bad = v.Verify(at); bad != nil {
 			return bad
 		}
-		tornHeader := r.PowerLoss && r.Synced >= 0 && r.Follows != nil && !r.Follows(v) && l.splitsHeader(at)
+		tornHeader := r.PowerLoss && r.Synced >= 0 && r.Expect != nil && l.tornQueueOffset(at, v, r.Expect(at, v))
 		if prev, holed = at, v.Holed(); (holed || tornHeader) && r.mayTear(at) {
 			bad = message.ErrHoled
 			return bad
