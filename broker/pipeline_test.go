@@ -13,8 +13,14 @@ import (
 
 // One-way sends have no limit in flight, and their refusal would go unnoticed.
 func TestAProducerThatIsFarAheadIsSlowedAndNotRefused(t *testing.T) {
+	for _, capacity := range []string{"1000", "5000"} {
+		t.Run(capacity, func(t *testing.T) { floodWithOnewaySends(t, capacity) })
+	}
+}
+
+func floodWithOnewaySends(t *testing.T, capacity string) {
 	const messages, oneway = 20_000, 2
-	b := startBroker(t, map[string]string{"sendThreadPoolQueueCapacity": "3000"})
+	b := startBroker(t, map[string]string{"sendThreadPoolQueueCapacity": capacity})
 	b.client.send("T", 0, "0")
 	var stream []byte
 	for i := 1; i < messages; i++ {

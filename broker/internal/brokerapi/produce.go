@@ -5,6 +5,9 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
+// MaxBurstSends is more than the number of the smallest sends that one read of a transport holds.
+const MaxBurstSends = 4096
+
 // Producer stores messages.
 type Producer interface {
 	// Send appends a message or a batch. It completes when the append is confirmed. If the append
@@ -22,7 +25,8 @@ type Producer interface {
 	// request or burst of requests.
 	Flush()
 	// StartFlush is Flush for a transport that has further requests at hand. It leaves the work to
-	// another goroutine, but waits for that one if it has fallen behind.
+	// another goroutine, but waits for that one if it has fallen behind. At most MaxBurstSends calls
+	// of Send may follow before the next flush.
 	StartFlush()
 }
 

@@ -77,7 +77,12 @@ func New(deps Deps) *Service {
 // Flush implements brokerapi.Producer.
 func (s *Service) Flush() { s.deps.Journal.Flush() }
 
-// StartFlush implements brokerapi.Producer. Most of the send queue stays free for the next requests.
+// StartFlush implements brokerapi.Producer. The next burst must fit into the send queue while a
+// worker advances the store, because admit cannot make room then.
 func (s *Service) StartFlush() {
-	store.NewPipeline(s.deps.Store).Advance(int(s.deps.Config().SendThreadPoolQueueCapacity) / 4)
+	if spare := int(s.deps.Config().SendThreadPoolQueueCapacity) - brokerapi.MaxBurstSends; spare > 0 {
+		store.NewPipeline(s.deps.Store).Advance(spare)
+	} else {
+		s.Flush()
+	}
 }
