@@ -258,7 +258,7 @@ func (l *Leader) Tick(end int64, now time.Time) []int64 {
 	} else if l.hurt.IsZero() {
 		l.hurt = now
 	}
-	l.trackSlowness(keep, now)
+	l.trackSlowness(keep, end, now)
 	if l.sent {
 		return l.proposed
 	}

@@ -72,14 +72,16 @@ func (l *Leader) neededDelay(ids []int64, now time.Time) (delay time.Duration, f
 	return 0, false
 }
 
-// trackSlowness charges the time since the last tick to the replicas that hold up the group. present
-// are the members that have not been left behind. With a majority, no replica holds it up.
-func (l *Leader) trackSlowness(present []int64, now time.Time) {
+// trackSlowness charges the time since the last tick to the replicas that hold up the group, or
+// would as members. present are the members that have not been left behind. With a majority, no
+// replica holds it up.
+func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 	elapsed := now.Sub(l.ticked)
 	l.ticked = now
 	needed, found := l.neededDelay(present, now)
 	for id, p := range l.peers {
-		watched := found && l.Copies == 0 && (p.slow || slices.Contains(present, id))
+		candidate := !p.learner && end-p.acked <= near && !slices.Contains(l.set, id)
+		watched := found && l.Copies == 0 && (p.slow || candidate || slices.Contains(present, id))
 		if waited := p.waited(now); watched && waited > 0 && p.delay(now) > slowMargin+slowFactor*needed {
 			p.debt += min(elapsed, waited)
 		} else {
@@ -113,12 +115,10 @@ func (l *Leader) withoutSlow(members []int64) []int64 {
 	return members
 }
 
-// fit reports whether a replica keeps up well enough to be proposed. A slow one is better than none.
+// fit reports whether a replica keeps up well enough to be proposed. A late one is better than none.
 func (l *Leader) fit(id int64, now time.Time) bool {
-	if p := l.peer(id); !p.slow {
-		return now.Sub(p.caught) <= recent
-	}
-	return !l.replaces(l.set, append(slices.Clone(l.set), id))
+	p := l.peer(id)
+	return !p.slow && now.Sub(p.caught) <= recent || !l.replaces(l.set, append(slices.Clone(l.set), id))
 }
 
 // slowReplicas returns the connected replicas that are slow, in ascending order.

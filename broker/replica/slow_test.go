@@ -197,3 +197,27 @@ func TestMasterDiscountsItsOwnPause(t *testing.T) {
 	wants(t, l.Tick(200, at(4400)))
 	wants(t, l.Tick(200, at(4600)), 1, 2)
 }
+
+// away disconnects a follower for 2 s. It returns in the given life, and 1 s behind.
+func (g *timedGroup) away(id, life int64) *timedGroup {
+	follower := g.followers[id]
+	delete(g.followers, id)
+	g.Detach(id, uint64(id), at(g.ms))
+	g.run(2000)
+	g.followers[id] = follower
+	g.Attach(id, uint64(id), int64(g.ms-1000), life, false, at(g.ms))
+	return g
+}
+
+func TestLateReplicaThatIsNeededReturns(t *testing.T) {
+	g := newTimedGroup(t, steady(1), steady(250))
+	g.zones.Zones = map[int64]string{1: "near", 2: "near", 3: "far"}
+	g.run(10_000).away(3, 1).run(5000).expect("[1 2 3]", "[]")
+	newTimedGroup(t, steady(250)).run(10_000).away(2, 1).run(5000).expect("[1 2]", "[]")
+}
+
+func TestSlowReplicaIsNamedAgainAfterItsRestart(t *testing.T) {
+	g := newTimedGroup(t, steady(1), steady(250)).run(5000)
+	g.expect("[1 2]", "[3]")
+	g.away(3, 2).run(5000).expect("[1 2]", "[3]")
+}
