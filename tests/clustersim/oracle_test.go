@@ -183,9 +183,12 @@ func (s *sim) judgeDamageLocked() {
 	}
 	lostDisks := len(s.harmed(restored, emptied)) > 0
 	s.mayWait, s.mayStrand = s.mayWait || lostDisks, s.mayStrand || lostDisks
-	// An old copy brings back a store that the controllers may still count as a member.
-	comesBack := slices.ContainsFunc(s.brokers, func(b *server) bool { return b.harm == restored })
-	if len(s.harmed(emptied)) == len(s.members) && !comesBack {
+	if len(s.harmed(emptied)) == len(s.members) {
+		// An old copy brings back a store that the controllers may still count as a member.
+		for _, b := range filter(s.brokers, func(b *server) bool { return b.harm == restored }) {
+			frontier, _ := s.frontierLocked(b)
+			s.allowLossLocked(frontier)
+		}
 		s.eventLocked("oracle: all of %v have lost their disks, so the group must wait", s.members)
 		s.exerciseLocked(allLoseDisks)
 		return

@@ -138,8 +138,8 @@ func (c *controllers) elected(r controller.Result) {
 	}
 	c.w.note("controllers: master %d, epoch %d, set %v (%d), was %d, %s: %s", r.Group.Master, r.Group.MasterEpoch, r.Group.SyncStateSet, r.Group.SyncStateSetEpoch,
 		r.Election.OldMaster, r.Election.Basis, r.Election.Reason)
-	if c.w.machines[r.Group.Master-1].withoutPower() && r.Election.OldMaster != 0 {
-		c.w.fail(noPromise)
+	if r.Election.OldMaster != 0 && c.w.machines[r.Group.Master-1].withoutPower() {
+		c.w.unpromised.Store(true)
 	}
 	role := c.roleLocked()
 	for id := int64(1); id <= c.w.size(); id++ {

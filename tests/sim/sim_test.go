@@ -48,6 +48,9 @@ type world struct {
 
 	truth  *truth
 	parsed int64
+	// unpromised is set once the controllers, going by heartbeats, have replaced a master with a
+	// replica that had just lost power. docs/guarantees.md states that this can lose messages.
+	unpromised atomic.Bool
 
 	mu        sync.Mutex
 	events    []string
@@ -105,9 +108,8 @@ func (w *world) note(format string, args ...any) {
 	w.mu.Unlock()
 }
 
-// noPromise ends a run in which the controllers, going by heartbeats, have replaced a master with
-// a replica that had just lost power. docs/guarantees.md states that this can lose messages.
-const noPromise = "a replica without power was elected"
+// allowedLoss ends a run without a failure. See world.unpromised.
+const allowedLoss = "a replica that was elected without power lacks confirmed records"
 
 // fail notes what must not be; the first one ends the run.
 func (w *world) fail(format string, args ...any) {
@@ -323,12 +325,12 @@ func run(t *testing.T, seed uint64) (violation string, events []string, acks int
 		violation, events, acks, ops = w.violation, w.events, w.acks, w.operations()
 	})
 	hung.Stop()
-	switch violation {
-	case "":
-		violation = checkHistory(ops)
-	case noPromise:
-		t.Logf("seed %d leaves no promise: %s", seed, violation)
+	if violation == allowedLoss {
+		t.Logf("seed %d: %s", seed, violation)
 		violation = ""
+	}
+	if violation == "" {
+		violation = checkHistory(ops)
 	}
 	return violation, events, acks
 }

@@ -205,6 +205,9 @@ func (w *world) checkMaster() {
 		return
 	}
 	if end := p.st.Log.End(); end < w.truth.end() && p.st.Log.Poisoned() == nil {
+		if w.unpromised.Load() {
+			w.fail(allowedLoss)
+		}
 		w.fail("r%d is master of epoch %d with a log up to %d; %d was confirmed", p.m.id, t.role.Epoch, end, w.truth.end())
 		return
 	}
