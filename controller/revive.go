@@ -28,7 +28,7 @@ type reviveRequest struct {
 	AcceptLoss bool
 }
 
-var errQuorumAlive = errors.New("the quorum is not lost; to take sends in one zone, lower minInSyncZones")
+var errQuorumAlive = errors.New("the quorum is not lost; mqadmin status says what keeps a group from taking sends")
 
 // reviveSite serves REVIVE_SITE. It blocks.
 func (s *Server) reviveSite(r *remoting.Request) error {

@@ -49,6 +49,9 @@ type Config struct {
 	HAAddr func(ctx context.Context, addr string) (string, error)
 	// Peers returns the addresses of the group's other brokers, for repairs. It may be nil.
 	Peers func(ctx context.Context) ([]string, error)
+	// OfGroup reports whether the store is known to hold this group's log, and not that of another
+	// group of the same name. It may be nil, which means that this is never known.
+	OfGroup func() bool
 	// AlterSyncStateSet proposes a set to the controllers. An error that wraps ErrRefused means
 	// that the set will never be committed; after any other error the outcome is unknown. For
 	// lives, see Leader.Lives.

@@ -75,15 +75,16 @@ func (n *Node) serveRead(nc net.Conn, request []byte) error {
 	return err
 }
 
-// knowsHistory reports whether the bytes of a part of the log are known to be the group's. Those
-// from before the first epoch are so only on a master, or once the log is aligned with the master's.
-func (s *Status) knowsHistory(part Epoch) bool { return part.Epoch != 0 || s.Master || s.From != "" }
+// aligned reports whether the log is the master's, or has been found to match it.
+func (s *Status) aligned() bool { return s.Master || s.From != "" }
 
 // readLocal returns the data frame for a request. Its records belong to one epoch.
 func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	status := n.Status()
 	part, end := status.Epochs.At(q.Offset)
-	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.knowsHistory(part) {
+	// Nobody can follow a master whose tail is damaged. Within one group, an epoch names its records.
+	known := status.aligned() || part.Epoch != 0 && n.cfg.OfGroup != nil && n.cfg.OfGroup()
+	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !known {
 		return nil, errors.New("this broker is not the master of that group, and does not follow it")
 	}
 	body, err := n.store.ReadIntact(nil, q.Offset, int(min(int64(q.Limit), farBatch, end-q.Offset)))
@@ -180,7 +181,8 @@ func ReadFromMaster(ctx context.Context, cfg Config, fsys vfs.FS, role Role, off
 func readPeer(ctx context.Context, cfg *Config, status Status, addr string, offset int64, limit int) ([]byte, error) {
 	role := status.Role
 	part, end := status.Epochs.At(offset)
-	if role.Master == 0 || !status.knowsHistory(part) {
+	// Bytes from before the first epoch are known to match only once the logs are aligned.
+	if role.Master == 0 || part.Epoch == 0 && !status.aligned() {
 		return nil, errors.New("this broker does not follow a master")
 	}
 	q := readRequest{cfg.Cluster, cfg.Group, offset, int32(min(int64(limit), end-offset))}

@@ -111,6 +111,24 @@ func TestRepairOfAMastersTailThatFailsTheHandshake(t *testing.T) {
 	f.inSync(master, second)
 }
 
+func TestOnlyAStoreOfTheGroupServesRepairsWithoutFollowing(t *testing.T) {
+	master := stillMaster(t, noRule, 2)
+	r := stillReplica(t, noRule).copyFrom(master, master.end())
+	r.store.SetGate(func(written, _ int64) int64 { return written })
+	r.store.Advance()
+	serves := func() bool {
+		_, err := r.readLocal(&readRequest{r.cfg.Cluster, r.cfg.Group, 0, 100})
+		return err == nil
+	}
+	check.Equal(t, "without ids of groups", serves(), false)
+	for _, known := range []bool{false, true} {
+		r.cfg.OfGroup = func() bool { return known }
+		check.Equal(t, "serves", serves(), known)
+	}
+	r.epochs = nil
+	check.Equal(t, "before the first epoch", serves(), false)
+}
+
 func TestRepairRefusesOtherGroupsAndHistories(t *testing.T) {
 	t.Parallel()
 	_, master, second, _ := threeInSync(t)

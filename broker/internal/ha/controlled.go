@@ -97,6 +97,7 @@ func (c *Controlled) memberConfig() member.Config {
 func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg := c.baseNodeConfig()
 	cfg.Peers, cfg.CaughtUp = c.repairPeers, c.member.CaughtUp
+	cfg.OfGroup = func() bool { return c.member.GroupID() != 0 && c.member.CheckGroup() == nil }
 	cfg.ID, cfg.Life, cfg.Listener = c.member.ID, c.member.Life, l
 	cfg.MinInSync = func(*replica.Role) int { return c.minimum() }
 	cfg.RegisteredMinInSync = func() int { return int(c.member.MinInSync()) }
