@@ -452,10 +452,15 @@ func (s *Server) wentBack(c *Register, log Vitals) bool {
 func (s *Server) replicaInfo(r *remoting.Request, h *header.GetReplicaInfoRequest) error {
 	name := h.BrokerName
 	_, knowsLevels := r.Ext(fieldLevel)
+	id, store := numberField(r, election.FieldReplica), uint64(numberField(r, election.FieldStore))
 	return s.query(r, func(st *State) (header.Appender, []byte, error) {
 		g := st.Group(name)
 		if g == nil {
 			return nil, nil, code.New(code.ControllerBrokerMetadataNotExist, "Broker metadata is not existed")
+		}
+		// Controllers that lost their disks may have given the id away. The broker would act as that replica.
+		if store != 0 && !g.Rule.IsZero() && g.Replicas[id].Store != store {
+			return nil, nil, code.New(code.ControllerBrokerMetadataNotExist, "this store is not registered as broker %d", id)
 		}
 		out := &header.GetReplicaInfoResponse{MasterAddress: g.MasterAddr(), MasterEpoch: header.Some(g.MasterEpoch)}
 		if g.Master != noMaster {
@@ -469,6 +474,13 @@ func (s *Server) replicaInfo(r *remoting.Request, h *header.GetReplicaInfoReques
 		}
 		return out, syncStateSet(g), nil
 	})
+}
+
+// numberField returns an ext field, or 0 if it is missing or not a number.
+func numberField(r *remoting.Request, name string) int64 {
+	text, _ := r.Ext(name)
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return n
 }
 
 // replicaInfo is the header of GET_REPLICA_INFO's answer to our own brokers.

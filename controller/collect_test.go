@@ -112,3 +112,20 @@ func TestLiveReplicaIsNotReplaced(t *testing.T) {
 		t.Errorf("replica 2 has changed: %+v", r)
 	}
 }
+
+func TestRoleIsToldOnlyToTheOwnerOfAnID(t *testing.T) {
+	t.Parallel()
+	f := alone(t, newSealing(t, 0).state, nil)
+	for asker, want := range map[[2]string]code.Response{
+		{"2", "102"}: code.Success, {"", ""}: code.Success,
+		{"2", "101"}: code.ControllerBrokerMetadataNotExist, {"9", "102"}: code.ControllerBrokerMetadataNotExist,
+	} {
+		r := f.call(code.ControllerGetReplicaInfo, extended{
+			&header.GetReplicaInfoRequest{BrokerName: testGroup},
+			map[string]string{fieldLevel: "3", election.FieldReplica: asker[0], election.FieldStore: asker[1]},
+		}, nil)
+		if code.Response(r.Code) != want {
+			t.Errorf("%v: %v, want %v", asker, r.Err(), want)
+		}
+	}
+}

@@ -166,10 +166,27 @@ func (m *Member) askRole(ctx context.Context) answer {
 	return answer{masterless: role.Master == 0, amnesia: forgotten}
 }
 
+// roleRequest is CONTROLLER_GET_REPLICA_INFO with the ids of who asks. The controllers tell no role
+// to a store that does not own the broker id.
+type roleRequest struct {
+	header.GetReplicaInfoRequest
+	id    int64
+	store uint64
+}
+
+// AppendFields implements header.Appender.
+func (h *roleRequest) AppendFields(w *header.Writer) {
+	h.GetReplicaInfoRequest.AppendFields(w)
+	if h.store != 0 {
+		w.Int(election.FieldReplica, h.id)
+		w.Int(election.FieldStore, int64(h.store))
+	}
+}
+
 // present asks for the present role and takes note of it. The membership is nil below level 3.
 func (m *Member) present(ctx context.Context) (Role, *election.Membership, error) {
 	before, asked := m.known(), m.clk.Now()
-	question := m.withLevel(&header.GetReplicaInfoRequest{BrokerName: m.cfg.Name})
+	question := m.withLevel(&roleRequest{header.GetReplicaInfoRequest{BrokerName: m.cfg.Name}, m.ID(), m.store.get().Store})
 	r, err := m.quorum.call(ctx, code.ControllerGetReplicaInfo, question, nil)
 	if err != nil {
 		return Role{}, nil, err

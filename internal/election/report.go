@@ -13,6 +13,8 @@ const (
 	// FieldStore and FieldGroup are the ids of a store and of its group, in a registration.
 	FieldStore = "storeId"
 	FieldGroup = "groupId"
+	// FieldReplica is the broker id of a replica that asks for its role. FieldStore comes with it.
+	FieldReplica = "replicaId"
 	// FieldCopies is Rule.Copies, in a registration.
 	FieldCopies = "copies"
 	// FieldGroupLevel is the group's format level, in the answer to a registration whose store the

@@ -54,6 +54,9 @@ func scenarios() map[string]scenario {
 		"PopWaitsForTheUnconfirmedTail": {
 			with(func(t *topology) { t.replicas, t.zones = 2, true }), (*sim).returnAloneAfterPops,
 		},
+		"ReturningReplicaDoesNotUseAnothersID": {
+			with(func(t *topology) { t.replicas = 5 }), (*sim).giveAwayIDOfPausedMaster,
+		},
 		"EmptiedStoresAreNewReplicas": {with(func(t *topology) { t.separateID = true }), (*sim).emptyAllStores},
 	}
 }
@@ -164,6 +167,24 @@ func (s *sim) foundQuorumWithoutOne() {
 	s.release(s.quorum[1:]...)
 	time.Sleep(2*gracePeriod + 3*time.Second)
 	s.release(s.quorum[0])
+}
+
+// giveAwayIDOfPausedMaster lets new controllers give the first id to an emptied store, while the
+// broker that has that id stands still.
+func (s *sim) giveAwayIDOfPausedMaster() {
+	ids := s.currentView().ids
+	byID := slices.SortedFunc(slices.Values(s.brokers), func(a, b *server) int { return int(ids[a] - ids[b]) })
+	paused := byID[0].process
+	paused.pauses.Add(1)
+	paused.endpoint.Pause()
+	time.Sleep(4 * time.Second)
+	lost := append(slices.Clone(s.quorum), without(byID[1:], s.master())[0])
+	s.kill(lost...)
+	s.emptyDisks(false, lost...)
+	s.release(lost...)
+	time.Sleep(4 * time.Second)
+	paused.pauses.Add(-1)
+	paused.endpoint.Resume()
 }
 
 // returnAloneAfterPops leaves a master below its minimum, with messages and their leases in the
