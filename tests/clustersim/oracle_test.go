@@ -237,7 +237,8 @@ func (s *sim) viewChangedLocked(old view) {
 		s.unproven = len(replaced) > 0 && s.quota > 0
 		s.members = v.set
 	}
-	if shrunk || v.master == nil {
+	// The observer may also learn of an election only after its winner has lost its disk.
+	if shrunk || v.master == nil || len(s.harmed(emptied)) == len(s.members) {
 		s.judgeDamageLocked()
 	}
 }
