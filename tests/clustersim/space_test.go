@@ -87,6 +87,10 @@ func (s *sim) judgeDeletionsLocked() {
 // also leave the last room to copies that wait for a repair, or for followers that are out of reach.
 func (s *sim) checkRoomLocked(m *sent) {
 	held := strings.Contains(m.remark, "last room") && (len(s.flips) > 0 || !s.calm(0))
+	for _, f := range s.flips { // The oldest segment stays for a while if nobody can repair its record.
+		start := f.replica.disk.start()
+		held = held || f.mayBeLost && f.replica == s.view.lastMaster && f.position-f.position%segmentSize == start
+	}
 	if !held && s.load.filled.Load() && time.Since(s.bucket.outageEnds) > drainTime {
 		s.expectLocked(loadIsNotRefused, !m.refusedForSpace(),
 			"%s is refused at %s: %s", m.body, s.stamp(m.end), m.remark)
