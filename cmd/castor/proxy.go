@@ -109,7 +109,7 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 	// The proxy must not be an easier way in than the broker's own port.
 	if p.EnableACL && p.AclEnable && b.AuthenticationEnabled {
 		p.AclEnable = false
-		f.warnings = append(f.warnings, "the proxy's enableACL is ignored, because its broker has authenticationEnabled")
+		f.warnings = append(f.warnings, "enableACL is ignored, because the broker has authenticationEnabled")
 	}
 	inheritAccessControl(p, b)
 	own := p.TLS
@@ -148,6 +148,7 @@ func inheritAccessControl(p *conf.Proxy, b *conf.Broker) {
 		p.InnerClientAuthenticationCredentials, b.InnerClientAuthenticationCredentials, b.InitAuthenticationUser)
 	if b.AclEnable {
 		p.AclEnable, p.AclFilePath, p.RocketmqHome = true, b.AclFilePath, b.RocketmqHome
+		p.MigrateAuthFromV1Enabled = b.MigrateAuthFromV1Enabled // The proxy then ignores the files too.
 	}
 }
 
