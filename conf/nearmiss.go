@@ -25,7 +25,8 @@ func (l *loader) refuseNearMisses() {
 			continue
 		}
 		if value := plainValue(miss.Value); value != "" && !strings.EqualFold(k.intended(value), k.Default) {
-			l.errs = append(l.errs, fmt.Errorf("%s: the unknown key %s would leave the server open; write %s, or remove it",
+			l.errs = append(l.errs, fmt.Errorf(
+				"%s: the unknown key %s would leave the server open; write %s, or remove it",
 				place(miss.Source, miss.Line), quoteOdd(miss.Key), miss.meant))
 		}
 	}

@@ -460,7 +460,7 @@ func (s *Server) replicaInfo(r *remoting.Request, h *header.GetReplicaInfoReques
 		}
 		// Controllers that lost their disks may have given the id away. The broker would act as that replica.
 		if store != 0 && !g.Rule.IsZero() && g.Replicas[id].Store != store {
-			return nil, nil, code.New(code.ControllerBrokerMetadataNotExist, "this store is not registered as broker %d", id)
+			return nil, nil, code.New(code.ControllerBrokerMetadataNotExist, "this store is not broker %d", id)
 		}
 		out := &header.GetReplicaInfoResponse{MasterAddress: g.MasterAddr(), MasterEpoch: header.Some(g.MasterEpoch)}
 		if g.Master != noMaster {

@@ -186,8 +186,8 @@ func (h *roleRequest) AppendFields(w *header.Writer) {
 // present asks for the present role and takes note of it. The membership is nil below level 3.
 func (m *Member) present(ctx context.Context) (Role, *election.Membership, error) {
 	before, asked := m.known(), m.clk.Now()
-	question := m.withLevel(&roleRequest{header.GetReplicaInfoRequest{BrokerName: m.cfg.Name}, m.ID(), m.store.get().Store})
-	r, err := m.quorum.call(ctx, code.ControllerGetReplicaInfo, question, nil)
+	question := &roleRequest{header.GetReplicaInfoRequest{BrokerName: m.cfg.Name}, m.ID(), m.store.get().Store}
+	r, err := m.quorum.call(ctx, code.ControllerGetReplicaInfo, m.withLevel(question), nil)
 	if err != nil {
 		return Role{}, nil, err
 	}

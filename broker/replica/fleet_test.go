@@ -107,7 +107,8 @@ func (f *fleet) start(id int64) *member {
 		},
 		OfGroup: func() bool { return true },
 		Peers:   func(context.Context) ([]string, error) { return peers, nil },
-		HAAddr:  f.haAddr, AlterSyncStateSet: f.alter, Life: func() int64 { return 0 }, Outdated: func() {}, AbleChanged: func() {}, Disown: m.disown, Changed: func(Role, bool) {},
+		HAAddr:  f.haAddr, AlterSyncStateSet: f.alter, Life: func() int64 { return 0 },
+		Outdated: func() {}, AbleChanged: func() {}, Disown: m.disown, Changed: func(Role, bool) {},
 	}, st, m.fs, zap.New(core))
 	check.NoError(f.t, err)
 	node.pause = 20 * time.Millisecond

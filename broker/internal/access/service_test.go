@@ -76,7 +76,8 @@ func TestLeftOverAclEnableOnlyWarns(t *testing.T) {
 		check.Equal(t, "warnings", f.logged("aclEnable is ignored"), 1)
 		check.Equal(t, "authenticates without the files", f.Authenticates() && f.Files == nil, true)
 	}
-	_, err := open(t, conf.Auth{AuthenticationEnabled: true, AclEnable: true}, map[string]string{aclPath: "accounts: 1"})
+	broken := map[string]string{aclPath: "accounts: 1"}
+	_, err := open(t, conf.Auth{AuthenticationEnabled: true, AclEnable: true}, broken)
 	expectError(t, err, "aclEnable: "+aclPath)
 }
 
