@@ -152,9 +152,5 @@ func TestProxyReadsTheFilesOfItsInstallation(t *testing.T) {
 	c.run("cd / && sh \"$HOME/bin/mqproxy\" -n HOST:9876 -p", 0, "\ngrpcServerPort=18081\n")
 	c.run("sh bin/mqproxy -n HOST:9876", 1, "a home/conf/rmq-proxy.json")
 	c.run("sh bin/mqbroker -n HOST:9876 --enable-proxy -p", 0, "\nbrokerName=installed\n")
-	// The broker has users, so the left-over switch must not let the accounts of an old file in.
-	c.run("sh bin/mqbroker -n HOST:9876 --enable-proxy -p 2>/dev/null | grep -c aclEnable=false", 0, "2")
-	c.run(`printf 'aclEnable=true\nmigrateAuthFromV1Enabled=true\n' >>conf/broker.conf &&
-		sh bin/mqbroker -n HOST:9876 --enable-proxy -p 2>/dev/null | grep -c migrateAuthFromV1Enabled=true`, 0, "2")
 	c.run("ROCKETMQ_HOME=/ sh bin/mqproxy -n HOST:9876 -p", 0, "\ngrpcServerPort=8081\n")
 }
