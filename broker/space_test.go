@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -242,7 +244,12 @@ func TestSendsDoNotFillTheFollowersThatMustConfirmTheCopies(t *testing.T) {
 func (b *smallBroker) trySegment() {
 	b.t.Helper()
 	for range 16 {
-		b.until("a send", func() bool { return b.client.call(code.SendMessage, sendToQueueZero("bulk"), bulk).Err() == nil })
+		check.Succeeds(b.t, func() error {
+			if err := b.client.call(code.SendMessage, sendToQueueZero("bulk"), bulk).Err(); err != nil {
+				return fmt.Errorf("%w; the log ends at %d, with %+v", err, b.store.Log.End(), b.store.Pins.Local())
+			}
+			return nil
+		})
 	}
 }
 
@@ -260,6 +267,29 @@ func TestDiskOfFewSegmentsKeepsRoomForCopies(t *testing.T) {
 			b.want("pending timers", b.pendingTimers(), int64(20))
 		})
 	}
+}
+
+func TestSendsThatOutrunRetentionLeaveRoomForCopies(t *testing.T) {
+	t.Parallel()
+	b := startSmallBroker(t, clock.Real{}, 8, nil)
+	resume := make(chan struct{})
+	b.mem.Inject(func(op vfs.Op, _ string, _, _ int64) error {
+		if op == vfs.OpUsage && bytes.Contains(debug.Stack(), []byte("(*Store).retention")) {
+			<-resume
+		}
+		return nil
+	})
+	for range 20 {
+		b.client.send("T", 0, bulk, "TIMER_DELAY_SEC", "86400")
+	}
+	for b.client.call(code.SendMessage, sendToQueueZero("bulk"), bulk).Err() == nil {
+	}
+	b.want("start of the log while retention is held", b.store.Log.Min(), int64(0))
+	close(resume)
+	for range 10 {
+		b.trySegment()
+	}
+	b.want("pending timers", b.pendingTimers(), int64(20))
 }
 
 func TestDueTimersLeaveRoomForCopiesWithoutForcedDeletion(t *testing.T) {

@@ -31,16 +31,16 @@ func TestDisk(t *testing.T) {
 		pinned, freeing, willFree bool
 		limit, stop               int64
 	}{
-		"no pins":                      {500, 6, false, false, true, 1200, none},
+		"no pins":                      {500, 6, false, false, true, 1200, 1700},
 		"pins":                         {500, 6, true, false, true, 1200, 1450},
-		"near the ratio":               {160, 6, false, false, true, 1025, none},
-		"a large disk":                 {900, 6, false, false, true, 1600, none},
+		"near the ratio":               {160, 6, false, false, true, 1025, 1360},
+		"a large disk":                 {900, 6, false, false, true, 1600, 2100},
 		"past the half":                {120, 6, true, true, false, 1000, 1070},
 		"room for copies only":         {100, 6, true, true, false, 1000, 1000},
 		"no forced deletion":           {300, 6, true, false, false, 1200, 1288},
 		"no forced deletion, and full": {50, 6, true, false, false, 1000, 1038},
 		"nothing to delete":            {50, 1, true, false, false, none, none},
-		"full without pins":            {50, 6, false, false, false, none, none},
+		"full without pins":            {50, 6, false, false, false, 1250, 1250},
 	} {
 		d := Disk{1000, c.free, c.segments, 50, 85, 90, c.pinned, 1050}
 		if limit, stop := d.Limits(1000, c.freeing, c.willFree); limit != c.limit || stop != c.stop {

@@ -81,6 +81,11 @@ func (d Disk) Limits(end int64, freeing, willFree bool) (limit, stop int64) {
 	if d.Pinned && d.Segments > 1 {
 		stop = min(stop, max(d.copiesOnly()-d.SegmentSize/progressShare, 0))
 	}
+	// A pin may appear in the last segment before the next pass, however late that is. Its copies can
+	// use the room of the older segments as well.
+	if room := d.Free + (d.Segments-keptSegments)*d.SegmentSize; room > d.SegmentSize {
+		stop = min(stop, end-end%d.SegmentSize+room)
+	}
 	return min(limit, stop), stop
 }
 
