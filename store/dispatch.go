@@ -42,7 +42,7 @@ type topicEntry struct {
 	tags    index.TopicHash // of the keys under which tags are indexed (T#tags)
 	deleted int64           // records below this log offset belong to a topic that was deleted by a Java broker
 	// queues spares dispatch the locks of the set, which appenders take. It is indexed by queue id.
-	// Whoever removes a topic from the set drops its entry.
+	// The entry of a topic must be dropped when the topic is removed from the set.
 	queues []*queue.Queue
 }
 
@@ -255,15 +255,11 @@ func parseLevel(b []byte) int {
 // that they have seen; queues must still be dropped, since the projections are not equally far.
 func (s *Store) applyState(at int64, v *message.View) error {
 	end := at + int64(v.Size())
-	if err := state.Each(v.Body(), func(c state.Change) error {
-		if c.Kind != state.KindTopicDelete && c.Kind != state.KindDeletedBefore {
-			return nil
-		}
-		s.forgetTopic(c.Topic)
+	if err := state.EachDeletion(v.Body(), func(topic string) {
+		s.forgetTopic(topic)
 		if at >= s.dispatcher.queuesFrom {
-			s.Queues.Remove(c.Topic, end)
+			s.Queues.Remove(topic, end)
 		}
-		return nil
 	}); err != nil {
 		return fmt.Errorf("state record at %d: %w", at, err)
 	}

@@ -102,12 +102,7 @@ func (i *Inspection) readLog(log *commitlog.Log, queues *queue.Set, cp checkpoin
 			progress(offset, limit)
 		}
 		if string(v.Topic()) == state.Topic {
-			return state.Each(v.Body(), func(c state.Change) error {
-				if c.Kind == state.KindTopicDelete || c.Kind == state.KindDeletedBefore {
-					delete(wrong, c.Topic)
-				}
-				return nil
-			})
+			return state.EachDeletion(v.Body(), func(topic string) { delete(wrong, topic) })
 		}
 		if offset < cp.soft {
 			if text := checkUnit(queues, offset, v); text != "" && len(wrong[string(v.Topic())]) < maxProblems {

@@ -43,7 +43,7 @@ func (s *sequence) expect(at int64, v *message.View) int64 {
 	case at < s.from || !isQueued(v):
 		return unpredictable
 	case string(v.Topic()) == state.Topic:
-		s.noteDeletions(v.Body())
+		_ = state.EachDeletion(v.Body(), s.forget) // Dispatch reports a bad record.
 		return unpredictable
 	}
 	name, props := queueName{string(v.Topic()), v.QueueID()}, keyProps(v.Properties())
@@ -67,12 +67,7 @@ func (s *sequence) stored(name queueName) int64 {
 	return unpredictable
 }
 
-func (s *sequence) noteDeletions(body []byte) {
-	_ = state.Each(body, func(c state.Change) error { // Dispatch reports a bad record.
-		if c.Kind == state.KindTopicDelete || c.Kind == state.KindDeletedBefore {
-			s.deleted[strings.Clone(c.Topic)] = true
-			maps.DeleteFunc(s.next, func(name queueName, _ int64) bool { return name.topic == c.Topic })
-		}
-		return nil
-	})
+func (s *sequence) forget(topic string) {
+	s.deleted[strings.Clone(topic)] = true
+	maps.DeleteFunc(s.next, func(name queueName, _ int64) bool { return name.topic == topic })
 }

@@ -464,12 +464,7 @@ func (s *Store) ProposeFenced(fence *commitlog.Fence, body []byte, w Waiter) err
 
 // restarts finds the queues that start over behind a record, since it deletes their topic.
 func (s *Store) restarts(body []byte) (next []*int64, err error) {
-	err = state.Each(body, func(c state.Change) error {
-		if c.Kind == state.KindTopicDelete || c.Kind == state.KindDeletedBefore {
-			next = append(next, s.Queues.Counters(c.Topic)...)
-		}
-		return nil
-	})
+	err = state.EachDeletion(body, func(topic string) { next = append(next, s.Queues.Counters(topic)...) })
 	return next, err
 }
 

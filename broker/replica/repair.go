@@ -82,7 +82,8 @@ func (s *Status) aligned() bool { return s.Master || s.From != "" }
 func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	status := n.Status()
 	part, end := status.Epochs.At(q.Offset)
-	// Nobody can follow a master whose tail is damaged. Within one group, an epoch names its records.
+	// A replica cannot align with a master whose tail is damaged. It may still serve the records of an
+	// epoch, because within one group an epoch identifies them.
 	known := status.aligned() || part.Epoch != 0 && n.cfg.OfGroup != nil && n.cfg.OfGroup()
 	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !known {
 		return nil, errors.New("this broker is not the master of that group, and does not follow it")

@@ -46,6 +46,16 @@ func Append(dst []byte, changes ...Change) []byte {
 	return dst
 }
 
+// EachDeletion calls f for every topic whose queues start over after a record. The name aliases it.
+func EachDeletion(record []byte, f func(topic string)) error {
+	return Each(record, func(c Change) error {
+		if c.Kind == KindTopicDelete || c.Kind == KindDeletedBefore {
+			f(c.Topic)
+		}
+		return nil
+	})
+}
+
 // Each calls f for every change of the record body record, in order, and returns the first error: f's own, or one that wraps
 // ErrNewer or ErrMalformed. The strings of the changes alias record.
 func Each(record []byte, f func(Change) error) error {
