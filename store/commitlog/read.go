@@ -3,6 +3,7 @@ package commitlog
 import (
 	"encoding/binary"
 	"fmt"
+	"runtime"
 	"slices"
 	"sort"
 	"sync"
@@ -181,7 +182,7 @@ const maxRecord = 256 << 20
 // scanBytes walks the records in b, which starts at log offset from and ends at segmentEnd or before it. It returns the offset
 // behind the last whole one. A blank record goes to segmentEnd, whatever number it holds.
 func scanBytes(b []byte, from, segmentEnd int64, v *message.View, f func(offset int64, v *message.View) error) (int64, error) {
-	for len(b) > 0 {
+	for n := 0; len(b) > 0; n++ {
 		if message.IsBlank(b) {
 			return segmentEnd, nil
 		}
@@ -192,6 +193,9 @@ func scanBytes(b []byte, from, segmentEnd int64, v *message.View, f func(offset 
 		default:
 			return from, fmt.Errorf("record at %d: %w", from, err)
 		}
+		if n%touchAhead == 0 {
+			touchBoundaries(b, v.Size())
+		}
 		if err := f(from, v); err != nil {
 			return from, err
 		}
@@ -199,6 +203,24 @@ func scanBytes(b []byte, from, segmentEnd int64, v *message.View, f func(offset 
 		b = b[v.Size():]
 	}
 	return from, nil
+}
+
+const (
+	// touchAhead is the number of records whose boundaries a scan reads at once.
+	touchAhead = 16
+	cacheLine  = 64
+)
+
+// touchBoundaries reads the bytes around the ends of the next records, if they have the given size.
+// A scan needs only those bytes, and would otherwise wait for one cache miss after the other.
+func touchBoundaries(b []byte, size int) {
+	var sum byte
+	if size >= 4*cacheLine {
+		for at, end := size, min(len(b)-2*cacheLine, touchAhead*size); at <= end; at += size {
+			sum ^= b[at-2*cacheLine] ^ b[at-cacheLine] ^ b[at] ^ b[at+cacheLine] ^ b[at+message.FixedSize]
+		}
+	}
+	runtime.KeepAlive(sum)
 }
 
 // FirstStoreTime returns the store time in ms of the record at offset, 0 if there is none. A segment begins with a record.
