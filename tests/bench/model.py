@@ -23,6 +23,7 @@ class Scenario:
     heap: str = "4g"  # The heap of each Apache broker.
     warm: bool = True  # An unmeasured load runs first, so that a JVM compiles its hot paths.
     once: bool = False  # The scenario has one round, unless --rounds is given.
+    noisy: bool = False  # A side that is quick to start has three times the rounds, unless --rounds is given.
     reuse: bool = False  # A side that is slow to start has all of its rounds on the same servers.
     group: int = 0  # The number of replicas, which run with three controllers.
     classic: bool = False  # Apache's group is a SYNC_MASTER and slaves, without controllers.

@@ -21,8 +21,8 @@ def conditions(timing: Timing) -> dict[str, Any]:
 class Progress:
     """samples maps an implementation to its rounds, each of which maps a load to its result."""
 
-    def __init__(self, file: Path, given: dict[str, Any], rounds: int, resume: bool) -> None:
-        self.file, self.conditions, self.rounds = file, given, rounds
+    def __init__(self, file: Path, given: dict[str, Any], resume: bool) -> None:
+        self.file, self.conditions = file, given
         self.samples: dict[str, list[dict]] = {}
         if not resume:
             return
@@ -34,10 +34,13 @@ class Progress:
         self.samples = saved["samples"]
 
     def has(self, impl: str, number: int, load: str) -> bool:
-        return impl in self.samples and load in self.samples[impl][number]
+        rounds = self.samples.get(impl, [])
+        return number < len(rounds) and load in rounds[number]
 
     def add(self, impl: str, number: int, load: str, result: dict) -> None:
-        self.samples.setdefault(impl, [{} for _ in range(self.rounds)])[number][load] = result
+        rounds = self.samples.setdefault(impl, [])
+        rounds += [{} for _ in range(len(rounds), number + 1)]
+        rounds[number][load] = result
         part = self.file.with_suffix(".part")
         part.write_text(json.dumps({"conditions": self.conditions, "samples": self.samples}))
         part.replace(self.file)

@@ -12,7 +12,7 @@ aim. All results are written to out/bench.json. The exit code is 1 if a measurem
   --floors        only the rows that have a floor, and those that the same measurements yield
   --impl IMPL     only one side
   --write         replace the table in docs/performance.md; with --rows or --floors, keep this machine's other rows
-  --rounds N      rounds for each scenario (3, and 1 for those that take long)
+  --rounds N      rounds for each scenario (3, but 1 for those that take long and 9 for noisy ones)
   --resume        keep the results that the last run saved in out/bench-progress.json, and measure the rest
   --list          names of the rows
 
@@ -59,7 +59,7 @@ def main():
     timing = QUICK if options.quick else FULL
     timing = dataclasses.replace(timing, rounds=options.rounds or timing.rounds, repeat_all=bool(options.rounds))
     OUT.mkdir(exist_ok=True)
-    progress = Progress(OUT / "bench-progress.json", conditions(timing), timing.rounds, options.resume)
+    progress = Progress(OUT / "bench-progress.json", conditions(timing), options.resume)
     failures, samples = measure(rows, timing, options.impl, progress), progress.samples
     entries = report.evaluate(rows, samples)
     failures += [f"{name} missed its floor" for name in report.missed_floors(entries)]
@@ -129,7 +129,8 @@ def plan(wanted, timing, progress):
     The implementations of a scenario take turns in each round.
     """
     for name, scenario in SCENARIOS.items():
-        for first in range(timing.rounds):
+        noisy = scenario.noisy and timing.rounds > 1 and not timing.repeat_all
+        for first in range(timing.rounds * (3 if noisy else 1)):
             for impl, names in wanted.items():
                 numbers = [first]
                 if scenario.reuse and impl in SLOW_TO_START:

@@ -176,7 +176,7 @@ class Plan(unittest.TestCase):
         self.file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "progress.json"
 
     def saved(self, resume, build="a"):
-        return progress.Progress(self.file, {"build": build}, rows.FULL.rounds, resume)
+        return progress.Progress(self.file, {"build": build}, resume)
 
     def turns(self, loads, timing=rows.FULL, resume=False):
         wanted = {model.JAVA: loads, model.CASTOR: loads}
@@ -191,6 +191,12 @@ class Plan(unittest.TestCase):
         turns = [(impl, [(number, "first-ack")]) for number in range(3) for impl in (model.JAVA, model.CASTOR)]
         self.assertEqual(turns[:2], self.turns({"first-ack"}))
         self.assertEqual(turns, self.turns({"first-ack"}, dataclasses.replace(rows.FULL, repeat_all=True)))
+
+    def test_a_noisy_scenario_has_nine_rounds_of_the_quick_sides(self):
+        turns = self.turns({"group-deep"})
+        self.assertEqual((model.JAVA, [(number, "group-deep") for number in range(3)]), turns[0])
+        self.assertEqual([(model.CASTOR, [(number, "group-deep")]) for number in range(9)], turns[1:])
+        self.assertEqual(2, len(self.turns({"group-deep"}, rows.QUICK)))
 
     def test_a_resumed_run_measures_only_the_rest(self):
         self.saved(False).add(model.JAVA, 0, "txn", {"rate": 1})
