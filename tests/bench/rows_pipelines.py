@@ -20,7 +20,7 @@ def _rate(name: str, load: str, title: str, against: str, floor: float, aim: flo
 
 
 # Each load writes gigabytes. It has servers of its own, so that it does not wait for the disk behind another.
-SINGLE = Scenario(warm=False, reuse=True)
+SINGLE = Scenario(warm=False, reuse=True, noisy=True)
 GROUP = Scenario(conf=ALL_ACK, group=3, warm=False, reuse=True, noisy=True)
 SCENARIOS = {"deep": SINGLE, "batch": SINGLE, "group-deep": GROUP, "group-batch": GROUP}
 LOADS = {
