@@ -1,0 +1,127 @@
+// Package budget divides the limits of a server among its users.
+//
+// One rule, Fits, decides every limit. A lone owner can use all of a limit. An owner among others
+// is refused once it holds four times what is left of 1.25 times the limit. A newcomer therefore
+// finds a fifth of the limit beside an owner that has exhausted it, owners that keep asking converge
+// to equal shares, and together they stay below 1.25 times the limit. Switches divide their buffers
+// in this way (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
+//
+// docs/limits.md lists the limits.
+package budget
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"net/netip"
+	"sync"
+)
+
+// Owner is a user, or the address of clients that have not authenticated.
+type Owner struct {
+	User string
+	Addr netip.Addr // It is invalid if User is set.
+}
+
+// OwnerOf returns the owner of a request. user may be empty.
+func OwnerOf(user string, addr netip.Addr) Owner {
+	if user != "" {
+		return Owner{User: user}
+	}
+	return Owner{Addr: addr.Unmap()}
+}
+
+// String returns User:name or the address.
+func (o Owner) String() string {
+	if o.User != "" {
+		return "User:" + o.User
+	}
+	return o.Addr.String()
+}
+
+// AppendKey appends the text by which records name the owner. It is a digest for a user, because
+// other users can read those records.
+func (o Owner) AppendKey(dst []byte) []byte {
+	if o.User == "" {
+		return o.Addr.AppendTo(dst)
+	}
+	sum := sha256.Sum256([]byte(o.User))
+	return hex.AppendEncode(dst, sum[:8])
+}
+
+// Key returns the result of AppendKey.
+func (o Owner) Key() string { return string(o.AppendKey(nil)) }
+
+// Pressure returns the amount that counts against a limit for an owner that holds own of total.
+func Pressure(total, own int64) int64 { return (own + 4*total) / 5 }
+
+// Fits reports whether an owner that holds own of total may take n more.
+func Fits(limit, total, own, n int64) bool { return Pressure(total, own)+n <= limit }
+
+// Ceiling returns the most that all owners together can hold of a limit.
+func Ceiling(limit int) int { return limit + (limit+3)/4 }
+
+// Ledger counts what each owner holds. The zero value is empty. It is safe for concurrent use.
+type Ledger struct {
+	mu    sync.Mutex
+	total int64
+	held  map[Owner]int64 // It has no entry of 0.
+}
+
+// Add changes what an owner holds. n may be negative.
+func (l *Ledger) Add(o Owner, n int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.addLocked(o, n)
+}
+
+func (l *Ledger) addLocked(o Owner, n int64) {
+	if l.held == nil {
+		l.held = map[Owner]int64{}
+	}
+	l.total += n
+	if n += l.held[o]; n == 0 {
+		delete(l.held, o)
+	} else {
+		l.held[o] = n
+	}
+}
+
+// Held returns what all owners hold, and what one of them holds.
+func (l *Ledger) Held(o Owner) (total, own int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total, l.held[o]
+}
+
+// Budget is a fixed limit with its ledger. It is safe for concurrent use.
+type Budget struct {
+	Name     Name
+	Limit    int64
+	Refusals *Refusals
+
+	ledger Ledger
+}
+
+// Take reserves n units, or records a refusal. An unused budget grants a request of any size.
+func (b *Budget) Take(o Owner, n int) bool {
+	l := &b.ledger
+	l.mu.Lock()
+	granted := l.total == 0 || Fits(b.Limit, l.total, l.held[o], int64(n))
+	if granted {
+		l.addLocked(o, int64(n))
+	}
+	l.mu.Unlock()
+	if !granted {
+		b.Refusals.Add(b.Name, o)
+	}
+	return granted
+}
+
+// Release returns n units.
+func (b *Budget) Release(o Owner, n int) { b.ledger.Add(o, -int64(n)) }
+
+// Used returns the number of reserved units.
+func (b *Budget) Used() int64 {
+	total, _ := b.ledger.Held(Owner{})
+	return total
+}

@@ -1,0 +1,228 @@
+package budget
+
+import (
+	"container/list"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+// OpenFiles returns the number of descriptors that the process may open.
+func OpenFiles() int {
+	var files unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) != nil {
+		return math.MaxInt32
+	}
+	return int(min(files.Cur, math.MaxInt32))
+}
+
+// Conns divides a limit on connections, which cannot be exceeded because descriptors would run out.
+//
+// A connection is pending until a request shows whose it is. It is always accepted, if need be in
+// place of the oldest pending one of the address that has the most. At the limit, a connection can
+// be identified only in place of the oldest one of an owner that has more.
+//
+// Conns is safe for concurrent use.
+type Conns struct {
+	// At most Limit connections are identified, and at most Limit+Spare are open.
+	Limit, Spare int
+	Refusals     *Refusals
+
+	mu                  sync.Mutex
+	pending, identified connSet
+}
+
+// NewConns returns a table whose spare is a twelfth of its limit.
+func NewConns(limit int, refusals *Refusals) *Conns {
+	return &Conns{Limit: limit, Spare: min(max(limit/12, 8), 1024), Refusals: refusals}
+}
+
+// Conn is the entry of one connection. Its methods accept a nil receiver, which has no limit.
+type Conn struct {
+	table *Conns
+	// user is nil while the connection is pending. It is written under table.mu.
+	user atomic.Pointer[string]
+
+	// These fields are guarded by table.mu.
+	evict   func()
+	owner   Owner
+	set     *connSet // It is nil once the connection has been removed.
+	element *list.Element
+}
+
+// severalUsers is the Conn.user of a connection that a proxy or a replica shares among clients.
+var severalUsers = new(string)
+
+// ErrQuota means that a user has as many connections as its quota allows.
+var ErrQuota = errors.New("the quota of connections is used up")
+
+// Open adds a pending connection. evict closes it, and must not block.
+func (t *Conns) Open(addr netip.Addr, evict func()) *Conn {
+	c := &Conn{table: t, evict: evict}
+	t.mu.Lock()
+	var victim *Conn
+	if t.pending.count+t.identified.count >= t.Limit+t.Spare {
+		victim = t.pending.oldestOfLargest()
+	}
+	t.pending.add(c, OwnerOf("", addr))
+	t.unlockAndEvict(victim)
+	return c
+}
+
+// unlockAndEvict releases mu, and closes victim unless that is nil.
+func (t *Conns) unlockAndEvict(victim *Conn) {
+	if victim == nil {
+		t.mu.Unlock()
+		return
+	}
+	victim.removeLocked()
+	owner, evict := victim.owner, victim.evict
+	t.mu.Unlock()
+	t.Refusals.Add(Connections, owner)
+	evict()
+}
+
+// Pending returns the number of connections that are not identified.
+func (t *Conns) Pending() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.pending.count
+}
+
+// Held returns the number of an owner's identified connections.
+func (t *Conns) Held(o Owner) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.identified.held(o)
+}
+
+// SetEvict replaces the function that closes the connection. It returns false if the connection has
+// been evicted already.
+func (c *Conn) SetEvict(evict func()) bool {
+	if c == nil {
+		return true
+	}
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
+	c.evict = evict
+	return c.set != nil
+}
+
+// Identified reports whether Identify would change nothing. It takes no lock.
+func (c *Conn) Identified(user string) bool {
+	if c == nil {
+		return true
+	}
+	known := c.user.Load()
+	return known != nil && (user == "" || known == severalUsers || *known == user)
+}
+
+// Identify gives the connection to the sender of a request, or to addr if user is empty or is not the
+// first user on it. A privileged sender always gets in. A quota of 0 is no limit. After an error
+// the request must be refused, and the connection stays as it was.
+func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int) error {
+	if c.Identified(user) {
+		return nil
+	}
+	t, known := c.table, new(user)
+	t.mu.Lock()
+	if before := c.user.Load(); before != nil && *before == user || c.set == nil {
+		t.mu.Unlock()
+		return nil
+	} else if before != nil && *before != "" {
+		known, quota = severalUsers, 0
+	}
+	owner := OwnerOf(*known, addr)
+	held := t.identified.held(owner)
+	if quota > 0 && held >= quota {
+		t.mu.Unlock()
+		return ErrQuota
+	}
+	var victim *Conn
+	if c.set == &t.pending && t.identified.count >= t.Limit {
+		victim = t.identified.oldestOfLargest()
+		if victim == nil || !privileged && t.identified.held(victim.owner) <= held+1 {
+			t.mu.Unlock()
+			t.Refusals.Add(Connections, owner)
+			return fmt.Errorf("%s has its share of the limit of %d connections, which follows ulimit -n", owner,
+				t.Limit)
+		}
+	}
+	c.removeLocked()
+	t.identified.add(c, owner)
+	c.user.Store(known)
+	t.unlockAndEvict(victim)
+	return nil
+}
+
+// Owner returns the owner for which the connection is counted.
+func (c *Conn) Owner() Owner {
+	if c == nil {
+		return Owner{}
+	}
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
+	return c.owner
+}
+
+// Close removes the entry. It may be called more than once.
+func (c *Conn) Close() {
+	if c == nil {
+		return
+	}
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
+	c.removeLocked()
+}
+
+func (c *Conn) removeLocked() {
+	if c.set == nil {
+		return
+	}
+	own := c.set.byOwner[c.owner]
+	if own.Remove(c.element); own.Len() == 0 {
+		delete(c.set.byOwner, c.owner)
+	}
+	c.set.count--
+	c.set = nil
+}
+
+// connSet holds connections by owner, oldest first.
+type connSet struct {
+	count   int
+	byOwner map[Owner]*list.List // It has no empty list.
+}
+
+func (s *connSet) add(c *Conn, o Owner) {
+	if s.byOwner == nil {
+		s.byOwner = map[Owner]*list.List{}
+	}
+	if s.byOwner[o] == nil {
+		s.byOwner[o] = list.New()
+	}
+	c.owner, c.set, c.element = o, s, s.byOwner[o].PushBack(c)
+	s.count++
+}
+
+func (s *connSet) held(o Owner) int {
+	if own := s.byOwner[o]; own != nil {
+		return own.Len()
+	}
+	return 0
+}
+
+// oldestOfLargest returns the oldest connection of the owner that has the most, or nil.
+func (s *connSet) oldestOfLargest() (oldest *Conn) {
+	most := 0
+	for _, own := range s.byOwner {
+		if own.Len() > most {
+			most, oldest = own.Len(), own.Front().Value.(*Conn)
+		}
+	}
+	return oldest
+}
