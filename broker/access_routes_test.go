@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -45,7 +46,8 @@ func credentialsOf(name string) auth.Credentials {
 // login returns a client that signs as a user.
 func (b *testBroker) login(name string) *peer {
 	p := b.connect()
-	p.SignWith(credentialsOf(name).Sign)
+	p.user = credentialsOf(name)
+	p.SignWith(p.user.Sign)
 	return p
 }
 
@@ -102,16 +104,20 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 	forger := b.connect()
 	forger.SignWith(auth.Credentials{AccessKey: "root", SecretKey: "guessed"}.Sign)
 	h, text := requestAbout("T", "G", owner.send("T", 0, "private").MsgID)
+	// Every user may send these, and gets only what its rules allow.
+	open := []code.Request{code.GetBrokerRuntimeInfo, code.GetAllSubscriptionGroupConfig}
 	for _, rc := range rpc.Codes() {
 		b.client.refused(rc, h, text, code.NoPermission, "username cannot be null.")
 		b.client.refused(rc, nil, nil, code.NoPermission, "username cannot be null.")
 		forger.refused(rc, h, text, code.NoPermission, "check signature failed.")
-		other.refused(rc, h, text, code.NoPermission, "")
+		if !slices.Contains(open, rc) {
+			other.refused(rc, h, text, code.NoPermission, "")
+		}
 	}
-	if got := b.access.Audit.Unauthorized.Load(); got != int64(len(rpc.Codes())) {
+	if got := b.access.Audit.Unauthorized.Load(); got != int64(len(rpc.Codes())-len(open)) {
 		t.Errorf("authorization refused %d of %d requests", got, len(rpc.Codes()))
 	}
-	beyondTenant := regexp.MustCompile("Cluster:DefaultCluster|super user")
+	beyondTenant := regexp.MustCompile("Cluster:DefaultCluster|super user|REPLY_TOPIC")
 	for _, rc := range rpc.Codes() {
 		text := text
 		if rc == code.ListPendingTimers || rc == code.ListOpenTransactions {

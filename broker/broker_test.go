@@ -15,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/lifecycle"
@@ -37,6 +38,7 @@ func TestMain(m *testing.M) {
 
 // testBroker is a running broker with a client. It has small files, no name server and no second port.
 type testBroker struct {
+	prepare func(*Broker) // It runs before Run, if it is set.
 	*Broker
 	t       testing.TB
 	keys    map[string]string // of its configuration
@@ -88,6 +90,9 @@ func (b *testBroker) start() {
 	if b.Broker, err = New(cfg, Options{Log: zap.New(core), Clock: b.clk, FS: b.disk, Net: b.network}); err != nil {
 		b.t.Fatal(err)
 	}
+	if b.prepare != nil {
+		b.prepare(b.Broker)
+	}
 	b.group = lifecycle.New(context.Background())
 	b.group.Go("broker", func(stopped context.Context) error {
 		ctx, cancel := context.WithCancelCause(context.Background())
@@ -119,6 +124,7 @@ type peer struct {
 	*remoting.Client
 	b      *testBroker
 	pushed chan push
+	user   auth.Credentials // They sign its requests, if it has logged in.
 }
 
 // push is a request of the broker.

@@ -391,21 +391,21 @@ func TestProducerConnections(t *testing.T) {
 	one.refused(code.GetProducerConnectionList, &header.GetProducerConnectionListRequest{ProducerGroup: "q"}, nil, code.SystemError, "the producer group[q] not exist")
 	// Only when the last group of a client is gone can it not be reached any more.
 	one.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "id", ProducerGroup: "p"}, nil)
-	if b.sessions.Producer("id") == nil {
+	if b.sessions.Producer("id", "") == nil {
 		t.Error("the client is in a group and cannot be reached")
 	}
 	one.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "id", ProducerGroup: "CLIENT_INNER_PRODUCER"}, nil)
-	if b.sessions.Producer("id") != nil {
+	if b.sessions.Producer("id", "") != nil {
 		t.Error("the client is in no group and can be reached")
 	}
 	beat(one, "id", "p")
-	first := b.sessions.Producer("id")
+	first := b.sessions.Producer("id", "")
 	beat(two, "id", "p") // reconnected under the same name
-	if b.sessions.Producer("id") == first || b.sessions.Producer("other") != nil {
+	if b.sessions.Producer("id", "") == first || b.sessions.Producer("other", "") != nil {
 		t.Error("the newest connection does not win")
 	}
 	two.Close()
-	b.until("the old connection is used again", func() bool { return b.sessions.Producer("id") == first })
+	b.until("the old connection is used again", func() bool { return b.sessions.Producer("id", "") == first })
 }
 
 func TestSilentClientsAreDropped(t *testing.T) {
@@ -423,7 +423,7 @@ func TestSilentClientsAreDropped(t *testing.T) {
 	if diff := cmp.Diff([]string{"other"}, other.list("g")); diff != "" {
 		t.Error(diff)
 	}
-	if len(b.sessions.Producers("p")) != 0 || b.sessions.Producer("silent") != nil {
+	if len(b.sessions.Producers("p")) != 0 || b.sessions.Producer("silent", "") != nil {
 		t.Error("the producer is still there")
 	}
 	b.until("the connection is closed", func() bool {

@@ -13,7 +13,7 @@ import (
 // connectHandlers connects the remoting server to the services.
 func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	adapter, config := b.server.Adapter, b.conf.Load
-	adapter.IsReplica = b.ha.HasReplicaAt
+	adapter.IsReplica, adapter.Quotas = b.ha.HasReplicaAt, b.access.Quotas()
 	if controlled, ok := b.ha.(*ha.Controlled); ok {
 		adapter.IsPeer = controlled.HasPeerAt
 	}
@@ -28,7 +28,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	b.server.Ready = func() bool { return b.metrics.Ready() == nil }
 	b.server.Guard = rpc.Guard{
-		Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Store: b.store,
+		Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Meta: b.meta, Store: b.store,
 		TransactionTopic: b.transactions.TopicAt,
 	}
 	var duplicates *rpc.DuplicateFilter
@@ -56,7 +56,8 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Relay = rpc.RelayHandlers{Config: config, Journal: b.journal, Meta: b.meta, Sessions: b.sessions}
 	h.Topics = rpc.TopicHandlers{Meta: b.meta}
 	h.Users = rpc.UserHandlers{Access: b.access, Authenticate: b.server.Guard.Authenticate}
-	h.Groups = rpc.GroupHandlers{Meta: b.meta, Store: b.store}
+	h.Groups = rpc.GroupHandlers{Meta: b.meta, Store: b.store, Visible: b.server.Guard.VisibleGroups}
+	h.Quotas = rpc.QuotaHandlers{Access: b.access, Report: b.reportQuotas}
 
 	h.Replication = rpc.ReplicationHandlers{HA: b.ha, Readiness: b.readiness, Store: b.store, Conf: config, Addr: b.addr}
 	h.Config = b.configHandlers()

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/pop"
 	"github.com/castor-mq/castor/broker/internal/produce"
 	"github.com/castor-mq/castor/broker/internal/pull"
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/broker/internal/readiness"
 	"github.com/castor-mq/castor/broker/internal/registrar"
 	"github.com/castor-mq/castor/broker/internal/relocate"
@@ -29,6 +30,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/broker/internal/txn"
 	"github.com/castor-mq/castor/internal/backup"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // services holds the parts of a broker that are independent of the clients' transport.
@@ -38,6 +41,7 @@ type services struct {
 	meta     *meta.Catalog
 	sessions *session.Registry
 	access   *access.Service
+	refusals *budget.Refusals
 
 	ha        ha.Mode
 	readiness *readiness.Monitor
@@ -93,9 +97,13 @@ func (b *Broker) createServices() error {
 func (b *Broker) createFoundation() {
 	b.journal = journal.New(b.store, b.clk, func() netip.AddrPort { return b.storeHost })
 	b.stats = stats.New(b.clk)
-	b.meta = meta.New(meta.Deps{Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, Stats: b.stats})
+	b.refusals = b.server.Adapter.Refusals
+	b.meta = meta.New(meta.Deps{
+		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
+	})
 	b.sessions = session.New(session.Deps{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Meta: b.meta,
+		Refusals: b.refusals,
 	})
 }
 
@@ -160,6 +168,7 @@ func (b *Broker) createConsumerServices() {
 		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, RequireLevel: b.ha.RequireLevel,
 	})
 	b.polls = longpoll.New(b.clk)
+	b.polls.Refusals = b.refusals
 	b.puller = pull.New(pull.Deps{
 		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, Meta: b.meta, Stats: b.stats,
 		Sessions: b.sessions, Offsets: b.offsets, Broadcasts: b.broadcasts, Polls: b.polls,
@@ -168,6 +177,7 @@ func (b *Broker) createConsumerServices() {
 	b.popper = pop.New(pop.Deps{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Meta: b.meta, Stats: b.stats,
 		Sessions: b.sessions, Offsets: b.offsets, State: b.derived.pop, RequireLevel: b.ha.RequireLevel,
+		Refusals: b.refusals,
 	})
 	b.journal.Register("pop", b.popper)
 	b.assigner = assignment.New(assignment.Deps{
@@ -184,13 +194,13 @@ func (b *Broker) createProducerServices() {
 	}))
 	b.timers = timer.New(timer.Deps{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Topic: b.meta.Topic,
-		State: b.derived.timers, Replication: b.ha, Delivered: delivered,
+		State: b.derived.timers, Replication: b.ha, Delivered: delivered, Refusals: b.refusals,
 	})
 	b.journal.Register("timers", b.timers)
 	b.meta.Subscribe(meta.Listener{TopicDeleted: b.derived.timers.ForgetTopic})
 	b.transactions = txn.New(txn.Deps{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Meta: b.meta,
-		Sessions: b.sessions, Stats: b.stats, HA: b.ha, Table: b.derived.transactions,
+		Sessions: b.sessions, Stats: b.stats, HA: b.ha, Table: b.derived.transactions, Refusals: b.refusals,
 	})
 	b.journal.Register("transactions", b.transactions)
 	b.meta.Subscribe(meta.Listener{TopicDeleted: b.transactions.ForgetTopic})
@@ -207,5 +217,20 @@ func (b *Broker) createProducerServices() {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Meta: b.meta,
 		Timers: b.timers, Dedup: b.dedup, AdmitTransaction: b.transactions.Admit,
 		Sessions: b.sessions, Stats: b.stats, Durability: b.ha, HoldsLocks: b.locks.Held,
+		OpenTransactions: b.transactions.OpenOf, Quotas: b.access.Quotas(), Refusals: b.refusals,
+	})
+}
+
+// reportQuotas describes the quotas whose subjects contain filter.
+func (b *Broker) reportQuotas(filter string) []adminext.QuotaUse {
+	return b.access.Quotas().Report(filter, func(user string, kind quota.Kind) int64 {
+		switch owner := (budget.Owner{User: user}); kind {
+		case quota.Timers:
+			return b.timers.PendingOf(owner)
+		case quota.Transactions:
+			return b.transactions.OpenOf(owner)
+		default:
+			return int64(b.server.Connections.Held(owner))
+		}
 	})
 }

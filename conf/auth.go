@@ -12,13 +12,15 @@ type Auth struct {
 	AuthenticationEnabled bool `conf:"authenticationEnabled" default:"false" apply:"deny"`
 	// Require a rule that allows the request.
 	AuthorizationEnabled bool `conf:"authorizationEnabled" default:"false" apply:"deny"`
+	// Serve the requests that the checks would refuse, and only log and count them.
+	AuthLogOnly bool `conf:"authLogOnly" default:"false" apply:"deny"`
 	// Request codes and gRPC message names that need no signature, separated by commas.
 	AuthenticationWhitelist string `conf:"authenticationWhitelist" apply:"deny"`
 	// Request codes and gRPC message names that need no rule, separated by commas.
 	AuthorizationWhitelist string `conf:"authorizationWhitelist" apply:"deny"`
-	// A super user that is created once, as JSON with username and password.
+	// A super user that is created once, as JSON with username and password, or as file:PATH.
 	InitAuthenticationUser string `conf:"initAuthenticationUser" apply:"deny"`
-	// The super user that signs this server's own requests, as JSON with accessKey and secretKey.
+	// The super user that signs this server's own requests, as JSON with accessKey and secretKey, or as file:PATH.
 	InnerClientAuthenticationCredentials string `conf:"innerClientAuthenticationCredentials" apply:"deny"`
 	// Check signatures and permissions against the ACL files of RocketMQ 4.
 	AclEnable bool `conf:"aclEnable" default:"false" apply:"deny"`

@@ -36,6 +36,8 @@ type ProxyServer struct {
 	RocketmqHome string `conf:"rocketmqHome" apply:"restart"`
 	// The switch of Apache's earlier proxies. It means aclEnable, but is ignored beside authenticationEnabled.
 	EnableACL bool `conf:"enableACL" default:"false" apply:"deny"`
+	// Sign the requests of gRPC clients with conf/tools.yml, if the proxy has no access control.
+	SignWithToolsFile bool `conf:"enableAclRpcHookForClusterMode" default:"false" apply:"deny"`
 	// Name servers, separated by semicolons.
 	NamesrvAddr string `conf:"namesrvAddr" form:"addrs" apply:"restart"`
 	// Controllers to watch for elections. Empty: those that each broker is configured with.
@@ -116,11 +118,9 @@ func (p *Proxy) configFile() *string { return &p.file }
 
 // complete translates the proxy's own keys of TLS and access control to those that all servers share.
 func (p *Proxy) complete(_ string, r *Report) {
-	if p.EnableACL && p.AuthenticationEnabled {
-		r.adjusted("enableACL", "true", "ignored beside authenticationEnabled")
-	} else if p.EnableACL {
-		p.AclEnable = true
-		r.adjusted("enableACL", "true", "read as aclEnable")
+	if p.EnableACL {
+		p.AclEnable = p.AclEnable || !p.AuthenticationEnabled
+		r.adjusted("enableACL", "true", "read as aclEnable, unless the proxy or its broker has authenticationEnabled")
 	}
 	if p.ProxyName == "" {
 		p.ProxyName, _ = os.Hostname() // The label may stay empty.

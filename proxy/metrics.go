@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
@@ -56,6 +57,12 @@ var metricTable = telemetry.Table[scrape]{
 	telemetry.CounterOf("rocketmq_proxy_master_changes_total", "Changes of a group's master.", nil,
 		func(s scrape) { s.Add(float64(s.cluster.MasterChanges.Load())) }),
 	callsMetric, latencyMetric, relayedMetric,
+	telemetry.CounterOf("rocketmq_proxy_limit_refusals_total",
+		"Requests and connections whose owner had used up its share of a limit.", []string{"limit"}, func(s scrape) {
+			for _, name := range budget.OfProxy {
+				s.Add(float64(s.refusals.Count(name)), string(name))
+			}
+		}),
 	telemetry.CounterOf("rocketmq_proxy_auth_refusals_total", "Requests that failed authentication or authorization.",
 		[]string{"check"}, func(s scrape) {
 			s.Add(float64(s.guard.Audit.Unauthenticated.Load()), "authentication")

@@ -24,9 +24,9 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/internal/vfs"
-	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/messaging"
@@ -56,11 +56,13 @@ type Server struct {
 	remoting  *remoting.Server
 	endpoint  *telemetry.Endpoint
 	counters  *counters
+	refusals  *budget.Refusals
 }
 
 // New binds the ports of a proxy. Run serves and releases them.
 func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	s, log := &Server{counters: newCounters()}, cmp.Or(o.Log, zap.NewNop())
+	s.refusals = budget.NewRefusals(log)
 	nameServers, namesErr := conf.Addrs(cfg.NamesrvAddr)
 	controllers, err := conf.Addrs(cfg.ControllerAddr)
 	if err := cmp.Or(namesErr, err); err != nil {
@@ -75,7 +77,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	if s.guard.Enabled() {
 		s.certs.RestrictProxies()
 	}
-	if s.ports, err = listener.Listen(listenAddrs(cfg), log); err != nil {
+	if s.ports, err = listener.Listen(listenAddrs(cfg), s.refusals, log); err != nil {
 		return nil, fmt.Errorf("grpcServerPort or remotingListenPort: %w", err)
 	}
 	s.cluster = upstream.New(upstream.Config{
@@ -83,16 +85,18 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 		Credentials: s.guard.Own,
 		TLS:         s.certs, Log: log,
 	})
-	requests := &budget.Budget{Limit: cfg.BufferBytes}
+	requests := &budget.Budget{Name: budget.RequestBytes, Limit: cfg.BufferBytes, Refusals: s.refusals}
 	s.messaging = messaging.New(messaging.Options{
 		Config: cfg, Cluster: s.cluster, Requests: requests, Observe: s.counters.observeCall, Log: log,
-		Transport: listener.NewTransport(s.certs, cfg.BufferBytes, log), Guard: s.guard,
+		Transport: listener.NewTransport(s.certs, cfg.BufferBytes, s.refusals, log), Guard: s.guard,
+		Refusals: s.refusals,
 	})
 	s.relay = &relay.Relay{Cluster: s.cluster, AccessAddr: cfg.RemotingAccessAddr, Requests: requests, Guard: s.guard}
 	router := s.relay.Router(log)
 	router.OnAnswer = s.counters.observeAnswer
 	s.remoting, err = remoting.NewServer(remoting.ServerConfig{
-		Ports: s.ports.Remoting, Mode: s.certs.Mode(), TLS: s.certs.Server, MaxConns: listener.MaxConns(),
+		Ports: s.ports.Remoting, Mode: s.certs.Mode(), TLS: s.certs.Server,
+		Connections: budget.NewConns(listener.MaxConns(), s.refusals), HandlerIdentifies: s.guard.Enabled(),
 		Cluster: s.certs, Public: func(code.Request) bool { return true }, // It relays only clients' requests.
 	}, router, log)
 	if err == nil {

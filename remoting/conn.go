@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -48,6 +49,8 @@ type owner struct {
 
 	// screen sees the requests of non-members and reports whether it has refused one. It may be nil.
 	screen func(*Request) bool
+	// handlerIdentifies is ServerConfig.HandlerIdentifies.
+	handlerIdentifies bool
 }
 
 func newOwner(h Handler) owner {
@@ -66,6 +69,8 @@ type Conn struct {
 	relayed bool        // by the port keeper of another broker
 	member  atomic.Bool // see Request.FromPeer
 	adopted bool        // from the port keeper of an earlier run
+
+	entry *budget.Conn // in ServerConfig.Connections, or nil
 
 	// Data is the handler's own: what it knows of the peer. Set it from a handler or OnOpen.
 	Data atomic.Value
@@ -357,7 +362,7 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 		c.version.Store(int32(r.Version))
 		c.language.Store(uint32(r.Language))
 	}
-	r.Conn, r.frame, r.since, r.state, r.checked = c, frame, c.active.Load(), fresh, false
+	r.Conn, r.User, r.frame, r.since, r.state, r.checked = c, "", frame, c.active.Load(), fresh, false
 	if !r.IsOneway() {
 		c.requests.Add(1)
 	}
@@ -373,6 +378,9 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 		return
 	}
 	if c.screen != nil && !r.FromPeer() && c.screen(r) {
+		return
+	}
+	if !c.handlerIdentifies && !c.Identified("") && refuseUnidentified(r) {
 		return
 	}
 	c.handler.Serve(r)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -61,10 +62,13 @@ func (cl *Client) ForwardWith(ctx context.Context, addr string, r *Request, mark
 	if _, passed := reply.Ext(mark); passed {
 		return ErrPassedOn
 	}
-	switch code.Response(reply.Code) {
-	case code.ServiceNotAvailable, code.SystemBusy:
-		return reply.Err()
+	rc := code.Response(reply.Code)
+	if rc == code.ServiceNotAvailable || rc == code.SystemBusy {
+		if !rocketmq.IsQuotaRefusal(reply.Remark) {
+			return reply.Err()
+		}
+		rc = rocketmq.QuotaCode(r.Version) // The other server has seen this one's version.
 	}
-	r.Reply(code.Response(reply.Code), string(reply.Remark), forwarded{Command: &reply.Command}, reply.Body)
+	r.Reply(rc, string(reply.Remark), forwarded{Command: &reply.Command}, reply.Body)
 	return nil
 }

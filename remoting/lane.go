@@ -8,20 +8,23 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 // laneBytes bounds the frames that wait in one lane, whatever its capacity.
-const laneBytes = 128 << 20
+var laneBytes = int(max(2*MaxFrame, memlimit.Budget(16, 128<<20)))
 
 // Lane runs requests that may block: a bounded number at a time, a bounded number waiting, each for a bounded time. It is what
 // Java's executors per processor are, with the same refusals (NettyRemotingAbstract, BrokerFastFailure).
 //
-// Connections take turns, and when the lane is full the one that has most in it loses its last request: who sends a thousand requests
-// at once waits for them himself. A connection whose peer leaves answers unread has no turn until it reads.
+// Owners (see Request.User) take turns, and so do the connections of an owner. A full lane refuses
+// the last request of the owner and connection that have most in it. If one owner occupies all workers,
+// a quarter as many again serve the others. A connection whose peer leaves answers unread has no turn
+// until it reads.
 type Lane struct {
 	name     string
 	workers  int
@@ -30,35 +33,23 @@ type Lane struct {
 	givesWay bool
 	ready    chan struct{} // holds one token per waiting request, so that workers can wait for it and for the end
 
-	mu    sync.Mutex
-	lines map[*Conn]*laneLine // of the connections that wait
-	last  map[*Conn]*turn     // of the newest request of each connection, until that is over; nil: there are no turns
-	turns []*laneLine         // whose turn is next; a line that has become empty meanwhile is passed over
-	count int                 // of waiting requests
-	runs  int                 // requests that run
-	bytes int                 // that they hold
+	mu     sync.Mutex
+	owners map[budget.Owner]*laneOwner
+	lines  map[lineKey]*laneLine // that are not empty
+	last   map[*Conn]*turn       // of each connection's newest request, until that is over; nil without turns
+	turns  []*laneOwner          // whose turn is next
+	count  int                   // of waiting requests
+	runs   int                   // requests that run
+	bytes  int                   // that they hold
 }
-
-// laneLine holds the waiting requests of one connection in the order of arrival.
-type laneLine struct {
-	tasks []laneTask
-	bytes int
-}
-
-type laneTask struct {
-	rt    *Router
-	route *Route
-	r     *Request
-	since time.Time
-}
-
-// size is what the task holds in bytes, more or less: a header of tiny fields takes more than its frame.
-func (t *laneTask) size() int { return len(t.r.frame) + cap(t.r.ext)*int(unsafe.Sizeof(extField{})) }
 
 // NewLane returns a lane of workers goroutines; Run starts them. A request that has waited longer than maxWait is refused; 0
 // means no limit.
 func NewLane(name string, workers, capacity int, maxWait time.Duration) *Lane {
-	l := &Lane{name: name, workers: workers, capacity: capacity, ready: make(chan struct{}, capacity), lines: map[*Conn]*laneLine{}}
+	l := &Lane{
+		name: name, workers: workers, capacity: capacity, ready: make(chan struct{}, capacity),
+		owners: map[budget.Owner]*laneOwner{}, lines: map[lineKey]*laneLine{},
+	}
 	l.SetMaxWait(maxWait)
 	return l
 }
@@ -75,7 +66,7 @@ func (l *Lane) SetMaxWait(d time.Duration) { l.maxWait.Store(int64(d)) }
 
 // Run starts the workers in g; they end with it. What waits then is not answered.
 func (l *Lane) Run(g *lifecycle.Group) {
-	for range l.workers {
+	for range budget.Ceiling(l.workers) {
 		g.Go("lane "+l.name, l.work)
 	}
 	g.Go("lane "+l.name+" overdue", l.refuseOverdue)
@@ -111,138 +102,33 @@ func (l *Lane) HeadWait() (wait time.Duration) {
 // Capacity is how many may wait.
 func (l *Lane) Capacity() int { return l.capacity }
 
-// submit copies the request, because its frame belongs to the reader, and queues it.
-func (l *Lane) submit(rt *Router, route *Route, r *Request) {
-	own := &Request{Conn: r.Conn, frame: slices.Clone(r.frame), since: r.since, lane: l, checked: r.checked}
+// submit queues a request.
+func (l *Lane) submit(rt *Router, route *Route, r *Request) { l.enqueue(rt, route, l.adopt(r)) }
+
+// adopt parks a request and returns a copy, because its frame belongs to the reader.
+func (l *Lane) adopt(r *Request) *Request {
+	own := &Request{
+		Conn: r.Conn, User: r.User, frame: slices.Clone(r.frame), since: r.since, lane: l, checked: r.checked,
+	}
 	if err := own.parse(own.frame, &r.Conn.known); err != nil {
 		panic("remoting: a frame that was parsed does not parse") // the parser depends on the frame alone
 	}
 	own.Flag = r.Flag // A replayed heartbeat is oneway, unlike its frame.
 	own.Code = r.Code
-	dropped, ok := l.push(laneTask{rt, route, own, time.Now()})
-	if !ok {
-		r.Reply(code.SystemBusy, overload, nil, nil)
-		return
-	}
 	r.state = parked
-	if dropped != nil {
+	return own
+}
+
+func (l *Lane) enqueue(rt *Router, route *Route, own *Request) {
+	if dropped := l.push(laneTask{rt, route, own, time.Now()}); dropped != nil {
 		l.done(dropped)
-		dropped.Reply(code.SystemBusy, overload, nil, nil)
+		rt.Refusals.Add(budget.Lanes, dropped.owner())
+		dropped.Reply(code.SystemBusy, overload+", the "+l.name+" lane is full", nil, nil)
 		dropped.Conn.Flush()
 	}
 }
 
 const overload = "[OVERLOAD]system busy, start flow control for a while"
-
-// push queues a task. If the lane is full it takes the place of the last one of the connection that has most in the lane, which is
-// returned, or is not taken, if that connection is its own.
-func (l *Lane) push(t laneTask) (dropped *Request, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	own, size := l.lines[t.r.Conn], t.size()
-	held := size
-	if own != nil {
-		held += own.bytes
-	}
-	if l.count >= l.capacity || l.bytes+size > laneBytes {
-		var most *laneLine
-		for _, line := range l.lines {
-			if most == nil || line.bytes > most.bytes {
-				most = line
-			}
-		}
-		if most == nil || most == own || most.bytes <= held {
-			return nil, false
-		}
-		dropped = l.takeLocked(most, len(most.tasks)-1).r
-	}
-	l.addToken()
-	if own == nil {
-		own = &laneLine{}
-		l.lines[t.r.Conn] = own
-		l.turns = append(l.turns, own)
-	}
-	if l.last != nil {
-		t.r.turn = &turn{before: l.last[t.r.Conn], over: make(chan struct{})}
-		l.last[t.r.Conn] = t.r.turn
-	}
-	own.tasks = append(own.tasks, t)
-	own.bytes += size
-	l.count++
-	l.bytes += size
-	return dropped, true
-}
-
-// takeLocked takes the i-th task of a line, the first or the last.
-func (l *Lane) takeLocked(line *laneLine, i int) laneTask {
-	t := line.tasks[i]
-	line.tasks[i] = laneTask{}
-	if i == 0 {
-		line.tasks = line.tasks[1:]
-	} else {
-		line.tasks = line.tasks[:i]
-	}
-	size := t.size()
-	line.bytes -= size
-	l.count--
-	l.bytes -= size
-	if len(line.tasks) == 0 {
-		delete(l.lines, t.r.Conn)
-	}
-	return t
-}
-
-// pop takes the oldest request of the connection whose turn it is.
-func (l *Lane) pop() (t laneTask, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for len(l.turns) > 0 {
-		line := l.turns[0]
-		l.turns[0] = nil
-		l.turns = l.turns[1:]
-		if len(line.tasks) == 0 || line.tasks[0].r.Conn.waitUntilRead(func() { l.giveTurn(line) }) {
-			continue
-		}
-		t = l.takeLocked(line, 0)
-		l.runs++
-		if len(line.tasks) > 0 {
-			l.turns = append(l.turns, line)
-		}
-		return t, true
-	}
-	return laneTask{}, false
-}
-
-// giveTurn lets a line go on whose peer has read its answers.
-func (l *Lane) giveTurn(line *laneLine) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.turns = append(l.turns, line)
-	for range line.tasks {
-		l.addToken()
-	}
-}
-
-// addToken says that a request waits. When there is no room, tokens of requests that were refused are left.
-func (l *Lane) addToken() {
-	select {
-	case l.ready <- struct{}{}:
-	default:
-	}
-}
-
-// overdue takes the requests that have waited for at least age.
-func (l *Lane) overdue(age time.Duration) (all []laneTask) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, line := range l.lines {
-		for len(line.tasks) > 0 && time.Since(line.tasks[0].since) >= age {
-			all = append(all, l.takeLocked(line, 0))
-		}
-	}
-	l.turns = slices.DeleteFunc(l.turns, func(line *laneLine) bool { return len(line.tasks) == 0 })
-	return all
-}
 
 func (l *Lane) work(ctx context.Context) error {
 	if l.givesWay {
@@ -255,12 +141,10 @@ func (l *Lane) work(ctx context.Context) error {
 			return nil
 		case <-l.ready:
 		}
-		if t, ok := l.pop(); ok {
+		if t, owner := l.pop(); owner != nil {
 			l.serve(t)
 			l.done(t.r)
-			l.mu.Lock()
-			l.runs--
-			l.mu.Unlock()
+			l.finish(owner)
 		}
 	}
 }
@@ -279,6 +163,7 @@ func (l *Lane) serve(t laneTask) {
 }
 
 func (l *Lane) refuse(t laneTask) {
+	t.rt.Refusals.Add(budget.Lanes, t.r.owner())
 	t.r.Reply(code.SystemBusy, fmt.Sprintf("[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while, period in queue: %dms, size of queue: %d",
 		time.Since(t.since).Milliseconds(), l.Depth()), nil, nil)
 	t.r.Conn.Flush()

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 )
 
@@ -56,8 +57,9 @@ func (c *Conn) keepsSince() int64 {
 	return partial
 }
 
-// shed has those connections closed that have kept something longest, until the others keep three quarters of what they may. The
-// memory is free when their readers have seen the end.
+// shed closes connections until the others keep three quarters of what they may. It begins with the
+// owner that keeps most, and with its connections that have kept something longest. The memory is free
+// when their readers have seen the end.
 func (s *Server) shed() {
 	if !s.shedding.TryLock() {
 		return
@@ -73,20 +75,25 @@ func (s *Server) shed() {
 func (s *Server) shedOldest() {
 	type keeper struct {
 		c            *Conn
+		owner        budget.Owner
 		since, bytes int64
 	}
 	var list []keeper
-	total := int64(0)
+	total, byOwner := int64(0), map[budget.Owner]int64{}
 	for _, c := range s.Conns() {
 		if n := c.keptIn.Load() + c.keptOut.Load(); n > 0 && !c.doomed.Load() {
-			list = append(list, keeper{c, c.keepsSince(), n})
+			owner := c.entry.Owner()
+			list = append(list, keeper{c, owner, c.keepsSince(), n})
+			byOwner[owner] += n
 			total += n
 		}
 	}
 	if total <= s.maxKept {
 		return
 	}
-	slices.SortFunc(list, func(a, b keeper) int { return cmp.Compare(a.since, b.since) })
+	slices.SortFunc(list, func(a, b keeper) int {
+		return cmp.Or(cmp.Compare(byOwner[b.owner], byOwner[a.owner]), cmp.Compare(a.since, b.since))
+	})
 	closed, before := 0, total
 	for _, k := range list {
 		if total <= s.maxKept/4*3 {

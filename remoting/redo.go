@@ -1,13 +1,39 @@
 package remoting
 
+import "time"
+
 // redo is what an inline handler returns to be run again in a lane, where it may block.
-type redo struct{ lane *Lane }
+type redo struct {
+	lane *Lane
+	// If waited is set, the request joins the lane after the delay.
+	delay  time.Duration
+	waited func()
+}
 
 func (redo) Error() string { return "the request is to be served in a lane" }
 
 // Redo makes the router run the handler of the present request again, in this lane. Return it from a handler that has found out
 // that it must block, before anything has been answered; Request.OnLane then tells the second run from the first.
-func (l *Lane) Redo() error { return redo{l} }
+func (l *Lane) Redo() error { return redo{lane: l} }
+
+// RedoAfter is Redo after a delay, during which the request takes no place in the lane. The caller
+// must bound the number of such requests: waited is called when the delay ends.
+func (l *Lane) RedoAfter(delay time.Duration, waited func()) error { return redo{l, delay, waited} }
+
+func (d redo) submit(rt *Router, route *Route, r *Request) {
+	own := d.lane.adopt(r)
+	if d.waited == nil {
+		d.lane.enqueue(rt, route, own)
+		return
+	}
+	time.AfterFunc(d.delay, func() {
+		d.waited()
+		d.lane.enqueue(rt, route, own)
+	})
+}
+
+// Size returns the bytes of the request's frame.
+func (r *Request) Size() int { return len(r.frame) }
 
 // OnLane tells whether the handler runs in a lane and may block.
 func (r *Request) OnLane() bool { return r.lane != nil }

@@ -38,6 +38,9 @@ const (
 type Request struct {
 	Conn *Conn
 	Command
+	// User is the authenticated sender, which a handler may set before Lane.Redo. It must not alias
+	// the request. Lanes account a request to its user, or else to the peer's address.
+	User string
 
 	frame   []byte
 	since   int64 // when it came, in nowMs

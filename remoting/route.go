@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -65,6 +66,8 @@ type Router struct {
 	// OnBacklog replaces OnBurst and the limit of Server.SetBurst for a read that has filled the
 	// reader's buffer. The peer is ahead then, so the hook should leave its work to another goroutine.
 	OnBacklog func()
+	// Refusals records the requests that lanes refuse. A server may replace it by its own.
+	Refusals *budget.Refusals
 }
 
 // lowCodes is above every code but those of POP and of lite topics.
@@ -72,7 +75,7 @@ const lowCodes = 4096
 
 // NewRouter returns the router of a table. A code that has two routes is a programming error and panics.
 func NewRouter(log *zap.Logger, table []Route) *Router {
-	rt := &Router{log: log, routes: map[int32]*Route{}}
+	rt := &Router{log: log, routes: map[int32]*Route{}, Refusals: budget.NewRefusals(log)}
 	for i := range table {
 		c := int32(table[i].Code)
 		if rt.route(c) != nil {
@@ -159,7 +162,7 @@ func (rt *Router) run(route *Route, r *Request) {
 		err = route.Serve(r)
 	}
 	if again, ok := err.(redo); ok && r.state == fresh {
-		again.lane.submit(rt, route, r)
+		again.submit(rt, route, r)
 		return
 	}
 	switch {

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/membership"
 	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/netw/handoff"
@@ -45,11 +47,16 @@ type ServerConfig struct {
 	// IdleTimeout closes a connection without a byte in either direction, and one that sends a single frame for that long
 	// (serverChannelMaxIdleTimeSeconds). 0 means 120 s.
 	IdleTimeout time.Duration
-	// MaxConns refuses more connections than this; 0 means three quarters of the files that the process may open, at most
-	// 100,000: the others are for the store, which must not run out of them because somebody connects too often.
+	// MaxConns, unless it is 0, closes the connections beyond this number as they arrive.
 	MaxConns int
 	// Count holds the number of connections of all servers that share one MaxConns; nil: this one shares it with none.
 	Count *atomic.Int64
+	// Connections divides the descriptors of the process among clients, and can be shared by servers.
+	// If neither it nor the two fields above are set, the server has its own, for DefaultMaxConns.
+	Connections *budget.Conns
+	// HandlerIdentifies says that the handler calls Conn.Identify for the requests that it authenticates.
+	// Otherwise the first request identifies a connection by its address.
+	HandlerIdentifies bool
 	// SendBuffer and ReceiveBuffer are sizes of the kernel's buffers in bytes; 0 leaves them to the kernel.
 	SendBuffer, ReceiveBuffer int
 	// ShareBursts has the bursts of many connections that take turns end together, when a poller has been through what it has got: for a handler
@@ -86,7 +93,7 @@ type Server struct {
 
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
-	opening map[net.Conn]struct{} // accepted, and not yet in conns
+	opening map[net.Conn]*budget.Conn // accepted, and not yet in conns
 	stopped bool
 
 	handingOff  atomic.Bool // HandOff has closed the listener
@@ -110,8 +117,13 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: aliveTimeout / 2, Interv
 
 // NewServer binds the address. Nothing is accepted before Run.
 func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
-	if cfg.MaxConns == 0 {
-		cfg.MaxConns = maxConns()
+	if cfg.Connections == nil && cfg.MaxConns == 0 && cfg.Count == nil {
+		cfg.Connections = budget.NewConns(DefaultMaxConns(), budget.NewRefusals(log))
+	}
+	if cfg.MaxConns == 0 && cfg.Connections != nil {
+		cfg.MaxConns = math.MaxInt
+	} else if cfg.MaxConns == 0 {
+		cfg.MaxConns = DefaultMaxConns()
 	}
 	if cfg.Count == nil {
 		cfg.Count = new(atomic.Int64)
@@ -123,8 +135,11 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", cfg.Addr, err)
 	}
-	s := &Server{owner: newOwner(h), cfg: cfg, log: log, ln: ln, conns: map[*Conn]struct{}{}, opening: map[net.Conn]struct{}{}}
-	s.owner.shed = s.shed
+	s := &Server{
+		owner: newOwner(h), cfg: cfg, log: log, ln: ln,
+		conns: map[*Conn]struct{}{}, opening: map[net.Conn]*budget.Conn{},
+	}
+	s.owner.shed, s.handlerIdentifies = s.shed, cfg.HandlerIdentifies
 	if cfg.Cluster.members() != nil {
 		s.screen = s.refuseNonMember
 	}
@@ -139,12 +154,11 @@ func listen(cfg ServerConfig) (net.Listener, error) {
 	return netw.Listen(cfg.Cluster.network(), cfg.Addr)
 }
 
-func maxConns() int {
-	var files unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &files); err != nil {
-		return 100_000
-	}
-	return int(min(files.Cur-files.Cur/4, 100_000))
+// DefaultMaxConns returns three quarters of the files that the process may open, but at most 100,000.
+// The others are for the store.
+func DefaultMaxConns() int {
+	files := budget.OpenFiles()
+	return min(files-files/4, 100_000)
 }
 
 // Addr is the bound address.
@@ -249,35 +263,45 @@ func (s *Server) accept(ctx context.Context, g *lifecycle.Group) error {
 
 // register reports whether there is room for one more connection.
 func (s *Server) register(nc net.Conn) bool {
+	var entry *budget.Conn
+	if table := s.cfg.Connections; table != nil {
+		entry = table.Open(hostOf(nc.RemoteAddr()), func() { _ = nc.Close() })
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped {
+	if s.cfg.Count.Add(1) > int64(s.cfg.MaxConns) || s.stopped {
+		s.release(entry)
 		return false
 	}
-	if s.cfg.Count.Add(1) > int64(s.cfg.MaxConns) {
-		s.cfg.Count.Add(-1)
-		return false
-	}
-	s.opening[nc] = struct{}{}
+	s.opening[nc] = entry
 	return true
+}
+
+// release undoes what register has counted.
+func (s *Server) release(entry *budget.Conn) {
+	s.cfg.Count.Add(-1)
+	entry.Close()
 }
 
 // abandon closes a connection that does not come to be served.
 func (s *Server) abandon(nc net.Conn) {
 	_ = nc.Close()
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.release(s.opening[nc])
 	delete(s.opening, nc)
-	s.mu.Unlock()
-	s.cfg.Count.Add(-1)
 }
 
-// add makes an opening connection one of the served. If the server stops it reports false.
+// add makes an opening connection one of the served. It reports false if the server stops, or if
+// the connection has had to make room for another.
 func (s *Server) add(c *Conn, nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	c.entry = s.opening[nc]
 	delete(s.opening, nc)
-	if s.stopped {
-		s.cfg.Count.Add(-1)
+	// The end of an encrypted connection may take its time.
+	if s.stopped || !c.entry.SetEvict(func() { time.AfterFunc(0, c.tr.abort) }) {
+		s.release(c.entry)
 		return false
 	}
 	s.conns[c] = struct{}{}
@@ -290,7 +314,7 @@ func (s *Server) remove(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
-	s.cfg.Count.Add(-1)
+	s.release(c.entry)
 	c.onClosed()
 	s.live.Done()
 }

@@ -88,7 +88,7 @@ func (s *Store) takeArchived(p *Plan, u queue.Unit, f Filter) (full bool, err er
 	if err == nil && f.Props != nil {
 		err = p.view.Parse(p.cold[p.bytes:])
 	}
-	if err == nil {
+	if full = err == nil && f.Props != nil && !p.spend(f); err == nil && !full {
 		p.LastPhy = u.Phy
 		if f.Props == nil || f.Props(p.view.Properties()) {
 			p.Count, p.bytes = p.Count+1, len(p.cold)
@@ -97,7 +97,7 @@ func (s *Store) takeArchived(p *Plan, u queue.Unit, f Filter) (full bool, err er
 	if p.cold = p.cold[:p.bytes]; err != nil && p.Count > 0 {
 		return true, nil
 	}
-	return false, err
+	return full, err
 }
 
 // readAhead prepares the read that follows a plan of cold messages.

@@ -61,6 +61,7 @@ func (s *Store) openLogFolders() error {
 		if err := makeDir(s.fs, filepath.Clean(dir)); err != nil {
 			return err
 		}
+		vfs.Protect(s.fs, dir)
 	}
 	return nil
 }

@@ -54,6 +54,7 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 	if err := makeDir(fsys, cfg.Root); err != nil {
 		return nil, err
 	}
+	vfs.Protect(fsys, cfg.Root) // The log holds passwords, and the messages of all users.
 	unlock, err := fsys.Lock(s.Dir("lock"))
 	if err != nil {
 		return nil, fmt.Errorf("the store %s is in use by another process: %w", cfg.Root, err)

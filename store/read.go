@@ -43,6 +43,10 @@ func (s Status) String() string { return statusNames[s] }
 type Filter struct {
 	Tags  func(code int64) bool
 	Props func(p message.Props) bool
+	// Cost, which may be nil, estimates the work of Props for properties of this many bytes.
+	Cost func(propertyBytes int) int
+	// MaxWork, unless it is 0, bounds the sum of Cost in one read, with a little for each record.
+	MaxWork int
 }
 
 // Limits of one read (MessageStoreConfig.maxTransfer*, maxFilterMessageSize).
@@ -61,6 +65,9 @@ type Plan struct {
 	Count  int
 	// LastPhy is the log offset of the last message looked at, -1 if none was.
 	LastPhy int64
+	// Work is what the read has used of Filter.MaxWork, and OutOfWork says that it ended for that limit.
+	Work      int
+	OutOfWork bool
 
 	log    *commitlog.Log
 	ranges []logRange
@@ -209,6 +216,9 @@ func (s *Store) take(p *Plan, u queue.Unit, lim Limits, f Filter, hot bool) (ful
 			}
 			return false, false, err
 		}
+		if !p.spend(f) {
+			return true, true, nil
+		}
 		if !f.Props(p.view.Properties()) {
 			p.LastPhy = u.Phy
 			return false, true, nil
@@ -223,6 +233,18 @@ func (s *Store) take(p *Plan, u queue.Unit, lim Limits, f Filter, hot bool) (ful
 		p.ranges = append(p.ranges, logRange{u.Phy, int(u.Size)})
 	}
 	return false, true, nil
+}
+
+// spend reports whether the filter may be applied to p.view, and counts that work.
+func (p *Plan) spend(f Filter) bool {
+	if f.Cost == nil {
+		return true
+	}
+	work := f.Cost(len(p.view.Properties())) + min(p.view.Size()/16, message.MaxProperties)
+	if p.OutOfWork = f.MaxWork > 0 && p.Work+work > f.MaxWork; !p.OutOfWork {
+		p.Work += work
+	}
+	return !p.OutOfWork
 }
 
 // finish decides the status, and reads from disk what is not in memory.

@@ -106,11 +106,6 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 		f.warnings = append(f.warnings, "the proxy cannot serve clients without namesrvAddr")
 	}
 	p.ProxyMode, p.NamesrvAddr, p.RocketMQClusterName = "LOCAL", b.NamesrvAddr, b.BrokerClusterName
-	// The proxy must not be an easier way in than the broker's own port.
-	if p.EnableACL && p.AclEnable && b.AuthenticationEnabled {
-		p.AclEnable = false
-		f.warnings = append(f.warnings, "enableACL is ignored, because the broker has authenticationEnabled")
-	}
 	inheritAccessControl(p, b)
 	own := p.TLS
 	p.TLS, p.BindAddress = b.TLS, cmp.Or(strings.TrimPrefix(p.BindAddress, "0.0.0.0"), b.BindAddress)
@@ -138,8 +133,15 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 	return b, append(findings, more...), nil
 }
 
-// inheritAccessControl gives the proxy of local mode every check that its broker makes.
+// inheritAccessControl gives the proxy of local mode every check that its broker makes, so that it is
+// not an easier way in.
 func inheritAccessControl(p *conf.Proxy, b *conf.Broker) {
+	if p.EnableACL && b.AuthenticationEnabled {
+		p.AclEnable = false
+	}
+	if !p.AuthenticationEnabled && !p.AuthorizationEnabled && !p.AclEnable {
+		p.AuthLogOnly = b.AuthLogOnly
+	}
 	p.AuthenticationEnabled = p.AuthenticationEnabled || b.AuthenticationEnabled
 	p.AuthorizationEnabled = p.AuthorizationEnabled || b.AuthorizationEnabled
 	p.AuthenticationWhitelist = cmp.Or(p.AuthenticationWhitelist, b.AuthenticationWhitelist)

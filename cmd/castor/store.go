@@ -97,6 +97,9 @@ func runDoctor(ctx context.Context, args []string) error {
 	}
 	fmt.Printf("store      %s\nlog        %d segments, offsets %d to %d, %d records\nqueues     %d\nmetadata   %d topics, %d groups\nlast stop  %s; the next start reads %d MiB of the log\n",
 		cfg.Root, in.Segments, in.LogMin, in.LogEnd, in.Records, in.Queues, in.Topics, in.Groups, map[bool]string{true: "in order", false: "not in order"}[in.Clean], in.RecoverFor>>20)
+	if info, err := os.Stat(cfg.Root); err == nil && info.Mode()&0o007 != 0 {
+		printExposures(os.Stdout, []string{"every user of this host can read the store (chmod 700 its folders)"})
+	}
 	if *file != "" {
 		if keys, _, err := load[conf.Broker](&serverFlags{file: *file}); err == nil {
 			printExposures(os.Stdout, exposures(keys))

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -27,12 +28,13 @@ type Audit struct {
 
 	mu      sync.Mutex
 	second  int64
-	logged  int // Refusals that were logged in that second.
+	logged  int64 // Refusals that were logged in that second.
+	byOwner map[budget.Owner]int64
 	omitted int // Refusals since the last one that was logged.
 }
 
 func newAudit(log *zap.Logger, clk clock.Clock) *Audit {
-	return &Audit{log: log.Named("audit"), clock: clk}
+	return &Audit{log: log.Named("audit"), clock: clk, byOwner: map[budget.Owner]int64{}}
 }
 
 // Changed records an administrative request and its outcome.
@@ -44,6 +46,9 @@ func (a *Audit) Changed(caller *Caller, err error, details ...zap.Field) {
 	a.log.Info(message, append(caller.logFields(details), zap.Error(err))...)
 }
 
+// PasswordsRead records that a super user has received passwords.
+func (a *Audit) PasswordsRead(caller *Caller) { a.log.Info("passwords read", caller.logFields(nil)...) }
+
 // WarnOfSamplePasswords names the users whose password is publicly known.
 func (a *Audit) WarnOfSamplePasswords(users ...*User) {
 	for _, u := range users {
@@ -54,28 +59,34 @@ func (a *Audit) WarnOfSamplePasswords(users ...*User) {
 }
 
 func (a *Audit) refuse(counter *atomic.Int64, caller *Caller, reason string, details ...zap.Field) error {
+	a.record("request refused", counter, caller, reason, details)
+	return code.New(code.NoPermission, "%s", reason)
+}
+
+func (a *Audit) record(text string, counter *atomic.Int64, caller *Caller, reason string, details []zap.Field) {
 	counter.Add(1)
-	if omitted, ok := a.reserveLine(); ok {
+	if omitted, ok := a.reserveLine(caller.Owner()); ok {
 		fields := append(caller.logFields(details), zap.String("reason", reason))
 		if omitted > 0 {
 			fields = append(fields, zap.Int("omittedBefore", omitted))
 		}
-		a.log.Info("request refused", fields...)
+		a.log.Info(text, fields...)
 	}
-	return code.New(code.NoPermission, "%s", reason)
 }
 
-func (a *Audit) reserveLine() (omitted int, ok bool) {
+func (a *Audit) reserveLine(owner budget.Owner) (omitted int, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if second := a.clock.NowMs() / 1000; second != a.second {
 		a.second, a.logged = second, 0
+		clear(a.byOwner)
 	}
-	if a.logged == refusalsPerSecond {
+	if !budget.Fits(refusalsPerSecond, a.logged, a.byOwner[owner], 1) {
 		a.omitted++
 		return 0, false
 	}
 	a.logged++
+	a.byOwner[owner]++
 	omitted, a.omitted = a.omitted, 0
 	return omitted, true
 }

@@ -129,8 +129,13 @@ func TestRefusalsAreAuditedWithoutSecrets(t *testing.T) {
 	for range 1000 {
 		_, _ = c.AuthenticateGRPC("Send", "", "", local)
 	}
-	if logs.Len() != refusalsPerSecond || c.Audit.Unauthenticated.Load() != 1004 {
-		t.Errorf("%d lines for %d refusals", logs.Len(), c.Audit.Unauthenticated.Load())
+	flooded := logs.Len()
+	if flooded != refusalsPerSecond+1 || c.Audit.Unauthenticated.Load() != 1004 {
+		t.Errorf("%d lines for %d refusals", flooded, c.Audit.Unauthenticated.Load())
+	}
+	_, _ = c.AuthenticateGRPC("Send", "", "", netip.MustParseAddr("10.0.0.2"))
+	if logs.Len() != flooded+1 {
+		t.Error("the refusals of one address hide that of another")
 	}
 	e, err := c.Explain(Question{Subject: "User:app", Resource: "Topic:T1", Action: "pub"})
 	if err != nil || e != (Explanation{false, "Custom rule: Deny Pub on Topic:T*"}) {

@@ -6,6 +6,10 @@ import (
 	"strings"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
 )
 
 // Unrestricted reports whether Authorize grants the caller every resource.
@@ -16,15 +20,35 @@ func (c *Checker) Unrestricted(caller *Caller) bool {
 
 // Allows is Authorize without an error or an audit record.
 func (c *Checker) Allows(caller *Caller, res Resource, actions Action) bool {
+	return c.LogsOnly() || c.grants(caller, res, actions)
+}
+
+func (c *Checker) grants(caller *Caller, res Resource, actions Action) bool {
 	return c.Unrestricted(caller) || caller.decide(res, actions).Allows()
 }
 
 // Authorize checks that an authenticated caller may perform one of the actions on a resource.
 func (c *Checker) Authorize(caller *Caller, res Resource, actions Action) error {
-	if c.Allows(caller, res, actions) {
+	if c.grants(caller, res, actions) {
 		return nil
 	}
-	return c.deny(caller, res, actions)
+	reason, details := caller.denial(res, actions)
+	return c.fail(&c.Audit.Unauthorized, caller, reason, details...)
+}
+
+// AuthorizeReply checks a reply to a request message. It is allowed for a consumer of the request's
+// topic. Any other sender needs Pub on the cluster's reply topic, and on the topic that it states.
+func (c *Checker) AuthorizeReply(caller *Caller, cmd *remoting.Command, cluster string) error {
+	stated, replies := Field(cmd, SendNeeds.Topic...), cluster+rocketmq.ReplySuffix
+	to, _ := message.Props(Field(cmd, "i", "properties")).Get(message.PropReplyToClient)
+	request := rocketmq.ParseReplyAddress(to).Topic
+	if stated == replies && request != "" && c.grants(caller, Topic(request), Sub) {
+		return nil
+	}
+	if err := c.Authorize(caller, Topic(stated), Pub); err != nil || stated == replies {
+		return err
+	}
+	return c.Authorize(caller, Topic(replies), Pub)
 }
 
 // AuthorizeSigned is Authorize for requests that no setting or white list may open.
@@ -35,7 +59,8 @@ func (c *Checker) AuthorizeSigned(caller *Caller, res Resource, actions Action) 
 	case caller.IsSuper() || caller.decide(res, actions).Allows():
 		return nil
 	}
-	return c.deny(caller, res, actions)
+	reason, details := caller.denial(res, actions)
+	return c.Audit.refuse(&c.Audit.Unauthorized, caller, reason, details...)
 }
 
 // Refuse records and returns a refusal that does not come from a rule.
@@ -50,15 +75,14 @@ func (c *Caller) decide(res Resource, actions Action) *Rule {
 	return c.User.Policy.Decide(res, actions, c.Source)
 }
 
-func (c *Checker) deny(caller *Caller, res Resource, actions Action) error {
+// denial describes why the rules do not grant a request.
+func (c *Caller) denial(res Resource, actions Action) (reason string, details []zap.Field) {
 	cause, rule := "no matched policies.", zap.Skip()
-	if r := caller.decide(res, actions); r != nil {
+	if r := c.decide(res, actions); r != nil {
 		cause, rule = "the decision is deny.", zap.Stringer("rule", r)
 	}
-	reason := fmt.Sprintf("User:%s has no permission to access %s from %s, %s",
-		caller.Name(), res.String(), caller.Source, cause)
-	return c.Audit.refuse(&c.Audit.Unauthorized, caller, reason,
-		zap.String("resource", res.String()), zap.Stringer("action", actions), rule)
+	return fmt.Sprintf("User:%s has no permission to access %s from %s, %s", c.Name(), res.String(), c.Source, cause),
+		[]zap.Field{zap.String("resource", res.String()), zap.Stringer("action", actions), rule}
 }
 
 // Question is the body of EXPLAIN_ACL. It describes a correctly signed request.
@@ -97,7 +121,7 @@ func (c *Checker) Explain(q Question) (e Explanation, err error) {
 	if reason := c.rejection(&caller, name); reason != "" || err != nil {
 		return Explanation{Reason: reason}, err
 	}
-	return Explanation{c.Allows(&caller, res, actions), c.reason(&caller, res, actions)}, nil
+	return Explanation{c.grants(&caller, res, actions), c.reason(&caller, res, actions)}, nil
 }
 
 func (c *Checker) reason(caller *Caller, res Resource, actions Action) string {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -14,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -100,14 +102,20 @@ func NewChecker(o Options) (*Checker, error) {
 	if c.authorization.enabled && !c.authentication.enabled {
 		o.Log.Warn("authorizationEnabled is set without authenticationEnabled: a client can claim to be any user")
 	}
+	if c.Enabled() && cfg.AuthLogOnly {
+		o.Log.Warn("authLogOnly is set: requests that fail the checks are logged, and served")
+	}
 	return c, nil
 }
+
+// LogsOnly reports whether requests that fail the checks are served.
+func (c *Checker) LogsOnly() bool { return c.opts.Config.AuthLogOnly }
 
 // Enabled reports whether any check is switched on.
 func (c *Checker) Enabled() bool { return c.authentication.enabled || c.authorization.enabled }
 
 // Authenticates reports whether signatures are required.
-func (c *Checker) Authenticates() bool { return c.authentication.enabled }
+func (c *Checker) Authenticates() bool { return c.authentication.enabled && !c.LogsOnly() }
 
 // WatchFiles reloads the RocketMQ 4 files until ctx ends, and calls changed after each change.
 func (c *Checker) WatchFiles(ctx context.Context, changed func()) {
@@ -141,6 +149,20 @@ type Caller struct {
 // IsSuper reports whether a super user signed the request.
 func (c *Caller) IsSuper() bool { return c.Verified && c.User.Super }
 
+// IsAdmin reports whether a super user, or an account with admin: true, signed the request.
+func (c *Caller) IsAdmin() bool { return c.Verified && (c.User.Super || c.User.admin) }
+
+// Identity returns the name of the user if the request has proved it, and otherwise "".
+func (c *Caller) Identity() string {
+	if c.Verified || c.User != nil && c.User.addresses.contains(c.Source) {
+		return c.User.Name
+	}
+	return ""
+}
+
+// Owner returns to whom the request is accounted.
+func (c *Caller) Owner() budget.Owner { return budget.OwnerOf(c.Identity(), c.Source) }
+
 // Name returns the user's name, or "".
 func (c *Caller) Name() string {
 	if c.User == nil {
@@ -168,10 +190,33 @@ func (c *Checker) Authenticate(cmd *remoting.Command, source netip.Addr) (Caller
 
 // AuthenticateGRPC checks the metadata of a gRPC request, whose message has the given full name.
 func (c *Checker) AuthenticateGRPC(message, authorization, dateTime string, source netip.Addr) (Caller, error) {
+	name, signed := grpcSignature(authorization, dateTime)
+	return c.authenticate(operation{message: message}, name, source, signed)
+}
+
+// PeekGRPC is AuthenticateGRPC without an audit record. It reports whether the caller would pass.
+func (c *Checker) PeekGRPC(message, authorization, dateTime string, source netip.Addr) (Caller, bool) {
+	name, signed := grpcSignature(authorization, dateTime)
+	caller, err := c.identify(operation{message: message}, name, source, signed)
+	return caller, err == nil && c.passes(&caller, name)
+}
+
+func grpcSignature(authorization, dateTime string) (name string, signed func(*Secret) bool) {
 	name, signature := parseAuthorization(authorization)
-	return c.authenticate(operation{message: message}, name, source, func(s *Secret) bool {
-		return dateTime != "" && s.signedText(dateTime, signature)
-	})
+	return name, func(s *Secret) bool { return dateTime != "" && s.signedText(dateTime, signature) }
+}
+
+func (c *Checker) passes(caller *Caller, name string) bool {
+	return c.LogsOnly() || c.rejection(caller, name) == ""
+}
+
+// fail records that a request has failed a check, and returns the refusal unless LogsOnly.
+func (c *Checker) fail(counter *atomic.Int64, caller *Caller, reason string, details ...zap.Field) error {
+	if !c.LogsOnly() {
+		return c.Audit.refuse(counter, caller, reason, details...)
+	}
+	c.Audit.record("request would be refused", counter, caller, reason, details)
+	return nil
 }
 
 func (c *Checker) authenticate(
@@ -182,7 +227,7 @@ func (c *Checker) authenticate(
 		return caller, err
 	}
 	if reason := c.rejection(&caller, name); reason != "" {
-		return caller, c.Audit.refuse(&c.Audit.Unauthenticated, &caller, reason)
+		return caller, c.fail(&c.Audit.Unauthenticated, &caller, reason)
 	}
 	return caller, nil
 }
@@ -219,5 +264,5 @@ func (c *Checker) Refresh(old *Caller) (Caller, bool) {
 	caller, err := c.identify(old.operation, old.Name(), old.Source, func(s *Secret) bool {
 		return old.Verified && s.Reveal() == old.User.Secret.Reveal()
 	})
-	return caller, err == nil && c.rejection(&caller, old.Name()) == ""
+	return caller, err == nil && c.passes(&caller, old.Name())
 }

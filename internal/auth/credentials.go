@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -21,8 +22,18 @@ type Credentials struct {
 func (c Credentials) String() string { return c.AccessKey }
 
 // ParseCredentials reads the value of innerClientAuthenticationCredentials or
-// initAuthenticationUser, which may be empty. The error does not quote the text.
+// initAuthenticationUser, which may be empty. After "file:" it is the path of a file with the JSON. The
+// error does not quote the JSON.
 func ParseCredentials(text string) (c Credentials, err error) {
+	if path, ok := strings.CutPrefix(text, "file:"); ok {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return c, err
+		}
+		if text = strings.TrimSpace(strings.TrimPrefix(string(content), "\uFEFF")); text == "" {
+			return c, fmt.Errorf("%s is empty", path)
+		}
+	}
 	if text != "" && (fastjson.Unmarshal([]byte(text), &c) != nil || c.AccessKey == "" || c.SecretKey == "") {
 		return Credentials{}, errors.New("want a JSON object with accessKey and secretKey, or username and password")
 	}
@@ -39,7 +50,12 @@ func ToolCredentials(getenv func(string) string) (Credentials, error) {
 	if c.AccessKey != "" {
 		return c, nil
 	}
-	path := filepath.Join(vfs.Home(getenv("ROCKETMQ_HOME")), "conf", "tools.yml")
+	return InstalledCredentials(getenv("ROCKETMQ_HOME"))
+}
+
+// InstalledCredentials returns the credentials in conf/tools.yml, or none. home may be empty.
+func InstalledCredentials(home string) (c Credentials, _ error) {
+	path := filepath.Join(vfs.Home(home), "conf", "tools.yml")
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil

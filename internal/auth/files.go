@@ -87,12 +87,21 @@ func (f *Files) User(name string) *User {
 	return f.rules.Load().users[name]
 }
 
-// Admin returns the first account with admin rights, or nil.
-func (f *Files) Admin() *User {
+// Server returns the account with which servers sign if they have no other user, or nil. That is the
+// first admin without a list of permissions, or else the first admin, or else the first account.
+func (f *Files) Server() *User {
 	if f == nil {
 		return nil
 	}
-	return f.rules.Load().admin
+	return f.rules.Load().server
+}
+
+// Admin returns the result of Server if that account has admin rights, and otherwise nil.
+func (f *Files) Admin() *User {
+	if u := f.Server(); u != nil && u.admin {
+		return u
+	}
+	return nil
 }
 
 // Users returns all accounts, sorted by name.

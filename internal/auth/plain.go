@@ -26,25 +26,42 @@ type plainDocument struct {
 
 type plainAccount struct {
 	Credentials      `yaml:",inline"`
-	Addresses        string   `yaml:"whiteRemoteAddress"`
-	Admin            bool     `yaml:"admin"`
-	DefaultTopicPerm string   `yaml:"defaultTopicPerm"`
-	DefaultGroupPerm string   `yaml:"defaultGroupPerm"`
-	TopicPerms       []string `yaml:"topicPerms"`
-	GroupPerms       []string `yaml:"groupPerms"`
+	Addresses        string    `yaml:"whiteRemoteAddress"`
+	Admin            plainBool `yaml:"admin"`
+	DefaultTopicPerm string    `yaml:"defaultTopicPerm"`
+	DefaultGroupPerm string    `yaml:"defaultGroupPerm"`
+	TopicPerms       []string  `yaml:"topicPerms"`
+	GroupPerms       []string  `yaml:"groupPerms"`
 }
+
+// plainBool also accepts a boolean in quotes, as RocketMQ 4 does.
+type plainBool bool
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (b *plainBool) UnmarshalYAML(n *yaml.Node) error {
+	if n.Value == "true" || n.Value == "false" {
+		*b = n.Value == "true"
+		return nil
+	}
+	return n.Decode((*bool)(b))
+}
+
+// administration holds the actions that admin: true adds to the permissions of an account.
+const administration = All &^ (Pub | Sub)
 
 // plainRules is the content of all RocketMQ 4 files.
 type plainRules struct {
 	users     map[string]*User
 	addresses addressList
-	admin     *User
+	server    *User // See Files.Server.
 }
 
 var (
 	errEmptyFile = errors.New("the file is empty")
 	// quotedInput matches the parts of the YAML library's errors that can repeat a secret.
 	quotedInput = regexp.MustCompile("(?s)`.*`|anchor '.*'|secretKey\\S+|invalid map key.*")
+	goTypes     = strings.NewReplacer(
+		"type auth.plainAccount", "the keys of an account", "type auth.plainDocument", "the keys of the file")
 )
 
 func decodeYAML(text []byte, v any, knownKeysOnly bool) error {
@@ -54,7 +71,7 @@ func decodeYAML(text []byte, v any, knownKeysOnly bool) error {
 	case errors.Is(err, io.EOF):
 		return errEmptyFile
 	case err != nil:
-		return fmt.Errorf("%.500s", quotedInput.ReplaceAllString(err.Error(), "(hidden)"))
+		return fmt.Errorf("%.500s", goTypes.Replace(quotedInput.ReplaceAllString(err.Error(), "(hidden)")))
 	}
 	var rest any
 	if err := d.Decode(&rest); rest != nil || err != nil && !errors.Is(err, io.EOF) {
@@ -83,8 +100,8 @@ func (p *plainRules) add(path string, text []byte) error {
 		}
 		if p.users[u.Name] == nil {
 			p.users[u.Name] = u
-			if u.Super {
-				p.admin = cmp.Or(p.admin, u)
+			if p.server == nil || u.Super && !p.server.Super || u.admin && !p.server.admin {
+				p.server = u
 			}
 		}
 	}
@@ -92,7 +109,10 @@ func (p *plainRules) add(path string, text []byte) error {
 }
 
 func (a *plainAccount) user(path string) (*User, error) {
-	u, err := User{Name: a.AccessKey, Super: a.Admin, file: path}.Updated(body.UserInfo{Password: a.SecretKey})
+	admin := bool(a.Admin)
+	super := admin && len(a.TopicPerms)+len(a.GroupPerms) == 0
+	u, err := User{Name: a.AccessKey, Super: super, admin: admin, file: path}.
+		Updated(body.UserInfo{Password: a.SecretKey})
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +134,12 @@ func (a *plainAccount) user(path string) (*User, error) {
 		granted[trace] = granted[Scope{true, true, Topic("")}]
 	}
 	granted[trace] |= Pub
+	if admin && !super {
+		for scope := range granted {
+			granted[scope] |= administration
+		}
+		granted[Scope{true, true, Cluster("")}] = All
+	}
 	u.Policy = exclusivePolicy(granted)
 	return u, nil
 }
@@ -164,6 +190,9 @@ func exclusivePolicy(granted map[Scope]Action) *Policy {
 		if allowed != 0 {
 			p.rules = append(p.rules, &Rule{scope: scope, actions: allowed, allow: true})
 			denied = granted[Scope{true, true, Resource{kind: scope.resource.kind}}] &^ allowed
+		}
+		if allowed&administration == administration {
+			denied = All &^ allowed // Get would otherwise open the messages to a query.
 		}
 		if denied != 0 {
 			p.rules = append(p.rules, &Rule{scope: scope, actions: denied})

@@ -116,11 +116,21 @@ func Stored(v *message.View, group string) Resource {
 	if target, ok := v.Properties().Get(message.PropRealTopic); ok && rocketmq.TopicIs(topic, rocketmq.Staging) {
 		topic = target
 	}
-	if group != "" {
-		_, topic = receipt.SplitTopic(group, topic)
+	source, original := receipt.SplitTopic(group, topic)
+	if group != "" && (source != receipt.RetryV1 || isPopRetryOf(v, group)) {
+		topic = original
 	}
 	return Topic(topic)
 }
+
+// isPopRetryOf tells a group's POP retries from the retries of other groups that share the topic.
+func isPopRetryOf(v *message.View, group string) bool {
+	origin := v.Properties().Lookup(rocketmq.PropOriginGroup)
+	return v.Properties().Lookup(rocketmq.PropFirstPopTime) != nil && (origin == nil || string(origin) == group)
+}
+
+// IsGroup reports whether the resource is a consumer group.
+func (r Resource) IsGroup() bool { return r.kind == groupKind }
 
 // ParseResource reads Type:name as the resource of a request.
 func ParseResource(text string) (Resource, error) {

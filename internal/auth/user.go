@@ -23,6 +23,7 @@ type User struct {
 	Policy   *Policy
 
 	file      string      // The RocketMQ 4 file that defines the account, if any.
+	admin     bool        // The account has admin: true. It is not Super if it lists permissions.
 	addresses addressList // Requests from these addresses need no signature.
 }
 
@@ -73,7 +74,7 @@ func (u *User) File() string { return u.file }
 
 // Migrated returns the user without its file and its white list.
 func (u User) Migrated() *User {
-	u.file, u.addresses = "", nil
+	u.file, u.admin, u.addresses = "", false, nil
 	return &u
 }
 

@@ -40,6 +40,7 @@ func claimTarget(root string, logDirs ...string) (*target, error) {
 		if err := (vfs.OS{}).MkdirAll(dir); err != nil {
 			return nil, err
 		}
+		vfs.Protect(vfs.OS{}, dir)
 		t.dirs = append(t.dirs, dir)
 	}
 	err := t.walk(func(path string, entry fs.DirEntry) error {

@@ -124,7 +124,7 @@ func (f *fixture) holds(c *Container, name, text string) {
 			return err
 		}
 		for _, m := range result.Messages {
-			bodies, next = bodies+string(m.Body)+" ", next+1
+			bodies, next = bodies+string(m.Record.Body())+" ", next+1
 		}
 		return bodies
 	})

@@ -18,6 +18,7 @@ func Exposures(config map[string]string) (open []string) {
 	add(hasUsers && !authenticates, "anyone can send, consume and administer (set authenticationEnabled)")
 	add(authenticates && !on("authorizationEnabled") && !on("aclEnable"),
 		"every user can use every topic and group (set authorizationEnabled)")
+	add(authenticates && on("authLogOnly"), "requests that fail access control are served (remove authLogOnly)")
 	remedy := "clusterSecretFile"
 	if config["clusterSecretFile"]+config["clusterTrustCertPath"] != "" {
 		remedy = "clusterAuthMode=enforcing"

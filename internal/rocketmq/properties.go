@@ -27,6 +27,9 @@ const (
 	PropOriginGroup  = "ORIGIN_GROUP"
 	PropPopOrigin    = "CASTOR_POP_ORIGIN" // It names the lease that a retry copy replaces.
 
+	// PropOwner is the budget.Owner key of the user that sent a timer or a half message.
+	PropOwner = "CASTOR_OWNER"
+
 	PropMirrorOrigin   = "MIRROR_ORIGIN"
 	PropMirrorBornTime = "MIRROR_BORN_TIME"
 )
@@ -77,6 +80,7 @@ var Properties = map[string]Property{
 	message.PropCluster:     {ByBroker, byTools},
 	message.PropRealTopic:   {ByBroker, sentAgain | Retry},
 	message.PropRealQueueID: {ByBroker, sentAgain | Retry},
+	PropOwner:               {ByBroker, sentAgain | Retry | PopRetry | Transaction},
 
 	message.PropDelay:             {ByClient, sentAgain | Retry | DeadLetter | DelayDelivery},
 	message.PropRetryTopic:        {ByClient, Retry | Resend},

@@ -10,6 +10,8 @@ const MaxPopMessages = 32
 const (
 	// HopField marks a request that a replica or proxy passes on, and holds the client's address.
 	HopField = "castorHop"
+	// UserField names the client's user in a request that a proxy has signed with its own.
+	UserField = HopField + "User"
 	// PollSliceField limits how long the master holds one part of a forwarded poll.
 	PollSliceField = "castorPollSlice"
 )

@@ -75,20 +75,20 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		broker  = " CLUSTER MSG_REGION TRACE_ON POP_CK"
 		history = " TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS"
 		held    = times + real + " DELAY TRAN_MSG TIMER_OUT_MS TIMER_DUE_MS TIMER_CLOCK_ERA TIMER_DEL_UNIQKEY " +
-			"CASTOR_POP_ORIGIN"
+			"CASTOR_POP_ORIGIN CASTOR_OWNER"
 		tools = held + broker + history + " WAIT TIMER_ROLL_TIMES INNER_MULTI_DISPATCH"
 	)
 	drops := map[Copy]string{
-		Send:          broker + real + " TIMER_DUE_MS TIMER_CLOCK_ERA __RMQ.TRANSIENT.x",
+		Send:          broker + real + " TIMER_DUE_MS TIMER_CLOCK_ERA CASTOR_OWNER __RMQ.TRANSIENT.x",
 		Half:          "__transactionId__ TRANSACTION_CHECK_TIMES",
 		DeadLetter:    "DELAY" + dlq,
-		Retry:         "DELAY RETRY_TOPIC ORIGIN_MESSAGE_ID" + dlq + real + times,
+		Retry:         "DELAY RETRY_TOPIC ORIGIN_MESSAGE_ID CASTOR_OWNER" + dlq + real + times,
 		DelayDelivery: "DELAY" + times,
 		TimerDelivery: "TIMER_CLOCK_ERA" + history,
 		TimerRoll:     "TIMER_ROLL_TIMES",
 		TimerAdoption: "TIMER_CLOCK_ERA TIMER_DUE_MS" + history,
-		Transaction:   "TRANSACTION_CHECK_TIMES",
-		PopRetry:      "1ST_POP_TIME ORIGIN_GROUP CASTOR_POP_ORIGIN",
+		Transaction:   "TRANSACTION_CHECK_TIMES CASTOR_OWNER",
+		PopRetry:      "1ST_POP_TIME ORIGIN_GROUP CASTOR_POP_ORIGIN CASTOR_OWNER",
 		PopDelivery:   "POP_CK CASTOR_POP_ORIGIN",
 		Escape:        held,
 		Replay:        "",

@@ -32,9 +32,12 @@ func (OS) Open(path string) (File, error) {
 
 // openFile avoids os.OpenFile, which spends five system calls on offering the file to the poller.
 func openFile(op Op, path string, flag int) (File, error) {
-	var fd int
+	fd, perm := 0, fs.FileMode(filePerm)
+	if flag&os.O_CREATE != 0 {
+		perm = inherit(path, perm)
+	}
 	err := retry(func() (err error) {
-		fd, err = unix.Open(path, flag|unix.O_CLOEXEC, filePerm)
+		fd, err = unix.Open(path, flag|unix.O_CLOEXEC, uint32(perm))
 		return err
 	})
 	if err != nil {
@@ -52,12 +55,13 @@ func (OS) Remove(path string) error { return os.Remove(path) }
 // RemoveAll is os.RemoveAll.
 func (OS) RemoveAll(path string) error { return os.RemoveAll(path) }
 
-// MkdirAll is os.MkdirAll; it takes one call to the system if the parent is there.
+// MkdirAll is os.MkdirAll. See Protect for the permissions.
 func (OS) MkdirAll(path string) error {
-	if os.Mkdir(path, dirPerm) == nil {
+	perm := inherit(path, dirPerm)
+	if os.Mkdir(path, perm) == nil {
 		return nil
 	}
-	return pathError(OpMkdirAll, path, os.MkdirAll(path, dirPerm))
+	return pathError(OpMkdirAll, path, os.MkdirAll(path, perm))
 }
 
 // ReadDir is os.ReadDir.
@@ -77,7 +81,7 @@ func (OS) SyncDir(dir string) error {
 
 // Lock takes an flock and the record lock that a Java broker takes, exclusive and non-blocking.
 func (OS) Lock(path string) (Unlocker, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, filePerm)
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, inherit(path, filePerm))
 	if err != nil {
 		return nil, pathError(OpLock, path, err)
 	}

@@ -16,7 +16,9 @@ type Properties interface {
 
 // Expr is a compiled SQL92 selector. It is immutable and safe for concurrent use.
 type Expr struct {
-	root node
+	root  node
+	names int // The references to properties.
+	size  int // The length of the text.
 }
 
 // CompileError says where and why a text is not an expression or a tag list.
@@ -36,12 +38,12 @@ func Compile(text string) (*Expr, error) {
 	if err := checkSize(text); err != nil {
 		return nil, err
 	}
-	root, err := parse(strings.Clone(text))
-	if err != nil {
-		return nil, err
-	}
-	return &Expr{root: root}, nil
+	return parse(strings.Clone(text))
 }
+
+// Cost estimates the work of Match for a message whose properties have this many bytes. One unit
+// takes about a nanosecond.
+func (e *Expr) Cost(propertyBytes int) int { return e.size + e.names*propertyBytes }
 
 // Match reports whether the expression is true for the message. False, null and an evaluation error do not match.
 func (e *Expr) Match(p Properties) bool {

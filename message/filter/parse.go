@@ -18,6 +18,7 @@ type parser struct {
 	scanner scanner
 	token   token
 	depth   int
+	names   int // The references to properties so far.
 	err     *CompileError
 }
 
@@ -36,7 +37,7 @@ var searches = map[symbol]func(s, pattern string) bool{
 	"ENDSWITH":   strings.HasSuffix,
 }
 
-func parse(text string) (node, error) {
+func parse(text string) (*Expr, error) {
 	p := &parser{scanner: newScanner(text)}
 	p.advance()
 	pos := p.token.pos
@@ -45,7 +46,7 @@ func parse(text string) (node, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return root, nil
+	return &Expr{root: root, names: p.names, size: len(text)}, nil
 }
 
 // fail records the first error and returns a node to go on with.
@@ -273,6 +274,7 @@ func (p *parser) primary() node {
 		return p.float(t)
 	case symName:
 		p.advance()
+		p.names++
 		return &property{name: t.text}
 	case "TRUE", "FALSE":
 		p.advance()

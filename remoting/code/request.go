@@ -183,6 +183,12 @@ const FetchLogTail Request = 1922
 // ExplainACL is Castor's own request for `mqadmin explainAcl`.
 const ExplainACL Request = 1951
 
+// Castor's own requests about quotas.
+const (
+	UpdateQuotas Request = 1952
+	ListQuotas   Request = 1953
+)
+
 // Castor's own requests for `castor backup`.
 const (
 	BeginBackup Request = 1911
@@ -347,6 +353,8 @@ var requestNames = map[Request]string{
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	BeginBackup:                          "BEGIN_BACKUP",
 	ExplainACL:                           "EXPLAIN_ACL",
+	UpdateQuotas:                         "UPDATE_QUOTAS",
+	ListQuotas:                           "LIST_QUOTAS",
 	ReadBackup:                           "READ_BACKUP",
 	GiveUpColdObject:                     "GIVE_UP_COLD_OBJECT",
 	TakeOverColdObjects:                  "TAKE_OVER_COLD_OBJECTS",

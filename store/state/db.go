@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	filePerm = 0o644
+	filePerm = 0o600
 	// lockTimeout is how long Open waits for another process to let go of the file.
 	lockTimeout = time.Second
 )

@@ -40,6 +40,9 @@ func (t *Tables) Group(name string) (*body.SubscriptionGroupConfig, bool) {
 // Groups returns all groups by name.
 func (t *Tables) Groups() []*body.SubscriptionGroupConfig { return list(&t.groups, "", "", valueOf) }
 
+// TopicsAndGroups returns the number of topics and consumer groups together.
+func (t *Tables) TopicsAndGroups() int { return t.topics.count() + t.groups.count() }
+
 // Offset returns the consumer offset of a group in a queue.
 func (t *Tables) Offset(group, topic string, queueID int32) (int64, bool) {
 	cell, ok := t.offsets.get(key{group, topic, queueID})

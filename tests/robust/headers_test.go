@@ -66,7 +66,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.PopRollback, code.BatchAckMessage, code.GetBrokerClusterInfo, code.UpdateNamesrvConfig, code.GetNamesrvConfig, code.GetAllTopicListFromNameserver,
 	code.ListPendingTimers, code.ListOpenTransactions,
 	code.ExplainACL, code.BeginBackup, code.ReadBackup, code.EndBackup, code.FetchActingProgress,
-	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects,
+	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects, code.UpdateQuotas, code.ListQuotas,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 
 // field is one ext field of a header.

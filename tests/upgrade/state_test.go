@@ -311,7 +311,7 @@ func (c *cluster) holdUsers() func(*cluster) {
 			}}},
 		}))
 	}
-	check.NoError(c.T, c.admin().DeleteUser(ctx, master, "deleted"))
+	check.Must(c.admin().DeleteUser(ctx, master, "deleted"))
 
 	return func(c *cluster) {
 		shop := c.as("shop", "pw")

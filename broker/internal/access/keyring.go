@@ -16,7 +16,8 @@ const minKeyLen = 32
 type keyring []cipher.AEAD
 
 func parseKeyring(text string) (keys keyring, err error) {
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+	lineEnds := strings.NewReplacer("\r\n", "\n", "\r", "\n")
+	for i, line := range strings.Split(lineEnds.Replace(strings.TrimPrefix(text, "\ufeff")), "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

@@ -146,18 +146,21 @@ func (s *Service) Users() []*auth.User {
 }
 
 // Sign signs the broker's own requests. Java's replicas follow their master without inner
-// credentials, so a broker that has none uses the initial user or an admin of the ACL files.
+// credentials, so a broker that has none uses the initial user or an account of the ACL files.
 func (s *Service) Sign(h header.Appender, payload []byte) header.Appender {
 	c := s.inner
-	if c.AccessKey == "" && s.Authenticates() {
-		for _, u := range [...]*auth.User{s.Files.Admin(), s.lookup(s.initial.AccessKey)} {
-			if u != nil && u.Super && !u.Disabled {
-				c = u.Credentials()
-			}
+	if c.AccessKey == "" && s.Enabled() {
+		if u := s.lookup(s.initial.AccessKey); u != nil && u.Super && !u.Disabled {
+			c = u.Credentials()
+		} else if u := s.Files.Server(); u != nil {
+			c = u.Credentials()
 		}
 	}
 	return c.SignOwn(h, payload)
 }
+
+// IsInner reports whether a user is that of innerClientAuthenticationCredentials.
+func (s *Service) IsInner(name string) bool { return name != "" && name == s.inner.AccessKey }
 
 // Run applies changes of users and files to the open connections until ctx ends.
 func (s *Service) Run(ctx context.Context) error {

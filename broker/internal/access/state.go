@@ -8,8 +8,10 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -21,6 +23,7 @@ const (
 	opUpdate = "update"
 	opRevoke = "revoke"
 	opDelete = "delete"
+	opQuota  = "quota" // It needs format level 3.
 )
 
 // change is the stored form of one change of a user.
@@ -31,6 +34,7 @@ type change struct {
 	Policies   []body.PolicyInfo `json:"policies,omitempty"`
 	PolicyType string            `json:"policyType,omitempty"`
 	Resource   string            `json:"resource,omitempty"`
+	Quota      *adminext.Quota   `json:"quota,omitempty"`
 }
 
 func creation(u *auth.User) change {
@@ -91,10 +95,11 @@ func (c *change) applyToPolicy(p *auth.Policy) (*auth.Policy, error) {
 	return p.Without(scope), err
 }
 
-// State holds the replicated users. It implements projection.State.
+// State holds the replicated users and quotas. It implements projection.State.
 type State struct {
 	keys    keyring          // Set before the store opens. Without keys, sealed passwords are only kept.
 	changed lifecycle.Signal // Holds a token after a change.
+	quotas  quota.Table
 
 	mu      sync.RWMutex
 	entries map[string]entry
@@ -111,13 +116,18 @@ func (s *State) Apply(_ int64, v *message.View) (changed bool, err error) {
 	defer s.signal()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return true, state.Each(v.Body(), func(c state.Change) error { return s.replay(s.entries, []byte(c.Data)) })
+	return true, state.Each(v.Body(), func(c state.Change) error {
+		return s.replay(s.entries, &s.quotas, []byte(c.Data))
+	})
 }
 
-func (s *State) replay(entries map[string]entry, text []byte) error {
+func (s *State) replay(entries map[string]entry, quotas *quota.Table, text []byte) error {
 	var c change
 	if err := json.Unmarshal(text, &c); err != nil {
 		return fmt.Errorf("decode a change of a user: %w", err)
+	}
+	if c.Op == opQuota && c.Quota != nil {
+		return quotas.Set(*c.Quota)
 	}
 	e, err := entries[c.Username].apply(c, s.keys)
 	if err != nil {
@@ -142,14 +152,17 @@ func (s *State) Encode(dst []byte) []byte {
 		}
 		dst = append(append(dst, c.encode()...), '\n')
 	}
+	for _, q := range s.quotas.All() {
+		dst = append(append(dst, (&change{Op: opQuota, Quota: &q}).encode()...), '\n')
+	}
 	return dst
 }
 
 // Decode implements projection.State.
 func (s *State) Decode(data []byte) error {
-	entries := map[string]entry{}
+	entries, quotas := map[string]entry{}, new(quota.Table)
 	for line := range bytes.Lines(data) {
-		if err := s.replay(entries, line); err != nil {
+		if err := s.replay(entries, quotas, line); err != nil {
 			return err
 		}
 	}
@@ -157,6 +170,7 @@ func (s *State) Decode(data []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entries = entries
+	s.quotas.Replace(quotas)
 	return nil
 }
 

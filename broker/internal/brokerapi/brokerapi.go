@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -24,6 +25,8 @@ import (
 type Call struct {
 	// Peer is the address of the client, even if another replica forwarded the request.
 	Peer netip.AddrPort
+	// User is the authenticated user, or "". Unlike other arguments, it may be kept.
+	User string
 	// Session is the connection on which the request arrived. It may be nil for a send.
 	Session  Session
 	Language code.Language
@@ -31,7 +34,45 @@ type Call struct {
 	// MayBlock allows the operation to wait for the disk or for a metadata change. Without it, such
 	// an operation returns ErrWouldBlock.
 	MayBlock bool
+	// MayCompute allows the operation to apply a costly filter. Without it, such an operation returns
+	// ErrCostlyRead.
+	MayCompute bool
 }
+
+// Owner returns to whom the call is accounted.
+func (c *Call) Owner() budget.Owner { return budget.OwnerOf(c.User, c.Peer.Addr()) }
+
+// QuickWork is the work of filters, in the units of store.Filter, for which a goroutine that serves
+// many clients is interrupted.
+const QuickWork = 64 << 10
+
+// FilterAllowance is the work that filters may still do.
+type FilterAllowance int
+
+// Spend takes work from the allowance, and reports whether there was enough.
+func (a *FilterAllowance) Spend(work int) bool {
+	if work > int(*a) {
+		return false
+	}
+	*a -= FilterAllowance(work)
+	return true
+}
+
+// FilterWork returns the work that filters may do for the call. costliest is that of one message
+// with the longest properties, so that a call with MayCompute always makes progress.
+func (c *Call) FilterWork(costliest int) int {
+	switch {
+	case c.MayCompute:
+		return 128*QuickWork + costliest
+	case c.MayBlock:
+		return 16 * QuickWork
+	}
+	return QuickWork
+}
+
+// NeedsCompute reports whether a read that has used up FilterWork must return ErrCostlyRead, rather
+// than the position that it has reached.
+func (c *Call) NeedsCompute(advanced bool) bool { return !c.MayCompute && !(c.MayBlock && advanced) }
 
 // Completion receives the outcome of an asynchronous operation.
 type Completion[T any] interface {
@@ -51,6 +92,8 @@ var (
 	ErrColdRead = fmt.Errorf("%w on a disk read", ErrWouldBlock)
 	// ErrArchiveRead is the ErrColdRead of an operation that has to read from cold storage.
 	ErrArchiveRead = fmt.Errorf("%w in cold storage", ErrColdRead)
+	// ErrCostlyRead means that the operation must be repeated with Call.MayCompute set.
+	ErrCostlyRead = errors.New("the filter needs more work than the call allows")
 	// ErrNotMaster means that nothing was appended, so the request can be forwarded to the master.
 	ErrNotMaster error = code.New(code.ServiceNotAvailable, "service not available now: this broker is not the master")
 )

@@ -103,6 +103,7 @@ type PullResult struct {
 	Remark string
 	// Records is nil unless Code is SUCCESS.
 	Records Records
+	Count   int // The number of messages in Records.
 
 	NextOffset, MinOffset, MaxOffset int64
 	TopicSysFlag, GroupSysFlag       int32

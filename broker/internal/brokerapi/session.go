@@ -28,6 +28,8 @@ type Event struct {
 	Code   code.Request
 	Header header.Appender
 	Body   []byte
+	// RequestTopic is set for the reply to a request message. The client must be allowed to send to it.
+	RequestTopic string
 }
 
 // EventReply is a client's reply to an Event.

@@ -12,8 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -52,6 +54,7 @@ func (w Watch) hasMessages() bool { return w.Queue.Max() > w.Offset }
 // it is parked.
 type Poll struct {
 	Request Request
+	Owner   budget.Owner
 	// Watches lists one or more distinct queues.
 	Watches []Watch
 	Filter  store.Filter
@@ -62,7 +65,7 @@ type Poll struct {
 	parked bool // guarded by Service.mu
 }
 
-func (p *Poll) weight() int { return len(p.Watches) + p.FilterBytes/filterBytesPerWeight }
+func (p *Poll) weight() int64 { return int64(len(p.Watches) + p.FilterBytes/filterBytesPerWeight) }
 
 // watcher is a poll's entry in the list of one queue.
 type watcher struct {
@@ -72,13 +75,16 @@ type watcher struct {
 
 // Service holds parked polls. It is safe for concurrent use.
 type Service struct {
+	// Refusals records the polls that a limit keeps from waiting. It may be nil.
+	Refusals *budget.Refusals
+
 	clock  clock.Clock
 	wakeup lifecycle.Signal
 
 	mu       sync.Mutex
 	watchers map[*queue.Queue][]watcher // a queue is Watched exactly while it has an entry
 	count    int                        // parked polls
-	weight   int                        // of the parked polls
+	weights  budget.Ledger              // of the parked polls
 	ready    []*Poll                    // no longer parked, and not yet resumed
 	closed   bool
 }
@@ -93,8 +99,16 @@ func New(clk clock.Clock) *Service {
 func (s *Service) Park(p *Poll) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	full := func(w Watch) bool { return len(s.watchers[w.Queue]) >= maxPerQueue }
-	if s.closed || s.weight >= maxWeight || len(p.Watches) == 0 || slices.ContainsFunc(p.Watches, full) {
+	if s.closed || len(p.Watches) == 0 {
+		return false
+	}
+	total, own := s.weights.Held(p.Owner)
+	full := func(w Watch) bool {
+		n := int64(len(s.watchers[w.Queue]))
+		return !budget.Fits(maxPerQueue, n, min(own, n), 1)
+	}
+	if !budget.Fits(maxWeight, total, own, 1) || slices.ContainsFunc(p.Watches, full) {
+		s.Refusals.Add(budget.HeldPulls, p.Owner)
 		return false
 	}
 	for _, w := range p.Watches {
@@ -103,7 +117,7 @@ func (s *Service) Park(p *Poll) bool {
 	}
 	p.parked = true
 	s.count++
-	s.weight += p.weight()
+	s.weights.Add(p.Owner, p.weight())
 	if slices.ContainsFunc(p.Watches, Watch.hasMessages) {
 		s.wakeLocked(p)
 	} else if s.count == 1 {
@@ -128,13 +142,18 @@ func (s *Service) Len() int {
 	return s.count
 }
 
-// Arrived marks the polls that match a new message as ready. BatchEnd resumes them.
+// Arrived marks the polls that match a new message as ready. BatchEnd resumes them. A poll whose
+// filter would hold up dispatch counts as matching.
 func (s *Service) Arrived(q *queue.Queue, offset, tags int64, v *message.View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	work := brokerapi.FilterAllowance(brokerapi.QuickWork)
 	s.unparkLocked(q, func(w watcher) bool {
 		f := &w.poll.Filter
-		return offset >= w.offset && (f.Tags == nil || f.Tags(tags)) && (f.Props == nil || f.Props(v.Properties()))
+		if offset < w.offset || f.Tags != nil && !f.Tags(tags) {
+			return false
+		}
+		return f.Props == nil || f.Cost != nil && !work.Spend(f.Cost(len(v.Properties()))) || f.Props(v.Properties())
 	})
 }
 
@@ -173,7 +192,7 @@ func (s *Service) unparkLocked(q *queue.Queue, selected func(watcher) bool) {
 		}
 		w.poll.parked = false
 		s.count--
-		s.weight -= w.poll.weight()
+		s.weights.Add(w.poll.Owner, -w.poll.weight())
 		s.ready = append(s.ready, w.poll)
 		for _, watch := range w.poll.Watches {
 			if watch.Queue == q {

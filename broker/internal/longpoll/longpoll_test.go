@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/store/queue"
 )
 
@@ -63,7 +64,8 @@ func TestPollCompletesOnce(t *testing.T) {
 		if r.resumed != tt.resumed || r.aborted != tt.aborted {
 			t.Errorf("%s: resumed %d times and aborted %d times", tt.name, r.resumed, r.aborted)
 		}
-		if s.Len() != 0 || s.weight != 0 || a.Watched.Load() || b.Watched.Load() || s.Park(&r.Poll) {
+		if weight, _ := s.weights.Held(budget.Owner{}); s.Len() != 0 || weight != 0 || a.Watched.Load() ||
+			b.Watched.Load() || s.Park(&r.Poll) {
 			t.Errorf("%s: the closed service holds a poll", tt.name)
 		}
 	}
@@ -85,6 +87,10 @@ func TestLimits(t *testing.T) {
 	}
 	if s.Len() != maxPerQueue {
 		t.Errorf("%d polls on one queue", s.Len())
+	}
+	second := newRequest(busy)
+	if second.Owner.User = "second"; !s.Park(&second.Poll) {
+		t.Error("one owner has used up the queue's limit")
 	}
 	heavy := newRequest(other)
 	heavy.FilterBytes = maxWeight * filterBytesPerWeight

@@ -15,16 +15,18 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/store"
 )
 
 // Deps lists the dependencies of a Catalog.
 type Deps struct {
-	Config  func() *conf.Broker
-	Clock   clock.Clock
-	Store   *store.Store
-	Journal *journal.Journal
-	Stats   *stats.Recorder
+	Config   func() *conf.Broker
+	Clock    clock.Clock
+	Store    *store.Store
+	Journal  *journal.Journal
+	Stats    *stats.Recorder
+	Refusals *budget.Refusals
 }
 
 // Listener is notified of changes made through this Catalog, but not of replicated ones. Its
@@ -38,6 +40,10 @@ type Listener struct {
 
 // Catalog holds a broker's topics and groups. It is safe for concurrent use.
 type Catalog struct {
+	// MaxEntries is the limit of AdmitCreation. It must not change while the broker runs.
+	MaxEntries int64
+
+	created   budget.Ledger
 	deps      Deps
 	system    map[string]bool // names of the built-in topics
 	listeners []Listener
@@ -50,7 +56,7 @@ type Catalog struct {
 
 // New returns a catalog over the store's state.
 func New(deps Deps) *Catalog {
-	c := &Catalog{deps: deps, system: map[string]bool{}}
+	c := &Catalog{MaxEntries: maxEntries(), deps: deps, system: map[string]bool{}}
 	for _, t := range c.builtinTopics() {
 		c.system[t.TopicName] = true
 	}

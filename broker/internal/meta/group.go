@@ -45,6 +45,9 @@ func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGro
 	if !c.deps.Config().AutoCreateSubscriptionGroup || ValidateGroup(name) != nil {
 		return nil, code.New(code.SubscriptionGroupNotExist, "subscription group not exist, %s%s", name, FAQ)
 	}
+	if err := c.checkRetryName(name); err != nil {
+		return nil, err
+	}
 	defaults := DefaultGroup(strings.Clone(name))
 	term := c.deps.Journal.Accepting()
 	if term == nil {
@@ -72,7 +75,7 @@ func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig) error {
 	}
 	start := c.deps.Clock.Now()
 	for i := range list {
-		if err := checkGroup(&list[i]); err != nil {
+		if err := cmp.Or(checkGroup(&list[i]), c.checkRetryName(list[i].GroupName)); err != nil {
 			return err
 		}
 	}

@@ -24,6 +24,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/txn"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/store"
 )
@@ -69,6 +71,10 @@ type Sources struct {
 	DetouredRequests func() int64
 	// Unproven counts the callers that lacked a proof of cluster membership.
 	Unproven func() int64
+
+	Refusals *budget.Refusals
+	// Quotas describes the quotas whose subjects contain a text.
+	Quotas func(filter string) []adminext.QuotaUse
 }
 
 // RequestQueue holds requests that wait for a worker.
@@ -92,6 +98,7 @@ var sections = []section{
 	dedupSection,
 	clientSection,
 	accessSection,
+	quotaSection,
 	lagSection,
 	coldReadSection,
 	popSection,

@@ -47,7 +47,7 @@ func (s *Service) checkAccess(
 	case k.QueueID >= topic.ReadQueueNums:
 		return nil, nil, errIllegalQueue(code.InvalidParameter, call, topic, k.QueueID)
 	}
-	group, err := s.Meta.EnsureGroup(k.Group, call.MayBlock)
+	group, err := s.Meta.GroupFor(call, k.Group)
 	switch {
 	case err != nil:
 		return nil, nil, err

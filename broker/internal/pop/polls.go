@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -43,8 +44,8 @@ func (s *pollSet) watches(k lease.Key) bool {
 // pollTable holds the waiting requests. Unlike with pulls, a message wakes only one request of a
 // set, which wakes the next if messages remain.
 type pollTable struct {
-	count   atomic.Int64 // of parked requests; read without the lock
-	weight  int64        // count, plus the surcharge for long filters
+	count   atomic.Int64  // of parked requests; read without the lock
+	weights budget.Ledger // count, plus the surcharge for long filters
 	sets    map[pollKey]*pollSet
 	byTopic map[string]map[*pollSet]struct{}
 	ready   []*request
@@ -84,7 +85,7 @@ func (t *pollTable) add(r *request) {
 	set.requests = append(set.requests, r)
 	r.set, r.held, r.recheckAt, r.sources = set, true, r.deadline, nil
 	t.count.Add(1)
-	t.weight += r.weight()
+	t.weights.Add(r.call.Owner(), r.weight())
 }
 
 // wake hands a parked request to the workers.
@@ -101,7 +102,7 @@ func (t *pollTable) wake(r *request) {
 	}
 	r.set = nil
 	t.count.Add(-1)
-	t.weight -= r.weight()
+	t.weights.Add(r.call.Owner(), -r.weight())
 	t.schedule(r)
 }
 
@@ -139,9 +140,11 @@ func (s *Service) PollingCount(call brokerapi.Call, k brokerapi.GroupQueue) (int
 func (m *master) park(r *request) {
 	c, refusal := m.Config(), code.PollingTimeout
 	m.mu.Lock()
+	total, own := m.polls.weights.Held(r.call.Owner())
 	switch {
 	case m.polls.closed || m.now() >= r.deadline || r.cancelled.Load():
-	case m.polls.weight >= c.MaxPopPollingSize || m.polls.len(r.pollKey()) >= int(c.PopPollingSize):
+	case !budget.Fits(c.MaxPopPollingSize, total, own, 1) || m.polls.len(r.pollKey()) >= int(c.PopPollingSize):
+		m.Refusals.Add(budget.HeldPops, r.call.Owner())
 		refusal = code.PollingFull
 	default:
 		m.polls.add(r)
@@ -229,13 +232,14 @@ func (m *master) offerLocked(k lease.Key) {
 func (m *master) arrived(v *message.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	work := brokerapi.FilterAllowance(brokerapi.QuickWork)
 	for set := range m.polls.byTopic[string(v.Topic())] {
 		topic := slices.IndexFunc(set.topics, func(name string) bool { return name == string(v.Topic()) })
 		k := lease.Key{Group: set.key.Group, Topic: set.topics[topic], QueueID: v.QueueID()}
 		if !set.watches(k) {
 			continue
 		}
-		if i := slices.IndexFunc(set.requests, func(r *request) bool { return r.accepts(k.Topic, v) }); i >= 0 {
+		if i := slices.IndexFunc(set.requests, func(r *request) bool { return r.accepts(k.Topic, v, &work) }); i >= 0 {
 			m.tryWakeLocked(set.requests[i], k)
 		} else {
 			set.requests[0].recheckAt = min(set.requests[0].recheckAt, m.now()+skipFilteredMs)
@@ -243,8 +247,11 @@ func (m *master) arrived(v *message.View) {
 	}
 }
 
-func (r *request) accepts(topic string, v *message.View) bool {
-	return !r.repeating && r.subscription.Match(topic, r.master.Config(), v.Properties())
+// accepts also reports true if the filter would hold up dispatch.
+func (r *request) accepts(topic string, v *message.View, work *brokerapi.FilterAllowance) bool {
+	props := v.Properties()
+	return !r.repeating &&
+		(!work.Spend(r.subscription.Cost(len(props))) || r.subscription.Match(topic, r.master.Config(), props))
 }
 
 func (m *master) expirePollsLocked(now int64) {

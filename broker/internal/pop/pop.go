@@ -34,6 +34,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -59,6 +60,7 @@ type Deps struct {
 	Sessions *session.Registry
 	Offsets  *offset.Service
 	Stats    *stats.Recorder
+	Refusals *budget.Refusals
 	// RequireLevel returns nil if records of a format level may be written. It may block.
 	RequireLevel func(format.Level) error
 }

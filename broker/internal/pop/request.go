@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 )
@@ -52,7 +54,15 @@ type request struct {
 	repeating  bool                // the request repeats an ordered pop
 	popTime    int64
 	backlog    int64
+	work       filterWork // of the current attempt
+	resumed    bool       // the request runs on a poll worker
 	*buffers
+}
+
+// filterWork tracks the limit on the work of a request's filter, over all of its queues.
+type filterWork struct {
+	left                int
+	exhausted, advanced bool
 }
 
 // buffers is the pooled memory of an attempt.
@@ -130,9 +140,15 @@ func (r *request) attempt() error {
 		}
 	}
 	r.buffers, r.popTime, r.backlog, r.groupSince = bufferPool.Get().(*buffers), 0, 0, 0
+	if r.work = (filterWork{left: brokerapi.QuickWork}); !r.resumed {
+		r.work.left = r.call.FilterWork(r.subscription.Cost(message.MaxProperties))
+	}
 	err := r.collect()
 	if len(r.picks) == 0 {
 		r.releaseBuffers()
+		if err == nil && r.work.exhausted && r.call.NeedsCompute(r.work.advanced) {
+			err = brokerapi.ErrCostlyRead
+		}
 		if err == nil {
 			r.master.park(r)
 		}
@@ -155,13 +171,26 @@ func (r *request) attempt() error {
 // resume continues a request on a poll worker.
 func (r *request) resume() {
 	m := r.master
-	r.call.MayBlock = true
+	r.call.MayBlock, r.call.MayCompute, r.resumed = true, false, true
 	if r.abandoned() || m.Journal.Accepting() != m.term {
 		m.wakeNext(r)
 		r.complete(code.PollingTimeout)
 	} else if err := r.attempt(); err != nil {
 		m.wakeNext(r)
+		r.fail(err)
+	}
+}
+
+// fail ends a resumed request. If its filter is too costly for a poll worker, the consumer is made to
+// send a new pop, which can use a lane.
+func (r *request) fail(err error) {
+	switch {
+	case !errors.Is(err, brokerapi.ErrCostlyRead):
 		r.done.Done(nil, err)
+	case r.mode == notifying:
+		r.done.Done(&brokerapi.PopResult{Code: code.Success, Held: true}, nil)
+	default:
+		r.complete(code.PollingTimeout)
 	}
 }
 

@@ -129,7 +129,8 @@ func (m *master) retryQueue(k lease.Key) (topic string, id int32, err error) {
 	c := m.Config()
 	source, original := receipt.SplitTopic(k.Group, k.Topic)
 	switch {
-	case source == receipt.Original && c.EnableRetryTopicV2, !readsRetryV1(c):
+	case source == receipt.Original && c.EnableRetryTopicV2, !readsRetryV1(c),
+		m.ownedByAnother(receipt.RetryV1.Topic(k.Group, original)):
 		source = receipt.RetryV2
 	case source == receipt.Original:
 		source = receipt.RetryV1

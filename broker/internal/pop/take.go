@@ -212,6 +212,7 @@ func (r *request) read(src *source, from int64) (int64, error) {
 		Count: int(r.MaxMessages) - len(r.picks), Bytes: int(c.MaxTransferBytesOnMessageInMemory), ScanUnits: scanUnits,
 	}
 	filter := r.subscription.Filter(src.key.Topic, c)
+	filter.MaxWork = max(r.work.left, 1)
 	switch err := r.master.Store.Read(&r.plan, src.queue, max(from, low), limits, filter, !r.call.MayBlock); {
 	case errors.Is(err, store.ErrArchived):
 		return 0, brokerapi.ErrArchiveRead
@@ -220,7 +221,11 @@ func (r *request) read(src *source, from int64) (int64, error) {
 	case err != nil:
 		return 0, err
 	}
+	r.work.left -= r.plan.Work
+	r.work.exhausted = r.work.exhausted || r.plan.OutOfWork
+	r.work.advanced = r.work.advanced || r.plan.Next > from
 	start, retry := len(r.records), isRetry(src.key)
+	shared := retry && r.master.ownedByAnother(src.key.Topic)
 	r.records = r.plan.AppendTo(r.records)
 	rest := r.records[start:]
 	for range r.plan.Count {
@@ -228,7 +233,7 @@ func (r *request) read(src *source, from int64) (int64, error) {
 		if err := v.Parse(rest); err != nil {
 			return 0, fmt.Errorf("read queue %d of %s at %d: %w", src.key.QueueID, src.key.Topic, from, err)
 		}
-		if rest = rest[v.Size():]; !retry || !isForOtherGroup(&v, r.Group) {
+		if rest = rest[v.Size():]; !retry || !isForOtherGroup(&v, r.Group, shared) {
 			r.picks = append(r.picks, pick{key: src.key, offset: v.QueueOffset(), record: v.Bytes()})
 		}
 	}

@@ -3,20 +3,21 @@ package produce
 import (
 	"strconv"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 )
 
 // divert decides whether a message is held back in a system topic. A branch may change the draft's
 // topic, queue and flags, replace props.text, and append properties to p.props.
-func (s *Service) divert(p *pendingSend, d *message.Draft, props *clientProps, mayBlock bool) error {
+func (s *Service) divert(p *pendingSend, call *brokerapi.Call, d *message.Draft, props *clientProps) error {
 	switch {
 	case beginsTransaction(d, props):
-		return s.divertToHalfTopic(p, d, props)
+		return s.divertToHalfTopic(p, call, d, props)
 	case props.delayLevel > 0:
 		p.props = s.divertToDelayLevel(p.props, d, props.delayLevel)
 	case props.timer.Timed():
-		return s.divertToTimer(p, d, props, mayBlock)
+		return s.divertToTimer(p, call, d, props)
 	}
 	return nil
 }

@@ -31,6 +31,9 @@ func (s *Service) draftSingle(
 	if err := props.scan(req.Properties); err != nil {
 		return err
 	}
+	if props.replyTo != nil && !p.reply {
+		s.addressReplies(call, topic.TopicName, &props)
+	}
 	d := s.addDraft(p, call, req, topic)
 	if message.IsRetryTopic(req.Topic) {
 		if err := s.deadLetterIfExhausted(call, req, d, &props); err != nil {
@@ -50,7 +53,7 @@ func (s *Service) draftSingle(
 	if props.priority != nil {
 		applyPriority(p, d, &props, topic)
 	}
-	if err := s.divert(p, d, &props, call.MayBlock); err != nil {
+	if err := s.divert(p, call, d, &props); err != nil {
 		return err
 	}
 

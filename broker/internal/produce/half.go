@@ -1,6 +1,8 @@
 package produce
 
 import (
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,8 +21,8 @@ func beginsTransaction(d *message.Draft, props *clientProps) bool {
 }
 
 // divertToHalfTopic holds a message back until its transaction is committed.
-func (s *Service) divertToHalfTopic(p *pendingSend, d *message.Draft, props *clientProps) error {
-	if err := s.deps.AdmitTransaction(); err != nil {
+func (s *Service) divertToHalfTopic(p *pendingSend, call *brokerapi.Call, d *message.Draft, props *clientProps) error {
+	if err := s.deps.AdmitTransaction(p.owner); err != nil {
 		return err
 	}
 	switch group := props.text.Lookup(message.PropProducerGroup); {
@@ -31,6 +33,9 @@ func (s *Service) divertToHalfTopic(p *pendingSend, d *message.Draft, props *cli
 	case max(len(group), len(p.uniqueKey)) > maxHalfNameLen:
 		return code.New(code.MessageIllegal,
 			"PGROUP and UNIQ_KEY of a transactional message are limited to %d bytes", maxHalfNameLen)
+	}
+	if err := s.own(p, call, props, quota.Transactions, s.deps.OpenTransactions); err != nil {
+		return err
 	}
 	// A message that was consumed or sent before can carry the broker's properties.
 	props.text = rocketmq.Half.Filter(props.text)

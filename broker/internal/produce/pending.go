@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -29,6 +30,11 @@ type pendingSend struct {
 	kind    stats.Kind
 	outcome error // set by complete for Finish
 
+	owner     budget.Owner
+	reply     bool           // the message answers a request
+	queued    bool           // the send counts in Service.queued
+	unapplied *budget.Ledger // in which the send counts, or nil
+
 	drafts    []message.Draft
 	entries   []commitlog.Entry
 	props     []byte // a separator, followed by the properties that the broker adds
@@ -37,9 +43,9 @@ type pendingSend struct {
 	handle    []byte // backs result.RecallHandle
 }
 
-func (s *Service) newPending(queueID int32) *pendingSend {
+func (s *Service) newPending(owner budget.Owner, queueID int32) *pendingSend {
 	p := s.pool.Get().(*pendingSend)
-	p.result.QueueID = queueID
+	p.owner, p.result.QueueID = owner, queueID
 	return p
 }
 
@@ -125,6 +131,13 @@ func (p *pendingSend) fillResult() {
 }
 
 func (p *pendingSend) release() {
+	if p.queued {
+		p.service.queued.Add(p.owner, -1)
+	}
+	if p.unapplied != nil {
+		p.unapplied.Add(p.owner, -1)
+	}
+	p.reply, p.queued, p.unapplied = false, false, nil
 	clear(p.drafts)
 	clear(p.entries)
 	p.drafts, p.entries = p.drafts[:0], p.entries[:0]

@@ -18,6 +18,7 @@ type clientProps struct {
 	text        message.Props // without the reserved properties
 	priority    []byte
 	uniqueKey   []byte
+	replyTo     []byte
 	delayLevel  int
 	timer       timer.Request
 	transaction bool
@@ -35,6 +36,8 @@ func (p *clientProps) scan(text message.Props) error {
 		switch string(name) {
 		case message.PropUniqueKey:
 			p.uniqueKey = value
+		case message.PropReplyToClient:
+			p.replyTo = value
 		case message.PropDelay:
 			p.delayLevel, _ = strconv.Atoi(string(value))
 		case message.PropTransaction:

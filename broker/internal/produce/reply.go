@@ -25,8 +25,12 @@ func (s *Service) Reply(
 	call brokerapi.Call, req *brokerapi.SendRequest, done brokerapi.Completion[brokerapi.SendResult],
 ) error {
 	term := s.deps.Journal.Accepting()
-	clientID, addressed := req.Properties.Get(message.PropReplyToClient)
-	requester := s.deps.Sessions.Producer(clientID)
+	to, addressed := req.Properties.Get(message.PropReplyToClient)
+	address := rocketmq.ParseReplyAddress(to)
+	if call.User == "" { // This broker may have no access control yet, and then knows no users.
+		address.Owner = ""
+	}
+	clientID, requester := address.ClientID, s.deps.Sessions.Producer(address.ClientID, address.Owner)
 	if term == nil && requester == nil {
 		return brokerapi.ErrNotMaster
 	}
@@ -35,7 +39,8 @@ func (s *Service) Reply(
 		return err
 	}
 	queueID := chooseQueue(req, topic)
-	p := s.newPending(queueID)
+	p := s.newPending(call.Owner(), queueID)
+	p.reply = true
 	if err := s.draftSingle(p, &call, req, topic); err != nil {
 		p.release()
 		return err
@@ -48,7 +53,8 @@ func (s *Service) Reply(
 	case requester == nil:
 		reply.pushFailed("push reply message fail, channel of <%s> not found.", clientID)
 	default:
-		event := s.replyEvent(&call, req, queueID)
+		event := s.replyEvent(&call, req, queueID, clientID)
+		event.RequestTopic = address.Topic
 		s.deps.Sessions.CallUnlimited(requester, event, ReplyTimeout, func(ack *brokerapi.EventReply, err error) {
 			if err != nil || ack.Err() != nil {
 				reply.pushFailed("push reply message to %sfail.", clientID)
@@ -82,9 +88,12 @@ func (s *Service) storeReply(term *journal.Term, p *pendingSend, reply *pendingR
 	}
 }
 
-func (s *Service) replyEvent(call *brokerapi.Call, req *brokerapi.SendRequest, queueID int32) brokerapi.Event {
+func (s *Service) replyEvent(
+	call *brokerapi.Call, req *brokerapi.SendRequest, queueID int32, clientID string,
+) brokerapi.Event {
 	cfg, now := s.deps.Config(), s.deps.Clock.NowMs()
-	props := rocketmq.Send.Props(make([]byte, 0, len(req.Properties)+96), req.Properties)
+	props := rocketmq.Send.Props(make([]byte, 0, len(req.Properties)+96),
+		rocketmq.WithReplyAddress(req.Properties, clientID))
 	props = message.AppendProp(props, message.PropMsgRegion, cfg.RegionId)
 	props = message.AppendProp(props, message.PropTraceOn, strconv.FormatBool(cfg.TraceOn))
 	props = message.AppendProp(props, message.PropPushReplyTime, strconv.FormatInt(now, 10))

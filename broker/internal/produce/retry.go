@@ -28,7 +28,7 @@ func (s *Service) deadLetterIfExhausted(
 	call *brokerapi.Call, req *brokerapi.SendRequest, d *message.Draft, props *clientProps,
 ) error {
 	name, _, _ := strings.Cut(strings.TrimPrefix(req.Topic, message.RetryPrefix), "+")
-	group, err := s.deps.Meta.EnsureGroup(name, call.MayBlock)
+	group, err := s.deps.Meta.GroupFor(call, name)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -19,7 +20,7 @@ import (
 func (s *Service) Send(
 	call brokerapi.Call, req *brokerapi.SendRequest, done brokerapi.Completion[brokerapi.SendResult],
 ) error {
-	term, err := s.admit()
+	term, err := s.admit(call.Owner())
 	if err != nil {
 		return err
 	}
@@ -30,7 +31,7 @@ func (s *Service) Send(
 	if req.QueueID < 0 && topic.WriteQueueNums <= 0 {
 		return code.New(code.InvalidParameter, "topic[%s] has no write queue", req.Topic)
 	}
-	p := s.newPending(chooseQueue(req, topic))
+	p := s.newPending(call.Owner(), chooseQueue(req, topic))
 	if req.Batch {
 		err = s.draftBatch(p, &call, req, topic)
 	} else {
@@ -38,6 +39,7 @@ func (s *Service) Send(
 	}
 	if err == nil {
 		p.done = done
+		s.countQueued(p)
 		err = p.appendSend(term, topic, call.MayBlock)
 	}
 	if err != nil {
@@ -47,7 +49,7 @@ func (s *Service) Send(
 }
 
 // admit returns the term in which to append, or the reason why no message is accepted now.
-func (s *Service) admit() (*journal.Term, error) {
+func (s *Service) admit(owner budget.Owner) (*journal.Term, error) {
 	term := s.deps.Journal.Accepting()
 	if term == nil || s.deps.Store.Forked() { // An acting master takes no messages.
 		return nil, brokerapi.ErrNotMaster
@@ -57,9 +59,10 @@ func (s *Service) admit() (*journal.Term, error) {
 	}
 	// The limit is enforced here and not by the store, so that overloading producers cannot lock
 	// out offset commits and metadata changes.
-	if limit := int(s.deps.Config().SendThreadPoolQueueCapacity); s.deps.Store.Waiting() >= limit {
+	if s.queueFull(owner) {
 		s.Flush() // The waiting sends may only lack the flush at the end of their burst.
-		if s.deps.Store.Waiting() >= limit {
+		if s.queueFull(owner) {
+			s.deps.Refusals.Add(budget.SendQueue, owner)
 			return nil, s.deps.Journal.ClientError(store.ErrBusy)
 		}
 	}
@@ -104,6 +107,9 @@ func (s *Service) resolveTopic(call *brokerapi.Call, req *brokerapi.SendRequest)
 func (s *Service) createTopic(call *brokerapi.Call, req *brokerapi.SendRequest) (*body.TopicConfig, error) {
 	if !call.MayBlock {
 		return nil, brokerapi.ErrWouldBlock
+	}
+	if err := s.deps.Meta.AdmitCreation(call.Owner(), 1); err != nil {
+		return nil, err
 	}
 	var sysFlag int32
 	if req.UnitMode {

@@ -25,11 +25,11 @@ const firstRetryLevel = 3
 func (s *Service) SendBack(
 	call brokerapi.Call, req *brokerapi.SendBackRequest, done brokerapi.Completion[struct{}],
 ) error {
-	term, err := s.admit()
+	term, err := s.admit(call.Owner())
 	if err != nil {
 		return err
 	}
-	group, err := s.deps.Meta.EnsureGroup(req.Group, call.MayBlock)
+	group, err := s.deps.Meta.GroupFor(&call, req.Group)
 	if err != nil {
 		return err
 	}
@@ -153,9 +153,10 @@ func offsetID(v *message.View) string {
 	return string(message.AppendID(nil, v.StoreHost(), v.PhyOffset()))
 }
 
-// originalTopic returns the topic to which a message was first sent.
+// originalTopic returns the topic to which a message was first sent. Outside the topics of a group,
+// the property is only a producer's claim.
 func originalTopic(v *message.View) string {
-	if topic, ok := v.Properties().Get(message.PropRetryTopic); ok {
+	if topic, ok := v.Properties().Get(message.PropRetryTopic); ok && rocketmq.IsGroupTopic(string(v.Topic())) {
 		return topic
 	}
 	return string(v.Topic())

@@ -86,6 +86,7 @@ func TestPropertiesOfACopy(t *testing.T) {
 		stale = "a=b DELAY=9 REAL_TOPIC=X REAL_QID=9 TIMER_DELAY_SEC=1 TIMER_DELAY_MS=1 TIMER_DELIVER_MS=1 " +
 			"DLQ_ORIGIN_TOPIC=X DLQ_ORIGIN_MESSAGE_ID=x "
 		retried = "UNIQ_KEY=k RETRY_TOPIC=First ORIGIN_MESSAGE_ID=first "
+		claimed = "UNIQ_KEY=k RETRY_TOPIC=T ORIGIN_MESSAGE_ID=first " // The record is stored in T.
 		waiting = "DELAY=3 REAL_TOPIC=%RETRY%G REAL_QID=0"
 	)
 	for _, c := range []struct {
@@ -94,14 +95,19 @@ func TestPropertiesOfACopy(t *testing.T) {
 		want       string
 	}{
 		{stale, 0, "a=b RETRY_TOPIC=T ORIGIN_MESSAGE_ID=$id " + waiting},
-		{retried, 0, retried + waiting},
+		{retried, 0, claimed + waiting},
 		{stale, -1, "a=b RETRY_TOPIC=T ORIGIN_MESSAGE_ID=$id DLQ_ORIGIN_TOPIC=T DLQ_ORIGIN_MESSAGE_ID=$id"},
-		{retried, -1, retried + "DLQ_ORIGIN_TOPIC=First DLQ_ORIGIN_MESSAGE_ID=k"},
+		{retried, -1, claimed + "DLQ_ORIGIN_TOPIC=T DLQ_ORIGIN_MESSAGE_ID=k"},
 	} {
 		phy, id := f.consumed(0, c.properties)
 		v := f.sendBack(backRequest{Group: "G", Offset: phy, DelayLevel: c.level})
 		expectProps(t, v.Properties(), strings.ReplaceAll(c.want, "$id", id))
 	}
+	phy := f.PutDraft(&message.Draft{
+		Topic: "%RETRY%G", BornHost: peer, StoreHost: brokertest.Host, Body: []byte("body"), Properties: props(retried),
+	})
+	expectProps(t, f.sendBack(backRequest{Group: "G", Offset: phy, DelayLevel: -1}).Properties(),
+		retried+"DLQ_ORIGIN_TOPIC=First DLQ_ORIGIN_MESSAGE_ID=k")
 }
 
 func TestRetriesGoToQueuesThatBothGroupAndTopicHave(t *testing.T) {

@@ -22,11 +22,13 @@ import (
 	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -52,7 +54,11 @@ type Deps struct {
 	Timers     *timer.Service
 	Dedup      *dedup.Service
 	// AdmitTransaction returns the reason why no transaction may begin, or nil.
-	AdmitTransaction func() error
+	AdmitTransaction func(budget.Owner) error
+	// OpenTransactions counts the open transactions of an owner.
+	OpenTransactions func(budget.Owner) int64
+	Quotas           *quota.Table
+	Refusals         *budget.Refusals
 	// HoldsLocks reports whether a consumer group holds any order lock.
 	HoldsLocks func(group string) bool
 }
@@ -63,6 +69,9 @@ type Service struct {
 	pool       sync.Pool // of *pendingSend
 	addedProps atomic.Pointer[cachedProps]
 	keys       keyGenerator
+	queued     budget.Ledger // See queueFull.
+	// unapplied counts the timers and the transactions of users with a quota while they are being sent.
+	unapplied [2]budget.Ledger
 }
 
 var _ brokerapi.Producer = (*Service)(nil)

@@ -4,15 +4,23 @@ import (
 	"strconv"
 	"unsafe"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
 // divertToTimer holds a message back until its time. A time in the past makes an ordinary message.
-func (s *Service) divertToTimer(p *pendingSend, d *message.Draft, props *clientProps, mayBlock bool) error {
-	plan, err := s.deps.Timers.Schedule(d.Topic, props.timer, mayBlock)
+func (s *Service) divertToTimer(p *pendingSend, call *brokerapi.Call, d *message.Draft, props *clientProps) error {
+	props.timer.Owner = p.owner
+	plan, err := s.deps.Timers.Schedule(d.Topic, props.timer, call.MayBlock)
 	if err != nil || plan.DueMs == 0 {
 		return err
+	}
+	if props.timer.DeleteKey == nil {
+		if err := s.own(p, call, props, quota.Timers, s.deps.Timers.PendingOf); err != nil {
+			return err
+		}
 	}
 	if !message.IsRetryTopic(d.Topic) {
 		p.setRecallHandle(d.Topic, plan.DueMs)

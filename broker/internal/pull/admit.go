@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/offset"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -23,7 +24,7 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	case req.Group == "":
 		return r, brokerapi.MissingField("consumerGroup")
 	}
-	group, err := s.Meta.EnsureGroup(req.Group, call.MayBlock)
+	group, err := s.Meta.GroupFor(call, req.Group)
 	if err != nil {
 		return r, err
 	}
@@ -51,12 +52,15 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		return r, code.New(code.FilterDataNotExist,
 			"The broker's consumer filter data is not exist!Your expression may be wrong!: %v", sub.Err)
 	}
+	filter := sub.Filter(topic.TopicName, c)
+	filter.MaxWork = call.FilterWork(sub.Cost(message.MaxProperties))
 	return read{
 		key:         offset.Key{Group: group.GroupName, Topic: topic.TopicName, QueueID: req.QueueID},
 		queue:       s.Store.Queues.Get(topic.TopicName, req.QueueID),
+		owner:       call.Owner(),
 		offset:      req.Offset,
 		maxMessages: req.MaxMessages,
-		filter:      sub.Filter(topic.TopicName, c),
+		filter:      filter,
 		topicFlag:   topic.TopicSysFlag,
 		groupFlag:   group.GroupSysFlag,
 	}, nil

@@ -22,7 +22,8 @@ type heldPull struct {
 
 // hold parks a pull, or returns nil if that is refused.
 func (s *Service) hold(sess brokerapi.Session, req *brokerapi.PullRequest, r read, done completion) *heldPull {
-	r.held = true
+	// A read that ends early is answered with its position, and the next pull can use a lane.
+	r.held, r.filter.MaxWork = true, brokerapi.QuickWork
 	if r.queue == nil {
 		r.queue = s.Store.Queues.GetOrCreate(r.key.Topic, r.key.QueueID)
 	}
@@ -34,7 +35,7 @@ func (s *Service) hold(sess brokerapi.Session, req *brokerapi.PullRequest, r rea
 	h.wasMember = h.isMember()
 	h.watch[0] = longpoll.Watch{Queue: r.queue, Offset: r.offset}
 	h.poll = longpoll.Poll{
-		Request: h, Watches: h.watch[:], Filter: r.filter, FilterBytes: len(req.Expression),
+		Request: h, Owner: r.owner, Watches: h.watch[:], Filter: r.filter, FilterBytes: len(req.Expression),
 		Deadline: s.Clock.Now().Add(timeout),
 	}
 	if r.queue == nil || !s.Polls.Park(&h.poll) {

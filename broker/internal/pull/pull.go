@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -67,6 +68,7 @@ type read struct {
 	offset      int64
 	maxMessages int32
 	filter      store.Filter
+	owner       budget.Owner
 	topicFlag   int32
 	groupFlag   int32
 	held        bool
@@ -105,6 +107,8 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		return nil, err
 	} else if err := s.read(&r, &buf.plan, call.MayBlock); err != nil {
 		return nil, err
+	} else if buf.plan.OutOfWork && call.NeedsCompute(buf.plan.Next > r.offset) {
+		return nil, brokerapi.ErrCostlyRead
 	} else if s.needsMaster(&r, &buf.plan) {
 		return nil, brokerapi.ErrNotMaster
 	}
@@ -163,7 +167,7 @@ func (s *Service) fillResult(r *read, buf *scratch) {
 		TopicSysFlag: r.topicFlag, GroupSysFlag: r.groupFlag, Held: r.held,
 	}
 	if plan.Status == store.Found {
-		buf.result.Records = plan
+		buf.result.Records, buf.result.Count = plan, plan.Count
 	}
 	// Only the master corrects an offset that is too high. A replica may merely be behind.
 	tooHigh := buf.result.Code == code.PullOffsetMoved &&

@@ -62,7 +62,7 @@ func (s *Service) delay(sess brokerapi.Session, r read, buf *scratch, done compl
 		d.result.Records = d.records
 	}
 	d.watch[0] = longpoll.Watch{Queue: r.queue, Offset: math.MaxInt64} // No arrival ends the delay.
-	d.poll = longpoll.Poll{Request: d, Watches: d.watch[:], Deadline: s.Clock.Now().Add(throttleDelay)}
+	d.poll = longpoll.Poll{Request: d, Owner: r.owner, Watches: d.watch[:], Deadline: s.Clock.Now().Add(throttleDelay)}
 	if len(d.records) != buf.plan.Len() || !s.Polls.Park(&d.poll) {
 		return nil, errThrottled
 	}

@@ -13,8 +13,11 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -23,8 +26,13 @@ import (
 
 // Adapter holds the state that all handlers share.
 type Adapter struct {
-	Lanes   Lanes
-	Replies ReplyBatch
+	Lanes    Lanes
+	Replies  ReplyBatch
+	Quotas   *quota.Table
+	Refusals *budget.Refusals
+	// Throttled counts the bytes of the requests that wait for a quota, and ForwardedPolls the long polls
+	// that this replica is forwarding.
+	Throttled, ForwardedPolls budget.Budget
 	// IsReplica reports whether a replica of this broker connects from the address. Only replicas
 	// and members of the cluster may name another client in rocketmq.HopField. It may be nil.
 	IsReplica func(netip.Addr) bool
@@ -36,13 +44,19 @@ type Adapter struct {
 }
 
 // NewAdapter returns an adapter whose lanes are not running yet.
-func NewAdapter(c *conf.Broker) *Adapter { return &Adapter{Lanes: newLanes(c)} }
+func NewAdapter(c *conf.Broker, refusals *budget.Refusals) *Adapter {
+	return &Adapter{
+		Lanes: newLanes(c), Refusals: refusals,
+		ForwardedPolls: budget.Budget{Name: budget.ForwardedPolls, Limit: maxForwardedPolls, Refusals: refusals},
+		Throttled:      budget.Budget{Name: budget.Throttled, Limit: memlimit.Budget(16, 256<<20), Refusals: refusals},
+	}
+}
 
 // Call describes the sender of a request. It does not allocate.
 func (a *Adapter) Call(r *remoting.Request) brokerapi.Call {
 	return brokerapi.Call{
-		Peer: a.clientAddr(r), Session: SessionOf(r.Conn),
-		Language: r.Language, Version: r.Version, MayBlock: r.OnLane(),
+		Peer: a.clientAddr(r), User: r.User, Session: SessionOf(r.Conn), Language: r.Language, Version: r.Version,
+		MayBlock: r.OnLane() && !r.In(a.Lanes.Deferred), MayCompute: r.In(a.Lanes.Filter),
 	}
 }
 
@@ -55,6 +69,8 @@ func (a *Adapter) Finish(r *remoting.Request, err error, coldLane *remoting.Lane
 	}
 	r.Unpark()
 	switch {
+	case errors.Is(err, brokerapi.ErrCostlyRead):
+		return a.Lanes.Filter.Redo()
 	case a.Lanes.Archive != nil && errors.Is(err, brokerapi.ErrArchiveRead):
 		return a.Lanes.Archive.Redo()
 	case coldLane != nil && errors.Is(err, brokerapi.ErrColdRead):

@@ -23,6 +23,10 @@ func (s connSession) Notify(e brokerapi.Event) error {
 
 // Push implements brokerapi.Session.
 func (s connSession) Push(e brokerapi.Event, done func(*brokerapi.EventReply, error)) (cancel func()) {
+	if err := checkEvent(s.Conn, &e); err != nil {
+		done(nil, err)
+		return func() {}
+	}
 	return s.Go(e.Code, e.Header, e.Body, func(r *remoting.Reply, err error) {
 		if err != nil {
 			done(nil, err)

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/ha"
@@ -18,13 +17,12 @@ const (
 	// The master cannot see the client's connection, so the replica asks
 	// again and again, and stops when the connection closes.
 	pollSlice = time.Second
-	// maxForwardedPolls bounds the long polls of one request code that a replica is forwarding.
-	maxForwardedPolls = 20_000
+	// maxForwardedPolls bounds the long polls that a replica is forwarding.
+	maxForwardedPolls = 40_000
 )
 
 // MasterPoll is MasterOnly for a long poll, which must not occupy a worker of the forward lane.
 func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
-	var running atomic.Int64
 	return f.LocalOr(serve, func(r *remoting.Request) error {
 		asked, _ := r.Ext("pollTime")
 		askedMs, _ := strconv.ParseInt(asked, 10, 64)
@@ -32,8 +30,8 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		if _, forwarded := r.Ext(rocketmq.HopField); forwarded || remaining <= 0 {
 			return f.forward(r, serve, forwardTimeout)
 		}
-		if running.Add(1) > maxForwardedPolls {
-			running.Add(-1)
+		owner, running := f.Adapter.ownerOf(r), &f.Adapter.ForwardedPolls
+		if !running.Take(owner, 1) {
 			return code.New(code.PollingFull, "this replica already forwards %d long polls", maxForwardedPolls)
 		}
 		p := &forwardedPoll{
@@ -42,7 +40,7 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		}
 		p.fields[rocketmq.HopField] = r.Conn.RemoteAddr()
 		go func() { // It ends within one slice of the connection's close.
-			defer running.Add(-1)
+			defer running.Release(owner, 1)
 			p.run()
 		}()
 		return nil

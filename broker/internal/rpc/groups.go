@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"slices"
+
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
@@ -14,6 +16,8 @@ import (
 type GroupHandlers struct {
 	Meta  *meta.Catalog
 	Store *store.Store
+	// Visible returns a test for the groups that the sender of a request may see.
+	Visible func(*remoting.Request) func(group string) bool
 }
 
 // Update serves UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
@@ -54,6 +58,18 @@ func (x *GroupHandlers) Get(r *remoting.Request, h *header.GetSubscriptionGroupC
 // List serves GET_ALL_SUBSCRIPTIONGROUP_CONFIG.
 func (x *GroupHandlers) List(r *remoting.Request, h *header.GetAllSubscriptionGroupRequest) error {
 	table, all := x.Store.State.GroupTable(), x.Store.State.Groups()
+	visible := x.Visible(r)
+	all = slices.DeleteFunc(all, func(g *body.SubscriptionGroupConfig) bool { return !visible(g.GroupName) })
+	for name := range table.SubscriptionGroupTable {
+		if !visible(name) {
+			delete(table.SubscriptionGroupTable, name)
+		}
+	}
+	for name := range table.ForbiddenTable {
+		if !visible(name) {
+			delete(table.ForbiddenTable, name)
+		}
+	}
 	from, to := page(len(all), h.GroupSeq, h.MaxGroupNum, h.DataVersion, table.DataVersion)
 	for i, g := range all {
 		if i < from || i >= to {

@@ -1,17 +1,21 @@
 package rpc
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store"
@@ -23,6 +27,7 @@ type Guard struct {
 	Access  *access.Service
 	Config  func() *conf.Broker
 	Journal *journal.Journal
+	Meta    *meta.Catalog
 	Store   *store.Store
 	// TransactionTopic returns the topic of an unfinished transaction.
 	TransactionTopic func(offset int64) (string, bool)
@@ -38,6 +43,12 @@ func (g *Guard) protect(row route, lane *remoting.Lane, f *Forwarder) remoting.R
 	return remoting.Route{Code: row.code, Serve: func(r *remoting.Request) error {
 		if r.OnLane() {
 			return serve(r)
+		}
+		if row.permission.More != nil && hasLargeBody(r) { // Its resources cannot be decoded on the reader.
+			if _, err := g.identify(r); err != nil {
+				return err
+			}
+			return cmp.Or(lane, g.Lanes.Deferred).Redo()
 		}
 		if lane != nil || row.placement != local && !f.isMaster() {
 			if _, err := g.admit(r, &row.permission); err != nil {
@@ -57,6 +68,9 @@ func (g *Guard) serve(r *remoting.Request, row *route) error {
 	if err == nil && p.stored != nil && !g.Access.Unrestricted(&caller) {
 		err = p.stored(g, r, caller)
 	}
+	if err == nil && p.creates && !g.Access.Unrestricted(&caller) {
+		err = g.admitCreation(r, p)
+	}
 	if err != nil {
 		return err
 	}
@@ -72,20 +86,22 @@ func (g *Guard) admit(r *remoting.Request, p *permission) (auth.Caller, error) {
 	if p.peer != nil && p.peer(g, r) {
 		return auth.Caller{}, nil
 	}
-	caller, err := g.Authenticate(r)
-	if err != nil {
+	caller, err := g.identify(r)
+	switch {
+	case err != nil:
 		return caller, err
-	}
-	if p.role != nil {
+	case p.role != nil:
 		return caller, p.role(g, caller)
+	case p.check != nil:
+		return caller, p.check(g, r, caller)
 	}
 	watch, cluster := watchOf(r.Conn), g.Config().BrokerClusterName
 	lasting := p.lasting && watch != nil
 	// A replica or proxy shares its connection among clients, and watches each of them itself.
-	shared := lasting && isForwarded(r) && g.clientAddr(r) != peerAddr(r)
+	shared := lasting && g.isShared(r)
 	err = p.Each(&r.Command, cluster, func(res auth.Resource, actions auth.Action) (err error) {
 		if actions != 0 {
-			err = g.Access.Authorize(&caller, res, actions)
+			err = g.authorize(&caller, res, actions)
 		}
 		if err == nil && lasting && (actions == 0 || !shared) {
 			watch.Add(g.Access.Checker, &caller, res, actions)
@@ -93,6 +109,45 @@ func (g *Guard) admit(r *remoting.Request, p *permission) (auth.Caller, error) {
 		return err
 	})
 	return caller, err
+}
+
+// authorize also asks for the groups whose retries a group's name would lead to.
+func (g *Guard) authorize(caller *auth.Caller, res auth.Resource, actions auth.Action) error {
+	err := g.Access.Authorize(caller, res, actions)
+	if err == nil && res.IsGroup() {
+		for _, owner := range g.Meta.RetryOwners(res.Name) {
+			err = cmp.Or(err, g.Access.Authorize(caller, auth.Group(owner), actions))
+		}
+	}
+	return err
+}
+
+// admitCreation applies the limit on topics and groups to an administrative request.
+func (g *Guard) admitCreation(r *remoting.Request, p *permission) error {
+	missing := int64(0)
+	_ = p.Each(&r.Command, "", func(res auth.Resource, _ auth.Action) error { // It has been admitted.
+		if res.IsGroup() && g.Meta.Group(res.Name) == nil || !res.IsGroup() && g.Meta.Topic(res.Name) == nil {
+			missing++
+		}
+		return nil
+	})
+	if missing == 0 {
+		return nil
+	}
+	return g.Meta.AdmitCreation(g.ownerOf(r), missing)
+}
+
+func (g *Guard) checkReply(r *remoting.Request, caller auth.Caller) error {
+	return g.Access.AuthorizeReply(&caller, &r.Command, g.Config().BrokerClusterName)
+}
+
+// VisibleGroups returns a test for the groups that the sender of an admitted request may see.
+func (g *Guard) VisibleGroups(r *remoting.Request) func(group string) bool {
+	caller, err := g.Authenticate(r)
+	all := g.Access.Allows(&caller, auth.Cluster(g.Config().BrokerClusterName), auth.Get|auth.List)
+	return func(group string) bool {
+		return err == nil && (all || g.Access.Allows(&caller, auth.Group(group), auth.Describe))
+	}
 }
 
 // Authenticate identifies the original sender of a request. If a forwarding mark is not believed,
@@ -114,6 +169,8 @@ func isForwarded(r *remoting.Request) bool { return auth.Field(&r.Command, rocke
 type connWatch struct {
 	*auth.Watch
 	checker *auth.Checker
+	// readPasswords is set once the audit log says so. A proxy reads them every second.
+	readPasswords atomic.Bool
 }
 
 func watchOf(c *remoting.Conn) *connWatch {
@@ -123,7 +180,7 @@ func watchOf(c *remoting.Conn) *connWatch {
 
 func (g *Guard) opened(c *remoting.Conn) {
 	if g.Access.Enabled() {
-		c.Data.Store(&connWatch{g.Access.Watches.Open(c.Close), g.Access.Checker})
+		c.Data.Store(&connWatch{Watch: g.Access.Watches.Open(c.Close), checker: g.Access.Checker})
 	}
 }
 
@@ -133,14 +190,26 @@ func (g *Guard) closed(c *remoting.Conn) {
 	}
 }
 
-var errForeignTransaction = errors.New("the producer may not publish to the transaction's topic")
+var errForeignMessage = errors.New("the client has no permission for the topic of the message")
 
-// checkEvent keeps a transaction check, which contains the message, from other tenants. Any user
-// can join any producer group.
+// checkEvent keeps the events that contain a message from other tenants. Any user can join any
+// producer group, and take any client id.
 func checkEvent(c *remoting.Conn, e *brokerapi.Event) error {
-	h, isCheck := e.Header.(*header.CheckTransactionStateRequest)
-	if w := watchOf(c); isCheck && w != nil && !w.Allows(w.checker, auth.Topic(h.Topic), auth.Pub) {
-		return errForeignTransaction
+	w, allowed := watchOf(c), true
+	if w == nil {
+		return nil
+	}
+	switch h := e.Header.(type) {
+	case *header.CheckTransactionStateRequest:
+		allowed = w.Allows(w.checker, auth.Topic(h.Topic), auth.Pub)
+	case *header.ReplyMessageRequest:
+		allowed = e.RequestTopic == "" || w.Allows(w.checker, auth.Topic(e.RequestTopic), auth.Pub)
+	case *header.ConsumeMessageDirectlyResultRequest:
+		var v message.View
+		allowed = v.Parse(e.Body) == nil && w.Allows(w.checker, auth.Stored(&v, h.ConsumerGroup), auth.Sub)
+	}
+	if !allowed {
+		return errForeignMessage
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ type Handlers struct {
 	Topics  TopicHandlers
 	Groups  GroupHandlers
 	Users   UserHandlers
+	Quotas  QuotaHandlers
 
 	// The broker itself.
 	Replication ReplicationHandlers

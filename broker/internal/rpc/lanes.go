@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"runtime"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
@@ -13,13 +14,24 @@ type Lanes struct {
 	Pull, Query, Admin *remoting.Lane
 	// Archive keeps reads of cold storage from delaying those of the disk. It is nil without it.
 	Archive *remoting.Lane
+	// Control serves users, quotas and the servers of the cluster. Tenants cannot fill it.
+	Control *remoting.Lane
+	// Filter serves the reads whose filters need much of a processor.
+	Filter *remoting.Lane
+	// Deferred serves inline requests that have waited for a quota, or have a large body. As on a
+	// reader, they must not block.
+	Deferred *remoting.Lane
 }
 
 func newLanes(c *conf.Broker) Lanes {
+	computing := (runtime.GOMAXPROCS(0) + 1) / 2
 	l := Lanes{
-		Pull:  remoting.NewLane("pull", 16, int(c.PullThreadPoolQueueCapacity), 0),
-		Query: remoting.NewLane("query", 4, int(c.QueryThreadPoolQueueCapacity), 0),
-		Admin: remoting.NewLane("admin", 8, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
+		Control:  remoting.NewLane("control", 8, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
+		Filter:   remoting.NewLane("filter", computing, int(c.PullThreadPoolQueueCapacity), 0),
+		Deferred: remoting.NewLane("deferred", computing, int(c.PullThreadPoolQueueCapacity), 0),
+		Pull:     remoting.NewLane("pull", 16, int(c.PullThreadPoolQueueCapacity), 0),
+		Query:    remoting.NewLane("query", 4, int(c.QueryThreadPoolQueueCapacity), 0),
+		Admin:    remoting.NewLane("admin", 8, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
 	}
 	l.Pull.GiveWay()
 	if c.ColdStorePath != "" {
@@ -42,20 +54,24 @@ func (l Lanes) Configure(c *conf.Broker) {
 	if l.Archive != nil {
 		l.Archive.SetMaxWait(limit(c.WaitTimeMillsInPullQueue))
 	}
+	l.Filter.SetMaxWait(limit(c.WaitTimeMillsInPullQueue))
 	l.Admin.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
+	l.Control.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
 }
 
 // Run starts the workers in g.
 func (l Lanes) Run(g *lifecycle.Group) {
-	l.Pull.Run(g)
-	l.Query.Run(g)
-	l.Admin.Run(g)
-	if l.Archive != nil {
-		l.Archive.Run(g)
+	for _, lane := range []*remoting.Lane{l.Pull, l.Query, l.Admin, l.Archive, l.Control, l.Filter, l.Deferred} {
+		if lane != nil {
+			lane.Run(g)
+		}
 	}
 }
 
-// repeatsRead reports whether r is being repeated because its messages were not in memory.
-func (l Lanes) repeatsRead(r *remoting.Request) bool {
+// repeatsRead reports whether r has been admitted before, and is being repeated for its read.
+func (l Lanes) repeatsRead(r *remoting.Request) bool { return l.readsDisk(r) || l.Filter.Runs(r) }
+
+// readsDisk reports whether r is being repeated because its messages were not in memory.
+func (l Lanes) readsDisk(r *remoting.Request) bool {
 	return l.Pull.Runs(r) || l.Archive != nil && l.Archive.Runs(r)
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -15,6 +16,8 @@ type permission struct {
 	// role replaces Needs for requests that rules alone do not decide. It applies even while access
 	// control is off.
 	role func(*Guard, auth.Caller) error
+	// check replaces Needs for requests whose needs are not a list of resources.
+	check func(*Guard, *remoting.Request, auth.Caller) error
 	// peer admits another server of the cluster without a user.
 	peer func(*Guard, *remoting.Request) bool
 	// stored checks the message that the request names by its offset.
@@ -23,11 +26,14 @@ type permission struct {
 	lasting bool
 	// audited is set for administrative changes.
 	audited bool
+	// creates is set if the request creates those of its topics and groups that are missing.
+	creates bool
 }
 
 // Permissions of producers and consumers.
 var (
 	pubMessage     = permission{Needs: auth.SendNeeds}
+	pubReply       = permission{check: (*Guard).checkReply}
 	pubTopic       = permission{Needs: auth.OnTopic(auth.Pub)}
 	pubTransaction = permission{Needs: auth.Needs{Actions: auth.Pub}, stored: (*Guard).checkTransaction}
 	subQueue       = permission{Needs: auth.ConsumeNeeds, lasting: true}
@@ -49,6 +55,10 @@ var (
 
 // Permissions to inspect.
 var (
+	// As on Apache RocketMQ, monitors need no rule for these. The handlers omit what others own.
+	anyUser = permission{check: func(*Guard, *remoting.Request, auth.Caller) error { return nil }}
+
+	readGroup     = permission{Needs: auth.OnGroups(auth.Sub|auth.Get, "group"), creates: true}
 	getTopic      = permission{Needs: auth.OnTopic(auth.Get)}
 	getGroup      = permission{Needs: auth.OnGroups(auth.Get, "group")}
 	getConsumers  = permission{Needs: auth.OnGroups(auth.Get, "consumerGroup")}
@@ -63,11 +73,11 @@ var (
 
 // Permissions to change.
 var (
-	createTopic   = audited(auth.OnTopic(auth.Create))
-	createTopics  = audited(auth.Needs{Actions: auth.Create, More: auth.InBody(listedTopics)})
+	createTopic   = creating(auth.OnTopic(auth.Create))
+	createTopics  = creating(auth.Needs{Actions: auth.Create, More: auth.InBody(listedTopics)})
 	deleteTopic   = audited(auth.OnTopic(auth.Delete))
-	createGroup   = audited(auth.Needs{Actions: auth.Create, More: auth.InBody(configuredGroup)})
-	createGroups  = audited(auth.Needs{Actions: auth.Create, More: auth.InBody(listedGroups)})
+	createGroup   = creating(auth.Needs{Actions: auth.Create, More: auth.InBody(configuredGroup)})
+	createGroups  = creating(auth.Needs{Actions: auth.Create, More: auth.InBody(listedGroups)})
 	deleteGroup   = audited(auth.OnGroups(auth.Delete, "groupName"))
 	updateGroup   = audited(auth.OnTopic(auth.Update, "group"))
 	updateGroups  = audited(auth.OnGroups(auth.Update, "srcGroup", "destGroup"))
@@ -82,13 +92,15 @@ var (
 	updateUsers    = permission{role: managesUsers(auth.Update)}
 	superOnly      = permission{role: (*Guard).requireSuper}
 	superAudited   = permission{role: (*Guard).requireSuper, audited: true}
-	memberOrSuper  = permission{role: (*Guard).requireSuper, peer: (*Guard).isMember}
+	memberOrSuper  = permission{role: (*Guard).requireAdmin, peer: (*Guard).isMember}
 	peerOnly       = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}
-	replicaOnly    = permission{role: (*Guard).requireServer, peer: (*Guard).mayFindReplicationPort}
+	replicaOnly    = permission{role: (*Guard).requireReplica, peer: (*Guard).mayFindReplicationPort}
 	controllerOnly = permission{role: (*Guard).requireServer, peer: (*Guard).isController}
 )
 
 func audited(n auth.Needs) permission { return permission{Needs: n, audited: true} }
+
+func creating(n auth.Needs) permission { return permission{Needs: n, audited: true, creates: true} }
 
 func with(n auth.Needs, more func(*remoting.Command) ([]auth.Resource, error)) auth.Needs {
 	n.More = more
@@ -132,6 +144,13 @@ func (p *permission) subjects(r *remoting.Request) (names []string) {
 		properties, _ := conf.ParseProperties(r.Body) // The handler has reported any error.
 		for _, property := range properties {
 			names = append(names, meta.Clip(property.Key))
+		}
+	}
+	if code.Request(r.Code) == code.UpdateQuotas {
+		var quotas []adminext.Quota
+		_ = decodeBody(r, &quotas) // The handler has reported any error.
+		for _, q := range quotas {
+			names = append(names, meta.Clip(q.Subject))
 		}
 	}
 	_ = p.Each(&r.Command, "", func(res auth.Resource, _ auth.Action) error {

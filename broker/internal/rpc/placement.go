@@ -16,9 +16,21 @@ type laneID int
 
 const (
 	inline laneID = iota // the connection's reader, where a handler must not block
+	parsed               // like inline, unless the handler has to decode a large body
 	query
 	admin
+	control
 )
+
+// maxInlineBody is the largest body that is decoded on a reader.
+const maxInlineBody = 64 << 10
+
+func hasLargeBody(r *remoting.Request) bool { return len(r.Body) > maxInlineBody }
+
+// isGuarded reports whether every request passes the Guard.
+func isGuarded(c *conf.Broker) bool {
+	return c.AuthenticationEnabled || c.AuthorizationEnabled || c.AclEnable
+}
 
 // placement selects the replica that serves a request.
 type placement int
@@ -45,7 +57,8 @@ const (
 
 // routes builds the router's table.
 func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
-	lanes := [...]*remoting.Lane{inline: nil, query: s.Adapter.Lanes.Query, admin: s.Adapter.Lanes.Admin}
+	all := &s.Adapter.Lanes
+	lanes := [...]*remoting.Lane{inline: nil, query: all.Query, admin: all.Admin, control: all.Control}
 	for _, r := range slices.Concat(s.Handlers.clientRoutes(), s.Handlers.adminRoutes()) {
 		if r.placement == preferMasterOnce && !c.StandbyRoute {
 			r.placement = preferMaster
@@ -56,11 +69,19 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 		if c.SyncFromLastFile && r.placement == localUnlessJoining { // The local queues begin later.
 			r.placement = preferMaster
 		}
-		if c.AuthenticationEnabled || c.AuthorizationEnabled || c.AclEnable || r.permission.role != nil {
+		if isGuarded(c) || r.permission.role != nil {
 			table = append(table, s.Guard.protect(r, lanes[r.lane], &s.Forwarder))
 			continue
 		}
 		serve := s.Forwarder.place(r.placement, r.serve)
+		if quick := serve; r.lane == parsed {
+			serve = func(r *remoting.Request) error {
+				if hasLargeBody(r) && !r.OnLane() {
+					return all.Deferred.Redo()
+				}
+				return quick(r)
+			}
+		}
 		table = append(table, remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve})
 	}
 	return table

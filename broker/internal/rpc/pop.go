@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -34,13 +35,22 @@ type popCompletion = brokerapi.CompletionFunc[brokerapi.PopResult]
 
 // Pop serves POP_MESSAGE.
 func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) error {
+	meter := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup)
+	if debt := meter.Debt(); debt.Wait > 0 && !x.Lanes.repeatsRead(r) {
+		if patience := max(pollTime(r, h.PollTime), refusalDelay-r.Age()); patience > 0 {
+			return x.postponeRead(r, debt, patience)
+		}
+		_, remark := remoting.Verdict(debt.Refuse(r.Version))
+		r.Reply(code.PollingTimeout, remark, &header.PopMessageResponse{}, nil)
+		return nil
+	}
 	req := brokerapi.PopRequest{
 		GroupQueue:  brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
-		MaxMessages: h.MaxMsgNums, InvisibleMs: h.InvisibleTime, PollTime: pollTime(r, h.PollTime),
+		MaxMessages: meter.MaxMessages(h.MaxMsgNums), InvisibleMs: h.InvisibleTime, PollTime: pollTime(r, h.PollTime),
 		FromFirst: h.InitMode == initModeMin, Expression: h.Exp, ExpressionType: h.ExpType,
 		Ordered: h.Order, AttemptID: h.AttemptID,
 	}
-	reply := &popReply{immediate: r.Park(), held: r.Hold(), ordered: h.Order}
+	reply := &popReply{immediate: r.Park(), held: r.Hold(), ordered: h.Order, meter: meter}
 	if !x.Config().PopResponseReturnActualRetryTopic {
 		reply.topicLen = len(h.Topic)
 	}
@@ -53,6 +63,10 @@ func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) erro
 
 // Peek serves PEEK_MESSAGE.
 func (x *PopHandlers) Peek(r *remoting.Request, h *header.PeekMessageRequest) error {
+	meter := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup)
+	if debt := meter.Debt(); debt.Wait > 0 {
+		return debt.Refuse(r.Version)
+	}
 	req := brokerapi.PopRequest{
 		GroupQueue:  brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
 		MaxMessages: h.MaxMsgNums,
@@ -63,6 +77,7 @@ func (x *PopHandlers) Peek(r *remoting.Request, h *header.PeekMessageRequest) er
 			ticket.Fail(err)
 			return
 		}
+		meter.Charge(len(result.Messages), popBody(result.Messages).Len())
 		rc, status := code.Success, store.Found
 		if len(result.Messages) == 0 {
 			rc, status = code.PullNotFound, store.NoMessageInQueue
@@ -111,7 +126,7 @@ func pollTime(r *remoting.Request, askedMs int64) time.Duration {
 	remaining := time.Duration(min(max(askedMs, 0), math.MaxInt32))*time.Millisecond - pollMargin - r.Age()
 	if text, ok := r.Ext(rocketmq.PollSliceField); ok {
 		sliceMs, _ := strconv.ParseInt(text, 10, 32)
-		remaining = min(remaining, time.Duration(sliceMs)*time.Millisecond)
+		remaining = min(remaining, time.Duration(sliceMs)*time.Millisecond-r.Age())
 	}
 	return remaining
 }
@@ -120,6 +135,7 @@ func pollTime(r *remoting.Request, askedMs int64) time.Duration {
 type popReply struct {
 	immediate, held remoting.Ticket
 	ordered         bool
+	meter           quota.Meter
 	// topicLen is the length of the requested topic, with which the names of its retry topics end.
 	// It is 0 if retries keep their topic.
 	topicLen int
@@ -131,6 +147,7 @@ func (p *popReply) Done(result *brokerapi.PopResult, err error) {
 		p.immediate.Fail(err)
 		return
 	}
+	p.meter.Charge(len(result.Messages), popBody(result.Messages).Len())
 	h := header.PopMessageResponse{
 		PopTime: result.PopTimeMs, InvisibleTime: result.InvisibleMs, RestNum: result.Backlog,
 	}

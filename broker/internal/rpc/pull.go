@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/pacing"
+	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
@@ -45,7 +46,16 @@ var (
 
 // Pull serves PULL_MESSAGE and LITE_PULL_MESSAGE.
 func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) error {
-	commit := h.SysFlag&rocketmq.PullCommit != 0 && !x.Lanes.repeatsRead(r) // The first attempt has committed.
+	meter, repeated := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup), x.Lanes.repeatsRead(r)
+	if debt := meter.Debt(); debt.Wait > 0 && !repeated {
+		if patience := maxPullDelay - r.Age(); patience > 0 {
+			return x.postponeRead(r, debt, patience)
+		}
+		_, remark := remoting.Verdict(debt.Refuse(r.Version))
+		return code.New(code.FlowControl, "%s", remark)
+	}
+	// The first attempt of a repeated read has committed. A postponed commit could undo a newer one.
+	commit := h.SysFlag&rocketmq.PullCommit != 0 && !repeated && !r.In(x.Lanes.Deferred)
 	if commit && h.CommitOffset == 0 {
 		if _, ok := r.Ext("commitOffset"); !ok {
 			return brokerapi.MissingField("commitOffset")
@@ -55,7 +65,7 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) e
 	*req = brokerapi.PullRequest{
 		GroupQueue:     brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
 		Offset:         h.QueueOffset,
-		MaxMessages:    h.MaxMsgNums,
+		MaxMessages:    meter.MaxMessages(h.MaxMsgNums),
 		Lite:           code.Request(r.Code) == code.LitePullMessage,
 		Commit:         commit,
 		CommitOffset:   h.CommitOffset,
@@ -69,8 +79,8 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) e
 		ProxyClientID:  h.ProxyFrowardClientID,
 	}
 	reply := pullReplies.Get().(*pullReply)
-	reply.immediate, reply.held = r.Park(), r.Hold()
-	if x.Lanes.repeatsRead(r) && x.Config().ColdReadPacingEnable {
+	reply.immediate, reply.held, reply.meter = r.Park(), r.Hold(), meter
+	if x.Lanes.readsDisk(r) && x.Config().ColdReadPacingEnable {
 		reply.paced = x
 		reply.reader = maphash.String(readerSeed, r.Conn.RemoteAddr()) ^ maphash.String(readerSeed, h.ConsumerGroup)
 	}
@@ -95,6 +105,7 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) e
 type pullReply struct {
 	immediate, held remoting.Ticket
 	header          header.PullMessageResponse
+	meter           quota.Meter
 	paced           *PullHandlers // set if the pull reads from disk or cold storage
 	reader          uint64        // identifies the consumer to the pacer
 }
@@ -105,6 +116,9 @@ func (p *pullReply) Done(result *brokerapi.PullResult, err error) {
 	if err != nil {
 		p.held.Fail(err)
 		return
+	}
+	if result.Records != nil {
+		p.meter.Charge(result.Count, result.Records.Len())
 	}
 	p.header = header.PullMessageResponse{
 		SuggestWhichBrokerID: result.SuggestedBroker,

@@ -24,10 +24,26 @@ func (g *Guard) requireSuper(caller auth.Caller) error {
 	return g.Access.Refuse(&caller, "this request needs the signature of a super user")
 }
 
+// requireAdmin is requireSuper, but also admits the admins of ACL files, with which servers sign.
+func (g *Guard) requireAdmin(caller auth.Caller) error {
+	if caller.IsAdmin() {
+		return nil
+	}
+	return g.requireSuper(caller)
+}
+
+// requireReplica is requireServer, but also admits the slave of a master whose ACL files have no admin.
+func (g *Guard) requireReplica(caller auth.Caller) error {
+	if caller.Verified && caller.User == g.Access.Files.Server() && !g.Config().AuthenticationEnabled {
+		return nil
+	}
+	return g.requireServer(caller)
+}
+
 // requireServer decides a request between servers whose connection has proved nothing. Once cluster
 // membership is enforced, package remoting refuses such a request before it gets here.
 func (g *Guard) requireServer(caller auth.Caller) error {
-	if caller.IsSuper() || caller.Whitelisted || !g.Access.Authenticates() {
+	if caller.IsAdmin() || caller.Whitelisted || !g.Access.Authenticates() {
 		return nil
 	}
 	return g.Access.Refuse(&caller, "this request is reserved for the servers of the cluster and for super users")

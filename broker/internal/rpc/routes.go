@@ -24,8 +24,8 @@ func (h *Handlers) clientRoutes() []route {
 		{code.PullMessage, inline, local, subQueue, remoting.On(h.Pull.Pull)},
 		{code.LitePullMessage, inline, local, subQueue, remoting.On(h.Pull.Pull)},
 		{code.ConsumerSendMsgBack, inline, masterOnly, subRetry, remoting.On(h.Send.SendBack)},
-		{code.SendReplyMessage, inline, localFirst, pubMessage, remoting.On(h.Send.Reply)},
-		{code.SendReplyMessageV2, inline, localFirst, pubMessage, remoting.On(h.Send.Reply)},
+		{code.SendReplyMessage, inline, localFirst, pubReply, remoting.On(h.Send.Reply)},
+		{code.SendReplyMessageV2, inline, localFirst, pubReply, remoting.On(h.Send.Reply)},
 		{code.RecallMessage, inline, masterOnly, pubTopic, remoting.On(h.Timers.Recall)},
 		{code.QueryMessage, query, preferMasterOnce, readTopic, remoting.On(h.Store.QueryByKey)},
 		{code.ViewMessageByID, query, preferMaster, readStored, remoting.On(h.Store.ViewMessage)},
@@ -37,7 +37,7 @@ func (h *Handlers) clientRoutes() []route {
 		// POP.
 		{code.PopMessage, inline, masterPoll, subQueue, remoting.On(h.Pop.Pop)},
 		{code.AckMessage, inline, masterOnly, subReceipt, remoting.On(h.Pop.Ack)},
-		{code.BatchAckMessage, inline, masterOnly, subReceipts, h.Pop.BatchAck},
+		{code.BatchAckMessage, parsed, masterOnly, subReceipts, h.Pop.BatchAck},
 		{code.ChangeMessageInvisibleTime, inline, masterOnly, subReceipt, remoting.On(h.Pop.ChangeInvisible)},
 		{code.PeekMessage, inline, masterOnly, subQueue, remoting.On(h.Pop.Peek)},
 		{code.Notification, inline, masterPoll, subQueue, remoting.On(h.Pop.Notify)},
@@ -52,16 +52,16 @@ func (h *Handlers) clientRoutes() []route {
 		{code.GetEarliestMsgStoreTime, query, localUnlessJoining, describeTopic, remoting.On(h.Offsets.EarliestTime)},
 
 		// Clients.
-		{code.HeartBeat, inline, local, subHeartbeat, remoting.On(h.Clients.Heartbeat)},
+		{code.HeartBeat, parsed, local, subHeartbeat, remoting.On(h.Clients.Heartbeat)},
 		{code.UnregisterClient, inline, local, subUnregister, remoting.On(h.Clients.Unregister)},
 		// Consumers that saw different member lists would claim the same queues.
 		{code.GetConsumerListByGroup, inline, masterUnlessAway, readProgress, remoting.On(h.Clients.ConsumerIDs)},
-		{code.CheckClientConfig, inline, local, subConfig, h.Clients.CheckConfig},
-		{code.GetConsumerConnectionList, inline, local, getConsumers, remoting.On(h.Clients.Consumers)},
-		{code.GetProducerConnectionList, inline, local, getCluster, remoting.On(h.Clients.Producers)},
-		{code.GetAllProducerInfo, inline, local, getCluster, h.Clients.AllProducers},
-		{code.LockBatchMQ, inline, masterOnly, subLocks, remoting.On(h.Locks.Lock)},
-		{code.UnlockBatchMQ, inline, masterOnly, subLocks, remoting.On(h.Locks.Unlock)},
+		{code.CheckClientConfig, parsed, local, subConfig, h.Clients.CheckConfig},
+		{code.GetConsumerConnectionList, admin, local, getConsumers, remoting.On(h.Clients.Consumers)},
+		{code.GetProducerConnectionList, admin, local, getCluster, remoting.On(h.Clients.Producers)},
+		{code.GetAllProducerInfo, admin, local, getCluster, h.Clients.AllProducers},
+		{code.LockBatchMQ, parsed, masterOnly, subLocks, remoting.On(h.Locks.Lock)},
+		{code.UnlockBatchMQ, parsed, masterOnly, subLocks, remoting.On(h.Locks.Unlock)},
 	}
 }
 
@@ -79,10 +79,10 @@ func (h *Handlers) adminRoutes() []route {
 
 		// Groups.
 		{code.UpdateAndCreateSubscriptionGroup, admin, masterOnly, createGroup, h.Groups.Update},
-		{code.GetAllSubscriptionGroupConfig, admin, preferMaster, listCluster, remoting.On(h.Groups.List)},
+		{code.GetAllSubscriptionGroupConfig, admin, preferMaster, anyUser, remoting.On(h.Groups.List)},
 		{code.DeleteSubscriptionGroup, admin, masterOnly, deleteGroup, remoting.On(h.Groups.Delete)},
 		{code.UpdateAndCreateSubscriptionGroupList, admin, masterOnly, createGroups, h.Groups.UpdateList},
-		{code.GetSubscriptionGroupConfig, admin, preferMaster, getGroup, remoting.On(h.Groups.Get)},
+		{code.GetSubscriptionGroupConfig, admin, preferMaster, readGroup, remoting.On(h.Groups.Get)},
 		{code.UpdateAndGetGroupForbidden, admin, masterOnly, updateGroup, remoting.On(h.Groups.Forbidden)},
 
 		// The progress of groups.
@@ -116,7 +116,7 @@ func (h *Handlers) adminRoutes() []route {
 		// The broker itself.
 		{code.UpdateBrokerConfig, admin, local, updateCluster, h.Config.Update},
 		{code.GetBrokerConfig, admin, local, getCluster, h.Config.Get},
-		{code.GetBrokerRuntimeInfo, admin, local, getCluster, h.Status.Runtime},
+		{code.GetBrokerRuntimeInfo, admin, local, anyUser, h.Status.Runtime},
 		{code.CleanExpiredConsumeQueue, admin, local, updateCluster, h.Store.CleanQueues},
 		{code.ViewBrokerStatsData, admin, local, getCluster, remoting.On(h.Status.StatsItem)},
 		{code.CleanUnusedTopic, admin, masterOnly, updateCluster, h.Topics.CleanUnused},
@@ -136,17 +136,21 @@ func (h *Handlers) adminRoutes() []route {
 		{code.SetCommitLogReadMode, admin, local, updateCluster, remoting.On(h.ColdReads.SetReadMode)},
 
 		// Users and their rules.
-		{code.AuthCreateUser, admin, masterOnly, updateUsers, remoting.On(h.Users.Put)},
-		{code.AuthUpdateUser, admin, masterOnly, updateUsers, remoting.On(h.Users.Put)},
-		{code.AuthDeleteUser, admin, masterOnly, updateUsers, remoting.On(h.Users.Delete)},
-		{code.AuthGetUser, admin, preferMaster, getUsers, remoting.On(h.Users.Get)},
-		{code.AuthListUser, admin, preferMaster, getUsers, remoting.On(h.Users.List)},
-		{code.AuthCreateACL, admin, masterOnly, updateUsers, remoting.On(h.Users.PutACL)},
-		{code.AuthUpdateACL, admin, masterOnly, updateUsers, remoting.On(h.Users.PutACL)},
-		{code.AuthDeleteACL, admin, masterOnly, updateUsers, remoting.On(h.Users.DeleteACL)},
-		{code.AuthGetACL, admin, preferMaster, getUsers, remoting.On(h.Users.GetACL)},
-		{code.AuthListACL, admin, preferMaster, getUsers, remoting.On(h.Users.ListACLs)},
+		{code.AuthCreateUser, control, masterOnly, updateUsers, remoting.On(h.Users.Put)},
+		{code.AuthUpdateUser, control, masterOnly, updateUsers, remoting.On(h.Users.Put)},
+		{code.AuthDeleteUser, control, masterOnly, updateUsers, remoting.On(h.Users.Delete)},
+		{code.AuthGetUser, control, preferMaster, getUsers, remoting.On(h.Users.Get)},
+		{code.AuthListUser, control, preferMaster, getUsers, remoting.On(h.Users.List)},
+		{code.AuthCreateACL, control, masterOnly, updateUsers, remoting.On(h.Users.PutACL)},
+		{code.AuthUpdateACL, control, masterOnly, updateUsers, remoting.On(h.Users.PutACL)},
+		{code.AuthDeleteACL, control, masterOnly, updateUsers, remoting.On(h.Users.DeleteACL)},
+		{code.AuthGetACL, control, preferMaster, getUsers, remoting.On(h.Users.GetACL)},
+		{code.AuthListACL, control, preferMaster, getUsers, remoting.On(h.Users.ListACLs)},
 		{code.ExplainACL, admin, local, getUsers, h.Users.Explain},
+
+		// Quotas.
+		{code.UpdateQuotas, control, masterOnly, updateCluster, h.Quotas.Update},
+		{code.ListQuotas, control, local, getCluster, h.Quotas.List},
 
 		// Backups.
 		{code.BeginBackup, admin, local, superAudited, h.Backup.Begin},
@@ -156,9 +160,9 @@ func (h *Handlers) adminRoutes() []route {
 		// Replication.
 		{code.ExchangeBrokerHAInfo, inline, local, replicaOnly, remoting.On(h.Replication.ExchangeHAInfo)},
 		{code.NotifyBrokerRoleChanged, inline, local, controllerOnly, remoting.On(h.Replication.RoleChanged)},
-		{code.HandOver, admin, local, controllerOnly, remoting.On(h.Replication.HandOver)},
-		{code.FetchActingProgress, admin, local, peerOnly, h.Replication.ActingProgress},
-		{code.FetchLogTail, admin, local, memberOrSuper, h.Replication.LogTail},
+		{code.HandOver, control, local, controllerOnly, remoting.On(h.Replication.HandOver)},
+		{code.FetchActingProgress, control, local, peerOnly, h.Replication.ActingProgress},
+		{code.FetchLogTail, control, local, memberOrSuper, h.Replication.LogTail},
 		{code.GetBrokerHAStatus, admin, local, getReplica, h.Replication.Status},
 		{code.GetBrokerEpochCache, admin, local, getReplica, h.Replication.EpochCache},
 	}

@@ -2,7 +2,9 @@ package rpc
 
 import (
 	"errors"
+	"strings"
 	"sync"
+	"time"
 	"unsafe"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -37,6 +39,14 @@ var (
 )
 
 func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest, isReply bool) (err error) {
+	charge := sendCharge{meter: x.Quotas.In(r.User, h.Topic), bytes: len(r.Body) + len(h.Properties)}
+	var ackDelay time.Duration
+	if charge.meter.Active() {
+		var deferred bool
+		if ackDelay, deferred, err = x.chargeSend(r, &charge, h.Batch.Or(false)); deferred {
+			return err
+		}
+	}
 	req := sendRequests.Get().(*brokerapi.SendRequest)
 	*req = brokerapi.SendRequest{
 		ProducerGroup: h.ProducerGroup, Topic: h.Topic, QueueID: h.QueueID,
@@ -48,6 +58,9 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 	}
 	responder := sendResponders.Get().(*sendResponder)
 	responder.handlers, responder.ticket, responder.batched = x, r.Park(), !isReply
+	if ackDelay > 0 {
+		responder.ticket, responder.notBefore = r.Hold(), time.Now().Add(ackDelay)
+	}
 	if isReply {
 		err = x.Producer.Reply(x.Call(r), req, responder)
 	} else {
@@ -56,6 +69,7 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 	*req = brokerapi.SendRequest{}
 	sendRequests.Put(req)
 	if err != nil {
+		charge.refund()
 		responder.release()
 		return x.refuse(r, x.Finish(r, err, nil))
 	}
@@ -95,10 +109,11 @@ func (x *SendHandlers) SendBack(r *remoting.Request, h *header.ConsumerSendMsgBa
 
 // sendResponder encodes the acknowledgement of one send.
 type sendResponder struct {
-	handlers *SendHandlers
-	ticket   remoting.Ticket
-	batched  bool // the write can wait for ReplyBatch.Flush
-	response header.SendMessageResponse
+	handlers  *SendHandlers
+	ticket    remoting.Ticket
+	batched   bool      // the write can wait for ReplyBatch.Flush
+	notBefore time.Time // set if a quota delays the acknowledgement
+	response  header.SendMessageResponse
 }
 
 // Done implements brokerapi.Completion.
@@ -108,6 +123,10 @@ func (s *sendResponder) Done(result *brokerapi.SendResult, err error) {
 		TransactionID: result.UniqueKey, RecallHandle: result.RecallHandle, SendContext: s.handlers.sendContext(),
 	}
 	rc, remark := responseCode(err)
+	if !s.notBefore.IsZero() {
+		s.replyLater(rc, remark)
+		return
+	}
 	s.ticket.Put(rc, remark, &s.response, nil)
 	if s.batched {
 		s.handlers.Replies.Add(s.ticket.Conn)
@@ -115,6 +134,16 @@ func (s *sendResponder) Done(result *brokerapi.SendResult, err error) {
 		s.ticket.Conn.Flush()
 	}
 	s.release()
+}
+
+func (s *sendResponder) replyLater(rc code.Response, remark string) {
+	for _, borrowed := range [...]*string{&s.response.MsgID, &s.response.TransactionID, &s.response.RecallHandle} {
+		*borrowed = strings.Clone(*borrowed)
+	}
+	time.AfterFunc(time.Until(s.notBefore), func() {
+		s.ticket.Reply(rc, remark, &s.response, nil)
+		s.release()
+	})
 }
 
 func (s *sendResponder) release() {

@@ -3,13 +3,13 @@ package rpc
 import (
 	"net"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -27,14 +27,19 @@ type Server struct {
 	Guard     Guard
 	Ready     func() bool // Answers the health checks that arrive on the client ports.
 
+	// Connections holds the connections of both ports.
+	Connections *budget.Conns
+
 	listeners []*remoting.Server // listenPort, then the fast port if it is enabled
 }
 
 // Listen binds the client ports. Requests are not served before Start.
 func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Logger) (*Server, error) {
-	s := &Server{Adapter: NewAdapter(c)}
+	refusals := budget.NewRefusals(log)
+	s := &Server{Adapter: NewAdapter(c, refusals), Connections: budget.NewConns(remoting.DefaultMaxConns(), refusals)}
 	h := &s.Handlers
 	router := remoting.NewRouter(log, s.routes(c))
+	router.Refusals = refusals
 	router.OnBurst = func() {
 		h.Pop.Popper.Flush()
 		h.Send.Producer.Flush()
@@ -58,12 +63,11 @@ func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Lo
 	if c.IsInBrokerContainer { // The pollers are shared by the process, and handlers write to the log.
 		loop = "std"
 	}
-	var connections atomic.Int64
 	for _, port := range numbers {
 		l, err := remoting.NewServer(remoting.ServerConfig{
 			Addr:          net.JoinHostPort(c.BindAddress, strconv.Itoa(int(port))),
 			Ports:         ports,
-			Count:         &connections,
+			Connections:   s.Connections,
 			Mode:          tls.Mode(),
 			TLS:           tls.Server,
 			Cluster:       tls,
@@ -74,6 +78,8 @@ func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Lo
 			IdleTimeout:   time.Duration(c.ServerChannelMaxIdleTimeSeconds) * time.Second,
 			ShareBursts:   !c.IsInBrokerContainer,
 			Loop:          loop,
+
+			HandlerIdentifies: isGuarded(c),
 		}, router, log)
 		if err != nil {
 			s.Close()

@@ -33,7 +33,24 @@ func (x *UserHandlers) Put(r *remoting.Request, h *header.CreateUserRequest) err
 	if code.Request(r.Code) == code.AuthCreateUser {
 		return replyEmpty(r, x.Access.CreateUser(&caller, info))
 	}
-	return replyEmpty(r, x.Access.UpdateUser(&caller, info))
+	return x.replyChanged(r, h.Username, x.Access.UpdateUser(&caller, info))
+}
+
+// replyChanged warns in the remark if the servers sign as the user that was changed.
+func (x *UserHandlers) replyChanged(r *remoting.Request, name string, err error) error {
+	if err != nil || !x.Access.IsInner(name) {
+		return replyEmpty(r, err)
+	}
+	r.Reply(code.Success, "brokers and proxies sign as this user, and stop working together once it differs from "+
+		"their innerClientAuthenticationCredentials; undo the change, and move them to a second user", nil, nil)
+	return nil
+}
+
+// auditPasswords records that a super user receives passwords, once for each connection.
+func (x *UserHandlers) auditPasswords(r *remoting.Request, caller *auth.Caller) {
+	if w := watchOf(r.Conn); caller.IsSuper() && w != nil && (isForwarded(r) || !w.readPasswords.Swap(true)) {
+		x.Access.Audit.PasswordsRead(caller)
+	}
 }
 
 // Delete serves AUTH_DELETE_USER.
@@ -42,7 +59,7 @@ func (x *UserHandlers) Delete(r *remoting.Request, h *header.DeleteUserRequest) 
 	if err != nil {
 		return err
 	}
-	return replyEmpty(r, x.Access.DeleteUser(&caller, h.Username))
+	return x.replyChanged(r, h.Username, x.Access.DeleteUser(&caller, h.Username))
 }
 
 // Get serves AUTH_GET_USER. The reply for an unknown user has no body.
@@ -58,6 +75,7 @@ func (x *UserHandlers) Get(r *remoting.Request, h *header.GetUserRequest) error 
 	if u == nil {
 		return replyEmpty(r, err)
 	}
+	x.auditPasswords(r, &caller)
 	return replyJSON(r, describeUser(&caller, u))
 }
 
@@ -67,6 +85,7 @@ func (x *UserHandlers) List(r *remoting.Request, h *header.ListUsersRequest) err
 	if err != nil {
 		return err
 	}
+	x.auditPasswords(r, &caller)
 	list := []*body.UserInfo{}
 	for _, u := range x.Access.Users() {
 		if strings.Contains(u.Name, h.Filter) {

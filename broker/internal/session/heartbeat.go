@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -27,20 +28,21 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 	if d.ClientID == "" || len(d.ClientID) > MaxNameLen || groups > MaxGroups {
 		return false, fmt.Errorf("heartbeat: client id %.99q with %d groups", d.ClientID, groups)
 	}
-	if !r.withinLimits(call.Session, d) {
-		return false, code.New(code.InvalidParameter,
-			"the heartbeats of a connection may bring %d groups and subscriptions of about %d bytes",
-			MaxGroups, MaxSubscriptionBytes)
+	if err := r.checkLimits(call.Session, call.Owner(), d); err != nil {
+		return false, err
 	}
 	accepted := make([]bool, len(d.ConsumerDataSet))
 	for i := range d.ConsumerDataSet {
-		if accepted[i], err = r.prepareGroup(&d.ConsumerDataSet[i], d.WithoutSub, call.MayBlock); err != nil {
+		if call.MayBlock && !call.Session.Alive() { // A revocation also ends the creation of groups.
+			return false, nil
+		}
+		if accepted[i], err = r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub); err != nil {
 			return false, err
 		}
 	}
 	m := Member{
 		Session: call.Session, ClientID: d.ClientID, Language: call.Language, Version: call.Version,
-		LastSeenMs: r.deps.Clock.NowMs(), fingerprint: d.HeartbeatFingerprint,
+		LastSeenMs: r.deps.Clock.NowMs(), owner: call.Owner(), fingerprint: d.HeartbeatFingerprint,
 	}
 	resend = d.HeartbeatFingerprint == 0
 	for i := range d.ConsumerDataSet {
@@ -61,11 +63,11 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 }
 
 // prepareGroup creates the group and its retry topic, and reports whether the consumer may join.
-func (r *Registry) prepareGroup(d *body.ConsumerData, withoutSub, mayBlock bool) (bool, error) {
+func (r *Registry) prepareGroup(call *brokerapi.Call, d *body.ConsumerData, withoutSub bool) (bool, error) {
 	if d.ConsumeType == body.ConsumeActively && r.deps.Config().RejectPullConsumerEnable {
 		return false, nil
 	}
-	group, err := r.deps.Meta.EnsureGroup(d.GroupName, mayBlock)
+	group, err := r.deps.Meta.GroupFor(call, d.GroupName)
 	var refused *code.Error
 	if errors.As(err, &refused) {
 		return false, nil
@@ -73,7 +75,7 @@ func (r *Registry) prepareGroup(d *body.ConsumerData, withoutSub, mayBlock bool)
 	if err != nil {
 		return false, err
 	}
-	return true, r.deps.Meta.EnsureRetryTopic(group, r.hasOrderedTopic(d, withoutSub), d.UnitMode, mayBlock)
+	return true, r.deps.Meta.EnsureRetryTopic(group, r.hasOrderedTopic(d, withoutSub), d.UnitMode, call.MayBlock)
 }
 
 // hasOrderedTopic reports whether a consumer subscribes to a topic that is configured as ordered.
@@ -97,18 +99,18 @@ func (r *Registry) hasOrderedTopic(d *body.ConsumerData, withoutSub bool) bool {
 	return false
 }
 
-// withinLimits reports whether a session stays within its limits after a heartbeat. Its cost
+// checkLimits refuses a heartbeat that would take its session or its owner beyond a limit. Its cost
 // depends only on the size of the heartbeat, not on the number of groups already joined.
-func (r *Registry) withinLimits(s brokerapi.Session, d *body.HeartbeatData) bool {
+func (r *Registry) checkLimits(s brokerapi.Session, owner budget.Owner, d *body.HeartbeatData) error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	c := cmp.Or(r.clients[s], &client{})
-	groups, size := c.groupCount(), c.bytes
+	groups, size, added := c.groupCount(), c.bytes, 0
 	replaced := make(map[string]bool, len(d.ConsumerDataSet))
 	for _, g := range d.ConsumerDataSet {
 		oldSize, joined := c.consumers[g.GroupName]
 		if !joined {
-			groups++
+			groups, added = groups+1, added+memberBytes(g.GroupName, d.ClientID)
 		}
 		if d.WithoutSub {
 			continue
@@ -121,11 +123,25 @@ func (r *Registry) withinLimits(s brokerapi.Session, d *body.HeartbeatData) bool
 	}
 	for _, p := range d.ProducerDataSet {
 		if _, joined := c.producers[p.GroupName]; !joined {
-			groups++
+			groups, added = groups+1, added+memberBytes(p.GroupName, d.ClientID)
 		}
 	}
-	return groups <= MaxGroups && size <= MaxSubscriptionBytes
+	if groups > MaxGroups || size > MaxSubscriptionBytes {
+		return code.New(code.InvalidParameter,
+			"the heartbeats of a connection may bring %d groups and subscriptions of about %d bytes",
+			MaxGroups, MaxSubscriptionBytes)
+	}
+	total, own := r.bytes.Held(owner)
+	if added += size - c.bytes; added > 0 && !budget.Fits(r.MaxBytes, total, own, int64(added)) {
+		r.deps.Refusals.Add(budget.Memberships, owner)
+		return code.New(code.SystemBusy,
+			"%s has its share of the %d bytes for memberships and subscriptions", owner, r.MaxBytes)
+	}
+	return nil
 }
+
+// memberBytes estimates the memory of a membership without subscriptions.
+func memberBytes(group, clientID string) int { return 640 + len(group) + len(clientID) }
 
 // subscriptionBytes estimates memory use. Tags are kept as text, as names and as hashes.
 func subscriptionBytes(list []body.SubscriptionData) (n int) {
@@ -167,7 +183,7 @@ func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string) {
 			GroupName: g.name, ConsumeType: old.ConsumeType, MessageModel: old.Model, ConsumeFromWhere: old.From,
 			SubscriptionDataSet: info.SubscriptionSet,
 		}
-		if r.withinLimits(s, &body.HeartbeatData{ConsumerDataSet: []body.ConsumerData{d}}) {
+		if r.checkLimits(s, m.owner, &body.HeartbeatData{ConsumerDataSet: []body.ConsumerData{d}}) == nil {
 			m.LastSeenMs = r.deps.Clock.NowMs()
 			r.joinConsumer(m, &d, false)
 		}

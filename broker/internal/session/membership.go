@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -25,6 +26,7 @@ func (r *Registry) joinProducer(m Member, group string) {
 		}
 		r.refProducerLocked(&m)
 	}
+	m.bytes = memberBytes(group, m.ClientID)
 	r.addMemberLocked(set, m).producers[group] = struct{}{}
 	r.removeIfClosedLocked(m.Session)
 }
@@ -54,11 +56,12 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		if previous == nil || topicsChanged {
 			r.markChangedLocked(g)
 		}
-		c := r.addMemberLocked(g.members, m)
-		size := c.consumers[g.name]
-		if !withoutSub {
-			size = subscriptionBytes(d.SubscriptionDataSet)
+		size := subscriptionBytes(d.SubscriptionDataSet)
+		if withoutSub {
+			size = cmp.Or(r.clients[m.Session], &client{}).consumers[g.name]
 		}
+		m.bytes = memberBytes(g.name, m.ClientID) + size
+		c := r.addMemberLocked(g.members, m)
 		c.bytes += size - c.consumers[g.name]
 		c.consumers[g.name] = size
 		r.removeIfClosedLocked(m.Session)
@@ -131,11 +134,13 @@ func (r *Registry) warnDuplicateIDLocked(g *Group, m *Member) {
 func (r *Registry) addMemberLocked(set memberSet, m Member) *client {
 	if old := set[m.Session]; old != nil {
 		m.Seq = old.Seq
+		r.bytes.Add(old.owner, -int64(old.bytes))
 	} else {
 		r.lastSeq++
 		m.Seq = r.lastSeq
 	}
 	set[m.Session] = &m
+	r.bytes.Add(m.owner, int64(m.bytes))
 	c := r.clients[m.Session]
 	if c == nil {
 		c = &client{consumers: map[string]int{}, producers: map[string]struct{}{}}
@@ -157,7 +162,11 @@ func (r *Registry) refProducerLocked(m *Member) {
 		refs[i].groups++
 		return
 	}
-	r.producersByID[m.ClientID] = append(refs, producerRef{m.Session, 1})
+	ref := producerRef{session: m.Session, groups: 1}
+	if m.owner.User != "" {
+		ref.user = m.owner.Key()
+	}
+	r.producersByID[m.ClientID] = append(refs, ref)
 }
 
 func (r *Registry) unrefProducerLocked(m *Member) {
@@ -241,6 +250,7 @@ func (r *Registry) leaveProducerLocked(s brokerapi.Session, group string) {
 		return
 	}
 	r.unrefProducerLocked(set[s])
+	r.bytes.Add(set[s].owner, -int64(set[s].bytes))
 	delete(r.clients[s].producers, group)
 	if delete(set, s); len(set) == 0 {
 		delete(r.producers, group)
@@ -254,6 +264,7 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	}
 	c := r.clients[s]
 	c.bytes -= c.consumers[group]
+	r.bytes.Add(g.members[s].owner, -int64(g.members[s].bytes))
 	delete(c.consumers, group)
 	if delete(g.members, s); len(g.members) == 0 {
 		delete(r.consumers, group)

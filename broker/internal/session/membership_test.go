@@ -142,7 +142,7 @@ func TestProducerIsFoundByItsNewestSession(t *testing.T) {
 	first, second, third := f.join(producer("a", "P", "Q")), f.join(producer("a", "P")), f.join(producer("a", "P"))
 	expect := func(id string, want brokerapi.Session) {
 		t.Helper()
-		check.Equal(t, "session of "+id, f.Producer(id) == want, true)
+		check.Equal(t, "session of "+id, f.Producer(id, "") == want, true)
 	}
 	f.beat(first, producer("a", "P", "Q"))
 	expect("a", third)

@@ -22,6 +22,8 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -30,16 +32,21 @@ import (
 
 // Deps lists the dependencies of a Registry.
 type Deps struct {
-	Config  func() *conf.Broker
-	Clock   clock.Clock
-	Log     *zap.Logger
-	Store   *store.Store
-	Journal *journal.Journal
-	Meta    *meta.Catalog
+	Config   func() *conf.Broker
+	Clock    clock.Clock
+	Log      *zap.Logger
+	Store    *store.Store
+	Journal  *journal.Journal
+	Meta     *meta.Catalog
+	Refusals *budget.Refusals
 }
 
 // Registry implements brokerapi.Sessions. It is safe for concurrent use.
 type Registry struct {
+	// MaxBytes is the limit on the memory of all memberships. It must not change while the broker runs.
+	MaxBytes int64
+
+	bytes   budget.Ledger // the sum of Member.bytes
 	deps    Deps
 	filters filter.Cache
 	calls   callLimiter
@@ -67,6 +74,8 @@ type Member struct {
 	// Seq orders members by the time at which they joined.
 	Seq int64
 
+	owner       budget.Owner
+	bytes       int   // estimated memory, with the subscriptions
 	fingerprint int32 // of the last heartbeat; 0 for version 1 heartbeats
 }
 
@@ -85,6 +94,7 @@ func (c *client) groupCount() int { return len(c.consumers) + len(c.producers) }
 // producerRef counts the producer groups that a session has joined under one client id.
 type producerRef struct {
 	session brokerapi.Session
+	user    string // the budget.Owner key of its user, or ""
 	groups  int
 }
 
@@ -126,6 +136,7 @@ func (g *Group) Subscription(topic string) *Subscription {
 // New returns an empty registry.
 func New(deps Deps) *Registry {
 	return &Registry{
+		MaxBytes:      max(memlimit.Total()/4, 2*MaxSubscriptionBytes),
 		deps:          deps,
 		calls:         callLimiter{pending: map[brokerapi.Session]int{}},
 		wake:          lifecycle.NewSignal(),
@@ -230,12 +241,16 @@ func (r *Registry) Producers(group string) []Member {
 	return r.producers[group].sorted()
 }
 
-// Producer returns the newest session of a client in any producer group, or nil.
-func (r *Registry) Producer(clientID string) brokerapi.Session {
+// Producer returns the newest session of a client in any producer group, or nil. A client id belongs
+// to its user, whose budget.Owner key is given. Without one, it is the user that took the id first.
+func (r *Registry) Producer(clientID, user string) brokerapi.Session {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if refs := r.producersByID[clientID]; len(refs) > 0 {
-		return refs[len(refs)-1].session
+	refs := r.producersByID[clientID]
+	for _, ref := range slices.Backward(refs) {
+		if ref.user == cmp.Or(user, refs[0].user) {
+			return ref.session
+		}
 	}
 	return nil
 }

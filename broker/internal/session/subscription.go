@@ -48,7 +48,15 @@ func (s *Subscription) Filter(topic string, c *conf.Broker) store.Filter {
 	case message.IsRetryTopic(topic) && !c.FilterSupportRetry:
 		return store.Filter{}
 	}
-	return store.Filter{Props: func(p message.Props) bool { return s.expr.Match(p) }}
+	return store.Filter{Props: func(p message.Props) bool { return s.expr.Match(p) }, Cost: s.expr.Cost}
+}
+
+// Cost is store.Filter.Cost, and 0 for a subscription by tag.
+func (s *Subscription) Cost(propertyBytes int) int {
+	if s.expr == nil {
+		return 0
+	}
+	return s.expr.Cost(propertyBytes)
 }
 
 // Match applies Filter to the properties of a message.

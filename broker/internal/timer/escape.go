@@ -10,7 +10,7 @@ import (
 func (*State) Settlement(v *message.View) *message.Draft {
 	origin := rocketmq.MarkOf(v).Value
 	d, f := new(message.Draft), parseFields(v.Properties())
-	draftCancellation(d, index.Key{DueMs: f.dueMs, Phy: origin}, string(f.topic), weightOf(v, &f))
+	draftCancellation(d, index.Key{DueMs: f.dueMs, Phy: origin}, string(f.topic), chargeOf(v, &f))
 	return d
 }
 

@@ -71,7 +71,7 @@ func (c *conversion) eachPending(f func(index.Entry, *message.View) error) error
 		for _, e := range batches.batch {
 			v, err := c.read(e.Phy)
 			if errors.Is(err, journal.ErrExpired) {
-				draftCancellation(&c.draft, e.Key, c.state.topicOf(e), 0)
+				draftCancellation(&c.draft, e.Key, c.state.topicOf(e), charge{})
 				err = c.appendDraft()
 			} else if err == nil {
 				err = f(e, v)
@@ -97,7 +97,7 @@ func (s *State) ImportJava(st *store.Store) error {
 		if scan.wanted(v, &f) {
 			return nil
 		}
-		draftCancellation(&c.draft, e.Key, string(f.topic), weightOf(v, &f))
+		draftCancellation(&c.draft, e.Key, string(f.topic), chargeOf(v, &f))
 		return c.appendDraft()
 	}); err != nil {
 		return err

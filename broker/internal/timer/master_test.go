@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
@@ -160,13 +161,16 @@ func TestSchedule(t *testing.T) {
 		}
 	})
 	scenario(t, "refusals", func(t *testing.T, m *master) {
-		schedule := func() error { _, err := m.service.Schedule("T", at(9), false); return err }
+		own := at(9)
+		own.Owner = budget.OwnerOf("", brokertest.Host.Addr())
+		schedule := func() error { _, err := m.service.Schedule("T", own, false); return err }
 		m.send("a", 9)
 		weight := m.service.PinnedBytes() / 2
 		m.setRoom(3*weight, pins.Unlimited)
 		check.NoError(t, schedule())
 		m.setRoom(3*weight-1, pins.Unlimited)
 		brokertest.Refused(t, schedule(), code.ServiceNotAvailable, "a third of the disk")
+		check.Must(m.service.Schedule("T", at(9), false)) // Another owner still has room.
 		m.LevelErr = format.ErrTooLow
 		brokertest.Refused(t, schedule(), code.ServiceNotAvailable, "not available yet")
 		check.Must(m.service.Schedule("T", at(0), false))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
@@ -33,10 +34,10 @@ func originOf(v *message.View) (phy int64, ok bool) {
 // fields holds the properties that describe a timer. The slices alias the record. As in Java, outMs
 // is the start of a time slot, and the message is due when the slot ends. Castor's slots are 1 ms.
 type fields struct {
-	topic, uniqueKey []byte
-	queueID          int32
-	outMs, dueMs     int64
-	era              uint16
+	topic, uniqueKey, owner []byte
+	queueID                 int32
+	outMs, dueMs            int64
+	era                     uint16
 	// ownBytes is the size of the properties that every copy keeps, and weight is rocketmq.PropTimerWeight.
 	ownBytes, weight int64
 }
@@ -50,6 +51,24 @@ func weightOf(v *message.View, f *fields) int64 {
 	return recordOverhead + int64(len(v.Body())) + f.ownBytes
 }
 
+// appendOwner appends the key of the owner of the timer that a record holds or settles, if it is known.
+func appendOwner(dst []byte, v *message.View, f *fields) []byte {
+	if f.owner != nil || string(v.Topic()) == state.Topic {
+		return append(dst, f.owner...)
+	}
+	return budget.OwnerOf("", v.BornHost().Addr()).AppendKey(dst)
+}
+
+// charge is what a timer adds to the summary. The zero value stands for a timer that cannot be read.
+type charge struct {
+	weight int64
+	owner  string
+}
+
+func chargeOf(v *message.View, f *fields) charge {
+	return charge{weightOf(v, f), string(appendOwner(nil, v, f))}
+}
+
 func parseFields(props message.Props) (f fields) {
 	props.Each(func(name, value []byte) bool {
 		switch string(name) {
@@ -61,6 +80,8 @@ func parseFields(props message.Props) (f fields) {
 		switch string(name) {
 		case rocketmq.PropTimerWeight:
 			f.weight = parseNumber(value)
+		case rocketmq.PropOwner:
+			f.owner = value
 		case message.PropRealTopic:
 			f.topic = value
 		case message.PropRealQueueID:
@@ -132,9 +153,9 @@ func draftRoll(d *message.Draft, v *message.View) {
 }
 
 // draftCancellation makes d a state record without changes, whose properties name a timer.
-func draftCancellation(d *message.Draft, k index.Key, topic string, weight int64) {
+func draftCancellation(d *message.Draft, k index.Key, topic string, c charge) {
 	props := message.AppendProp(d.Properties[:0], message.PropRealTopic, topic)
-	props = appendNumber(props, rocketmq.PropTimerWeight, weight)
+	props = message.AppendProp(appendNumber(props, rocketmq.PropTimerWeight, c.weight), rocketmq.PropOwner, c.owner)
 	*d = journal.OwnDraft(state.Topic, 0, state.Append(nil))
 	d.Properties = appendNumber(props, rocketmq.PropTimerDueMs, k.DueMs)
 	rocketmq.MarkTimer.Set(d, k.Phy)

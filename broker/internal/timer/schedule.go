@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -23,6 +24,7 @@ type Request struct {
 	// Delivered is set for a message with TIMER_OUT_MS. As in Java, a consumed timer message that
 	// is sent on with its properties does not wait again.
 	Delivered bool
+	Owner     budget.Owner
 }
 
 // Timed reports whether the message asks for a timer.
@@ -99,13 +101,28 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 			err = illegalTime(cfg)
 		}
 		return p, err
-	case !s.deps.Store.Pins.Fits(s.deps.State.bytes.Load() * diskShare):
+	case !s.fits(r.Owner):
+		s.deps.Refusals.Add(budget.Timers, r.Owner)
 		return Plan{}, code.New(code.ServiceNotAvailable,
 			"timer message is under flow control, pending timer messages take a third of the disk of a replica")
 	case limited:
 		return p, s.checkCongestion(slotMs, int64(cfg.TimerCongestNumEachSlot))
 	}
 	return p, nil
+}
+
+// fits reports whether an owner is within its share of the disk.
+func (s *Service) fits(owner budget.Owner) bool {
+	pins, state := s.deps.Store.Pins, s.deps.State
+	return pins.Fits(state.bytes.Load()*diskShare) || pins.Fits(state.pressure(owner)*diskShare)
+}
+
+// PendingOf counts the pending timers of an owner.
+func (s *Service) PendingOf(owner budget.Owner) int64 {
+	state, key := s.deps.State, owner.Key()
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	return state.summary.owned(key).Pending
 }
 
 // checkCongestion refuses with a probability that rises from 0 at the limit to 1 at twice that.

@@ -174,12 +174,12 @@ func (s *scheduler) deliverOne(e index.Entry, nowMs int64) error {
 	}
 	topic := s.env.topic(f.topic)
 	if topic == nil {
-		return s.drop(e, string(f.topic), weightOf(v, &f), errNoTopic)
+		return s.drop(e, string(f.topic), chargeOf(v, &f), errNoTopic)
 	}
 	queueID := f.queueID % max(topic.ReadQueueNums, topic.WriteQueueNums, 1) // The topic may have shrunk.
 	draftDelivery(&s.draft, v, topic.TopicName, queueID, nowMs)
 	if err = s.settle(e); unstorable(err) {
-		return s.drop(e, topic.TopicName, weightOf(v, &f), err)
+		return s.drop(e, topic.TopicName, chargeOf(v, &f), err)
 	}
 	return err
 }
@@ -193,9 +193,9 @@ func (s *scheduler) load(e index.Entry) (*message.View, fields, error) {
 	v, f, err := s.env.original(e)
 	switch {
 	case errors.Is(err, journal.ErrLost):
-		return nil, f, s.drop(e, s.state.topicOf(e), 0, err)
+		return nil, f, s.drop(e, s.state.topicOf(e), charge{}, err)
 	case err == nil && s.state.orphaned(f.topic, e.Phy):
-		return nil, f, s.drop(e, string(f.topic), weightOf(v, &f), errTopicDeleted)
+		return nil, f, s.drop(e, string(f.topic), chargeOf(v, &f), errTopicDeleted)
 	}
 	return v, f, err
 }
@@ -215,7 +215,7 @@ func (s *scheduler) visit(from index.Key, want func(index.Entry) bool, rollBelow
 		if v != nil && e.Phy < rollBelow {
 			draftRoll(&s.draft, v)
 			if failure = s.settle(e); unstorable(failure) {
-				failure = s.drop(e, string(f.topic), weightOf(v, &f), failure)
+				failure = s.drop(e, string(f.topic), chargeOf(v, &f), failure)
 			}
 		}
 		if failure != nil && err == nil {
@@ -255,17 +255,17 @@ func (s *scheduler) cancelOrphans(now instant) (more bool, err error) {
 	return true, err
 }
 
-func (s *scheduler) drop(e index.Entry, topic string, weight int64, reason error) error {
-	err := s.cancel(e, topic, weight)
+func (s *scheduler) drop(e index.Entry, topic string, c charge, reason error) error {
+	err := s.cancel(e, topic, c)
 	if err == nil {
 		s.env.dropped(topic, e.Phy, reason)
 	}
 	return err
 }
 
-// cancel takes the timer's weight, or 0 if its record cannot be read.
-func (s *scheduler) cancel(e index.Entry, topic string, weight int64) error {
-	draftCancellation(&s.draft, e.Key, topic, weight)
+// cancel appends the record that ends a timer without a delivery.
+func (s *scheduler) cancel(e index.Entry, topic string, c charge) error {
+	draftCancellation(&s.draft, e.Key, topic, c)
 	return s.settle(e)
 }
 
@@ -332,7 +332,7 @@ func (s *scheduler) recall(t target) (verdict, error) {
 		return absent, nil
 	}
 	for _, e := range matches {
-		if err := s.cancel(e.Entry, t.topic, e.weight); err != nil {
+		if err := s.cancel(e.Entry, t.topic, e.charge); err != nil {
 			return undecided, err
 		}
 	}
@@ -342,7 +342,7 @@ func (s *scheduler) recall(t target) (verdict, error) {
 // match is a timer that a recall has found.
 type match struct {
 	index.Entry
-	weight int64
+	charge charge
 }
 
 // find returns the pending timers that match t. If a claim may match, it returns only such
@@ -372,7 +372,7 @@ func (s *scheduler) find(t target) (matches []match, err error) {
 		case err != nil:
 			return nil, err
 		case string(f.topic) == t.topic && string(f.uniqueKey) == t.uniqueKey:
-			matches = append(matches, match{e.Entry, weightOf(v, &f)})
+			matches = append(matches, match{e.Entry, chargeOf(v, &f)})
 		}
 	}
 	return matches, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/invariant/bugs"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
@@ -51,7 +52,22 @@ func (s *State) reset(sum *summary) {
 	for _, r := range sum.Regions {
 		sum.bytes += r.pendingBytes()
 	}
+	for _, h := range sum.Owners {
+		if h != nil {
+			sum.ownedBytes += h.Bytes
+		}
+	}
 	s.bytes.Store(sum.bytes)
+}
+
+// pressure returns budget.Pressure for the bytes of pending timers. Timers whose owner is unknown
+// count as the caller's.
+func (s *State) pressure(owner budget.Owner) int64 {
+	key := owner.Key()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sum := s.summary
+	return budget.Pressure(sum.bytes, max(sum.bytes-sum.ownedBytes+sum.owned(key).Bytes, 0))
 }
 
 // Name implements projection.Projection.
@@ -76,13 +92,16 @@ func (s *State) Apply(at int64, v *message.View) error {
 		}
 		return journal.EachDeletedTopic(v, func(topic string) { s.deleteTopic(at, topic) })
 	}
+	var buf [48]byte
 	f := parseFields(v.Properties())
+	owner := appendOwner(buf[:0], v, &f)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changes++
 	switch string(v.Topic()) {
 	case rocketmq.TimerTopic:
 		s.addLocked(at, weightOf(v, &f), &f)
+		s.summary.addOwned(owner, 1, weightOf(v, &f))
 		if origin == rocketmq.NoOrigin {
 			s.trafficLocked(f.topic).observe(f.outMs - v.StoreTimestamp())
 		} else if bugs.TimerRollKeepsOriginal {
@@ -98,6 +117,7 @@ func (s *State) Apply(at int64, v *message.View) error {
 	if origin >= s.summary.FirstOffset {
 		s.index.Remove(index.Key{DueMs: f.dueMs, Phy: origin})
 		s.summary.remove(origin, weightOf(v, &f), f.topic)
+		s.summary.addOwned(owner, -1, weightOf(v, &f))
 	}
 	s.bytes.Store(s.summary.bytes)
 	return nil

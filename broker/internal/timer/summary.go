@@ -23,8 +23,39 @@ type summary struct {
 	Topics     map[string]*int64 // the number of pending timers, if there are any
 	// Deleted holds the deleted topics that had pending timers, while timers of that name remain.
 	Deleted map[string]deletion `json:",omitempty"`
+	// Owners holds the pending timers by the key of their budget.Owner. A broker of level 2 drops it.
+	Owners map[string]*holding `json:",omitempty"`
 
-	bytes int64 // The sum of pendingBytes over Regions.
+	bytes      int64 // The sum of pendingBytes over Regions.
+	ownedBytes int64 // The sum of Bytes over Owners.
+}
+
+// holding counts the pending timers of one owner, and their weight.
+type holding struct{ Pending, Bytes int64 }
+
+func (s *summary) owned(key string) holding { return *cmp.Or(s.Owners[key], &holding{}) }
+
+// addOwned adds a timer to its owner, or with a count of -1 removes it. The owner of a timer whose
+// record is lost is unknown, so it stays counted until no timer is pending.
+func (s *summary) addOwned(key []byte, count, weight int64) {
+	h := s.Owners[string(key)]
+	switch {
+	case len(s.Regions) == 0:
+		clear(s.Owners)
+		s.ownedBytes = 0
+		return
+	case h == nil && count < 0:
+		return
+	case h == nil:
+		h = new(holding)
+		s.Owners[string(key)] = h
+	}
+	s.ownedBytes -= h.Bytes
+	if h.Pending, h.Bytes = h.Pending+count, max(h.Bytes+count*weight, 0); h.Pending <= 0 {
+		delete(s.Owners, string(key))
+		return
+	}
+	s.ownedBytes += h.Bytes
 }
 
 // deletion identifies the timers that were pending when their topic was deleted.
@@ -49,6 +80,7 @@ func newSummary(regionSize int64) *summary {
 	return &summary{
 		FirstOffset: math.MaxInt64, RegionSize: regionSize,
 		Regions: map[int64]region{}, Topics: map[string]*int64{}, Deleted: map[string]deletion{},
+		Owners: map[string]*holding{},
 	}
 }
 
@@ -104,7 +136,10 @@ func (s *summary) validate() error {
 	for _, n := range s.Topics {
 		valid = valid && n != nil
 	}
-	if !valid {
+	for _, h := range s.Owners {
+		valid = valid && h != nil
+	}
+	if !valid || s.Owners == nil {
 		return errors.New("a field is missing or out of range")
 	}
 	return nil

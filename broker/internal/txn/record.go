@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
@@ -43,6 +44,8 @@ func parse(at int64, v *message.View) *transaction {
 			x.group = string(value)
 		case message.PropUniqueKey:
 			x.key = string(value)
+		case rocketmq.PropOwner:
+			x.owner = string(value)
 		case message.PropTags:
 			tags = value
 		case message.PropKeys:
@@ -54,6 +57,9 @@ func parse(at int64, v *message.View) *transaction {
 		}
 		return true
 	})
+	if x.owner == "" {
+		x.owner = budget.OwnerOf("", v.BornHost().Addr()).Key()
+	}
 	text := make([]byte, 0, 256)
 	for _, field := range [...]string{x.topic, x.group, x.key} {
 		text = append(append(text, field...), 0)
@@ -109,6 +115,7 @@ func commitDraft(x *transaction, v *message.View, host netip.AddrPort, queues in
 func moveDraft(x *transaction, v *message.View, host netip.AddrPort, topic string) message.Draft {
 	d := copyHalf(v, host, x.checks)
 	d.Topic = topic
+	d.Properties = message.AppendProp(d.Properties, rocketmq.PropOwner, v.Properties().Lookup(rocketmq.PropOwner))
 	rocketmq.MarkTransaction.Set(&d, x.id+1) // 0 stands for a new transaction.
 	return d
 }

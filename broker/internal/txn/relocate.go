@@ -3,7 +3,6 @@ package txn
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -50,14 +49,17 @@ func (s *Service) Vacate(ctx context.Context, term *journal.Term, below int64) (
 	return err
 }
 
-// measure reads the sizes of the open transactions that came from a checkpoint.
+// measure reads the sizes and owners of the open transactions that came from a checkpoint.
 func (s *Service) measure(ctx context.Context) {
+	var v message.View
+	var buf []byte
 	for _, x := range s.deps.Table.list() {
 		if x.size > 0 || x.discarded || ctx.Err() != nil {
 			continue
 		}
-		if head, err := s.deps.Store.Log.AppendRange(nil, x.at, 4); err == nil && len(head) == 4 {
-			s.deps.Table.setSize(x.at, min(int64(binary.BigEndian.Uint32(head)), s.deps.Store.Log.SegmentSize()))
+		var err error
+		if buf, err = s.deps.Store.Log.Record(x.at, buf, &v); err == nil {
+			s.deps.Table.setMeasured(x.at, int64(v.Size()), parse(x.at, &v).owner)
 		}
 	}
 }

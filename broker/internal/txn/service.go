@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -44,6 +45,7 @@ type Deps struct {
 	Sessions *session.Registry
 	Stats    *stats.Recorder
 	HA       Replication
+	Refusals *budget.Refusals
 	Table    *Table // a projection of Store
 }
 
@@ -84,20 +86,36 @@ func (s *Service) monotonicMs() int64 { return s.deps.Clock.Now().Sub(s.started)
 // Dropped counts the open transactions that this process has ended against or without a decision.
 func (s *Service) Dropped() int64 { return s.dropped.Load() }
 
-// Admit returns the reason why no transaction may begin now, or nil.
-func (s *Service) Admit() error {
+// OpenOf counts the open transactions of an owner.
+func (s *Service) OpenOf(owner budget.Owner) int64 { return s.deps.Table.heldBy(owner.Key()).count }
+
+// Admit returns the reason why an owner may begin no transaction now, or nil.
+func (s *Service) Admit(owner budget.Owner) error {
 	cfg := s.deps.Config()
 	if cfg.RejectTransactionMessage {
 		return code.New(code.NoPermission, "the broker[%s] sending transaction message is forbidden", cfg.BrokerIP1)
 	}
-	if open, _ := s.deps.Table.Len(); open >= int(cfg.TransactionMaxOpen) {
-		return code.New(code.ServiceNotAvailable,
-			"%d transactions are open, and transactionMaxOpen is %d", open, cfg.TransactionMaxOpen)
-	}
-	if !s.deps.Store.Pins.Fits(s.deps.Table.openBytes() * diskShare) {
-		return code.New(code.ServiceNotAvailable, "open transactions take a sixth of the disk of a replica")
+	open, _ := s.deps.Table.Len()
+	all := holding{int64(open), s.deps.Table.openBytes()}
+	if s.checkShare(all, all) != nil { // No owner holds more than all.
+		own, unknown := s.deps.Table.heldBy(owner.Key()), s.deps.Table.heldBy("")
+		if err := s.checkShare(all, holding{own.count + unknown.count, own.bytes + unknown.bytes}); err != nil {
+			s.deps.Refusals.Add(budget.Transactions, owner)
+			return err
+		}
 	}
 	return s.checkWritable()
+}
+
+func (s *Service) checkShare(all, own holding) error {
+	if limit := int64(s.deps.Config().TransactionMaxOpen); !budget.Fits(limit, all.count, own.count, 1) {
+		return code.New(code.ServiceNotAvailable, "%d transactions are open, and transactionMaxOpen is %d", all.count,
+			limit)
+	}
+	if !s.deps.Store.Pins.Fits(budget.Pressure(all.bytes, own.bytes) * diskShare) {
+		return code.New(code.ServiceNotAvailable, "open transactions take a sixth of the disk of a replica")
+	}
+	return nil
 }
 
 func (s *Service) checkWritable() error {

@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/txn"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -365,20 +366,24 @@ func TestAttemptsOfOneSendAreCommittedOnce(t *testing.T) {
 
 func TestAdmit(t *testing.T) {
 	scenario(t, "limits", func(t *testing.T, f *fixture) {
+		owner, other := budget.OwnerOf("", brokertest.Host.Addr()), budget.Owner{User: "other"}
 		size := int64(f.Record(f.begin("a").Offset).Size())
 		f.Configure(func(c *conf.Broker) { c.TransactionMaxOpen = 2 })
 		f.setRoom(6*size, pins.Unlimited)
-		check.NoError(t, f.service.Admit())
+		check.NoError(t, f.service.Admit(owner))
 		f.SendErr = errReplicas
-		check.Equal(t, "without replicas", f.service.Admit(), errReplicas)
+		check.Equal(t, "without replicas", f.service.Admit(owner), errReplicas)
 		f.LevelErr = format.ErrTooLow
-		brokertest.Refused(t, f.service.Admit(), code.ServiceNotAvailable, "transactions are not available")
+		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable, "transactions are not available")
 		f.setRoom(6*size-1, pins.Unlimited)
-		brokertest.Refused(t, f.service.Admit(), code.ServiceNotAvailable, "a sixth of the disk")
+		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable, "a sixth of the disk")
 		f.begin("b")
-		brokertest.Refused(t, f.service.Admit(), code.ServiceNotAvailable, "transactionMaxOpen is 2")
+		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable, "transactionMaxOpen is 2")
+		f.setRoom(12*size-1, pins.Unlimited)
+		f.LevelErr, f.SendErr = nil, nil
+		check.NoError(t, f.service.Admit(other))
 		f.Configure(func(c *conf.Broker) { c.RejectTransactionMessage = true })
-		brokertest.Refused(t, f.service.Admit(), code.NoPermission, "forbidden")
+		brokertest.Refused(t, f.service.Admit(owner), code.NoPermission, "forbidden")
 	})
 }
 

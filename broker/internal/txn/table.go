@@ -46,7 +46,8 @@ type transaction struct {
 	// These fields belong to the process. seenMs is the monotonic time at which it learned of the
 	// transaction, and priorMs the age that the wall clock gave it then, if it came from a checkpoint.
 	seenMs, priorMs int64
-	size            int64 // of the newest copy, or 0 if that has not been measured
+	size            int64  // of the newest copy, or 0 if that has not been measured
+	owner           string // the key of its budget.Owner, or "" if it has not been measured
 
 	// These fields belong to the master's term, and are not derived from the log.
 	claim     claim
@@ -66,8 +67,12 @@ type Table struct {
 	asked    map[int64]struct{} // the ids in opAsk records since the last takeAsked
 	orphans  int                // The transactions that are orphaned.
 	bytes    int64              // The sum of the sizes in open.
+	byOwner  map[string]holding // The transactions in open, by their owner.
 	clocks   clocks             // It is nil until the service starts.
 }
+
+// holding counts open transactions and their size.
+type holding struct{ count, bytes int64 }
 
 // clocks returns the wall time and a monotonic time, in milliseconds.
 type clocks func() (wallMs, monotonicMs int64)
@@ -82,6 +87,7 @@ func NewTable() *Table {
 func (t *Table) resetLocked() {
 	t.byID, t.byCopy, t.open = map[int64]*transaction{}, map[int64]*transaction{}, map[int64]*transaction{}
 	t.siblings, t.asked = map[fingerprint][]*transaction{}, map[int64]struct{}{}
+	t.byOwner = map[string]holding{}
 	t.recent, t.isRecent, t.orphans, t.bytes = nil, map[fingerprint]struct{}{}, 0, 0
 }
 
@@ -138,7 +144,7 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 			old.sinceMs, old.immunityMs, old.seenMs, old.priorMs = x.sinceMs, noImmunity, x.seenMs, 0
 		}
 		old.at, old.atQueueOffset, old.checks, old.size = at, x.atQueueOffset, x.checks, x.size
-		x = old
+		old.owner, x = x.owner, old
 	} else {
 		_, x.repeat = t.isRecent[x.print]
 	}
@@ -213,7 +219,7 @@ func (t *Table) addLocked(x *transaction) {
 	}
 	if !x.discarded {
 		t.open[x.atQueueOffset] = x
-		t.bytes += x.size
+		t.countLocked(x, 1)
 	}
 	if x.orphaned {
 		t.orphans++
@@ -227,7 +233,7 @@ func (t *Table) removeLocked(x *transaction) {
 	delete(t.asked, x.id)
 	if !x.discarded {
 		delete(t.open, x.atQueueOffset)
-		t.bytes -= x.size
+		t.countLocked(x, -1)
 	}
 	if x.orphaned {
 		t.orphans--
@@ -239,6 +245,21 @@ func (t *Table) removeLocked(x *transaction) {
 	}
 	list[slices.Index(list, x)] = list[len(list)-1]
 	t.siblings[x.print] = list[:len(list)-1]
+}
+
+// countLocked adds an open transaction to the totals, or with a sign of -1 removes it.
+func (t *Table) countLocked(x *transaction, sign int64) {
+	t.bytes += sign * x.size
+	h := t.byOwner[x.owner]
+	if t.byOwner[x.owner] = (holding{h.count + sign, h.bytes + sign*x.size}); h.count+sign == 0 {
+		delete(t.byOwner, x.owner)
+	}
+}
+
+func (t *Table) heldBy(owner string) holding {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byOwner[owner]
 }
 
 func (t *Table) rememberLocked(p fingerprint) {
@@ -360,12 +381,15 @@ func (t *Table) openBytes() int64 {
 	return t.bytes
 }
 
-// setSize sets the size of an open transaction's copy at a log offset. Checkpoints hold no sizes.
-func (t *Table) setSize(at, size int64) {
+// setMeasured completes the open transaction whose copy is at a log offset. Checkpoints hold neither
+// sizes nor owners.
+func (t *Table) setMeasured(at, size int64, owner string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if x := t.findLocked(at); x != nil && x.at == at && !x.discarded {
-		t.bytes, x.size = t.bytes+size-x.size, size
+		t.countLocked(x, -1)
+		x.size, x.owner = size, owner
+		t.countLocked(x, 1)
 	}
 }
 

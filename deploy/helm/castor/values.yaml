@@ -12,6 +12,10 @@ clusterDomain: cluster.local
 antiAffinity: required
 topologyKey: kubernetes.io/hostname
 
+# The name of a Secret with the keys initAuthenticationUser and innerClientAuthenticationCredentials.
+# Brokers and proxies read their two users from it. See docs/security.md.
+usersSecret: ""
+
 podMonitor:
   # Needs the Prometheus Operator.
   enabled: false

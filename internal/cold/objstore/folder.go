@@ -50,12 +50,18 @@ func (d folder) Put(ctx context.Context, key string, r io.ReaderAt, size int64) 
 	}
 	defer annotate(&err, "put", d, key)
 	return d.with(ctx, func(root *os.Root) error {
-		if err := root.MkdirAll(path.Dir(key), 0o755); err != nil {
+		// Objects hold all that the log does. Those of a folder that its group may write are shared
+		// with that group, for replicas that run as different users.
+		dirPerm, filePerm := os.FileMode(0o700), os.FileMode(0o600)
+		if info, err := root.Stat("."); err == nil && info.Mode()&0o020 != 0 {
+			dirPerm, filePerm = 0o770, 0o660
+		}
+		if err := root.MkdirAll(path.Dir(key), dirPerm); err != nil {
 			return err
 		}
 		dir, name := path.Split(key)
 		temp := fmt.Sprintf("%s%s%d-%08x-%s", dir, uploadPrefix, time.Now().UnixNano(), rand.Uint32(), name)
-		f, err := root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+		f, err := root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, filePerm)
 		if err != nil {
 			return err
 		}

@@ -12,11 +12,21 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 const unlimited = math.MaxInt64
 
-var limit = sync.OnceValue(func() int64 { return read(os.DirFS("/")) })
+var groupLimit = sync.OnceValue(func() int64 { return read(os.DirFS("/")) })
+
+// limit also heeds ulimit -d, which bounds the heap but not the page cache.
+var limit = sync.OnceValue(func() int64 {
+	var data syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_DATA, &data) != nil {
+		return groupLimit()
+	}
+	return min(groupLimit(), int64(min(data.Cur, unlimited)))
+})
 
 // Budget returns the memory limit divided by divisor, but no more than ceiling.
 func Budget(divisor, ceiling int64) int64 { return min(limit()/divisor, ceiling) }
@@ -71,9 +81,9 @@ var total = sync.OnceValue(func() int64 {
 	var kib int64
 	text, _ := os.ReadFile("/proc/meminfo")
 	if _, err := fmt.Sscanf(string(text), "MemTotal: %d kB", &kib); err != nil {
-		return min(limit(), assumedMemory)
+		return min(groupLimit(), assumedMemory)
 	}
-	return min(limit(), kib<<10)
+	return min(groupLimit(), kib<<10)
 })
 
 // Total returns the bytes of memory that the process and its page cache can use.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -161,13 +163,49 @@ func copyACL(t *tool) error {
 	if err != nil {
 		return err
 	}
+	failed := 0
 	for _, acl := range acls {
-		if err := t.client.CreateACL(t.ctx, to, acl); err != nil {
+		if err := t.copyRules(to, acl); adminclient.Code(err) == code.NoPermission || errors.Is(err, errRulesLeftOut) {
+			t.warnf("subject %q: %v", acl.Subject, err)
+			failed++
+		} else if err != nil {
 			return fmt.Errorf("subject %q: %w", acl.Subject, err)
+		} else {
+			t.printf("copy acl of %s from %s to %s success.\n", acl.Subject, from, to)
 		}
-		t.printf("copy acl of %s from %s to %s success.\n", acl.Subject, from, to)
+	}
+	if failed > 0 {
+		return fmt.Errorf("the rules of %d of %d subjects were not copied completely", failed, len(acls))
 	}
 	return nil
+}
+
+var errRulesLeftOut = errors.New("rules are left out")
+
+// copyRules copies the rules of a subject that are valid here. If a denial is not, it copies none,
+// because the others would then allow more than they did.
+func (t *tool) copyRules(addr string, acl body.AclInfo) error {
+	var invalid []string
+	valid, lostDenial := body.AclInfo{Subject: acl.Subject}, false
+	for _, p := range acl.Policies {
+		for _, e := range p.Entries {
+			one := []body.PolicyInfo{{PolicyType: p.PolicyType, Entries: []body.PolicyEntryInfo{e}}}
+			if _, err := auth.ParseRules(one); err != nil {
+				invalid, lostDenial = append(invalid, err.Error()), lostDenial ||
+					!strings.EqualFold(e.Decision, "Allow")
+			} else {
+				valid.Policies = append(valid.Policies, one...)
+			}
+		}
+	}
+	if invalid == nil {
+		return t.client.CreateACL(t.ctx, addr, acl)
+	}
+	if lostDenial || valid.Policies == nil {
+		return fmt.Errorf("all its %w: %s", errRulesLeftOut, strings.Join(invalid, "; "))
+	}
+	left := fmt.Errorf("some %w: %s", errRulesLeftOut, strings.Join(invalid, "; "))
+	return cmp.Or(t.client.CreateACL(t.ctx, addr, valid), left)
 }
 
 func explainACL(t *tool) error {

@@ -44,6 +44,7 @@ func commands() []command {
 		containerCommands(),
 		userCommands(),
 		aclCommands(),
+		quotaCommands(),
 		exportCommands(),
 	)
 }

@@ -26,6 +26,8 @@ type tool struct {
 	ctx       context.Context
 	clock     clock.Clock
 	out       *bufio.Writer
+	terminal  bool // Standard output is a terminal.
+	stdin     io.Reader
 	stderr    io.Writer
 	getenv    func(string) string
 	transport adminclient.Transport
@@ -36,6 +38,7 @@ type tool struct {
 	opts    values
 	client  *adminclient.Client
 	zone    *time.Location
+	skipped error // Why a message was left out of a list. It fails the command at its end.
 	zoneErr error // Why zone is UTC instead of the configured zone.
 }
 
@@ -55,6 +58,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	t := &tool{
 		ctx: ctx, clock: clock.Real{}, out: bufio.NewWriter(stdout), stderr: stderr, getenv: os.Getenv,
 		transport: transport.Conns, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
+		stdin: os.Stdin, terminal: isTerminal(stdout),
 	}
 	err = cmp.Or(t.start(args), t.out.Flush())
 	if errors.Is(err, cluster.ErrNoNameServer) {
@@ -100,8 +104,8 @@ func (t *tool) start(args []string) error {
 		return err
 	}
 	t.configure(credentials)
-	if err := c.run(t); err != nil {
-		return err
+	if err := c.run(t); err != nil || t.skipped != nil {
+		return cmp.Or(err, t.skipped)
 	}
 	for _, o := range c.options {
 		if _, ok := given[o.key()]; ok && !o.required && !t.opts.read[o.key()] {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 )
 
 // messageText formats a message as MessageExt.toString does.
-func messageText(m *adminclient.Message) string {
+func messageText(m *adminclient.Message, plain []byte) string {
 	r := &m.Record
 	return fmt.Sprintf("MessageExt [brokerName=%s, queueId=%d, storeSize=%d, queueOffset=%d, sysFlag=%d, "+
 		"bornTimestamp=%d, bornHost=/%s, storeTimestamp=%d, storeHost=/%s, "+
@@ -21,7 +22,7 @@ func messageText(m *adminclient.Message) string {
 		orNull(m.Broker.Name), r.QueueID(), r.Size(), r.QueueOffset(), m.SysFlag(),
 		r.BornTimestamp(), r.BornHost(), r.StoreTimestamp(), r.StoreHost(),
 		m.OffsetID(), r.PhyOffset(), message.BodyCRC(r.Body()), r.ReconsumeTimes(), r.PreparedOffset(),
-		m.Topic(), r.Flag(), javaMap(m.Properties), javaBytes(m.Body))
+		m.Topic(), r.Flag(), javaMap(m.Properties), javaBytes(plain))
 }
 
 // javaBytes formats an array of Java's signed bytes.
@@ -46,11 +47,16 @@ func (t *tool) bodyCharset(key string, printBody bool) (encoding.Encoding, error
 
 // printMessageLine prints a message in one line. A nil charset omits the body's text.
 func (t *tool) printMessageLine(m *adminclient.Message, charset encoding.Encoding) {
+	plain, err := m.Body()
+	if err != nil {
+		t.skipped = cmp.Or(t.skipped, err)
+		return
+	}
 	text := "NOT PRINT BODY"
 	if charset != nil {
-		text = decodeText(charset, m.Body)
+		text = decodeText(charset, plain)
 	}
-	t.printf("MSGID: %s %s BODY: %s\n", m.ID(), messageText(m), text)
+	t.printf("MSGID: %s %s BODY: %s\n", m.ID(), messageText(m, plain), text)
 }
 
 // printMessageDetails prints a message's fields and its state in each consumer group, and saves its
@@ -60,8 +66,12 @@ func (t *tool) printMessageDetails(m *adminclient.Message, withOffsetID bool) er
 	if err != nil {
 		return err
 	}
+	plain, err := m.Body()
+	if err != nil {
+		return err
+	}
 	path := filepath.Join(t.tempDir, "msgbodys", safeFileName(m.ID()))
-	if err := writeFile(path, m.Body); err != nil {
+	if err := writeFile(path, plain); err != nil {
 		path = fmt.Sprintf("not written: %v", err)
 	}
 	field := func(name string, value any) { t.printf("%-20s %v\n", name+":", value) }
@@ -83,7 +93,7 @@ func (t *tool) printMessageDetails(m *adminclient.Message, withOffsetID bool) er
 	field("Properties", javaMap(m.Properties))
 	field("Message Body Path", path)
 	if charset != nil {
-		field("Message Body", decodeText(charset, m.Body))
+		field("Message Body", decodeText(charset, plain))
 	}
 	return t.printTracks(m)
 }

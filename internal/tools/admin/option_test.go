@@ -45,13 +45,17 @@ func TestOptionsMatchApache(t *testing.T) {
 			if c.name == "updateUser" && slices.Contains(o.Group, "p") {
 				o.Group = nil // Castor also accepts -p, -s and -t together.
 			}
+			if c.name == "createUser" && o.Short == "p" {
+				o.Required = false // --passwordFile can take its place.
+			}
 			if o.Group != nil {
 				group, o.Group = o.Group, nil
 			}
 			want[o.Long] = o
 		}
 		for _, o := range c.allOptions() {
-			if o != jsonOption && o != secretsOption && o != policyTypeOption && o != acceptLossOption {
+			if !slices.Contains([]option{jsonOption, secretsOption, policyTypeOption, acceptLossOption,
+				passwordFileOption}, o) {
 				got[o.long] = javaOption{Short: o.short, Long: o.long, HasArg: o.kind != kindFlag, Required: o.required}
 			}
 		}
@@ -67,7 +71,8 @@ func TestOptionsMatchApache(t *testing.T) {
 
 // isCastorOnly reports whether Apache's tool lacks the command.
 func isCastorOnly(name string) bool {
-	own := slices.Concat(statusCommands(), siteCommands(), recoveryCommands(), transactionCommands(), coldStoreCommands())
+	own := slices.Concat(statusCommands(), siteCommands(), recoveryCommands(), transactionCommands(),
+		coldStoreCommands(), quotaCommands())
 	return name == "explainAcl" || slices.ContainsFunc(own, func(c command) bool { return c.name == name })
 }
 

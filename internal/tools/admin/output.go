@@ -3,7 +3,9 @@ package admin
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +16,36 @@ import (
 )
 
 // printf writes to standard output. The writer keeps its first error, which Main reports.
-func (t *tool) printf(format string, args ...any) { _, _ = fmt.Fprintf(t.out, format, args...) }
+func (t *tool) printf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	if t.terminal {
+		text = escapeControls(text)
+	}
+	_, _ = t.out.WriteString(text)
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
+
+// escapeControls keeps the text of clients from controlling a terminal. It leaves line ends and tabs.
+// The escapes are also valid in JSON.
+func escapeControls(text string) string {
+	var b strings.Builder
+	for _, r := range text { // An invalid byte, which may be a control code, becomes U+FFFD.
+		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
 
 // warnf writes one line to standard error.
 func (t *tool) warnf(format string, args ...any) {

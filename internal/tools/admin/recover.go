@@ -117,6 +117,9 @@ func resendDeadLetters(t *tool) error {
 		return err
 	}
 	resend := adminclient.Resend{Group: t.opts.text("g"), Spans: spans, ToTopic: t.opts.bool("o", false)}
+	if resend.ToTopic {
+		resend.Announce = func(topic string) { t.warnf("resending to the topic %s", topic) }
+	}
 	return t.withProgress("Resent", spans, func(progress func()) error {
 		return t.client.ResendDeadLetters(t.ctx, resend, progress)
 	})

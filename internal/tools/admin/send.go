@@ -68,7 +68,11 @@ func (t *tool) resend(m *adminclient.Message) error {
 	if err != nil {
 		return err
 	}
-	r, err := t.client.Send(t.ctx, queues[rand.IntN(len(queues))], t.client.Copy(m, m.Topic()))
+	out, err := t.client.Copy(m, m.Topic())
+	if err != nil {
+		return err
+	}
+	r, err := t.client.Send(t.ctx, queues[rand.IntN(len(queues))], out)
 	if err != nil {
 		return err
 	}

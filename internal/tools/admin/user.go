@@ -1,9 +1,13 @@
 package admin
 
 import (
+	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -11,7 +15,10 @@ import (
 )
 
 var (
-	usernameOption = required("u", "username", kindName, "user, which is also the access key")
+	usernameOption     = required("u", "username", kindName, "user, which is also the access key")
+	passwordOption     = opt("p", "password", kindName, "secret key, which other users of the host can see")
+	passwordFileOption = opt("", "passwordFile", kindName,
+		"file whose first line is the secret key, or - for standard input")
 	userTypeOption = opt("t", "userType", kindName, "Super or Normal")
 	secretsOption  = opt("", "showSecrets", kindFlag, "print passwords; only a super user receives them")
 	copyFromOption = required("f", "fromBroker", kindName, "source broker, Apache RocketMQ's or Castor's")
@@ -22,14 +29,13 @@ func userCommands() []command {
 	return []command{{
 		name: "createUser", brief: "Creates a user.", run: createUser, oneOf: brokerOrCluster,
 		options: []option{
-			brokerOption, mastersOption, usernameOption, required("p", "password", kindName, "secret key"),
-			userTypeOption,
+			brokerOption, mastersOption, usernameOption, passwordOption, passwordFileOption, userTypeOption,
 		},
 	}, {
 		name: "updateUser", brief: "Changes a user's password, type or status.",
 		run: updateUser, oneOf: brokerOrCluster,
 		options: []option{
-			brokerOption, mastersOption, usernameOption, opt("p", "password", kindName, "secret key"),
+			brokerOption, mastersOption, usernameOption, passwordOption, passwordFileOption,
 			userTypeOption, opt("s", "userStatus", kindName, "enable or disable"),
 		},
 	}, {
@@ -49,32 +55,71 @@ func userCommands() []command {
 	}}
 }
 
-func (t *tool) givenUser() body.UserInfo {
-	return body.UserInfo{
+func (t *tool) givenUser() (u body.UserInfo, err error) {
+	u = body.UserInfo{
 		Username: t.opts.text("u"), Password: t.opts.text("p"),
 		UserType: t.opts.text("t"), UserStatus: t.opts.text("s"),
 	}
+	switch path := t.opts.text(passwordFileOption.key()); {
+	case path != "" && u.Password != "":
+		err = errors.New("give -p or --passwordFile, not both")
+	case path != "":
+		u.Password, err = t.readPassword(path)
+	}
+	return u, err
+}
+
+// readPassword returns the first line of a file, or for "-" of standard input.
+func (t *tool) readPassword(path string) (string, error) {
+	source := t.stdin
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = f.Close() }()
+		source = f
+	}
+	lines := bufio.NewScanner(source)
+	lines.Scan()
+	password, _, _ := strings.Cut(strings.TrimPrefix(lines.Text(), "\uFEFF"), "\r")
+	if strings.TrimSpace(password) == "" {
+		return "", cmp.Or(lines.Err(), fmt.Errorf("the first line of %s has no password", path))
+	}
+	return password, nil
 }
 
 func createUser(t *tool) error {
+	u, err := t.givenUser()
+	if err != nil || u.Password == "" {
+		return cmp.Or(err, errors.New("one of -p and --passwordFile must be given"))
+	}
 	return t.forEachMaster(func(b adminclient.Broker) error {
-		return t.confirm(t.client.CreateUser(t.ctx, b.Addr, t.givenUser()), "create user to %s success.\n", b.Addr)
+		return t.confirm(t.client.CreateUser(t.ctx, b.Addr, u), "create user to %s success.\n", b.Addr)
 	})
 }
 
 func updateUser(t *tool) error {
-	u := t.givenUser()
-	if u == (body.UserInfo{Username: u.Username}) {
-		return errors.New("one of -p, -t and -s must be given")
+	u, err := t.givenUser()
+	if err != nil || u == (body.UserInfo{Username: u.Username}) {
+		return cmp.Or(err, errors.New("one of -p, -t and -s must be given"))
 	}
-	return t.forEachMaster(func(b adminclient.Broker) error {
-		return t.confirm(t.client.UpdateUser(t.ctx, b.Addr, u), "update user to %s success.\n", b.Addr)
-	})
+	return t.changeUser("update", func(addr string) (string, error) { return t.client.UpdateUser(t.ctx, addr, u) })
 }
 
 func deleteUser(t *tool) error {
+	return t.changeUser("delete", func(addr string) (string, error) {
+		return t.client.DeleteUser(t.ctx, addr, t.opts.text("u"))
+	})
+}
+
+func (t *tool) changeUser(verb string, change func(addr string) (warning string, _ error)) error {
 	return t.forEachMaster(func(b adminclient.Broker) error {
-		return t.confirm(t.client.DeleteUser(t.ctx, b.Addr, t.opts.text("u")), "delete user to %s success.\n", b.Addr)
+		warning, err := change(b.Addr)
+		if warning != "" {
+			t.warnf("%s: %s", b.Addr, warning)
+		}
+		return t.confirm(err, "%s user to %s success.\n", verb, b.Addr)
 	})
 }
 
@@ -154,7 +199,8 @@ func (t *tool) putUser(addr string, u body.UserInfo) error {
 	case existing == nil:
 		return t.client.CreateUser(t.ctx, addr, u)
 	}
-	return t.client.UpdateUser(t.ctx, addr, u)
+	_, err = t.client.UpdateUser(t.ctx, addr, u)
+	return err
 }
 
 // selectNamed returns the items with the comma-separated names, or all items if there are no names.

@@ -18,15 +18,24 @@ func (c *Client) CreateUser(ctx context.Context, addr string, u body.UserInfo) e
 	return c.Do(ctx, addr, request{Code: code.AuthCreateUser, Header: h, Body: fastjson.Marshal(&u)})
 }
 
-// UpdateUser changes the fields of a user that are not empty in u.
-func (c *Client) UpdateUser(ctx context.Context, addr string, u body.UserInfo) error {
+// UpdateUser changes the fields of a user that are not empty in u. It returns the broker's warning,
+// if there is one.
+func (c *Client) UpdateUser(ctx context.Context, addr string, u body.UserInfo) (warning string, _ error) {
 	h := &header.UpdateUserRequest{Username: u.Username}
-	return c.Do(ctx, addr, request{Code: code.AuthUpdateUser, Header: h, Body: fastjson.Marshal(&u)})
+	return remarkOf(c.Call(ctx, addr, request{Code: code.AuthUpdateUser, Header: h, Body: fastjson.Marshal(&u)}))
 }
 
-// DeleteUser deletes a user and its rules.
-func (c *Client) DeleteUser(ctx context.Context, addr, name string) error {
-	return c.Do(ctx, addr, request{Code: code.AuthDeleteUser, Header: &header.DeleteUserRequest{Username: name}})
+// DeleteUser deletes a user and its rules. It returns the broker's warning, if there is one.
+func (c *Client) DeleteUser(ctx context.Context, addr, name string) (warning string, _ error) {
+	h := &header.DeleteUserRequest{Username: name}
+	return remarkOf(c.Call(ctx, addr, request{Code: code.AuthDeleteUser, Header: h}))
+}
+
+func remarkOf(r *remoting.Reply, err error) (string, error) {
+	if err != nil {
+		return "", err
+	}
+	return string(r.Remark), nil
 }
 
 // User returns a user, or nil if there is none. A super user receives the password in clear.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -40,13 +41,17 @@ type exportedMessage struct {
 func (c *Client) ExportDeadLetters(ctx context.Context, spans []Span, w io.Writer, progress func()) error {
 	encoder := json.NewEncoder(w)
 	return c.ScanSpans(ctx, spans, func(m *Message) error {
+		plain, err := m.Body()
+		if err != nil {
+			return err
+		}
 		line := exportedMessage{
 			ID: m.ID(), Topic: m.OriginalTopic(), Broker: m.Broker.Name, Offset: m.Record.QueueOffset(),
 			StoredMs: m.Record.StoreTimestamp(), Attempts: m.Record.ReconsumeTimes(), Flag: m.Record.Flag(),
-			Properties: m.Record.Properties().Map(), BodyBase64: m.Body,
+			Properties: m.Record.Properties().Map(), BodyBase64: plain,
 		}
-		if utf8.Valid(m.Body) {
-			text := string(m.Body)
+		if utf8.Valid(plain) {
+			text := string(plain)
 			line.Body, line.BodyBase64 = &text, nil
 		}
 		if err := encoder.Encode(line); err != nil {
@@ -64,6 +69,8 @@ type Resend struct {
 	// ToTopic sends to the original topics, which all their groups read. Otherwise the messages go
 	// to the group's retry topic.
 	ToTopic bool
+	// Announce, if set, is told of each destination before the first message goes there.
+	Announce func(topic string)
 }
 
 // ResendDeadLetters sends each message at least once, and calls progress after each. It stops at
@@ -102,6 +109,20 @@ func (c *Client) checkReadsRetries(ctx context.Context, group string) error {
 	return nil
 }
 
+// checkConsumes fails unless a group has offsets in a topic. A dead letter's origin is a property,
+// which a client can set to a topic that it may not send to.
+func (c *Client) checkConsumes(ctx context.Context, group, topic string) error {
+	brokers, err := c.TopicBrokers(ctx, topic)
+	if err != nil {
+		return err
+	}
+	groups, err := c.TopicGroups(ctx, brokers, topic)
+	if err == nil && !slices.Contains(groups, group) {
+		err = fmt.Errorf("it names the topic %q as its origin, in which the group %s has no offsets", topic, group)
+	}
+	return err
+}
+
 func (c *Client) resendDeadLetter(ctx context.Context, r Resend, m *Message, routes map[string][]Queue) (err error) {
 	topic := m.OriginalTopic()
 	if topic == "" {
@@ -110,13 +131,24 @@ func (c *Client) resendDeadLetter(ctx context.Context, r Resend, m *Message, rou
 	if !r.ToTopic {
 		topic = message.RetryPrefix + r.Group
 	}
-	out := c.Copy(m, topic)
+	out, err := c.Copy(m, topic)
+	if err != nil {
+		return err
+	}
 	if routes[topic] == nil {
 		if _, err := c.Route(ctx, topic); err != nil { // A send would recreate a deleted topic.
 			return err
 		}
+		if r.ToTopic {
+			if err := c.checkConsumes(ctx, r.Group, topic); err != nil {
+				return err
+			}
+		}
 		if routes[topic], err = c.WriteQueues(ctx, topic); err != nil {
 			return err
+		}
+		if r.Announce != nil {
+			r.Announce(topic)
 		}
 	}
 	q := &routes[topic][m.Record.QueueOffset()%int64(len(routes[topic]))]

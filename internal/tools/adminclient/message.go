@@ -1,17 +1,11 @@
 package adminclient
 
 import (
-	"bytes"
 	"cmp"
-	"compress/zlib"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-
-	"github.com/klauspost/compress/zstd"
-	"github.com/pierrec/lz4/v4"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -19,21 +13,10 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// maxBodySize bounds the size of a decompressed body.
-const maxBodySize = 64 << 20
-
-// The compression type in a message's system flag. Any other value means zlib.
-const (
-	compressionMask = 0x700
-	compressionLZ4  = 0x100
-	compressionZstd = 0x200
-)
-
 // Message is a stored message.
 type Message struct {
 	Record     message.View
 	Broker     Broker // The broker that returned it. Only the address is always set.
-	Body       []byte // Decompressed.
 	Properties map[string]string
 }
 
@@ -70,42 +53,9 @@ func parseMessages(data []byte, from Broker) (list []*Message, err error) {
 			return nil, fmt.Errorf("malformed message: %w", err)
 		}
 		m.Properties = m.Record.Properties().Map()
-		if m.Body, err = decompress(m.Record.SysFlag(), m.Record.Body(), maxBodySize); err != nil {
-			return nil, fmt.Errorf("message %s: compressed body: %w", m.ID(), err)
-		}
 		list, data = append(list, m), data[m.Record.Size():]
 	}
 	return list, nil
-}
-
-// decompress returns the plain form of a body. It fails if that exceeds limit bytes.
-func decompress(sysFlag int32, data []byte, limit int) (plain []byte, err error) {
-	if sysFlag&message.FlagCompressed == 0 {
-		return data, nil
-	}
-	var r io.Reader = bytes.NewReader(data)
-	switch sysFlag & compressionMask {
-	case compressionLZ4:
-		r = lz4.NewReader(r)
-	case compressionZstd:
-		z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(uint64(limit)))
-		if err != nil {
-			return nil, err
-		}
-		defer z.Close()
-		r = z
-	default:
-		if r, err = zlib.NewReader(r); err != nil {
-			return nil, err
-		}
-	}
-	if plain, err = io.ReadAll(io.LimitReader(r, int64(limit)+1)); err != nil {
-		return nil, err
-	}
-	if len(plain) > limit {
-		return nil, fmt.Errorf("larger than %d bytes", limit)
-	}
-	return plain, nil
 }
 
 // ResumeCheck restarts the checks of a discarded transaction, given an id of its discarded message.

@@ -4,16 +4,20 @@ import (
 	"bytes"
 	"compress/zlib"
 	"errors"
+	"fmt"
 	"io"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -71,32 +75,32 @@ func TestBodiesAreDecompressed(t *testing.T) {
 		}
 	}
 	list, err := parseMessages(record(t, 0x101, l.Bytes()), Broker{})
-	if err != nil || len(list) != 1 || !bytes.Equal(list[0].Body, plain) || list[0].SysFlag() != 0x100 {
+	if err != nil || len(list) != 1 || !bytes.Equal(check.Must(list[0].Body()), plain) || list[0].SysFlag() != 0x100 {
 		t.Errorf("a record with a compressed body: %v", err)
 	}
 }
 
-func TestHugeBodyIsRefused(t *testing.T) {
+func TestHugeBodiesAreNotInflatedForAList(t *testing.T) {
 	var z, s bytes.Buffer
-	compressed := map[int32]*bytes.Buffer{0x1: &z, 0x201: &s}
-	w, err := zstd.NewWriter(&s)
-	if err != nil {
-		t.Fatal(err)
+	for _, w := range []io.WriteCloser{zlib.NewWriter(&z), check.Must(zstd.NewWriter(&s))} {
+		check.Must(w.Write(make([]byte, maxBodySize+1)))
+		check.NoError(t, w.Close())
 	}
-	for _, w := range []io.WriteCloser{zlib.NewWriter(&z), w} {
-		if _, err := w.Write(make([]byte, 2<<10)); err != nil {
-			t.Fatal(err)
+	for flag, compressed := range map[int32][]byte{0x1: z.Bytes(), 0x201: s.Bytes()} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		list := check.Must(parseMessages(bytes.Repeat(record(t, flag, compressed), 3), Broker{}))
+		for _, m := range list {
+			plain, whole, err := m.Preview(100)
+			check.Equal(t, "preview", fmt.Sprint(len(plain), whole, err), "100 false <nil>")
 		}
-		if err := w.Close(); err != nil {
-			t.Fatal(err)
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > maxBodySize {
+			t.Errorf("flag %#x: three previews took %d bytes", flag, after.TotalAlloc-before.TotalAlloc)
 		}
-	}
-	for flag, b := range compressed {
-		if got, err := decompress(flag, b.Bytes(), 1<<10); err == nil {
-			t.Errorf("flag %#x: %d bytes", flag, len(got))
-		}
-		if got, err := decompress(flag, b.Bytes(), 2<<10); err != nil || len(got) != 2<<10 {
-			t.Errorf("flag %#x: %d bytes, %v", flag, len(got), err)
+		_, whole := list[0].Body()
+		_, streamed := list[0].WriteBody(io.Discard)
+		for _, err := range []error{whole, streamed} {
+			check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "larger than"), true)
 		}
 	}
 }
@@ -157,7 +161,8 @@ func FuzzMessages(f *testing.F) {
 		}
 		response := slices.Concat(record(t, 0, data), record(t, message.FlagCompressed, compressed.Bytes()))
 		list, err := parseMessages(response, Broker{})
-		if err != nil || len(list) != 2 || !bytes.Equal(list[0].Body, data) || !bytes.Equal(list[1].Body, data) {
+		if err != nil || len(list) != 2 || !bytes.Equal(check.Must(list[0].Body()), data) ||
+			!bytes.Equal(check.Must(list[1].Body()), data) {
 			t.Errorf("the round trip gives %d messages, %v", len(list), err)
 		}
 		if _, err := parseMessages(response[:len(response)-1], Broker{}); err == nil {

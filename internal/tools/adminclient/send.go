@@ -35,14 +35,15 @@ type Outgoing struct {
 
 // Copy returns a message for sending it again, to a topic. Outside a group's own topics it gets a new
 // id, because a deduplicating topic would drop the old one.
-func (c *Client) Copy(m *Message, topic string) Outgoing {
+func (c *Client) Copy(m *Message, topic string) (Outgoing, error) {
 	props := message.Props(rocketmq.Resend.Props(nil, m.Record.Properties())).Map()
 	if rocketmq.IsGroupTopic(topic) {
 		props[message.PropRetryTopic] = m.OriginalTopic()
 	} else {
 		props[message.PropUniqueKey] = newMessageID(c.Clock.Now())
 	}
-	return Outgoing{Body: m.Body, Properties: props, Flag: m.Record.Flag()}
+	plain, err := m.Body()
+	return Outgoing{Body: plain, Properties: props, Flag: m.Record.Flag()}, err
 }
 
 // SendResult is the result of Send.

@@ -88,7 +88,7 @@ func (s *soak) readOld(ctx context.Context, f *flow, m oldMessage) error {
 	case len(result.Messages) == 0:
 		s.fail(fmt.Errorf("cold storage: %s answers %s and %d for offset %d, which has not expired",
 			queue.Addr, result.Status, result.NextOffset, m.offset))
-	case !slices.Equal(result.Messages[0].Body, f.body(m.number)):
+	case !slices.Equal(result.Messages[0].Record.Body(), f.body(m.number)):
 		s.fail(fmt.Errorf("cold storage: offset %d no longer holds message %d", m.offset, m.number))
 	default:
 		s.history.coldReads.Add(1)

@@ -134,7 +134,7 @@ func TestResendFollowsFailover(t *testing.T) {
 		spans, err := admin.Spans(ctx, "invoices", 0, adminclient.Latest)
 		bodies := map[string]bool{}
 		check.NoError(t, admin.ScanSpans(ctx, spans, func(m *adminclient.Message) error {
-			bodies[string(m.Body)] = true
+			bodies[string(m.Record.Body())] = true
 			return nil
 		}))
 		if len(bodies) != total {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"math"
 	"slices"
@@ -42,7 +43,11 @@ func messageLink(m *adminclient.Message) cell {
 }
 
 func bodyPreview(m *adminclient.Message) string {
-	return abbreviate(string(m.Body[:min(len(m.Body), (maxCellRunes+1)*utf8.UTFMax)]))
+	plain, _, err := m.Preview((maxCellRunes + 1) * utf8.UTFMax)
+	if err != nil {
+		return abbreviate(err.Error())
+	}
+	return abbreviate(string(plain))
 }
 
 func searchMessages(r *request) error {
@@ -145,14 +150,17 @@ func showMessage(r *request) error {
 	if err != nil {
 		return err
 	}
+	size, err := m.WriteBody(io.Discard)
+	r.warn(err)
+	plain, _, _ := m.Preview(maxShownBytes + 1) // The warning covers its error.
 	r.Title = abbreviate(m.ID())
 	r.Actions = []cell{action("Download body", "/message/body?"+r.http.URL.RawQuery)}
 	r.add(block{Facts: []fact{
 		{"Topic", topicLink(m.Topic())}, {"Broker", m.Broker.Name}, {"Queue", m.Record.QueueID()},
 		{"Offset", m.Record.QueueOffset()}, {"Time (UTC)", formatTime(m.Record.StoreTimestamp())},
-		{"Producer", m.Record.BornHost()}, {"Bytes", len(m.Body)}, {"Retries", m.Record.ReconsumeTimes()},
+		{"Producer", m.Record.BornHost()}, {"Bytes", size}, {"Retries", m.Record.ReconsumeTimes()},
 	}})
-	b := bodyBlock(m.Body, r.text("as"))
+	b := bodyBlock(plain, r.text("as"))
 	b.Heading = r.T("Body")
 	for _, o := range []option{{"", "Text"}, {"json", "JSON"}, {"hex", "Hex"}} {
 		b.Tabs = append(b.Tabs, menuItem{o.Label, r.hrefWith("as", o.Value), o.Value == r.text("as")})
@@ -186,9 +194,12 @@ func bodyBlock(data []byte, format string) (b block) {
 
 func downloadBody(r *request) error {
 	m, err := r.message()
+	if err == nil { // A fault can be shown only before the download begins.
+		_, err = m.WriteBody(io.Discard)
+	}
 	if err == nil {
 		r.beginDownload("message.bin")
-		_, err = r.w.Write(m.Body)
+		_, err = m.WriteBody(r.w)
 	}
 	return err
 }

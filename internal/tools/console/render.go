@@ -55,6 +55,7 @@ var menu = []struct {
 	{"Reset offsets", []string{"/reset"}},
 	{"Topics", []string{"/topics", "/topic"}},
 	{"Users and rules", []string{"/users", "/user", "/rule"}},
+	{"Quotas", []string{"/quotas"}},
 }
 
 // T translates a label and fills in its arguments.

@@ -74,6 +74,7 @@ func routes() map[string]func(*request) error {
 		"GET /users": showUsers, "POST /users": createUser,
 		"GET /user": showUser, "POST /user": updateUser, "POST /user/delete": deleteUser,
 		"POST /rule": saveRule, "POST /rule/delete": deleteRule,
+		"GET /quotas": showQuotas, "POST /quotas": saveQuota,
 
 		"GET /login": showLogin, "POST /login": logIn, "POST /logout": logOut,
 	}

@@ -68,7 +68,10 @@ func (r *request) addTrace(m *adminclient.Message) {
 				continue
 			}
 			seen[trace.Record.PhyOffset()] = true
-			for _, e := range parseTrace(string(trace.Body), m.ID()) {
+			const maxTraceBytes = 4 << 20
+			plain, _, err := trace.Preview(maxTraceBytes)
+			r.warn(err)
+			for _, e := range parseTrace(string(plain), m.ID()) {
 				e.timeMs = cmp.Or(e.timeMs, trace.Record.BornTimestamp())
 				e.host = trace.Record.BornHost().Addr().String()
 				events = append(events, e)

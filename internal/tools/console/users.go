@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
@@ -94,7 +95,17 @@ func createUser(r *request) error {
 }
 
 func updateUser(r *request) error {
-	return r.changeUser(func(b adminclient.Broker) error { return r.admin.UpdateUser(r.ctx, b.Addr, r.userInfo()) })
+	return r.changeUser(func(b adminclient.Broker) error {
+		return warningOrError(r.admin.UpdateUser(r.ctx, b.Addr, r.userInfo()))
+	})
+}
+
+// warningOrError makes a broker's warning about a change appear as an error does.
+func warningOrError(warning string, err error) error {
+	if warning != "" {
+		return errors.New("the change is made, but " + warning)
+	}
+	return err
 }
 
 func deleteUser(r *request) error {
@@ -102,7 +113,7 @@ func deleteUser(r *request) error {
 		return nil
 	}
 	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
-		return r.admin.DeleteUser(r.ctx, b.Addr, r.text("user"))
+		return warningOrError(r.admin.DeleteUser(r.ctx, b.Addr, r.text("user")))
 	}), "/users?done=1")
 }
 

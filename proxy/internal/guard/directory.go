@@ -67,6 +67,9 @@ func (g *Guard) lookup(name string) (*auth.User, error) {
 	if d := g.users.Load(); d != nil {
 		return d.byName[name], nil
 	}
+	if !g.Enabled() || g.LogsOnly() {
+		return nil, nil
+	}
 	return nil, errNoUsers
 }
 

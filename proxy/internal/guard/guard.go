@@ -25,9 +25,11 @@ import (
 // Guard decides the requests of a proxy's clients.
 type Guard struct {
 	*auth.Checker
-	Watches auth.Watches
+	Watches     auth.Watches
+	ClusterName string
 
 	own      auth.Credentials
+	lent     auth.Credentials // They sign for all clients, by enableAclRpcHookForClusterMode.
 	log      *zap.Logger
 	users    atomic.Pointer[directory]
 	wanted   lifecycle.Signal              // Holds a token if a refused request waits for a reload.
@@ -36,7 +38,7 @@ type Guard struct {
 
 // New validates the keys of access control.
 func New(cfg *conf.Proxy, log *zap.Logger) (_ *Guard, err error) {
-	g := &Guard{log: log, wanted: lifecycle.NewSignal()}
+	g := &Guard{ClusterName: cfg.RocketMQClusterName, log: log, wanted: lifecycle.NewSignal()}
 	g.nextLoad.Store(new(make(chan struct{})))
 	g.own, err = auth.ParseCredentials(cmp.Or(cfg.InnerClientAuthenticationCredentials, cfg.InitAuthenticationUser))
 	if err != nil {
@@ -48,17 +50,38 @@ func New(cfg *conf.Proxy, log *zap.Logger) (_ *Guard, err error) {
 	if err == nil && g.Enabled() && g.Files == nil && !g.copiesUsers() {
 		err = errors.New("the proxy needs innerClientAuthenticationCredentials to read the users from the brokers")
 	}
+	if err == nil && cfg.SignWithToolsFile {
+		err = g.readToolsFile(cfg)
+	}
 	return g, err
 }
 
-func (g *Guard) copiesUsers() bool { return g.Enabled() && g.own.AccessKey != "" }
+func (g *Guard) readToolsFile(cfg *conf.Proxy) (err error) {
+	if g.Identifies() || cfg.ProxyMode == "LOCAL" {
+		g.log.Warn("enableAclRpcHookForClusterMode is ignored, because the proxy signs as its clients")
+		return nil
+	}
+	if g.lent, err = auth.InstalledCredentials(cfg.RocketmqHome); err == nil && g.lent.AccessKey == "" {
+		g.log.Warn("enableAclRpcHookForClusterMode is ignored, because conf/tools.yml has no credentials")
+	} else if err == nil {
+		g.log.Warn("enableAclRpcHookForClusterMode gives every gRPC client the rights of conf/tools.yml; "+
+			"set aclEnable on the proxy to check them", zap.String("user", g.lent.AccessKey))
+	}
+	return err
+}
+
+func (g *Guard) copiesUsers() bool { return g.own.AccessKey != "" }
+
+// Identifies reports whether gRPC clients must be identified. A broker cannot verify their signature,
+// so a proxy that knows the users signs for them even while it checks nothing.
+func (g *Guard) Identifies() bool { return g.Enabled() || g.copiesUsers() || g.lent.AccessKey != "" }
 
 // Own returns the credentials of the proxy's own requests.
 func (g *Guard) Own() auth.Credentials {
 	if admin := g.Files.Admin(); admin != nil && g.own.AccessKey == "" {
 		return admin.Credentials()
 	}
-	return g.own
+	return cmp.Or(g.own, g.lent)
 }
 
 // SignerFor returns the credentials with which an admitted request goes to a broker. They are the
@@ -67,10 +90,14 @@ func (g *Guard) Own() auth.Credentials {
 // A check that is switched off on the proxy is left to the broker.
 func (g *Guard) SignerFor(caller *auth.Caller) auth.Credentials {
 	switch u := caller.User; {
+	case g.lent.AccessKey != "":
+		return g.lent
 	case !caller.Verified && !g.Authenticates():
 		return auth.Credentials{AccessKey: caller.Name()} // The name remains an unproven claim.
 	case !caller.Verified:
 		return g.Own()
+	case g.LogsOnly() || g.own.AccessKey == "" && g.Files.Admin() != nil && !g.Files.Admin().Super:
+		return u.Credentials() // The proxy has enforced nothing, or its own account is restricted.
 	case caller.Whitelisted || u.File() != "" || u.Policy.DependsOnSource() && !g.Unrestricted(caller):
 		return cmp.Or(g.Own(), u.Credentials())
 	default:

@@ -70,8 +70,17 @@ func TestNewRefusesKeysThatGiveNoUsers(t *testing.T) {
 	}
 }
 
-func TestUsersAreNotCopiedWithoutNeedOrCredentials(t *testing.T) {
-	for _, keys := range []fake.Keys{{ownKey: fake.Guarded(nil)[ownKey]}, withFile(t, withAdmin, fake.Keys{})} {
+func TestAProxyWithoutChecksSignsAsItsClients(t *testing.T) {
+	fake.Run(t, fake.Keys{ownKey: fake.Guarded(nil)[ownKey]}, func(w *fake.World) {
+		w.A.One(code.AuthListUser, "AccessKey=inner")
+		check.Equal(w, "identifies", w.Guard.Identifies() && !w.Guard.Enabled(), true)
+		caller := auth.Caller{User: check.Must(w.Guard.User("owner")), Verified: true}
+		check.Equal(w, "signer", w.Guard.SignerFor(&caller), caller.User.Credentials())
+	})
+}
+
+func TestUsersAreNotCopiedWithoutCredentials(t *testing.T) {
+	for _, keys := range []fake.Keys{{}, withFile(t, withAdmin, fake.Keys{})} {
 		fake.Run(t, keys, func(w *fake.World) {
 			w.Takes(0, func() { check.Equal(w, "outdated", w.Guard.Outdated(w.Context(), guard.Version{}), false) })
 			check.Equal(w, "owner", check.Must(w.Guard.User("owner")), nil)
@@ -207,4 +216,15 @@ func TestWhoSignsForAClient(t *testing.T) {
 			check.Equal(w, name, w.Guard.SignerFor(&caller), c.want)
 		})
 	}
+}
+
+func TestTheToolsFileSignsForAllClients(t *testing.T) {
+	home := t.TempDir()
+	check.NoError(t, os.Mkdir(filepath.Join(home, "conf"), 0o700))
+	check.NoError(t, os.WriteFile(filepath.Join(home, "conf/tools.yml"), []byte("accessKey: a\nsecretKey: s\n"), 0o600))
+	keys := func() fake.Keys { return fake.Keys{"rocketmqHome": home, "enableAclRpcHookForClusterMode": "true"} }
+	g := check.Must(guard.New(fake.Config(keys()), zap.NewNop()))
+	check.Equal(t, "signer", g.SignerFor(&auth.Caller{}), auth.Credentials{AccessKey: "a", SecretKey: "s"})
+	g = check.Must(guard.New(fake.Config(fake.Guarded(keys())), zap.NewNop()))
+	check.Equal(t, "the signer of a proxy that checks", g.SignerFor(&auth.Caller{}).AccessKey, "inner")
 }

@@ -14,26 +14,20 @@ import (
 	"sync/atomic"
 
 	"go.uber.org/zap"
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/peer"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/remoting"
 )
 
 // MaxConns returns the limit on the connections of each protocol. It leaves file descriptors for
 // the connections to brokers, and for a broker in the same process.
 func MaxConns() int {
-	const ceiling = 50_000
-	var files unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) != nil {
-		return ceiling
-	}
-	return int(min(files.Cur/3, ceiling))
+	return min(budget.OpenFiles()/3, 50_000)
 }
 
 // Transport prepares connections for the gRPC server, as its transport credentials. It bounds their
@@ -41,10 +35,10 @@ func MaxConns() int {
 type Transport struct {
 	credentials.TransportCredentials
 
-	certs    *remoting.TLS
-	log      *zap.Logger
-	maxConns int
-	limit    int64
+	certs   *remoting.TLS
+	log     *zap.Logger
+	entries *budget.Conns
+	limit   int64
 
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
@@ -52,10 +46,11 @@ type Transport struct {
 }
 
 // NewTransport returns a transport that holds up to bufferBytes of partly received requests.
-func NewTransport(certs *remoting.TLS, bufferBytes int64, log *zap.Logger) *Transport {
+func NewTransport(certs *remoting.TLS, bufferBytes int64, refusals *budget.Refusals, log *zap.Logger) *Transport {
 	return &Transport{
 		TransportCredentials: insecure.NewCredentials(),
-		certs:                certs, log: log, maxConns: MaxConns(), limit: bufferBytes, conns: map[*Conn]struct{}{},
+		certs:                certs, log: log, limit: bufferBytes, conns: map[*Conn]struct{}{},
+		entries: budget.NewConns(MaxConns(), refusals),
 	}
 }
 
@@ -69,15 +64,11 @@ func (t *Transport) Usage() (conns int, partialBytes int64) {
 // ServerHandshake implements credentials.TransportCredentials. Both results are the same *Conn.
 func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c := &Conn{transport: t, raw: raw, Unread: budget.Budget{Limit: t.limit / 4}}
+	c.entry = t.entries.Open(hostOf(raw), func() { _ = raw.Close() })
 	t.mu.Lock()
 	t.conns[c] = struct{}{}
-	full := len(t.conns) > t.maxConns
 	t.mu.Unlock()
-	err := errors.New("too many connections; raise the limit of open files or add a proxy")
-	if !full {
-		err = c.handshake()
-	}
-	if err != nil {
+	if err := c.handshake(); err != nil {
 		t.log.Warn("gRPC connection refused", zap.Stringer("peer", raw.RemoteAddr()), zap.Error(err))
 		return nil, nil, errors.Join(err, c.Close())
 	}
@@ -116,6 +107,7 @@ type Conn struct {
 
 	transport *Transport
 	raw       net.Conn
+	entry     *budget.Conn
 	meter     meter
 	partial   atomic.Int64
 }
@@ -132,7 +124,7 @@ func (c *Conn) handshake() error {
 	if err != nil {
 		return err
 	}
-	if !c.transport.certs.ProxyPolicy().Allows(c.raw.RemoteAddr().(*net.TCPAddr).AddrPort().Addr(), proxied) {
+	if !c.transport.certs.ProxyPolicy().Allows(hostOf(c.raw), proxied) {
 		return errors.New("a PROXY header from outside trustedProxyAddresses")
 	}
 	c.Peer = message.Unmapped(cmp.Or(proxied.Source, c.raw.RemoteAddr().(*net.TCPAddr).AddrPort()))
@@ -152,6 +144,11 @@ func (c *Conn) handshake() error {
 	secured := tls.Server(c.Conn, config)
 	c.Conn = secured
 	return secured.Handshake()
+}
+
+// Identify counts the connection for the sender of a call. After an error the call must be refused.
+func (c *Conn) Identify(user string, administrator bool) error {
+	return c.entry.Identify(user, c.Peer.Addr(), administrator, 0)
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -174,6 +171,7 @@ func (c *Conn) Close() error {
 }
 
 func (c *Conn) closeLocked() error {
+	c.entry.Close()
 	delete(c.transport.conns, c)
 	c.transport.partial -= c.partial.Swap(0)
 	return c.raw.Close()

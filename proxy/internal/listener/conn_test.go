@@ -60,7 +60,7 @@ func secure(conn net.Conn, text string, protocols ...string) {
 }
 
 func split(t *testing.T) (_ *Splitter, stop func()) {
-	s := check.Must(Listen([]string{"127.0.0.1:0", "127.0.0.1:0"}, zap.NewNop()))
+	s := check.Must(Listen([]string{"127.0.0.1:0", "127.0.0.1:0"}, nil, zap.NewNop()))
 	g := lifecycle.New(context.Background())
 	g.Go("ports", s.Run)
 	stop = func() { check.NoError(t, errors.Join(s.GRPC.Close(), s.Remoting.Close(), g.Stop())) }
@@ -77,9 +77,9 @@ func accept(t *testing.T, q *Queue) net.Conn {
 	return conn
 }
 
-func (s *Splitter) awaitOpening(t *testing.T, n int64) {
+func (s *Splitter) awaitOpening(t *testing.T, n int) {
 	t.Helper()
-	check.Eventually(t, fmt.Sprint(n, " connections are opening"), func() bool { return s.opening.Used() == n })
+	check.Eventually(t, fmt.Sprint(n, " connections are opening"), func() bool { return s.opening.Pending() == n })
 }
 
 func TestEveryPortServesBothProtocols(t *testing.T) {
@@ -123,24 +123,27 @@ func TestUndecidedConnectionsAreClosed(t *testing.T) {
 	expectClosed(t, dial(t, s.GRPC.Addr(), (record + record)[:maxPrefix]))
 
 	s.awaitOpening(t, 0)
-	s.opening.Take(maxOpening - 1)
+	oldest := dial(t, s.GRPC.Addr(), "")
+	s.awaitOpening(t, 1)
+	for range s.opening.Spare - 1 {
+		defer s.opening.Open(hostOf(oldest), func() {}).Close()
+	}
 	silent := dial(t, s.GRPC.Addr(), "")
-	s.awaitOpening(t, maxOpening)
-	expectClosed(t, dial(t, s.GRPC.Addr(), preface))
-	s.opening.Release(maxOpening - 1)
+	expectClosed(t, oldest)
 
 	check.NoError(t, s.Remoting.Close())
 	expectClosed(t, dial(t, s.GRPC.Addr(), "\x00\x00\x01"))
 	_, err := s.Remoting.Accept()
 	check.Equal(t, "accept", err, net.ErrClosed)
-	_, err = Listen([]string{"127.0.0.1:0", s.GRPC.Addr().String()}, zap.NewNop())
+	_, err = Listen([]string{"127.0.0.1:0", s.GRPC.Addr().String()}, nil, zap.NewNop())
 	check.Equal(t, "a port in use is refused", errors.Is(err, unix.EADDRINUSE), true)
 	stop()
 	expectClosed(t, silent)
 }
 
 func newTransport(keys conf.TLS, limit int64) *Transport {
-	return NewTransport(check.Must(remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, zap.NewNop())), limit, zap.NewNop())
+	return NewTransport(check.Must(remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, zap.NewNop())), limit, nil,
+		zap.NewNop())
 }
 
 // connect returns both ends of a connection on which the client has sent text.
@@ -200,14 +203,22 @@ func TestConnectionsAreBounded(t *testing.T) {
 	var files unix.Rlimit
 	check.NoError(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &files))
 	transport := newTransport(conf.TLS{}, 1)
-	check.Equal(t, "limit", transport.maxConns, int(min(files.Cur/3, 50_000)))
-	transport.maxConns = 2
-	for i := range 3 {
-		_, server := connect(t, preface)
-		_, _, err := transport.ServerHandshake(server)
-		check.Equal(t, "admitted", err == nil, i < 2)
+	check.Equal(t, "limit", transport.entries.Limit, int(min(files.Cur/3, 50_000)))
+	transport.entries.Limit, transport.entries.Spare = 2, 1
+	var clients []net.Conn
+	open := func() *Conn {
+		client, server := connect(t, preface)
+		conn, _, err := transport.ServerHandshake(server)
+		check.NoError(t, err)
+		clients = append(clients, client)
+		return conn.(*Conn)
 	}
-	expectUsage(t, transport, 2, 0)
+	for i := range 3 {
+		check.Equal(t, "admitted", open().Identify("a", false) == nil, i < 2)
+	}
+	check.NoError(t, open().Identify("b", false))
+	expectClosed(t, clients[2])
+	expectClosed(t, clients[0])
 }
 
 func frameOf(stream uint32, kind, flags byte, data string) string {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -16,15 +17,16 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
-	"github.com/castor-mq/castor/proxy/internal/budget"
 )
 
 const (
 	// firstBytesTimeout bounds the wait for the bytes that identify the protocol.
 	firstBytesTimeout = 2 * time.Minute
 	// maxPrefix holds a PROXY header and a TLS ClientHello.
-	maxPrefix    = 20 << 10
+	maxPrefix = 20 << 10
+	// maxOpening bounds the connections that have not shown their protocol yet.
 	maxOpening   = 10_000
 	tlsHandshake = 0x16
 	// http2Start distinguishes the HTTP/2 preface from a PROXY header.
@@ -44,13 +46,13 @@ type Splitter struct {
 	GRPC, Remoting *Queue
 
 	ports   []net.Listener
-	opening budget.Budget
+	opening *budget.Conns
 	log     *zap.Logger
 }
 
 // Listen binds one or more addresses.
-func Listen(addrs []string, log *zap.Logger) (*Splitter, error) {
-	s := &Splitter{log: log, opening: budget.Budget{Limit: maxOpening}}
+func Listen(addrs []string, refusals *budget.Refusals, log *zap.Logger) (*Splitter, error) {
+	s := &Splitter{log: log, opening: &budget.Conns{Spare: min(budget.OpenFiles()/8, maxOpening), Refusals: refusals}}
 	for _, addr := range addrs {
 		port, err := net.Listen("tcp", addr)
 		if err != nil {
@@ -91,16 +93,17 @@ func (s *Splitter) accept(ctx context.Context, port net.Listener, wg *sync.WaitG
 		case err != nil:
 			s.log.Error("accept failed; raise the limit of open files if this repeats", zap.Error(err))
 			time.Sleep(time.Second)
-		case s.opening.Take(1):
-			wg.Go(func() { s.dispatch(ctx, conn.(*net.TCPConn)) })
 		default:
-			_ = conn.Close()
+			entry := s.opening.Open(hostOf(conn), func() { _ = conn.Close() })
+			wg.Go(func() {
+				defer entry.Close()
+				s.dispatch(ctx, conn.(*net.TCPConn))
+			})
 		}
 	}
 }
 
 func (s *Splitter) dispatch(ctx context.Context, conn *net.TCPConn) {
-	defer s.opening.Release(1)
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	switch sniff(conn) {
 	case grpcProtocol:
@@ -111,6 +114,8 @@ func (s *Splitter) dispatch(ctx context.Context, conn *net.TCPConn) {
 		_ = conn.Close()
 	}
 }
+
+func hostOf(conn net.Conn) netip.Addr { return conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr() }
 
 var prefixes = sync.Pool{New: func() any { return new([maxPrefix]byte) }}
 

@@ -62,9 +62,24 @@ func needsOfSettings(settings *mqv2.Settings) (_ auth.Action, list []auth.Resour
 	return auth.Pub, list
 }
 
+// messagePackage precedes the name of a message in white lists, as in Apache's definition.
+const messagePackage = "apache.rocketmq.v2."
+
+// peek identifies the caller of a method, and reports whether it would pass authentication.
+func (s *Service) peek(c *call, method string) (auth.Caller, bool) {
+	if !s.Guard.Identifies() {
+		return auth.Caller{}, true
+	}
+	name := messagePackage + method + "Request"
+	if method == "Telemetry" {
+		name = messagePackage + "TelemetryCommand"
+	}
+	return s.Guard.PeekGRPC(name, c.metadata("authorization"), c.metadata("x-mq-date-time"), c.caller.Addr.Addr())
+}
+
 // authorize decides c.request. A long poll is decided again before it delivers.
 func (s *Service) authorize(c *call) error {
-	if !s.Guard.Enabled() {
+	if !s.Guard.Identifies() {
 		return nil
 	}
 	version := s.Guard.Version()
@@ -82,8 +97,7 @@ func (s *Service) authorize(c *call) error {
 }
 
 func (s *Service) decide(c *call) error {
-	// White lists name a message by its package in Apache's definition.
-	g, name := s.Guard, "apache.rocketmq.v2."+string(proto.MessageName(c.request).Name())
+	g, name := s.Guard, messagePackage+string(proto.MessageName(c.request).Name())
 	caller, err := g.AuthenticateGRPC(name, c.metadata("authorization"), c.metadata("x-mq-date-time"),
 		c.caller.Addr.Addr())
 	if err != nil {
@@ -102,7 +116,8 @@ func (s *Service) decide(c *call) error {
 		}
 	}
 	if c.identity == nil { // Other goroutines read these fields after the first request of a stream.
-		c.identity, c.caller.Signer = &caller, g.SignerFor(&caller)
+		c.checked = g.Enabled()
+		c.identity, c.caller.Signer, c.caller.User = &caller, g.SignerFor(&caller), caller.Identity()
 	}
 	return nil
 }
@@ -118,7 +133,7 @@ func (s *Service) mayPublish(c *call, topic string) bool {
 
 // sessionKey keeps a user from taking over the session of another user's client id.
 func (c *call) sessionKey() string {
-	if c.identity == nil {
+	if c.identity == nil || !c.checked {
 		return c.caller.ClientID
 	}
 	return c.identity.Name() + "\n" + c.caller.ClientID

@@ -164,7 +164,7 @@ func TestAStoppedRenewalSendsNothing(t *testing.T) {
 
 func TestRenewalsAreBounded(t *testing.T) {
 	run(t, nil, func(c *client) {
-		c.s.Leases.Take(maxLeases - 2)
+		c.s.Leases.Take(owner, maxLeases-2)
 		c.lease(1)
 		c.A.On(code.PopMessage, popped(record(2), record(3)))
 		c.expect(mqv2.Code_TOO_MANY_REQUESTS, receive, "$G $Q auto_renew:true")
@@ -206,10 +206,7 @@ func TestTerminationEndsPollsAndShortensLeases(t *testing.T) {
 
 func TestSessionsAreBounded(t *testing.T) {
 	run(t, nil, func(c *client) {
-		busy := &session{calls: 1}
-		for i := range maxSessions - 1 {
-			c.s.sessions[fmt.Sprint(i)] = busy
-		}
+		c.s.clients.Limit = 1
 		c.join(producer)
 		c.expect(mqv2.Code_OK, "Heartbeat", "")
 		for method, text := range map[string]string{"Heartbeat": "", "Telemetry": producer, receive: "$G $Q"} {

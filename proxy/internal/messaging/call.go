@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -38,11 +39,13 @@ type call struct {
 	stream  grpc.ServerStream
 	conn    *listener.Conn
 	caller  *upstream.Caller
+	owner   budget.Owner
 	request proto.Message
 	charged int // Bytes taken from Service.Requests.
 	result  mqv2.Code
 
-	identity *auth.Caller // Nil while access control is off.
+	identity *auth.Caller // Nil unless the guard identifies callers.
+	checked  bool         // Access control is on.
 	watch    *auth.Watch  // Set for a telemetry stream.
 }
 
@@ -81,7 +84,7 @@ func (s *Service) read(c *call, request proto.Message) error {
 
 // charge reserves memory until the call ends.
 func (s *Service) charge(c *call, size int) error {
-	if !s.Requests.Take(size) {
+	if !s.Requests.Take(c.owner, size) {
 		return mqv2.Code_TOO_MANY_REQUESTS.Errorf("the requests in progress exceed proxyBufferBytes")
 	}
 	c.charged += size
@@ -104,18 +107,38 @@ func (s *Service) handler(method string, serve func(*call) error) grpc.StreamHan
 				s.Log.Error("handler panicked", zap.String("method", method), zap.Any("panic", p), zap.Stack("stack"))
 				c.result, err = mqv2.Code_INTERNAL_SERVER_ERROR, status.Error(codes.Internal, "internal error")
 			}
-			s.Requests.Release(c.charged)
+			s.Requests.Release(c.owner, c.charged)
 			s.Observe(method, c.result, time.Since(start))
 		}()
-		if !s.Calls.Take(1) {
-			return c.fail(method, mqv2.Code_TOO_MANY_REQUESTS.Errorf("grpcMaxConcurrentCalls is reached"))
+		calls, err := s.admit(c, method)
+		if err != nil {
+			return c.fail(method, err)
 		}
-		defer s.Calls.Release(1)
+		defer calls.Release(c.owner, 1)
 		if err := serve(c); err != nil {
 			return c.fail(method, err)
 		}
 		return nil
 	}
+}
+
+// admit finds the owner of a call by its metadata, before its request is read, and counts the call in
+// the budget that it returns.
+func (s *Service) admit(c *call, method string) (*budget.Budget, error) {
+	caller, passes := s.peek(c, method)
+	if c.owner = budget.OwnerOf(caller.Identity(), c.caller.Addr.Addr()); !passes {
+		if !s.strangers.Take(c.owner, 1) {
+			return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("%d calls without a valid signature are open", maxStrangers)
+		}
+		return &s.strangers, nil
+	}
+	if err := c.conn.Identify(c.owner.User, caller.IsAdmin()); err != nil {
+		return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("%v", err)
+	}
+	if !s.Calls.Take(c.owner, 1) {
+		return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("grpcMaxConcurrentCalls is reached")
+	}
+	return &s.Calls, nil
 }
 
 // fail ends a call with an error, as a status inside a response if the stream still works.

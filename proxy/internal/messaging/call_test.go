@@ -77,11 +77,11 @@ func TestRequestsAreBounded(t *testing.T) {
 
 		req = parse("QueryRoute", "Request", "$T")
 		taken := int(c.s.Requests.Limit) - proto.Size(req) - 2*fieldSize
-		c.s.Requests.Take(taken)
+		c.s.Requests.Take(owner, taken)
 		c.start("QueryRoute", req).has(mqv2.Code_OK)
-		c.s.Requests.Take(1)
+		c.s.Requests.Take(owner, 1)
 		c.start("QueryRoute", req).has(mqv2.Code_TOO_MANY_REQUESTS)
-		c.s.Requests.Release(taken + 1)
+		c.s.Requests.Release(owner, taken+1)
 	})
 }
 

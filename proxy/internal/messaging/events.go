@@ -47,13 +47,13 @@ func (ch *channel) onEvent(broker string, r *remoting.Request) {
 		return
 	}
 	ticket, size, unread := r.Park(), eventSize+len(r.Body), &ch.service.Unread
-	if err != nil || !unread.Take(size) {
+	if err != nil || !unread.Take(ch.call.owner, size) {
 		ticket.Fail(cmp.Or(err, errUnread))
 		return
 	}
 	record := bytes.Clone(r.Body)
 	ch.service.Cluster.Go("event", func(context.Context) {
-		defer unread.Release(size)
+		defer unread.Release(ch.call.owner, size)
 		if result, err := serve(record); err != nil {
 			ticket.Fail(err)
 		} else {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,9 +20,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
@@ -58,7 +59,7 @@ func run(t *testing.T, keys fake.Keys, test func(*client)) {
 		c := &client{World: w, ctx: w.Context(), observed: new(atomic.Value)}
 		c.s = New(Options{
 			Config: w.Config, Cluster: w.Cluster, Guard: w.Guard, Log: w.Logger,
-			Transport: listener.NewTransport(w.TLS, w.Config.BufferBytes, w.Logger),
+			Transport: listener.NewTransport(w.TLS, w.Config.BufferBytes, nil, w.Logger),
 			Requests:  &budget.Budget{Limit: w.Config.BufferBytes},
 			Observe: func(method string, result mqv2.Code, _ time.Duration) {
 				c.observed.Store(fmt.Sprint(method, " ", result))
@@ -74,6 +75,9 @@ func run(t *testing.T, keys fake.Keys, test func(*client)) {
 		test(c.with("x-mq-client-id", "me", "x-mq-language", "RUST"))
 	})
 }
+
+// owner is that of the client's calls without a signature.
+var owner = budget.Owner{Addr: netip.MustParseAddr(fake.ClientHost)}
 
 func (c *client) dial() {
 	conn := check.Must(grpc.NewClient("passthrough:///"+fake.ProxyHost+":8081",

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -253,10 +253,10 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 		}
 	}
 	for _, b := range [...]*budget.Budget{&c.conn.Unread, &s.Unread} {
-		if !b.Take(size + expanded) {
+		if !b.Take(c.owner, size+expanded) {
 			return errUnread
 		}
-		defer b.Release(size + expanded)
+		defer b.Release(c.owner, size+expanded)
 	}
 	stalled := time.AfterFunc(slowReaderTimeout, func() {
 		s.Log.Warn("connection closed: the client does not read its messages", zap.Stringer("peer", c.conn.Peer))

@@ -158,11 +158,11 @@ func TestUnreadDeliveriesAreBounded(t *testing.T) {
 			}
 			c.A.On(code.PopMessage, popped(r, r))
 			taken := int(c.s.Unread.Limit) - size
-			c.s.Unread.Take(taken)
+			c.s.Unread.Take(owner, taken)
 			c.open(receive, "$G $Q").delivers(1, 1)
-			c.s.Unread.Take(1)
+			c.s.Unread.Take(owner, 1)
 			c.expect(mqv2.Code_TOO_MANY_REQUESTS, receive, "$G $Q")
-			c.s.Unread.Release(taken + 1)
+			c.s.Unread.Release(owner, taken+1)
 			c.A.Count(change, 2)
 		}
 	})

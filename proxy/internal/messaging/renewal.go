@@ -39,7 +39,7 @@ func (s *session) startRenewal(caller *upstream.Caller, p *popRequest, list []co
 		if s.renewals[l] != nil { // An ordered pop was repeated.
 			continue
 		}
-		if !s.service.Leases.Take(1) {
+		if !s.service.Leases.Take(s.owner, 1) {
 			return mqv2.Code_TOO_MANY_REQUESTS.Errorf("the proxy already renews %d messages", maxLeases)
 		}
 		s.renewals[l] = &renewal{lease: l, caller: caller, since: now, due: now.Add(s.service.renewInterval())}
@@ -57,7 +57,7 @@ func (s *session) stopRenewal(l lease) {
 	delete(s.renewals, l)
 	s.mu.Unlock()
 	if r != nil {
-		s.service.Leases.Release(1)
+		s.service.Leases.Release(s.owner, 1)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.stopped = true

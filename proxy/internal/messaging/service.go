@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/proxy/internal/budget"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -30,6 +30,7 @@ import (
 
 const (
 	maxCallsPerConnection = 10_000
+	maxStrangers          = 1000
 	// streamWorkers is the number of goroutines that keep their grown stacks between calls.
 	streamWorkers = 256
 	// drainTimeout bounds the wait for calls in progress at shutdown.
@@ -46,6 +47,7 @@ type Options struct {
 	Transport *listener.Transport
 	// Requests limits the bytes of requests in progress.
 	Requests *budget.Budget
+	Refusals *budget.Refusals
 	// Observe is told of every finished call.
 	Observe func(method string, result mqv2.Code, took time.Duration)
 	Log     *zap.Logger
@@ -58,8 +60,11 @@ type Service struct {
 	// have not read yet, and the messages under renewal.
 	Calls, Unread, Leases budget.Budget
 
-	streams atomic.Int64    // The calls that are telemetry streams.
-	ctx     context.Context // Ends when the shutdown begins.
+	// strangers counts, in place of Calls, the calls whose signature will be refused.
+	strangers budget.Budget
+	clients   budget.Budget   // The sessions.
+	streams   atomic.Int64    // The calls that are telemetry streams.
+	ctx       context.Context // Ends when the shutdown begins.
 
 	mu       sync.RWMutex
 	sessions map[string]*session // By call.sessionKey.
@@ -67,9 +72,14 @@ type Service struct {
 
 // New returns a service that is not running yet.
 func New(o Options) *Service {
-	s := &Service{Options: o, sessions: map[string]*session{}}
-	s.Calls.Limit, s.Unread.Limit, s.Leases.Limit = int64(o.Config.MaxCalls), o.Config.BufferBytes, maxLeases
-	return s
+	return &Service{
+		Options: o, sessions: map[string]*session{},
+		Calls:     budget.Budget{Name: budget.Calls, Limit: int64(o.Config.MaxCalls), Refusals: o.Refusals},
+		Unread:    budget.Budget{Name: budget.UnreadBytes, Limit: o.Config.BufferBytes, Refusals: o.Refusals},
+		Leases:    budget.Budget{Name: budget.Renewals, Limit: maxLeases, Refusals: o.Refusals},
+		strangers: budget.Budget{Name: budget.UnsignedCalls, Limit: maxStrangers, Refusals: o.Refusals},
+		clients:   budget.Budget{Name: budget.Clients, Limit: maxSessions, Refusals: o.Refusals},
+	}
 }
 
 // methods lists the service. Unary methods are registered as streams, which is the same on the
@@ -135,7 +145,8 @@ func (s *Service) Run(ctx context.Context, port net.Listener) error {
 		server.GracefulStop() // It would wait for the telemetry streams, so Stop ends it.
 		return nil
 	})
-	for end := time.Now().Add(drainTimeout); s.Calls.Used() > s.streams.Load() && time.Now().Before(end); {
+	busy := func() bool { return s.Calls.Used()+s.strangers.Used() > s.streams.Load() }
+	for end := time.Now().Add(drainTimeout); busy() && time.Now().Before(end); {
 		time.Sleep(flushDelay)
 	}
 	time.Sleep(flushDelay)

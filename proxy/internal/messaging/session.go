@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 )
@@ -23,6 +24,7 @@ const (
 // session is the state of one client id. It outlives a reconnection.
 type session struct {
 	service *Service
+	owner   budget.Owner
 	ctx     context.Context // Ends the client's long polls.
 	cancel  context.CancelFunc
 	channel atomic.Pointer[channel] // The newest telemetry stream, while it is open.
@@ -48,10 +50,10 @@ func (s *Service) openSession(c *call) (*session, error) {
 	defer s.mu.Unlock()
 	client := s.sessions[c.sessionKey()]
 	if client == nil {
-		if len(s.sessions) >= maxSessions {
+		if !s.clients.Take(c.owner, 1) {
 			return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("the proxy already serves %d clients", maxSessions)
 		}
-		client = &session{service: s, renewals: map[lease]*renewal{}}
+		client = &session{service: s, owner: c.owner, renewals: map[lease]*renewal{}}
 		client.ctx, client.cancel = context.WithCancel(s.ctx)
 		s.sessions[c.sessionKey()] = client
 	}
@@ -85,13 +87,15 @@ func (s *session) link() *upstream.Link {
 }
 
 // end cancels the long polls and the renewals, and returns the leases that were being renewed.
+// It is called once, when the session has left Service.sessions.
 func (s *session) end() []lease {
 	s.cancel()
+	s.service.clients.Release(s.owner, 1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	leases := slices.Collect(maps.Keys(s.renewals))
 	clear(s.renewals)
-	s.service.Leases.Release(len(leases))
+	s.service.Leases.Release(s.owner, len(leases))
 	return leases
 }
 

@@ -153,7 +153,7 @@ func (ch *channel) serve() error {
 		} else {
 			retained = c.charged - retained
 		}
-		s.Requests.Release(c.charged - retained) // Only the newest settings stay in memory.
+		s.Requests.Release(c.owner, c.charged-retained) // Only the newest settings stay in memory.
 		c.charged, command = retained, new(mqv2.TelemetryCommand)
 	}
 	return err

@@ -12,13 +12,12 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// needs declares the permission of each request. A request without an entry is refused.
+// needs declares the permission of each request. A request without an entry is refused,
+// except for the replies that decide handles.
 var needs = map[code.Request]auth.Needs{
 	code.SendMessage:                auth.SendNeeds,
 	code.SendMessageV2:              auth.SendNeeds,
 	code.SendBatchMessage:           auth.SendNeeds,
-	code.SendReplyMessage:           auth.SendNeeds,
-	code.SendReplyMessageV2:         auth.SendNeeds,
 	code.RecallMessage:              auth.OnTopic(auth.Pub),
 	code.EndTransaction:             {Actions: auth.Pub},
 	code.ConsumerSendMsgBack:        auth.OnGroups(auth.Sub, "group"),
@@ -49,6 +48,9 @@ var needs = map[code.Request]auth.Needs{
 // offsetFields lists the requests that also need their actions on a stored message.
 var offsetFields = map[code.Request]string{code.EndTransaction: "commitLogOffset", code.ConsumerSendMsgBack: "offset"}
 
+// maxInlineBody is the largest body that is decoded on a connection's reader.
+const maxInlineBody = 64 << 10
+
 // admit serves a request if it is allowed. It does not block.
 func (e *exchange) admit(cmd *remoting.Command, serve func(*exchange)) {
 	g := e.relay.Guard
@@ -57,15 +59,20 @@ func (e *exchange) admit(cmd *remoting.Command, serve func(*exchange)) {
 		return
 	}
 	version := g.Version()
-	caller, err := e.decide(cmd)
-	if err == nil && offsetFields[e.request.Code] == "" {
+	var caller auth.Caller
+	var err error
+	large := needs[e.request.Code].More != nil && len(cmd.Body) > maxInlineBody
+	if !large {
+		caller, err = e.decide(cmd)
+	}
+	if !large && err == nil && offsetFields[e.request.Code] == "" {
 		serve(e)
 		return
 	}
 	e.relay.Cluster.Go("admit", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 		defer cancel()
-		if err != nil && e.fields.get("AccessKey") != "" && g.Outdated(ctx, version) {
+		if large || err != nil && e.fields.get("AccessKey") != "" && g.Outdated(ctx, version) {
 			again := &remoting.Command{Code: int32(e.request.Code)}
 			if err = again.Parse(remoting.AppendCommand(nil, again, e.fields, e.request.Body)[4:]); err == nil {
 				caller, err = e.decide(again)
@@ -88,9 +95,18 @@ func (e *exchange) decide(cmd *remoting.Command) (auth.Caller, error) {
 	if err != nil {
 		return caller, err
 	}
-	e.request.Caller = &upstream.Caller{Addr: e.caller.Addr}
+	if err := e.conn.Identify(caller.Identity(), caller.IsAdmin(), 0); err != nil {
+		return caller, code.New(code.SystemBusy, "%v", err)
+	}
+	if owner := caller.Owner(); owner != e.charged {
+		e.owner.Store(new(owner))
+	}
+	e.request.Caller = &upstream.Caller{Addr: e.caller.Addr, User: caller.Identity()}
 	if signer := g.SignerFor(&caller); !caller.Verified || signer != caller.User.Credentials() {
 		e.request.Caller.Signer = signer
+	}
+	if rc := e.request.Code; rc == code.SendReplyMessage || rc == code.SendReplyMessageV2 {
+		return caller, g.AuthorizeReply(&caller, cmd, g.ClusterName)
 	}
 	return caller, need.Each(cmd, "", func(res auth.Resource, actions auth.Action) (err error) {
 		if actions != 0 {

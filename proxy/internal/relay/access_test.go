@@ -28,7 +28,8 @@ func TestWhoMaySendEachRequest(t *testing.T) {
 	)
 	run(t, fake.Guarded(nil), func(c *tester) {
 		c.SetUsers(slices.Concat(fake.DefaultUsers,
-			[]string{"getter Get Topic:t Group:g", "updater Update Topic:t Group:g"})...)
+			[]string{"getter Get Topic:t Group:g", "updater Update Topic:t Group:g"},
+			[]string{"replier Pub Topic:t Topic:DefaultCluster_REPLY_TOPIC"})...)
 		c.Pass(time.Second)
 		c.A.On(code.ViewMessageByID, stored("t"))
 		h := fake.Fields{
@@ -37,9 +38,9 @@ func TestWhoMaySendEachRequest(t *testing.T) {
 		tested := 0
 		for allowed, requests := range map[string][]code.Request{
 			publishers: {
-				code.SendMessage, code.SendMessageV2, code.SendBatchMessage, code.SendReplyMessage,
-				code.SendReplyMessageV2, code.RecallMessage, code.EndTransaction,
+				code.SendMessage, code.SendMessageV2, code.SendBatchMessage, code.RecallMessage, code.EndTransaction,
 			},
+			"replier": {code.SendReplyMessage, code.SendReplyMessageV2},
 			consumers: {
 				code.ConsumerSendMsgBack, code.PullMessage, code.LitePullMessage, code.PopMessage, code.Notification,
 				code.AckMessage, code.ChangeMessageInvisibleTime, code.BatchAckMessage, code.LockBatchMQ,
@@ -59,7 +60,7 @@ func TestWhoMaySendEachRequest(t *testing.T) {
 				c.Takes(0, func() { c.expect(code.NoPermission, rc, h, text) })
 				for _, user := range strings.Fields(describers + " owner grouponly updater other stranger") {
 					want := code.NoPermission
-					if user == "owner" || slices.Contains(strings.Fields(allowed), user) {
+					if user == "owner" && allowed != "replier" || slices.Contains(strings.Fields(allowed), user) {
 						want = code.Success
 					}
 					reply := <-c.as(user).ask(rc, h, text)
@@ -67,7 +68,8 @@ func TestWhoMaySendEachRequest(t *testing.T) {
 				}
 			}
 		}
-		check.Equal(c, "requests", tested, len(needs))
+		c.as("replier").expect(code.Success, code.SendReplyMessage, h, text)
+		check.Equal(c, "requests", tested, len(needs)+2) // Replies have no row.
 	})
 }
 

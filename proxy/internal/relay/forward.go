@@ -116,6 +116,14 @@ func (e *exchange) broker(ctx context.Context) (string, error) {
 // heartbeat registers the client with the cluster's brokers and with those of its subscriptions.
 // The answer does not offer abbreviated heartbeats, because a new master needs a complete one.
 func (e *exchange) heartbeat() {
+	if len(e.request.Body) > maxInlineBody {
+		e.relay.Cluster.Go("large heartbeat", func(context.Context) { e.register() })
+		return
+	}
+	e.register()
+}
+
+func (e *exchange) register() {
 	var data body.HeartbeatData
 	if err := fastjson.Unmarshal(e.request.Body, &data); err != nil {
 		e.conclude(nil, code.New(code.SystemError, "heartbeat: %v", err))

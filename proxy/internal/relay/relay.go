@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/proxy/internal/budget"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
@@ -67,6 +67,9 @@ type client struct {
 	caller *upstream.Caller
 	link   *upstream.Link
 	watch  *auth.Watch
+	// owner is that of the last request that passed authentication, or else the address. A request is
+	// charged before it is authenticated.
+	owner atomic.Pointer[budget.Owner]
 }
 
 // exchange is a request in progress. It owns its memory.
@@ -78,6 +81,7 @@ type exchange struct {
 	ticket  remoting.Ticket
 	since   time.Time
 	size    int
+	charged budget.Owner
 }
 
 // Router returns the handler of the remoting server.
@@ -103,11 +107,14 @@ func (x *Relay) Router(log *zap.Logger) *remoting.Router {
 // route admits and copies a request. serve must not block, and must lead to one call of finish.
 func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 	return remoting.Route{Code: rc, Serve: func(r *remoting.Request) error {
-		if _, forwarded := r.Ext(rocketmq.HopField); forwarded {
-			return code.New(code.NoPermission, "a client may not set %s", rocketmq.HopField)
+		for _, key := range [...]string{rocketmq.HopField, rocketmq.UserField} {
+			if _, forwarded := r.Ext(key); forwarded {
+				return code.New(code.NoPermission, "a client may not set %s", key)
+			}
 		}
 		e := &exchange{client: x.clientOf(r), relay: x, fields: fieldsOf(&r.Command), since: time.Now()}
-		if e.size = requestSize + e.fields.size() + len(r.Body); !x.Requests.Take(e.size) {
+		e.size, e.charged = requestSize+e.fields.size()+len(r.Body), *e.owner.Load()
+		if !x.Requests.Take(e.charged, e.size) {
 			return code.New(code.SystemBusy, "the requests in progress exceed proxyBufferBytes")
 		}
 		e.ticket, e.request = r.Park(), upstream.Request{
@@ -128,6 +135,7 @@ func (x *Relay) clientOf(r *remoting.Request) *client {
 		c = &client{conn: r.Conn, caller: &upstream.Caller{Addr: addr}, watch: x.Guard.Watches.Open(r.Conn.Close)}
 		c.link = x.Cluster.NewLink(remoting.Origin{Addr: addr, Language: r.Language, Version: r.Version},
 			x.filterEvents(c))
+		c.owner.Store(new(budget.OwnerOf("", addr.Addr())))
 		r.Conn.Data.Store(c)
 	}
 	return c
@@ -155,7 +163,7 @@ func (c *client) onEvent(broker string, r *remoting.Request) {
 
 func (e *exchange) finish(rc code.Response, remark string, h header.Appender, data []byte) {
 	e.ticket.Reply(rc, remark, h, remoting.Bytes(data))
-	e.relay.Requests.Release(e.size)
+	e.relay.Requests.Release(e.charged, e.size)
 	if !e.isPoll() {
 		e.relay.Active.Add(-1)
 	}

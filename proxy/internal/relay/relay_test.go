@@ -3,13 +3,14 @@ package relay
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/proxy/internal/budget"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -112,10 +113,10 @@ func TestRefusedRequests(t *testing.T) {
 
 		const size = requestSize + 32 + len("bname") + len("a") + 32 + len("k") + len("value")
 		taken := int(c.relay.Requests.Limit) - size - 3
-		c.relay.Requests.Take(taken)
+		c.relay.Requests.Take(budget.Owner{Addr: netip.MustParseAddr(fake.ClientHost)}, taken)
 		c.expect(code.SystemBusy, ping, fake.Fields{"bname": "a", "k": "value"}, "1234")
 		c.expect(code.Success, ping, fake.Fields{"bname": "a", "k": "value"}, "123")
-		c.relay.Requests.Release(taken)
+		c.relay.Requests.Release(budget.Owner{Addr: netip.MustParseAddr(fake.ClientHost)}, taken)
 		c.A.Count(ping, 1)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -155,7 +156,7 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 
 // Unavailable reports whether a reply asks for the request to be repeated.
 func Unavailable(reply *remoting.Reply) bool {
-	return code.Response(reply.Code) == code.ServiceNotAvailable
+	return code.Response(reply.Code) == code.ServiceNotAvailable && !rocketmq.IsQuotaRefusal(reply.Remark)
 }
 
 // TryGo sends a request once, without blocking, if the link is connected to the group's master. If

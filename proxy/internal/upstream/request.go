@@ -18,6 +18,8 @@ type Caller struct {
 	ClientID string // Empty for a remoting client.
 	// Signer signs the requests. If it is empty, they keep any signature of the client.
 	Signer auth.Credentials
+	// User is the client's user, if the proxy has verified it. A broker accounts the requests to it.
+	User string
 }
 
 // Request is a remoting request. It may be sent more than once.

@@ -40,7 +40,38 @@ castor/set: {{ .set | quote }}
 {{/* JSON escapes are valid in a properties file, and JSON prints large numbers without an exponent. */}}
 {{- define "castor.properties" -}}
 {{- $probes := dict "metricsExporterType" "PROM" "healthPort" 5556 -}}
-{{- range $key, $value := mergeOverwrite $probes .config (index .root.Values .role).config -}}
+{{- $users := include "castor.users" . | fromJson -}}
+{{- range $key, $value := mergeOverwrite $probes $users .config (index .root.Values .role).config -}}
 {{ $key }}={{ toRawJson $value | trimPrefix "\"" | trimSuffix "\"" }}
 {{ end -}}
+{{- end }}
+
+{{/* The keys that point a role at usersSecret, as JSON. */}}
+{{- define "castor.users" -}}
+{{- $keys := dict -}}
+{{- if and .root.Values.usersSecret (has .role (list "broker" "proxy")) -}}
+{{- range list "initAuthenticationUser" "innerClientAuthenticationCredentials" -}}
+{{- $_ := set $keys . (printf "file:/home/rocketmq/users/%s" .) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $keys -}}
+{{- end }}
+
+{{/* Is not empty if a role's config has a password. Its file is then a Secret, and not a ConfigMap. */}}
+{{- define "castor.confidential" -}}
+{{- range $key, $_ := (index .root.Values .role).config -}}
+{{- if regexMatch "(?i)^initAuthenticationUser$|credentials$|password$|secretKey$" $key }}true{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The object that holds .file. */}}
+{{- define "castor.configFile" -}}
+{{- $confidential := include "castor.confidential" . -}}
+apiVersion: v1
+kind: {{ if $confidential }}Secret{{ else }}ConfigMap{{ end }}
+metadata:
+  name: {{ include "castor.name" . }}
+  labels: {{- include "castor.labels" . | nindent 4 }}
+{{ if $confidential }}stringData{{ else }}data{{ end }}:
+  castor.conf: | {{- .file | nindent 4 }}
 {{- end }}

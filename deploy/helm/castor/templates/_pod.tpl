@@ -86,9 +86,20 @@ containers:
       {{- if ne .role "proxy" }}
       - {name: store, mountPath: /home/rocketmq/store}
       {{- end }}
+      {{- if include "castor.users" . | fromJson }}
+      - {name: users, mountPath: /home/rocketmq/users, readOnly: true}
+      {{- end }}
       {{- with $values.volumeMounts }}{{ toYaml . | nindent 6 }}{{ end }}
 volumes:
   - name: config
+    {{- if include "castor.confidential" . }}
+    secret: {secretName: {{ include "castor.name" . }}}
+    {{- else }}
     configMap: {name: {{ include "castor.name" . }}}
+    {{- end }}
+  {{- if include "castor.users" . | fromJson }}
+  - name: users
+    secret: {secretName: {{ $all.usersSecret | quote }}}
+  {{- end }}
   {{- with $values.volumes }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}

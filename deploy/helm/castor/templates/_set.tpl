@@ -3,13 +3,7 @@
 {{- $labels := include "castor.labels" . }}
 {{- $values := index .root.Values .role }}
 ---
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
-data:
-  castor.conf: | {{- include "castor.properties" . | trim | nindent 4 }}
+{{ include "castor.configFile" (dict "root" .root "role" .role "set" .set "file" (include "castor.properties" . | trim)) }}
 ---
 apiVersion: v1
 kind: Service

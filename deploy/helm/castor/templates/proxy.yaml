@@ -5,14 +5,9 @@
 {{- $config := dict "metricsExporterType" "PROM" "healthPort" 5556 "namesrvAddr" (include "castor.nameServers" $) }}
 {{- $_ := set $config "remotingAccessAddr" (printf "%s.%s" $name (include "castor.domain" $)) }}
 {{- $names := dict "rocketMQClusterName" .Values.clusterName "proxyClusterName" .Values.clusterName }}
-{{- $file := mergeOverwrite $config $names .Values.proxy.config | toPrettyJson }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
-data:
-  castor.conf: | {{- $file | nindent 4 }}
+{{- $users := include "castor.users" $set | fromJson }}
+{{- $file := mergeOverwrite $config $names $users .Values.proxy.config | toPrettyJson }}
+{{ include "castor.configFile" (dict "root" $ "role" "proxy" "set" "proxy" "file" $file) }}
 ---
 apiVersion: v1
 kind: Service

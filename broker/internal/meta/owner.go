@@ -1,0 +1,70 @@
+package meta
+
+import (
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// entryBytes estimates the memory of a topic or a group.
+const entryBytes = 1 << 10
+
+// maxEntries bounds the topics and groups up to which clients may create further ones.
+func maxEntries() int64 { return memlimit.Total() / 4 / entryBytes }
+
+// AdmitCreation counts the topics and groups that a client is about to create, or refuses them. It
+// knows only what this process has admitted.
+func (c *Catalog) AdmitCreation(o budget.Owner, n int64) error {
+	total := int64(c.deps.Store.State.TopicsAndGroups())
+	if _, own := c.created.Held(o); !budget.Fits(c.MaxEntries, total, min(own, total), n) {
+		c.deps.Refusals.Add(budget.Metadata, o)
+		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups", o, c.MaxEntries)
+	}
+	c.created.Add(o, n)
+	return nil
+}
+
+// GroupFor is EnsureGroup for the request of a client.
+func (c *Catalog) GroupFor(call *brokerapi.Call, name string) (*body.SubscriptionGroupConfig, error) {
+	if call.MayBlock && c.Group(name) == nil && c.deps.Config().AutoCreateSubscriptionGroup &&
+		c.deps.Journal.Accepting() != nil {
+		const withRetryTopic = 2
+		if err := c.AdmitCreation(call.Owner(), withRetryTopic); err != nil {
+			return nil, err
+		}
+	}
+	return c.EnsureGroup(name, call.MayBlock)
+}
+
+// RetryOwners returns the groups whose POP retries are in the topic that would be the retry topic of
+// a group with this name. Group "a" and topic "b" have the same one as group "a_b". A group that
+// exists owns its retry topic.
+func (c *Catalog) RetryOwners(name string) (owners []string) {
+	if !strings.Contains(name, "_") || len(name) > MaxNameLen || c.Group(name) != nil ||
+		c.Topic(message.RetryPrefix+name) == nil {
+		return nil
+	}
+	for i := range len(name) {
+		if name[i] == '_' && c.Group(name[:i]) != nil && c.Topic(name[i+1:]) != nil {
+			owners = append(owners, name[:i])
+		}
+	}
+	return owners
+}
+
+// checkRetryName refuses a new group that would receive the retries of another. Without access
+// control the groups are not kept apart anyway.
+func (c *Catalog) checkRetryName(name string) error {
+	if cfg := c.deps.Config(); cfg.AuthorizationEnabled || cfg.AclEnable {
+		if owners := c.RetryOwners(name); owners != nil {
+			return code.New(code.NoPermission, "the group %s cannot be created, because %s%s holds the retries of "+
+				"the group %s; choose another name", name, message.RetryPrefix, name, owners[0])
+		}
+	}
+	return nil
+}

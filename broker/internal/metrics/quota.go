@@ -1,0 +1,36 @@
+package metrics
+
+import (
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+var quotaSection = section{metrics: []Metric{
+	{
+		Name: "rocketmq_go_limit_refusals_total", Type: counter, Labels: []string{"limit"},
+		Help: "Requests and connections whose owner had used up its share of a limit.",
+		Collect: func(s *scrape) {
+			for _, name := range budget.OfBroker {
+				s.add(float64(s.Refusals.Count(name)), string(name))
+			}
+		},
+	},
+	quotaMetric("rocketmq_go_quota_limit", gauge, "The quota, per second for a rate.",
+		func(u adminext.QuotaUse) float64 { return float64(u.Limit) }),
+	quotaMetric("rocketmq_go_quota_use", gauge,
+		"Use of the quota on this broker. A rate is that of five to ten seconds.",
+		func(u adminext.QuotaUse) float64 { return u.Use }),
+	quotaMetric("rocketmq_go_quota_throttled_total", counter, "Requests that were delayed or refused for the quota.",
+		func(u adminext.QuotaUse) float64 { return float64(u.Throttled) }),
+}}
+
+func quotaMetric(name, metricType, help string, value func(adminext.QuotaUse) float64) Metric {
+	return Metric{
+		Name: name, Type: metricType, Labels: []string{"subject", "quota"}, Help: help,
+		Collect: func(s *scrape) {
+			for _, u := range s.Quotas("") {
+				s.add(value(u), u.Subject, u.Kind)
+			}
+		},
+	}
+}

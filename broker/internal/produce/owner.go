@@ -1,0 +1,69 @@
+package produce
+
+import (
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/quota"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+)
+
+// addedBytes exceeds the properties that the broker adds to a timer or a half message.
+const addedBytes = 1 << 10
+
+// queueFull reports whether the sends that wait for their confirmation leave an owner no room.
+//
+// Sends are counted for their owners only while the queue is half full, which spares all others a
+// lock. Those that are not counted are taken for the caller's.
+func (s *Service) queueFull(owner budget.Owner) bool {
+	limit, waiting := int64(s.deps.Config().SendThreadPoolQueueCapacity), int64(s.deps.Store.Waiting())
+	if waiting < limit {
+		return false
+	}
+	counted, own := s.queued.Held(owner)
+	return !budget.Fits(limit, waiting, max(waiting-(counted-own), 0), 1)
+}
+
+// countQueued adds p to its owner's part of the queue until p is released.
+func (s *Service) countQueued(p *pendingSend) {
+	if p.queued = 2*s.deps.Store.Waiting() >= int(s.deps.Config().SendThreadPoolQueueCapacity); p.queued {
+		s.queued.Add(p.owner, 1)
+	}
+}
+
+// own applies a user's quota of timers or transactions, and names the user in the record. held
+// returns how many the log has. The born host identifies a client that has not authenticated.
+func (s *Service) own(
+	p *pendingSend, call *brokerapi.Call, props *clientProps, kind quota.Kind, held func(budget.Owner) int64,
+) error {
+	if call.User == "" {
+		return nil
+	}
+	limit := s.deps.Quotas.Limit(call.User, kind)
+	if limit > 0 {
+		p.unapplied = &s.unapplied[kind-quota.Timers]
+		p.unapplied.Add(p.owner, 1)
+		if _, sending := p.unapplied.Held(p.owner); held(p.owner)+sending > limit {
+			return s.deps.Quotas.Refuse(call.User, kind, call.Version)
+		}
+	}
+	if limit > 0 || len(props.text) <= message.MaxProperties-addedBytes {
+		var key [16]byte
+		p.props = message.AppendProp(p.props, rocketmq.PropOwner, p.owner.AppendKey(key[:0]))
+	}
+	return nil
+}
+
+// addressReplies binds the replies to a request to the user that sends it. A request that is passed
+// on keeps its address.
+func (s *Service) addressReplies(call *brokerapi.Call, topic string, props *clientProps) {
+	if s.deps.Config().EnableControllerMode && s.deps.Store.Level() < format.Level3 {
+		return // A replica of an earlier release may receive the reply, and would not find the client.
+	}
+	address := rocketmq.ParseReplyAddress(string(props.replyTo))
+	if call.User != "" && address.Owner == "" && !rocketmq.IsGroupTopic(topic) {
+		address.Owner, address.Topic = call.Owner().Key(), topic
+		props.text = rocketmq.WithReplyAddress(props.text, address.String())
+	}
+}

@@ -1,0 +1,249 @@
+// Package quota holds the quotas of users, topics and consumer groups, and meters their rates.
+//
+// Package access keeps the limits as replicated state. The rates are measured by each broker for
+// the requests that it serves, and start afresh with the process.
+package quota
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// Kind is an index of adminext.QuotaKinds.
+type Kind int
+
+// The kinds of quota. Each rate of bytes follows its rate of messages.
+const (
+	MessagesIn Kind = iota
+	BytesIn
+	MessagesOut
+	BytesOut
+	Connections
+	Timers
+	Transactions
+
+	rateKinds = Connections
+	kinds     = Transactions + 1
+)
+
+type subjectType int
+
+const (
+	userType subjectType = iota
+	topicType
+	groupType
+)
+
+var (
+	typeNames = []string{"User", "Topic", "Group"}
+	// kindsOf lists the quotas that each type of subject can have.
+	kindsOf = [...][]string{
+		userType:  adminext.QuotaKinds[:],
+		topicType: adminext.QuotaKinds[:rateKinds],
+		groupType: adminext.QuotaKinds[MessagesOut:rateKinds],
+	}
+)
+
+const maxNameLen = 255
+
+func parseSubject(text string) (_ subjectType, name string, _ error) {
+	typeName, name, _ := strings.Cut(text, ":")
+	i := slices.IndexFunc(typeNames, func(n string) bool { return strings.EqualFold(n, typeName) })
+	odd := func(r rune) bool { return r < ' ' || r == '*' }
+	if i < 0 || name == "" || len(name) > maxNameLen || name != strings.TrimSpace(name) ||
+		strings.ContainsFunc(name, odd) {
+		return 0, "", fmt.Errorf("the subject %.300q is not User:name, Topic:name or Group:name, without a wildcard",
+			text)
+	}
+	return subjectType(i), name, nil
+}
+
+// Validate returns an error unless Table.Set accepts q.
+func Validate(q adminext.Quota) error {
+	t, _, err := parseSubject(q.Subject)
+	if err != nil {
+		return err
+	}
+	if len(q.Limits) == 0 {
+		return fmt.Errorf("no quota of %s is given", q.Subject)
+	}
+	for kind, limit := range q.Limits {
+		if !slices.Contains(adminext.QuotaKinds[:], kind) || limit != 0 && !slices.Contains(kindsOf[t], kind) {
+			return fmt.Errorf("%s cannot have the quota %.40q, only %s", q.Subject, kind,
+				strings.Join(kindsOf[t], ", "))
+		}
+		if limit < 0 {
+			return fmt.Errorf("the quota %s of %s is negative; 0 removes it", kind, q.Subject)
+		}
+	}
+	return nil
+}
+
+// subject holds the quotas of one user, topic or group.
+type subject struct {
+	name string // With its type.
+
+	mu           sync.Mutex
+	limits       [kinds]int64 // 0 means none.
+	throttled    [kinds]int64
+	rates        [rateKinds]rate
+	messageBytes int64 // The average size of the messages that were read last, or 0.
+}
+
+// refusal counts and returns the refusal of a request from a client of the given version.
+func (s *subject) refusal(kind Kind, version code.Version) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.throttled[kind]++
+	return code.New(rocketmq.QuotaCode(version), "%s%s is over its quota %s=%d, start flow control for a while",
+		rocketmq.QuotaMarker, s.name, adminext.QuotaKinds[kind], s.limits[kind])
+}
+
+// Table holds the quotas of a broker. The zero value and a nil Table have none. It is safe for
+// concurrent use.
+type Table struct {
+	count atomic.Int64 // The number of subjects, which is read without the lock.
+
+	mu       sync.RWMutex
+	subjects [len(kindsOf)]map[string]*subject // By type and name. Each has some limit.
+}
+
+// Len returns the number of subjects.
+func (t *Table) Len() int {
+	if t == nil {
+		return 0
+	}
+	return int(t.count.Load())
+}
+
+// Set applies a change.
+func (t *Table) Set(q adminext.Quota) error {
+	if err := Validate(q); err != nil {
+		return err
+	}
+	st, name, _ := parseSubject(q.Subject)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.subjects[st] == nil {
+		t.subjects[st] = map[string]*subject{}
+	}
+	all := t.subjects[st]
+	before, s := len(all), cmp.Or(all[name], &subject{name: typeNames[st] + ":" + name})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for kind, kindName := range adminext.QuotaKinds {
+		if limit, given := q.Limits[kindName]; given && limit != s.limits[kind] {
+			if s.limits[kind] = limit; Kind(kind) < rateKinds {
+				s.rates[kind].paidUntil = 0 // The debt was that of another limit.
+			}
+		}
+	}
+	if all[name] = s; s.limits == [kinds]int64{} {
+		delete(all, name)
+	}
+	t.count.Add(int64(len(all) - before))
+	return nil
+}
+
+// Replace gives t the quotas of other, which must not be used afterwards.
+func (t *Table) Replace(other *Table) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.subjects = other.subjects
+	t.count.Store(other.count.Load())
+}
+
+// Has reports whether a subject has any quota.
+func (t *Table) Has(subject string) bool {
+	st, name, err := parseSubject(subject)
+	return err == nil && t.find(st, name) != nil
+}
+
+func (t *Table) find(st subjectType, name string) *subject {
+	if t.Len() == 0 {
+		return nil
+	}
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.subjects[st][name]
+}
+
+func (t *Table) sorted() (list []*subject) {
+	t.mu.RLock()
+	for _, all := range t.subjects {
+		list = slices.AppendSeq(list, maps.Values(all))
+	}
+	t.mu.RUnlock()
+	slices.SortFunc(list, func(a, b *subject) int { return strings.Compare(a.name, b.name) })
+	return list
+}
+
+// All returns the changes that would fill an empty table, sorted by subject.
+func (t *Table) All() (list []adminext.Quota) {
+	for _, s := range t.sorted() {
+		q := adminext.Quota{Subject: s.name, Limits: map[string]int64{}}
+		s.mu.Lock()
+		for kind, limit := range s.limits {
+			if limit > 0 {
+				q.Limits[adminext.QuotaKinds[kind]] = limit
+			}
+		}
+		s.mu.Unlock()
+		list = append(list, q)
+	}
+	return list
+}
+
+// Limit returns a quota of a user, or 0.
+func (t *Table) Limit(user string, kind Kind) int64 {
+	s := t.find(userType, user)
+	if s == nil {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.limits[kind]
+}
+
+// Refuse counts and returns the refusal of a user who has reached a quota that is not a rate.
+func (t *Table) Refuse(user string, kind Kind, version code.Version) error {
+	return cmp.Or(t.find(userType, user), &subject{name: "User:" + user}).refusal(kind, version)
+}
+
+// Report describes the quotas of the subjects whose names contain filter. held returns the use of a
+// quota that is not a rate.
+func (t *Table) Report(filter string, held func(user string, kind Kind) int64) []adminext.QuotaUse {
+	list := []adminext.QuotaUse{}
+	for _, s := range t.sorted() {
+		if !strings.Contains(s.name, filter) {
+			continue
+		}
+		s.mu.Lock()
+		limits, throttled, rates, at := s.limits, s.throttled, s.rates, now()
+		s.mu.Unlock()
+		for kind := range kinds {
+			u := adminext.QuotaUse{
+				Subject: s.name, Kind: adminext.QuotaKinds[kind], Limit: limits[kind], Throttled: throttled[kind],
+			}
+			switch {
+			case u.Limit == 0:
+				continue
+			case kind < rateKinds:
+				u.Use = rates[kind].average(at)
+			default:
+				u.Use = float64(held(strings.TrimPrefix(s.name, "User:"), kind))
+			}
+			list = append(list, u)
+		}
+	}
+	return list
+}

@@ -1,0 +1,124 @@
+package rpc
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/access"
+	"github.com/castor-mq/castor/broker/internal/quota"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// Clients wait three seconds for a send, and make their three attempts within that time.
+const (
+	// maxAckDelay is the debt up to which a send is stored, and only its acknowledgement is delayed.
+	maxAckDelay = time.Second
+	// refusalDelay precedes the refusal of a send, because remoting clients retry without a pause.
+	refusalDelay = 500 * time.Millisecond
+)
+
+const (
+	// maxPullDelay is how long a pull waits for a quota before it is refused.
+	maxPullDelay = 2 * time.Second
+	// readJitter spreads the reads that wait for one quota, so that each gets a turn.
+	readJitter = 20 * time.Millisecond
+	// throttledOverhead is the memory of a throttled request besides its frame.
+	throttledOverhead = 1 << 10
+)
+
+// sendCharge is what a send has been charged.
+type sendCharge struct {
+	meter           quota.Meter
+	messages, bytes int
+}
+
+func (c *sendCharge) refund() { c.meter.Charge(-c.messages, -c.bytes) }
+
+// chargeSend applies the rates to a send. It returns the delay of the acknowledgement. If it reports
+// that the send is deferred, the handler must return err at once.
+func (x *SendHandlers) chargeSend(
+	r *remoting.Request, c *sendCharge, batch bool,
+) (ackDelay time.Duration, deferred bool, err error) {
+	if c.messages = 1; batch {
+		c.messages, _ = message.Batch(r.Body).Count() // The producer refuses a malformed batch.
+	}
+	if r.In(x.Lanes.Deferred) { // It has been charged, and has waited.
+		return 0, false, nil
+	}
+	switch debt := c.meter.Charge(c.messages, c.bytes); {
+	case debt.Wait == 0:
+		return 0, false, nil
+	case r.IsOneway(): // Its producer would not learn of a refusal.
+		debt.CountDelay()
+		ok, redo := x.postpone(r, debt.Wait)
+		if !ok {
+			c.refund()
+		}
+		return 0, true, redo
+	case debt.Wait <= maxAckDelay:
+		debt.CountDelay()
+		return debt.Wait, false, nil
+	default:
+		c.refund()
+		return 0, true, x.refuseLater(r, debt.Refuse(r.Version))
+	}
+}
+
+// refuseLater answers a send with a refusal after refusalDelay.
+func (x *SendHandlers) refuseLater(r *remoting.Request, refusal error) error {
+	owner := x.ownerOf(r)
+	if !x.Throttled.Take(owner, throttledOverhead) {
+		return x.refuse(r, refusal)
+	}
+	ticket, fields := r.Hold(), x.sendContext()
+	time.AfterFunc(refusalDelay, func() {
+		x.Throttled.Release(owner, throttledOverhead)
+		rc, remark := remoting.Verdict(refusal)
+		ticket.Reply(rc, remark, &fields, nil)
+	})
+	return nil
+}
+
+// postpone returns the error with which a handler has its request repeated after a delay. It reports
+// false if that error is a refusal, because too many requests wait.
+func (a *Adapter) postpone(r *remoting.Request, delay time.Duration) (ok bool, _ error) {
+	owner, size := a.ownerOf(r), r.Size()+throttledOverhead
+	if !a.Throttled.Take(owner, size) {
+		return false, code.New(code.SystemBusy, "%s has its share of the limit %s", owner, budget.Throttled)
+	}
+	return true, a.Lanes.Deferred.RedoAfter(delay, func() { a.Throttled.Release(owner, size) })
+}
+
+// postponeRead has a pull or a pop repeated when a debt is paid, or when its patience ends.
+func (a *Adapter) postponeRead(r *remoting.Request, debt quota.Debt, patience time.Duration) error {
+	if !r.In(a.Lanes.Deferred) {
+		debt.CountDelay()
+	}
+	_, redo := a.postpone(r, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay))
+	return redo
+}
+
+// QuotaHandlers serves the administration of quotas.
+type QuotaHandlers struct {
+	Access *access.Service
+	// Report describes the quotas whose subjects contain a text.
+	Report func(filter string) []adminext.QuotaUse
+}
+
+// Update serves UPDATE_QUOTAS.
+func (x *QuotaHandlers) Update(r *remoting.Request) error {
+	var list []adminext.Quota
+	if err := decodeBody(r, &list); err != nil {
+		return err
+	}
+	return replyEmpty(r, x.Access.UpdateQuotas(list))
+}
+
+// List serves LIST_QUOTAS.
+func (x *QuotaHandlers) List(r *remoting.Request) error {
+	return replyJSON(r, x.Report(string(r.Body)))
+}

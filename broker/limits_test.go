@@ -1,0 +1,313 @@
+package broker
+
+import (
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// limitCase exhausts one limit as the user a.
+type limitCase struct {
+	keys map[string]string
+	// lower makes the limit small, before the broker runs.
+	lower func(*Broker)
+	// use takes a further part of the limit for a team, and reports whether it was granted.
+	use func(s *teams, p *peer, team string, n int) bool
+}
+
+func granted(r *remoting.Reply) bool { return r.Err() == nil }
+
+// parks posts a request, and reports whether the count of waiting ones rises before it is answered.
+func (s *teams) parks(p *peer, rc code.Request, h header.Appender, waiting func() int) bool {
+	before, answer := waiting(), p.post(rc, h, "x")
+	s.until("the request waits or ends", func() bool { return waiting() > before || len(answer) > 0 })
+	return len(answer) == 0
+}
+
+func waitingPop(team string) *header.PopMessageRequest {
+	h := popHeader(popAs(team + "-g"))
+	h.Topic, h.QueueID, h.PollTime = team+"-t", 3, 600_000
+	return h
+}
+
+var limitCases = map[budget.Name]limitCase{
+	budget.Connections: {
+		lower: func(b *Broker) { b.server.Connections.Limit = 20 },
+		use: func(s *teams, _ *peer, team string, _ int) bool {
+			return granted(s.login(team).call(code.SendMessage, sendToQueueZero(team+"-t"), "x"))
+		},
+	},
+	budget.Lanes: {
+		keys: map[string]string{"adminBrokerThreadPoolQueueCapacity": "20"},
+		use: func(s *teams, p *peer, team string, n int) bool {
+			if team == "b" {
+				return granted(p.call(code.HeartBeat, nil, consumerBeat("b", fmt.Sprint("b-", n))))
+			}
+			beat := &body.HeartbeatData{ClientID: "a"}
+			for i := range 300 {
+				beat.ConsumerDataSet = append(beat.ConsumerDataSet,
+					body.ConsumerData{GroupName: fmt.Sprint("a-", n, "-", i)})
+			}
+			p.post(code.HeartBeat, nil, beat)
+			return s.refusals.Count(budget.Lanes) == 0
+		},
+	},
+	budget.HeldPulls: {
+		use: func(s *teams, p *peer, team string, _ int) bool {
+			h := pullRequest(team+"-g", team+"-t", 3, 0)
+			h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|pullSuspend, 600_000
+			h.Subscription = strings.Repeat("x", 64<<10)
+			return s.parks(p, code.PullMessage, h, s.polls.Len)
+		},
+	},
+	budget.HeldPops: {
+		keys: map[string]string{"maxPopPollingSize": "20"},
+		use: func(s *teams, p *peer, team string, _ int) bool {
+			return s.parks(p, code.PopMessage, waitingPop(team), func() int { return int(s.popper.Gauges().Waiting) })
+		},
+	},
+	budget.Memberships: {
+		lower: func(b *Broker) { b.sessions.MaxBytes = 20 * session.MaxNameLen },
+		use: func(_ *teams, p *peer, _ string, n int) bool {
+			groups := []body.ProducerData{{GroupName: fmt.Sprint(n)}}
+			return granted(p.call(code.HeartBeat, nil, &body.HeartbeatData{ClientID: "c", ProducerDataSet: groups}))
+		},
+	},
+	budget.Metadata: {
+		lower: func(b *Broker) { b.meta.MaxEntries = 120 },
+		use: func(_ *teams, p *peer, team string, n int) bool {
+			name := fmt.Sprint(team, "-", n)
+			switch n % 3 {
+			case 0:
+				return granted(p.call(code.SendMessage, sendToQueueZero(name), "x"))
+			case 1:
+				return granted(p.call(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+name+`"}`))
+			}
+			return granted(p.call(code.PullMessage, pullRequest(name, team+"-t", 0, 0), nil))
+		},
+	},
+	budget.Transactions: {
+		keys: map[string]string{"transactionMaxOpen": "20"},
+		use: func(_ *teams, p *peer, team string, _ int) bool {
+			return granted(p.call(code.SendMessage, halfSend(team+"-t"), "x"))
+		},
+	},
+	budget.Timers: {
+		keys: map[string]string{"mappedFileSizeCommitLog": fmt.Sprint(smallSegment), "maxMessageSize": "65536"},
+		use: func(_ *teams, p *peer, team string, _ int) bool {
+			return granted(p.call(code.SendMessage, timerSend(team+"-t"), bulk))
+		},
+	},
+	budget.Throttled: {
+		lower: func(b *Broker) { b.server.Adapter.Throttled.Limit = 40 << 10 },
+		use: func(s *teams, p *peer, team string, n int) bool {
+			if n == 0 {
+				s.root.setQuota("Topic:"+team+"-slow", "bytesIn", 1)
+				p.send(team+"-slow", 0, bulk)
+			}
+			before := s.refusals.Count(budget.Throttled)
+			check.NoError(s.t, p.Oneway(s.t.Context(), s.Addr(), code.SendMessage, sendToQueueZero(team+"-slow"),
+				[]byte("x")))
+			p.call(code.GetMaxOffset, rawHeader{"topic": team + "-t", "queueId": "0"}, nil)
+			return s.refusals.Count(budget.Throttled) == before
+		},
+	},
+}
+
+func timerSend(topic string) *header.SendMessageRequest {
+	h := sendToQueueZero(topic)
+	h.Properties = propText("TIMER_DELAY_SEC", "86400")
+	return h
+}
+
+// startLimited starts a master on a small disk, and returns it with the keys for a further replica.
+func startLimited(t *testing.T, c limitCase) (*teams, map[string]string) {
+	keys := secured(c.keys)
+	keys["enableControllerMode"], keys["controllerAddr"] = "true", startController(t)
+	keys["haListenPort"], keys["minInSyncReplicas"] = "0", "1"
+	b := newTestBroker(t, clock.Real{}, keys)
+	if b.prepare = c.lower; c.keys["mappedFileSizeCommitLog"] != "" {
+		disk := vfs.NewMem(clock.Real{})
+		disk.SetFree(30 * smallSegment)
+		b.disk = disk
+	}
+	b.start()
+	b.until("it is master", func() bool { return b.journal.Accepting() != nil && b.ha.CheckSend() == nil })
+	return addTeams(b), keys
+}
+
+func TestOneUserCannotUseUpALimit(t *testing.T) {
+	t.Parallel()
+	for _, name := range budget.OfBroker {
+		c, found := limitCases[name]
+		if !found {
+			// These two need a replica, and have the tests below.
+			check.Equal(t, string(name),
+				slices.Contains([]budget.Name{budget.SendQueue, budget.ForwardedPolls}, name), true)
+			continue
+		}
+		t.Run(string(name), func(t *testing.T) {
+			t.Parallel()
+			s, keys := startLimited(t, c)
+			n := 0
+			for n < 5000 && c.use(s, s.a, "a", n) {
+				n++
+			}
+			if n < 10 || s.refusals.Count(name) == 0 {
+				t.Fatalf("a was refused after %d uses, with %d counted refusals", n, s.refusals.Count(name))
+			}
+			s.until("the refusal is logged",
+				func() bool { return s.logs.FilterField(zap.String("limit", string(name))).Len() > 0 })
+
+			s.want("b gets a part", c.use(s, s.b, "b", 0), true)
+			b := s.login("b")
+			b.send("b-t", 0, "second")
+			_, got := b.pull("b-g", "b-t", 0, 0)
+			s.want("b's last message", bodies(got)[len(got)-1], "second")
+			replica := startBroker(t, keys)
+			s.until("a replica joins", func() bool { return len(s.ha.Status().Role.SyncStateSet) == 2 })
+			replica.login("root").ok(code.AuthUpdateUser, rawHeader{"username": "a"},
+				body.UserInfo{UserStatus: "disable"})
+			s.login("a").cannotSend("a-t", "disabled")
+		})
+	}
+}
+
+func TestSilentConnectionsLockNobodyOut(t *testing.T) {
+	t.Parallel()
+	s, _ := startLimited(t, limitCase{lower: func(b *Broker) {
+		b.server.Connections.Limit, b.server.Connections.Spare = 20, 8
+	}})
+	established := check.Must(s.b.Conn(t.Context(), s.Addr()))
+	unsigned := remoting.AppendCommand(nil, &remoting.Command{Code: int32(code.SendMessage)}, nil, nil)
+	for i := range 100 {
+		nc := check.Must(net.Dial("tcp", s.Addr()))
+		t.Cleanup(func() { _ = nc.Close() })
+		if i%2 == 0 {
+			check.Must(nc.Write(unsigned))
+		}
+	}
+	s.login("b").send("b-t", 0, "x")
+	s.login("root").ok(code.AuthUpdateUser, rawHeader{"username": "a"}, body.UserInfo{UserStatus: "disable"})
+	s.want("an established connection is open", established.Alive(), true)
+	s.want("most were closed", s.refusals.Count(budget.Connections) > 70, true)
+}
+
+func TestOneUserCannotUseUpTheForwardedPolls(t *testing.T) {
+	t.Parallel()
+	s, keys := startLimited(t, limitCase{})
+	replica := newTestBroker(t, clock.Real{}, keys)
+	replica.prepare = func(b *Broker) { b.server.Adapter.ForwardedPolls.Limit = 10 }
+	replica.start()
+	s.until("a replica joins", func() bool { return len(s.ha.Status().Role.SyncStateSet) == 2 })
+	replica.until("the users arrive", func() bool { return replica.meta.Topic("b-t") != nil })
+	polls := func() int { return int(replica.server.Adapter.ForwardedPolls.Used()) }
+	a, n := replica.login("a"), 0
+	for ; s.parks(a, code.PopMessage, waitingPop("a"), polls); n++ {
+	}
+	s.want("polls of a, and refusals", fmt.Sprint(n, replica.refusals.Count(budget.ForwardedPolls)), "10 1")
+	s.want("b's poll waits", s.parks(replica.login("b"), code.PopMessage, waitingPop("b"), polls), true)
+}
+
+func TestOneUserCannotUseUpTheSendQueue(t *testing.T) {
+	t.Parallel()
+	b := newTestBroker(t, clock.Real{}, secured(map[string]string{
+		"sendThreadPoolQueueCapacity": "20", "flushDiskType": "SYNC_FLUSH", "syncFlushTimeout": "600000",
+	}))
+	disk, resume := vfs.NewMem(clock.Real{}), make(chan struct{})
+	var hang atomic.Bool
+	disk.Inject(func(op vfs.Op, _ string, _, _ int64) error {
+		if op == vfs.OpSyncData {
+			time.Sleep(time.Millisecond) // A quick sync would run on the reader.
+			if hang.Load() {
+				<-resume
+			}
+		}
+		return nil
+	})
+	b.disk = disk
+	b.start()
+	s := addTeams(b)
+	release := sync.OnceFunc(func() { close(resume) })
+	defer release()
+	hang.Store(true)
+	for s.parks(s.a, code.SendMessage, sendToQueueZero("a-t"), s.store.Waiting) {
+	}
+	s.want("waiting sends of a, and refusals", fmt.Sprint(s.store.Waiting(), s.refusals.Count(budget.SendQueue)),
+		"20 1")
+	answer := s.b.post(code.SendMessage, sendToQueueZero("b-t"), "x")
+	s.until("b's send waits too", func() bool { return s.store.Waiting() == 21 })
+	release()
+	check.NoError(t, (<-answer).Err())
+}
+
+func TestLargeBodiesAreDecodedOffTheReader(t *testing.T) {
+	t.Parallel()
+	for _, keys := range []map[string]string{nil, secured(nil)} {
+		b := startBroker(t, keys)
+		root := b.login("root")
+		large := []byte(`{"clientID":"c","unknown":[` + strings.Repeat("1,", 2<<20) + `1]}`)
+		for _, rc := range []code.Request{
+			code.HeartBeat, code.LockBatchMQ, code.UnlockBatchMQ, code.BatchAckMessage, code.CheckClientConfig,
+		} {
+			// The reader would answer in order. A lane can, if the next request is slow to arrive.
+			b.until(rc.String()+" is overtaken", func() bool {
+				order := make(chan string, 2)
+				root.start(rc, nil, large, func(*remoting.Reply, error) { order <- "large" })
+				root.start(code.UnregisterClient, rawHeader{"clientID": "c"}, nil,
+					func(*remoting.Reply, error) { order <- "next" })
+				return <-order+" "+<-order == "next large"
+			})
+		}
+	}
+}
+
+func TestLogOnlyServesWhatTheChecksWouldRefuse(t *testing.T) {
+	t.Parallel()
+	s := startTeams(t, map[string]string{"authLogOnly": "true"})
+	s.a.send("b-t", 0, "by a")
+	audit := s.access.Audit
+	s.want("counted", fmt.Sprint(audit.Unauthenticated.Load(), audit.Unauthorized.Load()), "0 1")
+	s.client.beat(consumerBeat("c", "b-g", "b-t"))
+	conn := check.Must(s.client.Conn(t.Context(), s.Addr()))
+	s.root.setRule("a", "Deny", "All", "Topic:x") // This checks the open connections again.
+	_, got := s.client.pull("b-g", "b-t", 0, 0)
+	s.want("an unsigned consumer", fmt.Sprint(bodies(got), conn.Alive(), audit.Unauthenticated.Load() > 0),
+		"[first by a] true true")
+	for _, p := range []*peer{s.client, s.a} {
+		for _, rc := range []code.Request{code.AuthListUser, code.AuthCreateUser, code.BeginBackup} {
+			p.refused(rc, rawHeader{"username": "u"}, `{"password":"p"}`, code.NoPermission, "")
+		}
+	}
+}
+
+func TestConfiguredUsersCanBeFiles(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "inner")
+	writePrivateFile(t, path, "\uFEFF"+`{"accessKey":"inner","secretKey":"inner-password"}`+"\r\n")
+	b := startBroker(t, secured(map[string]string{"innerClientAuthenticationCredentials": "file:" + path}))
+	inner := b.login("inner")
+	inner.addUser("app")
+	b.want("remark for another user", string(inner.ok(code.AuthDeleteUser, rawHeader{"username": "app"}, nil).Remark),
+		"")
+	r := inner.ok(code.AuthUpdateUser, rawHeader{"username": "inner"}, body.UserInfo{Password: "new"})
+	b.want("a warning", strings.Contains(string(r.Remark), "innerClientAuthenticationCredentials"), true)
+}

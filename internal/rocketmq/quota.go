@@ -1,0 +1,25 @@
+package rocketmq
+
+import (
+	"bytes"
+
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// QuotaMarker begins the remark of a refusal for a quota. Replicas and proxies pass such a refusal
+// on, and do not take it for a sign that the master is gone.
+const QuotaMarker = "[QUOTA]"
+
+// firstToRetryBusy is V5_1_0. Earlier Java clients and the Go client do not retry after SYSTEM_BUSY.
+const firstToRetryBusy code.Version = 433
+
+// IsQuotaRefusal reports whether a remark begins with QuotaMarker.
+func IsQuotaRefusal(remark []byte) bool { return bytes.HasPrefix(remark, []byte(QuotaMarker)) }
+
+// QuotaCode returns the refusal after which a client of this version tries again.
+func QuotaCode(version code.Version) code.Response {
+	if version < firstToRetryBusy {
+		return code.ServiceNotAvailable
+	}
+	return code.SystemBusy
+}

@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"errors"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+)
+
+func quotaCommands() []command {
+	target := []option{
+		brokerOption, mastersOption, required("s", "subject", kindName,
+			"User:name, Topic:name or Group:name, with commas"),
+	}
+	briefs := [len(adminext.QuotaKinds)]string{
+		"messages sent per second", "bytes sent per second", "messages consumed per second",
+		"bytes consumed per second", "connections of a user", "pending timers of a user", "open transactions of a user",
+	}
+	var limits []option
+	for i, kind := range adminext.QuotaKinds {
+		limits = append(limits, opt("", kind, kindInt64, briefs[i]+"; 0 removes the quota"))
+	}
+	return []command{{
+		name: "updateQuota", brief: "Sets quotas of users, topics or consumer groups.", run: updateQuota,
+		oneOf: brokerOrCluster, options: append(target, limits...),
+	}, {
+		name: "deleteQuota", brief: "Removes all quotas of users, topics or consumer groups.", run: deleteQuota,
+		oneOf: brokerOrCluster, options: target,
+	}, {
+		name: "listQuota", brief: "Lists quotas and their use.", run: listQuota, oneOf: brokerOrCluster, json: true,
+		options: []option{brokerOption, mastersOption, opt("s", "subject", kindText, "part of a subject")},
+	}}
+}
+
+func updateQuota(t *tool) error {
+	limits := map[string]int64{}
+	for _, kind := range adminext.QuotaKinds {
+		if t.opts.has(kind) {
+			limits[kind] = t.opts.int64(kind, 0)
+		}
+	}
+	if len(limits) == 0 {
+		return errors.New("no quota is given, such as --messagesIn 1000")
+	}
+	return t.changeQuotas("update", limits)
+}
+
+func deleteQuota(t *tool) error {
+	limits := map[string]int64{}
+	for _, kind := range adminext.QuotaKinds {
+		limits[kind] = 0
+	}
+	return t.changeQuotas("delete", limits)
+}
+
+func (t *tool) changeQuotas(verb string, limits map[string]int64) error {
+	var list []adminext.Quota
+	for _, subject := range splitList(t.opts.text("s"), ",") {
+		list = append(list, adminext.Quota{Subject: subject, Limits: limits})
+	}
+	return t.forEachMaster(func(b adminclient.Broker) error {
+		return t.confirm(t.client.UpdateQuotas(t.ctx, b.Addr, list...), "%s quota to %s success.\n", verb, b.Addr)
+	})
+}
+
+func listQuota(t *tool) error {
+	const format = "%-22s  %-30s  %-14s  %-12v  %-14v  %v"
+	rows := t.table(format, format, "#Broker", "#Subject", "#Quota", "#Limit", "#Use", "#Throttled")
+	defer rows.end(nil)
+	return t.forEachMaster(func(b adminclient.Broker) error {
+		list, err := t.client.Quotas(t.ctx, b.Addr, t.opts.text("s"))
+		for _, u := range list {
+			rows.add(b.Addr, u.Subject, u.Kind, u.Limit, twoPlaces(u.Use), u.Throttled)
+		}
+		return err
+	})
+}

@@ -1,0 +1,50 @@
+package console
+
+import (
+	"math"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+)
+
+func showQuotas(r *request) error {
+	r.Title = r.T("Quotas")
+	brokers, err := r.masters()
+	t := newTable("Subject", "Quota", "Limit", "Use", "Throttled requests", "Broker", "")
+	for b, list := range gather(r, brokers, func(b adminclient.Broker) ([]adminext.QuotaUse, error) {
+		return r.admin.Quotas(r.ctx, b.Addr, r.text("q"))
+	}) {
+		for _, u := range list {
+			remove := href("/quotas", "subject", u.Subject, "quota", u.Kind, "limit", 0, "broker", b.Name)
+			t.add(u.Subject, u.Kind, u.Limit, int64(math.Round(u.Use)), u.Throttled, b.Name, button("Delete", remove))
+		}
+	}
+	t.Rows = paged(r, t, "page", t.Rows)
+	r.add(block{Form: getForm("Filter", r.textField("Name contains", "q")), Table: t})
+	kind := choice("Quota", "quota", "")
+	for _, name := range adminext.QuotaKinds {
+		kind.Options = append(kind.Options, option{Value: name})
+	}
+	r.add(block{
+		Heading: r.T("Set a quota"),
+		Note: "Subjects: User:shop, Topic:orders, Group:billing. Rates are per second and per broker. 0 removes " +
+			"a quota.",
+		Form: postForm("/quotas", "Save", r.textField("Subject", "subject").required(), kind,
+			r.textField("Limit", "limit").required(), brokerChoice(brokers)),
+	})
+	return err
+}
+
+func saveQuota(r *request) error {
+	subject, kind, limit := r.text("subject"), r.text("quota"), r.number("limit", 0, math.MaxInt64)
+	if r.invalid != nil {
+		return r.invalid
+	}
+	if !r.confirmed("Set a quota", "Set the quota %s of %s to %d? 0 removes it.", kind, subject, limit) {
+		return nil
+	}
+	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
+		return r.admin.UpdateQuotas(r.ctx, b.Addr,
+			adminext.Quota{Subject: subject, Limits: map[string]int64{kind: limit}})
+	}), "/quotas?done=1")
+}
