@@ -34,8 +34,11 @@ class Measured(Cluster):
     def use_release(self, released: bool) -> None:
         """Selects the build for the next starts."""
         self.released = released
+        self.use_build(programs.release() if released else BIN)
+
+    def use_build(self, folder: Path) -> None:
         for server in self.servers:
-            server.program = [(programs.release() if released else BIN) / f"mq{server.kind}"]
+            server.program = [folder / f"mq{server.kind}"]
 
     def __enter__(self) -> Self:
         return self.start()

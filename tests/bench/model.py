@@ -2,7 +2,7 @@
 
 import dataclasses
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 CASTOR, JAVA, RABBITMQ, JETSTREAM, RELEASE = "castor", "java", "rabbitmq", "jetstream", "release"
@@ -13,6 +13,14 @@ PRODUCTS = {JAVA: "Apache", RABBITMQ: "RabbitMQ", JETSTREAM: "JetStream", RELEAS
 SLOW_TO_START = {JAVA, RABBITMQ, KAFKA}
 
 ALL_ACK = {"allAckInSyncStateSet": "true", "minInSyncReplicas": 2, "inSyncReplicas": 2}
+ACCESS_CONTROL = {
+    "authenticationEnabled": "true", "authorizationEnabled": "true",
+    "initAuthenticationUser": '{"username":"root","password":"benchmark"}',
+    "authenticationMetadataProvider":
+        "org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider",
+    "authorizationMetadataProvider":
+        "org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider",
+}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -30,6 +38,11 @@ class Scenario:
     same_files: bool = False  # Castor's group is classic too.
     # start(impl, directory, scenario) replaces the default servers. Its value becomes Steps.broker.
     start: Callable[[str, str, "Scenario"], AbstractContextManager] | None = None
+
+
+def only_directory(_impl: str, directory: str, _scenario: Scenario) -> nullcontext[str]:
+    """A Scenario.start for loads that start their own servers."""
+    return nullcontext(directory)
 
 
 @dataclasses.dataclass(frozen=True)

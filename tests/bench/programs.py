@@ -36,9 +36,8 @@ def prepare(impl: str) -> None:
         peerload()
 
 
-def release() -> Path:
-    """Returns the folder with the release's binaries, which are built from the git history."""
-    commit = VERSIONS[RELEASE]
+def release(commit: str = VERSIONS[RELEASE]) -> Path:
+    """Returns the folder with a release's binaries, which are built from the git history."""
     folder = TOOLS / f"castor-{commit}"
     if not folder.exists():
         TOOLS.mkdir(parents=True, exist_ok=True)

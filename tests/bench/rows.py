@@ -6,16 +6,7 @@ import dataclasses
 import importlib
 import pathlib
 
-from tests.bench.model import ALL_ACK, JAVA, JETSTREAM, RABBITMQ, Load, Row, Scenario, figure
-
-ACCESS_CONTROL = {
-    "authenticationEnabled": "true", "authorizationEnabled": "true",
-    "initAuthenticationUser": '{"username":"root","password":"benchmark"}',
-    "authenticationMetadataProvider":
-        "org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider",
-    "authorizationMetadataProvider":
-        "org.apache.rocketmq.auth.authorization.provider.LocalAuthorizationMetadataProvider",
-}
+from tests.bench.model import ACCESS_CONTROL, ALL_ACK, JAVA, JETSTREAM, RABBITMQ, Load, Row, Scenario, figure
 
 SCENARIOS = {
     "async": Scenario(reuse=True),

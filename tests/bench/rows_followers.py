@@ -1,6 +1,5 @@
 """One follower of three pauses or is lost. The groups have default settings, but for those that are named here."""
 
-import contextlib
 import json
 import signal
 import sys
@@ -8,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.bench import followers
-from tests.bench.model import Load, Row, Scenario, figure
+from tests.bench.model import Load, Row, Scenario, figure, only_directory
 from tests.bench.steps import Steps
 from tests.failover import hosts
 from tests.lib import REPOSITORY
@@ -34,10 +33,6 @@ def _lost_host(steps: Steps) -> dict[str, float]:
     """A stopped process, like a lost host, neither answers nor closes its connections."""
     return followers.lost(steps.broker, lambda _, follower: follower.send_signal(signal.SIGSTOP),
                           WINDOWS * steps.timing.seconds)
-
-
-def _only_directory(_impl: str, directory: str, _scenario: Scenario) -> contextlib.nullcontext[str]:
-    return contextlib.nullcontext(directory)
 
 
 def _lost_link(steps: Steps) -> dict[str, float]:
@@ -66,7 +61,7 @@ SCENARIOS = {
     "paused-majority": Scenario(conf=MAJORITY, warm=False, once=True, start=_start),
     "paused-default": Scenario(conf=DEFAULT, warm=False, once=True, start=_start),
     "lost-host": Scenario(conf=DLEDGER, warm=False, once=True, start=_start),
-    "lost-link": Scenario(warm=False, once=True, start=_only_directory),
+    "lost-link": Scenario(warm=False, once=True, start=only_directory),
 }
 LOADS = {
     "paused-majority": Load("paused-majority", run=partial(_paused, 0), quick=False),
