@@ -37,9 +37,19 @@ func granted(r *remoting.Reply) bool { return r.Err() == nil }
 
 // parks posts a request, and reports whether the count of waiting ones rises before it is answered.
 func (s *teams) parks(p *peer, rc code.Request, h header.Appender, waiting func() int) bool {
-	before, answer := waiting(), p.post(rc, h, "x")
+	var content any
+	if rc == code.SendMessage {
+		content = "x"
+	}
+	before, answer := waiting(), p.post(rc, h, content)
 	s.until("the request waits or ends", func() bool { return waiting() > before || len(answer) > 0 })
-	return len(answer) == 0
+	select {
+	case r := <-answer:
+		s.t.Logf("%s is answered: %v", rc, r.Err())
+		return false
+	default:
+		return true
+	}
 }
 
 func waitingPop(team string) *header.PopMessageRequest {
