@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -431,5 +432,15 @@ func (b *testBroker) want(what string, got, want any) {
 	b.t.Helper()
 	if got != want {
 		b.t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+// An elastic file system reports a size just below 2^63 bytes.
+func TestDiskOfEightExbibytesTakesSends(t *testing.T) {
+	t.Parallel()
+	b := startSmallBroker(t, clock.Real{}, math.MaxInt64/smallSegment-1, nil)
+	for range 8 * 16 {
+		b.client.send("bulk", 0, bulk)
+		check.NoError(t, b.store.Clean(false))
 	}
 }

@@ -60,6 +60,9 @@ func (d Disk) Cramped() bool { return d.Pinned && d.Free < 2*keptSegments*d.Segm
 // making room, and willFree that it will begin to when the disk passes ForcedRatio.
 func (d Disk) Limits(end int64, freeing, willFree bool) (limit, stop int64) {
 	limit, stop = Unlimited, Unlimited
+	if d.Free > Unlimited/4 { // An elastic file system reports so much that the offsets would overflow.
+		return limit, stop
+	}
 	// Deliveries get the first half of the space between the two ratios, or less where the second half
 	// would not hold the copies and the segments that are allocated ahead.
 	room := d.below(float64(d.ForcedRatio+d.FullRatio) / 2)
