@@ -115,10 +115,15 @@ func (l *Leader) withoutSlow(members []int64) []int64 {
 	return members
 }
 
-// fit reports whether a replica keeps up well enough to be proposed. A late one is better than none.
+// fit reports whether a replica keeps up well enough to be proposed. A late one is better than none,
+// and does no harm if the members are as late, or hold enough copies without it.
 func (l *Leader) fit(id int64, now time.Time) bool {
+	if 0 < l.Copies && l.Copies <= len(l.set) || !l.replaces(l.set, append(slices.Clone(l.set), id)) {
+		return true
+	}
 	p := l.peer(id)
-	return !p.slow && now.Sub(p.caught) <= recent || !l.replaces(l.set, append(slices.Clone(l.set), id))
+	needed, _ := l.neededDelay(l.set, now)
+	return !p.slow && now.Sub(p.caught) <= max(recent, slowMargin+slowFactor*needed)
 }
 
 // slowReplicas returns the connected replicas that are slow, in ascending order.

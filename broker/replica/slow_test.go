@@ -221,3 +221,14 @@ func TestSlowReplicaIsNamedAgainAfterItsRestart(t *testing.T) {
 	g.expect("[1 2]", "[3]")
 	g.away(3, 2).run(5000).expect("[1 2]", "[3]")
 }
+
+func TestLateReplicaThatDelaysNobodyReturns(t *testing.T) {
+	t.Run("if all are late", func(t *testing.T) {
+		newTimedGroup(t, steady(250), steady(250)).run(10_000).away(3, 1).run(5000).expect("[1 2 3]", "[]")
+	})
+	t.Run("with a majority", func(t *testing.T) {
+		g := newTimedGroup(t, steady(1), steady(250))
+		g.Copies = 2
+		g.run(10_000).away(3, 1).run(5000).expect("[1 2 3]", "[]")
+	})
+}
