@@ -1,11 +1,17 @@
 package broker
 
 import (
+	"bytes"
 	"net"
 	"strconv"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -34,4 +40,35 @@ func floodWithOnewaySends(t *testing.T, capacity string) {
 	for i, v := range b.all("T", 0) {
 		check.Equal(t, "body", string(v.Body()), strconv.Itoa(i))
 	}
+}
+
+// The producer is far ahead only for one read, and sends small bursts while the worker writes.
+func TestAProducerIsSlowedAndNotRefusedWhileAWorkerWaitsForTheDisk(t *testing.T) {
+	const messages, burst, oneway = 12_000, 100, 2
+	b := newTestBroker(t, clock.Real{}, nil)
+	mem := vfs.NewMem(clock.Real{})
+	b.disk = mem
+	b.start()
+	b.client.send("T", 0, "creates the topic")
+	var once atomic.Bool
+	stalled := make(chan struct{})
+	mem.Inject(func(op vfs.Op, path string, _, _ int64) error {
+		if op == vfs.OpWriteAt && strings.Contains(path, "commitlog") && !once.Swap(true) {
+			close(stalled)
+			time.Sleep(time.Second)
+		}
+		return nil
+	})
+	check.NoError(t, b.producer.Send(apiCall, apiMessage("stalls"), make(sendOutcomes, 1)))
+	b.producer.StartFlush()
+	<-stalled
+	frame := remoting.AppendCommand(nil, &remoting.Command{Code: int32(code.SendMessageV2), Flag: oneway},
+		&header.SendMessageRequestV2{ProducerGroup: "p", Topic: "T", DefaultTopic: "T"}, []byte("body"))
+	conn := check.Must(net.Dial("tcp", b.Addr()))
+	defer conn.Close()
+	for range messages / burst {
+		check.Must(conn.Write(bytes.Repeat(frame, burst)))
+		time.Sleep(2 * time.Millisecond)
+	}
+	b.until("all are stored", func() bool { return b.store.Queues.Get("T", 0).Max() == 2+messages })
 }

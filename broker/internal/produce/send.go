@@ -60,7 +60,7 @@ func (s *Service) admit(owner budget.Owner) (*journal.Term, error) {
 	// The limit is enforced here and not by the store, so that overloading producers cannot lock
 	// out offset commits and metadata changes.
 	if s.queueFull(owner) {
-		s.Flush() // The waiting sends may only lack the flush at the end of their burst.
+		s.deps.Journal.Flush() // The waiting sends may only lack the flush at the end of their burst.
 		if s.queueFull(owner) {
 			s.deps.Refusals.Add(budget.SendQueue, owner)
 			return nil, s.deps.Journal.ClientError(store.ErrBusy)

@@ -83,15 +83,26 @@ func New(deps Deps) *Service {
 	return s
 }
 
-// Flush implements brokerapi.Producer.
-func (s *Service) Flush() { s.deps.Journal.Flush() }
+// Flush implements brokerapi.Producer. A worker may still be writing after StartFlush, so it too
+// waits for one that has fallen behind.
+func (s *Service) Flush() {
+	s.deps.Journal.Flush()
+	if spare := s.spare(); spare > 0 && s.deps.Store.Waiting() > spare {
+		store.NewPipeline(s.deps.Store).Advance(spare)
+	}
+}
 
 // StartFlush implements brokerapi.Producer. The next burst must fit into the send queue while a
 // worker advances the store, because admit cannot make room then.
 func (s *Service) StartFlush() {
-	if spare := int(s.deps.Config().SendThreadPoolQueueCapacity) - brokerapi.MaxBurstSends; spare > 0 {
+	if spare := s.spare(); spare > 0 {
 		store.NewPipeline(s.deps.Store).Advance(spare)
 	} else {
 		s.Flush()
 	}
+}
+
+// spare returns the number of waiting sends beside which the send queue has room for a burst.
+func (s *Service) spare() int {
+	return int(s.deps.Config().SendThreadPoolQueueCapacity) - brokerapi.MaxBurstSends
 }
