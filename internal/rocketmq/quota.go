@@ -10,8 +10,8 @@ import (
 // on, and do not take it for a sign that the master is gone.
 const QuotaMarker = "[QUOTA]"
 
-// firstToRetryBusy is V5_1_0. Earlier Java clients and the Go client do not retry after SYSTEM_BUSY.
-const firstToRetryBusy code.Version = 433
+// firstToRetryBusy is V5_3_0. Earlier Java clients and the Go client do not retry after SYSTEM_BUSY.
+const firstToRetryBusy code.Version = 473
 
 // IsQuotaRefusal reports whether a remark begins with QuotaMarker.
 func IsQuotaRefusal(remark []byte) bool { return bytes.HasPrefix(remark, []byte(QuotaMarker)) }
