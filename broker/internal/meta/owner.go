@@ -15,7 +15,7 @@ import (
 const entryBytes = 1 << 10
 
 // maxEntries bounds the topics and groups up to which clients may create further ones.
-func maxEntries() int64 { return memlimit.Total() / 4 / entryBytes }
+func maxEntries() int64 { return memlimit.Share(4) / entryBytes }
 
 // AdmitCreation counts the topics and groups that a client is about to create, or refuses them. It
 // knows only what this process has admitted.

@@ -136,7 +136,7 @@ func (g *Group) Subscription(topic string) *Subscription {
 // New returns an empty registry.
 func New(deps Deps) *Registry {
 	return &Registry{
-		MaxBytes:      max(memlimit.Total()/4, 2*MaxSubscriptionBytes),
+		MaxBytes:      max(memlimit.Share(4), 2*MaxSubscriptionBytes),
 		deps:          deps,
 		calls:         callLimiter{pending: map[brokerapi.Session]int{}},
 		wake:          lifecycle.NewSignal(),

@@ -31,6 +31,10 @@ var limit = sync.OnceValue(func() int64 {
 // Budget returns the memory limit divided by divisor, but no more than ceiling.
 func Budget(divisor, ceiling int64) int64 { return min(limit()/divisor, ceiling) }
 
+// Share returns the memory that the heap can use, divided by divisor. Without a limit, that is the
+// machine's.
+func Share(divisor int64) int64 { return Budget(divisor, Total()/divisor) }
+
 // ConfigureRuntime sets Go's soft memory limit to three quarters of the limit, which leaves the
 // rest to the page cache. It does nothing if there is no limit or GOMEMLIMIT is set.
 func ConfigureRuntime() {

@@ -47,3 +47,14 @@ func TestBudgetsFollowTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestShareHeedsTheLimitAndTheMachine(t *testing.T) {
+	defer func(l, t func() int64) { limit, total = l, t }(limit, total)
+	total = func() int64 { return 8000 }
+	for n, want := range map[int64]int64{400: 100, unlimited: 2000} {
+		limit = func() int64 { return n }
+		if got := Share(4); got != want {
+			t.Errorf("a limit of %d: got %d, want %d", n, got, want)
+		}
+	}
+}
