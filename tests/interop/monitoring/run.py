@@ -53,7 +53,8 @@ def daemons_are_live_before_they_are_ready(g: Monitored) -> None:
 
 def figures_match_what_was_sent(g: Monitored) -> None:
     master = g.group.master()
-    for command in ("updateTopic -t orders -r 4 -w 4", "updateSubGroup -g audit"):
+    for command in ("updateTopic -t orders -r 4 -w 4", "updateSubGroup -g audit",
+                    "updateQuota -s Topic:orders --messagesIn 100"):
         castor("admin", *command.split(), "-n", g.group.namesrv.address, "-b", master.address)
     for queue in range(4):  # The group audit stays at the start.
         master.must(frames.COMMIT_OFFSET, consumerGroup="audit", topic="orders", queueId=queue, commitOffset=0)
@@ -68,6 +69,7 @@ def figures_match_what_was_sent(g: Monitored) -> None:
     for title, value in {"Total lag": SENT, "Lag": SENT, "Ready brokers": 3, "Consumers online": 1,
                          "Controller leaders": 1, "Replicas out of sync": 0, "Processes down": 0}.items():
         g.expect(panel(title), value)
+    g.expect('max(rocketmq_go_quota_limit{subject="Topic:orders", quota="messagesIn"})', 100)
     g.expect(firing("CastorDeadLetters"), 1)
     g.expect(ALERTS)
 
