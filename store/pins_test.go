@@ -185,8 +185,8 @@ func TestDeliveriesWaitUntilRetentionHasFailedTwice(t *testing.T) {
 	noErrors(t, r.put())
 	for pass, limited := range []bool{true, false} {
 		r.s.postRoom(decision{force: true}, false)
-		if limit := r.s.Pins.Local().Limit; limited != (limit < math.MaxInt64) {
-			t.Errorf("after pass %d, deliveries may go up to %d", pass, limit)
+		if room := r.s.Pins.Local(); limited != (room.Limit < room.Stop) {
+			t.Errorf("after pass %d, deliveries may go up to %d, and sends to %d", pass, room.Limit, room.Stop)
 		}
 	}
 	noErrors(t, r.s.Close())
