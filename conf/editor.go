@@ -232,7 +232,7 @@ func (u *updatePlan) addDeclared(k Key, p Property) error {
 	case value == before:
 		return nil
 	case k.Apply == Startup:
-		return fmt.Errorf("%s: fixed while the store exists; it cannot be changed at run time", k.Name)
+		return startupError(k)
 	case k.Apply == Hot:
 		k.set(u.next, value)
 		u.outcome.Applied = append(u.outcome.Applied, k.Name)

@@ -62,7 +62,7 @@ func TestEditorRefusesTheWholeUpdate(t *testing.T) {
 		"tls.server.mode=disabled":      "cannot be changed",
 		"tls.server.keyPassword=secret": "cannot be changed",
 		"storePathRootDir=/":            ErrDenied.Error(),
-		"brokerName=other":              "fixed while the store exists",
+		"brokerName=other":              "the existing store may depend on it",
 		"brokerIP1=host:10911":          "without a port",
 		"groupAddress=host":             "want host:port",
 		"groupAddress=a:1;b:2":          "want host:port",

@@ -148,6 +148,7 @@ func TestJavaKeys(t *testing.T) {
 	}
 	want := map[string]int{"BrokerConfig": 243, "MessageStoreConfig": 219, "NettyServerConfig": 18, "NettyClientConfig": 20,
 		"NamesrvConfig": 22, "ControllerConfig": 27, "JraftConfig": 7, "AuthConfig": 26, "BrokerContainerConfig": 9, "System": 6, "Removed": 6}
+	want["ProxyConfig"] = 155
 	if diff := cmp.Diff(want, count); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/fastjson"
@@ -111,7 +110,7 @@ type ProxyMessaging struct {
 }
 
 func (*Proxy) classes() classes {
-	return classes{accepted: []string{"AuthConfig", "System"}}
+	return classes{accepted: []string{"AuthConfig", "ProxyConfig", "System"}}
 }
 
 func (p *Proxy) configFile() *string { return &p.file }
@@ -146,10 +145,6 @@ func (p *Proxy) check() error {
 	return p.checkAuthClasses()
 }
 
-// javaProxyTuning matches the keys that tune the internals of Apache's proxy.
-var javaProxyTuning = regexp.MustCompile(
-	`Thread(Pool|Queue)|Cache|LoopNum$|Epoll$|Jstack|^(heartbeatSyncer|transaction|remotingWait|renew|useEndpoint)`)
-
 // jsonValue is the text of a JSON value, without the quotes of a string.
 type jsonValue string
 
@@ -172,14 +167,11 @@ func (l *loader) jsonFile(path string, text []byte) error {
 		return fmt.Errorf("%s is not a JSON object: %w", path, err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(members)) {
-		_, declared := l.declared[key]
 		switch value := members[key]; {
 		case value == nil || key == "useEndpointPortFromRequest" && *value == "true":
 		case key == "nameSrvAddr": // The right spelling sorts after this one, and so overrides it.
 			l.report.add(Finding{Adjusted, path, 0, key, string(*value), "read as namesrvAddr"})
 			l.set(path, 0, "namesrvAddr", string(*value))
-		case !declared && javaProxyTuning.MatchString(key):
-			l.report.add(Finding{Kind: NotSupported, Source: path, Key: key, Value: string(*value)})
 		default:
 			l.set(path, 0, key, string(*value))
 		}

@@ -2,6 +2,8 @@ package conf
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -17,5 +19,18 @@ func TestProxyKeysOfEarlierVersions(t *testing.T) {
 	} {
 		p, reported := loadTolerant[Proxy](t, text)
 		check.Equal(t, text, fmt.Sprintf("%t %s %v", p.AclEnable, p.NamesrvAddr, reported), want)
+	}
+}
+
+func TestKeysOfApachesProxyAreNotUnknown(t *testing.T) {
+	for key, want := range map[string]Kind{
+		"useDelayLevel": NotSupported, "localServeAddr": NotSupported, "grpcThreadPoolNums": NotSupported,
+		"grpcClientProducerMaxAttempts": NotSupported, "myThreadPool": Unknown,
+	} {
+		path := filepath.Join(t.TempDir(), "rmq-proxy.json")
+		check.NoError(t, os.WriteFile(path, fmt.Appendf(nil, `{%q: "1"}`, key), 0o600))
+		_, report, err := Load[Proxy](path, nil, nil)
+		check.NoError(t, err)
+		check.Equal(t, key, report.Findings[0].Kind, want)
 	}
 }

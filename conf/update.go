@@ -48,7 +48,7 @@ func Update[T any, P Of[T]](cur *T, text []byte) (next *T, changed []string, err
 		case k.Apply == Hot:
 			changed = append(changed, k.Name)
 		case k.Apply == Startup:
-			errs = append(errs, fmt.Errorf("%s: fixed while the store exists; it cannot be changed at run time", k.Name))
+			errs = append(errs, startupError(k))
 		default:
 			errs = append(errs, fmt.Errorf("%s: cannot be changed at run time; change the file and restart", k.Name))
 		}
@@ -118,4 +118,8 @@ func list(c Component) []Property {
 	}
 	slices.SortFunc(out, func(a, b Property) int { return strings.Compare(a.Key, b.Key) })
 	return out
+}
+
+func startupError(k Key) error {
+	return fmt.Errorf("%s: needs a change of the file and a restart, and the existing store may depend on it", k.Name)
 }

@@ -27,7 +27,7 @@ func TestUpdate(t *testing.T) {
 		{name: "a key without effect", text: "brokerPermission=4\npullMessageThreadPoolNums=64", want: "pullMessageThreadPoolNums: a key of Apache RocketMQ that has no effect here"},
 		{name: "restart, the same value", text: "listenPort=10911\nmappedFileSizeCommitLog=1g"},
 		{name: "restart, another value", text: "haListenPort=10999", want: "haListenPort: cannot be changed at run time; change the file and restart"},
-		{name: "startup, another value", text: "mappedFileSizeCommitLog=2048k", want: "mappedFileSizeCommitLog: fixed while the store exists"},
+		{name: "startup, another value", text: "mappedFileSizeCommitLog=2048k", want: "CommitLog: needs a change"},
 		{name: "out of range", text: "diskMaxUsedSpaceRatio=101", want: "update:1: diskMaxUsedSpaceRatio=101: want a whole number from 1 to 100"},
 		{name: "not a number", text: "fileReservedTime=", want: "fileReservedTime"},
 		{name: "one of two is bad", text: "brokerPermission=4\nfileReservedTime=x", want: "fileReservedTime=x"},

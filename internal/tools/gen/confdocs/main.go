@@ -74,6 +74,7 @@ func generateIgnored() []byte {
 	writeUnsupported(out, "Broker", &conf.Broker{})
 	writeUnsupported(out, "Name server", &conf.Namesrv{})
 	writeUnsupported(out, "Controller", &conf.Controller{})
+	writeUnsupported(out, "Proxy", &conf.Proxy{})
 	return out.Bytes()
 }
 
