@@ -94,7 +94,7 @@ func NewChecker(o Options) (*Checker, error) {
 		default:
 			c.Files = files
 			o.Log.Info("ACL files read", zap.Strings("files", files.paths()))
-			c.Audit.WarnOfSamplePasswords(files.Users()...)
+			c.warnOfFiles()
 		}
 	}
 	c.authentication = newRequirement(cfg.AuthenticationEnabled || c.Files != nil, cfg.AuthenticationWhitelist)
@@ -106,6 +106,14 @@ func NewChecker(o Options) (*Checker, error) {
 		o.Log.Warn("authLogOnly is set: requests that fail the checks are logged, and served")
 	}
 	return c, nil
+}
+
+func (c *Checker) warnOfFiles() {
+	c.Audit.WarnOfSamplePasswords(c.Files.Users()...)
+	warnings := c.Files.rules.Load().warnings
+	if len(warnings) > 0 {
+		c.opts.Log.Warn("the ACL files should be corrected", zap.Strings("places", warnings[:min(len(warnings), 100)]))
+	}
 }
 
 // LogsOnly reports whether requests that fail the checks are served.
@@ -127,9 +135,8 @@ func (c *Checker) WatchFiles(ctx context.Context, changed func()) {
 		case err != nil:
 			c.opts.Log.Error("the ACL files are broken; the last good rules stay in force", zap.Error(err))
 		case reloaded:
-			users := c.Files.Users()
-			c.Audit.log.Info("ACL files reloaded", zap.Int("accounts", len(users)))
-			c.Audit.WarnOfSamplePasswords(users...)
+			c.Audit.log.Info("ACL files reloaded", zap.Int("accounts", len(c.Files.Users())))
+			c.warnOfFiles()
 			changed()
 		}
 	}

@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,6 +12,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -104,6 +109,21 @@ func TestFirstAccountOfANameCounts(t *testing.T) {
 	check.Equal(t, "no files are broken", none.Broken(), false)
 }
 
+func TestFilesThatRocketMQToleratesAreReadWithAWarning(t *testing.T) {
+	const text = "accounts:\n- accessKey: a\n  secretKey: old\n  admin: true\n  secretKey: '0123'\n  admin: 'false'\n" +
+		"  topicPerms: [T=PUB | SUB]\n"
+	core, logs := observer.New(zap.WarnLevel)
+	c := check.Must(NewChecker(Options{
+		Config: conf.Auth{AclEnable: true, AclFilePath: "main"}, FS: filesOf(t, "/home/main", text), Home: "/home",
+		Log: zap.New(core), Clock: clock.Real{},
+	}))
+	u := c.Files.User("a")
+	check.Equal(t, "the account", fmt.Sprint(u.Credentials().SecretKey, " ", u.admin), "0123 false")
+	check.Equal(t, "warnings", fmt.Sprint(logs.All()[0].ContextMap()["places"]),
+		"[/home/main:5: the key replaces the one in line 3 /home/main:6: the value of admin is in quotes "+
+			"/home/main:6: the key replaces the one in line 4]")
+}
+
 func TestBadFilesNameTheCause(t *testing.T) {
 	const head = "accounts: [{accessKey: a, secretKey: pw}, {accessKey: b, secretKey: pw, "
 	for text, want := range map[string]string{
@@ -111,6 +131,7 @@ func TestBadFilesNameTheCause(t *testing.T) {
 		"accounts: [{secretKey: pw}]":        "account 1: a username has",
 		head + "whiteRemoteAddress: host}]":  "account 2: whiteRemoteAddress: ",
 		head + "defaultTopicPerm: ALL}]":     `the permission "ALL"`,
+		head + "remark: billing}]":           "remark not found in the keys of an account",
 		head + "groupPerms: [G]}]":           `"G": the permission ""`,
 		head + "topicPerms: ['=PUB']}]":      "is not name=PERMISSION",
 		account("a") + "\n---\n[":            "more than one YAML document",

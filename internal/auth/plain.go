@@ -26,24 +26,12 @@ type plainDocument struct {
 
 type plainAccount struct {
 	Credentials      `yaml:",inline"`
-	Addresses        string    `yaml:"whiteRemoteAddress"`
-	Admin            plainBool `yaml:"admin"`
-	DefaultTopicPerm string    `yaml:"defaultTopicPerm"`
-	DefaultGroupPerm string    `yaml:"defaultGroupPerm"`
-	TopicPerms       []string  `yaml:"topicPerms"`
-	GroupPerms       []string  `yaml:"groupPerms"`
-}
-
-// plainBool also accepts a boolean in quotes, as RocketMQ 4 does.
-type plainBool bool
-
-// UnmarshalYAML implements yaml.Unmarshaler.
-func (b *plainBool) UnmarshalYAML(n *yaml.Node) error {
-	if n.Value == "true" || n.Value == "false" {
-		*b = n.Value == "true"
-		return nil
-	}
-	return n.Decode((*bool)(b))
+	Addresses        string   `yaml:"whiteRemoteAddress"`
+	Admin            bool     `yaml:"admin"`
+	DefaultTopicPerm string   `yaml:"defaultTopicPerm"`
+	DefaultGroupPerm string   `yaml:"defaultGroupPerm"`
+	TopicPerms       []string `yaml:"topicPerms"`
+	GroupPerms       []string `yaml:"groupPerms"`
 }
 
 // administration holds the actions that admin: true adds to the permissions of an account.
@@ -54,6 +42,7 @@ type plainRules struct {
 	users     map[string]*User
 	addresses addressList
 	server    *User // See Files.Server.
+	warnings  []string
 }
 
 var (
@@ -80,9 +69,53 @@ func decodeYAML(text []byte, v any, knownKeysOnly bool) error {
 	return nil
 }
 
+// normalize accepts what RocketMQ 4 does, with a warning: the last of several equal keys counts, and
+// admin may be in quotes. It returns a text that needs no change as it is.
+func (p *plainRules) normalize(path string, text []byte) []byte {
+	var root yaml.Node
+	if decodeYAML(text, &root, false) != nil {
+		return text
+	}
+	before := len(p.warnings)
+	p.normalizeNode(path, &root)
+	if len(p.warnings) > before {
+		if changed, err := yaml.Marshal(&root); err == nil {
+			return changed
+		}
+	}
+	return text
+}
+
+func (p *plainRules) normalizeNode(path string, n *yaml.Node) {
+	if n.Kind == yaml.MappingNode {
+		var kept []*yaml.Node
+		places := map[string]int{}
+		for pair := range slices.Chunk(n.Content, 2) {
+			key, value := pair[0], pair[1]
+			if key.Value == "admin" && value.Tag == "!!str" && (value.Value == "true" || value.Value == "false") {
+				value.Tag, value.Style = "!!bool", 0
+				p.warnings = append(p.warnings, fmt.Sprintf("%s:%d: the value of admin is in quotes", path, key.Line))
+			}
+			at, repeated := places[key.Value]
+			if !repeated {
+				places[key.Value], kept = len(kept), append(kept, key, value)
+				continue
+			}
+			p.warnings = append(p.warnings,
+				fmt.Sprintf("%s:%d: the key replaces the one in line %d", path, key.Line, kept[at].Line))
+			kept[at+1] = value
+		}
+		n.Content = kept
+	}
+	for _, child := range n.Content {
+		p.normalizeNode(path, child)
+	}
+}
+
 // add reads one file. The first account with an access key counts.
 func (p *plainRules) add(path string, text []byte) error {
 	var doc plainDocument
+	text = p.normalize(path, text)
 	if err := decodeYAML(text, &doc, true); err != nil {
 		return err
 	}
@@ -109,7 +142,7 @@ func (p *plainRules) add(path string, text []byte) error {
 }
 
 func (a *plainAccount) user(path string) (*User, error) {
-	admin := bool(a.Admin)
+	admin := a.Admin
 	super := admin && len(a.TopicPerms)+len(a.GroupPerms) == 0
 	u, err := User{Name: a.AccessKey, Super: super, admin: admin, file: path}.
 		Updated(body.UserInfo{Password: a.SecretKey})
