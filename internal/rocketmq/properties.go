@@ -113,7 +113,7 @@ var Properties = map[string]Property{
 
 	message.PropPopCK: {ByBroker, byTools | PopDelivery},
 	PropFirstPopTime:  {ByClient, PopRetry | Resend},
-	PropOriginGroup:   {ByUser, PopRetry},
+	PropOriginGroup:   {ByClient, PopRetry},
 	PropPopOrigin:     {ByClient, sentAgain | PopRetry | PopDelivery},
 
 	message.PropInnerNum:       {ByUser, Mirror},

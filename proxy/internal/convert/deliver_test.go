@@ -53,7 +53,7 @@ func TestToClient(t *testing.T) {
 		m := ToClient(delivery(message.Draft{Body: []byte("x"), ReconsumeTimes: 2}, props), nil, 1)
 		same(t, m.SystemProperties, prototext.Format(want))
 	}
-	d := delivery(message.Draft{}, "a=1,REAL_TOPIC=t,b\xff=\xff,CASTOR_POP_ORIGIN=x")
+	d := delivery(message.Draft{}, "a=1,REAL_TOPIC=t,b\xff=\xff,CASTOR_POP_ORIGIN=x,ORIGIN_GROUP=g")
 	d.Handle = "handle"
 	m := ToClient(d, nil, 1)
 	check.Equal(t, "user properties", fmt.Sprint(m.UserProperties), "map[a:1 b\uFFFD:\uFFFD]")
