@@ -95,6 +95,9 @@ func New(cfg *conf.Container, brokers []*Spec, o Options) (_ *Container, err err
 		return nil, err
 	}
 	c.endpoint.Attach(telemetry.Source{Ready: c.ready, Collect: c.collect})
+	if cfg.BrokerConfigDirPath == "" && len(cfg.BrokerFiles()) == 0 {
+		o.Log.Warn("the container has no broker, and addBroker can add none; set brokerConfigDirPath")
+	}
 	return c, nil
 }
 

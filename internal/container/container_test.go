@@ -13,8 +13,13 @@ import (
 	"syscall"
 	"testing"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
@@ -150,5 +155,17 @@ func TestAccessControlLimitsAdministrationToLoopback(t *testing.T) {
 		if err := c.checkCaller(local); (err == nil) != allowed {
 			t.Errorf("on %s: %v", local, err)
 		}
+	}
+}
+
+func TestAContainerThatCanHoldNoBrokerSaysSo(t *testing.T) {
+	f := newFixture(t)
+	for dir, warnings := range map[string]int{"": 1, f.dir: 0} {
+		cfg := f.config()
+		cfg.BrokerConfigDirPath = dir
+		core, logs := observer.New(zap.WarnLevel)
+		c := check.Must(New(cfg, nil, Options{Log: zap.New(core), FS: f.disk, Clock: clock.Real{}}))
+		testcluster.Run(f, c.Run)
+		check.Equal(f, "warnings", logs.FilterMessageSnippet("addBroker").Len(), warnings)
 	}
 }
