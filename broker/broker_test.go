@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/castor-mq/castor/broker/internal/session"
@@ -47,6 +48,7 @@ type testBroker struct {
 	network netw.Network // nil for the real one
 	client  *peer
 	logs    *observer.ObservedLogs // warnings and errors
+	verbose zapcore.Level          // -1 adds the informational records to logs.
 
 	group     *lifecycle.Group
 	stopCause error // Run sees it as the cause of stop.
@@ -85,7 +87,7 @@ func (b *testBroker) start() {
 	b.t.Helper()
 	cfg, _, err := conf.Load[conf.Broker]("", b.keys, nil)
 	check.NoError(b.t, err)
-	core, logs := observer.New(zap.WarnLevel)
+	core, logs := observer.New(zap.WarnLevel + b.verbose)
 	b.logs = logs
 	if b.Broker, err = New(cfg, Options{Log: zap.New(core), Clock: b.clk, FS: b.disk, Net: b.network}); err != nil {
 		b.t.Fatal(err)

@@ -309,6 +309,20 @@ func TestLogOnlyServesWhatTheChecksWouldRefuse(t *testing.T) {
 	}
 }
 
+func TestReadingPasswordsIsAudited(t *testing.T) {
+	t.Parallel()
+	b := newTestBroker(t, clock.Real{}, secured(nil))
+	b.verbose = -1
+	b.start()
+	s := addTeams(b)
+	s.root.setRule("a", "Allow", "Get", "Cluster:DefaultCluster")
+	for _, p := range []*peer{s.a, s.root, s.root, s.login("root")} {
+		p.ok(code.AuthListUser, nil, nil)
+	}
+	s.login("root").ok(code.AuthGetUser, rawHeader{"username": "a"}, nil)
+	s.want("records, one for each connection of a super user", s.logs.FilterMessage("passwords read").Len(), 3)
+}
+
 func TestConfiguredUsersCanBeFiles(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "inner")

@@ -196,6 +196,7 @@ func TestEveryCommand(t *testing.T) {
 	messages(c, unique, offset)
 	groups(c)
 	usersAndRules(c)
+	quotas(c)
 	servers(c)
 	exports(c)
 	goodbye(c)

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"strings"
+
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -20,12 +22,16 @@ func recovery(c *cluster, m *member) {
 	c.refused("exportDeadLetters -g billing -b 2000 -e 1000", "ends before")
 	c.refused("resendDeadLetters -g billing", "does not read")
 	c.must("resendDeadLetters -g billing -o true -e 1000", "Resent 0 of 0")
-	c.must("resendDeadLetters -g billing -o true", "Resent 2 of 2")
-	c.until("the resent message", "printMsg -t invoices", `=1\+1`)
-
+	c.refused("resendDeadLetters -g billing -o true", `names the topic "invoices" as its origin, in which the group`)
 	c.refused("previewResetOffset -g billing -t invoices -s 0", "no offsets")
 	c.must("updateSubGroup -c DefaultCluster -g billing", "success")
 	c.must("resetOffsetByTime -g billing -t invoices -s 0", "broker-a")
+	if out := c.warns("resendDeadLetters -g billing -o true", "to the topic invoices"); !strings.Contains(out,
+		"2 of 2") {
+		c.t.Errorf("the resend printed %q", out)
+	}
+	c.until("the resent message", "printMsg -t invoices", `=1\+1`)
+
 	c.must("previewResetOffset -g billing -t invoices -s -1", `broker-a +0 +0 +[12] +[12] +0\n`)
 	c.must("previewResetOffset -g billing -t invoices -s -1 -f false", `broker-a +0 +0 +0 +0 +0\n`)
 	c.must("skipAccumulatedMessage -g billing -t invoices", "broker-a")

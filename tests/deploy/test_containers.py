@@ -67,6 +67,17 @@ class ChartTest(DeploymentTest):
         self.assertNotIn("store", [mount["name"] for mount in pod["spec"]["containers"][0]["volumeMounts"]])
         self.assertIn('"maxMessageSize": 8388608', objects["ConfigMap", "mq-proxy"]["data"]["castor.conf"])
 
+    def test_passwords_are_in_secrets(self):
+        objects = render("--set=proxy.replicas=1,usersSecret=users,namesrv.config.tlsKeyPassword=hidden")
+        for kind, name in ("StatefulSet", "mq-broker-a"), ("Deployment", "mq-proxy"):
+            pod = objects[kind, name]["spec"]["template"]["spec"]
+            self.assertIn({"name": "users", "secret": {"secretName": "users"}}, pod["volumes"])
+            (folder,) = [m["mountPath"] for m in pod["containers"][0]["volumeMounts"] if m["name"] == "users"]
+            self.assertIn(f"file:{folder}/initAuthenticationUser", objects["ConfigMap", name]["data"]["castor.conf"])
+        self.assertEqual([key for key, item in objects.items() if "hidden" in str(item)], [("Secret", "mq-namesrv")])
+        volumes = objects["StatefulSet", "mq-namesrv"]["spec"]["template"]["spec"]["volumes"]
+        self.assertEqual(volumes, [{"name": "config", "secret": {"secretName": "mq-namesrv"}}])
+
     def test_each_set_is_selected_on_its_own(self):
         run("helm", "lint", "--strict", CHART, "--set=image.repository=castor")
         objects = render("--set=broker.groups={a,b}")

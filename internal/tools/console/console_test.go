@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // startCluster starts three replicas and waits until they can fail over.
@@ -100,6 +101,9 @@ func TestGuards(t *testing.T) {
 	open.expect("GET /messages?topic=kept&from=yesterday", "", "must be a time")
 	open.expect("POST /topic/edit", "topic=kept&read=-1", "must be a number")
 	open.expect("POST /reset", "topic=kept&group=g&to=end&time=2020-01-01T00:00", "Choose either")
+	open.expect("POST /quotas", "subject=Topic:kept&quota=timers&limit=5&confirmed=yes", "cannot have the quota")
+	open.expect("POST /quotas", "subject=User:<b>&quota=bytesIn&limit=987&confirmed=yes", "User:&lt;b&gt;")
+	open.expect("GET /quotas", "", "987")
 	open.expect("POST /topic/delete?topic=kept&confirmed=yes", "", "cannot be undone")
 	open.expect("GET /topic/delete?topic=kept&confirmed=yes", "", "Method Not Allowed")
 	for _, open.origin = range []string{"null", "http://other.example", "http://127.0.0.1:1", ""} {
@@ -126,6 +130,9 @@ func TestResendFollowsFailover(t *testing.T) {
 	}
 	resend := adminclient.Resend{Group: "billing", Spans: []adminclient.Span{{Queue: queues[0], End: total}}}
 	resend.ToTopic = true
+	group := &body.SubscriptionGroupConfig{GroupName: "billing", ConsumeEnable: true, RetryQueueNums: 1}
+	check.NoError(t, admin.PutGroup(ctx, queues[0].Addr, group))
+	check.NoError(t, admin.CommitOffset(ctx, check.Must(admin.WriteQueues(ctx, "invoices"))[0], "billing", 0))
 	check.NoError(t, admin.ResendDeadLetters(ctx, resend, sync.OnceFunc(func() {
 		cluster.Kill(cluster.Broker(queues[0].Addr))
 		cluster.Ended(cluster.Broker(queues[0].Addr))

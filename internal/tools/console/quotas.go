@@ -27,8 +27,7 @@ func showQuotas(r *request) error {
 	}
 	r.add(block{
 		Heading: r.T("Set a quota"),
-		Note: "Subjects: User:shop, Topic:orders, Group:billing. Rates are per second and per broker. 0 removes " +
-			"a quota.",
+		Note:    "Subjects: User:shop, Topic:orders, Group:billing. Rates are per second and broker. 0 means no quota.",
 		Form: postForm("/quotas", "Save", r.textField("Subject", "subject").required(), kind,
 			r.textField("Limit", "limit").required(), brokerChoice(brokers)),
 	})
