@@ -136,7 +136,10 @@ func (s *Server) Run(ctx context.Context) error {
 	relayed := lifecycle.New(back.Context())
 	relayed.Go("remoting", s.remoting.Run)
 	front := lifecycle.New(ctx)
-	front.Go("ports", s.ports.Run)
+	front.Go("ports", func(ctx context.Context) error {
+		s.guard.AwaitUsers(ctx)
+		return s.ports.Run(ctx)
+	})
 	front.Go("metrics", s.endpoint.Run)
 	front.Go("gRPC", func(ctx context.Context) error { return s.messaging.Run(ctx, s.ports.GRPC) })
 	select {

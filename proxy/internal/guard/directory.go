@@ -23,6 +23,8 @@ const (
 	// minReloadPause bounds the load that refused requests can cause.
 	minReloadPause = 100 * time.Millisecond
 	loadTimeout    = 2 * time.Second
+	// firstLoadTimeout outlasts a reload that waits for a broker that is down.
+	firstLoadTimeout = loadTimeout + time.Second
 	// maxAge is how long the users stay valid while no broker confirms them.
 	maxAge = 30 * time.Second
 )
@@ -58,6 +60,16 @@ func (g *Guard) Outdated(ctx context.Context, v Version) bool {
 	case <-time.After(loadTimeout):
 	}
 	return g.Version() != v
+}
+
+// AwaitUsers waits briefly for the first copy of the users. Clients that reconnect to a restarted
+// proxy would otherwise be taken for strangers.
+func (g *Guard) AwaitUsers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, firstLoadTimeout)
+	defer cancel()
+	for g.copiesUsers() && g.users.Load() == nil && ctx.Err() == nil {
+		g.Outdated(ctx, Version{})
+	}
 }
 
 func (g *Guard) lookup(name string) (*auth.User, error) {

@@ -228,3 +228,14 @@ func TestTheToolsFileSignsForAllClients(t *testing.T) {
 	g = check.Must(guard.New(fake.Config(fake.Guarded(keys())), zap.NewNop()))
 	check.Equal(t, "the signer of a proxy that checks", g.SignerFor(&auth.Caller{}).AccessKey, "inner")
 }
+
+func TestTheWaitForTheFirstUsersIsBounded(t *testing.T) {
+	fake.Run(t, fake.Guarded(nil), func(w *fake.World) {
+		w.Takes(0, func() { w.Guard.AwaitUsers(w.Context()) })
+		w.A.On(code.AuthListUser, fake.Refuse(code.NoPermission))
+		w.B.On(code.AuthListUser, fake.Refuse(code.NoPermission))
+		w.Pass(time.Minute)
+		w.Takes(3*time.Second, func() { w.Guard.AwaitUsers(w.Context()) })
+	})
+	fake.Run(t, nil, func(w *fake.World) { w.Takes(0, func() { w.Guard.AwaitUsers(w.Context()) }) })
+}

@@ -63,7 +63,8 @@ func (t *Transport) Usage() (conns int, partialBytes int64) {
 
 // ServerHandshake implements credentials.TransportCredentials. Both results are the same *Conn.
 func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	c := &Conn{transport: t, raw: raw, Unread: budget.Budget{Limit: t.limit / 4}}
+	c := &Conn{transport: t, raw: raw}
+	c.Unread.Name, c.Unread.Limit, c.Unread.Refusals = budget.UnreadBytes, t.limit/4, t.entries.Refusals
 	c.entry = t.entries.Open(hostOf(raw), func() { _ = raw.Close() })
 	t.mu.Lock()
 	t.conns[c] = struct{}{}
@@ -75,8 +76,8 @@ func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	return c, c, nil
 }
 
-// account sets a connection's partly received bytes. Above the limit it closes the connection that
-// has the most.
+// account sets a connection's partly received bytes. Above the limit it closes the largest
+// connection of the owner that has the most.
 func (t *Transport) account(c *Conn, size int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,12 +87,22 @@ func (t *Transport) account(c *Conn, size int64) {
 	if t.partial += size - c.partial.Swap(size); t.partial <= t.limit {
 		return
 	}
-	largest := c
+	held, largestOf, owner := map[budget.Owner]int64{}, map[budget.Owner]*Conn{}, budget.Owner{}
 	for other := range t.conns {
-		if other.partial.Load() > largest.partial.Load() {
-			largest = other
+		size := other.partial.Load()
+		if size == 0 {
+			continue
+		}
+		o := other.entry.Owner()
+		if largestOf[o] == nil || size > largestOf[o].partial.Load() {
+			largestOf[o] = other
+		}
+		if held[o] += size; held[o] > held[owner] {
+			owner = o
 		}
 	}
+	largest := largestOf[owner]
+	t.entries.Refusals.Add(budget.RequestBytes, owner)
 	t.log.Warn("connection closed: partly received requests exceed proxyBufferBytes",
 		zap.Stringer("peer", largest.Peer))
 	_ = largest.closeLocked()

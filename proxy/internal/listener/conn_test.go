@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
@@ -255,6 +256,26 @@ func TestTheLargestPartialRequestIsDropped(t *testing.T) {
 	transport.account(large.(*Conn), 1)
 	check.NoError(t, small.Close())
 	expectUsage(t, transport, 0, 0)
+}
+
+func TestPartialRequestsAreDroppedByOwner(t *testing.T) {
+	transport := newTransport(conf.TLS{}, 300)
+	transport.entries.Refusals = budget.NewRefusals(zap.NewNop())
+	hold := func(user string, size int64) net.Conn {
+		client, server := connect(t, preface)
+		conn, _, err := transport.ServerHandshake(server)
+		check.NoError(t, err)
+		check.NoError(t, conn.(*Conn).Identify(user, false))
+		transport.account(conn.(*Conn), size)
+		return client
+	}
+	hold("a", 60)
+	largest := hold("a", 80)
+	hold("a", 60)
+	hold("b", 150)
+	expectUsage(t, transport, 3, 270)
+	expectClosed(t, largest)
+	check.Equal(t, "refusals", transport.entries.Refusals.Count(budget.RequestBytes), 1)
 }
 
 func TestMeter(t *testing.T) {

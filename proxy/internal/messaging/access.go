@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
+	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -65,13 +66,13 @@ func needsOfSettings(settings *mqv2.Settings) (_ auth.Action, list []auth.Resour
 // messagePackage precedes the name of a message in white lists, as in Apache's definition.
 const messagePackage = "apache.rocketmq.v2."
 
-// peek identifies the caller of a method, and reports whether it would pass authentication.
-func (s *Service) peek(c *call, method string) (auth.Caller, bool) {
+// peek identifies the caller of a call, and reports whether it would pass authentication.
+func (s *Service) peek(c *call) (auth.Caller, bool) {
 	if !s.Guard.Identifies() {
 		return auth.Caller{}, true
 	}
-	name := messagePackage + method + "Request"
-	if method == "Telemetry" {
+	name := messagePackage + c.method + "Request"
+	if c.method == "Telemetry" {
 		name = messagePackage + "TelemetryCommand"
 	}
 	return s.Guard.PeekGRPC(name, c.metadata("authorization"), c.metadata("x-mq-date-time"), c.caller.Addr.Addr())
@@ -82,9 +83,15 @@ func (s *Service) authorize(c *call) error {
 	if !s.Guard.Identifies() {
 		return nil
 	}
-	version := s.Guard.Version()
+	version, signed := s.Guard.Version(), c.metadata("authorization") != ""
+	if signed && c.watch != nil && c.identity == nil {
+		// A stream keeps its identity, so a new user is worth a reload even if it is not refused.
+		if caller, passes := s.peek(c); passes && caller.User == nil {
+			s.Guard.Outdated(c.ctx, version)
+		}
+	}
 	err := s.decide(c)
-	if err != nil && c.metadata("authorization") != "" && s.Guard.Outdated(c.ctx, version) {
+	if err != nil && signed && s.Guard.Outdated(c.ctx, version) {
 		err = s.decide(c)
 	}
 	if err == nil {
@@ -116,10 +123,23 @@ func (s *Service) decide(c *call) error {
 		}
 	}
 	if c.identity == nil { // Other goroutines read these fields after the first request of a stream.
-		c.checked = g.Enabled()
+		c.checked = g.Enabled() && !g.LogsOnly()
 		c.identity, c.caller.Signer, c.caller.User = &caller, g.SignerFor(&caller), caller.Identity()
 	}
 	return nil
+}
+
+// currentCaller returns the caller of a telemetry stream. A proxy that enforces nothing also serves a
+// stream whose user it does not know yet, and signs for it as soon as it does.
+func (s *Service) currentCaller(c *call) *upstream.Caller {
+	if c.identity == nil || c.identity.Verified || c.checked {
+		return c.caller
+	}
+	caller := *c.caller
+	if now, _ := s.peek(c); now.Verified {
+		caller.Signer, caller.User = s.Guard.SignerFor(&now), now.Identity()
+	}
+	return &caller
 }
 
 // mayPublish reports whether the owner of a stream may see the transactions of a topic.

@@ -1,6 +1,7 @@
 package messaging
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -126,4 +127,40 @@ func TestAUserCannotEndTheSessionOfAnother(t *testing.T) {
 		c.as("owner").expect(mqv2.Code_OK, "Heartbeat", "")
 		c.as("owner").with("x-mq-client-id", "second").expect(mqv2.Code_UNRECOGNIZED_CLIENT_TYPE, "Heartbeat", "")
 	})
+}
+
+func withNewUser() []string {
+	return append(slices.Clone(fake.DefaultUsers), "new All Topic:t Group:g")
+}
+
+func TestTheStreamOfANewUserCountsForThatUser(t *testing.T) {
+	run(t, fake.Guarded(nil), func(c *client) {
+		c.SetUsers(withNewUser()...)
+		c.as("new").join(producer)
+		check.Equal(c, "calls, and calls of strangers", fmt.Sprint(c.s.Calls.Used(), c.s.strangers.Used()), "1 0")
+		check.Equal(c, "owner", c.s.sessions["new\nme"].owner.User, "new")
+	})
+}
+
+func TestAProxyThatEnforcesNothingSignsForStreamsThatAreOlderThanTheirUser(t *testing.T) {
+	for _, keys := range []fake.Keys{
+		{"authLogOnly": "true"}, {"authenticationEnabled": "false", "authorizationEnabled": "false"},
+	} {
+		run(t, fake.Guarded(keys), func(c *client) {
+			signedBy := func(user string) {
+				for _, beat := range c.A.Count(code.HeartBeat, 2) { // A new connection begins with one more.
+					beat.Expect(c, "AccessKey="+user)
+				}
+			}
+			early := c.as("new")
+			early.join(producer)
+			signedBy("")
+			c.SetUsers(withNewUser()...)
+			c.with("x-mq-client-id", "second").as("new").join(producer)
+			signedBy("new")
+			early.expect(mqv2.Code_OK, "Heartbeat", "")
+			c.Pass(registerInterval)
+			signedBy("new")
+		})
+	}
 }

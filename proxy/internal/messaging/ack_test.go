@@ -206,7 +206,7 @@ func TestTerminationEndsPollsAndShortensLeases(t *testing.T) {
 
 func TestSessionsAreBounded(t *testing.T) {
 	run(t, nil, func(c *client) {
-		c.s.clients.Limit = 1
+		c.s.Sessions.Limit = 1
 		c.join(producer)
 		c.expect(mqv2.Code_OK, "Heartbeat", "")
 		for method, text := range map[string]string{"Heartbeat": "", "Telemetry": producer, receive: "$G $Q"} {

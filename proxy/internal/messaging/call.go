@@ -36,16 +36,18 @@ const (
 type call struct {
 	// ctx bounds the requests to brokers.
 	ctx     context.Context
+	method  string
 	stream  grpc.ServerStream
 	conn    *listener.Conn
 	caller  *upstream.Caller
 	owner   budget.Owner
+	counted *budget.Budget // Service.Calls or Service.strangers. Nil unless the call is admitted.
 	request proto.Message
 	charged int // Bytes taken from Service.Requests.
 	result  mqv2.Code
 
 	identity *auth.Caller // Nil unless the guard identifies callers.
-	checked  bool         // Access control is on.
+	checked  bool         // Access control is enforced.
 	watch    *auth.Watch  // Set for a telemetry stream.
 }
 
@@ -63,7 +65,16 @@ func (s *Service) intercept(c *call) error {
 	if id := c.caller.ClientID; strings.TrimSpace(id) == "" || len(id) > maxClientIDLen {
 		return mqv2.Code_CLIENT_ID_REQUIRED.Errorf("x-mq-client-id must have 1 to %d bytes", maxClientIDLen)
 	}
-	return s.authorize(c)
+	if err := s.authorize(c); err != nil || c.counted != &s.strangers {
+		return err
+	}
+	// The user is newer than the copy of the users with which the call began.
+	charged := c.charged
+	s.release(c)
+	if err := s.admit(c); err != nil {
+		return err
+	}
+	return s.charge(c, charged)
 }
 
 // read receives, charges and intercepts the next request of a call.
@@ -85,7 +96,7 @@ func (s *Service) read(c *call, request proto.Message) error {
 // charge reserves memory until the call ends.
 func (s *Service) charge(c *call, size int) error {
 	if !s.Requests.Take(c.owner, size) {
-		return mqv2.Code_TOO_MANY_REQUESTS.Errorf("the requests in progress exceed proxyBufferBytes")
+		return overLimit(c.owner, budget.RequestBytes)
 	}
 	c.charged += size
 	return nil
@@ -100,49 +111,58 @@ func (s *Service) do(c *call, broker string, rc code.Request, h header.Appender,
 func (s *Service) handler(method string, serve func(*call) error) grpc.StreamHandler {
 	return func(_ any, stream grpc.ServerStream) (err error) {
 		start, ctx := time.Now(), stream.Context()
-		c := &call{ctx: ctx, stream: stream, conn: listener.FromContext(ctx), result: mqv2.Code_OK}
+		c := &call{ctx: ctx, method: method, stream: stream, conn: listener.FromContext(ctx), result: mqv2.Code_OK}
 		c.caller = &upstream.Caller{Addr: c.conn.Peer, ClientID: c.metadata("x-mq-client-id")}
 		defer func() {
 			if p := recover(); p != nil {
 				s.Log.Error("handler panicked", zap.String("method", method), zap.Any("panic", p), zap.Stack("stack"))
 				c.result, err = mqv2.Code_INTERNAL_SERVER_ERROR, status.Error(codes.Internal, "internal error")
 			}
-			s.Requests.Release(c.owner, c.charged)
+			s.release(c)
 			s.Observe(method, c.result, time.Since(start))
 		}()
-		calls, err := s.admit(c, method)
-		if err != nil {
-			return c.fail(method, err)
+		if err := s.admit(c); err != nil {
+			return c.fail(err)
 		}
-		defer calls.Release(c.owner, 1)
 		if err := serve(c); err != nil {
-			return c.fail(method, err)
+			return c.fail(err)
 		}
 		return nil
 	}
 }
 
-// admit finds the owner of a call by its metadata, before its request is read, and counts the call in
-// the budget that it returns.
-func (s *Service) admit(c *call, method string) (*budget.Budget, error) {
-	caller, passes := s.peek(c, method)
-	if c.owner = budget.OwnerOf(caller.Identity(), c.caller.Addr.Addr()); !passes {
-		if !s.strangers.Take(c.owner, 1) {
-			return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("%d calls without a valid signature are open", maxStrangers)
+// admit finds the owner of a call by its metadata, before its request is read, and counts the call.
+func (s *Service) admit(c *call) error {
+	caller, passes := s.peek(c)
+	calls := &s.strangers
+	if c.owner = budget.OwnerOf(caller.Identity(), c.caller.Addr.Addr()); passes {
+		if err := c.conn.Identify(c.owner.User, caller.IsAdmin()); err != nil {
+			return mqv2.Code_TOO_MANY_REQUESTS.Errorf("%v", err)
 		}
-		return &s.strangers, nil
+		calls = &s.Calls
 	}
-	if err := c.conn.Identify(c.owner.User, caller.IsAdmin()); err != nil {
-		return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("%v", err)
+	if !calls.Take(c.owner, 1) {
+		return overLimit(c.owner, calls.Name)
 	}
-	if !s.Calls.Take(c.owner, 1) {
-		return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("grpcMaxConcurrentCalls is reached")
+	c.counted = calls
+	return nil
+}
+
+// release returns what a call holds of the limits.
+func (s *Service) release(c *call) {
+	if c.counted != nil {
+		c.counted.Release(c.owner, 1)
 	}
-	return &s.Calls, nil
+	s.Requests.Release(c.owner, c.charged)
+	c.counted, c.charged = nil, 0
+}
+
+func overLimit(o budget.Owner, limit budget.Name) error {
+	return mqv2.Code_TOO_MANY_REQUESTS.Errorf("%s has its share of the proxy's limit %s", o, limit)
 }
 
 // fail ends a call with an error, as a status inside a response if the stream still works.
-func (c *call) fail(method string, err error) error {
+func (c *call) fail(err error) error {
 	if transport, ok := status.FromError(err); ok {
 		c.result = cmp.Or(transportCodes[transport.Code()], mqv2.Code_BAD_REQUEST)
 		return err
@@ -155,7 +175,7 @@ func (c *call) fail(method string, err error) error {
 			Status: outcome, ReceiptHandle: req.ReceiptHandle,
 		})
 	}
-	if method == changeMethod && outcome.Code == mqv2.Code_TOO_MANY_REQUESTS {
+	if c.method == changeMethod && outcome.Code == mqv2.Code_TOO_MANY_REQUESTS {
 		return status.Error(codes.ResourceExhausted, outcome.Message)
 	}
 	return c.sendStatus(outcome)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
@@ -48,7 +49,7 @@ func (ch *channel) onEvent(broker string, r *remoting.Request) {
 	}
 	ticket, size, unread := r.Park(), eventSize+len(r.Body), &ch.service.Unread
 	if err != nil || !unread.Take(ch.call.owner, size) {
-		ticket.Fail(cmp.Or(err, errUnread))
+		ticket.Fail(cmp.Or(err, overLimit(ch.call.owner, budget.UnreadBytes)))
 		return
 	}
 	record := bytes.Clone(r.Body)

@@ -32,10 +32,7 @@ const (
 	initModeMax = 1
 )
 
-var (
-	errNoMessage = mqv2.Code_MESSAGE_NOT_FOUND.Errorf("no new message")
-	errUnread    = mqv2.Code_TOO_MANY_REQUESTS.Errorf("unread deliveries exceed their share of proxyBufferBytes")
-)
+var errNoMessage = mqv2.Code_MESSAGE_NOT_FOUND.Errorf("no new message")
 
 // popRequest is a validated ReceiveMessage. As a header it asks for the remaining poll time, which
 // is shorter when it is repeated on a new master.
@@ -185,7 +182,8 @@ func (s *Service) pop(c *call, client *session, p *popRequest) ([]convert.Delive
 	}}
 	for {
 		if c.conn.Unread.Used() >= c.conn.Unread.Limit {
-			return nil, errUnread
+			s.Refusals.Add(budget.UnreadBytes, c.owner)
+			return nil, overLimit(c.owner, budget.UnreadBytes)
 		}
 		reply, err := client.link().Do(c.ctx, p.broker, req)
 		switch {
@@ -254,7 +252,7 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 	}
 	for _, b := range [...]*budget.Budget{&c.conn.Unread, &s.Unread} {
 		if !b.Take(c.owner, size+expanded) {
-			return errUnread
+			return overLimit(c.owner, budget.UnreadBytes)
 		}
 		defer b.Release(c.owner, size+expanded)
 	}

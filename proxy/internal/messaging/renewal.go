@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -40,7 +41,7 @@ func (s *session) startRenewal(caller *upstream.Caller, p *popRequest, list []co
 			continue
 		}
 		if !s.service.Leases.Take(s.owner, 1) {
-			return mqv2.Code_TOO_MANY_REQUESTS.Errorf("the proxy already renews %d messages", maxLeases)
+			return overLimit(s.owner, budget.Renewals)
 		}
 		s.renewals[l] = &renewal{lease: l, caller: caller, since: now, due: now.Add(s.service.renewInterval())}
 	}

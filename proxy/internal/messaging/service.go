@@ -59,10 +59,11 @@ type Service struct {
 	// Calls, Unread and Leases count the calls in progress, the bytes of deliveries that clients
 	// have not read yet, and the messages under renewal.
 	Calls, Unread, Leases budget.Budget
+	// Sessions counts the client ids.
+	Sessions budget.Budget
 
 	// strangers counts, in place of Calls, the calls whose signature will be refused.
 	strangers budget.Budget
-	clients   budget.Budget   // The sessions.
 	streams   atomic.Int64    // The calls that are telemetry streams.
 	ctx       context.Context // Ends when the shutdown begins.
 
@@ -78,7 +79,7 @@ func New(o Options) *Service {
 		Unread:    budget.Budget{Name: budget.UnreadBytes, Limit: o.Config.BufferBytes, Refusals: o.Refusals},
 		Leases:    budget.Budget{Name: budget.Renewals, Limit: maxLeases, Refusals: o.Refusals},
 		strangers: budget.Budget{Name: budget.UnsignedCalls, Limit: maxStrangers, Refusals: o.Refusals},
-		clients:   budget.Budget{Name: budget.Clients, Limit: maxSessions, Refusals: o.Refusals},
+		Sessions:  budget.Budget{Name: budget.Clients, Limit: maxSessions, Refusals: o.Refusals},
 	}
 }
 

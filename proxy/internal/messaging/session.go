@@ -50,8 +50,8 @@ func (s *Service) openSession(c *call) (*session, error) {
 	defer s.mu.Unlock()
 	client := s.sessions[c.sessionKey()]
 	if client == nil {
-		if !s.clients.Take(c.owner, 1) {
-			return nil, mqv2.Code_TOO_MANY_REQUESTS.Errorf("the proxy already serves %d clients", maxSessions)
+		if !s.Sessions.Take(c.owner, 1) {
+			return nil, overLimit(c.owner, budget.Clients)
 		}
 		client = &session{service: s, owner: c.owner, renewals: map[lease]*renewal{}}
 		client.ctx, client.cancel = context.WithCancel(s.ctx)
@@ -90,7 +90,7 @@ func (s *session) link() *upstream.Link {
 // It is called once, when the session has left Service.sessions.
 func (s *session) end() []lease {
 	s.cancel()
-	s.service.clients.Release(s.owner, 1)
+	s.service.Sessions.Release(s.owner, 1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	leases := slices.Collect(maps.Keys(s.renewals))

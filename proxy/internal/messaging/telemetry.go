@@ -248,7 +248,7 @@ func (ch *channel) register(context.Context) {
 			data.ProducerDataSet = append(data.ProducerDataSet, body.ProducerData{GroupName: topic})
 		}
 	}
-	req := upstream.Request{Caller: ch.call.caller, Code: code.HeartBeat, Body: fastjson.Marshal(&data)}
+	req := upstream.Request{Caller: ch.service.currentCaller(ch.call), Code: code.HeartBeat, Body: fastjson.Marshal(&data)}
 	ch.link.SetHeartbeat(&req)
 	ch.mu.Unlock()
 
@@ -268,7 +268,7 @@ func (ch *channel) unregister() {
 	}
 	ch.mu.Unlock()
 	ch.link.SetHeartbeat(nil)
-	if caller := ch.call.caller; p != nil && p.consumer != nil {
+	if caller := ch.service.currentCaller(ch.call); p != nil && p.consumer != nil {
 		h := &header.UnregisterClientRequest{ClientID: caller.ClientID, ConsumerGroup: p.consumer.GroupName}
 		_ = ch.link.Broadcast(nil, upstream.Request{
 			Caller: caller, Code: code.UnregisterClient, Header: h,

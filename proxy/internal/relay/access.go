@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -13,7 +14,7 @@ import (
 )
 
 // needs declares the permission of each request. A request without an entry is refused,
-// except for the replies that decide handles.
+// except for the replies that authorize handles.
 var needs = map[code.Request]auth.Needs{
 	code.SendMessage:                auth.SendNeeds,
 	code.SendMessageV2:              auth.SendNeeds,
@@ -51,31 +52,54 @@ var offsetFields = map[code.Request]string{code.EndTransaction: "commitLogOffset
 // maxInlineBody is the largest body that is decoded on a connection's reader.
 const maxInlineBody = 64 << 10
 
-// admit serves a request if it is allowed. It does not block.
-func (e *exchange) admit(cmd *remoting.Command, serve func(*exchange)) {
-	g := e.relay.Guard
-	if !g.Enabled() {
+// authenticate identifies the sender of a request, and counts the connection for it.
+func (e *exchange) authenticate(cmd *remoting.Command) (auth.Caller, error) {
+	if !e.relay.Guard.Enabled() {
+		return auth.Caller{}, nil
+	}
+	caller, err := e.relay.Guard.Authenticate(cmd, e.caller.Addr.Addr())
+	if err != nil {
+		return caller, err
+	}
+	if err := e.conn.Identify(caller.Identity(), caller.IsAdmin(), 0); err != nil {
+		return caller, code.New(code.SystemBusy, "%v", err)
+	}
+	return caller, nil
+}
+
+// admit serves a request if it is allowed. It does not block. caller and err are what authenticate has
+// returned for that version of the users.
+func (e *exchange) admit(
+	cmd *remoting.Command, version guard.Version, caller auth.Caller, err error, serve func(*exchange),
+) {
+	if !e.relay.Guard.Enabled() {
 		serve(e)
 		return
 	}
-	version := g.Version()
-	var caller auth.Caller
-	var err error
 	large := needs[e.request.Code].More != nil && len(cmd.Body) > maxInlineBody
-	if !large {
-		caller, err = e.decide(cmd)
+	if !large && err == nil {
+		err = e.authorize(cmd, caller)
 	}
 	if !large && err == nil && offsetFields[e.request.Code] == "" {
 		serve(e)
 		return
 	}
+	e.admitLater(version, caller, large && err == nil, err, serve)
+}
+
+// admitLater makes the checks that are too slow for the reader, and repeats a refusal with newer users.
+func (e *exchange) admitLater(version guard.Version, caller auth.Caller, large bool, err error, serve func(*exchange)) {
 	e.relay.Cluster.Go("admit", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 		defer cancel()
-		if large || err != nil && e.fields.get("AccessKey") != "" && g.Outdated(ctx, version) {
+		if large || err != nil && e.fields.get("AccessKey") != "" && e.relay.Guard.Outdated(ctx, version) {
 			again := &remoting.Command{Code: int32(e.request.Code)}
-			if err = again.Parse(remoting.AppendCommand(nil, again, e.fields, e.request.Body)[4:]); err == nil {
-				caller, err = e.decide(again)
+			err = again.Parse(remoting.AppendCommand(nil, again, e.fields, e.request.Body)[4:])
+			if err == nil && !large {
+				caller, err = e.authenticate(again)
+			}
+			if err == nil {
+				err = e.authorize(again, caller)
 			}
 		}
 		if err == nil {
@@ -89,26 +113,16 @@ func (e *exchange) admit(cmd *remoting.Command, serve func(*exchange)) {
 	})
 }
 
-func (e *exchange) decide(cmd *remoting.Command) (auth.Caller, error) {
+func (e *exchange) authorize(cmd *remoting.Command, caller auth.Caller) error {
 	g, need := e.relay.Guard, needs[e.request.Code]
-	caller, err := g.Authenticate(cmd, e.caller.Addr.Addr())
-	if err != nil {
-		return caller, err
-	}
-	if err := e.conn.Identify(caller.Identity(), caller.IsAdmin(), 0); err != nil {
-		return caller, code.New(code.SystemBusy, "%v", err)
-	}
-	if owner := caller.Owner(); owner != e.charged {
-		e.owner.Store(new(owner))
-	}
 	e.request.Caller = &upstream.Caller{Addr: e.caller.Addr, User: caller.Identity()}
 	if signer := g.SignerFor(&caller); !caller.Verified || signer != caller.User.Credentials() {
 		e.request.Caller.Signer = signer
 	}
 	if rc := e.request.Code; rc == code.SendReplyMessage || rc == code.SendReplyMessageV2 {
-		return caller, g.AuthorizeReply(&caller, cmd, g.ClusterName)
+		return g.AuthorizeReply(&caller, cmd, g.ClusterName)
 	}
-	return caller, need.Each(cmd, "", func(res auth.Resource, actions auth.Action) (err error) {
+	return need.Each(cmd, "", func(res auth.Resource, actions auth.Action) (err error) {
 		if actions != 0 {
 			err = g.Authorize(&caller, res, actions)
 		}

@@ -67,9 +67,6 @@ type client struct {
 	caller *upstream.Caller
 	link   *upstream.Link
 	watch  *auth.Watch
-	// owner is that of the last request that passed authentication, or else the address. A request is
-	// charged before it is authenticated.
-	owner atomic.Pointer[budget.Owner]
 }
 
 // exchange is a request in progress. It owns its memory.
@@ -113,9 +110,12 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 			}
 		}
 		e := &exchange{client: x.clientOf(r), relay: x, fields: fieldsOf(&r.Command), since: time.Now()}
-		e.size, e.charged = requestSize+e.fields.size()+len(r.Body), *e.owner.Load()
+		version := x.Guard.Version()
+		caller, refusal := e.authenticate(&r.Command)
+		e.size = requestSize + e.fields.size() + len(r.Body)
+		e.charged = budget.OwnerOf(caller.Identity(), e.caller.Addr.Addr())
 		if !x.Requests.Take(e.charged, e.size) {
-			return code.New(code.SystemBusy, "the requests in progress exceed proxyBufferBytes")
+			return code.New(code.SystemBusy, "%s has its share of the proxy's limit %s", e.charged, budget.RequestBytes)
 		}
 		e.ticket, e.request = r.Park(), upstream.Request{
 			Caller: e.caller, Code: rc, Header: e.fields, Body: bytes.Clone(r.Body), Oneway: r.IsOneway(),
@@ -123,7 +123,7 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 		if !e.isPoll() {
 			x.Active.Add(1)
 		}
-		e.admit(&r.Command, serve)
+		e.admit(&r.Command, version, caller, refusal, serve)
 		return nil
 	}}
 }
@@ -135,7 +135,6 @@ func (x *Relay) clientOf(r *remoting.Request) *client {
 		c = &client{conn: r.Conn, caller: &upstream.Caller{Addr: addr}, watch: x.Guard.Watches.Open(r.Conn.Close)}
 		c.link = x.Cluster.NewLink(remoting.Origin{Addr: addr, Language: r.Language, Version: r.Version},
 			x.filterEvents(c))
-		c.owner.Store(new(budget.OwnerOf("", addr.Addr())))
 		r.Conn.Data.Store(c)
 	}
 	return c
