@@ -30,9 +30,11 @@ func (h anyHeader) AppendFields(w *header.Writer) {
 func login(name string) auth.Credentials { return auth.Credentials{AccessKey: name, SecretKey: "pw"} }
 
 // as returns the client, with the same client id, as another user.
-func (c client) as(name string) *client {
+func (c client) as(name string) *client { return c.with(login(name)) }
+
+func (c client) with(user auth.Credentials) *client {
 	const date = "20260101T000000Z"
-	c.ctx = metadata.AppendToOutgoingContext(c.ctx, "x-mq-date-time", date, "authorization", login(name).SignGRPC(date))
+	c.ctx = metadata.AppendToOutgoingContext(c.ctx, "x-mq-date-time", date, "authorization", user.SignGRPC(date))
 	return &c
 }
 

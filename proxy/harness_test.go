@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
@@ -43,6 +44,7 @@ type keys = map[string]string
 var shared *dev.Cluster
 
 func TestMain(m *testing.M) {
+	check.Overlap(4)
 	dir := check.Must(os.MkdirTemp("", "castor-proxy-"))
 	// This cluster outlives every test, which one of package testcluster cannot.
 	shared = check.Must(dev.Start(context.Background(), dev.Options{
@@ -71,6 +73,7 @@ type client struct {
 	ctx     context.Context
 	cluster *dev.Cluster
 	server  *proxy.Server
+	logs    *observer.ObservedLogs
 	stop    func()
 	conn    *grpc.ClientConn
 	tool    *remoting.Client
@@ -79,7 +82,8 @@ type client struct {
 
 var topics atomic.Int32
 
-func start(t *testing.T, cluster *dev.Cluster, more keys) *client {
+// start runs a proxy. The functions can change it before it serves.
+func start(t *testing.T, cluster *dev.Cluster, more keys, changes ...func(*proxy.Server)) *client {
 	all := keys{
 		"namesrvAddr": cluster.Names, "bindAddress": "127.0.0.1", "grpcServerPort": "0", "remotingListenPort": "-1",
 		"grpcClientConsumerMinLongPollingTimeoutMillis": "0",
@@ -87,7 +91,12 @@ func start(t *testing.T, cluster *dev.Cluster, more keys) *client {
 	}
 	maps.Copy(all, more)
 	cfg, _, err := conf.Load[conf.Proxy]("", all, nil)
-	c := &client{T: t, cluster: cluster, server: check.Must(proxy.New(check.Must(cfg, err), proxy.Options{}))}
+	core, logs := observer.New(zap.InfoLevel)
+	server := check.Must(proxy.New(check.Must(cfg, err), proxy.Options{Log: zap.New(core)}))
+	for _, change := range changes {
+		change(server)
+	}
+	c := &client{T: t, cluster: cluster, server: server, logs: logs}
 	c.ctx = metadata.AppendToOutgoingContext(t.Context(), "x-mq-client-id", t.Name(), "x-mq-language", "RUST")
 	g := lifecycle.New(context.Background())
 	g.Go("proxy", c.server.Run)

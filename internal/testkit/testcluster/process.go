@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -49,11 +50,12 @@ type Process struct {
 	Port            int
 	Conf            Keys     // Changes take effect at the next start.
 	Env             []string // Besides HOME, which is Dir.
+	Args            []string // They follow the name of the file.
 	subcommand      string
 	logStart        int // Where the output of the latest start begins.
 }
 
-// NewProcess prepares a namesrv, controller or broker. If the test fails, its log is printed.
+// NewProcess prepares a server of any kind. If the test fails, its log is printed.
 func NewProcess(t testing.TB, subcommand, name string, keys Keys) *Process {
 	p := &Process{T: t, Dir: t.TempDir(), subcommand: subcommand}
 	p.Name, p.Port = name, check.Must(freeport.Range(loopback, 4))+2 // A broker's fast port is 2 lower.
@@ -83,7 +85,7 @@ func (p *Process) Launch(command ...string) *Process {
 	p.T.Helper()
 	file := filepath.Join(p.Dir, "conf")
 	check.NoError(p.T, child.WriteConfig(file, p.Conf))
-	cmd := exec.Command(command[0], append(command[1:], p.subcommand, "-c", file)...)
+	cmd := exec.Command(command[0], slices.Concat(command[1:], []string{p.subcommand, "-c", file}, p.Args)...)
 	cmd.Env, p.logStart = append(p.Env, "HOME="+p.Dir), len(p.Log())
 	started := make(chan error)
 	go func() { // The child dies with its parent's thread, and brokers in this process end threads.
