@@ -1,24 +1,28 @@
-"""Access control with the Java 5.5, Java 4.9, Go, Python and Node clients, across the loss of the master.
+"""Access control and quotas with the Java, Go, Python and Node clients, across the loss of the master.
 
-With LONG=1 the clients also use one broker with plain_acl.yml, users are copied from a Java broker, and Java's
-mqadmin manages users. The contract with the caller is in ../run.
+With LONG=1 Java 5.1 joins them, the clients also use one broker with plain_acl.yml, users are copied from a Java
+broker, and Java's mqadmin manages users. The contract with the caller is in ../run.
 
 An application is started with ENDPOINT REQUEST_SECONDS USER PASSWORD, and knows `send TOPIC BODY` and one of
-`push TOPIC GROUP` and `simple TOPIC GROUP`. Its user, its topic and its group have its name.
+`push TOPIC GROUP` and `simple TOPIC GROUP`. Its user, its topic and its group have its name. Java's remoting
+client also knows `request TOPIC BODY` and `respond TOPIC GROUP`, and reports all replies that reach it as `pushed`.
 """
 import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.interop.auth.quotas import Quotas
 from tests.lib import BIN, builds, clusters
-from tests.lib.checks import check
+from tests.lib.checks import check, until
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
 from tests.lib.processes import output
 from tests.lib.suites import LONG, Suite, main
 
-JAVA, GRPC = {"java5": builds.CLIENT, "java4": builds.CLIENT_4}, {"python": builds.python, "node": builds.node}
+HERE = Path(__file__).resolve().parent
+JAVA = {"java5": builds.CLIENT, "java4": builds.CLIENT_4} | ({"java51": "tools:5.1.4"} if LONG else {})
+GRPC = ["javagrpc", "python", "node"]
 NAMES = [*JAVA, "go", *GRPC]
 ROOT = {"accessKey": "root", "secretKey": "root-password"}
 CHECKS = {"authenticationEnabled": "true", "authorizationEnabled": "true"}
@@ -44,26 +48,33 @@ def java_admin(home: Path, line: str) -> str:
     return output(*builds.java(home, builds.MQADMIN), *line.split())
 
 
+def launch(cluster: Cluster, client: str, user: str, endpoint: str) -> Driver:
+    home = cluster.directory / "apps" / user
+    if client in JAVA:
+        command = builds.java(home, "App", HERE / "App.java", artifacts=JAVA[client])
+    elif client == "javagrpc":
+        command = builds.java(home, "Driver", HERE.parent / "grpc" / "Driver.java", artifacts="client-java:5.2.0")
+    elif client == "go":
+        command = [str(builds.go(builds.GO_CLIENT / "auth"))]
+    else:
+        command = builds.python() if client == "python" else builds.node()
+    return cluster.enter_context(Driver(home, *command, endpoint, 20, user, f"{user}-password"))
+
+
 def start(cluster: Cluster) -> list[Driver]:
     """Creates the topics, and runs a proxy and the applications."""
-    for topic in *NAMES, "foreign":
+    for topic in *NAMES, "requests", "revoked", "foreign":
         admin(f"updateTopic -b {cluster.master().address} -t {topic} -r 1 -w 1 -a +message.type=NORMAL")
     cluster.await_route("foreign")
     proxy = cluster.add_proxy(PROXY | {"remotingListenPort": -1}).start()
 
-    def launch(name: str) -> Driver:
-        home, command = cluster.directory / "apps" / name, [str(builds.go(builds.GO_CLIENT / "auth"))]
-        if name in GRPC:
-            command = GRPC[name]()
-        elif name in JAVA:
-            command = builds.java(home, "App", Path(__file__).with_name("App.java"), artifacts=JAVA[name])
-        endpoint = (proxy if name in GRPC else cluster.namesrv).address
-        app = cluster.enter_context(Driver(home, *command, endpoint, 20, name, f"{name}-password"))
+    def one(name: str) -> Driver:
+        app = launch(cluster, name, name, (proxy if name in GRPC else cluster.namesrv).address)
         app("simple" if name in GRPC else "push", name, name)
         return app
 
     with ThreadPoolExecutor(len(NAMES)) as pool:
-        return list(pool.map(launch, NAMES))
+        return list(pool.map(one, NAMES))
 
 
 def exchange(apps: list[Driver], body: str) -> None:
@@ -79,21 +90,46 @@ def exchange(apps: list[Driver], body: str) -> None:
         list(pool.map(one, apps))
 
 
+def request_reply(group: Cluster, requester: Driver, namesake: Driver) -> None:
+    """Replies reach the requester, and not another user with its client id."""
+    def client_ids(app: Driver) -> list[str]:
+        listed = admin(f"producerConnection -n {group.namesrv.address} -g {app.name} -t {app.name}")
+        return [word for word in listed.split() if word.endswith("@app")]
+
+    until("two users with one client id", lambda: client_ids(requester) == client_ids(namesake) != [])
+    for body in "abc":
+        expect("the reply", requester("request", "requests", body), f"re:{body}")
+    requester.received("pushed", "re:c")
+    check(not namesake.bodies["pushed"], f"another user received {namesake.bodies['pushed']}")
+
+
 def three_replicas(directory: Path) -> None:
     with clusters.group(directory, keys=BROKER).start() as group:
         master = group.master().address
-        for name in NAMES:
+        for name in *NAMES, "responder":
             admin(f"createUser -b {master} -u {name} -p {name}-password")
-            admin(f"createAcl -b {master} -s User:{name} -r Topic:{name},Group:{name} -a Pub,Sub -d Allow")
-        apps = start(group)
-        exchange(apps, "before")
         for name in NAMES:
-            admin(f"updateAcl -b {master} -s User:{name} -r Topic:{name} -a Sub -d Allow")
-        master = group.kill_master().address
+            admin(f"createAcl -b {master} -s User:{name} -r Topic:{name},Group:{name} -a Pub,Sub -d Allow")
+            admin(f"updateAcl -b {master} -s User:{name} -r Topic:revoked -a Pub -d Allow")
+        admin(f"updateAcl -b {master} -s User:java5 -r Topic:requests -a Pub -d Allow")
+        admin(f"createAcl -b {master} -s User:responder -r Topic:requests,Group:responder -a Sub -d Allow")
+        apps = start(group)
+        launch(group, "java5", "responder", group.namesrv.address)("respond", "requests", "responder")
+        exchange(apps, "before")
+        request_reply(group, apps[0], apps[1])
+        quotas = Quotas(apps, lambda line: admin(f"{line} -b {group.master().address}"))
+        quotas.slowed("first")
+        quotas.far_over("first")
         for app in apps:
-            app.refused("has no permission", "send", app.name, "x")
-            admin(f"updateAcl -b {master} -s User:{app.name} -r Topic:{app.name} -a Pub,Sub -d Allow")
+            app("send", "revoked", "x")
+            admin(f"updateAcl -b {master} -s User:{app.name} -r Topic:revoked -a Sub -d Allow")
+        quotas.across(group.kill_master)
+        for app in apps:
+            app.refused("has no permission", "send", "revoked", "x")
+        quotas.slowed("second")
+        quotas.far_over("second")
         exchange(apps, "after")
+        request_reply(group, apps[0], apps[1])
     log = "".join(path.read_text(errors="replace") for path in directory.glob("*/out"))
     for part in "User:python has no permission to access Topic:foreign", "change made", "UPDATE_AND_CREATE_TOPIC":
         expect("the audit log", log, part)

@@ -14,8 +14,10 @@ public class Driver {
     static Producer producer;
 
     public static void main(String[] args) throws Exception {
-        config = ClientConfiguration.newBuilder().setEndpoints(args[0])
-            .setRequestTimeout(Duration.ofSeconds(Long.parseLong(args[1]))).build();
+        ClientConfigurationBuilder builder = ClientConfiguration.newBuilder().setEndpoints(args[0])
+            .setRequestTimeout(Duration.ofSeconds(Long.parseLong(args[1])));
+        if (args.length > 2) builder.setCredentialProvider(new StaticSessionCredentialsProvider(args[2], args[3]));
+        config = builder.build();
         producer = PROVIDER.newProducerBuilder().setClientConfiguration(config)
             .setTransactionChecker(m -> text(m).equals("orphan")
                 ? TransactionResolution.COMMIT : TransactionResolution.UNKNOWN).build();
