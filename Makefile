@@ -19,6 +19,9 @@ test: ## every test that needs Go alone
 race: ## the same tests under the race detector
 	go test -short -race -timeout 15m $(PKGS)
 
+robust: ## bad input at its full size, and each default limit of a broker with 512 MiB
+	go test -count=1 -timeout 30m ./tests/robust
+
 sim: ## a group of replicas in virtual time and everything that can go wrong with it: SEEDS=1000 of them from SEED=1 on
 	GOGC=400 SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),1000) go test -count=1 -v -tags invariants -timeout 60m -run 'TestGroup|TestMinimumInSync' ./tests/sim
 
@@ -96,4 +99,4 @@ help: ## this list
 
 .PHONY: mutate soak mirror-matrix checked chaos-short failover-short rounds-short release deploy-test
 .DEFAULT_GOAL := build
-.PHONY: build dev test race model sim sim-cluster sim-quorum upgrade-test bugs fuzz verify lint interop chaos bench generate clean help
+.PHONY: build dev test race robust model sim sim-cluster sim-quorum upgrade-test bugs fuzz verify lint interop chaos bench generate clean help

@@ -247,7 +247,8 @@ func (l *load) addGRPC(name, addr string) {
 			}
 			stream, err := exchange(ctx, conn, "ReceiveMessage", &mqv2.ReceiveMessageRequest{
 				Group: group, MessageQueue: &mqv2.MessageQueue{Topic: topic, Broker: &mqv2.Broker{Name: broker}},
-				BatchSize: 32, LongPollingTimeout: durationpb.New(0), InvisibleDuration: durationpb.New(2 * time.Second),
+				BatchSize: 32, LongPollingTimeout: durationpb.New(0),
+				InvisibleDuration: durationpb.New(2 * time.Second),
 			})
 			if hasStatus(err, mqv2.Code_MESSAGE_NOT_FOUND) {
 				return nil
@@ -268,7 +269,8 @@ func (l *load) addGRPC(name, addr string) {
 		}
 		_, err := exchange(ctx, conn, "Telemetry", &mqv2.TelemetryCommand{
 			Command: &mqv2.TelemetryCommand_Settings{Settings: &mqv2.Settings{PubSub: &mqv2.Settings_Subscription{
-				Subscription: &mqv2.Subscription{Group: group, Subscriptions: []*mqv2.SubscriptionEntry{{Topic: topic}}},
+				Subscription: &mqv2.Subscription{Group: group,
+					Subscriptions: []*mqv2.SubscriptionEntry{{Topic: topic}}},
 			}}},
 		})
 		for i := 0; err == nil && (i == 0 || i%len(groups) != 0 || more()); i++ {

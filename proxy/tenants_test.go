@@ -165,7 +165,8 @@ func TestAReplyThroughAProxyReachesOnlyTheUserThatAsked(t *testing.T) {
 			requester := testcluster.Client{T: c.T, Transport: remoting.NewClient(inboxes[user], nil)}
 			c.Cleanup(requester.Transport.Close)
 			requester.Transport.SignWith(login(user).Sign)
-			requester.OK(c.addr(), code.HeartBeat, nil, []byte(`{"clientID":"id","producerDataSet":[{"groupName":"p"}]}`))
+			requester.OK(c.addr(), code.HeartBeat, nil,
+				[]byte(`{"clientID":"id","producerDataSet":[{"groupName":"p"}]}`))
 			requesters[user] = requester
 		}
 		responder := c.connect("last")

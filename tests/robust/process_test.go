@@ -21,8 +21,9 @@ import (
 // process is a broker in a process of its own, with a limit of open files.
 type process struct {
 	cluster
-	server *testcluster.Process
-	files  int
+	server  *testcluster.Process
+	files   int
+	dataKiB int // The limit of its heap, or 0.
 }
 
 func newProcess(t *testing.T, files int, keys map[string]string) *process {
@@ -37,7 +38,11 @@ func newProcess(t *testing.T, files int, keys map[string]string) *process {
 }
 
 func (p *process) launch() {
-	p.server.Launch("sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, p.files), "sh", testcluster.Binary(p.T))
+	script := fmt.Sprintf(`ulimit -n %d && exec "$@"`, p.files)
+	if p.dataKiB > 0 {
+		script = fmt.Sprintf("ulimit -d %d && %s", p.dataKiB, script)
+	}
+	p.server.Launch("sh", "-c", script, "sh", testcluster.Binary(p.T))
 }
 
 // start runs the program and waits until it serves.

@@ -248,7 +248,8 @@ func (ch *channel) register(context.Context) {
 			data.ProducerDataSet = append(data.ProducerDataSet, body.ProducerData{GroupName: topic})
 		}
 	}
-	req := upstream.Request{Caller: ch.service.currentCaller(ch.call), Code: code.HeartBeat, Body: fastjson.Marshal(&data)}
+	req := upstream.Request{Caller: ch.service.currentCaller(ch.call), Code: code.HeartBeat,
+		Body: fastjson.Marshal(&data)}
 	ch.link.SetHeartbeat(&req)
 	ch.mu.Unlock()
 
