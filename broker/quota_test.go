@@ -168,8 +168,8 @@ func TestQuotasOfAUserHoldOnTheNextMaster(t *testing.T) {
 	for _, answer := range pipelined {
 		<-answer
 	}
-	s.a.sendUntilRefused(timerSend("a-t"), "x")
-	s.a.sendUntilRefused(halfSend("a-t"), "x")
+	_, _ = s.a.sendUntilRefused(timerSend("a-t"), "x")
+	_, _ = s.a.sendUntilRefused(halfSend("a-t"), "x")
 	uses := func(p *peer) string { list := p.quotas("a"); return fmt.Sprint(list[0].Use, list[1].Use) }
 	s.want("timers and transactions", uses(s.root), "3 2")
 

@@ -72,7 +72,7 @@ func (c *Call) FilterWork(costliest int) int {
 
 // NeedsCompute reports whether a read that has used up FilterWork must return ErrCostlyRead, rather
 // than the position that it has reached.
-func (c *Call) NeedsCompute(advanced bool) bool { return !c.MayCompute && !(c.MayBlock && advanced) }
+func (c *Call) NeedsCompute(advanced bool) bool { return !c.MayCompute && (!c.MayBlock || !advanced) }
 
 // Completion receives the outcome of an asynchronous operation.
 type Completion[T any] interface {
