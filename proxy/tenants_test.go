@@ -118,7 +118,7 @@ func TestAClientOfAProxyCountsAsOneConnection(t *testing.T) {
 			c.expectQuota(send(c.cluster.Brokers[0].Addr), "connections")
 			second.join(true)
 			c.expectQuota(second.try(c.receiving(time.Minute)), "connections")
-			first.expect(ok, c.sending("x", &system{}))
+			second.expect(ok, c.sending("x", &system{})) // Sends share the proxy's own connection.
 		}
 	})
 }
