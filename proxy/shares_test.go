@@ -85,14 +85,14 @@ var limitCases = []struct {
 			},
 		}})
 	}},
-	{budget.RequestBytes, "held pulls on new connections", greedy, func(c *client, _ int) error {
+	{budget.RequestBytes, "held pulls on new connections", greedy, func(c *client, i int) error {
 		pull, data := testcluster.Pull(c.name.Name, c.name.Name, 0, 0), []byte(bulk)
 		pull.SysFlag, pull.SuspendTimeoutMillis = pull.SysFlag|2, time.Minute.Milliseconds()
 		conn := check.Must(c.connect("").Transport.Conn(c.ctx, c.addr()))
 		select {
 		case reply := <-fake.Ask(conn, code.PullMessage, login("greedy").Sign(pull, data), bulk):
 			return reply.Err()
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(time.Duration(i) * 2 * time.Millisecond): // It is held, or the machine is slow.
 			return nil
 		}
 	}},
