@@ -252,3 +252,23 @@ func TestInvalidQuotasChangeNothing(t *testing.T) {
 	b.client.setQuota("topic:T", "bytesIn", 7)
 	b.want("the metric", b.scraped()[series("rocketmq_go_quota_limit", `quota="bytesIn",subject="Topic:T"`)], "7")
 }
+
+func (p *peer) sendOneway(topic, text string) {
+	p.b.t.Helper()
+	check.NoError(p.b.t, p.Oneway(p.b.t.Context(), p.b.Addr(), code.SendMessage, sendToQueueZero(topic), []byte(text)))
+}
+
+func TestRaisingARateReleasesItsOnewaySends(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int64{0, 1 << 30} {
+		s := startTeams(t, nil)
+		s.root.setQuota("User:a", "bytesIn", 1)
+		for range 5 {
+			s.a.sendOneway("a-t", bulk)
+		}
+		s.until("they wait", func() bool { return s.root.quotas("")[0].Throttled == 4 })
+		s.root.setQuota("User:a", "bytesIn", limit)
+		s.until("all are stored", func() bool { return len(s.all("a-t", 0)) == 6 })
+		s.want("bytes that wait", s.server.Adapter.Throttled.Used(), int64(0))
+	}
+}

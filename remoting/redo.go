@@ -7,7 +7,7 @@ type redo struct {
 	lane *Lane
 	// If waited is set, the request joins the lane after the delay.
 	delay  time.Duration
-	waited func()
+	waited func() time.Duration
 }
 
 func (redo) Error() string { return "the request is to be served in a lane" }
@@ -17,8 +17,11 @@ func (redo) Error() string { return "the request is to be served in a lane" }
 func (l *Lane) Redo() error { return redo{lane: l} }
 
 // RedoAfter is Redo after a delay, during which the request takes no place in the lane. The caller
-// must bound the number of such requests: waited is called when the delay ends.
-func (l *Lane) RedoAfter(delay time.Duration, waited func()) error { return redo{l, delay, waited} }
+// must bound the number of such requests: waited is called when the delay ends, and returns a further
+// delay or 0.
+func (l *Lane) RedoAfter(delay time.Duration, waited func() time.Duration) error {
+	return redo{l, delay, waited}
+}
 
 func (d redo) submit(rt *Router, route *Route, r *Request) {
 	own := d.lane.adopt(r)
@@ -26,9 +29,16 @@ func (d redo) submit(rt *Router, route *Route, r *Request) {
 		d.lane.enqueue(rt, route, own)
 		return
 	}
+	d.wait(rt, route, own)
+}
+
+func (d redo) wait(rt *Router, route *Route, own *Request) {
 	time.AfterFunc(d.delay, func() {
-		d.waited()
-		d.lane.enqueue(rt, route, own)
+		if more := d.waited(); more > 0 {
+			redo{d.lane, more, d.waited}.wait(rt, route, own)
+		} else {
+			d.lane.enqueue(rt, route, own)
+		}
 	})
 }
 

@@ -88,6 +88,15 @@ type Debt struct {
 
 	subject *subject
 	kind    Kind
+	limit   int64
+}
+
+// Lifted reports whether the rate has since been raised or removed.
+func (d Debt) Lifted() bool {
+	d.subject.mu.Lock()
+	defer d.subject.mu.Unlock()
+	limit := d.subject.limits[d.kind]
+	return limit == 0 || limit > d.limit
 }
 
 // Refuse counts and returns a refusal for a client of the given version.
@@ -117,7 +126,7 @@ func (m *Meter) Charge(messages, bytes int) (before Debt) {
 		for i, amount := range [...]int{messages, bytes} {
 			if kind := m.messages + Kind(i); s.limits[kind] > 0 {
 				if wait := s.rates[kind].paidUntil - at; wait > before.Wait {
-					before = Debt{wait, s, kind}
+					before = Debt{wait, s, kind, s.limits[kind]}
 				}
 				s.rates[kind].charge(at, int64(amount), s.limits[kind])
 			}

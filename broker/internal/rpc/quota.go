@@ -26,6 +26,8 @@ const (
 	maxPullDelay = 2 * time.Second
 	// readJitter spreads the reads that wait for one quota, so that each gets a turn.
 	readJitter = 20 * time.Millisecond
+	// liftCheck is the time after which a postponed request looks whether its rate has been raised.
+	liftCheck = 2 * time.Second
 	// throttledOverhead is the memory of a throttled request besides its frame.
 	throttledOverhead = 1 << 10
 )
@@ -54,7 +56,7 @@ func (x *SendHandlers) chargeSend(
 		return 0, false, nil
 	case r.IsOneway(): // Its producer would not learn of a refusal.
 		debt.CountDelay()
-		ok, redo := x.postpone(r, debt.Wait)
+		ok, redo := x.postpone(r, debt, debt.Wait)
 		if !ok {
 			c.refund()
 		}
@@ -83,14 +85,21 @@ func (x *SendHandlers) refuseLater(r *remoting.Request, refusal error) error {
 	return nil
 }
 
-// postpone returns the error with which a handler has its request repeated after a delay. It reports
-// false if that error is a refusal, because too many requests wait.
-func (a *Adapter) postpone(r *remoting.Request, delay time.Duration) (ok bool, _ error) {
+// postpone returns the error with which a handler has its request repeated after a delay, or soon
+// after the debt is lifted. It reports false if that error is a refusal, because too many requests wait.
+func (a *Adapter) postpone(r *remoting.Request, debt quota.Debt, delay time.Duration) (ok bool, _ error) {
 	owner, size := a.ownerOf(r), r.Size()+throttledOverhead
 	if !a.Throttled.Take(owner, size) {
 		return false, code.New(code.SystemBusy, "%s has its share of the limit %s", owner, budget.Throttled)
 	}
-	return true, a.Lanes.Deferred.RedoAfter(delay, func() { a.Throttled.Release(owner, size) })
+	due := time.Now().Add(delay)
+	return true, a.Lanes.Deferred.RedoAfter(min(delay, liftCheck), func() time.Duration {
+		if left := time.Until(due); left > 0 && !debt.Lifted() {
+			return min(left, liftCheck)
+		}
+		a.Throttled.Release(owner, size)
+		return 0
+	})
 }
 
 // postponeRead has a pull or a pop repeated when a debt is paid, or when its patience ends.
@@ -98,7 +107,7 @@ func (a *Adapter) postponeRead(r *remoting.Request, debt quota.Debt, patience ti
 	if !r.In(a.Lanes.Deferred) {
 		debt.CountDelay()
 	}
-	_, redo := a.postpone(r, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay))
+	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay))
 	return redo
 }
 
