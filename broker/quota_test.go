@@ -272,3 +272,13 @@ func TestRaisingARateReleasesItsOnewaySends(t *testing.T) {
 		s.want("bytes that wait", s.server.Adapter.Throttled.Used(), int64(0))
 	}
 }
+
+func TestAOnewaySendThatCreatesATopicWaitsOnce(t *testing.T) {
+	t.Parallel()
+	s := startTeams(t, nil)
+	s.root.setQuota("User:a", "bytesIn", 1000)
+	s.a.sendOneway("a-t", strings.Repeat("x", 1000))
+	s.a.sendOneway("a-new", "x")
+	s.a.sendOneway("a-t", strings.Repeat("x", 1<<20)) // Its debt lasts longer than the test.
+	s.until("the message is stored", func() bool { return s.meta.Topic("a-new") != nil && len(s.all("a-new", 0)) == 1 })
+}

@@ -48,7 +48,7 @@ func (x *SendHandlers) chargeSend(
 	if c.messages = 1; batch {
 		c.messages, _ = message.Batch(r.Body).Count() // The producer refuses a malformed batch.
 	}
-	if r.In(x.Lanes.Deferred) { // It has been charged, and has waited.
+	if r.In(x.Lanes.Deferred) || r.IsOneway() && r.In(x.Lanes.Admin) { // It has been charged, and has waited.
 		return 0, false, nil
 	}
 	switch debt := c.meter.Charge(c.messages, c.bytes); {

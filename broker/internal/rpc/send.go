@@ -69,7 +69,9 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 	*req = brokerapi.SendRequest{}
 	sendRequests.Put(req)
 	if err != nil {
-		charge.refund()
+		if !r.IsOneway() || !errors.Is(err, brokerapi.ErrWouldBlock) { // A one-way send keeps its turn.
+			charge.refund()
+		}
 		responder.release()
 		return x.refuse(r, x.Finish(r, err, nil))
 	}
