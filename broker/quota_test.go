@@ -282,3 +282,22 @@ func TestAOnewaySendThatCreatesATopicWaitsOnce(t *testing.T) {
 	s.a.sendOneway("a-t", strings.Repeat("x", 1<<20)) // Its debt lasts longer than the test.
 	s.until("the message is stored", func() bool { return s.meta.Topic("a-new") != nil && len(s.all("a-new", 0)) == 1 })
 }
+
+func TestAThrottledReadEndsWithItsConnection(t *testing.T) {
+	t.Parallel()
+	s := startTeams(t, nil)
+	s.a.send("a-t", 1, bulk)
+	s.root.setQuota("Group:a-g", "bytesOut", 1)
+	s.a.ok(code.PullMessage, pullRequest("a-g", "a-t", 1, 0), nil)
+	s.a.post(code.PopMessage, waitingPop("a"), nil)
+	throttled := &s.server.Adapter.Throttled
+	s.until("the pop waits", func() bool { return throttled.Used() > 0 })
+	s.a.Close()
+	idle := 0 // A pop that goes on waiting leaves the budget for a moment too.
+	s.until("the pop has ended", func() bool {
+		if idle++; throttled.Used() > 0 {
+			idle = 0
+		}
+		return idle > 20
+	})
+}

@@ -111,6 +111,14 @@ func (a *Adapter) postponeRead(r *remoting.Request, debt quota.Debt, patience ti
 	return redo
 }
 
+// errDeparted ends a postponed read whose connection has closed. It must neither use the quota, nor
+// take a pending reset from the consumer that has its queue now.
+var errDeparted = code.New(code.SystemBusy, "the connection has closed")
+
+func (a *Adapter) departed(r *remoting.Request) bool {
+	return r.In(a.Lanes.Deferred) && !r.Conn.Alive()
+}
+
 // QuotaHandlers serves the administration of quotas.
 type QuotaHandlers struct {
 	Access *access.Service
