@@ -335,3 +335,27 @@ func TestConfiguredUsersCanBeFiles(t *testing.T) {
 	r := inner.ok(code.AuthUpdateUser, rawHeader{"username": "inner"}, body.UserInfo{Password: "new"})
 	b.want("a warning", strings.Contains(string(r.Remark), "innerClientAuthenticationCredentials"), true)
 }
+
+func startWithFewTopics(t *testing.T) *teams {
+	b := newTestBroker(t, clock.Real{}, secured(nil))
+	b.prepare = limitCases[budget.Metadata].lower
+	b.start()
+	return addTeams(b)
+}
+
+func (s *teams) useUpTopics() {
+	for n := 0; granted(s.a.call(code.SendMessage, sendToQueueZero(fmt.Sprint("a-", n)), "x")); {
+		n++
+	}
+}
+
+func TestAHeartbeatIsToldThatItsGroupIsBeyondTheLimit(t *testing.T) {
+	t.Parallel()
+	s := startWithFewTopics(t)
+	s.a.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"a-old"}`)
+	s.useUpTopics()
+	beat := consumerBeat("a", "a-new", "a-t")
+	beat.ConsumerDataSet = append(beat.ConsumerDataSet, consumerBeat("a", "a-old", "a-t").ConsumerDataSet...)
+	s.a.refused(code.HeartBeat, nil, beat, code.SystemBusy, "topics and groups")
+	s.want("members of the group that exists", len(s.sessions.ConsumerIDs("a-old")), 1)
+}

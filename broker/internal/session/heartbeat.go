@@ -32,11 +32,14 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 		return false, err
 	}
 	accepted := make([]bool, len(d.ConsumerDataSet))
+	var busy error // A group that cannot be created now must not cost the client its other groups.
 	for i := range d.ConsumerDataSet {
 		if call.MayBlock && !call.Session.Alive() { // A revocation also ends the creation of groups.
 			return false, nil
 		}
-		if accepted[i], err = r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub); err != nil {
+		if accepted[i], err = r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub); !accepted[i] && isBusy(err) {
+			busy = err
+		} else if err != nil {
 			return false, err
 		}
 	}
@@ -59,7 +62,12 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 			}
 		}
 	}
-	return resend, nil
+	return resend, busy
+}
+
+func isBusy(err error) bool {
+	refusal, ok := errors.AsType[*code.Error](err)
+	return ok && refusal.Code == code.SystemBusy
 }
 
 // prepareGroup creates the group and its retry topic, and reports whether the consumer may join.
@@ -69,7 +77,7 @@ func (r *Registry) prepareGroup(call *brokerapi.Call, d *body.ConsumerData, with
 	}
 	group, err := r.deps.Meta.GroupFor(call, d.GroupName)
 	var refused *code.Error
-	if errors.As(err, &refused) {
+	if errors.As(err, &refused) && !isBusy(err) {
 		return false, nil
 	}
 	if err != nil {
