@@ -359,3 +359,18 @@ func TestAHeartbeatIsToldThatItsGroupIsBeyondTheLimit(t *testing.T) {
 	s.a.refused(code.HeartBeat, nil, beat, code.SystemBusy, "topics and groups")
 	s.want("members of the group that exists", len(s.sessions.ConsumerIDs("a-old")), 1)
 }
+
+func TestFailedCreationsUseNoShareOfTheTopics(t *testing.T) {
+	t.Parallel()
+	s := startWithFewTopics(t)
+	missing := sendToQueueZero("b-missing")
+	missing.DefaultTopic = "none"
+	for range 130 {
+		s.b.refused(code.SendMessage, missing, "x", code.TopicNotExist, "")
+		s.want("an invalid group is created",
+			granted(s.b.call(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"b-in valid"}`)), false)
+		s.b.refused(code.PullMessage, pullRequest("b-in valid", "b-t", 0, 0), nil, code.SubscriptionGroupNotExist, "")
+	}
+	s.useUpTopics()
+	s.b.send("b-new", 0, "x")
+}

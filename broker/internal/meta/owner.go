@@ -29,16 +29,24 @@ func (c *Catalog) AdmitCreation(o budget.Owner, n int64) error {
 	return nil
 }
 
+// CancelCreation undoes AdmitCreation if nothing was created.
+func (c *Catalog) CancelCreation(o budget.Owner, n int64) { c.created.Add(o, -n) }
+
 // GroupFor is EnsureGroup for the request of a client.
 func (c *Catalog) GroupFor(call *brokerapi.Call, name string) (*body.SubscriptionGroupConfig, error) {
-	if call.MayBlock && c.Group(name) == nil && c.deps.Config().AutoCreateSubscriptionGroup &&
-		c.deps.Journal.Accepting() != nil {
-		const withRetryTopic = 2
-		if err := c.AdmitCreation(call.Owner(), withRetryTopic); err != nil {
-			return nil, err
-		}
+	if !call.MayBlock || c.Group(name) != nil || !c.deps.Config().AutoCreateSubscriptionGroup ||
+		c.deps.Journal.Accepting() == nil {
+		return c.EnsureGroup(name, call.MayBlock)
 	}
-	return c.EnsureGroup(name, call.MayBlock)
+	const withRetryTopic = 2
+	if err := c.AdmitCreation(call.Owner(), withRetryTopic); err != nil {
+		return nil, err
+	}
+	g, err := c.EnsureGroup(name, call.MayBlock)
+	if err != nil {
+		c.CancelCreation(call.Owner(), withRetryTopic)
+	}
+	return g, err
 }
 
 // RetryOwners returns the groups whose POP retries are in the topic that would be the retry topic of

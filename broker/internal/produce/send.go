@@ -119,6 +119,9 @@ func (s *Service) createTopic(call *brokerapi.Call, req *brokerapi.SendRequest) 
 		}
 	}
 	topic, err := s.deps.Meta.CreateOnSend(req.Topic, req.DefaultTopic, req.DefaultQueues, sysFlag)
+	if topic == nil {
+		s.deps.Meta.CancelCreation(call.Owner(), 1)
+	}
 	if topic == nil && err == nil {
 		return nil, code.New(code.TopicNotExist, "topic[%s] not exist, apply first please!%s", req.Topic, meta.FAQ)
 	}

@@ -68,13 +68,16 @@ func (g *Guard) serve(r *remoting.Request, row *route) error {
 	if err == nil && p.stored != nil && !g.Access.Unrestricted(&caller) {
 		err = p.stored(g, r, caller)
 	}
+	var creations int64
 	if err == nil && p.creates && !g.Access.Unrestricted(&caller) {
-		err = g.admitCreation(r, p)
+		creations, err = g.admitCreation(r, p)
 	}
 	if err != nil {
 		return err
 	}
-	err = row.serve(r)
+	if err = row.serve(r); err != nil && creations > 0 {
+		g.Meta.CancelCreation(g.ownerOf(r), creations)
+	}
 	if p.audited && g.Access.Enabled() && !errors.Is(err, brokerapi.ErrNotMaster) {
 		g.Access.Audit.Changed(&caller, err, zap.Strings("on", p.subjects(r)))
 	}
@@ -123,8 +126,7 @@ func (g *Guard) authorize(caller *auth.Caller, res auth.Resource, actions auth.A
 }
 
 // admitCreation applies the limit on topics and groups to an administrative request.
-func (g *Guard) admitCreation(r *remoting.Request, p *permission) error {
-	missing := int64(0)
+func (g *Guard) admitCreation(r *remoting.Request, p *permission) (missing int64, _ error) {
 	_ = p.Each(&r.Command, "", func(res auth.Resource, _ auth.Action) error { // It has been admitted.
 		if res.IsGroup() && g.Meta.Group(res.Name) == nil || !res.IsGroup() && g.Meta.Topic(res.Name) == nil {
 			missing++
@@ -132,9 +134,9 @@ func (g *Guard) admitCreation(r *remoting.Request, p *permission) error {
 		return nil
 	})
 	if missing == 0 {
-		return nil
+		return 0, nil
 	}
-	return g.Meta.AdmitCreation(g.ownerOf(r), missing)
+	return missing, g.Meta.AdmitCreation(g.ownerOf(r), missing)
 }
 
 func (g *Guard) checkReply(r *remoting.Request, caller auth.Caller) error {
