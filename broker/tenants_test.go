@@ -402,3 +402,15 @@ func TestANewStoreIsForItsOwnerOnly(t *testing.T) {
 		return err
 	}))
 }
+
+func TestAGroupCanBeCreatedAfterItsRetryTopic(t *testing.T) {
+	t.Parallel()
+	s := startTeams(t, nil)
+	s.root.send("pay", 0, "x")
+	s.root.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"order"}`)
+	s.root.ok(code.UpdateAndCreateTopic, rawHeader{
+		"topic": "%RETRY%order_pay", "defaultTopic": "TBW102", "readQueueNums": "1", "writeQueueNums": "1",
+		"perm": "6", "topicFilterType": "SINGLE_TAG", "order": "false",
+	}, nil)
+	s.root.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"order_pay"}`)
+}

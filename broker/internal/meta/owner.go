@@ -69,10 +69,21 @@ func (c *Catalog) RetryOwners(name string) (owners []string) {
 // control the groups are not kept apart anyway.
 func (c *Catalog) checkRetryName(name string) error {
 	if cfg := c.deps.Config(); cfg.AuthorizationEnabled || cfg.AclEnable {
-		if owners := c.RetryOwners(name); owners != nil {
+		if owners := c.RetryOwners(name); owners != nil && c.wasWritten(message.RetryPrefix+name) {
 			return code.New(code.NoPermission, "the group %s cannot be created, because %s%s holds the retries of "+
 				"the group %s; choose another name", name, message.RetryPrefix, name, owners[0])
 		}
 	}
 	return nil
+}
+
+// wasWritten reports whether a topic has ever held a message.
+func (c *Catalog) wasWritten(name string) bool {
+	t := c.Topic(name)
+	for id := int32(0); t != nil && id < max(t.ReadQueueNums, t.WriteQueueNums); id++ {
+		if q := c.deps.Store.Queues.Get(name, id); q != nil && q.Max() > 0 {
+			return true
+		}
+	}
+	return false
 }
