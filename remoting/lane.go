@@ -120,7 +120,7 @@ func (l *Lane) adopt(r *Request) *Request {
 }
 
 func (l *Lane) enqueue(rt *Router, route *Route, own *Request) {
-	if dropped := l.push(laneTask{rt, route, own, time.Now()}); dropped != nil {
+	for _, dropped := range l.push(laneTask{rt, route, own, time.Now()}) {
 		l.done(dropped)
 		rt.Refusals.Add(budget.Lanes, dropped.owner())
 		dropped.Reply(code.SystemBusy, overload+", the "+l.name+" lane is full", nil, nil)

@@ -65,3 +65,18 @@ func TestAUserThatOccupiesAllWorkersLeavesOneForAnother(t *testing.T) {
 	aOut.await(t, 10)
 	check.NoError(t, g.Stop())
 }
+
+func TestLargeRequestsDisplaceAsManyBytesAsTheyBring(t *testing.T) {
+	l, large := NewLane("test", 1, 1<<20, 0), strings.Repeat("x", 1<<20)
+	l.bytes = laneBytes - 5<<20 // This makes the lane small.
+	first, _ := userConn(l, nil)
+	for i := range int32(6000) {
+		ask(t, first, i, large[:1000])
+	}
+	for i := range 3 {
+		c, _ := userConn(l, nil)
+		ask(t, c, 1, large[i:])
+	}
+	check.Equal(t, "owners", len(l.owners), 4)
+	check.Equal(t, "bytes beyond the limit", max(l.bytes-laneBytes, 0), 0)
+}

@@ -45,18 +45,21 @@ func (t *laneTask) size() int { return len(t.r.frame) + cap(t.r.ext)*int(unsafe.
 
 func (t *laneTask) key() lineKey { return lineKey{t.r.Conn, t.r.owner()} }
 
-// push queues a task. In a full lane, it returns the request that has lost its place, which may be
-// the task's own.
-func (l *Lane) push(t laneTask) (dropped *Request) {
+// push queues a task. In a full lane, it returns the requests that have lost their places, which may
+// include the task's own.
+func (l *Lane) push(t laneTask) (dropped []*Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	key, size := t.key(), t.size()
-	if l.count >= l.capacity || l.bytes+size > laneBytes {
+	full := func() bool { return l.count >= l.capacity || l.bytes+size > laneBytes }
+	for full() {
 		victim := l.largerLocked(key, size)
 		if victim == nil {
-			return t.r
+			return append(dropped, t.r)
 		}
-		dropped = l.takeLocked(victim, len(victim.tasks)-1).r
+		for len(victim.tasks) > 0 && full() {
+			dropped = append(dropped, l.takeLocked(victim, len(victim.tasks)-1).r)
+		}
 		l.forgetLocked(victim.owner)
 	}
 	l.addToken()
