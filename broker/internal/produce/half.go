@@ -22,7 +22,7 @@ func beginsTransaction(d *message.Draft, props *clientProps) bool {
 
 // divertToHalfTopic holds a message back until its transaction is committed.
 func (s *Service) divertToHalfTopic(p *pendingSend, call *brokerapi.Call, d *message.Draft, props *clientProps) error {
-	if err := s.deps.AdmitTransaction(p.owner); err != nil {
+	if err := s.deps.AdmitTransaction(s.holder(call, props, quota.Transactions)); err != nil {
 		return err
 	}
 	switch group := props.text.Lookup(message.PropProducerGroup); {

@@ -32,6 +32,15 @@ func (s *Service) countQueued(p *pendingSend) {
 	}
 }
 
+// holder returns the owner for which a timer or a half message will count. That is the born host if
+// the properties may have no room for the user, and no quota needs it.
+func (s *Service) holder(call *brokerapi.Call, props *clientProps, kind quota.Kind) budget.Owner {
+	if len(props.text) > message.MaxProperties-addedBytes && s.deps.Quotas.Limit(call.User, kind) == 0 {
+		return budget.OwnerOf("", call.Peer.Addr())
+	}
+	return call.Owner()
+}
+
 // own applies a user's quota of timers or transactions, and names the user in the record. held
 // returns how many the log has. The born host identifies a client that has not authenticated.
 func (s *Service) own(
@@ -48,7 +57,7 @@ func (s *Service) own(
 			return s.deps.Quotas.Refuse(call.User, kind, call.Version)
 		}
 	}
-	if limit > 0 || len(props.text) <= message.MaxProperties-addedBytes {
+	if s.holder(call, props, kind).User != "" {
 		var key [16]byte
 		p.props = message.AppendProp(p.props, rocketmq.PropOwner, p.owner.AppendKey(key[:0]))
 	}

@@ -12,7 +12,7 @@ import (
 
 // divertToTimer holds a message back until its time. A time in the past makes an ordinary message.
 func (s *Service) divertToTimer(p *pendingSend, call *brokerapi.Call, d *message.Draft, props *clientProps) error {
-	props.timer.Owner = p.owner
+	props.timer.Owner = s.holder(call, props, quota.Timers)
 	plan, err := s.deps.Timers.Schedule(d.Topic, props.timer, call.MayBlock)
 	if err != nil || plan.DueMs == 0 {
 		return err
