@@ -13,7 +13,7 @@ import (
 // connectHandlers connects the remoting server to the services.
 func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	adapter, config := b.server.Adapter, b.conf.Load
-	adapter.IsReplica, adapter.Quotas = b.ha.HasReplicaAt, b.access.Quotas()
+	adapter.IsReplica, adapter.Quotas, adapter.MemberID = b.ha.HasReplicaAt, b.access.Quotas(), b.sessions.MemberID
 	if controlled, ok := b.ha.(*ha.Controlled); ok {
 		adapter.IsPeer = controlled.HasPeerAt
 	}

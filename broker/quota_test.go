@@ -301,3 +301,17 @@ func TestAThrottledReadEndsWithItsConnection(t *testing.T) {
 		return idle > 20
 	})
 }
+
+func TestAThrottledPopTakesNothingForAConsumerThatHasLeft(t *testing.T) {
+	t.Parallel()
+	s := startTeams(t, nil)
+	s.a.beat(consumerBeat("id", "a-g", "a-t"))
+	s.a.send("a-t", 3, bulk)
+	s.root.setQuota("Group:a-g", "bytesOut", 1)
+	s.a.ok(code.PullMessage, pullRequest("a-g", "a-t", 3, 0), nil)
+	answer := s.a.post(code.PopMessage, waitingPop("a"), nil)
+	s.a.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "id", ConsumerGroup: "a-g"}, nil)
+	s.root.setQuota("Group:a-g", "bytesOut", 0)
+	s.a.send("a-t", 3, "for the other consumers")
+	s.want("messages of the consumer that has left", len(s.a.records((<-answer).Body)), 0)
+}

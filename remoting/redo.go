@@ -7,7 +7,7 @@ type redo struct {
 	lane *Lane
 	// If waited is set, the request joins the lane after the delay.
 	delay  time.Duration
-	waited func() time.Duration
+	waited func(*Request) time.Duration
 }
 
 func (redo) Error() string { return "the request is to be served in a lane" }
@@ -18,8 +18,8 @@ func (l *Lane) Redo() error { return redo{lane: l} }
 
 // RedoAfter is Redo after a delay, during which the request takes no place in the lane. The caller
 // must bound the number of such requests: waited is called when the delay ends, and returns a further
-// delay or 0.
-func (l *Lane) RedoAfter(delay time.Duration, waited func() time.Duration) error {
+// delay or 0. If it answers the request, that is not repeated.
+func (l *Lane) RedoAfter(delay time.Duration, waited func(*Request) time.Duration) error {
 	return redo{l, delay, waited}
 }
 
@@ -34,8 +34,10 @@ func (d redo) submit(rt *Router, route *Route, r *Request) {
 
 func (d redo) wait(rt *Router, route *Route, own *Request) {
 	time.AfterFunc(d.delay, func() {
-		if more := d.waited(); more > 0 {
+		if more := d.waited(own); more > 0 {
 			redo{d.lane, more, d.waited}.wait(rt, route, own)
+		} else if own.state == replied {
+			own.Conn.Flush()
 		} else {
 			d.lane.enqueue(rt, route, own)
 		}

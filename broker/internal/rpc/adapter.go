@@ -33,6 +33,8 @@ type Adapter struct {
 	// Throttled counts the bytes of the requests that wait for a quota, and ForwardedPolls the long polls
 	// that this replica is forwarding.
 	Throttled, ForwardedPolls budget.Budget
+	// MemberID returns the client id under which a session is in a consumer group, or "".
+	MemberID func(group string, s brokerapi.Session) string
 	// IsReplica reports whether a replica of this broker connects from the address. Only replicas
 	// and members of the cluster may name another client in rocketmq.HopField. It may be nil.
 	IsReplica func(netip.Addr) bool

@@ -35,13 +35,10 @@ type popCompletion = brokerapi.CompletionFunc[brokerapi.PopResult]
 
 // Pop serves POP_MESSAGE.
 func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) error {
-	if x.departed(r) {
-		return errDeparted
-	}
 	meter := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup)
 	if debt := meter.Debt(); debt.Wait > 0 && !x.Lanes.repeatsRead(r) {
 		if patience := max(pollTime(r, h.PollTime), refusalDelay-r.Age()); patience > 0 {
-			return x.postponeRead(r, debt, patience)
+			return x.postponeRead(r, h.ConsumerGroup, debt, patience)
 		}
 		_, remark := remoting.Verdict(debt.Refuse(r.Version))
 		r.Reply(code.PollingTimeout, remark, &header.PopMessageResponse{}, nil)

@@ -46,13 +46,10 @@ var (
 
 // Pull serves PULL_MESSAGE and LITE_PULL_MESSAGE.
 func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) error {
-	if x.departed(r) {
-		return errDeparted
-	}
 	meter, repeated := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup), x.Lanes.repeatsRead(r)
 	if debt := meter.Debt(); debt.Wait > 0 && !repeated {
 		if patience := maxPullDelay - r.Age(); patience > 0 {
-			return x.postponeRead(r, debt, patience)
+			return x.postponeRead(r, h.ConsumerGroup, debt, patience)
 		}
 		_, remark := remoting.Verdict(debt.Refuse(r.Version))
 		return code.New(code.FlowControl, "%s", remark)

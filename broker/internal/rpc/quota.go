@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/access"
@@ -56,7 +57,7 @@ func (x *SendHandlers) chargeSend(
 		return 0, false, nil
 	case r.IsOneway(): // Its producer would not learn of a refusal.
 		debt.CountDelay()
-		ok, redo := x.postpone(r, debt, debt.Wait)
+		ok, redo := x.postpone(r, debt, debt.Wait, nil)
 		if !ok {
 			c.refund()
 		}
@@ -87,36 +88,39 @@ func (x *SendHandlers) refuseLater(r *remoting.Request, refusal error) error {
 
 // postpone returns the error with which a handler has its request repeated after a delay, or soon
 // after the debt is lifted. It reports false if that error is a refusal, because too many requests wait.
-func (a *Adapter) postpone(r *remoting.Request, debt quota.Debt, delay time.Duration) (ok bool, _ error) {
+// The request is not repeated if departed, which may be nil, reports true after the delay.
+func (a *Adapter) postpone(
+	r *remoting.Request, debt quota.Debt, delay time.Duration, departed func() bool,
+) (ok bool, _ error) {
 	owner, size := a.ownerOf(r), r.Size()+throttledOverhead
 	if !a.Throttled.Take(owner, size) {
 		return false, code.New(code.SystemBusy, "%s has its share of the limit %s", owner, budget.Throttled)
 	}
 	due := time.Now().Add(delay)
-	return true, a.Lanes.Deferred.RedoAfter(min(delay, liftCheck), func() time.Duration {
+	return true, a.Lanes.Deferred.RedoAfter(min(delay, liftCheck), func(r *remoting.Request) time.Duration {
 		if left := time.Until(due); left > 0 && !debt.Lifted() {
 			return min(left, liftCheck)
 		}
 		a.Throttled.Release(owner, size)
+		if departed != nil && departed() {
+			r.Reply(code.SystemBusy, "the consumer has left its group", nil, nil)
+		}
 		return 0
 	})
 }
 
-// postponeRead has a pull or a pop repeated when a debt is paid, or when its patience ends.
-func (a *Adapter) postponeRead(r *remoting.Request, debt quota.Debt, patience time.Duration) error {
+// postponeRead has a pull or a pop repeated when a debt is paid, or when its patience ends. Like a
+// held poll, it must take neither messages nor a pending reset for a consumer that has left meanwhile.
+func (a *Adapter) postponeRead(r *remoting.Request, group string, debt quota.Debt, patience time.Duration) error {
 	if !r.In(a.Lanes.Deferred) {
 		debt.CountDelay()
 	}
-	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay))
+	session, group := SessionOf(r.Conn), strings.Clone(group)
+	wasMember := a.MemberID(group, session) != ""
+	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay), func() bool {
+		return !session.Alive() || wasMember && a.MemberID(group, session) == ""
+	})
 	return redo
-}
-
-// errDeparted ends a postponed read whose connection has closed. It must neither use the quota, nor
-// take a pending reset from the consumer that has its queue now.
-var errDeparted = code.New(code.SystemBusy, "the connection has closed")
-
-func (a *Adapter) departed(r *remoting.Request) bool {
-	return r.In(a.Lanes.Deferred) && !r.Conn.Alive()
 }
 
 // QuotaHandlers serves the administration of quotas.
