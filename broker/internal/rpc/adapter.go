@@ -30,6 +30,7 @@ type Adapter struct {
 	Replies  ReplyBatch
 	Quotas   *quota.Table
 	Refusals *budget.Refusals
+	delayed  delayedReplies
 	// Throttled counts the bytes of the requests that wait for a quota, and ForwardedPolls the long polls
 	// that this replica is forwarding.
 	Throttled, ForwardedPolls budget.Budget

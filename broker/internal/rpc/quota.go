@@ -19,7 +19,9 @@ const (
 	// maxAckDelay is the debt up to which a send is stored, and only its acknowledgement is delayed.
 	maxAckDelay = time.Second
 	// refusalDelay precedes the refusal of a send, because remoting clients retry without a pause.
-	refusalDelay = 500 * time.Millisecond
+	refusalDelay = 400 * time.Millisecond
+	// refusalJitter is added at random. A flood would otherwise return in waves, which delay others.
+	refusalJitter = 400 * time.Millisecond
 )
 
 const (
@@ -78,10 +80,10 @@ func (x *SendHandlers) refuseLater(r *remoting.Request, refusal error) error {
 		return x.refuse(r, refusal)
 	}
 	ticket, fields := r.Hold(), x.sendContext()
-	time.AfterFunc(refusalDelay, func() {
+	x.delayed.add(refusalDelay+rand.N(refusalJitter), r.Conn, func() {
 		x.Throttled.Release(owner, throttledOverhead)
 		rc, remark := remoting.Verdict(refusal)
-		ticket.Reply(rc, remark, &fields, nil)
+		ticket.Put(rc, remark, &fields, nil)
 	})
 	return nil
 }

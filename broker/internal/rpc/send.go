@@ -142,8 +142,8 @@ func (s *sendResponder) replyLater(rc code.Response, remark string) {
 	for _, borrowed := range [...]*string{&s.response.MsgID, &s.response.TransactionID, &s.response.RecallHandle} {
 		*borrowed = strings.Clone(*borrowed)
 	}
-	time.AfterFunc(time.Until(s.notBefore), func() {
-		s.ticket.Reply(rc, remark, &s.response, nil)
+	s.handlers.delayed.add(time.Until(s.notBefore), s.ticket.Conn, func() {
+		s.ticket.Put(rc, remark, &s.response, nil)
 		s.release()
 	})
 }
