@@ -215,15 +215,20 @@ func TestAQuotaOfConnections(t *testing.T) {
 	s.until("there is room", func() bool { return granted(third.call(code.SendMessage, sendToQueueZero("a-t"), "x")) })
 }
 
+// timerFor is the header with which a proxy sends a timer for a user.
+func timerFor(user, topic string) rawHeader {
+	return rawHeader{
+		"producerGroup": "p", "topic": topic, "defaultTopic": "TBW102", "defaultTopicQueueNums": "1", "queueId": "0",
+		"sysFlag": "0", "bornTimestamp": "0", "flag": "0", "properties": timerSend("").Properties,
+		rocketmq.UserField: user,
+	}
+}
+
 func TestOnlyAnAdministratorSendsForAnotherUser(t *testing.T) {
 	t.Parallel()
 	s := startTeams(t, nil)
 	s.root.setQuota("User:b", "timers", 9)
-	h := rawHeader{
-		"producerGroup": "p", "topic": "a-t", "defaultTopic": "TBW102", "defaultTopicQueueNums": "1", "queueId": "0",
-		"sysFlag": "0", "bornTimestamp": "0", "flag": "0", "properties": timerSend("").Properties,
-		rocketmq.UserField: "b",
-	}
+	h := timerFor("b", "a-t")
 	s.a.ok(code.SendMessage, h, "x")
 	s.want("timers of b", s.root.quotas("")[0].Use, 0.0)
 	s.login("root").ok(code.SendMessage, h, "x")

@@ -289,7 +289,7 @@ func startWithFile(t *testing.T, accounts string, keys map[string]string) *testB
 func TestAnAdminAccountKeepsThePermissionsThatItLists(t *testing.T) {
 	t.Parallel()
 	b := startWithFile(t, `accounts:
-- {accessKey: app, secretKey: app-password, admin: "true", defaultTopicPerm: DENY, defaultGroupPerm: SUB,
+- {accessKey: app, secretKey: app-password, admin: true, defaultTopicPerm: DENY, defaultGroupPerm: SUB,
    topicPerms: [tAB=PUB|SUB, tC=DENY, tP=PUB]}
 - {accessKey: root, secretKey: root-password, admin: true}
 `, nil)
@@ -313,6 +313,7 @@ func TestAnAdminAccountKeepsThePermissionsThatItLists(t *testing.T) {
 		app.ok(code.DeleteTopicInBroker, h, nil)
 	}
 	app.ok(code.GetBrokerConfig, nil, nil)
+	app.refused(code.FetchLogTail, nil, nil, code.NoPermission, "super user")
 	if text := app.ok(code.AuthListUser, nil, nil).Body; strings.Contains(string(text), "-password") {
 		t.Errorf("the account reads passwords: %s", text)
 	}
@@ -328,6 +329,24 @@ func TestASlaveFindsItsMasterWithoutAnAdminAccount(t *testing.T) {
 	slave.ok(code.ExchangeBrokerHAInfo, nil, nil)
 	slave.refused(code.FetchLogTail, nil, nil, code.NoPermission, "super user")
 	master.login("two").refused(code.ExchangeBrokerHAInfo, nil, nil, code.NoPermission, "reserved")
+}
+
+func TestOnlyASlaveServesItsLogToARestrictedAdmin(t *testing.T) {
+	t.Parallel()
+	const accounts = `accounts:
+- {accessKey: one, secretKey: one-password, admin: true, topicPerms: [T=PUB]}
+- {accessKey: two, secretKey: two-password, admin: true, topicPerms: [T=PUB]}
+`
+	master := startWithFile(t, accounts, nil)
+	master.login("one").refused(code.FetchLogTail, nil, nil, code.NoPermission, "super user")
+	slave := startWithFile(t, accounts, map[string]string{"brokerRole": "SLAVE", "brokerId": "1", "haListenPort": "0"})
+	slave.login("two").refused(code.FetchLogTail, nil, nil, code.NoPermission, "super user")
+	answer := code.Response(slave.login("one").call(code.FetchLogTail, nil, nil).Code)
+	slave.want("the master is refused", answer == code.NoPermission, false)
+
+	master.login("one").setQuota("User:two", "timers", 9)
+	master.login("one").ok(code.SendMessage, timerFor("two", "T"), "x")
+	master.want("timers of the user that it names", master.login("one").quotas("")[0].Use, 0.0)
 }
 
 func TestADeadLetterHasTheTopicInWhichItWasStored(t *testing.T) {

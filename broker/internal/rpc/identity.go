@@ -42,7 +42,7 @@ func (g *Guard) identify(r *remoting.Request) (auth.Caller, error) {
 
 // userOf returns the user to whom a request is accounted. A proxy that signs for a client names it.
 func (g *Guard) userOf(r *remoting.Request, caller *auth.Caller) string {
-	if caller.IsAdmin() {
+	if caller.IsSuper() {
 		if name := auth.Field(&r.Command, rocketmq.UserField); name != "" {
 			return strings.Clone(name)
 		}

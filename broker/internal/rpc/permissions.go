@@ -92,7 +92,7 @@ var (
 	updateUsers    = permission{role: managesUsers(auth.Update)}
 	superOnly      = permission{role: (*Guard).requireSuper}
 	superAudited   = permission{role: (*Guard).requireSuper, audited: true}
-	memberOrSuper  = permission{role: (*Guard).requireAdmin, peer: (*Guard).isMember}
+	memberOrSuper  = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
 	peerOnly       = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}
 	replicaOnly    = permission{role: (*Guard).requireReplica, peer: (*Guard).mayFindReplicationPort}
 	controllerOnly = permission{role: (*Guard).requireServer, peer: (*Guard).isController}

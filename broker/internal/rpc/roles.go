@@ -24,9 +24,10 @@ func (g *Guard) requireSuper(caller auth.Caller) error {
 	return g.Access.Refuse(&caller, "this request needs the signature of a super user")
 }
 
-// requireAdmin is requireSuper, but also admits the admins of ACL files, with which servers sign.
-func (g *Guard) requireAdmin(caller auth.Caller) error {
-	if caller.IsAdmin() {
+// requireMaster is requireSuper, but a slave also admits the restricted admin of the ACL files with
+// which its master signs. Without a cluster secret, the master's replication port serves the same log.
+func (g *Guard) requireMaster(caller auth.Caller) error {
+	if caller.IsAdmin() && caller.User == g.Access.Files.Server() && g.Config().BrokerRole == "SLAVE" {
 		return nil
 	}
 	return g.requireSuper(caller)
