@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -250,11 +251,12 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 			expanded = max(expanded, min(v.Size()*maxRatio, int(s.Config.MaxMessageSize)))
 		}
 	}
-	for _, b := range [...]*budget.Budget{&c.conn.Unread, &s.Unread} {
+	budgets := [...]*budget.Budget{&c.conn.Unread, &s.Unread}
+	for _, b := range budgets {
 		if !b.Take(c.owner, size+expanded) {
 			return overLimit(c.owner, budget.UnreadBytes)
 		}
-		defer b.Release(c.owner, size+expanded)
+		defer func() { b.Release(c.owner, size+expanded) }()
 	}
 	stalled := time.AfterFunc(slowReaderTimeout, func() {
 		s.Log.Warn("connection closed: the client does not read its messages", zap.Stringer("peer", c.conn.Peer))
@@ -264,14 +266,32 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 	if err := c.sendStatus(statusOK); err != nil {
 		return err
 	}
+	bodies := 0
 	for i := range list {
 		m := &mqv2.ReceiveMessageResponse_Message{Message: convert.ToClient(&list[i], topic, s.Config.MaxMessageSize)}
 		if err := c.stream.SendMsg(&mqv2.ReceiveMessageResponse{Content: m}); err != nil {
 			return err
 		}
+		bodies += len(m.Message.Body)
 		stalled.Reset(slowReaderTimeout)
 	}
-	return c.stream.SendMsg(last)
+	if excess := expanded - bodies; excess > 0 { // The estimate must not crowd out other deliveries.
+		expanded = bodies
+		for _, b := range budgets {
+			b.Release(c.owner, excess)
+		}
+	}
+	return c.sendLast(last)
+}
+
+// sendLast sends a response, and waits until it and all earlier ones are written. SendMsg alone
+// returns while up to 64 KiB are still queued.
+func (c *call) sendLast(response proto.Message) error {
+	last := &tracked{response: response, stream: c.stream.Context(), freed: make(chan error, 1)}
+	if err := c.stream.SendMsg(last); err != nil {
+		return err
+	}
+	return status.FromContextError(last.wait()).Err()
 }
 
 func millis(ms int32) time.Duration { return time.Duration(ms) * time.Millisecond }

@@ -1,6 +1,8 @@
 package messaging
 
 import (
+	"bytes"
+	"compress/zlib"
 	"fmt"
 	"strings"
 	"testing"
@@ -182,6 +184,49 @@ func TestAClientThatDoesNotReadIsClosed(t *testing.T) {
 		c.Pass(1)
 		c.A.Count(change, 3)
 		check.Equal(c, "outcome", status.Code(slow.end()), codes.Unavailable)
+	})
+}
+
+func TestADeliveryCountsUntilItsEndIsWritten(t *testing.T) {
+	// gRPC writes 64 KiB of it, and queues the rest without blocking.
+	r := fake.Record(message.Draft{Topic: "t", Body: make([]byte, 70_000)}, 1)
+	run(t, fake.Keys{"proxyBufferBytes": fmt.Sprint(4 * 3 * len(r))}, func(c *client) {
+		unread := func(want int) {
+			c.Helper()
+			c.Pass(0)
+			check.Equal(c, "unread bytes", c.s.Unread.Used(), int64(want*len(r)))
+		}
+		c.A.On(code.PopMessage, popped(r))
+		impatient, cancel := c.within(time.Minute)
+		read, stalled := c.open(receive, "$G $Q"), c.open(receive, "$G $Q")
+		impatient.open(receive, "$G $Q")
+		unread(3)
+		c.expect(mqv2.Code_TOO_MANY_REQUESTS, receive, "$G $Q")
+
+		read.delivers(1)
+		unread(2)
+		c.A.Count(change, 0)
+		cancel()
+		unread(1)
+		c.A.Count(change, 1)
+		c.Pass(slowReaderTimeout) // gRPC frees no buffer of a closed connection.
+		unread(0)
+		c.A.Count(change, 1)
+		check.Equal(c, "outcome", status.Code(stalled.has(mqv2.Code_OK).end()), codes.Unavailable)
+	})
+}
+
+func TestAQueuedDeliveryCountsWithItsRealExpansion(t *testing.T) {
+	var packed bytes.Buffer
+	w := check.Must(zlib.NewWriterLevel(&packed, zlib.NoCompression))
+	check.Must(w.Write(make([]byte, 70_000)))
+	check.NoError(t, w.Close())
+	r := fake.Record(message.Draft{Topic: "t", SysFlag: message.FlagCompressed, Body: packed.Bytes()}, 1)
+	run(t, nil, func(c *client) {
+		c.A.On(code.PopMessage, popped(r))
+		slow := c.open(receive, "$G $Q")
+		check.Equal(c, "unread bytes", c.s.Unread.Used(), int64(len(r)+70_000))
+		slow.delivers(1)
 	})
 }
 
