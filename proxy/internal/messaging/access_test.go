@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -161,6 +162,49 @@ func TestAProxyThatEnforcesNothingSignsForStreamsThatAreOlderThanTheirUser(t *te
 			early.expect(mqv2.Code_OK, "Heartbeat", "")
 			c.Pass(registerInterval)
 			signedBy("new")
+		})
+	}
+}
+
+// silent opens a call without sending its request.
+func (c *client) silent(method string) stream {
+	desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
+	s := check.Must(c.conn.NewStream(c.ctx, desc, "/"+mqv2.ServiceName+"/"+method))
+	c.Pass(0)
+	return stream{s, c, method}
+}
+
+func TestAStrangerHasTenSecondsForItsRequest(t *testing.T) {
+	run(t, fake.Guarded(nil), func(c *client) {
+		unfinished := c.silent("QueryRoute")
+		unfinished.write("$T") // gRPC also waits for the end of the stream.
+		calls := []stream{
+			unfinished, c.silent("Telemetry"), c.as("stranger").silent("SendMessage"),
+			c.as("owner").with("x-mq-date-time", "unsigned").silent("ReceiveMessage"),
+		}
+		c.Pass(10*time.Second - 1)
+		check.Equal(c, "calls of strangers", c.s.strangers.Used(), 4)
+		c.Pass(1)
+		check.Equal(c, "calls of strangers", c.s.strangers.Used(), 0)
+		for _, s := range calls {
+			check.Equal(c, s.method, status.Code(s.end()), codes.DeadlineExceeded)
+		}
+	})
+}
+
+func TestOthersMayTakeTheirTimeForARequest(t *testing.T) {
+	for user, keys := range map[string]fake.Keys{
+		"owner": fake.Guarded(nil), "new": fake.Guarded(nil),
+		"stranger": fake.Guarded(fake.Keys{"authLogOnly": "true"}), "anybody": nil,
+	} {
+		run(t, keys, func(c *client) {
+			s := c.as(user).silent("Telemetry")
+			c.SetUsers(withNewUser()...)
+			for range 2 {
+				c.Pass(time.Minute)
+				s.write(producer)
+				s.has(mqv2.Code_OK)
+			}
 		})
 	}
 }

@@ -27,6 +27,8 @@ const (
 	changeMethod = "ChangeInvisibleDuration"
 	// maxHold bounds the wait for a master.
 	maxHold = 30 * time.Second
+	// strangerTimeout bounds the wait for the request of a call without a valid signature.
+	strangerTimeout = 10 * time.Second
 	// replyMargin is the part of a client's deadline that is kept for the response.
 	replyMargin    = 50 * time.Millisecond
 	maxClientIDLen = 1024
@@ -80,7 +82,7 @@ func (s *Service) intercept(c *call) error {
 // read receives, charges and intercepts the next request of a call.
 func (s *Service) read(c *call, request proto.Message) error {
 	in := &incoming{request: request}
-	if err := c.stream.RecvMsg(in); err != nil {
+	if err := s.await(c, in); err != nil {
 		return err
 	}
 	if in.err != nil {
@@ -91,6 +93,25 @@ func (s *Service) read(c *call, request proto.Message) error {
 		return err
 	}
 	return s.intercept(c)
+}
+
+// await receives a request. A caller that will be refused has strangerTimeout for its first one.
+func (s *Service) await(c *call, in *incoming) error {
+	if c.counted != &s.strangers || c.request != nil {
+		return c.stream.RecvMsg(in)
+	}
+	received := make(chan error, 1)
+	s.Cluster.Go("first request", func(context.Context) { received <- c.stream.RecvMsg(in) }) // It ends with the call.
+	select {
+	case err := <-received:
+		return err
+	case <-time.After(strangerTimeout):
+	}
+	if _, passes := s.peek(c); passes { // The user is newer than the call.
+		return <-received
+	}
+	return status.Errorf(codes.DeadlineExceeded, "a call without a valid signature must send its request within %v",
+		strangerTimeout)
 }
 
 // charge reserves memory until the call ends.
