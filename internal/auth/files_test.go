@@ -132,6 +132,7 @@ func TestBadFilesNameTheCause(t *testing.T) {
 		head + "whiteRemoteAddress: host}]":  "account 2: whiteRemoteAddress: ",
 		head + "defaultTopicPerm: ALL}]":     `the permission "ALL"`,
 		head + "remark: billing}]":           "remark not found in the keys of an account",
+		head + "admin: true, accessKey: c}]": `"accessKey" already defined`,
 		head + "groupPerms: [G]}]":           `"G": the permission ""`,
 		head + "topicPerms: ['=PUB']}]":      "is not name=PERMISSION",
 		account("a") + "\n---\n[":            "more than one YAML document",

@@ -97,7 +97,8 @@ func (p *plainRules) normalizeNode(path string, n *yaml.Node) {
 				p.warnings = append(p.warnings, fmt.Sprintf("%s:%d: the value of admin is in quotes", path, key.Line))
 			}
 			at, repeated := places[key.Value]
-			if !repeated {
+			if !repeated || key.Value == "accessKey" && value.Value != kept[at+1].Value {
+				// Two access keys are two accounts without a dash between them, which the decoder refuses.
 				places[key.Value], kept = len(kept), append(kept, key, value)
 				continue
 			}
