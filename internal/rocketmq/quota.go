@@ -6,8 +6,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// QuotaMarker begins the remark of a refusal for a quota. Replicas and proxies pass such a refusal
-// on, and do not take it for a sign that the master is gone.
+// QuotaMarker begins the remark of a refusal for a quota, or for an owner's share of timers or
+// transactions. Replicas and proxies pass it on, and do not take it for a sign that the master is gone.
 const QuotaMarker = "[QUOTA]"
 
 // firstToRetryBusy is V5_3_0. Earlier Java clients and the Go client do not retry after SYSTEM_BUSY.

@@ -169,7 +169,7 @@ func TestSchedule(t *testing.T) {
 		m.setRoom(3*weight, pins.Unlimited)
 		check.NoError(t, schedule())
 		m.setRoom(3*weight-1, pins.Unlimited)
-		brokertest.Refused(t, schedule(), code.ServiceNotAvailable, "a third of the disk")
+		brokertest.Refused(t, schedule(), code.ServiceNotAvailable, "[QUOTA]timer message is under flow control")
 		check.Must(m.service.Schedule("T", at(9), false)) // Another owner still has room.
 		m.LevelErr = format.ErrTooLow
 		brokertest.Refused(t, schedule(), code.ServiceNotAvailable, "not available yet")

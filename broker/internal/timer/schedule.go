@@ -104,7 +104,8 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 	case !s.fits(r.Owner):
 		s.deps.Refusals.Add(budget.Timers, r.Owner)
 		return Plan{}, code.New(code.ServiceNotAvailable,
-			"timer message is under flow control, pending timer messages take a third of the disk of a replica")
+			"%stimer message is under flow control, pending timer messages take a third of the disk of a replica",
+			rocketmq.QuotaMarker)
 	case limited:
 		return p, s.checkCongestion(slotMs, int64(cfg.TimerCongestNumEachSlot))
 	}

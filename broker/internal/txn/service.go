@@ -109,11 +109,12 @@ func (s *Service) Admit(owner budget.Owner) error {
 
 func (s *Service) checkShare(all, own holding) error {
 	if limit := int64(s.deps.Config().TransactionMaxOpen); !budget.Fits(limit, all.count, own.count, 1) {
-		return code.New(code.ServiceNotAvailable, "%d transactions are open, and transactionMaxOpen is %d", all.count,
-			limit)
+		return code.New(code.ServiceNotAvailable, "%s%d transactions are open, and transactionMaxOpen is %d",
+			rocketmq.QuotaMarker, all.count, limit)
 	}
 	if !s.deps.Store.Pins.Fits(budget.Pressure(all.bytes, own.bytes) * diskShare) {
-		return code.New(code.ServiceNotAvailable, "open transactions take a sixth of the disk of a replica")
+		return code.New(code.ServiceNotAvailable, "%sopen transactions take a sixth of the disk of a replica",
+			rocketmq.QuotaMarker)
 	}
 	return nil
 }

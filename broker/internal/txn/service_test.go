@@ -376,9 +376,11 @@ func TestAdmit(t *testing.T) {
 		f.LevelErr = format.ErrTooLow
 		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable, "transactions are not available")
 		f.setRoom(6*size-1, pins.Unlimited)
-		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable, "a sixth of the disk")
+		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable,
+			"[QUOTA]open transactions take a sixth")
 		f.begin("b")
-		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable, "transactionMaxOpen is 2")
+		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable,
+			"[QUOTA]2 transactions are open, and transactionMaxOpen is 2")
 		f.setRoom(12*size-1, pins.Unlimited)
 		f.LevelErr, f.SendErr = nil, nil
 		check.NoError(t, f.service.Admit(other))
