@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -187,6 +188,20 @@ func TestDeliveriesWaitUntilRetentionHasFailedTwice(t *testing.T) {
 		r.s.postRoom(decision{force: true}, false)
 		if room := r.s.Pins.Local(); limited != (room.Limit < room.Stop) {
 			t.Errorf("after pass %d, deliveries may go up to %d, and sends to %d", pass, room.Limit, room.Stop)
+		}
+	}
+	noErrors(t, r.s.Close())
+}
+
+func TestSendsThatAreNotWrittenYetCountAgainstTheRoom(t *testing.T) {
+	r := newFaultRun(t, false)
+	r.s.Pins.PostFollower(2, pins.Room{Capacity: pins.Unlimited, Stop: r.s.Log.End() + 1}, true, 1)
+	for _, want := range []error{nil, errRoomKept} {
+		d := &message.Draft{Topic: "T", Body: []byte("x"), BornHost: testHost, StoreHost: testHost}
+		noErrors(t, d.Prepare())
+		entries := []commitlog.Entry{{Draft: d, Next: &r.s.Queues.GetOrCreate("T", 0).Next}}
+		if err := r.s.Append(entries, nil); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
 		}
 	}
 	noErrors(t, r.s.Close())

@@ -393,7 +393,7 @@ func (s *Store) Append(entries []commitlog.Entry, w Waiter) error {
 	if s.refuses() {
 		return ErrDiskFull
 	}
-	if !s.Pins.MaySend(s.Log.End()) {
+	if !s.Pins.MaySend(s.Log.Appended()) { // Records that are not written yet need room too.
 		return errRoomKept
 	}
 	return s.append(entries, w)
