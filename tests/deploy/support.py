@@ -61,7 +61,7 @@ class DeploymentTest(unittest.TestCase):
         (master,) = (m for m in brokers if re.search(rf"\s0\s+{m.address}:", table))
         master.stop(signal.SIGKILL)
         self.send_and_receive(client, "after-failover")
-        self.assertIn("before-failover", client.sh("mqadmin printMsg -t Orders"))
+        self.until(client, "mqadmin printMsg -t Orders", "before-failover")
         self.until(client, "mqadmin status || true", "all 2 replicas")
         master.start(command)
         self.until(client, "mqadmin status", "all 3 replicas")
