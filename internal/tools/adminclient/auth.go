@@ -22,20 +22,14 @@ func (c *Client) CreateUser(ctx context.Context, addr string, u body.UserInfo) e
 // if there is one.
 func (c *Client) UpdateUser(ctx context.Context, addr string, u body.UserInfo) (warning string, _ error) {
 	h := &header.UpdateUserRequest{Username: u.Username}
-	return remarkOf(c.Call(ctx, addr, request{Code: code.AuthUpdateUser, Header: h, Body: fastjson.Marshal(&u)}))
+	req := request{Code: code.AuthUpdateUser, Header: h, Body: fastjson.Marshal(&u)}
+	return decodeRemark(c.Call(ctx, addr, req))
 }
 
 // DeleteUser deletes a user and its rules. It returns the broker's warning, if there is one.
 func (c *Client) DeleteUser(ctx context.Context, addr, name string) (warning string, _ error) {
 	h := &header.DeleteUserRequest{Username: name}
-	return remarkOf(c.Call(ctx, addr, request{Code: code.AuthDeleteUser, Header: h}))
-}
-
-func remarkOf(r *remoting.Reply, err error) (string, error) {
-	if err != nil {
-		return "", err
-	}
-	return string(r.Remark), nil
+	return decodeRemark(c.Call(ctx, addr, request{Code: code.AuthDeleteUser, Header: h}))
 }
 
 // User returns a user, or nil if there is none. A super user receives the password in clear.
