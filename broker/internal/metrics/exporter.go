@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -83,6 +84,7 @@ func (x *Exporter) Addr() string {
 
 func (x *Exporter) collect(out *telemetry.Export) {
 	s := &scrape{Sources: x.sources, exporter: x, out: out}
+	s.quotas = sync.OnceValue(func() []adminext.QuotaUse { return s.Quotas("") })
 	s.lags = sync.OnceValue(func() []lag { return consumerLags(x.sources, x.MaxSeries+1) })
 	if (out.ExporterNames || s.Config().MetricsExporterCompat) && s.Journal.Active() != nil {
 		s.compat = newCompatView(x.sources, &x.clients)

@@ -28,7 +28,7 @@ func quotaMetric(name, metricType, help string, value func(adminext.QuotaUse) fl
 	return Metric{
 		Name: name, Type: metricType, Labels: []string{"subject", "quota"}, Help: help,
 		Collect: func(s *scrape) {
-			for _, u := range s.Quotas("") {
+			for _, u := range s.quotas() {
 				s.add(value(u), u.Subject, u.Kind)
 			}
 		},

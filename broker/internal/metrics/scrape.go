@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/timer"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -16,7 +17,8 @@ type scrape struct {
 	*Sources
 	exporter *Exporter
 	out      *telemetry.Export
-	lags     func() []lag // Computed once per scrape.
+	lags     func() []lag               // Computed once per scrape.
+	quotas   func() []adminext.QuotaUse // Computed once per scrape.
 
 	timerReport *timer.Report // See timers.
 	compat      *compatView   // Nil unless the metrics of rocketmq-exporter are served.
