@@ -68,13 +68,20 @@ func (c *Catalog) RetryOwners(name string) (owners []string) {
 // checkRetryName refuses a new group that would receive the retries of another. Without access
 // control the groups are not kept apart anyway.
 func (c *Catalog) checkRetryName(name string) error {
-	if cfg := c.deps.Config(); cfg.AuthorizationEnabled || cfg.AclEnable {
-		if owners := c.RetryOwners(name); owners != nil && c.wasWritten(message.RetryPrefix+name) {
-			return code.New(code.NoPermission, "the group %s cannot be created, because %s%s holds the retries of "+
-				"the group %s; choose another name", name, message.RetryPrefix, name, owners[0])
-		}
+	if !c.authorizes() {
+		return nil
+	}
+	if owners := c.RetryOwners(name); owners != nil && c.wasWritten(message.RetryPrefix+name) {
+		return code.New(code.NoPermission, "the group %s cannot be created, because %s%s holds the retries of "+
+			"the group %s; choose another name", name, message.RetryPrefix, name, owners[0])
 	}
 	return nil
+}
+
+// authorizes reports whether rules decide who may use a topic or a group.
+func (c *Catalog) authorizes() bool {
+	cfg := c.deps.Config()
+	return cfg.AuthorizationEnabled || cfg.AclEnable
 }
 
 // wasWritten reports whether a topic has ever held a message.

@@ -45,10 +45,8 @@ func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*b
 		}
 		// As on Apache RocketMQ, the topics that are named after the cluster and the broker are
 		// templates whatever the key says. Access control closes that way around it.
-		cfg := c.deps.Config()
-		builtIn := template == rocketmq.AutoCreateTopic || c.system[template] &&
-			(cfg.AuthorizationEnabled || cfg.AclEnable)
-		allowed := !builtIn || cfg.AutoCreateTopicEnable
+		builtIn := template == rocketmq.AutoCreateTopic || c.system[template] && c.authorizes()
+		allowed := !builtIn || c.deps.Config().AutoCreateTopicEnable
 		var t *body.TopicConfig
 		switch parent := c.Topic(template); {
 		case allowed && parent != nil && parent.Perm&rocketmq.PermInherit != 0:
