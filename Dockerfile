@@ -1,4 +1,4 @@
-# An image with the user, paths and commands of apache/rocketmq. See docs/containers.md.
+# An image with the user, paths and commands of apache/rocketmq. See docs/deploy/containers.md.
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

@@ -43,7 +43,8 @@ var (
 	// ErrLostLog is wrapped when a member that has taken part in its quorum starts without a log. It may have acknowledged what
 	// nobody else has, so it must not take part as if nothing had been.
 	ErrLostLog = errors.New("the quorum knows this controller, but its log is gone: remove it from the quorum, " +
-		"and when the others no longer list it, add it again under the same id or another (see docs/controllers.md); " +
+		"and when the others no longer list it, add it again under the same id or another " +
+		"(see docs/operate/controllers.md); " +
 		"if most controllers have lost their logs, first run mqadmin reviveQuorum on one that has not")
 	// ErrOtherQuorum is wrapped when the members are configured for different quorums.
 	ErrOtherQuorum = errors.New("configured for another quorum: controllerDLegerGroup and the ids of controllerDLegerPeers must be the same everywhere")

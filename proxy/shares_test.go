@@ -120,7 +120,7 @@ func TestEveryLimitHasACase(t *testing.T) {
 		covered = append(covered, c.limit)
 	}
 	check.Equal(t, "limits", fmt.Sprint(slices.Compact(covered)), fmt.Sprint(budget.OfProxy))
-	page := string(check.Must(os.ReadFile("../docs/limits.md")))
+	page := string(check.Must(os.ReadFile("../docs/operate/limits.md")))
 	check.Equal(t, "rows in the manual", strings.Count(page, "` | Proxy |")+strings.Count(page, "` | Every server |"),
 		len(budget.OfProxy))
 }

@@ -126,7 +126,7 @@ func (d *daemon) startLog() *zap.Logger {
 		d.log.Warn("configuration", zap.String("file", d.flags.file), zap.Stringer("finding", finding))
 	}
 	if len(d.open) > 0 {
-		d.log.Warn("this server is open to its network; see docs/security.md", zap.Strings("open", d.open))
+		d.log.Warn("this server is open to its network; see docs/deploy/security.md", zap.Strings("open", d.open))
 	}
 	return d.log.Logger
 }

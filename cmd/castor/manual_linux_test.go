@@ -17,7 +17,7 @@ import (
 const repositoryRoot = "../.."
 
 // recipes lists code blocks of the manual, which run in this order in one shell. tests/deploy runs
-// those of deploy.md and backup.md.
+// those of install.md and backup.md.
 var recipes = []struct {
 	page, marker  string // The first block of page that contains marker is run.
 	before, after string // Setup and checks that the page does not print.
@@ -30,17 +30,20 @@ var recipes = []struct {
 			"mqadmin resetOffsetByTime -g billing -t Orders -s 0",
 	},
 	{
-		page: "docs/pop.md", marker: "setConsumeMode", want: "POP",
+		page: "docs/develop/pop.md", marker: "setConsumeMode", want: "POP",
 		before: "mqadmin updateSubGroup -c DefaultCluster -g Billing",
 	},
-	{page: "docs/transactions.md", marker: "dedup.window", want: "success"},
+	{page: "docs/develop/transactions.md", marker: "dedup.window", want: "success"},
 	{page: "README.md", marker: "mqshutdown", want: "OK"},
-	{page: "docs/migration.md", marker: "store export", after: "cat store/config/topics.json", want: "dedup.window"},
 	{
-		page: "docs/start.md", marker: "nohup", want: "BODY: hello",
+		page: "docs/migrate/migration.md", marker: "store export", want: "dedup.window",
+		after: "cat store/config/topics.json",
+	},
+	{
+		page: "docs/start/running.md", marker: "nohup", want: "BODY: hello",
 		after: "until mqadmin printMsg -t Orders; do sleep 1; done",
 	},
-	{page: "docs/start.md", marker: "mqshutdown", want: "OK"},
+	{page: "docs/start/running.md", marker: "mqshutdown", want: "OK"},
 }
 
 // recipeSetup confines the servers to the test's loopback address and keeps their files small. The

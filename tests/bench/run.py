@@ -11,7 +11,8 @@ aim. All results are written to out/bench.json. The exit code is 1 if a measurem
   --rows PATTERN  rows by name, with * and ?; several with commas
   --floors        only the rows that have a floor, and those that the same measurements yield
   --impl IMPL     only one side
-  --write         replace the table in docs/performance.md; with --rows or --floors, keep this machine's other rows
+  --write         replace the table in docs/reference/performance.md; with --rows or --floors,
+                  keep this machine's other rows
   --rounds N      rounds for each scenario (3, but 1 for those that take long and 9 for noisy ones)
   --resume        keep the results that the last run saved in out/bench-progress.json, and measure the rest
   --list          names of the rows
@@ -55,7 +56,7 @@ def main():
     if not rows:
         raise SystemExit(f"no row is named like {options.rows}; see --list")
     if options.write:  # before half an hour of work
-        report.around_markers((REPOSITORY / "docs" / "performance.md").read_text())
+        report.around_markers((REPOSITORY / "docs/reference/performance.md").read_text())
     timing = QUICK if options.quick else FULL
     timing = dataclasses.replace(timing, rounds=options.rounds or timing.rounds, repeat_all=bool(options.rounds))
     OUT.mkdir(exist_ok=True)
@@ -71,7 +72,7 @@ def main():
            "whole": rows == ROWS}
     (OUT / "bench.json").write_text(json.dumps(run, indent=1) + "\n")
     if options.write:
-        report.write_docs(REPOSITORY / "docs", entries, run)
+        report.write_docs(REPOSITORY / "docs/reference", entries, run)
     return 1 if failures else 0
 
 

@@ -1,4 +1,5 @@
-// Package clustersim runs a whole cluster in virtual time and checks docs/guarantees.md against it.
+// Package clustersim runs a whole cluster in virtual time and checks
+// docs/develop/guarantees.md against it.
 //
 // The servers are those that ship: a name server, controllers with raft, and brokers with all their
 // services. They run in one testing/synctest bubble on a simnet network and on vfs.Mem disks. The

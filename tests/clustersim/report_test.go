@@ -16,7 +16,7 @@ const longRun = 500
 // guarantee is something that the manual promises. The run counts how often it was put to the test.
 type guarantee string
 
-// The rows of the table in docs/guarantees.md. Each is counted for both flush modes.
+// The rows of the table in docs/develop/guarantees.md. Each is counted for both flush modes.
 const (
 	processesCrash guarantee = "broker processes crash"
 	oneSurvives    guarantee = "some in-sync replicas lose power or disks"

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/deploy.md and docs/backup.md on the unpacked archive."""
+"""Runs the commands of docs/deploy/install.md and docs/operate/backup.md on the unpacked archive."""
 
 import re
 
@@ -16,7 +16,7 @@ while :; do
   wait $!
   rm broker-a.backup
 done
-{recipe("deploy.md", "Kill the master", 1)}
+{recipe("deploy/install.md", "Kill the master", 1)}
 kill -CONT $!
 wait $!
 start $master
@@ -25,7 +25,7 @@ until bin/mqadmin status | grep 'all 3 replicas'; do sleep 1; done
 
 
 def steps(*headings):
-    return "".join(recipe("deploy.md", heading) for heading in headings)
+    return "".join(recipe("deploy/install.md", heading) for heading in headings)
 
 
 class ManualTest(DeploymentTest):
@@ -62,8 +62,8 @@ class ManualTest(DeploymentTest):
 
         self.assertIn("already exists", old.sh("! bin/castor backup -g broker-a -o broker-a.backup"))
         self.assertIn('no group "other"', old.sh("! bin/castor backup -g other -o other.backup"))
-        self.assertIn("not empty", old.sh("! " + recipe("backup.md", "Restore", 1)))
-        self.assertIn("verified", old.sh("rm broker-a.backup\n" + recipe("backup.md", "Back up")))
+        self.assertIn("not empty", old.sh("! " + recipe("operate/backup.md", "Restore", 1)))
+        self.assertIn("verified", old.sh("rm broker-a.backup\n" + recipe("operate/backup.md", "Back up")))
         self.assertEqual(old.sh("stat -c '%a %n' *.backup*"), "600 broker-a.backup\n")
         old.sh("bin/castor backup -b 127.0.0.1:10931 -o - | bin/castor restore -i - -dir copy")
         self.assertIn("no problem found", old.sh("bin/castor doctor -dir copy"))
@@ -71,7 +71,7 @@ class ManualTest(DeploymentTest):
         queues = old.sh("bin/mqadmin topicStatus -t Bulk")
         old.close()
 
-        controllers = recipe("deploy.md", "Start three replicas", 1)
-        output = new.sh(controllers + recipe("backup.md", "Restore") + steps("Kill the master"))
+        controllers = recipe("deploy/install.md", "Start three replicas", 1)
+        output = new.sh(controllers + recipe("operate/backup.md", "Restore") + steps("Kill the master"))
         self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second"])
         self.assertEqual(new.sh("bin/mqadmin topicStatus -t Bulk"), queues)

@@ -73,7 +73,8 @@ class PackageTest(DeploymentTest):
         for number, machine in enumerate(machines.values()):
             machine.copy(DIST / f"castor_{VERSION}_linux_amd64.deb", f"/home/castor_{VERSION}_linux_amd64.deb")
             # systemd is not running, so the units are only enabled, and the test runs their commands.
-            machine.sh(recipe("deploy.md", "Three machines").replace("ID=n0", f"ID=n{number}").replace(" --now", ""))
+            script = recipe("deploy/install.md", "Three machines")
+            machine.sh(script.replace("ID=n0", f"ID=n{number}").replace(" --now", ""))
             self.assertNotIn("castor", machine.sh("systemd-analyze verify /lib/systemd/system/castor-*.service"))
             for role in ("namesrv", "controller", "broker"):
                 command = self.start_unit(machine, f"castor-{role}.service")

@@ -17,7 +17,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// These tests follow the recipes of docs/recovery.md and docs/backup.md.
+// These tests follow the recipes of docs/operate/recovery.md and docs/operate/backup.md.
 
 func TestAcceptingALoss(t *testing.T) {
 	t.Parallel()

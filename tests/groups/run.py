@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/retire.md under Java and gRPC load: one group, then three, then the last two.
+"""Runs the commands of docs/operate/retire.md under Java and gRPC load: one group, then three, then the last two.
 
 Each group has three replicas. During the retirement the command and the group's master are killed. The clients and the
 commands keep their default intervals, so a run takes about ten minutes. The argument is a folder to keep the logs in.
@@ -102,7 +102,7 @@ class Site:
 
 
 def printed_commands() -> list[str]:
-    block = re.search(r"```sh\n(.*?)```", (REPOSITORY / "docs/retire.md").read_text(), re.DOTALL)
+    block = re.search(r"```sh\n(.*?)```", (REPOSITORY / "docs/operate/retire.md").read_text(), re.DOTALL)
     return block[1].splitlines() if block else []
 
 

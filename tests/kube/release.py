@@ -34,7 +34,7 @@ class Release:
 
     def follow(self, heading: str, block: int = 0, replace: Mapping[str, str] = {}) -> None:
         """Runs a block of the manual, with some of its words replaced."""
-        script = manual.blocks("containers.md", heading)[block]
+        script = manual.blocks("deploy/containers.md", heading)[block]
         for old, new in replace.items():
             check(old in script, f"the commands under {heading} lack {old!r}")
             script = script.replace(old, new)

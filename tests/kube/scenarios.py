@@ -130,7 +130,7 @@ def groups(release: Release, load: Load) -> None:
     others |= dict.fromkeys(release.pods("mq-broker-b"), 0)
     load.flows()
     retired = release.pods("mq-broker-a")
-    retire, drop = manual.blocks("containers.md", "Adding and retiring a group")[1].split("&&", 1)
+    retire, drop = manual.blocks("deploy/containers.md", "Adding and retiring a group")[1].split("&&", 1)
     release.sh(retire)
     wait("the refusal of each retired broker to start again",
          lambda: all(pod.restarts and REFUSAL in pod.process.log() for pod in retired), PATIENCE, 1)

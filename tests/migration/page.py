@@ -1,4 +1,4 @@
-"""The code blocks of docs/migration.md."""
+"""The code blocks of docs/migrate/migration.md."""
 
 import os
 import re
@@ -15,7 +15,7 @@ class Page:
     """Finds each block of the numbered steps by a text that only it contains."""
 
     def __init__(self) -> None:
-        sections = re.split(r"^## ", (REPOSITORY / "docs/migration.md").read_text(), flags=re.MULTILINE)
+        sections = re.split(r"^## ", (REPOSITORY / "docs/migrate/migration.md").read_text(), flags=re.MULTILINE)
         steps = "".join(section for section in sections if section[0].isdigit())
         blocks = re.findall(r"^ *```\w+\n(.*?)^ *```", steps, re.DOTALL | re.MULTILINE)
         self.blocks = [textwrap.dedent(block) for block in blocks]

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
-"""Walks docs/migration.md under load, from clusters of Apache RocketMQ with access control: run.py [WALK...].
+"""Walks docs/migrate/migration.md under load, from clusters of Apache RocketMQ with access control: run.py [WALK...].
 
 The commands and keys come from the page. What it says in words, such as "stop the master", is done here.
 """

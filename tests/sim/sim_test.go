@@ -49,7 +49,7 @@ type world struct {
 	truth  *truth
 	parsed int64
 	// unpromised is set once the controllers, going by heartbeats, have replaced a master with a
-	// replica that had just lost power. docs/guarantees.md states that this can lose messages.
+	// replica that had just lost power. docs/develop/guarantees.md allows this loss.
 	unpromised atomic.Bool
 	// shrunk is set once a replica has been removed. The rest may then run as a pair, on one copy.
 	shrunk atomic.Bool

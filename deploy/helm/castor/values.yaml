@@ -13,10 +13,10 @@ antiAffinity: required
 topologyKey: kubernetes.io/hostname
 
 # The name of a Secret with the keys initAuthenticationUser and innerClientAuthenticationCredentials.
-# Brokers and proxies read their two users from it. See docs/security.md.
+# Brokers and proxies read their two users from it. See docs/deploy/security.md.
 usersSecret: ""
 
-# Serves remoting clients outside Kubernetes through node ports. See docs/containers.md.
+# Serves remoting clients outside Kubernetes through node ports. See docs/deploy/containers.md.
 outside:
   # The name or address at which those clients reach the nodes. If it is empty, nothing is published.
   host: ""
@@ -41,7 +41,7 @@ namesrv:
     limits: {memory: 512Mi}
 
 controller:
-  # To change this in a running cluster, follow docs/controllers.md.
+  # To change this in a running cluster, follow docs/operate/controllers.md.
   replicas: 3
   config: {}
   storage: {size: 1Gi, className: ""}

@@ -6,7 +6,7 @@
 // to equal shares, and together they stay below 1.25 times the limit. Switches divide their buffers
 // in this way (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
 //
-// docs/limits.md lists the limits.
+// docs/operate/limits.md lists the limits.
 package budget
 
 import (

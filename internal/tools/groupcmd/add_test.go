@@ -236,9 +236,10 @@ func TestReleaseNeedsNoNewGroup(t *testing.T) {
 func TestManualAddsAGroup(t *testing.T) {
 	g := startGrowing(t, nil, "a", "broker-b")
 	g.setUp("updateTopic -b @a -t Orders -a +message.type=FIFO")
-	page := manual.Pages(t, "../../..")["docs/groups.md"]
+	const name = "docs/operate/groups.md"
+	page := manual.Pages(t, "../../..")[name]
 	var out string
-	for _, c := range manual.Commands(map[string]string{"docs/groups.md": "```\n" + manual.Blocks(page)[0] + "```"}) {
+	for _, c := range manual.Commands(map[string]string{name: "```\n" + manual.Blocks(page)[0] + "```"}) {
 		if c.Program == "mqadmin" {
 			g.setUp(strings.Join(c.Args, " "))
 		} else {

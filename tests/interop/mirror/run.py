@@ -114,7 +114,7 @@ def every_kind_in_each_direction(s: Sites) -> None:
 
 
 def cut_over_and_back(s: Sites) -> None:
-    """The recipe of docs/mirror.md, with mirrors in both directions."""
+    """The recipe of docs/migrate/mirror.md, with mirrors in both directions."""
     old, new = s.old, s.single
     s.fill(old, "Orders", 30)
     there, back = Mirror(s, old, new, "Orders"), Mirror(s, new, old.replace("127.0.0.1", "localhost"), "Orders")
