@@ -4,7 +4,7 @@
 // session and appends blocks (view.go) to a page, which a single html/template renders. A GET
 // request changes nothing in the cluster. The only script refreshes live pages.
 //
-// English text has the type label and is the key of its translation in assets/zh.json. Data from
+// English text has the type label and is the key of its translation in assets/zh. Data from
 // the cluster is never translated or treated as markup.
 //
 // Server.Run owns all goroutines: the HTTP server, the sampler of the plots, and resend jobs.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"html/template"
@@ -138,4 +139,37 @@ func drawPlot(samples []sample, index int) (template.HTML, error) {
 	var svg strings.Builder
 	err := chart.Render(chartdraw.SVG, &svg)
 	return template.HTML(svg.String()), err
+}
+
+// sparkline shows a trend from zero to its highest value. NaN is a gap.
+func sparkline(values []float64) cell {
+	const width, height = 80, 20
+	top := 0.0
+	for _, v := range values {
+		if v > top {
+			top = v
+		}
+	}
+	if len(values) < 2 {
+		return cell{}
+	}
+	return cell{Trend: linePath(values, func(i int) (x, y float64) {
+		return float64(i) * width / float64(len(values)-1), (1 - values[i]/cmp.Or(top, 1)) * height
+	})}
+}
+
+// linePath returns the SVG path through the values. A value between two gaps becomes a dot.
+func linePath(values []float64, place func(i int) (x, y float64)) string {
+	var path strings.Builder
+	for i, v := range values {
+		if math.IsNaN(v) {
+			continue
+		}
+		if x, y := place(i); i == 0 || math.IsNaN(values[i-1]) {
+			fmt.Fprintf(&path, "M%.1f %.1fh0", x, y)
+		} else {
+			fmt.Fprintf(&path, "L%.1f %.1f", x, y)
+		}
+	}
+	return path.String()
 }

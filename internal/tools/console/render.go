@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"html/template"
+	"io/fs"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 
@@ -19,9 +19,6 @@ import (
 //go:embed assets
 var assets embed.FS
 
-//go:embed assets/zh.json
-var chineseJSON []byte
-
 const languageCookie = "castor-language"
 
 // The assets are parsed on first use, because the same binary also runs as a broker.
@@ -30,33 +27,24 @@ var (
 		functions := template.FuncMap{"cell": func(p *page, value any) cell {
 			c := toCell(value)
 			c.Text += p.T(c.Label)
+			if c.TimeMs > 0 {
+				c.Text = formatTime(c.TimeMs)
+			}
 			return c
 		}}
 		return template.Must(template.New("page.html").Funcs(functions).ParseFS(assets, "assets/page.html"))
 	})
 	chinese = sync.OnceValue(func() (texts map[label]string) {
-		if err := json.Unmarshal(chineseJSON, &texts); err != nil {
-			panic(err)
+		files, _ := fs.Glob(assets, "assets/zh/*.json")
+		for _, name := range files {
+			data, _ := assets.ReadFile(name)
+			if err := json.Unmarshal(data, &texts); err != nil {
+				panic(fmt.Errorf("%s: %w", name, err))
+			}
 		}
 		return texts
 	})
 )
-
-// menu lists the sections with the prefixes of their paths. The first prefix is the link.
-var menu = []struct {
-	label label
-	paths []string
-}{
-	{"Consumers", []string{"/groups", "/group", "/client"}},
-	{"Messages", []string{"/messages", "/message"}},
-	{"Timers", []string{"/timers"}},
-	{"Transactions", []string{"/transactions"}},
-	{"Dead letters", []string{"/dead", "/job"}},
-	{"Reset offsets", []string{"/reset"}},
-	{"Topics", []string{"/topics", "/topic"}},
-	{"Users and rules", []string{"/users", "/user", "/rule"}},
-	{"Quotas", []string{"/quotas"}},
-}
 
 // T translates a label and fills in its arguments.
 func (p *page) T(text label, args ...any) string {
@@ -94,12 +82,8 @@ func (r *request) render(err error) {
 		r.Notices = append(r.Notices, notice{bad, "The request failed.", err.Error()})
 		r.Title = cmp.Or(r.Title, r.T("Error"))
 	}
-	if path := r.http.URL.Path; r.session != nil {
-		r.Menu = []menuItem{{"Cluster", "/", path == "/" || path == "/switch"}}
-		for _, section := range menu {
-			current := slices.ContainsFunc(section.paths, func(p string) bool { return strings.HasPrefix(path, p) })
-			r.Menu = append(r.Menu, menuItem{section.label, section.paths[0], current})
-		}
+	if r.session != nil {
+		r.Menu = menuAt(r.http.URL.Path)
 	}
 	r.OtherLang = r.hrefWith("lang", map[string]string{"en": "zh", "zh": "en"}[r.Lang])
 	var out bytes.Buffer

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -55,10 +56,8 @@ type Server struct {
 
 // routes maps URL patterns to handlers.
 func routes() map[string]func(*request) error {
-	return map[string]func(*request) error{
+	table := map[string]func(*request) error{
 		"GET /{$}": showCluster, "POST /switch": switchMaster,
-
-		"GET /groups": showGroups, "GET /group": showGroup, "GET /client": showClient,
 
 		"GET /messages": searchMessages, "GET /message": showMessage, "GET /message/body": downloadBody,
 		"GET /timers": showTimers, "GET /transactions": showTransactions,
@@ -66,18 +65,15 @@ func routes() map[string]func(*request) error {
 		"GET /dead": showDeadLetterGroups, "GET /dead/group": showDeadLetters,
 		"GET /dead/export": exportDeadLetters, "POST /dead/resend": resendDeadLetters,
 		"GET /job": showJob, "POST /job/stop": stopJob,
-		"GET /reset": previewReset, "POST /reset": resetOffsets,
 
-		"GET /topics": showTopics, "GET /topic": showTopic, "POST /topic/send": sendMessage,
-		"GET /topic/edit": editTopic, "POST /topic/edit": saveTopic, "POST /topic/delete": deleteTopic,
-		"GET /group/edit": editGroup, "POST /group/edit": saveGroup, "POST /group/delete": deleteGroup,
 		"GET /users": showUsers, "POST /users": createUser,
 		"GET /user": showUser, "POST /user": updateUser, "POST /user/delete": deleteUser,
 		"POST /rule": saveRule, "POST /rule/delete": deleteRule,
-		"GET /quotas": showQuotas, "POST /quotas": saveQuota,
 
 		"GET /login": showLogin, "POST /login": logIn, "POST /logout": logOut,
 	}
+	maps.Copy(table, pageRoutes())
+	return table
 }
 
 // New binds the port. The caller must call Run.

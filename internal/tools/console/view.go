@@ -30,7 +30,7 @@ const (
 type page struct {
 	Lang, User, Title string
 	OtherLang         string // The URL of this page in the other language.
-	Menu              []menuItem
+	Menu              []menuSection
 	RefreshSeconds    int
 	Actions           []cell
 	Notices           []notice
@@ -85,6 +85,8 @@ type cell struct {
 	Post    bool
 	Tone    tone
 	Numeric bool
+	TimeMs  int64  // A time, which is shown in the viewer's zone.
+	Trend   string // The SVG path of a sparkline.
 }
 
 func link(text, target string) cell         { return cell{Text: text, URL: target} }
@@ -93,6 +95,27 @@ func button(text label, target string) cell { return cell{Label: text, URL: targ
 func badge(t tone, text label) cell         { return cell{Label: text, Tone: t} }
 func topicLink(name string) cell            { return link(name, href("/topic", "topic", name)) }
 func groupLink(name string) cell            { return link(name, href("/group", "group", name)) }
+
+// unknownCell stands for a figure that could not be read.
+func unknownCell() cell { return cell{Label: "Unknown", Tone: neutral} }
+
+// timeCell shows a time in the viewer's zone, or a dash if there is none.
+func timeCell(ms int64) cell { return cell{Text: "–", TimeMs: ms} }
+
+// bytesCell shows a size in binary units. A negative size is unknown.
+func bytesCell(n int64) cell {
+	if n < 0 {
+		return unknownCell()
+	}
+	if n < 1024 {
+		return cell{Text: fmt.Sprint(n, " B"), Numeric: true}
+	}
+	size, unit := float64(n)/1024, 0
+	for ; size >= 1023.95; unit++ {
+		size /= 1024
+	}
+	return cell{Text: fmt.Sprintf("%.1f %ciB", size, "KMGTPE"[unit]), Numeric: true}
+}
 
 func toCell(value any) cell {
 	switch v := value.(type) {
@@ -147,7 +170,7 @@ func (t *table) add(values ...any) {
 	row := make([]cell, len(values))
 	for i, v := range values {
 		row[i] = toCell(v)
-		t.Columns[i].Numeric = row[i].Numeric
+		t.Columns[i].Numeric = t.Columns[i].Numeric || row[i].Numeric
 	}
 	t.Rows = append(t.Rows, row)
 }
@@ -193,6 +216,7 @@ type field struct {
 	Type, Name, Value string
 	Required          bool
 	Options           []option
+	Suggest           string // The kind of name to suggest.
 }
 
 // option is a choice of a select field. Without a label it shows its value.
@@ -232,6 +256,20 @@ func (f field) required() field {
 
 func (r *request) textField(text label, name string) field {
 	return input("text", text, name, r.text(name))
+}
+
+// topicField returns an input that suggests the names of topics.
+func (r *request) topicField(name string) field {
+	f := r.textField("Topic", name)
+	f.Suggest = "topic"
+	return f
+}
+
+// groupField returns an input that suggests the names of consumer groups.
+func (r *request) groupField(name string) field {
+	f := r.textField("Consumer group", name)
+	f.Suggest = "group"
+	return f
 }
 
 func (r *request) timeField(text label, name string) field {
