@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -40,6 +42,13 @@ func status(t *tool) error {
 		return errors.New(strings.Join(s.Problems, "; "))
 	}
 	return err
+}
+
+// WriteStatus prints the text form of a status.
+func WriteStatus(w io.Writer, s *adminclient.Status) {
+	t := &tool{out: bufio.NewWriter(w), terminal: true}
+	t.printStatus(s)
+	_ = t.out.Flush()
 }
 
 func (t *tool) printStatus(s *adminclient.Status) {

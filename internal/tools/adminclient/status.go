@@ -21,9 +21,28 @@ type Status struct {
 	NameServers []NameServerStatus `json:"nameServers"`
 	Quorums     []QuorumStatus     `json:"quorums"`
 	Groups      []GroupStatus      `json:"groups"`
+	// Alerts has the critical alerts first, and a limited number of each name.
+	Alerts []Alert `json:"alerts"`
+	// MoreAlerts counts by name the alerts that are left out.
+	MoreAlerts map[string]int `json:"moreAlerts,omitempty"`
+	// Unchecked names the servers whose alerts are unknown although they answer, each with the reason.
+	Unchecked []string `json:"unchecked,omitempty"`
 	// Differences is left to the caller, since DifferingSettings costs more than the rest.
 	Differences []string `json:"differences,omitempty"`
 }
+
+// AllWell reports whether there is no problem, no warning and nothing that could not be checked.
+func (s *Status) AllWell() bool { return s.Healthy && len(s.Alerts) == 0 && len(s.Unchecked) == 0 }
+
+// Unknown stands in for a figure of a replica that could not be read.
+const Unknown = -1
+
+// A server's Version is "Castor " or "Apache RocketMQ " and a number, or one of these. It is empty
+// if the server does not answer.
+const (
+	VersionOlder   = "an older Castor"
+	VersionUnknown = "Apache RocketMQ or an older Castor"
+)
 
 // NameServerStatus describes a name server.
 type NameServerStatus struct {
@@ -32,6 +51,7 @@ type NameServerStatus struct {
 	Error   string   `json:"error,omitempty"`
 	// Listener is the name of the named listener at Addr, or empty for listenPort.
 	Listener string `json:"listener,omitempty"`
+	Version  string `json:"version,omitempty"`
 }
 
 // QuorumStatus describes a quorum of controllers.
@@ -43,10 +63,11 @@ type QuorumStatus struct {
 
 // ControllerStatus describes a controller.
 type ControllerStatus struct {
-	ID     string `json:"id"`
-	Addr   string `json:"addr"`
-	Leader bool   `json:"leader"`
-	Error  string `json:"error,omitempty"`
+	ID      string `json:"id"`
+	Addr    string `json:"addr"`
+	Leader  bool   `json:"leader"`
+	Error   string `json:"error,omitempty"`
+	Version string `json:"version,omitempty"`
 }
 
 // GroupStatus describes the brokers of one name.
@@ -66,7 +87,8 @@ type GroupStatus struct {
 	Replicas           []ReplicaStatus `json:"replicas"`
 }
 
-// ReplicaStatus describes a broker.
+// ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the broker
+// answers, and BehindBytes is Unknown unless its master does too.
 type ReplicaStatus struct {
 	Zone             string `json:"zone,omitempty"`
 	ID               int64  `json:"id"` // The controllers' id if known, else the name servers'.
@@ -80,11 +102,17 @@ type ReplicaStatus struct {
 	Error            string `json:"error,omitempty"`     // Why the broker is absent.
 	Note             string `json:"note,omitempty"`      // A special duty or state of a replica.
 	Retention        string `json:"retention,omitempty"` // The pin that holds up retention.
+	Version          string `json:"version,omitempty"`
+	// Stale marks an id whose address another id has taken. Error is set too.
+	Stale bool `json:"stale,omitempty"`
+	// RemoveCommand removes the id from the controllers. It is set if they miss its heartbeat.
+	RemoveCommand string `json:"removeCommand,omitempty"`
 }
 
 // assess derives the report from the responses.
 func (s *survey) assess() *Status {
 	st := &Status{Problems: []string{}, NameServers: s.nameServers, Quorums: []QuorumStatus{}, Groups: []GroupStatus{}}
+	st.Alerts = []Alert{}
 	for _, q := range s.quorums {
 		st.Quorums = append(st.Quorums, q.QuorumStatus)
 	}
