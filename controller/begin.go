@@ -44,7 +44,7 @@ var (
 	// nobody else has, so it must not take part as if nothing had been.
 	ErrLostLog = errors.New("the quorum knows this controller, but its log is gone: remove it from the quorum, " +
 		"and when the others no longer list it, add it again under the same id or another " +
-		"(see docs/operate/controllers.md); " +
+		"(see docs/operate/maintenance.md); " +
 		"if most controllers have lost their logs, first run mqadmin reviveQuorum on one that has not")
 	// ErrOtherQuorum is wrapped when the members are configured for different quorums.
 	ErrOtherQuorum = errors.New("configured for another quorum: controllerDLegerGroup and the ids of controllerDLegerPeers must be the same everywhere")

@@ -33,10 +33,10 @@ var recipes = []struct {
 		page: "docs/develop/pop.md", marker: "setConsumeMode", want: "POP",
 		before: "mqadmin updateSubGroup -c DefaultCluster -g Billing",
 	},
-	{page: "docs/develop/transactions.md", marker: "dedup.window", want: "success"},
+	{page: "docs/develop/sending.md", marker: "dedup.window", want: "success"},
 	{page: "README.md", marker: "mqshutdown", want: "OK"},
 	{
-		page: "docs/migrate/migration.md", marker: "store export", want: "dedup.window",
+		page: "docs/migrate/stores.md", marker: "store export", want: "dedup.window",
 		after: "cat store/config/topics.json",
 	},
 	{

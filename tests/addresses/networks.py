@@ -1,4 +1,4 @@
-"""The recipe of docs/deploy/routes.md in network namespaces: containers on a bridge, and a client behind NAT."""
+"""The recipe of docs/deploy/network.md in network namespaces: containers on a bridge, and a client behind NAT."""
 
 import contextlib
 import json
@@ -22,7 +22,7 @@ KEYS: Fields = {**TOLERANT, **FEATURES, "transactionCheckInterval": 1000, "trans
 
 def recipe() -> dict[str, dict[str, Any]]:
     """Returns the services of the manual's Compose file, whose values are written as JSON."""
-    page = (REPOSITORY / "docs/deploy/routes.md").read_text()
+    page = (REPOSITORY / "docs/deploy/network.md").read_text()
     services = re.findall(r"^  (\w+):\n    environment: (.*)\n    ports: (.*)$", page, re.MULTILINE)
     expect(len(services), 6, "the services of the recipe")
     return {name: {"environment": json.loads(env), "ports": json.loads(ports)} for name, env, ports in services}

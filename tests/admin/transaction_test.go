@@ -5,7 +5,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// transactions follows the recipes of docs/develop/transactions.md.
+// transactions follows the recipes of docs/develop/sending.md#transactions.
 func transactions(c *cluster, m *member) {
 	c.must("updateTopic -c DefaultCluster -t orders -a +dedup.window.seconds=60", "success")
 	m.call(c, code.SendMessage, &header.SendMessageRequest{

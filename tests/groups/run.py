@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/operate/retire.md under Java and gRPC load: one group, then three, then the last two.
+"""Runs the commands of docs/operate/groups.md under Java and gRPC load: one group, three, and the last two.
 
 Each group has three replicas. During the retirement the command and the group's master are killed. The clients and the
 commands keep their default intervals, so a run takes about ten minutes. The argument is a folder to keep the logs in.
 """
 
 import contextlib
-import re
 import shlex
 import sys
 import tempfile
@@ -17,7 +16,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
 from tests.groups.load import TYPES, Stream
-from tests.lib import BIN, REPOSITORY, builds, frames
+from tests.lib import BIN, builds, frames, manual
 from tests.lib.checks import check, expect, wait
 from tests.lib.clusters import SMALL_SEGMENTS, TOLERANT, Cluster
 from tests.lib.drivers import Driver
@@ -102,8 +101,7 @@ class Site:
 
 
 def printed_commands() -> list[str]:
-    block = re.search(r"```sh\n(.*?)```", (REPOSITORY / "docs/operate/retire.md").read_text(), re.DOTALL)
-    return block[1].splitlines() if block else []
+    return manual.blocks("operate/groups.md", "Retiring a group")[0].splitlines()
 
 
 def walk(directory: Path) -> None:

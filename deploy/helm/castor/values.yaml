@@ -41,7 +41,7 @@ namesrv:
     limits: {memory: 512Mi}
 
 controller:
-  # To change this in a running cluster, follow docs/operate/controllers.md.
+  # To change this in a running cluster, follow docs/operate/maintenance.md.
   replicas: 3
   config: {}
   storage: {size: 1Gi, className: ""}

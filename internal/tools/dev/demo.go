@@ -63,7 +63,7 @@ func (c *Cluster) Demonstrate(ctx context.Context, out io.Writer) error {
 	}
 	d.printf("cluster", "restarted the killed broker; all %d replicas are in sync", Replicas)
 	d.out.Printf("\nAll %d messages arrived, in order. These two clients look up the master again after an error;\n"+
-		"docs/develop/failover.md says what official clients see.", demoMessages)
+		"docs/develop/guarantees.md says what official clients see.", demoMessages)
 	return nil
 }
 

@@ -82,7 +82,7 @@ class Story:
             broker.end()
 
     def store_import(self) -> None:
-        """Follows the recipe of docs/deploy/dledger.md."""
+        """Follows the recipe of docs/deploy/topologies.md#dledger-files."""
         group, leader, old = self.group, self.leader, self.leader.directory / "old"
         out = castor_fails("broker", "-c", leader.conf)
         check("castor store import" in out, out)
