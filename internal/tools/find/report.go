@@ -1,0 +1,20 @@
+// Package find answers the question "where is my message?". It asks the master of every broker group
+// for the messages with a key or an id, and joins the answers, since the retries of a message can be
+// on another group than the message.
+package find
+
+import "github.com/castor-mq/castor/internal/rocketmq/adminext"
+
+// The brokers' types are those of a report. Package adminext has the constants.
+type (
+	Query      = adminext.FindRequest
+	Match      = adminext.Match
+	GroupState = adminext.GroupState
+)
+
+// Report is the result of a search. Its JSON form is the output of castor find.
+type Report struct {
+	Matches []Match `json:"matches"` // Newest first.
+	// Gaps is empty if the search was complete.
+	Gaps []adminext.Gap `json:"gaps"`
+}
