@@ -36,7 +36,6 @@ func runChaosBroker(ctx context.Context, args []string) error {
 }
 
 func runBrokerOn(ctx context.Context, args []string, fs vfs.FS, clk clock.Clock) error {
-	memlimit.LimitHeapGrowth()
 	return runDaemon(ctx, "broker", args, func(ctx context.Context, d *daemon) error {
 		return startBroker(ctx, d, fs, clk)
 	})
@@ -44,6 +43,7 @@ func runBrokerOn(ctx context.Context, args []string, fs vfs.FS, clk clock.Clock)
 
 // startBroker loads the configuration, and then runs the broker or its supervisor.
 func startBroker(ctx context.Context, d *daemon, fs vfs.FS, clk clock.Clock) error {
+	memlimit.LimitHeapGrowth()
 	cfg, findings, err := loadBroker(d)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func startBroker(ctx context.Context, d *daemon, fs vfs.FS, clk clock.Clock) err
 	if hasCompanions && supervisor.Wanted(cfg.SupervisorMode) {
 		exitCode, err := supervisor.Run(ctx, d.log.Named("supervisor"))
 		if err == nil {
-			d.pid.Remove()
+			d.removePids()
 			os.Exit(exitCode)
 		}
 		return err

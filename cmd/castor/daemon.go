@@ -39,12 +39,12 @@ func done(err error) error {
 
 // daemon holds the parts that all server processes have in common.
 type daemon struct {
-	kind     string // One of serverKinds. It names the pid file and the log file.
+	kind     string // The one of serverKinds that was typed.
 	flags    *serverFlags
 	findings []conf.Finding
 	open     []string // See exposures.
 	log      *serverlog.Log
-	pid      *pidfile.File
+	pids     []*pidfile.File
 	proxy    *conf.Proxy // Set if a proxy runs with the broker.
 }
 
@@ -76,12 +76,27 @@ func runDaemon(ctx context.Context, kind string, args []string, run func(context
 		d.log.RecordFailure(err)
 	}
 	d.log.Close()
-	d.pid.Remove()
+	d.removePids()
 	return err
 }
 
-// accept handles -p, -m and -strict. If the server is to run, it writes the pid file.
-func (d *daemon) accept(findings []conf.Finding, components ...conf.Component) (err error) {
+// kinds returns the names of the pid files and the log files. A process in local mode is a broker
+// and a proxy, whichever command started it.
+func (d *daemon) kinds() []string {
+	if d.proxy != nil {
+		return []string{"broker", "proxy"}
+	}
+	return []string{d.kind}
+}
+
+func (d *daemon) removePids() {
+	for _, pid := range d.pids {
+		pid.Remove()
+	}
+}
+
+// accept handles -p, -m and -strict. If the server is to run, it writes the pid files.
+func (d *daemon) accept(findings []conf.Finding, components ...conf.Component) error {
 	f := d.flags
 	hasSource := func(f conf.Finding) bool { return f.Source != "" } // Others describe a default.
 	refuse := f.strict && (len(f.warnings) > 0 || slices.ContainsFunc(findings, hasSource))
@@ -103,18 +118,25 @@ func (d *daemon) accept(findings []conf.Finding, components ...conf.Component) (
 	d.findings, d.open = findings, exposures(components...)
 	// A supervisor holds the file for its child, so it is also found while it restarts the child.
 	if dir := runDir(); dir != off && !supervisor.IsChild() {
-		if d.pid, err = pidfile.Create(dir, d.kind); err != nil {
-			d.log.Warn("no pid file, so mqshutdown will not find this process; set CASTOR_RUN_DIR", zap.Error(err))
+		for _, kind := range d.kinds() {
+			pid, err := pidfile.Create(dir, kind)
+			if err != nil {
+				d.log.Warn("no pid file, so mqshutdown will not find this process; set CASTOR_RUN_DIR", zap.Error(err))
+				break
+			}
+			d.pids = append(d.pids, pid)
 		}
 	}
 	return nil
 }
 
-// startLog opens the log file, and logs the version and the warnings about the configuration.
+// startLog opens the log files, and logs the version and the warnings about the configuration.
 func (d *daemon) startLog() *zap.Logger {
 	if dir := logDir(); dir != off {
-		if err := d.log.OpenFile(dir, d.kind); err != nil {
-			d.log.Warn("logging to standard output only; set CASTOR_LOG_DIR", zap.Error(err))
+		for _, kind := range d.kinds() {
+			if err := d.log.OpenFile(dir, kind); err != nil {
+				d.log.Warn("there is no "+kind+".log; set CASTOR_LOG_DIR", zap.Error(err))
+			}
 		}
 	}
 	d.log.Info(versionLine())

@@ -163,3 +163,32 @@ func TestProxyReadsTheFilesOfItsInstallation(t *testing.T) {
 	c.run("sh bin/mqbroker -n HOST:9876 --enable-proxy -p", 0, "\nbrokerName=installed\n")
 	c.run("ROCKETMQ_HOME=/ sh bin/mqproxy -n HOST:9876 -p", 0, "\ngrpcServerPort=8081\n")
 }
+
+func TestLocalModeIsABrokerAndAProxy(t *testing.T) {
+	c := install(t, 79)
+	c.boot("names", "sh mqnamesrv", "")
+	const keys = smallBroker + "namesrvAddr=HOST:9876 bindAddress=HOST"
+	c.run(`printf '%s\n' `+keys+` >b.conf && echo '{"proxyMode": "local", "brokerConfigPath": "b.conf"}' >p.json`, 0, "")
+	for i, way := range []struct{ line, stop string }{
+		{"mqbroker --enable-proxy -c b.conf", "proxy"},
+		{"mqproxy -pm local -bc b.conf", "broker"},
+		{"mqproxy -pc p.json", "broker"},
+	} {
+		server := c.shell("exec sh " + way.line)
+		check.NoError(t, server.Start())
+		t.Cleanup(func() { _, _ = server.Process.Kill(), server.Wait() })
+		for _, name := range []string{"broker", "proxy"} {
+			c.awaitLog("logs/rocketmqlogs/"+name, "boot success", i+1)
+			c.awaitLog("logs/rocketmqlogs/"+name, proxyBootLine, i+1)
+		}
+		c.run("sh mqshutdown "+way.stop, 0, fmt.Sprintf("mq%s(%d) OK", way.stop, server.Process.Pid))
+		check.NoError(t, server.Wait())
+		c.run("ls .castor/run | grep -v namesrv", 1, "")
+	}
+
+	// Outside local mode, each has only its own name.
+	broker := c.boot("alone", "sh mqbroker -n HOST:9876", smallBroker)
+	c.run("sh mqshutdown proxy", 1, "No mqproxy running.")
+	c.run("grep -c 'boot success' logs/rocketmqlogs/proxy.log", 0, "3")
+	c.run("sh mqshutdown broker", 0, fmt.Sprintf("mqbroker(%d) OK", broker.Process.Pid))
+}

@@ -47,12 +47,8 @@ func Create(dir, kind string) (*File, error) {
 	return &File{f}, nil
 }
 
-// Remove deletes the file. It does nothing if f is nil.
-func (f *File) Remove() {
-	if f != nil {
-		_, _ = os.Remove(f.file.Name()+suffix), f.file.Close()
-	}
-}
+// Remove deletes the file.
+func (f *File) Remove() { _, _ = os.Remove(f.file.Name()+suffix), f.file.Close() }
 
 func content(pid int) string {
 	host, _ := os.Hostname()

@@ -1,4 +1,4 @@
-// Package serverlog writes a server's log to standard output and to a rotating file.
+// Package serverlog writes a server's log to standard output and to rotating files.
 package serverlog
 
 import (
@@ -26,7 +26,7 @@ type Log struct {
 	*zap.Logger
 	json    bool
 	console io.Writer
-	file    rotatingFile
+	files   fileSet
 	toFile  zapcore.Core
 }
 
@@ -44,7 +44,7 @@ func New(console io.Writer, level string, json bool) (*Log, error) {
 	}
 	output := zapcore.Lock(zapcore.AddSync(console))
 	l := &Log{json: json, console: output}
-	l.toFile = zapcore.NewCore(encoder, zapcore.AddSync(&l.file), minimum)
+	l.toFile = zapcore.NewCore(encoder, zapcore.AddSync(&l.files), minimum)
 	core := zapcore.NewTee(zapcore.NewCore(encoder, output, minimum), l.toFile)
 	// Sampling by message keeps a misbehaving peer from filling the disk.
 	core = zapcore.NewSamplerWithOptions(core, time.Second, 100, 1000)
@@ -72,32 +72,36 @@ func (l *Log) OpenFile(dir, name string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	err := l.file.open(dir, name+".log")
+	err := l.files.add(dir, name+".log")
 	for n := 2; errors.Is(err, unix.EWOULDBLOCK); n++ {
-		err = l.file.open(dir, fmt.Sprintf("%s.%d.log", name, n))
+		err = l.files.add(dir, fmt.Sprintf("%s.%d.log", name, n))
 	}
 	return err
 }
 
-// Close closes the file.
+// Close closes the files.
 func (l *Log) Close() {
-	l.file.mu.Lock()
-	defer l.file.mu.Unlock()
-	if l.file.out != nil {
-		_, _ = l.file.out.Close(), l.file.lock.Close()
-		l.file.out = nil
+	l.files.mu.Lock()
+	defer l.files.mu.Unlock()
+	for _, r := range l.files.open {
+		_, _ = r.out.Close(), r.lock.Close()
 	}
+	l.files.open = nil
 }
 
-// rotatingFile discards its input until it is opened.
+// fileSet writes each line to all of its files.
+type fileSet struct {
+	mu   sync.Mutex
+	open []*rotatingFile
+}
+
 type rotatingFile struct {
-	mu      sync.Mutex
 	out     *lumberjack.Logger
 	lock    *os.File
 	failing bool
 }
 
-func (r *rotatingFile) open(dir, name string) error {
+func (s *fileSet) add(dir, name string) error {
 	lock, err := os.OpenFile(filepath.Join(dir, "."+name+".lock"), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return err
@@ -110,24 +114,23 @@ func (r *rotatingFile) open(dir, name string) error {
 	if err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.lock = lock
-	r.out = &lumberjack.Logger{Filename: f.Name(), MaxSize: fileMiB, MaxBackups: rotatedFiles, Compress: true}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &lumberjack.Logger{Filename: f.Name(), MaxSize: fileMiB, MaxBackups: rotatedFiles, Compress: true}
+	s.open = append(s.open, &rotatingFile{out: out, lock: lock})
 	return f.Close()
 }
 
-// Write reports only the first of a series of failures.
-func (r *rotatingFile) Write(line []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.out == nil {
-		return len(line), nil
+// Write reports only the first of a file's series of failures.
+func (s *fileSet) Write(line []byte) (n int, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.open {
+		_, writeErr := r.out.Write(line)
+		if writeErr != nil && !r.failing {
+			fmt.Fprintln(os.Stderr, "castor: cannot write the log file:", writeErr)
+		}
+		r.failing, err = writeErr != nil, errors.Join(err, writeErr)
 	}
-	n, err := r.out.Write(line)
-	if err != nil && !r.failing {
-		fmt.Fprintln(os.Stderr, "castor: cannot write the log file:", err)
-	}
-	r.failing = err != nil
-	return n, err
+	return len(line), err
 }

@@ -18,7 +18,7 @@ func TestFileRotates(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	l.file.out.Compress = false // Compression would outlast the test.
+	l.files.open[0].out.Compress = false // Compression would outlast the test.
 	if err := os.Truncate(path, fileMiB<<20); err != nil {
 		t.Fatal(err)
 	}
