@@ -34,6 +34,7 @@ archives:
     files:
       - {src: out/release/bin, dst: bin}
       - {src: out/release/conf, dst: conf}
+      - {src: "out/release/{{ .Os }}_{{ .Arch }}/THIRD_PARTY_NOTICES", dst: THIRD_PARTY_NOTICES}
       - deploy/helm
       - deploy/systemd
       - docs
@@ -55,6 +56,7 @@ nfpms:
       - {src: deploy/debian/*.conf, dst: /etc/castor/, type: config|noreplace}
       - {src: docs, dst: /usr/share/doc/castor/docs, type: tree}
       - {src: LICENSE, dst: /usr/share/doc/castor/copyright}
+      - {src: "out/release/{{ .Os }}_{{ .Arch }}/THIRD_PARTY_NOTICES", dst: /usr/share/doc/castor/THIRD_PARTY_NOTICES}
     scripts:
       postinstall: deploy/debian/postinst
       preremove: deploy/debian/prerm

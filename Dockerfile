@@ -5,10 +5,13 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG TARGETARCH
+# The default comes from .git, which a git worktree lacks. `make image` works there too.
 ARG VERSION
 RUN deploy/stage out/image && cp deploy/docker/*.sh out/image/bin/ && cp LICENSE out/image/
-RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -o out/image/bin/castor \
-    -ldflags "-s -w -X main.version=$VERSION" ./cmd/castor
+RUN CGO_ENABLED=0 go run -trimpath ./internal/tools/gen/notices -target linux_${TARGETARCH:-$(go env GOARCH)} \
+    ./cmd/castor >out/image/THIRD_PARTY_NOTICES
+RUN version=$(scripts/version) && CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
+    -o out/image/bin/castor -ldflags "-s -w -X main.version=$version" ./cmd/castor
 
 FROM debian:bookworm-slim
 ENV ROCKETMQ_VERSION=5.5.0

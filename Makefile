@@ -3,12 +3,13 @@ BIN   := bin
 PKGS  := ./...
 # The binary of the fault runs asserts its invariants.
 CHECKED := $(BIN)/checked/castor
+BUILD := version=$$(scripts/version) && CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-X main.version=$$version"
 
 build: ## build bin/castor and the mq* scripts beside it
-	CGO_ENABLED=0 go build -trimpath -o $(BIN)/castor ./cmd/castor && $(BIN)/castor scripts
+	$(BUILD) -o $(BIN)/castor ./cmd/castor && $(BIN)/castor scripts
 
 checked: ## build bin/checked/castor, which asserts its invariants
-	CGO_ENABLED=0 go build -trimpath -tags invariants -o $(CHECKED) ./cmd/castor
+	$(BUILD) -tags invariants -o $(CHECKED) ./cmd/castor
 
 dev: build ## run a cluster in one process and watch a producer and a consumer go through a failover
 	$(BIN)/castor dev
@@ -102,7 +103,11 @@ bench: build ## ratios against Apache RocketMQ, RabbitMQ, JetStream and the firs
 release: ## archives, Debian packages and checksums in dist/ (VERSION=1.2.3, TARGETS=linux_amd64); needs goreleaser
 	scripts/release
 
-deploy-test: release ## run the packages, the container files and the deploy page; needs root
+.PHONY: image
+image: ## the container image castor (IMAGE=name:tag); needs docker
+	version=$$(scripts/version) && docker build --build-arg VERSION=$$version -t $(or $(IMAGE),castor) .
+
+deploy-test: release ## run the packages, the container files and the manual's tasks; needs root
 	tests/deploy/run
 
 .PHONY: kube-test

@@ -7,22 +7,28 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/format"
+	build "github.com/castor-mq/castor/internal/version"
 )
 
-// version is set by a release build with -ldflags "-X main.version=1.2.3".
+// version is set by make and by the Dockerfile, with -ldflags "-X main.version=1.2.3".
 var version string
 
-// versionLine describes this binary. Other builds than releases show the module version, which the
-// go command derives from the commit.
-func versionLine() string {
+// Other builds have the module version, which the go command derives from the commit if it can.
+func init() {
 	module := ""
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "(devel)" {
-		module = info.Main.Version
+		module = strings.TrimPrefix(info.Main.Version, "v")
 	}
+	build.Castor = cmp.Or(version, module, "devel")
+}
+
+// versionLine describes this binary.
+func versionLine() string {
 	return fmt.Sprintf("castor %s (format level %d, %s, %s/%s)",
-		cmp.Or(version, module, "devel"), format.Current, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+		build.Castor, format.Current, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 func runVersion(_ context.Context, args []string) error {

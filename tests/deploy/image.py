@@ -9,7 +9,7 @@ from pathlib import Path
 from string import Template
 
 from tests.deploy.machine import Machine, run
-from tests.deploy.support import REPOSITORY, VERSION
+from tests.deploy.support import REPOSITORY
 
 
 @functools.cache
@@ -28,11 +28,12 @@ def build() -> tuple[Machine, list[str]]:
 
 def _compile(stage: list[tuple[str, str]]) -> Path:
     source = Path(tempfile.mkdtemp())
-    ignored = [f"--exclude=./{pattern}" for pattern in (REPOSITORY / ".dockerignore").read_text().split()]
+    patterns = (REPOSITORY / ".dockerignore").read_text().splitlines()
+    ignored = [f"--exclude=./{pattern}" for pattern in patterns if not pattern.startswith("#")]
     run("sh", "-c", f"tar -c {shlex.join(ignored)} . | tar -x -C {source}", cwd=REPOSITORY)
     for instruction, argument in stage:
         if instruction == "RUN":
-            run("sh", "-c", argument, cwd=source, env={**os.environ, "TARGETARCH": "amd64", "VERSION": VERSION})
+            run("sh", "-c", argument, cwd=source, env={**os.environ, "TARGETARCH": "amd64"})
     return source
 
 

@@ -6,7 +6,7 @@ import shutil
 import signal
 import unittest
 
-from tests.deploy.machine import Machine
+from tests.deploy.machine import Machine, run
 from tests.lib import REPOSITORY, manual
 from tests.lib.checks import Failed, until
 
@@ -45,6 +45,13 @@ class DeploymentTest(unittest.TestCase):
             until(script, lambda: self.assertRegex(machine.sh(script), expected or "^"), 60, 0.3)
         except Failed as error:
             self.fail("\n".join([str(error), *(f"--- {m.address}\n{m.log()[-1500:]}" for m in self._machines)]))
+
+    def check_notices(self, notices: str, program: bytes) -> None:
+        """Compares third-party notices with the modules that the linker has recorded in a program."""
+        linked = {b" ".join(module).decode() for module in re.findall(rb"\ndep\t(\S+)\t(\S+)", program)}
+        licensed = set(re.findall(r"^(\S+ \S+): \S*(?:LICEN[CS]E|COPYING)\S*\n====", notices, re.M | re.I))
+        self.assertEqual(licensed, linked | {f"Go {run('go', 'env', 'GOVERSION').strip()}"})
+        self.assertIn("Copyright 2014 gRPC authors", notices)  # From a NOTICE file.
 
     def send_and_receive(self, client: Machine, body: str, admin: str = "mqadmin") -> None:
         """Passes a message through the topic Orders."""

@@ -8,7 +8,7 @@ import yaml
 
 from tests.deploy import image
 from tests.deploy.machine import run
-from tests.deploy.support import REPOSITORY, VERSION, DeploymentTest, publish_names
+from tests.deploy.support import REPOSITORY, DeploymentTest, publish_names
 
 CHART = REPOSITORY / "deploy/helm/castor"
 
@@ -18,7 +18,10 @@ class ImageTest(DeploymentTest):
         base, entrypoint = image.build()
         names, broker, controller = (self.machine(base) for _ in range(3))
         self.assertRegex(broker.sh("id"), r"uid=3000\(rocketmq\) gid=3000")
-        self.assertIn(VERSION, broker.sh(f"{entrypoint[0]} castor version"))
+        version = run(REPOSITORY / "scripts/version").strip()
+        self.assertIn(f"castor {version} (", broker.sh(f"{entrypoint[0]} castor version"))
+        home = base.folder / base.env["ROCKETMQ_HOME"].lstrip("/")
+        self.check_notices((home / "THIRD_PARTY_NOTICES").read_text(), (home / "bin/castor").read_bytes())
         self.assertIn("NODE_ROLE", broker.sh(f"! {entrypoint[0]}"))
 
         names.env["NODE_ROLE"] = "nameserver"

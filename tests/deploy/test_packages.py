@@ -29,7 +29,11 @@ class PackageTest(DeploymentTest):
                 offset, signature = SIGNATURES[target]
                 binary = archive.extractfile(f"{top}/bin/castor")
                 assert binary
-                self.assertRegex(binary.read(32)[offset:].hex(), f"^{signature}")
+                program = binary.read()
+                self.assertRegex(program[offset:32].hex(), f"^{signature}")
+                notices = archive.extractfile(f"{top}/THIRD_PARTY_NOTICES")
+                assert notices
+                self.check_notices(notices.read().decode(), program)
                 for script in ("mqnamesrv", "mqbroker", "mqcontroller", "mqadmin", "mqshutdown"):
                     self.assertEqual(archive.getmember(f"{top}/bin/{script}").mode & 0o555, 0o555)
                 names = archive.getnames()
@@ -78,6 +82,8 @@ class PackageTest(DeploymentTest):
             self.assertNotIn("castor", machine.sh("systemd-analyze verify /lib/systemd/system/castor-*.service"))
             for role in ("namesrv", "controller", "broker"):
                 command = self.start_unit(machine, f"castor-{role}.service")
+        notices = machine.sh("cat /usr/share/doc/castor/THIRD_PARTY_NOTICES")
+        self.check_notices(notices, (machine.folder / "usr/bin/castor").read_bytes())
         machine.env["NAMESRV_ADDR"] = "mq0:9876"
         self.fail_over(machine, list(machines.values()), command)
         for port in (5557, 5558, 5559):
