@@ -33,6 +33,10 @@ var recipes = []struct {
 		page: "docs/develop/pop.md", marker: "setConsumeMode", want: "POP",
 		before: "mqadmin updateSubGroup -c DefaultCluster -g Billing",
 	},
+	{
+		page: "docs/operate/topics.md", marker: "topicRoute", want: "readQueueNums=16, writeQueueNums=16",
+		before: "sleep() { :; }", after: "unset -f sleep",
+	},
 	{page: "docs/develop/sending.md", marker: "dedup.window", want: "success"},
 	{page: "README.md", marker: "mqshutdown", want: "OK"},
 	{

@@ -14,7 +14,10 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/manual"
 )
 
+const internalPages = "docs/internals/"
+
 var (
+	linkNamedAsFile = regexp.MustCompile(`\[([\w/-]+\.md)\]\(([^)#]*)`)
 	markdownLink = regexp.MustCompile(`\]\(([^):\s]+)\)`)
 	heading      = regexp.MustCompile(`(?m)^#+ (.*)`)
 	notInAnchor  = regexp.MustCompile(`[^\w -]`)
@@ -37,28 +40,59 @@ func checkTarget(pages map[string]string, target string) error {
 	return fmt.Errorf("%s has no heading #%s", file, anchor)
 }
 
+// links returns the targets of a page's links, relative to the repository root.
+func links(page, text string) (targets []string) {
+	for _, m := range markdownLink.FindAllStringSubmatch(text, -1) {
+		if m[1][0] == '#' {
+			targets = append(targets, page+m[1])
+		} else {
+			targets = append(targets, path.Join(path.Dir(page), m[1]))
+		}
+	}
+	return targets
+}
+
 func TestManualLinks(t *testing.T) {
-	pages, linked := manual.Pages(t, root), map[string]bool{}
+	pages := manual.Pages(t, root)
 	for page, text := range pages {
-		for _, m := range markdownLink.FindAllStringSubmatch(text, -1) {
-			target := page + m[1]
-			if m[1][0] != '#' {
-				target = path.Join(path.Dir(page), m[1])
-				linked[strings.Split(target, "#")[0]] = true
-			}
+		targets := links(page, text)
+		for _, m := range sourcePath.FindAllStringSubmatch(text, -1) {
+			targets = append(targets, m[1])
+		}
+		for _, target := range targets {
 			if err := checkTarget(pages, target); err != nil {
 				t.Errorf("%s: %v", page, err)
 			}
 		}
-		for _, m := range sourcePath.FindAllStringSubmatch(text, -1) {
-			if err := checkTarget(pages, m[1]); err != nil {
-				t.Errorf("%s: %v", page, err)
+		for _, m := range linkNamedAsFile.FindAllStringSubmatch(text, -1) {
+			if path.Base(m[1]) != path.Base(m[2]) {
+				t.Errorf("%s: a link named %s leads to another file", page, m[1])
+			}
+		}
+	}
+}
+
+// The index lists each page for users. Links lead from it to the internal ones, or to their folder.
+func TestManualIndex(t *testing.T) {
+	const index = "docs/README.md"
+	pages, distance := manual.Pages(t, root), map[string]int{index: 0}
+	for queue := []string{index}; len(queue) > 0; queue = queue[1:] {
+		for _, target := range links(queue[0], pages[queue[0]]) {
+			file, _, _ := strings.Cut(target, "#")
+			if _, seen := distance[file]; !seen {
+				distance[file], queue = distance[queue[0]]+1, append(queue, file)
 			}
 		}
 	}
 	for page := range pages {
-		if path.Dir(page) != "." && !linked[page] && !linked[path.Dir(page)] {
-			t.Errorf("no page links to %s", page)
+		switch {
+		case page == index || path.Dir(page) == ".":
+		case path.Dir(page) == "docs":
+			t.Errorf("%s belongs in one of the folders of docs", page)
+		case !strings.HasPrefix(page, internalPages) && distance[page] != 1:
+			t.Errorf("%s does not list %s", index, page)
+		case distance[page] == 0 && distance[path.Dir(page)] == 0:
+			t.Errorf("no links lead from %s to %s", index, page)
 		}
 	}
 }
