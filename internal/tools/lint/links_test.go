@@ -18,11 +18,11 @@ const internalPages = "docs/internals/"
 
 var (
 	linkNamedAsFile = regexp.MustCompile(`\[([\w/-]+\.md)\]\(([^)#]*)`)
-	markdownLink = regexp.MustCompile(`\]\(([^):\s]+)\)`)
-	heading      = regexp.MustCompile(`(?m)^#+ (.*)`)
-	notInAnchor  = regexp.MustCompile(`[^\w -]`)
-	pageMention  = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
-	sourcePath   = regexp.MustCompile(
+	markdownLink    = regexp.MustCompile(`\]\(([^):\s]+)\)`)
+	heading         = regexp.MustCompile(`(?m)^#+ (.*)`)
+	notInAnchor     = regexp.MustCompile(`[^\w -]`)
+	pageMention     = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
+	sourcePath      = regexp.MustCompile(
 		"`((?:broker|cmd|controller|deploy|internal|namesrv|proxy|remoting|tests)/[\\w./-]+|\\w+/[\\w/]+\\.go)`")
 )
 
