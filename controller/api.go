@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/diagnostics"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
@@ -40,6 +41,7 @@ func (s *Server) routes() []remoting.Route {
 		{Code: code.BrokerHeartbeat, Serve: remoting.On(s.heartbeat)},
 		{Code: code.GetControllerConfig, Lane: s.admin, Serve: s.getConfig},
 		{Code: code.UpdateControllerConfig, Lane: s.admin, Serve: s.updateConfig},
+		{Code: code.GetDiagnostics, Lane: s.admin, Serve: diagnostics.Serve},
 		{Code: code.ReviveSite, Lane: s.admin, Serve: s.reviveSite},
 		{Code: code.RebalanceMasters, Lane: s.admin, Serve: s.rebalanceMasters},
 		{Code: quorumCode, Serve: s.fromController},

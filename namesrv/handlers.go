@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/diagnostics"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
@@ -46,6 +47,7 @@ func (l *listener) routes() []remoting.Route {
 		{Code: code.DeleteKVConfig, Lane: s.admin, Serve: remoting.On(s.deleteKV)},
 		{Code: code.UpdateNamesrvConfig, Lane: s.admin, Serve: s.updateConfig},
 		{Code: code.GetNamesrvConfig, Lane: s.admin, Serve: s.getConfig},
+		{Code: code.GetDiagnostics, Lane: s.admin, Serve: diagnostics.Serve},
 		{Code: code.GetAllTopicListFromNameserver, Lane: s.admin, Serve: s.allTopics},
 		{Code: code.GetTopicsByCluster, Lane: s.admin, Serve: remoting.On(s.topicsByCluster)},
 		{Code: code.GetSystemTopicListFromNS, Lane: s.admin, Serve: l.systemTopics},

@@ -52,7 +52,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 	for _, own := range []Request{
 		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas,
-		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic,
+		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
 		HandOver, FetchActingProgress, FetchLogTail, BeginBackup, ReadBackup, EndBackup} {
 		u.RequestCode[own.String()] = int32(own)
 	}

@@ -190,6 +190,9 @@ const (
 // EmptyTopic is Castor's own request for `mqadmin emptyTopic`. It has the header of DeleteTopicInBroker.
 const EmptyTopic Request = 1908
 
+// GetDiagnostics is Castor's own request for `castor bundle`.
+const GetDiagnostics Request = 1914
+
 // FetchActingProgress is Castor's own: a master takes over the progress of a slave that acted for it.
 const FetchActingProgress Request = 1921
 
@@ -380,6 +383,7 @@ var requestNames = map[Request]string{
 	ReadBackup:                           "READ_BACKUP",
 	GiveUpColdObject:                     "GIVE_UP_COLD_OBJECT",
 	TakeOverColdObjects:                  "TAKE_OVER_COLD_OBJECTS",
+	GetDiagnostics:                       "GET_DIAGNOSTICS",
 	EndBackup:                            "END_BACKUP",
 	ControllerGetNextBrokerID:            "CONTROLLER_GET_NEXT_BROKER_ID",
 	ControllerApplyBrokerID:              "CONTROLLER_APPLY_BROKER_ID",

@@ -77,7 +77,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.ListPendingTimers, code.ListOpenTransactions, code.DeleteTopicInBrokerList, code.DeleteSubscriptionGroupList,
 	code.ExplainACL, code.BeginBackup, code.ReadBackup, code.EndBackup, code.FetchActingProgress,
 	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects, code.UpdateQuotas, code.ListQuotas,
-	code.SetRetirement, code.GetRetirement, code.TakeHandover, code.LeaveCluster,
+	code.SetRetirement, code.GetRetirement, code.TakeHandover, code.LeaveCluster, code.GetDiagnostics,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 
 // field is one ext field of a header.

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"github.com/castor-mq/castor/internal/diagnostics"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -132,6 +133,7 @@ func (h *Handlers) adminRoutes() []route {
 		// The broker itself.
 		{code.UpdateBrokerConfig, admin, local, updateCluster, h.Config.Update},
 		{code.GetBrokerConfig, admin, local, getCluster, h.Config.Get},
+		{code.GetDiagnostics, admin, local, superAudited, diagnostics.Serve},
 		{code.GetBrokerRuntimeInfo, admin, local, anyUser, h.Status.Runtime},
 		{code.CleanExpiredConsumeQueue, admin, local, updateCluster, h.Store.CleanQueues},
 		{code.ViewBrokerStatsData, admin, local, getCluster, remoting.On(h.Status.StatsItem)},

@@ -2,6 +2,7 @@
 package serverlog
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,8 @@ import (
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/sys/unix"
 	"gopkg.in/natefinch/lumberjack.v2"
+
+	"github.com/castor-mq/castor/internal/diagnostics"
 )
 
 const (
@@ -44,7 +47,7 @@ func New(console io.Writer, level string, json bool) (*Log, error) {
 	}
 	output := zapcore.Lock(zapcore.AddSync(console))
 	l := &Log{json: json, console: output}
-	l.toFile = zapcore.NewCore(encoder, zapcore.AddSync(&l.files), minimum)
+	l.toFile = zapcore.NewCore(encoder, zapcore.AddSync(io.MultiWriter(&diagnostics.Log, &l.files)), minimum)
 	core := zapcore.NewTee(zapcore.NewCore(encoder, output, minimum), l.toFile)
 	// Sampling by message keeps a misbehaving peer from filling the disk.
 	core = zapcore.NewSamplerWithOptions(core, time.Second, 100, 1000)
@@ -116,9 +119,29 @@ func (s *fileSet) add(dir, name string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(s.open) == 0 {
+		keepEarlierLog(f.Name())
+	}
 	out := &lumberjack.Logger{Filename: f.Name(), MaxSize: fileMiB, MaxBackups: rotatedFiles, Compress: true}
 	s.open = append(s.open, &rotatingFile{out: out, lock: lock})
 	return f.Close()
+}
+
+// keepEarlierLog puts the end of a log file before the lines of this process, since it tells why the
+// previous process ended.
+func keepEarlierLog(path string) {
+	f, err := os.Open(path)
+	if err != nil {
+		return
+	}
+	defer func() { _ = f.Close() }()
+	const keptBytes = diagnostics.MaxLogBytes / 4
+	_, err = f.Seek(-keptBytes, io.SeekEnd) // It fails for a shorter file.
+	text, _ := io.ReadAll(io.LimitReader(f, keptBytes))
+	if err == nil {
+		_, text, _ = bytes.Cut(text, []byte("\n"))
+	}
+	_, _ = diagnostics.Log.Write(text)
 }
 
 // Write reports only the first of a file's series of failures.
