@@ -88,11 +88,11 @@ If ignoring a key would hide data or remove a protection, the server refuses to 
 `
 
 func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, shown map[string]string) error {
-	last := ""
+	last, shared := "", []string(nil) // shared has links to the tables of an earlier component.
 	for _, k := range conf.Keys(c) {
 		if where, ok := shown[k.Group]; ok && where != title {
 			if k.Group != last {
-				fmt.Fprintf(out, "\n### %s\n\n%s See the table under %s.\n", k.Group, sentence(docs[k.Group]), where)
+				shared = append(shared, fmt.Sprintf("[%s](#%s)", k.Group, strings.ToLower(k.Group)))
 			}
 			last = k.Group
 			continue
@@ -109,6 +109,9 @@ func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, s
 		}
 		fmt.Fprintf(out, "| `%s` | %s | %s | %s | %s | %s |\n", k.Name, code(k.Default), k.Unit, values(k), k.Apply,
 			cell(meaning))
+	}
+	if len(shared) > 0 {
+		fmt.Fprintf(out, "\nIt also has the broker's keys of %s.\n", strings.Join(shared, ", "))
 	}
 	return nil
 }
