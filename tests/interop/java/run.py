@@ -1,11 +1,13 @@
 """The Java suite: src/ against the official client 5.5.0. The contract with its caller is in ../run."""
 import os
+import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
-from tests.lib import builds, clusters
+from tests.lib import BIN, REPOSITORY, builds, clusters, manual
+from tests.lib.checks import check
 from tests.lib.clusters import Cluster
-from tests.lib.processes import Process
+from tests.lib.processes import Process, output
 from tests.lib.suites import Suite, main
 
 
@@ -40,10 +42,25 @@ def java_results(cluster: Cluster, only: str, env: Mapping[str, str] = {},
             yield f"FAIL java: ended with {program.process.returncode}: {program.log()[-1000:]!r}"
 
 
+def manual_example(cluster: Cluster) -> None:
+    """Runs the program of the manual's first page for developers, with the commands that it prints."""
+    page, home = "develop/applications.md", cluster.directory / "example"
+    (source,) = re.findall(r"```java\n(.*?)```", (REPOSITORY / "docs" / page).read_text(), re.DOTALL)
+    home.mkdir()
+    (home / "Shop.java").write_text(source)
+    script = manual.blocks(page, "Send and consume")[0].replace("127.0.0.1:9876", cluster.namesrv.address)
+    env = {"PATH": f"{BIN}:{os.environ['PATH']}", "CLASSPATH": builds.jars(builds.CLIENT),
+           "JDK_JAVA_OPTIONS": " ".join([*builds.QUICK_JVM, f"-Duser.home={home}"])}
+    printed = output("sh", "-ec", script, cwd=home, env=env)
+    check("order-17: hello" in printed, f"the example printed {printed!r}")
+
+
 def run(suite: Suite) -> None:
     with clusters.single(suite.directory, suite.impl).start() as cluster:
         for line in java_results(cluster, suite.only):
             suite.record(line)
+        for case in suite.select([manual_example]):
+            suite.case(case.__name__, case, cluster)
 
 
 if __name__ == "__main__":
