@@ -19,6 +19,7 @@ var ownLinks = []string{
 	"internal/cluster/", "broker/member/", "broker/internal/registrar/", "proxy/internal/upstream/link.go",
 	"internal/tools/bench/elections_", // It simulates members and registrars.
 	"namesrv/", "controller/",
+	"broker/internal/rpc/routes.go", // It serves codes, some of which the other servers serve too.
 }
 
 // lookups have a method in package cluster, so that not even a cluster.Request may name them.
