@@ -54,6 +54,8 @@ nfpms:
       - {src: out/release/conf, dst: /usr/share/castor/conf, type: tree}
       - {src: deploy/systemd/*.service, dst: /lib/systemd/system/}
       - {src: deploy/debian/*.conf, dst: /etc/castor/, type: config|noreplace}
+      - {src: deploy/debian/rmq-proxy.json, dst: /etc/castor/rmq-proxy.json, type: config|noreplace}
+      - {src: deploy/debian/castor-console.default, dst: /etc/default/castor-console, type: config|noreplace}
       - {src: docs, dst: /usr/share/doc/castor/docs, type: tree}
       - {src: LICENSE, dst: /usr/share/doc/castor/copyright}
       - {src: "out/release/{{ .Os }}_{{ .Arch }}/THIRD_PARTY_NOTICES", dst: /usr/share/doc/castor/THIRD_PARTY_NOTICES}

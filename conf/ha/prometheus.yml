@@ -16,3 +16,6 @@ scrape_configs:
   - job_name: castor-namesrv
     static_configs:
       - targets: ["127.0.0.1:5580"]
+  - job_name: castor-proxy
+    static_configs:
+      - targets: ["127.0.0.1:5590"]

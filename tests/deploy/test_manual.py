@@ -33,7 +33,7 @@ class ManualTest(DeploymentTest):
         machine = self.machine()
         for name in (f"{TOP}.tar.gz", "checksums.txt"):
             machine.copy(DIST / name, f"/home/{name}")
-        self.assertIn(VERSION, machine.sh(steps("Install")).split("OK\n")[1])
+        self.assertIn(VERSION, machine.sh(steps("Archives and packages")).split("OK\n")[1])
         machine.workdir = f"/home/{TOP}"
         machine.env["NAMESRV_ADDR"] = "127.0.0.1:9876"
         return machine
@@ -41,10 +41,12 @@ class ManualTest(DeploymentTest):
     def test_from_the_archive_to_a_monitored_cluster(self):
         machine = self.installed()
         monitored = """
-            until curl -s 127.0.0.1:9091/api/v1/query -d 'query=sum(up)' | grep '"7"'; do sleep 1; done
+            until curl -s 127.0.0.1:9091/api/v1/query -d 'query=sum(up)' | grep '"8"'; do sleep 1; done
             curl -fsS 127.0.0.1:9091/api/v1/rules | grep -c alerting
+            curl -fsS 127.0.0.1:8082 | grep -c broker-a
         """
-        script = steps("Start three replicas", "Send a message", "Monitor", "Kill the master") + monitored
+        script = steps("Start three replicas", "Send a message", "Add the proxy and the console", "Monitor")
+        script += steps("Kill the master") + monitored
         output = machine.sh(script + steps("Stop"))
         self.assertEqual(output.count("SEND_OK"), 2, output)
         self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second"])
@@ -55,6 +57,7 @@ class ManualTest(DeploymentTest):
 
     def test_backup_across_a_failover_restores_into_a_new_cluster(self):
         old, new = self.installed(), self.installed()
+        restore = recipe("operate/backup.md", "Restore into a new cluster")
         fill = "bin/castor bench send -n $NAMESRV_ADDR -t Bulk -size 16384 -messages 2000 -seconds 60\n"
         output = old.sh(steps("Start three replicas", "Send a message") + fill + KILL_MASTER_DURING_BACKUP)
         self.assertIn("starting over", output)
@@ -62,7 +65,7 @@ class ManualTest(DeploymentTest):
 
         self.assertIn("already exists", old.sh("! bin/castor backup -g broker-a -o broker-a.backup"))
         self.assertIn('no group "other"', old.sh("! bin/castor backup -g other -o other.backup"))
-        self.assertIn("not empty", old.sh("! " + recipe("operate/backup.md", "Restore", 1)))
+        self.assertIn("not empty", old.sh("! " + restore.splitlines()[0]))
         self.assertIn("verified", old.sh("rm broker-a.backup\n" + recipe("operate/backup.md", "Back up")))
         self.assertEqual(old.sh("stat -c '%a %n' *.backup*"), "600 broker-a.backup\n")
         old.sh("bin/castor backup -b 127.0.0.1:10931 -o - | bin/castor restore -i - -dir copy")
@@ -72,6 +75,6 @@ class ManualTest(DeploymentTest):
         old.close()
 
         controllers = recipe("deploy/install.md", "Start three replicas", 1)
-        output = new.sh(controllers + recipe("operate/backup.md", "Restore") + steps("Kill the master"))
+        output = new.sh(controllers + restore + steps("Kill the master"))
         self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second"])
         self.assertEqual(new.sh("bin/mqadmin topicStatus -t Bulk"), queues)

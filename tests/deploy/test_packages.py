@@ -80,14 +80,16 @@ class PackageTest(DeploymentTest):
             script = recipe("deploy/install.md", "Three machines")
             machine.sh(script.replace("ID=n0", f"ID=n{number}").replace(" --now", ""))
             self.assertNotIn("castor", machine.sh("systemd-analyze verify /lib/systemd/system/castor-*.service"))
-            for role in ("namesrv", "controller", "broker"):
+            for role in ("namesrv", "controller", "proxy", "console", "broker"):  # fail_over stops the last one.
                 command = self.start_unit(machine, f"castor-{role}.service")
         notices = machine.sh("cat /usr/share/doc/castor/THIRD_PARTY_NOTICES")
         self.check_notices(notices, (machine.folder / "usr/bin/castor").read_bytes())
         machine.env["NAMESRV_ADDR"] = "mq0:9876"
         self.fail_over(machine, list(machines.values()), command)
-        for port in (5557, 5558, 5559):
+        for port in (5557, 5558, 5559, 5560):
             self.until(machine, f"curl -fsS mq0:{port}/readyz")
+        self.until(machine, "mqadmin topicRoute -n mq0:8081 -t Orders", "mq0:8081|10.77.0.\\d+:808")
+        self.until(machine, "curl -fsS 127.0.0.1:8082", "(?s)mq2:9876.*broker-a|broker-a.*mq2:9876")
 
         machine.sh("mqadmin updateBrokerConfig -b 127.0.0.1:10911 -k fileReservedTime -v 96")
         machine.as_root("dpkg -i /home/castor_*.deb; grep fileReservedTime=96 /etc/castor/broker.conf")
@@ -98,6 +100,7 @@ class PackageTest(DeploymentTest):
         unit.read_string(machine.sh(f"cat /etc/systemd/system/multi-user.target.wants/{name}"))
         machine.user, machine.workdir = unit["Service"]["User"], unit["Service"]["WorkingDirectory"]
         machine.env["HOME"] = machine.sh(f"getent passwd {machine.user}").split(":")[5]
-        command = unit["Service"]["ExecStart"].split()
+        variables = unit["Service"]["EnvironmentFile"].lstrip("-")
+        command = ["sh", "-ac", f"[ ! -e {variables} ] || . {variables}; exec {unit['Service']['ExecStart']}"]
         machine.start(command)
         return command
