@@ -17,6 +17,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 )
 
 var (
@@ -174,6 +177,9 @@ func readFolder(texts map[string][]byte, root, folder string) (licensed bool, er
 				continue
 			}
 			text, err := os.ReadFile(filepath.Join(root, path))
+			if err == nil && !utf8.Valid(text) { // Some old licences have a copyright sign of one byte.
+				text, err = charmap.ISO8859_1.NewDecoder().Bytes(text)
+			}
 			if err != nil {
 				return false, err
 			}

@@ -42,7 +42,7 @@ func TestOnlyLinkedCodeIsListed(t *testing.T) {
 	program(t, map[string]string{
 		"lib/LICENSE.md":            "the module's licence",
 		"lib/NOTICE":                "the module's notice",
-		"lib/licenses/second.txt":   "a second licence",
+		"lib/licenses/second.txt":   "\xa9 in Latin-1",
 		"lib/sub/LICENCE-MIT":       "the package's licence",
 		"lib/sub/fonts/LICENSE.txt": "the font's licence",
 		"lib/other/LICENSE":         "of a package that is not linked",
@@ -52,7 +52,7 @@ func TestOnlyLinkedCodeIsListed(t *testing.T) {
 		check.NoError(t, run(&out, target, "."))
 		for text, want := range map[string]bool{
 			"example.com/lib v1.2.3": true, "the module's licence": true, "the module's notice": true,
-			"a second licence": true, "the package's licence": true, "the font's licence": true,
+			"© in Latin-1": true, "the package's licence": true, "the font's licence": true,
 			"The Go Authors": true, "Grant (Patents)": true, "the text for macOS": target == "darwin_arm64",
 			"not linked": false, "unused": false, "the program's own text": false,
 		} {
