@@ -67,6 +67,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Config = b.configHandlers()
 	h.Status = rpc.StatusHandlers{Config: config, Stats: b.stats, Status: b.gauges.Status}
 	h.Store = rpc.StoreHandlers{Store: b.store, Inspect: b.inspector, Duplicates: duplicates}
+	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}
 	h.Progress = rpc.ProgressHandlers{

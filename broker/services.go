@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/assignment"
 	"github.com/castor-mq/castor/broker/internal/coldread"
 	"github.com/castor-mq/castor/broker/internal/compact"
+	"github.com/castor-mq/castor/broker/internal/deadletter"
 	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/delay"
 	"github.com/castor-mq/castor/broker/internal/expiry"
@@ -18,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/lite"
 	"github.com/castor-mq/castor/broker/internal/lmq"
+	"github.com/castor-mq/castor/broker/internal/locate"
 	"github.com/castor-mq/castor/broker/internal/longpoll"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/metrics"
@@ -74,11 +76,13 @@ type services struct {
 	retirement   *retire.Service
 	movers       []relocate.Mover
 
-	inspector *inspect.Service
-	archive   *archive.Service
-	coldCheck *archive.Checker
-	backups   *backup.Service
-	gauges    metrics.Sources
+	deadLetters *deadletter.Service
+	locator     *locate.Service
+	inspector   *inspect.Service
+	archive     *archive.Service
+	coldCheck   *archive.Checker
+	backups     *backup.Service
+	gauges      metrics.Sources
 }
 
 // createServices creates the services in dependency order.
@@ -111,6 +115,13 @@ func (b *Broker) createServices() error {
 	b.inspector = &inspect.Service{
 		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, LMQs: b.derived.lmqs,
 		Meta: b.meta, Sessions: b.sessions, Offsets: b.offsets, Stats: b.stats, Static: b.static,
+	}
+	b.deadLetters = &deadletter.Service{Store: b.store, Journal: b.journal, Meta: b.meta}
+	b.locator = &locate.Service{
+		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, Meta: b.meta, Sessions: b.sessions,
+		Offsets: b.offsets, Timers: b.derived.timers, Transactions: b.transactions, Pops: b.popper,
+		LMQs: b.derived.lmqs, Compaction: b.derived.compaction, DeadLetters: b.deadLetters,
+		GroupsOf: b.inspector.GroupsOfTopic,
 	}
 	return nil
 }

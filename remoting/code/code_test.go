@@ -51,7 +51,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 	u := readUpstream(t)
 	for _, own := range []Request{
 		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
-		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas,
+		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
 		HandOver, FetchActingProgress, FetchLogTail, BeginBackup, ReadBackup, EndBackup} {
 		u.RequestCode[own.String()] = int32(own)

@@ -228,6 +228,13 @@ const (
 	ListOpenTransactions Request = 1963
 )
 
+// Castor's own requests for `castor find` and about dead letters.
+const (
+	FindMessages    Request = 1964
+	GetDeadLetters  Request = 1965
+	MarkDeadLetters Request = 1966
+)
+
 // CountUnackedPops is Castor's own request for `castor mirror`.
 const CountUnackedPops Request = 1969
 
@@ -370,6 +377,9 @@ var requestNames = map[Request]string{
 	GetRecentElections:                   "GET_RECENT_ELECTIONS",
 	ListPendingTimers:                    "LIST_PENDING_TIMERS",
 	ListOpenTransactions:                 "LIST_OPEN_TRANSACTIONS",
+	FindMessages:                         "FIND_MESSAGES",
+	GetDeadLetters:                       "GET_DEAD_LETTERS",
+	MarkDeadLetters:                      "MARK_DEAD_LETTERS",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	BeginBackup:                          "BEGIN_BACKUP",
 	ExplainACL:                           "EXPLAIN_ACL",

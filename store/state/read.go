@@ -1,6 +1,10 @@
 package state
 
-import "github.com/castor-mq/castor/remoting/body"
+import (
+	"slices"
+
+	"github.com/castor-mq/castor/remoting/body"
+)
 
 // The lookups do not allocate and accept strings that alias a buffer.
 
@@ -131,11 +135,13 @@ func (t *Tables) FiltersOfTopic(topic string) []*Filter {
 	if topic == "" {
 		return nil
 	}
-	return list(&t.filters, topic, "", valueOf)
+	return slices.DeleteFunc(list(&t.filters, topic, "", valueOf), isNote)
 }
 
 // Filters returns all filters by topic and group.
-func (t *Tables) Filters() []*Filter { return list(&t.filters, "", "", valueOf) }
+func (t *Tables) Filters() []*Filter {
+	return slices.DeleteFunc(list(&t.filters, "", "", valueOf), isNote)
+}
 
 // Forbidden returns the bits of what a group must not do with a topic.
 func (t *Tables) Forbidden(group, topic string) int32 {
@@ -172,7 +178,7 @@ func (t *Tables) Changes() []Change {
 	for _, m := range t.RequestModes() {
 		out = append(out, RequestModePut(m))
 	}
-	for _, f := range t.Filters() {
+	for _, f := range list(&t.filters, "", "", valueOf) {
 		out = append(out, FilterPut(f))
 	}
 	for _, f := range t.AllForbidden() {

@@ -271,3 +271,30 @@ func (t *Table) Delivery(k GroupKey, item *Item) (_ Delivery, end int64) {
 	}
 	return Invisible, end
 }
+
+// Location describes one message of a lite topic in one group.
+type Location struct {
+	Progress
+	// Reads is set if the group subscribes to the lite topic or has an offset in it.
+	Reads bool
+	// Leased is set while a consumer has the message, until UntilMs on the wall clock.
+	Leased                bool
+	UntilMs, Redeliveries int64
+}
+
+// Locate returns the state of the message at an offset. pattern is as in EachBehind.
+func (t *Table) Locate(k GroupKey, pattern, name string, offset int64) (l Location) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	id, g := t.findLite(t.parentsByName[k.Parent], name), t.groups[k]
+	if id == none {
+		return l
+	}
+	l.Progress, l.Reads = t.progress(id, g), t.reads(id, g, pattern)
+	if g != nil {
+		if h := t.leases[readerKey{id, g.id}].find(offset); h != nil {
+			l.Leased, l.UntilMs, l.Redeliveries = true, h.sinceMs+h.invisibleMs, h.redeliveries
+		}
+	}
+	return l
+}

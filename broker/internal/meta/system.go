@@ -34,6 +34,9 @@ func (c *Catalog) builtinTopics() []*body.TopicConfig {
 	if cfg.AutoCreateTopicEnable {
 		list = append(list, newTopic(rocketmq.AutoCreateTopic, cfg.DefaultTopicQueueNums, usableIf(true)))
 	}
+	if cfg.TimerWheelEnable {
+		list = append(list, newTopic(rocketmq.TimerTopic, 1, rocketmq.PermReadWrite))
+	}
 	if cfg.TraceTopicEnable {
 		list = append(list, newTopic(cfg.MsgTraceTopicName, 1, rocketmq.PermReadWrite))
 	}

@@ -131,3 +131,10 @@ func (b *Broadcasts) expire(nowMs int64) map[Key]int64 {
 	}
 	return lowest
 }
+
+// WasBroadcast reports whether a group has read a queue by broadcast, and never otherwise.
+func (s *Service) WasBroadcast(k Key) bool {
+	_, shared := s.Stored(k)
+	_, broadcast := s.Store.State.Offset(k.Group+broadcastSuffix, k.Topic, k.QueueID)
+	return broadcast && !shared
+}

@@ -110,3 +110,23 @@ func (s *Service) Unacked(group, topic string) (count int64) {
 	}
 	return count
 }
+
+// Delivery describes one message of a group that pops.
+type Delivery struct {
+	// Leased is set while a consumer has the message, until UntilMs on the wall clock.
+	Leased                bool
+	UntilMs, Redeliveries int64
+	// Acknowledged is set for a message that has been settled ahead of the group's offset.
+	Acknowledged bool
+}
+
+// Delivery returns the state of the message at an offset.
+func (s *Service) Delivery(group, topic string, queueID int32, offset int64) Delivery {
+	s.State.mu.Lock()
+	defer s.State.mu.Unlock()
+	l, leased, settled := s.State.table.At(lease.Key{Group: group, Topic: topic, QueueID: queueID}, offset)
+	if !leased {
+		return Delivery{Acknowledged: settled}
+	}
+	return Delivery{Leased: true, UntilMs: s.State.table.WallTime(l.Deadline), Redeliveries: l.Redeliveries}
+}

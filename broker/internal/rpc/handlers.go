@@ -7,6 +7,7 @@ type Handlers struct {
 	Timers       TimerHandlers
 	Transactions TransactionHandlers
 	Pending      PendingHandlers
+	Find         FindHandlers
 
 	// Consumers.
 	Pull       PullHandlers

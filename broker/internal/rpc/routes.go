@@ -115,6 +115,11 @@ func (h *Handlers) adminRoutes() []route {
 		{code.PopRollback, admin, local, updateCluster, h.Pop.Rollback},
 		{code.CountUnackedPops, admin, masterOnly, getStats, remoting.On(h.Pending.CountPops)},
 
+		// What has become of messages.
+		{code.FindMessages, query, preferMaster, anyUser, h.Find.Find},
+		{code.GetDeadLetters, admin, preferMaster, anyUser, h.Find.CountDeadLetters},
+		{code.MarkDeadLetters, admin, masterOnly, markLetters, h.Find.MarkDeadLetters},
+
 		// Lite topics.
 		{code.GetBrokerLiteInfo, admin, preferMaster, getCluster, h.Lite.BrokerInfo},
 		{code.GetParentTopicInfo, admin, preferMaster, getTopic, remoting.On(h.Lite.ParentInfo)},

@@ -1,8 +1,8 @@
 // Package session tracks connected clients: their producer and consumer groups, and the groups'
 // subscriptions. It also carries the broker's calls to clients.
 //
-// Membership is kept in memory on every replica and rebuilt from heartbeats. Only SQL92 filters are
-// written to the state, for tools to display.
+// Membership is kept in memory on every replica and rebuilt from heartbeats. Only filters are
+// written to the state, for tools.
 //
 // Java: ConsumerManager, ProducerManager, ClientManageProcessor, Broker2Client.
 package session
@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -181,10 +182,12 @@ func (r *Registry) Subscribers(topic string) (groups []string) {
 	return groups
 }
 
-// Unsubscribed reports whether a group is online and subscribes only to other topics.
+// Unsubscribed reports whether a group is online and subscribes only to other topics. A POP retry
+// topic is in no heartbeat, and counts as its original topic.
 func (r *Registry) Unsubscribed(group, topic string) bool {
 	s := r.Group(group).Settings()
-	return s != nil && len(s.Subscriptions) > 0 && s.Subscriptions[topic] == nil
+	_, original := receipt.SplitTopic(group, topic)
+	return s != nil && len(s.Subscriptions) > 0 && s.Subscriptions[topic] == nil && s.Subscriptions[original] == nil
 }
 
 // Consumers returns the members of a consumer group, oldest first.

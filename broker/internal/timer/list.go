@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/timer/index"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
 )
 
 // maxListScan bounds the index entries that List examines.
@@ -51,4 +52,14 @@ func (s *Service) List(topic string) (*adminext.PendingList, error) {
 		}
 	}
 	return list, nil
+}
+
+// Lookup returns the due time of the timer at a log offset, and reports whether it is pending.
+func (s *State) Lookup(phy int64, props message.Props) (dueMs int64, pending bool, err error) {
+	k := index.Key{DueMs: parseFields(props).dueMs, Phy: phy}
+	err = s.index.Scan(k, func(e index.Entry) bool {
+		pending = e.Key == k
+		return false
+	})
+	return k.DueMs, pending, err
 }

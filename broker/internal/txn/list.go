@@ -29,3 +29,10 @@ func (s *Service) List(topic string) *adminext.PendingList {
 	}
 	return list
 }
+
+// Lookup reports whether the record at a log offset is the newest copy of a transaction that can still
+// be committed, and returns the number of its checks.
+func (s *Service) Lookup(offset int64) (checks int64, unfinished bool) {
+	x, ok := s.deps.Table.find(offset)
+	return x.checks, ok && x.at == offset && !x.repeat
+}

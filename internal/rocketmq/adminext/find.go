@@ -1,5 +1,10 @@
 package adminext
 
+import (
+	"cmp"
+	"slices"
+)
+
 // Limits of one broker's FindResult.
 const (
 	MaxMatches = 64
@@ -57,6 +62,9 @@ const (
 	Consumed  State = "consumed"  // The group's offset is past it and past all its retries.
 )
 
+// Awaited reports whether the next step is up to the group's consumers.
+func (s State) Awaited() bool { return s == Stored || s == Retried }
+
 // Reason says why a message is in its state, where the state alone does not.
 type Reason string
 
@@ -66,9 +74,11 @@ const (
 	Unsubscribed  Reason = "unsubscribed"   // The group's consumers do not subscribe to the topic.
 	Broadcast     Reason = "broadcast"      // Each consumer keeps its own offsets.
 	FilterChanged Reason = "filter-changed" // It matches only some of the filters that the group has had since.
+	LiteExpired   Reason = "lite-expired"   // Its lite topic has expired, and the offsets with it.
 	NoIndex       Reason = "no-index"       // Copies of the message may have been missed.
 	Changing      Reason = "changing"       // Its state changed during each attempt to read it.
 	NoOriginal    Reason = "no-original"    // Only a retry or a dead letter was found.
+	NoStates      Reason = "no-states"      // Its broker does not report the states in groups.
 )
 
 // Place locates a record.
@@ -118,6 +128,15 @@ type GroupState struct {
 	WasDead bool `json:"wasDead,omitempty"`
 	// Copy is the group's newest retry or dead letter of the message, or nil.
 	Copy *Place `json:"copy,omitempty"`
+}
+
+// urgency orders the states in a group, beginning with those that need an operator.
+var urgency = []State{Dead, Expired, Unknown, Retried, Resent, InFlight, Stored, Moved, Dismissed, Filtered, Consumed}
+
+// CompareGroups orders the groups of a Match.
+func CompareGroups(a, b GroupState) int {
+	return cmp.Or(cmp.Compare(slices.Index(urgency, a.State), slices.Index(urgency, b.State)),
+		cmp.Compare(a.Group, b.Group))
 }
 
 // Cause says why a search may have missed something.

@@ -75,7 +75,7 @@ type Resend struct {
 }
 
 // ResendDeadLetters sends each message at least once, and calls progress after each. It stops at
-// the first message that cannot be sent. The dead letters stay in their queue.
+// the first message that cannot be sent. The dead letters stay in their queue, marked as resent.
 func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func()) error {
 	if !r.ToTopic {
 		if err := c.checkReadsRetries(ctx, r.Group); err != nil {
@@ -83,14 +83,20 @@ func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func(
 		}
 	}
 	routes, consumed := map[string][]Queue{}, map[string]bool{}
-	return c.ScanSpans(ctx, r.Spans, func(m *Message) error {
+	send := func(m *Message) error {
 		if err := c.resendDeadLetter(ctx, r, m, routes, consumed); err != nil {
 			return fmt.Errorf("stopped at message %s (%s, offset %d, stored at %d): %w",
 				m.ID(), m.Broker.Name, m.Record.QueueOffset(), m.Record.StoreTimestamp(), err)
 		}
 		progress()
 		return nil
-	})
+	}
+	for _, s := range r.Spans {
+		if err := c.resendSpan(ctx, r.Group, s, send); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkReadsRetries fails if a group is known not to read its retry topic.

@@ -14,10 +14,10 @@ var brokerRows = [][]string{
 	{"brokerapi", "longlock", "pacing", "quota", "shipment"},
 	{"journal", "lmq", "longpoll", "recovery", "registrar", "stats"},
 	{"access", "archive", "ha", "meta"},
-	{"coldread", "compact", "expiry", "offset", "orderlock", "readiness", "session"},
+	{"coldread", "compact", "deadletter", "expiry", "offset", "orderlock", "readiness", "session"},
 	{"assignment", "brokertest", "dedup", "delay", "relocate", "static", "timer", "txn"},
 	{"lite", "pop", "produce", "pull"},
-	{"acting", "inspect", "retire"},
+	{"acting", "inspect", "locate", "retire"},
 	{"metrics"},
 	{"rpc"},
 }

@@ -336,6 +336,23 @@ func (t *Table) Find(k Key, offset, popTime int64) (Lease, bool) {
 	return Lease{}, false
 }
 
+// At returns the lease of the message at an offset, if it has one. Otherwise it reports whether the
+// message was acknowledged although the committed offset may not have passed it.
+func (t *Table) At(k Key, offset int64) (_ Lease, leased, settled bool) {
+	q := t.queues[k]
+	if q == nil {
+		return Lease{}, false, false
+	}
+	if h := q.findHeld(offset); h != nil {
+		return h.lease(q), !h.processed(), h.processed()
+	}
+	if g := q.findGrant(offset); g != nil {
+		return g.lease(q, offset), true, false
+	}
+	_, cancelled := slices.BinarySearch(q.cancelled, offset)
+	return Lease{}, false, cancelled || offset < q.cursor
+}
+
 // Leases yields the ordered leases of a queue and then the others.
 func (t *Table) Leases(k Key) iter.Seq[Lease] {
 	return func(yield func(Lease) bool) {

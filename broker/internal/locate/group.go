@@ -1,0 +1,138 @@
+package locate
+
+import (
+	"slices"
+
+	"github.com/castor-mq/castor/broker/internal/lmq"
+	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/offset"
+	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
+)
+
+type selector func(p message.Props, storedMs int64) (session.Selection, string)
+
+// addGroups adds the states of a stored message in its groups. A group's newest retry or dead letter
+// decides, if it has one. original is nil if only such copies are left.
+func (x *search) addGroups(m *adminext.Match, f *family, original *record) {
+	states := map[string]adminext.GroupState{}
+	if original != nil {
+		for _, group := range x.groupsOf(original.topic) {
+			states[group] = x.inTopic(group, original)
+		}
+		for name, at := range original.lmqs {
+			for _, group := range x.groupsOf(name) {
+				if old, known := states[group]; !known || old.State == adminext.Consumed {
+					states[group] = x.inQueue(offset.Key{Group: group, Topic: name}, at)
+				}
+			}
+		}
+	}
+	newest, wasDead := f.newestCopies(original)
+	for group, r := range newest {
+		if x.shows(group) {
+			s := x.ofCopy(r)
+			s.Copy, s.WasDead = &r.Place, wasDead[group] && !r.isDeadLetter()
+			s.Retries = max(0, r.retries+s.Retries)
+			states[group] = s
+		}
+	}
+	if _, known := states[x.query.Group]; !known && x.query.Group != "" && original != nil {
+		states[x.query.Group] = adminext.GroupState{State: adminext.Stored, Reason: adminext.Unsubscribed}
+	}
+	for group, s := range states {
+		if s.Group = group; s.Reason == "" && s.State.Awaited() && x.Sessions.Group(group) == nil {
+			s.Reason = adminext.Offline
+		}
+		m.Groups = append(m.Groups, s)
+	}
+	slices.SortFunc(m.Groups, adminext.CompareGroups)
+	m.MoreGroups = max(0, len(m.Groups)-adminext.MaxGroups)
+	m.Groups = m.Groups[:len(m.Groups)-m.MoreGroups]
+}
+
+// inTopic returns the state of a message that has no copy for a group.
+func (x *search) inTopic(group string, r *record) adminext.GroupState {
+	if lite := meta.LiteGroupOf(x.Meta.Group(group)); lite.Parent == r.topic {
+		return x.inLiteTopic(group, lite, r)
+	}
+	k := offset.Key{Group: group, Topic: r.topic, QueueID: r.QueueID}
+	s := x.inQueue(k, r.Offset)
+	switch online := x.Sessions.Group(group); {
+	case online.Broadcasting() || online == nil && x.Offsets.WasBroadcast(k):
+		s = adminext.GroupState{State: adminext.Unknown, Reason: adminext.Broadcast}
+	case s.State == adminext.Stored && x.Sessions.Unsubscribed(group, r.topic):
+		s.Reason = adminext.Unsubscribed
+	}
+	switch selection, expression := x.selector(group, r.topic)(r.props, r.StoredMs); {
+	case selection == session.Excluded:
+		return adminext.GroupState{State: adminext.Filtered, Filter: expression}
+	case selection == session.Uncertain && s.State == adminext.Consumed:
+		return adminext.GroupState{State: adminext.Unknown, Reason: adminext.FilterChanged, Filter: expression}
+	}
+	return s
+}
+
+func (x *search) selector(group, topic string) selector {
+	k := identity{topic, group}
+	if x.selectors[k] == nil {
+		x.selectors[k] = x.Sessions.Selector(group, topic)
+	}
+	return x.selectors[k]
+}
+
+// inQueue compares an offset with the progress of a group that pulls or pops.
+func (x *search) inQueue(k offset.Key, at int64) adminext.GroupState {
+	// The offset is read first. It passes a popped message only when that has a lease.
+	committed, _ := x.Offsets.Committed(k)
+	switch d := x.Pops.Delivery(k.Group, k.Topic, k.QueueID, at); {
+	case d.Leased:
+		return adminext.GroupState{State: adminext.InFlight, UntilMs: d.UntilMs, Retries: d.Redeliveries}
+	case d.Acknowledged || at < committed:
+		return adminext.GroupState{State: adminext.Consumed}
+	case at < x.Offsets.PullOffset(k.Group, k.Topic, k.QueueID) && x.Sessions.Group(k.Group) != nil:
+		return adminext.GroupState{State: adminext.InFlight}
+	}
+	return adminext.GroupState{State: adminext.Stored}
+}
+
+func (x *search) inLiteTopic(group string, lite meta.LiteGroup, r *record) adminext.GroupState {
+	name := r.prop(rocketmq.PropLiteTopic)
+	at, indexed := r.lmqs[rocketmq.LiteQueue(r.topic, name)]
+	d := x.LMQs.Locate(lmq.GroupKey{Group: group, Parent: r.topic}, lite.Pattern, name, at)
+	switch {
+	case !indexed:
+		return adminext.GroupState{State: adminext.Stored, Reason: adminext.Unsubscribed}
+	case d.Birth >= r.Position+r.size || at >= d.End:
+		// The lite topic has expired, and the offsets of its readers with it.
+		return adminext.GroupState{State: adminext.Unknown, Reason: adminext.LiteExpired}
+	case d.Leased:
+		return adminext.GroupState{State: adminext.InFlight, UntilMs: d.UntilMs, Retries: d.Redeliveries}
+	case at < d.Offset:
+		return adminext.GroupState{State: adminext.Consumed}
+	case !d.Reads:
+		return adminext.GroupState{State: adminext.Stored, Reason: adminext.Unsubscribed}
+	}
+	return adminext.GroupState{State: adminext.Stored}
+}
+
+// ofCopy returns the state of a retry or a dead letter.
+func (x *search) ofCopy(r *record) adminext.GroupState {
+	switch m, live := x.stateOf(r); {
+	case m.State == adminext.Waiting:
+		return adminext.GroupState{State: adminext.Retried, UntilMs: m.DueMs}
+	case m.State == adminext.Moved || m.State == adminext.Unknown:
+		return adminext.GroupState{State: m.State, Reason: m.Reason}
+	case !live:
+		return adminext.GroupState{State: adminext.Expired}
+	case r.isDeadLetter():
+		return adminext.GroupState{State: x.DeadLetters.State(r.group, r.QueueID, r.Offset)}
+	}
+	s := x.inQueue(offset.Key{Group: r.group, Topic: r.StoredIn, QueueID: r.QueueID}, r.Offset)
+	if s.State == adminext.Stored {
+		s.State = adminext.Retried
+	}
+	return s
+}

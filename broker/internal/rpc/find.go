@@ -1,0 +1,76 @@
+package rpc
+
+import (
+	"encoding/json"
+
+	"github.com/castor-mq/castor/broker/internal/deadletter"
+	"github.com/castor-mq/castor/broker/internal/locate"
+	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// FindHandlers tells what has become of messages. Its responses omit what the caller may not see.
+type FindHandlers struct {
+	Locator     *locate.Service
+	DeadLetters *deadletter.Service
+	Rights      func(*remoting.Request) locate.Rights
+}
+
+// Find serves FIND_MESSAGES.
+func (x *FindHandlers) Find(r *remoting.Request) error {
+	var q adminext.FindRequest
+	if err := decodeBody(r, &q); err != nil {
+		return err
+	}
+	result, err := x.Locator.Find(&q, x.Rights(r))
+	if err != nil {
+		return err
+	}
+	data, err := json.Marshal(result)
+	if err != nil {
+		return err
+	}
+	return r.OK(nil, data)
+}
+
+// CountDeadLetters serves GET_DEAD_LETTERS.
+func (x *FindHandlers) CountDeadLetters(r *remoting.Request) error {
+	rights, group := x.Rights(r), string(r.Body)
+	visible := func(group string) bool { return rights.Group(group) || rights.Topic(message.DLQPrefix+group, false) }
+	switch {
+	case group == "":
+		return replyJSON(r, x.DeadLetters.Counts(visible))
+	case !visible(group):
+		return code.New(code.NoPermission, "no permission to see the group %s", meta.Clip(group))
+	}
+	return replyJSON(r, map[string]adminext.DeadLetterCount{group: x.DeadLetters.Count(group)})
+}
+
+// MarkDeadLetters serves MARK_DEAD_LETTERS.
+func (x *FindHandlers) MarkDeadLetters(r *remoting.Request) error {
+	var marks adminext.DeadLetterMarks
+	if err := decodeBody(r, &marks); err != nil {
+		return err
+	}
+	return replyEmpty(r, x.DeadLetters.Mark(&marks))
+}
+
+func markedGroup(m *adminext.DeadLetterMarks) []auth.Resource {
+	return []auth.Resource{auth.Group(m.Group)}
+}
+
+// Rights returns what the sender of an admitted request may see of messages and groups.
+func (g *Guard) Rights(r *remoting.Request) locate.Rights {
+	caller, err := g.Authenticate(r)
+	return locate.Rights{Group: g.VisibleGroups(r), Topic: func(name string, uncommitted bool) bool {
+		actions := auth.Sub | auth.Get
+		if uncommitted { // The right to consume covers only committed messages.
+			actions = auth.Get
+		}
+		return err == nil && g.Access.Allows(&caller, auth.Topic(name), actions)
+	}}
+}

@@ -1,0 +1,124 @@
+package adminclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// A resend marks its letters in batches. If its process is killed, those of one batch stay open.
+const (
+	markBatch = 64
+	// lastMarkTimeout bounds the marking of what an interrupted resend has sent.
+	lastMarkTimeout = 20 * time.Second
+)
+
+func (c *Client) deadLetterCounts(ctx context.Context, addr, group string) (map[string]adminext.DeadLetterCount, error) {
+	req := request{Code: code.GetDeadLetters, Body: []byte(group)}
+	counts, err := cluster.Body[map[string]adminext.DeadLetterCount](c.Call(ctx, addr, req))
+	if err != nil {
+		return nil, err
+	}
+	return *counts, nil
+}
+
+// DeadLetterCounts describes the groups that have dead letters on a broker, and that the caller may see.
+func (c *Client) DeadLetterCounts(ctx context.Context, addr string) (map[string]adminext.DeadLetterCount, error) {
+	return c.deadLetterCounts(ctx, addr, "")
+}
+
+// HandledDeadLetters returns, in order, the dead letters of a group that were resent or dismissed.
+func (c *Client) HandledDeadLetters(ctx context.Context, addr, group string) ([]adminext.DeadLetterRange, error) {
+	counts, err := c.deadLetterCounts(ctx, addr, group)
+	return counts[group].Handled, err
+}
+
+// OpenDeadLetters returns the parts of spans that were neither resent nor dismissed. It fails with
+// REQUEST_CODE_NOT_SUPPORTED for a broker that does not remember that.
+func (c *Client) OpenDeadLetters(ctx context.Context, group string, spans []Span) (open []Span, _ error) {
+	for _, s := range spans {
+		handled, err := c.HandledDeadLetters(ctx, s.Queue.Addr, group)
+		if err != nil {
+			return nil, explainNoMarks(s.Queue, err)
+		}
+		for _, r := range handled {
+			if r.QueueID != s.Queue.QueueID || r.End <= s.Begin || r.Begin >= s.End {
+				continue
+			}
+			if s.Begin < r.Begin {
+				open = append(open, Span{s.Queue, s.Begin, r.Begin})
+			}
+			s.Begin = r.End
+		}
+		if s.Begin < s.End {
+			open = append(open, s)
+		}
+	}
+	return open, nil
+}
+
+// DismissDeadLetters marks dead letters as needing no more work. They can still be read and resent.
+func (c *Client) DismissDeadLetters(ctx context.Context, group string, spans []Span) error {
+	for _, s := range spans {
+		if err := c.markDeadLetters(ctx, group, &s, adminext.Dismissed); err != nil {
+			return explainNoMarks(s.Queue, err)
+		}
+	}
+	return nil
+}
+
+func explainNoMarks(q Queue, err error) error {
+	if Code(err) == code.RequestCodeNotSupported {
+		return fmt.Errorf("%s does not remember which dead letters were resent or dismissed: %w", q.BrokerName, err)
+	}
+	return err
+}
+
+// markDeadLetters marks a span, which may be empty. It follows a failover.
+func (c *Client) markDeadLetters(ctx context.Context, group string, s *Span, state adminext.State) error {
+	if s.Begin >= s.End {
+		return nil
+	}
+	data := fastjson.Marshal(&adminext.DeadLetterMarks{Group: group, Ranges: []adminext.DeadLetterRange{
+		{QueueID: s.Queue.QueueID, Begin: s.Begin, End: s.End, State: state},
+	}})
+	return c.followFailover(ctx, &s.Queue, func() error {
+		return c.Do(ctx, s.Queue.Addr, request{Code: code.MarkDeadLetters, Body: data})
+	})
+}
+
+// resendSpan calls send for each letter of a span, and marks those that were sent, also after a failure.
+func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func(*Message) error) error {
+	sent := Span{s.Queue, s.Begin, s.Begin}
+	mark := func(ctx context.Context) error {
+		err := c.markDeadLetters(ctx, group, &sent, adminext.Resent)
+		if err != nil && Code(err) != code.RequestCodeNotSupported {
+			return fmt.Errorf("the letters of %s from offset %d until before %d were resent, but still count as open: %w",
+				s.Queue.BrokerName, sent.Begin, sent.End, err)
+		}
+		sent.Begin = sent.End
+		return nil
+	}
+	var markErr error
+	err := c.ScanSpans(ctx, []Span{s}, func(m *Message) error {
+		if err := send(m); err != nil {
+			return err
+		}
+		if sent.End = m.Record.QueueOffset() + 1; sent.End-sent.Begin >= markBatch && ctx.Err() == nil {
+			markErr = mark(ctx)
+		}
+		return markErr
+	})
+	if markErr != nil && ctx.Err() == nil {
+		return markErr
+	}
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastMarkTimeout)
+	defer cancel()
+	return errors.Join(err, mark(last))
+}
