@@ -106,7 +106,9 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 	forger.SignWith(auth.Credentials{AccessKey: "root", SecretKey: "guessed"}.Sign)
 	h, text := requestAbout("T", "G", owner.send("T", 0, "private").MsgID)
 	// Every user may send these, and gets only what its rules allow.
-	open := []code.Request{code.GetBrokerRuntimeInfo, code.GetAllSubscriptionGroupConfig}
+	open := []code.Request{
+		code.GetBrokerRuntimeInfo, code.GetAllSubscriptionGroupConfig, code.FindMessages, code.GetDeadLetters,
+	}
 	for _, rc := range rpc.Codes() {
 		b.client.refused(rc, h, text, code.NoPermission, "username cannot be null.")
 		b.client.refused(rc, nil, nil, code.NoPermission, "username cannot be null.")
@@ -123,6 +125,8 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 		text := text
 		if rc == code.ListPendingTimers || rc == code.ListOpenTransactions {
 			text = "T"
+		} else if rc == code.GetDeadLetters {
+			text = "G"
 		}
 		if r := owner.call(rc, h, text); code.Response(r.Code) == code.NoPermission && !beyondTenant.Match(r.Remark) {
 			t.Errorf("%s is refused to the owner: %s", rc, r.Remark)

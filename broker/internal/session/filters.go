@@ -13,10 +13,14 @@ import (
 // ConsumerFilterManager). Pulls use the compiled Subscription instead.
 func (r *Registry) saveFilters(group string, old, next *Settings) {
 	term := r.deps.Journal.Accepting()
-	if term == nil || old != nil && maps.Equal(old.Subscriptions, next.Subscriptions) {
+	if term == nil {
 		return
 	}
-	var changes []state.Change
+	changes := r.extendHistories(group, next)
+	if old != nil && maps.Equal(old.Subscriptions, next.Subscriptions) {
+		r.proposeFilters(term, group, changes)
+		return
+	}
 	now := r.deps.Clock.NowMs()
 	for topic, s := range next.Subscriptions {
 		// Rows for a topic that does not exist would never be deleted.

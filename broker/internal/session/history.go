@@ -79,16 +79,12 @@ func (r *Registry) history(group, topic string) (h history) {
 	return h
 }
 
-// saveHistory runs for each heartbeat, because a new master has not written the earlier ones.
-func (r *Registry) saveHistory(group string, s *Settings) {
-	term := r.deps.Journal.Accepting()
-	if term == nil {
-		return
-	}
-	var changes []state.Change
+// extendHistories returns the changes that add a group's present filters to its notes. It runs for
+// each heartbeat, because a new master has not written the earlier ones.
+func (r *Registry) extendHistories(group string, s *Settings) (changes []state.Change) {
 	for topic, sub := range s.Subscriptions {
 		// The note of a dead-letter topic has another use.
-		if rocketmq.IsGroupTopic(topic) || rocketmq.IsLMQ(topic) || !r.deps.Meta.IsStored(topic) {
+		if sub.Err != nil || rocketmq.IsGroupTopic(topic) || rocketmq.IsLMQ(topic) || !r.deps.Meta.IsStored(topic) {
 			continue
 		}
 		started := func() bool {
@@ -101,7 +97,7 @@ func (r *Registry) saveHistory(group string, s *Settings) {
 			changes = append(changes, state.NotePut(topic, group, string(text)))
 		}
 	}
-	r.proposeFilters(term, group, changes)
+	return changes
 }
 
 // Selection says whether a group's filters take a message.

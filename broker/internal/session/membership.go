@@ -68,7 +68,6 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		r.mu.Unlock()
 
 		r.saveFilters(g.name, old, next)
-		r.saveHistory(g.name, next)
 		return mustResend(previous, m.fingerprint, withoutSub, next)
 	}
 }
