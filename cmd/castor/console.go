@@ -30,6 +30,7 @@ func runConsole(ctx context.Context, args []string) (err error) {
 		cfg.Hosts = append(cfg.Hosts, name)
 		return nil
 	})
+	fs.StringVar(&cfg.Label, "label", "", "a `text` to show on every page, such as production")
 	certFile := fs.String("cert", "", "PEM certificate for HTTPS")
 	keyFile := fs.String("key", "", "PEM private key for HTTPS")
 	if err := parseFlags(fs, args); err != nil {

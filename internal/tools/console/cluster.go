@@ -7,31 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-// comparison is the result of comparing the groups' settings.
-type comparison struct {
-	lines []string
-	at    time.Time
-}
-
-// notifyDifferences names settings that differ between groups. Reading all topics costs too much for
-// every refresh of the page, so a session keeps the result for a while.
-func (r *request) notifyDifferences(status *adminclient.Status) {
-	const keptFor, maxShown = 30 * time.Second, 5
-	c, now := r.session.compared.Load(), r.server.clock.Now()
-	if c == nil || now.Sub(c.at) > keptFor {
-		if c = (&comparison{r.admin.DifferingSettings(r.ctx, status), now}); r.ctx.Err() == nil {
-			r.session.compared.Store(c)
-		}
-	}
-	if len(c.lines) > 0 {
-		text := strings.Join(c.lines[:min(len(c.lines), maxShown)], ". ")
-		r.notify(caution, "Settings differ between groups; mqadmin status lists them all:", text)
-	}
-}
 
 func showCluster(r *request) error {
 	r.Title, r.RefreshSeconds = r.T("Cluster"), 2
@@ -43,43 +22,42 @@ func showCluster(r *request) error {
 	r.session.history.wanted.Store(refusal == "")
 	if refusal != "" {
 		r.RefreshSeconds = 0
-		r.notify(caution, "Log in as a user who may read the state of the cluster.", refusal)
+		r.notify(caution, "Log in as a user who may read the state of the cluster.", r.sentence(refusal))
 		return nil
 	}
-	if status.Healthy {
-		r.notify(good, "Every broker group accepts sends.", "")
-	}
-	for _, problem := range status.Problems {
-		r.notify(bad, "Needs attention:", problem)
-	}
-	r.notifyDifferences(status)
-	plots, err := r.session.history.plots()
-	r.warn(err)
-	r.add(block{Plots: plots})
+	r.compareSettings(status)
+	servers, controllers := r.serverNodes(status)
+	elections, err := r.admin.RecentElections(r.ctx, controllers)
+	r.warn(ignoring(err, code.RequestCodeNotSupported))
+	r.addVerdict(status)
+	r.add(block{Plots: r.session.history.plots(&r.page, r.electionMarks(elections))})
 	for _, g := range status.Groups {
-		r.add(groupBlock(g))
+		r.add(r.groupBlock(g))
 	}
-	var servers []node
-	var controllers []string
+	r.add(block{Heading: r.T("Controllers and name servers"), Nodes: servers})
+	if len(controllers) > 0 {
+		r.addElections(elections)
+	}
+	return nil
+}
+
+// serverNodes shows controllers and name servers, and returns the controllers that answer.
+func (p *page) serverNodes(status *adminclient.Status) (servers []node, controllers []string) {
 	for _, q := range status.Quorums {
 		for _, m := range q.Members {
 			role := badge(neutral, "Follower")
 			if m.Leader {
 				role = badge(good, "Leader")
 			}
-			if servers = append(servers, serverNode(m.Addr, role, m.Error)); m.Error == "" {
+			if servers = append(servers, p.serverNode(m.Addr, role, m.Error)); m.Error == "" {
 				controllers = append(controllers, m.Addr)
 			}
 		}
 	}
 	for _, n := range status.NameServers {
-		servers = append(servers, serverNode(n.Addr, badge(neutral, "Name server"), n.Error))
+		servers = append(servers, p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error))
 	}
-	r.add(block{Heading: r.T("Controllers and name servers"), Nodes: servers})
-	if len(controllers) > 0 {
-		r.addElections(controllers)
-	}
-	return nil
+	return servers, controllers
 }
 
 // statusRefusal returns a broker's refusal if no broker has given its state, or else "".
@@ -98,56 +76,81 @@ func statusRefusal(status *adminclient.Status) (refusal string) {
 	return refusal
 }
 
-func serverNode(addr string, role cell, failure string) node {
+func (p *page) serverNode(addr string, role cell, failure string) node {
 	if failure != "" {
 		role = badge(bad, "Down")
 	}
-	return node{Name: addr, Role: role, Detail: failure}
+	return node{Name: addr, Role: role, Detail: p.sentence(failure)}
 }
 
-func groupBlock(g adminclient.GroupStatus) block {
+func (p *page) groupBlock(g adminclient.GroupStatus) block {
 	b := block{Heading: strings.TrimSuffix(g.Name+" · "+g.Cluster, " · ")}
-	confirmOffset, inSync := int64(-1), []string{}
-	for _, replica := range g.Replicas {
-		if replica.Master && replica.Error == "" {
-			confirmOffset = replica.LogEnd - replica.UnconfirmedBytes
-			b.Facts = []fact{{"Confirm offset", confirmOffset}}
+	confirmOffset, inSync := int64(adminclient.Unknown), []string{}
+	for _, r := range g.Replicas {
+		if r.Master && r.Error == "" && r.LogEnd != adminclient.Unknown && r.UnconfirmedBytes != adminclient.Unknown {
+			confirmOffset = r.LogEnd - r.UnconfirmedBytes
 		}
-		if replica.InSync != nil && *replica.InSync {
-			inSync = append(inSync, fmt.Sprint("#", replica.ID))
+		if r.InSync != nil && *r.InSync {
+			inSync = append(inSync, fmt.Sprint("#", r.ID))
 		}
 	}
-	if g.ControllerMode {
+	if b.Facts = []fact{{"Confirm offset", confirmOffset}}; confirmOffset == adminclient.Unknown {
+		b.Facts[0].Value = unknownCell()
+	}
+	if len(inSync) > 0 {
 		b.Facts = append(b.Facts, fact{"Master epoch", g.MasterEpoch}, fact{"SyncStateSet", strings.Join(inSync, " ")})
+	} else if g.ControllerMode {
+		b.Facts = append(b.Facts, fact{"SyncStateSet", unknownCell()})
 	}
 	if g.Guarantee != "" {
-		b.Facts = append(b.Facts, fact{"An acknowledgement means", g.Guarantee})
+		b.Facts = append(b.Facts, fact{"An acknowledgement means", p.sentence(g.Guarantee)})
 	}
 	for _, replica := range g.Replicas {
-		n := serverNode(fmt.Sprintf("#%d %s", replica.ID, replica.Addr), badge(neutral, "Replica"), replica.Error)
-		switch {
-		case replica.Error != "":
-		case replica.Master:
-			n.Role = badge(good, "Master")
-		case replica.InSync != nil && *replica.InSync:
-			n.Role = badge(neutral, "In sync")
-			n.Action = button("Make master", href("/switch", "broker", g.Name, "id", replica.ID))
-		case replica.InSync != nil:
-			n.Role = badge(caution, "Out of sync")
-		}
-		if replica.Error == "" && confirmOffset >= 0 {
-			n.Facts = []fact{{"Bytes behind the confirm offset", max(confirmOffset-replica.LogEnd, 0)}}
-		}
-		n.Detail = cmp.Or(n.Detail, replica.Unhealthy, replica.Note)
-		b.Nodes = append(b.Nodes, n)
+		b.Nodes = append(b.Nodes, p.replicaNode(g.Name, replica, confirmOffset))
 	}
 	return b
 }
 
-func (r *request) addElections(controllers []string) {
-	elections, err := r.admin.RecentElections(r.ctx, controllers)
-	r.warn(ignoring(err, code.RequestCodeNotSupported))
-	t := newTable("Time (UTC)", "Broker", "Master epoch", "Master", "Type", "Reason")
+func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOffset int64) node {
+	n := p.serverNode(fmt.Sprintf("#%d %s", r.ID, r.Addr), badge(neutral, "Replica"), r.Error)
+	switch {
+	case r.Stale:
+		n.Role = badge(caution, "Stale id")
+	case r.Error != "":
+	case r.Master:
+		n.Role = badge(good, "Master")
+	case r.InSync != nil && *r.InSync:
+		n.Role = badge(neutral, "In sync")
+		n.Action = button("Make master", href("/switch", "broker", group, "id", r.ID))
+	case r.InSync != nil:
+		n.Role = badge(caution, "Out of sync")
+	}
+	if r.Error == "" && r.Unhealthy != "" {
+		n.Role.Tone = bad
+	}
+	if r.Error == "" && !r.Master {
+		n.Facts = []fact{{"Behind the confirm offset", bytesCell(max(confirmOffset-r.LogEnd, 0))}}
+		if confirmOffset == adminclient.Unknown || r.LogEnd == adminclient.Unknown {
+			n.Facts[0].Value = unknownCell()
+		}
+	}
+	n.Detail = cmp.Or(n.Detail, p.sentence(cmp.Or(r.Unhealthy, r.Note, r.Retention)))
+	if n.Command = r.RemoveCommand; n.Command != "" {
+		n.Detail = p.T("%s. If it will not return, remove it:", n.Detail)
+	}
+	return n
+}
+
+func (p *page) electionMarks(elections []adminext.Election) (marks []mark) {
+	for _, e := range elections {
+		text := p.T("Election in %s: %s", e.Group, p.sentence(e.Reason))
+		marks = append(marks, mark{time.UnixMilli(e.TimeMs), text})
+	}
+	return marks
+}
+
+func (r *request) addElections(elections []adminext.Election) {
+	t := newTable("Time", "Broker", "Master epoch", "Master", "Type", "Reason")
 	for _, e := range elections {
 		kind := badge(neutral, "Automatic")
 		switch {
@@ -158,7 +161,7 @@ func (r *request) addElections(controllers []string) {
 		case e.Planned:
 			kind = badge(good, "Planned")
 		}
-		t.add(formatTime(e.TimeMs), e.Group, e.MasterEpoch, e.Master, kind, e.Reason)
+		t.add(timeCell(e.TimeMs), e.Group, e.MasterEpoch, e.Master, kind, prose(r.sentence(e.Reason)))
 	}
 	r.addTable("Recent elections", "page", t)
 }

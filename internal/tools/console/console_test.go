@@ -6,10 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
-	"os"
-	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -158,25 +154,6 @@ func TestLoginLeadsOnlyToLocalPages(t *testing.T) {
 	for _, target := range []string{"", "//a.example", "///a.example", `/\a.example`, "/\t/a.example", "https://a"} {
 		if got := localPath(target); got != "/" {
 			t.Errorf("localPath(%q) = %q", target, got)
-		}
-	}
-}
-
-// TestChineseIsComplete takes every string that starts like a sentence for a label.
-func TestChineseIsComplete(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	check.NoError(t, err)
-	literal, verbs := regexp.MustCompile(`"([A-Z][a-z ][^"\n]*)"`), regexp.MustCompile(`%.`)
-	identifier := regexp.MustCompile(`^(\w+(-\w+)+|Origin|BenchmarkTest)$`)
-	for _, file := range append(files, "assets/page.html") {
-		source, err := os.ReadFile(file)
-		check.NoError(t, err)
-		for _, match := range literal.FindAllStringSubmatch(string(source), -1) {
-			en, zh := match[1], chinese()[label(match[1])]
-			translated := zh != "" && slices.Equal(verbs.FindAllString(en, -1), verbs.FindAllString(zh, -1))
-			if !translated && !identifier.MatchString(en) && !strings.HasSuffix(file, "_test.go") {
-				t.Errorf("%s: the translation of %q is %q", file, en, zh)
-			}
 		}
 	}
 }

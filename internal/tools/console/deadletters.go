@@ -68,18 +68,18 @@ func showDeadLetters(r *request) error {
 	r.Title = r.T("Dead letters") + " · " + group
 	spans, err := r.deadLetters()
 	r.warn(ignoring(err, code.TopicNotExist))
-	if selection := []any{"group", group, "from", r.text("from"), "before", r.text("before")}; len(spans) > 0 {
+	if selection := []any{"group", group, "from", r.text("from"), "before", r.text("before"), "tz", r.text("tz")}; len(spans) > 0 {
 		r.Actions = []cell{
 			action("Export", href("/dead/export", selection...)),
 			button("Resend all", href("/dead/resend", selection...)),
 		}
 	}
-	t := newTable("Message ID", "Time (UTC)", "Topic", "Attempts", "Body", "")
-	r.browse(t, spans, func(m *adminclient.Message) {
+	t := newTable("Time", "Topic", "Attempts", "Body", "Message ID", "")
+	r.browse(t, spans, func(q adminclient.Queue, m *adminclient.Message) []any {
 		resend := href("/dead/resend", "group", group, "broker", m.Broker.Name, "queue", m.Record.QueueID(),
 			"offset", m.Record.QueueOffset())
-		t.add(messageLink(m), formatTime(m.Record.StoreTimestamp()), m.OriginalTopic(), m.Record.ReconsumeTimes(),
-			bodyPreview(m), button("Resend", resend))
+		return []any{timeCell(m.Record.StoreTimestamp()), m.OriginalTopic(), m.Record.ReconsumeTimes(),
+			r.bodyPreview(m), messageLink(q, m), button("Resend", resend)}
 	})
 	r.add(block{Table: t, Form: getForm("Filter", hidden("group", group),
 		r.timeField("From (UTC)", "from"), r.timeField("Before (UTC)", "before"))})
@@ -89,7 +89,7 @@ func showDeadLetters(r *request) error {
 func exportDeadLetters(r *request) error {
 	spans, err := r.deadLetters()
 	if err == nil { // A refusal can be shown only before the download begins.
-		err = r.bulkClient().ExportDeadLetters(r.ctx, sliceSpans(spans, 0, 1), io.Discard, func() {})
+		err = r.bulkClient().ExportDeadLetters(r.ctx, firstOf(spans), io.Discard, func() {})
 	}
 	if err != nil {
 		return err
@@ -120,4 +120,12 @@ func resendDeadLetters(r *request) error {
 		return r.errorf("A resend of this group, or too many others, are still running.")
 	}
 	return r.redirect(nil, href("/job", "id", j.id))
+}
+
+// firstOf returns the span of the first message, if there is one.
+func firstOf(spans []adminclient.Span) []adminclient.Span {
+	if len(spans) == 0 {
+		return nil
+	}
+	return []adminclient.Span{{Queue: spans[0].Queue, Begin: spans[0].Begin, End: spans[0].Begin + 1}}
 }

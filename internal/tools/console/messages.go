@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"io"
 	"maps"
 	"math"
@@ -29,104 +28,39 @@ func messageURL(broker, topic string, position int64) string {
 	return href("/message", "broker", broker, "topic", topic, "position", position)
 }
 
-// shortID drops the start of a long id, which holds the producer's IPv6 address.
-func shortID(id string) string {
-	const usualLength = 32
-	if runes := []rune(id); len(runes) > usualLength {
-		return "…" + string(runes[len(runes)-usualLength:])
+// idLink shows the end of an id, since the ids of one producer begin alike.
+func idLink(id, target string) cell {
+	const shownRunes = 10
+	c := link(id, target)
+	if runes := []rune(id); len(runes) > shownRunes {
+		c.Text, c.Hint = "…"+string(runes[len(runes)-shownRunes:]), abbreviate(id)
 	}
-	return id
+	return c
 }
 
-func messageLink(m *adminclient.Message) cell {
-	return link(shortID(m.ID()), messageURL(m.Broker.Name, m.Topic(), m.Record.PhyOffset()))
+// messageLink leads to the page of a message. A logical queue does not tell which broker has it.
+func messageLink(q adminclient.Queue, m *adminclient.Message) cell {
+	if q.IsLogical() {
+		return idLink(m.ID(), href("/find", "q", m.ID(), "topic", m.Topic()))
+	}
+	return idLink(m.ID(), messageURL(q.BrokerName, m.Topic(), m.Record.PhyOffset()))
 }
 
-func bodyPreview(m *adminclient.Message) string {
+// keysCell shows a message's keys, and leads to the search for the first.
+func keysCell(topic, keys string) cell {
+	first, _, _ := strings.Cut(strings.TrimSpace(keys), " ")
+	if first == "" {
+		return cell{}
+	}
+	return clipped(link(keys, href("/find", "q", first, "topic", topic)))
+}
+
+func (p *page) bodyPreview(m *adminclient.Message) cell {
 	plain, _, err := m.Preview((maxCellRunes + 1) * utf8.UTFMax)
 	if err != nil {
-		return abbreviate(err.Error())
+		plain = []byte(p.sentence(err.Error()))
 	}
-	return abbreviate(string(plain))
-}
-
-func searchMessages(r *request) error {
-	r.Title = r.T("Messages")
-	r.add(block{Form: getForm("Search",
-		r.textField("Topic", "topic").required(), r.textField("Key or message ID", "key"),
-		r.timeField("From (UTC)", "from"), r.timeField("Before (UTC)", "before"))})
-	topic, key := r.text("topic"), r.text("key")
-	begin, end := r.timeMs("from", 0), r.timeMs("before", adminclient.Latest)
-	if topic == "" || r.invalid != nil {
-		return r.invalid
-	}
-	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
-	if err != nil {
-		return err
-	}
-	t := newTable("Message ID", "Time (UTC)", "Queue", "Tag", "Keys", "Body")
-	addRow := func(m *adminclient.Message) {
-		t.add(messageLink(m), formatTime(m.Record.StoreTimestamp()), fmt.Sprint(m.Broker.Name, "/", m.Record.QueueID()),
-			abbreviate(m.Properties[message.PropTags]), abbreviate(m.Properties[message.PropKeys]), bodyPreview(m))
-	}
-	if key == "" {
-		spans, err := r.admin.Spans(r.ctx, topic, begin, end)
-		r.warn(err)
-		r.browse(t, spans, addRow)
-		r.add(block{Table: t, Note: "Listed queue by queue, oldest first."})
-		return nil
-	}
-	query := adminclient.KeyQuery{Topic: topic, Key: key, Type: adminclient.ByKey, Begin: begin, End: end - 1}
-	if query.Limit = maxKeyMatches; end == adminclient.Latest {
-		query.End = math.MaxInt64
-	}
-	for _, found := range gather(r, brokers, func(b adminclient.Broker) ([]*adminclient.Message, error) {
-		found, err := r.admin.QueryMessages(r.ctx, []adminclient.Broker{b}, query)
-		if adminclient.Code(err) != code.NoMessage {
-			return found, err
-		}
-		m, err := r.admin.MessageByID(r.ctx, []adminclient.Broker{b}, topic, key)
-		if err != nil {
-			return nil, ignoring(err, code.NoMessage)
-		}
-		return []*adminclient.Message{m}, nil
-	}) {
-		if len(found) >= maxKeyMatches {
-			r.notify(caution, "There may be more matches. Narrow the time range.", "")
-		}
-		for _, m := range found {
-			addRow(m)
-		}
-	}
-	r.addTable("", "page", t)
-	return nil
-}
-
-// browse reads the messages of one page of spans.
-func (r *request) browse(t *table, spans []adminclient.Span, addRow func(*adminclient.Message)) {
-	begin, end := r.window(t, "page", int(adminclient.CountMessages(spans)))
-	spans = sliceSpans(spans, int64(begin), int64(end))
-	r.warn(r.bulkClient().ScanSpans(r.ctx, spans, func(m *adminclient.Message) error {
-		addRow(m)
-		return nil
-	}))
-}
-
-// bulkClient returns a client that, unlike r.admin, asks a server again after a failure.
-func (r *request) bulkClient() *adminclient.Client {
-	return r.server.client(r.session.credentials, r.server.cfg.Admin.Transport)
-}
-
-// sliceSpans returns the range [begin, end) of the concatenation of spans.
-func sliceSpans(spans []adminclient.Span, begin, end int64) (part []adminclient.Span) {
-	for _, s := range spans {
-		length := s.End - s.Begin
-		if s.Begin, s.End = s.Begin+max(begin, 0), s.Begin+min(end, length); s.Begin < s.End {
-			part = append(part, s)
-		}
-		begin, end = begin-length, end-length
-	}
-	return part
+	return cell{Text: abbreviate(strings.ToValidUTF8(string(plain), "\uFFFD")), Style: "fill"}
 }
 
 // message loads the message that messageURL names. The URL has no address, so that it survives a
@@ -157,7 +91,7 @@ func showMessage(r *request) error {
 	r.Actions = []cell{action("Download body", "/message/body?"+r.http.URL.RawQuery)}
 	r.add(block{Facts: []fact{
 		{"Topic", topicLink(m.Topic())}, {"Broker", m.Broker.Name}, {"Queue", m.Record.QueueID()},
-		{"Offset", m.Record.QueueOffset()}, {"Time (UTC)", formatTime(m.Record.StoreTimestamp())},
+		{"Offset", m.Record.QueueOffset()}, {"Time", timeCell(m.Record.StoreTimestamp())},
 		{"Producer", m.Record.BornHost()}, {"Bytes", size}, {"Retries", m.Record.ReconsumeTimes()},
 	}})
 	b := bodyBlock(plain, r.text("as"))

@@ -17,7 +17,7 @@ type pendingRow struct {
 }
 
 func (p pendingRow) link(storedIn string) cell {
-	return link(cmp.Or(shortID(p.ID), fmt.Sprint(p.Position)), messageURL(p.broker, storedIn, p.Position))
+	return idLink(cmp.Or(p.ID, fmt.Sprint(p.Position)), messageURL(p.broker, storedIn, p.Position))
 }
 
 // addPending adds a table of pending messages, and returns the rows that the caller must add to it.

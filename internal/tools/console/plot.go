@@ -2,154 +2,102 @@ package console
 
 import (
 	"cmp"
-	"context"
+	"encoding/json"
 	"fmt"
-	"html/template"
 	"math"
-	"slices"
-	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/go-analyze/charts/chartdraw"
-
-	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
-const (
-	sampleInterval = 2 * time.Second
-	// historyLength is the width of the plots. Sampling ends once a session has been idle this long.
-	historyLength = 15 * time.Minute
-)
+// plotSize is the width and the height of a plot's coordinates. The browser stretches them.
+const plotSize = 1000
 
-// series lists the plots with their keys in a broker's runtime table.
-var series = [...]struct {
-	title label
-	key   string
-	worst bool // The plot shows the maximum over the brokers instead of the sum.
-}{
-	{"Messages in per second", "putTps", false},
-	{"Messages out per second", "getTransferredTps", false},
-	{"Store latency, 99th percentile (ms)", "putLatency99", true},
-}
-
-type sample struct {
-	at     time.Time
-	values [len(series)]float64
-}
-
-// history holds the samples that were taken with one session's rights.
-type history struct {
-	wanted atomic.Bool // The session has seen the cluster page, and may read the brokers.
-
-	mu      sync.Mutex
-	samples []sample
-}
-
+// plot is a line over time.
 type plot struct {
-	Title  label
-	Latest string
-	SVG    template.HTML // It contains only numbers and times.
+	Title       label
+	Latest      string
+	Line        string // An SVG path, or empty while there are too few samples.
+	Top, Middle string // Labels of the vertical axis.
+	First, Last string // Labels of the time axis.
+	Marks       []plotPoint
+	Points      string // The JSON of a plotPoint for each sample, which the script shows on hover.
 }
 
-// sample fills the histories and expires sessions until ctx ends.
-func (s *Server) sample(ctx context.Context) {
-	for range lifecycle.Ticks(ctx, s.clock, sampleInterval, nil) {
-		now := s.clock.Now()
-		var wg sync.WaitGroup
-		for _, owner := range s.sessions.expire(now) {
-			if now.Sub(time.UnixMilli(owner.usedMs.Load())) < historyLength && owner.history.wanted.Load() {
-				r := &request{ctx: ctx, admin: s.client(owner.credentials, s.cfg.Admin.Transport)}
-				wg.Go(func() { owner.history.record(r, now) })
-			}
+type plotPoint struct {
+	X    int    `json:"x"`
+	Time string `json:"time"`
+	Text string `json:"text"`
+}
+
+// mark is an event that plots show as a vertical line.
+type mark struct {
+	at   time.Time
+	text string
+}
+
+// newPlot draws values at ascending times. NaN is unknown, and leaves a gap.
+func (p *page) newPlot(title label, times []time.Time, values []float64, marks []mark) plot {
+	if len(times) < 2 || !times[0].Before(times[len(times)-1]) {
+		return plot{Title: title, Latest: "–"}
+	}
+	first, last := times[0], times[len(times)-1]
+	point := func(at time.Time, text string) plotPoint {
+		return plotPoint{int(at.Sub(first) * plotSize / last.Sub(first)), at.In(p.Zone).Format(time.TimeOnly), text}
+	}
+	points := make([]plotPoint, len(times))
+	for i, v := range values {
+		if points[i] = point(times[i], toCell(v).Text); math.IsNaN(v) {
+			points[i].Text = p.T("Unknown")
 		}
-		wg.Wait()
 	}
-}
-
-func (h *history) record(r *request, now time.Time) {
-	brokers, _ := r.admin.Brokers(r.ctx, "") // The cluster page reports failures.
-	next, answered := sample{at: now}, false
-	for _, info := range gather(r, brokers, func(b adminclient.Broker) (map[string]string, error) {
-		return r.admin.RuntimeInfo(r.ctx, b.Addr)
-	}) {
-		answered = true
-		for i, s := range series {
-			first, _, _ := strings.Cut(info[s.key], " ")
-			if value, _ := strconv.ParseFloat(first, 64); s.worst {
-				next.values[i] = max(next.values[i], value)
-			} else {
-				next.values[i] += value
-			}
+	top := axisTop(highest(values))
+	encoded, _ := json.Marshal(points) // Numbers and strings always encode.
+	result := plot{
+		Title: title, Latest: points[len(points)-1].Text, Top: axisLabel(top), Middle: axisLabel(top / 2),
+		First: points[0].Time, Last: points[len(points)-1].Time, Points: string(encoded),
+		Line: linePath(values, func(i int) (x, y float64) {
+			return float64(points[i].X), (1 - values[i]/top) * plotSize
+		}),
+	}
+	for _, m := range marks {
+		if !m.at.Before(first) && !m.at.After(last) {
+			result.Marks = append(result.Marks, point(m.at, m.text))
 		}
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.samples = slices.DeleteFunc(h.samples, func(s sample) bool { return now.Sub(s.at) > historyLength })
-	if answered {
-		h.samples = append(h.samples, next)
-	}
+	return result
 }
 
-func (h *history) plots() (plots []plot, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for i, s := range series {
-		p := plot{Title: s.title, Latest: "–"}
-		if len(h.samples) >= 2 {
-			p.Latest = toCell(h.samples[len(h.samples)-1].values[i]).Text
-			if p.SVG, err = drawPlot(h.samples, i); err != nil {
-				return nil, err
-			}
-		}
-		plots = append(plots, p)
-	}
-	return plots, nil
-}
-
-// drawPlot renders one series. Every element has a class, since the page allows no inline style.
-func drawPlot(samples []sample, index int) (template.HTML, error) {
-	line := chartdraw.ContinuousSeries{Style: chartdraw.Style{ClassName: "line"}}
-	for _, s := range samples {
-		line.XValues = append(line.XValues, float64(s.at.UnixMilli()))
-		line.YValues = append(line.YValues, s.values[index])
-	}
-	axis, canvas := chartdraw.Style{ClassName: "axis"}, chartdraw.Style{ClassName: "canvas"}
-	chart := chartdraw.Chart{
-		Width: 340, Height: 120, Series: []chartdraw.Series{line}, Background: canvas, Canvas: canvas,
-		XAxis: chartdraw.XAxis{Style: axis}, YAxis: chartdraw.YAxis{Style: axis},
-		YAxisSecondary: chartdraw.YAxis{Style: chartdraw.Style{Hidden: true}},
-	}
-	chart.XAxis.GridMajorStyle.Hidden, chart.XAxis.GridMinorStyle.Hidden = true, true
-	chart.YAxis.GridMajorStyle.Hidden, chart.YAxis.GridMinorStyle.Hidden = true, true
-	chart.YAxis.Zero.Style.Hidden = true
-	top := max(slices.Max(line.YValues), 1)
-	magnitude := math.Pow(10, math.Floor(math.Log10(top)))
-	top = math.Ceil(top/magnitude) * magnitude
-	first, last := slices.Min(line.XValues), slices.Max(line.XValues)
-	for _, share := range []float64{0, 0.5, 1} {
-		x, y := first+share*(last-first), share*top
-		clockTime := time.UnixMilli(int64(x)).UTC().Format(time.TimeOnly)
-		chart.XAxis.Ticks = append(chart.XAxis.Ticks, chartdraw.Tick{Value: x, Label: clockTime})
-		chart.YAxis.Ticks = append(chart.YAxis.Ticks, chartdraw.Tick{Value: y, Label: fmt.Sprintf("%.9g", y)})
-	}
-	var svg strings.Builder
-	err := chart.Render(chartdraw.SVG, &svg)
-	return template.HTML(svg.String()), err
-}
-
-// sparkline shows a trend from zero to its highest value. NaN is a gap.
-func sparkline(values []float64) cell {
-	const width, height = 80, 20
-	top := 0.0
+// highest returns the greatest value that is known, and at least 0.
+func highest(values []float64) (top float64) {
 	for _, v := range values {
 		if v > top {
 			top = v
 		}
 	}
+	return top
+}
+
+// axisTop rounds up to a number with one significant digit.
+func axisTop(value float64) float64 {
+	value = max(value, 1)
+	magnitude := math.Pow(10, math.Floor(math.Log10(value)))
+	return math.Ceil(value/magnitude) * magnitude
+}
+
+func axisLabel(value float64) string {
+	switch {
+	case value >= 1e6:
+		return fmt.Sprintf("%gM", value/1e6)
+	case value >= 1e3:
+		return fmt.Sprintf("%gk", value/1e3)
+	}
+	return fmt.Sprint(value)
+}
+
+// sparkline shows a trend from zero to its highest value. NaN is a gap.
+func sparkline(values []float64) cell {
+	const width, height = 80, 20
+	top := highest(values)
 	if len(values) < 2 {
 		return cell{}
 	}

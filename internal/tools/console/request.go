@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
@@ -50,20 +49,6 @@ func (r *request) number(name string, low, high int64) int64 {
 	return n
 }
 
-// timeMs returns the value of a datetime-local field in UTC. The caller must check r.invalid.
-func (r *request) timeMs(name string, fallback int64) int64 {
-	if r.text(name) == "" {
-		return fallback
-	}
-	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		if t, err := time.Parse(layout, r.text(name)); err == nil {
-			return max(t.UnixMilli(), 0)
-		}
-	}
-	r.invalid = cmp.Or(r.invalid, r.errorf("The value of %s must be a time such as 2025-01-31T08:00.", name))
-	return fallback
-}
-
 func (r *request) errorf(format label, args ...any) error { return errors.New(r.T(format, args...)) }
 
 // matches applies the filter of a list to a name.
@@ -88,9 +73,13 @@ func (r *request) hrefWith(name string, value any) string {
 		return href("/", name, value)
 	}
 	query := r.http.URL.Query()
-	query.Del("done")
-	query.Set(name, fmt.Sprint(value))
-	return r.http.URL.Path + "?" + query.Encode()
+	for _, once := range []string{"done", "lang", "zone"} {
+		query.Del(once)
+	}
+	if query.Set(name, fmt.Sprint(value)); query.Get(name) == "" {
+		query.Del(name)
+	}
+	return strings.TrimSuffix(r.http.URL.Path+"?"+query.Encode(), "?")
 }
 
 // redirect sends the browser to target, unless err is set.

@@ -36,6 +36,8 @@ type Config struct {
 	Listen string
 	// Hosts are the DNS names under which browsers reach the console. They require a login too.
 	Hosts []string
+	// Label, such as "production", is shown on every page.
+	Label string
 	// RequireLogin requires a login on loopback.
 	RequireLogin bool
 	// TLS, if not nil, selects HTTPS.
@@ -51,15 +53,16 @@ type Server struct {
 	sessions sessionTable
 	logins   loginLimiter
 	jobs     jobTable
+	clusters nameCache
 	clock    clock.Clock
 }
 
 // routes maps URL patterns to handlers.
 func routes() map[string]func(*request) error {
 	table := map[string]func(*request) error{
-		"GET /{$}": showCluster, "POST /switch": switchMaster,
+		"GET /{$}": showCluster, "POST /switch": switchMaster, "GET /names": suggestNames,
 
-		"GET /messages": searchMessages, "GET /message": showMessage, "GET /message/body": downloadBody,
+		"GET /messages": browseMessages, "GET /message": showMessage, "GET /message/body": downloadBody,
 		"GET /timers": showTimers, "GET /transactions": showTransactions,
 
 		"GET /dead": showDeadLetterGroups, "GET /dead/group": showDeadLetters,
@@ -158,6 +161,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*request) error) {
 	r := &request{server: s, w: w, http: req, ctx: req.Context()}
 	r.Lang = chooseLanguage(w, req)
+	r.chooseZone()
 	if r.session = r.findSession(); r.session != nil {
 		r.User = r.session.credentials.AccessKey
 		r.admin = s.client(r.session.credentials, &failFastTransport{next: s.cfg.Admin.Transport})

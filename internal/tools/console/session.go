@@ -33,6 +33,7 @@ type session struct {
 	expires           time.Time
 	checkedMs, usedMs atomic.Int64
 	history           history
+	topics, groups    nameCache
 	compared          atomic.Pointer[comparison]
 }
 

@@ -38,7 +38,7 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	}
 	reader.expect("POST /login", "user=reader&password=reader-secret", "Log out")
 	for _, path := range []string{"/timers", "/transactions", "/users", "/messages"} {
-		reader.expect("GET "+path+"?topic=orders", "", "CODE: 16")
+		reader.expect("GET "+path+"?topic=orders", "", "has no permission")
 	}
 	reader.expect("GET /timers", "", "names no topic")
 	reader.expect("POST /topic/delete?topic=orders", "confirmed=yes", "no permission")

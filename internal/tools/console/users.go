@@ -28,7 +28,7 @@ func showUsers(r *request) error {
 			if u.UserStatus == "disable" {
 				state = badge(caution, "Disabled")
 			}
-			t.add(link(u.Username, href("/user", "user", u.Username)), b.Name, u.UserType, state)
+			t.add(link(u.Username, href("/user", "user", u.Username)), b.Name, r.sentence(u.UserType), state)
 		}
 	}
 	slices.SortStableFunc(t.Rows, func(a, b []cell) int { return cmp.Compare(a[0].Text, b[0].Text) })
@@ -62,8 +62,8 @@ func showUser(r *request) error {
 			for _, e := range policy.Entries {
 				remove := href("/rule/delete", "user", name, "broker", b.Name, "resource", e.Resource,
 					"policy", policy.PolicyType)
-				t.add(e.Resource, strings.Join(e.Actions, ", "), strings.Join(e.SourceIps, ", "), e.Decision, b.Name,
-					button("Delete", remove))
+				t.add(e.Resource, strings.Join(e.Actions, ", "), strings.Join(e.SourceIps, ", "),
+					r.sentence(e.Decision), b.Name, button("Delete", remove))
 			}
 		}
 	}

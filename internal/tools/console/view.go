@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -10,7 +11,9 @@ import (
 const (
 	pageSize     = 50
 	maxNotices   = 8
-	maxCellRunes = 80
+	maxCellRunes = 120
+	// maxUnwrappedRunes is the length above which the text of a cell may wrap.
+	maxUnwrappedRunes = 48
 )
 
 // label is English text that is translated for display.
@@ -28,13 +31,18 @@ const (
 
 // page is the data of the template.
 type page struct {
-	Lang, User, Title string
-	OtherLang         string // The URL of this page in the other language.
-	Menu              []menuSection
-	RefreshSeconds    int
-	Actions           []cell
-	Notices           []notice
-	Blocks            []block
+	Lang, User, Title     string
+	Cluster, ClusterLabel string
+	OtherLang             string // The URL of this page in the other language.
+	Zone                  *time.Location
+	OtherZone             cell
+	Menu                  []menuSection
+	Repeatable            bool // Loading the page again changes nothing.
+	RefreshSeconds        int
+	TailURL               string // The page with the rows that follow those of this one.
+	Actions               []cell
+	Notices               []notice
+	Blocks                []block
 }
 
 type notice struct {
@@ -47,6 +55,7 @@ type notice struct {
 type block struct {
 	Heading, Question, Text string
 	Note                    label
+	Actions                 []cell // They stand beside the heading.
 	Tabs                    []menuItem
 	Facts                   []fact
 	Nodes                   []node
@@ -70,6 +79,7 @@ type fact struct {
 // node is a server in the picture of the cluster.
 type node struct {
 	Name, Detail string
+	Command      string
 	Role         cell
 	Facts        []fact
 	Action       cell
@@ -86,6 +96,8 @@ type cell struct {
 	Tone    tone
 	Numeric bool
 	TimeMs  int64  // A time, which is shown in the viewer's zone.
+	Hint    string // The tooltip of a link.
+	Style   string // The CSS class that lays it out in a table.
 	Trend   string // The SVG path of a sparkline.
 }
 
@@ -95,6 +107,15 @@ func button(text label, target string) cell { return cell{Label: text, URL: targ
 func badge(t tone, text label) cell         { return cell{Label: text, Tone: t} }
 func topicLink(name string) cell            { return link(name, href("/topic", "topic", name)) }
 func groupLink(name string) cell            { return link(name, href("/group", "group", name)) }
+
+// prose is a sentence, which may wrap. Other short cells stay on one line.
+func prose(text string) cell { return cell{Text: text, Style: "prose"} }
+
+// clipped keeps a cell of users' data narrow and on one line.
+func clipped(c cell) cell {
+	c.Text, c.Style = abbreviate(c.Text), "clip"
+	return c
+}
 
 // unknownCell stands for a figure that could not be read.
 func unknownCell() cell { return cell{Label: "Unknown", Tone: neutral} }
@@ -128,10 +149,13 @@ func toCell(value any) cell {
 		}
 		return cell{Text: text, Numeric: true}
 	case float64:
+		if math.IsNaN(v) {
+			return unknownCell()
+		}
 		return cell{Text: fmt.Sprintf("%.1f", v), Numeric: true}
 	case time.Duration:
 		if v < 0 {
-			return cell{Text: "?", Numeric: true}
+			return unknownCell()
 		}
 		return cell{Text: v.Round(time.Second).String(), Numeric: true}
 	}
@@ -156,6 +180,8 @@ type table struct {
 	Columns               []cell
 	Rows                  [][]cell
 	Range, Previous, Next string
+	Links                 []cell // They stand beside Range.
+	Empty                 label  // It replaces the usual text of a table without rows.
 }
 
 func newTable(columns ...label) *table {
@@ -209,6 +235,11 @@ type form struct {
 	Submit                 label
 	Danger                 bool
 	Fields                 []field
+}
+
+// HasTime reports whether the form must name the zone of its fields.
+func (f *form) HasTime() bool {
+	return slices.ContainsFunc(f.Fields, func(f field) bool { return f.Type == "datetime-local" })
 }
 
 type field struct {
@@ -272,10 +303,6 @@ func (r *request) groupField(name string) field {
 	return f
 }
 
-func (r *request) timeField(text label, name string) field {
-	return input("datetime-local", text, name, r.text(name))
-}
-
 func (p *page) add(b block) { p.Blocks = append(p.Blocks, b) }
 
 func (p *page) notify(t tone, text label, detail string) {
@@ -287,6 +314,6 @@ func (p *page) notify(t tone, text label, detail string) {
 // warn reports a failure, if any, that leaves the rest of the page usable.
 func (p *page) warn(err error) {
 	if err != nil {
-		p.notify(caution, "Some data is missing.", err.Error())
+		p.notify(caution, "Some data is missing.", p.sentence(err.Error()))
 	}
 }

@@ -91,6 +91,34 @@ class Browser(Process):
             loaded = "return !window.leaving && document.readyState === 'complete'"
             wait(f"the page of {pattern!r}", lambda: self.script(loaded), WAIT_SECONDS)
 
+    def devtools(self, command: str, **parameters: object) -> Any:
+        """Sends a command of Chromium's own protocol."""
+        return self.call("/goog/cdp/execute", cmd=command, params=parameters)
+
+    def resize(self, width: int, height: int = 900) -> None:
+        """Sets the size of the viewport, which can be narrower than a window."""
+        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
+                      mobile=False)
+
+    def hover(self, selector: str) -> None:
+        """Moves the pointer to the middle of the last element that matches."""
+        x, y = self.script("""
+            const box = [...document.querySelectorAll(arguments[0])].at(-1).getBoundingClientRect();
+            return [box.x + box.width / 2, box.y + box.height / 2];""", selector)
+        self.devtools("Input.dispatchMouseEvent", type="mouseMoved", x=x, y=y)
+
+    def type(self, selector: str, *keys: str) -> None:
+        """Presses keys in a field."""
+        self.script("document.querySelector(arguments[0]).focus()", selector)
+        self.keys(*keys)
+
+    def overflows(self) -> list[str]:
+        """Describes what must be scrolled sideways."""
+        return self.script("""
+            return [...document.querySelectorAll('html, aside, .scroll, section, article')]
+                .filter(e => e.scrollWidth > e.clientWidth + 1)
+                .map(e => `${e.tagName} has ${e.scrollWidth} of ${e.clientWidth} px: ${e.innerText.slice(0, 80)}`);""")
+
     def screenshot(self, name: str) -> None:
         """Saves a picture in the folder $SCREENSHOTS, if that is set."""
         if folder := os.environ.get("SCREENSHOTS"):

@@ -19,7 +19,7 @@ from tests.lib.processes import Process
 from tests.lib.suites import LONG, Suite, main
 
 MARKUP = '<b id="markup">订单</b>'
-MESSAGE_ID = "…?[0-9A-F]{32}"
+MESSAGE_ID = "…[0-9A-F]{10}"
 
 
 def start_console(cluster: Cluster, *flags: str) -> str:

@@ -1,0 +1,100 @@
+package console
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+)
+
+// comparison is the result of comparing the groups' settings.
+type comparison struct {
+	differences, problems []string
+	at                    time.Time
+}
+
+// compareSettings completes a status. Reading all topics costs too much for every refresh of the
+// page, so a session keeps the result for a while.
+func (r *request) compareSettings(status *adminclient.Status) {
+	const keptFor = 30 * time.Second
+	c, now := r.session.compared.Load(), r.server.clock.Now()
+	if c == nil || now.Sub(c.at) > keptFor {
+		groups := adminclient.Status{Groups: status.Groups}
+		c = &comparison{differences: r.admin.DifferingSettings(r.ctx, &groups), at: now}
+		if c.problems = groups.Problems; r.ctx.Err() == nil {
+			r.session.compared.Store(c)
+		}
+	}
+	status.Differences, status.Problems = c.differences, append(status.Problems, c.problems...)
+	status.Healthy = status.Healthy && len(c.problems) == 0
+}
+
+// findings lists all that is wrong or unknown, the worst first.
+func (p *page) findings(status *adminclient.Status) *table {
+	t := newTable("Severity", "Finding", "Alert", "")
+	for _, problem := range status.Problems {
+		t.add(badge(bad, "Critical"), prose(p.sentence(problem)), "", "")
+	}
+	for _, a := range status.Alerts {
+		severity := badge(caution, "Warning")
+		if a.Severity == adminclient.SeverityCritical {
+			severity = badge(bad, "Critical")
+		}
+		t.add(severity, prose(p.alertSummary(a)), a.Name, alertAction(a))
+	}
+	for _, name := range slices.Sorted(maps.Keys(status.MoreAlerts)) {
+		t.add(badge(caution, "Warning"), prose(p.T("Further alerts of this kind: %d", status.MoreAlerts[name])), name, "")
+	}
+	for _, line := range status.Unchecked {
+		t.add(unknownCell(), prose(p.sentence(line)), "", "")
+	}
+	for _, line := range status.Differences {
+		t.add(badge(caution, "Settings differ"), prose(p.sentence(line)), "", "")
+	}
+	return t
+}
+
+func (p *page) alertSummary(a adminclient.Alert) string {
+	format := chinese()[label(adminclient.AlertFormats[a.Name])]
+	if p.Lang != "zh" || format == "" {
+		return withoutCodes(a.Summary)
+	}
+	a.Args = slices.Clone(a.Args)
+	for i, arg := range a.Args {
+		if strings.Contains(arg, " ") { // No name has a space.
+			a.Args[i] = p.sentence(arg)
+		}
+	}
+	return a.Format(format)
+}
+
+// alertAction leads to the page on which an alert is dealt with.
+func alertAction(a adminclient.Alert) cell {
+	switch a.Name {
+	case "CastorConsumerLagging":
+		return action("Details", href("/group", "group", a.Subject))
+	case "CastorDeadLetters":
+		return action("Details", href("/dead/group", "group", a.Subject))
+	case "CastorTransactionsDiscarded":
+		return action("Details", href("/transactions", "show", "discarded"))
+	}
+	return cell{}
+}
+
+// addVerdict opens the page. It is green only if nothing is wrong, unknown or missing.
+func (r *request) addVerdict(status *adminclient.Status) {
+	t := r.findings(status)
+	switch {
+	case len(t.Rows) > 0 && t.Rows[0][0].Tone == bad:
+		r.notify(bad, "The cluster needs attention.", "")
+	case len(t.Rows) > 0 || len(r.Notices) > 0 || !status.AllWell():
+		r.notify(caution, "Every broker group accepts sends, but not all is known to be well.", "")
+	default:
+		r.notify(good, "Every broker group accepts sends, and no alert fires.", "")
+	}
+	if len(t.Rows) > 0 {
+		r.addTable("", "findings", t)
+	}
+}

@@ -1,0 +1,96 @@
+// Adds the browser's time zone, suggestions, values of plots and live updates to the pages.
+const main = document.querySelector("main");
+const MAX_TAIL_ROWS = 500;
+
+// The server formats times, so the first page is loaded again once it can know the zone.
+function announceZone() {
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const cookie = `castor-browser-zone=${zone}`;
+  const announced = () => document.cookie.split("; ").includes(cookie);
+  if (announced()) return;
+  document.cookie = `${cookie}; path=/; max-age=31536000; samesite=lax`;
+  if (announced() && zone !== "UTC" && "repeatable" in document.documentElement.dataset) location.reload();
+}
+
+// The server chooses the few best names, so that the size of the cluster does not matter here.
+async function suggest({ target: input }) {
+  if (!input.list) return;
+  const q = input.value;
+  const response = await fetch("/names?" + new URLSearchParams({ kind: input.list.id.split("-")[0], q }))
+    .catch(() => null);
+  if (!response?.ok || response.redirected) return;
+  const names = await response.json();
+  if (input.value === q) input.list.replaceChildren(...names.map((name) => new Option(name)));
+}
+
+let pointer = null;
+
+// Shows the sample under the pointer in every plot of its card, and the marks near it.
+function showValues() {
+  const hovered = pointer && document.elementFromPoint(pointer.x, pointer.y)?.closest(".plot");
+  const box = hovered?.querySelector("svg").getBoundingClientRect();
+  const x = box && ((pointer.x - box.left) / box.width) * 1000;
+  for (const plot of main.querySelectorAll(".plot")) {
+    const [svg, cursor, output] = ["svg", ".cursor", "output"].map((part) => plot.querySelector(part));
+    output.hidden = plot.closest("section") !== hovered?.closest("section");
+    cursor.removeAttribute("d");
+    if (output.hidden) continue;
+    const point = JSON.parse(svg.dataset.points).reduce((a, b) => (Math.abs(b.x - x) < Math.abs(a.x - x) ? b : a));
+    const marks = [...svg.querySelectorAll(".mark")].filter((m) => plot === hovered && Math.abs(m.dataset.x - x) < 30);
+    output.textContent = [`${point.time}  ${point.text}`, ...marks.map((m) => m.dataset.text)].join("\n");
+    output.className = point.x > 500 ? "left" : "right";
+    cursor.setAttribute("d", `M${point.x} 0V1000`);
+  }
+}
+
+function point(event) {
+  pointer = { x: event.clientX, y: event.clientY };
+  showValues();
+}
+
+const controls = () => [...main.querySelectorAll("a, button")];
+const identity = (control) => control.href ?? control.form?.action;
+let edited = false;
+
+function paused() {
+  return edited || document.hidden || !document.querySelector("#live").checked ||
+    !getSelection().isCollapsed || main.querySelector("input:focus, select:focus, :active");
+}
+
+// A tail receives only the new rows, and keeps the earlier ones below them.
+function keepRows(next) {
+  const earlier = main.querySelector(".scroll");
+  if (!earlier) return;
+  const body = next.querySelector("tbody");
+  if (!body) return next.querySelector(".empty").replaceWith(earlier);
+  body.append(...earlier.querySelectorAll("tbody tr"));
+  while (body.rows.length > MAX_TAIL_ROWS) body.deleteRow(-1);
+}
+
+// Refreshes a live page in place. It keeps the keyboard focus, and waits while the user is busy.
+async function refresh() {
+  const url = new URL(main.dataset.tail ?? location, location);
+  url.searchParams.delete("done");
+  const response = await fetch(url, { signal: AbortSignal.timeout(30000) });
+  if (response.redirected) return location.assign(response.url);
+  const next = new DOMParser().parseFromString(await response.text(), "text/html").querySelector("main");
+  if (paused()) return;
+  const key = identity(document.activeElement);
+  const peers = () => controls().filter((control) => identity(control) === key);
+  const focused = peers().indexOf(document.activeElement);
+  if (main.dataset.tail) keepRows(next);
+  Object.assign(main.dataset, next.dataset);
+  main.replaceChildren(...next.childNodes);
+  peers()[focused]?.focus({ preventScroll: true });
+  showValues();
+}
+
+announceZone();
+main.addEventListener("input", () => (edited = true));
+for (const type of ["input", "focusin"]) main.addEventListener(type, suggest);
+for (const type of ["pointermove", "pointerdown"]) document.addEventListener(type, point);
+
+while (main.dataset.refresh > 0) {
+  await new Promise((resolve) => setTimeout(resolve, main.dataset.refresh * 1000));
+  if (!paused()) await refresh().catch(() => (document.querySelector("#stale").hidden = false));
+}

@@ -1,0 +1,41 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+)
+
+func TestTheClusterIsGreenOnlyIfAllIsKnownToBeWell(t *testing.T) {
+	alert := func(severity string) []adminclient.Alert { return []adminclient.Alert{{Severity: severity}} }
+	for i, c := range []struct {
+		want   tone
+		status adminclient.Status
+	}{
+		{good, adminclient.Status{Healthy: true}},
+		{bad, adminclient.Status{Problems: []string{"no broker is registered"}}},
+		{bad, adminclient.Status{Healthy: true, Alerts: alert(adminclient.SeverityCritical)}},
+		{caution, adminclient.Status{Healthy: true, Alerts: alert(adminclient.SeverityWarning)}},
+		{caution, adminclient.Status{Healthy: true, Unchecked: []string{"h:1"}}},
+		{caution, adminclient.Status{Healthy: true, Differences: []string{"a has no topics"}}},
+	} {
+		r := requestFor("/")
+		r.addVerdict(&c.status)
+		check.Equal(t, fmt.Sprint("case ", i), r.Notices[0].Tone, c.want)
+		check.Equal(t, "lists the findings", len(r.Blocks) == 1, c.want != good)
+	}
+}
+
+func TestStaleIdsAndUnknownDistancesAreShownAsSuch(t *testing.T) {
+	const unknown = adminclient.Unknown
+	b := (&page{}).groupBlock(adminclient.GroupStatus{Replicas: []adminclient.ReplicaStatus{
+		{ID: 1, Master: true, Error: "connection closed", LogEnd: unknown, UnconfirmedBytes: unknown},
+		{ID: 2, Stale: true, Error: "replaced", RemoveCommand: "mqadmin remove"},
+		{ID: 3, BehindBytes: unknown},
+	}})
+	check.Equal(t, "confirm offset", b.Facts[0].Value, any(unknownCell()))
+	check.Equal(t, "stale id", fmt.Sprint(b.Nodes[1].Role.Label, ": ", b.Nodes[1].Command), "Stale id: mqadmin remove")
+	check.Equal(t, "distance", b.Nodes[2].Facts[0].Value, any(unknownCell()))
+}

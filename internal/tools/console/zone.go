@@ -1,0 +1,90 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"time"
+	_ "time/tzdata" // Containers often have no zone files.
+)
+
+const (
+	// browserZoneCookie holds the name of the browser's zone. The script sets it.
+	browserZoneCookie = "castor-browser-zone"
+	// zoneParameter names the zone of the times in a URL, so that the URL means the same instants to
+	// every viewer. Without it they are in UTC.
+	zoneParameter = "tz"
+	inputLayout   = "2006-01-02T15:04:05"
+)
+
+// loadZone returns the zone with an IANA name, or nil. The empty name means UTC.
+func loadZone(name string) *time.Location {
+	if zone, err := time.LoadLocation(name); err == nil && zone != time.Local {
+		return zone
+	}
+	return nil
+}
+
+// chooseZone shows times in the browser's zone, unless the viewer has chosen UTC.
+func (r *request) chooseZone() {
+	r.Zone = time.UTC
+	useUTC := preference(r.w, r.http, "zone", "local", "utc") == "utc"
+	cookie, _ := r.http.Cookie(browserZoneCookie)
+	switch local := loadZone(cmp.Or(cookie, &http.Cookie{}).Value); {
+	case local == nil || local == time.UTC:
+	case useUTC:
+		r.OtherZone = link(local.String(), r.hrefWith("zone", "local"))
+	default:
+		r.Zone, r.OtherZone = local, link("UTC", r.hrefWith("zone", "utc"))
+	}
+}
+
+// formatTime returns a time in the viewer's zone, or a dash if there is none.
+func (p *page) formatTime(ms int64) string {
+	if ms <= 0 {
+		return "–"
+	}
+	return time.UnixMilli(ms).In(p.Zone).Format(time.DateTime)
+}
+
+// parseTime reads the value of a datetime-local field in a zone, or a time with its own offset. It
+// refuses a time that the clocks of the zone skip.
+func parseTime(text string, zone *time.Location) (_ time.Time, ok bool) {
+	for _, layout := range []string{inputLayout, "2006-01-02T15:04"} {
+		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
+			wall, _ := time.Parse(layout, text)
+			return t, t.Hour() == wall.Hour() && t.Minute() == wall.Minute()
+		}
+	}
+	t, err := time.Parse(time.RFC3339, text)
+	return t, err == nil
+}
+
+// timeMs returns the value of a time field. The caller must check r.invalid.
+func (r *request) timeMs(name string, fallback int64) int64 {
+	if r.text(name) == "" {
+		return fallback
+	}
+	zone := loadZone(r.text(zoneParameter))
+	if zone == nil {
+		r.invalid = cmp.Or(r.invalid, r.errorf("There is no time zone %s.", r.text(zoneParameter)))
+		return fallback
+	}
+	t, ok := parseTime(r.text(name), zone)
+	if !ok {
+		const text = "The value of %s must be a time such as 2025-01-31T08:00 that exists in %s."
+		r.invalid = cmp.Or(r.invalid, r.errorf(text, name, zone))
+		return fallback
+	}
+	return max(t.UnixMilli(), 0)
+}
+
+// timeField returns an input in the viewer's zone, whichever zone the URL uses.
+func (r *request) timeField(text label, name string) field {
+	value := ""
+	if zone := loadZone(r.text(zoneParameter)); zone != nil {
+		if t, ok := parseTime(r.text(name), zone); ok {
+			value = t.In(r.Zone).Format(inputLayout)
+		}
+	}
+	return input("datetime-local", text, name, value)
+}
