@@ -61,6 +61,8 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Groups = rpc.GroupHandlers{Meta: b.meta, Store: b.store, Visible: b.server.Guard.VisibleGroups}
 	h.Deletions = rpc.DeletionHandlers{Meta: b.meta, Config: config, Clock: b.clk}
 	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement}
+	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
+	h.Proxies.Clock = b.clk
 	h.Quotas = rpc.QuotaHandlers{Access: b.access, Report: b.reportQuotas}
 
 	h.Replication = rpc.ReplicationHandlers{HA: b.ha, Readiness: b.readiness, Store: b.store, Conf: config, Addr: b.addr}

@@ -120,6 +120,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 		}
 		return nil
 	})
+	g.Go("backlogs", b.backlog.Run)
 	g.Go("statistics", b.stats.Run)
 	g.Go("check of cold storage", b.coldCheck.Run)
 	g.Go("cold storage settings", b.archive.Run)

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/acting"
 	"github.com/castor-mq/castor/broker/internal/archive"
 	"github.com/castor-mq/castor/broker/internal/assignment"
+	"github.com/castor-mq/castor/broker/internal/backlog"
 	"github.com/castor-mq/castor/broker/internal/coldread"
 	"github.com/castor-mq/castor/broker/internal/compact"
 	"github.com/castor-mq/castor/broker/internal/deadletter"
@@ -70,6 +71,7 @@ type services struct {
 	expiry     *expiry.Service
 
 	producer     *produce.Service
+	delays       *delay.Service
 	timers       *timer.Service
 	transactions *txn.Service
 	dedup        *dedup.Service
@@ -79,6 +81,7 @@ type services struct {
 	deadLetters *deadletter.Service
 	locator     *locate.Service
 	inspector   *inspect.Service
+	backlog     *backlog.Service
 	archive     *archive.Service
 	coldCheck   *archive.Checker
 	backups     *backup.Service
@@ -122,6 +125,10 @@ func (b *Broker) createServices() error {
 		Offsets: b.offsets, Timers: b.derived.timers, Transactions: b.transactions, Pops: b.popper,
 		LMQs: b.derived.lmqs, Compaction: b.derived.compaction, DeadLetters: b.deadLetters,
 		GroupsOf: b.inspector.GroupsOfTopic,
+	}
+	b.backlog = &backlog.Service{
+		Inspect: b.inspector, Pop: b.popper, Lite: b.lite, Delays: b.delays, ColdReads: b.coldReads,
+		Quotas: b.access.Quotas(),
 	}
 	return nil
 }
@@ -244,6 +251,7 @@ func (b *Broker) createProducerServices() {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Topic: b.meta.Topic,
 		Progress: &b.derived.delays, Delivered: delivered,
 	})
+	b.delays = delays
 	b.journal.Register("delay levels", delays)
 	b.timers = timer.New(timer.Deps{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Topic: b.meta.Topic,

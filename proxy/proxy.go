@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -25,7 +26,9 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/lifecycle/budget"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
+	"github.com/castor-mq/castor/internal/version"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/listener"
@@ -131,6 +134,7 @@ func (s *Server) Run(ctx context.Context) error {
 	back := lifecycle.New(context.WithoutCancel(ctx))
 	back.Go("cluster", s.cluster.Run)
 	back.Go("access control", func(ctx context.Context) error { return s.guard.Run(ctx, s.cluster) })
+	back.Go("announcements", s.announce)
 	back.Go("certificates", s.certs.Run)
 	// The relay stops before the cluster, which then waits for the links of its connections.
 	relayed := lifecycle.New(back.Context())
@@ -151,4 +155,14 @@ func (s *Server) Run(ctx context.Context) error {
 		time.Sleep(time.Millisecond)
 	}
 	return errors.Join(err, relayed.Stop(), back.Stop())
+}
+
+func (s *Server) announce(ctx context.Context) error {
+	p := adminext.Proxy{Port: s.Addr().Port, Version: version.Castor, StartedMs: time.Now().UnixMilli()}
+	p.Host, _ = os.Hostname() // Without it, the broker still knows the address.
+	return s.cluster.Announce(ctx, func() adminext.Proxy {
+		p.GRPCClients, p.RemotingConnections = int64(s.messaging.Clients()), int64(len(s.remoting.Conns()))
+		p.HeldRequests = s.cluster.Held.Load()
+		return p
+	})
 }

@@ -235,6 +235,13 @@ const (
 	MarkDeadLetters Request = 1966
 )
 
+// Castor's own requests about consumer groups and proxies, for `castor console`.
+const (
+	GetBacklogs   Request = 1971
+	AnnounceProxy Request = 1972
+	ListProxies   Request = 1973
+)
+
 // CountUnackedPops is Castor's own request for `castor mirror`.
 const CountUnackedPops Request = 1969
 
@@ -381,6 +388,9 @@ var requestNames = map[Request]string{
 	GetDeadLetters:                       "GET_DEAD_LETTERS",
 	MarkDeadLetters:                      "MARK_DEAD_LETTERS",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
+	GetBacklogs:                          "GET_BACKLOGS",
+	AnnounceProxy:                        "ANNOUNCE_PROXY",
+	ListProxies:                          "LIST_PROXIES",
 	BeginBackup:                          "BEGIN_BACKUP",
 	ExplainACL:                           "EXPLAIN_ACL",
 	SetRetirement:                        "SET_RETIREMENT",

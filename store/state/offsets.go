@@ -26,3 +26,19 @@ func (t *Tables) Offsets() iter.Seq[QueueOffset] {
 		}
 	}
 }
+
+// OffsetTopics returns, by group, the topics in which it has offsets, in no particular order.
+func (t *Tables) OffsetTopics() map[string][]string {
+	topics, seen := map[string][]string{}, map[[2]string]bool{}
+	for i := range t.offsets.shards {
+		s := &t.offsets.shards[i]
+		s.RLock()
+		for k := range s.rows {
+			if pair := [2]string{k.first, k.second}; !seen[pair] {
+				seen[pair], topics[k.first] = true, append(topics[k.first], k.second)
+			}
+		}
+		s.RUnlock()
+	}
+	return topics
+}

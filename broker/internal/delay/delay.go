@@ -57,6 +57,7 @@ type Deps struct {
 // Service implements journal.MasterService. It is safe for concurrent use.
 type Service struct {
 	Deps
+	retries retryIndex
 
 	mu    sync.Mutex // It guards the fields below, and is held while a step reads the disk.
 	term  *journal.Term

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/lmq"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // TopicsOfGroup returns the sorted topics in which a group has offsets.
@@ -62,36 +63,57 @@ func (s *Service) progress(group string, topics []string, storeTime storeTimeFun
 			continue
 		}
 		result.ConsumeTps += s.Stats.GetTPS(group, name)
-		if lite := meta.LiteGroupOf(s.Meta.Group(group)); lite.Parent == name {
-			result.OffsetTable[s.messageQueue(topic.TopicName, -1)] = s.liteProgress(group, lite, topic)
-			continue
-		}
-		for id := range topic.ReadQueueNums {
-			var row body.OffsetWrapper
-			q := s.Store.Queues.Get(name, id)
-			if q != nil {
-				row.BrokerOffset = q.Max()
-			}
-			row.ConsumerOffset, _ = s.Offsets.Stored(brokerapi.GroupQueue{Group: group, Topic: name, QueueID: id})
-			// Hidden messages are no lag, and no consumer returns to an expired item of a static topic.
-			if low, _ := s.Store.MinOffset(q); q != nil && (low > q.Min() || s.Meta.QueueMapping(name) != nil) {
-				row.ConsumerOffset = max(row.ConsumerOffset, low)
-			}
-			row.PullOffset = max(row.ConsumerOffset, s.Offsets.PullOffset(group, name, id))
-			if row.ConsumerOffset > 0 {
-				row.LastTimestamp = storeTime(q, row.ConsumerOffset-1)
-			}
+		s.eachOffset(group, topic, storeTime, func(id int32, row body.OffsetWrapper) {
 			result.OffsetTable[s.messageQueue(topic.TopicName, id)] = row
-		}
-		if s.Meta.QueueMapping(name) != nil {
-			for _, debt := range s.Static.Debts(name) {
-				result.OffsetTable[s.messageQueue(topic.TopicName, debt.QueueID)] = body.OffsetWrapper{
-					BrokerOffset: debt.End, ConsumerOffset: debt.Carried, PullOffset: debt.Carried,
-				}
-			}
-		}
+		})
 	}
 	return result
+}
+
+// EachOffset calls f with the rows of Progress for one topic. It reads no store times.
+func (s *Service) EachOffset(group, name string, f func(queueID int32, row body.OffsetWrapper)) {
+	if topic := s.Meta.Topic(name); topic != nil {
+		s.eachOffset(group, topic, func(*queue.Queue, int64) int64 { return 0 }, f)
+	}
+}
+
+func (s *Service) eachOffset(
+	group string, topic *body.TopicConfig, storeTime storeTimeFunc, f func(int32, body.OffsetWrapper),
+) {
+	name := topic.TopicName
+	if lite := meta.LiteGroupOf(s.Meta.Group(group)); lite.Parent == name {
+		f(-1, s.liteProgress(group, lite, topic))
+		return
+	}
+	isStatic, indebted := s.Meta.QueueMapping(name) != nil, map[int32]bool{}
+	if isStatic {
+		for _, debt := range s.Static.Debts(name) {
+			indebted[debt.QueueID] = true
+			f(debt.QueueID, body.OffsetWrapper{
+				BrokerOffset: debt.End, ConsumerOffset: debt.Carried, PullOffset: debt.Carried,
+			})
+		}
+	}
+	for id := range topic.ReadQueueNums {
+		if indebted[id] {
+			continue
+		}
+		var row body.OffsetWrapper
+		q := s.Store.Queues.Get(name, id)
+		if q != nil {
+			row.BrokerOffset = q.Max()
+		}
+		row.ConsumerOffset, _ = s.Offsets.Stored(brokerapi.GroupQueue{Group: group, Topic: name, QueueID: id})
+		// Hidden messages are no lag, and no consumer returns to an expired item of a static topic.
+		if low, _ := s.Store.MinOffset(q); q != nil && (low > q.Min() || isStatic) {
+			row.ConsumerOffset = max(row.ConsumerOffset, low)
+		}
+		row.PullOffset = max(row.ConsumerOffset, s.Offsets.PullOffset(group, name, id))
+		if row.ConsumerOffset > 0 {
+			row.LastTimestamp = storeTime(q, row.ConsumerOffset-1)
+		}
+		f(id, row)
+	}
 }
 
 // liteProgress returns one row for all queues of a parent, in which a lite group has no offsets. Its

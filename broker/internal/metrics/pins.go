@@ -46,7 +46,12 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 }}
 
 func pinStatus(s *Sources, t statusTable) {
-	if _, hold := s.Store.Pins.Pins(); hold.Service != "" {
+	pins, hold := s.Store.Pins.Pins()
+	for _, pin := range pins {
+		t.setInt("pinnedOffset_"+pin.Service, pin.Offset)
+	}
+	if hold.Service != "" {
+		t.setInt("retentionHeldMillis_"+hold.Service, hold.For.Milliseconds())
 		t["retentionHeld"] = fmt.Sprintf("retention has waited %v for %s at offset %d",
 			hold.For.Round(time.Second), hold.Service, hold.Offset)
 	}

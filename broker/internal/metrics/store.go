@@ -117,6 +117,10 @@ func storeStatus(s *Sources, t statusTable) {
 	t.setFloats("commitLogDiskRatio", float64(logPercent)/100)
 	for _, folder := range s.Store.LogFolders() {
 		t.setFloats("commitLogDiskRatio_"+folder.Path, float64(folder.UsedPercent)/100)
+		t.setInt("commitLogSegments_"+folder.Path, int64(folder.Segments))
+		if folder.Failed {
+			t["commitLogFailed_"+folder.Path] = "true"
+		}
 	}
 	t.setFloats("consumeQueueDiskRatio", float64(rootPercent)/100)
 	if total, free, err := s.Store.LogCapacity(); err == nil {

@@ -19,6 +19,8 @@ type Counts struct {
 	// Retries, Failures and Dropped count expired messages that were copied to the retry topic,
 	// could not be copied, or were deleted or damaged.
 	Retries, Failures, Dropped int64
+	// ExtendedMs is the time of the last change of an invisible time.
+	ExtendedMs int64
 }
 
 func (s *State) countsLocked(k lease.Key) *Counts {
@@ -41,7 +43,11 @@ func (s *State) countLocked(op *lease.Op, before lease.Progress) {
 	case op.Kind == lease.Ack:
 		s.countsLocked(op.Key).Acks += op.Offsets.Len()
 	case len(op.Offsets) > 0 && op.Deadline > lease.AckedEarly+1:
-		s.countsLocked(op.Key).Checkpoints++
+		c := s.countsLocked(op.Key)
+		c.Checkpoints++
+		if m := s.master.Load(); m != nil && (op.Kind == lease.Extend || op.Kind == lease.Suspend) {
+			c.ExtendedMs = m.Clock.NowMs()
+		}
 	}
 }
 

@@ -29,6 +29,8 @@ type Handlers struct {
 	Users      UserHandlers
 	Retirement RetirementHandlers
 	Quotas     QuotaHandlers
+	Backlogs   BacklogHandlers
+	Proxies    ProxyHandlers
 
 	// The broker itself.
 	Replication ReplicationHandlers

@@ -107,6 +107,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.ConsumeMessageDirectly, admin, local, subStored, remoting.On(h.Relay.ConsumeDirectly)},
 		{code.CloneGroupOffset, admin, masterOnly, updateGroups, remoting.On(h.Progress.Clone)},
 		{code.GetBrokerConsumeStats, admin, local, getCluster, remoting.On(h.Progress.AllGroups)},
+		{code.GetBacklogs, admin, preferMaster, anyUser, h.Backlogs.Get},
 		{code.QueryTopicsByConsumer, admin, preferMaster, getGroup, remoting.On(h.Progress.TopicsOfGroup)},
 		{code.QuerySubscriptionByConsumer, admin, local, getGroup, remoting.On(h.Clients.Subscription)},
 		{code.QueryAssignment, admin, masterUnlessAway, subAssignment, h.Assignment.Query},
@@ -147,6 +148,10 @@ func (h *Handlers) adminRoutes() []route {
 		{code.DeleteExpiredCommitLog, admin, local, updateCluster, h.Store.CleanLog},
 		{code.CheckRocksDBCQWriteProgress, admin, local, getCluster, remoting.On(h.JavaStore.CheckRocksDB)},
 		{code.ExportRocksDBConfigToJSON, admin, local, getCluster, remoting.On(h.JavaStore.ExportRocksDB)},
+
+		// Proxies.
+		{code.AnnounceProxy, control, local, getReplica, h.Proxies.Announce},
+		{code.ListProxies, control, local, getCluster, h.Proxies.List},
 
 		// Cold storage.
 		{code.GiveUpColdObject, admin, masterOnly, updateCluster, h.ColdStore.GiveUp},

@@ -57,6 +57,11 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 			r.markChangedLocked(g)
 		}
 		size := subscriptionBytes(d.SubscriptionDataSet)
+		if !withoutSub {
+			m.subscribed = digest(d.SubscriptionDataSet)
+		} else if previous != nil {
+			m.subscribed = previous.subscribed
+		}
 		if withoutSub {
 			size = cmp.Or(r.clients[m.Session], &client{}).consumers[g.name]
 		}

@@ -76,8 +76,9 @@ type Member struct {
 	Seq int64
 
 	owner       budget.Owner
-	bytes       int   // estimated memory, with the subscriptions
-	fingerprint int32 // of the last heartbeat; 0 for version 1 heartbeats
+	bytes       int    // estimated memory, with the subscriptions
+	subscribed  uint64 // a digest of its subscriptions, or 0 if they are unknown
+	fingerprint int32  // of the last heartbeat; 0 for version 1 heartbeats
 }
 
 type memberSet map[brokerapi.Session]*Member

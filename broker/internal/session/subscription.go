@@ -1,6 +1,9 @@
 package session
 
 import (
+	"cmp"
+	"hash/fnv"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
@@ -105,3 +108,37 @@ func (r *Registry) compile(d *body.SubscriptionData) *Subscription {
 	}
 	return s
 }
+
+// digest is the same for all lists of subscriptions that select the same messages by the same means.
+// It leaves out retry topics, and is 0 if nothing else is subscribed to.
+func digest(list []body.SubscriptionData) (sum uint64) {
+	for _, d := range list {
+		if message.IsRetryTopic(d.Topic) {
+			continue
+		}
+		terms := []string{strings.TrimSpace(d.SubString)}
+		if IsTag(d.ExpressionType) {
+			terms = strings.Split(cmp.Or(terms[0], "*"), "||")
+			for i := range terms {
+				terms[i] = strings.TrimSpace(terms[i])
+			}
+			slices.Sort(terms)
+		}
+		h := fnv.New64a()
+		_, _ = h.Write([]byte(d.Topic + "\x00" + strings.Join(slices.Compact(terms), "\x00")))
+		sum += h.Sum64()
+	}
+	return sum
+}
+
+// Disagree reports whether members of one consumer group have different subscriptions.
+func Disagree(members []Member) bool {
+	var first uint64
+	return slices.ContainsFunc(members, func(m Member) bool {
+		first = cmp.Or(first, m.subscribed)
+		return m.subscribed != 0 && m.subscribed != first
+	})
+}
+
+// User returns the name of the member's user, or "".
+func (m *Member) User() string { return m.owner.User }

@@ -5,6 +5,9 @@ var QuotaKinds = [...]string{
 	"messagesIn", "bytesIn", "messagesOut", "bytesOut", "connections", "timers", "transactions",
 }
 
+// QuotaUsedUp is the share of a limit from which tools take it for reached. Measured rates vary.
+const QuotaUsedUp = 0.8
+
 // Quota changes some quotas of a subject. The body of UPDATE_QUOTAS is an array of these.
 type Quota struct {
 	Subject string `json:"subject"` // User:name, Topic:name or Group:name.

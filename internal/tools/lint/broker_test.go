@@ -18,7 +18,7 @@ var brokerRows = [][]string{
 	{"assignment", "brokertest", "dedup", "delay", "relocate", "static", "timer", "txn"},
 	{"lite", "pop", "produce", "pull"},
 	{"acting", "inspect", "locate", "retire"},
-	{"metrics"},
+	{"backlog", "metrics"},
 	{"rpc"},
 }
 

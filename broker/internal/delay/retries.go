@@ -1,0 +1,96 @@
+package delay
+
+import (
+	"sync"
+	"time"
+	"unique"
+
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/queue"
+)
+
+// retryIndex remembers which of the waiting messages are retries, so that each is read only once.
+// It is filled on demand, and the zero value is ready to use.
+type retryIndex struct {
+	mu     sync.Mutex
+	levels map[int32]*levelRetries
+}
+
+type levelRetries struct {
+	next int64 // The first offset that has not been read.
+	runs []retryRun
+}
+
+// retryRun stands for the messages from begin to before end, which are all for one retry topic.
+type retryRun struct {
+	begin, end int64
+	topic      unique.Handle[string]
+}
+
+// WaitingRetries counts, by retry topic, the messages whose delay has not ended. It reads the disk
+// until the deadline, and sets more if that did not suffice. The next call goes on from there.
+func (s *Service) WaitingRetries(deadline time.Time) (counts map[string]int64, more bool) {
+	x := &s.retries
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.levels == nil {
+		x.levels = map[int32]*levelRetries{}
+	}
+	counts = map[string]int64{}
+	for _, q := range s.levels() {
+		level := x.levels[q.ID]
+		if level == nil || level.next > q.Max() { // An unclean election has shortened the queue.
+			level = &levelRetries{}
+			x.levels[q.ID] = level
+		}
+		first, err := s.Store.MinOffset(q)
+		delivered, _ := s.Store.State.DelayOffset(levelOf(q.ID))
+		first = min(max(first, delivered), q.Max())
+		for len(level.runs) > 0 && level.runs[0].end <= first {
+			level.runs = level.runs[1:]
+		}
+		level.next = max(level.next, first)
+		if err != nil || !s.readRetries(q, level, deadline) {
+			more = true
+		}
+		for _, run := range level.runs {
+			counts[run.topic.Value()] += run.end - max(run.begin, first)
+		}
+	}
+	return counts, more
+}
+
+// readRetries extends the index of a level, and reports whether it has reached the end.
+func (s *Service) readRetries(q *queue.Queue, level *levelRetries, deadline time.Time) bool {
+	var units [maxBatchMessages]queue.Unit
+	var record []byte
+	for end := q.Max(); level.next < end; {
+		n, err := q.Read(level.next, units[:])
+		if err != nil || n == 0 || s.Clock.Now().After(deadline) {
+			return false
+		}
+		for _, u := range units[:n] {
+			var v message.View
+			if !u.Filler() {
+				if record, err = s.Store.Record(u.Phy, record, &v); err != nil {
+					return false
+				}
+				level.add(string(v.Properties().Lookup(message.PropRealTopic)))
+			}
+			level.next++
+		}
+	}
+	return true
+}
+
+// add notes the topic of the message at next.
+func (l *levelRetries) add(topic string) {
+	if !message.IsRetryTopic(topic) {
+		return
+	}
+	if n := len(l.runs); n > 0 && l.runs[n-1].end == l.next && l.runs[n-1].topic.Value() == topic {
+		l.runs[n-1].end++
+	} else {
+		l.runs = append(l.runs, retryRun{l.next, l.next + 1, unique.Make(topic)})
+	}
+}

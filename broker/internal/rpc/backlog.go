@@ -1,0 +1,47 @@
+package rpc
+
+import (
+	"encoding/json"
+
+	"github.com/castor-mq/castor/broker/internal/backlog"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting"
+)
+
+// BacklogHandlers serves the report on all consumer groups.
+type BacklogHandlers struct {
+	Backlog *backlog.Service
+	Guard   *Guard
+}
+
+// Get serves GET_BACKLOGS. The figures of a group need Get on it or on the cluster.
+func (x *BacklogHandlers) Get(r *remoting.Request) error {
+	var query adminext.BacklogQuery
+	if len(r.Body) > 0 {
+		if err := decodeBody(r, &query); err != nil {
+			return err
+		}
+	}
+	caller, err := x.Guard.Authenticate(r)
+	if err != nil {
+		return err
+	}
+	access := x.Guard.Access
+	all := access.Allows(&caller, auth.Cluster(x.Guard.Config().BrokerClusterName), auth.Get)
+	visible := x.Guard.VisibleGroups(r)
+	var denied []adminext.Backlog
+	list := x.Backlog.Report(query, func(group string) bool {
+		allowed := all || access.Allows(&caller, auth.Group(group), auth.Get)
+		if !allowed && visible(group) {
+			denied = append(denied, adminext.Backlog{Group: group, Denied: true})
+		}
+		return allowed
+	})
+	list = append(list, denied...)
+	data, err := json.Marshal(adminext.Backlogs{Groups: list}) // Unlike fastjson, it omits zeros.
+	if err != nil {
+		return err
+	}
+	return r.OK(nil, data)
+}

@@ -1,0 +1,87 @@
+package adminext
+
+const (
+	// LateMs is the age from which an unconsumed message is late. Java clients commit every 5 s.
+	LateMs = 15_000
+	// StuckMs is the time after which a queue whose oldest message stays unconsumed is stuck.
+	StuckMs = 30_000
+	// TrendStepMs is the time between two points of a trend.
+	TrendStepMs = 10_000
+	// UnknownAge is the age of a message whose store time could not be read.
+	UnknownAge = -1
+)
+
+// BacklogQuery is the body of GET_BACKLOGS. Without a body the response has all groups.
+type BacklogQuery struct {
+	// Groups selects some groups. Empty means all but those of servers and tools.
+	Groups []string `json:"groups"`
+	// Queues asks for every queue of each group.
+	Queues bool `json:"queues"`
+}
+
+// Backlogs is the response to GET_BACKLOGS.
+type Backlogs struct {
+	Groups []Backlog `json:"groups"`
+}
+
+// Backlog is the work that one consumer group has left on one broker.
+type Backlog struct {
+	Group string `json:"group"`
+	// Denied is set if the caller may know only the name.
+	Denied bool `json:"denied,omitempty"`
+	// Topics omits retry topics.
+	Topics  []string `json:"topics,omitempty"`
+	Clients int      `json:"clients,omitempty"`
+
+	Broadcast bool `json:"broadcast,omitempty"`
+	Disagree  bool `json:"disagree,omitempty"` // The clients have different subscriptions.
+	Disabled  bool `json:"disabled,omitempty"`
+	// Unreadable is a topic with lag that its permission or a read ban closes to the group.
+	Unreadable string `json:"unreadable,omitempty"`
+	// Quota is the subject of a quota on reads that is used up.
+	Quota     string `json:"quota,omitempty"`
+	ColdReads bool   `json:"coldReads,omitempty"` // The limit on cold reads delays the group.
+
+	// Lag counts the messages of Topics that are not committed or acknowledged.
+	Lag int64 `json:"lag,omitempty"`
+	// Retries counts the failed messages that wait for their delay or in a retry topic.
+	Retries int64 `json:"retries,omitempty"`
+	// MoreRetries is set if the broker has not examined all delayed messages yet.
+	MoreRetries bool `json:"moreRetries,omitempty"`
+	// Postponed counts the unacknowledged POP messages of queues in which a client has changed an
+	// invisible time. It does that both to retry a message and to go on with it.
+	Postponed int64 `json:"postponed,omitempty"`
+	// AgeMs is the age of the oldest message of Lag, or UnknownAge.
+	AgeMs int64 `json:"ageMs,omitempty"`
+
+	// Rates is nil until the broker has sampled the group.
+	Rates *Rates `json:"rates,omitempty"`
+	// Trend has earlier values of Lag and ends with the present one. It is empty if they are all equal.
+	Trend []int64 `json:"trend,omitempty"`
+
+	// These count the queues of Topics: all, those with a late message, and the stuck ones.
+	QueueCount  int `json:"queueCount,omitempty"`
+	LateQueues  int `json:"lateQueues,omitempty"`
+	StuckQueues int `json:"stuckQueues,omitempty"`
+	// Queues has all queues if the query asks for them, and otherwise one that is stuck, if any.
+	Queues []QueueBacklog `json:"queues,omitempty"`
+}
+
+// Rates are messages per second during the last minute.
+type Rates struct {
+	Produced  float64 `json:"in,omitempty"`
+	Completed float64 `json:"done,omitempty"` // Committed or acknowledged, and not failed.
+	Failed    float64 `json:"failed,omitempty"`
+}
+
+// QueueBacklog is a group's position in one queue. A lite group has the one id -1.
+type QueueBacklog struct {
+	Topic    string `json:"topic"`
+	ID       int32  `json:"id"`
+	Retry    bool   `json:"retry,omitempty"`
+	Offset   int64  `json:"offset"` // Of the oldest unconsumed message.
+	Lag      int64  `json:"lag"`
+	InFlight int64  `json:"inFlight"`
+	AgeMs    int64  `json:"ageMs"`
+	StillMs  int64  `json:"stillMs"` // For how long there has been lag at this Offset.
+}

@@ -1,0 +1,21 @@
+package adminext
+
+import "time"
+
+// ProxyInterval is the time between two ANNOUNCE_PROXY requests of a proxy.
+const ProxyInterval = 5 * time.Second
+
+// Proxy is the body of ANNOUNCE_PROXY. The response to LIST_PROXIES is an array of these.
+type Proxy struct {
+	Host                string `json:"host"` // The name that the proxy's machine gives itself.
+	Port                int    `json:"port"` // Of gRPC.
+	Version             string `json:"version"`
+	StartedMs           int64  `json:"startedMs"`
+	GRPCClients         int64  `json:"grpcClients"`
+	RemotingConnections int64  `json:"remotingConnections"`
+	HeldRequests        int64  `json:"heldRequests"` // They wait for a master.
+
+	// The broker sets these.
+	IP     string `json:"ip"`
+	SeenMs int64  `json:"seenMs"`
+}

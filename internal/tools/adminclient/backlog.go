@@ -1,0 +1,29 @@
+package adminclient
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// Backlogs returns the work that consumer groups have left on a Castor broker.
+func (c *Client) Backlogs(ctx context.Context, addr string, q adminext.BacklogQuery) ([]adminext.Backlog, error) {
+	reply, err := c.Call(ctx, addr, request{Code: code.GetBacklogs, Body: fastjson.Marshal(&q), Timeout: statsTimeout})
+	if err != nil {
+		return nil, err
+	}
+	var all adminext.Backlogs
+	if err := json.Unmarshal(reply.Body, &all); err != nil {
+		return nil, fmt.Errorf("malformed response: %w", err)
+	}
+	return all.Groups, nil
+}
+
+// Proxies returns the proxies that have recently announced themselves to a Castor broker.
+func (c *Client) Proxies(ctx context.Context, addr string) ([]adminext.Proxy, error) {
+	return decodeArray[adminext.Proxy](c.Call(ctx, addr, request{Code: code.ListProxies}))
+}

@@ -1,0 +1,47 @@
+package upstream
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// refusedPause follows a round in which brokers have refused the announcement, since they log that.
+const refusedPause = 5 * time.Minute
+
+// Announce keeps one broker informed about this proxy until ctx ends, so that tools can list it.
+func (c *Cluster) Announce(ctx context.Context, describe func() adminext.Proxy) error {
+	for pause := refreshInterval; clock.Sleep(ctx, clock.Real{}, pause); {
+		switch err := c.announce(ctx, describe()); {
+		case err == nil:
+			pause = adminext.ProxyInterval
+		case cluster.Code(err) == code.NoPermission, cluster.Code(err) == code.RequestCodeNotSupported:
+			c.cfg.Log.Info("the console cannot list this proxy", zap.Error(err))
+			pause = refusedPause
+		default:
+			pause = refreshInterval
+		}
+	}
+	return nil
+}
+
+// announce bypasses the links, because a failure must not change where clients' requests go.
+func (c *Cluster) announce(ctx context.Context, p adminext.Proxy) error {
+	err := ErrUnknownBroker
+	for _, name := range c.Brokers() {
+		if g := c.lookup(name); g != nil {
+			req := cluster.Request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}
+			if err = c.names.Do(ctx, g.master.Load().addr, req); err == nil {
+				break
+			}
+		}
+	}
+	return err
+}
