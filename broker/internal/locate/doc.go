@@ -9,7 +9,8 @@
 // states, and then the copies again. It trusts the states only if no copy has appeared meanwhile.
 //
 //	record.go   what a record says about itself, without I/O
-//	search.go   the queries of the index
+//	search.go   the choice of messages
+//	copies.go   the queries of the index
 //	judge.go    the state of a message
 //	group.go    its state in a consumer group
 package locate

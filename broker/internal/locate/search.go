@@ -24,7 +24,6 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -164,13 +163,15 @@ func (x *search) findFamilies() []*family {
 		}
 		byIdentity[r.identity].seeds = append(byIdentity[r.identity].seeds, r)
 	}
-	if r := x.atOffsetID(); r != nil && x.wanted(r) {
-		add(r)
+	key, wanted := x.query.Key, x.wanted
+	if named := x.atOffsetID(); named != nil && x.wanted(named) {
+		add(named)
+		key, wanted = named.id, func(r *record) bool { return r.identity == named.identity && x.wanted(r) }
 	}
 	for _, topic := range x.topicsToSearch() {
 		seen := map[identity]bool{}
-		x.report(x.each(topic, x.query.Key, x.query.BeginMs, x.query.EndMs, func(r *record) bool {
-			if x.wanted(r) && !r.foreign && !seen[r.identity] {
+		x.report(x.each(topic, key, x.query.BeginMs, x.query.EndMs, func(r *record) bool {
+			if wanted(r) && !r.foreign && !seen[r.identity] {
 				seen[r.identity] = true
 				add(r)
 			}
@@ -232,68 +233,6 @@ func (x *search) isTrace(topic string) bool {
 	return topic == rocketmq.TraceTopic || topic == x.Config().MsgTraceTopicName
 }
 
-// each calls f for the records of a topic that have a key, newest first, until it returns false.
-func (x *search) each(topic, key string, beginMs, endMs int64, f func(*record) bool) error {
-	if x.Store.Index == nil {
-		return nil
-	}
-	if x.Clock.Now().After(x.deadline) {
-		return errTooSlow
-	}
-	var failure error
-	reads := 0
-	err := x.Store.QueryKey(topic, key, maxReads, beginMs, cmp.Or(endMs, math.MaxInt64), func(position int64) bool {
-		if reads++; reads == maxReads {
-			x.gap(adminext.TooMany, nil)
-		}
-		if x.Clock.Now().After(x.deadline) {
-			failure = errTooSlow
-			return false
-		}
-		r, err := x.read(position)
-		failure = cmp.Or(failure, err)
-		return err != nil || r == nil || r.StoredIn != topic || !r.hasKey(key) || f(r)
-	})
-	return cmp.Or(failure, err)
-}
-
-// read returns the record at a log offset from the index, or nil if retention has deleted it.
-func (x *search) read(position int64) (_ *record, err error) {
-	var v message.View
-	if x.buf, err = x.Store.Record(position, x.buf[:0], &v); err != nil {
-		if x.Store.Deleted(position) || position >= x.Store.Confirmed() {
-			return nil, nil
-		}
-		return nil, err
-	}
-	r := describe(&v)
-	return r, x.checkQueue(r)
-}
-
-// checkQueue sets the fields of a record that say whether its queue has it.
-func (x *search) checkQueue(r *record) error {
-	r.gone, r.foreign = true, true
-	q := x.Store.Queues.Get(r.StoredIn, r.QueueID)
-	if q == nil {
-		return nil
-	}
-	if horizon, _, ok := x.Compaction.Compacted(q.Topic, q.ID); ok && r.Offset < horizon {
-		_, survives, err := x.Compaction.Survivor(nil, r.Position)
-		if r.gone = !survives; survives || err != nil {
-			r.foreign = false
-			return err
-		}
-	} else if low, _ := x.Store.MinOffset(q); r.Offset >= low {
-		r.gone = false
-	}
-	unit, err := q.At(r.Offset)
-	r.foreign = err != nil || unit.Phy != r.Position
-	if r.gone = r.gone || r.foreign; errors.Is(err, queue.ErrRange) {
-		return nil
-	}
-	return err
-}
-
 // explain returns the matches of a family, with states that were true at one moment.
 func (x *search) explain(f *family) []adminext.Match {
 	x.collect(f)
@@ -313,69 +252,6 @@ func (x *search) explain(f *family) []adminext.Match {
 			return doubt(matches, adminext.Changing)
 		}
 	}
-}
-
-// collect reads the copies of a message.
-func (x *search) collect(f *family) {
-	found := map[int64]*record{}
-	for _, r := range f.seeds {
-		found[r.Position] = r
-	}
-	key := f.id
-	if seed := f.seeds[0]; !seed.hasKey(key) { // Its producer gave it no id.
-		key, _, _ = strings.Cut(seed.prop(message.PropKeys), " ")
-	}
-	f.incomplete = !x.indexed() || key == ""
-	sinceMs := slices.MinFunc(f.seeds, byPosition).StoredMs
-	searched := map[string]bool{}
-	for range 2 { // The first pass can find the light message queues, whose groups have retries too.
-		for _, topic := range x.topicsOf(f, slices.Collect(maps.Values(found))) {
-			if searched[topic] {
-				continue
-			}
-			searched[topic] = true
-			copies := 0
-			visit := func(r *record) bool {
-				if r.id == f.id && (r.topic == f.topic || r.group != "" && rocketmq.IsLMQ(r.topic)) {
-					found[r.Position], copies = r, copies+1
-				}
-				return copies < maxCopies
-			}
-			// The loss of older keys cannot hide what has become of the message.
-			if err := x.each(topic, key, 0, 0, visit); err != nil {
-				x.report(err)
-				f.incomplete = f.incomplete || x.each(topic, key, sinceMs, 0, visit) != nil
-			}
-			if copies >= maxCopies && topic == f.topic {
-				x.gap(adminext.TooMany, nil)
-			}
-		}
-	}
-	f.records = slices.SortedFunc(maps.Values(found), byPosition)
-}
-
-// topicsOf returns the topics that can hold a copy of a message, given some of its records.
-func (x *search) topicsOf(f *family, records []*record) []string {
-	topics, consumed := append([]string{f.topic}, heldTopics...), map[string]bool{f.topic: true}
-	for _, r := range records {
-		topics = append(topics, r.destination)
-		for name := range r.lmqs {
-			consumed[name] = true
-		}
-	}
-	for topic := range consumed {
-		for _, group := range x.groupsOf(topic) {
-			for _, name := range []string{
-				message.RetryPrefix + group, message.DLQPrefix + group,
-				receipt.RetryV1.Topic(group, topic), receipt.RetryV2.Topic(group, topic),
-			} {
-				if x.Store.Queues.Topic(name) != nil {
-					topics = append(topics, name)
-				}
-			}
-		}
-	}
-	return topics
 }
 
 // groupsOf returns the groups of a topic that the query asks for and the caller may see.

@@ -36,12 +36,30 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 		}
 	}
 	report.Matches = join(report.Matches)
-	if len(report.Matches) == 0 && q.Topic != "" {
+	if len(report.Matches) > 0 {
+		return report, nil
+	}
+	report.Gaps = append(report.Gaps, absentGroups(ctx, c, groups)...)
+	if q.Topic != "" && len(report.Gaps) == 0 {
 		if _, err := c.Route(ctx, q.Topic); adminclient.Code(err) == code.TopicNotExist {
 			return nil, err
 		}
 	}
-	return report, nil
+	return report, ctx.Err()
+}
+
+// absentGroups returns the groups whose brokers have all stopped, which only the controllers remember.
+func absentGroups(ctx context.Context, c *adminclient.Client, asked [][]adminclient.Broker) (gaps []adminext.Gap) {
+	status, err := c.Status(ctx, adminclient.StatusOptions{})
+	if err != nil { // Only ctx can have ended.
+		return nil
+	}
+	for _, g := range status.Groups {
+		if !slices.ContainsFunc(asked, func(replicas []adminclient.Broker) bool { return replicas[0].Name == g.Name }) {
+			gaps = append(gaps, adminext.Gap{Broker: g.Name, Cause: adminext.Unreachable, Detail: g.SendProblem})
+		}
+	}
+	return gaps
 }
 
 // Explain returns the state of the message that a stored record is, or is a copy of.
