@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -15,8 +16,10 @@ import (
 	"github.com/castor-mq/castor/internal/tools/dev"
 )
 
+const devLog = "castor.log"
+
 // runDev runs a cluster in this process and takes a producer and a consumer through a failover.
-func runDev(ctx context.Context, args []string) error {
+func runDev(ctx context.Context, args []string) (err error) {
 	fs := flag.NewFlagSet("castor dev", flag.ContinueOnError)
 	dir := fs.String("dir", "", "keep the stores here; without it they are temporary")
 	namePort := fs.Int("namesrv-port", 9876, "port of the name server, 0 for a free one")
@@ -31,12 +34,10 @@ func runDev(ctx context.Context, args []string) error {
 		_ = fs.Parse(args) // Ports that were given still count.
 	}
 	if *dir == "" {
-		tmp, err := os.MkdirTemp("", "castor-dev-")
-		if err != nil {
+		if *dir, err = os.MkdirTemp("", "castor-dev-"); err != nil {
 			return err
 		}
-		defer os.RemoveAll(tmp) //nolint:errcheck // a temporary folder
-		*dir = tmp
+		defer func() { removeDevFiles(*dir, err != nil) }()
 	} else if err := os.MkdirAll(*dir, 0o755); err != nil {
 		return err
 	}
@@ -47,18 +48,34 @@ func runDev(ctx context.Context, args []string) error {
 	if err == nil {
 		err = c.Demonstrate(ctx, os.Stdout)
 	}
-	if err == nil && !*once {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		err = fmt.Errorf("%w; stop that server, or choose other ports with -namesrv-port and -port", err)
+	case ctx.Err() != nil && !*once: // Ctrl-C is the usual way out, also before the demonstration ends.
+		err = nil
+	case err == nil && !*once:
 		fmt.Printf("\nThe cluster goes on running: point clients at namesrvAddr=%s. Ctrl-C stops it.\n", c.Names)
 		err = withDevConsole(c, func() error { return runDevProxy(c, *proxyPort) })
 	}
 	return errors.Join(err, c.Stop())
 }
 
+// removeDevFiles removes a temporary folder. After a failure it leaves the log, to which errors refer.
+func removeDevFiles(dir string, failed bool) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		if !failed || entry.Name() != devLog {
+			_ = os.RemoveAll(filepath.Join(dir, entry.Name()))
+		}
+	}
+	_ = os.Remove(dir)
+}
+
 // startDev starts the cluster and tells where everything is.
 func startDev(ctx context.Context, dir string, namePort, port int) (*dev.Cluster, error) {
 	start := time.Now()
 	zc := zap.NewProductionConfig()
-	zc.OutputPaths = []string{filepath.Join(dir, "castor.log")}
+	zc.OutputPaths = []string{filepath.Join(dir, devLog)}
 	log, err := zc.Build()
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -191,4 +192,27 @@ func TestLocalModeIsABrokerAndAProxy(t *testing.T) {
 	c.run("sh mqshutdown proxy", 1, "No mqproxy running.")
 	c.run("grep -c 'boot success' logs/rocketmqlogs/proxy.log", 0, "3")
 	c.run("sh mqshutdown broker", 0, fmt.Sprintf("mqbroker(%d) OK", broker.Process.Pid))
+}
+
+func TestDevNamesTheOptionForATakenPort(t *testing.T) {
+	c := install(t, 84)
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	check.NoError(t, err)
+	defer func() { _ = taken.Close() }()
+	line := fmt.Sprint(`TMPDIR="$HOME" ./castor dev -namesrv-port `, taken.Addr().(*net.TCPAddr).Port)
+	c.run(line, 1, "choose other ports with -namesrv-port and -port")
+	c.run(`test "$(ls castor-dev-*)" = castor.log`, 0, "") // Errors refer to this log.
+}
+
+func TestDevEndsQuietlyDuringItsDemonstration(t *testing.T) {
+	c := install(t, 85)
+	dev := c.shell(`TMPDIR="$HOME" exec ./castor dev -namesrv-port 0 -port 0 -proxy-port 0 >dev.log 2>&1`)
+	check.NoError(t, dev.Start())
+	t.Cleanup(func() { _, _ = dev.Process.Kill(), dev.Wait() })
+	c.awaitLog("dev", "up in", 1)
+	check.NoError(t, dev.Process.Signal(syscall.SIGTERM))
+	if err := dev.Wait(); err != nil {
+		t.Errorf("%v:\n%s", err, c.log("dev"))
+	}
+	c.run("! ls castor-dev-*", 0, "")
 }

@@ -62,7 +62,7 @@ func (c *Cluster) Demonstrate(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	d.printf("cluster", "restarted the killed broker; all %d replicas are in sync", Replicas)
-	d.out.Printf("\nAll %d messages arrived, in order. These two clients look up the master again after an error;\n"+
+	d.out.Printf("\nAll %d messages arrived, in order. These two clients look up the master for each request;\n"+
 		"docs/develop/guarantees.md says what official clients see.", demoMessages)
 	return nil
 }
