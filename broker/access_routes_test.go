@@ -121,7 +121,7 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 	if got := b.access.Audit.Unauthorized.Load(); got != int64(len(rpc.Codes())-len(open)) {
 		t.Errorf("authorization refused %d of %d requests", got, len(rpc.Codes()))
 	}
-	beyondTenant := regexp.MustCompile("Cluster:DefaultCluster|super user|REPLY_TOPIC")
+	beyondTenant := regexp.MustCompile("Cluster:DefaultCluster|super user|REPLY_TOPIC|CID_RMQ_SYS_MIRROR")
 	for _, rc := range rpc.Codes() {
 		text := text
 		if rc == code.ListPendingTimers || rc == code.ListOpenTransactions {

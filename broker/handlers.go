@@ -3,6 +3,7 @@ package broker
 import (
 	"runtime"
 
+	"github.com/castor-mq/castor/broker/internal/alerts"
 	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/broker/internal/longpoll"
 	"github.com/castor-mq/castor/broker/internal/rpc"
@@ -67,7 +68,10 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 
 	h.Replication = rpc.ReplicationHandlers{HA: b.ha, Readiness: b.readiness, Store: b.store, Conf: config, Addr: b.addr}
 	h.Config = b.configHandlers()
-	h.Status = rpc.StatusHandlers{Config: config, Stats: b.stats, Status: b.gauges.Status}
+	h.Status = rpc.StatusHandlers{
+		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Conditions,
+		Mirrors: alerts.NewMirrors(b.clk),
+	}
 	h.Store = rpc.StoreHandlers{Store: b.store, Inspect: b.inspector, Duplicates: duplicates}
 	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}

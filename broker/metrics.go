@@ -1,6 +1,9 @@
 package broker
 
-import "github.com/castor-mq/castor/broker/internal/metrics"
+import (
+	"github.com/castor-mq/castor/broker/internal/alerts"
+	"github.com/castor-mq/castor/broker/internal/metrics"
+)
 
 // Metric describes one metric of a broker.
 type Metric struct {
@@ -55,4 +58,5 @@ func (b *Broker) connectMetrics() {
 		Compaction:     b.derived.compaction,
 		Retirement:     b.derived.retirement,
 	}
+	b.alerts = alerts.NewWatch(b.clk, b.metrics.Read)
 }

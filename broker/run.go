@@ -128,5 +128,6 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("certificates", b.tls.Run)
 	b.server.Start(g)
 	g.Go("metrics", b.metrics.Run)
+	g.Go("alerts", b.alerts.Run)
 	g.Go("name servers", b.names.Run)
 }

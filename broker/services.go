@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/acting"
+	"github.com/castor-mq/castor/broker/internal/alerts"
 	"github.com/castor-mq/castor/broker/internal/archive"
 	"github.com/castor-mq/castor/broker/internal/assignment"
 	"github.com/castor-mq/castor/broker/internal/backlog"
@@ -86,6 +87,7 @@ type services struct {
 	coldCheck   *archive.Checker
 	backups     *backup.Service
 	gauges      metrics.Sources
+	alerts      *alerts.Watch
 }
 
 // createServices creates the services in dependency order.

@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/diagnostics"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/telemetry/version"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -503,7 +504,11 @@ func (h *replicaInfo) AppendFields(w *header.Writer) {
 
 // metadata is answered by every controller, without the quorum.
 func (s *Server) metadata(r *remoting.Request) error {
-	return r.OK(s.node.status.Load().metadata(s.group), nil)
+	var h header.Appender = s.node.status.Load().metadata(s.group)
+	if _, asked := r.Ext(version.Key); asked {
+		h = extended{h, map[string]string{version.Key: version.Castor}}
+	}
+	return r.OK(h, nil)
 }
 
 func (st *Status) metadata(group string) *header.GetMetaDataResponse {
@@ -548,7 +553,7 @@ func (s *Server) syncStateData(r *remoting.Request) error {
 		}
 		waiting := s.waitingLocked(st, names, now)
 		s.mu.Unlock()
-		return waiting, fastjson.Marshal(&body.BrokerReplicasInfo{ReplicasInfoTable: table}), nil
+		return withLearners(waiting, st, names), fastjson.Marshal(&body.BrokerReplicasInfo{ReplicasInfoTable: table}), nil
 	})
 }
 

@@ -1,11 +1,14 @@
 package controller
 
 import (
+	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -86,4 +89,22 @@ func (s *Server) groupFields(st *State, g *Group) map[string]string {
 		fields[election.FieldMembership] = election.Encode(g.membership())
 	}
 	return s.withZones(g, fields)
+}
+
+// withLearners adds the learners of groups to the answer to CONTROLLER_GET_SYNC_STATE_DATA.
+func withLearners(h header.Appender, st *State, names []string) header.Appender {
+	learners := map[string][]int64{}
+	for _, name := range names {
+		if g := st.Group(name); g != nil {
+			ids := slices.DeleteFunc(g.present(), func(id int64) bool { return !g.Replicas[id].Learner })
+			if len(ids) > 0 {
+				learners[name] = ids
+			}
+		}
+	}
+	if len(learners) == 0 {
+		return h
+	}
+	text, _ := json.Marshal(learners) // A map of numbers always encodes.
+	return extended{h, map[string]string{adminext.LearnersField: string(text)}}
 }

@@ -118,8 +118,12 @@ func (s *Server) withListenerNames(h header.Appender) header.Appender {
 func (l *listener) getClusterInfo(r *remoting.Request) error {
 	main := l.view.world.Load()
 	w := main.at(l.index)
+	health, err := l.healthIfAsked(r)
+	if err != nil {
+		return err
+	}
 	if _, asked := r.Ext(routeext.ListenersField); !asked || len(l.table.listeners) == 0 {
-		return r.OK(nil, w.clusterInfo())
+		return r.OK(health, w.clusterInfo())
 	}
 	report := routeext.Listeners{Asked: l.name, Problems: main.addressProblems(l.table.listeners)}
 	if l.name != "" {
@@ -136,7 +140,7 @@ func (l *listener) getClusterInfo(r *remoting.Request) error {
 	if err != nil {
 		return err
 	}
-	return r.OK(withExt{name: routeext.ListenersField, value: string(text)}, w.clusterInfo())
+	return r.OK(withExt{health, routeext.ListenersField, string(text)}, w.clusterInfo())
 }
 
 // collectUnreachable counts the address problems of each named listener.

@@ -28,7 +28,7 @@ import (
 	"github.com/castor-mq/castor/internal/lifecycle/budget"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
-	"github.com/castor-mq/castor/internal/version"
+	"github.com/castor-mq/castor/internal/telemetry/version"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/listener"

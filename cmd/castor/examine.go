@@ -19,6 +19,7 @@ import (
 
 // examineBroker asks a running broker, and the name servers that it names, for what an operator would look at first.
 func examineBroker(ctx context.Context, addr string) error {
+	statusCtx := ctx // The status has the timeouts of its requests.
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	tool, err := remote.OpenTool(os.Getenv, nil)
@@ -37,9 +38,7 @@ func examineBroker(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("broker     %s %s, version %s, up %s\nlog        offsets %s to %s, %s to sync\ndisk       log %s, queues %s\nrates      in %s, out %s per second\n",
-		config["brokerName"], addr, t["brokerVersionDesc"], t["runtime"], t["commitLogMinOffset"], t["commitLogMaxOffset"], t["remainHowManyDataToFlush"],
-		t["commitLogDiskRatio"], t["consumeQueueDiskRatio"], first(t["putTps"]), first(t["getTransferredTps"]))
+	printFigures(os.Stdout, addr, t, config)
 	problems := append(ailments(t, config), examineQuorum(ctx, tool.Config, t, config)...)
 	nameServers, _ := conf.Addrs(config["namesrvAddr"])
 	if len(nameServers) == 0 {
@@ -52,7 +51,16 @@ func examineBroker(ctx context.Context, addr string) error {
 		problems = append(problems, examineListeners(ctx, tool, ns, config["brokerName"])...)
 	}
 	printExposures(os.Stdout, clusterExposures(ctx, admin, config))
+	own, warnings := examineCluster(statusCtx, tool.Config, advertisedAddr(addr, config), config)
+	problems = append(problems, own...)
 	sort.Strings(problems)
+	for _, w := range warnings {
+		fmt.Println("warning    " + printable(w))
+	}
+	if len(problems) == 0 && len(warnings) > 0 {
+		fmt.Println("no problem found in this broker, but see the warnings")
+		return nil
+	}
 	return verdict(problems)
 }
 
@@ -108,12 +116,7 @@ func examineRoute(ctx context.Context, tool *remote.Tool, ns, addr string, confi
 	} else if err != nil {
 		return fmt.Sprintf("name server %s does not answer: %v", ns, cmp.Or(errors.Unwrap(err), err))
 	}
-	// addr may be any name of the broker, while routes hold the address that it advertises.
-	port := config["listenPort"]
-	if port == "0" {
-		_, port, _ = net.SplitHostPort(addr)
-	}
-	advertised := net.JoinHostPort(config["brokerIP1"], port)
+	advertised := advertisedAddr(addr, config)
 	var routed []string
 	for _, b := range d.BrokerDatas {
 		for _, a := range b.BrokerAddrs {
@@ -145,7 +148,11 @@ func examineListeners(ctx context.Context, tool *remote.Tool, ns, brokerName str
 	return problems
 }
 
-func first(s string) string {
-	s, _, _ = strings.Cut(s, " ")
-	return s
+// advertisedAddr returns the address that routes hold for the broker, of which addr is any name.
+func advertisedAddr(addr string, config map[string]string) string {
+	port := config["listenPort"]
+	if port == "0" {
+		_, port, _ = net.SplitHostPort(addr)
+	}
+	return net.JoinHostPort(config["brokerIP1"], port)
 }

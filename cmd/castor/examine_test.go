@@ -3,6 +3,9 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 func TestDoctorReportsColdStorage(t *testing.T) {
@@ -10,4 +13,32 @@ func TestDoctorReportsColdStorage(t *testing.T) {
 	if len(got) != 1 || !strings.Contains(got[0], "cold storage") {
 		t.Errorf("problems: %q", got)
 	}
+}
+
+func TestDoctorPrintsRoundedFiguresOrUnknown(t *testing.T) {
+	var out strings.Builder
+	printFigures(&out, "h:1", map[string]string{
+		"castorVersion": "1.2\x1b", "runtime": "[ 0 days, 2 hours, 3 minutes, 4 seconds ]", "commitLogDiskRatio": "0.2",
+		"consumeQueueDiskRatio": "-1.0", "getTransferredTps": "0.19990004997501248 0.0 0.0", "putTps": "",
+		"commitLogMinOffset": "0", "commitLogMaxOffset": "9",
+	}, map[string]string{"brokerName": "a"})
+	check.Equal(t, "figures", out.String(), `broker     a h:1, Castor 1.2 , up 2h3m4s
+log        offsets 0 to 9, unknown to sync
+disk       log 20% full, queues unknown
+rates      in unknown, out 0.2 messages/s
+`)
+}
+
+func TestDoctorShowsAllThatTheStatusShows(t *testing.T) {
+	problems, warnings := divideStatus(&adminclient.Status{
+		Problems: []string{"g cannot fail over", "mine", "its"}, Unchecked: []string{"old"},
+		Alerts: []adminclient.Alert{
+			{Name: "A", Subject: "h:1", Summary: "mine"}, {Name: "A", Subject: "h:2", Summary: "its"},
+			{Name: "B", Subject: "h:1", Summary: "full"},
+		},
+		MoreAlerts: map[string]int{"B": 3},
+	}, "h:1")
+	check.Equal(t, "problems", strings.Join(problems, "; "), "A: mine")
+	check.Equal(t, "warnings", strings.Join(warnings, "; "),
+		"g cannot fail over; A: its; B: full; B: and 3 more; alerts are unknown: old")
 }

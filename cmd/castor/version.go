@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/format"
-	build "github.com/castor-mq/castor/internal/version"
+	build "github.com/castor-mq/castor/internal/telemetry/version"
 )
 
 // version is set by make and by the Dockerfile, with -ldflags "-X main.version=1.2.3".

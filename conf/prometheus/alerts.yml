@@ -1,4 +1,5 @@
 # Alert rules for Castor. The names of the scrape jobs must start with "castor".
+# castor status shows the same conditions, and docs/operate/monitoring.md says what to do.
 groups:
   - name: castor-availability
     rules:
@@ -182,6 +183,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has new dead letters from {{ $labels.topic }}."
+
+      - alert: CastorTransactionsDiscarded
+        expr: sum by (cluster, topic) (rocketmq_go_discarded_transactions) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.topic }} has {{ $value }} transactions that were discarded after their last check."
+          description: "No consumer gets them. They can be resumed until the log's retention deletes them."
 
       - alert: CastorMetricsIncomplete
         expr: increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/telemetry/version"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -21,8 +22,9 @@ var ErrNoLeader = errors.New("no controller leads: a majority is down, or an ele
 // Controller is a controller's view of its quorum. The view is empty if Err is set.
 type Controller struct {
 	header.GetMetaDataResponse
-	Addr string
-	Err  error
+	Addr    string
+	Err     error
+	Version string // Castor's version, or empty if the controller does not report one.
 }
 
 // Members parses the list "id:host:port;...".
@@ -37,11 +39,13 @@ func (c Controller) Members() (list []conf.Peer) {
 
 // AskController returns the view of one controller.
 func (c *Client) AskController(ctx context.Context, addr string) Controller {
-	h, err := Header[header.GetMetaDataResponse](c.Call(ctx, addr, Request{Code: code.ControllerGetMetadataInfo}))
+	r, err := c.Call(ctx, addr, Request{Code: code.ControllerGetMetadataInfo, Header: askFor{version.Key}})
+	h, err := Header[header.GetMetaDataResponse](r, err)
 	if err != nil {
 		return Controller{Addr: addr, Err: err}
 	}
-	return Controller{h, addr, nil}
+	text, _ := r.Ext(version.Key)
+	return Controller{h, addr, nil, strings.Clone(text)}
 }
 
 // SurveyControllers asks the seeds at once, and then the other members that they name. The views

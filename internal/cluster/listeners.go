@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -12,23 +14,38 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-type askListeners struct{}
+// askFor is a header that asks a Castor server for ext fields of these names. Others ignore it.
+type askFor []string
 
-func (askListeners) AppendFields(w *header.Writer) { w.Bool(routeext.ListenersField, true) }
+func (h askFor) AppendFields(w *header.Writer) {
+	for _, name := range h {
+		w.Bool(name, true)
+	}
+}
 
 // Listeners is ClusterInfo, and also returns the name server's report on its named listeners. The
 // report is empty if it has none.
 func (c *Client) Listeners(ctx context.Context) (info *body.ClusterInfo, report routeext.Listeners, err error) {
-	r, err := c.Lookup(ctx, Request{Code: code.GetBrokerClusterInfo, Header: askListeners{}})
-	if info, err = Body[body.ClusterInfo](r, err); err != nil {
-		return nil, report, err
+	info, err = c.ClusterInfoWith(ctx, map[string]any{routeext.ListenersField: &report})
+	return info, report, err
+}
+
+// ClusterInfoWith is ClusterInfo, and also asks for ext fields with JSON. It decodes those that the
+// name server knows into the pointers that fields has under their names.
+func (c *Client) ClusterInfoWith(ctx context.Context, fields map[string]any) (*body.ClusterInfo, error) {
+	r, err := c.Lookup(ctx, Request{Code: code.GetBrokerClusterInfo, Header: askFor(slices.Sorted(maps.Keys(fields)))})
+	info, err := Body[body.ClusterInfo](r, err)
+	if err != nil {
+		return nil, err
 	}
-	if text, ok := r.Ext(routeext.ListenersField); ok {
-		if err := json.Unmarshal([]byte(text), &report); err != nil {
-			return nil, routeext.Listeners{}, fmt.Errorf("malformed response: %w", err)
+	for name, into := range fields {
+		if text, ok := r.Ext(name); ok {
+			if err := json.Unmarshal([]byte(text), into); err != nil {
+				return nil, fmt.Errorf("malformed response: %w", err)
+			}
 		}
 	}
-	return info, report, nil
+	return info, nil
 }
 
 // RequireInside fails if a name server answers at a named listener. It is for commands that talk to

@@ -245,6 +245,12 @@ const (
 // CountUnackedPops is Castor's own request for `castor mirror`.
 const CountUnackedPops Request = 1969
 
+// Castor's own requests for the alerts of `castor status`.
+const (
+	GetAlertConditions Request = 1991
+	ReportMirror       Request = 1992
+)
+
 // requestNames holds the names Java gives them; logs and metrics show these.
 var requestNames = map[Request]string{
 	SendMessage:                          "SEND_MESSAGE",
@@ -399,6 +405,8 @@ var requestNames = map[Request]string{
 	TakeHandover:                         "TAKE_HANDOVER",
 	LeaveCluster:                         "LEAVE_CLUSTER",
 	UpdateQuotas:                         "UPDATE_QUOTAS",
+	GetAlertConditions:                   "GET_ALERT_CONDITIONS",
+	ReportMirror:                         "REPORT_MIRROR",
 	ListQuotas:                           "LIST_QUOTAS",
 	ReadBackup:                           "READ_BACKUP",
 	GiveUpColdObject:                     "GIVE_UP_COLD_OBJECT",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
@@ -53,4 +54,71 @@ func TestStatusFollowsFailures(t *testing.T) {
 	c.awaitStatus("", 1, "cannot take sends: .*too few replicas")
 	kill(2)
 	c.awaitStatus(" -a "+servers.Controllers[0], 1, `broker-a \(not registered\)\n(.*absent.*\n){3}`)
+}
+
+func TestStatusMissesAGroupWithoutControllers(t *testing.T) {
+	servers := testcluster.Start(t, testcluster.Options{Brokers: 1})
+	c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
+	second := servers.AddBroker(testcluster.Keys{"brokerName": "second"})
+	c.awaitStatus("", 0, "second")
+	servers.Crash(second)
+	c.awaitStatus("", 0, `(?s)critical +CastorGroupRefusesSends: second .*`+
+		`warning +CastorProcessDown: `+second.Addr+`.*\nneeds attention: `)
+}
+
+func TestStatusText(t *testing.T) {
+	const unknown = adminclient.Unknown
+	var out strings.Builder
+	admin.WriteStatus(&out, &adminclient.Status{
+		Healthy: true, MoreAlerts: map[string]int{"A": 5}, Unchecked: []string{"why"},
+		Alerts: []adminclient.Alert{
+			{Name: "A", Severity: "warning", Summary: "a\x1b[2J"}, {Name: "B", Severity: "warning", Summary: "b"},
+		},
+		Groups: []adminclient.GroupStatus{{Name: "g", Cluster: "C", ControllerMode: true, Replicas: []adminclient.ReplicaStatus{
+			{ID: 1, Addr: "h", Master: true, LogEnd: unknown, UnconfirmedBytes: unknown},
+			{ID: 2, Addr: "h", BehindBytes: unknown, Version: "Castor 7"},
+			{ID: 3, Addr: "h", Stale: true, Error: "taken", RemoveCommand: "command"},
+			{ID: 4, Addr: "h", Refused: true, Error: "denied"},
+		}}},
+	})
+	check.Equal(t, "text", regexp.MustCompile(" +").ReplaceAllString(out.String(), " "), `name servers
+g (C)
+ master 1 h log end unknown, confirmed part unknown
+ replica 2 h log end 0, distance unknown, sync state unknown (Castor 7)
+ replica 3 h stale: taken
+ remove it with: command
+ replica 4 h unknown: denied
+alerts
+ warning A: a [2J
+ warning A: and 5 more
+ warning B: b
+alerts that are unknown
+ why
+needs attention: 7 alerts, 1 check without a result
+`)
+	for want, s := range map[string]*adminclient.Status{
+		"all is well": {Healthy: true}, "not healthy: 1 problem": {Problems: []string{"p"}},
+		"needs attention: 2 notes on settings": {Healthy: true, Differences: []string{"a", "b"}},
+	} {
+		out.Reset()
+		admin.WriteStatus(&out, s)
+		check.Equal(t, "the last line is "+want, strings.HasSuffix(out.String(), "\n"+want+"\n"), true)
+	}
+}
+
+func TestStatusPrintsTheCommandThatRemovesAReplica(t *testing.T) {
+	servers := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 3})
+	c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
+	learner := servers.AddBroker(testcluster.Keys{"asyncLearner": "true"})
+	c.awaitStatus("", 0, `(?s)up \(Castor embedded\).*leader \(Castor embedded\).*`+learner.Addr+
+		` +log end [^\n]*not in sync \(Castor embedded\)`)
+	servers.Crash(learner)
+	out := c.awaitStatus("", 0, "remove it with: mqadmin")
+	if strings.Contains(out, "CastorReplicaOutOfSync") || !strings.Contains(out, "CastorProcessDown: "+learner.Addr) {
+		t.Errorf("with a dead learner:\n%s", out)
+	}
+	c.must(regexp.MustCompile("remove it with: mqadmin (.*)").FindStringSubmatch(out)[1], "success")
+	if out := c.awaitStatus("", 0, ""); strings.Contains(out, learner.Addr) {
+		t.Errorf("after the removal:\n%s", out)
+	}
 }

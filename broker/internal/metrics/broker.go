@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/telemetry/version"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -68,6 +69,7 @@ func collectBrokerInfo(s *scrape) {
 
 func brokerStatus(s *Sources, t statusTable) {
 	t["brokerVersionDesc"] = code.Current.String()
+	t[version.Key] = version.Castor
 	t.setInt("brokerVersion", int64(code.Current))
 	boot := s.Store.BootTime()
 	t.setInt("bootTimestamp", boot.UnixMilli())

@@ -162,6 +162,10 @@ func collectUnconsumedAges(s *scrape) {
 		ages[key] = max(ages[key], l.unconsumedAgeMs)
 	}
 	for key, age := range ages {
+		if age == unknownAge {
+			s.unknown++
+			continue
+		}
 		s.add(float64(age), c.BrokerClusterName, c.BrokerName, key[0], key[1])
 	}
 }

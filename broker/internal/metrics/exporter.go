@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/alerts"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -21,7 +21,8 @@ const defaultMaxSeries = 50_000
 var exporterSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_go_metrics_dropped_series_total", Type: counter,
-		Help:    "Series omitted because their metric has too many, and events that no table had room for.",
+		Help: "Series omitted because their metric has too many or takes too long, " +
+			"and events that no table had room for.",
 		Collect: func(s *scrape) { s.add(float64(s.exporter.dropped.Load() + s.Stats.Dropped())) },
 	},
 }}
@@ -83,9 +84,8 @@ func (x *Exporter) Addr() string {
 }
 
 func (x *Exporter) collect(out *telemetry.Export) {
-	s := &scrape{Sources: x.sources, exporter: x, out: out}
-	s.quotas = sync.OnceValue(func() []adminext.QuotaUse { return s.Quotas("") })
-	s.lags = sync.OnceValue(func() []lag { return consumerLags(x.sources, x.MaxSeries+1) })
+	s := x.newScrape(out)
+	s.out = out
 	if (out.ExporterNames || s.Config().MetricsExporterCompat) && s.Journal.Active() != nil {
 		s.compat = newCompatView(x.sources, &x.clients)
 		for _, m := range Compat() {
@@ -100,5 +100,43 @@ func (x *Exporter) collect(out *telemetry.Export) {
 		} else {
 			s.write(m, out.Labels)
 		}
+	}
+}
+
+// Read implements alerts.Reader, whatever metricsExporterType is. It must follow Connect.
+func (x *Exporter) Read(name string) (series []alerts.Series, complete bool) {
+	m, ok := byName()[name]
+	if !ok {
+		panic("no metric is named " + name)
+	}
+	var list seriesList
+	s := x.newScrape(&list)
+	if !m.Grouped || s.HA.Replicated() {
+		m.Collect(s)
+	}
+	return list, s.omitted() == 0
+}
+
+var byName = sync.OnceValue(func() map[string]Metric {
+	table := map[string]Metric{}
+	for _, m := range All() {
+		for _, name := range m.Names() {
+			table[name] = m
+		}
+	}
+	return table
+})
+
+type seriesList []alerts.Series
+
+func (l *seriesList) Add(value float64, labels ...string) {
+	*l = append(*l, alerts.Series{Labels: slices.Clone(labels), Value: value})
+}
+
+// AddHistogram adds a series for each bucket, whose upper bound is the last label.
+func (l *seriesList) AddHistogram(count uint64, _ float64, buckets map[float64]uint64, labels ...string) {
+	l.Add(float64(count), append(slices.Clip(labels), "+Inf")...)
+	for bound, n := range buckets {
+		l.Add(float64(n), append(slices.Clip(labels), strconv.FormatFloat(bound, 'g', -1, 64))...)
 	}
 }

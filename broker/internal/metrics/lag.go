@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"math"
 	"strconv"
 
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -10,6 +11,9 @@ import (
 
 // ageLookupMs bounds the time that one scrape spends reading store times, which may be on disk.
 const ageLookupMs = 2000
+
+// unknownAge exceeds every age, so it prevails in the maximum over the queues.
+const unknownAge = math.MaxInt64
 
 var lagLabels = []string{"consumer_group", "topic", "is_retry", "is_system"}
 
@@ -46,7 +50,7 @@ type lag struct {
 	lagKey
 	inflight                    int64 // Pulled, but not consumed.
 	ready                       int64 // Not pulled.
-	unconsumedAgeMs, readyAgeMs int64
+	unconsumedAgeMs, readyAgeMs int64 // Either may be unknownAge.
 }
 
 type lagKey struct {
@@ -57,6 +61,10 @@ type lagKey struct {
 func perLag(value func(lag) int64) func(*scrape) {
 	return func(s *scrape) {
 		for _, l := range s.lags() {
+			if value(l) == unknownAge {
+				s.unknown++
+				continue
+			}
 			s.add(float64(value(l)), l.group, l.topic, strconv.FormatBool(l.retry), s.isSystem(l.topic, l.group))
 		}
 	}
@@ -114,11 +122,14 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 	return lags
 }
 
-// messageAgeMs returns 0 if there is no such message or the deadline has passed.
+// messageAgeMs returns 0 if there is no such message, and unknownAge if the deadline has passed.
 func messageAgeMs(s *Sources, q *queue.Queue, offset, deadlineMs int64) int64 {
 	nowMs := s.Clock.NowMs()
-	if offset < q.Min() || offset >= q.Max() || nowMs > deadlineMs {
+	if offset < q.Min() || offset >= q.Max() {
 		return 0
+	}
+	if nowMs > deadlineMs {
+		return unknownAge
 	}
 	if storedMs := s.Store.EstimateTimeAt(q, offset); storedMs > 0 {
 		return max(nowMs-storedMs, 0) // Store times stay ahead after the clock is set back.

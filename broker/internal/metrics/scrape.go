@@ -3,6 +3,7 @@ package metrics
 import (
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/static"
 	"github.com/castor-mq/castor/broker/internal/stats"
@@ -18,6 +19,7 @@ type scrape struct {
 	*Sources
 	exporter *Exporter
 	out      *telemetry.Export
+	sink     sink                       // Is out, unless the series are read within the process.
 	lags     func() []lag               // Computed once per scrape.
 	quotas   func() []adminext.QuotaUse // Computed once per scrape.
 
@@ -25,7 +27,23 @@ type scrape struct {
 	staticStats *static.Stats // See static.
 	compat      *compatView   // Nil unless the metrics of rocketmq-exporter are served.
 	series      int           // Series offered for the current name.
+	unknown     int           // Series of the current name whose value could not be found in time.
 }
+
+type sink interface {
+	Add(value float64, labels ...string)
+	AddHistogram(count uint64, sum float64, buckets map[float64]uint64, labels ...string)
+}
+
+func (x *Exporter) newScrape(to sink) *scrape {
+	s := &scrape{Sources: x.sources, exporter: x, sink: to}
+	s.quotas = sync.OnceValue(func() []adminext.QuotaUse { return s.Quotas("") })
+	s.lags = sync.OnceValue(func() []lag { return consumerLags(x.sources, x.MaxSeries+1) })
+	return s
+}
+
+// omitted returns the number of series of the current name that were left out.
+func (s *scrape) omitted() int { return max(s.series-s.exporter.MaxSeries, 0) + s.unknown }
 
 // write collects a metric under each of its names.
 func (s *scrape) write(m Metric, constant map[string]string) {
@@ -37,17 +55,17 @@ func (s *scrape) write(m Metric, constant map[string]string) {
 		names = names[:1]
 	}
 	for _, m.Name = range names {
-		s.series = 0
+		s.series, s.unknown = 0, 0
 		s.out.Begin(m.Family(), constant)
 		m.Collect(s)
 	}
-	s.exporter.dropped.Add(int64(max(s.series-s.exporter.MaxSeries, 0)))
+	s.exporter.dropped.Add(int64(s.omitted()))
 }
 
 // add emits one series of a gauge or counter. It panics if the labels do not fit the metric.
 func (s *scrape) add(value float64, labels ...string) {
 	if s.admit() {
-		s.out.Add(value, labels...)
+		s.sink.Add(value, labels...)
 	}
 }
 
@@ -62,7 +80,7 @@ func (s *scrape) addBool(value bool, labels ...string) {
 
 func (s *scrape) addHistogram(h stats.Histogram, labels ...string) {
 	if s.admit() {
-		s.out.AddHistogram(h.Count, h.Sum, h.Buckets, labels...)
+		s.sink.AddHistogram(h.Count, h.Sum, h.Buckets, labels...)
 	}
 }
 

@@ -90,6 +90,7 @@ var (
 	markLetters   = audited(auth.Needs{Actions: auth.Sub | auth.Update, More: auth.InBody(markedGroup)})
 	updateCluster = audited(auth.Needs{Actions: auth.Update, Cluster: true})
 	updateStored  = permission{Needs: auth.OnGroups(auth.Update), stored: (*Guard).checkResume, audited: true}
+	mirrorOnly    = permission{Needs: auth.Needs{Actions: auth.Create, More: mirrorGroup}}
 )
 
 // Permissions that depend on a role. See roles.go.
@@ -125,6 +126,10 @@ func binding(groups, parents func(*remoting.Command) ([]auth.Resource, error)) p
 func with(n auth.Needs, more func(*remoting.Command) ([]auth.Resource, error)) auth.Needs {
 	n.More = more
 	return n
+}
+
+func mirrorGroup(*remoting.Command) ([]auth.Resource, error) {
+	return []auth.Resource{auth.Group(adminext.MirrorGroup)}, nil
 }
 
 // topicInBody reads a body that is the name of a topic.

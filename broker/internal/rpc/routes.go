@@ -141,6 +141,8 @@ func (h *Handlers) adminRoutes() []route {
 		{code.GetBrokerConfig, admin, local, getCluster, h.Config.Get},
 		{code.GetDiagnostics, admin, local, superAudited, diagnostics.Serve},
 		{code.GetBrokerRuntimeInfo, admin, local, anyUser, h.Status.Runtime},
+		{code.GetAlertConditions, admin, local, getCluster, h.Status.AlertConditions},
+		{code.ReportMirror, admin, local, mirrorOnly, h.Status.ReportMirror},
 		{code.CleanExpiredConsumeQueue, admin, local, updateCluster, h.Store.CleanQueues},
 		{code.ViewBrokerStatsData, admin, local, getCluster, remoting.On(h.Status.StatsItem)},
 		{code.CleanUnusedTopic, admin, masterOnly, updateCluster, h.Topics.CleanUnused},

@@ -1,8 +1,10 @@
 package rpc
 
 import (
+	"github.com/castor-mq/castor/broker/internal/alerts"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -15,6 +17,19 @@ type StatusHandlers struct {
 	Stats  *stats.Recorder
 	// Status returns the table that mqadmin brokerStatus prints.
 	Status func() map[string]string
+	// Conditions returns the cases of the shipped alert rules on this broker.
+	Conditions func() []adminext.Condition
+	Mirrors    *alerts.Mirrors
+}
+
+// AlertConditions serves GET_ALERT_CONDITIONS.
+func (x *StatusHandlers) AlertConditions(r *remoting.Request) error {
+	return replyJSON(r, &adminext.Conditions{Conditions: x.Conditions(), Mirrors: x.Mirrors.List()})
+}
+
+// ReportMirror serves REPORT_MIRROR.
+func (x *StatusHandlers) ReportMirror(r *remoting.Request) error {
+	return replyEmpty(r, x.Mirrors.Put(r.Body))
 }
 
 // Runtime serves GET_BROKER_RUNTIME_INFO.

@@ -58,3 +58,21 @@ func StandbyQueues(topic string, ownPerm, ownWriteQueues int32) (perm, readQueue
 	}
 	return rocketmq.PermWrite, 0, 1
 }
+
+// HealthField in GET_BROKER_CLUSTER_INFO asks for a field of the same name, which holds a Health.
+const HealthField = "castorHealth"
+
+// Health is a name server's report for `castor status`.
+type Health struct {
+	Version  string      `json:"version"`
+	NotReady string      `json:"notReady,omitempty"` // The reason that /readyz gives.
+	Departed []Departure `json:"departed,omitempty"`
+}
+
+// Departure is a broker that has left within the last day, and whose place no other has taken.
+type Departure struct {
+	Cluster string `json:"cluster"`
+	Name    string `json:"name"`
+	ID      int64  `json:"id"`
+	Addr    string `json:"addr,omitempty"` // Empty at a named listener.
+}

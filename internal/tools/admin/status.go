@@ -58,7 +58,7 @@ func (t *tool) printStatus(s *adminclient.Status) {
 		if n.Listener != "" {
 			state += ", listener " + n.Listener
 		}
-		t.printServer("", n.Addr, state, n.Error)
+		t.printServer("", n.Addr, state, n.Version, n.Error)
 	}
 	for _, q := range s.Quorums {
 		t.printf("controllers\n")
@@ -66,15 +66,17 @@ func (t *tool) printStatus(s *adminclient.Status) {
 			role := "follower"
 			if m.Leader {
 				role = "leader"
+			} else if q.Leader == "" {
+				role = "up"
 			}
-			t.printServer(m.ID, m.Addr, role, m.Error)
+			t.printServer(m.ID, m.Addr, role, m.Version, m.Error)
 		}
 		t.printNote("cannot elect masters", q.Error)
 	}
 	for _, g := range s.Groups {
 		t.printf("%s (%s)\n", oneLine(g.Name), oneLine(cmp.Or(g.Cluster, "not registered")))
 		for _, r := range g.Replicas {
-			t.printReplicaStatus(r)
+			t.printReplicaStatus(r, g.ControllerMode)
 		}
 		t.printNote("cannot take sends", g.SendProblem)
 		t.printNote("cannot fail over", g.FailoverProblem)
@@ -89,6 +91,53 @@ func (t *tool) printStatus(s *adminclient.Status) {
 		}
 	}
 	t.printDifferences(s.Differences)
+	t.printAlerts(s)
+	t.printf("%s\n", statusVerdict(s))
+}
+
+// statusVerdict sums a status up in one line.
+func statusVerdict(s *adminclient.Status) string {
+	alerts := len(s.Alerts)
+	for _, n := range s.MoreAlerts {
+		alerts += n
+	}
+	var parts []string
+	count := func(n int, one, many string) {
+		if n == 1 {
+			parts = append(parts, "1 "+one)
+		} else if n > 1 {
+			parts = append(parts, fmt.Sprint(n, " ", many))
+		}
+	}
+	count(len(s.Problems), "problem", "problems")
+	count(alerts, "alert", "alerts")
+	count(len(s.Unchecked), "check without a result", "checks without a result")
+	count(len(s.Differences), "note on settings", "notes on settings")
+	switch {
+	case s.AllWell():
+		return "all is well"
+	case s.Healthy:
+		return "needs attention: " + strings.Join(parts, ", ")
+	}
+	return "not healthy: " + strings.Join(parts, ", ")
+}
+
+func (t *tool) printAlerts(s *adminclient.Status) {
+	if len(s.Alerts) > 0 {
+		t.printf("alerts\n")
+	}
+	for i, a := range s.Alerts {
+		t.printf("  %-8s  %s: %s\n", a.Severity, oneLine(a.Name), oneLine(a.Summary))
+		if n := s.MoreAlerts[a.Name]; n > 0 && (i == len(s.Alerts)-1 || s.Alerts[i+1].Name != a.Name) {
+			t.printf("  %-8s  %s: and %d more\n", a.Severity, oneLine(a.Name), n)
+		}
+	}
+	if len(s.Unchecked) > 0 {
+		t.printf("alerts that are unknown\n")
+	}
+	for _, line := range s.Unchecked {
+		t.printf("  %s\n", oneLine(line))
+	}
 }
 
 func (t *tool) printDifferences(lines []string) {
@@ -104,15 +153,29 @@ func (t *tool) printDifferences(lines []string) {
 	}
 }
 
-func (t *tool) printReplicaStatus(r adminclient.ReplicaStatus) {
-	role, state := "replica", fmt.Sprintf("log end %d, %d bytes behind", r.LogEnd, r.BehindBytes)
+// figure formats a number that may be adminclient.Unknown.
+func figure(n int64, format, unknown string) string {
+	if n == adminclient.Unknown {
+		return unknown
+	}
+	return fmt.Sprintf(format, n)
+}
+
+func (t *tool) printReplicaStatus(r adminclient.ReplicaStatus, controlled bool) {
+	role, state := "replica", figure(r.LogEnd, "log end %d, ", "log end unknown, ")
+	if r.Master {
+		role, state = "master", state+figure(r.UnconfirmedBytes, "%d bytes not confirmed", "confirmed part unknown")
+	} else {
+		state += figure(r.BehindBytes, "%d bytes behind", "distance unknown")
+	}
 	switch {
 	case r.Master:
-		role, state = "master", fmt.Sprintf("log end %d, %d bytes not confirmed", r.LogEnd, r.UnconfirmedBytes)
 	case r.InSync != nil && *r.InSync:
 		state += ", in sync"
 	case r.InSync != nil:
 		state += ", not in sync"
+	case controlled:
+		state += ", sync state unknown"
 	}
 	if r.Zone != "" {
 		state += ", zone " + r.Zone
@@ -126,14 +189,23 @@ func (t *tool) printReplicaStatus(r adminclient.ReplicaStatus) {
 	if r.Unhealthy != "" {
 		state += ", sick: " + r.Unhealthy
 	}
-	t.printServer(fmt.Sprintf("%-7s %d", role, r.ID), r.Addr, state, r.Error)
+	failure, advice := r.Error, "if it is gone for good, remove it with"
+	if r.Stale {
+		state, failure, advice = "stale: "+r.Error, "", "remove it with"
+	} else if r.Refused {
+		state, failure = "unknown: "+r.Error, ""
+	}
+	t.printServer(fmt.Sprintf("%-7s %d", role, r.ID), r.Addr, state, r.Version, failure)
+	t.printNote("            "+advice, r.RemoveCommand)
 }
 
-func (t *tool) printServer(label, addr, state, failure string) {
-	if failure != "" {
-		state = "absent: " + failure
+func (t *tool) printServer(label, addr, state, version, failure string) {
+	if state = oneLine(state); failure != "" {
+		state = "absent: " + oneLine(failure)
+	} else if version != "" {
+		state += " (" + oneLine(version) + ")"
 	}
-	t.printf("  %-11s %-22s %s\n", oneLine(label), oneLine(addr), oneLine(state))
+	t.printf("  %-11s %-22s %s\n", oneLine(label), oneLine(addr), state)
 }
 
 func (t *tool) printNote(label, text string) {

@@ -1,6 +1,19 @@
 package adminclient
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// maxAlertsOfOneName bounds the alerts in a Status.
+const maxAlertsOfOneName = 20
 
 // The severities of alerts.
 const (
@@ -20,40 +33,135 @@ type Alert struct {
 
 // AlertFormats has the English summary of each alert by its name. The only verb is %s.
 var AlertFormats = map[string]string{
-	"CastorProcessDown":             "%s does not answer.",
-	"CastorProcessNotReady":         "%s is not ready: %s.",
-	"CastorGroupRefusesSends":       "%s has no master, or fewer than minInSyncReplicas in sync.",
-	"CastorControllersHaveNoLeader": "The controllers %s have no leader. A failed master will not be replaced.",
-	"CastorReplicaOutOfSync":        "%s has replicas out of sync: %s.",
-	"CastorSingleCopy":              "%s acknowledges messages that only its master has.",
-	"CastorReplicaSlow":             "In %s, replica %s is much slower than the others.",
-	"CastorFrequentElections":       "%s has had %s elections in 15 minutes.",
-	"CastorDiskAlmostFull":          "On %s, the disk of %s is %s full.",
-	"CastorRetentionHeld":           "%s cannot free its disk because of %s.",
-	"CastorMessageGivenUp":          "%s has given up damaged messages in the last hour: %s. Its log names the offsets.",
-	"CastorLogDamaged":              "The commit log of %s is damaged. Check its disk.",
-	"CastorColdStorageFailing":      "%s cannot use cold storage. Its log names the cause.",
-	"CastorColdObjectLost":          "%s finds objects in cold storage missing or damaged: %s.",
-	"CastorColdObjectArchived":      "%s cannot read objects that are in an archive class: %s.",
-	"CastorColdStorageUnchecked":    "%s makes no progress in checking its objects in cold storage: %s are left.",
-	"CastorColdStorageDamage":       "%s has replaced a bad object or given up damaged records in the last hour.",
-	"CastorColdRetentionDiffers":    "The retention of cold storage on %s is not its group's.",
-	"CastorColdStorageBehind":       "On %s, %s wait for their upload and cannot be deleted.",
-	"CastorSlowSends":               "One in a hundred sends to %s takes over a second.",
-	"CastorConsumerLagging":         "%s is %s behind in %s.",
-	"CastorDeadLetters":             "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
-	"CastorTransactionsDiscarded":   "%s has discarded undecided transactions in the last hour: %s.",
-	"CastorMetricsIncomplete":       "%s has too many topics or groups to report on all of them.",
-	"CastorMirrorStalled":           "The mirror %s cannot copy some queues. Run castor mirror status.",
-	"CastorMirrorLagging":           "The mirror of %s is %s behind.",
-	"CastorMirrorLostMessages":      "Messages of %s expired before they were copied. Run castor mirror status.",
+	adminext.ProcessDown:             "%s is down or cannot be reached.",
+	adminext.ProcessNotReady:         "%s is not ready: %s.",
+	adminext.GroupRefusesSends:       "%s has no master, or fewer than minInSyncReplicas in sync.",
+	adminext.ControllersHaveNoLeader: "The controllers %s have no leader. A failed master will not be replaced.",
+	adminext.ReplicaOutOfSync:        "%s has replicas out of sync: %s.",
+	adminext.SingleCopy:              "%s acknowledges messages that only its master has.",
+	adminext.ReplicaSlow:             "In %s, replica %s is much slower than the others.",
+	adminext.FrequentElections:       "%s has had %s elections in 15 minutes.",
+	adminext.DiskAlmostFull:          "On %s, the disk of %s is %s full.",
+	adminext.RetentionHeld:           "%s cannot free its disk because of %s.",
+	adminext.MessageGivenUp:          "%s has given up damaged messages in the last hour: %s. See its log.",
+	adminext.LogDamaged:              "The commit log of %s is damaged. Check its disk.",
+	adminext.ColdStorageFailing:      "%s cannot use cold storage. Its log names the cause.",
+	adminext.ColdObjectLost:          "%s finds objects in cold storage missing or damaged: %s.",
+	adminext.ColdObjectArchived:      "%s cannot read objects that are in an archive class: %s.",
+	adminext.ColdStorageUnchecked:    "%s makes no progress in checking its objects in cold storage: %s are left.",
+	adminext.ColdStorageDamage:       "%s has replaced a bad object or given up damaged records in the last hour.",
+	adminext.ColdRetentionDiffers:    "The retention of cold storage on %s is not its group's.",
+	adminext.ColdStorageBehind:       "On %s, %s wait for their upload and cannot be deleted.",
+	adminext.SlowSends:               "One in a hundred sends to %s takes over a second.",
+	adminext.ConsumerLagging:         "%s is %s behind in %s.",
+	adminext.DeadLetters:             "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
+	adminext.TransactionsDiscarded:   "%s has transactions that were discarded after their last check: %s.",
+	adminext.MetricsIncomplete:       "%s has too many topics or groups to report on all of them.",
+	adminext.MirrorStalled:           "The mirror %s cannot copy some queues. Run castor mirror status.",
+	adminext.MirrorLagging:           "The mirror of %s is %s behind.",
+	adminext.MirrorLostMessages:      "Messages of %s expired before they were copied. Run castor mirror status.",
 }
 
-// Format returns the summary in the given format, which is a translation of the alert's own.
+// criticalAlerts says whether each critical alert is a further problem of the Status. The others
+// are remembered events, are normal with fixed roles, or have a problem that says more.
+var criticalAlerts = map[string]bool{
+	adminext.ControllersHaveNoLeader: true, adminext.RetentionHeld: true, adminext.LogDamaged: true,
+	adminext.MessageGivenUp: false, adminext.MirrorLostMessages: false, adminext.SingleCopy: false,
+	adminext.GroupRefusesSends: false, adminext.ColdObjectLost: false,
+}
+
+// Format returns the summary in the given format, which is a translation of the alert's own. It
+// returns Summary if the format is empty.
 func (a Alert) Format(format string) string {
+	if format == "" {
+		return a.Summary
+	}
 	args := make([]any, len(a.Args))
 	for i, arg := range a.Args {
 		args[i] = arg
 	}
 	return fmt.Sprintf(format, args...)
+}
+
+// report adds the findings to a status.
+func (f *findings) report(st *Status) {
+	st.Alerts, st.Unchecked = []Alert{}, slices.Sorted(slices.Values(f.unchecked))
+	counts := map[string]int{}
+	for _, c := range f.merged() {
+		if counts[c.Name]++; counts[c.Name] <= maxAlertsOfOneName {
+			st.Alerts = append(st.Alerts, f.newAlert(c))
+		}
+	}
+	slices.SortStableFunc(st.Alerts, func(a, b Alert) int { return cmp.Compare(a.Severity, b.Severity) })
+	for _, a := range st.Alerts {
+		if criticalAlerts[a.Name] {
+			st.Problems = append(st.Problems, a.Summary)
+		}
+	}
+	maps.DeleteFunc(counts, func(_ string, n int) bool { return n <= maxAlertsOfOneName })
+	for name := range counts {
+		counts[name] -= maxAlertsOfOneName
+	}
+	st.MoreAlerts = counts
+}
+
+// merged combines what several servers say of one case. The worst cases of a name come first.
+func (f *findings) merged() (list []adminext.Condition) {
+	values := map[adminext.Condition]float64{}
+	for _, c := range f.conditions {
+		key := adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}
+		if c.Name == adminext.DeadLetters || c.Name == adminext.TransactionsDiscarded {
+			values[key] += c.Value
+		} else {
+			values[key] = max(values[key], c.Value)
+		}
+	}
+	for group, open := range f.openDeadLetters {
+		if open > 0 {
+			values[adminext.Condition{Name: adminext.DeadLetters, Subject: group}] += 0
+		}
+	}
+	for c, value := range values {
+		c.Value = value
+		list = append(list, c)
+	}
+	slices.SortFunc(list, func(a, b adminext.Condition) int {
+		if order := cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(b.Value, a.Value)); order != 0 {
+			return order
+		}
+		return cmp.Or(strings.Compare(a.Subject, b.Subject), strings.Compare(a.Detail, b.Detail))
+	})
+	return list
+}
+
+func (f *findings) newAlert(c adminext.Condition) Alert {
+	a := Alert{Name: c.Name, Severity: SeverityWarning, Subject: c.Subject, Args: []string{c.Subject}}
+	if _, critical := criticalAlerts[c.Name]; critical {
+		a.Severity = SeverityCritical
+	}
+	count := fmt.Sprintf("%.0f", c.Value)
+	lag := (time.Duration(c.Value) * time.Millisecond).Round(time.Second).String()
+	switch c.Name {
+	case adminext.ProcessNotReady, adminext.ReplicaOutOfSync, adminext.ReplicaSlow, adminext.RetentionHeld:
+		a.Args = append(a.Args, c.Detail)
+	case adminext.FrequentElections, adminext.MessageGivenUp, adminext.ColdObjectLost, adminext.ColdObjectArchived,
+		adminext.ColdStorageUnchecked, adminext.TransactionsDiscarded:
+		a.Args = append(a.Args, count)
+	case adminext.DiskAlmostFull:
+		a.Args = append(a.Args, c.Detail, fmt.Sprintf("%.0f%%", 100*c.Value))
+	case adminext.ColdStorageBehind:
+		a.Args = append(a.Args, fmt.Sprintf("%.0f MiB", math.Ceil(c.Value/(1<<20))))
+	case adminext.ConsumerLagging:
+		a.Args = append(a.Args, lag, c.Detail)
+	case adminext.MirrorLagging:
+		a.Args = append(a.Args, lag)
+	case adminext.DeadLetters:
+		open := fmt.Sprint(f.openDeadLetters[c.Subject])
+		if !f.deadLettersComplete {
+			open = "≥" + open
+		}
+		a.Args = append(a.Args, open, count)
+	}
+	a.Summary = a.Format(cmp.Or(AlertFormats[c.Name], "%s has an alert that only a newer castor can describe."))
+	return a
 }

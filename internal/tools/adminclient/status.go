@@ -6,16 +6,16 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // Status is a health report. Its JSON form is the output of "mqadmin status --json".
 type Status struct {
 	// Healthy is true if Problems is empty: there is a broker group, every group accepts sends, and
-	// every group in controller mode can fail over.
+	// every group in controller mode can fail over. Warnings do not affect it; see AllWell.
 	Healthy     bool               `json:"healthy"`
 	Problems    []string           `json:"problems"`
 	NameServers []NameServerStatus `json:"nameServers"`
@@ -31,8 +31,10 @@ type Status struct {
 	Differences []string `json:"differences,omitempty"`
 }
 
-// AllWell reports whether there is no problem, no warning and nothing that could not be checked.
-func (s *Status) AllWell() bool { return s.Healthy && len(s.Alerts) == 0 && len(s.Unchecked) == 0 }
+// AllWell reports whether there is no problem, no alert, no difference and nothing unchecked.
+func (s *Status) AllWell() bool {
+	return s.Healthy && len(s.Alerts)+len(s.Unchecked)+len(s.Differences) == 0
+}
 
 // Unknown stands in for a figure of a replica that could not be read.
 const Unknown = -1
@@ -105,14 +107,16 @@ type ReplicaStatus struct {
 	Version          string `json:"version,omitempty"`
 	// Stale marks an id whose address another id has taken. Error is set too.
 	Stale bool `json:"stale,omitempty"`
-	// RemoveCommand removes the id from the controllers. It is set if they miss its heartbeat.
+	// Refused marks a broker that runs, but refuses this user. Error is set too.
+	Refused bool `json:"refused,omitempty"`
+	// RemoveCommand removes the id from the controllers. It is set if the group works without it.
 	RemoveCommand string `json:"removeCommand,omitempty"`
 }
 
 // assess derives the report from the responses.
 func (s *survey) assess() *Status {
 	st := &Status{Problems: []string{}, NameServers: s.nameServers, Quorums: []QuorumStatus{}, Groups: []GroupStatus{}}
-	st.Alerts = []Alert{}
+	f := &findings{openDeadLetters: map[string]int64{}, deadLettersComplete: true}
 	for _, q := range s.quorums {
 		st.Quorums = append(st.Quorums, q.QuorumStatus)
 	}
@@ -126,7 +130,7 @@ func (s *survey) assess() *Status {
 		st.Problems = append(st.Problems, "no broker is registered")
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		g := s.assessGroup(name, byName[name])
+		g := s.assessGroup(name, byName[name], f)
 		if g.SendProblem != "" {
 			st.Problems = append(st.Problems, name+" cannot take sends: "+g.SendProblem)
 		}
@@ -140,23 +144,29 @@ func (s *survey) assess() *Status {
 	}
 	st.Problems = append(st.Problems, s.holds...)
 	st.Problems = append(st.Problems, s.listenerProblems()...)
+	s.findInNameServers(f)
+	s.findInControllers(f)
+	s.findInMirrors(f)
+	f.report(st)
 	st.Healthy = len(st.Problems) == 0
 	return st
 }
 
-func (s *survey) assessGroup(name string, brokers []*brokerReport) GroupStatus {
+func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) GroupStatus {
 	g := GroupStatus{Name: name, Cluster: brokers[0].Cluster}
 	var set *body.ReplicasInfo
+	var quorum *quorumReport
 	var waiting string
 	for _, q := range s.quorums {
 		if info, ok := q.groups[name]; ok {
 			set, g.ControllerMode, g.MasterEpoch, waiting = &info, true, info.MasterEpoch, q.waiting[name]
+			quorum = q
 		}
 	}
 	var master *brokerReport
 	for _, b := range brokers {
 		g.ControllerMode = g.ControllerMode || len(b.controllers) > 0
-		if set == nil && b.ID == 0 || set != nil && b.Addr == set.MasterAddress {
+		if b.leads(set) {
 			master = b
 			g.ColdStorage = describeColdStorage(b, brokers)
 			g.Guarantee = b.info["acknowledged"]
@@ -168,14 +178,20 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport) GroupStatus {
 		if master != nil && b != master {
 			r.Note = cmp.Or(r.Note, master.info["replicaNote."+strconv.FormatInt(r.ID, 10)])
 		}
+		if b.isRemovable(master, set) {
+			r.RemoveCommand = removeCommand(quorum.Leader, &g, r.ID)
+		}
 		g.Replicas = append(g.Replicas, r)
 	}
+	f.findInGroup(name, brokers, master, quorum)
 	slices.SortFunc(g.Replicas, func(a, b ReplicaStatus) int { return cmp.Compare(a.ID, b.ID) })
 	if g.SendProblem = s.sendProblem(master, set); waiting != "" {
 		g.SendProblem += ": " + waiting
 	}
 	g.AcceptsSends = g.SendProblem == ""
-	if g.ControllerMode {
+	if g.ControllerMode && master != nil && master.refuses() {
+		g.FailoverProblem = "unknown, because the master refuses this user"
+	} else if g.ControllerMode {
 		g.FailoverProblem = failoverProblem(master, set, g.Replicas)
 		if s.listener() != "" && len(s.quorums) == 0 {
 			g.FailoverProblem = "unknown, because the listener " + s.listener() + " gives no addresses of " +
@@ -192,41 +208,13 @@ func (b *brokerReport) number(key string) int64 {
 	return n
 }
 
-// status describes the broker. Both master and set may be nil.
-func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) ReplicaStatus {
-	r := ReplicaStatus{
-		ID: b.ID, Addr: b.Addr, Master: b == master, LogEnd: b.number("commitLogMaxOffset"),
-		UnconfirmedBytes: b.number("dispatchBehindBytes"), Unhealthy: b.info["sick"], Error: errorText(b.err),
-		Zone: strings.ToLower(b.config["brokerZone"]), Retention: b.info["retentionHeld"],
-	}
-	if waiting, acting := b.info["escapeWaitingMessages"]; acting {
-		r.Note = "acting master, " + waiting + " due messages wait"
-	} else if age, copied := b.info["javaCopyAgeMillis"]; copied {
-		r.Note = "copy of the Java master complete as of " + age + " ms ago"
-	} else {
-		r.Note = b.info["lostTail"]
-	}
-	if master != nil && b.err == nil {
-		r.BehindBytes = max(0, master.number("commitLogMaxOffset")-r.LogEnd)
-	}
-	if set == nil {
-		return r
-	}
-	// A replica that lost its disk leaves its old id behind at the same address.
-	for i, known := range slices.Concat(set.InSyncReplicas, set.NotInSyncReplicas) {
-		if known.BrokerAddress == b.Addr && (r.InSync == nil || known.Alive) {
-			inSync := i < len(set.InSyncReplicas)
-			r.ID, r.InSync = known.BrokerID, &inSync
-		}
-	}
-	return r
-}
-
 // sendProblem returns the reason why producers cannot send to a group, or "".
 func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) string {
 	switch {
 	case master == nil:
 		return "there is no master"
+	case master.refuses():
+		return "unknown, because the master refuses this user: " + errorText(master.err)
 	case master.err != nil:
 		return "the master is absent: " + errorText(master.err)
 	case master.info["sendRefusal"] != "":
@@ -241,6 +229,8 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) strin
 		return "brokerPermission forbids writing"
 	case set != nil && int64(len(set.InSyncReplicas)) < master.number("minInSyncReplicas"):
 		return "the SyncStateSet is smaller than minInSyncReplicas"
+	case master.reports(adminext.GroupRefusesSends):
+		return "the master lacks replicas in sync, or is handing over"
 	}
 	for _, n := range s.nameServers {
 		if slices.Contains(n.Drained, master.Name) {

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
+	"time"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -28,7 +29,11 @@ type StatusOptions struct {
 
 // survey holds the responses from which a Status is derived.
 type survey struct {
+	cluster     string // Empty for all.
+	now         time.Time
 	nameServers []NameServerStatus
+	health      []routeext.Health // By name server.
+	controllers []cluster.Controller
 	holds       []string // One problem for each held topic.
 	brokers     []*brokerReport
 	quorums     []*quorumReport
@@ -44,12 +49,23 @@ type brokerReport struct {
 	info        map[string]string
 	config      map[string]string
 	controllers []string // Empty unless the broker runs in controller mode.
+
+	replica *body.ReplicaIdentity // What the controllers know of it, or nil.
+	stale   bool                  // Another id has its address.
+
+	alerts           adminext.Conditions
+	deadLetters      map[string]adminext.DeadLetterCount
+	knowsDeadLetters bool  // Only masters are asked.
+	unchecked        error // Why the alerts are unknown although the broker answers.
 }
 
 type quorumReport struct {
 	QuorumStatus
-	groups  map[string]body.ReplicasInfo
-	waiting map[string]string // By broker name, why a group has no master.
+	groups    map[string]body.ReplicasInfo
+	waiting   map[string]string  // By broker name, why a group has no master.
+	learners  map[string][]int64 // By broker name.
+	elections []adminext.Election
+	unchecked error // Why elections is incomplete.
 }
 
 // Status examines name servers, brokers and controllers. Unreachable servers are part of the
@@ -66,20 +82,23 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 		seeds, names = append(seeds, b.controllers...), append(names, b.Name)
 	}
 	if s.listener() == "" {
-		s.quorums = groupQuorums(c.SurveyControllers(ctx, seeds))
+		s.controllers = c.SurveyControllers(ctx, seeds)
 	} else {
-		s.quorums = groupQuorums(c.askGivenControllers(ctx, o.Controllers))
+		s.controllers = c.askGivenControllers(ctx, o.Controllers)
 	}
+	s.quorums = s.withSilentQuorums(groupQuorums(s.controllers))
 	req := request{Code: code.ControllerGetSyncStateData, Header: allGroups{o.Cluster}, Body: fastjson.Marshal(names)}
 	cluster.Parallel(s.quorums, func(_ int, q *quorumReport) {
 		if q.Leader == "" {
 			q.Error = q.explainNoLeader()
 		} else if err := q.readGroups(c.Call(ctx, q.Leader, req)); err != nil {
 			q.Error = err.Error()
+		} else {
+			c.askElections(ctx, q)
 		}
 	})
 	s.translateGroups()
-	c.surveyBrokers(ctx, s.addUnregistered())
+	c.surveyBrokers(ctx, s.matchReplicas())
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -102,10 +121,12 @@ func (q *quorumReport) readGroups(r *remoting.Reply, err error) error {
 		return err
 	}
 	q.groups = info.ReplicasInfoTable
-	if text, ok := r.Ext(election.FieldWaiting); ok {
-		return json.Unmarshal([]byte(text), &q.waiting)
+	for field, into := range map[string]any{election.FieldWaiting: &q.waiting, adminext.LearnersField: &q.learners} {
+		if text, ok := r.Ext(field); ok {
+			err = cmp.Or(err, json.Unmarshal([]byte(text), into))
+		}
 	}
-	return nil
+	return err
 }
 
 // allGroups asks a Castor controller to add every group of a cluster to those named in the body,
@@ -116,13 +137,18 @@ func (h allGroups) AppendFields(w *header.Writer) { w.String("allGroupsOf", cmp.
 
 // surveyNameServers starts a survey with the brokers that any name server lists.
 func (c *Client) surveyNameServers(ctx context.Context, clusterName string) *survey {
-	s := &survey{nameServers: make([]NameServerStatus, len(c.NameServers)), namedAddrs: map[string]string{}}
+	s := &survey{
+		cluster: clusterName, now: c.Clock.Now(), namedAddrs: map[string]string{},
+		nameServers: make([]NameServerStatus, len(c.NameServers)), health: make([]routeext.Health, len(c.NameServers)),
+	}
 	listed, reports := make([][]Broker, len(c.NameServers)), make([]routeext.Listeners, len(c.NameServers))
 	cluster.Parallel(c.NameServers, func(i int, addr string) {
 		n := &s.nameServers[i]
-		info, report, err := c.At(addr).Listeners(ctx)
+		info, err := c.At(addr).ClusterInfoWith(ctx,
+			map[string]any{routeext.ListenersField: &reports[i], routeext.HealthField: &s.health[i]})
 		if err == nil {
-			listed[i], reports[i], n.Listener = BrokersIn(info, clusterName), report, report.Asked
+			listed[i], n.Listener = BrokersIn(info, clusterName), reports[i].Asked
+			n.Version = serverVersion(s.health[i].Version)
 			n.Drained, err = c.DrainedBrokers(ctx, addr)
 		}
 		n.Addr, n.Error = addr, errorText(err)
@@ -144,7 +170,9 @@ func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport) {
 		if b.info, b.err = c.RuntimeInfo(ctx, b.Addr); b.err != nil {
 			return
 		}
-		b.config, b.err = c.BrokerConfig(ctx, b.Addr)
+		if b.config, b.err = c.BrokerConfig(ctx, b.Addr); b.err == nil {
+			c.askConditions(ctx, b)
+		}
 		// A Castor broker reports the members that it has learned, which outlive controllerAddr.
 		list := b.info["controllers"]
 		if list == "" && b.config["enableControllerMode"] == "true" {
@@ -154,26 +182,22 @@ func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport) {
 	})
 }
 
-// addUnregistered adds the replicas that only the controllers know. It returns the live ones.
-func (s *survey) addUnregistered() (alive []*brokerReport) {
-	for _, q := range s.quorums {
-		for name, g := range q.groups {
-			for _, r := range slices.Concat(g.InSyncReplicas, g.NotInSyncReplicas) {
-				known := func(b *brokerReport) bool { return b.Name == name && b.Addr == r.BrokerAddress }
-				if slices.ContainsFunc(s.brokers, known) {
-					continue
-				}
-				b := &brokerReport{Broker: Broker{Name: name, ID: r.BrokerID, Addr: r.BrokerAddress}}
-				b.err = errors.New("no heartbeat at the controllers")
-				if s.brokers = append(s.brokers, b); r.Alive && s.listener() != "" {
-					b.err = errors.New("it is not registered with the name servers")
-				} else if r.Alive {
-					alive = append(alive, b)
-				}
-			}
+// withSilentQuorums adds the quorums that brokers name and of which no member answers.
+func (s *survey) withSilentQuorums(quorums []*quorumReport) []*quorumReport {
+	isListed := func(addr string) bool {
+		return slices.ContainsFunc(quorums, func(q *quorumReport) bool {
+			return slices.ContainsFunc(q.Members, func(m ControllerStatus) bool { return m.Addr == addr })
+		})
+	}
+	for _, b := range s.brokers {
+		own := slices.DeleteFunc(slices.Clone(s.controllers), func(v cluster.Controller) bool {
+			return !slices.Contains(b.controllers, v.Addr)
+		})
+		if !slices.ContainsFunc(own, func(v cluster.Controller) bool { return v.Err == nil || isListed(v.Addr) }) {
+			quorums = append(quorums, groupQuorums(own)...)
 		}
 	}
-	return alive
+	return quorums
 }
 
 // groupQuorums sorts controllers into quorums, preferring a leader's member list to a follower's.
@@ -181,8 +205,11 @@ func (s *survey) addUnregistered() (alive []*brokerReport) {
 func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 	var leaders, followers []cluster.Controller
 	var down []ControllerStatus
-	failures := map[string]string{}
+	failures, versions := map[string]string{}, map[string]string{}
 	for _, v := range views {
+		if v.Err == nil {
+			versions[v.Addr] = serverVersion(v.Version)
+		}
 		switch {
 		case v.Err != nil:
 			down = append(down, ControllerStatus{Addr: v.Addr, Error: v.Err.Error()})
@@ -207,6 +234,7 @@ func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 			if assigned[m.Addr] = true; !status.Leader {
 				status.Error = failures[m.Addr]
 			}
+			status.Version = versions[m.Addr]
 			q.Members = append(q.Members, status)
 		}
 		quorums = append(quorums, q)

@@ -11,7 +11,7 @@ import (
 // brokerRows orders the packages of broker/internal. A package imports only earlier rows and its
 // own subpackages.
 var brokerRows = [][]string{
-	{"brokerapi", "longlock", "pacing", "quota", "shipment"},
+	{"alerts", "brokerapi", "longlock", "pacing", "quota", "shipment"},
 	{"journal", "lmq", "longpoll", "recovery", "registrar", "stats"},
 	{"access", "archive", "ha", "meta"},
 	{"coldread", "compact", "deadletter", "expiry", "offset", "orderlock", "readiness", "session"},

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 const (
 	// identityGroup holds the cluster's id on every broker group. Its prefix keeps it out of
 	// metadata exports. The mirror also reads and connects under this name.
-	identityGroup = rocketmq.SystemGroupPrefix + "MIRROR"
+	identityGroup = adminext.MirrorGroup
 	// builtinTopic exists on every broker. The mirror sends nothing to it.
 	builtinTopic = rocketmq.SelfTestTopic
 

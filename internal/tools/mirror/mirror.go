@@ -106,6 +106,7 @@ func (m *mirror) run(ctx context.Context) {
 				logChange(m.log, "the masters cannot be looked up", &reported, c.refresh(ctx))
 			}
 		})
+		goroutines.Go(func() { m.reportAlerts(ctx, c) })
 	}
 	goroutines.Go(func() { m.logProgress(ctx) })
 	m.discover(ctx, func(h *shard) { goroutines.Go(func() { h.run(ctx) }) })

@@ -83,7 +83,8 @@ def every_query_has_data(g: Monitored) -> None:
         _, text = g.get(g.prometheus, f"/api/v1/label/{label}/values?" + urllib.parse.urlencode({"match[]": selector}))
         assert any(re.fullmatch(VARIABLES[variable["name"]], value) for value in json.loads(text)["data"]), text
     g.group.namesrv.must(frames.PUT_KV, namespace="CASTOR_RETIRED_BROKERS", key="gone", value="elsewhere")
-    for name in set(re.findall(r"rocketmq_(?!go_mirror_)\w+", RULES.read_text())):  # No mirror runs here.
+    # Neither a mirror nor a transaction runs here.
+    for name in set(re.findall(r"rocketmq_(?!go_mirror_|go_discarded_)\w+", RULES.read_text())):
         g.expect(f"group({name})", 1)
 
 
@@ -161,6 +162,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorColdStorageBehind": {"rocketmq_go_cold_store_backlog_bytes": "1+0x20"},
         "CastorSlowSends": {f'rocketmq_go_put_latency_seconds_bucket{{le="{le}"}}': "0+9x20" for le in (2, "+Inf")},
         "CastorConsumerLagging": {'rocketmq_consumer_lag_latency_milliseconds{is_system="false"}': "0+60000x20"},
+        "CastorTransactionsDiscarded": {'rocketmq_go_discarded_transactions{topic="orders"}': "0+0x10 2+0x10"},
         "CastorMirrorStalled": {"rocketmq_go_mirror_stalled_queues": "1+0x20"},
         "CastorMirrorLagging": {"rocketmq_go_mirror_lag_seconds": "0+60x20"},
         "CastorMirrorLostMessages": {"rocketmq_go_mirror_expired_messages_total": "_ 50+0x19"},

@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/rules"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// conditions leaves out the disk, which the test does not control.
+func (p *peer) conditions() string {
+	var texts []string
+	for _, c := range decode[adminext.Conditions](p.b.t, p.ok(code.GetAlertConditions, nil, nil).Body).Conditions {
+		if c.Name != adminext.DiskAlmostFull {
+			texts = append(texts, strings.TrimSpace(fmt.Sprint(c.Name, " ", c.Subject, " ", c.Detail)))
+		}
+	}
+	return strings.Join(texts, "; ")
+}
+
+// racingClock is ahead by an offset, which grows by a step whenever it is read in milliseconds.
+type racingClock struct {
+	clock.Real
+	offsetMs, stepMs atomic.Int64
+}
+
+func (c *racingClock) NowMs() int64 { return c.Real.NowMs() + c.offsetMs.Add(c.stepMs.Load()) }
+
+// startLagging returns a broker with a message that the group G has not consumed.
+func startLagging(t *testing.T, keys map[string]string) (*testBroker, *racingClock) {
+	b, clk := newTestBroker(t, clock.Real{}, keys), &racingClock{}
+	b.prepare = func(b *Broker) { b.gauges.Clock = clk }
+	b.start()
+	b.client.send("T", 0, "waiting")
+	b.client.beat(consumerBeat("c", "G", "T"))
+	b.commitOffset("G", "T", 0, 0)
+	return b, clk
+}
+
+func TestAlertsNeedNoExporter(t *testing.T) {
+	t.Parallel()
+	b, clk := startLagging(t, quickChecks(nil))
+	check.Equal(t, "at first", b.client.conditions(), "")
+	clk.offsetMs.Store((11 * time.Minute).Milliseconds())
+	b.stats.DeadLettered("G", "T")
+	b.client.begin("undecided")
+	b.connect().joinProducers("P")
+	b.awaitTransactions(0, 1)
+	check.Equal(t, "conditions", b.client.conditions(),
+		"CastorDeadLetters G; CastorConsumerLagging G T; CastorTransactionsDiscarded T")
+
+	buckets, _ := b.metrics.Read("rocketmq_go_put_latency_seconds")
+	var bounds []string
+	for _, s := range buckets {
+		bounds = append(bounds, s.Labels[0])
+	}
+	check.Equal(t, "the bounds of CastorSlowSends", slices.Contains(bounds, "1") && bounds[0] == "+Inf", true)
+	for _, r := range rules.Shipped(t) {
+		if r.Alert == adminext.RetentionHeld { // Only a full disk leads to its first metric.
+			for _, name := range r.Metrics() {
+				series, _ := b.metrics.Read(name)
+				check.Equal(t, "the labels of "+name, len(series[0].Labels), 1)
+			}
+		}
+	}
+}
+
+func TestLagThatTakesTooLongIsNotZero(t *testing.T) {
+	t.Parallel()
+	b, clk := startLagging(t, map[string]string{"metricsExporterType": "PROM", "metricsPromExporterPort": "0",
+		"metricsExporterCompat": "true"})
+	clk.stepMs.Store(3000)
+	check.Equal(t, "conditions", b.client.conditions(), "CastorMetricsIncomplete")
+	for name, value := range b.scraped() {
+		if strings.Contains(name, `group="G"`) && strings.Contains(name, "latency") ||
+			strings.HasPrefix(name, "rocketmq_go_metrics_dropped_series_total") && value == "0" {
+			t.Errorf("%s is %s", name, value)
+		}
+	}
+}
+
+func TestAlertsAreNotShownToTenants(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, secured(nil))
+	root := b.login("root")
+	tenant, mirror := root.addUser("tenant", "Topic:*", "Group:O"), root.addUser("mirror")
+	root.setRule("mirror", "Allow", "Create", "Group:"+adminext.MirrorGroup)
+	b.stats.DeadLettered("secret-group", "T")
+	tenant.refused(code.GetAlertConditions, nil, nil, code.NoPermission, "Cluster:DefaultCluster")
+	if table := tenant.ok(code.GetBrokerRuntimeInfo, nil, nil).Body; strings.Contains(string(table), "secret-group") {
+		t.Errorf("the runtime table is %s", table)
+	}
+	tenant.refused(code.ReportMirror, nil, `{"instance":"x"}`, code.NoPermission, adminext.MirrorGroup)
+	mirror.ok(code.ReportMirror, nil, `{"instance":"x"}`)
+	check.Equal(t, "conditions", root.conditions(), "CastorDeadLetters secret-group")
+}

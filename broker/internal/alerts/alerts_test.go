@@ -1,0 +1,260 @@
+package alerts
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/rules"
+)
+
+// values maps a metric without its prefixes, and its labels after blanks, to the value.
+type values map[string]float64
+
+type fixture struct {
+	*Watch
+	clock *clock.Manual
+
+	mu         sync.Mutex
+	values     values
+	asked      map[string]bool
+	incomplete bool
+}
+
+func newFixture(initial values) *fixture {
+	f := &fixture{clock: clock.NewManual(time.Unix(1_700_000_010, 0)), values: values{}, asked: map[string]bool{}}
+	f.Watch = NewWatch(f.clock, f.read)
+	f.set(initial)
+	return f
+}
+
+func (f *fixture) set(changes values) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.Copy(f.values, changes)
+}
+
+func (f *fixture) read(metric string) (list []Series, complete bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.asked[metric] = true
+	for _, key := range slices.Sorted(maps.Keys(f.values)) {
+		if words := strings.Fields(key); metric == "rocketmq_go_"+words[0] || metric == "rocketmq_"+words[0] {
+			list = append(list, Series{words[1:], f.values[key]})
+		}
+	}
+	return list, !f.incomplete
+}
+
+// after lets time pass as under Run, and returns the conditions.
+func (f *fixture) after(d time.Duration, each func()) string {
+	for f.evaluate(rulesOverTime); d > 0; d -= sampleInterval {
+		if f.clock.Advance(sampleInterval); each != nil {
+			each()
+		}
+		f.evaluate(rulesOverTime)
+	}
+	var texts []string
+	for _, c := range f.Conditions() {
+		text := fmt.Sprintf("%s %s %s %.10g", strings.TrimPrefix(c.Name, "Castor"), c.Subject, c.Detail, c.Value)
+		texts = append(texts, strings.Join(strings.Fields(text), " "))
+	}
+	return strings.Join(texts, "; ")
+}
+
+const lag = "consumer_lag_latency_milliseconds "
+
+// cases has values just short of each condition, and values that meet it.
+var cases = []struct {
+	quiet, firing values
+	wait, window  time.Duration
+	want          string
+}{
+	{quiet: values{"acknowledging": 1}, firing: values{"acknowledging": 0}, want: "GroupRefusesSends 0"},
+	{quiet: values{"single_copy": 0}, firing: values{"single_copy": 1}, want: "SingleCopy 1"},
+	{quiet: values{"replica_slow 2": 0}, firing: values{"replica_slow 3": 1}, want: "ReplicaSlow 3 1"},
+	{quiet: values{"disk_used_ratio /a": .8}, firing: values{"disk_used_ratio /b": .81}, want: "DiskAlmostFull /b 0.81"},
+	{
+		quiet:  values{"retention_held_seconds timers": 301, "retention_held_seconds pop": 300},
+		firing: values{"disk_used_ratio /": .9}, want: "DiskAlmostFull / 0.9; RetentionHeld timers 301",
+	},
+	{quiet: values{"log_damaged": 0}, firing: values{"log_damaged": 1}, want: "LogDamaged 1"},
+	{
+		firing: values{"cold_store_bad_objects missing": 1, "cold_store_bad_objects damaged": 2},
+		quiet:  values{"cold_store_bad_objects missing": 0}, want: "ColdObjectLost 3",
+	},
+	{firing: values{"cold_store_bad_objects archived": 4}, want: "ColdObjectArchived 4"},
+	{firing: values{"cold_store_settings_conflict": 1}, want: "ColdRetentionDiffers 1"},
+	{
+		quiet:  values{lag + "G T false false": 600_000, lag + "S T false true": 900_000},
+		firing: values{lag + "G T false false": 600_001}, want: "ConsumerLagging G T 600001",
+	},
+	{
+		quiet:  values{"discarded_transactions T": 0},
+		firing: values{"discarded_transactions T": 2}, want: "TransactionsDiscarded T 2",
+	},
+	{firing: values{"log_records_lost_total": 2}, window: time.Hour, want: "MessageGivenUp 2"},
+	{firing: values{"cold_store_failing": 1}, want: "ColdStorageFailing 0"},
+	{firing: values{"cold_store_read_failures_total": 1}, window: 2 * time.Minute, want: "ColdStorageFailing 0"},
+	{firing: values{"cold_store_unchecked_objects": 3}, wait: 10 * time.Minute, want: "ColdStorageUnchecked 3"},
+	{firing: values{"cold_store_reuploads_total": 1}, window: time.Hour, want: "ColdStorageDamage 0"},
+	{
+		quiet:  values{"cold_store_given_up_bytes": 7}, // They were given up before this process began.
+		firing: values{"cold_store_given_up_bytes": 8}, window: time.Hour, want: "ColdStorageDamage 0",
+	},
+	{firing: values{"cold_store_backlog_bytes": 5}, wait: 15 * time.Minute, want: "ColdStorageBehind 5"},
+	{firing: values{"send_to_dlq_messages_total G T false": 2}, window: 10 * time.Minute, want: "DeadLetters G 2"},
+	{firing: values{"metrics_dropped_series_total": 1}, window: 10 * time.Minute, want: "MetricsIncomplete 0"},
+}
+
+func TestEachRuleFiresOnItsCondition(t *testing.T) {
+	for _, c := range cases {
+		f := newFixture(c.quiet)
+		check.Equal(t, "before "+c.want, f.after(20*time.Minute, nil), "")
+		if f.set(c.firing); c.wait > 0 {
+			check.Equal(t, "during the wait for "+c.want, f.after(c.wait-sampleInterval, nil), "")
+		}
+		check.Equal(t, "conditions", f.after(min(c.wait, sampleInterval), nil), c.want)
+		if c.window > 0 {
+			check.Equal(t, "at the end of the window", f.after(c.window, nil), c.want)
+			check.Equal(t, "after the window of "+c.want, f.after(sampleInterval, nil), "")
+		}
+	}
+}
+
+func TestSlowSends(t *testing.T) {
+	for slow, want := range map[float64]string{1: "", 2: "SlowSends 0"} {
+		f, n := newFixture(nil), 0.0
+		send := func() {
+			n++
+			f.set(values{"put_latency_seconds 1": n * (100 - slow), "put_latency_seconds +Inf": n * 100})
+		}
+		check.Equal(t, "during the wait", f.after(9*time.Minute, send), "")
+		check.Equal(t, "after it", f.after(2*time.Minute, send), want)
+		check.Equal(t, "without sends", f.after(6*time.Minute, nil), "")
+	}
+}
+
+func TestProgressAndInterruptionsRestartAWait(t *testing.T) {
+	f, left := newFixture(values{"cold_store_unchecked_objects": 1000}), 1000.0
+	check.Equal(t, "a check that proceeds", f.after(time.Hour, func() {
+		left--
+		f.set(values{"cold_store_unchecked_objects": left, "cold_store_backlog_bytes": float64(int(left) % 40)})
+	}), "")
+}
+
+func TestCounterThatBeginsAnewIsCountedFromZero(t *testing.T) {
+	const counter = "send_to_dlq_messages_total G T false"
+	f := newFixture(values{counter: 9})
+	check.Equal(t, "old", f.after(time.Hour, nil), "")
+	f.set(values{counter: 1}) // The group was deleted and created.
+	check.Equal(t, "new", f.after(0, nil), "DeadLetters G 1")
+}
+
+func TestFrequentRequestsKeepTheMemorySmall(t *testing.T) {
+	f := newFixture(nil)
+	for i := range 2000 {
+		f.set(values{"send_to_dlq_messages_total G T false": float64(i)})
+		f.clock.Advance(time.Second)
+		f.evaluate(rulesOverTime)
+	}
+	if n := len(f.past["rocketmq_send_to_dlq_messages_total"]["G\x00T\x00false"]); n < 40 || n > 42 {
+		t.Errorf("%d points for a window of 40 intervals", n)
+	}
+}
+
+func TestSeriesThatAreLeftOutAreAnAlert(t *testing.T) {
+	f := newFixture(nil)
+	f.incomplete = true
+	check.Equal(t, "conditions", strings.HasPrefix(f.after(0, nil), "MetricsIncomplete"), true)
+}
+
+func TestRunSamplesWithoutRequests(t *testing.T) {
+	f := newFixture(values{"cold_store_backlog_bytes": 5})
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = f.Run(ctx) })
+	f.clock.BlockUntil(1)
+	cancel()
+	running.Wait()
+	f.clock.Advance(15 * time.Minute)
+	check.Equal(t, "conditions", f.after(0, nil), "ColdStorageBehind 5")
+}
+
+func TestRulesMatchTheShippedOnes(t *testing.T) {
+	own := slices.Concat(rulesOfNow, rulesOverTime)
+	for _, shipped := range rules.Shipped(t) {
+		metrics := slices.DeleteFunc(shipped.Metrics(), func(name string) bool {
+			// The tools read these from other processes, or from the runtime table.
+			return slices.ContainsFunc([]string{"_controller_", "_namesrv_", "_mirror_", "_ready", "_retirement_"},
+				func(part string) bool { return strings.Contains(name, part) })
+		})
+		i := slices.IndexFunc(own, func(r rule) bool { return r.name == shipped.Alert })
+		if (i >= 0) != (len(metrics) > 0) {
+			t.Errorf("%s reads the broker's metrics %q; it has a counterpart here: %v", shipped.Alert, metrics, i >= 0)
+		}
+		if i < 0 {
+			continue
+		}
+		f := newFixture(values{"disk_used_ratio /": 1})
+		f.evaluate(own[i : i+1])
+		for j := range metrics {
+			metrics[j] = strings.TrimSuffix(metrics[j], "_bucket")
+		}
+		check.Equal(t, "the metrics of "+shipped.Alert,
+			fmt.Sprint(slices.Sorted(maps.Keys(f.asked))), fmt.Sprint(metrics))
+		if own[i].wait > shipped.For {
+			t.Errorf("%s waits %v, longer than Prometheus", shipped.Alert, own[i].wait)
+		}
+	}
+}
+
+func TestMirrorsAreRememberedForAnHour(t *testing.T) {
+	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
+	m := NewMirrors(clk)
+	for _, body := range []string{`{"instance":"a"}`, `{"instance":"b"}`, `{"instance":"a","uptimeMs":7}`} {
+		check.NoError(t, m.Put([]byte(body)))
+		clk.Advance(20 * time.Minute)
+	}
+	check.Equal(t, "reports", fmt.Sprint(m.List()), "[{b  0 false [] 2400000} {a  7 false [] 1200000}]")
+	clk.Advance(21 * time.Minute)
+	check.Equal(t, "reports", len(m.List()), 1)
+}
+
+func TestMirrorReportsAreBounded(t *testing.T) {
+	m := NewMirrors(clock.Real{})
+	report := func(instance any, size int) string {
+		return fmt.Sprintf(`{"instance":"%v","job":"%s"}`, instance, strings.Repeat("x", size))
+	}
+	for body, want := range map[string]string{
+		"[": "malformed", "{}": "no instance", report("a", adminext.MaxMirrorReportSize): "at most",
+	} {
+		if err := m.Put([]byte(body)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.20s: %v", body, err)
+		}
+	}
+	for i := range 20 {
+		check.NoError(t, m.Put([]byte(report(i, 200_000))))
+	}
+	list := m.List()
+	check.Equal(t, "kept", fmt.Sprint(len(list), " from ", list[0].Instance), "10 from 10")
+}
+
+func FuzzMirrorReport(f *testing.F) {
+	f.Add([]byte(`{"instance":"a","conditions":[{"name":"n","value":1e3}]}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		m := NewMirrors(clock.Real{})
+		err := m.Put(body)
+		check.Equal(t, "kept", len(m.List()) == 1, err == nil)
+		check.Must(json.Marshal(m.List()))
+	})
+}

@@ -1,0 +1,150 @@
+// Package alerts evaluates on a broker the rules of conf/prometheus/alerts.yml that concern it, so
+// that `castor status` needs no Prometheus. The rules in rules.go read the broker's own metrics.
+// The package also keeps the reports of mirrors, which the tools cannot reach themselves.
+//
+// All state is in memory. Watch.Run is the only goroutine.
+package alerts
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// sampleInterval is the precision of the windows and waits of the rules.
+const sampleInterval = 15 * time.Second
+
+// Series is the present value of a metric for the values of its labels.
+type Series struct {
+	Labels []string
+	Value  float64
+}
+
+// Reader returns the series of a metric, and reports whether none is left out.
+type Reader func(metric string) (series []Series, complete bool)
+
+// Watch evaluates the rules. It is safe for concurrent use.
+type Watch struct {
+	clock clock.Clock
+	read  Reader
+
+	mu    sync.Mutex
+	past  map[string]map[string][]point // By metric and labels. Each belongs to one window.
+	since map[string]time.Time          // By rule, when its condition began.
+}
+
+// point is the value that a series has had from a time on.
+type point struct {
+	at    time.Time
+	value float64
+}
+
+// NewWatch returns a Watch that remembers nothing yet.
+func NewWatch(clk clock.Clock, read Reader) *Watch {
+	return &Watch{clock: clk, read: read, past: map[string]map[string][]point{}, since: map[string]time.Time{}}
+}
+
+// Run samples the rules that depend on the past, until ctx ends.
+func (w *Watch) Run(ctx context.Context) error {
+	w.evaluate(rulesOverTime)
+	for range lifecycle.Ticks(ctx, w.clock, sampleInterval, nil) {
+		w.evaluate(rulesOverTime)
+	}
+	return nil
+}
+
+// Conditions returns the present cases of all rules.
+func (w *Watch) Conditions() []adminext.Condition {
+	return append(w.evaluate(rulesOverTime), w.evaluate(rulesOfNow)...)
+}
+
+func (w *Watch) evaluate(rules []rule) (all []adminext.Condition) {
+	v := &view{Watch: w, now: w.clock.Now()}
+	for _, r := range rules {
+		found := r.find(v)
+		if !w.hasLasted(r, len(found) > 0, v.now) {
+			continue
+		}
+		for _, c := range found {
+			c.Name = r.name
+			all = append(all, c)
+		}
+	}
+	if v.incomplete {
+		all = append(all, adminext.Condition{Name: adminext.MetricsIncomplete})
+	}
+	return all
+}
+
+// hasLasted reports whether a rule's condition has held for the rule's wait.
+func (w *Watch) hasLasted(r rule, holds bool, now time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !holds {
+		delete(w.since, r.name)
+	} else if w.since[r.name].IsZero() {
+		w.since[r.name] = now
+	}
+	return holds && (r.wait == 0 || now.Sub(w.since[r.name]) >= r.wait)
+}
+
+// view is what the rules of one evaluation read.
+type view struct {
+	*Watch
+	now        time.Time
+	incomplete bool
+}
+
+func (v *view) series(metric string) []Series {
+	list, complete := v.read(metric)
+	v.incomplete = v.incomplete || !complete
+	return list
+}
+
+// increase returns the growth of each series of a counter, which was 0 before its first sample.
+func (v *view) increase(metric string, window time.Duration) []Series {
+	return v.change(metric, window, true)
+}
+
+// delta returns the change of each series of a gauge, at most since its first sample.
+func (v *view) delta(metric string, window time.Duration) []Series {
+	return v.change(metric, window, false)
+}
+
+func (v *view) change(metric string, window time.Duration, isCounter bool) []Series {
+	v.mu.Lock() // Samples must be recorded in their order, or a counter would seem to begin anew.
+	defer v.mu.Unlock()
+	list := v.series(metric)
+	previous, next := v.past[metric], make(map[string][]point, len(list))
+	for i, s := range list {
+		key := strings.Join(s.Labels, "\x00")
+		points := previous[key]
+		if isCounter && (len(points) == 0 || s.Value < points[len(points)-1].value) {
+			points = []point{{}}
+		}
+		points = record(points, point{v.now, s.Value}, window)
+		next[key], list[i].Value = points, s.Value-points[0].value
+	}
+	v.past[metric] = next
+	return list
+}
+
+// record adds a sample. The first point of the result is the value at the start of the window.
+func record(points []point, p point, window time.Duration) []point {
+	switch last := len(points) - 1; {
+	case last >= 0 && points[last].value == p.value:
+	case last > 0 && points[last].at.Truncate(sampleInterval).Equal(p.at.Truncate(sampleInterval)):
+		points[last] = p // Frequent requests must not lengthen the list.
+	default:
+		points = append(points, p)
+	}
+	for len(points) > 1 && p.at.Sub(points[1].at) > window {
+		points = points[1:]
+	}
+	return points
+}

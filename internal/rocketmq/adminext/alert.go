@@ -1,0 +1,77 @@
+package adminext
+
+import "time"
+
+// The names of the rules in conf/prometheus/alerts.yml.
+const (
+	ProcessDown             = "CastorProcessDown"
+	ProcessNotReady         = "CastorProcessNotReady"
+	GroupRefusesSends       = "CastorGroupRefusesSends"
+	ControllersHaveNoLeader = "CastorControllersHaveNoLeader"
+	ReplicaOutOfSync        = "CastorReplicaOutOfSync"
+	SingleCopy              = "CastorSingleCopy"
+	ReplicaSlow             = "CastorReplicaSlow"
+	FrequentElections       = "CastorFrequentElections"
+	DiskAlmostFull          = "CastorDiskAlmostFull"
+	RetentionHeld           = "CastorRetentionHeld"
+	MessageGivenUp          = "CastorMessageGivenUp"
+	LogDamaged              = "CastorLogDamaged"
+	ColdStorageFailing      = "CastorColdStorageFailing"
+	ColdObjectLost          = "CastorColdObjectLost"
+	ColdObjectArchived      = "CastorColdObjectArchived"
+	ColdStorageUnchecked    = "CastorColdStorageUnchecked"
+	ColdStorageDamage       = "CastorColdStorageDamage"
+	ColdRetentionDiffers    = "CastorColdRetentionDiffers"
+	ColdStorageBehind       = "CastorColdStorageBehind"
+	SlowSends               = "CastorSlowSends"
+	ConsumerLagging         = "CastorConsumerLagging"
+	DeadLetters             = "CastorDeadLetters"
+	TransactionsDiscarded   = "CastorTransactionsDiscarded"
+	MetricsIncomplete       = "CastorMetricsIncomplete"
+	MirrorStalled           = "CastorMirrorStalled"
+	MirrorLagging           = "CastorMirrorLagging"
+	MirrorLostMessages      = "CastorMirrorLostMessages"
+)
+
+// Thresholds of the rules that more than one program evaluates.
+const (
+	MaxDiskRatio = 0.8
+	MaxLag       = 10 * time.Minute
+)
+
+// Condition is a case of a rule that a process finds in its own metrics.
+type Condition struct {
+	Name string `json:"name"`
+	// Subject is a consumer group or a topic. It is empty if the condition concerns the process.
+	Subject string  `json:"subject,omitempty"`
+	Detail  string  `json:"detail,omitempty"` // Tells the cases of one subject apart.
+	Value   float64 `json:"value,omitempty"`
+}
+
+// Conditions is the response to GET_ALERT_CONDITIONS.
+type Conditions struct {
+	Conditions []Condition    `json:"conditions"`
+	Mirrors    []MirrorReport `json:"mirrors,omitempty"`
+}
+
+// MirrorReport is the body of REPORT_MIRROR. A mirror sends it to the brokers of both clusters.
+type MirrorReport struct {
+	Instance string `json:"instance"`
+	// Job is equal for the instances that copy the same topics between the same clusters.
+	Job        string      `json:"job"`
+	UptimeMs   int64       `json:"uptimeMs"`
+	Stopped    bool        `json:"stopped,omitempty"` // It is the last report of an orderly stop.
+	Conditions []Condition `json:"conditions,omitempty"`
+	AgeMs      int64       `json:"ageMs,omitempty"` // The broker sets it when it passes the report on.
+}
+
+const (
+	// MirrorGroup is the consumer group on which every mirror has rights.
+	MirrorGroup = "CID_RMQ_SYS_MIRROR"
+	// MaxMirrorReportSize bounds the body of REPORT_MIRROR in bytes.
+	MaxMirrorReportSize = 256 << 10
+)
+
+// LearnersField in the response to CONTROLLER_GET_SYNC_STATE_DATA is a JSON object. It lists by
+// broker name the ids that never join the SyncStateSet.
+const LearnersField = "castorLearners"

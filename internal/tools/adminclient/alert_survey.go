@@ -1,0 +1,217 @@
+package adminclient
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/telemetry/version"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+const (
+	electionWindow = 15 * time.Minute
+	maxElections   = 5
+	// mirrorSilence is the time without a report after which a mirror counts as down.
+	mirrorSilence = time.Minute
+)
+
+// findings collects the cases of the shipped rules. Here every condition has a subject.
+type findings struct {
+	conditions []adminext.Condition
+	unchecked  []string
+	// openDeadLetters has the sums by consumer group, which lack a master if it is not complete.
+	openDeadLetters     map[string]int64
+	deadLettersComplete bool
+}
+
+func (f *findings) add(name, subject, detail string, value float64) {
+	f.conditions = append(f.conditions, adminext.Condition{Name: name, Subject: subject, Detail: detail, Value: value})
+}
+
+// askConditions completes the report of a broker that has answered.
+func (c *Client) askConditions(ctx context.Context, b *brokerReport) {
+	if b.info[version.Key] == "" {
+		b.unchecked = fmt.Errorf("%s reports no alerts; only its disk is checked", BrokerVersion(b.info))
+		return
+	}
+	answer, err := cluster.Body[adminext.Conditions](c.Call(ctx, b.Addr, request{Code: code.GetAlertConditions}))
+	if b.unchecked = err; err == nil {
+		b.alerts = *answer
+	}
+	if err == nil && b.info["brokerActive"] == "true" {
+		b.deadLetters, b.unchecked = c.DeadLetterCounts(ctx, b.Addr)
+		b.knowsDeadLetters = b.unchecked == nil
+	}
+}
+
+// askElections reads the histories of the controllers that have answered.
+func (c *Client) askElections(ctx context.Context, q *quorumReport) {
+	var addrs []string
+	for _, m := range q.Members {
+		if m.Error == "" {
+			addrs = append(addrs, m.Addr)
+		}
+	}
+	var err error
+	if q.elections, err = c.RecentElections(ctx, addrs); Code(err) != code.RequestCodeNotSupported {
+		q.unchecked = err // A controller without the request has none of the rule's metrics either.
+	}
+}
+
+// findInNameServers also covers the brokers that only the name servers remember.
+func (s *survey) findInNameServers(f *findings) {
+	for i, n := range s.nameServers {
+		if n.Error != "" {
+			f.add(adminext.ProcessDown, n.Addr, "", 0)
+		} else if reason := s.health[i].NotReady; reason != "" {
+			f.add(adminext.ProcessNotReady, n.Addr, reason, 0)
+		}
+		for _, d := range s.health[i].Departed {
+			isKnown := func(b *brokerReport) bool {
+				return b.Addr == d.Addr || b.Name == d.Name && (b.ID == d.ID || b.replica != nil || len(b.controllers) > 0)
+			}
+			if s.cluster != "" && d.Cluster != s.cluster || slices.ContainsFunc(s.brokers, isKnown) {
+				continue
+			}
+			f.add(adminext.ProcessDown, cmp.Or(d.Addr, fmt.Sprint(d.Name, "/", d.ID)), "", 0)
+			if !slices.ContainsFunc(s.brokers, func(b *brokerReport) bool { return b.Name == d.Name }) {
+				f.add(adminext.GroupRefusesSends, d.Name, "", 0)
+			}
+		}
+	}
+}
+
+func (s *survey) findInControllers(f *findings) {
+	for _, v := range s.controllers {
+		if v.Err != nil {
+			f.add(adminext.ProcessDown, v.Addr, "", 0)
+		} else if v.ControllerLeaderAddress == "" {
+			f.add(adminext.ProcessNotReady, v.Addr, "no leader of the quorum is known", 0)
+		}
+	}
+	for _, q := range s.quorums {
+		var addrs []string
+		for _, m := range q.Members {
+			addrs = append(addrs, m.Addr)
+		}
+		if slices.Sort(addrs); q.Leader == "" {
+			f.add(adminext.ControllersHaveNoLeader, strings.Join(addrs, ", "), "", 0)
+		} else if q.Error != "" {
+			f.unchecked = append(f.unchecked, "the replicas that "+q.Leader+" knows: "+firstLine(q.Error))
+		}
+		if q.unchecked != nil {
+			f.unchecked = append(f.unchecked, "the elections: "+errorText(q.unchecked))
+		}
+		for name, g := range q.groups {
+			if n := q.countElections(name, g, s.now); n > maxElections {
+				f.add(adminext.FrequentElections, name, "", float64(n))
+			}
+		}
+	}
+}
+
+// countElections counts epochs, so it includes the elections of a leader that has been lost since.
+func (q *quorumReport) countElections(name string, g body.ReplicasInfo, now time.Time) (n int32) {
+	for _, e := range q.elections {
+		if e.Group == name && now.Sub(time.UnixMilli(e.TimeMs)) <= electionWindow {
+			n = max(n, g.MasterEpoch-e.MasterEpoch+1)
+		}
+	}
+	return n
+}
+
+// findInGroup takes a group's brokers. master and q may be nil.
+func (f *findings) findInGroup(name string, brokers []*brokerReport, master *brokerReport, q *quorumReport) {
+	if master == nil || master.err != nil && !master.refuses() || master.reports(adminext.GroupRefusesSends) {
+		f.add(adminext.GroupRefusesSends, name, "", 0)
+	}
+	if master == nil || !master.knowsDeadLetters {
+		f.deadLettersComplete = false
+	} else {
+		for group, count := range master.deadLetters {
+			f.openDeadLetters[group] += count.Open
+		}
+	}
+	var outOfSync []string
+	for _, b := range brokers {
+		f.findInBroker(b)
+		if q != nil && b.replica != nil && !slices.Contains(q.groups[name].InSyncReplicas, *b.replica) &&
+			!slices.Contains(q.learners[name], b.replica.BrokerID) && b.config["asyncLearner"] != "true" {
+			outOfSync = append(outOfSync, strconv.FormatInt(b.replica.BrokerID, 10))
+		}
+	}
+	if slices.Sort(outOfSync); len(outOfSync) > 0 {
+		f.add(adminext.ReplicaOutOfSync, name, strings.Join(outOfSync, ", "), 0)
+	}
+}
+
+func (b *brokerReport) reports(name string) bool {
+	return slices.ContainsFunc(b.alerts.Conditions, func(c adminext.Condition) bool { return c.Name == name })
+}
+
+func (f *findings) findInBroker(b *brokerReport) {
+	switch {
+	case b.stale:
+		return
+	case b.refuses():
+		f.unchecked = append(f.unchecked, b.Addr+": "+errorText(b.err))
+		return
+	case b.err != nil:
+		f.add(adminext.ProcessDown, b.Addr, "", 0)
+		return
+	case b.unchecked != nil:
+		f.unchecked = append(f.unchecked, b.Addr+": "+errorText(b.unchecked))
+	}
+	if ratio, _ := strconv.ParseFloat(b.info["commitLogDiskRatio"], 64); ratio > adminext.MaxDiskRatio &&
+		!b.reports(adminext.DiskAlmostFull) {
+		f.add(adminext.DiskAlmostFull, b.Addr, "commitlog", ratio)
+	}
+	if reason := b.info["notReady"]; reason != "" {
+		f.add(adminext.ProcessNotReady, b.Addr, reason, 0)
+	}
+	for _, c := range b.alerts.Conditions {
+		switch c.Name {
+		case adminext.GroupRefusesSends: // Every replica but the master reports it.
+		case adminext.SingleCopy, adminext.ReplicaSlow:
+			f.add(c.Name, b.Name, c.Detail, c.Value)
+		default:
+			f.add(c.Name, cmp.Or(c.Subject, b.Addr), c.Detail, c.Value)
+		}
+	}
+}
+
+// findInMirrors judges each mirror by the newest report that any broker has.
+func (s *survey) findInMirrors(f *findings) {
+	newest := map[string]adminext.MirrorReport{}
+	for _, b := range s.brokers {
+		for _, r := range b.alerts.Mirrors {
+			if other, ok := newest[r.Instance]; !ok || r.UptimeMs > other.UptimeMs || r.Stopped {
+				newest[r.Instance] = r
+			}
+		}
+	}
+	reports := slices.Collect(maps.Values(newest))
+	for _, r := range reports {
+		ended := r.Stopped || slices.ContainsFunc(reports, func(next adminext.MirrorReport) bool {
+			return next.Job == r.Job && next.UptimeMs+next.AgeMs < r.AgeMs // It began after the last report.
+		})
+		if !ended && r.AgeMs > mirrorSilence.Milliseconds() {
+			f.add(adminext.ProcessDown, "mirror "+r.Instance, "", 0)
+		}
+		for _, c := range r.Conditions { // A mirror's rights do not extend to other alerts.
+			current := c.Name == adminext.MirrorStalled || c.Name == adminext.MirrorLagging
+			if c.Name == adminext.MirrorLostMessages || current && !ended {
+				f.add(c.Name, cmp.Or(c.Subject, r.Instance), "", c.Value)
+			}
+		}
+	}
+}

@@ -1,0 +1,351 @@
+package adminclient
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/internal/telemetry/version"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/rules"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// watched is a fakeCluster of the present release.
+type watched struct {
+	*fakeCluster
+	answers   map[string]adminext.Conditions
+	dead      map[string]adminext.DeadLetterCount
+	elections []adminext.Election
+	health    routeext.Health
+	learners  map[string][]int64
+	refusals  map[code.Request]code.Response
+}
+
+func newWatched() *watched {
+	w := &watched{
+		fakeCluster: newFakeCluster(), answers: map[string]adminext.Conditions{}, health: routeext.Health{Version: "7"},
+	}
+	for _, addr := range w.registered {
+		w.info[addr] = map[string]string{version.Key: "7", "commitLogMaxOffset": "100", "dispatchBehindBytes": "0"}
+	}
+	w.info["b1"]["brokerActive"] = "true"
+	w.config = "enableControllerMode=true\ncontrollerAddr=c1;c2;c3\n"
+	return w
+}
+
+type fields map[string]string
+
+func (f fields) AppendFields(w *header.Writer) {
+	for name, value := range f {
+		w.String(name, value)
+	}
+}
+
+func (w *watched) Call(
+	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
+) (*remoting.Reply, error) {
+	r, err := w.fakeCluster.Call(ctx, addr, rc, h, data)
+	if err != nil {
+		return nil, err
+	}
+	ext, data := fields{}, r.Body
+	switch rc {
+	case code.GetAlertConditions:
+		data = fastjson.Marshal(w.answers[addr])
+	case code.GetDeadLetters:
+		data = check.Must(json.Marshal(w.dead))
+	case code.GetRecentElections:
+		data = fastjson.Marshal(adminext.Elections{Elections: w.elections})
+	case code.GetBrokerClusterInfo:
+		ext[routeext.HealthField] = string(check.Must(json.Marshal(w.health)))
+	case code.ControllerGetSyncStateData:
+		ext[adminext.LearnersField] = string(check.Must(json.Marshal(w.learners)))
+	case code.ControllerGetMetadataInfo:
+		ext = fields{"isLeader": fmt.Sprint(addr == "c1"), "peers": "n1:c1;n2:c2;n3:c3", version.Key: "7"}
+		if !slices.Contains(w.down, "c1") {
+			ext["controllerLeaderId"], ext["controllerLeaderAddress"] = "n1", "c1"
+		}
+	}
+	out, command := &remoting.Reply{}, &remoting.Command{Flag: 1, Code: int32(w.refusals[rc])}
+	return out, out.Parse(remoting.AppendCommand(nil, command, ext, data)[4:])
+}
+
+func (w *watched) status(t *testing.T) *Status {
+	return check.Must(New(Config{NameServers: []string{"ns"}, Transport: w}).Status(t.Context(), StatusOptions{}))
+}
+
+func (w *watched) says(addr, name, subject, detail string, value float64) {
+	answer := w.answers[addr]
+	answer.Conditions = append(answer.Conditions,
+		adminext.Condition{Name: name, Subject: subject, Detail: detail, Value: value})
+	w.answers[addr] = answer
+}
+
+func (w *watched) hears(addr string, reports ...adminext.MirrorReport) {
+	w.answers[addr] = adminext.Conditions{Mirrors: reports}
+}
+
+func (w *watched) leavesSet(alive bool) {
+	w.set.NotInSyncReplicas, w.set.InSyncReplicas = w.set.InSyncReplicas[2:], w.set.InSyncReplicas[:2]
+	w.set.NotInSyncReplicas[0].Alive = alive
+}
+
+// brief lists the alerts by their names and arguments.
+func brief(s *Status) string {
+	var texts []string
+	for _, a := range s.Alerts {
+		texts = append(texts, strings.TrimPrefix(a.Name, "Castor")+" "+strings.Join(a.Args, "|"))
+	}
+	return strings.Join(texts, "; ")
+}
+
+type scenario struct {
+	change func(*watched)
+	want   string
+	fails  bool // The status is not healthy.
+}
+
+func fromMaster(name, subject, detail string, value float64, args string, fails bool) scenario {
+	return scenario{
+		func(w *watched) { w.says("b1", name, subject, detail, value) },
+		strings.TrimPrefix(name, "Castor") + " " + args, fails,
+	}
+}
+
+func fromMirror(name, subject string, value float64, args string) scenario {
+	report := adminext.MirrorReport{
+		Instance: "m", Conditions: []adminext.Condition{{Name: name, Subject: subject, Value: value}},
+	}
+	return scenario{func(w *watched) { w.hears("b1", report) }, strings.TrimPrefix(name, "Castor") + " " + args, false}
+}
+
+func elections(n int32, oldest time.Duration) func(*watched) {
+	return func(w *watched) {
+		w.set.MasterEpoch = 10 + n
+		w.elections = []adminext.Election{
+			{Group: "g", MasterEpoch: 10, TimeMs: time.Now().Add(-16 * time.Minute).UnixMilli()},
+			{Group: "g", MasterEpoch: 11, TimeMs: time.Now().Add(-oldest).UnixMilli()},
+			{Group: "other", MasterEpoch: 1, TimeMs: time.Now().UnixMilli()},
+		}
+	}
+}
+
+func departs(d routeext.Departure) func(*watched) {
+	return func(w *watched) { w.health.Departed = []routeext.Departure{d} }
+}
+
+// The conditions that brokers report are tested in broker/internal/alerts.
+var scenarios = []scenario{
+	{func(*watched) {}, "", false},
+	{func(w *watched) { w.down = []string{"b3"} }, "ProcessDown b3", false},
+	{func(w *watched) { w.down = []string{"c3"} }, "ProcessDown c3", false},
+	{func(w *watched) { w.down = []string{"ns"} }, "ProcessDown ns", true},
+	{func(w *watched) { w.down = []string{"b1"} }, "GroupRefusesSends g; ProcessDown b1", true},
+	{
+		func(w *watched) { w.down = []string{"c1", "c2"} },
+		"ControllersHaveNoLeader c1, c2, c3; ProcessDown c1; ProcessDown c2; " +
+			"ProcessNotReady c3|no leader of the quorum is known", true,
+	},
+	{departs(routeext.Departure{Name: "h", Addr: "h1"}), "GroupRefusesSends h; ProcessDown h1", false},
+	{departs(routeext.Departure{Name: "g", ID: 9, Addr: "removed"}), "", false}, // The controllers know better.
+	{
+		func(w *watched) { departs(routeext.Departure{Name: "g", ID: 9})(w); w.config = "" },
+		"ProcessDown g/9", false,
+	},
+	{func(w *watched) { w.health.NotReady = "why" }, "ProcessNotReady ns|why", false},
+	{func(w *watched) { w.info["b2"]["notReady"] = "why" }, "ProcessNotReady b2|why", false},
+	{func(w *watched) { w.leavesSet(true) }, "ReplicaOutOfSync g|3", false},
+	{func(w *watched) { w.leavesSet(true); w.learners = map[string][]int64{"g": {3}} }, "", false},
+	{elections(6, 14*time.Minute), "FrequentElections g|6", false},
+	{elections(5, 14*time.Minute), "", false},
+	{elections(6, 16*time.Minute), "", false},
+	{func(w *watched) { w.says("b2", adminext.GroupRefusesSends, "", "", 0) }, "", false},
+	{func(w *watched) { w.info["b2"]["commitLogDiskRatio"] = "0.85" }, "DiskAlmostFull b2|commitlog|85%", false},
+	fromMaster(adminext.GroupRefusesSends, "", "", 0, "g", true),
+	fromMaster(adminext.SingleCopy, "", "", 1, "g", false),
+	fromMaster(adminext.ReplicaSlow, "", "2", 1, "g|2", false),
+	fromMaster(adminext.DiskAlmostFull, "", "/data", .83, "b1|/data|83%", false),
+	fromMaster(adminext.RetentionHeld, "", "timers", 400, "b1|timers", true),
+	fromMaster(adminext.MessageGivenUp, "", "", 2, "b1|2", false),
+	fromMaster(adminext.LogDamaged, "", "", 1, "b1", true),
+	fromMaster(adminext.ColdStorageFailing, "", "", 0, "b1", false),
+	{func(w *watched) {
+		w.says("b1", adminext.ColdObjectLost, "", "", 2)
+		maps.Copy(w.info["b1"], fields{"coldStoreSegments": "5", "coldStoreBadObjects": "2"})
+	}, "ColdObjectLost b1|2", true},
+	fromMaster(adminext.ColdObjectArchived, "", "", 2, "b1|2", false),
+	fromMaster(adminext.ColdStorageUnchecked, "", "", 2, "b1|2", false),
+	fromMaster(adminext.ColdStorageDamage, "", "", 0, "b1", false),
+	fromMaster(adminext.ColdRetentionDiffers, "", "", 1, "b1", false),
+	fromMaster(adminext.ColdStorageBehind, "", "", 5, "b1|1 MiB", false),
+	fromMaster(adminext.SlowSends, "", "", 0, "b1", false),
+	fromMaster(adminext.ConsumerLagging, "G", "T", 660_400, "G|11m0s|T", false),
+	fromMaster(adminext.DeadLetters, "G", "", 3, "G|0|3", false),
+	{func(w *watched) {
+		w.dead = map[string]adminext.DeadLetterCount{"open": {Total: 5, Open: 4}, "handled": {Total: 5}}
+	}, "DeadLetters open|4|0", false},
+	{func(w *watched) {
+		w.says("b1", adminext.DeadLetters, "G", "", 3)
+		w.refusals = map[code.Request]code.Response{code.GetDeadLetters: code.SystemBusy}
+	}, "DeadLetters G|≥0|3", false},
+	fromMaster(adminext.TransactionsDiscarded, "T", "", 3, "T|3", false),
+	fromMaster(adminext.MetricsIncomplete, "", "", 0, "b1", false),
+	fromMirror(adminext.MirrorStalled, "", 0, "m"),
+	fromMirror(adminext.MirrorLagging, "T", 700_000, "T|11m40s"),
+	fromMirror(adminext.MirrorLostMessages, "T", 0, "T"),
+}
+
+func TestEveryShippedRuleShowsInTheStatus(t *testing.T) {
+	seen := map[string]Alert{}
+	for _, c := range scenarios {
+		w := newWatched()
+		c.change(w)
+		s := w.status(t)
+		if brief(s) != c.want || s.Healthy == c.fails || s.AllWell() != (c.want == "") {
+			t.Errorf("want %q, got %q, problems %q, unchecked %q", c.want, brief(s), s.Problems, s.Unchecked)
+		}
+		for _, a := range s.Alerts {
+			if seen[a.Name] = a; strings.Count(AlertFormats[a.Name], "%s") != len(a.Args) {
+				t.Errorf("%s: %s", a.Name, a.Summary)
+			}
+		}
+	}
+	shipped, manual := rules.Shipped(t), string(rules.ReadFile(t, "docs/operate/monitoring.md"))
+	for _, r := range shipped {
+		check.Equal(t, "the severity of the counterpart of "+r.Alert, seen[r.Alert].Severity, r.Labels.Severity)
+		check.Equal(t, "the manual explains "+r.Alert, strings.Contains(manual, "| `"+r.Alert+"`"), true)
+	}
+	check.Equal(t, "formats", len(AlertFormats), len(shipped))
+}
+
+func TestAlertsOfOneNameAreMergedAndBounded(t *testing.T) {
+	w := newWatched()
+	for i := range 10_000 {
+		w.says("b1", adminext.ConsumerLagging, fmt.Sprint("G", i), "T", float64(700_000+1000*i))
+		w.says("b2", adminext.ConsumerLagging, fmt.Sprint("G", i), "T", 600_001)
+	}
+	w.says("b1", adminext.TransactionsDiscarded, "T", "", 1)
+	w.says("b2", adminext.TransactionsDiscarded, "T", "", 2)
+	w.says("b2", "CastorOfTomorrow", "", "", 2)
+	s := w.status(t)
+	check.Equal(t, "left out", fmt.Sprint(s.MoreAlerts), "map[CastorConsumerLagging:9980]")
+	check.Equal(t, "the worst", s.Alerts[0].Summary, "G9999 is 2h58m19s behind in T.")
+	check.Equal(t, "the rest", brief(&Status{Alerts: s.Alerts[20:]}), "OfTomorrow b2; TransactionsDiscarded T|3")
+}
+
+func TestMirrorIsJudgedByItsNewestReport(t *testing.T) {
+	conditions := []adminext.Condition{
+		{Name: adminext.MirrorStalled}, {Name: adminext.MirrorLostMessages, Subject: "T"}, {Name: adminext.LogDamaged},
+	}
+	old := adminext.MirrorReport{Instance: "m", Job: "j", UptimeMs: 5, AgeMs: 61_000, Conditions: conditions}
+	const lost, down = "MirrorLostMessages T", "MirrorLostMessages T; MirrorStalled m; ProcessDown mirror m"
+	for _, c := range []struct {
+		other adminext.MirrorReport
+		want  string
+	}{
+		{adminext.MirrorReport{Instance: "m", Job: "j", UptimeMs: 66_000}, ""},
+		{adminext.MirrorReport{Instance: "m", UptimeMs: 6, AgeMs: 61_000, Stopped: true, Conditions: conditions}, lost},
+		{adminext.MirrorReport{Instance: "successor", Job: "j", UptimeMs: 30_000}, lost},
+		{adminext.MirrorReport{Instance: "standby", Job: "j", UptimeMs: 90_000}, down},
+		{adminext.MirrorReport{Instance: "stranger", Job: "k", UptimeMs: 30_000}, down},
+	} {
+		w := newWatched()
+		w.hears("b1", old)
+		w.hears("b2", c.other)
+		check.Equal(t, fmt.Sprintf("with %+v", c.other), brief(w.status(t)), c.want)
+	}
+}
+
+func TestWhatCannotBeCheckedIsNotWell(t *testing.T) {
+	for want, change := range map[string]func(*watched){
+		"b2: Apache RocketMQ 5.5.0 reports no alerts": func(w *watched) {
+			w.info["b2"] = fields{"brokerVersionDesc": "V5_5_0"}
+		},
+		"b2: an older Castor reports no alerts": func(w *watched) {
+			w.info["b2"] = fields{"brokerVersionDesc": "V5_5_0", "acknowledged": "x"}
+		},
+		"b1: ": func(w *watched) {
+			w.refusals = map[code.Request]code.Response{code.GetAlertConditions: code.SystemBusy}
+		},
+		"the elections: ": func(w *watched) {
+			w.refusals = map[code.Request]code.Response{code.GetRecentElections: code.SystemBusy}
+		},
+		"the replicas that c1 knows: ": func(w *watched) {
+			w.refusals = map[code.Request]code.Response{code.ControllerGetSyncStateData: code.SystemBusy}
+		},
+	} {
+		w := newWatched()
+		change(w)
+		if s := w.status(t); s.AllWell() || len(s.Alerts) > 0 || !strings.HasPrefix(fmt.Sprint(s.Unchecked), "["+want) {
+			t.Errorf("want %q, got %q and %q", want, s.Unchecked, brief(s))
+		}
+	}
+	w := newWatched()
+	w.refusals = map[code.Request]code.Response{code.GetRecentElections: code.RequestCodeNotSupported}
+	check.Equal(t, "with Apache's controllers", w.status(t).AllWell(), true)
+
+	w.refusals = map[code.Request]code.Response{code.GetBrokerConfig: code.NoPermission}
+	s := w.status(t)
+	check.Equal(t, "alerts for a user without rights", brief(s), "")
+	check.Equal(t, "the problem", strings.Contains(s.Problems[0], "unknown, because the master refuses"), true)
+	check.Equal(t, "the replica", s.Groups[0].Replicas[0].Refused, true)
+}
+
+func TestUnknownFiguresAreNotZero(t *testing.T) {
+	figures := func(w *watched) (text string) {
+		for _, r := range w.status(t).Groups[0].Replicas {
+			text += fmt.Sprint("[", r.LogEnd, r.BehindBytes, r.UnconfirmedBytes, " ", r.Version, "]")
+		}
+		return text
+	}
+	w := newWatched()
+	w.info["b2"]["commitLogMaxOffset"] = "0"
+	delete(w.info["b3"], "commitLogMaxOffset")
+	check.Equal(t, "figures", figures(w), "[100 0 0 Castor 7][0 100 0 Castor 7][-1 -1 0 Castor 7]")
+	w.down = []string{"b1", "b3"}
+	check.Equal(t, "without a master", figures(w), "[-1 -1 -1 ][0 -1 0 Castor 7][-1 -1 -1 ]")
+}
+
+func TestEachReplicaIDIsListed(t *testing.T) {
+	replicas := func(w *watched) (lines []string) {
+		for _, r := range w.status(t).Groups[0].Replicas {
+			lines = append(lines, strings.TrimSpace(fmt.Sprintln(r.ID, r.Addr, r.Master, r.Stale, r.RemoveCommand)))
+		}
+		return lines
+	}
+	w := newWatched()
+	w.leavesSet(false)
+	w.set.InSyncReplicas = append(slices.Clip(w.set.InSyncReplicas),
+		body.ReplicaIdentity{BrokerID: 4, BrokerAddress: "b3", Alive: true})
+	check.Equal(t, "replicas", strings.Join(replicas(w)[2:], "; "),
+		"3 b3 false true mqadmin cleanBrokerMetadata -a c1 -c C -bn g -b 3; 4 b3 false false")
+	check.Equal(t, "alerts", brief(w.status(t)), "ReplicaOutOfSync g|3")
+
+	w.down = []string{"b1"}
+	check.Equal(t, "no advice without a master", replicas(w)[2], "3 b3 false true")
+
+	w = newWatched() // The master has come back with an empty disk, and the controllers still name its old id.
+	w.set.MasterBrokerID, w.set.InSyncReplicas[0].Alive = new(int64(1)), false
+	w.set.NotInSyncReplicas = []body.ReplicaIdentity{{BrokerID: 4, BrokerAddress: "b1", Alive: true}}
+	lines := replicas(w)
+	check.Equal(t, "the old and the new id", lines[0]+"; "+lines[3], "1 b1 true true; 4 b1 false false")
+	check.Equal(t, "a name in a command", shellWord("it's; ls"), `'it'\''s; ls'`)
+}
+
+func TestSecondQuorumThatIsSilentIsListed(t *testing.T) {
+	w := newWatched()
+	w.info["b3"]["controllers"], w.down = "x1;x2", []string{"x1", "x2"}
+	check.Equal(t, "alerts", brief(w.status(t)), "ControllersHaveNoLeader x1, x2; ProcessDown x1; ProcessDown x2")
+}

@@ -1,0 +1,152 @@
+package adminclient
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/telemetry/version"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// matchReplicas gives each id that the controllers know its own report. It returns the reports
+// that it has added for live brokers, which are still to be asked.
+func (s *survey) matchReplicas() (alive []*brokerReport) {
+	for _, q := range s.quorums {
+		for name, g := range q.groups {
+			for _, r := range byClaimToAddress(g) {
+				i := slices.IndexFunc(s.brokers, func(b *brokerReport) bool {
+					return b.Name == name && b.Addr == r.BrokerAddress
+				})
+				if i >= 0 && s.brokers[i].replica == nil {
+					s.brokers[i].replica = &r
+					continue
+				}
+				b := &brokerReport{Broker: Broker{Name: name, ID: r.BrokerID, Addr: r.BrokerAddress}, replica: &r}
+				switch {
+				case i >= 0:
+					b.stale, b.err = true, fmt.Errorf("replica %d has taken its address", s.brokers[i].replica.BrokerID)
+				case !r.Alive:
+					b.err = errors.New("no heartbeat at the controllers")
+				case s.listener() != "":
+					b.err = errors.New("it is not registered with the name servers")
+				default:
+					alive = append(alive, b)
+				}
+				s.brokers = append(s.brokers, b)
+			}
+		}
+	}
+	return alive
+}
+
+// byClaimToAddress returns the live replicas before the others, and newer ids before older ones. A
+// replica that has lost its disk leaves its old id behind at the same address.
+func byClaimToAddress(g body.ReplicasInfo) []body.ReplicaIdentity {
+	rank := map[bool]int{true: 0, false: 1}
+	return slices.SortedFunc(slices.Values(slices.Concat(g.InSyncReplicas, g.NotInSyncReplicas)),
+		func(a, b body.ReplicaIdentity) int {
+			return cmp.Or(rank[a.Alive]-rank[b.Alive], cmp.Compare(b.BrokerID, a.BrokerID))
+		})
+}
+
+// leads reports whether the broker is its group's master. set is nil without controllers.
+func (b *brokerReport) leads(set *body.ReplicasInfo) bool {
+	switch {
+	case set == nil:
+		return b.ID == 0
+	case set.MasterBrokerID != nil && set.MasterAddress != "" && b.replica != nil:
+		return b.replica.BrokerID == *set.MasterBrokerID
+	}
+	return b.Addr == set.MasterAddress && !b.stale
+}
+
+// refuses reports whether the broker runs, but does not show its state to this user.
+func (b *brokerReport) refuses() bool { return Code(b.err) == code.NoPermission }
+
+// figure returns a value of the runtime table, or Unknown. b may be nil.
+func (b *brokerReport) figure(key string) int64 {
+	if b == nil || b.err != nil {
+		return Unknown
+	}
+	n, err := strconv.ParseInt(b.info[key], 10, 64)
+	if err != nil || n < 0 {
+		return Unknown
+	}
+	return n
+}
+
+// status describes the broker. Both master and set may be nil.
+func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) ReplicaStatus {
+	r := ReplicaStatus{
+		ID: b.ID, Addr: b.Addr, Master: b == master, LogEnd: b.figure("commitLogMaxOffset"), BehindBytes: Unknown,
+		UnconfirmedBytes: b.figure("dispatchBehindBytes"), Unhealthy: b.info["sick"], Error: errorText(b.err),
+		Zone: strings.ToLower(b.config["brokerZone"]), Retention: b.info["retentionHeld"],
+		Version: BrokerVersion(b.info), Stale: b.stale, Refused: b.refuses(),
+	}
+	if waiting, acting := b.info["escapeWaitingMessages"]; acting {
+		r.Note = "acting master, " + waiting + " due messages wait"
+	} else if age, copied := b.info["javaCopyAgeMillis"]; copied {
+		r.Note = "copy of the Java master complete as of " + age + " ms ago"
+	} else {
+		r.Note = b.info["lostTail"]
+	}
+	if end := master.figure("commitLogMaxOffset"); end != Unknown && r.LogEnd != Unknown {
+		r.BehindBytes = max(0, end-r.LogEnd)
+	}
+	if set != nil && b.replica != nil {
+		r.ID, r.InSync = b.replica.BrokerID, new(slices.Contains(set.InSyncReplicas, *b.replica))
+	}
+	return r
+}
+
+// isRemovable reports whether the group works without the replica. While there is no master, or
+// the replica is in the SyncStateSet, it may hold the only copy of acknowledged messages.
+func (b *brokerReport) isRemovable(master *brokerReport, set *body.ReplicasInfo) bool {
+	return b.err != nil && b.replica != nil && !b.replica.Alive && master != nil && master.err == nil &&
+		set != nil && !slices.Contains(set.InSyncReplicas, *b.replica)
+}
+
+func removeCommand(controller string, g *GroupStatus, id int64) string {
+	return fmt.Sprintf("mqadmin cleanBrokerMetadata -a %s -c %s -bn %s -b %d",
+		shellWord(controller), shellWord(cmp.Or(g.Cluster, "CLUSTER")), shellWord(g.Name), id)
+}
+
+var plainWord = regexp.MustCompile(`^[\w.:%-]+$`)
+
+func shellWord(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// BrokerVersion names the software of the broker with a runtime table, or returns "" for no table.
+func BrokerVersion(info map[string]string) string {
+	_, isCastor := info["acknowledged"] // Every release reports it.
+	number, isNumbered := strings.CutPrefix(info["brokerVersionDesc"], "V")
+	switch {
+	case len(info) == 0:
+		return ""
+	case info[version.Key] != "":
+		return serverVersion(info[version.Key])
+	case isCastor:
+		return VersionOlder
+	case isNumbered:
+		return "Apache RocketMQ " + strings.ReplaceAll(number, "_", ".")
+	}
+	return VersionUnknown
+}
+
+// serverVersion describes a server that has answered with a Castor version, or without one.
+func serverVersion(castor string) string {
+	if castor == "" {
+		return VersionUnknown
+	}
+	return "Castor " + castor
+}

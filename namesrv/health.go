@@ -1,0 +1,81 @@
+package namesrv
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/internal/telemetry/version"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+const (
+	// departureMemory is the time for which the rule CastorGroupRefusesSends remembers a group.
+	departureMemory = 24 * time.Hour
+	maxDepartures   = 256
+)
+
+// departedBrokers remembers the brokers that have left. No other server knows of a group without
+// controllers once its brokers are down.
+type departedBrokers struct {
+	mu   sync.Mutex
+	list []departure // The oldest comes first.
+}
+
+type departure struct {
+	routeext.Departure
+	at time.Time
+}
+
+func (d *departedBrokers) observe(e Event, now time.Time) {
+	if strings.HasSuffix(e.Name, routeext.StandbySuffix) {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.list = slices.DeleteFunc(d.list, func(old departure) bool {
+		return old.Addr == e.Addr || old.Name == e.Name && old.ID == e.ID
+	})
+	if !e.Joined && slices.Contains([]Reason{ReasonUnregistered, ReasonClosed, ReasonExpired}, e.Reason) {
+		left := routeext.Departure{Cluster: e.Cluster, Name: e.Name, ID: e.ID, Addr: e.Addr}
+		d.list = append(d.list[max(0, len(d.list)+1-maxDepartures):], departure{left, now})
+	}
+}
+
+// recent forgets the brokers of the retired groups, and returns the others of the last day.
+func (d *departedBrokers) recent(retired map[string]string, now time.Time) (list []routeext.Departure) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.list = slices.DeleteFunc(d.list, func(old departure) bool {
+		_, isRetired := retired[old.Name]
+		return isRetired || now.Sub(old.at) > departureMemory
+	})
+	for _, old := range d.list {
+		list = append(list, old.Departure)
+	}
+	return list
+}
+
+// healthIfAsked returns the header with routeext.HealthField, or nil.
+func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
+	if _, asked := r.Ext(routeext.HealthField); !asked {
+		return nil, nil
+	}
+	health := routeext.Health{
+		Version: version.Castor, Departed: l.departed.recent(l.kv.namespace(routeext.RetiredNamespace), l.clock.Now()),
+	}
+	if err := l.ready(); err != nil {
+		health.NotReady = err.Error()
+	}
+	if l.name != "" { // The main addresses belong to another network.
+		for i := range health.Departed {
+			health.Departed[i].Addr = ""
+		}
+	}
+	text, err := json.Marshal(health)
+	return withExt{name: routeext.HealthField, value: string(text)}, err
+}

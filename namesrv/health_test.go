@@ -1,0 +1,51 @@
+package namesrv
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/internal/telemetry/version"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+func (f *fixture) health() (h routeext.Health) {
+	text, _ := f.ok(code.GetBrokerClusterInfo, withExt{name: routeext.HealthField, value: "true"}, nil).
+		Ext(routeext.HealthField)
+	check.NoError(f.t, json.Unmarshal([]byte(text), &h))
+	return h
+}
+
+func TestHealthNamesTheBrokersThatHaveLeft(t *testing.T) {
+	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
+	f := startOn(t, Options{Clock: clk, FS: filesWithRoster(t, `["awaited"]`)}, withProbes)
+	if h := f.health(); h.Version != version.Castor || !strings.Contains(h.NotReady, "awaited") {
+		t.Errorf("health %+v", h)
+	}
+	lost := f.newClient()
+	for _, name := range []string{"back", "moved", "retired", "gone", "gone" + routeext.StandbySuffix} {
+		f.register(lost, name, 0, name+":1")
+	}
+	lost.Close()
+	check.Eventually(t, "four have left", func() bool { return len(f.health().Departed) == 4 })
+	f.register(f.client, "back", 0, "back:1")
+	f.register(f.client, "moved", 0, "elsewhere:1")
+	f.ok(code.PutKVConfig, &header.PutKVConfigRequest{Namespace: routeext.RetiredNamespace, Key: "retired", Value: "C"}, nil)
+	check.Equal(t, "departed", fmt.Sprint(f.health().Departed), "[{C gone 0 gone:1}]")
+	check.Equal(t, "after a day", len(f.departed.recent(nil, clk.Now().Add(departureMemory+time.Second))), 0)
+}
+
+func TestDeparturesAreBounded(t *testing.T) {
+	var d departedBrokers
+	for i := range 2 * maxDepartures {
+		d.observe(Event{Reason: ReasonClosed, Name: fmt.Sprint(i), Addr: fmt.Sprint(i)}, time.Time{})
+	}
+	list := d.recent(nil, time.Time{})
+	check.Equal(t, "kept", fmt.Sprint(len(list), " from ", list[0].Name), "256 from 256")
+}
