@@ -166,9 +166,12 @@ func testSupervised(t *testing.T, network int, fault syscall.Signal, wrapper ...
 	// systemd sends SIGTERM to every process of a service.
 	broker = c.child(supervisor, "broker")
 	keeper := c.child(broker, "portkeeper")
-	check.Eventually(c.t, "the keeper's start", func() bool {
-		sockets, _ := os.ReadFile("/proc/net/unix")
-		return strings.Contains(string(sockets), "portkeeper/"+c.host)
+	check.Eventually(c.t, "the keeper ignores SIGTERM", func() bool {
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", keeper))
+		_, mask, _ := strings.Cut(string(status), "SigIgn:")
+		var ignored uint64
+		_, _ = fmt.Sscanf(mask, "%x", &ignored)
+		return ignored&(1<<(syscall.SIGTERM-1)) != 0
 	})
 	for _, pid := range []int{keeper, broker, supervisor} {
 		check.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
