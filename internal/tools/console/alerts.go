@@ -35,7 +35,9 @@ func (r *request) compareSettings(status *adminclient.Status) {
 func (p *page) findings(status *adminclient.Status) *table {
 	t := newTable("Severity", "Finding", "Alert", "")
 	for _, problem := range status.Problems {
-		t.add(badge(bad, "Critical"), prose(p.sentence(problem)), "", "")
+		if !slices.ContainsFunc(status.Alerts, func(a adminclient.Alert) bool { return a.Summary == problem }) {
+			t.add(badge(bad, "Critical"), prose(p.sentence(problem)), "", "")
+		}
 	}
 	for _, a := range status.Alerts {
 		severity := badge(caution, "Warning")

@@ -160,7 +160,7 @@ func browseMessages(r *request) error {
 	if r.add(block{Form: f}); following {
 		f.Fields = append(f.Fields, hidden("tail", "1"))
 	} else {
-		f.Fields = append(f.Fields, r.timeField("From", "from"), r.timeField("Before", "before"))
+		r.withRange(f)
 	}
 	if err = cmp.Or(r.invalid, err); topic == "" || err != nil {
 		return err

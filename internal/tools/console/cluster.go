@@ -116,6 +116,8 @@ func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOff
 	switch {
 	case r.Stale:
 		n.Role = badge(caution, "Stale id")
+	case r.Refused:
+		n.Role = unknownCell()
 	case r.Error != "":
 	case r.Master:
 		n.Role = badge(good, "Master")
@@ -128,7 +130,9 @@ func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOff
 	if r.Error == "" && r.Unhealthy != "" {
 		n.Role.Tone = bad
 	}
-	if r.Error == "" && !r.Master {
+	if r.Error == "" && r.Master {
+		n.Facts = []fact{{"Not confirmed yet", bytesCell(r.UnconfirmedBytes)}}
+	} else if r.Error == "" {
 		n.Facts = []fact{{"Behind the confirm offset", bytesCell(max(confirmOffset-r.LogEnd, 0))}}
 		if confirmOffset == adminclient.Unknown || r.LogEnd == adminclient.Unknown {
 			n.Facts[0].Value = unknownCell()

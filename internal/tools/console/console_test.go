@@ -147,7 +147,8 @@ func TestResendFollowsFailover(t *testing.T) {
 		return nil
 	})
 	v.expect("GET /", "", ">Down<")
-	v.expect("POST /dead/resend?group=billing", "broker=broker-a&queue=0&offset=7", "Resend 1 dead")
+	v.expect("POST /dead/resend?group=billing", "broker=broker-a&queue=0&offset=7&show=all", "Resend 1 dead")
+	v.expectChinese("/?lang=zh")
 }
 
 func TestLoginLeadsOnlyToLocalPages(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/code"
@@ -59,7 +60,7 @@ var sentenceSources = []string{
 	"internal/tools/adminclient/status*.go", "internal/tools/adminclient/alert*.go",
 	"internal/tools/adminclient/survey.go", "internal/tools/adminclient/hold.go",
 	"internal/tools/adminclient/compare.go", "internal/tools/adminclient/errors.go",
-	"internal/tools/adminclient/deadletter.go", "internal/tools/adminclient/span.go",
+	"internal/tools/adminclient/deadletter*.go", "internal/tools/adminclient/span.go",
 	"internal/tools/adminclient/static_read.go staticProblems", "internal/rocketmq/routeext/*.go String",
 	"internal/cluster/controller.go ErrNoLeader", "namesrv/named.go Reason",
 	"broker/internal/ha/guarantee.go", "broker/internal/ha/tail.go reason", "broker/replica/catchup.go String",
@@ -107,7 +108,8 @@ func stringsIn(t *testing.T, glob string, names []string) (literals []string) {
 		if literal, ok := n.(*ast.BasicLit); ok && literal.Kind == token.STRING {
 			literals = append(literals, check.Must(strconv.Unquote(literal.Value)))
 		}
-		return true
+		_, imported := n.(*ast.ImportSpec)
+		return !imported
 	}
 	for _, path := range check.Must(filepath.Glob("../../../" + glob)) {
 		if strings.HasSuffix(path, "_test.go") {
@@ -136,10 +138,20 @@ func stringsIn(t *testing.T, glob string, names []string) (literals []string) {
 	return literals
 }
 
+func TestEveryStateReasonAndCauseIsExplained(t *testing.T) {
+	for _, name := range stringsIn(t, "internal/rocketmq/adminext/find.go", nil) {
+		explained := states[adminext.State(name)].name + stateReasons[adminext.Reason(name)] +
+			gapCauses[adminext.Cause(name)]
+		if explained == "" && !strings.HasPrefix(name, "json:") {
+			t.Errorf("find.go does not explain %q", name)
+		}
+	}
+}
+
 // englishWords returns the words of a text that are neither names nor terms that Chinese keeps.
 func englishWords(text string) []string {
 	const terms = "broker|mqadmin|castor|key|id|ms|add|group|retire|status|mirror"
-	name := regexp.MustCompile(`(?i)^(` + terms + `|.|.*[\d_%./=:-].*\w|[\d\W]+)$|(?-i:^[A-Z]+$|.[A-Z])`)
+	name := regexp.MustCompile(`(?i)^(` + terms + `|.|.*[\d_%=].*|.*[./:-]\w.*|\W+)$|(?-i:^[A-Z]+$|.[A-Z])`)
 	return slices.DeleteFunc(regexp.MustCompile(`[\w%./=:-]+`).FindAllString(text, -1), name.MatchString)
 }
 

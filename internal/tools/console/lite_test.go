@@ -12,7 +12,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-func TestALiteGroupShowsItsLagAndNoStateOfAMessage(t *testing.T) {
+func TestALiteGroupShowsItsLagAndTheStateOfAMessage(t *testing.T) {
 	c := testcluster.Start(t, testcluster.Options{Brokers: 1})
 	cfg := adminclient.Config{NameServers: []string{c.Names}, Transport: c.Transport, Timeout: check.Timeout}
 	addr, parent := c.Brokers[0].Addr, testcluster.NewTopic("Chats", 1)
@@ -32,7 +32,7 @@ func TestALiteGroupShowsItsLagAndNoStateOfAMessage(t *testing.T) {
 	v := visit(t, Config{Admin: cfg})
 	for page, want := range map[string]string{
 		"/group?group=G": ">37<", "/groups": ">37<",
-		fmt.Sprint("/message?topic=Chats&broker=broker-a&position=", position): ">Unknown<",
+		fmt.Sprint("/message?topic=Chats&broker=broker-a&position=", position): ">Not consumed yet<",
 	} {
 		check.Succeeds(t, func() error { return v.try("GET "+page, "", want) })
 	}

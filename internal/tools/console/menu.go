@@ -28,6 +28,7 @@ type menuSection struct {
 func menuEntries() []menuEntry {
 	return append([]menuEntry{
 		{serversSection, "Cluster", []string{"/", "/switch"}},
+		{messagesSection, "Find a message", []string{"/find"}},
 		{messagesSection, "Messages", []string{"/messages", "/message"}},
 		{messagesSection, "Timers", []string{"/timers"}},
 		{messagesSection, "Transactions", []string{"/transactions"}},

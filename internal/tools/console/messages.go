@@ -14,8 +14,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 const (
@@ -87,20 +85,21 @@ func showMessage(r *request) error {
 	size, err := m.WriteBody(io.Discard)
 	r.warn(err)
 	plain, _, _ := m.Preview(maxShownBytes + 1) // The warning covers its error.
-	r.Title = abbreviate(m.ID())
+	r.Title = abbreviate(cmp.Or(m.Properties[message.PropKeys], m.ID()))
 	r.Actions = []cell{action("Download body", "/message/body?"+r.http.URL.RawQuery)}
 	r.add(block{Facts: []fact{
 		{"Topic", topicLink(m.Topic())}, {"Broker", m.Broker.Name}, {"Queue", m.Record.QueueID()},
 		{"Offset", m.Record.QueueOffset()}, {"Time", timeCell(m.Record.StoreTimestamp())},
 		{"Producer", m.Record.BornHost()}, {"Bytes", size}, {"Retries", m.Record.ReconsumeTimes()},
+		{"Message ID", abbreviate(m.ID())},
 	}})
+	r.addState(m)
 	b := bodyBlock(plain, r.text("as"))
 	b.Heading = r.T("Body")
 	for _, o := range []option{{"", "Text"}, {"json", "JSON"}, {"hex", "Hex"}} {
 		b.Tabs = append(b.Tabs, menuItem{o.Label, r.hrefWith("as", o.Value), o.Value == r.text("as")})
 	}
 	r.add(b)
-	r.addConsumption(m)
 	r.addTrace(m)
 	r.addProperties(m.Properties)
 	return nil
@@ -144,41 +143,4 @@ func (r *request) addProperties(properties map[string]string) {
 		t.add(name, properties[name])
 	}
 	r.addTable("Properties", "properties", t)
-}
-
-// addConsumption compares a message with each group's offset, so it covers offline groups too.
-func (r *request) addConsumption(m *adminclient.Message) {
-	brokers := []adminclient.Broker{m.Broker}
-	groups, err := r.admin.TopicGroups(r.ctx, brokers, m.Topic())
-	r.warn(ignoring(err, code.TopicNotExist))
-	t := newTable("Group", "State")
-	for group, state := range gather(r, paged(r, t, "groups", groups), func(group string) (cell, error) {
-		stats, err := r.admin.ConsumeStats(r.ctx, brokers, group, m.Topic())
-		if err != nil {
-			return cell{}, err
-		}
-		if adminclient.IsLite(stats) {
-			return badge(neutral, "Unknown"), nil
-		}
-		if members, err := r.admin.Consumers(r.ctx, brokers, group); err == nil {
-			tags := members.SubscriptionTable[m.Topic()].TagsSet
-			if len(tags) > 0 && !slices.Contains(tags, m.Properties[message.PropTags]) {
-				return badge(neutral, "Filtered out"), nil
-			}
-			if members.MessageModel == body.Broadcasting {
-				return badge(neutral, "Unknown"), nil
-			}
-		}
-		q := m.Broker.Queue(m.Topic(), m.Record.QueueID())
-		if stats.OffsetTable[q.MessageQueue].ConsumerOffset > m.Record.QueueOffset() {
-			return badge(good, "Consumed"), nil
-		}
-		return badge(caution, "Not consumed yet"), nil
-	}) {
-		t.add(groupLink(group), state)
-	}
-	r.add(block{
-		Heading: r.T("Consumers"), Table: t,
-		Note: "Consumed means that the group's offset is past the message. The trace shows failures.",
-	})
 }

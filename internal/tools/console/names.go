@@ -50,6 +50,13 @@ func (c *nameCache) get(now time.Time, load func() ([]string, error)) ([]string,
 	return loaded, nil
 }
 
+// forget makes the next get load the names.
+func (c *nameCache) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.at = time.Time{}
+}
+
 // clusterName names the clusters that the name servers know. Pages report their own failures.
 func (r *request) clusterName() string {
 	names, _ := r.server.clusters.get(r.server.clock.Now(), func() ([]string, error) {

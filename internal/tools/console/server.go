@@ -63,11 +63,11 @@ func routes() map[string]func(*request) error {
 		"GET /{$}": showCluster, "POST /switch": switchMaster, "GET /names": suggestNames,
 
 		"GET /messages": browseMessages, "GET /message": showMessage, "GET /message/body": downloadBody,
-		"GET /timers": showTimers, "GET /transactions": showTransactions,
+		"GET /find": findMessages, "GET /timers": showTimers, "GET /transactions": showTransactions,
 
 		"GET /dead": showDeadLetterGroups, "GET /dead/group": showDeadLetters,
 		"GET /dead/export": exportDeadLetters, "POST /dead/resend": resendDeadLetters,
-		"GET /job": showJob, "POST /job/stop": stopJob,
+		"POST /dead/dismiss": dismissDeadLetters, "GET /job": showJob, "POST /job/stop": stopJob,
 
 		"GET /users": showUsers, "POST /users": createUser,
 		"GET /user": showUser, "POST /user": updateUser, "POST /user/delete": deleteUser,

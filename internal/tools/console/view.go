@@ -235,11 +235,12 @@ type form struct {
 	Submit                 label
 	Danger                 bool
 	Fields                 []field
+	Range                  []field // Two times, which are folded away unless one is set.
 }
 
 // HasTime reports whether the form must name the zone of its fields.
 func (f *form) HasTime() bool {
-	return slices.ContainsFunc(f.Fields, func(f field) bool { return f.Type == "datetime-local" })
+	return f.Range != nil || slices.ContainsFunc(f.Fields, func(f field) bool { return f.Type == "datetime-local" })
 }
 
 type field struct {

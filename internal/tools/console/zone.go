@@ -88,3 +88,9 @@ func (r *request) timeField(text label, name string) field {
 	}
 	return input("datetime-local", text, name, value)
 }
+
+// withRange adds the optional times "from" and "before" to a form.
+func (r *request) withRange(f *form) *form {
+	f.Range = []field{r.timeField("From", "from"), r.timeField("Before", "before")}
+	return f
+}

@@ -75,7 +75,7 @@ public class Shop {
     static void start() throws Exception {
         admin.start();
         await("a master", () -> master() != null);
-        for (String topic : new String[] {"orders", "invoices", "payments"}) createTopic(topic, 4);
+        for (String topic : new String[] {"orders", "invoices", "payments", "checkout"}) createTopic(topic, 4);
         createGroup("archive");
         admin.updateConsumeOffset(master(), "archive", new MessageQueue("invoices", "broker-a", 0), 0);
         consume("shipping", "orders", "paid", m -> true);
@@ -83,7 +83,19 @@ public class Shop {
         consume("audit", "payments", "cash", m -> true);
         consume("billing", "invoices", "due",
             m -> repaired && m.getTopic().equals("invoices") && billed.add(m.getKeys()));
+        consume("warehouse", "checkout", "paid", m -> repaired);
         produce();
+    }
+
+    /** None of these orders reaches the warehouse, each for another reason. */
+    static void sendLostOrders(TransactionMQProducer producer, byte[] json) throws Exception {
+        var timer = new Message("checkout", "paid", "order-2001", json);
+        timer.setDeliverTimeMs(System.currentTimeMillis() + 3_600_000);
+        producer.send(timer);
+        producer.sendMessageInTransaction(
+            new Message("checkout", "paid", "order-2002", json), LocalTransactionState.ROLLBACK_MESSAGE);
+        producer.send(new Message("checkout", "draft", "order-2003", json));
+        producer.send(new Message("checkout", "paid", "order-2004", json));
     }
 
     static void produce() throws Exception {
@@ -91,8 +103,8 @@ public class Shop {
         producer.setSendMsgTimeout(20_000);
         producer.setHeartbeatBrokerInterval(1000);
         producer.setTransactionListener(new TransactionListener() {
-            public LocalTransactionState executeLocalTransaction(Message m, Object argument) {
-                return LocalTransactionState.UNKNOW;
+            public LocalTransactionState executeLocalTransaction(Message m, Object verdict) {
+                return (LocalTransactionState) verdict;
             }
 
             public LocalTransactionState checkLocalTransaction(MessageExt m) {
@@ -105,10 +117,12 @@ public class Shop {
         for (int i = 0; i < INVOICES; i++) {
             producer.send(new Message("invoices", "due", "invoice-" + i, ("invoice " + i).getBytes()));
         }
-        var reminder = new Message("payments", "reminder".getBytes());
+        var reminder = new Message("payments", "", "reminder-7", "reminder".getBytes());
         reminder.setDelayTimeSec(3600);
         producer.send(reminder);
-        producer.sendMessageInTransaction(new Message("payments", "undecided".getBytes()), null);
+        producer.sendMessageInTransaction(
+            new Message("payments", "", "undecided-7", "undecided".getBytes()), LocalTransactionState.UNKNOW);
+        sendLostOrders(producer, json);
         Executors.newScheduledThreadPool(1).scheduleWithFixedDelay(() -> {
             try {
                 producer.send(new Message("orders", "paid", json));

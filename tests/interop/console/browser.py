@@ -37,6 +37,7 @@ class Browser(Process):
         flags = [*FLAGS, f"--user-data-dir={self.directory / 'profile'}", *["--no-sandbox"] * (os.geteuid() == 0)]
         options = {"binary": shutil.which("chromium"), "args": flags}
         self.endpoint += "/" + self.call("", capabilities={"alwaysMatch": {"goog:chromeOptions": options}})["sessionId"]
+        self.devtools("Emulation.setTimezoneOverride", timezoneId="UTC")
 
     def call(self, path: str, **fields: object) -> Any:
         """Sends a WebDriver command."""
@@ -82,14 +83,20 @@ class Browser(Process):
             const control = [...document.querySelectorAll('a, button')].findLast(c => c.innerText.match(pattern));
             for (const name in fields) if (control) control.form.elements[name].value = fields[name];
             control?.focus();
-            window.leaving = true;
             return Boolean(control);"""
         if not self.script(source, f"^{pattern}$", fields):
             raise RuntimeError(f"no control {pattern!r} in {self.text()[:1500]!r}")
-        self.keys(ENTER)
         if navigates:
-            loaded = "return !window.leaving && document.readyState === 'complete'"
-            wait(f"the page of {pattern!r}", lambda: self.script(loaded), WAIT_SECONDS)
+            self.enter(pattern)
+        else:
+            self.keys(ENTER)
+
+    def enter(self, control: str) -> None:
+        """Presses the Enter key in the control that has the focus, and waits for the next page."""
+        self.script("window.leaving = true")
+        self.keys(ENTER)
+        loaded = "return !window.leaving && document.readyState === 'complete'"
+        wait(f"the page of {control!r}", lambda: self.script(loaded), WAIT_SECONDS)
 
     def devtools(self, command: str, **parameters: object) -> Any:
         """Sends a command of Chromium's own protocol."""

@@ -7,6 +7,7 @@ a case with 10,000 topics and groups, which prints the load times of the lists.
 import json
 import re
 from collections.abc import Callable
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from tests.interop.console.browser import ENTER, TAB, WAIT_SECONDS, Browser
@@ -19,7 +20,7 @@ from tests.lib.processes import Process
 from tests.lib.suites import LONG, Suite, main
 
 MARKUP = '<b id="markup">订单</b>'
-MESSAGE_ID = "…[0-9A-F]{10}"
+MANUAL = Path(__file__).parents[3] / "docs/operate/console.md"
 
 
 def start_console(cluster: Cluster, *flags: str) -> str:
@@ -41,7 +42,7 @@ class Shop:
         self.java = group.enter_context(Driver(home, *command, seconds=300))
         self.browser = group.enter_context(Browser(group.directory / "browser"))
         self.browser.start()
-        self.url = self.browser.base = start_console(group)
+        self.url = self.browser.base = start_console(group, "-label", "staging")
         self.browser.open("/")
         self.java("start")
 
@@ -101,49 +102,132 @@ def lag(_: Shop, b: Browser) -> None:
 
 def find_message(_: Shop, b: Browser) -> None:
     """Searches, body formats, the trace, timers and transactions."""
-    b.open("/messages")
-    b.press("Search", topic="orders", key="order-1001")
-    b.press(MESSAGE_ID)
+    b.open("/find")
+    b.press("Search", q="order-1001")
+    b.press("Open message")
     b.expect("shipping Consumed.*Sent shop.*Processed shipping", reload=True)
-    message_id = b.text().split()[0]
+    message_id = re.findall(r"Message ID (\w+)", b.text())[0]
     b.press("JSON")
     b.expect('{ "order": 9007199254740993, ')
-    b.screenshot("message")
     b.press("Hex")
     b.expect("00000000 7b 22 6f")
     b.open(f"/messages?topic=orders&key={message_id}")
     b.expect("order-1001")
-    b.press("Search", topic="invoices", key="", before="2001-01-01T00:00")
-    b.expect("Nothing to show")
-    b.open("/messages?topic=invoices&from=2001-01-01T00:00")
-    b.press("Next")
-    b.expect("51–60 / 60")
-    assert len(re.findall(MESSAGE_ID, b.text())) == 10
-    for path, body in ("/timers", "reminder"), ("/transactions", "undecided"):
+    b.press("Search", topic="ordrs")
+    b.expect("the topic ordrs does not exist")
+    for path, key, state in ("/timers", "reminder-7", "Waiting"), ("/transactions", "undecided-7", "Undecided"):
         b.open(path + "?topic=orders")
         b.expect("Pending: 0.*Nothing to show")
         b.press("Filter", topic="payments")
         b.expect("Pending: 1")
-        b.press(MESSAGE_ID)
-        b.expect(body)
+        b.press(key)
+        b.expect(f"State {state}")
+        b.press("Open message")
+        b.expect(f"State {state}.*Hex {key[:-2]}")
+
+
+def lost_orders(_: Shop, b: Browser) -> None:
+    """The manual's steps tell why each of four orders has not reached the warehouse."""
+    steps = MANUAL.read_text().split("## Find out why a message did not arrive")[1].split("\n## ")[0]
+    field = re.findall(r"\*\*(.+?)\*\*", steps)[0]
+    states = re.findall(r"^\| (.+?) \|", steps, re.MULTILINE)[1:]
+    answers = (r"no consumer gets it before 20.* State {}", "transaction was rolled back.* State {}",
+               "warehouse {} The filter “paid” excludes it", "warehouse {} It is a dead letter")
+    b.open("/topics")
+    for number, (state, answer) in enumerate(zip(states, answers, strict=True), 2001):
+        b.type(f'[placeholder="{field}"]', *f"order-{number}")
+        b.enter(field)
+        b.expect(f"(?=.*order-{number}).*" + answer.format(state), reload=True)
+        b.screenshot(f"order-{number}")
+    b.press("Dead letter")
+    b.expect("To do 1 Resent 0.*To do checkout order-2004")
+
+
+def browse(_: Shop, b: Browser) -> None:
+    """Suggestions, the order and the filters of messages, local times, and the live tail."""
+    b.open("/messages")
+    b.type("[name=topic]", *"voi")
+    suggested = "return [...document.activeElement.list.options].map(option => option.value)"
+    wait("the suggestion", lambda: b.script(suggested) == ["invoices"], WAIT_SECONDS)
+    b.press("Show", topic="invoices")
+    first = re.findall(r"invoice (\d+)", b.text())
+    b.press("Older")
+    assert len(first) == 50 and "59" in first, first
+    assert sorted(map(int, first + re.findall(r"invoice (\d+)", b.text()))) == list(range(60)), b.text()
+    b.press("Show", text="invoice 42")
+    b.expect(r"Message ID \S+ \S+ broker-a/\d due invoice-42 invoice 42 \S+ Messages examined: 60")
+    stored = datetime.fromisoformat(re.findall(r"\d+-\d+-\d+ [\d:]+", b.text())[0])
+
+    b.devtools("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
+    b.open("/messages?topic=invoices&text=invoice+42")
+    local = stored + timedelta(hours=5, minutes=30)
+    b.expect(str(local))
+    b.press("Show", **{"from": local.isoformat(), "before": (local + timedelta(seconds=1)).isoformat()})
+    b.expect(f"{local} .*invoice 42")
+    b.press("Use UTC")
+    b.expect(f"{stored} .*invoice 42")
+    assert datetime.fromisoformat(b.script("return document.querySelector('[name=from]').value")) == stored
+
+    b.devtools("Emulation.setTimezoneOverride", timezoneId="UTC")
+    b.open("/messages?topic=orders&tag=paid")
+    b.press("Live tail")
+    ids = "return [...document.querySelectorAll('td a[title]')].map(a => a.title)"
+    earlier = b.script(ids)
+    wait("new rows", lambda: len(b.script(ids)) > len(earlier), WAIT_SECONDS)
+    rows = b.script(ids)
+    assert rows[-len(earlier):] == earlier and len(set(rows)) == len(rows), rows
+
+
+def layout(_: Shop, b: Browser) -> None:
+    """No page scrolls sideways on a phone or a laptop, and each names the cluster."""
+    b.open("/find?q=order-1001")
+    paths = b.script("return [...document.querySelectorAll('#menu nav a, section header a')].map(a => a.href)")
+    paths = [path.removeprefix(b.base) for path in paths]
+    paths += ["/messages?topic=invoices", "/find?q=order-2004", "/dead/group?group=billing", "/group?group=audit",
+              "/topic?topic=orders"]
+    for language in ["zh"] * LONG + ["en"]:  # Chinese takes less room.
+        b.open(f"/login?lang={language}")
+        for number, path in enumerate(paths):
+            b.open(path)
+            assert b.call("/title").endswith(" · staging · DefaultCluster"), b.call("/title")
+            for width in 390, 1360:
+                b.resize(width)
+                b.screenshot(f"{language}-{width}-{number}{re.sub(r'[?].*', '', path).replace('/', '-')}")
+                assert not b.overflows(), (language, width, path, b.overflows())
+    b.resize(390)
+    b.press("Menu", navigates=False)
+    b.screenshot("menu")
+    b.press("Timers")
+    b.expect("Pending")
+    b.resize(1360, 1100)
 
 
 def recover(shop: Shop, b: Browser) -> None:
-    """Dead letters are exported and reach their consumer again, and offsets move as previewed."""
+    """Dead letters are exported, dismissed and resent once, and offsets move as previewed."""
     b.open("/dead")
-    b.expect("billing 60", reload=True)
+    b.expect("billing To do 60 0 60", reload=True)
     b.press("billing")
-    b.screenshot("dead-letters")
     b.press("Export", navigates=False)
     export = b.downloads / "dead-letters.jsonl"
     wait("the download", lambda: export.exists() and export.stat().st_size, WAIT_SECONDS)
     bodies = [json.loads(line)["body"] for line in export.read_text().splitlines()]
     assert sorted(bodies) == sorted(f"invoice {i}" for i in range(60)), bodies
     shop.java("repair")
-    b.press("Resend all")
-    b.expect("Resend 60 dead letters of billing")
+    b.press("Dismiss")
+    b.press("Dismiss")
+    b.expect("To do 59 Resent 0 Dismissed 1")
+    b.press("Resend those to do")
+    b.expect("Resend 59 dead letters of billing")
     b.press("Resend")
-    b.expect("Finished Sent 60 / 60")
+    b.expect("Finished Sent 59 / 59")
+    b.press("Details")
+    b.expect("To do 0 Resent 59 Dismissed 1.*Nothing is left to do")
+    b.press("All")
+    b.screenshot("dead-letters")
+    b.script("document.querySelectorAll('tbody tr').forEach(row => row.innerText.includes('Dismissed') || row.remove())")
+    b.press("Resend")
+    b.expect("Resend 1 dead letters of billing, even if")
+    b.press("Resend")
     shop.java("awaitInvoices")
     for target, skipped, replayed in ("end", 60, 0), ("start", 0, 60):
         b.open("/reset?group=archive")
@@ -167,16 +251,22 @@ def failover(shop: Shop, b: Browser) -> None:
     first = shop.group.master()
     b.open("/")
     b.expect(f"in per second [1-9].*An acknowledgement means.*{first.address} Master")
-    assert b.script("return document.querySelectorAll('svg path.line').length") >= 3
     b.press("Make master")
     b.press("Make master")
     b.expect(f"Every broker group accepts.*{first.address} In sync.*Planned broker . was named")
+    wait("the mark", lambda: b.script("return document.querySelector('.mark[data-text*=named]')"), WAIT_SECONDS)
+    b.expect(r"in per second [1-9]")
     b.screenshot("cluster")
+    b.hover(".plot .mark")
+    b.expect(r"\d\d:\d\d:\d\d \S+ \d\d:\d\d:\d\d Election in broker-a: broker . was named")
+    b.screenshot("hover")
+    line = b.script("return document.querySelector('.plot .line').getAttribute('d')")
+    assert line.count("M") > 1, line  # The switch has left a gap.
     second = shop.group.master()
     second.end()
-    b.expect(rf"(?=.*{second.address} Down)(?=.*\d Master Bytes).*Automatic \w.*Planned")
+    b.expect(rf"(?=.*{second.address} Down)(?=.*\d Master Not confirmed).*Automatic \w.*Planned")
     b.press("中文")
-    b.expect("离线.*最近的选举")
+    b.expect("发送确认的含义 全部 2 个同步副本.*离线.*最近的选举.*管理员指定了副本")
     b.screenshot("failover")
     b.open("/topics?lang=en")
     b.expect("invoices 4 60", reload=True)
@@ -243,7 +333,7 @@ def many_topics(shop: Shop, b: Browser) -> None:
 def run(suite: Suite) -> None:
     cases: list[Callable[[Shop, Browser], None]] = [dashboard_and_exporter_calls]
     if suite.castor:
-        cases = [setup, lag, find_message, recover, *cases, failover, users, *[many_topics] * LONG]
+        cases = [setup, lag, find_message, lost_orders, browse, layout, recover, *cases, failover, users, *[many_topics] * LONG]
     with (clusters.default_group(suite.directory, {"traceTopicEnable": "true"}) if suite.castor else
           clusters.single(suite.directory, "java")) as group:
         shop = Shop(group.start())
