@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/castor-mq/castor/internal/codec/nearest"
 )
 
 var components = []Component{&Broker{}, &Namesrv{}, &Controller{}, &Container{}}
@@ -142,7 +144,7 @@ func TestJavaKeys(t *testing.T) {
 	count := map[string]int{}
 	for _, k := range javaKeys() {
 		count[k.Class]++
-		if k.Name == "" || k.Type == "" || len(k.Name) > maxKeyLength || strings.ContainsAny(k.Name+k.Type, " *") {
+		if k.Name == "" || k.Type == "" || len(k.Name) > nearest.MaxLength || strings.ContainsAny(k.Name+k.Type, " *") {
 			t.Errorf("malformed: %+v", k)
 		}
 	}
@@ -190,7 +192,7 @@ func TestDistance(t *testing.T) {
 		want int
 	}{{"", "", 0}, {"", "abc", 3}, {"abc", "", 3}, {"abc", "abd", 1}, {"abc", "acb", 1}, {"abc", "bc", 1}, {"kitten", "sitting", 3}, {"ab", "ba", 1}}
 	for _, tt := range tests {
-		if got := distance(tt.a, tt.b); got != tt.want {
+		if got := nearest.Distance(tt.a, tt.b); got != tt.want {
 			t.Errorf("distance(%q, %q) is %d, want %d", tt.a, tt.b, got, tt.want)
 		}
 	}

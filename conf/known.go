@@ -2,9 +2,12 @@ package conf
 
 import (
 	_ "embed"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/castor-mq/castor/internal/codec/nearest"
 )
 
 //go:embed javakeys.txt
@@ -78,55 +81,7 @@ func Unsupported(c Component) []JavaKey {
 	return out
 }
 
-// maxKeyLength bounds the work of nearest for hostile keys; the longest real key has 50 characters.
-const maxKeyLength = 80
-
 // nearest returns the known key that is most like name, or "" if none is like it.
 func (cat catalogue) nearest(name string) string {
-	if len(name) > maxKeyLength {
-		return ""
-	}
-	best, bestDistance := "", 2+len(name)/8
-	if len(name) < 6 {
-		bestDistance = 2
-	}
-	consider := func(candidate string) {
-		d := distance(strings.ToLower(name), strings.ToLower(candidate))
-		if d < bestDistance || d == bestDistance && best != "" && candidate < best {
-			best, bestDistance = candidate, d
-		}
-	}
-	for k := range cat.declared {
-		consider(k)
-	}
-	for k := range cat.java {
-		if _, ok := cat.declared[k]; !ok {
-			consider(k)
-		}
-	}
-	return best
-}
-
-// distance counts the insertions, deletions, substitutions and swaps of neighbours that make a into b (optimal string
-// alignment over bytes).
-func distance(a, b string) int {
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		before, last, row = last, row, before
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			row[j] = min(last[j]+1, row[j-1]+1, last[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-	}
-	return row[len(b)]
+	return nearest.Of(name, slices.AppendSeq(slices.Collect(maps.Keys(cat.declared)), maps.Keys(cat.java)))
 }

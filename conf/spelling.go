@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/codec/nearest"
 )
 
 var (
@@ -67,7 +69,7 @@ func intendedBool(text string) string {
 // similarWord returns the only word that is at most one edit away from text, or "".
 func similarWord(text string, words ...string) (found string) {
 	for _, word := range words {
-		if distance(text, strings.ToLower(word)) <= 1 {
+		if nearest.Distance(text, strings.ToLower(word)) <= 1 {
 			if found != "" {
 				return ""
 			}
