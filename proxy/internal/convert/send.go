@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/header"
@@ -213,18 +212,4 @@ func checkText(failure mqv2.Code, field, text string) error {
 		return failure.Errorf("%s cannot contain control character: %.200q", field, text)
 	}
 	return nil
-}
-
-// QueueOfGroup returns the index of a message group's queue. It computes Guava's consistentHash of
-// the Java hash code, as Apache's proxy does, so a migration moves no group.
-func QueueOfGroup(group string, queues int32) int32 {
-	state := uint64(filter.HashCode(group))
-	for index := int32(0); ; {
-		state = state*2862933555777941757 + 1
-		next := float64(index+1) / (float64(int32(state>>33)+1) / (1 << 31))
-		if next < 0 || next >= float64(queues) {
-			return index
-		}
-		index = int32(next)
-	}
 }

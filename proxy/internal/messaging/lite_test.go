@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/remoting/body"
@@ -75,7 +75,7 @@ func TestALiteTopicKeepsItsQueueWhileAGroupHasNoMaster(t *testing.T) {
 		for _, name := range strings.Fields("A_1 b-2 c d e f g " + strings.Repeat("x", 64)) {
 			c.expect(mqv2.Code_OK, "SendMessage",
 				`messages{$T body:"x" system_properties{message_id:"id" lite_topic:"`+name+`"}}`)
-			index := convert.QueueOfGroup(name, 4)
+			index := rocketmq.QueueOfGroup(name, 4)
 			sent := []*fake.Server{c.A, c.B}[index/2].One(code.SendMessageV2, fmt.Sprint("e=", index%2))
 			check.Equal(c, "property", string(message.Props(sent.Fields["i"]).Lookup("__LITE_TOPIC")), name)
 		}

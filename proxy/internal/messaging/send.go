@@ -97,7 +97,7 @@ func chooseQueue(shards []upstream.Shard, group string, turn uint32, healthy fun
 	}
 	index := int32(turn % uint32(max(total, 1)))
 	if group != "" {
-		index = convert.QueueOfGroup(group, total)
+		index = rocketmq.QueueOfGroup(group, total)
 	}
 	for _, shard := range shards {
 		if index < shard.Writable {
@@ -114,7 +114,7 @@ func chooseStaticQueue(t *upstream.Topic, group string, turn uint32, healthy fun
 	n := int32(len(t.Owners))
 	first, tries := int32(turn%uint32(n)), n
 	if group != "" {
-		first, tries = convert.QueueOfGroup(group, n), 1
+		first, tries = rocketmq.QueueOfGroup(group, n), 1
 	}
 	for _, anyHealth := range [...]bool{false, true} {
 		for i := range tries {

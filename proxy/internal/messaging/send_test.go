@@ -12,7 +12,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -41,7 +40,7 @@ func TestChooseQueue(t *testing.T) {
 			check.Equal(t, "rotation over "+healthy, choose("", turn), rotation[turn%len(rotation)])
 			// A message group must stay in its queue, or its messages would overtake each other.
 			group := fmt.Sprint("order", turn)
-			check.Equal(t, group+" with "+healthy, choose(group, turn), all[convert.QueueOfGroup(group, 5)])
+			check.Equal(t, group+" with "+healthy, choose(group, turn), all[rocketmq.QueueOfGroup(group, 5)])
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestMessageGroupKeepsItsStaticQueue(t *testing.T) {
 			for i := range 8 {
 				group := fmt.Sprint("order", i)
 				c.expect(mqv2.Code_OK, "SendMessage", sending("wide", fmt.Sprintf("message_group:%q", group)))
-				step.owner.One(code.SendMessageV2, fmt.Sprint("e=", convert.QueueOfGroup(group, 3)))
+				step.owner.One(code.SendMessageV2, fmt.Sprint("e=", rocketmq.QueueOfGroup(group, 3)))
 			}
 		}
 	})
@@ -141,7 +141,7 @@ func TestStaticQueuesHaveThePermissionOfTheirGroup(t *testing.T) {
 		for i := range 8 {
 			c.expect(mqv2.Code_OK, "SendMessage", sending("wide", ""))
 			group := fmt.Sprint("order", i)
-			want := []mqv2.Code{mqv2.Code_FORBIDDEN, mqv2.Code_OK}[convert.QueueOfGroup(group, 2)]
+			want := []mqv2.Code{mqv2.Code_FORBIDDEN, mqv2.Code_OK}[rocketmq.QueueOfGroup(group, 2)]
 			c.expect(want, "SendMessage", sending("wide", fmt.Sprintf("message_group:%q", group)))
 		}
 		c.A.Count(code.SendMessageV2, 0)
