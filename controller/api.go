@@ -15,9 +15,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/diagnostics"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/internal/telemetry/version"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"

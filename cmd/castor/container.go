@@ -14,8 +14,8 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/container"
-	"github.com/castor-mq/castor/internal/diagnostics"
 	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
+	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/internal/tools/chaos"
 	"github.com/castor-mq/castor/internal/vfs"
 )

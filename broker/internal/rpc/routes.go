@@ -1,7 +1,7 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/internal/diagnostics"
+	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -25,7 +25,7 @@ var layers = []struct {
 	{"internal/tools", 6}, {"internal/container", 6}, {"internal/dledger/voter", 6},
 	{"broker", 5}, {"controller", 5}, {"namesrv", 5}, {"proxy", 5},
 	{"internal/auth", 4}, {"internal/cluster", 4},
-	{"internal/backup", 4}, {"internal/diagnostics", 4}, {"internal/dledger", 4},
+	{"internal/backup", 4}, {"internal/telemetry/diagnostics", 4}, {"internal/dledger", 4},
 	{"store", 3}, {"remoting", 3},
 	{"internal/rocketmq", 2},
 	{"internal/testkit/logsim", 3},

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 	"gopkg.in/natefinch/lumberjack.v2"
 
-	"github.com/castor-mq/castor/internal/diagnostics"
+	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 )
 
 const (
