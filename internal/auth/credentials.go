@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/codec/nearest"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/vfs"
 )
@@ -53,21 +56,48 @@ func ToolCredentials(getenv func(string) string) (Credentials, error) {
 	return InstalledCredentials(getenv("ROCKETMQ_HOME"))
 }
 
+// ToolWarnings names the unknown members of conf/tools.yml, if ToolCredentials reads that file.
+func ToolWarnings(getenv func(string) string) (warnings []string) {
+	if getenv("ROCKETMQ_ACCESS_KEY") == "" {
+		_, warnings, _ = readToolsFile(getenv("ROCKETMQ_HOME"))
+	}
+	return warnings
+}
+
 // InstalledCredentials returns the credentials in conf/tools.yml, or none. home may be empty.
-func InstalledCredentials(home string) (c Credentials, _ error) {
+func InstalledCredentials(home string) (Credentials, error) {
+	c, _, err := readToolsFile(home)
+	return c, err
+}
+
+// readToolsFile fails for a file that is meant to sign requests, but cannot.
+func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {
 	path := filepath.Join(vfs.Home(home), "conf", "tools.yml")
 	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return c, nil
+	var file struct {
+		Credentials `yaml:",inline"`
+		Unknown     map[string]any `yaml:",inline"`
 	}
 	if err == nil {
-		err = decodeYAML(text, &c, false)
+		err = decodeYAML(text, &file, false)
 	}
-	if err != nil && !errors.Is(err, errEmptyFile) {
-		return Credentials{}, fmt.Errorf("credentials in %s: %w", path, err)
+	if err != nil && !errors.Is(err, errEmptyFile) && !errors.Is(err, fs.ErrNotExist) {
+		return Credentials{}, nil, fmt.Errorf("credentials in %s: %w", path, err)
 	}
-	if c.AccessKey == "" || c.SecretKey == "" {
-		return Credentials{}, nil
+	meant, hints := file.AccessKey+file.SecretKey != "", ""
+	for _, name := range slices.Sorted(maps.Keys(file.Unknown)) {
+		if i := strings.IndexAny(name, ":= "); i >= 0 { // A secret may follow.
+			name = name[:i]
+		}
+		hint := nearest.Hint(name, []string{"accessKey", "secretKey"})
+		warning := fmt.Sprintf("the unknown member %q has no effect%s", name, hint)
+		meant, hints, warnings = meant || hint != "", hints+"; "+warning, append(warnings, path+": "+warning)
 	}
-	return c, nil
+	switch {
+	case meant && file.AccessKey == "":
+		return Credentials{}, nil, fmt.Errorf("credentials in %s: accessKey is missing%s", path, hints)
+	case meant && file.SecretKey == "":
+		return Credentials{}, nil, fmt.Errorf("credentials in %s: secretKey is missing%s", path, hints)
+	}
+	return file.Credentials, warnings, nil
 }

@@ -216,8 +216,10 @@ func TestToolCredentials(t *testing.T) {
 		{access: "e", file: file, err: "set both"},
 		{secret: "s", err: "set both"},
 		{file: file, want: Credentials{"f", "s"}},
-		{file: "accessKey: f"},
-		{file: "secretKey: s"},
+		{file: "accessKey: f", err: "tools.yml: secretKey is missing"},
+		{file: "accessKey:\nsecretKey: s", err: "tools.yml: accessKey is missing"},
+		{file: "access_key: f\nSecretKey: s", err: `"access_key" has no effect (did you mean "accessKey"?)`},
+		{file: "accessKey:\nsecretKey:\nother: 1"},
 		{file: "# nothing"},
 		{file: "[", err: "tools.yml: yaml"},
 	} {
@@ -232,6 +234,8 @@ func TestToolCredentials(t *testing.T) {
 		got, err := ToolCredentials(func(name string) string { return env[name] })
 		expectError(t, err, c.err)
 		check.Equal(t, "credentials", got, c.want)
+		warned := strings.Contains(fmt.Sprint(ToolWarnings(func(name string) string { return env[name] })), `"other"`)
+		check.Equal(t, "a warning for "+c.file, warned, c.access == "" && strings.Contains(c.file, "other"))
 	}
 	check.Equal(t, "default home", vfs.Home(""), filepath.Dir(filepath.Dir(check.Must(os.Executable()))))
 }
