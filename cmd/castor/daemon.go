@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/signal"
@@ -29,9 +28,9 @@ const off = "off"
 // errPrinted ends a command successfully after -p or -m.
 var errPrinted = errors.New("printed")
 
-// done returns nil for the errors that end a command successfully.
+// done returns nil for the error that ends a command successfully.
 func done(err error) error {
-	if errors.Is(err, errPrinted) || errors.Is(err, flag.ErrHelp) {
+	if errors.Is(err, errPrinted) {
 		return nil
 	}
 	return err

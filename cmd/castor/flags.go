@@ -3,11 +3,11 @@ package main
 import (
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // serverFlags holds the options of a server.
@@ -21,7 +21,7 @@ type serverFlags struct {
 	read                              []string // The configuration files that have been loaded.
 }
 
-// parseServerFlags returns flag.ErrHelp after it has printed the help or the version.
+// parseServerFlags returns errPrinted after it has printed the version.
 func parseServerFlags(kind string, args []string) (*serverFlags, error) {
 	f := &serverFlags{}
 	fs := flag.NewFlagSet("castor "+kind, flag.ContinueOnError)
@@ -36,7 +36,7 @@ func parseServerFlags(kind string, args []string) (*serverFlags, error) {
 	for short, long := range map[string]string{
 		"c": "configFile", "n": "namesrvAddr", "p": "printConfigItem", "m": "printImportantConfig", "h": "help",
 	} {
-		fs.Var(fs.Lookup(long).Value, short, "short for -"+long)
+		cli.Short(fs, short, long)
 	}
 	if kind == "broker" {
 		fs.BoolVar(&f.enableProxy, "enable-proxy", false, "also run a proxy, for gRPC clients")
@@ -46,7 +46,7 @@ func parseServerFlags(kind string, args []string) (*serverFlags, error) {
 	}
 	if kind == containerKind {
 		fs.StringVar(&f.brokerFiles, "brokerConfigFiles", "", "replaces brokerConfigPaths")
-		fs.Var(fs.Lookup("brokerConfigFiles").Value, "b", "short for -brokerConfigFiles")
+		cli.Short(fs, "b", "brokerConfigFiles")
 	}
 	var err error
 	f.warnings, err = parseJavaFlags(fs, args)
@@ -54,12 +54,10 @@ func parseServerFlags(kind string, args []string) (*serverFlags, error) {
 	case err != nil:
 		return nil, err
 	case *help:
-		fs.SetOutput(os.Stdout)
-		fs.Usage()
-		return nil, flag.ErrHelp
+		return nil, &cli.Help{Flags: fs}
 	case *showVersion:
 		fmt.Println(versionLine())
-		return nil, flag.ErrHelp
+		return nil, errPrinted
 	}
 	return f, nil
 }
@@ -84,15 +82,16 @@ func parseJavaFlags(fs *flag.FlagSet, args []string) (warnings []string, err err
 		option := findOption(fs, name)
 		if option == nil {
 			if option = fs.Lookup(arg[1:2]); option == nil {
-				return nil, fmt.Errorf("unknown or ambiguous option %q; %s -h lists the options", "-"+name, fs.Name())
+				return nil, fmt.Errorf("unknown or ambiguous option %q%s; %s -h lists the options",
+					"-"+name, cli.FlagHint(fs, name), fs.Name())
 			}
-			if value, hasValue = arg[2:], !isSwitch(option); !hasValue {
+			if value, hasValue = arg[2:], !cli.IsSwitch(option); !hasValue {
 				args = slices.Concat([]string{"-" + value}, args)
 			}
 		}
 		switch {
 		case hasValue:
-		case isSwitch(option):
+		case cli.IsSwitch(option):
 			value = "true"
 		case len(args) == 0 || strings.HasPrefix(args[0], "-") && fs.Lookup(strings.TrimLeft(args[0], "-")) != nil:
 			return nil, fmt.Errorf("option %s needs a value", arg)
@@ -125,11 +124,6 @@ func findOption(fs *flag.FlagSet, name string) *flag.Flag {
 		return matches[0]
 	}
 	return fs.Lookup(name)
-}
-
-func isSwitch(f *flag.Flag) bool {
-	_, ok := f.Value.(interface{ IsBoolFlag() bool })
-	return ok
 }
 
 func ignoredArgument(arg string) string {

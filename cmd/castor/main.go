@@ -4,119 +4,64 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 
-	"github.com/castor-mq/castor/cmd/castor/internal/portkeeper"
-	"github.com/castor-mq/castor/cmd/castor/internal/watchdog"
+	"github.com/castor-mq/castor/internal/codec/nearest"
 	"github.com/castor-mq/castor/internal/lifecycle/memlimit"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/bench"
-	"github.com/castor-mq/castor/internal/tools/chaos"
+	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/tools/clustercmd"
 )
 
-// command is one subcommand.
-type command struct {
-	name  string
-	alias string // RocketMQ's name: a script, a link or a subcommand
-	brief string // empty: the command is not for users
-	run   func(ctx context.Context, args []string) error
-}
-
-// commands is the table of what castor can do.
-var commands []command
-
-func table() []command {
-	return []command{
-		{"namesrv", "mqnamesrv", "run a name server", runNamesrv},
-		{"broker", "mqbroker", "run a broker", runBroker},
-		{"controller", "mqcontroller", "run a controller, which elects masters", runController},
-		{"container", "mqbrokercontainer", "run several brokers in one process", runContainer},
-		{"proxy", "mqproxy", "run a proxy, which serves gRPC clients", runProxy},
-		{"admin", "mqadmin", "administer brokers and name servers", func(ctx context.Context, args []string) error {
-			os.Exit(admin.Main(ctx, args, os.Stdout, os.Stderr))
-			return nil
-		}},
-		{"dev", "", "run a whole cluster in this process and watch a message travel", runDev},
-		{"console", "", "serve the web console", runConsole},
-		{"doctor", "", "check a store or a running broker and say what is wrong", runDoctor},
-		{"store", "", "export a store's metadata for a Java broker, or import a DLedger store", runStore},
-		{"group", "", "change the groups of a running cluster", runGroup},
-		{"backup", "", "copy a running group's messages and state to a file", runBackup},
-		{"restore", "", "build a store from a backup, or verify one", runRestore},
-		{"cold", "", "list or read the objects in cold storage, without a broker", runCold},
-		{"mirror", "", "copy topics continuously to another cluster", runMirror},
-		{"bench", "", "load a broker and check every answer", func(_ context.Context, args []string) error { os.Exit(bench.Main(args)); return nil }},
-		{"chaos", "", "break a cluster of processes in many ways and check that nothing acknowledged is lost", func(ctx context.Context, args []string) error {
-			return done(chaos.Main(ctx, args, os.Stdout))
-		}},
-		{"shutdown", "mqshutdown", "stop the brokers, name servers or controllers of this user", runShutdown},
-		{"scripts", "", "write mqbroker and the other mq* scripts beside this binary", runScripts},
-		{"version", "", "print the version", runVersion},
-		{"chaos-broker", "", "", runChaosBroker},
-		{"chaos-container", "", "", runChaosContainer},
-		{"chaos-controller", "", "", runChaosController},
-		{portkeeper.Command, "", "", func(context.Context, []string) error { return portkeeper.Main() }},
-		{"watchdog", "", "", func(_ context.Context, args []string) error { return done(watchdog.Main(args)) }},
+// program returns the table of what castor can do.
+func program() *cli.Command {
+	return &cli.Command{
+		Name: "castor", Brief: "Castor is a message broker that RocketMQ clients can use",
+		Sub:     slices.Concat(serverCommands(), clustercmd.Commands(cli.OS()), operatorCommands(), installationCommands()),
+		Example: "castor status -n 127.0.0.1:9876\necho hello | castor produce Orders -n 127.0.0.1:9876",
 	}
 }
 
 func main() {
 	memlimit.ConfigureRuntime()
-	commands = table()
+	castor := program()
 	name, args := filepath.Base(os.Args[0]), os.Args[1:]
-	cmd := find(func(c command) bool { return c.alias != "" && c.alias == name })
-	if cmd == nil {
-		switch {
-		case len(args) > 1 && args[0] == "help":
-			args = append(args[1:], "-h")
-		case len(args) > 0 && (args[0] == "--version" || args[0] == "-version"):
-			args[0] = "version"
-		}
-		if len(args) == 0 || args[0] == "help" || args[0] == "-h" || args[0] == "--help" {
-			usage()
-			return
-		}
-		name, args = args[0], args[1:]
-		cmd = find(func(c command) bool { return c.name == name || c.alias != "" && c.alias == name })
+	if slices.ContainsFunc(castor.Sub, func(c cli.Command) bool { return c.Alias != "" && c.Alias == name }) {
+		args = slices.Concat([]string{name}, args)
+	} else if len(args) > 0 && (args[0] == "--version" || args[0] == "-version") {
+		args[0] = "version"
 	}
-	if cmd == nil {
-		fmt.Fprintf(os.Stderr, "castor: there is no command %q; castor help lists them\n", name)
-		os.Exit(2)
+	// The script mqadmin puts its name before the word.
+	if i := slices.Index(args, cli.CompleteWord); i == 0 || i == 1 && args[0] == "mqadmin" {
+		os.Exit(castor.PrintCompletion(context.Background(), cli.OS(), slices.Delete(args, i, i+1)))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	err := cmd.run(ctx, args)
+	exit := castor.Main(ctx, args, os.Stdout, os.Stderr)
 	stop()
+	if exit != 0 {
+		os.Exit(exit)
+	}
+}
+
+const shells = "bash|zsh|fish"
+
+func runCompletion(_ context.Context, args []string) error {
+	operands, err := cli.ParseOperands(flag.NewFlagSet("castor completion", flag.ContinueOnError), args, shells)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "castor %s: %v\n", cmd.name, err)
-		os.Exit(1)
+		return err
 	}
-}
-
-func find(ok func(command) bool) *command {
-	for i := range commands {
-		if ok(commands[i]) {
-			return &commands[i]
-		}
+	script, ok := cli.Scripts[operands[0]]
+	if !ok {
+		return fmt.Errorf("the shell must be %s, not %q%s", shells, operands[0],
+			nearest.Hint(operands[0], slices.Collect(maps.Keys(cli.Scripts))))
 	}
-	return nil
-}
-
-func usage() {
-	fmt.Println("usage: castor COMMAND [ARGUMENTS]\n\nCastor is a message broker that RocketMQ clients can use. Commands:")
-	for _, c := range commands {
-		if c.brief == "" {
-			continue
-		}
-		also := ""
-		if c.alias != "" {
-			also = " (also as " + c.alias + ")"
-		}
-		fmt.Printf("  %-10s %s%s\n", c.name, c.brief, also)
-	}
-	fmt.Println("\ncastor COMMAND -h tells the arguments of a command.")
+	_, err = fmt.Print(script)
+	return err
 }

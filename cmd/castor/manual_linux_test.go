@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 const repositoryRoot = "../.."
@@ -103,7 +104,7 @@ func TestManualOptions(t *testing.T) {
 		if strings.HasSuffix(name, ":") { // A quoted log line.
 			continue
 		}
-		if !slices.ContainsFunc(table(), func(c command) bool { return c.name == name || c.alias == name }) {
+		if !slices.ContainsFunc(program().Sub, func(c cli.Command) bool { return c.Name == name || c.Alias == name }) {
 			t.Errorf("%v: unknown command", line)
 			continue
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // entryScript is a script rather than a link because guides run "sh mqbroker". It ends in exec, so
@@ -33,13 +35,13 @@ func runScripts(_ context.Context, args []string) error {
 	if err := parseFlags(fs, args); err != nil {
 		return done(err)
 	}
-	for _, c := range table() {
-		if c.alias == "" {
+	for _, c := range program().Sub {
+		if c.Alias == "" {
 			continue
 		}
 		// The rename replaces a link to the binary. Writing through it would destroy the binary.
-		path := filepath.Join(*dir, c.alias)
-		if err := os.WriteFile(path+".tmp", fmt.Appendf(nil, entryScript, c.alias), 0o755); err != nil {
+		path := filepath.Join(*dir, c.Alias)
+		if err := os.WriteFile(path+".tmp", fmt.Appendf(nil, entryScript, c.Alias), 0o755); err != nil {
 			return err
 		}
 		if err := os.Rename(path+".tmp", path); err != nil {
@@ -50,12 +52,4 @@ func runScripts(_ context.Context, args []string) error {
 }
 
 // parseFlags parses the arguments of a command that takes only options.
-func parseFlags(fs *flag.FlagSet, args []string) error {
-	if err := fs.Parse(args); err != nil {
-		return err
-	}
-	if fs.NArg() > 0 {
-		return fmt.Errorf("unexpected argument %q; %s -h lists the options", fs.Arg(0), fs.Name())
-	}
-	return nil
-}
+var parseFlags = cli.Parse

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/cmd/castor/internal/pidfile"
+	"github.com/castor-mq/castor/internal/codec/nearest"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // shutdownSignal requests an orderly stop. Unlike SIGTERM, it does not kill a server that is
@@ -20,20 +22,19 @@ const shutdownSignal = syscall.SIGUSR1
 // serverKinds are the arguments of Apache RocketMQ's mqshutdown.
 var serverKinds = []string{"broker", "namesrv", "controller", "proxy", "brokerContainer"}
 
+var shutdownOperands = strings.Join(serverKinds, "|")
+
 // runShutdown stops all of this user's servers of one kind, and waits for them.
 func runShutdown(ctx context.Context, args []string) error {
-	fs := flag.NewFlagSet("mqshutdown "+strings.Join(serverKinds, "|"), flag.ContinueOnError)
+	fs := flag.NewFlagSet("mqshutdown", flag.ContinueOnError)
 	wait := fs.Duration("wait", 90*time.Second, "how long to wait for the servers to end; 0 does not wait")
-	at := slices.IndexFunc(args, func(arg string) bool { return slices.Contains(serverKinds, arg) })
-	if at < 0 {
-		if err := fs.Parse(args); err != nil {
-			return done(err)
-		}
-		return errors.New("usage: " + fs.Name())
+	operands, err := cli.ParseOperands(fs, args, shutdownOperands)
+	if err != nil {
+		return err
 	}
-	kind := args[at]
-	if err := parseFlags(fs, slices.Concat(args[:at], args[at+1:])); err != nil {
-		return done(err)
+	kind := operands[0]
+	if !slices.Contains(serverKinds, kind) {
+		return fmt.Errorf("usage: mqshutdown %s%s", shutdownOperands, nearest.Hint(kind, serverKinds))
 	}
 	servers, err := pidfile.Find(runDir(), kind)
 	if len(servers) == 0 && err == nil {

@@ -15,20 +15,12 @@ import (
 	"github.com/castor-mq/castor/store"
 )
 
-// runStore is `castor store export` and `castor store import`.
-func runStore(ctx context.Context, args []string) error {
-	if len(args) > 0 && args[0] == "import" {
-		return runStoreImport(ctx, args[1:])
-	}
-	if len(args) == 0 || args[0] != "export" {
-		return errors.New("usage: castor store export [-c FILE] [-to DIR]: write topics, groups and offsets of a stopped broker as a Java broker's config/*.json" +
-			"\nor: " + importUsage)
-	}
+func runStoreExport(_ context.Context, args []string) error {
 	fs := flag.NewFlagSet("castor store export", flag.ContinueOnError)
 	file := fs.String("c", "", "the broker's properties file")
 	root := fs.String("dir", "", "the store, instead of the one that the file names")
 	to := fs.String("to", "", "where to write; without it config in the store, where Java reads it")
-	if err := parseFlags(fs, args[1:]); err != nil {
+	if err := parseFlags(fs, args); err != nil {
 		return done(err)
 	}
 	cfg, err := loadStore(*file, *root)

@@ -10,21 +10,21 @@ import (
 )
 
 func runBackup(ctx context.Context, args []string) error {
-	return done(backupcmd.Backup(ctx, args, os.Stdout, os.Stderr))
+	return backupcmd.Backup(ctx, args, os.Stdout, os.Stderr)
 }
 
 func runRestore(ctx context.Context, args []string) error {
-	return done(backupcmd.Restore(ctx, args, os.Stdin, os.Stderr))
+	return backupcmd.Restore(ctx, args, os.Stdin, os.Stderr)
 }
 
 func runCold(ctx context.Context, args []string) error {
-	return done(backupcmd.Cold(ctx, args, os.Stdout, os.Stderr))
+	return backupcmd.Cold(ctx, args, os.Stdout, os.Stderr)
 }
 
 func runMirror(ctx context.Context, args []string) error {
-	return done(mirror.Main(ctx, args, os.LookupEnv, os.Stdout, os.Stderr))
+	return mirror.Main(ctx, args, os.LookupEnv, os.Stdout, os.Stderr)
 }
 
 func runGroup(ctx context.Context, args []string) error {
-	return done(groupcmd.Main(ctx, args, os.Stdin, os.Stdout, os.Stderr))
+	return groupcmd.Main(ctx, args, os.Stdin, os.Stdout, os.Stderr)
 }

@@ -76,6 +76,13 @@ func mqadmin(t *testing.T, line string) error {
 	return nil
 }
 
+func castor(t *testing.T, line string) error {
+	if exit, _, stderr := runCastor(t, strings.Fields(line)...); exit != 0 {
+		return errors.New(stderr)
+	}
+	return nil
+}
+
 // browseConsole logs in and looks for the topic T.
 func browseConsole(t *testing.T, nameServers string) error {
 	addr := "127.0.0.1:" + check.Must(freeport.Find("127.0.0.1", 1))[0]
@@ -137,7 +144,7 @@ func TestEveryToolReachesAStrictCluster(t *testing.T) {
 	load := func(line string) func(*testing.T) error {
 		return func(*testing.T) error {
 			args := append(strings.Fields(line), "-n", names, "-t", "bench-"+strings.Fields(line)[0], "-size", "16")
-			if exit := bench.Main(args); exit != 0 {
+			if exit := bench.Main(t.Context(), args, os.Stdout, os.Stderr); exit != 0 {
 				return fmt.Errorf("exit code %d", exit)
 			}
 			return nil
@@ -159,6 +166,7 @@ func TestEveryToolReachesAStrictCluster(t *testing.T) {
 		run  func(*testing.T) error
 	}{
 		{"mqadmin", func(t *testing.T) error { return mqadmin(t, "topicStatus -t T -n "+names) }},
+		{"consume", func(t *testing.T) error { return castor(t, "consume T -until 1h -n "+names) }},
 		{"doctor", func(t *testing.T) error { return examineBroker(t.Context(), broker) }},
 		{"backup", func(t *testing.T) error { return backUp(t, "-n", names, "-g", dev.Group) }},
 		{"console", func(t *testing.T) error { return browseConsole(t, names) }},

@@ -3,8 +3,10 @@ package fastjson
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -27,12 +29,16 @@ const (
 // it has a fraction or does not fit), string, []any and map[string]any.
 //
 // An empty document is an error. Errors of syntax, type and size are *Error; v must be a non-nil pointer.
-func Unmarshal(data []byte, v any) error {
+func Unmarshal(data []byte, v any) error { return UnmarshalNoting(data, v, nil) }
+
+// UnmarshalNoting is Unmarshal, but calls unknown for each member that it skips, with the names
+// that the member's object knows.
+func UnmarshalNoting(data []byte, v any, unknown func(name string, known []string)) error {
 	target := reflect.ValueOf(v)
 	if target.Kind() != reflect.Pointer || target.IsNil() {
 		return fmt.Errorf("json: cannot decode into %T", v)
 	}
-	d := decoder{scanner: scanner{data: data}, limits: &limits{
+	d := decoder{scanner: scanner{data: data}, unknown: unknown, limits: &limits{
 		memory:  growth*len(data) + slack,
 		refWork: refWorkPerByte*len(data) + refWorkSlack,
 	}}
@@ -56,6 +62,7 @@ type decoder struct {
 	*limits
 	depth       int
 	inReference bool
+	unknown     func(name string, known []string) // It may be nil.
 }
 
 // value decodes the value at the cursor into v, which is addressable.
@@ -192,6 +199,9 @@ func (d *decoder) object(v reflect.Value) error {
 		}
 		f, known := p.byName[key]
 		if !known {
+			if d.unknown != nil {
+				d.unknown(key, slices.Collect(maps.Keys(p.byName)))
+			}
 			return d.skip()
 		}
 		return d.value(v.FieldByIndex(f.index))

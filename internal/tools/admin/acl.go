@@ -27,33 +27,41 @@ func aclCommands() []command {
 	}
 	return []command{{
 		name: "createAcl", brief: "Sets a user's rules for some resources.", oneOf: brokerOrCluster, options: rule,
-		run: func(t *tool) error { return t.putRules("create", t.client.CreateACL) },
+		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Pub,Sub -d Allow",
+		run:     func(t *tool) error { return t.putRules("create", t.client.CreateACL) },
 	}, {
 		name: "updateAcl", brief: "Does the same as createAcl.", oneOf: brokerOrCluster, options: rule,
-		run: func(t *tool) error { return t.putRules("update", t.client.UpdateACL) },
+		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Sub -d Allow",
+		run:     func(t *tool) error { return t.putRules("update", t.client.UpdateACL) },
 	}, {
 		name: "deleteAcl", brief: "Deletes a user's rules.", run: deleteACL, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -s User:alice -r Topic:Orders",
+		loss:    deleteACLLoss,
 		options: []option{
 			brokerOption, mastersOption, subject, opt("r", "resources", kindName, "with commas (default all)"),
 			policyTypeOption,
 		},
 	}, {
 		name: "getAcl", brief: "Shows a user's rules.", run: getACL, oneOf: brokerOrCluster, json: true,
+		example: "-c DefaultCluster -s User:alice",
 		options: []option{brokerOption, mastersOption, opt("s", "subject", kindName, "User:name")},
 	}, {
 		name: "listAcl", brief: "Lists rules.", run: listACL, oneOf: brokerOrCluster, json: true,
+		example: "-c DefaultCluster",
 		options: []option{
 			brokerOption, mastersOption, opt("s", "subject", kindText, "part of a subject"),
 			opt("r", "resource", kindText, "part of a resource"),
 		},
 	}, {
 		name: "copyAcl", brief: "Copies rules to another broker.", run: copyACL,
+		example: "-f 10.0.0.1:10911 -t 10.0.0.2:10911",
 		options: []option{
 			copyFromOption, copyToOption, opt("s", "subjects", kindName, "subjects, with commas (default all)"),
 		},
 	}, {
 		name: "explainAcl", brief: "Shows which rule allows or denies a request.",
-		run: explainACL, oneOf: brokerOrCluster, json: true,
+		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Pub",
+		run:     explainACL, oneOf: brokerOrCluster, json: true,
 		options: []option{
 			brokerOption, clusterOption, subject,
 			required("r", "resource", kindName, "Topic:name, Group:name or Cluster:name"),

@@ -15,30 +15,39 @@ func brokerCommands() []command {
 	cleanOptions := []option{brokerOption, opt("c", "cluster", kindName, "all masters of this cluster")}
 	return []command{{
 		name: "brokerStatus", brief: "Shows the counters and gauges of a broker.",
-		run: brokerStatus, json: true, oneOf: brokerOrCluster, options: []option{brokerOption, clusterOption},
+		example: "-b 127.0.0.1:10911",
+		run:     brokerStatus, json: true, oneOf: brokerOrCluster, options: []option{brokerOption, clusterOption},
 	}, {
 		name: "getBrokerConfig", brief: "Shows the configuration of a broker.",
-		run: getBrokerConfig, json: true, oneOf: brokerOrCluster, options: []option{brokerOption, clusterOption},
+		example: "-b 127.0.0.1:10911",
+		run:     getBrokerConfig, json: true, oneOf: brokerOrCluster, options: []option{brokerOption, clusterOption},
 	}, {
 		name: "updateBrokerConfig", brief: "Changes a configuration key of a broker.",
-		run: updateBrokerConfig, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -k fileReservedTime -v 168",
+		run:     updateBrokerConfig, anyOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, keyOption, valueOption,
 			opt("a", "updateAllBroker", kindBool, "with -c, include the replicas"),
 		},
 	}, {
 		name: "haStatus", brief: "Shows the replication progress of a broker.",
-		run: repeating(haStatus), anyOf: brokerOrCluster,
+		example: "-c DefaultCluster",
+		run:     repeating(haStatus), anyOf: brokerOrCluster,
 		options: []option{mastersOption, brokerOption, intervalOption},
 	}, {
 		name: "cleanExpiredCQ", brief: "Deletes queue files whose messages have expired.",
-		run: cleanup((*adminclient.Client).CleanExpiredQueues), options: cleanOptions,
+		example: "-c DefaultCluster",
+		run:     cleanup((*adminclient.Client).CleanExpiredQueues), options: cleanOptions,
 	}, {
 		name: "cleanUnusedTopic", brief: "Deletes the queues of deleted topics.",
-		run: cleanup((*adminclient.Client).CleanUnusedTopics), options: cleanOptions,
+		example: "-c DefaultCluster",
+		loss:    loses("The queues of topics that the brokers no longer list are deleted."),
+		run:     cleanup((*adminclient.Client).CleanUnusedTopics), options: cleanOptions,
 	}, {
 		name: "deleteExpiredCommitLog", brief: "Deletes log segments that are past their retention time.",
-		run: cleanup((*adminclient.Client).DeleteExpiredCommitLog), options: cleanOptions,
+		example: "-b 127.0.0.1:10911",
+		loss:    loses("Messages past their retention time are deleted now, also if they were not consumed."),
+		run:     cleanup((*adminclient.Client).DeleteExpiredCommitLog), options: cleanOptions,
 	}}
 }
 

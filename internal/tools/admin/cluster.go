@@ -11,7 +11,8 @@ import (
 func clusterCommands() []command {
 	return []command{{
 		name: "clusterList", brief: "Lists the brokers of all clusters with their load.",
-		run: repeating(clusterList), json: true,
+		example: "-n 127.0.0.1:9876",
+		run:     repeating(clusterList), json: true,
 		options: []option{
 			opt("m", "moreStats", kindFlag, "show the message counts of today and yesterday"),
 			opt("c", "clusterName", kindText, "only this cluster"), intervalOption,

@@ -12,19 +12,23 @@ func coldReadCommands() []command {
 	group := required("g", "consumerGroup", kindName, "consumer group")
 	return []command{{
 		name: "getColdDataFlowCtrInfo", brief: "Shows the limits on cold reads and their current use.",
-		run: getColdReads, json: true, anyOf: brokerOrCluster, options: []option{brokerOption, clusterOption},
+		example: "-c DefaultCluster",
+		run:     getColdReads, json: true, anyOf: brokerOrCluster, options: []option{brokerOption, clusterOption},
 	}, {
 		name: "updateColdDataFlowCtrGroupConfig", brief: "Sets a consumer group's limit on cold reads.",
-		run: setColdReadLimit, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -g billing -v 52428800",
+		run:     setColdReadLimit, anyOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, group, required("v", "threshold", kindInt64, "bytes in five seconds"),
 		},
 	}, {
 		name: "removeColdDataFlowCtrGroupConfig", brief: "Returns a consumer group to the default limit on cold reads.",
-		run: removeColdReadLimit, anyOf: brokerOrCluster, options: []option{brokerOption, mastersOption, group},
+		example: "-c DefaultCluster -g billing",
+		run:     removeColdReadLimit, anyOf: brokerOrCluster, options: []option{brokerOption, mastersOption, group},
 	}, {
 		name: "setCommitLogReadAheadMode", brief: "Turns the kernel's read-ahead in the CommitLog on or off.",
-		run: setReadAheadMode, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -m 1",
+		run:     setReadAheadMode, anyOf: brokerOrCluster,
 		options: []option{
 			brokerOption, clusterOption, required("m", "commitLogReadAheadMode", kindName, "0 for on, 1 for off"),
 		},

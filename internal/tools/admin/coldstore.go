@@ -4,11 +4,15 @@ func coldStoreCommands() []command {
 	broker := required("b", "brokerAddr", kindName, "the master of the group")
 	return []command{{
 		name: "giveUpColdObject", brief: "Makes readers skip an unreadable object in cold storage. Castor only.",
+		example: "-b 127.0.0.1:10911 -k KEY",
+		loss:    loses("Consumers skip all messages in the object %s.", "k"),
 		run:     giveUpColdObject,
 		options: []option{broker, required("k", "key", kindName, "the object's key, as status prints it")},
 	}, {
 		name: "takeOverColdObjects", brief: "Lets a restored group delete the objects of its original. Castor only.",
-		run: takeOverColdObjects, options: []option{broker},
+		example: "-b 127.0.0.1:10911",
+		loss:    loses("%s will delete objects that the original group can then no longer read.", "b"),
+		run:     takeOverColdObjects, options: []option{broker},
 	}}
 }
 

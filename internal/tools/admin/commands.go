@@ -9,11 +9,14 @@ import (
 type command struct {
 	name    string
 	brief   string // One sentence for the help text.
+	example string // The options of the example in the help text.
 	options []option
 	oneOf   []string // Exactly one of these options must be given.
 	anyOf   []string // At least one of these options must be given.
 	json    bool     // The command accepts --json.
 	run     func(*tool) error
+	// loss, if set, says what the command line destroys; see loss.go.
+	loss func(*tool) string
 }
 
 // commands returns all commands in the order of the help text.
@@ -62,6 +65,13 @@ func findCommand(name string) *command {
 		}
 	}
 	return nil
+}
+
+func commandNames() (names []string) {
+	for _, c := range commands() {
+		names = append(names, c.name)
+	}
+	return names
 }
 
 // absentCommands lists the commands of RocketMQ 5.5.0 that this tool does not have.

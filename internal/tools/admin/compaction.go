@@ -15,7 +15,8 @@ import (
 func compactionCommands() []command {
 	return []command{{
 		name: "dumpCompactionLog", brief: "Prints a file of a Java store's compaction log, without the bodies.",
-		run: dumpCompactionLog, anyOf: []string{"f"},
+		example: "-f compaction/compactionLog/Prices/0/00000000000000000000",
+		run:     dumpCompactionLog, anyOf: []string{"f"},
 		options: []option{opt("f", "file", kindText, "a file in compaction/compactionLog/TOPIC/QUEUE")},
 	}}
 }

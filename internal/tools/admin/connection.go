@@ -17,10 +17,12 @@ func connectionCommands() []command {
 	group := required("g", "consumerGroup", kindName, "consumer group")
 	return []command{{
 		name: "consumerConnection", brief: "Lists the online members of a consumer group and their subscriptions.",
-		run: consumerConnection, json: true, options: []option{group, brokerOption},
+		example: "-g billing",
+		run:     consumerConnection, json: true, options: []option{group, brokerOption},
 	}, {
 		name: "consumerStatus", brief: "Asks the members of a consumer group for their state.",
-		run: consumerStatus,
+		example: "-g billing",
+		run:     consumerStatus,
 		options: []option{
 			group, brokerOption,
 			opt("i", "clientId", kindName, "print the full state of this member"),
@@ -28,11 +30,13 @@ func connectionCommands() []command {
 		},
 	}, {
 		name: "producerConnection", brief: "Lists the online members of a producer group.",
-		run: producerConnection, json: true,
+		example: "-g checkout -t Orders",
+		run:     producerConnection, json: true,
 		options: []option{required("g", "producerGroup", kindName, "producer group"), topicOption},
 	}, {
 		name: "producer", brief: "Lists the producers that are connected to a broker.",
-		run: listProducers, json: true, options: []option{required("b", "broker", kindName, "broker, as host:port")},
+		example: "-b 127.0.0.1:10911",
+		run:     listProducers, json: true, options: []option{required("b", "broker", kindName, "broker, as host:port")},
 	}}
 }
 

@@ -12,9 +12,11 @@ func containerCommands() []command {
 	container := required("c", "brokerContainerAddr", kindName, "the container's address")
 	return []command{{
 		name: "addBroker", brief: "Starts a broker in a container.", run: addBroker,
+		example: "-c 127.0.0.1:10811 -b /etc/castor/broker-b.conf",
 		options: []option{container, required("b", "brokerConfigPath", kindText, "a file on the container's host")},
 	}, {
 		name: "removeBroker", brief: "Stops a broker in a container, and keeps its store.", run: removeBroker,
+		example: "-c 127.0.0.1:10811 -b DefaultCluster:broker-b:0",
 		options: []option{container, required("b", "brokerIdentity", kindText, "clusterName:brokerName:brokerId")},
 	}}
 }

@@ -2,11 +2,9 @@ package admin
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
@@ -14,61 +12,62 @@ import (
 )
 
 func controllerCommands() []command {
-	controllers := required("a", "controllerAddress", kindName, "controllers, as host:port;host:port")
+	controllers := opt("a", "controllerAddress", kindName, "controllers, as host:port;host:port (default: looked up)")
 	name := required("bn", "brokerName", kindName, "broker name")
 	oneName := opt("b", "brokerName", kindName, "the brokers of this name")
 	return []command{{
 		name: "getControllerMetaData", brief: "Shows the controllers and their leader.",
-		run: getControllerMetaData, options: []option{controllers},
+		example: "-n 127.0.0.1:9876",
+		run:     getControllerMetaData, options: []option{controllers},
 	}, {
 		name: "getControllerConfig", brief: "Shows the configuration of the given controllers.",
-		run: getControllerConfig, json: true, options: []option{controllers},
+		example: "-a 127.0.0.1:9878",
+		run:     getControllerConfig, json: true, options: []option{controllers},
 	}, {
 		name: "updateControllerConfig", brief: "Changes a configuration key of the given controllers.",
-		run: updateControllerConfig, options: []option{controllers, keyOption, valueOption},
+		example: "-k enableElectUncleanMaster -v false",
+		run:     updateControllerConfig, options: []option{controllers, keyOption, valueOption},
 	}, {
 		name: "getSyncStateSet", brief: "Shows which replicas the controllers consider in sync.",
-		run: repeating(getSyncStateSet), json: true, anyOf: brokerOrCluster,
+		example: "-b broker-a",
+		run:     repeating(getSyncStateSet), json: true,
 		options: []option{controllers, clusterOption, oneName, intervalOption},
 	}, {
 		name: "getBrokerEpoch", brief: "Shows the master epochs in the log of each broker.",
-		run: repeating(getBrokerEpoch), oneOf: brokerOrCluster,
+		example: "-b broker-a",
+		run:     repeating(getBrokerEpoch), oneOf: brokerOrCluster,
 		options: []option{clusterOption, oneName, intervalOption},
 	}, {
 		name: "electMaster", brief: "Makes a replica the master of its group.",
-		run: electMaster,
+		example: "-bn broker-a -b 2",
+		loss:    given("l", loses("Acknowledged messages that replica %s of %s lacks are lost.", "b", "bn")),
+		run:     electMaster,
 		options: []option{
 			controllers, name,
 			required("b", "brokerId", kindInt64, "replica id, as getSyncStateSet shows it"),
-			required("c", "clusterName", kindName, "cluster"),
+			opt("c", "clusterName", kindName, "cluster (default: looked up)"),
 			acceptLossOption,
 		},
 	}, {
 		name: "cleanBrokerMetadata", brief: "Removes retired replicas from the controllers.",
-		run: cleanBrokerMetadata,
+		example: "-bn broker-a -b 3",
+		loss:    cleanBrokerMetadataLoss,
+		run:     cleanBrokerMetadata,
 		options: []option{
 			controllers, name,
 			opt("b", "brokerControllerIdsToClean", kindName, "replica ids, as 1;2 (default all)"),
-			opt("c", "clusterName", kindText, "cluster; required without -l"),
+			opt("c", "clusterName", kindText, "cluster (default: looked up)"),
 			opt("l", "cleanLivingBroker", kindFlag, "also remove running replicas"),
 		},
 	}}
 }
 
-// controllers returns the addresses of -a.
-func (t *tool) controllers() []string {
-	return strings.FieldsFunc(t.opts.text("a"), func(r rune) bool { return r == ';' || r == ' ' })
-}
-
-func (t *tool) forEachController(f func(addr string) error) error {
-	if len(t.controllers()) == 0 {
-		return errors.New("option -a lists no controller")
-	}
-	return adminclient.ForEach(t.controllers(), f)
-}
-
 func getControllerMetaData(t *tool) error {
-	h, err := t.client.ControllerMetadata(t.ctx, t.controllers())
+	controllers, err := t.findControllers("")
+	if err != nil {
+		return err
+	}
+	h, err := t.client.ControllerMetadata(t.ctx, controllers)
 	if err != nil {
 		return err
 	}
@@ -81,7 +80,11 @@ func getControllerMetaData(t *tool) error {
 }
 
 func getControllerConfig(t *tool) error {
-	return t.forEachController(func(addr string) error {
+	controllers, err := t.findControllers("")
+	if err != nil {
+		return err
+	}
+	return adminclient.ForEach(controllers, func(addr string) error {
 		config, err := t.client.ControllerConfig(t.ctx, addr)
 		if err == nil {
 			t.printConfig(addr, config)
@@ -92,15 +95,19 @@ func getControllerConfig(t *tool) error {
 
 func updateControllerConfig(t *tool) error {
 	key, value := t.opts.text("k"), t.opts.text("v")
-	err := t.forEachController(func(addr string) error {
+	controllers, err := t.findControllers("")
+	if err != nil {
+		return err
+	}
+	err = adminclient.ForEach(controllers, func(addr string) error {
 		remark, err := t.client.UpdateControllerConfig(t.ctx, addr, key, value)
 		t.printRemark(addr, remark)
 		return err
 	})
-	return t.confirm(err, "update controller config success!%s\n%s : %s\n", javaList(t.controllers()), key, value)
+	return t.confirm(err, "update controller config success!%s\n%s : %s\n", javaList(controllers), key, value)
 }
 
-// brokerNames returns the name of -b, or else the names in the cluster of -c.
+// brokerNames returns the name of -b, or else the names in the cluster of -c or in all clusters.
 func (t *tool) brokerNames() (names []string, _ error) {
 	if t.opts.has("b") {
 		return []string{t.opts.text("b")}, nil
@@ -117,7 +124,11 @@ func getSyncStateSet(t *tool) error {
 	if err != nil {
 		return err
 	}
-	info, err := t.client.SyncStateSets(t.ctx, t.controllers(), names)
+	var info *body.BrokerReplicasInfo
+	err = t.askLeader(names[0], func(controllers []string) (err error) {
+		info, err = t.client.SyncStateSets(t.ctx, controllers, names)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -187,12 +198,20 @@ func getBrokerEpoch(t *tool) error {
 var acceptLossOption = opt("l", "acceptLoss", kindFlag, "keep this replica's log even if it lacks acknowledged messages")
 
 func electMaster(t *tool) error {
-	cluster, name := t.opts.text("c"), t.opts.text("bn")
+	name := t.opts.text("bn")
+	cluster, err := t.findCluster(name)
+	if err != nil {
+		return err
+	}
 	elect := t.client.ElectMaster
 	if t.opts.has("l") {
 		elect = t.client.AcceptLoss
 	}
-	e, err := elect(t.ctx, t.controllers(), cluster, name, t.opts.int64("b", 0))
+	var e *adminclient.Election
+	err = t.askLeader(name, func(controllers []string) (err error) {
+		e, err = elect(t.ctx, controllers, cluster, name, t.opts.int64("b", 0))
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -204,14 +223,16 @@ func electMaster(t *tool) error {
 	return nil
 }
 
-func cleanBrokerMetadata(t *tool) error {
+func cleanBrokerMetadata(t *tool) (err error) {
 	h := header.CleanControllerBrokerDataRequest{
 		ClusterName: t.opts.text("c"), BrokerName: t.opts.text("bn"),
 		BrokerControllerIdsToClean: t.opts.text("b"), IsCleanLivingBroker: t.opts.has("l"),
 	}
-	if !h.IsCleanLivingBroker && h.ClusterName == "" {
-		return errors.New("missing required option: -c, unless -l is given")
+	if !h.IsCleanLivingBroker { // The controllers need the cluster to tell whether a replica runs.
+		if h.ClusterName, err = t.findCluster(h.BrokerName); err != nil {
+			return err
+		}
 	}
-	err := t.client.CleanBrokerData(t.ctx, t.controllers(), h)
+	err = t.askLeader(h.BrokerName, func(addrs []string) error { return t.client.CleanBrokerData(t.ctx, addrs, h) })
 	return t.confirm(err, "clear broker %s metadata from controller success! \n", h.BrokerName)
 }

@@ -84,20 +84,16 @@ func TestCleanBrokerMetadata(t *testing.T) {
 }
 
 func TestControllerCommandsThatFail(t *testing.T) {
-	leaderless := *quorum
-	leaderless.ControllerLeaderAddress = ""
 	for _, c := range []struct {
 		line    string
 		answers responses
 		err     string
 	}{
-		{"getSyncStateSet -a 127.0.0.1:1", nil, "-b or -c"},
-		{"getSyncStateSet -a 127.0.0.1:1 -b broker-b", responses{code.ControllerGetMetadataInfo: &leaderless},
-			"no controller leads"},
 		{"getSyncStateSet -a 127.0.0.1:1 -b none", responses{code.ControllerGetMetadataInfo: quorum,
 			code.ControllerGetSyncStateData: body.BrokerReplicasInfo{}}, `no broker name "none"`},
 		{"getBrokerEpoch -b none", responses{code.GetBrokerClusterInfo: haClusters}, `the name "none"`},
-		{"cleanBrokerMetadata -a 127.0.0.1:1 -bn broker-b", nil, "-c"},
+		{"cleanBrokerMetadata -a 127.0.0.1:1 -bn broker-b",
+			responses{code.GetBrokerClusterInfo: &refusal{code: code.SystemError}}, "without -c"},
 		{"cleanBrokerMetadata -a 127.0.0.1:1 -bn broker-b -c HaCluster",
 			responses{code.ControllerGetMetadataInfo: quorum,
 				code.CleanBrokerData: &refusal{code: code.ControllerInvalidCleanBrokerMetadata,

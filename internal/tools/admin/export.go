@@ -14,7 +14,8 @@ func exportCommands() []command {
 	dir := opt("f", "filePath", kindText, "output directory (default $TMPDIR/rocketmq/export)")
 	return []command{{
 		name: "exportMetadata", brief: "Writes the topics and consumer groups to a file.",
-		run: exportMetadata, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -f export",
+		run:     exportMetadata, anyOf: brokerOrCluster,
 		options: []option{
 			mastersOption, brokerOption, dir,
 			opt("t", "topic", kindFlag, "only topics"),
@@ -23,10 +24,12 @@ func exportCommands() []command {
 		},
 	}, {
 		name: "exportConfigs", brief: "Writes the configuration of a cluster's masters to a file.",
-		run: exportConfigs, options: []option{required("c", "clusterName", kindName, "cluster"), dir},
+		example: "-c DefaultCluster -f export",
+		run:     exportConfigs, options: []option{required("c", "clusterName", kindName, "cluster"), dir},
 	}, {
 		name: "exportMetrics", brief: "Writes the load and the client versions of a cluster's masters to a file.",
-		run: exportMetrics, options: []option{required("c", "clusterName", kindName, "cluster"), dir},
+		example: "-c DefaultCluster -f export",
+		run:     exportMetrics, options: []option{required("c", "clusterName", kindName, "cluster"), dir},
 	}}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -116,6 +117,7 @@ func withTool(t *testing.T, answers responses, f func(*tool) error) (stdout stri
 	tool := &tool{
 		ctx: t.Context(), clock: clock.NewManual(goldenTime), out: bufio.NewWriter(&out), stderr: &s.stderr,
 		getenv: func(key string) string { return env[key] }, transport: s, tempDir: t.TempDir(),
+		ask: cli.Env{}.Confirm,
 	}
 	err = f(tool)
 	_ = tool.out.Flush()

@@ -2,12 +2,15 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/codec/nearest"
 	"github.com/castor-mq/castor/internal/fastjson"
 )
 
@@ -45,15 +48,44 @@ func writeFile(path string, data []byte) error {
 	return err
 }
 
+// passedOver lists the members of Apache RocketMQ's exports and configuration files that describe
+// their origin.
+var passedOver = []string{"dataVersion", "rocketmqVersion", "@type"}
+
+// decodeFile decodes the JSON of a file, and warns once of each name that has no effect.
+func (t *tool) decodeFile(path string, data []byte, v any) error {
+	const maxWarnings = 20
+	var unknown []string
+	note := func(name string, known []string) {
+		if slices.Contains(passedOver, name) || slices.Contains(unknown, name) || len(unknown) > maxWarnings {
+			return
+		}
+		if unknown = append(unknown, name); len(unknown) > maxWarnings {
+			t.warnf("%s has more unknown members", path)
+		} else {
+			t.warnf("%s: the unknown member %.80q has no effect%s", path, name, memberHint(name, known))
+		}
+	}
+	if err := fastjson.UnmarshalNoting(bytes.TrimPrefix(data, []byte("\uFEFF")), v, note); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+// memberHint suggests the nearest member, or else lists all.
+func memberHint(name string, known []string) string {
+	return cmp.Or(nearest.Hint(name, known), "; the members are "+strings.Join(slices.Sorted(slices.Values(known)), ", "))
+}
+
 // readList reads a file with a non-empty JSON array.
-func readList[T any](path string) ([]T, error) {
+func readList[T any](t *tool, path string) ([]T, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	var list []T
-	if err := fastjson.Unmarshal(bytes.TrimPrefix(data, []byte("\uFEFF")), &list); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	if err := t.decodeFile(path, data, &list); err != nil {
+		return nil, err
 	}
 	if len(list) == 0 {
 		return nil, fmt.Errorf("%s lists nothing", path)

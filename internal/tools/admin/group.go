@@ -15,7 +15,8 @@ func groupCommands() []command {
 	group := required("g", "groupName", kindName, "consumer group")
 	return []command{{
 		name: "updateSubGroup", brief: "Creates or updates a consumer group.",
-		run: updateSubGroup, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -g billing -r 5",
+		run:     updateSubGroup, anyOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, group,
 			opt("s", "consumeEnable", kindBool, "allow consuming (default true)"),
@@ -32,16 +33,20 @@ func groupCommands() []command {
 		},
 	}, {
 		name: "updateSubGroupList", brief: "Creates or updates the consumer groups listed in a file.",
-		run: updateSubGroupList, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -f groups.json",
+		run:     updateSubGroupList, oneOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, required("f", "filename", kindName, "JSON array of groups, or an export"),
 		},
 	}, {
 		name: "getConsumerConfig", brief: "Shows the configuration of a consumer group on every master.",
-		run: getConsumerConfig, options: []option{group},
+		example: "-g billing",
+		run:     getConsumerConfig, options: []option{group},
 	}, {
 		name: "deleteSubGroup", brief: "Deletes a consumer group and, with -c, its retry and dead-letter topics.",
-		run: deleteSubGroup, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -g billing -r true",
+		loss:    deleteSubGroupLoss,
+		run:     deleteSubGroup, anyOf: brokerOrCluster,
 		options: []option{brokerOption, mastersOption, group, opt("r", "removeOffset", kindBool, "delete its offsets")},
 	}}
 }
@@ -86,7 +91,7 @@ func updateSubGroupList(t *tool) error {
 	} else if e != nil {
 		return t.importTable(e, "group", len(e.Groups), t.importGroups)
 	}
-	groups, err := readList[body.SubscriptionGroupConfig](t.opts.text("f"))
+	groups, err := readList[body.SubscriptionGroupConfig](t, t.opts.text("f"))
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
@@ -33,8 +32,8 @@ func (t *tool) readExport() (*exported, error) {
 		return nil, err
 	}
 	e := &exported{}
-	if err := fastjson.Unmarshal(data, e); err != nil {
-		return nil, fmt.Errorf("%s: %w", t.opts.text("f"), err)
+	if err := t.decodeFile(t.opts.text("f"), data, e); err != nil {
+		return nil, err
 	}
 	brokers, err := t.selectedBrokers()
 	names := map[string]bool{}

@@ -15,7 +15,8 @@ import (
 func latencyCommands() []command {
 	return []command{{
 		name: "sendMsgStatus", brief: "Sends messages to a broker and shows the result of each.",
-		run: sendMsgStatus,
+		example: "-b broker-a -c 10",
+		run:     sendMsgStatus,
 		options: []option{
 			required("b", "brokerName", kindName, "broker name"),
 			opt("s", "messageSize", kindInt32, "bytes per message (default 128)"),
@@ -23,7 +24,8 @@ func latencyCommands() []command {
 		},
 	}, {
 		name: "clusterRT", brief: "Shows the mean send latency of every broker, until it is interrupted.",
-		run: clusterRT,
+		example: "-c DefaultCluster -i 0",
+		run:     clusterRT,
 		options: []option{
 			opt("a", "amount", kindInt64, "messages per broker and round (default 100)"),
 			opt("s", "size", kindInt32, "bytes per message (default 128)"),

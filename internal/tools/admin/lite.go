@@ -16,38 +16,44 @@ func liteCommands() []command {
 	group := required("g", "group", kindName, "consumer group")
 	return []command{{
 		name: "getBrokerLiteInfo", brief: "Shows how many lite topics and subscriptions brokers have.",
-		run: getBrokerLiteInfo, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster",
+		run:     getBrokerLiteInfo, oneOf: brokerOrCluster,
 		options: []option{
 			brokerOption, opt("c", "cluster", kindName, mastersOption.brief),
 			opt("d", "showDetail", kindFlag, "list the parent topics and their groups"),
 		},
 	}, {
 		name: "getParentTopicInfo", brief: "Shows a parent's expiration, number of lite topics and groups.",
-		run: getParentTopicInfo, options: []option{parent},
+		example: "-p Sessions",
+		run:     getParentTopicInfo, options: []option{parent},
 	}, {
 		name: "getLiteTopicInfo", brief: "Shows the offsets and the subscribers of a lite topic.",
-		run: getLiteTopicInfo,
+		example: "-p Sessions -l user-42",
+		run:     getLiteTopicInfo,
 		options: []option{
 			parent, required("l", "liteTopic", kindName, "lite topic"),
 			opt("s", "showClientId", kindFlag, "list the subscribers"),
 		},
 	}, {
 		name: "getLiteClientInfo", brief: "Shows a client's subscriptions to lite topics.",
-		run: getLiteClientInfo,
+		example: "-p Sessions -g chat -c 10.0.0.1@4711",
+		run:     getLiteClientInfo,
 		options: []option{
 			parent, group, required("c", "clientId", kindName, "client"),
 			opt("s", "showDetail", kindFlag, "list the lite topics"),
 		},
 	}, {
 		name: "getLiteGroupInfo", brief: "Shows a consumer group's lag in lite topics.",
-		run: getLiteGroupInfo,
+		example: "-p Sessions -g chat -k 5",
+		run:     getLiteGroupInfo,
 		options: []option{
 			parent, group, opt("l", "liteTopic", kindText, "only this lite topic"),
 			opt("k", "topK", kindInt32, "lite topics to list for each broker (default 20)"),
 		},
 	}, {
 		name: "triggerLiteDispatch", brief: "Makes brokers look for a consumer group's backlog in lite topics.",
-		run: triggerLiteDispatch,
+		example: "-p Sessions -g chat",
+		run:     triggerLiteDispatch,
 		options: []option{
 			parent, group, opt("c", "clientId", kindName, "only this client"),
 			opt("b", "brokerName", kindName, "only this broker name"),

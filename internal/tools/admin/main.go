@@ -18,7 +18,9 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/clock/localzone"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/codec/nearest"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // tool is the environment of one command.
@@ -30,6 +32,7 @@ type tool struct {
 	stdin     io.Reader
 	stderr    io.Writer
 	getenv    func(string) string
+	ask       func(ctx context.Context, loss func() string) error // See cli.Env.Confirm.
 	transport adminclient.Transport
 	tempDir   string // The parent directory for message bodies and exports.
 
@@ -58,7 +61,8 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	t := &tool{
 		ctx: ctx, clock: clock.Real{}, out: bufio.NewWriter(stdout), stderr: stderr, getenv: os.Getenv,
 		transport: transport.Conns, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
-		stdin: os.Stdin, terminal: isTerminal(stdout),
+		stdin: os.Stdin, terminal: cli.IsTerminal(stdout),
+		ask: cli.Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm,
 	}
 	err = cmp.Or(t.start(args), t.out.Flush())
 	if errors.Is(err, cluster.ErrNoNameServer) {
@@ -88,7 +92,8 @@ func (t *tool) start(args []string) error {
 	case c == nil && isAbsent(t.name):
 		return fmt.Errorf("%s is a command of RocketMQ's tool that this one does not have", t.name)
 	case c == nil:
-		return fmt.Errorf("there is no command %q; mqadmin help lists them", t.name)
+		return fmt.Errorf("there is no command %q%s; mqadmin help lists them",
+			t.name, nearest.Hint(t.name, commandNames()))
 	}
 	given, warnings, err := parse(c, args[1:])
 	for _, warning := range warnings {
@@ -103,7 +108,13 @@ func (t *tool) start(args []string) error {
 	if err != nil {
 		return err
 	}
+	for _, warning := range auth.ToolWarnings(t.getenv) {
+		t.warnf("%s", warning)
+	}
 	t.configure(credentials)
+	if err := t.askFirst(c); err != nil {
+		return err
+	}
 	if err := c.run(t); err != nil || t.skipped != nil {
 		return cmp.Or(err, t.skipped)
 	}
@@ -113,6 +124,15 @@ func (t *tool) start(args []string) error {
 		}
 	}
 	return nil
+}
+
+// askFirst lets the user of a terminal stop a command that destroys something.
+func (t *tool) askFirst(c *command) error {
+	if c.loss == nil || t.opts.has(yesOption.key()) {
+		return nil
+	}
+	defer clear(t.opts.read) // Only the command itself gives an option an effect.
+	return t.ask(t.ctx, func() string { return c.loss(t) })
 }
 
 // configure sets the client and the time zone from the options and the environment.
@@ -152,7 +172,7 @@ func (t *tool) printCommands() {
 	for _, c := range commands() {
 		t.printf("   %-35s %s\n", c.name, c.brief)
 	}
-	t.printf("\nmqadmin help COMMAND lists the options of a command.\n")
+	t.printf("\nmqadmin help COMMAND lists the options of a command.\n\nExample:\n  mqadmin help topicList\n")
 }
 
 func (t *tool) printUsage(c *command) {
@@ -181,4 +201,5 @@ func (t *tool) printUsage(c *command) {
 		}
 		t.printf(" %-34s %s\n", names, o.brief)
 	}
+	t.printf("\nExample:\n  %s\n", c.exampleLine())
 }

@@ -123,6 +123,7 @@ func (t *tool) printTracks(m *adminclient.Message) error {
 func transactionCommands() []command {
 	return []command{{
 		name: "resumeCheckHalfMessage", brief: "Restarts the checks of a discarded transaction.",
+		example: "-i 7F00000100002A9F0000000000000000",
 		run:     resumeCheckHalfMessage,
 		options: []option{required("i", "msgId", kindName, "id of a message in TRANS_CHECK_MAX_TIME_TOPIC")},
 	}}

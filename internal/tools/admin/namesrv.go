@@ -12,22 +12,29 @@ func namesrvCommands() []command {
 	broker := required("b", "brokerName", kindName, "broker name")
 	return []command{{
 		name: "getNamesrvConfig", brief: "Shows the configuration of the name servers.",
-		run: getNamesrvConfig, json: true,
+		example: "-n 127.0.0.1:9876",
+		run:     getNamesrvConfig, json: true,
 	}, {
 		name: "updateNamesrvConfig", brief: "Changes a configuration key of the name servers.",
-		run: updateNamesrvConfig, options: []option{keyOption, valueOption},
+		example: "-k orderMessageEnable -v true",
+		run:     updateNamesrvConfig, options: []option{keyOption, valueOption},
 	}, {
 		name: "updateKvConfig", brief: "Sets a value in the name servers' key-value store.",
-		run: updateKvConfig, options: []option{namespace, keyOption, valueOption},
+		example: "-s app -k region -v eu",
+		run:     updateKvConfig, options: []option{namespace, keyOption, valueOption},
 	}, {
 		name: "deleteKvConfig", brief: "Deletes a value from the name servers' key-value store.",
-		run: deleteKvConfig, options: []option{namespace, keyOption},
+		example: "-s app -k region",
+		loss:    loses("The value of %s in the namespace %s is deleted.", "k", "s"),
+		run:     deleteKvConfig, options: []option{namespace, keyOption},
 	}, {
 		name: "wipeWritePerm", brief: "Drains a broker group: its queues become read-only in routes.",
+		example: "-b broker-a",
 		run:     func(t *tool) error { return t.changeWritePerm("wipe", t.client.WipeWritePerm) },
 		options: []option{broker},
 	}, {
 		name: "addWritePerm", brief: "Ends the drain of a broker group.",
+		example: "-b broker-a",
 		run:     func(t *tool) error { return t.changeWritePerm("add", t.client.AddWritePerm) },
 		options: []option{broker},
 	}}

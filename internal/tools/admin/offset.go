@@ -11,7 +11,9 @@ func offsetCommands() []command {
 	group := required("g", "group", kindName, "consumer group")
 	return []command{{
 		name: "resetOffsetByTime", brief: "Moves a consumer group's offsets to a point in time.",
-		run: resetOffsetByTime, json: true,
+		example: "-g billing -t Orders -s 2026-03-01T08:30:00Z",
+		loss:    resetLoss,
+		run:     resetOffsetByTime, json: true,
 		options: []option{
 			group, topicOption, routeOption,
 			required("s", "timestamp", kindTime, timeSyntax+"; -1 is the end"),
@@ -22,11 +24,15 @@ func offsetCommands() []command {
 		},
 	}, {
 		name: "skipAccumulatedMessage", brief: "Moves a consumer group's offsets to the end of a topic.",
-		run: skipAccumulatedMessage, json: true,
+		example: "-g billing -t Orders",
+		loss:    resetLoss,
+		run:     skipAccumulatedMessage, json: true,
 		options: []option{group, topicOption, routeOption, opt("f", "force", kindBool, "has no effect")},
 	}, {
 		name: "cloneGroupOffset", brief: "Copies the offsets of one consumer group to another.",
-		run: cloneGroupOffset,
+		example: "-s billing -d billing-v2 -t Orders",
+		loss:    loses("The consumer group %s loses its own offsets in %s.", "d", "t"),
+		run:     cloneGroupOffset,
 		options: []option{
 			required("s", "srcGroup", kindName, "source group"),
 			required("d", "destGroup", kindName, "destination group"),

@@ -47,6 +47,7 @@ var (
 	helpOption     = opt("h", "help", kindFlag, "print this help")
 	namesrvOption  = opt("n", "namesrvAddr", kindText, "name servers, as host:port;host:port (default $NAMESRV_ADDR)")
 	jsonOption     = opt("", "json", kindFlag, "print JSON")
+	yesOption      = opt("", "yes", kindFlag, "do not ask on a terminal")
 	intervalOption = opt("i", "interval", kindInt32, "repeat at this interval in seconds")
 	topicOption    = required("t", "topic", kindName, "topic")
 	keyOption      = required("k", "key", kindName, "key")
@@ -58,6 +59,9 @@ func (c *command) allOptions() []option {
 	all := append(slices.Clone(c.options), helpOption, namesrvOption)
 	if c.json {
 		all = append(all, jsonOption)
+	}
+	if c.loss != nil {
+		all = append(all, yesOption)
 	}
 	return all
 }

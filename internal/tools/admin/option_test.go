@@ -48,6 +48,9 @@ func TestOptionsMatchApache(t *testing.T) {
 			if c.name == "createUser" && o.Short == "p" {
 				o.Required = false // --passwordFile can take its place.
 			}
+			if o.Long == "controllerAddress" || c.name == "electMaster" && o.Short == "c" {
+				o.Required = false // It is looked up.
+			}
 			if o.Group != nil {
 				group, o.Group = o.Group, nil
 			}
@@ -55,7 +58,7 @@ func TestOptionsMatchApache(t *testing.T) {
 		}
 		for _, o := range c.allOptions() {
 			if !slices.Contains([]option{jsonOption, secretsOption, policyTypeOption, acceptLossOption,
-				passwordFileOption}, o) {
+				passwordFileOption, yesOption}, o) {
 				got[o.long] = javaOption{Short: o.short, Long: o.long, HasArg: o.kind != kindFlag, Required: o.required}
 			}
 		}
@@ -138,7 +141,7 @@ func TestParse(t *testing.T) {
 		{line: "resetOffsetByTime -g G -t T -s 2026-11-29#16:00:00:123", want: values{"g": "G", "t": "T",
 			"s": "2026-11-29#16:00:00:123"}},
 		{line: "resetOffsetByTime -g G -t T -s yesterday", err: "option -s wants now"},
-		{line: "resetOffsetByTime -g G -t T -s 2026-11-29", err: "option -s wants now"},
+		{line: "resetOffsetByTime -g G -t T -s 29.11.2026", err: "option -s wants now"},
 		{line: "printMsg -t T --subExpression TagA", want: values{"t": "T", "s": "TagA"}},
 		{line: "brokerConsumeStats -b B -l 99999999999", want: values{"b": "B", "l": "99999999999"}},
 	} {

@@ -3,9 +3,7 @@ package admin
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,38 +11,16 @@ import (
 	"unicode"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // printf writes to standard output. The writer keeps its first error, which Main reports.
 func (t *tool) printf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if t.terminal {
-		text = escapeControls(text)
+		text = cli.EscapeControls(text)
 	}
 	_, _ = t.out.WriteString(text)
-}
-
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}
-
-// escapeControls keeps the text of clients from controlling a terminal. It leaves line ends and tabs.
-// The escapes are also valid in JSON.
-func escapeControls(text string) string {
-	var b strings.Builder
-	for _, r := range text { // An invalid byte, which may be a control code, becomes U+FFFD.
-		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
-			fmt.Fprintf(&b, `\u%04x`, r)
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
 }
 
 // warnf writes one line to standard error.
@@ -204,16 +180,24 @@ func repeating(run func(*tool) error) func(*tool) error {
 			if err := t.out.Flush(); err != nil {
 				return err
 			}
-			timer := t.clock.NewTimer(interval)
-			select {
-			case <-timer.C:
+			if t.sleep(interval) {
 				if result := run(t); result == nil || t.ctx.Err() == nil {
 					err = result
 				}
-			case <-t.ctx.Done():
-				timer.Stop()
 			}
 		}
 		return err
+	}
+}
+
+// sleep waits, and reports whether it was not interrupted.
+func (t *tool) sleep(d time.Duration) bool {
+	timer := t.clock.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-t.ctx.Done():
+		return false
 	}
 }

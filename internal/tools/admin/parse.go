@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/codec/nearest"
 )
 
 // parser accepts the command lines that Commons CLI's DefaultParser accepts, with the same result.
@@ -49,7 +51,11 @@ func (p *parser) parseOption(word string) error {
 	} else if len(matches) > 1 {
 		return fmt.Errorf("ambiguous option: %s could be %s or %s", name, matches[0].long, matches[1].long)
 	}
-	unrecognized := fmt.Errorf("unrecognized option: %s", word)
+	var names []string
+	for _, o := range p.options {
+		names = append(names, o.spellings()...)
+	}
+	unrecognized := fmt.Errorf("unrecognized option: %s%s", word, nearest.Hint(word[:len(word)-len(text)]+name, names))
 	if doubleDash || text == "" {
 		return unrecognized
 	}

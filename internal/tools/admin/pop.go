@@ -11,7 +11,8 @@ import (
 func popCommands() []command {
 	return []command{{
 		name: "setConsumeMode", brief: "Makes a consumer group pull or pop a topic.",
-		run: setConsumeMode, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -t Orders -g billing -m POP",
+		run:     setConsumeMode, anyOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption,
 			required("t", "topicName", kindName, "topic"),
@@ -21,7 +22,8 @@ func popCommands() []command {
 		},
 	}, {
 		name: "exportPopRecord", brief: "Makes a Java broker move its POP state from RocksDB into its CommitLog.",
-		run: exportPopRecord, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -d true",
+		run:     exportPopRecord, anyOf: brokerOrCluster,
 		options: []option{brokerOption, mastersOption, opt("d", "dryRun", kindBool, "only list the brokers")},
 	}}
 }

@@ -14,7 +14,8 @@ import (
 func progressCommands() []command {
 	return []command{{
 		name: "consumerProgress", brief: "Shows the offsets of a consumer group, or the lag of all groups.",
-		run: consumerProgress, json: true,
+		example: "-g billing",
+		run:     consumerProgress, json: true,
 		options: []option{
 			opt("g", "groupName", kindName, "consumer group (default all)"),
 			opt("t", "topicName", kindText, "with -g, only this topic"),

@@ -21,7 +21,8 @@ func queryCommands() []command {
 	charset := opt("f", "bodyFormat", kindText, "print the body, decoded from this charset")
 	return []command{{
 		name: "queryMsgById", brief: "Shows a message by its offset id.",
-		run: queryMsgByID,
+		example: "-t Orders -i 7F00000100002A9F0000000000000000",
+		run:     queryMsgByID,
 		options: []option{
 			topicOption, required("i", "msgId", kindName, "ids, separated by commas"),
 			group, client, charset, routeOption,
@@ -30,7 +31,8 @@ func queryCommands() []command {
 		},
 	}, {
 		name: "queryMsgByKey", brief: "Finds messages by key.",
-		run: queryMsgByKey, json: true,
+		example: "-t Orders -k order-42",
+		run:     queryMsgByKey, json: true,
 		options: []option{
 			topicOption, required("k", "msgKey", kindName, "key"), routeOption,
 			opt("b", "beginTimestamp", kindInt64, begin), opt("e", "endTimestamp", kindInt64, end),
@@ -40,7 +42,8 @@ func queryCommands() []command {
 		},
 	}, {
 		name: "queryMsgByUniqueKey", brief: "Shows a message by the id that its producer assigned.",
-		run: queryMsgByUniqueKey,
+		example: "-t Orders -i 7F0000013A5C18B4AAC2054E61A90000",
+		run:     queryMsgByUniqueKey,
 		options: []option{
 			topicOption, required("i", "msgId", kindName, "message id"), group, client, routeOption,
 			opt("a", "showAll", kindFlag, "show up to 32 messages with this id"),
@@ -48,7 +51,8 @@ func queryCommands() []command {
 		},
 	}, {
 		name: "queryMsgByOffset", brief: "Shows the message at an offset of a queue.",
-		run: queryMsgByOffset,
+		example: "-t Orders -b broker-a -i 0 -o 42",
+		run:     queryMsgByOffset,
 		options: []option{
 			topicOption, required("b", "brokerName", kindName, "broker name"),
 			required("i", "queueId", kindInt32, "queue"), required("o", "offset", kindInt64, "offset"),
@@ -56,7 +60,8 @@ func queryCommands() []command {
 		},
 	}, {
 		name: "queryCq", brief: "Shows ConsumeQueue entries and the results of a group's filter.",
-		run: queryCq,
+		example: "-t Orders -q 0 -i 42",
+		run:     queryCq,
 		options: []option{
 			topicOption, required("q", "queue", kindInt32, "queue"), required("i", "index", kindInt64, "first offset"),
 			opt("c", "count", kindInt32, "number of entries (default 10)"),

@@ -22,12 +22,16 @@ func quotaCommands() []command {
 	}
 	return []command{{
 		name: "updateQuota", brief: "Sets quotas of users, topics or consumer groups.", run: updateQuota,
-		oneOf: brokerOrCluster, options: append(target, limits...),
+		example: "-c DefaultCluster -s User:alice --messagesIn 1000",
+		oneOf:   brokerOrCluster, options: append(target, limits...),
 	}, {
 		name: "deleteQuota", brief: "Removes all quotas of users, topics or consumer groups.", run: deleteQuota,
-		oneOf: brokerOrCluster, options: target,
+		example: "-c DefaultCluster -s User:alice",
+		loss:    loses("All quotas of %s are deleted.", "s"),
+		oneOf:   brokerOrCluster, options: target,
 	}, {
 		name: "listQuota", brief: "Lists quotas and their use.", run: listQuota, oneOf: brokerOrCluster, json: true,
+		example: "-c DefaultCluster",
 		options: []option{brokerOption, mastersOption, opt("s", "subject", kindText, "part of a subject")},
 	}}
 }

@@ -24,7 +24,8 @@ func readCommands() []command {
 	tags := opt("s", "subExpression", kindText, "only these tags, as TagA || TagB")
 	return []command{{
 		name: "printMsg", brief: "Prints the messages of a topic.",
-		run: printMsg,
+		example: "-t Orders -b -15m",
+		run:     printMsg,
 		options: []option{
 			topicOption, charset, tags, begin, end,
 			opt("d", "printBody", kindBool, "print the bodies (default true)"),
@@ -32,7 +33,8 @@ func readCommands() []command {
 		},
 	}, {
 		name: "printMsgByQueue", brief: "Prints or counts the messages of a queue.",
-		run: printMsgByQueue,
+		example: "-t Orders -a broker-a -i 0 -p true",
+		run:     printMsgByQueue,
 		options: []option{
 			topicOption, required("a", "brokerName", kindName, "broker name"),
 			required("i", "queueId", kindInt32, "queue"), charset, tags, begin, end,
@@ -42,7 +44,8 @@ func readCommands() []command {
 		},
 	}, {
 		name: "consumeMessage", brief: "Reads and prints messages of a topic without committing offsets.",
-		run: consumeMessage,
+		example: "-t Orders -c 10",
+		run:     consumeMessage,
 		options: []option{
 			topicOption, opt("b", "brokerName", kindName, "only this broker name"),
 			opt("i", "queueId", kindInt32, "with -b, only this queue"),

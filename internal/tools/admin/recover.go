@@ -19,17 +19,20 @@ func recoveryCommands() []command {
 	end := opt("e", "endTimestamp", kindTime, "only those stored before this time")
 	return []command{{
 		name: "previewResetOffset", brief: "Shows how many messages resetOffsetByTime would skip or replay.",
-		run: previewResetOffset, json: true,
+		example: "-g billing -t Orders -s -2h",
+		run:     previewResetOffset, json: true,
 		options: []option{
 			group, topicOption, required("s", "timestamp", kindTime, timeSyntax+"; -1 is the end"),
 			opt("f", "force", kindBool, "also move offsets forward (default true)"),
 		},
 	}, {
 		name: "exportDeadLetters", brief: "Writes a consumer group's dead letters as JSON Lines.",
+		example: "-g billing -b -1d -f dead.jsonl",
 		run:     exportDeadLetters,
 		options: []option{group, begin, end, opt("f", "file", kindText, "a new file (default: standard output)")},
 	}, {
 		name: "resendDeadLetters", brief: "Delivers a consumer group's dead letters again.", run: resendDeadLetters,
+		example: "-g billing -b -1d",
 		options: []option{
 			group, begin, end, opt("o", "originalTopic", kindBool, "send to the original topics, for all their groups"),
 		},

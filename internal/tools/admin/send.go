@@ -17,7 +17,8 @@ const sendRowFormat = "%-32v  %-4v  %-20v    %v"
 func sendCommands() []command {
 	return []command{{
 		name: "sendMessage", brief: "Sends a message.",
-		run: sendMessage, json: true,
+		example: "-t Orders -k order-42 -p hello",
+		run:     sendMessage, json: true,
 		options: []option{
 			topicOption, required("p", "body", kindText, "body"),
 			opt("k", "key", kindText, "keys, separated by spaces"), opt("c", "tags", kindText, "tag"),
@@ -27,7 +28,8 @@ func sendCommands() []command {
 		},
 	}, {
 		name: "checkMsgSendRT", brief: "Sends messages and shows the latency of each.",
-		run: checkMsgSendRT, json: true,
+		example: "-t Orders -a 10",
+		run:     checkMsgSendRT, json: true,
 		options: []option{
 			topicOption, opt("a", "amount", kindInt64, "number of messages (default 100)"),
 			opt("s", "size", kindInt32, "bytes per message (default 128)"),

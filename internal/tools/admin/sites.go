@@ -5,7 +5,9 @@ import "errors"
 func siteCommands() []command {
 	return []command{{
 		name: "reviveSite", brief: "Revives the site that has lost the quorum, and fences the other. Castor only.",
-		run: reviveSite,
+		example: "-a 127.0.0.1:9878 -z east",
+		loss:    loses("The other site is fenced. Messages that did not reach the zone %s are lost.", "z"),
+		run:     reviveSite,
 		options: []option{
 			required("a", "controllerAddress", kindName, "one surviving controller"),
 			required("z", "zone", kindName, "brokerZone of the surviving replicas"),
@@ -13,6 +15,8 @@ func siteCommands() []command {
 		},
 	}, {
 		name: "reviveQuorum", brief: "Makes a quorum of one from a controller that has lost its quorum. Castor only.",
+		example: "-a 127.0.0.1:9878",
+		loss:    loses("The other controllers are fenced. Decisions that did not reach %s are lost.", "a"),
 		run:     reviveQuorum,
 		options: []option{required("a", "controllerAddress", kindName, "one surviving controller or DLedger member")},
 	}}

@@ -23,11 +23,13 @@ func staticCommands() []command {
 	}
 	return []command{{
 		name: "updateStaticTopic", brief: "Creates a static topic, or gives it more queues.",
-		run: updateStaticTopic, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -t Orders -qn 16",
+		run:     updateStaticTopic, oneOf: brokerOrCluster,
 		options: append(slices.Clone(options), required("qn", "totalQueueNum", kindInt32, "number of queues")),
 	}, {
 		name: "remappingStaticTopic", brief: "Spreads the queues of a static topic over some groups.",
-		run: remappingStaticTopic, oneOf: brokerOrCluster, options: options,
+		example: "-b broker-a,broker-b -t Orders",
+		run:     remappingStaticTopic, oneOf: brokerOrCluster, options: options,
 	}}
 }
 
@@ -100,7 +102,11 @@ func (t *tool) followStaticFile(change adminclient.StaticChange) error {
 	if err != nil {
 		return err
 	}
-	saved, err := adminclient.ParseStaticFile(change.Topic, data)
+	var file adminclient.StaticFile
+	if err := t.decodeFile(path, data, &file); err != nil {
+		return err
+	}
+	saved, err := file.Layout(change.Topic)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

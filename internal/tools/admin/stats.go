@@ -13,14 +13,16 @@ import (
 func statsCommands() []command {
 	return []command{{
 		name: "statsAll", brief: "Shows the traffic of every topic and consumer group.",
-		run: statsAll, json: true,
+		example: "-t Orders",
+		run:     statsAll, json: true,
 		options: []option{
 			opt("a", "activeTopic", kindFlag, "only topics with traffic in the last day"),
 			opt("t", "topic", kindText, "only this topic"),
 		},
 	}, {
 		name: "brokerConsumeStats", brief: "Shows the offsets of every consumer group on a broker.",
-		run: brokerConsumeStats, json: true,
+		example: "-b 127.0.0.1:10911 -l 1000",
+		run:     brokerConsumeStats, json: true,
 		options: []option{
 			required("b", "brokerAddr", kindName, "broker, as host:port"),
 			opt("t", "timeoutMillis", kindInt64, "request timeout (default 50000)"),

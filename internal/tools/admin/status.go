@@ -16,7 +16,8 @@ import (
 func statusCommands() []command {
 	return []command{{
 		name: "status", brief: "Checks that every broker group can take sends and fail over. Castor only.",
-		run: repeating(status), json: true,
+		example: "-i 5",
+		run:     repeating(status), json: true,
 		options: []option{
 			opt("c", "clusterName", kindText, "only this cluster"),
 			opt("a", "controllerAddress", kindName, "controllers to ask besides those that the brokers name"),

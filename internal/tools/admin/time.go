@@ -1,13 +1,16 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
-const timeSyntax = "now, Unix milliseconds, or yyyy-MM-dd#HH:mm:ss:SSS"
+const timeSyntax = "now, -15m, ISO 8601, Unix milliseconds, or yyyy-MM-dd#HH:mm:ss:SSS"
 
 // The layouts in which Apache's tool prints times.
 const (
@@ -29,7 +32,8 @@ func parseTime(s string, now time.Time, zone *time.Location) (int64, error) {
 	}
 	match := datePattern.FindStringSubmatch(s)
 	if match == nil {
-		return 0, fmt.Errorf("%q is not a time", s)
+		t, err := cli.ParseTime(s, now, zone, cli.Past)
+		return max(0, t.UnixMilli()), err
 	}
 	var fields [7]int
 	for i, limit := range []int{9999, 12, 31, 24, 60, 60, 999} {
@@ -66,8 +70,11 @@ func wallToUnix(wall int64, zone *time.Location) int64 {
 // timeOption returns the value of a kindTime option. A date needs a known time zone.
 func (t *tool) timeOption(key string) (int64, error) {
 	s := t.opts.text(key)
-	if t.zoneErr != nil && datePattern.MatchString(s) {
-		return 0, fmt.Errorf("cannot read the date %s: %w", s, t.zoneErr)
+	if t.zoneErr != nil {
+		_, err := cli.ParseTime(s, time.Time{}, nil, cli.Past)
+		if errors.Is(err, cli.ErrNoZone) || datePattern.MatchString(s) {
+			return 0, fmt.Errorf("cannot read the date %s: %w", s, t.zoneErr)
+		}
 	}
 	return parseTime(s, t.clock.Now(), t.zone)
 }

@@ -11,7 +11,8 @@ var timerEngines = map[string]string{"F": "FILE_TIME_WHEEL", "R": "ROCKSDB_TIMEL
 func timerCommands() []command {
 	return []command{{
 		name: "switchTimerEngine", brief: "Selects the engine for timer messages. A Castor broker has only F.",
-		run: switchTimerEngine, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -e F",
+		run:     switchTimerEngine, oneOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, required("e", "engineType", kindText, "F for files, R for RocksDB"),
 		},

@@ -15,19 +15,24 @@ import (
 func topicCommands() []command {
 	return []command{{
 		name: "topicList", brief: "Lists all topics and, with -c, their clusters and consumer groups.",
-		run: topicList, json: true,
+		example: "-n 127.0.0.1:9876",
+		run:     topicList, json: true,
 		options: []option{opt("c", "clusterModel", kindFlag, "show clusters and groups, and omit retry topics")},
 	}, {
 		name: "topicRoute", brief: "Shows the brokers and queue counts of a topic.",
-		run: topicRoute, json: true, options: []option{topicOption, opt("l", "list", kindFlag, "print a table")},
+		example: "-t Orders -l",
+		run:     topicRoute, json: true, options: []option{topicOption, opt("l", "list", kindFlag, "print a table")},
 	}, {
 		name: "topicStatus", brief: "Shows the offsets of a topic's queues.",
-		run: topicStatus, json: true, options: []option{topicOption, routeOption},
+		example: "-t Orders",
+		run:     topicStatus, json: true, options: []option{topicOption, routeOption},
 	}, {
 		name: "topicClusterList", brief: "Lists the clusters that have a topic.",
-		run: topicClusterList, options: []option{topicOption},
+		example: "-t Orders",
+		run:     topicClusterList, options: []option{topicOption},
 	}, {
 		name: "allocateMQ", brief: "Shows how the given consumers would share a topic's queues.",
+		example: "-t Orders -i 10.0.0.1,10.0.0.2",
 		run:     allocateMQ,
 		options: []option{topicOption, required("i", "ipList", kindName, "consumer addresses, separated by commas")},
 	}}

@@ -19,7 +19,9 @@ func topicUpdateCommands() []command {
 	const permHelp = "2 for writing, 4 for reading, 6 for both"
 	return []command{{
 		name: "updateTopic", brief: "Creates or updates a topic.",
-		run: updateTopic, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -t Orders -r 16 -w 16",
+		loss:    updateTopicLoss,
+		run:     updateTopic, oneOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, topicOption,
 			opt("r", "readQueueNums", kindInt32, "read queues (default 8)"),
@@ -32,29 +34,39 @@ func topicUpdateCommands() []command {
 		},
 	}, {
 		name: "updateTopicList", brief: "Creates or updates the topics listed in a file.",
-		run: updateTopicList, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -f topics.json",
+		run:     updateTopicList, oneOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, required("f", "filename", kindName, "JSON array of topics, or an export"),
 		},
 	}, {
 		name: "updateTopicPerm", brief: "Makes a topic readable, writable or both.",
-		run: updateTopicPerm, anyOf: brokerOrCluster,
+		example: "-c DefaultCluster -t Orders -p 4",
+		run:     updateTopicPerm, anyOf: brokerOrCluster,
 		options: []option{brokerOption, mastersOption, topicOption, required("p", "perm", kindInt32, permHelp)},
 	}, {
 		name: "deleteTopic", brief: "Deletes a topic from a cluster and from the name servers.",
-		run: deleteTopic, options: []option{topicOption, required("c", "clusterName", kindName, "cluster")},
+		example: "-c DefaultCluster -t Orders",
+		loss:    deleteTopicLoss,
+		run:     deleteTopic, options: []option{topicOption, required("c", "clusterName", kindName, "cluster")},
 	}, {
 		name: "emptyTopic", brief: "Hides all messages that a topic has now, for good. Castor only.",
-		run: emptyTopic, options: []option{topicOption, required("c", "clusterName", kindName, "cluster")},
+		example: "-c DefaultCluster -t Orders",
+		loss:    emptyTopicLoss,
+		run:     emptyTopic, options: []option{topicOption, required("c", "clusterName", kindName, "cluster")},
 	}, {
 		name: "updateOrderConf", brief: "Sets, shows or deletes the fixed queue list of an ordered topic.",
-		run: updateOrderConf,
+		example: "-t Orders -m put -v 'broker-a:8;broker-b:8'",
+		loss:    updateOrderConfLoss,
+		run:     updateOrderConf,
 		options: []option{
 			topicOption, required("m", "method", kindText, "put, get or delete"),
 			opt("v", "orderConf", kindText, "with put, broker:queues;broker:queues"),
 		},
 	}}
 }
+
+const defaultQueues = 8
 
 func updateTopic(t *tool) error {
 	const flagUnit, flagUnitSub = 1, 2
@@ -63,8 +75,9 @@ func updateTopic(t *tool) error {
 		return err
 	}
 	c := &body.TopicConfig{
-		TopicName: t.opts.text("t"), ReadQueueNums: t.opts.int32("r", 8), WriteQueueNums: t.opts.int32("w", 8),
-		Perm: t.opts.int32("p", rocketmq.PermRead|rocketmq.PermWrite), Order: t.opts.bool("o", false),
+		TopicName: t.opts.text("t"), ReadQueueNums: t.opts.int32("r", defaultQueues),
+		WriteQueueNums: t.opts.int32("w", defaultQueues),
+		Perm:           t.opts.int32("p", rocketmq.PermRead|rocketmq.PermWrite), Order: t.opts.bool("o", false),
 		TopicFilterType: "SINGLE_TAG", Attributes: attributes,
 	}
 	if t.opts.bool("u", false) {
@@ -159,7 +172,7 @@ func updateTopicList(t *tool) error {
 		}
 		return t.importTable(e, "topic", len(e.Topics)+len(e.Static), t.importTopics)
 	}
-	topics, err := readList[body.TopicConfig](t.opts.text("f"))
+	topics, err := readList[body.TopicConfig](t, t.opts.text("f"))
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,8 @@ import (
 func traceCommands() []command {
 	return []command{{
 		name: "queryMsgTraceById", brief: "Shows who has sent and consumed a message, from its trace.",
-		run: queryMsgTraceByID,
+		example: "-i 7F0000013A5C18B4AAC2054E61A90000",
+		run:     queryMsgTraceByID,
 		options: []option{
 			required("i", "msgId", kindName, "the id that the producer assigned"),
 			opt("t", "traceTopic", kindName, "trace topic (default "+rocketmq.TraceTopic+")"),

@@ -28,27 +28,34 @@ var (
 func userCommands() []command {
 	return []command{{
 		name: "createUser", brief: "Creates a user.", run: createUser, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -u alice --passwordFile alice.secret",
 		options: []option{
 			brokerOption, mastersOption, usernameOption, passwordOption, passwordFileOption, userTypeOption,
 		},
 	}, {
 		name: "updateUser", brief: "Changes a user's password, type or status.",
-		run: updateUser, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -u alice -s disable",
+		run:     updateUser, oneOf: brokerOrCluster,
 		options: []option{
 			brokerOption, mastersOption, usernameOption, passwordOption, passwordFileOption,
 			userTypeOption, opt("s", "userStatus", kindName, "enable or disable"),
 		},
 	}, {
 		name: "deleteUser", brief: "Deletes a user and its rules.", run: deleteUser, oneOf: brokerOrCluster,
+		example: "-c DefaultCluster -u alice",
+		loss:    loses("The user %s and its rules are deleted, and its clients are refused.", "u"),
 		options: []option{brokerOption, mastersOption, usernameOption},
 	}, {
 		name: "getUser", brief: "Shows a user.", run: getUser, oneOf: brokerOrCluster, json: true,
+		example: "-c DefaultCluster -u alice",
 		options: []option{brokerOption, mastersOption, opt("u", "username", kindName, "user"), secretsOption},
 	}, {
 		name: "listUser", brief: "Lists users.", run: listUser, oneOf: brokerOrCluster, json: true,
+		example: "-c DefaultCluster",
 		options: []option{brokerOption, mastersOption, opt("f", "filter", kindText, "part of a name"), secretsOption},
 	}, {
 		name: "copyUser", brief: "Copies users with their passwords to another broker.", run: copyUser,
+		example: "-f 10.0.0.1:10911 -t 10.0.0.2:10911",
 		options: []option{
 			copyFromOption, copyToOption, opt("u", "usernames", kindName, "users, with commas (default all)"),
 		},

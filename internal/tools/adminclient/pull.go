@@ -38,6 +38,7 @@ type PullOptions struct {
 type PullResult struct {
 	Status     PullStatus
 	NextOffset int64
+	MaxOffset  int64 // The end of the queue.
 	Messages   []*Message
 }
 
@@ -62,7 +63,7 @@ func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult,
 	if h.NextBeginOffset <= o.Offset && (status == Found || status == NoMatch) {
 		return nil, fmt.Errorf("broker %s does not get past offset %d", q.Addr, o.Offset)
 	}
-	result := &PullResult{Status: status, NextOffset: h.NextBeginOffset}
+	result := &PullResult{Status: status, NextOffset: h.NextBeginOffset, MaxOffset: h.MaxOffset}
 	if status != Found {
 		return result, nil
 	}

@@ -1,10 +1,8 @@
 package adminclient
 
 import (
-	"bytes"
 	"fmt"
 
-	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -36,12 +34,8 @@ func (l *StaticLayout) Files(want []StaticQueue, epoch int64) (before, after *St
 	return before, after
 }
 
-// ParseStaticFile returns the layout of a topic in a file of either tool.
-func ParseStaticFile(topic string, data []byte) (*StaticLayout, error) {
-	var f StaticFile
-	if err := fastjson.Unmarshal(bytes.TrimPrefix(data, []byte("\uFEFF")), &f); err != nil {
-		return nil, err
-	}
+// Layout returns the layout of a topic in a file of either tool.
+func (f *StaticFile) Layout(topic string) (*StaticLayout, error) {
 	if f.Topic != topic {
 		return nil, fmt.Errorf("it describes the topic %q, not %q", f.Topic, topic)
 	}

@@ -358,7 +358,11 @@ func FuzzStaticFile(f *testing.F) {
 	_, after := l.Files(check.Must(l.Spread([]string{"b"})), 7)
 	f.Add(fastjson.Marshal(after))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		saved, err := ParseStaticFile("T", data)
+		var file StaticFile
+		if fastjson.Unmarshal(data, &file) != nil {
+			return
+		}
+		saved, err := file.Layout("T")
 		if err != nil {
 			return
 		}

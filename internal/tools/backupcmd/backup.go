@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/backup"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 const (
@@ -26,16 +27,15 @@ const (
 // Backup runs `castor backup`. Messages go to stderr, because stdout may carry the backup.
 func Backup(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor backup", flag.ContinueOnError)
-	flags.SetOutput(stderr)
 	file := flags.String("c", "", "a broker's properties `file`, for namesrvAddr, brokerName and the TLS settings")
 	nameServers := flags.String("n", "", "name server `addresses`, separated by semicolons")
 	group := flags.String("g", "", "the `brokerName` of the group, whose master is copied")
 	addr := flags.String("b", "", "copy the replica at this `address` instead")
 	path := flags.String("o", "", "the `file` to create, or - for standard output")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
-	if flags.NArg() > 0 || *path == "" || *file+*group+*addr == "" || *addr != "" && *group+*nameServers != "" {
+	if *path == "" || *file+*group+*addr == "" || *addr != "" && *group+*nameServers != "" {
 		return errors.New("usage: castor backup (-c FILE | -n NAMESRV -g BROKERNAME | -b ADDRESS) -o FILE")
 	}
 	cfg, err := loadConfig(*file, map[string]string{"namesrvAddr": *nameServers, "brokerName": *group})

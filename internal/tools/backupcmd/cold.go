@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -26,7 +27,6 @@ const coldUsage = "usage: castor cold (list [-check] | read [-t TOPIC]) (-c FILE
 // Cold runs `castor cold`, which needs only the folder or bucket and never changes it.
 func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor cold", flag.ContinueOnError)
-	flags.SetOutput(stderr)
 	file := flags.String("c", "", "a broker's properties `file`, for coldStorePath and the objectStore keys")
 	dir := flags.String("dir", "", "the `folder` of cold storage, instead of the file's coldStorePath")
 	prefix := flags.String("k", "", "only the objects whose key has this `prefix`, such as CLUSTER/BROKER/")
@@ -36,11 +36,11 @@ func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		verb, args = args[0], args[1:]
 	}
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
 	fits := verb == "list" && *topic == "" || verb == "read" && !*check
-	if !fits || flags.NArg() > 0 || *file+*dir == "" {
+	if !fits || *file+*dir == "" {
 		return errors.New(coldUsage)
 	}
 	objects, err := openColdStorage(*file, *dir)

@@ -13,20 +13,20 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/backup"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // Restore runs `castor restore`.
 func Restore(ctx context.Context, args []string, stdin io.Reader, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor restore", flag.ContinueOnError)
-	flags.SetOutput(stderr)
 	file := flags.String("c", "", "the properties `file` of the broker that will use the store")
 	root := flags.String("dir", "", "the `folder` of the store, instead of the file's storePathRootDir")
 	path := flags.String("i", "", "the backup `file`, or - for standard input")
 	check := flags.Bool("check", false, "only verify the backup")
-	if err := flags.Parse(args); err != nil {
+	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
-	if hasTarget := *file+*root != ""; flags.NArg() > 0 || *path == "" || hasTarget == *check {
+	if hasTarget := *file+*root != ""; *path == "" || hasTarget == *check {
 		return errors.New("usage: castor restore -i FILE (-c FILE | -dir FOLDER | -check)")
 	}
 	in := stdin

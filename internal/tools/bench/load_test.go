@@ -19,7 +19,7 @@ import (
 func (b *fakeBroker) load(t *testing.T, out any, args ...string) int {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	rc := run(t.Context(), append(args, "-n", b.addr, "-t", "T", "--json"), &stdout, &stderr)
+	rc := Main(t.Context(), append(args, "-n", b.addr, "-t", "T", "--json"), &stdout, &stderr)
 	if stdout.Len() == 0 {
 		t.Fatalf("exit code %d: %s", rc, stderr.String())
 	}
@@ -230,7 +230,7 @@ func TestWrongUsage(t *testing.T) {
 		"send -b h -t T --seconds 0", "send -b h -t T --messages 5 --warmup 1", "pull -b h -t T --batch 0",
 	} {
 		var stdout, stderr bytes.Buffer
-		rc := run(t.Context(), strings.Fields(args), &stdout, &stderr)
+		rc := Main(t.Context(), strings.Fields(args), &stdout, &stderr)
 		if rc == 0 || stderr.Len() == 0 || stdout.Len() > 0 {
 			t.Errorf("%q: exit code %d, %s%s", args, rc, stdout.String(), stderr.String())
 		}

@@ -7,36 +7,13 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
-
-const usage = `castor bench LOAD -n NAMESRV|-b BROKER -t TOPIC [FLAG ...]
-
-Loads a broker over its remoting port, checks every answer, and prints rates, latencies and processor time.
-
-  send      producers, in a closed loop (--inflight) or an open loop (--rate)
-  pull      a consumer of messages in memory; fills the topic first
-  read      a consumer that reads the messages in TOPIC once, from the oldest
-  txn       transactions: a half message and its commit
-  pop       POP consumers that acknowledge their messages; fills the topic first
-  lite-send producers that spread their messages over the lite topics of TOPIC
-  lite-pop  consumers that receive and acknowledge what lite-send has sent
-  latency   time from producer to long-polling consumer
-  timer     producers of timer messages
-  lateness  time from when a timer message is due to long-polling consumer
-  catchup   latency of a producer alone and beside a consumer of old messages in TOPIC
-  elections simulated groups on new controllers and a new name server lose a third of their masters
-
-No other producer may use the topic meanwhile. castor bench LOAD -h lists the flags of a load.
-The exit code is 1 if an answer was wrong or nothing was acknowledged.
-`
 
 // options are the flags of all loads; each load registers those that it has.
 type options struct {
@@ -81,6 +58,7 @@ type outcome interface{ failed() bool }
 // load is a subcommand of castor bench.
 type load struct {
 	name  string
+	brief string
 	flags func(f *flag.FlagSet, o *options)
 	run   func(ctx context.Context, t *target, o *options) (outcome, error)
 	print func(w io.Writer, out outcome)
@@ -91,62 +69,69 @@ func loads() []load {
 		return func(w io.Writer, out outcome) { out.(*Result).print(w, title) }
 	}
 	return []load{
-		{"send", plainSendFlags, benchSend, single("send")},
-		{"pull", pullFlags, benchPull, single("pull")},
-		{"read", readFlags, benchRead, single("read")},
-		{"txn", transactionFlags, benchTransactions, single("transactions")},
-		{"pop", popFlags, benchPop, single("pop")},
-		{"lite-send", liteSendFlags, benchLiteSend, single("lite send")},
-		{"lite-pop", litePopFlags, benchLitePop, single("lite pop")},
-		{"latency", latencyFlags, benchLatency, single("delivery")},
-		{"timer", timerFlags, timed(benchSend), single("timer send")},
-		{"lateness", latenessFlags, timed(benchLatency), single("lateness")},
-		{"catchup", catchupFlags, benchCatchup, printCatchup},
-		{"elections", electionFlags, benchElections, printElections},
+		{"send", "producers, in a closed loop (--inflight) or an open loop (--rate)",
+			plainSendFlags, benchSend, single("send")},
+		{"pull", "a consumer of messages in memory; fills the topic first",
+			pullFlags, benchPull, single("pull")},
+		{"read", "a consumer that reads the messages in TOPIC once, from the oldest",
+			readFlags, benchRead, single("read")},
+		{"txn", "transactions: a half message and its commit",
+			transactionFlags, benchTransactions, single("transactions")},
+		{"pop", "POP consumers that acknowledge their messages; fills the topic first",
+			popFlags, benchPop, single("pop")},
+		{"lite-send", "producers that spread their messages over the lite topics of TOPIC",
+			liteSendFlags, benchLiteSend, single("lite send")},
+		{"lite-pop", "consumers that receive and acknowledge what lite-send has sent",
+			litePopFlags, benchLitePop, single("lite pop")},
+		{"latency", "time from producer to long-polling consumer",
+			latencyFlags, benchLatency, single("delivery")},
+		{"timer", "producers of timer messages",
+			timerFlags, timed(benchSend), single("timer send")},
+		{"lateness", "time from when a timer message is due to long-polling consumer",
+			latenessFlags, timed(benchLatency), single("lateness")},
+		{"catchup", "latency of a producer alone and beside a consumer of old messages in TOPIC",
+			catchupFlags, benchCatchup, printCatchup},
+		{"elections", "simulated groups on new controllers and a new name server lose a third of their masters",
+			electionFlags, benchElections, printElections},
 	}
 }
 
-// Main runs the load that args name. It returns the exit code: 0, 1 for a failure, or 2 for a usage
-// error.
-func Main(args []string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	return run(ctx, args, os.Stdout, os.Stderr)
-}
-
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	if len(args) == 0 {
-		fmt.Fprint(stderr, usage)
-		return 2
-	}
+// Command describes castor bench. Its exit code is 1 for a failure, or 2 for a usage error.
+func Command(env cli.Env) cli.Command {
+	const details = `It checks every answer, and prints rates, latencies and processor time. No other producer may use
+the topic meanwhile. The exit code is 1 if an answer was wrong or nothing was acknowledged.`
+	bench := cli.Command{Name: "bench", Brief: "load a broker and check every answer", Details: details}
 	for _, l := range loads() {
-		if l.name == args[0] {
-			return l.main(ctx, args[1:], stdout, stderr)
+		c := cli.Command{
+			Name: l.name, Brief: l.brief, Details: details,
+			Example: "castor bench " + l.name + " -n 127.0.0.1:9876 -t Bench",
+			Run:     func(ctx context.Context, args []string) error { return l.main(ctx, args, env.Stdout) },
 		}
+		if l.name == "elections" {
+			c.Example = "castor bench elections -n 127.0.0.1:9876 -controllers 127.0.0.1:9878 -groups 300"
+		}
+		bench.Sub = append(bench.Sub, c)
 	}
-	fmt.Fprint(stderr, usage)
-	return 2
+	return bench
 }
 
-func (l *load) main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+// Main runs the load that args name, and returns the exit code.
+func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	castor := cli.Command{Name: "castor", Sub: []cli.Command{Command(cli.Env{Stdout: stdout})}}
+	return castor.Main(ctx, append([]string{"bench"}, args...), stdout, stderr)
+}
+
+func (l *load) main(ctx context.Context, args []string, stdout io.Writer) error {
 	var o options
 	f := flag.NewFlagSet("castor bench "+l.name, flag.ContinueOnError)
-	f.SetOutput(stderr)
 	commonFlags(f, &o)
 	l.flags(f, &o)
-	if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
-		return 0
-	} else if err != nil {
-		return 2
-	}
-	if f.NArg() > 0 {
-		fmt.Fprintf(stderr, "unexpected argument %q\n", f.Arg(0))
-		return 2
+	if err := cli.Parse(f, args); err != nil {
+		return &cli.Exit{Code: 2, Err: err}
 	}
 	out, err := l.start(ctx, &o)
 	if err != nil {
-		fmt.Fprintf(stderr, "castor bench %s: %v\n", l.name, err)
-		return 1
+		return fmt.Errorf("%s: %w", l.name, err)
 	}
 	if o.json {
 		_ = json.NewEncoder(stdout).Encode(out) // The exit code does not depend on the output.
@@ -154,9 +139,9 @@ func (l *load) main(ctx context.Context, args []string, stdout, stderr io.Writer
 		l.print(stdout, out)
 	}
 	if out.failed() {
-		return 1
+		return &cli.Exit{Code: 1}
 	}
-	return 0
+	return nil
 }
 
 func (l *load) start(ctx context.Context, o *options) (outcome, error) {

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // plan describes the rounds to run.
@@ -47,12 +49,10 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 		`it gets the name server and a topic, and prints "ok BODY" or "fail REASON" for each send`)
 	soakTime := fs.Duration("soak", 0, "instead of rounds, run every kind of message on small disks for this long, "+
 		"and check that no resource grows; only -dir and -set apply")
-	if err := fs.Parse(args); err != nil {
+	if err := cli.Parse(fs, args); err != nil {
 		return err
 	}
 	switch {
-	case fs.NArg() > 0:
-		return errors.New("unexpected argument " + fs.Arg(0))
 	case *list:
 		for _, f := range knownFaults(o.mode) {
 			printf(out, "%-19s %s\n", f.name, f.description)

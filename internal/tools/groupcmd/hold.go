@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -106,15 +107,15 @@ func (t *tool) agree(question string, yes, keysMove bool, o *holdOptions) error 
 	if yes {
 		return nil
 	}
-	agreed, err := t.confirm(question)
+	agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question)
 	if agreed && keysMove && !o.noHold {
 		var hold bool
-		hold, err = t.confirm(fmt.Sprintf(
+		hold, err = cli.Ask(t.ctx, t.stdin, t.stdout, fmt.Sprintf(
 			"Hold the sends of the ordered topics for %v and until their consumers have caught up?", o.routeWait))
 		o.noHold = !hold
 	}
 	if err != nil || !agreed {
-		return errors.Join(errors.New("nothing was changed"), err)
+		return errors.Join(cli.ErrDeclined, err)
 	}
 	return nil
 }

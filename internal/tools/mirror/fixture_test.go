@@ -182,7 +182,7 @@ func (s *site) prepare(to *site, args ...string) *instance {
 	if len(args) == 0 || args[0] != "-topics" {
 		args = append(args, "-topics", "T")
 	}
-	o, err := parseOptions(append(args, "-from", s.addr, "-to", to.addr), io.Discard)
+	o, err := parseOptions(append(args, "-from", s.addr, "-to", to.addr))
 	check.NoError(s.t, err)
 	o.tick, o.leaseTime = 50*time.Millisecond, time.Second
 	source, sourceClient := s.connection()

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"io"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -91,6 +90,6 @@ func TestOffsetsOnTheWayBackNeedEveryDestination(t *testing.T) {
 }
 
 func TestGoneNeedsAName(t *testing.T) {
-	_, err := parseOptions([]string{"status", "-gone", ","}, io.Discard)
+	_, err := parseOptions([]string{"status", "-gone", ","})
 	contains(t, err.Error(), "the list is empty")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,13 +12,18 @@ import (
 
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// Main runs castor mirror. Tables go to stdout and the log to stderr. It returns flag.ErrHelp after
-// it has printed the usage.
+// Main runs castor mirror. Tables go to stdout and the log to stderr.
 func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bool), stdout, stderr io.Writer) error {
-	o, err := parseOptions(args, stdout)
+	o, err := parseOptions(args)
+	if err == nil && o.rewind && !o.dryRun && !o.yes {
+		err = cli.Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm(ctx, func() string {
+			return "The groups lose the progress that they have made at the target, and receive those messages again."
+		})
+	}
 	if err != nil {
 		return err
 	}

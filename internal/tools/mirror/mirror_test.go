@@ -281,7 +281,7 @@ func TestBadCommandLines(t *testing.T) {
 		"-topics DefaultCluster": "system topic", "-topics A,,B": "not a topic name", "-topics T:A": "given twice",
 		"-skip T/0": "topic/broker/queue/offset", "-parallel 0": "-parallel must", "stats": "unexpected argument",
 		"-from nowhere": "missing port", "-metrics 80": "HOST:PORT", "-to-cluster X": `cluster "X"`,
-		"offsets -groups ,": "empty", "-h": "MIRROR_FROM_", "offsets -ignore pop": "none of retries, pops",
+		"offsets -groups ,": "empty", "-topic T": `"-topics"?`, "offsets -ignore pop": "none of retries, pops",
 		"status -ignore all": "need -wait", "status -accept-loss -1": "must not be negative",
 	}) {
 		contains(t, a.command(b, strings.Fields(args)...), want)

@@ -1,10 +1,10 @@
 package mirror
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"net"
 	"regexp"
 	"slices"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -27,16 +28,26 @@ const (
 	defaultLeaseTime = 3 * time.Second
 )
 
-const usage = `usage: castor mirror [status|offsets] -from NAMESRV -to NAMESRV -topics A,B [OPTIONS]
-
-Copies topics continuously from one cluster to another, Castor or Apache RocketMQ.
-  status    prints the lag and the losses of each queue; with -wait it is the gate of a cut-over
-  offsets   translates the offsets of consumer groups for a cut-over
-
+// Command describes castor mirror, which run runs by calling Main.
+func Command(run func(context.Context, []string) error) cli.Command {
+	const (
+		sides   = " -from old:9876 -to new:9876 -topics Orders,Payments"
+		details = `Either cluster may be Castor or Apache RocketMQ. -from, -to and -topics are required.
 Credentials and TLS come from ROCKETMQ_ACCESS_KEY, ROCKETMQ_SECRET_KEY, TLS_CONFIG_FILE and
-CASTOR_CLUSTER_SECRET_FILE. With the prefix MIRROR_FROM_ or MIRROR_TO_ they apply to one side.
-
-`
+CASTOR_CLUSTER_SECRET_FILE. With the prefix MIRROR_FROM_ or MIRROR_TO_ they apply to one side.`
+	)
+	return cli.Command{
+		Name: "mirror", Brief: "copy topics continuously to another cluster", Details: details,
+		Run: run, Optional: true, Example: "castor mirror" + sides,
+		Sub: []cli.Command{{
+			Name: commandStatus, Brief: "print each queue's lag and losses; with -wait it is the gate of a cut-over",
+			Details: details, Example: "castor mirror status" + sides + " -wait 5m",
+		}, {
+			Name: commandOffsets, Brief: "translate the offsets of consumer groups for a cut-over",
+			Details: details, Example: "castor mirror offsets" + sides + " -dry-run",
+		}},
+	}
+}
 
 var (
 	topicPattern = regexp.MustCompile(`^[%|a-zA-Z0-9_-]{1,127}$`)
@@ -60,13 +71,13 @@ type options struct {
 	groups, ignored []string
 	gone            []string // Broker groups of the source.
 	dryRun, rewind  bool
+	yes             bool
 
 	// tick is the period of lookups, renewals and retries. All instances must agree on both times.
 	tick, leaseTime time.Duration
 }
 
-// parseOptions returns flag.ErrHelp after it has written the usage to help.
-func parseOptions(args []string, help io.Writer) (options, error) {
+func parseOptions(args []string) (options, error) {
 	o := options{
 		topics: map[string][]string{}, skip: map[body.MessageQueue][]int64{},
 		reportInterval: 10 * time.Second, tick: defaultTick, leaseTime: defaultLeaseTime,
@@ -74,18 +85,9 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	if len(args) > 0 && (args[0] == commandStatus || args[0] == commandOffsets) {
 		o.command, args = args[0], args[1:]
 	}
-	fs := o.flags()
-	fs.SetOutput(io.Discard)
-	switch err := fs.Parse(args); {
-	case errors.Is(err, flag.ErrHelp):
-		_, _ = io.WriteString(help, usage)
-		fs.SetOutput(help)
-		fs.PrintDefaults()
-		return o, err
+	switch err := cli.Parse(o.flags(), args); {
 	case err != nil:
 		return o, err
-	case fs.NArg() > 0:
-		return o, fmt.Errorf("unexpected argument %q; castor mirror -h shows the usage", fs.Arg(0))
 	case len(o.from) == 0 || len(o.to) == 0 || len(o.topics) == 0:
 		return o, errors.New("give -from NAMESRV, -to NAMESRV and -topics A,B")
 	case slices.ContainsFunc(o.from, func(addr string) bool { return slices.Contains(o.to, addr) }):
@@ -124,6 +126,7 @@ func (o *options) flags() *flag.FlagSet {
 	case commandOffsets:
 		fs.BoolVar(&o.dryRun, "dry-run", false, "print the offsets without storing them")
 		fs.BoolVar(&o.rewind, "rewind", false, "disregard the offsets that the groups have at the target")
+		fs.BoolVar(&o.yes, "yes", false, "with -rewind, do not ask on a terminal")
 	}
 	if o.command != commandCopy {
 		fs.Func("groups", "consumer `groups` separated by commas (default: all)", namesInto(&o.groups))

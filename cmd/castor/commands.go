@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"os"
+
+	"github.com/castor-mq/castor/cmd/castor/internal/portkeeper"
+	"github.com/castor-mq/castor/cmd/castor/internal/watchdog"
+	"github.com/castor-mq/castor/internal/tools/admin"
+	"github.com/castor-mq/castor/internal/tools/bench"
+	"github.com/castor-mq/castor/internal/tools/chaos"
+	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/tools/groupcmd"
+	"github.com/castor-mq/castor/internal/tools/mirror"
+)
+
+// serverCommands returns the commands that run servers.
+func serverCommands() []cli.Command {
+	return []cli.Command{{
+		Name: "dev", Brief: "run a whole cluster in this process and watch a message travel", Run: runDev,
+		Example: "castor dev -dir /tmp/castor",
+	}, {
+		Name: "namesrv", Alias: "mqnamesrv", Brief: "run a name server", Run: runNamesrv,
+		Example: "castor namesrv -c namesrv.conf",
+	}, {
+		Name: "broker", Alias: "mqbroker", Brief: "run a broker", Run: runBroker,
+		Example: "castor broker -n 127.0.0.1:9876 -c broker.conf",
+	}, {
+		Name: "controller", Alias: "mqcontroller", Brief: "run a controller, which elects masters", Run: runController,
+		Example: "castor controller -c controller.conf",
+	}, {
+		Name: "container", Alias: "mqbrokercontainer", Brief: "run several brokers in one process", Run: runContainer,
+		Example: "castor container -c container.conf -b broker-a.conf:broker-b.conf",
+	}, {
+		Name: "proxy", Alias: "mqproxy", Brief: "run a proxy, which serves gRPC clients", Run: runProxy,
+		Example: "castor proxy -n 127.0.0.1:9876",
+	}, {
+		Name: "console", Brief: "serve the web console", Run: runConsole,
+		Example: "castor console -n 127.0.0.1:9876",
+	}, {
+		Name: "shutdown", Alias: "mqshutdown", Brief: "stop the brokers, name servers or controllers of this user",
+		Run: runShutdown, Operands: shutdownOperands, Example: "castor shutdown broker -wait 2m",
+	}}
+}
+
+// operatorCommands returns the commands that administer a cluster or a store.
+func operatorCommands() []cli.Command {
+	return []cli.Command{{
+		Name: "admin", Alias: "mqadmin", Brief: "administer brokers and name servers",
+		OwnHelp: true, Sub: admin.Commands(),
+		Run: func(ctx context.Context, args []string) error {
+			return &cli.Exit{Code: admin.Main(ctx, args, os.Stdout, os.Stderr)}
+		},
+	}, {
+		Name: "doctor", Brief: "check a store or a running broker and say what is wrong", Run: runDoctor,
+		Example: "castor doctor -b 127.0.0.1:10911\ncastor doctor -c broker.conf",
+	}, {
+		Name: "group", Brief: "change the groups of a running cluster", Run: runGroup, Sub: groupcmd.Commands(),
+	}, {
+		Name: "backup", Brief: "copy a running group's messages and state to a file", Run: runBackup,
+		Example: "castor backup -n 127.0.0.1:9876 -g broker-a -o broker-a.backup",
+	}, {
+		Name: "restore", Brief: "build a store from a backup, or verify one", Run: runRestore,
+		Example: "castor restore -i broker-a.backup -check\ncastor restore -i broker-a.backup -c broker.conf",
+	}, {
+		Name: "store", Brief: "export a store's metadata for a Java broker, or import a DLedger store",
+		Sub: []cli.Command{{
+			Name: "export", Brief: "write a stopped broker's topics, groups and offsets as a Java broker's files",
+			Run: runStoreExport, Example: "castor store export -c broker.conf",
+		}, {
+			Name: "import", Brief: "convert a DLedger store of Apache RocketMQ",
+			Run: runStoreImport, Example: "castor store import -c broker.conf -to /var/lib/castor/store",
+		}},
+	}, {
+		Name: "cold", Brief: "list or read the objects in cold storage, without a broker", Run: runCold,
+		Sub: []cli.Command{
+			{Name: "list", Brief: "list the objects", Example: "castor cold list -c broker.conf -check"},
+			{Name: "read", Brief: "print their messages", Example: "castor cold read -c broker.conf -t Orders"},
+		},
+	}, mirror.Command(runMirror), bench.Command(cli.OS()), {
+		Name: "chaos", Brief: "break a cluster of processes in many ways and check that nothing acknowledged is lost",
+		Run:     func(ctx context.Context, args []string) error { return chaos.Main(ctx, args, os.Stdout) },
+		Example: "castor chaos -list\ncastor chaos -rounds 4",
+	}}
+}
+
+// installationCommands returns the commands about this binary, and those that it runs itself.
+func installationCommands() []cli.Command {
+	return []cli.Command{{
+		Name: "completion", Brief: "print the script that completes castor and mqadmin in a shell", Run: runCompletion,
+		Operands: shells, Example: "castor completion bash > ~/.local/share/bash-completion/completions/castor",
+	}, {
+		Name: "scripts", Brief: "write mqbroker and the other mq* scripts beside this binary", Run: runScripts,
+		Example: "castor scripts -dir /usr/local/bin",
+	},
+		{Name: "version", Brief: "print the version", Run: runVersion, Example: "castor version"},
+		{Name: "chaos-broker", Run: runChaosBroker},
+		{Name: "chaos-container", Run: runChaosContainer},
+		{Name: "chaos-controller", Run: runChaosController},
+		{Name: portkeeper.Command, Run: func(context.Context, []string) error { return portkeeper.Main() }},
+		{Name: "watchdog", Run: func(_ context.Context, args []string) error { return watchdog.Main(args) }},
+	}
+}

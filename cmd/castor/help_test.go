@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"flag"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/manual"
+	"github.com/castor-mq/castor/internal/tools/cli"
+)
+
+func runCastor(t *testing.T, args ...string) (exit int, stdout, stderr string) {
+	var out, errOut strings.Builder
+	return program().Main(t.Context(), args, &out, &errOut), out.String(), errOut.String()
+}
+
+// helpPaths returns the words that lead to each command. Package admin tests mqadmin's.
+func helpPaths(c *cli.Command) [][]string {
+	paths := [][]string{nil}
+	for _, sub := range c.Sub {
+		if sub.Brief != "" && !sub.OwnHelp {
+			for _, path := range helpPaths(&sub) {
+				paths = append(paths, append([]string{sub.Name}, path...))
+			}
+		}
+	}
+	return paths
+}
+
+func TestEveryHelpTextHasAnExampleThatParses(t *testing.T) {
+	for _, path := range helpPaths(program()) {
+		exit, help, stderr := runCastor(t, append(slices.Clone(path), "-h")...)
+		_, example, _ := strings.Cut(help, "\nExample:\n")
+		if exit != 0 || stderr != "" || !strings.Contains(example, strings.Join(append([]string{"castor"}, path...), " ")) {
+			t.Errorf("%q: exit code %d, stderr %q, example %q", path, exit, stderr, example)
+		}
+		for _, args := range [][]string{append([]string{"help"}, path...), append(slices.Clone(path), "--help")} {
+			if exit, again, _ := runCastor(t, args...); exit != 0 || again != help {
+				t.Errorf("%q: exit code %d, and another text than for -h", args, exit)
+			}
+		}
+		for _, line := range manual.Commands(map[string]string{"help": "```\n" + example + "```"}) {
+			in := program().Resolve(line.Args)
+			if _, err := cli.ParseOperands(flagsOf(t, in), in.Args, in.Operands); err != nil {
+				t.Errorf("%v: %v", line, err)
+			}
+		}
+	}
+}
+
+func flagsOf(t *testing.T, in cli.Invocation) *flag.FlagSet {
+	flags := in.Flags(t.Context())
+	if flags == nil {
+		t.Fatalf("%q does not return its flags", in.Path)
+	}
+	return flags
+}
+
+func TestMistypedNamesGetASuggestion(t *testing.T) {
+	for line, want := range map[string]string{
+		"stauts": `"status"?`, "group retier x": `"retire"?`, "store exprot": `"export"?`, "bench sned": `"send"?`,
+		"mirror ofsets": `"offsets"?`, "cold lsit": `"list"?`, "shutdown brokr": `"broker"?`,
+		"completion zhs": `"zsh"?`, "consume T -folow": `"-follow"?`, "broker --log-levle x": `"-log-level"?`,
+		"backup -O x": `"-o"?`, "bench send --secnds 1": `"-seconds"?`, "store": "export, import",
+	} {
+		if exit, stdout, stderr := runCastor(t, strings.Fields(line)...); exit == 0 || stdout != "" ||
+			!strings.Contains(stderr, want) {
+			t.Errorf("%s: exit code %d, %q, %q", line, exit, stdout, stderr)
+		}
+	}
+}
+
+func TestCompletion(t *testing.T) {
+	lookup := func(_ context.Context, nameServers string, kind cli.Kind) []string {
+		return []string{string(kind) + "." + nameServers}
+	}
+	for line, want := range map[string]string{
+		"con": "controller container console consume", "chaos": "chaos", "help sta": "status",
+		"group re": "retire rebalance", "mirror ": "status offsets", "mirror -to": "-to -to-cluster -topics",
+		"mirror offsets -re": "-rewind", "consume --f": "--f --follow --from", "consume -json ": "topic.",
+		"consume -n 'h1' T -group ": "group.h1", "group retire ": "brokername.", "shutdown na": "namesrv",
+		"broker -c ": "files", "bundle -o ": "files", "status -j": "-json", "version ": "",
+		"mqadmin topicR": "topicRoute", "admin help topicR": "topicRoute", "mqadmin TOPICROUTE --l": "--list",
+		"mqadmin deleteSubGroup -n=h2 -g ": "group.h2", "mqadmin deleteTopic -t T -c ": "cluster.",
+		"mqadmin updateTopicList -f ": "files",
+	} {
+		candidates, ok := program().Complete(t.Context(), strings.Split(line, " "), lookup)
+		var got []string
+		for _, c := range candidates {
+			got = append(got, c.Word)
+		}
+		if !ok {
+			got = append(got, "files")
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%q: got %q, want %q", line, got, want)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package adminclient
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// Deliver is Send that follows a failover, and succeeds only if the message is acknowledged. All
+// attempts carry the same id, so a deduplicating topic stores the message once.
+func (c *Client) Deliver(ctx context.Context, q *Queue, m Outgoing) error {
+	props := map[string]string{message.PropUniqueKey: newMessageID(c.Clock.Now())}
+	maps.Copy(props, m.Properties)
+	m.Properties = props
+	return c.followFailover(ctx, q, func() error {
+		result, err := c.Send(ctx, *q, m)
+		if err == nil && result.Status != sendStatuses[code.Success] {
+			err = fmt.Errorf("the send ended with %s", result.Status)
+		}
+		return err
+	})
+}
+
+// CommittedOffset returns a group's offset in a queue, or -1 if it has none.
+func (c *Client) CommittedOffset(ctx context.Context, q Queue, group string) (int64, error) {
+	req := request{Code: code.QueryConsumerOffset, Header: &header.QueryConsumerOffsetRequest{
+		ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, TopicRequest: q.addressing(),
+	}}
+	h, err := cluster.Header[header.QueryConsumerOffsetResponse](c.Call(ctx, q.Addr, req))
+	if Code(err) == code.QueryNotFound {
+		return -1, nil
+	}
+	return h.Offset, err
+}
+
+// Diagnostics returns an item of package diagnostics from any kind of server. The duration is that
+// of a processor profile.
+func (c *Client) Diagnostics(ctx context.Context, addr, item string, d time.Duration) ([]byte, error) {
+	req := request{Code: code.GetDiagnostics, Body: []byte(item), Timeout: statsTimeout}
+	if item == diagnostics.ItemCPU {
+		req.Body, req.Timeout = fmt.Append(req.Body, " ", d.String()), req.Timeout+d
+	}
+	r, err := c.Call(ctx, addr, req)
+	if err != nil {
+		return nil, err
+	}
+	return r.Body, nil
+}

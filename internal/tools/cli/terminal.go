@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode"
+
+	"golang.org/x/sys/unix"
+)
+
+// Env is the environment of a command.
+type Env struct {
+	Getenv         func(string) string
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+}
+
+// OS returns the environment of this process.
+func OS() Env { return Env{os.Getenv, os.Stdin, os.Stdout, os.Stderr} }
+
+// Notef writes a line to standard error.
+func (e Env) Notef(format string, args ...any) {
+	_, _ = fmt.Fprintln(e.Stderr, EscapeControls(fmt.Sprintf(format, args...)))
+}
+
+// control calls f with the descriptor of a stream, if it is a file. Unlike Fd, it leaves its mode.
+func control(stream any, f func(fd int) bool) (result bool) {
+	if file, ok := stream.(*os.File); ok {
+		if raw, err := file.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { result = f(int(fd)) })
+		}
+	}
+	return result
+}
+
+// IsTerminal reports whether a stream is a terminal. Other devices, such as /dev/null, are not.
+func IsTerminal(stream any) bool {
+	return control(stream, func(fd int) bool {
+		_, err := unix.IoctlGetWinsize(fd, unix.TIOCGWINSZ)
+		return err == nil
+	})
+}
+
+// ReaderLeft reports whether w is a pipe whose other end has been closed.
+func ReaderLeft(w io.Writer) bool {
+	return control(w, func(fd int) bool {
+		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}
+		_, err := unix.Poll(fds, 0)
+		return err == nil && fds[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
+	})
+}
+
+// EscapeControls keeps the text of clients from controlling a terminal. It leaves line ends and
+// tabs. The escapes are also valid in JSON.
+func EscapeControls(text string) string {
+	var b strings.Builder
+	for _, r := range text { // An invalid byte, which may be a control code, becomes U+FFFD.
+		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
+			fmt.Fprintf(&b, `\u%04x`, r)
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// Print writes text to standard output, with EscapeControls if that is a terminal.
+func (e Env) Print(text string) error {
+	if IsTerminal(e.Stdout) {
+		text = EscapeControls(text)
+	}
+	_, err := io.WriteString(e.Stdout, text)
+	return err
+}
+
+// YesVariable, if it is not empty, has the effect of the flag that skips a question.
+const YesVariable = "CASTOR_ASSUME_YES"
+
+// ErrDeclined is the result of a question that was not answered with yes.
+var ErrDeclined = errors.New("nothing was changed")
+
+// Confirm tells what a command is about to destroy and asks whether to go on, if a person is there
+// to answer. Otherwise it returns nil without calling loss. An empty loss needs no question.
+func (e Env) Confirm(ctx context.Context, loss func() string) error {
+	inBackground := func(fd int) bool { // A read would stop the process.
+		group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+		return err == nil && group != unix.Getpgrp()
+	}
+	attended := IsTerminal(e.Stdin) && IsTerminal(e.Stdout) && IsTerminal(e.Stderr) && !control(e.Stdin, inBackground)
+	if !attended || e.Getenv(YesVariable) != "" {
+		return nil
+	}
+	text := loss()
+	if text == "" {
+		return nil
+	}
+	if yes, _ := Ask(ctx, e.Stdin, e.Stderr, text+"\nGo on?"); !yes {
+		return ErrDeclined
+	}
+	return nil
+}
+
+// Ask asks a question that is answered with yes or no. It reads no more than one line.
+func Ask(ctx context.Context, in io.Reader, out io.Writer, question string) (bool, error) {
+	_, _ = fmt.Fprintf(out, "%s [y/n] ", EscapeControls(question))
+	read := make(chan string, 1)
+	go func() { // An interrupt does not end a read from a terminal.
+		const maxAnswerBytes = 256
+		var line []byte
+		for b := make([]byte, 1); len(line) < maxAnswerBytes; line = append(line, b[0]) {
+			if _, err := io.ReadFull(in, b); err != nil || b[0] == '\n' {
+				break
+			}
+		}
+		read <- strings.ToLower(strings.TrimSpace(string(line)))
+	}()
+	select {
+	case <-ctx.Done():
+		return false, context.Canceled
+	case answer := <-read:
+		if yes := answer == "y" || answer == "yes"; yes || answer == "n" || answer == "no" {
+			return yes, nil
+		}
+		return false, errors.New("answer y or n, or give -yes")
+	}
+}

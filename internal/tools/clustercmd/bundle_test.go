@@ -1,0 +1,130 @@
+package clustercmd
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/internal/tools/dev"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// bundle runs the command, and returns the files of its archive. Profiles are decompressed.
+func (s *shell) bundle(flags string) map[string]string {
+	name := filepath.Join(s.t.TempDir(), "bundle.tar.gz")
+	s.ok("bundle -o "+name+" "+flags, "")
+	check.Equal(s.t, "mode", check.Must(os.Stat(name)).Mode(), 0o600)
+	s.fails("bundle -o "+name, "", "file exists")
+	archive := tar.NewReader(check.Must(gzip.NewReader(bytes.NewReader(check.Must(os.ReadFile(name))))))
+	files := map[string]string{}
+	for h, err := archive.Next(); !errors.Is(err, io.EOF); h, err = archive.Next() {
+		check.NoError(s.t, err)
+		var content io.Reader = archive
+		if path.Ext(h.Name) == ".pprof" {
+			content = check.Must(gzip.NewReader(archive))
+		}
+		_, name, _ := strings.Cut(h.Name, "/")
+		files[name] = string(check.Must(io.ReadAll(content)))
+	}
+	return files
+}
+
+func TestBundle(t *testing.T) {
+	t.Parallel()
+	const planted = "PLANTED"
+	secretFile := filepath.Join(t.TempDir(), "secret")
+	check.NoError(t, os.WriteFile(secretFile, []byte(strings.Repeat(planted, 5)), 0o600))
+	encoder := zapcore.NewConsoleEncoder(zap.NewProductionEncoderConfig())
+	log := zap.New(zapcore.NewCore(encoder, zapcore.AddSync(&diagnostics.Log), zap.DebugLevel))
+	servers, err := dev.Start(t.Context(), dev.Options{
+		Dir: t.TempDir(), Log: log, Brokers: 2, Controllers: 1, SecretFile: secretFile, Keys: map[string]string{
+			"mappedFileSizeCommitLog": "8388608", "authenticationEnabled": "true", "authorizationEnabled": "true",
+			"initAuthenticationUser": `{"username":"root","password":"PLANTED-root"}`,
+			"objectStoreSecretKey":   "PLANTED-s3", "objectStoreEndpoint": "https://me:PLANTED@127.0.0.1/?t=PLANTED",
+			"tls.server.keyPassword": "PLANTED-tls", "metricsGrpcExporterHeader": "token:PLANTED",
+		},
+	})
+	t.Cleanup(func() { check.NoError(t, servers.Stop()) })
+	check.NoError(t, err)
+	root := testcluster.NewClient(t, nil).As("root", "PLANTED-root")
+	s := &shell{&testcluster.Cluster{Cluster: servers, Client: root}, t, map[string]string{
+		"NAMESRV_ADDR": servers.Names, cluster.SecretVariable: secretFile,
+		"ROCKETMQ_ACCESS_KEY": "root", "ROCKETMQ_SECRET_KEY": "PLANTED-root",
+	}}
+	s.AwaitInSync(2)
+	master := s.AwaitMaster("")
+	check.Eventually(t, "a send", func() bool { exit, _, _ := s.run("produce T", "PLANTED-body"); return exit == 0 })
+	s.OK(master, code.AuthCreateUser, &header.CreateUserRequest{Username: "alice"},
+		[]byte(`{"username":"alice","password":"PLANTED-alice","userType":"Normal"}`))
+	log.Warn("configuration", zap.Stringer("finding", conf.Finding{Kind: conf.Unknown, Key: "secrt", Value: planted}))
+
+	files := s.bundle("-cpu 50ms")
+	for name, text := range files {
+		if i := strings.Index(text, planted); i >= 0 {
+			t.Errorf("%s has %q", name, text[max(0, i-80):i+len(planted)])
+		}
+	}
+	folder := func(kind, addr string) string { return kind + "-" + strings.ReplaceAll(addr, ":", "_") }
+	folders := []string{
+		folder("namesrv", s.Names), folder("controller", s.Controllers[0]),
+		folder("broker-a", s.Brokers[0].Addr), folder("broker-a", s.Brokers[1].Addr),
+	}
+	for _, dir := range folders {
+		for name, want := range map[string]string{
+			"config.properties": "bindAddress=127.0.0.1", "log.txt": "secrt=******", "goroutines.txt": "remoting",
+			"heap.pprof": "inuse_space", "cpu.pprof": "nanoseconds",
+		} {
+			check.Equal(t, dir+"/"+name+" has "+want, strings.Contains(files[dir+"/"+name], want), true)
+		}
+	}
+	check.Equal(t, "topics", strings.Contains(files[folder("broker-a", master)+"/topics.json"], `"T"`), true)
+	check.Equal(t, "missing", strings.Count(files["missing.txt"], "\n"), 1)
+	for _, item := range []string{"", "cpu", "cpu 31s", "cpu -1s", "../log"} {
+		check.Equal(t, item, code.Response(s.Reply(master, code.GetDiagnostics, nil, []byte(item)).Code), code.InvalidParameter)
+	}
+
+	// A user who may read the configuration, but is no super user and no member, gets no log.
+	s.OK(master, code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:alice"}, []byte(`{"subject":"User:alice",
+		"policies":[{"entries":[{"resource":"Cluster:*","actions":["All"],"decision":"Allow"}]}]}`))
+	s.env = map[string]string{"NAMESRV_ADDR": s.Names, "ROCKETMQ_ACCESS_KEY": "alice", "ROCKETMQ_SECRET_KEY": "PLANTED-alice"}
+	for _, b := range s.Brokers {
+		check.Eventually(t, "the rule", func() bool {
+			return root.As("alice", "PLANTED-alice").Reply(b.Addr, code.GetBrokerConfig, nil, nil).Code == 0
+		})
+	}
+	files = s.bundle("-cpu 50ms")
+	check.Equal(t, "the configuration", files[folder("broker-a", master)+"/config.properties"] != "", true)
+	for _, dir := range folders {
+		_, rest, _ := strings.Cut(files["missing.txt"], dir+"/")
+		if line, _, _ := strings.Cut(rest, "\n"); files[dir+"/log.txt"] != "" ||
+			!strings.Contains(line, "log.txt, goroutines.txt, heap.pprof, cpu.pprof: CODE: 16") {
+			t.Errorf("%s: missing.txt is %s", dir, files["missing.txt"])
+		}
+	}
+	s.Kill(s.Brokers[1])
+	s.Ended(s.Brokers[1])
+	check.Equal(t, "a dead server is listed", strings.Contains(s.bundle("-cpu 0")["missing.txt"], folders[3]+": "), true)
+}
+
+func TestSecretsOfApacheServersAreMasked(t *testing.T) {
+	got := redact(configText(map[string]string{"initAuthenticationUser": "x", "url": "http://u:p@h/?a=b&c=d", "k": "v"}))
+	if strings.ContainsAny(strings.ReplaceAll(string(got), "http", ""), "xpbd") || !strings.Contains(string(got), "k=v") {
+		t.Errorf("%s", got)
+	}
+}

@@ -1,0 +1,86 @@
+// Package clustercmd implements the everyday commands of castor for a running cluster: status,
+// find, produce, consume and bundle.
+package clustercmd
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"time"
+
+	"github.com/castor-mq/castor/internal/codec/nearest"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
+)
+
+// tool is the environment of one command.
+type tool struct {
+	cli.Env
+	client  *adminclient.Client
+	operand string
+}
+
+// definition adds a command's flags, and returns what runs once they are parsed.
+type definition func(*flag.FlagSet) func(context.Context, *tool) error
+
+// Commands returns the commands, which run in env.
+func Commands(env cli.Env) []cli.Command {
+	return []cli.Command{bind(env, defineStatus, cli.Command{
+		Name: "status", Brief: "show whether every broker group can take sends and fail over, and what needs attention",
+		Details: "The exit code is 1 if the cluster is not healthy.",
+		Example: "castor status -n 127.0.0.1:9876\ncastor status -json | jq .alerts",
+	}), bind(env, defineProduce, cli.Command{
+		Name: "produce", Operands: "TOPIC", Brief: "send each line of standard input as a message",
+		Details: `Lines without an ordering key go to one queue, so they keep their order. With -json, a line is an
+object with body or bodyBase64, and optionally keys, tag, properties, orderingKey, deliverAt and
+flag. These take precedence over the flags. The command stops at the first line that fails.`,
+		Example: "echo hello | castor produce Orders -key order-42\n" +
+			"castor consume Orders -json -from 1h | castor produce OrdersCopy -json",
+	}), bind(env, defineConsume, cli.Command{
+		Name: "consume", Operands: "TOPIC", Brief: "print the messages of a topic, from the oldest to the newest",
+		Details: "It moves no offsets unless -group is given.",
+		Example: "castor consume Orders -from 15m -count 10\ncastor consume Orders -from now -follow -json",
+	}), bind(env, defineBundle, cli.Command{
+		Name: "bundle", Brief: "collect the status, configuration, logs and profiles of all servers in one archive",
+		Details: "The archive has no secrets and no message bodies. Its file missing.txt lists what it lacks.",
+		Example: "castor bundle -o support.tar.gz",
+	})}
+}
+
+// bind gives a command its Run.
+func bind(env cli.Env, define definition, c cli.Command) cli.Command {
+	c.Run = func(ctx context.Context, args []string) error {
+		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
+		nameServers, run := cli.NameServerFlag(flags), define(flags)
+		operands, err := cli.ParseOperands(flags, args, c.Operands)
+		if err != nil {
+			return err
+		}
+		client, closeAll, err := env.Connect(*nameServers)
+		if err != nil {
+			return err
+		}
+		defer closeAll()
+		t := &tool{Env: env, client: client}
+		if len(operands) > 0 {
+			t.operand = operands[0]
+		}
+		return run(ctx, t)
+	}
+	return c
+}
+
+// missingTopic says that the topic of the operand does not exist, and suggests another.
+func (t *tool) missingTopic(ctx context.Context) error {
+	topics, _ := t.client.Topics(ctx) // Without them there is no suggestion.
+	return fmt.Errorf("there is no topic %q%s", t.operand, nearest.Hint(t.operand, topics))
+}
+
+// pause waits, and reports whether ctx has not ended.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

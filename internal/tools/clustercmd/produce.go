@@ -1,0 +1,235 @@
+package clustercmd
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// maxLineBytes leaves room for the escapes of the largest body.
+const maxLineBytes = 4 * remoting.MaxFrame
+
+// producer sends one line at a time, and each only after the one before is acknowledged.
+type producer struct {
+	*tool
+	json     bool
+	defaults []func(*draft) error // From the flags.
+	zone     *time.Location
+
+	queues    []adminclient.Queue
+	unordered int // The index of the queue for lines without an ordering key.
+	warned    map[string]bool
+}
+
+func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
+	p := &producer{warned: map[string]bool{}}
+	flags.BoolVar(&p.json, "json", false, "each line is a JSON object, as consume -json prints it")
+	add := func(name, usage string, set func(d *draft, value string) error) {
+		flags.Func(name, usage, func(value string) error {
+			p.defaults = append(p.defaults, func(d *draft) error {
+				if err := set(d, value); err != nil {
+					return fmt.Errorf("-%s: %w", name, err)
+				}
+				return nil
+			})
+			return nil
+		})
+	}
+	member := func(name string) func(*draft, string) error {
+		return func(d *draft, value string) error { return d.set(name, value) }
+	}
+	add("key", "a `key` by which the messages can be found; may be repeated", func(d *draft, key string) error {
+		return d.set("keys", strings.TrimSpace(d.Properties[message.PropKeys]+" "+key))
+	})
+	add("tag", "the `tag` of the messages", member("tag"))
+	add("ordering-key", "messages with the same `key` go to the same queue", member("orderingKey"))
+	add("deliver-at", "hold the messages until this `time`: ISO 8601, or a duration such as 30s", member("deliverAt"))
+	add("property", "a property as `name=value`; may be repeated", func(d *draft, text string) error {
+		name, value, ok := strings.Cut(text, "=")
+		if !ok {
+			return errors.New("it must have the form name=value")
+		}
+		return d.setProperty(name, value)
+	})
+	return func(ctx context.Context, t *tool) error {
+		p.tool, p.zone = t, t.Zone()
+		return p.run(ctx)
+	}
+}
+
+func (p *producer) run(ctx context.Context) error {
+	if _, err := p.newDraft(); err != nil {
+		return err
+	}
+	if err := p.findQueues(ctx); err != nil {
+		return err
+	}
+	if cli.IsTerminal(p.Stdin) {
+		p.Notef("Each line is a message to %s. Ctrl-D ends the input.", p.operand)
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	lines, sent, blank := readLines(ctx, p.Stdin), 0, 0
+	for number := 1; ; number++ {
+		var in inputLine
+		select {
+		case in = <-lines:
+		case <-ctx.Done():
+			in.err = errors.New("interrupted")
+		}
+		switch {
+		case errors.Is(in.err, io.EOF):
+			p.summarize(sent, blank)
+			return nil
+		case in.err != nil:
+		case len(in.text) == 0 || p.json && len(bytes.TrimSpace(in.text)) == 0:
+			blank++
+			continue
+		default:
+			in.err = p.send(ctx, in.text)
+		}
+		if in.err != nil {
+			return fmt.Errorf("line %d: %w\nSent %s before this line, and none after it.", //nolint:staticcheck // a report
+				number, in.err, count(sent, "message"))
+		}
+		sent++
+	}
+}
+
+func (p *producer) summarize(sent, blank int) {
+	skipped := ""
+	if blank > 0 {
+		skipped = ", and skipped " + count(blank, "empty line")
+	}
+	if blank > 0 || cli.IsTerminal(p.Stderr) {
+		p.Notef("Sent %s to %s%s.", count(sent, "message"), p.operand, skipped)
+	}
+}
+
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// findQueues reads the route once, so that no key changes its queue during the run.
+func (p *producer) findQueues(ctx context.Context) (err error) {
+	_, routeErr := p.client.Route(ctx, p.operand)
+	p.queues, err = p.client.WriteQueues(ctx, p.operand)
+	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
+	case missing && err != nil:
+		return fmt.Errorf("%w; mqadmin updateTopic creates one", p.missingTopic(ctx))
+	case err != nil:
+		return err
+	case missing:
+		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx))
+	}
+	p.unordered = rand.IntN(len(p.queues))
+	return nil
+}
+
+// newDraft returns a message with the values of the flags.
+func (p *producer) newDraft() (*draft, error) {
+	d := &draft{Outgoing: adminclient.Outgoing{Properties: map[string]string{}}, now: time.Now(), zone: p.zone}
+	for _, set := range p.defaults {
+		if err := set(d); err != nil {
+			return nil, err
+		}
+	}
+	return d, nil
+}
+
+func (p *producer) send(ctx context.Context, text []byte) error {
+	d, err := p.newDraft()
+	if err != nil {
+		return err
+	}
+	if d.Body = text; p.json {
+		if err := d.parseLine(text); err != nil {
+			return err
+		}
+	}
+	const headroom = 64 << 10 // A server closes the connection of a frame that is too large.
+	if len(d.Body) == 0 || len(d.Body) > remoting.MaxFrame-headroom {
+		return fmt.Errorf("no broker takes a body of %d bytes", len(d.Body))
+	}
+	for _, name := range d.dropped {
+		if !p.warned[name] {
+			p.warned[name] = true
+			p.Notef("warning: the property %s is left out, since it belongs to one stored message", name)
+		}
+	}
+	i := p.unordered
+	if key := d.Properties[message.PropShardingKey]; key != "" {
+		i = int(rocketmq.QueueOfGroup(key, int32(len(p.queues))))
+	}
+	err = p.client.Deliver(ctx, &p.queues[i], d.Outgoing)
+	if err != nil && adminclient.Code(err) == 0 {
+		err = fmt.Errorf("%w; this message may or may not have been stored", err)
+	}
+	return err
+}
+
+// inputLine is a line without its end, or the error that ends the input.
+type inputLine struct {
+	text []byte
+	err  error
+}
+
+// readLines reads in a goroutine, since an interrupt does not end a read. A byte order mark selects
+// UTF-8 or UTF-16. Without one, the bytes stay as they are.
+func readLines(ctx context.Context, in io.Reader) <-chan inputLine {
+	lines := make(chan inputLine)
+	go func() {
+		scanner := bufio.NewScanner(withoutByteOrderMark(in))
+		scanner.Buffer(nil, maxLineBytes)
+		for more := true; more; {
+			next := inputLine{err: io.EOF}
+			if more = scanner.Scan() && scanner.Err() == nil; more {
+				next = inputLine{text: bytes.Clone(scanner.Bytes())}
+			} else if errors.Is(scanner.Err(), bufio.ErrTooLong) {
+				next.err = fmt.Errorf("it is longer than %d bytes", maxLineBytes)
+			} else if scanner.Err() != nil {
+				next.err = scanner.Err()
+			}
+			select {
+			case lines <- next:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return lines
+}
+
+// withoutByteOrderMark waits for more than the first byte only if that may begin a mark.
+func withoutByteOrderMark(in io.Reader) io.Reader {
+	var first [1]byte
+	n, _ := io.ReadFull(in, first[:]) // The next read has the error again.
+	if n == 0 && cli.IsTerminal(in) { // A terminal reports its end only once.
+		return bytes.NewReader(nil)
+	}
+	in = io.MultiReader(bytes.NewReader(first[:n]), in)
+	if first[0] < 0xEF {
+		return in
+	}
+	return transform.NewReader(in, unicode.BOMOverride(transform.Nop))
+}
