@@ -45,11 +45,11 @@ func TestDeadLettersKeepTheirMarks(t *testing.T) {
 	b.expectLetters("2 of 6 [{0 0 1 dismissed} {0 1 3 resent} {0 3 4 dismissed}]")
 
 	// A replica of an earlier release keeps the note of a deleted topic.
-	note := b.store.State.Note("%DLQ%G", "G")
+	note := b.store.State.Note("%DLQ%G", "G", "letters")
 	b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "%DLQ%G"}, nil)
 	b.addLetters(3)
 	b.expectLetters("3 of 3 []")
-	check.NoError(t, b.commit(state.NotePut("%DLQ%G", "G", note)))
+	check.NoError(t, b.commit(state.NotePut("%DLQ%G", "G", "letters", note)))
 	b.expectLetters("3 of 3 []")
 
 	b.client.markLetters("G", 0, 2, adminext.Resent)

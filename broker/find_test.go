@@ -241,9 +241,47 @@ func TestFindKnowsTheFiltersOfGroupsThatHaveLeft(t *testing.T) {
 	p.awaitState("new", "T stored [Sql stored(offline), Tags consumed]")
 
 	p.ok(code.DeleteSubscriptionGroup, &header.DeleteSubscriptionGroupRequest{GroupName: "Sql", CleanOffset: true}, nil)
-	b.equal("the note of a deleted group", b.store.State.Note("T", "Sql"), "")
+	b.equal("the note of a deleted group", b.store.State.Note("T", "Sql", "filters"), "")
+	b.equal("another group has a note", b.store.State.Note("T", "Tags", "filters") != "", true)
 	p.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
-	b.equal("the note in a deleted topic", b.store.State.Note("T", "Tags"), "")
+	b.equal("the note in a deleted topic", b.store.State.Note("T", "Tags", "filters"), "")
+}
+
+func TestFindTellsSkippedMessagesFromConsumedOnes(t *testing.T) {
+	t.Parallel()
+	b := startPopBroker(t, 1)
+	p := b.client
+	p.order("expired")
+	p.ok(code.EmptyTopic, &header.DeleteTopicRequest{Topic: "T"}, nil) // New groups now start at the end.
+	p.order("early")
+	p.order("last")
+	p.beat(consumerBeat("c", "Pull", "T"))
+	p.refused(code.QueryConsumerOffset, &header.QueryConsumerOffsetRequest{ConsumerGroup: "Pull", Topic: "T"}, nil,
+		code.QueryNotFound, "")
+	p.pull("Pull", "T", 0, 3)
+	b.ack(b.pop("last", popFromEnd)...)
+	p.order("read")
+	p.pull("Pull", "T", 0, 3)
+	b.commitOffset("Pull", "T", 0, 4)
+	p.order("jumped")
+	reset := func(offset int64) {
+		p.ok(code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{
+			Group: "Pull", Topic: "T", QueueID: header.Some[int32](0), Offset: header.Some(offset),
+		}, nil)
+	}
+	reset(5)
+	p.awaitState("early", "T stored [G skipped(started-later), Pull skipped(started-later)]")
+	p.awaitState("last", "T stored [Pull skipped(started-later), G consumed]")
+	p.awaitState("read", "T stored [G stored(offline), Pull consumed]")
+	p.awaitState("jumped", "T stored [G stored(offline), Pull skipped(reset)]")
+
+	reset(2)
+	p.pull("Pull", "T", 0, 2) // This takes the reset.
+	b.until("the reset is taken", func() bool { _, pending := b.store.State.Reset("Pull", "T", 0); return !pending })
+	b.commitOffset("Pull", "T", 0, 5)
+	p.awaitState("jumped", "T stored [G stored(offline), Pull consumed]")
+	p.awaitState("last", "T stored [G consumed, Pull consumed]")
+	p.awaitState("early", "T stored [G skipped(started-later), Pull skipped(started-later)]")
 }
 
 func TestFindDoesNotGuessForBroadcasts(t *testing.T) {

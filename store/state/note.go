@@ -3,33 +3,44 @@ package state
 import "strings"
 
 // A note is a text that the broker keeps about a group in a topic, for tools alone. It is stored as
-// the filter of a group whose name is not valid, which every format level can hold. It goes with its
-// topic and with the group's offsets, but a replica of an earlier release keeps it.
-const (
-	noteSuffix = "@note"
-	noteType   = "NOTE"
-)
+// the filter of "group@subject", which is not the name of a group, because every format level can hold
+// that. It goes with its topic and with the group's offsets. A replica of an earlier release keeps it.
+const noteType = "NOTE"
 
-// NotePut replaces the note about a group in a topic.
-func NotePut(topic, group, text string) Change {
-	return FilterPut(&Filter{Topic: topic, ConsumerGroup: group + noteSuffix, ExpressionType: noteType, Expression: text})
+// NotePut replaces a note.
+func NotePut(topic, group, subject, text string) Change {
+	return FilterPut(&Filter{
+		Topic: topic, ConsumerGroup: group + "@" + subject, ExpressionType: noteType, Expression: text,
+	})
 }
 
-// Note returns the note about a group in a topic, or "".
-func (t *Tables) Note(topic, group string) string {
-	if f, ok := t.filters.get(key{first: topic, second: group + noteSuffix}); ok {
+// Note returns the text of a note, or "".
+func (t *Tables) Note(topic, group, subject string) string {
+	if f, ok := t.filters.get(key{first: topic, second: group + "@" + subject}); ok {
 		return f.Expression
 	}
 	return ""
 }
 
-func isNote(f *Filter) bool { return strings.HasSuffix(f.ConsumerGroup, noteSuffix) }
+func isNote(f *Filter) bool { return strings.Contains(f.ConsumerGroup, "@") }
 
-// removeNotes removes the notes of a topic. The caller holds mu.
-func (t *Tables) removeNotes(topic string, timeMs int64) {
-	for _, e := range t.filters.entries(topic, "") {
-		if isNote(e.value) && e.key.first == topic {
-			t.remove(KindFilterPut, e.key, timeMs)
+// removeNotes removes the notes of a topic or of a group. The other name is empty. The caller holds mu.
+func (t *Tables) removeNotes(topic, group string, timeMs int64) {
+	var notes []key
+	for i := range t.filters.shards {
+		s := &t.filters.shards[i]
+		if topic != "" && s != t.filters.shardOf(topic) {
+			continue
 		}
+		s.RLock()
+		for k := range s.rows {
+			if owner, _, ok := strings.Cut(k.second, "@"); ok && (k.first == topic || owner == group) {
+				notes = append(notes, k)
+			}
+		}
+		s.RUnlock()
+	}
+	for _, k := range notes {
+		t.remove(KindFilterPut, k, timeMs)
 	}
 }

@@ -166,7 +166,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		for _, k := range []Kind{KindRequestModePut, KindCarriedPut, KindExpiredPut, KindEmptiedPut} {
 			t.removeAll(k, c.Topic, "", timeMs)
 		}
-		t.removeNotes(c.Topic, timeMs)
+		t.removeNotes(c.Topic, "", timeMs)
 	case KindGroupDelete:
 		t.remove(KindGroupPut, key{first: c.Group}, timeMs)
 		t.removeAll(KindForbiddenPut, c.Group, "", timeMs)
@@ -175,7 +175,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 			for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut} {
 				t.removeAll(k, c.Group, "", timeMs)
 			}
-			t.removeAll(KindFilterPut, "", c.Group+noteSuffix, timeMs)
+			t.removeNotes("", c.Group, timeMs)
 		}
 	case KindUserOp, KindColdOp, KindPopOp, KindCompactionStart, KindCompactionOp, KindLiteOp:
 	case KindPopOffset:

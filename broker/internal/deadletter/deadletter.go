@@ -1,7 +1,7 @@
 // Package deadletter remembers which dead letters an operator has resent or dismissed.
 //
 // The letters stay in their topic until they expire. The marks are ranges of queue offsets, which the
-// replicated state keeps as the group's note in its dead-letter topic. No delivery depends on them.
+// replicated state keeps as a note. No delivery depends on them.
 package deadletter
 
 import (
@@ -23,6 +23,8 @@ import (
 
 // MaxRanges bounds the separate ranges of one group.
 const MaxRanges = 1000
+
+const subject = "letters"
 
 // note is the stored form of a group's marks.
 type note struct {
@@ -57,7 +59,7 @@ func (s *Service) bounds(q *queue.Queue) (low, end int64) {
 // Count describes the dead letters of a group.
 func (s *Service) Count(group string) (c adminext.DeadLetterCount) {
 	var n note
-	if text := s.Store.State.Note(message.DLQPrefix+group, group); json.Unmarshal([]byte(text), &n) != nil {
+	if text := s.Store.State.Note(message.DLQPrefix+group, group, subject); json.Unmarshal([]byte(text), &n) != nil {
 		n = note{} // All letters are open.
 	}
 	for _, q := range s.queues(group) {
@@ -129,7 +131,7 @@ func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
 	}
 	n.Below = s.Store.Confirmed()
 	text, _ := json.Marshal(n) // It holds only numbers and names of states.
-	put := state.NotePut(topic.TopicName, m.Group, string(text))
+	put := state.NotePut(topic.TopicName, m.Group, subject, string(text))
 	skipped, err := s.Meta.CommitWhileCurrent(term, map[*body.TopicConfig][]state.Change{topic: {put}})
 	if skipped > 0 {
 		return code.New(code.SystemBusy, "the topic %s has changed meanwhile; try again", topic.TopicName)

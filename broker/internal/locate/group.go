@@ -91,6 +91,11 @@ func (x *search) inQueue(k offset.Key, at int64) adminext.GroupState {
 	case d.Leased:
 		return adminext.GroupState{State: adminext.InFlight, UntilMs: d.UntilMs, Retries: d.Redeliveries}
 	case d.Acknowledged || at < committed:
+		if skip, skipped := x.Offsets.Skipped(k, at); skip.Reset {
+			return adminext.GroupState{State: adminext.Skipped, Reason: adminext.Reset}
+		} else if skipped {
+			return adminext.GroupState{State: adminext.Skipped, Reason: adminext.StartedLater}
+		}
 		return adminext.GroupState{State: adminext.Consumed}
 	case at < x.Offsets.PullOffset(k.Group, k.Topic, k.QueueID) && x.Sessions.Group(k.Group) != nil:
 		return adminext.GroupState{State: adminext.InFlight}

@@ -94,18 +94,25 @@ func New(d Deps) *Service {
 	return &Service{Deps: d, wakeup: lifecycle.NewSignal(), open: &batch{offsets: table{}}, pulled: table{}}
 }
 
-// RecordPull notes the offset of a group's next read, for consume statistics. Any number of LMQs
+// RecordPull notes the offsets of a group's read and of its next one, for tools. Any number of LMQs
 // and their groups exist, so those count only once they have committed an offset.
-func (s *Service) RecordPull(k Key, next int64) {
+func (s *Service) RecordPull(k Key, offset, next int64) {
 	if rocketmq.IsLMQ(k.Topic) || rocketmq.IsLMQ(k.Group) {
 		if _, ok := s.Store.State.Offset(k.Group, k.Topic, k.QueueID); !ok {
 			return
 		}
 	}
 	s.pulledMu.Lock()
-	defer s.pulledMu.Unlock()
-	if len(s.pulled) < maxPullOffsets || s.pulled[k] != nil {
+	slot := s.pulled[k]
+	started := slot != nil && *slot == starting
+	if slot != nil {
+		*slot = next
+	} else if len(s.pulled) < maxPullOffsets {
 		s.pulled.put(k, next)
+	}
+	s.pulledMu.Unlock()
+	if started {
+		s.RecordStart(k, offset)
 	}
 }
 

@@ -40,7 +40,11 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 	} else if err != nil {
 		return err
 	}
-	if !zero || s.Topic(q.Topic) == nil {
+	if s.Topic(q.Topic) == nil {
+		return errNotFound
+	}
+	if !zero {
+		s.expectStart(q.GroupQueue)
 		return errNotFound
 	}
 	done.Done(new(int64), nil)

@@ -37,7 +37,7 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 		if !s.kept(k) {
 			changes = append(changes, state.ResetPut(req.Group, req.Topic, id, offset))
 		}
-		changes = append(changes, s.put(k, offset))
+		changes = append(append(changes, s.put(k, offset)), s.resetSkips(k, offset)...)
 	}
 	return targets, term.Commit(changes...)
 }

@@ -273,6 +273,9 @@ func (r *request) firstOffset(src *source) (int64, error) {
 	// to consume the topic, for example in a queue that was added later.
 	since := r.startedAt()
 	arrived, err := src.queue.Search(func(u queue.Unit) (bool, error) { return u.Phy >= since, nil })
+	if err == nil {
+		m.Offsets.RecordStart(brokerapi.GroupQueue(src.key), min(arrived, end-1))
+	}
 	return min(arrived, end-1), err
 }
 

@@ -180,7 +180,7 @@ func (s *Service) fillResult(r *read, buf *scratch) {
 
 func (s *Service) complete(r *read, buf *scratch, done completion) {
 	s.Stats.Pulled(r.key.Group, r.key.Topic, buf.plan.Count, buf.plan.Len())
-	s.Offsets.RecordPull(r.key, buf.result.NextOffset)
+	s.Offsets.RecordPull(r.key, r.offset, buf.result.NextOffset)
 	done.Done(&buf.result, nil)
 }
 

@@ -75,6 +75,7 @@ func (x *ResetHandlers) resetByClients(r *remoting.Request, h *header.ResetOffse
 			"Consumer not online, so can not reset offset, Group: %.255s Topic: %s Timestamp: %d",
 			h.Group, h.Topic, h.Timestamp)
 	}
+	x.Offsets.RecordClientReset(h.Group, h.Topic, targets)
 	table := x.resetBody(h.Topic, targets)
 	encoded := fastjson.Marshal(table)
 	push := &header.ResetOffsetRequest{Group: h.Group, Topic: h.Topic, Timestamp: h.Timestamp, IsForce: h.IsForce}

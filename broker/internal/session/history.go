@@ -17,6 +17,8 @@ const (
 	maxExpressionBytes = 4 << 10
 )
 
+const historySubject = "filters"
+
 // period is a filter that a group has used from a time on, until the next period began.
 type period struct {
 	// SinceMs is 0 if the group has had no other filter before.
@@ -27,7 +29,7 @@ type period struct {
 	Lost bool `json:"lost,omitempty"`
 }
 
-// history lists a group's latest filters in a topic, oldest first. It is the group's note there, so
+// history lists a group's latest filters in a topic, oldest first. It is kept as a note, so
 // that tools can tell a filtered message from a consumed one after the group has left.
 type history []period
 
@@ -73,7 +75,7 @@ func (h history) since(ms int64) (_ history, complete bool) {
 }
 
 func (r *Registry) history(group, topic string) (h history) {
-	if text := r.deps.Store.State.Note(topic, group); text != "" && json.Unmarshal([]byte(text), &h) != nil {
+	if text := r.deps.Store.State.Note(topic, group, historySubject); text != "" && json.Unmarshal([]byte(text), &h) != nil {
 		return history{{Lost: true}}
 	}
 	return h
@@ -83,8 +85,7 @@ func (r *Registry) history(group, topic string) (h history) {
 // each heartbeat, because a new master has not written the earlier ones.
 func (r *Registry) extendHistories(group string, s *Settings) (changes []state.Change) {
 	for topic, sub := range s.Subscriptions {
-		// The note of a dead-letter topic has another use.
-		if sub.Err != nil || rocketmq.IsGroupTopic(topic) || rocketmq.IsLMQ(topic) || !r.deps.Meta.IsStored(topic) {
+		if sub.Err != nil || rocketmq.IsLMQ(topic) || !r.deps.Meta.IsStored(topic) {
 			continue
 		}
 		started := func() bool {
@@ -94,7 +95,7 @@ func (r *Registry) extendHistories(group string, s *Settings) (changes []state.C
 		}
 		if h, changed := r.history(group, topic).extend(periodOf(sub.Data), r.deps.Clock.NowMs(), started); changed {
 			text, _ := json.Marshal(h) // It holds only numbers and valid text.
-			changes = append(changes, state.NotePut(topic, group, string(text)))
+			changes = append(changes, state.NotePut(topic, group, historySubject, string(text)))
 		}
 	}
 	return changes

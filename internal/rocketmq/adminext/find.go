@@ -59,6 +59,7 @@ const (
 	Resent    State = "resent"    // It was a dead letter, and was sent again.
 	Dismissed State = "dismissed" // It is a dead letter that an operator has given up.
 	Filtered  State = "filtered"  // The group's subscription excludes it.
+	Skipped   State = "skipped"   // The group's offset was moved past it.
 	Consumed  State = "consumed"  // The group's offset is past it and past all its retries.
 )
 
@@ -74,6 +75,8 @@ const (
 	Unsubscribed  Reason = "unsubscribed"   // The group's consumers do not subscribe to the topic.
 	Broadcast     Reason = "broadcast"      // Each consumer keeps its own offsets.
 	FilterChanged Reason = "filter-changed" // It matches only some of the filters that the group has had since.
+	Reset         Reason = "reset"          // An offset reset has skipped it.
+	StartedLater  Reason = "started-later"  // The group began after it.
 	LiteExpired   Reason = "lite-expired"   // Its lite topic has expired, and the offsets with it.
 	NoIndex       Reason = "no-index"       // Copies of the message may have been missed.
 	Changing      Reason = "changing"       // Its state changed during each attempt to read it.
@@ -131,7 +134,9 @@ type GroupState struct {
 }
 
 // urgency orders the states in a group, beginning with those that need an operator.
-var urgency = []State{Dead, Expired, Unknown, Retried, Resent, InFlight, Stored, Moved, Dismissed, Filtered, Consumed}
+var urgency = []State{
+	Dead, Expired, Unknown, Retried, Resent, InFlight, Stored, Moved, Skipped, Dismissed, Filtered, Consumed,
+}
 
 // CompareGroups orders the groups of a Match.
 func CompareGroups(a, b GroupState) int {

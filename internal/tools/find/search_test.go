@@ -92,7 +92,9 @@ func TestStatesSurviveAFailoverToAWipedReplica(t *testing.T) {
 	s.fail(master, "dismissed")
 	s.fail(master, "dead")
 	all := s.letters()[0]
-	one := func(at int64) []adminclient.Span { return []adminclient.Span{{Queue: all.Queue, Begin: at, End: at + 1}} }
+	one := func(at int64) []adminclient.Span {
+		return []adminclient.Span{{Queue: all.Queue, Begin: at, End: at + 1}}
+	}
 	check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: one(0)}, func() {}))
 	check.NoError(t, s.admin.DismissDeadLetters(ctx, "G", one(1)))
 

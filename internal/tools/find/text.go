@@ -31,6 +31,8 @@ var reasons = map[adminext.Reason]string{
 	adminext.Unsubscribed:  "the group does not subscribe to it",
 	adminext.Broadcast:     "the group broadcasts, so only each consumer knows",
 	adminext.FilterChanged: "the group's offset is past it, but its filter has changed since or is not known",
+	adminext.Reset:         "an offset reset has moved the group past it",
+	adminext.StartedLater:  "the group began to consume after it",
 	adminext.LiteExpired:   "its lite topic has expired, and the group's offset with it",
 	adminext.NoIndex:       "the index may lack later copies of it",
 	adminext.Changing:      "its state is changing; search again",
