@@ -5,6 +5,7 @@ a case with 10,000 topics and groups, which prints the load times of the lists.
 """
 
 import json
+import os
 import re
 from collections.abc import Callable
 from datetime import datetime, timedelta
@@ -63,7 +64,7 @@ def setup(_: Shop, b: Browser) -> None:
     b.expect("returns 2 0", reload=True)
     b.press("returns")
     b.press("Send", body=MARKUP, tag=MARKUP, keys=MARKUP)
-    assert b.text().count(MARKUP) == 3 and not b.script("return document.querySelector('#markup')"), b.text()
+    assert b.text().count(MARKUP) == 4 and not b.script("return document.querySelector('#markup')"), b.text()
     b.open("/topic/edit?topic=returns")
     b.press("Save", read="3", write="3")
     b.press("Save")
@@ -185,7 +186,7 @@ def layout(_: Shop, b: Browser) -> None:
     paths = [path.removeprefix(b.base) for path in paths]
     paths += ["/messages?topic=invoices", "/find?q=order-2004", "/dead/group?group=billing", "/group?group=audit",
               "/topic?topic=orders"]
-    for language in ["zh"] * LONG + ["en"]:  # Chinese takes less room.
+    for language in ["zh"] * (LONG or "SCREENSHOTS" in os.environ) + ["en"]:  # Chinese takes less room.
         b.open(f"/login?lang={language}")
         for number, path in enumerate(paths):
             b.open(path)
