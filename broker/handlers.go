@@ -63,14 +63,15 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Deletions = rpc.DeletionHandlers{Meta: b.meta, Config: config, Clock: b.clk}
 	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement}
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
-	h.Proxies.Clock = b.clk
+	processes := alerts.NewProcesses(b.clk)
+	h.Proxies.Clock, h.Proxies.Heard = b.clk, processes.PutProxy
 	h.Quotas = rpc.QuotaHandlers{Access: b.access, Report: b.reportQuotas}
 
 	h.Replication = rpc.ReplicationHandlers{HA: b.ha, Readiness: b.readiness, Store: b.store, Conf: config, Addr: b.addr}
 	h.Config = b.configHandlers()
 	h.Status = rpc.StatusHandlers{
 		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Conditions,
-		Mirrors: alerts.NewMirrors(b.clk),
+		Processes: processes,
 	}
 	h.Store = rpc.StoreHandlers{Store: b.store, Inspect: b.inspector, Duplicates: duplicates}
 	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}

@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -23,4 +24,21 @@ func TestABrokerListsTheProxy(t *testing.T) {
 	})
 	_, err := tool.Call(broker, code.AnnounceProxy, nil, []byte(`{"host":"`+strings.Repeat("x", 2000)+`"}`))
 	c.contains(err.Error(), "may have 1024 bytes")
+}
+
+func TestTheAlertsLearnOfAnOrderlyStop(t *testing.T) {
+	t.Parallel()
+	tool, port := testcluster.NewClient(t, nil), ""
+	heard := func(stopped bool) bool {
+		answer := testcluster.Body[adminext.Conditions](t,
+			tool.OK(shared.Brokers[0].Addr, code.GetAlertConditions, nil, nil))
+		return slices.ContainsFunc(answer.Processes, func(p adminext.ProcessReport) bool {
+			return p.Kind == "proxy" && strings.HasSuffix(p.Instance, port) && p.Stopped == stopped
+		})
+	}
+	t.Run("running", func(t *testing.T) {
+		port = fmt.Sprint(":", start(t, shared, nil).server.Addr().Port)
+		check.Eventually(t, "the announcement", func() bool { return heard(false) })
+	})
+	check.Equal(t, "stopped", heard(true), true)
 }

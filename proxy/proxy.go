@@ -134,11 +134,11 @@ func (s *Server) Run(ctx context.Context) error {
 	back := lifecycle.New(context.WithoutCancel(ctx))
 	back.Go("cluster", s.cluster.Run)
 	back.Go("access control", func(ctx context.Context) error { return s.guard.Run(ctx, s.cluster) })
-	back.Go("announcements", s.announce)
 	back.Go("certificates", s.certs.Run)
 	// The relay stops before the cluster, which then waits for the links of its connections.
 	relayed := lifecycle.New(back.Context())
 	relayed.Go("remoting", s.remoting.Run)
+	relayed.Go("announcements", s.announce)
 	front := lifecycle.New(ctx)
 	front.Go("ports", func(ctx context.Context) error {
 		s.guard.AwaitUsers(ctx)

@@ -220,30 +220,31 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 
 func TestMirrorsAreRememberedForAnHour(t *testing.T) {
 	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
-	m := NewMirrors(clk)
+	m := NewProcesses(clk)
 	for _, body := range []string{`{"instance":"a"}`, `{"instance":"b"}`, `{"instance":"a","uptimeMs":7}`} {
-		check.NoError(t, m.Put([]byte(body)))
+		check.NoError(t, m.PutMirror([]byte(body)))
 		clk.Advance(20 * time.Minute)
 	}
-	check.Equal(t, "reports", fmt.Sprint(m.List()), "[{b  0 false [] 2400000} {a  7 false [] 1200000}]")
+	check.Equal(t, "reports", fmt.Sprint(m.List()),
+		"[{mirror b  0 false [] 2400000} {mirror a  7 false [] 1200000}]")
 	clk.Advance(21 * time.Minute)
 	check.Equal(t, "reports", len(m.List()), 1)
 }
 
 func TestMirrorReportsAreBounded(t *testing.T) {
-	m := NewMirrors(clock.Real{})
+	m := NewProcesses(clock.Real{})
 	report := func(instance any, size int) string {
 		return fmt.Sprintf(`{"instance":"%v","job":"%s"}`, instance, strings.Repeat("x", size))
 	}
 	for body, want := range map[string]string{
 		"[": "malformed", "{}": "no instance", report("a", adminext.MaxMirrorReportSize): "at most",
 	} {
-		if err := m.Put([]byte(body)); err == nil || !strings.Contains(err.Error(), want) {
+		if err := m.PutMirror([]byte(body)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20s: %v", body, err)
 		}
 	}
 	for i := range 20 {
-		check.NoError(t, m.Put([]byte(report(i, 200_000))))
+		check.NoError(t, m.PutMirror([]byte(report(i, 200_000))))
 	}
 	list := m.List()
 	check.Equal(t, "kept", fmt.Sprint(len(list), " from ", list[0].Instance), "10 from 10")
@@ -252,8 +253,8 @@ func TestMirrorReportsAreBounded(t *testing.T) {
 func FuzzMirrorReport(f *testing.F) {
 	f.Add([]byte(`{"instance":"a","conditions":[{"name":"n","value":1e3}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		m := NewMirrors(clock.Real{})
-		err := m.Put(body)
+		m := NewProcesses(clock.Real{})
+		err := m.PutMirror(body)
 		check.Equal(t, "kept", len(m.List()) == 1, err == nil)
 		check.Must(json.Marshal(m.List()))
 	})

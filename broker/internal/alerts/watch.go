@@ -1,6 +1,6 @@
 // Package alerts evaluates on a broker the rules of conf/prometheus/alerts.yml that concern it, so
 // that `castor status` needs no Prometheus. The rules in rules.go read the broker's own metrics.
-// The package also keeps the reports of mirrors, which the tools cannot reach themselves.
+// The package also keeps the reports of mirrors and proxies, which the tools cannot reach.
 //
 // All state is in memory. Watch.Run is the only goroutine.
 package alerts

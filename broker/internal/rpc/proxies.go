@@ -21,6 +21,8 @@ const (
 // ProxyHandlers keeps what proxies say about themselves, for tools that could not find them otherwise.
 type ProxyHandlers struct {
 	Clock clock.Clock
+	// Heard lets the alerts miss a proxy for longer than it is listed.
+	Heard func(adminext.Proxy)
 
 	mu      sync.Mutex
 	proxies map[adminext.Proxy]adminext.Proxy // By the members that identify a process.
@@ -43,7 +45,10 @@ func (x *ProxyHandlers) Announce(r *remoting.Request) error {
 	if _, known := x.proxies[key]; !known && len(x.proxies) >= maxProxies {
 		return code.New(code.SystemBusy, "the broker lists %d proxies already", maxProxies)
 	}
-	x.proxies[key] = p
+	if x.proxies[key] = p; p.Stopped {
+		delete(x.proxies, key)
+	}
+	x.Heard(p)
 	return r.OK(nil, nil)
 }
 

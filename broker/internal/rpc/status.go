@@ -19,17 +19,17 @@ type StatusHandlers struct {
 	Status func() map[string]string
 	// Conditions returns the cases of the shipped alert rules on this broker.
 	Conditions func() []adminext.Condition
-	Mirrors    *alerts.Mirrors
+	Processes  *alerts.Processes
 }
 
 // AlertConditions serves GET_ALERT_CONDITIONS.
 func (x *StatusHandlers) AlertConditions(r *remoting.Request) error {
-	return replyJSON(r, &adminext.Conditions{Conditions: x.Conditions(), Mirrors: x.Mirrors.List()})
+	return replyJSON(r, &adminext.Conditions{Conditions: x.Conditions(), Processes: x.Processes.List()})
 }
 
 // ReportMirror serves REPORT_MIRROR.
 func (x *StatusHandlers) ReportMirror(r *remoting.Request) error {
-	return replyEmpty(r, x.Mirrors.Put(r.Body))
+	return replyEmpty(r, x.Processes.PutMirror(r.Body))
 }
 
 // Runtime serves GET_BROKER_RUNTIME_INFO.

@@ -50,14 +50,17 @@ type Condition struct {
 
 // Conditions is the response to GET_ALERT_CONDITIONS.
 type Conditions struct {
-	Conditions []Condition    `json:"conditions"`
-	Mirrors    []MirrorReport `json:"mirrors,omitempty"`
+	Conditions []Condition     `json:"conditions"`
+	Processes  []ProcessReport `json:"processes,omitempty"`
 }
 
-// MirrorReport is the body of REPORT_MIRROR. A mirror sends it to the brokers of both clusters.
-type MirrorReport struct {
+// ProcessReport is the last that a broker has heard of a mirror or a proxy. It is also the body of
+// REPORT_MIRROR, which a mirror sends to the masters of both clusters.
+type ProcessReport struct {
+	Kind     string `json:"kind,omitempty"` // "mirror" or "proxy". The broker sets it.
 	Instance string `json:"instance"`
-	// Job is equal for the instances that copy the same topics between the same clusters.
+	// Job is equal for the instances that copy the same topics between the same clusters. It
+	// is empty for a proxy.
 	Job        string      `json:"job"`
 	UptimeMs   int64       `json:"uptimeMs"`
 	Stopped    bool        `json:"stopped,omitempty"` // It is the last report of an orderly stop.

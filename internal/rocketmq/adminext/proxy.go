@@ -13,7 +13,8 @@ type Proxy struct {
 	StartedMs           int64  `json:"startedMs"`
 	GRPCClients         int64  `json:"grpcClients"`
 	RemotingConnections int64  `json:"remotingConnections"`
-	HeldRequests        int64  `json:"heldRequests"` // They wait for a master.
+	HeldRequests        int64  `json:"heldRequests"`      // They wait for a master.
+	Stopped             bool   `json:"stopped,omitempty"` // It is the last announcement of an orderly stop.
 
 	// The broker sets these.
 	IP     string `json:"ip"`

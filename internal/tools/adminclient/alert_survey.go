@@ -20,8 +20,8 @@ import (
 const (
 	electionWindow = 15 * time.Minute
 	maxElections   = 5
-	// mirrorSilence is the time without a report after which a mirror counts as down.
-	mirrorSilence = time.Minute
+	// maxSilence is the time without a report after which a mirror or proxy counts as down.
+	maxSilence = time.Minute
 )
 
 // findings collects the cases of the shipped rules. Here every condition has a subject.
@@ -189,23 +189,23 @@ func (f *findings) findInBroker(b *brokerReport) {
 	}
 }
 
-// findInMirrors judges each mirror by the newest report that any broker has.
-func (s *survey) findInMirrors(f *findings) {
-	newest := map[string]adminext.MirrorReport{}
+// findInProcesses judges each mirror and proxy by the newest report that any broker has.
+func (s *survey) findInProcesses(f *findings) {
+	newest := map[string]adminext.ProcessReport{}
 	for _, b := range s.brokers {
-		for _, r := range b.alerts.Mirrors {
-			if other, ok := newest[r.Instance]; !ok || r.UptimeMs > other.UptimeMs || r.Stopped {
-				newest[r.Instance] = r
+		for _, r := range b.alerts.Processes {
+			if other, ok := newest[r.Kind+r.Instance]; !ok || r.AgeMs < other.AgeMs {
+				newest[r.Kind+r.Instance] = r
 			}
 		}
 	}
 	reports := slices.Collect(maps.Values(newest))
 	for _, r := range reports {
-		ended := r.Stopped || slices.ContainsFunc(reports, func(next adminext.MirrorReport) bool {
+		ended := r.Stopped || r.Job != "" && slices.ContainsFunc(reports, func(next adminext.ProcessReport) bool {
 			return next.Job == r.Job && next.UptimeMs+next.AgeMs < r.AgeMs // It began after the last report.
 		})
-		if !ended && r.AgeMs > mirrorSilence.Milliseconds() {
-			f.add(adminext.ProcessDown, "mirror "+r.Instance, "", 0)
+		if !ended && r.AgeMs > maxSilence.Milliseconds() {
+			f.add(adminext.ProcessDown, r.Kind+" "+r.Instance, "", 0)
 		}
 		for _, c := range r.Conditions { // A mirror's rights do not extend to other alerts.
 			current := c.Name == adminext.MirrorStalled || c.Name == adminext.MirrorLagging

@@ -93,8 +93,8 @@ func (w *watched) says(addr, name, subject, detail string, value float64) {
 	w.answers[addr] = answer
 }
 
-func (w *watched) hears(addr string, reports ...adminext.MirrorReport) {
-	w.answers[addr] = adminext.Conditions{Mirrors: reports}
+func (w *watched) hears(addr string, reports ...adminext.ProcessReport) {
+	w.answers[addr] = adminext.Conditions{Processes: reports}
 }
 
 func (w *watched) leavesSet(alive bool) {
@@ -125,7 +125,7 @@ func fromMaster(name, subject, detail string, value float64, args string, fails 
 }
 
 func fromMirror(name, subject string, value float64, args string) scenario {
-	report := adminext.MirrorReport{
+	report := adminext.ProcessReport{
 		Instance: "m", Conditions: []adminext.Condition{{Name: name, Subject: subject, Value: value}},
 	}
 	return scenario{func(w *watched) { w.hears("b1", report) }, strings.TrimPrefix(name, "Castor") + " " + args, false}
@@ -164,6 +164,11 @@ var scenarios = []scenario{
 		func(w *watched) { departs(routeext.Departure{Name: "g", ID: 9})(w); w.config = "" },
 		"ProcessDown g/9", false,
 	},
+	{func(w *watched) {
+		w.hears("b1", adminext.ProcessReport{Kind: "proxy", Instance: "silent:1", AgeMs: 61_000},
+			adminext.ProcessReport{Kind: "proxy", Instance: "stopped:1", AgeMs: 61_000, Stopped: true},
+			adminext.ProcessReport{Kind: "proxy", Instance: "running:1", AgeMs: 4000})
+	}, "ProcessDown proxy silent:1", false},
 	{func(w *watched) { w.health.NotReady = "why" }, "ProcessNotReady ns|why", false},
 	{func(w *watched) { w.info["b2"]["notReady"] = "why" }, "ProcessNotReady b2|why", false},
 	{func(w *watched) { w.leavesSet(true) }, "ReplicaOutOfSync g|3", false},
@@ -249,20 +254,21 @@ func TestMirrorIsJudgedByItsNewestReport(t *testing.T) {
 	conditions := []adminext.Condition{
 		{Name: adminext.MirrorStalled}, {Name: adminext.MirrorLostMessages, Subject: "T"}, {Name: adminext.LogDamaged},
 	}
-	old := adminext.MirrorReport{Instance: "m", Job: "j", UptimeMs: 5, AgeMs: 61_000, Conditions: conditions}
+	old := adminext.ProcessReport{Kind: "mirror", Instance: "m", Job: "j", AgeMs: 66_000, Conditions: conditions}
 	const lost, down = "MirrorLostMessages T", "MirrorLostMessages T; MirrorStalled m; ProcessDown mirror m"
 	for _, c := range []struct {
-		other adminext.MirrorReport
+		other adminext.ProcessReport
 		want  string
 	}{
-		{adminext.MirrorReport{Instance: "m", Job: "j", UptimeMs: 66_000}, ""},
-		{adminext.MirrorReport{Instance: "m", UptimeMs: 6, AgeMs: 61_000, Stopped: true, Conditions: conditions}, lost},
-		{adminext.MirrorReport{Instance: "successor", Job: "j", UptimeMs: 30_000}, lost},
-		{adminext.MirrorReport{Instance: "standby", Job: "j", UptimeMs: 90_000}, down},
-		{adminext.MirrorReport{Instance: "stranger", Job: "k", UptimeMs: 30_000}, down},
+		{adminext.ProcessReport{Instance: "m", Job: "j", UptimeMs: 66_000}, ""},
+		{adminext.ProcessReport{Instance: "m", AgeMs: 61_000, Stopped: true, Conditions: conditions}, lost},
+		{adminext.ProcessReport{Instance: "successor", Job: "j", UptimeMs: 30_000}, lost},
+		{adminext.ProcessReport{Instance: "standby", Job: "j", UptimeMs: 90_000}, down},
+		{adminext.ProcessReport{Instance: "stranger", Job: "k", UptimeMs: 30_000}, down},
 	} {
 		w := newWatched()
 		w.hears("b1", old)
+		c.other.Kind = "mirror"
 		w.hears("b2", c.other)
 		check.Equal(t, fmt.Sprintf("with %+v", c.other), brief(w.status(t)), c.want)
 	}

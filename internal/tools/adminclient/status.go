@@ -146,7 +146,7 @@ func (s *survey) assess() *Status {
 	st.Problems = append(st.Problems, s.listenerProblems()...)
 	s.findInNameServers(f)
 	s.findInControllers(f)
-	s.findInMirrors(f)
+	s.findInProcesses(f)
 	f.report(st)
 	st.Healthy = len(st.Problems) == 0
 	return st

@@ -55,7 +55,7 @@ func (m *mirror) reportAlerts(ctx context.Context, to *cluster) {
 	}
 }
 
-func (r *alertReporter) report(now time.Time) adminext.MirrorReport {
+func (r *alertReporter) report(now time.Time) adminext.ProcessReport {
 	stalled := r.missingTopics.Load() > 0 || r.total(stalledQueues) > 0
 	lags, lost := map[string]float64{}, map[string]bool{}
 	for _, h := range *r.shards.Load() {
@@ -80,7 +80,7 @@ func (r *alertReporter) report(now time.Time) adminext.MirrorReport {
 		list = append(list, adminext.Condition{Name: adminext.MirrorLagging, Subject: topic, Value: lags[topic]})
 	}
 	job := sha256.Sum256(fmt.Append(nil, r.source.id, r.target.id, r.topicNames()))
-	return adminext.MirrorReport{
+	return adminext.ProcessReport{
 		Instance: r.instance, Job: fmt.Sprintf("%x", job[:8]), UptimeMs: now.Sub(r.started).Milliseconds(),
 		Conditions: list[:min(len(list), maxConditions)],
 	}
@@ -88,7 +88,7 @@ func (r *alertReporter) report(now time.Time) adminext.MirrorReport {
 
 // sendReport sends to the masters that the mirror knows. It fails if none has taken the report,
 // unless they do not know the request.
-func (c *cluster) sendReport(ctx context.Context, report adminext.MirrorReport, refused map[string]time.Time) error {
+func (c *cluster) sendReport(ctx context.Context, report adminext.ProcessReport, refused map[string]time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, alertTimeout)
 	defer cancel()
 	data, err := json.Marshal(report)

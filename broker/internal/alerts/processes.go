@@ -1,0 +1,92 @@
+package alerts
+
+import (
+	"cmp"
+	"encoding/json"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+const (
+	// reportMemory is the time for which a silent process is missed, and its losses are shown.
+	reportMemory = time.Hour
+	// maxReportBytes bounds the kept reports, so that they fit into one response.
+	maxReportBytes = 2 << 20
+)
+
+// Processes keeps the last report of each mirror and proxy. It is safe for concurrent use.
+type Processes struct {
+	clock clock.Clock
+
+	mu   sync.Mutex
+	list []received // The oldest comes first.
+}
+
+type received struct {
+	adminext.ProcessReport
+	at   time.Time
+	size int
+}
+
+// NewProcesses returns an empty list.
+func NewProcesses(clk clock.Clock) *Processes { return &Processes{clock: clk} }
+
+// PutMirror takes the body of REPORT_MIRROR.
+func (m *Processes) PutMirror(body []byte) error {
+	if len(body) > adminext.MaxMirrorReportSize {
+		return code.New(code.InvalidParameter, "the report has %d bytes, at most %d are allowed",
+			len(body), adminext.MaxMirrorReportSize)
+	}
+	var r adminext.ProcessReport
+	if err := json.Unmarshal(body, &r); err != nil {
+		return code.New(code.InvalidParameter, "the report is malformed: %v", err)
+	}
+	if r.Instance == "" {
+		return code.New(code.InvalidParameter, "the report names no instance")
+	}
+	r.Kind = "mirror"
+	m.put(r, len(body))
+	return nil
+}
+
+// PutProxy takes the announcement of a proxy.
+func (m *Processes) PutProxy(p adminext.Proxy) {
+	const overhead = 100 // Bytes of a report besides its name.
+	instance := net.JoinHostPort(cmp.Or(p.Host, p.IP), strconv.Itoa(p.Port))
+	m.put(adminext.ProcessReport{Kind: "proxy", Instance: instance, Stopped: p.Stopped}, len(instance)+overhead)
+}
+
+// put drops the oldest reports if there is no room.
+func (m *Processes) put(r adminext.ProcessReport, reportSize int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	isOwn := func(old received) bool { return old.Kind == r.Kind && old.Instance == r.Instance }
+	m.list = append(slices.DeleteFunc(m.list, isOwn), received{r, m.clock.Now(), reportSize})
+	size := 0
+	for i, kept := range slices.Backward(m.list) {
+		if size += kept.size; size > maxReportBytes {
+			m.list = slices.Delete(m.list, 0, i+1)
+			break
+		}
+	}
+}
+
+// List returns the reports of the last hour with their ages.
+func (m *Processes) List() (reports []adminext.ProcessReport) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.clock.Now()
+	m.list = slices.DeleteFunc(m.list, func(r received) bool { return now.Sub(r.at) > reportMemory })
+	for _, r := range m.list {
+		r.AgeMs = now.Sub(r.at).Milliseconds()
+		reports = append(reports, r.ProcessReport)
+	}
+	return reports
+}
