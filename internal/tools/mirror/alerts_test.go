@@ -48,3 +48,17 @@ func TestReportFollowsTheMetrics(t *testing.T) {
 	equal(t, "LostMessages T 0;", conditions(time.Hour))
 	equal(t, "", conditions(time.Hour+time.Second))
 }
+
+func TestLagThatCannotBeReadIsUnknown(t *testing.T) {
+	a, b := startPair(t, 1, nil)
+	m := a.prepare(b)
+	status := func() string {
+		rows, err := m.status(t.Context())
+		equal(t, true, err != nil)
+		return strings.Join(summarize(rows).lines, "\n")
+	}
+	m.source.view.Store(&map[string]brokerGroup{"broker-a": {err: errNoMaster}})
+	contains(t, status(), "T\tbroker-a\t-\t-\t-\t-\t-\tunknown\nTotal lag: unknown")
+	m.topics = map[string][]string{"missing": nil}
+	contains(t, status(), "Total lag: unknown")
+}

@@ -27,7 +27,7 @@ type queueStatus struct {
 	destination, problem string
 	next, end, waitingMs int64
 	running              bool
-	absent               bool // The row stands for a broker group that has left the route.
+	unknown              bool // The row stands for a broker group that is absent or could not be read.
 	lost                 loss
 	removed              int64 // Messages without a copy in a queue that the topic no longer has.
 }
@@ -79,7 +79,7 @@ func summarize(rows []queueStatus) report {
 	var losses []string
 	total := "Total lag: "
 	for _, r := range rows {
-		if r.absent {
+		if r.unknown {
 			all.lines = append(all.lines, fmt.Sprintf("%s\t%s\t-\t-\t-\t-\t-\tunknown", r.queue.topic, r.queue.broker))
 			total = "Total lag: unknown, at least "
 			continue
@@ -109,14 +109,20 @@ func summarize(rows []queueStatus) report {
 func (m *mirror) status(ctx context.Context) (rows []queueStatus, failures error) {
 	for _, topic := range m.topicNames() {
 		counts, err := m.source.routeShape(ctx, topic)
+		if err != nil {
+			rows = append(rows, queueStatus{queue: m.source.queue(topic, "-", 0), unknown: true})
+		}
 		for _, broker := range slices.Sorted(maps.Keys(counts)) {
 			part, shardErr := m.shardStatus(ctx, topic, broker, counts[broker])
+			if shardErr != nil {
+				part = append(part, queueStatus{queue: m.source.queue(topic, broker, 0), unknown: true})
+			}
 			rows, err = append(rows, part...), errors.Join(err, shardErr)
 		}
 		expected, loadErr := m.expectedGroups(ctx, topic, counts)
 		absent, absentErr := expected.absentFrom(topic, counts)
 		for _, broker := range absent {
-			rows = append(rows, queueStatus{queue: m.source.queue(topic, broker, 0), absent: true})
+			rows = append(rows, queueStatus{queue: m.source.queue(topic, broker, 0), unknown: true})
 		}
 		failures = errors.Join(failures, cmp.Or(err, loadErr), absentErr)
 	}
