@@ -65,10 +65,12 @@ func examineCluster(ctx context.Context, cfg remote.Config, addr string, config 
 		return nil, nil // That is a problem already.
 	}
 	cfg.Timeout = controllerTimeout
-	s, err := adminclient.New(cfg).Status(ctx, adminclient.StatusOptions{Cluster: config["brokerClusterName"]})
+	admin := adminclient.New(cfg)
+	s, err := admin.Status(ctx, adminclient.StatusOptions{Cluster: config["brokerClusterName"]})
 	if err != nil {
 		return nil, []string{"the status of the cluster is unknown: " + err.Error()}
 	}
+	s.Differences = admin.DifferingSettings(ctx, s)
 	return divideStatus(s, addr)
 }
 
@@ -91,6 +93,9 @@ func divideStatus(s *adminclient.Status, addr string) (problems, warnings []stri
 	}
 	for _, line := range s.Unchecked {
 		warnings = append(warnings, "alerts are unknown: "+line)
+	}
+	if len(s.Differences) > 0 {
+		warnings = append(warnings, "settings differ or could not be compared; see mqadmin status")
 	}
 	return problems, append(others, warnings...)
 }

@@ -36,9 +36,10 @@ func TestDoctorShowsAllThatTheStatusShows(t *testing.T) {
 			{Name: "A", Subject: "h:1", Summary: "mine"}, {Name: "A", Subject: "h:2", Summary: "its"},
 			{Name: "B", Subject: "h:1", Summary: "full"},
 		},
-		MoreAlerts: map[string]int{"B": 3},
+		MoreAlerts: map[string]int{"B": 3}, Differences: []string{"d"},
 	}, "h:1")
 	check.Equal(t, "problems", strings.Join(problems, "; "), "A: mine")
 	check.Equal(t, "warnings", strings.Join(warnings, "; "),
-		"g cannot fail over; A: its; B: full; B: and 3 more; alerts are unknown: old")
+		"g cannot fail over; A: its; B: full; B: and 3 more; alerts are unknown: old; "+
+			"settings differ or could not be compared; see mqadmin status")
 }
