@@ -67,6 +67,7 @@ func TestDestructiveCommandsAskFirst(t *testing.T) {
 		"deleteQuota -c C -s User:U":                 "quotas of User:U",
 		"deleteKvConfig -s N -k K":                   "K in the namespace N",
 		"deleteExpiredCommitLog":                     "not consumed",
+		"dismissDeadLetters -g G":                    "unknown number of dead letters of G",
 		"cleanUnusedTopic":                           "are deleted",
 		"deleteKvConfig -s N -k K --yes":             "not asked",
 		"updateKvConfig -s N -k K -v V":              "not asked",

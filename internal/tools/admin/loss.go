@@ -127,3 +127,12 @@ func deleteACLLoss(t *tool) string {
 	}
 	return loses("%s loses its rules for all resources.", "s")(t)
 }
+
+func dismissLoss(t *tool) string {
+	count := "An unknown number of"
+	if spans, err := t.deadLetterSpans(true); err == nil {
+		count = fmt.Sprint(adminclient.CountMessages(spans))
+	}
+	return fmt.Sprintf("%s dead letters of %s no longer count as open, and --open leaves them out.",
+		count, t.opts.text("g"))
+}

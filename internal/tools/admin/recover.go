@@ -17,6 +17,7 @@ func recoveryCommands() []command {
 	group := required("g", "group", kindName, "consumer group")
 	begin := opt("b", "beginTimestamp", kindTime, "only those stored from this time on: "+timeSyntax)
 	end := opt("e", "endTimestamp", kindTime, "only those stored before this time")
+	open := opt("", "open", kindFlag, "only those that were neither resent nor dismissed")
 	return []command{{
 		name: "previewResetOffset", brief: "Shows how many messages resetOffsetByTime would skip or replay.",
 		example: "-g billing -t Orders -s -2h",
@@ -29,13 +30,19 @@ func recoveryCommands() []command {
 		name: "exportDeadLetters", brief: "Writes a consumer group's dead letters as JSON Lines.",
 		example: "-g billing -b -1d -f dead.jsonl",
 		run:     exportDeadLetters,
-		options: []option{group, begin, end, opt("f", "file", kindText, "a new file (default: standard output)")},
+		options: []option{group, begin, end, open, opt("f", "file", kindText, "a new file (default: standard output)")},
 	}, {
 		name: "resendDeadLetters", brief: "Delivers a consumer group's dead letters again.", run: resendDeadLetters,
-		example: "-g billing -b -1d",
+		example: "-g billing --open",
 		options: []option{
-			group, begin, end, opt("o", "originalTopic", kindBool, "send to the original topics, for all their groups"),
+			group, begin, end, open,
+			opt("o", "originalTopic", kindBool, "send to the original topics, for all their groups"),
 		},
+	}, {
+		name: "dismissDeadLetters", brief: "Marks a consumer group's open dead letters as needing no more work.",
+		example: "-g billing -e -7d",
+		loss:    dismissLoss,
+		run:     dismissDeadLetters, options: []option{group, begin, end},
 	}}
 }
 
@@ -61,7 +68,8 @@ func previewResetOffset(t *tool) (err error) {
 	return nil
 }
 
-func (t *tool) deadLetterSpans() (_ []adminclient.Span, err error) {
+// deadLetterSpans locates the dead letters of -g between -b and -e.
+func (t *tool) deadLetterSpans(onlyOpen bool) (_ []adminclient.Span, err error) {
 	begin, end := int64(0), int64(adminclient.Latest)
 	if t.opts.has("b") {
 		begin, err = t.timeOption("b")
@@ -72,7 +80,11 @@ func (t *tool) deadLetterSpans() (_ []adminclient.Span, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.client.Spans(t.ctx, message.DLQPrefix+t.opts.text("g"), begin, end)
+	spans, err := t.client.Spans(t.ctx, message.DLQPrefix+t.opts.text("g"), begin, end)
+	if err != nil || !onlyOpen {
+		return spans, err
+	}
+	return t.client.OpenDeadLetters(t.ctx, t.opts.text("g"), spans)
 }
 
 // withProgress runs a bulk operation and prints its progress, also if it fails.
@@ -94,7 +106,7 @@ func (t *tool) withProgress(verb string, spans []adminclient.Span, run func(prog
 }
 
 func exportDeadLetters(t *tool) error {
-	spans, err := t.deadLetterSpans()
+	spans, err := t.deadLetterSpans(t.opts.has("open"))
 	if err != nil {
 		return err
 	}
@@ -115,9 +127,15 @@ func exportDeadLetters(t *tool) error {
 }
 
 func resendDeadLetters(t *tool) error {
-	spans, err := t.deadLetterSpans()
+	spans, err := t.deadLetterSpans(t.opts.has("open"))
 	if err != nil {
 		return err
+	}
+	// A broker that keeps no marks fails here, and its letters are resent without a remark.
+	if open, err := t.client.OpenDeadLetters(t.ctx, t.opts.text("g"), spans); err == nil {
+		if n := adminclient.CountMessages(spans) - adminclient.CountMessages(open); n > 0 {
+			t.warnf("%d of these dead letters were resent or dismissed before; --open leaves them out", n)
+		}
 	}
 	resend := adminclient.Resend{Group: t.opts.text("g"), Spans: spans, ToTopic: t.opts.bool("o", false)}
 	if resend.ToTopic {
@@ -126,4 +144,13 @@ func resendDeadLetters(t *tool) error {
 	return t.withProgress("Resent", spans, func(progress func()) error {
 		return t.client.ResendDeadLetters(t.ctx, resend, progress)
 	})
+}
+
+func dismissDeadLetters(t *tool) error {
+	spans, err := t.deadLetterSpans(true)
+	if err != nil {
+		return err
+	}
+	err = t.client.DismissDeadLetters(t.ctx, t.opts.text("g"), spans)
+	return t.confirm(err, "Dismissed %d dead letters.\n", adminclient.CountMessages(spans))
 }

@@ -98,8 +98,8 @@ func loads() []load {
 
 // Command describes castor bench. Its exit code is 1 for a failure, or 2 for a usage error.
 func Command(env cli.Env) cli.Command {
-	const details = `It checks every answer, and prints rates, latencies and processor time. No other producer may use
-the topic meanwhile. The exit code is 1 if an answer was wrong or nothing was acknowledged.`
+	const details = `It prints rates, latencies and processor time. No other producer may use the topic meanwhile.
+The exit code is 1 if an answer was wrong or nothing was acknowledged.`
 	bench := cli.Command{Name: "bench", Brief: "load a broker and check every answer", Details: details}
 	for _, l := range loads() {
 		c := cli.Command{

@@ -26,9 +26,13 @@ type definition func(*flag.FlagSet) func(context.Context, *tool) error
 // Commands returns the commands, which run in env.
 func Commands(env cli.Env) []cli.Command {
 	return []cli.Command{bind(env, defineStatus, cli.Command{
-		Name: "status", Brief: "show whether every broker group can take sends and fail over, and what needs attention",
+		Name: "status", Brief: "show whether the cluster is healthy, and what needs attention",
 		Details: "The exit code is 1 if the cluster is not healthy.",
 		Example: "castor status -n 127.0.0.1:9876\ncastor status -json | jq .alerts",
+	}), bind(env, defineFind, cli.Command{
+		Name: "find", Operands: "KEY-OR-ID", Brief: "say where a message is, and what each consumer group has done with it",
+		Details: "The exit code is 1 if nothing is found, and 3 if the search was incomplete.",
+		Example: "castor find order-42\ncastor find order-42 -topic Orders -group billing -from 2h",
 	}), bind(env, defineProduce, cli.Command{
 		Name: "produce", Operands: "TOPIC", Brief: "send each line of standard input as a message",
 		Details: `Lines without an ordering key go to one queue, so they keep their order. With -json, a line is an
@@ -70,10 +74,10 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 	return c
 }
 
-// missingTopic says that the topic of the operand does not exist, and suggests another.
-func (t *tool) missingTopic(ctx context.Context) error {
+// missingTopic says that a topic does not exist, and suggests another.
+func (t *tool) missingTopic(ctx context.Context, name string) error {
 	topics, _ := t.client.Topics(ctx) // Without them there is no suggestion.
-	return fmt.Errorf("there is no topic %q%s", t.operand, nearest.Hint(t.operand, topics))
+	return fmt.Errorf("there is no topic %q%s", name, nearest.Hint(name, topics))
 }
 
 // pause waits, and reports whether ctx has not ended.

@@ -38,6 +38,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 	cli.Short(flags, "f", "follow")
 	flags.StringVar(&r.tags, "tag", "", "only messages with one of these `tags`, as in 'Paid || Sent'")
 	flags.StringVar(&r.group, "group", "", "start at the offsets of this consumer `group`, and move them")
+	cli.Short(flags, "g", "group")
 	return func(ctx context.Context, t *tool) (err error) {
 		zone := t.Zone()
 		if r.fromMs, r.untilMs, err = times.Millis(time.Now(), zone); err != nil {
@@ -66,7 +67,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 
 func (c *consumer) run(ctx context.Context, r *reader) error {
 	if err := r.open(ctx); adminclient.Code(err) == code.TopicNotExist {
-		return c.missingTopic(ctx)
+		return c.missingTopic(ctx, c.operand)
 	} else if err != nil {
 		return err
 	}

@@ -136,11 +136,11 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 	p.queues, err = p.client.WriteQueues(ctx, p.operand)
 	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
 	case missing && err != nil:
-		return fmt.Errorf("%w; mqadmin updateTopic creates one", p.missingTopic(ctx))
+		return fmt.Errorf("%w; mqadmin updateTopic creates one", p.missingTopic(ctx, p.operand))
 	case err != nil:
 		return err
 	case missing:
-		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx))
+		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx, p.operand))
 	}
 	p.unordered = rand.IntN(len(p.queues))
 	return nil

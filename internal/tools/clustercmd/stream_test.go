@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -13,11 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/tools/find"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -127,6 +130,8 @@ func TestPipes(t *testing.T) {
 	step("offsets", testOffsets)
 	step("bad input", testBadInput)
 	step("closed pipe", testClosedPipe)
+	step("find", testFind)
+	step("dead letters", testDeadLetters)
 }
 
 func testPlainLines(t *testing.T, s *shell) {
@@ -217,6 +222,50 @@ func testClosedPipe(t *testing.T, s *shell) {
 		check.NoError(t, w.Close())
 	}
 	check.Equal(t, "what was not written", s.ok("consume Keyed -group H", ""), numbers(0, 200))
+}
+
+func testFind(t *testing.T, s *shell) {
+	s.ok("produce Later -key order-1 -deliver-at 1h", "x")
+	check.Eventually(t, "the timer", func() bool {
+		exit, text, _ := s.run("find order-1 -from 1m", "")
+		return exit == 0 && strings.Contains(text, "waiting")
+	})
+	var report find.Report
+	check.NoError(t, json.Unmarshal([]byte(s.ok("find order-1 -t Later -json", "")), &report))
+	check.Equal(t, "state", report.Matches[0].State, adminext.Waiting)
+	s.ok("find "+report.Matches[0].ID, "")
+	s.fails("find order-1 -t Plain", "", `no message in the topic Plain has the key or id "order-1"`)
+	s.fails("find order-1 -until 1h", "", "no message in that time")
+	s.fails("find order-1 -t Latr", "", `(did you mean "Later"?)`)
+	report.Gaps = []adminext.Gap{{}}
+	exit, _ := errors.AsType[*cli.Exit](verdict(find.Query{}, &report))
+	check.Equal(t, "the exit code of matches with a gap", exit.Code, incompleteCode)
+}
+
+func testDeadLetters(t *testing.T, s *shell) {
+	s.mqadmin("updateSubGroup -c DefaultCluster -g D")
+	s.ok("consume Plain -g D", "")
+	s.mqadmin("updateTopic -c DefaultCluster -r 1 -w 1 -t %DLQ%D")
+	s.mqadmin("topicRoute -t %DLQ%D")
+	die := func() {
+		s.OK(s.Brokers[0].Addr, code.SendMessage, testcluster.Send("%DLQ%D", 0, "RETRY_TOPIC", "Plain"), []byte("dead"))
+	}
+	expect := func(line, want string) {
+		if got := s.mqadmin(line + " -g D"); !strings.Contains(got, want) {
+			t.Fatalf("%s: got %q, want %q", line, got, want)
+		}
+	}
+	die()
+	expect("resendDeadLetters -o true --open", "Resent 1 of 1")
+	die()
+	check.Equal(t, "open letters", strings.Count(s.mqadmin("exportDeadLetters -g D --open"), "\n"), 1)
+	expect("dismissDeadLetters -e -1h", "Dismissed 0")
+	expect("dismissDeadLetters", "Dismissed 1")
+	expect("resendDeadLetters -o true --open", "Resent 0 of 0")
+	expect("resendDeadLetters -o true", "2 of these dead letters were resent or dismissed before")
+	s.ok("produce Copy -json", s.mqadmin("exportDeadLetters -g D"))
+	check.Equal(t, "resent", strings.Count(s.ok("consume Plain", ""), "dead"), 3)
+	check.Equal(t, "copied", strings.Count(s.ok("consume Copy", ""), "dead"), 2)
 }
 
 func TestFailover(t *testing.T) {
