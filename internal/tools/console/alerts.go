@@ -92,7 +92,7 @@ func (r *request) addVerdict(status *adminclient.Status) {
 	case len(t.Rows) > 0 && t.Rows[0][0].Tone == bad:
 		r.notify(bad, "The cluster needs attention.", "")
 	case len(t.Rows) > 0 || len(r.Notices) > 0 || !status.AllWell():
-		r.notify(caution, "Every broker group accepts sends, but not all is known to be well.", "")
+		r.notify(caution, "Every broker group accepts sends, but there are warnings.", "")
 	default:
 		r.notify(good, "Every broker group accepts sends, and no alert fires.", "")
 	}

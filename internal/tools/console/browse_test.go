@@ -1,9 +1,11 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"html"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,7 +16,9 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // get returns the source of a page.
@@ -40,7 +44,9 @@ type shop struct {
 }
 
 func startShop(t *testing.T) shop {
-	c := testcluster.Start(t, testcluster.Options{Brokers: 1})
+	c := testcluster.Start(t, testcluster.Options{Brokers: 1, Keys: testcluster.Keys{
+		"transactionTimeOut": "0", "transactionCheckInterval": "10", "transactionCheckMax": "0",
+	}})
 	cfg := adminclient.Config{NameServers: []string{c.Names}, Transport: c.Transport, Timeout: check.Timeout}
 	s := shop{visit(t, Config{Admin: cfg}), c, adminclient.New(cfg)}
 	c.OK(c.Brokers[0].Addr, code.UpdateAndCreateSubscriptionGroup, nil, []byte(`{"groupName":"g1"}`))
@@ -122,6 +128,50 @@ func TestDeadLettersShowWhatIsStillToDo(t *testing.T) {
 		"[To do Resent Dismissed Resent]")
 	counts := captures(`numeric" data-label="[^"]*">(\d+)<`, s.get("/dead"))
 	check.Equal(t, "to do, handled, total, sent by the job", fmt.Sprint(counts), "[1 3 4 2]")
+}
+
+func TestADiscardedTransactionIsListedAndFound(t *testing.T) {
+	s := startShop(t)
+	s.send("t1", 0, "half", "TRAN_MSG", "true", "PGROUP", "p1", message.PropUniqueKey, "ID1", message.PropKeys, "k1")
+	check.Eventually(t, "the listing", func() bool { return s.bodies("/transactions?topic=t1") == "half" })
+	check.Equal(t, "of another topic", s.bodies("/transactions?topic=%25DLQ%25g1"), "")
+	s.expect("GET "+captures(`href="(/find\?.*?)"`, s.get("/transactions?show=discarded"))[0], "", ">Discarded<")
+	s.expect("GET /transactions?q=k1", "", ">Discarded<")
+}
+
+// earlierRelease refuses the requests that Apache's brokers and earlier releases do not know.
+type earlierRelease struct{ adminclient.Transport }
+
+func (e earlierRelease) Call(
+	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
+) (*remoting.Reply, error) {
+	if rc == code.FindMessages || rc == code.GetDeadLetters || rc == code.MarkDeadLetters {
+		rc = math.MaxInt16
+	}
+	return e.Transport.Call(ctx, addr, rc, h, data)
+}
+
+func TestAnEarlierReleaseLeavesStatesUnknown(t *testing.T) {
+	s := startShop(t)
+	s.send("t1", 0, "b1", message.PropKeys, "k1")
+	s.kill("d1")
+	cfg := s.admin.Config
+	cfg.Transport = earlierRelease{cfg.Transport}
+	v := visit(t, Config{Admin: cfg})
+	v.expect("GET /find?q=k1", "", "No match in what could be searched.")
+	v.expect("GET /find?q=k1&topic=t1", "", "does not tell which groups")
+	record := captures(`href="(/message\?.*?)"`, v.get("/messages?topic=t1"))[0]
+	v.expect("GET "+record, "", "<code>b1</code>")
+	for _, path := range []string{"/dead", "/dead/group?group=g1"} {
+		tones := slices.Compact(captures(`class="badge (\w+)"`, v.get(path)))
+		check.Equal(t, "badges of "+path, fmt.Sprint(tones), "[neutral]")
+	}
+	v.expect("POST /dead/resend?group=g1", "confirmed=yes", "does not remember")
+	v.expect("POST /dead/resend?group=g1&show=all", "confirmed=yes", " / 1<")
+	check.Eventually(t, "the resend", func() bool { return s.bodies("/messages?topic=%25RETRY%25g1") == "d1" })
+	for _, path := range []string{"/dead?lang=zh", "/dead/group?group=g1", "/find?q=k1", record} {
+		v.expectChinese(path)
+	}
 }
 
 // Users' data in this test has a digit in every word, so any other English word is the console's or

@@ -33,6 +33,7 @@ var states = map[adminext.State]struct {
 	adminext.Resent:     {neutral, "Resent", "It was a dead letter, and was sent again."},
 	adminext.Dismissed:  {neutral, "Dismissed", "It is a dead letter that an operator has dismissed."},
 	adminext.Filtered:   {neutral, "Filtered out", ""},
+	adminext.Skipped:    {caution, "Passed over", "The group's offset has moved past it without a delivery."},
 	adminext.Consumed:   {good, "Consumed", "The group's offset is past it."},
 }
 
@@ -42,6 +43,8 @@ var stateReasons = map[adminext.Reason]label{
 	adminext.Broadcast:     "The group broadcasts, so only each consumer knows.",
 	adminext.FilterChanged: "The group's offset is past it, but its filter has changed since or is not known.",
 	adminext.LiteExpired:   "Its lite topic has expired, and the group's offset with it.",
+	adminext.Reset:         "An offset reset has passed it.",
+	adminext.StartedLater:  "The group began after it.",
 	adminext.NoIndex:       "The index may lack later copies of it.",
 	adminext.Changing:      "Its state is changing. Search again.",
 	adminext.NoOriginal:    "Only a retry or a dead letter of it was found.",

@@ -38,7 +38,10 @@ function showValues() {
     const point = JSON.parse(svg.dataset.points).reduce((a, b) => (Math.abs(b.x - x) < Math.abs(a.x - x) ? b : a));
     const marks = [...svg.querySelectorAll(".mark")].filter((m) => plot === hovered && Math.abs(m.dataset.x - x) < 30);
     output.textContent = [`${point.time}  ${point.text}`, ...marks.map((m) => m.dataset.text)].join("\n");
-    output.className = point.x > 500 ? "left" : "right";
+    const area = svg.getBoundingClientRect();
+    const at = area.left - plot.getBoundingClientRect().left + (point.x / 1000) * area.width;
+    const [left, right] = point.x > 500 ? ["", `${plot.clientWidth - at + 8}px`] : [`${at + 8}px`, ""];
+    Object.assign(output.style, { left, right });
     cursor.setAttribute("d", `M${point.x} 0V1000`);
   }
 }
@@ -59,6 +62,7 @@ function paused() {
 
 // A tail receives only the new rows, and keeps the earlier ones below them.
 function keepRows(next) {
+  if (!next.dataset.tail) throw new Error("the tail must ask again");
   const earlier = main.querySelector(".scroll");
   if (!earlier) return;
   const body = next.querySelector("tbody");
