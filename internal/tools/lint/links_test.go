@@ -143,3 +143,29 @@ func TestManualTargetsAndRunners(t *testing.T) {
 		}
 	}
 }
+
+var (
+	usersPage   = regexp.MustCompile(`^docs/(start|develop|deploy|operate|migrate)/`)
+	talkOfTests = regexp.MustCompile(`(?i)\b(tests|(un)?tested|(any|no) test|go test|make [\w-]*test)\b`)
+	metricName  = regexp.MustCompile(`\brocketmq_\w+`)
+)
+
+func TestManualLeavesTestsToInternalPages(t *testing.T) {
+	for page, text := range manual.Pages(t, root) {
+		if found := talkOfTests.FindString(text); found != "" && usersPage.MatchString(page) {
+			t.Errorf("%s has %q; what the tests do belongs in docs/internals/testing.md", page, found)
+		}
+	}
+}
+
+// A page may name a family of metrics by its prefix.
+func TestManualNamesExistingMetrics(t *testing.T) {
+	pages := manual.Pages(t, root)
+	for page, text := range pages {
+		for _, name := range metricName.FindAllString(text, -1) {
+			if usersPage.MatchString(page) && !strings.Contains(pages["docs/reference/metrics.md"], name) {
+				t.Errorf("%s names %s, which is no metric", page, name)
+			}
+		}
+	}
+}
