@@ -7,7 +7,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// recovery follows the recipes of docs/operate/console.md.
+// recovery follows the recipes of docs/operate/find.md.
 func recovery(c *cluster, m *member) {
 	c.createTopic("invoices")
 	c.createTopic("%DLQ%billing")
