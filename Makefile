@@ -100,6 +100,10 @@ soak: checked ## every kind of message on small disks under faults, for SOAK=1h;
 bench: build ## ratios against Apache RocketMQ, RabbitMQ, JetStream and the first release (BENCH=--floors, or other options)
 	tests/bench/run $(BENCH)
 
+.PHONY: bench-console
+bench-console: ## the console's lists and search with 10,000 topics and groups; fails on the floor of 2 s
+	go test -run '^$$' -bench '^BenchmarkPages$$' -benchtime 5x ./internal/tools/console
+
 release: ## archives, Debian packages and checksums in dist/ (VERSION=1.2.3, TARGETS=linux_amd64); needs goreleaser
 	scripts/release
 

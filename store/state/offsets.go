@@ -27,18 +27,32 @@ func (t *Tables) Offsets() iter.Seq[QueueOffset] {
 	}
 }
 
-// OffsetTopics returns, by group, the topics in which it has offsets, in no particular order.
-func (t *Tables) OffsetTopics() map[string][]string {
-	topics, seen := map[string][]string{}, map[[2]string]bool{}
+// OffsetTopics returns, by group, the sorted topics in which it has offsets. If groups is not empty,
+// others may be missing.
+func (t *Tables) OffsetTopics(groups []string) map[string][]string {
+	topics := map[string][]string{}
+	if len(groups) > 0 && len(groups) < shardCount { // Each costs a scan of its shard.
+		for _, group := range groups {
+			for _, o := range t.OffsetsOfGroup(group) {
+				topics[group] = append(topics[group], o.Topic)
+			}
+			topics[group] = slices.Compact(topics[group])
+		}
+		return topics
+	}
 	for i := range t.offsets.shards {
 		s := &t.offsets.shards[i]
 		s.RLock()
 		for k := range s.rows {
-			if pair := [2]string{k.first, k.second}; !seen[pair] {
-				seen[pair], topics[k.first] = true, append(topics[k.first], k.second)
+			if list := topics[k.first]; len(list) == 0 || list[len(list)-1] != k.second {
+				topics[k.first] = append(list, k.second)
 			}
 		}
 		s.RUnlock()
+	}
+	for group, list := range topics {
+		slices.Sort(list)
+		topics[group] = slices.Compact(list)
 	}
 	return topics
 }

@@ -54,6 +54,8 @@ type group struct {
 	totals
 	history  history
 	failures int64 // The broker's counters at the last measurement.
+	// unpassed counts failed messages that are still lag. Passing them later completes nothing.
+	unpassed int64
 	topics   []topicEnds
 	waiting  map[queueKey]*head // The queues that have lag.
 }
@@ -117,7 +119,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		_, exists := state.Group(name)
 		return !exists
 	})
-	p := s.newPass()
+	p := s.newPass(only)
 	var configs []*body.SubscriptionGroupConfig
 	if len(only) == 0 {
 		configs = state.Groups()
@@ -135,7 +137,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		}
 		g := s.groups[name]
 		if g == nil {
-			g = &group{failures: p.failures[name], waiting: map[queueKey]*head{}}
+			g = &group{failures: p.failures[name], unpassed: p.failures[name], waiting: map[queueKey]*head{}}
 			s.groups[name] = g
 		}
 		positions = positions[:0]
@@ -149,10 +151,10 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 	}
 }
 
-func (s *Service) newPass() *pass {
+func (s *Service) newPass(only []string) *pass {
 	p := &pass{
 		nowMs:  s.Inspect.Clock.Now().Sub(s.epoch).Milliseconds(),
-		topics: s.Inspect.Store.State.OffsetTopics(), failures: map[string]int64{}, extendedMs: map[[2]string]int64{},
+		topics: s.Inspect.Store.State.OffsetTopics(only), failures: map[string]int64{}, extendedMs: map[[2]string]int64{},
 	}
 	s.Inspect.Stats.EachGroup(func(c stats.Consumption) {
 		p.failures[c.Group] += max(c.SentBack, c.DeadLetters) // Most dead letters are sent back.
@@ -251,20 +253,26 @@ func (g *group) update(nowMs int64, positions []position, failures int64) {
 			}
 		}
 	}
-	g.count(topics)
-	g.failed, g.failures = g.failed+max(failures-g.failures, 0), failures
+	g.count(topics, failures)
 	g.history.add(nowMs, g.totals)
 }
 
-func (g *group) count(topics []topicEnds) {
+func (g *group) count(topics []topicEnds, failures int64) {
+	var passed, left int64
 	for _, t := range topics {
-		i, known := slices.BinarySearchFunc(g.topics, t, func(a, b topicEnds) int { return cmp.Compare(a.name, b.name) })
+		left += t.end - t.passed
+		i, known := slices.BinarySearchFunc(g.topics, t.name, func(a topicEnds, name string) int {
+			return cmp.Compare(a.name, name)
+		})
 		if !known {
 			continue
 		}
-		if g.passed += max(t.passed-g.topics[i].passed, 0); !t.retry {
+		if passed += max(t.passed-g.topics[i].passed, 0); !t.retry {
 			g.produced += max(t.end-g.topics[i].end, 0)
 		}
 	}
-	g.topics = topics
+	failed := max(failures-g.failures, 0)
+	g.failed, g.unpassed = g.failed+failed, g.unpassed+failed
+	g.completed += max(passed-g.unpassed, 0)
+	g.topics, g.failures, g.unpassed = topics, failures, min(max(g.unpassed-passed, 0), left)
 }

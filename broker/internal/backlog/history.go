@@ -15,7 +15,7 @@ const (
 )
 
 // totals holds a group's lag, and counts its messages since the broker first saw it.
-type totals struct{ lag, produced, passed, failed int64 }
+type totals struct{ lag, produced, completed, failed int64 }
 
 // sample says that the totals were the same in all samples from fromMs to untilMs.
 type sample struct {
@@ -53,12 +53,11 @@ func (h history) rates(nowMs int64, now totals) *adminext.Rates {
 	if elapsedMs < sampleMs {
 		return nil
 	}
-	perSecond := func(n int64) float64 { return float64(max(n, 0)*100_000/elapsedMs) / 100 }
-	failed := now.failed - base.failed
+	perSecond := func(n int64) float64 { return float64(n*100_000/elapsedMs) / 100 }
 	return &adminext.Rates{
 		Produced:  perSecond(now.produced - base.produced),
-		Completed: perSecond(now.passed - base.passed - failed), // An offset passes failed messages too.
-		Failed:    perSecond(failed),
+		Completed: perSecond(now.completed - base.completed),
+		Failed:    perSecond(now.failed - base.failed),
 	}
 }
 

@@ -17,7 +17,8 @@ func TestRatesCoverTheLastMinute(t *testing.T) {
 	run := func(seconds, produced, passed, failed int64) adminext.Rates {
 		for range seconds {
 			nowMs += 1000
-			now = totals{now.lag + produced - passed, now.produced + produced, now.passed + passed, now.failed + failed}
+			now.lag, now.produced = now.lag+produced-passed, now.produced+produced
+			now.completed, now.failed = now.completed+passed-failed, now.failed+failed
 			h.add(nowMs, now)
 		}
 		return *h.rates(nowMs, now)
@@ -52,13 +53,25 @@ func TestOnlyMovesForwardInKnownTopicsCount(t *testing.T) {
 	}{
 		{"the first look", []position{at("a", 100, 110)}, totals{lag: 10}, 0},
 		{"a new topic", []position{at("a", 100, 112), at("b", 900, 900)}, totals{lag: 12, produced: 2}, 1000},
-		{"progress", []position{at("a", 105, 112), at("b", 900, 900)}, totals{lag: 7, produced: 2, passed: 5}, 0},
-		{"a reset", []position{at("%RETRY%g", 0, 0), at("a", 0, 112)}, totals{lag: 112, produced: 2, passed: 5}, 0},
-		{"retries", []position{at("%RETRY%g", 1, 3), at("a", 112, 112)}, totals{produced: 2, passed: 118}, 0},
+		{"progress", []position{at("a", 105, 112), at("b", 900, 900)}, totals{lag: 7, produced: 2, completed: 5}, 0},
+		{"a reset", []position{at("%RETRY%g", 0, 0), at("a", 0, 112)}, totals{lag: 112, produced: 2, completed: 5}, 0},
+		{"retries", []position{at("%RETRY%g", 1, 3), at("a", 112, 112)}, totals{produced: 2, completed: 118}, 0},
 	} {
 		g.update(int64(i)*1000, step.positions, 0)
 		check.Equal(t, step.what, g.totals, step.want)
 		check.Equal(t, fmt.Sprint("time without a move after ", step.what), step.positions[0].StillMs, step.stillMs)
 	}
 	check.Equal(t, "queues with lag", len(g.waiting), 1)
+}
+
+// A client sends a failed message back at once, and commits its offset some seconds later.
+func TestAnOffsetThatPassesFailedMessagesCompletesNothing(t *testing.T) {
+	g := &group{}
+	for _, step := range []struct{ end, passed, failures, completed int64 }{
+		{10, 0, 0, 0}, {10, 0, 8, 0}, {10, 10, 8, 2},
+		{10, 10, 9, 2}, {20, 20, 9, 12}, // A message can also be sent back after its offset.
+	} {
+		g.count([]topicEnds{{name: "T", end: step.end, passed: step.passed}}, step.failures)
+		check.Equal(t, fmt.Sprint("completed at ", step), g.completed, step.completed)
+	}
 }

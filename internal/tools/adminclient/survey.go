@@ -25,6 +25,8 @@ type StatusOptions struct {
 	Cluster string
 	// Controllers are addresses of a quorum to examine besides those that the brokers name.
 	Controllers []string
+	// WithoutAlerts spares the brokers their evaluation. The alerts of the report are then incomplete.
+	WithoutAlerts bool
 }
 
 // survey holds the responses from which a Status is derived.
@@ -76,7 +78,7 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	}
 	s := c.surveyNameServers(ctx, o.Cluster)
 	s.holds = c.describeHolds(ctx, s)
-	c.surveyBrokers(ctx, s.brokers)
+	c.surveyBrokers(ctx, s.brokers, !o.WithoutAlerts)
 	seeds, names := slices.Clone(o.Controllers), []string{}
 	for _, b := range s.brokers {
 		seeds, names = append(seeds, b.controllers...), append(names, b.Name)
@@ -98,7 +100,7 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 		}
 	})
 	s.translateGroups()
-	c.surveyBrokers(ctx, s.matchReplicas())
+	c.surveyBrokers(ctx, s.matchReplicas(), !o.WithoutAlerts)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -165,12 +167,12 @@ func (c *Client) surveyNameServers(ctx context.Context, clusterName string) *sur
 	return s
 }
 
-func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport) {
+func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport, alerts bool) {
 	cluster.Parallel(brokers, func(_ int, b *brokerReport) {
 		if b.info, b.err = c.RuntimeInfo(ctx, b.Addr); b.err != nil {
 			return
 		}
-		if b.config, b.err = c.BrokerConfig(ctx, b.Addr); b.err == nil {
+		if b.config, b.err = c.BrokerConfig(ctx, b.Addr); b.err == nil && alerts {
 			c.askConditions(ctx, b)
 		}
 		// A Castor broker reports the members that it has learned, which outlive controllerAddr.

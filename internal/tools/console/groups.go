@@ -4,90 +4,31 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/tools/lag"
 )
 
 const (
-	// clientTimeout bounds the wait for a consumer's report of its state.
-	clientTimeout               = 3 * time.Second
-	unknownAge    time.Duration = -1
+	// clientTimeout bounds the wait for the reports of a group's consumers.
+	clientTimeout = 3 * time.Second
+	// A list asks the clients of only a few groups, and does not wait long for them.
+	maxAskedGroups    = 3
+	listClientTimeout = 500 * time.Millisecond
+	maxListedReasons  = 2
+	minTrendTop       = 10
 )
 
-// groupLag is a row of the list of consumer groups.
-type groupLag struct {
-	name     string
-	brokers  []adminclient.Broker
-	backlogs []backlog
-	lag      int64
-	rate     float64
-	age      time.Duration
-}
+// noFigure stands where a number does not apply.
+var noFigure = cell{Text: "–", Numeric: true}
 
-// backlog names a topic on one broker in which a group is behind.
-type backlog struct{ addr, group, topic string }
-
-func (r *request) lagAges(b backlog) (map[body.MessageQueue]time.Duration, error) {
-	return r.admin.LagAges(r.ctx, b.addr, b.group, b.topic)
-}
-
-// groupLags reads the offsets of all groups that match the filter.
-func (r *request) groupLags(brokers []adminclient.Broker) []*groupLag {
-	groups := map[string]*groupLag{}
-	for b, all := range gather(r, brokers, func(b adminclient.Broker) (*body.SubscriptionGroupWrapper, error) {
-		return r.admin.UserGroups(r.ctx, b.Addr)
-	}) {
-		for name := range all.SubscriptionGroupTable {
-			if r.matches(name) {
-				groups[name] = cmp.Or(groups[name], &groupLag{name: name})
-				groups[name].brokers = append(groups[name].brokers, b)
-			}
-		}
-	}
-	for b, all := range gather(r, brokers, func(b adminclient.Broker) (*body.ConsumeStatsList, error) {
-		return r.admin.GroupLags(r.ctx, b.Addr)
-	}) {
-		for _, entry := range all.ConsumeStatsList {
-			for name, topics := range entry {
-				if g := groups[name]; g != nil {
-					g.count(b.Addr, topics)
-				}
-			}
-		}
-	}
-	return slices.Collect(maps.Values(groups))
-}
-
-func (g *groupLag) count(addr string, topics []body.ConsumeStats) {
-	for _, stats := range topics {
-		g.rate += stats.ConsumeTps
-		if lag, _ := adminclient.Lag(&stats); lag > 0 {
-			g.lag += lag
-			g.backlogs = append(g.backlogs, backlog{addr, g.name, adminclient.SortedQueues(stats.OffsetTable)[0].Topic})
-		}
-	}
-}
-
-func (r *request) measureAges(groups []*groupLag) {
-	var backlogs []backlog
-	byName := map[string]*groupLag{}
-	for _, g := range groups {
-		if backlogs, byName[g.name] = append(backlogs, g.backlogs...), g; g.lag > 0 {
-			g.age = unknownAge
-		}
-	}
-	for b, ages := range gather(r, backlogs, r.lagAges) {
-		for _, age := range ages {
-			byName[b.group].age = max(byName[b.group].age, age)
-		}
-	}
+var severityTones = map[lag.Severity]tone{
+	lag.Idle: neutral, lag.Well: good, lag.Uncertain: neutral, lag.Warning: caution, lag.Critical: bad,
 }
 
 func showGroups(r *request) error {
@@ -97,155 +38,253 @@ func showGroups(r *request) error {
 	if err != nil {
 		return err
 	}
-	groups, byAge := r.groupLags(brokers), r.text("sort") == "age"
-	if byAge {
-		r.measureAges(groups)
+	groups, err := lag.Read(r.ctx, r.admin, brokers, adminext.BacklogQuery{})
+	if err != nil && len(groups) == 0 {
+		return err
 	}
-	slices.SortFunc(groups, func(a, b *groupLag) int {
-		return cmp.Or(cmp.Compare(b.age, a.age), cmp.Compare(b.lag, a.lag), cmp.Compare(a.name, b.name))
-	})
-	t := newTable("Group", "Lag in messages", "Lag in time", "Messages out per second", "State")
-	if groups = paged(r, t, "page", groups); !byAge {
-		r.measureAges(groups)
+	r.warn(err)
+	groups = slices.DeleteFunc(groups, func(g *lag.Group) bool { return !r.matches(g.Group) })
+	lag.SortWorstFirst(groups)
+	switch r.text("sort") {
+	case "lag":
+		slices.SortStableFunc(groups, func(a, b *lag.Group) int { return cmp.Compare(b.Lag, a.Lag) })
+	case "age": // An unknown age may be the greatest.
+		slices.SortStableFunc(groups, func(a, b *lag.Group) int { return cmp.Compare(uint64(b.AgeMs), uint64(a.AgeMs)) })
+	case "name":
+		slices.SortFunc(groups, func(a, b *lag.Group) int { return cmp.Compare(a.Group, b.Group) })
 	}
-	states := maps.Collect(gather(r, groups, func(g *groupLag) (cell, error) {
-		members, err := r.admin.Consumers(r.ctx, g.brokers, g.name)
-		if err != nil {
-			return badge(caution, "No consumer"), ignoring(err, code.ConsumerNotOnline)
-		}
-		return cell{Tone: good, Text: r.T("Online: %d", len(members.ConnectionSet))}, nil
-	}))
-	for _, g := range groups {
-		t.add(groupLink(g.name), g.lag, g.age, g.rate, states[g])
-	}
-	r.add(block{Table: t, Form: getForm("Filter", r.textField("Name contains", "q"),
-		choice("Sort by", "sort", r.text("sort"), option{"", "Lag in messages"}, option{"age", "Lag in time"}))})
+	order := choice("Sort by", "sort", r.text("sort"), option{"", "Worst first"},
+		option{"lag", "Lag in messages"}, option{"age", "Lag in time"}, option{"name", "Name"})
+	r.add(block{Table: r.groupTable("page", groups), Form: getForm("Filter", r.textField("Name contains", "q"), order)})
 	return nil
 }
 
-// membership is the state that a group's consumers report.
-type membership struct {
-	owners        map[body.MessageQueue][]string
-	subscriptions map[string]string // By client id.
-	// complete is set if every consumer has reported, and consumers hold queues at all.
-	complete bool
-}
-
-func (m *membership) add(clientID string, info *body.ConsumerRunningInfo) {
-	for q := range info.MqTable {
-		m.owners[q] = append(m.owners[q], clientID)
+// groupTable shows one page of groups.
+func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
+	t := newTable("Group", "State", "Reason", "Lag", "Trend", "Oldest", "Produced/s", "Completed/s", "Clients")
+	groups = paged(r, t, parameter, groups)
+	for range gather(r, groups, func(g *lag.Group) (bool, error) { return true, g.Refine(r.ctx, r.admin) }) {
 	}
-	for q := range info.MqPopTable {
-		m.owners[q] = append(m.owners[q], clientID)
-	}
-	var parts []string
-	for _, s := range info.SubscriptionSet {
-		expression := cmp.Or(s.SubString, "*")
-		if len(s.TagsSet) > 0 {
-			expression = strings.Join(slices.Sorted(slices.Values(s.TagsSet)), " || ")
+	r.askUnevenGroups(groups)
+	for _, g := range groups {
+		findings := g.Diagnose()
+		var reasons []string
+		for _, f := range findings[:min(len(findings), maxListedReasons)] {
+			reasons = append(reasons, r.reason(f))
 		}
-		if !message.IsRetryTopic(s.Topic) {
-			parts = append(parts, s.Topic+": "+expression)
+		produced, completed, _ := rates(g)
+		t.add(groupLink(g.Group), findingBadge(findings[0]), prose(strings.Join(reasons, " ")), lagCell(g), trendCell(g),
+			r.ageCell(g), produced, completed, countCell(!g.Denied, int64(g.Clients)))
+	}
+	return t
+}
+
+// askUnevenGroups replaces the first groups whose clients can explain their lag by fuller accounts.
+func (r *request) askUnevenGroups(groups []*lag.Group) {
+	var chosen []int
+	for i, g := range groups {
+		if g.Uneven() && !g.Coarse && len(g.Silent) == 0 && len(chosen) < maxAskedGroups {
+			chosen = append(chosen, i)
 		}
 	}
-	slices.Sort(parts)
-	m.subscriptions[clientID] = strings.Join(parts, "; ")
-}
-
-func (m *membership) mismatched() bool {
-	return len(slices.Compact(slices.Sorted(maps.Values(m.subscriptions)))) > 1
-}
-
-// owner describes the consumers of a queue.
-func (m *membership) owner(group string, q body.MessageQueue) cell {
-	popped := body.MessageQueue{BrokerName: q.BrokerName, QueueID: -1} // All queues of a broker.
-	_, popped.Topic = receipt.SplitTopic(group, q.Topic)
-	if owners := slices.Concat(m.owners[q], m.owners[popped]); len(owners) > 0 {
-		return cell{Text: strings.Join(owners, ", ")}
-	}
-	if m.complete {
-		return badge(bad, "No consumer")
-	}
-	return badge(neutral, "Unknown")
-}
-
-// addClients adds the table of a group's consumers.
-func (r *request) addClients(brokers []adminclient.Broker, group string) *membership {
-	m := &membership{owners: map[body.MessageQueue][]string{}, subscriptions: map[string]string{}}
-	members, err := r.admin.Consumers(r.ctx, brokers, group)
-	if err != nil {
-		m.complete = adminclient.Code(err) == code.ConsumerNotOnline
-		r.warn(ignoring(err, code.ConsumerNotOnline))
-		return m
-	}
-	ctx, cancel := context.WithTimeout(r.ctx, clientTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, listClientTimeout)
 	defer cancel()
-	for c, info := range gather(r, members.ConnectionSet, func(c body.Connection) (*body.ConsumerRunningInfo, error) {
-		return r.admin.RunningInfo(ctx, brokers, group, c.ClientID, false)
-	}) {
-		m.add(c.ClientID, info)
+	cluster.Parallel(chosen, func(_, i int) {
+		full, err := lag.Read(ctx, r.admin, groups[i].Brokers, lag.One(groups[i].Group))
+		if err == nil && len(full) == 1 && full[0].ReadClients(ctx, r.admin) == nil {
+			groups[i] = full[0]
+		}
+	})
+}
+
+func findingBadge(f lag.Finding) cell { return badge(severityTones[f.Severity], label(f.State)) }
+
+func (r *request) reason(f lag.Finding) string {
+	args := slices.Clone(f.Args)
+	for i, arg := range args {
+		if d, ok := arg.(lag.Duration); ok {
+			args[i] = r.durationCell(time.Duration(d).Milliseconds()).Text
+		}
 	}
-	m.complete = len(m.subscriptions) == len(members.ConnectionSet) &&
-		(members.ConsumeType == body.ConsumePassively || len(m.owners) > 0)
-	if m.mismatched() {
-		r.notify(bad, "The clients have different subscriptions, so messages can be skipped.", "")
+	return r.T(label(f.Format), args...)
+}
+
+// durationCell shows a negative duration as unknown.
+func (r *request) durationCell(ms int64) cell {
+	if ms < 0 {
+		return unknownCell()
 	}
-	t := newTable("Client", "Address", "Language", "Subscriptions")
-	for _, c := range members.ConnectionSet {
-		target := href("/client", "group", group, "client", c.ClientID)
-		t.add(link(c.ClientID, target), c.ClientAddr, c.Language, m.subscriptions[c.ClientID])
+	words := strings.Fields(lag.Duration(time.Duration(ms) * time.Millisecond).String())
+	for i := 1; i < len(words); i += 2 {
+		words[i] = r.T(label(words[i]))
 	}
-	r.addTable("Clients", "clients", t)
-	return m
+	return cell{Text: strings.Join(words, " "), Numeric: true}
+}
+
+// countCell shows a count, unless that is negative or not known.
+func countCell(known bool, n int64) cell {
+	if !known || n < 0 {
+		return unknownCell()
+	}
+	return toCell(n)
+}
+
+// leastCell shows a count of which a part may be missing.
+func leastCell(complete bool, n int64) cell {
+	c := countCell(complete || n > 0, n)
+	if !complete && n > 0 {
+		c.Text = "≥ " + c.Text
+	}
+	return c
+}
+
+func lagCell(g *lag.Group) cell { return leastCell(g.LagKnown(), g.Lag) }
+
+func (r *request) ageCell(g *lag.Group) cell {
+	switch {
+	case !g.LagKnown():
+		return unknownCell()
+	case g.Lag == 0:
+		return noFigure
+	}
+	return r.durationCell(g.AgeMs)
+}
+
+func trendCell(g *lag.Group) cell {
+	if !g.LagKnown() || g.Rates == nil || len(g.Trend) == 1 {
+		return cell{Text: "–"}
+	}
+	points := []float64{float64(g.Lag), float64(g.Lag)}
+	if len(g.Trend) > 0 {
+		points = points[:0]
+	}
+	for _, n := range g.Trend {
+		points = append(points, float64(n))
+	}
+	// The lag that a group has between two commits must not fill the picture.
+	return sparkline(points, max(g.Rates.Produced*adminext.LateMs/1000, minTrendTop))
+}
+
+// rates returns NaN for unknown ones.
+func rates(g *lag.Group) (produced, completed, failed float64) {
+	if g.Rates == nil || !g.LagKnown() {
+		return math.NaN(), math.NaN(), math.NaN()
+	}
+	return g.Rates.Produced, g.Rates.Completed, g.Rates.Failed
+}
+
+// readGroup returns the group of the parameter "group". If there is none, it suggests others.
+func (r *request) readGroup() (*lag.Group, error) {
+	name := r.text("group")
+	brokers, err := r.masters()
+	if err != nil {
+		return nil, err
+	}
+	var groups []*lag.Group
+	if name != "" {
+		groups, err = lag.Read(r.ctx, r.admin, brokers, lag.One(name))
+	}
+	if len(groups) == 0 {
+		if err == nil {
+			err = r.missingGroup(name)
+		}
+		return nil, err
+	}
+	r.warn(err)
+	return groups[0], nil
 }
 
 func showGroup(r *request) error {
-	group := r.text("group")
-	r.Title, r.RefreshSeconds = group, 10
-	r.Actions = []cell{
-		action("Dead letters", href("/dead/group", "group", group)),
-		action("Reset offsets", href("/reset", "group", group)),
-		action("Edit", href("/group/edit", "group", group)), button("Delete", href("/group/delete", "group", group)),
-	}
-	brokers, err := r.masters()
+	r.Title = r.text("group")
+	g, err := r.readGroup()
 	if err != nil {
 		return err
 	}
-	offsets, addrs := map[body.MessageQueue]body.OffsetWrapper{}, map[string]string{}
-	for b, stats := range gather(r, brokers, func(b adminclient.Broker) (*body.ConsumeStats, error) {
-		return r.admin.ConsumeStats(r.ctx, []adminclient.Broker{b}, group, "")
-	}) {
-		maps.Copy(offsets, stats.OffsetTable)
-		addrs[b.Name] = b.Addr
-	}
-	members, queues := r.addClients(brokers, group), adminclient.SortedQueues(offsets)
-	if slices.ContainsFunc(queues, func(q body.MessageQueue) bool { return members.owner(group, q).Tone == bad }) {
-		r.notify(caution, "Some queues have no consumer.", "")
-	}
-	lag := func(q body.MessageQueue) int64 { return max(offsets[q].BrokerOffset-offsets[q].ConsumerOffset, 0) }
-	slices.SortStableFunc(queues, func(a, b body.MessageQueue) int { return cmp.Compare(lag(b), lag(a)) })
-	t := newTable("Topic", "Broker", "Queue", "Offset", "Lag in messages", "Lag in time", "In flight", "Client")
-	queues = paged(r, t, "page", queues)
-	backlogs, ages := map[backlog]bool{}, map[body.MessageQueue]time.Duration{}
-	for _, q := range queues {
-		if lag(q) > 0 {
-			backlogs[backlog{addrs[q.BrokerName], group, q.Topic}], ages[q] = true, unknownAge
+	r.RefreshSeconds = 10
+	if !g.Denied {
+		r.Actions = []cell{
+			action("Dead letters", href("/dead/group", "group", g.Group)),
+			action("Reset offsets", href("/reset", "group", g.Group)),
+			action("Edit", href("/group/edit", "group", g.Group)),
+			button("Delete", href("/group/delete", "group", g.Group)),
 		}
+		r.warn(g.Refine(r.ctx, r.admin))
+		r.addLiteLag(g)
+		ctx, cancel := context.WithTimeout(r.ctx, clientTimeout)
+		defer cancel()
+		r.warn(g.ReadClients(ctx, r.admin))
 	}
-	for _, part := range gather(r, slices.Collect(maps.Keys(backlogs)), r.lagAges) {
-		maps.Copy(ages, part)
+	for _, f := range g.Diagnose() {
+		detail := r.reason(f)
+		if detail != "" {
+			detail = "· " + detail
+		}
+		r.notify(severityTones[f.Severity], label(f.State), detail)
 	}
-	for _, q := range queues {
-		o := offsets[q]
-		t.add(topicLink(q.Topic), q.BrokerName, q.QueueID, o.ConsumerOffset, lag(q), ages[q],
-			max(o.PullOffset-o.ConsumerOffset, 0), members.owner(group, q))
+	if g.Denied {
+		return nil
+	}
+	produced, completed, failed := rates(g)
+	summary := block{Facts: []fact{
+		{"Lag", lagCell(g)}, {"Trend", trendCell(g)}, {"Oldest", r.ageCell(g)},
+		{"Produced/s", produced}, {"Completed/s", completed}, {"Failed/s", failed},
+		{"Waiting retries", leastCell(g.LagKnown() && !g.Coarse && !g.MoreRetries, g.Retries)},
+		{"Open dead letters", countCell(true, g.DeadLetters)},
+	}}
+	r.Blocks = slices.Insert(r.Blocks, 0, summary)
+	r.addClients(g)
+	r.addQueues(g)
+	return nil
+}
+
+func (r *request) addClients(g *lag.Group) {
+	t := newTable("Client", "Queues", "Lag", "Time per message (ms)", "Address", "Language", "Subscriptions")
+	t.Empty = "No consumer is online."
+	slices.SortStableFunc(g.Members, func(a, b lag.Member) int { return cmp.Compare(b.Lag, a.Lag) })
+	for _, m := range g.Members {
+		queues, behind, duration := noFigure, noFigure, noFigure
+		if !m.Reported {
+			queues, behind = unknownCell(), unknownCell()
+		} else if m.Queues > 0 {
+			queues, behind = toCell(m.Queues), toCell(m.Lag)
+		}
+		if m.ConsumeMs > 0 {
+			duration = toCell(m.ConsumeMs)
+		}
+		t.add(link(m.ID, href("/client", "group", g.Group, "client", m.ID)), queues, behind, duration,
+			m.Addr, m.Language, m.Subscriptions)
+	}
+	r.addTable("Clients", "clients", t)
+}
+
+func (r *request) addQueues(g *lag.Group) {
+	queues := slices.DeleteFunc(g.Queues, func(q lag.Queue) bool { return q.Retry && q.Lag == 0 })
+	slices.SortStableFunc(queues, func(a, b lag.Queue) int { return cmp.Compare(b.Lag, a.Lag) })
+	t := newTable("Topic", "Broker", "Queue", "Offset", "Lag", "Oldest", "In flight", "Client")
+	for _, q := range paged(r, t, "page", queues) {
+		id, offset, age, owner := toCell(q.ID), toCell(q.Offset), noFigure, toCell(strings.Join(q.Owners, ", "))
+		if q.ID < 0 {
+			id, offset = cell{Label: "All"}, toCell("–")
+		}
+		if q.Lag > 0 {
+			age = r.durationCell(q.AgeMs)
+		}
+		switch {
+		case g.Orphaned(&q) && q.Lag > 0:
+			owner = badge(bad, "No consumer")
+		case g.Assigned && len(q.Owners) == 0:
+			owner = toCell("–")
+		case len(q.Owners) == 0:
+			owner = unknownCell()
+		}
+		t.add(topicLink(q.Topic), q.Broker, id, offset, q.Lag, age, q.InFlight, owner)
 	}
 	r.add(block{Heading: r.T("Queues"), Table: t})
-	return nil
 }
 
 func showClient(r *request) error {
 	r.Title = r.text("client")
+	r.Actions = []cell{action("Consumer group", href("/group", "group", r.text("group")))}
 	brokers, err := r.masters()
 	if err != nil {
 		return err

@@ -150,7 +150,7 @@ func TestEveryStateReasonAndCauseIsExplained(t *testing.T) {
 
 // englishWords returns the words of a text that are neither names nor terms that Chinese keeps.
 func englishWords(text string) []string {
-	const terms = "broker|mqadmin|castor|key|id|ms|add|group|retire|status|mirror"
+	const terms = "apache|embedded|broker|mqadmin|castor|key|id|ms|add|group|retire|status|mirror"
 	name := regexp.MustCompile(`(?i)^(` + terms + `|.|.*[\d_%=].*|.*[./:-]\w.*|\W+)$|(?-i:^[A-Z]+$|.[A-Z])`)
 	return slices.DeleteFunc(regexp.MustCompile(`[\w%./=:-]+`).FindAllString(text, -1), name.MatchString)
 }

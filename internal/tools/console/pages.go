@@ -10,6 +10,9 @@ func pageRoutes() map[string]func(*request) error {
 		"GET /topics": showTopics, "GET /topic": showTopic, "POST /topic/send": sendMessage,
 		"GET /topic/edit": editTopic, "POST /topic/edit": saveTopic, "POST /topic/delete": deleteTopic,
 
+		"GET /lite": showLiteTopics, "GET /producers": showProducers,
+		"GET /brokers": showBrokerGroups, "GET /disks": showDisks, "GET /config": showConfiguration,
+
 		"GET /quotas": showQuotas, "POST /quotas": saveQuota,
 	}
 }
@@ -17,7 +20,12 @@ func pageRoutes() map[string]func(*request) error {
 // pageMenu lists the menu entries of pageRoutes, in their order within each section.
 func pageMenu() []menuEntry {
 	return []menuEntry{
+		{serversSection, "Broker groups", []string{"/brokers"}},
+		{serversSection, "Disks", []string{"/disks"}},
+		{serversSection, "Configuration", []string{"/config"}},
 		{applicationsSection, "Topics", []string{"/topics", "/topic"}},
+		{applicationsSection, "Lite topics", []string{"/lite"}},
+		{applicationsSection, "Producers", []string{"/producers"}},
 		{applicationsSection, "Consumers", []string{"/groups", "/group", "/client"}},
 		{applicationsSection, "Reset offsets", []string{"/reset"}},
 		{accessSection, "Quotas", []string{"/quotas"}},

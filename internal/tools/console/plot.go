@@ -94,10 +94,10 @@ func axisLabel(value float64) string {
 	return fmt.Sprint(value)
 }
 
-// sparkline shows a trend from zero to its highest value. NaN is a gap.
-func sparkline(values []float64) cell {
+// sparkline shows a trend from zero to its highest value, or to leastTop. NaN is a gap.
+func sparkline(values []float64, leastTop float64) cell {
 	const width, height = 80, 20
-	top := highest(values)
+	top := max(highest(values), leastTop)
 	if len(values) < 2 {
 		return cell{}
 	}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"math"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -10,13 +11,18 @@ import (
 func showQuotas(r *request) error {
 	r.Title = r.T("Quotas")
 	brokers, err := r.masters()
-	t := newTable("Subject", "Quota", "Limit", "Use", "Throttled requests", "Broker", "")
+	t := newTable("Subject", "Quota", "Limit", "Use", "State", "Throttled requests", "Broker", "")
 	for b, list := range gather(r, brokers, func(b adminclient.Broker) ([]adminext.QuotaUse, error) {
 		return r.admin.Quotas(r.ctx, b.Addr, r.text("q"))
 	}) {
 		for _, u := range list {
 			remove := href("/quotas", "subject", u.Subject, "quota", u.Kind, "limit", 0, "broker", b.Name)
-			t.add(u.Subject, u.Kind, u.Limit, int64(math.Round(u.Use)), u.Throttled, b.Name, button("Delete", remove))
+			state := badge(good, "Within the limit")
+			if u.Use >= adminext.QuotaUsedUp*float64(u.Limit) {
+				state = badge(caution, "At the limit")
+			}
+			t.add(subjectCell(u.Subject), u.Kind, u.Limit, int64(math.Round(u.Use)), state, u.Throttled, b.Name,
+				button("Delete", remove))
 		}
 	}
 	t.Rows = paged(r, t, "page", t.Rows)
@@ -32,6 +38,15 @@ func showQuotas(r *request) error {
 			r.textField("Limit", "limit").required(), brokerChoice(brokers)),
 	})
 	return err
+}
+
+// subjectCell links to the page of a quota's subject.
+func subjectCell(subject string) cell {
+	kind, name, _ := strings.Cut(subject, ":")
+	if kind = strings.ToLower(kind); kind != "user" && kind != "topic" && kind != "group" {
+		return toCell(subject)
+	}
+	return link(subject, href("/"+kind, kind, name))
 }
 
 func saveQuota(r *request) error {

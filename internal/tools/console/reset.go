@@ -1,8 +1,6 @@
 package console
 
 import (
-	"cmp"
-
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
@@ -25,8 +23,10 @@ func (r *request) planReset() (_ *resetPlan, err error) {
 	default:
 		return nil, r.errorf("Choose either a time, the start or the end.")
 	}
-	p.brokers, err = r.admin.TopicBrokers(r.ctx, p.Topic)
-	if err = cmp.Or(r.invalid, err); err != nil {
+	if r.invalid != nil {
+		return nil, r.invalid
+	}
+	if p.brokers, err = r.topicBrokers(); err != nil {
 		return nil, err
 	}
 	p.moves, err = r.admin.PreviewReset(r.ctx, p.brokers, p.Reset)
@@ -38,13 +38,27 @@ func (r *request) planReset() (_ *resetPlan, err error) {
 
 func previewReset(r *request) error {
 	r.Title = r.T("Reset offsets")
-	r.add(block{Form: getForm("Preview",
-		r.textField("Group", "group").required(), r.textField("Topic", "topic").required(),
+	f := getForm("Preview", r.groupField("group").required(), r.topicField("topic").required(),
 		choice("Move to", "to", r.text("to"),
 			option{"", "A time"}, option{"start", "The start"}, option{"end", "The end"}),
-		r.timeField("Time (UTC)", "time"),
-	)})
-	if r.text("group") == "" || r.text("topic") == "" {
+		r.timeField("Time", "time"))
+	r.add(block{Form: f})
+	if r.text("group") == "" {
+		return nil
+	}
+	g, err := r.readGroup()
+	if err != nil {
+		return err
+	}
+	if r.text("topic") == "" {
+		if topic := &f.Fields[1]; len(g.Topics) == 1 {
+			topic.Value = g.Topics[0]
+		} else if len(g.Topics) > 1 {
+			*topic = choice("Topic", "topic", "")
+			for _, name := range g.Topics {
+				topic.Options = append(topic.Options, option{Value: name})
+			}
+		}
 		return nil
 	}
 	p, err := r.planReset()

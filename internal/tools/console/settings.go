@@ -53,7 +53,7 @@ func editTopic(r *request) error {
 		return err
 	}
 	r.Title = topic
-	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
+	brokers, err := r.topicBrokers()
 	for b, c := range gather(r, brokers, func(b adminclient.Broker) (*body.TopicConfigAndQueueMapping, error) {
 		return r.admin.TopicConfig(r.ctx, b.Addr, topic)
 	}) {
@@ -92,7 +92,7 @@ func saveTopic(r *request) error {
 
 func deleteTopic(r *request) error {
 	topic := r.text("topic")
-	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
+	brokers, err := r.topicBrokers()
 	if err != nil || !r.confirmed("Delete", "Delete the topic %s and all its messages? This cannot be undone.", topic) {
 		return err
 	}
@@ -139,6 +139,9 @@ func editGroup(r *request) error {
 			r.add(block{Heading: b.Name, Form: groupForm(c, hidden("group", group), hidden("broker", b.Name))})
 		}
 	}
+	if err == nil && len(r.Blocks)+len(r.Notices) == 0 {
+		return r.missingGroup(group)
+	}
 	return err
 }
 
@@ -166,6 +169,9 @@ func saveGroup(r *request) error {
 
 func deleteGroup(r *request) error {
 	group := r.text("group")
+	if _, err := r.readGroup(); err != nil {
+		return err
+	}
 	if !r.confirmed("Delete", "Delete the group %s and its offsets? Its retry and dead-letter topics remain.", group) {
 		return nil
 	}

@@ -1,37 +1,102 @@
 package console
 
 import (
-	"errors"
+	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// topicSize holds the figures of a topic. They are blank if a broker does not respond.
-type topicSize struct {
-	queues, messages cell
-	last             string
+const reserveAttribute = "reserve.time"
+
+// topicKinds tests a topic for the choices of the list that need its configuration.
+var topicKinds = map[string]func(c *body.TopicConfig, static bool) bool{
+	"static":    func(_ *body.TopicConfig, static bool) bool { return static },
+	"compacted": func(c *body.TopicConfig, _ bool) bool { return isCompacted(c) },
+	"lite":      func(c *body.TopicConfig, _ bool) bool { return isLiteParent(c) },
 }
 
-func (r *request) topicSize(topic string) (topicSize, error) {
+func isCompacted(c *body.TopicConfig) bool {
+	return c.Attributes[rocketmq.CleanupAttribute] == "COMPACTION"
+}
+
+func isLiteParent(c *body.TopicConfig) bool { return c.Attributes[messageTypeAttribute] == "LITE" }
+
+// reserveHours returns the topic's own retention, or 0 if it has none.
+func reserveHours(c *body.TopicConfig) int64 {
+	hours, _ := strconv.ParseInt(c.Attributes[reserveAttribute], 10, 64)
+	return max(hours, 0)
+}
+
+// topicType names the type of a topic's messages, and what else sets the topic apart.
+func (r *request) topicType(c *body.TopicConfig, static bool) string {
+	words := []string{c.Attributes[messageTypeAttribute]}
+	if words[0] == "" || words[0] == "UNSPECIFIED" {
+		words[0] = r.T("Any messages")
+	}
+	if isCompacted(c) {
+		words = append(words, r.T("Compacted"))
+	}
+	if static {
+		words = append(words, r.T("Static"))
+	}
+	return strings.Join(words, " · ")
+}
+
+// topicRow holds the figures of a topic in the list.
+type topicRow struct{ queues, messages, rate, last, kind cell }
+
+func (r *request) topicRow(topic string) (*topicRow, error) {
 	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
 	if err != nil {
-		return topicSize{}, err
+		return nil, ignoring(err, code.TopicNotExist) // It has just been deleted.
 	}
 	stats, err := r.admin.TopicStats(r.ctx, brokers, topic)
 	if err != nil {
-		return topicSize{}, ignoring(err, code.NoPermission)
+		return nil, ignoring(err, code.NoPermission)
 	}
-	var messages, lastMs int64
-	for _, o := range stats.OffsetTable {
+	messages, lastMs := topicTotals(stats.OffsetTable)
+	row := &topicRow{
+		toCell(len(stats.OffsetTable)), toCell(messages), toCell(stats.TopicPutTps), timeCell(lastMs), unknownCell(),
+	}
+	if c, err := r.admin.TopicConfig(r.ctx, brokers[0].Addr, topic); err == nil {
+		if row.kind = toCell(r.topicType(&c.TopicConfig, brokers[0].Static)); c.MappingDetail != nil {
+			row.queues = toCell(c.MappingDetail.TotalQueues)
+		}
+	}
+	return row, nil
+}
+
+func topicTotals(queues map[body.MessageQueue]body.TopicOffset) (messages, lastMs int64) {
+	for _, o := range queues {
 		messages, lastMs = messages+o.MaxOffset-o.MinOffset, max(lastMs, o.LastUpdateTimestamp)
 	}
-	return topicSize{toCell(len(stats.OffsetTable)), toCell(messages), formatTime(lastMs)}, nil
+	return messages, lastMs
+}
+
+// eachTopicConfig calls f for the application topics of each broker. It returns the names of the
+// brokers that have answered.
+func (r *request) eachTopicConfig(
+	brokers []adminclient.Broker, f func(b adminclient.Broker, c *body.TopicConfig, static bool),
+) (answered []string) {
+	read := func(b adminclient.Broker) (*body.TopicConfigAndMappingSerializeWrapper, error) {
+		return r.admin.UserTopics(r.ctx, b.Addr, false)
+	}
+	for b, all := range gather(r, brokers, read) {
+		answered = append(answered, b.Name)
+		for name, c := range all.TopicConfigTable {
+			if _, static := all.TopicQueueMappingDetailMap[name]; !adminclient.IsSystemTopic(name, brokers) {
+				f(b, &c, static)
+			}
+		}
+	}
+	return answered
 }
 
 func showTopics(r *request) error {
@@ -42,84 +107,30 @@ func showTopics(r *request) error {
 	}
 	brokers, err := r.masters()
 	r.warn(err)
+	show := r.text("show")
+	if isKind := topicKinds[show]; isKind != nil {
+		found := map[string]bool{}
+		r.eachTopicConfig(brokers, func(_ adminclient.Broker, c *body.TopicConfig, static bool) {
+			if isKind(c, static) {
+				found[c.TopicName] = true
+			}
+		})
+		topics = slices.Sorted(maps.Keys(found))
+	} else if show != "" && show != "all" {
+		return r.errorf("There is no kind of topic %s.", abbreviate(show))
+	}
 	topics = slices.DeleteFunc(topics, func(name string) bool {
-		return !r.matches(name) || r.text("show") == "" && adminclient.IsSystemTopic(name, brokers)
+		return !r.matches(name) || show == "" && adminclient.IsSystemTopic(name, brokers)
 	})
-	t := newTable("Topic", "Queues", "Messages", "Last message (UTC)")
+	t := newTable("Topic", "Queues", "Messages", "Produced/s", "Last message", "Type")
 	topics = paged(r, t, "page", topics)
-	sizes := maps.Collect(gather(r, topics, r.topicSize))
+	rows, unknown := maps.Collect(gather(r, topics, r.topicRow)), unknownCell()
 	for _, name := range topics {
-		t.add(topicLink(name), sizes[name].queues, sizes[name].messages, sizes[name].last)
+		row := cmp.Or(rows[name], &topicRow{unknown, unknown, unknown, unknown, unknown})
+		t.add(topicLink(name), row.queues, row.messages, row.rate, row.last, row.kind)
 	}
-	r.add(block{Table: t, Form: getForm("Filter", r.textField("Name contains", "q"),
-		choice("Type", "show", r.text("show"), option{"", "Application topics"}, option{"all", "All"}))})
+	r.add(block{Table: t, Form: getForm("Filter", r.textField("Name contains", "q"), choice("Type", "show", show,
+		option{"", "Application topics"}, option{"compacted", "Compacted"}, option{"static", "Static"},
+		option{"lite", "Parents of lite topics"}, option{"all", "All"}))})
 	return nil
-}
-
-func showTopic(r *request) error {
-	topic := r.text("topic")
-	r.Title = topic
-	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
-	if err != nil {
-		return err
-	}
-	r.Actions = []cell{
-		action("Messages", href("/messages", "topic", topic)), action("Edit", href("/topic/edit", "topic", topic)),
-		button("Delete", href("/topic/delete", "topic", topic)),
-	}
-	r.add(block{Heading: r.T("Send a test message"), Form: postForm(href("/topic/send", "topic", topic), "Send",
-		r.textField("Tag", "tag"), r.textField("Keys", "keys"),
-		input("textarea", "Body", "body", r.raw("body")).required(),
-	)})
-	queues := newTable("Broker", "Queue", "First offset", "Next offset", "Last message (UTC)")
-	var live []adminclient.Broker
-	for b, stats := range gather(r, brokers, func(b adminclient.Broker) (*body.TopicStatsTable, error) {
-		return r.admin.TopicStats(r.ctx, []adminclient.Broker{b}, topic)
-	}) {
-		live = append(live, b)
-		for _, q := range adminclient.SortedQueues(stats.OffsetTable) {
-			o := stats.OffsetTable[q]
-			queues.add(q.BrokerName, q.QueueID, o.MinOffset, o.MaxOffset, formatTime(o.LastUpdateTimestamp))
-		}
-	}
-	r.addTable("Queues", "page", queues)
-	groups, err := r.admin.TopicGroups(r.ctx, live, topic)
-	r.warn(err)
-	t := newTable("Group")
-	for _, group := range groups {
-		t.add(groupLink(group))
-	}
-	r.addTable("Consumers", "groups", t)
-	return nil
-}
-
-func sendMessage(r *request) error {
-	if err := showTopic(r); err != nil { // After a failure the form keeps its text.
-		return err
-	}
-	queues, err := r.admin.WriteQueues(r.ctx, r.text("topic"))
-	if err != nil {
-		return err
-	}
-	properties := map[string]string{message.PropTags: r.text("tag"), message.PropKeys: r.text("keys")}
-	maps.DeleteFunc(properties, func(_, value string) bool { return value == "" })
-	text := strings.ReplaceAll(r.raw("body"), "\r\n", "\n") // Browsers submit line ends as CRLF.
-	q := queues[r.server.clock.NowMs()%int64(len(queues))]
-	result, err := r.admin.Send(r.ctx, q, adminclient.Outgoing{Body: []byte(text), Properties: properties})
-	if err != nil {
-		return err
-	}
-	if result.Status != "SEND_OK" {
-		return errors.New(result.Status)
-	}
-	if q.IsLogical() { // Its leader has stored the message.
-		brokers, err := r.admin.TopicBrokers(r.ctx, q.Topic)
-		i := slices.IndexFunc(brokers, func(b adminclient.Broker) bool { return b.Addr == q.Addr })
-		if i < 0 {
-			return r.redirect(err, href("/topic", "topic", q.Topic, "done", 1))
-		}
-		q.BrokerName = brokers[i].Name
-	}
-	_, position, err := message.ParseID(result.OffsetID)
-	return r.redirect(err, messageURL(q.BrokerName, q.Topic, position))
 }

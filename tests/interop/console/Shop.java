@@ -25,6 +25,7 @@ public class Shop {
         Protocol.serve(words -> {
             switch (words[0]) {
                 case "start" -> start();
+                case "stopParcels" -> Parcels.stop();
                 case "repair" -> repaired = true;
                 case "awaitInvoices" -> await("all invoices", () -> billed.size() == INVOICES);
                 case "adminCalls" -> new AdminCalls(admin, master(), order).run();
@@ -85,6 +86,7 @@ public class Shop {
             m -> repaired && m.getTopic().equals("invoices") && billed.add(m.getKeys()));
         consume("warehouse", "checkout", "paid", m -> repaired);
         produce();
+        Parcels.start();
     }
 
     /** None of these orders reaches the warehouse, each for another reason. */

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from pathlib import Path
 
+from tests.interop.console import pages
 from tests.interop.console.browser import ENTER, TAB, WAIT_SECONDS, Browser
 from tests.lib import CASTOR, builds, clusters, frames
 from tests.lib.checks import wait
@@ -88,15 +89,15 @@ def setup(_: Shop, b: Browser) -> None:
 def lag(_: Shop, b: Browser) -> None:
     """An offline group that is behind, and a group whose clients disagree."""
     b.open("/groups?sort=age")
-    b.expect(r"State archive 60 [1-9]\w*s 0.0 No consumer", reload=True)
+    b.expect(r"archive No consumer No consumer is online. 60 .*?\d s ", reload=True)
     b.screenshot("groups")
     b.press("archive")
-    b.expect(r"Some queues have no consumer.*invoices broker-a \d 0 \d+ \w+ 0 No consumer")
+    b.expect(r"No consumer is online.*invoices broker-a \d 0 \d+ [\w ]+ 0 No consumer")
     b.open("/group?group=audit")
     b.expect("different subscriptions.*payments: card.*payments: cash", reload=True)
     b.screenshot("group")
     b.open("/group?group=shipping")
-    b.expect(r"^(?!.*(different|No consumer)).*orders broker-a [\w, ]+ \S+@shipping", reload=True)
+    b.expect(r"Keeping up.*orders broker-a [\w, –]+ \S+@shipping", reload=True)
     b.press(".*@shipping.*")
     b.expect("Thread stacks.*RebalanceService")
 
@@ -241,6 +242,12 @@ def recover(shop: Shop, b: Browser) -> None:
         b.expect("Done")
 
 
+def slow_consumer(shop: Shop, b: Browser) -> None:
+    """The manual leads to the thread that holds a group up."""
+    pages.find_the_slow_consumer(b)
+    shop.java("stopParcels")
+
+
 def dashboard_and_exporter_calls(shop: Shop, _: Browser) -> None:
     """The calls of Apache's dashboard and exporter, through Java's admin library."""
     shop.java("adminCalls")
@@ -322,8 +329,8 @@ def many_topics(shop: Shop, b: Browser) -> None:
                 for i in range(first, first + 200)])
         wait("the last offset", lambda: b"bulk9999" in broker.call(frames.GROUPS_OF_TOPIC, topic="bulk9999").body)
         b.base = start_console(cluster)
-        pages = {"/topics?q=bulk&page=200": "9951–10000 / 10000", "/groups?q=bulk": "1–50 / 10000"}
-        for path, pattern in (pages | {"/dead": "Nothing to show", "/": "accepts sends"}).items():
+        lists = {"/topics?q=bulk&page=200": "9951–10000 / 10000", "/groups?q=bulk": "1–50 / 10000"}
+        for path, pattern in (lists | {"/dead": "Nothing to show", "/": "accepts sends"}).items():
             b.open(path)
             b.expect(pattern, reload=True)
             assert "missing" not in b.text(), b.text()[:300]
@@ -334,7 +341,7 @@ def many_topics(shop: Shop, b: Browser) -> None:
 def run(suite: Suite) -> None:
     cases: list[Callable[[Shop, Browser], None]] = [dashboard_and_exporter_calls]
     if suite.castor:
-        cases = [setup, lag, find_message, lost_orders, browse, layout, recover, *cases, failover, users, *[many_topics] * LONG]
+        cases = [setup, lag, find_message, lost_orders, browse, layout, recover, slow_consumer, *cases, failover, users, *[many_topics] * LONG]
     with (clusters.default_group(suite.directory, {"traceTopicEnable": "true"}) if suite.castor else
           clusters.single(suite.directory, "java")) as group:
         shop = Shop(group.start())
