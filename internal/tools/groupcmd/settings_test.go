@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func TestStatusNamesSettingsThatDiffer(t *testing.T) {
 		out, exit := g.mqadmin("status")
 		check.Equal(t, "exit code of "+out, exit, 0)
 		_, differences, _ := strings.Cut(out, "settings that differ between groups\n")
-		return differences
+		return regexp.MustCompile(`(?m)^\S(?s:.*)`).ReplaceAllString(differences, "") // The sections after it.
 	}
 	check.Equal(t, "new groups", status(), "")
 	g.setUp("updateTopic -b @a -t OnlyA", "updateSubGroup -b @a -g defaults -m true -d true")
