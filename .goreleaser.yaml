@@ -34,6 +34,7 @@ archives:
     files:
       - {src: out/release/bin, dst: bin}
       - {src: out/release/conf, dst: conf}
+      - {src: out/release/completions, dst: completions}
       - {src: "out/release/{{ .Os }}_{{ .Arch }}/THIRD_PARTY_NOTICES", dst: THIRD_PARTY_NOTICES}
       - deploy/helm
       - deploy/systemd
@@ -52,6 +53,12 @@ nfpms:
     contents:
       - {src: out/release/bin/mq*, dst: /usr/bin/}
       - {src: out/release/conf, dst: /usr/share/castor/conf, type: tree}
+      # bash and fish load a completion by the name of its command. Each script serves both commands.
+      - {src: out/release/completions/castor.bash, dst: /usr/share/bash-completion/completions/castor}
+      - {src: castor, dst: /usr/share/bash-completion/completions/mqadmin, type: symlink}
+      - {src: out/release/completions/castor.fish, dst: /usr/share/fish/vendor_completions.d/castor.fish}
+      - {src: castor.fish, dst: /usr/share/fish/vendor_completions.d/mqadmin.fish, type: symlink}
+      - {src: out/release/completions/castor.zsh, dst: /usr/share/zsh/vendor-completions/_castor}
       - {src: deploy/systemd/*.service, dst: /lib/systemd/system/}
       - {src: deploy/debian/*.conf, dst: /etc/castor/, type: config|noreplace}
       - {src: deploy/debian/rmq-proxy.json, dst: /etc/castor/rmq-proxy.json, type: config|noreplace}

@@ -16,6 +16,11 @@ SIGNATURES = {
     "darwin_amd64": (0, "cffaedfe07000001"),
     "darwin_arm64": (0, "cffaedfe0c000001"),
 }
+COMPLETIONS = {
+    "bash": ["bash-completion/completions/castor", "bash-completion/completions/mqadmin"],
+    "fish": ["fish/vendor_completions.d/castor.fish", "fish/vendor_completions.d/mqadmin.fish"],
+    "zsh": ["zsh/vendor-completions/_castor"],
+}
 
 
 class PackageTest(DeploymentTest):
@@ -37,6 +42,8 @@ class PackageTest(DeploymentTest):
                 for script in ("mqnamesrv", "mqbroker", "mqcontroller", "mqadmin", "mqshutdown"):
                     self.assertEqual(archive.getmember(f"{top}/bin/{script}").mode & 0o555, 0o555)
                 names = archive.getnames()
+            for shell in ("bash", "zsh", "fish"):
+                self.assertIn(f"{top}/completions/castor.{shell}", names)
             self.assertTrue([name for name in names if "/conf/grafana/" in name])
             self.assertFalse([name for name in names if name.endswith(".go") or "testdata" in name])
 
@@ -82,6 +89,9 @@ class PackageTest(DeploymentTest):
             self.assertNotIn("castor", machine.sh("systemd-analyze verify /lib/systemd/system/castor-*.service"))
             for role in ("namesrv", "controller", "proxy", "console", "broker"):  # fail_over stops the last one.
                 command = self.start_unit(machine, f"castor-{role}.service")
+        for shell, paths in COMPLETIONS.items():
+            for path in paths:
+                machine.sh(f"castor completion {shell} | cmp - /usr/share/{path}")
         notices = machine.sh("cat /usr/share/doc/castor/THIRD_PARTY_NOTICES")
         self.check_notices(notices, (machine.folder / "usr/bin/castor").read_bytes())
         machine.env["NAMESRV_ADDR"] = "mq0:9876"
