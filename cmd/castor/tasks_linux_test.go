@@ -101,18 +101,18 @@ func TestReplacingAndMovingReplicas(t *testing.T) {
 	c := install(t, 81)
 	c.perform(
 		printed(t, replicasPage, "Replace its disk"),
-		[]string{"result disk bin/mqadmin status", "lose broker-2", "retry bin/mqadmin sendMessage -t Orders -p second"},
+		[]string{"result disk bin/castor status", "lose broker-2", "retry bin/mqadmin sendMessage -t Orders -p second"},
 		printed(t, replicasPage, "Replace its machine"),
-		[]string{"result machine bin/mqadmin status", "result id cat data/broker-1/store/brokerIdentity"},
+		[]string{"result machine bin/castor status", "result id cat data/broker-1/store/brokerIdentity"},
 		printed(t, replicasPage, "Move it with its store"),
-		[]string{"result moved bin/mqadmin status", "cmp id.log data/broker-4/store/brokerIdentity"},
+		[]string{"result moved bin/castor status", "cmp id.log data/broker-4/store/brokerIdentity"},
 		printed(t, replicasPage, "How long the copy takes"),
 		[]string{
 			"result keys cat conf/ha/broker-[034].conf",
 			// The replica that began empty on the new machine must hold both messages.
 			`id=$(awk '$3 ~ /:10971$/ { print $2 }' moved.log)`,
 			"grep 'master.*:10971' moved.log ||",
-			"  bin/mqadmin electMaster -a HOST:9870 -c DefaultCluster -bn broker-a -b $id",
+			"  bin/mqadmin electMaster -bn broker-a -b $id",
 			`until bin/mqadmin clusterList | grep ' 0 .*:10971'; do sleep; done`,
 			"retry result messages bin/mqadmin printMsg -t Orders",
 		},
@@ -141,7 +141,7 @@ func TestRestoringOneGroupOfTwo(t *testing.T) {
 		[]string{
 			send + "-t Orders -b broker-a -p lost",
 			"bin/mqadmin updateTopic -c DefaultCluster -t Refunds",
-			"result before bin/mqadmin getSyncStateSet -a HOST:9870 -b broker-b",
+			"result before bin/mqadmin getSyncStateSet -b broker-b",
 			"lose broker-0 broker-1 broker-2",
 		},
 		restore[:1],
@@ -150,10 +150,10 @@ func TestRestoringOneGroupOfTwo(t *testing.T) {
 		[]string{
 			send + "-t Orders -b broker-a -p new",
 			send + "-t Refunds -b broker-a -p refund",
-			"result after bin/mqadmin getSyncStateSet -a HOST:9870 -b broker-b",
+			"result after bin/mqadmin getSyncStateSet -b broker-b",
 			"cmp before.log after.log",
 			"result messages bin/mqadmin printMsg -t Orders",
-			"bin/mqadmin status >status.log || true", // A group of one cannot fail over.
+			"bin/castor status >status.log || true", // A group of one cannot fail over.
 		},
 	)
 	c.wantResult("messages", bodies, "first meanwhile new other")
