@@ -114,6 +114,10 @@ image: ## the container image castor (IMAGE=name:tag); needs docker
 deploy-test: release ## run the packages, the container files and the manual's tasks; needs root
 	tests/deploy/run
 
+.PHONY: readme-test
+readme-test: ## the part of deploy-test that runs the blocks of the README
+	tests/deploy/run test_readme
+
 .PHONY: kube-test
 kube-test: build ## the Helm chart on a real control plane, under load (SCENARIOS=names selects some); needs root
 	tests/kube/run.py $(SCENARIOS)

@@ -18,13 +18,17 @@ import (
 const repositoryRoot = "../.."
 
 // recipes lists code blocks of the manual, which run in this order in one shell. tests/deploy runs
-// those of install.md and backup.md.
+// those of the README and of install.md.
 var recipes = []struct {
 	page, marker  string // The first block of page that contains marker is run.
 	before, after string // Setup and checks that the page does not print.
 	want          string
 }{
-	{page: "README.md", marker: "sendMessage", want: "BODY: hello"},
+	{
+		page: "docs/start/running.md", marker: "nohup", want: "SEND_OK",
+		after: "until mqadmin updateTopic -c DefaultCluster -t Orders; do sleep 1; done\n" +
+			"mqadmin sendMessage -t Orders -p hello",
+	},
 	{
 		page: "docs/reference/mqadmin.md", marker: "clusterList", want: "Diff Total",
 		before: "mqadmin updateSubGroup -c DefaultCluster -g billing\n" +
@@ -39,7 +43,7 @@ var recipes = []struct {
 		before: "sleep() { :; }", after: "unset -f sleep",
 	},
 	{page: "docs/develop/sending.md", marker: "dedup.window", want: "success"},
-	{page: "README.md", marker: "mqshutdown", want: "OK"},
+	{page: "docs/start/running.md", marker: "mqshutdown", want: "OK"},
 	{
 		page: "docs/migrate/stores.md", marker: "store export", want: "dedup.window",
 		after: "cat store/config/topics.json",
@@ -56,7 +60,8 @@ var recipes = []struct {
 const recipeSetup = `set -e
 export PATH="$HOME/bin:$PATH" ROCKETMQ_BIND_ADDRESS=HOST ROCKETMQ_BROKER_IP1=HOST ROCKETMQ_BROKER_IP2=HOST
 export ROCKETMQ_NAMESRV_ADDR=HOST:9876 ROCKETMQ_MAPPED_FILE_SIZE_COMMIT_LOG=8m ROCKETMQ_MESSAGE_INDEX_ENABLE=false
-make() { ln -s . bin; }
+export NAMESRV_ADDR=HOST:9876
+ln -s . bin
 `
 
 func TestManualRecipes(t *testing.T) {

@@ -75,6 +75,12 @@ def python(driver: Path = CLIENTS / "driver.py") -> list[str]:
     return ["env", f"PYTHONPATH={folder}", sys.executable, str(driver)]
 
 
+def python_wheels() -> Path:
+    """Returns a folder from which pip can install the Python client without a network."""
+    return _cached(f"wheels-{sys.implementation.cache_tag}", PYTHON_CLIENT, lambda out: output(
+        sys.executable, "-m", "pip", "wheel", "-q", "--wheel-dir", out, PYTHON_CLIENT, seconds=None))
+
+
 def node(driver: Path = CLIENTS / "driver.js") -> list[str]:
     """Returns the command of a driver for the Node client."""
     folder = _cached("node", NODE_CLIENT, lambda out: output(

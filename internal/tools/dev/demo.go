@@ -61,6 +61,11 @@ func (c *Cluster) Demonstrate(ctx context.Context, out io.Writer) error {
 	if err := c.AwaitSet(ctx, client, Replicas); err != nil {
 		return err
 	}
+	for _, b := range c.Brokers {
+		if err := c.awaitReady(ctx, client, b); err != nil {
+			return err
+		}
+	}
 	d.printf("cluster", "restarted the killed broker; all %d replicas are in sync", Replicas)
 	d.out.Printf("\nAll %d messages arrived, in order. These two clients look up the master for each request;\n"+
 		"docs/develop/guarantees.md says what official clients see.", demoMessages)

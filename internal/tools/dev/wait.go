@@ -24,6 +24,17 @@ func (c *Cluster) AwaitSet(ctx context.Context, client *remoting.Client, n int) 
 	return fmt.Errorf("the SyncStateSet did not reach %d members; see the log in %s", n, c.options.Dir)
 }
 
+// awaitReady waits until a broker reports that it is ready. A replica learns a little after the
+// controllers that it is in the SyncStateSet.
+func (c *Cluster) awaitReady(ctx context.Context, client *remoting.Client, s *Server) error {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, clock.Real{}, 10*pollInterval) {
+		if info, err := cluster.Via(client, 0).RuntimeInfo(ctx, s.Addr); err == nil && info["notReady"] == "" {
+			return nil
+		}
+	}
+	return fmt.Errorf("the broker at %s did not become ready; see the log in %s", s.Addr, c.options.Dir)
+}
+
 // Master waits until the name server has a master other than previous, and returns its address.
 func (c *Cluster) Master(ctx context.Context, client *remoting.Client, previous string) (string, error) {
 	// In the routes of other topics, id 0 can be the group address or a replica.

@@ -5,7 +5,6 @@ timeout as arguments, and reads `VERB TOPIC WORD`. `push` and `simple` start a c
 the body `poison`. The other verbs send WORD as a body.
 """
 import itertools
-import re
 import subprocess
 import time
 from collections.abc import Callable
@@ -154,12 +153,11 @@ def proxy_killed(site: Cluster, first: Server, drivers: list[Driver]) -> None:
         d.received(d.name, "before", "after")
 
 
-def readme(site: Cluster, entry: Server) -> None:
-    (example,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "README.md").read_text(), re.S)
-    d = start(site, "python", entry.address, "readme")
-    (d.directory / "example.py").write_text(example.replace(":8081", f":{entry.port}"))
-    d("script", create(site, "demo"), "example.py")
-    same(d.bodies["printed"], ["hello"])
+def local_mode(site: Cluster, entry: Server) -> None:
+    d, topic = start(site, "python", entry.address, "local"), create(site, "local")
+    d("send", topic, "hello")
+    d("simple", topic, topic)
+    same(d.received(topic, "hello"), ["hello"])
 
 
 def descriptors(directory: Path) -> None:
@@ -183,7 +181,7 @@ def run(suite: Suite) -> None:
         site.namesrv.start()
         entry = local_proxy(site).start()
         site.await_route("TBW102")
-        suite.case("readme", readme, site, entry)
+        suite.case("local_mode", local_mode, site, entry)
         if LONG:
             scenarios(suite, site, entry)
     suite.case("descriptors", descriptors, suite.directory)

@@ -1,10 +1,9 @@
 """Drives rocketmq-python-client: driver.py ENDPOINT REQUEST_SECONDS [USER PASSWORD]. A user has a topic of its name.
 
-tests/interop/grpc/run.py describes the commands. The verb `script` runs a file.
+tests/interop/grpc/run.py describes the commands.
 """
 import importlib
 import os
-import runpy
 import sys
 import threading
 import time
@@ -77,9 +76,7 @@ def main() -> None:
     producer.startup()
     for verb, topic, word in map(str.split, sys.stdin):
         try:
-            if verb == "script":
-                runpy.run_path(word, {"print": lambda text: report("printed", text)})
-            elif verb in ("push", "simple"):
+            if verb in ("push", "simple"):
                 consume(verb, topic, word)
             else:
                 send(producer, verb, topic, word)

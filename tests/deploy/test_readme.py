@@ -1,0 +1,61 @@
+"""Runs the blocks of the README in order, in a copy of the checkout."""
+
+import os
+import re
+import signal
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+from tests.deploy.machine import run
+from tests.lib import REPOSITORY, manual
+from tests.lib.checks import until
+
+COMPLAINT = r"(?i)error|warning|fail(ed|ure)|cannot|unknown|traceback|\*\*\*"
+
+
+class ReadmeTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.home = Path(tempfile.mkdtemp())
+        self.checkout = Path(tempfile.mkdtemp())
+        names = "git ls-files -z --cached --others --exclude-standard"
+        run("sh", "-c", f"{names} | tar -c --null -T - --ignore-failed-read | tar -xC {self.checkout}", cwd=REPOSITORY)
+        go = {name: run("go", "env", name).strip() for name in ("GOCACHE", "GOMODCACHE", "GOROOT")}
+        self.env = go | {
+            "HOME": str(self.home), "TMPDIR": str(self.home), "PATH": f"{go['GOROOT']}/bin:/usr/bin:/bin",
+            # There is no network here, so ./run has fetched the Python client.
+            "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": os.environ["WHEELS"], "PIP_NO_COMPILE": "0",
+        }
+
+    def shell(self, script: str) -> str:
+        """Returns all that a script shows on the screen."""
+        return run("bash", "-eo", "pipefail", "-c", script, cwd=self.checkout, env=self.env, timeout=120)
+
+    def test_every_block_runs_without_a_complaint(self) -> None:
+        text = (self.checkout / "README.md").read_text()
+        dev, test, *others = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
+        self.assertEqual((dev, test), ("make dev\n", "make test\n"))
+        required = re.findall(r"^go (\d+\.\d+)", (self.checkout / "go.mod").read_text(), re.MULTILINE)
+        self.assertEqual(re.findall(r"\bGo (\d+\.\d+)", text), required)
+
+        screen = self.home / "screen"
+        with screen.open("w") as out:
+            make = subprocess.Popen(
+                ["env", "--default-signal=INT", *dev.split()],
+                cwd=self.checkout, env=self.env, stdout=out, stderr=out, start_new_session=True,
+            )
+        self.addCleanup(make.kill)
+        until("make dev", lambda: self.assertRegex(screen.read_text(), "(?s)(?=.*:8081)(?=.*:8082)"), 600, 0.1)
+        self.assertIn("go test", self.shell(f"{test.strip()} --dry-run"))  # It is a stage of its own.
+
+        first, second = self.shell("echo NEXT BLOCK\n".join(others)).split("NEXT BLOCK\n")
+        self.assertRegex(first, r"(?ms)^hello$.*order-1.*\bstored\b.*all 3 replicas.*^all is well$")
+        self.assertTrue(second.endswith("\nhello from gRPC\n"), second)
+        self.assertIn("broker-a", self.shell("curl -fsS 127.0.0.1:8082"))
+
+        os.killpg(make.pid, signal.SIGINT)
+        make.wait(60)
+        self.assertNotRegex(screen.read_text() + first + second, COMPLAINT)
+        self.assertEqual(list(self.home.glob("castor-dev-*")), [])
+        self.assertRegex(self.shell(manual.blocks("deploy/install.md", "Build")[0]), r"(?m)^castor devel \(")
