@@ -259,7 +259,7 @@ func (t *tally) explain() string {
 	if best == noMaster {
 		return reason + "; no replica that could be master is running"
 	}
-	return fmt.Sprintf("%s; to go on with the log of replica %d, run mqadmin electMaster -a CONTROLLER "+
+	return fmt.Sprintf("%s; to go on with the log of replica %d, run mqadmin electMaster "+
 		"-c %s -bn %s -b %d --acceptLoss", reason, best, t.g.Cluster, t.g.Name, best)
 }
 

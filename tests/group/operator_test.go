@@ -42,11 +42,10 @@ func (f *fixture) awaitOutput(line, pattern string) (match string) {
 	return match
 }
 
-// wayOut waits until status prints the command that accepts a loss, and fills in a controller.
+// wayOut waits until status prints the command that accepts a loss.
 func (f *fixture) wayOut() string {
 	f.T.Helper()
-	line := f.awaitOutput("status", `electMaster -a CONTROLLER .* --acceptLoss`)
-	return strings.Replace(line, "CONTROLLER", f.Controllers[0], 1)
+	return f.awaitOutput("status", `electMaster -c .* --acceptLoss`)
 }
 
 // healthy waits until status finds no problem, and all of n replicas acknowledge.

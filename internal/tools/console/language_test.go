@@ -169,7 +169,7 @@ func TestComposedSentences(t *testing.T) {
 			"connection refused",
 		"b-1 cannot take sends: there is no master: the election waits for replica 1 at h:1, the broker at h:2, " +
 			"which may hold acknowledged messages that the others lack; to go on with the log of replica 3, run " +
-			"mqadmin electMaster -a CONTROLLER -c C -bn b-1 -b 3 --acceptLoss",
+			"mqadmin electMaster -c C -bn b-1 -b 3 --acceptLoss",
 		"b-1 cannot take sends: too few replicas of b-1 confirm messages: the SyncStateSet is [1 2], connected " +
 			"replicas: 0, minInSyncReplicas: 2; check the other brokers and the controllers",
 		"b-1 cannot fail over: the master's loss would leave 1 in sync, and minInSyncReplicas is 2",
