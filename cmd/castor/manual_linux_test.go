@@ -106,7 +106,7 @@ func TestManualOptions(t *testing.T) {
 		} else if !strings.HasPrefix(name, "mq") || name == "mqadmin" {
 			continue
 		}
-		if strings.HasSuffix(name, ":") { // A quoted log line.
+		if strings.HasSuffix(name, ":") || name == "-h" { // A quoted log line, or the list of commands.
 			continue
 		}
 		if !slices.ContainsFunc(program().Sub, func(c cli.Command) bool { return c.Name == name || c.Alias == name }) {
