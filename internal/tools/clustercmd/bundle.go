@@ -86,7 +86,7 @@ func (b *bundle) collect(ctx context.Context, s *adminclient.Status) bool {
 	b.add("status.json", []byte(text), err)
 	b.add("status.txt", []byte(statusText(s)), nil)
 	own := b.files
-	cluster.Parallel(b.servers(s), func(_ int, s server) { b.collectServer(ctx, s) })
+	cluster.Parallel(b.serversOf(s), func(_ int, s server) { b.collectServer(ctx, s) })
 	answered := b.files > own
 	const proxies = "Proxies, consoles and mirrors take no requests for their logs or configuration."
 	b.add("missing.txt", []byte(strings.Join(append(b.missingLines(), proxies), "\n")+"\n"), nil)
@@ -103,30 +103,26 @@ func (b *bundle) missingLines() (lines []string) {
 
 var unsafeInPath = regexp.MustCompile(`[^\w.-]+`)
 
-// servers lists the servers that have answered, and notes the others as missing.
-func (b *bundle) servers(s *adminclient.Status) (list []server) {
-	add := func(kind, failure string, s server) {
+// serversOf lists all servers of a status. One that counts as absent may still answer.
+func (b *bundle) serversOf(s *adminclient.Status) (list []server) {
+	add := func(kind string, s server) {
 		s.folder = unsafeInPath.ReplaceAllString(kind+"-"+s.addr, "_")
-		switch {
-		case slices.ContainsFunc(list, func(other server) bool { return other.folder == s.folder }):
-		case failure != "":
-			b.add(s.folder, nil, errors.New(failure))
-		default:
+		if !slices.ContainsFunc(list, func(other server) bool { return other.folder == s.folder }) {
 			list = append(list, s)
 		}
 	}
 	for _, n := range s.NameServers {
-		add("namesrv", n.Error, server{addr: n.Addr, config: b.client.NameServerConfig})
+		add("namesrv", server{addr: n.Addr, config: b.client.NameServerConfig})
 	}
 	for _, q := range s.Quorums {
 		for _, m := range q.Members {
-			add("controller", m.Error, server{addr: m.Addr, config: b.client.ControllerConfig})
+			add("controller", server{addr: m.Addr, config: b.client.ControllerConfig})
 		}
 	}
 	for _, g := range s.Groups {
 		for _, r := range g.Replicas {
 			if !r.Stale {
-				add("broker-"+strings.TrimPrefix(g.Name, "broker-"), r.Error,
+				add("broker-"+strings.TrimPrefix(g.Name, "broker-"),
 					server{addr: r.Addr, config: b.client.BrokerConfig, broker: true, master: r.Master})
 			}
 		}
@@ -143,6 +139,10 @@ func (b *bundle) collectServer(ctx context.Context, s server) {
 		b.add(path.Join(s.folder, name), text, err)
 	}
 	config, err := s.config(ctx, s.addr)
+	if rc := adminclient.Code(err); err != nil && (rc == 0 || rc == code.ServiceNotAvailable) {
+		b.add(s.folder, nil, err)
+		return
+	}
 	b.add(path.Join(s.folder, "config.properties"), configText(config), err)
 	if s.broker {
 		runtime, err := b.client.RuntimeInfo(ctx, s.addr)

@@ -209,7 +209,7 @@ func (d *draft) set(name, text string) (err error) {
 	case "bodyBase64":
 		d.Body, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "=\r\n"))
 	case "flag":
-		n, err := strconv.ParseInt(text, 10, 32)
+		n, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 32)
 		if d.Flag = int32(n); err != nil {
 			return fmt.Errorf("%.80q is not an integer of 32 bits", text)
 		}

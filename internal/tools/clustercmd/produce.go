@@ -106,8 +106,7 @@ func (p *producer) run(ctx context.Context) error {
 			in.err = p.send(ctx, in.text)
 		}
 		if in.err != nil {
-			return fmt.Errorf("line %d: %w\nSent %s before this line, and none after it.", //nolint:staticcheck // a report
-				number, in.err, count(sent, "message"))
+			return fmt.Errorf("line %d: %w (sent %s before it, and none after it)", number, in.err, count(sent, "message"))
 		}
 		sent++
 	}
@@ -182,7 +181,7 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 		i = int(rocketmq.QueueOfGroup(key, int32(len(p.queues))))
 	}
 	err = p.client.Deliver(ctx, &p.queues[i], d.Outgoing)
-	if err != nil && adminclient.Code(err) == 0 {
+	if err != nil && isTransient(err) {
 		err = fmt.Errorf("%w; this message may or may not have been stored", err)
 	}
 	return err
