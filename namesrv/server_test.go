@@ -33,7 +33,10 @@ func TestEveryRequestHasARoute(t *testing.T) {
 		got[r.Code] = true
 	}
 	want := map[code.Request]bool{}
-	for _, c := range []code.Request{100, 101, 102, 103, 104, 105, 106, 205, 206, 216, 217, 219, 224, 304, 311, 312, 313, 318, 319, 322, 327, 901, 904, 1914} {
+	for _, c := range []code.Request{
+		100, 101, 102, 103, 104, 105, 106, 205, 206, 216, 217, 219, 224,
+		304, 311, 312, 313, 318, 319, 322, 327, 901, 904, 1914,
+	} {
 		want[c] = true
 	}
 	if d := cmp.Diff(want, got); d != "" {

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/internal/tools/console"
 	"github.com/castor-mq/castor/internal/tools/dev"
 )
@@ -33,8 +34,8 @@ func runConsole(ctx context.Context, args []string) (err error) {
 	fs.StringVar(&cfg.Label, "label", "", "a `text` to show on every page, such as production")
 	certFile := fs.String("cert", "", "PEM certificate for HTTPS")
 	keyFile := fs.String("key", "", "PEM private key for HTTPS")
-	if err := parseFlags(fs, args); err != nil {
-		return done(err)
+	if err := cli.Parse(fs, args); err != nil {
+		return err
 	}
 	if cfg.Admin.NameServers = remote.SplitAddrs(*names); len(cfg.Admin.NameServers) == 0 {
 		return errors.New("give -n HOST:PORT or set NAMESRV_ADDR")

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/internal/tools/dev"
 )
 
@@ -26,8 +27,8 @@ func runDev(ctx context.Context, args []string) (err error) {
 	port := fs.Int("port", 10911, "port of the first broker, 0 for a free one")
 	proxyPort := fs.Int("proxy-port", 8081, "port of the proxy, 0 for a free one")
 	once := fs.Bool("once", false, "stop after the failover; takes free ports unless others are given")
-	if err := parseFlags(fs, args); err != nil {
-		return done(err)
+	if err := cli.Parse(fs, args); err != nil {
+		return err
 	}
 	if *once {
 		*namePort, *port = 0, 0

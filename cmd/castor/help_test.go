@@ -33,7 +33,7 @@ func TestEveryHelpTextHasAnExampleThatParses(t *testing.T) {
 	for _, path := range helpPaths(program()) {
 		exit, help, stderr := runCastor(t, append(slices.Clone(path), "-h")...)
 		_, example, _ := strings.Cut(help, "\nExample:\n")
-		if exit != 0 || stderr != "" || !strings.Contains(example, strings.Join(append([]string{"castor"}, path...), " ")) {
+		if exit != 0 || stderr != "" || !strings.Contains(example, "castor "+strings.Join(path, " ")) {
 			t.Errorf("%q: exit code %d, stderr %q, example %q", path, exit, stderr, example)
 		}
 		for _, args := range [][]string{append([]string{"help"}, path...), append(slices.Clone(path), "--help")} {

@@ -23,7 +23,9 @@ import (
 func program() *cli.Command {
 	return &cli.Command{
 		Name: "castor", Brief: "Castor is a message broker that RocketMQ clients can use",
-		Sub:     slices.Concat(serverCommands(), clustercmd.Commands(cli.OS()), operatorCommands(), installationCommands()),
+		Sub: slices.Concat(
+			serverCommands(), clustercmd.Commands(cli.OS()), operatorCommands(), installationCommands(),
+		),
 		Example: "castor status -n 127.0.0.1:9876\necho hello | castor produce Orders -n 127.0.0.1:9876",
 	}
 }

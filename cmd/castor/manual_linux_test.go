@@ -42,6 +42,12 @@ var recipes = []struct {
 		page: "docs/operate/topics.md", marker: "topicRoute", want: "readQueueNums=16, writeQueueNums=16",
 		before: "sleep() { :; }", after: "unset -f sleep",
 	},
+	{page: "docs/operate/command-line.md", marker: "greeting-1", want: "first\nsecond\n"},
+	{
+		page: "docs/operate/command-line.md", marker: "GreetingsCopy", want: "second",
+		after: "castor consume GreetingsCopy",
+	},
+	{page: "docs/operate/command-line.md", marker: "castor bundle", after: "tar tf support.tar.gz", want: "log.txt"},
 	{page: "docs/develop/sending.md", marker: "dedup.window", want: "success"},
 	{page: "docs/start/running.md", marker: "mqshutdown", want: "OK"},
 	{

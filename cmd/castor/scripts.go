@@ -32,8 +32,8 @@ func runScripts(_ context.Context, args []string) error {
 	}
 	fs := flag.NewFlagSet("castor scripts", flag.ContinueOnError)
 	dir := fs.String("dir", filepath.Dir(self), "the folder of the castor binary")
-	if err := parseFlags(fs, args); err != nil {
-		return done(err)
+	if err := cli.Parse(fs, args); err != nil {
+		return err
 	}
 	for _, c := range program().Sub {
 		if c.Alias == "" {
@@ -50,6 +50,3 @@ func runScripts(_ context.Context, args []string) error {
 	}
 	return nil
 }
-
-// parseFlags parses the arguments of a command that takes only options.
-var parseFlags = cli.Parse

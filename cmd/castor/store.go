@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 )
@@ -20,8 +21,8 @@ func runStoreExport(_ context.Context, args []string) error {
 	file := fs.String("c", "", "the broker's properties file")
 	root := fs.String("dir", "", "the store, instead of the one that the file names")
 	to := fs.String("to", "", "where to write; without it config in the store, where Java reads it")
-	if err := parseFlags(fs, args); err != nil {
-		return done(err)
+	if err := cli.Parse(fs, args); err != nil {
+		return err
 	}
 	cfg, err := loadStore(*file, *root)
 	if err != nil {
@@ -66,8 +67,8 @@ func runDoctor(ctx context.Context, args []string) error {
 	file := fs.String("c", "", "the broker's properties file")
 	root := fs.String("dir", "", "the store of a stopped broker")
 	addr := fs.String("b", "", "a running broker, host:port")
-	if err := parseFlags(fs, args); err != nil {
-		return done(err)
+	if err := cli.Parse(fs, args); err != nil {
+		return err
 	}
 	if *addr != "" {
 		if *file+*root != "" {

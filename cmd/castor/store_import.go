@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/dledger"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 const importUsage = "castor store import -c FILE -from DIR|-to DIR: convert a DLedger store of Apache RocketMQ"
@@ -25,8 +26,8 @@ func runStoreImport(ctx context.Context, args []string) error {
 	from := fs.String("from", "", "the DLedger store, if it was moved away from storePathRootDir")
 	to := fs.String("to", "", "the new store, if it is not to be at the paths of the file")
 	tail := fs.Bool("tail", false, "also import the last entries, which are not known to be committed")
-	if err := parseFlags(fs, args); err != nil {
-		return done(err)
+	if err := cli.Parse(fs, args); err != nil {
+		return err
 	}
 	if *file == "" || *from+*to == "" {
 		return errors.New("usage: " + importUsage)

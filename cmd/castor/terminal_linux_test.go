@@ -54,7 +54,8 @@ func (term *terminal) expect(keys, text string) (before string) {
 func TestTerminal(t *testing.T) {
 	servers := testcluster.Start(t, testcluster.Options{Brokers: 1})
 	for _, line := range []string{
-		"updateTopic -c DefaultCluster -t Orders", "updateSubGroup -c DefaultCluster -g billing", "topicRoute -t Orders",
+		"updateTopic -c DefaultCluster -t Orders", "updateSubGroup -c DefaultCluster -g billing",
+		"topicRoute -t Orders",
 	} {
 		check.Succeeds(t, func() error { return mqadmin(t, line+" -n "+servers.Names) })
 	}
@@ -96,8 +97,8 @@ func testQuestions(t *testing.T, term *terminal) {
 	term.expect("castor consume Orders"+done, `a\u001b[2Jb`)
 	term.expect("mqadmin updateTopic -c DefaultCluster -t Orders -r 2"+done, "has 8 read queues")
 	term.expect("\r", "exit=1.")
-	term.expect("castor consume Orders -group billing >/dev/null; mqadmin resetOffsetByTime -g billing -t Orders -s -1h"+
-		done, "skips 0 messages and receives 1 again")
+	term.expect("castor consume Orders -group billing >/dev/null; "+
+		"mqadmin resetOffsetByTime -g billing -t Orders -s -1h"+done, "skips 0 messages and receives 1 again")
 	term.expect("n\r", "exit=1.")
 	const empty = "mqadmin emptyTopic -c DefaultCluster -t Orders"
 	term.expect(empty+done, "Orders has 1 messages")
@@ -106,8 +107,8 @@ func testQuestions(t *testing.T, term *terminal) {
 	term.expect("y\r", "Hid 1 messages")
 	term.expect("", "exit=0.")
 	for _, line := range []string{
-		empty + " --yes", empty + " </dev/null", empty + " >/dev/null", empty + " | cat", "CASTOR_ASSUME_YES=1 " + empty,
-		empty + " & wait $!",
+		empty + " --yes", empty + " </dev/null", empty + " >/dev/null", empty + " | cat",
+		"CASTOR_ASSUME_YES=1 " + empty, empty + " & wait $!",
 	} {
 		check.Equal(t, line+" asks", strings.Contains(term.expect(line+done, "exit=0."), "[y/n]"), false)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/format"
 	build "github.com/castor-mq/castor/internal/telemetry/version"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // version is set by make and by the Dockerfile, with -ldflags "-X main.version=1.2.3".
@@ -32,8 +33,8 @@ func versionLine() string {
 }
 
 func runVersion(_ context.Context, args []string) error {
-	if err := parseFlags(flag.NewFlagSet("castor version", flag.ContinueOnError), args); err != nil {
-		return done(err)
+	if err := cli.Parse(flag.NewFlagSet("castor version", flag.ContinueOnError), args); err != nil {
+		return err
 	}
 	_, err := fmt.Println(versionLine())
 	return err

@@ -30,6 +30,7 @@ func recovery(c *cluster, m *member) {
 		"2 of 2") {
 		c.t.Errorf("the resend printed %q", out)
 	}
+	c.must("dismissDeadLetters -g billing", "Dismissed 0 ") // Both have been resent.
 	c.until("the resent message", "printMsg -t invoices", `=1\+1`)
 
 	c.must("previewResetOffset -g billing -t invoices -s -1", `broker-a +0 +0 +[12] +[12] +0\n`)

@@ -66,6 +66,21 @@ func (r brokerRow) dailyCounts(prefix string) (yesterday, today int64) {
 	return int64(morning - r.number(prefix+"YesterdayMorning")), int64(r.number(prefix+"TodayNow") - morning)
 }
 
+// addTo adds a row whose first cells, as many as named, come from the name server. The others are
+// unknown if the broker is unreachable.
+func (r brokerRow) addTo(tb *table, named int, cells ...any) {
+	for i := named; r.info == nil && i < len(cells); i++ {
+		cells[i] = unknownCell{}
+	}
+	tb.add(cells...)
+}
+
+// unknownCell is null in JSON.
+type unknownCell struct{}
+
+func (unknownCell) String() string               { return "unknown" }
+func (unknownCell) MarshalJSON() ([]byte, error) { return []byte("null"), nil }
+
 func (t *tool) printClusterLoad(rows []brokerRow) {
 	const common = "%-22v  %-22v  %-4v  %-22v %-16v  %16v  %30v  %-22v  "
 	tb := t.table(common+"%-11v  %-12v  %-8v  %-10v", common+"%11v  %-12v  %-8v  %10v",
@@ -80,7 +95,7 @@ func (t *tool) printClusterLoad(rows []brokerRow) {
 		if first := r.number("earliestMessageTimeStamp"); first > 0 {
 			hours = (float64(t.clock.NowMs()) - first) / (3600 * 1000)
 		}
-		tb.add(r.Cluster, r.Name, r.ID, r.Addr, r.info["brokerVersionDesc"], in, out, timer,
+		r.addTo(tb, 4, r.Cluster, r.Name, r.ID, r.Addr, r.info["brokerVersionDesc"], in, out, timer,
 			int64(r.number("pageCacheLockTimeMills")), twoPlaces(hours), fourPlaces(r.number("commitLogDiskRatio")),
 			r.info["brokerActive"])
 	}
@@ -94,7 +109,7 @@ func (t *tool) printClusterTotals(rows []brokerRow) {
 	for _, r := range rows {
 		inYesterday, inToday := r.dailyCounts("msgPutTotal")
 		outYesterday, outToday := r.dailyCounts("msgGetTotal")
-		tb.add(r.Cluster, r.Name, inYesterday, outYesterday, inToday, outToday)
+		r.addTo(tb, 2, r.Cluster, r.Name, inYesterday, outYesterday, inToday, outToday)
 	}
 	tb.end(nil)
 }

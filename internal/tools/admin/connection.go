@@ -36,7 +36,8 @@ func connectionCommands() []command {
 	}, {
 		name: "producer", brief: "Lists the producers that are connected to a broker.",
 		example: "-b 127.0.0.1:10911",
-		run:     listProducers, json: true, options: []option{required("b", "broker", kindName, "broker, as host:port")},
+		run:     listProducers, json: true,
+		options: []option{required("b", "broker", kindName, "broker, as host:port")},
 	}}
 }
 

@@ -60,3 +60,16 @@ func TestIntervalContinuesAfterAFailure(t *testing.T) {
 		t.Errorf("%d rounds, error %v, stderr %q", rounds, err, &s.stderr)
 	}
 }
+
+func TestFiguresOfAnUnreachableBrokerAreUnknown(t *testing.T) {
+	for line, want := range map[string]string{
+		"clusterList": "unknown\n", "clusterList -m": "unknown\n", "clusterList -m --json": `"inTotalToday": null`,
+	} {
+		out, _, err := runLine(t, line, responses{
+			code.GetBrokerClusterInfo: clusters, code.GetBrokerRuntimeInfo: &refusal{code: code.SystemError},
+		})
+		if err == nil || !strings.Contains(strings.ReplaceAll(out, " \n", "\n"), want) || strings.Contains(out, "0.00") {
+			t.Errorf("%s: output %q, error %v", line, out, err)
+		}
+	}
+}

@@ -74,7 +74,8 @@ func (t *tool) decodeFile(path string, data []byte, v any) error {
 
 // memberHint suggests the nearest member, or else lists all.
 func memberHint(name string, known []string) string {
-	return cmp.Or(nearest.Hint(name, known), "; the members are "+strings.Join(slices.Sorted(slices.Values(known)), ", "))
+	slices.Sort(known)
+	return cmp.Or(nearest.Hint(name, known), "; the members are "+strings.Join(known, ", "))
 }
 
 // readList reads a file with a non-empty JSON array.

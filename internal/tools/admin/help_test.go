@@ -128,7 +128,7 @@ func TestRequestsOutlastAnElectionOfControllers(t *testing.T) {
 func TestUnknownMembersOfAFileAreNamed(t *testing.T) {
 	for _, c := range []struct{ command, file, want string }{
 		{"updateTopicList", `[{"topicName":"A","readQueueNum":2,"messageType":"FIFO"},{"readQueueNum":1}]`,
-			`"readQueueNum" has no effect (did you mean "readQueueNums"?)|"messageType" has no effect; the members are`},
+			`"readQueueNum" has no effect (did you mean "readQueueNums"?)|"messageType" has no effect; the members`},
 		{"updateSubGroupList", `[{"groupName":"G","maxRetryTimes":3,"groupRetryPolicy":{"typ":"X"}}]`,
 			`"maxRetryTimes" has no effect|(did you mean "type"?)`},
 		{"updateTopicList", `{"topicConfigTable":{"A":{"prem":4}},"dataVersion":{"counter":1},"rocketmqVersion":"5"}`,

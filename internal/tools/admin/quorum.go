@@ -81,7 +81,7 @@ func (t *tool) findCluster(name string) (string, error) {
 	return info.BrokerAddrTable[name].Cluster, nil
 }
 
-// askLeader calls request with the controllers of a broker name, and again while they elect a leader.
+// askLeader calls request with the controllers of a broker name, and again during their election.
 func (t *tool) askLeader(name string, request func(controllers []string) error) error {
 	controllers, err := t.findControllers(name)
 	if err != nil {
@@ -107,5 +107,7 @@ func (t *tool) electing(controllers []string, err error) bool {
 		return rc == 0 || rc == code.ControllerNotLeader
 	}
 	// The others may still name a leader that has died.
-	return slices.ContainsFunc(controllers, func(addr string) bool { return t.client.AskController(t.ctx, addr).Err == nil })
+	return slices.ContainsFunc(controllers, func(addr string) bool {
+		return t.client.AskController(t.ctx, addr).Err == nil
+	})
 }

@@ -110,7 +110,8 @@ func (c *Command) resolveForCompletion(words []string) Invocation {
 	case len(in.Sub) > 0 && len(in.Args) > 0 && in.Args[0] == "help":
 		return c.resolveForCompletion(slices.Concat(in.Path[1:], in.Args[1:]))
 	case in.OwnHelp && len(in.Args) > 0:
-		if i := slices.IndexFunc(in.Sub, func(s Command) bool { return strings.EqualFold(s.Name, in.Args[0]) }); i >= 0 {
+		i := slices.IndexFunc(in.Sub, func(s Command) bool { return strings.EqualFold(s.Name, in.Args[0]) })
+		if i >= 0 {
 			in.Command, in.Args = &in.Sub[i], in.Args[1:]
 		}
 	}
@@ -144,7 +145,7 @@ func locate(options []Option, words []string) (at position) {
 	return at
 }
 
-// safeName matches the names that are offered. Others could have a meaning for a shell or a terminal.
+// safeName matches the names that are offered. A shell or a terminal could interpret others.
 var safeName = regexp.MustCompile(`^[%\w][%|\w.-]*$`)
 
 // offerNames sorts names. It leaves out those of the system until the user has begun to type.

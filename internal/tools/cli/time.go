@@ -79,7 +79,7 @@ func parseISO(date, clock, offset string, zone *time.Location) (time.Time, error
 	return t, nil
 }
 
-// Zone returns the time zone that mqadmin would use. If that is unknown, it says so and returns nil.
+// Zone returns the zone that mqadmin would use. If that is unknown, it says so and returns nil.
 func (e Env) Zone() *time.Location {
 	zone, err := localzone.Load(cmp.Or(e.javaProperty("user.timezone"), e.Getenv("TZ")))
 	if err != nil {

@@ -96,13 +96,16 @@ func TestBundle(t *testing.T) {
 	check.Equal(t, "topics", strings.Contains(files[folder("broker-a", master)+"/topics.json"], `"T"`), true)
 	check.Equal(t, "missing", strings.Count(files["missing.txt"], "\n"), 1)
 	for _, item := range []string{"", "cpu", "cpu 31s", "cpu -1s", "../log"} {
-		check.Equal(t, item, code.Response(s.Reply(master, code.GetDiagnostics, nil, []byte(item)).Code), code.InvalidParameter)
+		reply := s.Reply(master, code.GetDiagnostics, nil, []byte(item))
+		check.Equal(t, item, code.Response(reply.Code), code.InvalidParameter)
 	}
 
 	// A user who may read the configuration, but is no super user and no member, gets no log.
 	s.OK(master, code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:alice"}, []byte(`{"subject":"User:alice",
 		"policies":[{"entries":[{"resource":"Cluster:*","actions":["All"],"decision":"Allow"}]}]}`))
-	s.env = map[string]string{"NAMESRV_ADDR": s.Names, "ROCKETMQ_ACCESS_KEY": "alice", "ROCKETMQ_SECRET_KEY": "PLANTED-alice"}
+	s.env = map[string]string{
+		"NAMESRV_ADDR": s.Names, "ROCKETMQ_ACCESS_KEY": "alice", "ROCKETMQ_SECRET_KEY": "PLANTED-alice",
+	}
 	for _, b := range s.Brokers {
 		check.Eventually(t, "the rule", func() bool {
 			return root.As("alice", "PLANTED-alice").Reply(b.Addr, code.GetBrokerConfig, nil, nil).Code == 0
@@ -119,12 +122,12 @@ func TestBundle(t *testing.T) {
 	}
 	s.Kill(s.Brokers[1])
 	s.Ended(s.Brokers[1])
-	check.Equal(t, "a dead server is listed", strings.Contains(s.bundle("-cpu 0")["missing.txt"], folders[3]+": "), true)
+	check.Equal(t, "a dead server", strings.Contains(s.bundle("-cpu 0")["missing.txt"], folders[3]+": "), true)
 }
 
 func TestSecretsOfApacheServersAreMasked(t *testing.T) {
-	got := redact(configText(map[string]string{"initAuthenticationUser": "x", "url": "http://u:p@h/?a=b&c=d", "k": "v"}))
-	if strings.ContainsAny(strings.ReplaceAll(string(got), "http", ""), "xpbd") || !strings.Contains(string(got), "k=v") {
-		t.Errorf("%s", got)
+	config := map[string]string{"initAuthenticationUser": "X", "url": "http://u:X@h/?a=X&c=X", "k": "v"}
+	if got := string(redact(configText(config))); strings.Contains(got, "X") || !strings.Contains(got, "k=v") {
+		t.Error(got)
 	}
 }

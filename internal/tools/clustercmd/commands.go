@@ -30,7 +30,8 @@ func Commands(env cli.Env) []cli.Command {
 		Details: "The exit code is 1 if the cluster is not healthy.",
 		Example: "castor status -n 127.0.0.1:9876\ncastor status -json | jq .alerts",
 	}), bind(env, defineFind, cli.Command{
-		Name: "find", Operands: "KEY-OR-ID", Brief: "say where a message is, and what each consumer group has done with it",
+		Name: "find", Operands: "KEY-OR-ID",
+		Brief:   "say where a message is, and what each consumer group has done with it",
 		Details: "The exit code is 1 if nothing is found, and 3 if the search was incomplete.",
 		Example: "castor find order-42\ncastor find order-42 -topic Orders -group billing -from 2h",
 	}), bind(env, defineProduce, cli.Command{

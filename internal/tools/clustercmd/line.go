@@ -70,7 +70,8 @@ func formatLine(m *adminclient.Message, q adminclient.Queue, body []byte, zone *
 		l.DeliverAt = format(ms)
 	}
 	maps.DeleteFunc(props, func(name, _ string) bool {
-		return isHistory(name) || name == message.PropKeys || name == message.PropTags || name == message.PropShardingKey
+		return isHistory(name) || name == message.PropKeys || name == message.PropTags ||
+			name == message.PropShardingKey
 	})
 	if utf8.Valid(body) {
 		l.Body, l.BodyBase64 = new(string(body)), nil

@@ -47,7 +47,8 @@ func TestFindingAnOrderFromTheManual(t *testing.T) {
 	check.Equal(t, "the export", strings.Contains(string(check.Must(os.ReadFile("dead.jsonl"))), "order-1001"), true)
 
 	for key, state := range map[string]string{
-		"order-1001": "resent", "order-1002": "waiting", "order-1003": "rolled-back", "order-1001 -group shipping": "filtered",
+		"order-1001": "resent", "order-1002": "waiting", "order-1003": "rolled-back",
+		"order-1001 -group shipping": "filtered",
 	} {
 		answer := s.ok("find "+key, "")
 		if !strings.Contains(answer, "  "+state) || !strings.Contains(page, "\n| `"+state+"`") {

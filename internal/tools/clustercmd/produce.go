@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
@@ -34,7 +35,8 @@ type producer struct {
 	zone     *time.Location
 
 	queues    []adminclient.Queue
-	unordered int // The index of the queue for lines without an ordering key.
+	unordered int  // The index of the queue for lines without an ordering key.
+	creating  bool // The topic has no route yet.
 	warned    map[string]bool
 }
 
@@ -106,7 +108,8 @@ func (p *producer) run(ctx context.Context) error {
 			in.err = p.send(ctx, in.text)
 		}
 		if in.err != nil {
-			return fmt.Errorf("line %d: %w (sent %s before it, and none after it)", number, in.err, count(sent, "message"))
+			return fmt.Errorf("line %d: %w (sent %s before it, and none after it)",
+				number, in.err, count(sent, "message"))
 		}
 		sent++
 	}
@@ -139,6 +142,7 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 	case err != nil:
 		return err
 	case missing:
+		p.creating = true
 		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx, p.operand))
 	}
 	p.unordered = rand.IntN(len(p.queues))
@@ -184,7 +188,20 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 	if err != nil && isTransient(err) {
 		err = fmt.Errorf("%w; this message may or may not have been stored", err)
 	}
+	if err == nil && p.creating {
+		p.awaitRoute(ctx)
+	}
 	return err
+}
+
+// awaitRoute lets the name servers learn of a new topic, so that the next command finds it.
+func (p *producer) awaitRoute(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.DefaultTimeout)
+	defer cancel()
+	for p.creating {
+		_, err := p.client.Route(ctx, p.operand)
+		p.creating = err != nil && pause(ctx, pollInterval)
+	}
 }
 
 // inputLine is a line without its end, or the error that ends the input.

@@ -120,7 +120,8 @@ func (r *reader) round(
 		}
 		c := slices.MinFunc(active, func(a, b *cursor) int {
 			x, y := &a.batch[0].Record, &b.batch[0].Record
-			return cmp.Or(cmp.Compare(x.StoreTimestamp(), y.StoreTimestamp()), cmp.Compare(x.PhyOffset(), y.PhyOffset()))
+			return cmp.Or(cmp.Compare(x.StoreTimestamp(), y.StoreTimestamp()),
+				cmp.Compare(x.PhyOffset(), y.PhyOffset()))
 		})
 		var err error
 		if more, err = yield(c.batch[0], c.queue); err != nil {
@@ -243,7 +244,7 @@ func isTransient(err error) bool {
 	return false
 }
 
-// commit moves the group's offsets past the messages that have been yielded, also after an interrupt.
+// commit moves the group's offsets past what has been yielded, also after an interrupt.
 func (r *reader) commit(ctx context.Context) error {
 	for _, c := range r.cursors {
 		if position := c.position(); r.group != "" && position > c.committed {

@@ -153,12 +153,14 @@ func testJSONLines(t *testing.T, s *shell) {
 		l := s.lines(topic)
 		check.Equal(t, topic, fmt.Sprintln(len(l), *l[0].Body, l[0].Tag, l[0].Keys, l[0].Properties),
 			`2 {"a": 1} Default [k0] map[region:eu]`+"\n")
-		check.Equal(t, topic, fmt.Sprintln(l[1].BodyBase64, l[1].Tag, l[1].Keys, l[1].OrderingKey, l[1].Flag, l[1].Properties),
+		check.Equal(t, topic,
+			fmt.Sprintln(l[1].BodyBase64, l[1].Tag, l[1].Keys, l[1].OrderingKey, l[1].Flag, l[1].Properties),
 			"[0 255 10] T [k1 2] o 7 map[n:1 region:eu s:<é>]\n")
 	}
 	s.ok("produce Later -deliver-at 1h", "late")
 	s.ok("produce Later -json", `{"body":"soon","deliverAt":"+50ms"}`)
-	if l := s.lines("Later -follow -count 1"); *l[0].Body != "soon" || l[0].DeliverAt == "" || len(s.lines("Later")) != 1 {
+	l := s.lines("Later -follow -count 1")
+	if *l[0].Body != "soon" || l[0].DeliverAt == "" || len(s.lines("Later")) != 1 {
 		t.Errorf("delivered %+v", l)
 	}
 }
@@ -292,16 +294,16 @@ func TestFailover(t *testing.T) {
 	interrupt()
 	check.Equal(t, "the exit code of consume", <-consumed, 0)
 	// The message that was under way may be stored twice.
-	check.Equal(t, "bodies", strings.Join(slices.Compact(strings.SplitAfter(received.String(), "\n")), ""), numbers(0, 400))
+	bodies := slices.Compact(strings.SplitAfter(received.String(), "\n"))
+	check.Equal(t, "bodies", strings.Join(bodies, ""), numbers(0, 400))
 	check.Equal(t, "a second reader", s.ok("consume T", ""), received.String())
 	check.Equal(t, "the group's rest", s.ok("consume T -group G", ""), "")
 
 	var status adminclient.Status
 	_, text, _ := s.run("status -json", "")
 	check.NoError(t, json.Unmarshal([]byte(text), &status))
-	dead := status.Groups[0].Replicas[slices.IndexFunc(status.Groups[0].Replicas, func(r adminclient.ReplicaStatus) bool {
-		return r.Addr == master
-	})]
+	replicas := status.Groups[0].Replicas
+	dead := replicas[slices.IndexFunc(replicas, func(r adminclient.ReplicaStatus) bool { return r.Addr == master })]
 	check.Equal(t, "the dead replica is absent", dead.Error != "", true)
 	s.mqadmin(fmt.Sprint("cleanBrokerMetadata -bn broker-a -b ", dead.ID)) // It looks up -a and -c.
 	check.Equal(t, "the replica is gone", strings.Contains(s.mqadmin("getSyncStateSet"), master), false)

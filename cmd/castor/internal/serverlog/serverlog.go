@@ -127,8 +127,8 @@ func (s *fileSet) add(dir, name string) error {
 	return f.Close()
 }
 
-// keepEarlierLog puts the end of a log file before the lines of this process, since it tells why the
-// previous process ended.
+// keepEarlierLog puts the end of a log file before the lines of this process, since it tells why
+// the previous process ended.
 func keepEarlierLog(path string) {
 	f, err := os.Open(path)
 	if err != nil {

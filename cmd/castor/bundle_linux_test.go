@@ -1,0 +1,24 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestBundleHasTheLogBeforeARestartButNotThatOfAContainer(t *testing.T) {
+	c := install(t, 98)
+	c.run("mkdir logs && echo 'the previous start' >logs/namesrv.log", 0, "")
+	c.boot("names", "env CASTOR_LOG_DIR=logs ./castor namesrv", "")
+	keys := smallBroker + " listenPort=10911 storePathRootDir=store bindAddress=HOST"
+	keys = strings.NewReplacer(" ", "\n", "HOST", c.host).Replace(keys)
+	check.NoError(t, os.WriteFile(filepath.Join(c.dir, "a.conf"), []byte(keys), 0o600))
+	c.boot("container", "./castor container -n HOST:9876 -b a.conf", "")
+	check.Succeeds(t, func() error { return c.shell("./mqadmin clusterList -n HOST:9876 | grep 10911").Run() })
+	c.run("./castor bundle -n HOST:9876 -cpu 0 -o b.tgz", 0, "log.txt: CODE: 16 DESC: the log of a container")
+	c.run("tar xzf b.tgz && head -n 2 castor-bundle-*/namesrv*/log.txt", 0, "the previous start\n20")
+	c.run("./mqadmin electMaster -n HOST:9876 -bn a -b 1", 1, "no running broker names its controllers; give -a")
+}
