@@ -55,6 +55,7 @@ func (b *Broker) connectMetrics() {
 		ColdSettings:   b.archive, Refusals: b.refusals, Quotas: b.reportQuotas, Static: b.static,
 		Lite:           b.lite,
 		HiddenMessages: b.expiry.Hidden,
+		DeadLetters:    b.deadLetters,
 		Compaction:     b.derived.compaction,
 		Retirement:     b.derived.retirement,
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/coldread"
 	"github.com/castor-mq/castor/broker/internal/compact"
+	"github.com/castor-mq/castor/broker/internal/deadletter"
 	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/broker/internal/journal"
@@ -53,6 +54,7 @@ type Sources struct {
 	Dedup        *dedup.Service
 	Static       *static.Service
 	Compaction   *compact.State
+	DeadLetters  *deadletter.Service
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.
 	HiddenMessages func(topic string) int64
 	Retirement     *retire.State

@@ -2,6 +2,8 @@ package metrics
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/stats"
@@ -47,6 +49,11 @@ var trafficSection = section{status: trafficStatus, metrics: []Metric{
 		Collect: collectDeadLetters,
 	},
 	{
+		Name: "rocketmq_go_open_dead_letters", Type: gauge, Labels: []string{"consumer_group"},
+		Help:    "Dead letters that were neither resent nor dismissed. Only a master reports them.",
+		Collect: collectOpenDeadLetters,
+	},
+	{
 		Name: "rocketmq_go_put_latency_seconds", Type: histogram,
 		Help:    "Time from the append of a message to its acknowledgement.",
 		Collect: func(s *scrape) { s.addHistogram(s.Stats.PutLatency()) },
@@ -86,6 +93,16 @@ func collectDeadLetters(s *scrape) {
 			s.add(float64(c.DeadLetters), c.Group, c.Topic, s.isSystem(c.Topic, c.Group))
 		}
 	})
+}
+
+func collectOpenDeadLetters(s *scrape) {
+	if s.Journal.Active() == nil {
+		return
+	}
+	counts := s.DeadLetters.Counts(func(string) bool { return true })
+	for _, group := range slices.Sorted(maps.Keys(counts)) {
+		s.add(float64(counts[group].Open), group)
+	}
 }
 
 func trafficStatus(s *Sources, t statusTable) {
