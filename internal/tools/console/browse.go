@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 const (
@@ -161,6 +162,11 @@ func browseMessages(r *request) error {
 		f.Fields = append(f.Fields, hidden("tail", "1"))
 	} else {
 		r.withRange(f)
+	}
+	if adminclient.Code(err) == code.TopicNotExist {
+		names, _ := r.topicNames() // The first error says enough.
+		r.addSimilar(topic, names, "/messages", r.topicField("topic"))
+		r.Blocks[1].Form = nil
 	}
 	if err = cmp.Or(r.invalid, err); topic == "" || err != nil {
 		return err

@@ -84,6 +84,7 @@ func TestFiltersAndTail(t *testing.T) {
 	for query, want := range map[string]string{
 		"topic=t2": "the topic t2 does not exist", "topic=t1&queue=broker-a/3": "has no queue broker-a/3",
 		"topic=t1&at=broker-a/x": "link is damaged", "topic=t1&tail=1&after=7": "link is damaged",
+		"topic=T1":           `href="/messages?topic=t1"`,
 		"topic=t1&text=none": "Messages examined: 12. There are no older ones.",
 	} {
 		s.expect("GET /messages?"+query, "", want)

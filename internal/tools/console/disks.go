@@ -55,7 +55,7 @@ func percentCell(ratio float64) cell {
 	if !(ratio >= 0) {
 		return unknownCell()
 	}
-	return cell{Text: fmt.Sprintf("%.0f%%", 100*ratio), Numeric: true}
+	return cell{Text: fmt.Sprintf("%.0f%%", 100*ratio), Meter: fmt.Sprintf("%.3f", ratio), Numeric: true}
 }
 
 // diskState says what a broker does at a ratio of use.

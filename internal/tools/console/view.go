@@ -98,6 +98,7 @@ type cell struct {
 	TimeMs  int64  // A time, which is shown in the viewer's zone.
 	Hint    string // The tooltip of a link.
 	Style   string // The CSS class that lays it out in a table.
+	Meter   string // A share from 0 to 1, which is drawn as a bar before the text.
 	Trend   string // The SVG path of a sparkline.
 }
 
@@ -160,13 +161,6 @@ func toCell(value any) cell {
 		return cell{Text: v.Round(time.Second).String(), Numeric: true}
 	}
 	return cell{Text: fmt.Sprint(value)}
-}
-
-func formatTime(ms int64) string {
-	if ms <= 0 {
-		return "–"
-	}
-	return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05")
 }
 
 func abbreviate(text string) string {
