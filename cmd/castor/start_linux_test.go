@@ -169,7 +169,8 @@ func TestLocalModeIsABrokerAndAProxy(t *testing.T) {
 	c := install(t, 79)
 	c.boot("names", "sh mqnamesrv", "")
 	const keys = smallBroker + "namesrvAddr=HOST:9876 bindAddress=HOST"
-	c.run(`printf '%s\n' `+keys+` >b.conf && echo '{"proxyMode": "local", "brokerConfigPath": "b.conf"}' >p.json`, 0, "")
+	c.run(`printf '%s\n' `+keys+` >b.conf`, 0, "")
+	c.run(`echo '{"proxyMode": "local", "brokerConfigPath": "b.conf"}' >p.json`, 0, "")
 	for i, way := range []struct{ line, stop string }{
 		{"mqbroker --enable-proxy -c b.conf", "proxy"},
 		{"mqproxy -pm local -bc b.conf", "broker"},

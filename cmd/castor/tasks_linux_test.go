@@ -255,7 +255,9 @@ func (c *cluster) sendOrders(count int) {
 		properties = message.AppendProp(properties, message.PropKeys, fmt.Sprintf("order-%012d", i))
 		properties = message.AppendProp(properties, "UNIQ_KEY", fmt.Sprintf("%032X", i))
 		properties = message.AppendProp(properties, "WAIT", "true")
-		h := header.SendMessageRequest{ProducerGroup: "p", Topic: "Orders", QueueID: int32(i % 8), Properties: string(properties)}
+		h := header.SendMessageRequest{
+			ProducerGroup: "p", Topic: "Orders", QueueID: int32(i % 8), Properties: string(properties),
+		}
 		senders.Go(func() error {
 			r, err := client.Call(c.t.Context(), c.host+":10911", code.SendMessage, &h, make([]byte, 1024))
 			if err != nil {
