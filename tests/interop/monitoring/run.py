@@ -8,10 +8,10 @@ import re
 import urllib.parse
 
 from tests.interop.monitoring.monitored import RULES, Monitored
-from tests.lib import REPOSITORY, clusters, frames
+from tests.lib import CASTOR, REPOSITORY, clusters, frames
 from tests.lib.checks import wait
 from tests.lib.clusters import BROKER_NAME, CLUSTER_NAME
-from tests.lib.processes import castor, castor_fails, output
+from tests.lib.processes import castor, castor_fails, execute, output
 from tests.lib.servers import start_all
 from tests.lib.suites import Suite, main
 
@@ -35,6 +35,17 @@ def panel(title: str) -> str:
 
 def firing(name: str) -> str:
     return f'count(ALERTS{{alertname="{name}", alertstate="firing"}})'
+
+
+def expect_in_status(g: Monitored, *names: str) -> None:
+    """Waits until the alerts fire in Prometheus, and the status shows them too."""
+    def shown() -> set[str]:
+        done = execute(CASTOR, "admin", "status", "--json", "-n", g.group.namesrv.address)
+        return {alert["name"] for alert in json.loads(done.stdout)["alerts"]}
+
+    for name in names:
+        g.expect(firing(name), 1)
+    wait(lambda: f"{names} in the status, not {shown()}", lambda: shown() >= set(names), 45)
 
 
 def daemons_are_live_before_they_are_ready(g: Monitored) -> None:
@@ -70,7 +81,7 @@ def figures_match_what_was_sent(g: Monitored) -> None:
                          "Controller leaders": 1, "Replicas out of sync": 0, "Processes down": 0}.items():
         g.expect(panel(title), value)
     g.expect('max(rocketmq_go_quota_limit{subject="Topic:orders", quota="messagesIn"})', 100)
-    g.expect(firing("CastorDeadLetters"), 1)
+    expect_in_status(g, "CastorDeadLetters")
     g.expect(ALERTS)
 
 
@@ -102,8 +113,7 @@ def exporter_names_are_served_once(g: Monitored) -> None:
 def alerts_fire_when_the_master_dies(g: Monitored) -> None:
     g.clients.end()
     g.group.kill_master()
-    g.expect(firing("CastorProcessDown"), 1)
-    g.expect(firing("CastorReplicaOutOfSync"), 1)
+    expect_in_status(g, "CastorProcessDown", "CastorReplicaOutOfSync")
     g.expect(panel("Ready brokers"), 2)
     g.expect(panel("Total lag"), SENT)
     g.expect('sum(rocketmq_producer_offset{topic="orders"})', SENT)
@@ -126,9 +136,7 @@ def doctor_and_alerts_notice_dead_controllers(g: Monitored) -> None:
     assert "no leader" in castor_fails("doctor", "-b", master.address)
     assert g.get(master, "/readyz")[0] == 200, "the master needs no controller to serve"
     master.end()
-    g.expect(firing("CastorControllersHaveNoLeader"), 1)
-    g.expect(firing("CastorGroupRefusesSends"), 1)
-    g.expect(firing("CastorProcessNotReady"), 1)
+    expect_in_status(g, "CastorControllersHaveNoLeader", "CastorGroupRefusesSends", "CastorProcessNotReady")
 
 
 def embedded_controller_shares_the_port(g: Monitored) -> None:
@@ -136,6 +144,7 @@ def embedded_controller_shares_the_port(g: Monitored) -> None:
         server.end()
     namesrv = g.group.namesrv.start(
         enableControllerInNamesrv="true", controllerStorePath=g.group.directory / "embedded",
+        kvConfigPath=g.group.directory / "embedded.json",  # With its old list of groups it would wait for them.
         controllerDLegerGroup="embedded", controllerDLegerSelfId="n0",
         controllerDLegerPeers=g.group.peers.rpartition(";")[0])
     g.await_status(namesrv, "/readyz", 200)  # Routes are served without a quorum.
