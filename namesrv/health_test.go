@@ -36,7 +36,8 @@ func TestHealthNamesTheBrokersThatHaveLeft(t *testing.T) {
 	check.Eventually(t, "four have left", func() bool { return len(f.health().Departed) == 4 })
 	f.register(f.client, "back", 0, "back:1")
 	f.register(f.client, "moved", 0, "elsewhere:1")
-	f.ok(code.PutKVConfig, &header.PutKVConfigRequest{Namespace: routeext.RetiredNamespace, Key: "retired", Value: "C"}, nil)
+	f.ok(code.PutKVConfig,
+		&header.PutKVConfigRequest{Namespace: routeext.RetiredNamespace, Key: "retired", Value: "C"}, nil)
 	check.Equal(t, "departed", fmt.Sprint(f.health().Departed), "[{C gone 0 gone:1}]")
 	check.Equal(t, "after a day", len(f.departed.recent(nil, clk.Now().Add(departureMemory+time.Second))), 0)
 }

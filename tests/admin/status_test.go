@@ -68,18 +68,19 @@ func TestStatusMissesAGroupWithoutControllers(t *testing.T) {
 
 func TestStatusText(t *testing.T) {
 	const unknown = adminclient.Unknown
+	replicas := []adminclient.ReplicaStatus{
+		{ID: 1, Addr: "h", Master: true, LogEnd: unknown, UnconfirmedBytes: unknown},
+		{ID: 2, Addr: "h", BehindBytes: unknown, Version: "Castor 7"},
+		{ID: 3, Addr: "h", Stale: true, Error: "taken", RemoveCommand: "command"},
+		{ID: 4, Addr: "h", Refused: true, Error: "denied"},
+	}
 	var out strings.Builder
 	admin.WriteStatus(&out, &adminclient.Status{
 		Healthy: true, MoreAlerts: map[string]int{"A": 5}, Unchecked: []string{"why"},
 		Alerts: []adminclient.Alert{
 			{Name: "A", Severity: "warning", Summary: "a\x1b[2J"}, {Name: "B", Severity: "warning", Summary: "b"},
 		},
-		Groups: []adminclient.GroupStatus{{Name: "g", Cluster: "C", ControllerMode: true, Replicas: []adminclient.ReplicaStatus{
-			{ID: 1, Addr: "h", Master: true, LogEnd: unknown, UnconfirmedBytes: unknown},
-			{ID: 2, Addr: "h", BehindBytes: unknown, Version: "Castor 7"},
-			{ID: 3, Addr: "h", Stale: true, Error: "taken", RemoveCommand: "command"},
-			{ID: 4, Addr: "h", Refused: true, Error: "denied"},
-		}}},
+		Groups: []adminclient.GroupStatus{{Name: "g", Cluster: "C", ControllerMode: true, Replicas: replicas}},
 	})
 	check.Equal(t, "text", regexp.MustCompile(" +").ReplaceAllString(out.String(), " "), `name servers
 g (C)

@@ -82,7 +82,10 @@ var cases = []struct {
 	{quiet: values{"acknowledging": 1}, firing: values{"acknowledging": 0}, want: "GroupRefusesSends 0"},
 	{quiet: values{"single_copy": 0}, firing: values{"single_copy": 1}, want: "SingleCopy 1"},
 	{quiet: values{"replica_slow 2": 0}, firing: values{"replica_slow 3": 1}, want: "ReplicaSlow 3 1"},
-	{quiet: values{"disk_used_ratio /a": .8}, firing: values{"disk_used_ratio /b": .81}, want: "DiskAlmostFull /b 0.81"},
+	{
+		quiet:  values{"disk_used_ratio /a": .8},
+		firing: values{"disk_used_ratio /b": .81}, want: "DiskAlmostFull /b 0.81",
+	},
 	{
 		quiet:  values{"retention_held_seconds timers": 301, "retention_held_seconds pop": 300},
 		firing: values{"disk_used_ratio /": .9}, want: "DiskAlmostFull / 0.9; RetentionHeld timers 301",

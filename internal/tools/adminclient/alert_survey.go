@@ -77,7 +77,8 @@ func (s *survey) findInNameServers(f *findings) {
 		}
 		for _, d := range s.health[i].Departed {
 			isKnown := func(b *brokerReport) bool {
-				return b.Addr == d.Addr || b.Name == d.Name && (b.ID == d.ID || b.replica != nil || len(b.controllers) > 0)
+				controlled := b.replica != nil || len(b.controllers) > 0 // Controllers know their replicas.
+				return b.Addr == d.Addr || b.Name == d.Name && (b.ID == d.ID || controlled)
 			}
 			if s.cluster != "" && d.Cluster != s.cluster || slices.ContainsFunc(s.brokers, isKnown) {
 				continue

@@ -25,7 +25,7 @@ type Status struct {
 	Alerts []Alert `json:"alerts"`
 	// MoreAlerts counts by name the alerts that are left out.
 	MoreAlerts map[string]int `json:"moreAlerts,omitempty"`
-	// Unchecked names the servers whose alerts are unknown although they answer, each with the reason.
+	// Unchecked names the servers that answer but whose alerts are unknown, with the reasons.
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Differences is left to the caller, since DifferingSettings costs more than the rest.
 	Differences []string `json:"differences,omitempty"`
@@ -89,8 +89,8 @@ type GroupStatus struct {
 	Replicas           []ReplicaStatus `json:"replicas"`
 }
 
-// ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the broker
-// answers, and BehindBytes is Unknown unless its master does too.
+// ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the
+// broker answers, and BehindBytes is Unknown unless its master does too.
 type ReplicaStatus struct {
 	Zone             string `json:"zone,omitempty"`
 	ID               int64  `json:"id"` // The controllers' id if known, else the name servers'.

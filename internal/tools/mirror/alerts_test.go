@@ -21,7 +21,9 @@ func TestStatusOfBothClustersShowsAStalledMirror(t *testing.T) {
 	a, b := startPair(t, 1, keys{"maxMessageSize": "2048"})
 	a.send(queue0, strings.Repeat("x", 3000), nil)
 	m := a.mirrorTo(b)
-	eventually(t, "the alert", func() bool { return a.shows(adminext.MirrorStalled) && b.shows(adminext.MirrorStalled) })
+	eventually(t, "the alert", func() bool {
+		return a.shows(adminext.MirrorStalled) && b.shows(adminext.MirrorStalled)
+	})
 	m.stop()
 	equal(t, false, a.shows(adminext.MirrorStalled) || b.shows(adminext.MirrorStalled))
 }
