@@ -98,9 +98,8 @@ func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, s
 			continue
 		}
 		if k.Group != last {
-			fmt.Fprintf(out, "\n### %s\n\n%s\n\n"+
-				"| key | default | unit | values | change | meaning |\n|---|---|---|---|---|---|\n",
-				k.Group, sentence(docs[k.Group]))
+			fmt.Fprintf(out, "\n### %s\n\n"+
+				"| key | default | unit | values | change | meaning |\n|---|---|---|---|---|---|\n", k.Group)
 		}
 		last, shown[k.Group] = k.Group, title
 		meaning := docs[k.Group+"."+k.Field]
@@ -114,18 +113,6 @@ func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, s
 		fmt.Fprintf(out, "\nIt also has the broker's keys of %s.\n", strings.Join(shared, ", "))
 	}
 	return nil
-}
-
-// sentence returns the first sentence of a doc comment without the struct's name: "Topics are the
-// rules" becomes "The rules".
-func sentence(doc string) string {
-	doc, _, _ = strings.Cut(doc, ". ")
-	for _, verb := range []string{" are ", " is ", " says "} {
-		if _, rest, ok := strings.Cut(doc, verb); ok {
-			return strings.ToUpper(rest[:1]) + strings.TrimSuffix(rest[1:], ".") + "."
-		}
-	}
-	return doc
 }
 
 func values(k conf.Key) string {
@@ -165,7 +152,7 @@ func writeUnsupported(out *bytes.Buffer, title string, c conf.Component) {
 	out.WriteByte('\n')
 }
 
-// docs maps Struct and Struct.Field to the text of their doc comments, on one line.
+// docs maps Struct.Field to the text of its doc comment, on one line.
 type docs map[string]string
 
 func parseDocs(dir string) (docs, error) {
@@ -195,7 +182,6 @@ func (d docs) addTypes(g *ast.GenDecl) {
 		if !ok {
 			continue
 		}
-		d[t.Name.Name] = oneLine(g.Doc)
 		for _, f := range s.Fields.List {
 			for _, name := range f.Names {
 				d[t.Name.Name+"."+name.Name] = oneLine(f.Doc)
