@@ -153,8 +153,9 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 
 func (s *Service) newPass(only []string) *pass {
 	p := &pass{
-		nowMs:  s.Inspect.Clock.Now().Sub(s.epoch).Milliseconds(),
-		topics: s.Inspect.Store.State.OffsetTopics(only), failures: map[string]int64{}, extendedMs: map[[2]string]int64{},
+		nowMs:    s.Inspect.Clock.Now().Sub(s.epoch).Milliseconds(),
+		topics:   s.Inspect.Store.State.OffsetTopics(only),
+		failures: map[string]int64{}, extendedMs: map[[2]string]int64{},
 	}
 	s.Inspect.Stats.EachGroup(func(c stats.Consumption) {
 		p.failures[c.Group] += max(c.SentBack, c.DeadLetters) // Most dead letters are sent back.

@@ -36,11 +36,11 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 			r.usedUp[u.Subject] = true
 		}
 	}
-	s.measure(query.Groups, allowed, func(p *pass, config *body.SubscriptionGroupConfig, g *group, positions []position) {
+	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
 		if r.deadline.IsZero() {
 			r.deadline = clk.Now().Add(readBudget)
 		}
-		b := r.describe(config, positions)
+		b := r.describe(c, positions)
 		b.Lag, b.Rates, b.Trend = g.lag, g.history.rates(p.nowMs, g.totals), g.history.trend(p.nowMs, g.lag)
 		for i := range positions {
 			r.addQueue(&b, &positions[i], p)

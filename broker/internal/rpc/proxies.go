@@ -18,7 +18,7 @@ const (
 	proxyLifetime = 3 * adminext.ProxyInterval
 )
 
-// ProxyHandlers keeps what proxies say about themselves, for tools that could not find them otherwise.
+// ProxyHandlers keeps what proxies say about themselves, since nothing else lists them.
 type ProxyHandlers struct {
 	Clock clock.Clock
 	// Heard lets the alerts miss a proxy for longer than it is listed.

@@ -27,7 +27,7 @@ const (
 	listAim    = 300 * time.Millisecond
 )
 
-// BenchmarkPages loads every list of a cluster with 10,000 topics and groups, and searches it by key.
+// BenchmarkPages loads every list of a cluster with 10,000 topics and groups, and searches it.
 // It fails if the slowest load of a page misses the floor. `make bench-console` runs it.
 func BenchmarkPages(b *testing.B) {
 	c := testcluster.Start(b, testcluster.Options{Controllers: 1, Brokers: 1})
@@ -77,21 +77,23 @@ func load(b *testing.B, url, want string) time.Duration {
 	text := string(check.Must(io.ReadAll(response.Body)))
 	took := time.Since(start)
 	check.NoError(b, response.Body.Close())
-	if response.StatusCode != http.StatusOK || !strings.Contains(text, want) || strings.Contains(text, "data is missing") {
+	complete := strings.Contains(text, want) && !strings.Contains(text, "data is missing")
+	if response.StatusCode != http.StatusOK || !complete {
 		_, content, _ := strings.Cut(text, "<main")
 		b.Errorf("%s has status %d, and should show %q: %.1000s", url, response.StatusCode, want, content)
 	}
 	return took
 }
 
-// fillCluster gives each topic a message, and a group that has offsets in all its queues and has not
-// consumed it. One topic in ten has a timer, and one group in ten a dead letter and a waiting retry.
+// fillCluster gives each topic a message, and a group with offsets before it in all queues.
+// One topic in ten has a timer, and one group in ten a dead letter and a waiting retry.
 func fillCluster(b *testing.B, c *testcluster.Cluster, admin *adminclient.Client) {
 	addr := c.Brokers[0].Addr
 	topics, groups := make([]body.TopicConfig, manyNames), make([]body.SubscriptionGroupConfig, manyNames)
 	for i := range manyNames {
 		topics[i].SetDefaults()
-		topics[i].TopicName, topics[i].ReadQueueNums, topics[i].WriteQueueNums = fmt.Sprint("topic", i), manyQueues, manyQueues
+		topics[i].TopicName = fmt.Sprint("topic", i)
+		topics[i].ReadQueueNums, topics[i].WriteQueueNums = manyQueues, manyQueues
 		groups[i].SetDefaults()
 		groups[i].GroupName = fmt.Sprint("group", i)
 	}

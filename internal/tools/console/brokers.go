@@ -43,7 +43,8 @@ func showBrokerGroups(r *request) error {
 		state, reason := badge(good, "Serving"), ""
 		switch {
 		case retiring[g.Name] != "":
-			state, reason = badge(caution, cmp.Or(stageLabels[retiring[g.Name]], "Retirement")), r.sentence(g.SendProblem)
+			state = badge(caution, cmp.Or(stageLabels[retiring[g.Name]], "Retirement"))
+			reason = r.sentence(g.SendProblem)
 		case !g.AcceptsSends:
 			state, reason = badge(bad, "Refuses sends"), r.sentence(g.SendProblem)
 		case g.FailoverProblem != "":
@@ -113,7 +114,7 @@ func (r *request) addHolds() {
 }
 
 func (r *request) addSites(states []*brokerState) {
-	type site struct{ replicas, masters, inSync int }
+	type site struct{ replicas, masters, inSync, unknown int64 }
 	sites := map[string]site{}
 	for _, s := range states {
 		z := sites[s.replica.Zone]
@@ -122,6 +123,8 @@ func (r *request) addSites(states []*brokerState) {
 		}
 		if s.replica.Error == "" && (s.replica.Master || s.replica.InSync != nil && *s.replica.InSync) {
 			z.inSync++
+		} else if s.replica.Error == "" && s.replica.InSync == nil { // Only controllers know it.
+			z.unknown++
 		}
 		sites[s.replica.Zone] = z
 	}
@@ -130,9 +133,9 @@ func (r *request) addSites(states []*brokerState) {
 	for _, name := range slices.Sorted(maps.Keys(sites)) {
 		z := sites[name]
 		if name != "" {
-			t.add(name, z.replicas, z.inSync, z.masters)
+			t.add(name, z.replicas, leastCell(z.unknown == 0, z.inSync), z.masters)
 		} else if len(sites) > 1 { // A replica that is down does not give its zone.
-			t.add(cell{Label: "None, or down"}, z.replicas, z.inSync, z.masters)
+			t.add(cell{Label: "None, or down"}, z.replicas, leastCell(z.unknown == 0, z.inSync), z.masters)
 		}
 	}
 	r.addTable("Sites", "sites", t)

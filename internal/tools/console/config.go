@@ -15,8 +15,10 @@ import (
 
 // ownKey matches the keys that name a server's own place, and so are expected to differ.
 var ownKey = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?i)port$|path|home$|SelfId$|ServerId$|BindAddress$|Host$|PromExporterHost|` +
-		`^broker(IP\d|Id|Name|Role|Zone|ElectionPriority)$|^haMasterAddress$|^advertised`)
+	return regexp.MustCompile(`Port$|SelfId$|^storePath|` +
+		`(controllerStore|LogStore|configStore|Config|ConfigDir|File|[cC]ert|[kK]ey)Paths?$|` +
+		`^broker(IP\d|Id|Name|Role|Zone|ElectionPriority)$|^(haMaster|bind)Address$|` +
+		`^(rocketmqHome|namedListeners|metricsPromExporterHost)$`)
 })
 
 // serverConfig is the configuration of one server.
@@ -117,15 +119,20 @@ func showConfiguration(r *request) error {
 	default:
 		return r.errorf("There is no kind of server %s.", abbreviate(r.text("of")))
 	}
-	for addr, values := range gather(r, addrs, func(addr string) (map[string]string, error) { return read(r.ctx, addr) }) {
+	ask := func(addr string) (map[string]string, error) { return read(r.ctx, addr) }
+	for addr, values := range gather(r, addrs, ask) {
 		servers = append(servers, serverConfig{addr, values})
 	}
-	r.addSettings(compareConfigs(defaults, servers), len(servers))
+	total := len(addrs)
+	if r.text("of") == "" {
+		total = len(states)
+	}
+	r.addSettings(compareConfigs(defaults, servers), total)
 	return nil
 }
 
 func (r *request) addSettings(settings []setting, servers int) {
-	t := newTable("Setting", "State", "Value", "Servers", "Default")
+	t := newTable("Setting", "State", "Value", "Servers", "Castor's default")
 	shown := func(value string) cell { return toCell(cmp.Or(value, "–")) }
 	// A search covers every key.
 	limit := cmp.Or(map[string]variation{"own": perServer, "all": asDefault}[r.text("show")], changed)
@@ -178,7 +185,7 @@ func (r *request) addVersions(status *adminclient.Status, states []*brokerState)
 	for _, n := range status.NameServers {
 		add(n.Addr, "Name server", n.Version, none, none)
 	}
-	if len(versions) > 1 {
+	if delete(versions, adminclient.VersionUnknown); len(versions) > 1 {
 		r.notify(caution, "The servers run different versions.", "")
 	}
 	for _, g := range status.Groups {

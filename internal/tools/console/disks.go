@@ -24,7 +24,7 @@ func showDisks(r *request) error {
 	for _, s := range states {
 		if s.info == nil {
 			u := unknownCell()
-			t.add(s.title(), badge(bad, "Down"), u, u, u, u, u, u)
+			t.add(s.title(), badge(bad, "No answer"), u, u, u, u, u, u)
 			continue
 		}
 		used := max(s.number("commitLogDiskRatio"), s.number("consumeQueueDiskRatio"))
@@ -35,8 +35,9 @@ func showDisks(r *request) error {
 		if end := s.count("commitLogMaxOffset"); end >= 0 {
 			size = bytesCell(end - max(s.count("commitLogMinOffset"), 0))
 		}
-		t.add(s.title(), diskState(s, used), percentCell(used), free, size, timeCell(s.count("earliestMessageTimeStamp")),
-			r.retention(s), fmt.Sprintf("%s / %s / %s%%", s.config["diskMaxUsedSpaceRatio"],
+		t.add(s.title(), diskState(s, used), percentCell(used), free, size,
+			timeCell(s.count("earliestMessageTimeStamp")), r.retention(s),
+			fmt.Sprintf("%s / %s / %s%%", s.config["diskMaxUsedSpaceRatio"],
 				s.config["diskSpaceCleanForciblyRatio"], s.config["diskSpaceWarningLevelRatio"]))
 	}
 	t.Rows = paged(r, t, "page", t.Rows)
@@ -109,7 +110,8 @@ func (r *request) addPins(states []*brokerState) {
 				continue
 			}
 			shown[[2]string{s.Name, service}] = true
-			t.add(s.title(), by, bytesCell(max(s.count("commitLogMaxOffset")-s.count("pinnedOffset_"+service), 0)), overdue)
+			pinned := max(s.count("commitLogMaxOffset")-s.count("pinnedOffset_"+service), 0)
+			t.add(s.title(), by, bytesCell(pinned), overdue)
 		}
 	}
 	t.Rows = paged(r, t, "pins", t.Rows)

@@ -34,7 +34,7 @@ var severityTones = map[lag.Severity]tone{
 func showGroups(r *request) error {
 	r.Title, r.RefreshSeconds = r.T("Consumers"), 10
 	r.Actions = []cell{action("New group", "/group/edit")}
-	brokers, err := r.masters()
+	brokers, err := r.allGroups()
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,9 @@ func showGroups(r *request) error {
 	case "lag":
 		slices.SortStableFunc(groups, func(a, b *lag.Group) int { return cmp.Compare(b.Lag, a.Lag) })
 	case "age": // An unknown age may be the greatest.
-		slices.SortStableFunc(groups, func(a, b *lag.Group) int { return cmp.Compare(uint64(b.AgeMs), uint64(a.AgeMs)) })
+		slices.SortStableFunc(groups, func(a, b *lag.Group) int {
+			return cmp.Compare(uint64(b.AgeMs), uint64(a.AgeMs))
+		})
 	case "name":
 		slices.SortFunc(groups, func(a, b *lag.Group) int { return cmp.Compare(a.Group, b.Group) })
 	}
@@ -65,7 +67,9 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 	groups = paged(r, t, parameter, groups)
 	for range gather(r, groups, func(g *lag.Group) (bool, error) { return true, g.Refine(r.ctx, r.admin) }) {
 	}
-	r.askUnevenGroups(groups)
+	if r.askUnevenGroups(groups); r.text("sort") == "" {
+		lag.SortWorstFirst(groups) // More is known about them now.
+	}
 	for _, g := range groups {
 		findings := g.Diagnose()
 		var reasons []string
@@ -73,8 +77,8 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 			reasons = append(reasons, r.reason(f))
 		}
 		produced, completed, _ := rates(g)
-		t.add(groupLink(g.Group), findingBadge(findings[0]), prose(strings.Join(reasons, " ")), lagCell(g), trendCell(g),
-			r.ageCell(g), produced, completed, countCell(!g.Denied, int64(g.Clients)))
+		t.add(groupLink(g.Group), findingBadge(findings[0]), prose(strings.Join(reasons, " ")), lagCell(g),
+			trendCell(g), r.ageCell(g), produced, completed, countCell(!g.Denied, int64(g.Clients)))
 	}
 	return t
 }
@@ -154,10 +158,10 @@ func trendCell(g *lag.Group) cell {
 	if !g.LagKnown() || g.Rates == nil || len(g.Trend) == 1 {
 		return cell{Text: "–"}
 	}
-	points := []float64{float64(g.Lag), float64(g.Lag)}
-	if len(g.Trend) > 0 {
-		points = points[:0]
+	if lag := float64(g.Lag); len(g.Trend) == 0 {
+		return sparkline([]float64{lag, lag}, 2*lag)
 	}
+	var points []float64
 	for _, n := range g.Trend {
 		points = append(points, float64(n))
 	}
@@ -176,7 +180,7 @@ func rates(g *lag.Group) (produced, completed, failed float64) {
 // readGroup returns the group of the parameter "group". If there is none, it suggests others.
 func (r *request) readGroup() (*lag.Group, error) {
 	name := r.text("group")
-	brokers, err := r.masters()
+	brokers, err := r.allGroups()
 	if err != nil {
 		return nil, err
 	}
@@ -185,10 +189,8 @@ func (r *request) readGroup() (*lag.Group, error) {
 		groups, err = lag.Read(r.ctx, r.admin, brokers, lag.One(name))
 	}
 	if len(groups) == 0 {
-		if err == nil {
-			err = r.missingGroup(name)
-		}
-		return nil, err
+		r.warn(err)
+		return nil, r.missingGroup(name, err == nil)
 	}
 	r.warn(err)
 	return groups[0], nil
@@ -272,7 +274,7 @@ func (r *request) addQueues(g *lag.Group) {
 		switch {
 		case g.Orphaned(&q) && q.Lag > 0:
 			owner = badge(bad, "No consumer")
-		case g.Assigned && len(q.Owners) == 0:
+		case g.Assigned && len(q.Owners) == 0 && !q.Logical:
 			owner = toCell("–")
 		case len(q.Owners) == 0:
 			owner = unknownCell()

@@ -12,10 +12,13 @@ import (
 const maxSimilarNames = 8
 
 // missingGroup suggests other groups, and returns the error for the page.
-func (r *request) missingGroup(name string) error {
+func (r *request) missingGroup(name string, allAnswered bool) error {
 	names, err := r.groupNames()
 	r.warn(err)
 	r.addSimilar(name, names, "/group", r.groupField("group"))
+	if !allAnswered {
+		return r.errorf("The brokers that answer have no consumer group %s.", abbreviate(name))
+	}
 	if r.User != "" {
 		return r.errorf("There is no consumer group %s that you may see.", abbreviate(name))
 	}
@@ -41,7 +44,7 @@ func (r *request) addSimilar(name string, names []string, path string, f field) 
 	if best := nearest.Of(name, names); best != "" {
 		similar = slices.Insert(slices.DeleteFunc(similar, func(s string) bool { return s == best }), 0, best)
 	}
-	t := newTable("Similar names")
+	t := newTable("Name")
 	t.Empty = "No name is similar."
 	for _, other := range similar[:min(len(similar), maxSimilarNames)] {
 		if strings.HasPrefix(other, "%") && !strings.HasPrefix(name, "%") || other == name {
@@ -53,9 +56,8 @@ func (r *request) addSimilar(name string, names []string, path string, f field) 
 		}
 		t.add(link(other, target))
 	}
-	b := block{Table: t}
+	r.add(block{Heading: r.T("Similar names"), Table: t})
 	if r.http.URL.Path == path {
-		b.Form = getForm("Go", f.required())
+		r.add(block{Form: getForm("Go", f.required())})
 	}
-	r.add(b)
 }

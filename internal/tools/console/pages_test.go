@@ -118,14 +118,16 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 func TestPagesOfServers(t *testing.T) {
 	c, a, cfg := twoGroups(t, testcluster.Keys{
 		"flushDiskType": "SYNC_FLUSH", "diskMaxUsedSpaceRatio": "100", "diskSpaceCleanForciblyRatio": "100",
-		"diskSpaceWarningLevelRatio": "100", "innerClientAuthenticationCredentials": `{"accessKey":"u","secretKey":"hush"}`,
+		"diskSpaceWarningLevelRatio":           "100",
+		"innerClientAuthenticationCredentials": `{"accessKey":"u","secretKey":"hush"}`,
 	})
 	v := visit(t, Config{Admin: cfg})
 	c.OK(a, code.SendMessage, testcluster.Send("sessions", 0, "TIMER_DELAY_SEC", "3600"), []byte("x"))
 	v.shows("/disks", `a #0 Has room \d+% .* 2 d 100 / 100 / 100% b #0 .* 3 d .*commitlog \d+% 1 .*a #0 Timers .*`+
 		`sessions 2 h a state The last message of each key, for good a$`)
 	v.shows("/config", `a #0 · \S+ Master Castor embedded \d .*Name server Castor embedded.*`+
-		`fileReservedTime Differs 48 a #0 72 fileReservedTime Differs 72 b #0 72 .*flushDiskType Changed SYNC_FLUSH All`)
+		`fileReservedTime Differs 48 a #0 72 fileReservedTime Differs 72 b #0 72 .*`+
+		`flushDiskType Changed SYNC_FLUSH All`)
 	v.hides(v.shows("/config?q=credentials", `innerClientAuthenticationCredentials Changed \*+ All`), "hush")
 	v.shows("/config?of=namesrv&show=own", "listenPort Per server")
 	v.shows("/config?of=x", "no kind of server x")
@@ -158,12 +160,25 @@ func TestPagesOfATenant(t *testing.T) {
 	v.expect("POST /login", "user=u&password=u-secret", "Log out")
 	v.hides(v.shows("/groups", "billing Idle"), "shipping", "is missing")
 	v.hides(v.shows("/group?group=shipping", "no consumer group shipping that you may see"), "orders")
-	v.hides(v.shows("/topic?topic=orders", "FIFO .*That of the log .*billing Idle.* shipping Unknown"), "is missing")
+	v.hides(v.shows("/topic?topic=orders", "FIFO .*That of the log .*shipping Unknown.* billing Idle"), "is missing")
 	v.shows("/topics", "orders 2 0 .* sessions Unknown Unknown")
 	for _, path := range []string{"/disks", "/config", "/config?of=namesrv", "/brokers"} {
 		v.hides(v.shows(path, "Log in as a user who may"), "<table", a+"</td>")
 	}
 	v.hides(v.shows("/producers", "no permission.* Unknown"), "No producer", "No proxy")
+}
+
+func TestLagIsUnknownWhileABrokerGroupIsDown(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 1})
+	other := c.AddBroker(testcluster.Keys{"brokerName": "b"})
+	cfg := adminclient.Config{NameServers: []string{c.Names}, Transport: c.Transport}
+	c.OK(c.Brokers[0].Addr, code.UpdateAndCreateSubscriptionGroup, nil, []byte(`{"groupName":"billing"}`))
+	v := visit(t, Config{Admin: cfg})
+	v.shows("/brokers", " b .* broker-a ")
+	c.Crash(other)
+	v.shows("/groups", "no broker of b is running.* billing Unknown No figures from b. Unknown")
+	v.shows("/disks", `b #\d No answer Unknown`)
 }
 
 func TestDiskState(t *testing.T) {
@@ -176,7 +191,9 @@ func TestDiskState(t *testing.T) {
 		check.Equal(t, fmt.Sprint("state at ", used), diskState(s, used).Label, want)
 	}
 	check.Equal(t, "state without limits", diskState(&brokerState{}, 0.1).Label, "Unknown")
-	for key, want := range map[string]label{"retentionHeld": "Retention is held up", "commitLogFailed_/a": "A folder has failed"} {
+	for key, want := range map[string]label{
+		"retentionHeld": "Retention is held up", "commitLogFailed_/a": "A folder has failed",
+	} {
 		s.info = map[string]string{key: "true"}
 		check.Equal(t, "state with "+key, diskState(s, 0.1).Label, want)
 	}

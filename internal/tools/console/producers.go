@@ -55,16 +55,16 @@ func (r *request) addProducers(brokers []adminclient.Broker) {
 			}
 		}
 	}
-	t := newTable("Producer group", "Client", "Address", "Language", "Version", "Broker groups", "Last heartbeat")
+	t := newTable("Producer group", "Client", "Address", "Language", "Broker groups", "Last heartbeat")
 	if t.Empty = "Unknown"; answered == len(brokers) {
 		t.Empty = "No producer is connected."
 	}
 	for _, p := range paged(r, t, "page", slices.SortedFunc(maps.Values(byID), func(a, b *producer) int {
 		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.ClientID, b.ClientID))
 	})) {
-		t.add(clipped(toCell(p.group)), clipped(toCell(p.ClientID)), strings.TrimPrefix(p.RemoteIP, "/"), p.Language,
-			code.Version(p.Version).String(), strings.Join(slices.Compact(p.brokers), ", "),
-			timeCell(p.LastUpdateTimestamp))
+		version := strings.ReplaceAll(strings.TrimPrefix(code.Version(p.Version).String(), "V"), "_", ".")
+		t.add(abbreviate(p.group), abbreviate(p.ClientID), strings.TrimPrefix(p.RemoteIP, "/"), p.Language+" "+version,
+			strings.Join(slices.Compact(p.brokers), ", "), timeCell(p.LastUpdateTimestamp))
 	}
 	r.add(block{
 		Heading: r.T("Producers"), Table: t, Form: getForm("Filter", r.textField("Name contains", "q")),

@@ -140,7 +140,7 @@ func editGroup(r *request) error {
 		}
 	}
 	if err == nil && len(r.Blocks)+len(r.Notices) == 0 {
-		return r.missingGroup(group)
+		return r.missingGroup(group, true)
 	}
 	return err
 }

@@ -61,7 +61,7 @@ func showTopic(r *request) error {
 	return nil
 }
 
-// addTopicFacts says what the topic is. A setting that differs between brokers shows all its values.
+// addTopicFacts says what the topic is. A setting that differs between brokers shows each value.
 func (r *request) addTopicFacts(parts []topicPart, complete bool) {
 	setting := func(of func(p *topicPart) string) string {
 		var values, each []string
@@ -134,7 +134,7 @@ func (r *request) topicRetention(p *topicPart) string {
 
 func (r *request) addTopicGroups(brokers, live []adminclient.Broker) {
 	topic := r.text("topic")
-	all, err := r.masters() // A group's other topics can be on other brokers.
+	all, err := r.allGroups() // A group's other topics can be on other brokers.
 	if err != nil {
 		all = brokers
 	}

@@ -53,6 +53,7 @@ var (
 	stuckQueue  = reason(Critical, "Stuck", "The queue %s has stayed at offset %s for %s.")
 	stuckQueues = reason(Critical, "Stuck", "%s of %s queues do not move, such as %s.")
 	slower      = reason(Critical, "Too slow", "It completes %s messages a second, while %s are produced.")
+	growing     = reason(Critical, "Too slow", "The lag has grown by %s in the last %s.")
 	deadLetters = reason(Critical, "Dead letters", "Dead letters to resend or dismiss: %s.")
 
 	throttled  = reason(Warning, "Throttled", "The quota of %s limits its reads.")
@@ -115,7 +116,7 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.Unreadable != "", unreadable, g.Unreadable)
 	// Some consumers commit offsets without sending heartbeats.
 	moving := g.Rates != nil && g.Rates.Completed > 0 && g.LateQueues == 0
-	list.addIf(g.Clients == 0 && g.Lag+g.Retries > 0 && !moving && len(g.Silent) == 0, noConsumer)
+	list.addIf(g.Clients == 0 && g.Lag+g.Retries > 0 && !moving, noConsumer)
 	explained := len(list) > 0
 	list.addIf(g.Disagree, disagree)
 	if r := g.Rates; r != nil && r.Failed > 0 {
@@ -161,6 +162,7 @@ func (g *Group) explainLateness(list *findings) {
 		return
 	}
 	named := g.nameSlowClient(list)
+	n := len(g.Trend)
 	switch r := g.Rates; {
 	case stuck:
 		g.explainStuck(list)
@@ -169,6 +171,8 @@ func (g *Group) explainLateness(list *findings) {
 		list.addIf(true, behind, adminext.LateMs*time.Millisecond)
 	case r.Completed <= r.Produced:
 		list.addIf(true, slower, r.Completed, r.Produced)
+	case n > 2 && g.Trend[n-1] > g.Trend[n-2] && g.Trend[n-2] > g.Trend[n-3]: // The rates are older.
+		list.addIf(true, growing, g.Trend[n-1]-g.Trend[n-3], 2*adminext.TrendStepMs*time.Millisecond)
 	default:
 		seconds := min(float64(g.Lag)/(r.Completed-r.Produced), 1e9)
 		list.addIf(true, catchingUp, time.Duration(seconds+1)*time.Second)
@@ -216,14 +220,14 @@ func (g *Group) nameSlowClient(list *findings) bool {
 	return found
 }
 
-// Uneven reports whether some queues are late and others are not. ReadClients may then find a cause.
+// Uneven reports whether some queues are late and others are not. ReadClients may say why.
 func (g *Group) Uneven() bool {
 	return g.Clients > 0 && g.LateQueues > 0 && g.LateQueues < g.QueueCount
 }
 
 // Orphaned reports whether a queue is known to have no consumer.
 func (g *Group) Orphaned(q *Queue) bool {
-	return g.Assigned && len(q.Owners) == 0 && !q.Retry && q.ID >= 0
+	return g.Assigned && len(q.Owners) == 0 && !q.Retry && !q.Logical && q.ID >= 0
 }
 
 func (q *Queue) name() string { return fmt.Sprintf("%s/%s/%d", q.Topic, q.Broker, q.ID) }
@@ -253,6 +257,7 @@ func SortWorstFirst(groups []*Group) {
 	}
 	work := func(g *Group) int64 { return g.Lag + g.Retries + max(g.DeadLetters, 0) }
 	slices.SortFunc(groups, func(a, b *Group) int {
-		return cmp.Or(cmp.Compare(severity[b], severity[a]), cmp.Compare(work(b), work(a)), cmp.Compare(a.Group, b.Group))
+		return cmp.Or(cmp.Compare(severity[b], severity[a]), cmp.Compare(work(b), work(a)),
+			cmp.Compare(a.Group, b.Group))
 	})
 }

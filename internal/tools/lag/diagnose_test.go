@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -26,7 +27,8 @@ func late(lags ...int64) *Group {
 	g := &Group{Backlog: adminext.Backlog{Group: "G", Clients: 2, QueueCount: len(lags)}}
 	g.Rates = &adminext.Rates{Produced: 8.4, Completed: 2.5}
 	for id, lag := range lags {
-		g.Queues = append(g.Queues, Queue{QueueBacklog: adminext.QueueBacklog{Topic: "T", ID: int32(id), Lag: lag}, Broker: "b"})
+		q := adminext.QueueBacklog{Topic: "T", ID: int32(id), Lag: lag}
+		g.Queues = append(g.Queues, Queue{QueueBacklog: q, Broker: "b"})
 		if g.Lag += lag; lag > 0 {
 			g.LateQueues++
 		}
@@ -83,7 +85,10 @@ func TestDiagnose(t *testing.T) {
 		{[]int64{9, 9}, func(g *Group) { hold(g, []int32{0, 1}, []int32{}) }, "Too slow: " + tooSlow},
 		{[]int64{9, 9}, func(g *Group) { hold(g, []int32{0}, nil) }, "Too slow: " + tooSlow},
 		{[]int64{9, 0}, func(*Group) {}, "Too slow: " + tooSlow + " Only 1 of 2 queues are behind."},
-		{[]int64{900}, func(g *Group) { g.Rates.Completed = 18.4 }, "Catching up: At this rate it catches up in 1 min 31 s."},
+		{[]int64{900}, func(g *Group) { g.Rates.Completed = 18.4 },
+			"Catching up: At this rate it catches up in 1 min 31 s."},
+		{[]int64{9}, func(g *Group) { g.Rates.Completed, g.Trend = 18.4, []int64{900, 1, 5, 9} },
+			"Too slow: The lag has grown by 8 in the last 20 s."},
 		{[]int64{9, 9}, func(g *Group) { hold(g, []int32{0}, []int32{}) },
 			"No consumer: Queues with lag and without a consumer: 1, such as T/b/1."},
 		{[]int64{1, 50, 49}, func(g *Group) { hold(g, []int32{0}, []int32{1, 2}) },
@@ -102,6 +107,13 @@ func TestDiagnose(t *testing.T) {
 		c.change(g)
 		check.Equal(t, "diagnosis", describe(g), c.want)
 	}
+}
+
+func TestQueuesOfAStaticTopicAreNotOrphans(t *testing.T) {
+	g, logical := late(9), body.MessageQueue{Topic: "T", BrokerName: cluster.StaticBrokerName("")}
+	info := &body.ConsumerRunningInfo{MqTable: map[body.MessageQueue]body.ProcessQueueInfo{logical: {}}}
+	g.assign(&body.ConsumerConnection{ConnectionSet: make([]body.Connection, 1)}, []*body.ConsumerRunningInfo{info})
+	check.Equal(t, "state", g.Diagnose()[0].State, "Too slow")
 }
 
 func TestWorstFirst(t *testing.T) {

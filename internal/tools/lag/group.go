@@ -41,6 +41,8 @@ type Queue struct {
 	adminext.QueueBacklog
 	Broker string
 	Owners []string // Client ids.
+	// Logical is set for a static topic, whose clients name other queues than the brokers do.
+	Logical bool
 }
 
 // Member is a consumer that is online.
@@ -52,7 +54,7 @@ type Member struct {
 	// Queues and Lag cover the queues that the client pulls alone.
 	Queues int
 	Lag    int64
-	// ConsumeMs is the mean time for a message in its slowest topic, or 0 if it has not measured one.
+	// ConsumeMs is the mean time for a message in its slowest topic, or 0 if it has none.
 	ConsumeMs float64
 }
 
@@ -92,7 +94,9 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	}
 	sum := *b.Rates
 	if r := g.Rates; r != nil {
-		sum.Produced, sum.Completed, sum.Failed = sum.Produced+r.Produced, sum.Completed+r.Completed, sum.Failed+r.Failed
+		sum.Produced += r.Produced
+		sum.Completed += r.Completed
+		sum.Failed += r.Failed
 	}
 	g.Rates = &sum
 }

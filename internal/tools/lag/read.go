@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -32,13 +33,18 @@ func One(group string) adminext.BacklogQuery {
 }
 
 // Read returns the groups that a query selects, in no particular order. It takes one broker of each
-// name, and sends each a fixed number of requests. An error means that figures are missing.
+// name, and sends each a fixed number of requests. One without an address stands for a group that
+// is down. An error means that figures are missing.
 func Read(
 	ctx context.Context, c *adminclient.Client, brokers []adminclient.Broker, q adminext.BacklogQuery,
 ) ([]*Group, error) {
 	answers := make([]answer, len(brokers))
 	cluster.Parallel(brokers, func(i int, b adminclient.Broker) {
 		a := &answers[i]
+		if b.Addr == "" {
+			a.err = fmt.Errorf("no broker of %s is running", b.Name)
+			return
+		}
 		a.backlogs, a.err = c.Backlogs(ctx, b.Addr, q)
 		if a.coarse = adminclient.Code(a.err) == code.RequestCodeNotSupported; a.coarse {
 			a.backlogs, a.err = readOffsets(ctx, c, b, q)
@@ -241,11 +247,16 @@ func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerR
 			m.ConsumeMs = max(m.ConsumeMs, status.ConsumeRT)
 		}
 	}
+	static := map[string]bool{}
+	for q := range holders {
+		static[q.Topic] = static[q.Topic] || strings.HasPrefix(q.BrokerName, cluster.StaticBrokerPrefix)
+	}
 	g.Disagree = g.Disagree || len(subscriptions) > 1
 	g.Assigned = !slices.Contains(infos, nil) &&
 		(len(infos) == 0 || len(holders) > 0 || members.ConsumeType == body.ConsumePassively)
 	for i := range g.Queues {
 		q := &g.Queues[i]
+		q.Logical = static[q.Topic]
 		_, original := receipt.SplitTopic(g.Group, q.Topic)
 		alone := holders[body.MessageQueue{Topic: q.Topic, BrokerName: q.Broker, QueueID: q.ID}]
 		shared := holders[body.MessageQueue{Topic: original, BrokerName: q.Broker, QueueID: -1}]

@@ -296,7 +296,8 @@ func TestMissingFiguresAreNeverWell(t *testing.T) {
 	}
 	f.commit(0, 3)
 	f.admin.Transport = refusing{f.Transport, 0}
-	groups, err := Read(t.Context(), f.admin, append(f.brokers, adminclient.Broker{Name: "c", Addr: "silent"}), One("G"))
+	f.brokers = append(f.brokers, adminclient.Broker{Name: "c", Addr: "silent"})
+	groups, err := Read(t.Context(), f.admin, f.brokers, One("G"))
 	check.Equal(t, "an error", err != nil, true)
 	check.Equal(t, "diagnosis", describe(groups[0]), "Unknown: No figures from c.")
 }

@@ -9,7 +9,7 @@ import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.Message;
 
-/** Two groups read one topic. One of the two clients of "packing" manages half of its share. */
+/** Two groups read one topic. One of the two clients of "packing" manages a fifth of its share. */
 public class Parcels {
     static final List<DefaultMQPushConsumer> consumers = new ArrayList<>();
     static final DefaultMQProducer producer = new DefaultMQProducer("parcel-desk");
@@ -35,10 +35,9 @@ public class Parcels {
         for (String group : new String[] {"labels", "packing"}) Shop.createGroup(group);
         consume("labels", "printer", 0);
         consume("packing", "table-1", 0);
-        consume("packing", "table-2", 400);
+        consume("packing", "table-2", 1000);
         producer.setHeartbeatBrokerInterval(1000);
         producer.start();
-        for (int i = 0; i < 200; i++) send();
         sender.scheduleAtFixedRate(Parcels::send, 0, 100, TimeUnit.MILLISECONDS);
     }
 

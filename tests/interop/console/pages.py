@@ -40,4 +40,4 @@ def find_the_slow_consumer(b: Browser) -> None:
     b.expect(f"{stacks}.*Parcels.waitForTheScales", reload=True)
 
     b.open("/producers")
-    b.expect(r"parcel-desk \S+ 127.0.0.1:\d+ JAVA V5", reload=True)
+    b.expect(r"parcel-desk \S+ 127.0.0.1:\d+ JAVA 5", reload=True)
