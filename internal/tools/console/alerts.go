@@ -47,7 +47,8 @@ func (p *page) findings(status *adminclient.Status) *table {
 		t.add(severity, prose(p.alertSummary(a)), a.Name, alertAction(a))
 	}
 	for _, name := range slices.Sorted(maps.Keys(status.MoreAlerts)) {
-		t.add(badge(caution, "Warning"), prose(p.T("Further alerts of this kind: %d", status.MoreAlerts[name])), name, "")
+		text := p.T("Further alerts of this kind: %d", status.MoreAlerts[name])
+		t.add(badge(caution, "Warning"), prose(text), name, "")
 	}
 	for _, line := range status.Unchecked {
 		t.add(unknownCell(), prose(p.sentence(line)), "", "")

@@ -208,7 +208,8 @@ func queueChoice(queues []adminclient.Queue, value string) field {
 
 func (r *request) messageRow(q adminclient.Queue, m *adminclient.Message) []any {
 	return []any{
-		timeCell(m.Record.StoreTimestamp()), clipped(toCell(nameOf(q))), clipped(toCell(m.Properties[message.PropTags])),
-		keysCell(m.Topic(), m.Properties[message.PropKeys]), r.bodyPreview(m), messageLink(q, m),
+		timeCell(m.Record.StoreTimestamp()), clipped(toCell(nameOf(q))),
+		clipped(toCell(m.Properties[message.PropTags])), keysCell(m.Topic(), m.Properties[message.PropKeys]),
+		r.bodyPreview(m), messageLink(q, m),
 	}
 }

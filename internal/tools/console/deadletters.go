@@ -276,9 +276,9 @@ func resendDeadLetters(r *request) error {
 }
 
 func dismissDeadLetters(r *request) error {
-	const question = "Dismiss %d dead letters of %s? They no longer count as to do, but can be resent until they expire."
+	const text = "Dismiss %d dead letters of %s? They no longer count as to do, but can be resent until they expire."
 	spans, err := r.selectedDeadLetters(false)
-	if err != nil || !r.confirmedFor(spans, "Dismiss", question) {
+	if err != nil || !r.confirmedFor(spans, "Dismiss", text) {
 		return err
 	}
 	err = r.bulkClient().DismissDeadLetters(r.ctx, r.text("group"), spans)

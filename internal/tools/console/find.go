@@ -170,7 +170,8 @@ func (p *page) groupStates(m *find.Match) *table {
 		}
 		explanation := cell{Text: text, Style: "prose wide"}
 		if len(names) > maxAlikeGroups {
-			t.add(prose(p.T("%d groups: %s", len(names), abbreviate(strings.Join(names, ", ")))), state, explanation, "")
+			list := p.T("%d groups: %s", len(names), abbreviate(strings.Join(names, ", ")))
+			t.add(prose(list), state, explanation, "")
 			groups = groups[len(names):]
 			continue
 		}

@@ -226,7 +226,7 @@ def recover(shop: Shop, b: Browser) -> None:
     b.expect("To do 0 Resent 59 Dismissed 1.*Nothing is left to do")
     b.press("All")
     b.screenshot("dead-letters")
-    b.script("document.querySelectorAll('tbody tr').forEach(row => row.innerText.includes('Dismissed') || row.remove())")
+    b.script("document.querySelectorAll('tbody tr').forEach(r => r.innerText.includes('Dismissed') || r.remove())")
     b.press("Resend")
     b.expect("Resend 1 dead letters of billing, even if")
     b.press("Resend")
@@ -341,7 +341,8 @@ def many_topics(shop: Shop, b: Browser) -> None:
 def run(suite: Suite) -> None:
     cases: list[Callable[[Shop, Browser], None]] = [dashboard_and_exporter_calls]
     if suite.castor:
-        cases = [setup, lag, find_message, lost_orders, browse, layout, recover, slow_consumer, *cases, failover, users, *[many_topics] * LONG]
+        cases = [setup, lag, find_message, lost_orders, browse, layout, recover, slow_consumer, *cases,
+                 failover, users, *[many_topics] * LONG]
     with (clusters.default_group(suite.directory, {"traceTopicEnable": "true"}) if suite.castor else
           clusters.single(suite.directory, "java")) as group:
         shop = Shop(group.start())
