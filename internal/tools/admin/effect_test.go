@@ -68,7 +68,8 @@ func TestFiguresOfAnUnreachableBrokerAreUnknown(t *testing.T) {
 		out, _, err := runLine(t, line, responses{
 			code.GetBrokerClusterInfo: clusters, code.GetBrokerRuntimeInfo: &refusal{code: code.SystemError},
 		})
-		if err == nil || !strings.Contains(strings.ReplaceAll(out, " \n", "\n"), want) || strings.Contains(out, "0.00") {
+		out = strings.ReplaceAll(out, " \n", "\n")
+		if err == nil || !strings.Contains(out, want) || strings.Contains(out, "0.00") {
 			t.Errorf("%s: output %q, error %v", line, out, err)
 		}
 	}
