@@ -53,7 +53,8 @@ func ToolCredentials(getenv func(string) string) (Credentials, error) {
 	if c.AccessKey != "" {
 		return c, nil
 	}
-	return InstalledCredentials(getenv("ROCKETMQ_HOME"))
+	c, _, err := readToolsFile(getenv("ROCKETMQ_HOME"))
+	return c, err
 }
 
 // ToolWarnings names the unknown members of conf/tools.yml, if ToolCredentials reads that file.
@@ -65,10 +66,16 @@ func ToolWarnings(getenv func(string) string) (warnings []string) {
 }
 
 // InstalledCredentials returns the credentials in conf/tools.yml, or none. home may be empty.
+// Half of them count as none, so that a server starts with such a file.
 func InstalledCredentials(home string) (Credentials, error) {
 	c, _, err := readToolsFile(home)
+	if errors.Is(err, errMissing) {
+		return Credentials{}, nil
+	}
 	return c, err
 }
+
+var errMissing = errors.New("is missing")
 
 // readToolsFile fails for a file that is meant to sign requests, but cannot.
 func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {
@@ -95,9 +102,9 @@ func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {
 	}
 	switch {
 	case meant && file.AccessKey == "":
-		return Credentials{}, nil, fmt.Errorf("credentials in %s: accessKey is missing%s", path, hints)
+		return Credentials{}, nil, fmt.Errorf("credentials in %s: accessKey %w%s", path, errMissing, hints)
 	case meant && file.SecretKey == "":
-		return Credentials{}, nil, fmt.Errorf("credentials in %s: secretKey is missing%s", path, hints)
+		return Credentials{}, nil, fmt.Errorf("credentials in %s: secretKey %w%s", path, errMissing, hints)
 	}
 	return file.Credentials, warnings, nil
 }

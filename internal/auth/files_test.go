@@ -234,6 +234,9 @@ func TestToolCredentials(t *testing.T) {
 		got, err := ToolCredentials(func(name string) string { return env[name] })
 		expectError(t, err, c.err)
 		check.Equal(t, "credentials", got, c.want)
+		if _, err := InstalledCredentials(home); (err != nil) != (c.file == "[") {
+			t.Errorf("%q gives a server the error %v", c.file, err)
+		}
 		warned := strings.Contains(fmt.Sprint(ToolWarnings(func(name string) string { return env[name] })), `"other"`)
 		check.Equal(t, "a warning for "+c.file, warned, c.access == "" && strings.Contains(c.file, "other"))
 	}

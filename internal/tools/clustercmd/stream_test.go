@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -154,8 +155,8 @@ func testJSONLines(t *testing.T, s *shell) {
 		check.Equal(t, topic, fmt.Sprintln(len(l), *l[0].Body, l[0].Tag, l[0].Keys, l[0].Properties),
 			`2 {"a": 1} Default [k0] map[region:eu]`+"\n")
 		check.Equal(t, topic,
-			fmt.Sprintln(l[1].BodyBase64, l[1].Tag, l[1].Keys, l[1].OrderingKey, l[1].Flag, l[1].Properties),
-			"[0 255 10] T [k1 2] o 7 map[n:1 region:eu s:<é>]\n")
+			fmt.Sprintln(hex.EncodeToString(l[1].BodyBase64), l[1].Tag, l[1].Keys, l[1].OrderingKey, l[1].Flag, l[1].Properties),
+			"00ff0a T [k1 2] o 7 map[n:1 region:eu s:<é>]\n")
 	}
 	s.ok("produce Later -deliver-at 1h", "late")
 	s.ok("produce Later -json", `{"body":"soon","deliverAt":"+50ms"}`)
