@@ -25,7 +25,7 @@ type StatusOptions struct {
 	Cluster string
 	// Controllers are addresses of a quorum to examine besides those that the brokers name.
 	Controllers []string
-	// WithoutAlerts spares the brokers their evaluation. The alerts of the report are then incomplete.
+	// WithoutAlerts spares the brokers their evaluation. The alerts are then incomplete.
 	WithoutAlerts bool
 }
 
