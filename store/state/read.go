@@ -138,6 +138,14 @@ func (t *Tables) FiltersOfTopic(topic string) []*Filter {
 	return slices.DeleteFunc(list(&t.filters, topic, "", valueOf), isNote)
 }
 
+// FiltersOfGroup returns a group's filters by topic.
+func (t *Tables) FiltersOfGroup(group string) []*Filter {
+	if group == "" {
+		return nil
+	}
+	return slices.DeleteFunc(list(&t.filters, "", group, valueOf), isNote)
+}
+
 // Filters returns all filters by topic and group.
 func (t *Tables) Filters() []*Filter {
 	return slices.DeleteFunc(list(&t.filters, "", "", valueOf), isNote)

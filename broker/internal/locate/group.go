@@ -12,7 +12,7 @@ import (
 	"github.com/castor-mq/castor/message"
 )
 
-type selector func(p message.Props, storedMs int64) (session.Selection, string)
+type selector func(p message.Props, position int64) (session.Selection, string)
 
 // addGroups adds the states of a stored message in its groups. A group's newest retry or dead letter
 // decides, if it has one. original is nil if only such copies are left.
@@ -66,7 +66,7 @@ func (x *search) inTopic(group string, r *record) adminext.GroupState {
 	case s.State == adminext.Stored && x.Sessions.Unsubscribed(group, r.topic):
 		s.Reason = adminext.Unsubscribed
 	}
-	switch selection, expression := x.selector(group, r.topic)(r.props, r.StoredMs); {
+	switch selection, expression := x.selector(group, r.topic)(r.props, r.Position); {
 	case selection == session.Excluded:
 		return adminext.GroupState{State: adminext.Filtered, Filter: expression}
 	case selection == session.Uncertain && s.State == adminext.Consumed:

@@ -133,6 +133,9 @@ func (r *request) admit() error {
 			return code.New(code.SubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)
 		}
 		r.Expression, r.ExpressionType = "", "" // They were borrowed.
+		if r.mode == popping {
+			m.Sessions.NoteFilter(group.GroupName, topic.TopicName, r.subscription)
+		}
 	}
 	r.listSources(topic, group)
 	return nil

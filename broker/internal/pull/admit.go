@@ -52,6 +52,9 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		return r, code.New(code.FilterDataNotExist,
 			"The broker's consumer filter data is not exist!Your expression may be wrong!: %v", sub.Err)
 	}
+	if req.HasExpression || sub != session.MatchAll { // Otherwise the client filters by unknown tags.
+		s.Sessions.NoteFilter(group.GroupName, topic.TopicName, sub)
+	}
 	filter := sub.Filter(topic.TopicName, c)
 	filter.MaxWork = call.FilterWork(sub.Cost(message.MaxProperties))
 	return read{

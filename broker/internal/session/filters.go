@@ -6,17 +6,18 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // saveFilters writes a group's SQL92 expressions to the state, where tools read them (Java:
 // ConsumerFilterManager). Pulls use the compiled Subscription instead.
-func (r *Registry) saveFilters(group string, old, next *Settings) {
+func (r *Registry) saveFilters(group string, old, next *Settings, own []body.SubscriptionData) {
 	term := r.deps.Journal.Accepting()
 	if term == nil {
 		return
 	}
-	changes := r.extendHistories(group, next)
+	changes := r.extendHistories(group, next, own)
 	if old != nil && maps.Equal(old.Subscriptions, next.Subscriptions) {
 		r.proposeFilters(term, group, changes)
 		return
@@ -56,8 +57,8 @@ func (r *Registry) retireFilters(group string) {
 	}
 	var changes []state.Change
 	now := r.deps.Clock.NowMs()
-	for _, f := range r.deps.Store.State.Filters() {
-		if f.ConsumerGroup == group && !f.Dead() {
+	for _, f := range r.deps.Store.State.FiltersOfGroup(group) {
+		if !f.Dead() {
 			changes = append(changes, state.FilterDead(f.Topic, group, now))
 		}
 	}

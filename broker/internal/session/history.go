@@ -2,8 +2,10 @@ package session
 
 import (
 	"encoding/json"
+	"hash/maphash"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -17,19 +19,23 @@ const (
 	maxExpressionBytes = 4 << 10
 )
 
+// maxRecentReaders bounds the groups and topics in recentFilters.
+const maxRecentReaders = 1 << 16
+
 const historySubject = "filters"
 
-// period is a filter that a group has used from a time on, until the next period began.
+// period is a filter that a group has used. Its start does not matter, because a group can apply a
+// new filter to an old message.
 type period struct {
-	// SinceMs is 0 if the group has had no other filter before.
-	SinceMs    int64  `json:"since,omitempty"`
+	// Until is the end of the log when the group gave the filter up, or 0 while it is in use.
+	Until      int64  `json:"until,omitempty"`
 	SQL        bool   `json:"sql,omitempty"`
 	Expression string `json:"expression"`
-	// Lost is set in place of an expression that is too long to keep.
+	// Lost stands for expressions that are too long or too many to keep.
 	Lost bool `json:"lost,omitempty"`
 }
 
-// history lists a group's latest filters in a topic, oldest first. It is kept as a note, so
+// history lists the different filters of a group in a topic, oldest first. It is kept as a note, so
 // that tools can tell a filtered message from a consumed one after the group has left.
 type history []period
 
@@ -46,32 +52,31 @@ func periodOf(d *body.SubscriptionData) period {
 	}
 }
 
-// extend returns the history in which p is the present filter, and reports whether it differs from h.
-// A group without a history has taken all messages, if it has started.
-func (h history) extend(p period, nowMs int64, started func() bool) (_ history, changed bool) {
-	last := matchAll
-	if len(h) > 0 {
-		last = h[len(h)-1]
-	}
-	if last.SinceMs = 0; last == p {
-		return h, false
-	}
-	if len(h) == 0 {
-		if !started() {
-			return history{p}, true
+// with returns the history in which some filters are in use. The others end at a log offset, unless
+// that is 0.
+func (h history) with(inUse []period, end int64) (next history) {
+	fresh := slices.Clone(inUse)
+	for _, p := range h {
+		if current := (period{0, p.SQL, p.Expression, p.Lost}); slices.Contains(inUse, current) {
+			p, fresh = current, slices.DeleteFunc(fresh, func(other period) bool { return other == current })
+		} else if p.Until == 0 {
+			p.Until = end
 		}
-		h = history{matchAll}
+		next = append(next, p)
 	}
-	p.SinceMs = nowMs
-	return append(slices.Clone(h[max(0, len(h)+1-maxPeriods):]), p), true
+	for next = append(next, slices.Compact(fresh)...); len(next) > maxPeriods; next = next[1:] {
+		lost := period{Lost: true}
+		if next[0].Until != 0 && next[1].Until != 0 {
+			lost.Until = max(next[0].Until, next[1].Until)
+		}
+		next[1] = lost
+	}
+	return next
 }
 
-// since returns the periods that have not ended before a time, and reports whether they are all known.
-func (h history) since(ms int64) (_ history, complete bool) {
-	for len(h) > 1 && h[1].SinceMs <= ms {
-		h = h[1:]
-	}
-	return h, h[0].SinceMs <= ms
+// since returns the filters that the group can have applied to the message at a log offset.
+func (h history) since(position int64) history {
+	return slices.DeleteFunc(slices.Clone(h), func(p period) bool { return p.Until != 0 && p.Until <= position })
 }
 
 func (r *Registry) history(group, topic string) (h history) {
@@ -81,24 +86,119 @@ func (r *Registry) history(group, topic string) (h history) {
 	return h
 }
 
-// extendHistories returns the changes that add a group's present filters to its notes. It runs for
-// each heartbeat, because a new master has not written the earlier ones.
-func (r *Registry) extendHistories(group string, s *Settings) (changes []state.Change) {
+// extendHistory returns the change, if one is needed, that notes the filters that a group uses in a
+// topic. hasOthers reports whether it may still use its earlier ones too.
+func (r *Registry) extendHistory(group, topic string, inUse []period, hasOthers func() bool) []state.Change {
+	if rocketmq.IsLMQ(topic) || message.IsRetryTopic(topic) || !r.deps.Meta.IsStored(topic) {
+		return nil
+	}
+	h := r.history(group, topic)
+	if len(h) == 0 {
+		// A group without a note has taken all messages, if it has started.
+		if !slices.ContainsFunc(inUse, func(p period) bool { return p != matchAll }) {
+			return nil
+		}
+		started := func(o state.QueueOffset) bool { return o.Topic == topic && o.Offset > 0 }
+		if slices.ContainsFunc(r.deps.Store.State.OffsetsOfGroup(group), started) {
+			h = history{matchAll}
+		}
+	}
+	next := h.with(inUse, 0)
+	if alone := h.with(inUse, r.deps.Store.Log.Appended()); !slices.Equal(alone, next) && !hasOthers() {
+		next = alone
+	}
+	if slices.Equal(h, next) {
+		return nil
+	}
+	text, _ := json.Marshal(next) // It holds only numbers and valid text.
+	return []state.Change{state.NotePut(topic, group, historySubject, string(text))}
+}
+
+// extendHistories returns the changes that note the filters of a group and of one of its members. A
+// client applies its own tags after the broker has applied the group's. It runs for each heartbeat,
+// because a new master has not written the earlier ones.
+func (r *Registry) extendHistories(group string, s *Settings, own []body.SubscriptionData) (changes []state.Change) {
+	ownFilters := make(map[string]period, len(own))
+	for i := range own {
+		ownFilters[own[i].Topic] = periodOf(&own[i])
+	}
+	disagree := sync.OnceValue(func() bool { return Disagree(r.Consumers(group)) })
 	for topic, sub := range s.Subscriptions {
-		if sub.Err != nil || rocketmq.IsLMQ(topic) || !r.deps.Meta.IsStored(topic) {
+		if sub.Err != nil { // No pull succeeds with it.
 			continue
 		}
-		started := func() bool {
-			return slices.ContainsFunc(r.deps.Store.State.OffsetsOfGroup(group), func(o state.QueueOffset) bool {
-				return o.Topic == topic && o.Offset > 0
-			})
+		inUse := []period{periodOf(sub.Data)}
+		if p, ok := ownFilters[topic]; ok {
+			inUse = append(inUse, p)
 		}
-		if h, changed := r.history(group, topic).extend(periodOf(sub.Data), r.deps.Clock.NowMs(), started); changed {
-			text, _ := json.Marshal(h) // It holds only numbers and valid text.
-			changes = append(changes, state.NotePut(topic, group, historySubject, string(text)))
+		if change := r.extendHistory(group, topic, inUse, disagree); change != nil {
+			changes = append(changes, change...)
+			r.recent.forget(reader{group, topic}) // The change may have ended a filter of its pulls.
 		}
 	}
 	return changes
+}
+
+// NoteFilter notes the filter of a pull or a pop, which heartbeats may not have named. The names must
+// not be borrowed. It does not block, and does not allocate for a filter that was noted recently.
+func (r *Registry) NoteFilter(group, topic string, sub *Subscription) {
+	term := r.deps.Journal.Accepting()
+	if term == nil || rocketmq.IsLMQ(topic) || rocketmq.IsLMQ(group) {
+		return
+	}
+	isNew, others := r.recent.add(reader{group, topic}, sub.Data.SubString)
+	if !isNew || rocketmq.IsSystemGroup(group) {
+		return
+	}
+	hasOthers := func() bool { return others > 0 || r.Group(group).Subscription(topic) != nil }
+	r.proposeFilters(term, group, r.extendHistory(group, topic, []period{periodOf(sub.Data)}, hasOthers))
+}
+
+type reader struct{ group, topic string }
+
+// recentFilters holds the hashes of the filters that reads have used since the last clear, so that
+// few reads examine or write a note.
+type recentFilters struct {
+	mu     sync.RWMutex
+	hashes map[reader][]uint64
+}
+
+var expressionSeed = maphash.MakeSeed()
+
+// add reports whether an expression is new, and counts the reader's other ones. None is new once the
+// reader has more than a history keeps.
+func (f *recentFilters) add(k reader, expression string) (isNew bool, others int) {
+	hash := maphash.String(expressionSeed, expression)
+	known := func() bool { list := f.hashes[k]; return len(list) > maxPeriods || slices.Contains(list, hash) }
+	f.mu.RLock()
+	isNew = !known()
+	f.mu.RUnlock()
+	if !isNew {
+		return false, 0
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if known() {
+		return false, 0
+	}
+	if f.hashes == nil || len(f.hashes) >= maxRecentReaders {
+		f.hashes = map[reader][]uint64{}
+	}
+	list := f.hashes[k]
+	f.hashes[k] = append(list, hash)
+	return true, len(list)
+}
+
+func (f *recentFilters) forget(k reader) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.hashes, k)
+}
+
+func (f *recentFilters) clear() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.hashes)
 }
 
 // Selection says whether a group's filters take a message.
@@ -113,9 +213,9 @@ const (
 	Uncertain
 )
 
-// Selector returns a test of messages against the filters of a group, which may be offline. The test
-// also returns the latest expression that excludes the message.
-func (r *Registry) Selector(group, topic string) func(p message.Props, storedMs int64) (Selection, string) {
+// Selector returns a test of the message at a log offset against the filters of a group, which may be
+// offline. The test also returns the latest expression that excludes the message.
+func (r *Registry) Selector(group, topic string) func(p message.Props, position int64) (Selection, string) {
 	h := r.history(group, topic)
 	if len(h) == 0 {
 		h = history{matchAll}
@@ -123,9 +223,8 @@ func (r *Registry) Selector(group, topic string) func(p message.Props, storedMs 
 			h = history{periodOf(sub.Data)}
 		}
 	}
-	return func(props message.Props, storedMs int64) (_ Selection, excluding string) {
-		periods, certain := h.since(storedMs)
-		excluded := 0
+	return func(props message.Props, position int64) (_ Selection, excluding string) {
+		periods, certain, excluded := h.since(position), true, 0
 		for _, p := range periods {
 			if takes, known := r.takes(p, props); !known {
 				certain = false

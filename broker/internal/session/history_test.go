@@ -11,22 +11,38 @@ import (
 
 func TestHistoryKeepsTheLatestFilters(t *testing.T) {
 	var h history
-	extend := func(expression string, nowMs int64, started bool) (changed bool) {
-		h, changed = h.extend(periodOf(&body.SubscriptionData{SubString: expression}), nowMs, func() bool { return started })
-		return changed
+	use := func(expression string, end int64) string {
+		p := periodOf(&body.SubscriptionData{SubString: expression})
+		h = h.with([]period{p, p}, end)
+		return fmt.Sprint(h)
 	}
-	since := func(ms int64) string { return fmt.Sprint(h.since(ms)) }
-	check.Equal(t, "a group that takes all needs no note", extend("", 1, true) || extend("*", 2, true), false)
-	check.Equal(t, "the first filter", extend("a", 10, false), true)
-	check.Equal(t, "the same filter", extend("a", 11, true), false)
-	check.Equal(t, "before the group began", since(5), "[{0 false a false}] true")
+	check.Equal(t, "the first filter", use("a", 10), "[{0 false a false}]")
+	check.Equal(t, "the same filter", use("a", 11), "[{0 false a false}]")
+	check.Equal(t, "another", use("", 20), "[{20 false a false} {0 false * false}]")
+	check.Equal(t, "before its end", len(h.since(19)), 2)
+	check.Equal(t, "after its end", len(h.since(20)), 1)
+	check.Equal(t, "both at once", use("a", 0), "[{0 false a false} {0 false * false}]")
 
-	h = nil
-	for i, expression := range []string{"a", "b", "c", strings.Repeat("x", maxExpressionBytes+1)} {
-		extend(expression, int64(10*(i+1)), true)
+	use("b", 30)
+	use("c", 40)
+	check.Equal(t, "too many, and one too long", use(strings.Repeat("x", maxExpressionBytes+1), 50),
+		"[{30 false  true} {40 false b false} {50 false c false} {0 false  true}]")
+	use("b", 0)
+	check.Equal(t, "one that is lost while in use", use("d", 0),
+		"[{0 false  true} {50 false c false} {0 false  true} {0 false d false}]")
+}
+
+func TestRecentFiltersAreBounded(t *testing.T) {
+	var f recentFilters
+	for i := range maxRecentReaders + 1 {
+		f.add(reader{group: fmt.Sprint(i)}, "a")
 	}
-	check.Equal(t, "since the third", since(35), "[{30 false c false} {40 false  true}] true")
-	_, complete := h.since(5)
-	check.Equal(t, "a time before the kept periods", complete, false)
-	check.Equal(t, "periods", len(h), maxPeriods)
+	check.Equal(t, "readers", len(f.hashes), 1)
+	for i := range 100 {
+		isNew, _ := f.add(reader{}, fmt.Sprint(i))
+		check.Equal(t, "the filter is new", isNew, i <= maxPeriods)
+	}
+	f.clear()
+	isNew, others := f.add(reader{}, "0")
+	check.Equal(t, "after a clear", fmt.Sprint(isNew, others), "true 0")
 }

@@ -72,7 +72,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		r.removeIfClosedLocked(m.Session)
 		r.mu.Unlock()
 
-		r.saveFilters(g.name, old, next)
+		r.saveFilters(g.name, old, next, d.SubscriptionDataSet)
 		return mustResend(previous, m.fingerprint, withoutSub, next)
 	}
 }

@@ -26,6 +26,7 @@ func (r *Registry) Run(ctx context.Context) error {
 			r.notifyChanged()
 		case <-tick.C:
 			r.Expire(r.deps.Clock.NowMs() - r.deps.Config().ChannelExpiredTimeout)
+			r.recent.clear()
 		}
 	}
 }

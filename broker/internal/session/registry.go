@@ -50,6 +50,7 @@ type Registry struct {
 	bytes   budget.Ledger // the sum of Member.bytes
 	deps    Deps
 	filters filter.Cache
+	recent  recentFilters
 	calls   callLimiter
 	wake    lifecycle.Signal // signals that changed is not empty
 
