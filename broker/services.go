@@ -185,7 +185,7 @@ func (b *Broker) createClusterServices() (err error) {
 func (b *Broker) createConsumerServices() {
 	b.offsets = offset.New(offset.Deps{
 		Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal, Topic: b.meta.Topic,
-		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta},
+		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
 	})
 	b.journal.Register("offsets", b.offsets)
 	b.ha.OnChange(func() {

@@ -43,6 +43,8 @@ type Deps struct {
 	Topic func(name string) *body.TopicConfig
 	// Keeper may be nil.
 	Keeper Keeper
+	// Leased is pop.State.Leased, or nil.
+	Leased func(Key) (offsets []int64, cursor int64)
 }
 
 // Keeper holds some offsets in place of the replicated state's rows. They have no pending resets.

@@ -60,10 +60,11 @@ func afterJump(list []Skip, jump Skip) (kept []Skip) {
 	return kept[max(0, len(kept)-maxSkips):]
 }
 
-// jump returns the change of a group's skips, if there is one.
-func (s *Service) jump(k Key, jump Skip) []state.Change {
+// jump returns the change of a group's skips, if there is one. abandoned holds what the group has not
+// finished before jump.Begin.
+func (s *Service) jump(k Key, jump Skip, abandoned ...Skip) []state.Change {
 	old := s.skips(k)
-	list := afterJump(old, jump)
+	list := afterJump(slices.Concat(old, abandoned), jump)
 	if slices.Equal(old, list) || rocketmq.IsLMQ(k.Topic) || s.kept(k) { // There may be millions of LMQs.
 		return nil
 	}
@@ -72,10 +73,24 @@ func (s *Service) jump(k Key, jump Skip) []state.Change {
 	return []state.Change{state.NotePut(k.Topic, k.Group, skipSubject(k), string(text))}
 }
 
-// resetSkips returns the change of skips that goes with a reset.
+// resetSkips returns the change of skips that goes with a reset, which also ends the leases of popped
+// messages.
 func (s *Service) resetSkips(k Key, target int64) []state.Change {
 	from, _ := s.Committed(k)
-	return s.jump(k, Skip{Begin: from, End: target, Reset: true})
+	var abandoned []Skip
+	if s.Leased != nil {
+		leased, cursor := s.Leased(k)
+		from = max(from, cursor) // The committed offset follows a pop with a delay.
+		slices.Sort(leased)
+		for _, offset := range leased {
+			if last := len(abandoned) - 1; last >= 0 && abandoned[last].End == offset {
+				abandoned[last].End++
+			} else {
+				abandoned = append(abandoned, Skip{Begin: offset, End: offset + 1, Reset: true})
+			}
+		}
+	}
+	return s.jump(k, Skip{Begin: from, End: target, Reset: true}, abandoned[max(0, len(abandoned)-maxSkips):]...)
 }
 
 // RecordStart notes the offset at which a group without one begins to read a queue.

@@ -3,6 +3,7 @@ package pop
 import (
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -135,4 +136,17 @@ func (s *Service) Delivery(group, topic string, queueID int32, offset int64) Del
 		return Delivery{Acknowledged: settled}
 	}
 	return Delivery{Leased: true, UntilMs: s.State.table.WallTime(l.Deadline), Redeliveries: l.Redeliveries}
+}
+
+// Leased returns the offsets that a group has popped from a queue and not acknowledged, and the offset
+// of its next pop, which is negative before the first.
+func (s *State) Leased(k brokerapi.GroupQueue) (offsets []int64, cursor int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.table.Leases(lease.Key(k)) {
+		if l.Deadline != lease.AckedEarly {
+			offsets = append(offsets, l.Offset)
+		}
+	}
+	return offsets, s.table.Progress(lease.Key(k)).Cursor
 }

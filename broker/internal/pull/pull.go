@@ -126,6 +126,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		return s.delay(call.Session, r, buf, done)
 	}
 	if buf.result.Code == code.PullNotFound && req.Hold {
+		s.Offsets.RecordPull(r.key, r.offset, r.offset) // The consumer commits meanwhile, and may leave.
 		if held := s.hold(call.Session, req, r, done); held != nil {
 			return held, nil
 		}
