@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -25,51 +24,62 @@ func (x *search) collect(f *family) {
 	if seed := f.seeds[0]; !seed.hasKey(key) { // Its producer gave it no id.
 		key, _, _ = strings.Cut(seed.prop(message.PropKeys), " ")
 	}
-	f.incomplete = !x.indexed() || key == ""
-	sinceMs := slices.MinFunc(f.seeds, byPosition).StoredMs
-	searched := map[string]bool{}
+	first := slices.MinFunc(f.seeds, byPosition)
+	f.incomplete = !x.indexed() || x.Store.Index.Dropped() > 0
+	searched, firstIsIndexed := map[string]bool{}, false
 	for range 2 { // The first pass can find the light message queues, whose groups have retries too.
 		for _, topic := range x.topicsOf(f, slices.Collect(maps.Values(found))) {
 			if searched[topic] {
 				continue
 			}
 			searched[topic] = true
-			copies := 0
+			originals := 0
 			visit := func(r *record) bool {
-				if r.id == f.id && (r.topic == f.topic || r.group != "" && rocketmq.IsLMQ(r.topic)) {
-					found[r.Position], copies = r, copies+1
+				if r.isCopyOf(first) {
+					found[r.Position], firstIsIndexed = r, firstIsIndexed || r.Position == first.Position
+					if r.group == "" && topic == f.topic {
+						originals++
+					}
 				}
-				return copies < maxCopies
+				return originals < maxOriginals
 			}
 			// The loss of older keys cannot hide what has become of the message.
 			if err := x.each(topic, key, 0, 0, visit); err != nil {
 				x.report(err)
-				f.incomplete = f.incomplete || x.each(topic, key, sinceMs, 0, visit) != nil
+				f.incomplete = f.incomplete || x.each(topic, key, first.StoredMs, 0, visit) != nil
 			}
-			if copies >= maxCopies && topic == f.topic {
+			if originals >= maxOriginals {
 				x.gap(adminext.TooMany, nil)
+				firstIsIndexed = true // It may be among the others.
 			}
 		}
 	}
 	f.records = slices.SortedFunc(maps.Values(found), byPosition)
+	if slices.ContainsFunc(f.records, func(r *record) bool { return r.damaged }) {
+		x.report(errDamaged)
+		f.incomplete = true
+	}
+	f.incomplete = f.incomplete || !firstIsIndexed
 }
 
 // topicsOf returns the topics that can hold a copy of a message, given some of its records.
 func (x *search) topicsOf(f *family, records []*record) []string {
 	topics, consumed := append([]string{f.topic}, heldTopics...), map[string]bool{f.topic: true}
 	for _, r := range records {
-		topics = append(topics, r.destination)
+		topics = append(topics, r.StoredIn, r.destination)
 		for name := range r.lmqs {
 			consumed[name] = true
 		}
 	}
 	for topic := range consumed {
-		for _, group := range x.groupsOf(topic) {
+		groups := x.groupsOf(topic)
+		for _, group := range groups {
 			for _, name := range []string{
 				message.RetryPrefix + group, message.DLQPrefix + group,
 				receipt.RetryV1.Topic(group, topic), receipt.RetryV2.Topic(group, topic),
 			} {
-				if x.Store.Queues.Topic(name) != nil {
+				// The index still has the copies in a deleted topic.
+				if len(groups) <= adminext.MaxGroups || x.Store.Queues.Topic(name) != nil {
 					topics = append(topics, name)
 				}
 			}
@@ -90,7 +100,7 @@ func (x *search) each(topic, key string, beginMs, endMs int64, f func(*record) b
 	reads := 0
 	err := x.Store.QueryKey(topic, key, maxReads, beginMs, cmp.Or(endMs, math.MaxInt64), func(position int64) bool {
 		if reads++; reads == maxReads {
-			x.gap(adminext.TooMany, nil)
+			failure = cmp.Or(failure, errTooMany)
 		}
 		if x.Clock.Now().After(x.deadline) {
 			failure = errTooSlow
@@ -112,7 +122,18 @@ func (x *search) read(position int64) (_ *record, err error) {
 		}
 		return nil, err
 	}
-	r := describe(&v)
+	return x.examine(&v)
+}
+
+// examine adds to the description of a record what only the broker knows.
+func (x *search) examine(v *message.View) (*record, error) {
+	r := describe(v)
+	// A Java client that sends a retry itself names the topic without its namespace.
+	if namespace, _, ok := strings.Cut(r.group, "%"); ok && !slices.Contains(x.readersOf(r.topic), r.group) {
+		if full := namespace + "%" + r.topic; slices.Contains(x.readersOf(full), r.group) {
+			r.topic = full
+		}
+	}
 	return r, x.checkQueue(r)
 }
 

@@ -29,10 +29,13 @@ type record struct {
 	// gone is set if consumers can no longer read the record. foreign is set too if its topic was
 	// deleted, so that the name may now be another user's.
 	gone, foreign bool
-	size          int64
+	// damaged is set if the record fails its checksum. The broker passes over such a message.
+	damaged bool
+	size    int64
 	// firstPosition is the log offset of the message that a consumer returned, or -1.
 	firstPosition int64
 	bodyCRC       uint32
+	bornMs        int64
 	retries       int64
 	props         message.Props
 	lmqs          map[string]int64 // The record's offsets in light message queues.
@@ -45,9 +48,10 @@ func describe(v *message.View) *record {
 			StoredMs: v.StoreTimestamp(),
 		},
 		props: bytes.Clone(v.Properties()), retries: int64(v.ReconsumeTimes()), firstPosition: -1,
-		bodyCRC: message.BodyCRC(v.Body()), size: int64(v.Size()), lmqs: map[string]int64{},
+		bodyCRC: message.BodyCRC(v.Body()), bornMs: v.BornTimestamp(), size: int64(v.Size()),
+		lmqs: map[string]int64{},
 	}
-	r.destination = r.StoredIn
+	r.destination, r.damaged = r.StoredIn, v.Verify(r.Position) != nil
 	r.outbound = r.StoredIn == rocketmq.OutboxTopic || r.QueueID >= rocketmq.MaxStaticQueues
 	if r.StoredIn == rocketmq.OutboxTopic || rocketmq.TopicIs(r.StoredIn, rocketmq.Staging) {
 		r.destination = cmp.Or(r.prop(message.PropRealTopic), r.StoredIn)
@@ -97,6 +101,16 @@ func (r *record) hasKey(key string) bool {
 	found := r.prop(message.PropUniqueKey) == key
 	message.EachKey(r.props.Lookup(message.PropKeys), func(k []byte) { found = found || string(k) == key })
 	return found
+}
+
+// isCopyOf reports whether r is the same message as seed. The retries of a pop do not name a message
+// that has no id, which a batch can hold, so its content must do.
+func (r *record) isCopyOf(seed *record) bool {
+	if r.topic != seed.topic && (r.group == "" || !rocketmq.IsLMQ(r.topic)) {
+		return false
+	}
+	return r.id == seed.id || r.group != "" && seed.group == "" && seed.prop(message.PropUniqueKey) == "" &&
+		r.bornMs == seed.bornMs && r.bodyCRC == seed.bodyCRC && r.prop(message.PropKeys) == seed.prop(message.PropKeys)
 }
 
 // family holds the copies of one message.

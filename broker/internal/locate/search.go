@@ -32,9 +32,9 @@ import (
 
 // Limits of one search.
 const (
-	maxReads    = 4096 // Records read for one key in one topic, with the collisions of hashes.
-	maxCopies   = 128  // Copies of one message in one topic. The newest are kept.
-	maxAttempts = 3    // Readings of the states of a message that keeps changing.
+	maxReads     = 4096 // Records read for one key in one topic, with the collisions of hashes.
+	maxOriginals = 128  // Stored messages with one id. The newest are kept.
+	maxAttempts  = 3    // Readings of the states of a message that keeps changing.
 	// The keys are looked up within seedTime, and the states of what was found within totalTime.
 	seedTime  = 3 * time.Second
 	totalTime = 6 * time.Second
@@ -45,7 +45,12 @@ var heldTopics = []string{
 	rocketmq.ScheduleTopic, rocketmq.TimerTopic, rocketmq.HalfTopic, rocketmq.CheckMaxTopic, rocketmq.OutboxTopic,
 }
 
-var errTooSlow = errors.New("the search has run out of time")
+var (
+	errTooSlow = errors.New("the search has run out of time")
+	errTooMany = errors.New("the key has too many records")
+	errDamaged = errors.New("a record of a message is damaged")
+	errDropped = errors.New("the key index lacks entries until the broker restarts, because its disk has failed")
+)
 
 // Service searches. It has no state of its own, and is safe for concurrent use.
 type Service struct {
@@ -81,7 +86,8 @@ type search struct {
 	result   adminext.FindResult
 
 	buf       []byte
-	groups    map[string][]string // By topic, the result of GroupsOf.
+	readers   map[string][]string // By topic, the result of readersOf.
+	groups    map[string][]string // By topic, the result of groupsOf.
 	selectors map[identity]selector
 }
 
@@ -100,19 +106,26 @@ func (s *Service) Find(q *adminext.FindRequest, rights Rights) (*adminext.FindRe
 	start := s.Clock.Now()
 	x := &search{
 		Service: s, query: q, rights: rights, deadline: start.Add(seedTime),
-		groups: map[string][]string{}, selectors: map[identity]selector{},
+		readers: map[string][]string{}, groups: map[string][]string{}, selectors: map[identity]selector{},
 	}
 	if s.Journal.Active() == nil || s.Store.Forked() {
 		x.gap(adminext.NotMaster, nil)
 	}
 	if !x.indexed() {
 		x.gap(adminext.IndexOff, nil)
+	} else if s.Store.Index.Dropped() > 0 {
+		x.report(errDropped)
 	}
 	families := x.findFamilies()
 	x.deadline = start.Add(totalTime)
+	adopted := map[int64]bool{} // The copies that bear another id than their message.
 	for _, f := range families {
 		x.result.Matches = append(x.result.Matches, x.explain(f)...)
+		for _, r := range f.records {
+			adopted[r.Position] = adopted[r.Position] || r.id != f.id
+		}
 	}
+	x.result.Matches = slices.DeleteFunc(x.result.Matches, func(m adminext.Match) bool { return adopted[m.Position] })
 	slices.SortStableFunc(x.result.Matches, func(a, b adminext.Match) int { return cmp.Compare(b.Position, a.Position) })
 	if len(x.result.Matches) > adminext.MaxMatches {
 		x.result.Matches = x.result.Matches[:adminext.MaxMatches]
@@ -138,6 +151,8 @@ func (x *search) gap(cause adminext.Cause, err error) {
 func (x *search) report(err error) {
 	if errors.Is(err, errTooSlow) {
 		x.gap(adminext.TooSlow, nil)
+	} else if errors.Is(err, errTooMany) {
+		x.gap(adminext.TooMany, nil)
 	} else if err != nil {
 		x.gap(adminext.Unreadable, err)
 	}
@@ -146,8 +161,8 @@ func (x *search) report(err error) {
 // wanted reports whether the query asks for a record, and the caller may see it.
 func (x *search) wanted(r *record) bool {
 	q := x.query
-	if r.group != "" && (!x.rights.Group(r.group) || rocketmq.IsLMQ(r.topic)) { // The parent has the message.
-		return false
+	if r.foreign || r.group != "" && (!x.rights.Group(r.group) || rocketmq.IsLMQ(r.topic)) {
+		return false // The parent of an LMQ has the message.
 	}
 	return (q.Topic == "" || q.Topic == r.topic || q.Topic == r.StoredIn) &&
 		r.StoredMs >= q.BeginMs && r.StoredMs <= cmp.Or(q.EndMs, math.MaxInt64) &&
@@ -163,20 +178,22 @@ func (x *search) findFamilies() []*family {
 		}
 		byIdentity[r.identity].seeds = append(byIdentity[r.identity].seeds, r)
 	}
-	key, wanted := x.query.Key, x.wanted
+	keys, fits := keysOf(x.query.Key)
 	if named := x.atOffsetID(); named != nil && x.wanted(named) {
 		add(named)
-		key, wanted = named.id, func(r *record) bool { return r.identity == named.identity && x.wanted(r) }
+		keys, fits = []string{named.id}, func(r *record) bool { return r.identity == named.identity }
 	}
 	for _, topic := range x.topicsToSearch() {
 		seen := map[identity]bool{}
-		x.report(x.each(topic, key, x.query.BeginMs, x.query.EndMs, func(r *record) bool {
-			if wanted(r) && !r.foreign && !seen[r.identity] {
-				seen[r.identity] = true
-				add(r)
-			}
-			return len(seen) <= adminext.MaxMatches
-		}))
+		for _, key := range keys {
+			x.report(x.each(topic, key, x.query.BeginMs, x.query.EndMs, func(r *record) bool {
+				if fits(r) && x.wanted(r) && !seen[r.identity] {
+					seen[r.identity] = true
+					add(r)
+				}
+				return len(seen) <= adminext.MaxMatches
+			}))
+		}
 		if len(byIdentity) > adminext.MaxMatches {
 			for _, f := range newestFirst(byIdentity)[adminext.MaxMatches:] {
 				delete(byIdentity, f.identity)
@@ -185,6 +202,16 @@ func (x *search) findFamilies() []*family {
 		}
 	}
 	return newestFirst(byIdentity)
+}
+
+// keysOf returns the keys of the index under which to look for a text, and a test of what they yield.
+// A key with spaces is indexed as its words, but an id as a whole.
+func keysOf(text string) (keys []string, fits func(*record) bool) {
+	var words []string
+	message.EachKey([]byte(text), func(word []byte) { words = append(words, string(word)) })
+	return slices.Compact(append([]string{text}, words[max(0, len(words)-1):]...)), func(r *record) bool {
+		return r.hasKey(text) || !slices.ContainsFunc(words, func(word string) bool { return !r.hasKey(word) })
+	}
 }
 
 func newestFirst(families map[identity]*family) []*family {
@@ -205,7 +232,9 @@ func (x *search) atOffsetID() *record {
 	if x.report(err); !found || !strings.EqualFold(offsetID(&v), x.query.Key) {
 		return nil
 	}
-	return describe(&v)
+	r, err := x.examine(&v)
+	x.report(err)
+	return r
 }
 
 // topicsToSearch returns the topics that can hold a wanted record, the likeliest first.
@@ -258,12 +287,21 @@ func (x *search) explain(f *family) []adminext.Match {
 func (x *search) groupsOf(topic string) []string {
 	groups, known := x.groups[topic]
 	if !known {
-		for _, name := range x.GroupsOf(topic) {
-			if name, _, _ = strings.Cut(name, "@"); x.shows(name) { // Broadcast offsets have a suffix.
-				groups = append(groups, name)
-			}
-		}
+		groups = slices.DeleteFunc(slices.Clone(x.readersOf(topic)), func(name string) bool { return !x.shows(name) })
 		x.groups[topic] = groups
+	}
+	return groups
+}
+
+// readersOf returns all groups of a topic.
+func (x *search) readersOf(topic string) []string {
+	groups, known := x.readers[topic]
+	if !known {
+		for _, name := range x.GroupsOf(topic) {
+			name, _, _ = strings.Cut(name, "@") // Broadcast offsets have a suffix.
+			groups = append(groups, name)
+		}
+		x.readers[topic] = groups
 	}
 	return groups
 }

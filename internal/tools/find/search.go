@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -14,6 +15,9 @@ import (
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
+
+// surveyTime bounds the search for stopped groups once there are matches.
+const surveyTime = time.Second
 
 // Search returns the messages that match a query. A broker group that fails is a gap of the report.
 // Search fails if the query is refused, or if no name server lists a broker.
@@ -29,14 +33,20 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 	if err != nil {
 		return nil, err
 	}
-	// Only one group knows an offset id, and a time range can exclude the retries on other groups.
-	if _, _, err := message.ParseID(q.Key); len(groups) > 1 && (err == nil || q.BeginMs != 0 || q.EndMs != 0) {
+	// Only one group knows an offset id. A time range or a hot key can exclude the retries on other groups.
+	cut := q.BeginMs != 0 || q.EndMs != 0 ||
+		slices.ContainsFunc(report.Gaps, func(g adminext.Gap) bool { return g.Cause == adminext.TooMany })
+	if _, _, err := message.ParseID(q.Key); len(groups) > 1 && (err == nil || cut) {
 		if err := addCopies(ctx, c, groups, q, report); err != nil {
 			return nil, err
 		}
 	}
 	report.Matches = join(report.Matches)
 	if len(report.Matches) > 0 {
+		// A stopped group can have a dead letter of a match, but a silent server must not delay the answer.
+		brief, cancel := context.WithTimeout(ctx, surveyTime)
+		defer cancel()
+		report.Gaps = append(report.Gaps, absentGroups(brief, c, groups)...)
 		return report, nil
 	}
 	report.Gaps = append(report.Gaps, absentGroups(ctx, c, groups)...)

@@ -148,10 +148,18 @@ func TestCopiesOnOtherGroupsAreJoined(t *testing.T) {
 	check.Equal(t, "a query that all refuse", adminclient.Code(err), code.InvalidParameter)
 	s.await(Query{Key: "absent"}, `^$`)
 
+	// The other group has so many later copies with the key that it does not list this one.
+	for i := range adminext.MaxMatches + 1 {
+		props := []string{message.PropKeys, "k", message.PropUniqueKey, fmt.Sprint(i), message.PropRetryTopic, "T"}
+		s.OK(other.Addr, code.SendMessage, testcluster.Send("%RETRY%G", 0, props...), []byte("x"))
+	}
+	s.await(Query{Key: "k"}, `\n    G  consumed  .*; it was resent from the dead letters\n\nIncomplete: broker-b has more`)
+
 	// Name servers forget a group when its last broker stops.
 	s.Crash(other)
 	check.Eventually(t, "the name server forgets", func() bool { return len(check.Must(brokerGroups(ctx, s.admin))) == 1 })
 	s.await(Query{Key: "absent"}, `^Incomplete: broker-b was not searched`)
+	s.await(Query{Key: "k"}, `(?s)^ID-k in T.*\nIncomplete: broker-b was not searched`)
 }
 
 // lacking answers Castor's own requests as Apache RocketMQ does.
