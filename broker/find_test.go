@@ -82,7 +82,8 @@ func (p *peer) markLetters(group string, begin, end int64, s adminext.State) {
 }
 
 func letterMarks(group string, begin, end int64, s adminext.State) *adminext.DeadLetterMarks {
-	return &adminext.DeadLetterMarks{Group: group, Ranges: []adminext.DeadLetterRange{{Begin: begin, End: end, State: s}}}
+	ranges := []adminext.DeadLetterRange{{Begin: begin, End: end, State: s}}
+	return &adminext.DeadLetterMarks{Group: group, Ranges: ranges}
 }
 
 func TestFindFollowsTimersAndDelays(t *testing.T) {
@@ -99,7 +100,8 @@ func TestFindFollowsTimersAndDelays(t *testing.T) {
 	b.equal("an earlier time", p.whereIs(adminext.FindRequest{Key: "later", EndMs: m.StoredMs - 1}), "")
 	b.equal("a later time", p.whereIs(adminext.FindRequest{Key: "later", BeginMs: m.StoredMs + 1}), "")
 
-	p.ok(code.RecallMessage, recallRequest("T", p.order("recalled", message.PropTimerDelaySec, "600").RecallHandle), nil)
+	handle := p.order("recalled", message.PropTimerDelaySec, "600").RecallHandle
+	p.ok(code.RecallMessage, recallRequest("T", handle), nil)
 	p.order("level", message.PropDelay, "1")
 	soon := p.order("soon", message.PropTimerDelayMs, "50")
 	p.order("soon-level", message.PropDelay, "2")
@@ -120,7 +122,8 @@ func TestFindFollowsTransactions(t *testing.T) {
 	p.ok(code.EndTransaction, p.begin("committed"), nil)
 	p.ok(code.EndTransaction, rollbackOf(p.begin("rolled")), nil)
 	p.begin("committed") // A delayed attempt of the same send.
-	for key, want := range map[string]string{"open": "T undecided", "committed": "T stored", "rolled": "T rolled-back"} {
+	states := map[string]string{"open": "T undecided", "committed": "T stored", "rolled": "T rolled-back"}
+	for key, want := range states {
 		p.awaitState(key, want)
 	}
 
@@ -142,7 +145,8 @@ func TestFindFollowsAGroupThatPulls(t *testing.T) {
 	p.awaitState("failing", "T stored [Away stored(offline), G stored]")
 	p.pull("G", "T", 0, 0)
 	p.awaitState("failing", "T stored [G in-flight, Away stored(offline)]")
-	b.equal("one group", p.whereIs(adminext.FindRequest{Key: "good", Group: "None"}), "T stored [None stored(unsubscribed)]")
+	b.equal("one group", p.whereIs(adminext.FindRequest{Key: "good", Group: "None"}),
+		"T stored [None stored(unsubscribed)]")
 
 	b.commitOffset("Away", "T", 0, 2)
 	p.ok(code.ConsumerSendMsgBack, back("G", positionOf(t, failing), 1), nil)
@@ -339,7 +343,8 @@ func TestFindSaysWhenItIsIncomplete(t *testing.T) {
 		b.client.send([]string{"T", "U"}[i%2], 0, "x", message.PropKeys, "hot", message.PropUniqueKey, strconv.Itoa(i))
 	}
 	result := b.client.search(adminext.FindRequest{Key: "hot"})
-	b.equal("the newest", fmt.Sprint(len(result.Matches), " ", result.Matches[0].ID, result.Gaps), "64 64[{ too-many }]")
+	b.equal("the newest", fmt.Sprint(len(result.Matches), " ", result.Matches[0].ID, result.Gaps),
+		"64 64[{ too-many }]")
 	b.equal("the gaps in one topic", len(b.client.search(adminext.FindRequest{Key: "hot", Topic: "U"}).Gaps), 0)
 	for i := range adminext.MaxGroups + 1 {
 		b.commitOffset(fmt.Sprintf("g%03d", i), "T", 0, int64(min(1, adminext.MaxGroups-i)))

@@ -126,7 +126,9 @@ func (s *Service) Find(q *adminext.FindRequest, rights Rights) (*adminext.FindRe
 		}
 	}
 	x.result.Matches = slices.DeleteFunc(x.result.Matches, func(m adminext.Match) bool { return adopted[m.Position] })
-	slices.SortStableFunc(x.result.Matches, func(a, b adminext.Match) int { return cmp.Compare(b.Position, a.Position) })
+	slices.SortStableFunc(x.result.Matches, func(a, b adminext.Match) int {
+		return cmp.Compare(b.Position, a.Position)
+	})
 	if len(x.result.Matches) > adminext.MaxMatches {
 		x.result.Matches = x.result.Matches[:adminext.MaxMatches]
 		x.gap(adminext.TooMany, nil)

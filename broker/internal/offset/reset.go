@@ -134,7 +134,8 @@ func (s *Service) Clone(fromGroup, toGroup string, selected func(topic string) b
 	for _, o := range s.Store.State.OffsetsOfGroup(fromGroup) {
 		if s.Topic(o.Topic) != nil && selected(o.Topic) {
 			changes = append(changes, state.OffsetPut(toGroup, o.Topic, o.QueueID, o.Offset))
-			changes = append(changes, s.resetSkips(Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}, o.Offset)...)
+			k := Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}
+			changes = append(changes, s.resetSkips(k, o.Offset)...)
 		}
 	}
 	return term.Commit(changes...)

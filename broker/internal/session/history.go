@@ -80,7 +80,8 @@ func (h history) since(position int64) history {
 }
 
 func (r *Registry) history(group, topic string) (h history) {
-	if text := r.deps.Store.State.Note(topic, group, historySubject); text != "" && json.Unmarshal([]byte(text), &h) != nil {
+	text := r.deps.Store.State.Note(topic, group, historySubject)
+	if text != "" && json.Unmarshal([]byte(text), &h) != nil {
 		return history{{Lost: true}}
 	}
 	return h

@@ -19,7 +19,9 @@ const (
 	lastMarkTimeout = 20 * time.Second
 )
 
-func (c *Client) deadLetterCounts(ctx context.Context, addr, group string) (map[string]adminext.DeadLetterCount, error) {
+func (c *Client) deadLetterCounts(
+	ctx context.Context, addr, group string,
+) (map[string]adminext.DeadLetterCount, error) {
 	req := request{Code: code.GetDeadLetters, Body: []byte(group)}
 	counts, err := cluster.Body[map[string]adminext.DeadLetterCount](c.Call(ctx, addr, req))
 	if err != nil {
@@ -99,7 +101,8 @@ func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func
 	mark := func(ctx context.Context) error {
 		err := c.markDeadLetters(ctx, group, &sent, adminext.Resent)
 		if err != nil && Code(err) != code.RequestCodeNotSupported {
-			return fmt.Errorf("the letters of %s from offset %d until before %d were resent, but still count as open: %w",
+			return fmt.Errorf(
+				"the letters of %s from offset %d until before %d were resent, but still count as open: %w",
 				s.Queue.BrokerName, sent.Begin, sent.End, err)
 		}
 		sent.Begin = sent.End

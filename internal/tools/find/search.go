@@ -82,7 +82,9 @@ func Explain(ctx context.Context, c *adminclient.Client, m *adminclient.Message)
 	for _, fits := range []func(Match) bool{
 		func(x Match) bool { return x.Broker == m.Broker.Name && x.Position == position },
 		func(x Match) bool {
-			return slices.ContainsFunc(x.Groups, func(g GroupState) bool { return g.Copy != nil && g.Copy.Position == position })
+			return slices.ContainsFunc(x.Groups, func(g GroupState) bool {
+				return g.Copy != nil && g.Copy.Position == position
+			})
 		},
 		func(x Match) bool { return x.ID == m.ID() || x.Broker == m.Broker.Name },
 	} {
@@ -128,7 +130,8 @@ func askAll(ctx context.Context, c *adminclient.Client, groups [][]adminclient.B
 	for i, result := range results {
 		name := groups[i][0].Name
 		if failures[i] != nil {
-			result = &adminext.FindResult{Gaps: []adminext.Gap{{Cause: adminext.Unreachable, Detail: failures[i].Error()}}}
+			gap := adminext.Gap{Cause: adminext.Unreachable, Detail: failures[i].Error()}
+			result = &adminext.FindResult{Gaps: []adminext.Gap{gap}}
 		}
 		for _, m := range result.Matches {
 			m.Broker = name
@@ -153,7 +156,9 @@ func isRefusal(err error) bool {
 }
 
 // ask tries the replicas of a group in turn, because name servers list a lost master for a while.
-func ask(ctx context.Context, c *adminclient.Client, replicas []adminclient.Broker, q Query) (*adminext.FindResult, error) {
+func ask(
+	ctx context.Context, c *adminclient.Client, replicas []adminclient.Broker, q Query,
+) (*adminext.FindResult, error) {
 	var first error
 	for _, b := range replicas {
 		result, err := c.FindMessages(ctx, b.Addr, q)

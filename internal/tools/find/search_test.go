@@ -55,7 +55,8 @@ func (s shop) order(addr, key string, props ...string) string {
 func (s shop) fail(addr, key string) string {
 	id := s.order(addr, key)
 	_, position, _ := message.ParseID(id)
-	s.OK(addr, code.ConsumerSendMsgBack, &header.ConsumerSendMsgBackRequest{Group: "G", Offset: position, DelayLevel: -1}, nil)
+	back := &header.ConsumerSendMsgBackRequest{Group: "G", Offset: position, DelayLevel: -1}
+	s.OK(addr, code.ConsumerSendMsgBack, back, nil)
 	return id
 }
 
@@ -153,11 +154,13 @@ func TestCopiesOnOtherGroupsAreJoined(t *testing.T) {
 		props := []string{message.PropKeys, "k", message.PropUniqueKey, fmt.Sprint(i), message.PropRetryTopic, "T"}
 		s.OK(other.Addr, code.SendMessage, testcluster.Send("%RETRY%G", 0, props...), []byte("x"))
 	}
-	s.await(Query{Key: "k"}, `\n    G  consumed  .*; it was resent from the dead letters\n\nIncomplete: broker-b has more`)
+	s.await(Query{Key: "k"}, `\n    G  consumed  .*; it was resent .*\n\nIncomplete: broker-b has more`)
 
 	// Name servers forget a group when its last broker stops.
 	s.Crash(other)
-	check.Eventually(t, "the name server forgets", func() bool { return len(check.Must(brokerGroups(ctx, s.admin))) == 1 })
+	check.Eventually(t, "the name server forgets", func() bool {
+		return len(check.Must(brokerGroups(ctx, s.admin))) == 1
+	})
 	s.await(Query{Key: "absent"}, `^Incomplete: broker-b was not searched`)
 	s.await(Query{Key: "k"}, `(?s)^ID-k in T.*\nIncomplete: broker-b was not searched`)
 }

@@ -30,7 +30,7 @@ var reasons = map[adminext.Reason]string{
 	adminext.Offline:       "no consumer of the group is online",
 	adminext.Unsubscribed:  "the group does not subscribe to it",
 	adminext.Broadcast:     "the group broadcasts, so only each consumer knows",
-	adminext.FilterChanged: "the group's offset is past it, but its filter has changed, varies by consumer or is not known",
+	adminext.FilterChanged: "the group's offset is past it, but its filter has changed, varies or is not known",
 	adminext.Reset:         "an offset reset has moved the group past it",
 	adminext.StartedLater:  "the group began to consume after it",
 	adminext.LiteExpired:   "its lite topic has expired, and the group's offset with it",
