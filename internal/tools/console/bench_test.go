@@ -42,7 +42,7 @@ func BenchmarkPages(b *testing.B) {
 		{"/group?group=group7", "topic7"}, {"/topics?page=200", "9951–10000 / 10000"},
 		{"/topics?show=compacted", "Nothing to show"}, {"/topic?topic=topic7", "group7"},
 		{"/messages?topic=topic7", "order-7"}, {"/dead/group?group=group0", "order-0"},
-		{"/names?kind=topic&q=99", "topic99"}, {"/names?kind=group&q=99", "group99"},
+		{"/names?kind=topic&q=999", "topic1999"}, {"/names?kind=group&q=999", "group1999"},
 		{"/find?q=order-9999", "topic9999"}, {"/find?q=order-9999&topic=topic9999", "group9999"},
 	}
 	texts := map[string]string{"/groups": "/ 10000", "/topics": "/ 10000", "/dead": "group0", "/timers": "topic1"}

@@ -118,7 +118,7 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 func TestPagesOfServers(t *testing.T) {
 	c, a, cfg := twoGroups(t, testcluster.Keys{
 		"flushDiskType": "SYNC_FLUSH", "diskMaxUsedSpaceRatio": "100", "diskSpaceCleanForciblyRatio": "100",
-		"diskSpaceWarningLevelRatio":           "100",
+		"diskSpaceWarningLevelRatio": "100", "cleanResourceInterval": "100",
 		"innerClientAuthenticationCredentials": `{"accessKey":"u","secretKey":"hush"}`,
 	})
 	v := visit(t, Config{Admin: cfg})

@@ -83,6 +83,7 @@ type Finding struct {
 	Args []any // Each is a string or a Duration.
 }
 
+// String returns the English sentence.
 func (f Finding) String() string { return fmt.Sprintf(f.Format, f.Args...) }
 
 type findings []Finding
@@ -235,6 +236,7 @@ func (q *Queue) name() string { return fmt.Sprintf("%s/%s/%d", q.Topic, q.Broker
 // Duration prints as its two largest units, down to seconds.
 type Duration time.Duration
 
+// String implements fmt.Stringer.
 func (d Duration) String() string {
 	const minute, hour, day = 60, 3600, 86400
 	switch s := int64(time.Duration(d) / time.Second); {
