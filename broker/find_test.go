@@ -329,10 +329,9 @@ func TestFindTellsMessagesWithOneIDApart(t *testing.T) {
 
 func TestFindKnowsWhatCompactionHasRemoved(t *testing.T) {
 	t.Parallel()
-	b := startCompacting(t)
+	b := startCompacting(t, "compactionScheduleInternal", "20")
 	b.client.send("T", 0, "old", message.PropKeys, "k")
 	b.client.send("T", 0, "new", message.PropKeys, "k")
-	b.skip(24 * time.Hour)
 	b.client.awaitState("k", "T stored; T expired")
 }
 

@@ -82,6 +82,7 @@ const (
 	Changing      Reason = "changing"       // Its state changed during each attempt to read it.
 	NoOriginal    Reason = "no-original"    // Only a retry or a dead letter was found.
 	NoStates      Reason = "no-states"      // Its broker does not report the states in groups.
+	OffsetPassed  Reason = "offset-passed"  // Such a broker has an offset of the group that is past it.
 )
 
 // Place locates a record.

@@ -48,6 +48,7 @@ var stateReasons = map[adminext.Reason]label{
 	adminext.NoIndex:       "The index may lack later copies of it.",
 	adminext.Changing:      "Its state is changing. Search again.",
 	adminext.NoOriginal:    "Only a retry or a dead letter of it was found.",
+	adminext.OffsetPassed:  "The group's offset is past it, so it was consumed, filtered or returned for a retry.",
 	adminext.NoStates:      "This broker does not tell which groups have consumed it.",
 }
 

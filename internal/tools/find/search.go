@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -75,6 +74,10 @@ func absentGroups(ctx context.Context, c *adminclient.Client, asked [][]admincli
 // Explain returns the state of the message that a stored record is, or is a copy of.
 func Explain(ctx context.Context, c *adminclient.Client, m *adminclient.Message) (*Match, error) {
 	report, err := Search(ctx, c, Query{Key: m.OffsetID()})
+	needsTopic := func(g adminext.Gap) bool { return g.Cause == adminext.Unsupported && g.Broker == m.Broker.Name }
+	if err == nil && slices.ContainsFunc(report.Gaps, needsTopic) {
+		report, err = Search(ctx, c, Query{Key: m.OffsetID(), Topic: m.Topic()})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -171,38 +174,6 @@ func ask(
 		first = cmp.Or(first, err)
 	}
 	return nil, first
-}
-
-// askIndex uses the requests of Apache RocketMQ, which tell only that a message is stored.
-func askIndex(ctx context.Context, c *adminclient.Client, b adminclient.Broker, q Query) (*adminext.FindResult, error) {
-	result := &adminext.FindResult{Gaps: []adminext.Gap{{Cause: adminext.Unsupported}}}
-	if q.Topic == "" {
-		return result, nil
-	}
-	brokers := []adminclient.Broker{b}
-	found, err := c.QueryMessages(ctx, brokers, adminclient.KeyQuery{
-		Topic: q.Topic, Key: q.Key, Type: adminclient.ByKey, Begin: q.BeginMs, End: cmp.Or(q.EndMs, math.MaxInt64),
-		Limit: adminext.MaxMatches,
-	})
-	if adminclient.Code(err) == code.NoMessage {
-		var m *adminclient.Message
-		if m, err = c.MessageByID(ctx, brokers, q.Topic, q.Key); err == nil {
-			found = append(found, m)
-		}
-	}
-	if err != nil && adminclient.Code(err) != code.NoMessage {
-		return nil, err
-	}
-	for _, m := range found {
-		result.Matches = append(result.Matches, Match{
-			ID: m.ID(), Topic: m.Topic(), Keys: m.Properties[message.PropKeys], Tag: m.Properties[message.PropTags],
-			State: adminext.Stored, Reason: adminext.NoStates, Place: adminext.Place{
-				StoredIn: m.Topic(), QueueID: m.Record.QueueID(), Offset: m.Record.QueueOffset(),
-				Position: m.Record.PhyOffset(), StoredMs: m.Record.StoreTimestamp(),
-			},
-		})
-	}
-	return result, nil
 }
 
 // addCopies searches by id and without a time range, and adds what other groups have of the matches.

@@ -184,9 +184,15 @@ func TestABrokerWithoutStatesSaysSo(t *testing.T) {
 	s.createTopics(addr, "T", "%RETRY%G")
 	id := s.fail(addr, "k")
 	s.await(Query{Key: "k"}, `^Incomplete: broker-a runs a release that finds only stored messages of a named topic`)
+	s.OK(addr, code.UpdateConsumerOffset, testcluster.Commit("G", "T", 0, 1), nil)
 	for _, key := range []string{"k", "ID-k", id} {
-		s.await(Query{Key: key, Topic: "T"}, `offset 0: this broker does not tell which groups .*\n\nIncomplete`)
+		s.await(Query{Key: key, Topic: "T"},
+			`offset 0: this broker does not tell .*\n    G  unknown  the group's offset is past it.*\n\nIncomplete`)
 	}
+	s.order(addr, "unread")
+	brokers := check.Must(s.admin.TopicBrokers(ctx, "T"))
+	unread := check.Must(Explain(ctx, s.admin, check.Must(s.admin.MessageByID(ctx, brokers, "T", "ID-unread"))))
+	check.Equal(t, "a message after the offset", unread.Groups[0].State, adminext.Stored)
 	check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: s.letters()}, func() {}))
 	_, err := s.admin.OpenDeadLetters(ctx, "G", s.letters())
 	for _, err := range []error{err, s.admin.DismissDeadLetters(ctx, "G", s.letters())} {

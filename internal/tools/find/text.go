@@ -37,6 +37,7 @@ var reasons = map[adminext.Reason]string{
 	adminext.NoIndex:       "the index may lack later copies of it",
 	adminext.Changing:      "its state is changing; search again",
 	adminext.NoOriginal:    "only a retry or a dead letter of it was found",
+	adminext.OffsetPassed:  "the group's offset is past it, so it was consumed, filtered or returned for a retry",
 	adminext.NoStates:      "this broker does not tell which groups have consumed it",
 }
 
