@@ -62,7 +62,8 @@ func TestTerminal(t *testing.T) {
 	c := install(t, 97)
 	check.NoError(t, os.WriteFile(filepath.Join(c.dir, "topics.json"), nil, 0o600))
 	open := func(t *testing.T, shell string) *terminal {
-		if _, err := exec.LookPath(strings.Fields(shell)[0]); err != nil && !strings.HasPrefix(shell, "bash") {
+		name := strings.Fields(shell)[0]
+		if _, err := exec.LookPath(name); err != nil && (name == "zsh" || name == "fish") {
 			t.Skip(err)
 		}
 		return openTerminal(t, c.shell(`PATH="$PWD:$PATH" TERM=xterm NAMESRV_ADDR=`+servers.Names+" exec "+shell))
@@ -75,6 +76,9 @@ func TestTerminal(t *testing.T) {
 		t.Run(shell, func(t *testing.T) { testShellCompletion(t, open(t, shell), setup, servers.Names) })
 	}
 	t.Run("questions", func(t *testing.T) { testQuestions(t, open(t, "bash --norc")) })
+	t.Run("no question in a session of its own, as under ssh -t or docker run -t", func(t *testing.T) {
+		open(t, "mqadmin emptyTopic -c DefaultCluster -t Orders").expect("", "Hid ")
+	})
 }
 
 func testShellCompletion(t *testing.T, term *terminal, setup, nameServer string) {
@@ -106,9 +110,13 @@ func testQuestions(t *testing.T, term *terminal) {
 	term.expect(empty+done, "[y/n]")
 	term.expect("y\r", "Hid 1 messages")
 	term.expect("", "exit=0.")
+	term.expect("sh "+empty+done, "[y/n]")
+	term.expect("n\r", "exit=1.")
 	for _, line := range []string{
-		empty + " --yes", empty + " </dev/null", empty + " >/dev/null", empty + " | cat",
-		"CASTOR_ASSUME_YES=1 " + empty, empty + " & wait $!",
+		empty + " --yes", empty + " </dev/null", empty + " >/dev/null", empty + " | cat", empty + " & wait $!",
+		"echo '" + empty + "' >job; bash job", "sh job", "echo | xargs -o " + empty,
+		// Like sudo, this parent gives its child a foreground group of its own.
+		`ln -s "$BASH" sudo; ./sudo -mc '` + empty + "; exit'",
 	} {
 		check.Equal(t, line+" asks", strings.Contains(term.expect(line+done, "exit=0."), "[y/n]"), false)
 	}

@@ -62,7 +62,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		ctx: ctx, clock: clock.Real{}, out: bufio.NewWriter(stdout), stderr: stderr, getenv: os.Getenv,
 		transport: transport.Conns, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
 		stdin: os.Stdin, terminal: cli.IsTerminal(stdout),
-		ask: cli.Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm,
+		ask: cli.Env{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm,
 	}
 	err = cmp.Or(t.start(args), t.out.Flush())
 	if errors.Is(err, cluster.ErrNoNameServer) {

@@ -47,7 +47,7 @@ var (
 	helpOption     = opt("h", "help", kindFlag, "print this help")
 	namesrvOption  = opt("n", "namesrvAddr", kindText, "name servers, as host:port;host:port (default $NAMESRV_ADDR)")
 	jsonOption     = opt("", "json", kindFlag, "print JSON")
-	yesOption      = opt("", "yes", kindFlag, "do not ask on a terminal")
+	yesOption      = opt("", "yes", kindFlag, "do not ask first")
 	intervalOption = opt("i", "interval", kindInt32, "repeat at this interval in seconds")
 	topicOption    = required("t", "topic", kindName, "topic")
 	keyOption      = required("k", "key", kindName, "key")

@@ -77,21 +77,24 @@ func (e Env) Print(text string) error {
 	return err
 }
 
-// YesVariable, if it is not empty, has the effect of the flag that skips a question.
-const YesVariable = "CASTOR_ASSUME_YES"
-
 // ErrDeclined is the result of a question that was not answered with yes.
 var ErrDeclined = errors.New("nothing was changed")
 
-// Confirm tells what a command is about to destroy and asks whether to go on, if a person is there
-// to answer. Otherwise it returns nil without calling loss. An empty loss needs no question.
+// typedAtShell reports whether an interactive shell has started this process on the terminal fd.
+// Such a shell makes a command the leader of the foreground process group, whereas the commands of
+// a script share the script's group. The leader of a session has no shell above it, as under ssh -t
+// or docker run -t. sudo may give its child a terminal and a group of its own, also in a script.
+func typedAtShell(fd int) bool {
+	foreground, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+	session, _ := unix.Getsid(0)
+	parent, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", os.Getppid())) // Only Linux has the file.
+	return err == nil && foreground == os.Getpid() && session != os.Getpid() && string(parent) != "sudo\n"
+}
+
+// Confirm tells what a command is about to destroy and asks whether to go on, if a person has typed
+// it. Otherwise it returns nil without calling loss. An empty loss needs no question.
 func (e Env) Confirm(ctx context.Context, loss func() string) error {
-	inBackground := func(fd int) bool { // A read would stop the process.
-		group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
-		return err == nil && group != unix.Getpgrp()
-	}
-	attended := IsTerminal(e.Stdin) && IsTerminal(e.Stdout) && IsTerminal(e.Stderr) && !control(e.Stdin, inBackground)
-	if !attended || e.Getenv(YesVariable) != "" {
+	if !control(e.Stdin, typedAtShell) || !IsTerminal(e.Stdout) || !IsTerminal(e.Stderr) {
 		return nil
 	}
 	text := loss()

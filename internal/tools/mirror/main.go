@@ -20,7 +20,7 @@ import (
 func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bool), stdout, stderr io.Writer) error {
 	o, err := parseOptions(args)
 	if err == nil && o.rewind && !o.dryRun && !o.yes {
-		err = cli.Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm(ctx, func() string {
+		err = cli.Env{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm(ctx, func() string {
 			return "The groups lose the progress that they have made at the target, and receive those messages again."
 		})
 	}

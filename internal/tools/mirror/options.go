@@ -126,7 +126,7 @@ func (o *options) flags() *flag.FlagSet {
 	case commandOffsets:
 		fs.BoolVar(&o.dryRun, "dry-run", false, "print the offsets without storing them")
 		fs.BoolVar(&o.rewind, "rewind", false, "disregard the offsets that the groups have at the target")
-		fs.BoolVar(&o.yes, "yes", false, "with -rewind, do not ask on a terminal")
+		fs.BoolVar(&o.yes, "yes", false, "with -rewind, do not ask first")
 	}
 	if o.command != commandCopy {
 		fs.Func("groups", "consumer `groups` separated by commas (default: all)", namesInto(&o.groups))
