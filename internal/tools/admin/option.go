@@ -29,6 +29,7 @@ type option struct {
 	brief       string
 	required    bool
 	valueKey    string // The key of the value, if it differs from the name.
+	exact       bool   // The long name cannot be abbreviated.
 }
 
 func opt(short, long string, kind kind, brief string) option {
@@ -39,6 +40,12 @@ func required(short, long string, kind kind, brief string) option {
 	return option{short: short, long: long, kind: kind, brief: brief, required: true}
 }
 
+// addedFlag is a flag that joins a released command. It has no abbreviations, since those already
+// mean other options or values.
+func addedFlag(long, brief string) option {
+	return option{long: long, kind: kindFlag, brief: brief, exact: true}
+}
+
 func (o option) name() string { return cmp.Or(o.short, o.long) }
 func (o option) key() string  { return cmp.Or(o.valueKey, o.name()) }
 
@@ -47,7 +54,7 @@ var (
 	helpOption     = opt("h", "help", kindFlag, "print this help")
 	namesrvOption  = opt("n", "namesrvAddr", kindText, "name servers, as host:port;host:port (default $NAMESRV_ADDR)")
 	jsonOption     = opt("", "json", kindFlag, "print JSON")
-	yesOption      = opt("", "yes", kindFlag, "do not ask first")
+	yesOption      = addedFlag("yes", "do not ask first")
 	intervalOption = opt("i", "interval", kindInt32, "repeat at this interval in seconds")
 	topicOption    = required("t", "topic", kindName, "topic")
 	keyOption      = required("k", "key", kindName, "key")

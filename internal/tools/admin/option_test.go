@@ -142,6 +142,9 @@ func TestParse(t *testing.T) {
 			"s": "2026-11-29#16:00:00:123"}},
 		{line: "resetOffsetByTime -g G -t T -s yesterday", err: "option -s wants now"},
 		{line: "resetOffsetByTime -g G -t T -s 29.11.2026", err: "option -s wants now"},
+		{line: "resendDeadLetters -g G --o true", want: values{"g": "G", "o": "true"}},
+		{line: "resendDeadLetters -g G --open", want: values{"g": "G", "open": "true"}},
+		{line: "deleteKvConfig -s S -k -y", want: values{"s": "S", "k": "-y"}},
 		{line: "printMsg -t T --subExpression TagA", want: values{"t": "T", "s": "TagA"}},
 		{line: "brokerConsumeStats -b B -l 99999999999", want: values{"b": "B", "l": "99999999999"}},
 	} {

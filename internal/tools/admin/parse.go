@@ -123,7 +123,7 @@ func (p *parser) byLongName(name string) (matches []*option) {
 		if o.long == name {
 			return []*option{o}
 		}
-		if name != "" && strings.HasPrefix(o.long, name) {
+		if name != "" && !o.exact && strings.HasPrefix(o.long, name) {
 			matches = append(matches, o)
 		}
 	}

@@ -17,7 +17,7 @@ func recoveryCommands() []command {
 	group := required("g", "group", kindName, "consumer group")
 	begin := opt("b", "beginTimestamp", kindTime, "only those stored from this time on: "+timeSyntax)
 	end := opt("e", "endTimestamp", kindTime, "only those stored before this time")
-	open := opt("", "open", kindFlag, "only those that were neither resent nor dismissed")
+	open := addedFlag("open", "only those that were neither resent nor dismissed")
 	return []command{{
 		name: "previewResetOffset", brief: "Shows how many messages resetOffsetByTime would skip or replay.",
 		example: "-g billing -t Orders -s -2h",
