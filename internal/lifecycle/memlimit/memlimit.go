@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -36,8 +37,15 @@ func Budget(divisor, ceiling int64) int64 { return min(limit()/divisor, ceiling)
 func Share(divisor int64) int64 { return Budget(divisor, Total()/divisor) }
 
 // ConfigureRuntime sets Go's soft memory limit to three quarters of the limit, which leaves the
-// rest to the page cache. It does nothing if there is no limit or GOMEMLIMIT is set.
+// rest to the page cache. It sets none if there is no limit or GOMEMLIMIT is set.
+//
+// It also makes the samples of the heap profile rarer, unless GODEBUG has chosen their rate. Each
+// sampled stack touches a page of the runtime's table, which an idle server would keep.
 func ConfigureRuntime() {
+	const goRate, rate = 512 << 10, 4 << 20
+	if runtime.MemProfileRate == goRate {
+		runtime.MemProfileRate = rate
+	}
 	if n := limit(); n != unlimited && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(n / 4 * 3)
 	}

@@ -2,6 +2,7 @@ package memlimit
 
 import (
 	"math"
+	"runtime"
 	"runtime/debug"
 	"testing"
 	"testing/fstest"
@@ -55,6 +56,17 @@ func TestShareHeedsTheLimitAndTheMachine(t *testing.T) {
 		limit = func() int64 { return n }
 		if got := Share(4); got != want {
 			t.Errorf("a limit of %d: got %d, want %d", n, got, want)
+		}
+	}
+}
+
+func TestHeapIsSampledSparselyUnlessARateWasChosen(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer func(rate int) { runtime.MemProfileRate = rate }(runtime.MemProfileRate)
+	for before, want := range map[int]int{512 << 10: 4 << 20, 0: 0, 64 << 10: 64 << 10} {
+		runtime.MemProfileRate = before
+		if ConfigureRuntime(); runtime.MemProfileRate != want {
+			t.Errorf("the rate %d became %d, want %d", before, runtime.MemProfileRate, want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock/localzone"
@@ -25,11 +26,16 @@ const (
 // ErrNoZone is the error for a local time in an unknown zone.
 var ErrNoZone = errors.New("the local time zone is unknown")
 
+// The patterns are compiled when they are used, so that servers do not hold them.
 var (
-	relativePattern = regexp.MustCompile(`^(?:now)?([+-]?)(?:(\d{1,4})d)?(\d[\d.hms]*[hms])?( ago)?$`)
-	isoPattern      = regexp.MustCompile(
+	relativePattern = lazyPattern(`^(?:now)?([+-]?)(?:(\d{1,4})d)?(\d[\d.hms]*[hms])?( ago)?$`)
+	isoPattern      = lazyPattern(
 		`^(\d{4}-\d\d-\d\d)(?:[t ](\d\d:\d\d)(:\d\d(?:[.,]\d+)?)? ?(z|[+-]\d\d(?::?\d\d)?)?)?$`)
 )
+
+func lazyPattern(text string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
+}
 
 // ParseTime reads "now", a date or a time of ISO 8601, a duration such as 15m, -2d12h or +30s, or
 // Unix milliseconds. A time without an offset is in zone, which is nil if it is unknown.
@@ -44,7 +50,7 @@ func ParseTime(text string, now time.Time, zone *time.Location, unsigned Directi
 		}
 		return time.UnixMilli(int64(ms)), nil
 	}
-	if m := relativePattern.FindStringSubmatch(s); m != nil && m[2]+m[3] != "" && (m[1] == "" || m[4] == "") {
+	if m := relativePattern().FindStringSubmatch(s); m != nil && m[2]+m[3] != "" && (m[1] == "" || m[4] == "") {
 		days, _ := strconv.Atoi(m[2])
 		if d, err := time.ParseDuration(fmt.Sprint(days*24, "h", m[3])); err == nil {
 			if m[1] == "-" || m[4] != "" {
@@ -55,7 +61,7 @@ func ParseTime(text string, now time.Time, zone *time.Location, unsigned Directi
 			return now.Add(d * time.Duration(unsigned)), nil
 		}
 	}
-	if m := isoPattern.FindStringSubmatch(strings.ToLower(s)); m != nil {
+	if m := isoPattern().FindStringSubmatch(strings.ToLower(s)); m != nil {
 		return parseISO(m[1], m[2]+m[3], m[4], zone)
 	}
 	return time.Time{}, fmt.Errorf("%q is not a time such as 2026-03-01T08:30:00Z, 2026-03-01, 15m or now", text)
