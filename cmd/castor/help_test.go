@@ -84,7 +84,7 @@ func TestCompletion(t *testing.T) {
 		"broker -c ": "files", "bundle -o ": "files", "status -j": "-json", "version ": "",
 		"mqadmin topicR": "topicRoute", "admin help topicR": "topicRoute", "mqadmin TOPICROUTE --l": "--list",
 		"mqadmin deleteSubGroup -n=h2 -g ": "group.h2", "mqadmin deleteTopic -t T -c ": "cluster.",
-		"mqadmin updateTopicList -f ": "files",
+		"mqadmin updateTopicList -f ": "files", `consume -n a|b topic.a\|`: "topic.a|b",
 	} {
 		candidates, ok := program().Complete(t.Context(), strings.Split(line, " "), lookup)
 		var got []string

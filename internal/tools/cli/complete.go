@@ -100,7 +100,8 @@ func (c *Command) Complete(ctx context.Context, words []string, lookup Lookup) (
 	} else if at.pending != nil {
 		return nil, false
 	}
-	return slices.DeleteFunc(all, func(c Candidate) bool { return !strings.HasPrefix(c.Word, words[last]) }), true
+	typed := strings.ReplaceAll(words[last], `\`, "") // The shells escape the | of a name.
+	return slices.DeleteFunc(all, func(c Candidate) bool { return !strings.HasPrefix(c.Word, typed) }), true
 }
 
 // resolveForCompletion is Resolve, but also enters commands with their own help, and passes "help".
