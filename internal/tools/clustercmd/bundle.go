@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"path"
 	"regexp"
@@ -20,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -49,7 +51,7 @@ type server struct {
 
 func defineBundle(flags *flag.FlagSet) func(context.Context, *tool) error {
 	o := statusFlags(flags)
-	output := flags.String("o", "", "the `file` to create (default castor-bundle-TIME.tar.gz)")
+	output := flags.String("o", "", "the `file` to create, or - for standard output (default castor-bundle-TIME.tar.gz)")
 	cpuTime := flags.Duration("cpu", 5*time.Second, "duration of the processor profiles; 0 leaves them out")
 	return func(ctx context.Context, t *tool) error {
 		if *cpuTime < 0 || *cpuTime > diagnostics.MaxCPUTime {
@@ -59,25 +61,47 @@ func defineBundle(flags *flag.FlagSet) func(context.Context, *tool) error {
 			client: t.client, cpuTime: *cpuTime, root: "castor-bundle-" + time.Now().UTC().Format("20060102T150405Z"),
 			missing: map[absence][]string{},
 		}
+		if *output == "-" {
+			if cli.IsTerminal(t.Stdout) {
+				return errors.New("-o - writes an archive, but standard output is a terminal")
+			}
+			return b.write(ctx, t, *o, t.Stdout)
+		}
 		f, err := os.OpenFile(cmp.Or(*output, b.root+".tar.gz"), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return err
 		}
-		compressed := gzip.NewWriter(f)
-		b.archive = tar.NewWriter(compressed)
-		s, err := t.status(ctx, *o)
-		answered := err == nil && b.collect(ctx, s)
-		if err := cmp.Or(err, ctx.Err(), b.err, b.archive.Close(), compressed.Close(), f.Close()); err != nil {
+		switch err = cmp.Or(b.write(ctx, t, *o, f), f.Close()); {
+		case errors.Is(err, errNoAnswer):
+			return fmt.Errorf("%s: %w", f.Name(), err)
+		case err != nil:
 			return errors.Join(err, os.Remove(f.Name()))
-		}
-		if len(b.missing) > 0 {
-			t.Notef("Not collected:\n  %s", strings.Join(b.missingLines(), "\n  "))
-		}
-		if !answered {
-			return fmt.Errorf("no server has answered, so %s has only the status", f.Name())
 		}
 		return t.Print(fmt.Sprintf("Wrote %s, with %s.\n", f.Name(), count(b.files, "file")))
 	}
+}
+
+var errNoAnswer = errors.New("no server has answered, so the archive has only the status")
+
+// write writes the archive, and tells what it lacks.
+func (b *bundle) write(ctx context.Context, t *tool, o adminclient.StatusOptions, w io.Writer) error {
+	s, err := t.status(ctx, o)
+	if err != nil {
+		return err
+	}
+	compressed := gzip.NewWriter(w)
+	b.archive = tar.NewWriter(compressed)
+	answered := b.collect(ctx, s)
+	if err := cmp.Or(ctx.Err(), b.err, b.archive.Close(), compressed.Close()); err != nil {
+		return err
+	}
+	if len(b.missing) > 0 {
+		t.Notef("Not collected:\n  %s", strings.Join(b.missingLines(), "\n  "))
+	}
+	if !answered {
+		return errNoAnswer
+	}
+	return nil
 }
 
 // collect fills the archive, and reports whether any server has contributed to it.

@@ -4,7 +4,9 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path"
@@ -130,4 +132,30 @@ func TestSecretsOfApacheServersAreMasked(t *testing.T) {
 	if got := string(redact(configText(config))); strings.Contains(got, "X") || !strings.Contains(got, "k=v") {
 		t.Error(got)
 	}
+}
+
+func TestSecretsWithOddCharactersAreMasked(t *testing.T) {
+	urls := []string{
+		"http://u:X@X@h", "http://u:X/X@h/b", "http://u:X?X@h", "http://h/?a=X@X&t=X", `http://u:X"X@h`, "http://X@h",
+	}
+	texts := []string{`warn	the argument "X" is ignored, as in Java`, `{"msg":"the argument \"X\" is ignored, as"}`}
+	for _, url := range urls {
+		texts = append(texts, fmt.Sprintf(`{"error":%q,"k":"v"}`, fmt.Sprintf("Get %q: refused", url)))
+	}
+	for _, value := range append(urls, "u:X@h:4317", "http://u:X X@h") {
+		texts = append(texts, string(configText(map[string]string{"endpoint": value})))
+	}
+	for _, text := range texts {
+		got := redact([]byte(text))
+		if bytes.Contains(got, []byte("X")) || json.Valid(got) != json.Valid([]byte(text)) {
+			t.Errorf("%s became %s", text, got)
+		}
+	}
+	const harmless = `{"url":"http://h/b","client":"10.0.0.1@4711"}`
+	check.Equal(t, "other text", string(redact([]byte(harmless))), harmless)
+}
+
+func testBundleToStandardOutput(t *testing.T, s *shell) {
+	archive := tar.NewReader(check.Must(gzip.NewReader(strings.NewReader(s.ok("bundle -cpu 0 -o -", "")))))
+	check.Equal(t, "the first file", path.Base(check.Must(archive.Next()).Name), "status.json")
 }

@@ -3,6 +3,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -58,7 +59,7 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
 		nameServers, run := cli.NameServerFlag(flags), define(flags)
 		operands, err := cli.ParseOperands(flags, args, c.Operands)
-		if err != nil {
+		if err = cmp.Or(err, refuseEmpty(flags)); err != nil {
 			return err
 		}
 		client, closeAll, err := env.Connect(*nameServers)
@@ -73,6 +74,17 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 		return run(ctx, t)
 	}
 	return c
+}
+
+// refuseEmpty fails for a text flag with an empty value, which would count as not given. That of -n
+// falls back to the environment, as in mqadmin.
+func refuseEmpty(flags *flag.FlagSet) (err error) {
+	flags.Visit(func(f *flag.Flag) {
+		if value, ok := f.Value.(flag.Getter); ok && value.Get() == "" && f.Name != "n" {
+			err = fmt.Errorf("-%s has an empty value; give one, or leave the flag out", f.Name)
+		}
+	})
+	return err
 }
 
 // missingTopic says that a topic does not exist, and suggests another.

@@ -37,6 +37,7 @@ type producer struct {
 	queues    []adminclient.Queue
 	unordered int  // The index of the queue for lines without an ordering key.
 	creating  bool // The topic has no route yet.
+	compacted bool // Each key must keep to one queue.
 	warned    map[string]bool
 }
 
@@ -144,6 +145,10 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 	case missing:
 		p.creating = true
 		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx, p.operand))
+	case len(p.queues) > 1:
+		// A user who may only send is refused here, and gives an ordering key instead.
+		config, err := p.client.TopicMapping(ctx, p.queues[0].Addr, p.operand)
+		p.compacted = err == nil && rocketmq.IsCompacted(config.Attributes)
 	}
 	p.unordered = rand.IntN(len(p.queues))
 	return nil
@@ -180,8 +185,11 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 			p.Notef("warning: the property %s is left out, since it belongs to one stored message", name)
 		}
 	}
-	i := p.unordered
-	if key := d.Properties[message.PropShardingKey]; key != "" {
+	i, key := p.unordered, d.Properties[message.PropShardingKey]
+	if key == "" && p.compacted {
+		key = d.Properties[message.PropKeys]
+	}
+	if key != "" {
 		i = int(rocketmq.QueueOfGroup(key, int32(len(p.queues))))
 	}
 	err = p.client.Deliver(ctx, &p.queues[i], d.Outgoing)

@@ -133,6 +133,31 @@ func TestPipes(t *testing.T) {
 	step("closed pipe", testClosedPipe)
 	step("find", testFind)
 	step("dead letters", testDeadLetters)
+	step("compacted topic", testCompactedTopic)
+	step("empty values", testEmptyValues)
+	step("bundle", testBundleToStandardOutput)
+}
+
+func testCompactedTopic(t *testing.T, s *shell) {
+	s.mqadmin("updateTopic -c DefaultCluster -t State -a +cleanup.policy=COMPACTION")
+	s.mqadmin("topicRoute -t State")
+	s.ok("produce State -key k -ordering-key k", "as over gRPC")
+	for range 6 {
+		s.ok("produce State -key k", "newer")
+	}
+	lines := s.lines("State")
+	check.Equal(t, "messages", len(lines), 7)
+	for _, l := range lines {
+		check.Equal(t, "the queue of the key", l.Queue, lines[0].Queue)
+	}
+}
+
+// A variable that a script has not set must not widen what a command reads.
+func testEmptyValues(_ *testing.T, s *shell) {
+	for _, name := range []string{"from", "until", "group", "g", "tag"} {
+		s.fails("consume Plain -"+name+"=", "", "-"+name+" has an empty value")
+	}
+	s.fails("find k -topic=", "", "-topic has an empty value")
 }
 
 func testPlainLines(t *testing.T, s *shell) {
