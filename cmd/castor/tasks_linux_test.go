@@ -190,6 +190,11 @@ func TestSizingCalculation(t *testing.T) {
 		{"hours=72", "hours=720", " 15 (rate 2, disk 15, network 1)"},
 		{"link_mbit=10000", "link_mbit=1000", " 4 (rate 2, disk 2, network 4)"},
 		{"disk_gib=2000", "disk_gib=10", "must be at least 16"},
+		{"rate=5000", "rate=5,000", "plain numbers"},
+		{"hours=72", "hours=3d", "plain numbers"},
+		{"link_mbit=10000", "link_mbit=0", "above 0"},
+		{"peak=30000", "peak=100", "rate is at most peak"},
+		{"popping=1", "popping=5", "popping at most readers"},
 	} {
 		if out, _ := calculate(t, c.old, c.new); !strings.Contains(out, c.want) {
 			t.Errorf("with %s, want %q in:\n%s", c.new, c.want, out)
