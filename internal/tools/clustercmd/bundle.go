@@ -209,7 +209,8 @@ func (b *bundle) add(name string, data []byte, err error) {
 		b.missing[a] = append(b.missing[a], file)
 		return
 	}
-	h := &tar.Header{Name: path.Join(b.root, name), Mode: 0o600, Size: int64(len(data)), ModTime: time.Now()}
+	now := time.Now().Truncate(time.Second) // The archive would round it, possibly into the future.
+	h := &tar.Header{Name: path.Join(b.root, name), Mode: 0o600, Size: int64(len(data)), ModTime: now}
 	if err = b.archive.WriteHeader(h); err == nil {
 		_, err = b.archive.Write(data)
 	}

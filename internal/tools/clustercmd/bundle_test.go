@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -122,9 +123,19 @@ func TestBundle(t *testing.T) {
 			t.Errorf("%s: missing.txt is %s", dir, files["missing.txt"])
 		}
 	}
+	testUserWhoMayOnlySubscribe(t, s, master)
 	s.Kill(s.Brokers[1])
 	s.Ended(s.Brokers[1])
 	check.Equal(t, "a dead server", strings.Contains(s.bundle("-cpu 0")["missing.txt"], folders[3]+": "), true)
+}
+
+func testUserWhoMayOnlySubscribe(t *testing.T, s *shell, master string) {
+	s.OK(master, code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:alice"}, []byte(`{"subject":"User:alice",
+		"policies":[{"entries":[{"resource":"Topic:T","actions":["Sub"],"decision":"Allow"},
+		{"resource":"Group:g","actions":["Sub"],"decision":"Allow"}]}]}`))
+	_, stdout, stderr := s.run("consume T -group g", "")
+	check.Equal(t, "the message", stdout, "PLANTED-body\n")
+	check.Equal(t, "a warning in "+stderr, strings.Contains(stderr, "whether the group g has running consumers"), true)
 }
 
 func TestSecretsOfApacheServersAreMasked(t *testing.T) {
@@ -157,5 +168,7 @@ func TestSecretsWithOddCharactersAreMasked(t *testing.T) {
 
 func testBundleToStandardOutput(t *testing.T, s *shell) {
 	archive := tar.NewReader(check.Must(gzip.NewReader(strings.NewReader(s.ok("bundle -cpu 0 -o -", "")))))
-	check.Equal(t, "the first file", path.Base(check.Must(archive.Next()).Name), "status.json")
+	h := check.Must(archive.Next())
+	check.Equal(t, "the first file", path.Base(h.Name), "status.json")
+	check.Equal(t, "a time in the future, of which tar warns", h.ModTime.After(time.Now()), false)
 }

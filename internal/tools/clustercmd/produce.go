@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/text/encoding/unicode"
@@ -35,9 +36,9 @@ type producer struct {
 	zone     *time.Location
 
 	queues    []adminclient.Queue
-	unordered int  // The index of the queue for lines without an ordering key.
-	creating  bool // The topic has no route yet.
-	compacted bool // Each key must keep to one queue.
+	unordered int         // The index of the queue for lines without an ordering key.
+	creating  bool        // The topic has no route yet.
+	compacted func() bool // Each key must keep to one queue.
 	warned    map[string]bool
 }
 
@@ -145,12 +146,12 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 	case missing:
 		p.creating = true
 		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx, p.operand))
-	case len(p.queues) > 1:
-		// A user who may only send is refused here, and gives an ordering key instead.
-		config, err := p.client.TopicMapping(ctx, p.queues[0].Addr, p.operand)
-		p.compacted = err == nil && rocketmq.IsCompacted(config.Attributes)
 	}
 	p.unordered = rand.IntN(len(p.queues))
+	p.compacted = sync.OnceValue(func() bool { // A user who may only send is refused.
+		config, err := p.client.TopicMapping(ctx, p.queues[0].Addr, p.operand)
+		return err == nil && rocketmq.IsCompacted(config.Attributes)
+	})
 	return nil
 }
 
@@ -186,8 +187,8 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 		}
 	}
 	i, key := p.unordered, d.Properties[message.PropShardingKey]
-	if key == "" && p.compacted {
-		key = d.Properties[message.PropKeys]
+	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
+		key = keys
 	}
 	if key != "" {
 		i = int(rocketmq.QueueOfGroup(key, int32(len(p.queues))))

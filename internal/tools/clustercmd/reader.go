@@ -73,7 +73,10 @@ func (r *reader) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if members, err := r.client.Consumers(ctx, brokers, r.group); err == nil && len(members.ConnectionSet) > 0 {
+	switch members, err := r.client.Consumers(ctx, brokers, r.group); {
+	case adminclient.Code(err) == code.NoPermission:
+		r.notef("warning: it is unknown whether the group %s has running consumers: %v", r.group, err)
+	case err == nil && len(members.ConnectionSet) > 0:
 		return fmt.Errorf("the group %s has running consumers, which own its offsets; leave out -group", r.group)
 	}
 	return nil
