@@ -93,6 +93,9 @@ func (s *survey) findInNameServers(f *findings) {
 
 func (s *survey) findInControllers(f *findings) {
 	for _, v := range s.controllers {
+		if !s.isMember(v.Addr) { // A broker's controllerAddr may still name one that was replaced.
+			continue
+		}
 		if v.Err != nil {
 			f.add(adminext.ProcessDown, v.Addr, "", 0)
 		} else if v.ControllerLeaderAddress == "" {

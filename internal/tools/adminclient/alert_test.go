@@ -355,3 +355,11 @@ func TestSecondQuorumThatIsSilentIsListed(t *testing.T) {
 	w.info["b3"]["controllers"], w.down = "x1;x2", []string{"x1", "x2"}
 	check.Equal(t, "alerts", brief(w.status(t)), "ControllersHaveNoLeader x1, x2; ProcessDown x1; ProcessDown x2")
 }
+
+func TestControllerThatHasLeftItsQuorumIsNotMissed(t *testing.T) {
+	w := newWatched()
+	w.config, w.down = "enableControllerMode=true\ncontrollerAddr=c1;c2;replaced\n", []string{"replaced"}
+	check.Equal(t, "alerts", brief(w.status(t)), "")
+	w.down = append(w.down, "c3")
+	check.Equal(t, "with its successor down", brief(w.status(t)), "ProcessDown c3")
+}

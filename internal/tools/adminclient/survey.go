@@ -88,7 +88,8 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	} else {
 		s.controllers = c.askGivenControllers(ctx, o.Controllers)
 	}
-	s.quorums = s.withSilentQuorums(groupQuorums(s.controllers))
+	s.quorums = groupQuorums(s.controllers)
+	s.addSilentQuorums()
 	req := request{Code: code.ControllerGetSyncStateData, Header: allGroups{o.Cluster}, Body: fastjson.Marshal(names)}
 	cluster.Parallel(s.quorums, func(_ int, q *quorumReport) {
 		if q.Leader == "" {
@@ -184,22 +185,23 @@ func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport, ale
 	})
 }
 
-// withSilentQuorums adds the quorums that brokers name and of which no member answers.
-func (s *survey) withSilentQuorums(quorums []*quorumReport) []*quorumReport {
-	isListed := func(addr string) bool {
-		return slices.ContainsFunc(quorums, func(q *quorumReport) bool {
-			return slices.ContainsFunc(q.Members, func(m ControllerStatus) bool { return m.Addr == addr })
-		})
-	}
+// isMember reports whether a quorum lists the controller at addr.
+func (s *survey) isMember(addr string) bool {
+	return slices.ContainsFunc(s.quorums, func(q *quorumReport) bool {
+		return slices.ContainsFunc(q.Members, func(m ControllerStatus) bool { return m.Addr == addr })
+	})
+}
+
+// addSilentQuorums adds the quorums that brokers name and of which no member answers.
+func (s *survey) addSilentQuorums() {
 	for _, b := range s.brokers {
 		own := slices.DeleteFunc(slices.Clone(s.controllers), func(v cluster.Controller) bool {
 			return !slices.Contains(b.controllers, v.Addr)
 		})
-		if !slices.ContainsFunc(own, func(v cluster.Controller) bool { return v.Err == nil || isListed(v.Addr) }) {
-			quorums = append(quorums, groupQuorums(own)...)
+		if !slices.ContainsFunc(own, func(v cluster.Controller) bool { return v.Err == nil || s.isMember(v.Addr) }) {
+			s.quorums = append(s.quorums, groupQuorums(own)...)
 		}
 	}
-	return quorums
 }
 
 // groupQuorums sorts controllers into quorums, preferring a leader's member list to a follower's.
