@@ -40,6 +40,10 @@ func (s *Server) deleteKV(r *remoting.Request, h *header.DeleteKVConfigRequest) 
 	if h.Namespace == drainNamespace {
 		return errDrainNamespace
 	}
+	if h.Namespace == routeext.DepartedNamespace {
+		s.roster.departed.forget(h.Key)
+		s.roster.changed.Send()
+	}
 	if err := s.kv.delete(h.Namespace, h.Key); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@
 // All in Server.Run's group: the remoting server, one worker for registrations (so that those of a broker are applied in the
 // order they came in), one for liveness, one for administration (which alone changes the configuration), the scan
 // for silent brokers, the departures of closed connections, the sender of notifications, and the
-// writer of the list of groups (roster.go).
+// writer of the lists of groups and of departed brokers (roster.go).
 //
 // # Formats
 //

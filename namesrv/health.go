@@ -28,7 +28,7 @@ type departedBrokers struct {
 
 type departure struct {
 	routeext.Departure
-	at time.Time
+	At time.Time `json:"at"`
 }
 
 func (d *departedBrokers) observe(e Event, now time.Time) {
@@ -38,12 +38,26 @@ func (d *departedBrokers) observe(e Event, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.list = slices.DeleteFunc(d.list, func(old departure) bool {
-		return old.Addr == e.Addr || old.Name == e.Name && old.ID == e.ID
+		return old.Addr == e.Addr && e.Addr != "" || old.Name == e.Name && old.ID == e.ID
 	})
 	if !e.Joined && slices.Contains([]Reason{ReasonUnregistered, ReasonClosed, ReasonExpired}, e.Reason) {
 		left := routeext.Departure{Cluster: e.Cluster, Name: e.Name, ID: e.ID, Addr: e.Addr}
 		d.list = append(d.list[max(0, len(d.list)+1-maxDepartures):], departure{left, now})
 	}
+}
+
+// forget drops the brokers of a group.
+func (d *departedBrokers) forget(name string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.list = slices.DeleteFunc(d.list, func(old departure) bool { return old.Name == name })
+}
+
+// snapshot returns a copy of the list.
+func (d *departedBrokers) snapshot() []departure {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.list)
 }
 
 // recent forgets the brokers of the retired groups, and returns the others of the last day.
@@ -52,7 +66,7 @@ func (d *departedBrokers) recent(retired map[string]string, now time.Time) (list
 	defer d.mu.Unlock()
 	d.list = slices.DeleteFunc(d.list, func(old departure) bool {
 		_, isRetired := retired[old.Name]
-		return isRetired || now.Sub(old.at) > departureMemory
+		return isRetired || now.Sub(old.At) > departureMemory
 	})
 	for _, old := range d.list {
 		list = append(list, old.Departure)
@@ -65,12 +79,11 @@ func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 	if _, asked := r.Ext(routeext.HealthField); !asked {
 		return nil, nil
 	}
-	health := routeext.Health{
-		Version: version.Castor, Departed: l.departed.recent(l.kv.namespace(routeext.RetiredNamespace), l.clock.Now()),
-	}
-	if err := l.ready(); err != nil {
+	health := routeext.Health{Version: version.Castor}
+	if err := l.ready(); err != nil { // The end of its wait adds departures.
 		health.NotReady = err.Error()
 	}
+	health.Departed = l.roster.departed.recent(l.kv.namespace(routeext.RetiredNamespace), l.clock.Now())
 	if l.name != "" { // The main addresses belong to another network.
 		for i := range health.Departed {
 			health.Departed[i].Addr = ""

@@ -11,6 +11,8 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/telemetry/version"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -39,7 +41,7 @@ func TestHealthNamesTheBrokersThatHaveLeft(t *testing.T) {
 	f.ok(code.PutKVConfig,
 		&header.PutKVConfigRequest{Namespace: routeext.RetiredNamespace, Key: "retired", Value: "C"}, nil)
 	check.Equal(t, "departed", fmt.Sprint(f.health().Departed), "[{C gone 0 gone:1}]")
-	check.Equal(t, "after a day", len(f.departed.recent(nil, clk.Now().Add(departureMemory+time.Second))), 0)
+	check.Equal(t, "after a day", len(f.roster.departed.recent(nil, clk.Now().Add(departureMemory+time.Second))), 0)
 }
 
 func TestDeparturesAreBounded(t *testing.T) {
@@ -49,4 +51,29 @@ func TestDeparturesAreBounded(t *testing.T) {
 	}
 	list := d.recent(nil, time.Time{})
 	check.Equal(t, "kept", fmt.Sprint(len(list), " from ", list[0].Name), "256 from 256")
+}
+
+func TestDeparturesOutlastARestartUntilTheyAreDeleted(t *testing.T) {
+	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
+	opts := Options{FS: vfs.NewMem(clock.Real{}), Clock: clk}
+	lasting := remoting.NewClient(nil, nil) // Its broker ends while the name server is down.
+	defer lasting.Close()
+	t.Run("first run", func(t *testing.T) {
+		f := startOn(t, opts, withProbes)
+		lost := f.newClient()
+		f.register(lasting, "unseen", 0, "unseen:1")
+		f.register(lost, "gone", 0, "gone:1")
+		lost.Close()
+		check.Eventually(t, "the departure is stored", func() bool {
+			text, _ := opts.FS.ReadFile("/home/namesrv/kvConfig.json.departed")
+			return strings.Contains(string(text), "gone:1")
+		})
+		awaitRoster(t, opts.FS, `["unseen"]`)
+	})
+	f := startOn(t, opts, withProbes)
+	check.Equal(t, "after the restart", fmt.Sprint(f.health().Departed), "[{C gone 0 gone:1}]")
+	clk.Advance(rosterWait)
+	check.Equal(t, "after the wait", fmt.Sprint(f.health().Departed), "[{C gone 0 gone:1} { unseen 0 }]")
+	f.ok(code.DeleteKVConfig, &header.DeleteKVConfigRequest{Namespace: "CASTOR_DEPARTED_BROKERS", Key: "gone"}, nil)
+	check.Equal(t, "after the deletion", fmt.Sprint(f.health().Departed), "[{ unseen 0 }]")
 }

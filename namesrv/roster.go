@@ -28,18 +28,26 @@ const (
 	rosterPeriod = 10 * time.Second
 	// rosterSuffix follows kvConfigPath in the name of the file, which holds a JSON list.
 	rosterSuffix = ".groups"
+	// departedSuffix does the same for the brokers that have left.
+	departedSuffix = ".departed"
 )
 
 // roster keeps the names of the registered groups in a file. After a restart the server is not
 // ready until they have returned, so that a load balancer sends no client to incomplete routes.
+// A second file keeps the brokers that have left, so that a restart does not end their alerts.
 type roster struct {
 	fs      vfs.FS
 	clock   clock.Clock
 	log     *zap.Logger
-	path    string // Empty if the server has no probes. Nothing is stored then.
+	path    string // kvConfigPath. Empty if the server has no probes; nothing is stored then.
 	started time.Time
 	changed lifecycle.Signal
-	stored  []string // The content of the file. Only run uses it.
+
+	departed departedBrokers
+
+	// The contents of the files. Only run uses them.
+	stored         []string
+	storedDeparted []departure
 
 	mu      sync.Mutex
 	present map[string]*Broker
@@ -54,17 +62,26 @@ func openRoster(cfg *conf.Namesrv, opts Options) *roster {
 	if cfg.HealthPort == 0 && cfg.MetricsExporterType != "PROM" {
 		return r
 	}
-	r.path = cfg.KvConfigPath + rosterSuffix
-	text, err := r.fs.ReadFile(r.path)
-	if err == nil {
-		err = json.Unmarshal(text, &r.stored)
-	}
-	if err == nil {
+	r.path = cfg.KvConfigPath
+	if r.load(rosterSuffix, &r.stored, "readiness does not wait for the groups of the last run") {
 		r.awaited = slices.Clone(r.stored)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		r.log.Warn("readiness does not wait for the groups of the last run", zap.String("file", r.path), zap.Error(err))
+	}
+	if r.load(departedSuffix, &r.storedDeparted, "the status does not miss the brokers that left in the last run") {
+		r.departed.list = slices.Clone(r.storedDeparted)
 	}
 	return r
+}
+
+// load reports whether it has read a file. It logs the warning unless the file is missing.
+func (r *roster) load(suffix string, into any, warning string) bool {
+	text, err := r.fs.ReadFile(r.path + suffix)
+	if err == nil {
+		err = json.Unmarshal(text, into)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		r.log.Warn(warning, zap.String("file", r.path+suffix), zap.Error(err))
+	}
+	return err == nil
 }
 
 // observe takes note of the registered groups whose routes have an id 0. Producers skip the others,
@@ -85,6 +102,9 @@ func (r *roster) groups() (present, awaited []string) {
 	defer r.mu.Unlock()
 	if len(r.awaited) > 0 && r.clock.Now().Sub(r.started) >= rosterWait {
 		r.log.Warn("readiness no longer waits for groups that have not returned", zap.Strings("groups", r.awaited))
+		for _, name := range r.awaited {
+			r.departed.observe(Event{Reason: ReasonExpired, Name: name, ID: masterID}, r.clock.Now())
+		}
 		r.awaited = nil
 	}
 	return slices.Collect(maps.Keys(r.present)), slices.Clone(r.awaited)
@@ -107,11 +127,12 @@ func (r *roster) run(ctx context.Context) error {
 	for range lifecycle.Ticks(ctx, r.clock, rosterPeriod, r.changed) {
 		names := slices.Concat(r.groups())
 		slices.Sort(names)
-		// A shutdown closes the connections of brokers that have not left.
-		if ctx.Err() != nil || slices.Equal(names, r.stored) {
+		departed := r.departed.snapshot()
+		if ctx.Err() != nil { // A shutdown closes the connections of brokers that have not left.
 			continue
 		}
-		err := r.store(names)
+		err := errors.Join(
+			storeList(r, departedSuffix, departed, &r.storedDeparted), storeList(r, rosterSuffix, names, &r.stored))
 		if err != nil && !failing {
 			r.log.Warn("after a restart, readiness will not wait for the present groups", zap.Error(err))
 		}
@@ -120,17 +141,21 @@ func (r *roster) run(ctx context.Context) error {
 	return nil
 }
 
-func (r *roster) store(names []string) error {
-	text, err := json.Marshal(names)
+// storeList writes a list unless the file has it already.
+func storeList[T comparable](r *roster, suffix string, list []T, stored *[]T) error {
+	if slices.Equal(list, *stored) {
+		return nil
+	}
+	text, err := json.Marshal(list)
 	if err != nil {
 		return err
 	}
 	if err := r.fs.MkdirAll(filepath.Dir(r.path)); err != nil {
 		return err
 	}
-	if err := r.fs.WriteFileAtomic(r.path, text); err != nil {
+	if err := r.fs.WriteFileAtomic(r.path+suffix, text); err != nil {
 		return err
 	}
-	r.stored = names
+	*stored = list
 	return nil
 }

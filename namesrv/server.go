@@ -47,18 +47,17 @@ type Options struct {
 
 // Server is a name server.
 type Server struct {
-	log      *zap.Logger
-	clock    clock.Clock
-	fs       vfs.FS
-	cfg      atomic.Pointer[conf.Namesrv]
-	editor   conf.Editor[conf.Namesrv, *conf.Namesrv]
-	kv       *kvStore
-	view     view
-	warmup   *warmup
-	roster   *roster
-	departed departedBrokers
-	metrics  *metrics
-	started  time.Time
+	log     *zap.Logger
+	clock   clock.Clock
+	fs      vfs.FS
+	cfg     atomic.Pointer[conf.Namesrv]
+	editor  conf.Editor[conf.Namesrv, *conf.Namesrv]
+	kv      *kvStore
+	view    view
+	warmup  *warmup
+	roster  *roster
+	metrics *metrics
+	started time.Time
 
 	listeners []*listener // listenPort comes first.
 
@@ -188,7 +187,8 @@ func (s *Server) publish(fx *Effects) {
 }
 
 func (s *Server) record(e Event) {
-	s.departed.observe(e, s.clock.Now())
+	s.roster.departed.observe(e, s.clock.Now())
+	s.roster.changed.Send()
 	what := "broker left"
 	if e.Joined {
 		what = "broker joined"
