@@ -102,3 +102,26 @@ func TestAlertsAreNotShownToTenants(t *testing.T) {
 	mirror.ok(code.ReportMirror, nil, `{"instance":"x"}`)
 	check.Equal(t, "conditions", root.conditions(), "CastorDeadLetters secret-group")
 }
+
+func TestTopicThatAGroupHasLeftIsNoLag(t *testing.T) {
+	t.Parallel()
+	b, clk := startLagging(t, nil)
+	clk.offsetMs.Store((11 * time.Minute).Milliseconds())
+	check.Equal(t, "while subscribed", b.client.conditions(), "CastorConsumerLagging G T")
+	b.client.beat(consumerBeat("c", "G", "Other"))
+	check.Equal(t, "with another subscription", b.client.conditions(), "")
+	b.connect().beat(consumerBeat("d", "G", "T"))
+	b.client.beat(consumerBeat("c", "G", "Other"))
+	check.Equal(t, "while the members disagree", b.client.conditions(), "CastorConsumerLagging G T")
+}
+
+func TestReaderOfTheClusterCannotSpeakForAProxy(t *testing.T) {
+	t.Parallel()
+	root := startBroker(t, secured(nil)).login("root")
+	monitor := root.addUser("monitor")
+	root.setRule("monitor", "Allow", "Get", "Cluster:DefaultCluster")
+	const stop = `{"host":"h","port":1,"stopped":true}`
+	monitor.ok(code.ListProxies, nil, nil)
+	monitor.refused(code.AnnounceProxy, nil, stop, code.NoPermission, "servers of the cluster")
+	root.ok(code.AnnounceProxy, nil, stop)
+}

@@ -1,7 +1,6 @@
 package proxy_test
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -26,19 +25,23 @@ func TestABrokerListsTheProxy(t *testing.T) {
 	c.contains(err.Error(), "may have 1024 bytes")
 }
 
-func TestTheAlertsLearnOfAnOrderlyStop(t *testing.T) {
+// A replica that has missed the stop would report the proxy as down once the others have restarted.
+func TestEveryReplicaLearnsOfTheProxyAndItsStop(t *testing.T) {
 	t.Parallel()
-	tool, port := testcluster.NewClient(t, nil), ""
-	heard := func(stopped bool) bool {
-		answer := testcluster.Body[adminext.Conditions](t,
-			tool.OK(shared.Brokers[0].Addr, code.GetAlertConditions, nil, nil))
-		return slices.ContainsFunc(answer.Processes, func(p adminext.ProcessReport) bool {
-			return p.Kind == "proxy" && strings.HasSuffix(p.Instance, port) && p.Stopped == stopped
-		})
+	servers := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 2, Keys: brokerKeys})
+	tool := testcluster.NewClient(t, nil)
+	heard := func(stopped bool) (n int) {
+		for _, b := range servers.Brokers {
+			answer := testcluster.Body[adminext.Conditions](t, tool.OK(b.Addr, code.GetAlertConditions, nil, nil))
+			if p := answer.Processes; len(p) == 1 && p[0].Kind == "proxy" && p[0].Stopped == stopped {
+				n++
+			}
+		}
+		return n
 	}
 	t.Run("running", func(t *testing.T) {
-		port = fmt.Sprint(":", start(t, shared, nil).server.Addr().Port)
-		check.Eventually(t, "the announcement", func() bool { return heard(false) })
+		start(t, servers.Cluster, nil)
+		check.Eventually(t, "the announcements", func() bool { return heard(false) == 2 })
 	})
-	check.Equal(t, "stopped", heard(true), true)
+	check.Equal(t, "replicas that know of the stop", heard(true), 2)
 }

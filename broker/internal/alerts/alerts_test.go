@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/rules"
@@ -251,6 +252,28 @@ func TestMirrorReportsAreBounded(t *testing.T) {
 	}
 	list := m.List()
 	check.Equal(t, "kept", fmt.Sprint(len(list), " from ", list[0].Instance), "10 from 10")
+}
+
+func TestKeptReportsFitIntoOneResponse(t *testing.T) {
+	m := NewProcesses(clock.Real{})
+	m.PutProxy(adminext.Proxy{Host: "h"})
+	put := func(instance, conditions int) error {
+		list := strings.TrimSuffix(strings.Repeat("{},", conditions), ",")
+		return m.PutMirror(fmt.Appendf(nil, `{"instance":"%d","conditions":[%s]}`, instance, list))
+	}
+	check.Equal(t, "too many conditions are refused", put(0, adminext.MaxMirrorConditions+1) != nil, true)
+	for i := range 200 { // An empty condition is far smaller in a request than in the response.
+		check.NoError(t, put(i, adminext.MaxMirrorConditions))
+	}
+	if size := len(fastjson.Marshal(m.List())); size > maxReportBytes*11/10 {
+		t.Errorf("the response has %d bytes", size)
+	}
+	for i := range 2 * maxReports {
+		check.NoError(t, put(i, 0))
+	}
+	list := m.List()
+	check.Equal(t, "reports", len(list), maxReports+1)
+	check.Equal(t, "mirrors displace no proxy", list[0].Kind, "proxy")
 }
 
 func FuzzMirrorReport(f *testing.F) {

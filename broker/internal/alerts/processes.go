@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -17,8 +18,10 @@ import (
 const (
 	// reportMemory is the time for which a silent process is missed, and its losses are shown.
 	reportMemory = time.Hour
-	// maxReportBytes bounds the kept reports, so that they fit into one response.
+	// maxReportBytes and maxReports bound the kept reports of each kind, so that they fit into one
+	// response.
 	maxReportBytes = 2 << 20
+	maxReports     = 1024
 )
 
 // Processes keeps the last report of each mirror and proxy. It is safe for concurrent use.
@@ -51,29 +54,35 @@ func (m *Processes) PutMirror(body []byte) error {
 	if r.Instance == "" {
 		return code.New(code.InvalidParameter, "the report names no instance")
 	}
+	if len(r.Conditions) > adminext.MaxMirrorConditions {
+		return code.New(code.InvalidParameter, "the report has %d conditions, at most %d are allowed",
+			len(r.Conditions), adminext.MaxMirrorConditions)
+	}
 	r.Kind = "mirror"
-	m.put(r, len(body))
+	m.put(r)
 	return nil
 }
 
 // PutProxy takes the announcement of a proxy.
 func (m *Processes) PutProxy(p adminext.Proxy) {
-	const overhead = 100 // Bytes of a report besides its name.
 	instance := net.JoinHostPort(cmp.Or(p.Host, p.IP), strconv.Itoa(p.Port))
-	m.put(adminext.ProcessReport{Kind: "proxy", Instance: instance, Stopped: p.Stopped}, len(instance)+overhead)
+	m.put(adminext.ProcessReport{Kind: "proxy", Instance: instance, Stopped: p.Stopped})
 }
 
-// put drops the oldest reports if there is no room.
-func (m *Processes) put(r adminext.ProcessReport, reportSize int) {
+// put drops the oldest reports of the same kind if there is no room.
+func (m *Processes) put(r adminext.ProcessReport) {
+	reportSize := len(fastjson.Marshal(&r)) // That in the response, which omits no member.
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	isOwn := func(old received) bool { return old.Kind == r.Kind && old.Instance == r.Instance }
 	m.list = append(slices.DeleteFunc(m.list, isOwn), received{r, m.clock.Now(), reportSize})
-	size := 0
+	count, size := 0, 0
 	for i, kept := range slices.Backward(m.list) {
-		if size += kept.size; size > maxReportBytes {
-			m.list = slices.Delete(m.list, 0, i+1)
-			break
+		if kept.Kind != r.Kind {
+			continue
+		}
+		if count, size = count+1, size+kept.size; count > maxReports || size > maxReportBytes {
+			m.list = slices.Delete(m.list, i, i+1)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
@@ -87,7 +88,8 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 	for o := range s.Store.State.Offsets() {
 		source, original := receipt.SplitTopic(o.Group, o.Topic)
 		topic := s.Meta.Topic(o.Topic)
-		if topic == nil || s.Meta.Group(o.Group) == nil || message.IsRetryTopic(original) {
+		if topic == nil || s.Meta.Group(o.Group) == nil || message.IsRetryTopic(original) ||
+			hasLeft(s.Sessions, o.Group, o.Topic) {
 			continue
 		}
 		key := lagKey{s.Meta.StatsName(o.Group), s.Meta.StatsName(original), source != receipt.Original}
@@ -120,6 +122,12 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 		l.readyAgeMs = max(l.readyAgeMs, ageMs)
 	}
 	return lags
+}
+
+// hasLeft reports whether a group is online and all its members subscribe only to other topics.
+// The offsets that it has left behind are no lag, as in consumerProgress.
+func hasLeft(sessions *session.Registry, group, topic string) bool {
+	return sessions.Unsubscribed(group, topic) && !session.Disagree(sessions.Consumers(group))
 }
 
 // messageAgeMs returns 0 if there is no such message, and unknownAge if the deadline has passed.

@@ -152,7 +152,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.ExportRocksDBConfigToJSON, admin, local, getCluster, remoting.On(h.JavaStore.ExportRocksDB)},
 
 		// Proxies.
-		{code.AnnounceProxy, control, local, getReplica, h.Proxies.Announce},
+		{code.AnnounceProxy, control, local, peerOnly, h.Proxies.Announce},
 		{code.ListProxies, control, local, getCluster, h.Proxies.List},
 
 		// Cold storage.

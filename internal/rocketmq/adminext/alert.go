@@ -55,7 +55,7 @@ type Conditions struct {
 }
 
 // ProcessReport is the last that a broker has heard of a mirror or a proxy. It is also the body of
-// REPORT_MIRROR, which a mirror sends to the masters of both clusters.
+// REPORT_MIRROR, which a mirror sends to the brokers of both clusters.
 type ProcessReport struct {
 	Kind     string `json:"kind,omitempty"` // "mirror" or "proxy". The broker sets it.
 	Instance string `json:"instance"`
@@ -73,6 +73,8 @@ const (
 	MirrorGroup = "CID_RMQ_SYS_MIRROR"
 	// MaxMirrorReportSize bounds the body of REPORT_MIRROR in bytes.
 	MaxMirrorReportSize = 256 << 10
+	// MaxMirrorConditions bounds the conditions in it.
+	MaxMirrorConditions = 1000
 )
 
 // LearnersField in the response to CONTROLLER_GET_SYNC_STATE_DATA is a JSON object. It lists by

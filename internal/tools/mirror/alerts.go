@@ -24,8 +24,6 @@ const (
 	refusalPause = 10 * time.Minute
 	// lossMemory is the window of the rule CastorMirrorLostMessages.
 	lossMemory = time.Hour
-	// maxConditions keeps a report within adminext.MaxMirrorReportSize.
-	maxConditions = 1000
 )
 
 // alertReporter evaluates the shipped rules about mirrors and tells the brokers of both clusters,
@@ -82,12 +80,12 @@ func (r *alertReporter) report(now time.Time) adminext.ProcessReport {
 	job := sha256.Sum256(fmt.Append(nil, r.source.id, r.target.id, r.topicNames()))
 	return adminext.ProcessReport{
 		Instance: r.instance, Job: fmt.Sprintf("%x", job[:8]), UptimeMs: now.Sub(r.started).Milliseconds(),
-		Conditions: list[:min(len(list), maxConditions)],
+		Conditions: list[:min(len(list), adminext.MaxMirrorConditions)],
 	}
 }
 
-// sendReport sends to the masters that the mirror knows. It fails if none has taken the report,
-// unless they do not know the request.
+// sendReport sends to every replica, so that the report outlasts a master, and no former master is
+// left with an old one. It fails if none has taken the report, unless they do not know the request.
 func (c *cluster) sendReport(ctx context.Context, report adminext.ProcessReport, refused map[string]time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, alertTimeout)
 	defer cancel()
@@ -97,10 +95,10 @@ func (c *cluster) sendReport(ctx context.Context, report adminext.ProcessReport,
 	}
 	var addrs []string
 	for _, g := range *c.view.Load() {
-		if time.Since(refused[g.addr]) > refusalPause {
-			addrs = append(addrs, g.addr)
-		}
+		addrs = append(append(addrs, g.addr), g.others...)
 	}
+	maps.DeleteFunc(refused, func(_ string, at time.Time) bool { return time.Since(at) > refusalPause })
+	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return !refused[addr].IsZero() })
 	errs := make([]error, len(addrs))
 	remote.Parallel(addrs, func(i int, addr string) { _, errs[i] = c.call(ctx, addr, code.ReportMirror, nil, data) })
 	for i, failure := range errs {

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 func (s *site) shows(alert string) bool {
@@ -26,6 +27,18 @@ func TestStatusOfBothClustersShowsAStalledMirror(t *testing.T) {
 	})
 	m.stop()
 	equal(t, false, a.shows(adminext.MirrorStalled) || b.shows(adminext.MirrorStalled))
+}
+
+func TestSlavesGetTheReportsToo(t *testing.T) {
+	a, b := startPair(t, 1, keys{"maxMessageSize": "2048"})
+	b.servers.AddBroker(keys{"brokerName": "broker-a", "brokerId": "1", "brokerRole": "SLAVE"})
+	a.send(queue0, strings.Repeat("x", 3000), nil)
+	a.mirrorTo(b)
+	eventually(t, "the slave has the report", func() bool {
+		brokers := check.Must(b.admin.Brokers(t.Context(), ""))
+		reply, err := b.call(t.Context(), brokers[len(brokers)-1].Addr, code.GetAlertConditions, nil, nil)
+		return err == nil && len(brokers) == 2 && strings.Contains(string(reply.Body), adminext.MirrorStalled)
+	})
 }
 
 func TestReportFollowsTheMetrics(t *testing.T) {

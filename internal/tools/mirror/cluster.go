@@ -38,6 +38,7 @@ type cluster struct {
 // brokerGroup is the current master of a broker name, or the reason why it cannot be used.
 type brokerGroup struct {
 	clusterName, addr string
+	others            []string // The addresses of the other replicas.
 	err               error
 }
 
@@ -49,11 +50,13 @@ func (c *cluster) lookupGroups(ctx context.Context) (map[string]brokerGroup, err
 	brokers, err := c.admin.Brokers(ctx, "")
 	groups := map[string]brokerGroup{}
 	for _, b := range brokers {
-		if _, seen := groups[b.Name]; seen || strings.HasSuffix(b.Name, ".standby") {
+		if strings.HasSuffix(b.Name, ".standby") {
 			continue
 		}
-		g := brokerGroup{clusterName: b.Cluster, addr: b.Addr}
-		if b.ID != 0 {
+		g, seen := groups[b.Name]
+		if seen {
+			g.others = append(g.others, b.Addr)
+		} else if g = (brokerGroup{clusterName: b.Cluster, addr: b.Addr}); b.ID != 0 {
 			g.err = errNoMaster
 		}
 		groups[b.Name] = g

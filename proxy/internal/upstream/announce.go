@@ -2,6 +2,8 @@ package upstream
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -13,49 +15,60 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// refusedPause follows a round in which brokers have refused the announcement, since they log that.
+// refusedPause is the time for which a broker that has refused an announcement, and has logged that,
+// gets no other.
 const refusedPause = 5 * time.Minute
 
 // farewellTimeout bounds the announcement of a stop.
 const farewellTimeout = time.Second
 
-// Announce keeps one broker informed about this proxy until ctx ends, so that tools can list it. It
+// Announce keeps the brokers informed about this proxy until ctx ends, so that tools can list it. It
 // then announces the stop, without which the status would miss the proxy. Run must outlast it.
 func (c *Cluster) Announce(ctx context.Context, describe func() adminext.Proxy) error {
-	known := false
+	known, refused := false, map[string]time.Time{}
 	for pause := refreshInterval; clock.Sleep(ctx, clock.Real{}, pause); {
-		switch err := c.announce(ctx, describe()); {
-		case err == nil:
+		// A request that the stop interrupts may have arrived.
+		if pause = refreshInterval; c.announce(ctx, describe(), refused) || ctx.Err() != nil {
 			pause, known = adminext.ProxyInterval, true
-		case cluster.Code(err) == code.NoPermission, cluster.Code(err) == code.RequestCodeNotSupported:
-			c.cfg.Log.Info("the console cannot list this proxy", zap.Error(err))
-			pause = refusedPause
-		default:
-			pause = refreshInterval
 		}
 	}
 	if known {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewellTimeout)
 		defer cancel()
 		last := describe()
-		last.Stopped = true
-		if err := c.announce(ctx, last); err != nil {
-			c.cfg.Log.Info("no broker has heard that this proxy stops", zap.Error(err))
+		if last.Stopped = true; !c.announce(ctx, last, refused) {
+			c.cfg.Log.Info("no broker has heard that this proxy stops")
 		}
 	}
 	return nil
 }
 
-// announce bypasses the links, because a failure must not change where clients' requests go.
-func (c *Cluster) announce(ctx context.Context, p adminext.Proxy) error {
-	err := ErrUnknownBroker
-	for _, name := range c.Brokers() {
-		if g := c.lookup(name); g != nil {
-			req := cluster.Request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}
-			if err = c.names.Do(ctx, g.master.Load().addr, req); err == nil {
-				break
-			}
+// announce reports whether any broker has heard it. It tells every replica, so that the knowledge
+// outlasts a master, and no former master is left with an old announcement. It bypasses the links,
+// because a failure must not change where clients' requests go.
+func (c *Cluster) announce(ctx context.Context, p adminext.Proxy, refused map[string]time.Time) bool {
+	maps.DeleteFunc(refused, func(_ string, at time.Time) bool { return time.Since(at) > refusedPause })
+	addrs := slices.DeleteFunc(c.replicas(), func(addr string) bool { return !refused[addr].IsZero() })
+	req, errs := cluster.Request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}, make([]error, len(addrs))
+	cluster.Parallel(addrs, func(i int, addr string) { errs[i] = c.names.Do(ctx, addr, req) })
+	for i, err := range errs {
+		if rc := cluster.Code(err); rc == code.NoPermission || rc == code.RequestCodeNotSupported {
+			c.cfg.Log.Info("a broker does not list this proxy", zap.String("broker", addrs[i]), zap.Error(err))
+			refused[addrs[i]] = time.Now()
 		}
 	}
-	return err
+	return slices.Contains(errs, nil)
+}
+
+// replicas returns the addresses of all brokers of the groups that Brokers returns.
+func (c *Cluster) replicas() (addrs []string) {
+	names := c.Brokers()
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, name := range names {
+		if g := c.groups[name]; g != nil {
+			addrs = append(addrs, g.replicas...)
+		}
+	}
+	return addrs
 }

@@ -212,6 +212,7 @@ func (c *Cluster) update(info *body.ClusterInfo) {
 			c.groups[name] = g
 		}
 		g.clusterName, g.listedAt = data.Cluster, time.Now()
+		g.replicas = slices.Collect(maps.Values(data.BrokerAddrs))
 		// Without a master, the lowest replica serves reads and forwards the rest.
 		g.setRegistered(data.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(data.BrokerAddrs)))])
 	}

@@ -66,6 +66,7 @@ type group struct {
 	// These fields are guarded by Cluster.mu.
 	clusterName string
 	listedAt    time.Time
+	replicas    []string // The addresses that the name servers list.
 
 	mu         sync.Mutex
 	answeredAt time.Time // When a controller last named a master.
