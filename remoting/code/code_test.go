@@ -53,7 +53,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
-		GetBacklogs, AnnounceProxy, ListProxies,
+		GetBacklogs, AnnounceProxy, ListProxies, ListOwnTopics,
 		GetAlertConditions, ReportMirror,
 		HandOver, FetchActingProgress, FetchLogTail, BeginBackup, ReadBackup, EndBackup} {
 		u.RequestCode[own.String()] = int32(own)

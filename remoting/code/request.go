@@ -235,11 +235,12 @@ const (
 	MarkDeadLetters Request = 1966
 )
 
-// Castor's own requests about consumer groups and proxies, for `castor console`.
+// Castor's own requests about consumer groups, proxies and topics, for `castor console`.
 const (
 	GetBacklogs   Request = 1971
 	AnnounceProxy Request = 1972
 	ListProxies   Request = 1973
+	ListOwnTopics Request = 1974
 )
 
 // CountUnackedPops is Castor's own request for `castor mirror`.
@@ -397,6 +398,7 @@ var requestNames = map[Request]string{
 	GetBacklogs:                          "GET_BACKLOGS",
 	AnnounceProxy:                        "ANNOUNCE_PROXY",
 	ListProxies:                          "LIST_PROXIES",
+	ListOwnTopics:                        "LIST_OWN_TOPICS",
 	BeginBackup:                          "BEGIN_BACKUP",
 	ExplainACL:                           "EXPLAIN_ACL",
 	SetRetirement:                        "SET_RETIREMENT",

@@ -78,7 +78,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.ExplainACL, code.BeginBackup, code.ReadBackup, code.EndBackup, code.FetchActingProgress,
 	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects, code.UpdateQuotas, code.ListQuotas,
 	code.SetRetirement, code.GetRetirement, code.TakeHandover, code.LeaveCluster, code.GetDiagnostics,
-	code.GetBacklogs, code.AnnounceProxy, code.ListProxies,
+	code.GetBacklogs, code.AnnounceProxy, code.ListProxies, code.ListOwnTopics,
 	code.GetAlertConditions, code.ReportMirror,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 

@@ -9,7 +9,7 @@ import (
 	"github.com/castor-mq/castor/remoting"
 )
 
-// BacklogHandlers serves the report on all consumer groups.
+// BacklogHandlers serves the reports on all consumer groups and topics that a user may see.
 type BacklogHandlers struct {
 	Backlog *backlog.Service
 	Guard   *Guard
@@ -40,6 +40,26 @@ func (x *BacklogHandlers) Get(r *remoting.Request) error {
 	})
 	list = append(list, denied...)
 	data, err := json.Marshal(adminext.Backlogs{Groups: list}) // Unlike fastjson, it omits zeros.
+	if err != nil {
+		return err
+	}
+	return r.OK(nil, data)
+}
+
+// OwnTopics serves LIST_OWN_TOPICS with the names of the topics whose routes the caller may read.
+func (x *BacklogHandlers) OwnTopics(r *remoting.Request) error {
+	caller, err := x.Guard.Authenticate(r)
+	if err != nil {
+		return err
+	}
+	access, names := x.Guard.Access, []string{}
+	all := access.Allows(&caller, auth.Cluster(x.Guard.Config().BrokerClusterName), auth.Get|auth.List)
+	for _, topic := range x.Backlog.Inspect.Store.State.Topics() {
+		if all || access.Allows(&caller, auth.Topic(topic.TopicName), auth.Describe) {
+			names = append(names, topic.TopicName)
+		}
+	}
+	data, err := json.Marshal(names)
 	if err != nil {
 		return err
 	}

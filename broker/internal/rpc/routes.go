@@ -108,6 +108,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.CloneGroupOffset, admin, masterOnly, updateGroups, remoting.On(h.Progress.Clone)},
 		{code.GetBrokerConsumeStats, admin, local, getCluster, remoting.On(h.Progress.AllGroups)},
 		{code.GetBacklogs, admin, preferMaster, anyUser, h.Backlogs.Get},
+		{code.ListOwnTopics, admin, local, anyUser, h.Backlogs.OwnTopics},
 		{code.QueryTopicsByConsumer, admin, preferMaster, getGroup, remoting.On(h.Progress.TopicsOfGroup)},
 		{code.QuerySubscriptionByConsumer, admin, local, getGroup, remoting.On(h.Clients.Subscription)},
 		{code.QueryAssignment, admin, masterUnlessAway, subAssignment, h.Assignment.Query},
