@@ -150,7 +150,7 @@ func (r *request) bulkClient() *adminclient.Client {
 func browseMessages(r *request) error {
 	r.Title = r.T("Messages")
 	topic, following := r.text("topic"), r.text("tail") != ""
-	begin, end := r.timeMs("from", 0), r.timeMs("before", adminclient.Latest)
+	begin, end := r.timeRange()
 	if key := r.text("key"); key != "" { // Earlier releases searched here.
 		return r.redirect(r.invalid, href("/find", "q", key, "topic", topic, "from", r.text("from"),
 			"before", r.text("before")))

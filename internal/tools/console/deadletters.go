@@ -34,10 +34,10 @@ func (r *request) deadLetterCounts() (_ map[string]adminext.DeadLetterCount, com
 	if answers == len(brokers) {
 		return sums, true, nil
 	}
-	topics, err := r.admin.Topics(r.ctx)
+	topics, err := r.visibleTopics()
 	for _, topic := range topics {
 		if group, ok := strings.CutPrefix(topic, message.DLQPrefix); ok {
-			sums[group] = adminext.DeadLetterCount{Open: sums[group].Open}
+			sums[group] = adminext.DeadLetterCount{Total: sums[group].Total, Open: sums[group].Open}
 		}
 	}
 	return sums, false, err
@@ -55,22 +55,24 @@ func showDeadLetterGroups(r *request) error {
 	})
 	t := newTable("Consumer group", "State", "To do", "Resent or dismissed", "Total")
 	groups = paged(r, t, "page", groups)
-	var totals map[string]cell
+	whole := complete && len(r.absent) == 0
+	var totals map[string]int64
 	if !complete {
-		totals = maps.Collect(gather(r, groups, func(group string) (cell, error) {
+		totals = maps.Collect(gather(r, groups, func(group string) (int64, error) {
 			spans, err := r.admin.Spans(r.ctx, message.DLQPrefix+group, 0, adminclient.Latest)
-			return toCell(adminclient.CountMessages(spans)), err
+			return adminclient.CountMessages(spans), err
 		}))
 	}
 	for _, group := range groups {
-		switch c, name := counts[group], link(group, href("/dead/group", "group", group)); {
-		case !complete:
-			t.add(name, unknownCell(), unknownCell(), unknownCell(), cmp.Or(totals[group], unknownCell()))
+		c, state := counts[group], unknownCell()
+		switch {
 		case c.Open > 0:
-			t.add(name, badge(bad, "To do"), c.Open, c.Total-c.Open, c.Total)
-		default:
-			t.add(name, badge(good, "Handled"), c.Open, c.Total, c.Total)
+			state = badge(bad, "To do")
+		case whole:
+			state = badge(good, "Handled")
 		}
+		t.add(link(group, href("/dead/group", "group", group)), state, leastCell(whole, c.Open),
+			leastCell(whole, c.Total-c.Open), leastCell(whole, max(c.Total, totals[group])))
 	}
 	filter := r.groupField("q")
 	filter.Label = "Name contains"
@@ -88,7 +90,7 @@ func showDeadLetterGroups(r *request) error {
 // deadLetters locates a time range of a group's dead letters, or the one at a position.
 func (r *request) deadLetters() ([]adminclient.Span, error) {
 	topic := message.DLQPrefix + r.text("group")
-	begin, end := r.timeMs("from", 0), r.timeMs("before", adminclient.Latest)
+	begin, end := r.timeRange()
 	if r.invalid != nil {
 		return nil, r.invalid
 	}
@@ -174,14 +176,12 @@ func showDeadLetters(r *request) error {
 	marks := r.deadLetterMarks(spans)
 	counts := marks.count(spans)
 	all := r.text("show") == "all" || counts[adminext.Unknown] > 0
-	b := block{Form: r.withRange(getForm("", hidden("group", group), hidden("show", r.text("show")))), Facts: []fact{
-		{"To do", counts[adminext.Dead]}, {"Resent", counts[adminext.Resent]},
-		{"Dismissed", counts[adminext.Dismissed]},
-	}}
-	if err != nil || counts[adminext.Unknown] > 0 {
-		b.Facts = []fact{{"To do", unknownCell()}}
+	count := func(state adminext.State) cell {
+		return leastCell(!r.incomplete && counts[adminext.Unknown] == 0, counts[state])
 	}
-	r.add(b)
+	r.add(block{Form: r.withRange(getForm("", hidden("group", group), hidden("show", r.text("show")))), Facts: []fact{
+		{"To do", count(adminext.Dead)}, {"Resent", count(adminext.Resent)}, {"Dismissed", count(adminext.Dismissed)},
+	}})
 	r.addDeadLetterActions(counts[adminext.Dead], adminclient.CountMessages(spans), all)
 	t := newTable("Time", "State", "Topic", "Keys", "Attempts", "Body", "Message ID", "", "")
 	if !all {

@@ -84,11 +84,10 @@ func findMessages(r *request) error {
 	r.Title = r.T("Find a message")
 	r.add(block{Form: r.withRange(getForm("Search",
 		r.textField("Key or message ID", "q").required(), r.topicField("topic"), r.groupField("group")))})
-	query := find.Query{Key: r.text("q"), Topic: r.text("topic"), Group: r.text("group"), BeginMs: r.timeMs("from", 0)}
-	if before := r.timeMs("before", adminclient.Latest); before != adminclient.Latest {
-		if query.EndMs = max(before-1, 1); before < query.BeginMs {
-			return r.errorf("The time range ends before it begins.")
-		}
+	from, before := r.timeRange()
+	query := find.Query{Key: r.text("q"), Topic: r.text("topic"), Group: r.text("group"), BeginMs: from}
+	if before != adminclient.Latest {
+		query.EndMs = max(before-1, 1)
 	}
 	if query.Key == "" || r.invalid != nil {
 		r.Blocks[0].Note = "Only the key or ID is needed. Timers, transactions, retries and dead letters are found too."

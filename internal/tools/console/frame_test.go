@@ -41,7 +41,9 @@ func TestAURLMeansTheSameInstantInEveryZone(t *testing.T) {
 		check.Equal(t, "chosen zone", requestFor("/?zone=utc", cookie).Zone, time.UTC)
 	}
 	for query, want := range map[string]string{
-		"t=2025-03-09T02:30&tz=America/New_York": "that exists in America/New_York",
+		"t=2025-03-09T02:30&tz=America/New_York": "that occurs once in America/New_York",
+		"t=2025-11-02T01:30&tz=America/New_York": "that occurs once in America/New_York",
+		"t=2025-10-26T02:30&tz=Europe/Berlin":    "that occurs once in Europe/Berlin",
 		"t=2025-03-09T02:30&tz=Mars":             "no time zone Mars",
 	} {
 		r := requestFor("/?" + query)
@@ -49,6 +51,30 @@ func TestAURLMeansTheSameInstantInEveryZone(t *testing.T) {
 			t.Errorf("%s: %v", query, r.invalid)
 		}
 	}
+}
+
+func TestTheRepeatedHourShowsItsOffset(t *testing.T) {
+	for zone, want := range map[string][]string{
+		"Europe/Berlin": {"2025-10-26 01:59:59", "2025-10-26 02:00:00+02:00", "2025-10-26 02:00:00+01:00",
+			"2025-10-26 03:00:00"},
+		"Australia/Lord_Howe": {"2025-04-06 01:45:00+11:00", "2025-04-06 01:45:00+10:30"},
+	} {
+		r := requestFor("/", &http.Cookie{Name: browserZoneCookie, Value: zone})
+		for _, text := range want {
+			at, ok := parseTime(strings.Replace(text, " ", "T", 1), r.Zone)
+			check.Equal(t, "validity of "+text, ok, true)
+			check.Equal(t, "time in "+zone, r.formatTime(at.UnixMilli()), text)
+		}
+	}
+}
+
+func TestStacksBeginWithTheConsumingThreads(t *testing.T) {
+	const dump = "Timer 1       TID: 5 STATE: WAITING\nTimer 1       a.B.c(B.java:1)\n\n" +
+		"ConsumeMessageThread_long_1TID: 9 STATE: BLOCKED\nConsumeMessageThread_long_1d.E.f(E.java:2)\n\n"
+	check.Equal(t, "Java's", tidyStacks(dump), "ConsumeMessageThread_long_1 · TID: 9 STATE: BLOCKED\n"+
+		"  d.E.f(E.java:2)\n\nTimer 1 · TID: 5 STATE: WAITING\n  a.B.c(B.java:1)")
+	const other = "goroutine 1:\nmain.main()\n\ngoroutine 2:"
+	check.Equal(t, "another", tidyStacks(other), other)
 }
 
 func TestSuggestionsAreFewAndTheBestFirst(t *testing.T) {

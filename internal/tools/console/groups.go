@@ -77,8 +77,9 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 			reasons = append(reasons, r.reason(f))
 		}
 		produced, completed, _ := rates(g)
-		t.add(groupLink(g.Group), findingBadge(findings[0]), prose(strings.Join(reasons, " ")), lagCell(g),
-			trendCell(g), r.ageCell(g), produced, completed, countCell(!g.Denied, int64(g.Clients)))
+		explanation := cell{Text: r.join(reasons...), Style: "prose wide"}
+		t.add(groupLink(g.Group), findingBadge(findings[0]), explanation, lagCell(g),
+			trendCell(g), r.ageCell(g), produced, completed, leastCell(!g.Denied && len(g.Silent) == 0, int64(g.Clients)))
 	}
 	return t
 }
@@ -231,7 +232,7 @@ func showGroup(r *request) error {
 		{"Lag", lagCell(g)}, {"Trend", trendCell(g)}, {"Oldest", r.ageCell(g)},
 		{"Produced/s", produced}, {"Completed/s", completed}, {"Failed/s", failed},
 		{"Waiting retries", leastCell(g.LagKnown() && !g.Coarse && !g.MoreRetries, g.Retries)},
-		{"Open dead letters", countCell(true, g.DeadLetters)},
+		{"Open dead letters", leastCell(len(g.Silent) == 0, g.DeadLetters)},
 	}}
 	r.Blocks = slices.Insert(r.Blocks, 0, summary)
 	r.addClients(g)
@@ -301,7 +302,7 @@ func showClient(r *request) error {
 		t.add(topicLink(topic), s.ConsumeOKTPS, s.ConsumeFailedTPS, s.ConsumeRT)
 	}
 	r.addTable("Topics", "page", t)
-	r.add(block{Heading: r.T("Thread stacks"), Text: info.Jstack})
+	r.add(block{Heading: r.T("Thread stacks"), Text: tidyStacks(info.Jstack)})
 	r.addProperties(info.Properties)
 	return nil
 }

@@ -40,7 +40,7 @@ func showLiteTopics(r *request) error {
 	t.Empty = "No topic has the type LITE."
 	names := paged(r, t, "page", slices.Sorted(maps.Keys(parents)))
 	for name, count := range gather(r, names, func(name string) (cell, error) {
-		return r.countLiteTopics(name, parents[name], answered == len(brokers)), nil
+		return r.countLiteTopics(name, parents[name], !r.incomplete), nil
 	}) {
 		expiry := cell{Label: "Never"}
 		if minutes[name] > 0 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 const (
@@ -72,8 +73,29 @@ func (r *request) clusterName() string {
 	return strings.Join(names, ", ")
 }
 
+// visibleTopics returns the sorted topics that the user may see. Name servers list all topics to
+// everyone, so the brokers are asked. One of another release cannot tell, and then all are shown.
+func (r *request) visibleTopics() ([]string, error) {
+	if r.User == "" {
+		return r.admin.Topics(r.ctx)
+	}
+	brokers, err := r.masters()
+	var names []string
+	for _, part := range gather(r, brokers, func(b adminclient.Broker) ([]string, error) {
+		own, err := r.admin.OwnTopics(r.ctx, b.Addr)
+		if adminclient.Code(err) == code.RequestCodeNotSupported {
+			return r.admin.Topics(r.ctx)
+		}
+		return own, err
+	}) {
+		names = append(names, part...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), errors.Join(err, r.ctx.Err())
+}
+
 func (r *request) topicNames() ([]string, error) {
-	return r.session.topics.get(r.server.clock.Now(), func() ([]string, error) { return r.admin.Topics(r.ctx) })
+	return r.session.topics.get(r.server.clock.Now(), r.visibleTopics)
 }
 
 func (r *request) groupNames() ([]string, error) {

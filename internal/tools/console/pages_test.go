@@ -82,6 +82,7 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	c, a, cfg := twoGroups(t, nil)
 	v := visit(t, Config{Admin: cfg})
 	beat := body.HeartbeatData{ClientID: "<app>", ProducerDataSet: []body.ProducerData{{GroupName: "shop"}}}
+	beat.ProducerDataSet = append(beat.ProducerDataSet, body.ProducerData{GroupName: "_INNER_TRACE_PRODUCER-shop"})
 	beat.ConsumerDataSet = []body.ConsumerData{{GroupName: "shipping", MessageModel: body.Clustering}}
 	c.OK(a, code.HeartBeat, nil, fastjson.Marshal(&beat))
 	v.shows("/groups", "shipping Keeping up 0 .* billing Idle 0")
@@ -99,6 +100,8 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	v.shows("/topic?topic=state", "Compacted .*Retention The last message of each key")
 	v.shows("/topics?show=compacted", `Type state 2 0 \S+ – Any messages · Compacted$`)
 	v.shows("/lite", "chats 0 1 h 30 min 0")
+	v.shows("/messages?topic=orders&from=2031-01-01T00:00&before=2030-01-01T00:00", "failed. The time range ends")
+	v.hides(v.shows("/timers?topic=ordres", "does not exist"), "Pending: 0")
 	v.shows("/topics?show=x", "no kind of topic x")
 	v.expect("GET /reset?group=billing", "", `name="topic" value="orders"`)
 
@@ -112,7 +115,8 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	v.expect("POST /group/delete?group=biling", "confirmed=yes", "no consumer group biling")
 
 	c.OK(a, code.AnnounceProxy, nil, []byte(`{"host":"<edge>","port":8081,"version":"9.9","grpcClients":7}`))
-	v.hides(v.shows("/producers", "shop <app> 127.0.0.1.* a .*127.0.0.1:8081 <edge> 9.9 7 0 0"), "<app>", "<edge>")
+	v.hides(v.shows("/producers", "shop <app> 127.0.0.1.* a .*127.0.0.1:8081 <edge> 9.9 7 0 0"), "<app>", "<edge>",
+		"TRACE")
 }
 
 func TestPagesOfServers(t *testing.T) {
@@ -157,15 +161,22 @@ func TestPagesOfATenant(t *testing.T) {
 		check.NoError(t, admin.CreateACL(t.Context(), b.Addr, rules))
 	}
 	v := visit(t, Config{Admin: cfg, RequireLogin: true})
+	v.expect("POST /login", "user=root&password=root-secret", "Log out")
+	v.expect("GET /names?kind=topic", "", "sessions")
+	v.expect("GET /names?kind=group", "", "shipping")
 	v.expect("POST /login", "user=u&password=u-secret", "Log out")
 	v.hides(v.shows("/groups", "billing Idle"), "shipping", "is missing")
 	v.hides(v.shows("/group?group=shipping", "no consumer group shipping that you may see"), "orders")
 	v.hides(v.shows("/topic?topic=orders", "FIFO .*That of the log .*shipping Unknown.* billing Idle"), "is missing")
-	v.shows("/topics", "orders 2 0 .* sessions Unknown Unknown")
+	for path, want := range map[string]string{"/topics?show=all": "orders 2 0", "/topic?topic=session": "is similar"} {
+		v.hides(v.shows(path, want), "sessions", "shipping", "is missing")
+	}
+	v.expect("GET /names?kind=topic", "", `["orders"]`)
+	v.expect("GET /names?kind=group", "", `["billing"]`)
 	for _, path := range []string{"/disks", "/config", "/config?of=namesrv", "/brokers"} {
 		v.hides(v.shows(path, "Log in as a user who may"), "<table", a+"</td>")
 	}
-	v.hides(v.shows("/producers", "no permission.* Unknown"), "No producer", "No proxy")
+	v.hides(v.shows("/producers", "no permission.* some data is missing"), "No producer", "No proxy")
 }
 
 func TestLagIsUnknownWhileABrokerGroupIsDown(t *testing.T) {

@@ -54,12 +54,13 @@ func (r *request) pendingBlock(
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b pendingRow) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
-	b := block{Heading: r.T("Pending: %d", total), Form: r.pendingForm(), Table: t}
-	if len(r.Notices) > 0 { // The total lacks a broker.
-		b.Heading, t.Empty = "", "No match in what could be searched."
-	} else if topic := r.text("topic"); topic != "" && total == 0 {
+	if topic := r.text("topic"); topic != "" && total == 0 && !r.incomplete {
 		_, err := r.admin.Route(r.ctx, topic)
 		r.warn(err)
+	}
+	b := block{Form: r.pendingForm(), Table: t}
+	if !r.incomplete {
+		b.Heading = r.T("Pending: %d", total)
 	}
 	if total > int64(len(rows)) {
 		b.Note = "Only the earliest of each broker are listed. A search by key finds the others too."
@@ -114,10 +115,7 @@ func (r *request) addDiscarded() {
 		Note: "These stayed undecided beyond their last check. Search for one to see whether it was resumed since.",
 	}
 	spans, err := r.admin.Spans(r.ctx, rocketmq.CheckMaxTopic, 0, adminclient.Latest)
-	if err = ignoring(err, code.TopicNotExist); err != nil {
-		t.Empty = "No match in what could be searched."
-	}
-	r.warn(ignoring(err, code.NoPermission))
+	r.warn(ignoring(err, code.TopicNotExist, code.NoPermission))
 	if adminclient.Code(err) == code.NoPermission {
 		t.Empty = "You may not list them, but a search by key finds those of your topics."
 	}

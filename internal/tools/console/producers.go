@@ -14,8 +14,10 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// innerProducerGroup is joined by every Java client, whether it sends or not.
-const innerProducerGroup = "CLIENT_INNER_PRODUCER"
+// isInnerProducer reports whether a Java client has joined a group by itself, for retries or traces.
+func isInnerProducer(group string) bool {
+	return group == "CLIENT_INNER_PRODUCER" || strings.HasPrefix(group, "_INNER_TRACE_PRODUCER")
+}
 
 func showProducers(r *request) error {
 	r.Title, r.RefreshSeconds = r.T("Producers and proxies"), 10
@@ -36,14 +38,13 @@ type producer struct {
 }
 
 func (r *request) addProducers(brokers []adminclient.Broker) {
-	byID, answered := map[[2]string]*producer{}, 0
+	byID := map[[2]string]*producer{}
 	for b, all := range gather(r, brokers, func(b adminclient.Broker) (*body.ProducerTableInfo, error) {
 		return r.admin.AllProducers(r.ctx, b.Addr)
 	}) {
-		answered++
 		for group, members := range all.Data {
 			for _, m := range members {
-				if group == innerProducerGroup || !r.matches(group) && !r.matches(m.ClientID) {
+				if isInnerProducer(group) || !r.matches(group) && !r.matches(m.ClientID) {
 					continue
 				}
 				key := [2]string{group, m.ClientID}
@@ -56,9 +57,7 @@ func (r *request) addProducers(brokers []adminclient.Broker) {
 		}
 	}
 	t := newTable("Producer group", "Client", "Address", "Language", "Broker groups", "Last heartbeat")
-	if t.Empty = "Unknown"; answered == len(brokers) {
-		t.Empty = "No producer is connected."
-	}
+	t.Empty = "No producer is connected."
 	for _, p := range paged(r, t, "page", slices.SortedFunc(maps.Values(byID), func(a, b *producer) int {
 		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.ClientID, b.ClientID))
 	})) {
@@ -73,11 +72,10 @@ func (r *request) addProducers(brokers []adminclient.Broker) {
 }
 
 func (r *request) addProxies(brokers []adminclient.Broker) {
-	latest, answered := map[[2]string]adminext.Proxy{}, 0
+	latest := map[[2]string]adminext.Proxy{}
 	for _, list := range gather(r, brokers, func(b adminclient.Broker) ([]adminext.Proxy, error) {
 		return r.admin.Proxies(r.ctx, b.Addr)
 	}) {
-		answered++
 		for _, p := range list {
 			if key := [2]string{p.Host, proxyAddr(p)}; p.SeenMs >= latest[key].SeenMs {
 				latest[key] = p
@@ -85,9 +83,7 @@ func (r *request) addProxies(brokers []adminclient.Broker) {
 		}
 	}
 	t := newTable("Address", "Host", "Version", "Clients (gRPC)", "Connections (remoting)", "Held requests", "Started")
-	if t.Empty = "Unknown"; answered == len(brokers) {
-		t.Empty = "No proxy has reported in the last 15 s."
-	}
+	t.Empty = "No proxy has reported in the last 15 s."
 	for _, p := range paged(r, t, "proxies", slices.SortedFunc(maps.Values(latest), func(a, b adminext.Proxy) int {
 		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(proxyAddr(a), proxyAddr(b)))
 	})) {

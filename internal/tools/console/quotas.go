@@ -11,12 +11,13 @@ import (
 func showQuotas(r *request) error {
 	r.Title = r.T("Quotas")
 	brokers, err := r.masters()
+	if err != nil {
+		return err
+	}
 	t := newTable("Subject", "Quota", "Limit", "Use", "State", "Throttled requests", "Broker", "")
-	answered := 0
 	for b, list := range gather(r, brokers, func(b adminclient.Broker) ([]adminext.QuotaUse, error) {
 		return r.admin.Quotas(r.ctx, b.Addr, r.text("q"))
 	}) {
-		answered++
 		for _, u := range list {
 			remove := href("/quotas", "subject", u.Subject, "quota", u.Kind, "limit", 0, "broker", b.Name)
 			state := badge(good, "Within the limit")
@@ -26,9 +27,6 @@ func showQuotas(r *request) error {
 			t.add(subjectCell(u.Subject), u.Kind, u.Limit, int64(math.Round(u.Use)), state, u.Throttled, b.Name,
 				button("Delete", remove))
 		}
-	}
-	if answered < len(brokers) {
-		t.Empty = "Unknown"
 	}
 	t.Rows = paged(r, t, "page", t.Rows)
 	r.add(block{Form: getForm("Filter", r.textField("Name contains", "q")), Table: t})
@@ -42,7 +40,7 @@ func showQuotas(r *request) error {
 		Form: postForm("/quotas", "Save", r.textField("Subject", "subject").required(), kind,
 			r.textField("Limit", "limit").required(), brokerChoice(brokers)),
 	})
-	return err
+	return nil
 }
 
 // subjectCell links to the page of a quota's subject.

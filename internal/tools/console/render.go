@@ -45,6 +45,11 @@ func (r *request) render(err error) {
 		r.Notices = append(r.Notices, notice{bad, "The request failed.", r.sentence(err.Error())})
 		r.Title = cmp.Or(r.Title, r.T("Error"))
 	}
+	for _, b := range r.Blocks {
+		if b.Table != nil && b.Table.Range == "" && r.incomplete {
+			b.Table.Empty = "Nothing was found, but some data is missing."
+		}
+	}
 	if r.session != nil {
 		r.Menu, r.Cluster = menuAt(r.http.URL.Path), r.clusterName()
 	}

@@ -31,8 +31,9 @@ type request struct {
 	ctx       context.Context
 	session   *session // Nil only on the login page.
 	admin     *adminclient.Client
-	responded bool  // The response is not a page, and has been written.
-	invalid   error // The first malformed parameter.
+	absent    []adminclient.Broker // The broker groups of which no broker runs.
+	responded bool                 // The response is not a page, and has been written.
+	invalid   error                // The first malformed parameter.
 }
 
 // raw returns a parameter exactly as it was given.
@@ -144,7 +145,7 @@ func (r *request) masters() ([]adminclient.Broker, error) {
 
 // changeMasters applies a change to the broker name in the parameter "broker", or else to all.
 func (r *request) changeMasters(change func(adminclient.Broker) error) error {
-	brokers, err := r.masters()
+	brokers, err := r.allGroups()
 	if err != nil {
 		return err
 	}

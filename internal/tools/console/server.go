@@ -178,6 +178,9 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 	}
 	err := req.ParseForm()
 	if err == nil {
+		if !slices.Contains(withoutSums, req.URL.Path) {
+			r.noteAbsentGroups()
+		}
 		err = handler(r)
 	}
 	if req.Method == http.MethodPost && (r.responded || err != nil) {

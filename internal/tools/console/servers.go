@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"math"
 	"regexp"
@@ -15,9 +14,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
-
-// surveyTimeout bounds the delay that a hung server adds to a page that does not need it.
-const surveyTimeout = time.Second
 
 // brokerState is what one broker says about itself. The tables are nil if it has not answered.
 type brokerState struct {
@@ -82,6 +78,7 @@ func (r *request) readCluster() (*adminclient.Status, []*brokerState, error) {
 		r.notify(caution, "Log in as a user who may read the state of the cluster.", r.sentence(refusal))
 		return nil, nil, nil
 	}
+	r.addAbsentGroups(status)
 	var all, live []*brokerState
 	for _, g := range status.Groups {
 		for _, replica := range g.Replicas {
@@ -96,26 +93,6 @@ func (r *request) readCluster() (*adminclient.Status, []*brokerState, error) {
 		s.info, s.config = read.info, read.config
 	}
 	return status, all, nil
-}
-
-// allGroups adds to masters, without an address, the groups that only the controllers still know.
-// Name servers forget a group when its last broker stops, and its lag would count as 0.
-func (r *request) allGroups() ([]adminclient.Broker, error) {
-	brokers, err := r.masters()
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(r.ctx, surveyTimeout)
-	defer cancel()
-	admin := r.server.client(r.session.credentials, r.server.cfg.Admin.Transport) // Its timeouts are its own.
-	if status, err := admin.Status(ctx, adminclient.StatusOptions{WithoutAlerts: true}); err == nil {
-		for _, g := range status.Groups {
-			if !slices.ContainsFunc(brokers, func(b adminclient.Broker) bool { return b.Name == g.Name }) {
-				brokers = append(brokers, adminclient.Broker{Name: g.Name})
-			}
-		}
-	}
-	return brokers, nil
 }
 
 // leaders returns one broker of each name that has answered: the master, if it is among them.

@@ -34,6 +34,7 @@ type session struct {
 	checkedMs, usedMs atomic.Int64
 	history           history
 	topics, groups    nameCache
+	brokerGroups      nameCache
 	compared          atomic.Pointer[comparison]
 }
 

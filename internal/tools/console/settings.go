@@ -54,6 +54,9 @@ func editTopic(r *request) error {
 	}
 	r.Title = topic
 	brokers, err := r.topicBrokers()
+	if err == nil {
+		r.Title = r.T("Edit") + " · " + topic
+	}
 	for b, c := range gather(r, brokers, func(b adminclient.Broker) (*body.TopicConfigAndQueueMapping, error) {
 		return r.admin.TopicConfig(r.ctx, b.Addr, topic)
 	}) {
@@ -126,9 +129,10 @@ func (r *request) groupConfig(b adminclient.Broker) (body.SubscriptionGroupConfi
 
 func editGroup(r *request) error {
 	group := r.text("group")
-	r.Title = cmp.Or(group, r.T("New group"))
+	r.Title = group
 	brokers, err := r.masters()
 	if group == "" {
+		r.Title = r.T("New group")
 		var c body.SubscriptionGroupConfig
 		c.SetDefaults()
 		r.add(block{Form: groupForm(c, r.textField("Name", "group").required(), brokerChoice(brokers))})
@@ -136,11 +140,12 @@ func editGroup(r *request) error {
 	}
 	for b, c := range gather(r, brokers, r.groupConfig) {
 		if c.GroupName != "" {
+			r.Title = r.T("Edit") + " · " + group
 			r.add(block{Heading: b.Name, Form: groupForm(c, hidden("group", group), hidden("broker", b.Name))})
 		}
 	}
-	if err == nil && len(r.Blocks)+len(r.Notices) == 0 {
-		return r.missingGroup(group, true)
+	if err == nil && len(r.Blocks) == 0 {
+		return r.missingGroup(group, !r.incomplete)
 	}
 	return err
 }

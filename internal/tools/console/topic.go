@@ -49,7 +49,7 @@ func showTopic(r *request) error {
 		parts, live = append(parts, part), append(live, b)
 	}
 	if len(parts) > 0 {
-		r.addTopicFacts(parts, len(parts) == len(brokers))
+		r.addTopicFacts(parts, !r.incomplete)
 		r.addTopicGroups(brokers, live)
 		r.addStaticLayout(live)
 		r.addTopicQueues(parts)
@@ -156,9 +156,7 @@ func (r *request) addTopicGroups(brokers, live []adminclient.Broker) {
 		}
 	}
 	b := block{Heading: r.T("Consumers"), Table: r.groupTable("groups", groups)}
-	if err == nil {
-		b.Table.Empty = "No consumer group reads this topic."
-	}
+	b.Table.Empty = "No consumer group reads this topic."
 	if slices.ContainsFunc(groups, func(g *lag.Group) bool { return len(g.Topics) > 1 }) {
 		b.Note = "The figures of a group cover all its topics."
 	}

@@ -62,8 +62,12 @@ func (r *request) topicRow(topic string) (*topicRow, error) {
 		return nil, ignoring(err, code.NoPermission)
 	}
 	messages, lastMs := topicTotals(stats.OffsetTable)
+	whole, unknown := len(r.absent) == 0, unknownCell() // An absent group may have a part of any topic.
 	row := &topicRow{
-		toCell(len(stats.OffsetTable)), toCell(messages), toCell(stats.TopicPutTps), timeCell(lastMs), unknownCell(),
+		leastCell(whole, int64(len(stats.OffsetTable))), leastCell(whole, messages), unknown, timeCell(lastMs), unknown,
+	}
+	if whole {
+		row.rate = toCell(stats.TopicPutTps)
 	}
 	if c, err := r.admin.TopicConfig(r.ctx, brokers[0].Addr, topic); err == nil {
 		if row.kind = toCell(r.topicType(&c.TopicConfig, brokers[0].Static)); c.MappingDetail != nil {
@@ -101,7 +105,7 @@ func (r *request) eachTopicConfig(
 
 func showTopics(r *request) error {
 	r.Title, r.Actions = r.T("Topics"), []cell{action("New topic", "/topic/edit")}
-	topics, err := r.admin.Topics(r.ctx)
+	topics, err := r.visibleTopics()
 	if err != nil {
 		return err
 	}

@@ -43,6 +43,7 @@ type page struct {
 	Actions               []cell
 	Notices               []notice
 	Blocks                []block
+	incomplete            bool // Some data could not be read.
 }
 
 type notice struct {
@@ -309,6 +310,7 @@ func (p *page) notify(t tone, text label, detail string) {
 // warn reports a failure, if any, that leaves the rest of the page usable.
 func (p *page) warn(err error) {
 	if err != nil {
+		p.incomplete = true
 		p.notify(caution, "Some data is missing.", p.sentence(err.Error()))
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"time"
 	_ "time/tzdata" // Containers often have no zone files.
+
+	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 const (
@@ -43,16 +45,30 @@ func (p *page) formatTime(ms int64) string {
 	if ms <= 0 {
 		return "–"
 	}
-	return time.UnixMilli(ms).In(p.Zone).Format(time.DateTime)
+	t := time.UnixMilli(ms).In(p.Zone)
+	if isRepeated(t) {
+		return t.Format(time.DateTime + "-07:00")
+	}
+	return t.Format(time.DateTime)
+}
+
+// isRepeated reports whether the clocks of a time's zone show it twice, because they are set back.
+func isRepeated(t time.Time) bool {
+	_, offset := t.Zone()
+	start, end := t.ZoneBounds()
+	_, before := start.Add(-time.Second).Zone()
+	_, after := end.Zone()
+	return !start.IsZero() && t.Sub(start) < time.Duration(before-offset)*time.Second ||
+		!end.IsZero() && end.Sub(t) <= time.Duration(offset-after)*time.Second
 }
 
 // parseTime reads the value of a datetime-local field in a zone, or a time with its own offset. It
-// refuses a time that the clocks of the zone skip.
+// refuses a time that the clocks of the zone skip or repeat.
 func parseTime(text string, zone *time.Location) (_ time.Time, ok bool) {
 	for _, layout := range []string{inputLayout, "2006-01-02T15:04"} {
 		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
 			wall, _ := time.Parse(layout, text)
-			return t, t.Hour() == wall.Hour() && t.Minute() == wall.Minute()
+			return t, t.Hour() == wall.Hour() && t.Minute() == wall.Minute() && !isRepeated(t)
 		}
 	}
 	t, err := time.Parse(time.RFC3339, text)
@@ -71,11 +87,20 @@ func (r *request) timeMs(name string, fallback int64) int64 {
 	}
 	t, ok := parseTime(r.text(name), zone)
 	if !ok {
-		const text = "The value of %s must be a time such as 2025-01-31T08:00 that exists in %s."
+		const text = "The value of %s must be a time such as 2025-01-31T08:00 that occurs once in %s."
 		r.invalid = cmp.Or(r.invalid, r.errorf(text, name, zone))
 		return fallback
 	}
 	return max(t.UnixMilli(), 0)
+}
+
+// timeRange returns the times that withRange asks for. The caller must check r.invalid.
+func (r *request) timeRange() (beginMs, endMs int64) {
+	beginMs, endMs = r.timeMs("from", 0), r.timeMs("before", adminclient.Latest)
+	if endMs != adminclient.Latest && endMs < beginMs {
+		r.invalid = cmp.Or(r.invalid, r.errorf("The time range ends before it begins."))
+	}
+	return beginMs, endMs
 }
 
 // timeField returns an input in the viewer's zone, whichever zone the URL uses.

@@ -1,7 +1,8 @@
 """The console suite: Chromium against three replicas that official Java clients use.
 
-The contract with the caller is in ../run. SCREENSHOTS=DIR saves pictures of the pages. LONG=1 adds
-a case with 10,000 topics and groups, which prints the load times of the lists.
+The contract with the caller is in ../run. SCREENSHOTS=DIR saves pictures of the pages. LONG=1 checks the
+layout of every page instead of one of each kind, and adds a case with 10,000 topics and groups, which prints the
+load times of the lists.
 """
 
 import json
@@ -186,9 +187,10 @@ def layout(_: Shop, b: Browser) -> None:
     b.open("/find?q=order-1001")
     paths = b.script("return [...document.querySelectorAll('#menu nav a, section header a')].map(a => a.href)")
     paths = [path.removeprefix(b.base) for path in paths]
-    paths += ["/messages?topic=invoices", "/find?q=order-2004", "/dead/group?group=billing", "/group?group=audit",
-              "/topic?topic=orders"]
-    for language in ["zh"] * (LONG or "SCREENSHOTS" in os.environ) + ["en"]:  # Chinese takes less room.
+    every_page = LONG or "SCREENSHOTS" in os.environ
+    paths = [*paths, "/messages?topic=invoices", "/topic?topic=orders"] if every_page else ["/", "/groups", "/config"]
+    paths += ["/find?q=order-2004", "/dead/group?group=billing", "/group?group=audit"]
+    for language in ["zh"] * every_page + ["en"]:  # Chinese takes less room.
         b.open(f"/login?lang={language}")
         for number, path in enumerate(paths):
             b.open(path)
@@ -202,7 +204,26 @@ def layout(_: Shop, b: Browser) -> None:
     b.screenshot("menu")
     b.press("Timers")
     b.expect("Pending")
+    b.resize(1360, 660)
+    assert b.script("const menu = document.querySelector('aside'); return menu.scrollHeight <= menu.clientHeight")
     b.resize(1360, 1100)
+
+
+def stale(_: Shop, b: Browser) -> None:
+    """A live page whose update hangs says so and shows nothing in green. One whose update fails tries again."""
+    b.open("/brokers")
+    colours = "return ['.good', 'th'].map(name => getComputedStyle(document.querySelector(name)).color)"
+    assert len(set(b.script(colours))) == 2
+    b.script("const later = Date.now() + 60000; Date.now = () => later; fetch = () => new Promise(() => {})")
+    b.expect("out of date")
+    assert len(set(b.script(colours))) == 1
+    b.open("/messages?topic=orders&tail=1")  # It is updated soonest.
+    b.script("""
+        const real = fetch, main = document.querySelector('main');
+        delete main.dataset.tail;
+        main.replaceChildren();
+        fetch = async () => (fetch = real, new Response('<main data-refresh="0">', {status: 422}));""")
+    b.expect("Stop the tail")
 
 
 def recover(shop: Shop, b: Browser) -> None:
@@ -342,7 +363,7 @@ def many_topics(shop: Shop, b: Browser) -> None:
 def run(suite: Suite) -> None:
     cases: list[Callable[[Shop, Browser], None]] = [dashboard_and_exporter_calls]
     if suite.castor:
-        cases = [setup, lag, find_message, lost_orders, browse, layout, recover, slow_consumer, *cases,
+        cases = [setup, lag, find_message, lost_orders, browse, layout, stale, recover, slow_consumer, *cases,
                  failover, users, *[many_topics] * LONG]
     with (clusters.default_group(suite.directory, {"traceTopicEnable": "true"}) if suite.castor else
           clusters.single(suite.directory, "java")) as group:

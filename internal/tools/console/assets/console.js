@@ -1,6 +1,7 @@
 // Adds the browser's time zone, suggestions, values of plots and live updates to the pages.
 const main = document.querySelector("main");
 const MAX_TAIL_ROWS = 500;
+const STALE_AFTER_MS = 10000; // It counts from the time when an update was due.
 
 // The server formats times, so the first page is loaded again once it can know the zone.
 function announceZone() {
@@ -54,6 +55,17 @@ function point(event) {
 const controls = () => [...main.querySelectorAll("a, button")];
 const identity = (control) => control.href ?? control.form?.action;
 let edited = false;
+let updatedAt = Date.now();
+
+function showStale() {
+  document.querySelector("#stale").hidden = false;
+}
+
+// An update can hang, or wait for the user. The page must not look well meanwhile.
+function checkAge() {
+  const live = main.dataset.refresh > 0 && document.querySelector("#live").checked;
+  if (live && Date.now() - updatedAt > main.dataset.refresh * 1000 + STALE_AFTER_MS) showStale();
+}
 
 function paused() {
   return edited || document.hidden || !document.querySelector("#live").checked ||
@@ -83,18 +95,20 @@ async function refresh() {
   const peers = () => controls().filter((control) => identity(control) === key);
   const focused = peers().indexOf(document.activeElement);
   if (main.dataset.tail) keepRows(next);
-  Object.assign(main.dataset, next.dataset);
+  if (response.ok) Object.assign(main.dataset, next.dataset); // After a failure the page tries again.
   main.replaceChildren(...next.childNodes);
+  updatedAt = Date.now();
   peers()[focused]?.focus({ preventScroll: true });
   showValues();
 }
 
 announceZone();
+setInterval(checkAge, 500);
 main.addEventListener("input", () => (edited = true));
 for (const type of ["input", "focusin"]) main.addEventListener(type, suggest);
 for (const type of ["pointermove", "pointerdown"]) document.addEventListener(type, point);
 
 while (main.dataset.refresh > 0) {
   await new Promise((resolve) => setTimeout(resolve, main.dataset.refresh * 1000));
-  if (!paused()) await refresh().catch(() => (document.querySelector("#stale").hidden = false));
+  if (!paused()) await refresh().catch(showStale);
 }

@@ -1,0 +1,84 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+)
+
+// surveyTimeout bounds the delay that a hung server adds to a page that does not need it.
+const surveyTimeout = time.Second
+
+// withoutSums has the paths whose pages add up nothing from the brokers, or make their own survey.
+var withoutSums = []string{"/", "/switch", "/names", "/login", "/logout", "/job", "/job/stop", "/message/body"}
+
+// noteAbsentGroups warns of the broker groups of which no broker runs. They are in no route, so
+// their part of every sum would count as 0. Castor's name servers remember them for a day, and
+// controllers until they are removed.
+func (r *request) noteAbsentGroups() {
+	var health routeext.Health
+	info, err := r.admin.ClusterInfoWith(r.ctx, map[string]any{routeext.HealthField: &health})
+	if err != nil { // The page reports it.
+		return
+	}
+	names := slices.Clone(r.surveyedGroups())
+	for _, d := range health.Departed {
+		names = append(names, d.Name)
+	}
+	slices.Sort(names)
+	running := adminclient.BrokersIn(info, "")
+	var errs []error
+	for _, name := range slices.Compact(names) {
+		if !slices.ContainsFunc(running, func(b adminclient.Broker) bool { return b.Name == name }) {
+			r.absent = append(r.absent, adminclient.Broker{Name: name, ID: -1})
+			errs = append(errs, fmt.Errorf("no broker of %s is running", name))
+		}
+	}
+	r.warn(errors.Join(errs...))
+}
+
+// surveyedGroups names the broker groups of a recent status.
+func (r *request) surveyedGroups() []string {
+	names, _ := r.session.brokerGroups.get(r.server.clock.Now(), func() (names []string, _ error) {
+		ctx, cancel := context.WithTimeout(r.ctx, surveyTimeout)
+		defer cancel()
+		// The page's own client would take this timeout for a failure of the server.
+		status, err := r.bulkClient().Status(ctx, adminclient.StatusOptions{WithoutAlerts: true})
+		if err != nil {
+			return nil, err
+		}
+		for _, g := range status.Groups {
+			names = append(names, g.Name)
+		}
+		return names, nil
+	})
+	return names
+}
+
+// allGroups adds the absent groups to masters. They have no address.
+func (r *request) allGroups() ([]adminclient.Broker, error) {
+	brokers, err := r.masters()
+	for _, absent := range r.absent {
+		if !slices.ContainsFunc(brokers, func(b adminclient.Broker) bool { return b.Name == absent.Name }) {
+			brokers = append(brokers, absent)
+		}
+	}
+	return brokers, err
+}
+
+// addAbsentGroups gives a status the absent groups that no controller knows.
+func (r *request) addAbsentGroups(status *adminclient.Status) {
+	for _, b := range r.absent {
+		if !slices.ContainsFunc(status.Groups, func(g adminclient.GroupStatus) bool { return g.Name == b.Name }) {
+			problem := fmt.Sprintf("no broker of %s is running", b.Name)
+			status.Groups = append(status.Groups, adminclient.GroupStatus{
+				Name: b.Name, SendProblem: problem, Replicas: []adminclient.ReplicaStatus{{Error: problem}},
+			})
+		}
+	}
+}
