@@ -47,7 +47,7 @@ func serverCommands() []cli.Command {
 func operatorCommands() []cli.Command {
 	return []cli.Command{{
 		Name: "admin", Alias: "mqadmin", Brief: "administer brokers and name servers",
-		OwnHelp: true, Sub: admin.Commands(),
+		OwnHelp: true, OwnSub: admin.Commands,
 		Run: func(ctx context.Context, args []string) error {
 			return &cli.Exit{Code: admin.Main(ctx, args, os.Stdout, os.Stderr)}
 		},

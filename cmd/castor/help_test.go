@@ -50,6 +50,13 @@ func TestEveryHelpTextHasAnExampleThatParses(t *testing.T) {
 	}
 }
 
+// Every server builds the table, and keeps the pages that this has touched. It once took 470 KiB.
+func TestTableOfCommandsIsSmall(t *testing.T) {
+	if n := testing.AllocsPerRun(10, func() { program() }); n > 200 {
+		t.Errorf("the table takes %.0f allocations", n)
+	}
+}
+
 func flagsOf(t *testing.T, in cli.Invocation) *flag.FlagSet {
 	flags := in.Flags(t.Context())
 	if flags == nil {

@@ -37,6 +37,8 @@ type Command struct {
 	Options []Option
 	// OwnHelp says that Run also handles the help and the errors of the subcommands.
 	OwnHelp bool
+	// OwnSub lists those subcommands. Only the completion calls it, since servers build the table too.
+	OwnSub func() []Command
 }
 
 // Exit is an error that sets the exit code. If Err is nil, the cause has been printed.

@@ -107,6 +107,11 @@ func (c *Command) Complete(ctx context.Context, words []string, lookup Lookup) (
 // resolveForCompletion is Resolve, but also enters commands with their own help, and passes "help".
 func (c *Command) resolveForCompletion(words []string) Invocation {
 	in := c.Resolve(words)
+	if in.OwnSub != nil {
+		described := *in.Command
+		described.Sub = in.OwnSub()
+		in.Command = &described
+	}
 	switch {
 	case len(in.Sub) > 0 && len(in.Args) > 0 && in.Args[0] == "help":
 		return c.resolveForCompletion(slices.Concat(in.Path[1:], in.Args[1:]))
