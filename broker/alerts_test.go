@@ -125,3 +125,17 @@ func TestReaderOfTheClusterCannotSpeakForAProxy(t *testing.T) {
 	monitor.refused(code.AnnounceProxy, nil, stop, code.NoPermission, "servers of the cluster")
 	root.ok(code.AnnounceProxy, nil, stop)
 }
+
+func TestLagInSurvivorsHasAnAge(t *testing.T) {
+	t.Parallel()
+	b := startCompacting(t)
+	b.update("a1")
+	b.expireLog()
+	b.client.beat(consumerBeat("c", "G", "T"))
+	b.commitOffset("G", "T", 0, 0)
+	b.time.wall.Add(int64(time.Minute))
+	ages, _ := b.metrics.Read("rocketmq_consumer_lag_latency_milliseconds")
+	if len(ages) != 1 || ages[0].Value < 60_000 {
+		t.Errorf("the ages are %v", ages)
+	}
+}

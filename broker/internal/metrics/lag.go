@@ -133,7 +133,7 @@ func hasLeft(sessions *session.Registry, group, topic string) bool {
 // messageAgeMs returns 0 if there is no such message, and unknownAge if the deadline has passed.
 func messageAgeMs(s *Sources, q *queue.Queue, offset, deadlineMs int64) int64 {
 	nowMs := s.Clock.NowMs()
-	if offset < q.Min() || offset >= q.Max() {
+	if offset >= q.Max() { // A compacted topic has messages below q.Min.
 		return 0
 	}
 	if nowMs > deadlineMs {
