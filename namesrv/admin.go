@@ -58,7 +58,7 @@ func (s *Server) kvChanged(namespace string) {
 }
 
 func (s *Server) getKV(r *remoting.Request, h *header.GetKVConfigRequest) error {
-	value, ok := s.kv.namespace(h.Namespace)[h.Key]
+	value, ok := s.readNamespace(h.Namespace)[h.Key]
 	if !ok {
 		return code.New(code.QueryNotFound, "No config item, Namespace: %.255s Key: %.255s", h.Namespace, h.Key)
 	}
@@ -66,7 +66,7 @@ func (s *Server) getKV(r *remoting.Request, h *header.GetKVConfigRequest) error 
 }
 
 func (s *Server) listKV(r *remoting.Request, h *header.GetKVListByNamespaceRequest) error {
-	table := s.kv.namespace(h.Namespace)
+	table := s.readNamespace(h.Namespace)
 	if table == nil {
 		return code.New(code.QueryNotFound, "No config item, Namespace: %.255s", h.Namespace)
 	}

@@ -74,6 +74,18 @@ func (d *departedBrokers) recent(retired map[string]string, now time.Time) (list
 	return list
 }
 
+// readNamespace returns a key-value namespace as clients see it.
+func (s *Server) readNamespace(name string) map[string]string {
+	if name != routeext.DepartedNamespace {
+		return s.kv.namespace(name)
+	}
+	clusters := map[string]string{}
+	for _, d := range s.roster.departed.snapshot() {
+		clusters[d.Name] = d.Cluster
+	}
+	return clusters
+}
+
 // healthIfAsked returns the header with routeext.HealthField, or nil.
 func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 	if _, asked := r.Ext(routeext.HealthField); !asked {

@@ -74,6 +74,8 @@ func TestDeparturesOutlastARestartUntilTheyAreDeleted(t *testing.T) {
 	check.Equal(t, "after the restart", fmt.Sprint(f.health().Departed), "[{C gone 0 gone:1}]")
 	clk.Advance(rosterWait)
 	check.Equal(t, "after the wait", fmt.Sprint(f.health().Departed), "[{C gone 0 gone:1} { unseen 0 }]")
-	f.ok(code.DeleteKVConfig, &header.DeleteKVConfigRequest{Namespace: "CASTOR_DEPARTED_BROKERS", Key: "gone"}, nil)
+	// mqadmin warns unless it finds the key first.
+	f.ok(code.GetKVConfig, &header.GetKVConfigRequest{Namespace: routeext.DepartedNamespace, Key: "gone"}, nil)
+	f.ok(code.DeleteKVConfig, &header.DeleteKVConfigRequest{Namespace: routeext.DepartedNamespace, Key: "gone"}, nil)
 	check.Equal(t, "after the deletion", fmt.Sprint(f.health().Departed), "[{ unseen 0 }]")
 }

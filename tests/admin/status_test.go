@@ -64,6 +64,12 @@ func TestStatusMissesAGroupWithoutControllers(t *testing.T) {
 	servers.Crash(second)
 	c.awaitStatus("", 0, `(?s)critical +CastorGroupRefusesSends: second .*`+
 		`warning +CastorProcessDown: `+second.Addr+`.*\nneeds attention: `)
+	if exit, _, warning := c.run("deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k second"); exit != 0 || warning != "" {
+		t.Errorf("deleteKvConfig: exit %d, %s", exit, warning)
+	}
+	if out := c.awaitStatus("", 0, ""); strings.Contains(out, "second") {
+		t.Errorf("after the deletion:\n%s", out)
+	}
 }
 
 func TestStatusText(t *testing.T) {

@@ -59,8 +59,8 @@ func StandbyQueues(topic string, ownPerm, ownWriteQueues int32) (perm, readQueue
 	return rocketmq.PermWrite, 0, 1
 }
 
-// DepartedNamespace holds no keys. Deleting a broker name from it makes the name server forget the
-// brokers of that name that have left.
+// DepartedNamespace shows the cluster of each broker name of which a broker has left. Deleting a
+// key makes the name server forget those brokers.
 const DepartedNamespace = "CASTOR_DEPARTED_BROKERS"
 
 // HealthField in GET_BROKER_CLUSTER_INFO asks for a field of the same name, which holds a Health.
