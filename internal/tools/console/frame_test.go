@@ -71,10 +71,10 @@ func TestTheRepeatedHourShowsItsOffset(t *testing.T) {
 func TestStacksBeginWithTheConsumingThreads(t *testing.T) {
 	const dump = "Timer 1       TID: 5 STATE: WAITING\nTimer 1       a.B.c(B.java:1)\n\n" +
 		"ConsumeMessageThread_long_1TID: 9 STATE: BLOCKED\nConsumeMessageThread_long_1d.E.f(E.java:2)\n\n"
-	check.Equal(t, "Java's", tidyStacks(dump), "ConsumeMessageThread_long_1 · TID: 9 STATE: BLOCKED\n"+
+	check.Equal(t, "Java's", tidyStacks(dump, "long"), "ConsumeMessageThread_long_1 · TID: 9 STATE: BLOCKED\n"+
 		"  d.E.f(E.java:2)\n\nTimer 1 · TID: 5 STATE: WAITING\n  a.B.c(B.java:1)")
 	const other = "goroutine 1:\nmain.main()\n\ngoroutine 2:"
-	check.Equal(t, "another", tidyStacks(other), other)
+	check.Equal(t, "another", tidyStacks(other, "long"), other)
 }
 
 func TestSuggestionsAreFewAndTheBestFirst(t *testing.T) {

@@ -78,8 +78,8 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 		}
 		produced, completed, _ := rates(g)
 		explanation := cell{Text: r.join(reasons...), Style: "prose wide"}
-		t.add(groupLink(g.Group), findingBadge(findings[0]), explanation, lagCell(g),
-			trendCell(g), r.ageCell(g), produced, completed, leastCell(!g.Denied && len(g.Silent) == 0, int64(g.Clients)))
+		t.add(groupLink(g.Group), findingBadge(findings[0]), explanation, lagCell(g), trendCell(g), r.ageCell(g),
+			produced, completed, leastCell(!g.Denied && len(g.Silent) == 0, int64(g.Clients)))
 	}
 	return t
 }
@@ -302,7 +302,7 @@ func showClient(r *request) error {
 		t.add(topicLink(topic), s.ConsumeOKTPS, s.ConsumeFailedTPS, s.ConsumeRT)
 	}
 	r.addTable("Topics", "page", t)
-	r.add(block{Heading: r.T("Thread stacks"), Text: tidyStacks(info.Jstack)})
+	r.add(block{Heading: r.T("Thread stacks"), Text: tidyStacks(info.Jstack, r.text("group"))})
 	r.addProperties(info.Properties)
 	return nil
 }

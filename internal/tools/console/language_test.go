@@ -22,7 +22,7 @@ import (
 // TestChineseIsComplete takes every string that starts like a sentence for a label.
 func TestChineseIsComplete(t *testing.T) {
 	literal := regexp.MustCompile(`"((?:%s\.? )?[A-Z][a-z ][^"\n]*)"`)
-	identifier := regexp.MustCompile(`^(\w+(-\w+)+|Origin|BenchmarkTest|ConsumeMessageThread|Castor\w*)$`)
+	identifier := regexp.MustCompile(`^(\w+(-\w+)+|Origin|BenchmarkTest|ConsumeMessageThread_|Castor\w*)$`)
 	for _, file := range append(check.Must(filepath.Glob("*.go")), "assets/page.html") {
 		for _, match := range literal.FindAllStringSubmatch(string(check.Must(os.ReadFile(file))), -1) {
 			en := match[1]

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// tidyStacks puts the consuming threads of a Java client first, and names each thread once where
-// UtilAll.jstack names it on every line. A dump of another form stays as it is.
-func tidyStacks(dump string) string {
+// tidyStacks puts a Java client's consuming threads of a group first, and names each thread once
+// where UtilAll.jstack names it on every line. A dump of another form stays as it is.
+func tidyStacks(dump, group string) string {
 	var consuming, others []string
 	for thread := range strings.SplitSeq(strings.TrimSpace(strings.ReplaceAll(dump, "\r\n", "\n")), "\n\n") {
 		lines := strings.Split(thread, "\n")
@@ -20,7 +20,7 @@ func tidyStacks(dump string) string {
 			lines[i] = "  " + strings.TrimPrefix(lines[i], padded)
 		}
 		text := strings.Join(lines, "\n")
-		if strings.HasPrefix(padded, "ConsumeMessageThread") {
+		if strings.HasPrefix(padded, "ConsumeMessageThread_"+group+"_") {
 			consuming = append(consuming, text)
 		} else {
 			others = append(others, text)
