@@ -180,7 +180,8 @@ func testJSONLines(t *testing.T, s *shell) {
 		check.Equal(t, topic, fmt.Sprintln(len(l), *l[0].Body, l[0].Tag, l[0].Keys, l[0].Properties),
 			`2 {"a": 1} Default [k0] map[region:eu]`+"\n")
 		check.Equal(t, topic,
-			fmt.Sprintln(hex.EncodeToString(l[1].BodyBase64), l[1].Tag, l[1].Keys, l[1].OrderingKey, l[1].Flag, l[1].Properties),
+			fmt.Sprintln(hex.EncodeToString(l[1].BodyBase64), l[1].Tag, l[1].Keys,
+				l[1].OrderingKey, l[1].Flag, l[1].Properties),
 			"00ff0a T [k1 2] o 7 map[n:1 region:eu s:<é>]\n")
 	}
 	s.ok("produce Later -deliver-at 1h", "late")
