@@ -146,7 +146,7 @@ type earlierRelease struct{ adminclient.Transport }
 func (e earlierRelease) Call(
 	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
 ) (*remoting.Reply, error) {
-	if rc == code.FindMessages || rc == code.GetDeadLetters || rc == code.MarkDeadLetters {
+	if rc == code.FindMessages || rc == code.GetDeadLetters || rc == code.MarkDeadLetters || rc == code.ListOwnTopics {
 		rc = math.MaxInt16
 	}
 	return e.Transport.Call(ctx, addr, rc, h, data)

@@ -177,6 +177,11 @@ func TestPagesOfATenant(t *testing.T) {
 		v.hides(v.shows(path, "Log in as a user who may"), "<table", a+"</td>")
 	}
 	v.hides(v.shows("/producers", "no permission.* some data is missing"), "No producer", "No proxy")
+
+	cfg.Transport = earlierRelease{cfg.Transport}
+	v = visit(t, Config{Admin: cfg, RequireLogin: true})
+	v.expect("POST /login", "user=u&password=u-secret", "Log out")
+	v.hides(v.shows("/topics", "orders 2 0 .* sessions Unknown Unknown"), "is missing")
 }
 
 func TestLagIsUnknownWhileABrokerGroupIsDown(t *testing.T) {
