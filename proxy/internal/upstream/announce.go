@@ -15,14 +15,14 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// refusedPause is the time for which a broker that has refused an announcement, and has logged that,
+// refusedPause is the time for which a broker that has refused and logged an announcement
 // gets no other.
 const refusedPause = 5 * time.Minute
 
 // farewellTimeout bounds the announcement of a stop.
 const farewellTimeout = time.Second
 
-// Announce keeps the brokers informed about this proxy until ctx ends, so that tools can list it. It
+// Announce keeps the brokers informed of this proxy until ctx ends, so that tools can list it. It
 // then announces the stop, without which the status would miss the proxy. Run must outlast it.
 func (c *Cluster) Announce(ctx context.Context, describe func() adminext.Proxy) error {
 	known, refused := false, map[string]time.Time{}
