@@ -124,9 +124,10 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 	beyondTenant := regexp.MustCompile("Cluster:DefaultCluster|super user|REPLY_TOPIC|CID_RMQ_SYS_MIRROR")
 	for _, rc := range rpc.Codes() {
 		text := text
-		if rc == code.ListPendingTimers || rc == code.ListOpenTransactions {
+		switch rc {
+		case code.ListPendingTimers, code.ListOpenTransactions:
 			text = "T"
-		} else if rc == code.GetDeadLetters {
+		case code.GetDeadLetters:
 			text = "G"
 		}
 		if r := owner.call(rc, h, text); code.Response(r.Code) == code.NoPermission && !beyondTenant.Match(r.Remark) {

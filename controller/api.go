@@ -553,7 +553,8 @@ func (s *Server) syncStateData(r *remoting.Request) error {
 		}
 		waiting := s.waitingLocked(st, names, now)
 		s.mu.Unlock()
-		return withLearners(waiting, st, names), fastjson.Marshal(&body.BrokerReplicasInfo{ReplicasInfoTable: table}), nil
+		info := &body.BrokerReplicasInfo{ReplicasInfoTable: table}
+		return withLearners(waiting, st, names), fastjson.Marshal(info), nil
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
@@ -21,41 +20,22 @@ var withoutSums = []string{"/", "/switch", "/names", "/login", "/logout", "/job"
 // their part of every sum would count as 0. Castor's name servers remember them for a day, and
 // controllers until they are removed.
 func (r *request) noteAbsentGroups() {
-	var health routeext.Health
-	info, err := r.admin.ClusterInfoWith(r.ctx, map[string]any{routeext.HealthField: &health})
-	if err != nil { // The page reports it.
-		return
-	}
-	names := slices.Clone(r.surveyedGroups())
-	for _, d := range health.Departed {
-		names = append(names, d.Name)
-	}
-	slices.Sort(names)
-	running := adminclient.BrokersIn(info, "")
+	names, _ := r.admin.AbsentGroups(r.ctx, r.surveyedGroups()) // The page reports a failure.
 	var errs []error
-	for _, name := range slices.Compact(names) {
-		if !slices.ContainsFunc(running, func(b adminclient.Broker) bool { return b.Name == name }) {
-			r.absent = append(r.absent, adminclient.Broker{Name: name, ID: -1})
-			errs = append(errs, fmt.Errorf("no broker of %s is running", name))
-		}
+	for _, name := range names {
+		r.absent = append(r.absent, adminclient.Broker{Name: name, ID: -1})
+		errs = append(errs, fmt.Errorf("no broker of %s is running", name))
 	}
 	r.warn(errors.Join(errs...))
 }
 
 // surveyedGroups names the broker groups of a recent status.
 func (r *request) surveyedGroups() []string {
-	names, _ := r.session.brokerGroups.get(r.server.clock.Now(), func() (names []string, _ error) {
+	names, _ := r.session.brokerGroups.get(r.server.clock.Now(), func() ([]string, error) {
 		ctx, cancel := context.WithTimeout(r.ctx, surveyTimeout)
 		defer cancel()
 		// The page's own client would take this timeout for a failure of the server.
-		status, err := r.bulkClient().Status(ctx, adminclient.StatusOptions{WithoutAlerts: true})
-		if err != nil {
-			return nil, err
-		}
-		for _, g := range status.Groups {
-			names = append(names, g.Name)
-		}
-		return names, nil
+		return r.bulkClient().SurveyGroups(ctx)
 	})
 	return names
 }

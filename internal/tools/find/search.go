@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +16,7 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// surveyTime bounds the search for stopped groups once there are matches.
+// surveyTime bounds the delay that a silent server adds to the search for stopped groups.
 const surveyTime = time.Second
 
 // Search returns the messages that match a query. A broker group that fails is a gap of the report.
@@ -41,15 +42,8 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 		}
 	}
 	report.Matches = join(report.Matches)
-	if len(report.Matches) > 0 {
-		// A stopped group can have a dead letter of a match, but a silent server must not delay the answer.
-		brief, cancel := context.WithTimeout(ctx, surveyTime)
-		defer cancel()
-		report.Gaps = append(report.Gaps, absentGroups(brief, c, groups)...)
-		return report, nil
-	}
-	report.Gaps = append(report.Gaps, absentGroups(ctx, c, groups)...)
-	if q.Topic != "" && len(report.Gaps) == 0 {
+	report.Gaps = append(report.Gaps, absentGroups(ctx, c)...)
+	if q.Topic != "" && len(report.Matches)+len(report.Gaps) == 0 {
 		if _, err := c.Route(ctx, q.Topic); adminclient.Code(err) == code.TopicNotExist {
 			return nil, err
 		}
@@ -57,16 +51,16 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 	return report, ctx.Err()
 }
 
-// absentGroups returns the groups whose brokers have all stopped, which only the controllers remember.
-func absentGroups(ctx context.Context, c *adminclient.Client, asked [][]adminclient.Broker) (gaps []adminext.Gap) {
-	status, err := c.Status(ctx, adminclient.StatusOptions{})
-	if err != nil { // Only ctx can have ended.
-		return nil
-	}
-	for _, g := range status.Groups {
-		if !slices.ContainsFunc(asked, func(replicas []adminclient.Broker) bool { return replicas[0].Name == g.Name }) {
-			gaps = append(gaps, adminext.Gap{Broker: g.Name, Cause: adminext.Unreachable, Detail: g.SendProblem})
-		}
+// absentGroups returns the groups whose brokers have all stopped. They can have a match, or a dead
+// letter of one.
+func absentGroups(ctx context.Context, c *adminclient.Client) (gaps []adminext.Gap) {
+	brief, cancel := context.WithTimeout(ctx, surveyTime)
+	defer cancel()
+	surveyed, _ := c.SurveyGroups(brief)      // Without it, the name servers' memory has to do.
+	names, _ := c.AbsentGroups(ctx, surveyed) // A name server has answered just before.
+	for _, name := range names {
+		detail := fmt.Sprintf("no broker of %s is running", name)
+		gaps = append(gaps, adminext.Gap{Broker: name, Cause: adminext.Unreachable, Detail: detail})
 	}
 	return gaps
 }

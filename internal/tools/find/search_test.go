@@ -254,3 +254,19 @@ func TestTextIsSafeForATerminal(t *testing.T) {
 		t.Errorf("the text is %q", &text)
 	}
 }
+
+func TestAStoppedGroupWithoutControllersIsAGap(t *testing.T) {
+	s := startShop(t, testcluster.Options{Brokers: 1})
+	other := s.AddBroker(testcluster.Keys{"brokerName": "broker-b"})
+	s.createTopics(s.Brokers[0].Addr, "T")
+	s.createTopics(other.Addr, "U")
+	s.order(s.Brokers[0].Addr, "k")
+	s.Crash(other)
+	check.Eventually(t, "the group is in no route", func() bool {
+		return len(check.Must(brokerGroups(t.Context(), s.admin))) == 1
+	})
+	for _, key := range []string{"k", "absent"} {
+		report := check.Must(Search(t.Context(), s.admin, Query{Key: key}))
+		check.Equal(t, "the gaps", fmt.Sprint(report.Gaps), "[{broker-b unreachable no broker of broker-b is running}]")
+	}
+}
