@@ -181,7 +181,7 @@ func TestUnknownCodes(t *testing.T) {
 		for _, enc := range both {
 			for server, addr := range map[string]string{"broker": c.addr(), "name server": c.servers.Names} {
 				served := askAll(t, dial(t, addr), enc, codes)
-				if len(served) == 0 || len(served) > 150 {
+				if len(served) == 0 || len(served) > len(requestHeaders)+len(bareRequests) {
 					t.Errorf("%s: %d codes are served", server, len(served))
 				}
 			}

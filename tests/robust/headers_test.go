@@ -79,7 +79,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects, code.UpdateQuotas, code.ListQuotas,
 	code.SetRetirement, code.GetRetirement, code.TakeHandover, code.LeaveCluster, code.GetDiagnostics,
 	code.GetBacklogs, code.AnnounceProxy, code.ListProxies, code.ListOwnTopics,
-	code.GetAlertConditions, code.ReportMirror,
+	code.GetAlertConditions, code.ReportMirror, code.FindMessages, code.GetDeadLetters, code.MarkDeadLetters,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 
 // field is one ext field of a header.
