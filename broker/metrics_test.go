@@ -206,7 +206,7 @@ func TestSeriesAreBounded(t *testing.T) {
 	t.Parallel()
 	b := promBroker(t, nil)
 	b.client.ok(code.GetSystemTopicListFromBroker, nil, nil)
-	b.metrics.MaxSeries = 20
+	b.metrics.MaxSeries.Store(20)
 	for i := range 30 {
 		b.stats.DeadLettered("G", fmt.Sprint("T", i))
 	}

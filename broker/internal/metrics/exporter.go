@@ -30,8 +30,8 @@ var exporterSection = section{metrics: []Metric{
 // Exporter is a broker's endpoint for probes and metrics.
 type Exporter struct {
 	*telemetry.Endpoint
-	// MaxSeries bounds the series of one metric. It must not change during a scrape.
-	MaxSeries int
+	// MaxSeries bounds the series of one metric, from the next scrape on.
+	MaxSeries atomic.Int64
 
 	sources    *Sources
 	brokerAddr string
@@ -53,7 +53,9 @@ func Open(c *conf.Broker, log *zap.Logger) (*Exporter, error) {
 		endpoint.Close()
 		return nil, fmt.Errorf("metricsLabel=%s: %w", c.MetricsLabel, err)
 	}
-	return &Exporter{Endpoint: endpoint, MaxSeries: defaultMaxSeries}, nil
+	x := &Exporter{Endpoint: endpoint}
+	x.MaxSeries.Store(defaultMaxSeries)
+	return x, nil
 }
 
 // checkLabels refuses a constant label that a metric has already.

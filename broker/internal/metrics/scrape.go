@@ -26,6 +26,7 @@ type scrape struct {
 	timerReport *timer.Report // See timers.
 	staticStats *static.Stats // See static.
 	compat      *compatView   // Nil unless the metrics of rocketmq-exporter are served.
+	maxSeries   int           // Series allowed for one name.
 	series      int           // Series offered for the current name.
 	unknown     int           // Series of the current name whose value could not be found in time.
 }
@@ -36,14 +37,14 @@ type sink interface {
 }
 
 func (x *Exporter) newScrape(to sink) *scrape {
-	s := &scrape{Sources: x.sources, exporter: x, sink: to}
+	s := &scrape{Sources: x.sources, exporter: x, sink: to, maxSeries: int(x.MaxSeries.Load())}
 	s.quotas = sync.OnceValue(func() []adminext.QuotaUse { return s.Quotas("") })
-	s.lags = sync.OnceValue(func() []lag { return consumerLags(x.sources, x.MaxSeries+1) })
+	s.lags = sync.OnceValue(func() []lag { return consumerLags(x.sources, s.maxSeries+1) })
 	return s
 }
 
 // omitted returns the number of series of the current name that were left out.
-func (s *scrape) omitted() int { return max(s.series-s.exporter.MaxSeries, 0) + s.unknown }
+func (s *scrape) omitted() int { return max(s.series-s.maxSeries, 0) + s.unknown }
 
 // write collects a metric under each of its names.
 func (s *scrape) write(m Metric, constant map[string]string) {
@@ -87,7 +88,7 @@ func (s *scrape) addHistogram(h stats.Histogram, labels ...string) {
 // admit counts a series, and reports whether the metric has room for it.
 func (s *scrape) admit() bool {
 	s.series++
-	return s.series <= s.exporter.MaxSeries
+	return s.series <= s.maxSeries
 }
 
 // isSystem returns the label is_system. Either name may be empty.
