@@ -8,6 +8,8 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 var simulatedLMQs = []string{"%LMQ%one", "%LMQ%two/+"}
@@ -27,8 +29,15 @@ func appendLMQs(props []byte, m *sent) []byte {
 // positionsIn returns the log offsets of the messages for an LMQ that a replica serves in a topic,
 // which is the LMQ or the main topic. It fails if their offsets in the LMQ are not consecutive.
 func (s *sim) positionsIn(b *server, topic, queue string) (positions []int64, _ error) {
+	// A slave passes a pull below its own start on to the master, whose log may start later.
+	reply, err := s.operator.do(b.addr, code.GetMinOffset, &header.GetMinOffsetRequest{Topic: topic}, nil)
+	if err != nil {
+		return nil, err
+	}
+	var start header.GetMinOffsetResponse
+	must(reply.Decode(&start))
 	last := int64(-1)
-	for offset := int64(0); ; {
+	for offset := start.Offset; ; {
 		records, next, err := s.operator.pull(b.addr, topic, offset, 0)
 		if err != nil || next == offset {
 			return positions, err
@@ -65,8 +74,8 @@ func (s *sim) checkLMQs() {
 					(n == len(got) || errTopic != nil)
 			})
 			s.locked(func() {
-				s.expectLocked(lmqIsComplete, equal, "%s serves %d messages in %s (%v), and %d that name it (%v)",
-					b, len(got), queue, errLMQ, len(want), errTopic)
+				s.expectLocked(lmqIsComplete, equal, "%s serves in %s the records at %v (%v), and those at %v name it (%v)",
+					b, queue, got, errLMQ, want, errTopic)
 			})
 		}
 	}
