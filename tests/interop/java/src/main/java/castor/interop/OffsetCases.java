@@ -60,6 +60,7 @@ final class OffsetCases {
         Inbox first = new Inbox();
         DefaultMQPushConsumer consumer = kit.push(group, topic, first.accept());
         first.await(Check.SOON, kit.send(topic, "first", 40));
+        consumer.setAwaitTerminationMillisWhenShutdown(Check.SOON.toMillis()); // The last listener must end first.
         consumer.shutdown();
         kit.awaitCommitted(group, topic, 4);
         Set<String> sent = kit.send(topic, "second", 40);
