@@ -146,6 +146,7 @@ func (c *Cluster) Restart(servers ...*Server) {
 	c.T.Helper()
 	for _, s := range servers {
 		check.NoError(c.T, c.StartAgain(s))
+		c.Transport.Drop(s.Addr) // The client may not have read the end of its old connection yet.
 	}
 }
 
