@@ -130,7 +130,8 @@ func hasLeft(sessions *session.Registry, group, topic string) bool {
 	return sessions.Unsubscribed(group, topic) && !session.Disagree(sessions.Consumers(group))
 }
 
-// messageAgeMs returns 0 if there is no such message, and unknownAge if the deadline has passed.
+// messageAgeMs returns 0 at the end of a queue, and unknownAge if the message cannot be read or the
+// deadline has passed.
 func messageAgeMs(s *Sources, q *queue.Queue, offset, deadlineMs int64) int64 {
 	nowMs := s.Clock.NowMs()
 	if offset >= q.Max() { // A compacted topic has messages below q.Min.
@@ -142,5 +143,5 @@ func messageAgeMs(s *Sources, q *queue.Queue, offset, deadlineMs int64) int64 {
 	if storedMs := s.Store.EstimateTimeAt(q, offset); storedMs > 0 {
 		return max(nowMs-storedMs, 0) // Store times stay ahead after the clock is set back.
 	}
-	return 0
+	return unknownAge
 }
