@@ -76,6 +76,7 @@ func TestBundle(t *testing.T) {
 	s.OK(master, code.AuthCreateUser, &header.CreateUserRequest{Username: "alice"},
 		[]byte(`{"username":"alice","password":"PLANTED-alice","userType":"Normal"}`))
 	log.Warn("configuration", zap.Stringer("finding", conf.Finding{Kind: conf.Unknown, Key: "secrt", Value: planted}))
+	log.Warn("configuration", zap.Stringer("finding", conf.Finding{Kind: conf.Unknown, Key: planted}))
 
 	files := s.bundle("-cpu 50ms")
 	for name, text := range files {

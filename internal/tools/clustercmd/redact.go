@@ -33,6 +33,8 @@ var secretPlaces = []string{
 	`(\w\\?://)` + urlText + `(@)`,
 	// The query of a URL, which may have a token.
 	`(\w\\?://[^\s"?]+\?)[^\s"\\]+(?:\\[=:][^\s"\\]*)*()`,
+	// A secret that stands alone on a line of a configuration is logged as a key without a value.
+	`(` + string(conf.Unknown) + `: )[^=\n]*(=[=\\"]*(?: \(|"))`,
 	// A server logs the value of a key that it does not know, which may be a misspelt secret one.
 	`(?m)("findings?": ?[^=\n]*=).*()$`,
 	// It also logs a stray word of its command line, which may be the value of a secret key.
