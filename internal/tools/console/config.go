@@ -152,7 +152,7 @@ func (r *request) addSettings(settings []setting, servers int) {
 	r.add(block{Heading: r.T("Configuration"), Table: t, Form: getForm("Filter",
 		choice("Servers", "of", r.text("of"),
 			option{"", "Brokers"}, option{"namesrv", "Name servers"}, option{"controller", "Controllers"}),
-		choice("Settings", "show", r.text("show"), option{"", "Differing and changed"},
+		r.listChoice("Settings", "show", option{"", "Differing and changed"},
 			option{"own", "Also ports, paths and names"}, option{"all", "All"}),
 		r.textField("Name contains", "q"))})
 }

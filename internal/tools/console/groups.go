@@ -55,7 +55,7 @@ func showGroups(r *request) error {
 	case "name":
 		slices.SortFunc(groups, func(a, b *lag.Group) int { return cmp.Compare(a.Group, b.Group) })
 	}
-	order := choice("Sort by", "sort", r.text("sort"), option{"", "Worst first"},
+	order := r.listChoice("Sort by", "sort", option{"", "Worst first"},
 		option{"lag", "Lag in messages"}, option{"age", "Lag in time"}, option{"name", "Name"})
 	r.add(block{Table: r.groupTable("page", groups), Form: getForm("Filter", r.textField("Name contains", "q"), order)})
 	return nil

@@ -103,6 +103,8 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	v.shows("/messages?topic=orders&from=2031-01-01T00:00&before=2030-01-01T00:00", "failed. The time range ends")
 	v.hides(v.shows("/timers?topic=ordres", "does not exist"), "Pending: 0")
 	v.shows("/topics?show=x", "no kind of topic x")
+	v.shows("/groups?sort=x", "x is not a choice for sort")
+	v.shows("/config?show=x", "x is not a choice for show")
 	v.expect("GET /reset?group=billing", "", `name="topic" value="orders"`)
 
 	for path, want := range map[string]string{

@@ -276,6 +276,15 @@ func choice(text label, name string, value any, options ...option) field {
 	return f
 }
 
+// listChoice returns a select field for a parameter of a list, and warns of a value that has no effect.
+func (r *request) listChoice(text label, name string, options ...option) field {
+	f := choice(text, name, r.text(name), options...)
+	if len(f.Options) > len(options) {
+		r.warn(r.errorf("%s is not a choice for %s, and is ignored.", abbreviate(f.Value), name))
+	}
+	return f
+}
+
 func (f field) required() field {
 	f.Required = true
 	return f
