@@ -65,6 +65,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		ask: cli.Env{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm,
 	}
 	err = cmp.Or(t.start(args), t.out.Flush())
+	t.warnOfMissingMasters()
 	if errors.Is(err, cluster.ErrNoNameServer) {
 		err = fmt.Errorf("%w: give -n HOST:PORT or set NAMESRV_ADDR", err)
 	}

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -30,7 +31,7 @@ func consumerProgress(t *tool) error {
 		return t.listGroups()
 	}
 	group, topic := t.opts.text("g"), t.opts.text("t")
-	brokers, err := t.groupBrokers(group, topic)
+	brokers, err := t.progressBrokers(group, topic)
 	if err != nil {
 		return err
 	}
@@ -78,7 +79,7 @@ func (t *tool) printProgress(stats *body.ConsumeStats, owners map[body.MessageQu
 	})
 }
 
-// listGroups lists the groups that have a retry topic, which the first heartbeat creates.
+// listGroups lists the groups that have offsets or a retry topic, which the first heartbeat creates.
 func (t *tool) listGroups() error {
 	topics, err := t.client.Topics(t.ctx)
 	if err != nil {
@@ -86,12 +87,19 @@ func (t *tool) listGroups() error {
 	}
 	const format = "%-64v  %-6v  %-24v %-5v  %-14v  %-7v  %v"
 	tb := t.table(format, format, "#Group", "#Count", "#Version", "#Type", "#Model", "#TPS", "#Diff Total")
+	var named []string // The retry topics of POP add names that are no groups.
 	for _, topic := range topics {
-		group, ok := strings.CutPrefix(topic, message.RetryPrefix)
-		if !ok {
-			continue
+		if group, ok := strings.CutPrefix(topic, message.RetryPrefix); ok {
+			named = append(named, group)
 		}
-		if rowErr := t.addGroupRow(tb, group); rowErr != nil && err == nil {
+	}
+	groups, listErr := t.client.GroupNames(t.ctx)
+	if listErr != nil {
+		t.warnf("groups without a retry topic are left out: %v", listErr)
+		groups = named
+	}
+	for _, group := range groups {
+		if rowErr := t.addGroupRow(tb, group, slices.Contains(named, group)); rowErr != nil && err == nil {
 			err = fmt.Errorf("the list is incomplete: group %s: %w", group, rowErr)
 		}
 	}
@@ -99,13 +107,13 @@ func (t *tool) listGroups() error {
 	return err
 }
 
-func (t *tool) addGroupRow(tb *table, group string) error {
-	brokers, err := t.groupBrokers(group, "")
+func (t *tool) addGroupRow(tb *table, group string, hasRetryTopic bool) error {
+	brokers, err := t.progressBrokers(group, "")
 	if err != nil {
 		return err
 	}
 	stats, err := t.client.ConsumeStats(t.ctx, brokers, group, "")
-	if err != nil {
+	if err != nil || len(stats.OffsetTable) == 0 && !hasRetryTopic {
 		return err
 	}
 	count, version, consumeType, model := 0, "OFFLINE", "", ""

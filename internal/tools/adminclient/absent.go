@@ -2,6 +2,7 @@ package adminclient
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -19,20 +20,35 @@ func (c *Client) SurveyGroups(ctx context.Context) (names []string, _ error) {
 	return names, nil
 }
 
-// AbsentGroups returns the sorted broker groups of which no broker runs, among those of SurveyGroups
-// and those that Castor's name servers remember for a day. Such groups are in no route.
-func (c *Client) AbsentGroups(ctx context.Context, surveyed []string) ([]string, error) {
+// MissingMasters returns one broker for each broker group that has no master, among the groups that are
+// registered, those of SurveyGroups, and those that Castor's name servers remember for a day. It is a
+// replica, or has no address if no broker of the group runs. Such a group is in no route.
+func (c *Client) MissingMasters(ctx context.Context, surveyed []string) ([]Broker, error) {
 	var health routeext.Health
 	info, err := c.ClusterInfoWith(ctx, map[string]any{routeext.HealthField: &health})
 	if err != nil {
 		return nil, err
 	}
-	names, running := slices.Clone(surveyed), BrokersIn(info, "")
+	names, groups := slices.Clone(surveyed), onePerName(WithoutStandbys(BrokersIn(info, "")))
 	for _, d := range health.Departed {
 		names = append(names, d.Name)
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
-		return slices.ContainsFunc(running, func(b Broker) bool { return b.Name == name })
-	}), nil
+	for _, name := range slices.Compact(names) {
+		if len(info.BrokerAddrTable[name].BrokerAddrs) == 0 {
+			groups = append(groups, Broker{Name: name, ID: -1})
+		}
+	}
+	return slices.DeleteFunc(groups, func(b Broker) bool { return b.ID == 0 }), nil
+}
+
+// Masterless returns nil for a master. For a broker that stands for its group, it says what the group lacks.
+func (b Broker) Masterless() error {
+	switch {
+	case b.Addr == "":
+		return fmt.Errorf("no broker of %s is running", b.Name)
+	case b.ID != 0:
+		return fmt.Errorf("%s has no master", b.Name)
+	}
+	return nil
 }

@@ -32,6 +32,24 @@ func (c *Client) UserGroups(ctx context.Context, addr string) (*body.Subscriptio
 	return all, nil
 }
 
+// GroupNames returns the sorted names of the consumer groups of all broker groups that are running.
+func (c *Client) GroupNames(ctx context.Context) ([]string, error) {
+	brokers, err := c.Brokers(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, b := range onePerName(WithoutStandbys(brokers)) {
+		groups, err := c.Groups(ctx, b.Addr)
+		if err != nil {
+			return nil, err
+		}
+		names = slices.AppendSeq(names, maps.Keys(groups.SubscriptionGroupTable))
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
 // PutGroup creates or updates a consumer group on a broker.
 func (c *Client) PutGroup(ctx context.Context, addr string, group *body.SubscriptionGroupConfig) error {
 	return c.Do(ctx, addr, request{Code: code.UpdateAndCreateSubscriptionGroup, Body: fastjson.Marshal(group)})

@@ -93,6 +93,15 @@ func (t *tool) missingTopic(ctx context.Context, name string) error {
 	return fmt.Errorf("there is no topic %q%s", name, nearest.Hint(name, topics))
 }
 
+// warnOfMissingMasters names the broker groups without a master, and reports whether there is one.
+func (t *tool) warnOfMissingMasters(ctx context.Context, effect string) bool {
+	missing, _ := t.client.MissingMasters(ctx, nil) // The command reports a lost name server.
+	for _, b := range missing {
+		t.Notef("warning: %v; %s", b.Masterless(), effect)
+	}
+	return len(missing) > 0
+}
+
 // pause waits, and reports whether ctx has not ended.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {

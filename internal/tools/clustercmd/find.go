@@ -6,9 +6,11 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/codec/nearest"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/internal/tools/find"
@@ -39,6 +41,7 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 		} else if err != nil {
 			return err
 		}
+		t.warnOfUnknownGroup(ctx, q.Group)
 		var text string
 		if *asJSON {
 			text, err = indentedJSON(report)
@@ -48,6 +51,16 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 			text = b.String()
 		}
 		return cmp.Or(err, t.Print(text), verdict(q, report))
+	}
+}
+
+// warnOfUnknownGroup does not fail, because a group that has never been online is a valid answer.
+func (t *tool) warnOfUnknownGroup(ctx context.Context, group string) {
+	if group == "" {
+		return
+	}
+	if names, err := t.client.GroupNames(ctx); err == nil && !slices.Contains(names, group) {
+		t.Notef("warning: there is no consumer group %q%s", group, nearest.Hint(group, names))
 	}
 }
 

@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -38,6 +39,7 @@ type producer struct {
 	queues    []adminclient.Queue
 	unordered int         // The index of the queue for lines without an ordering key.
 	creating  bool        // The topic has no route yet.
+	keyErr    error       // Why queues lacks a part of the topic.
 	compacted func() bool // Each key must keep to one queue.
 	warned    map[string]bool
 }
@@ -136,10 +138,14 @@ func count(n int, noun string) string {
 
 // findQueues reads the route once, so that no key changes its queue during the run.
 func (p *producer) findQueues(ctx context.Context) (err error) {
-	_, routeErr := p.client.Route(ctx, p.operand)
+	degraded := p.warnOfMissingMasters(ctx, "if it has the topic, keys would go to other queues than before")
+	brokers, routeErr := p.client.TopicBrokers(ctx, p.operand)
+	for _, b := range brokers {
+		p.keyErr = cmp.Or(p.keyErr, b.Masterless())
+	}
 	p.queues, err = p.client.WriteQueues(ctx, p.operand)
 	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
-	case missing && err != nil:
+	case missing && (err != nil || degraded):
 		return fmt.Errorf("%w; mqadmin updateTopic creates one", p.missingTopic(ctx, p.operand))
 	case err != nil:
 		return err
@@ -190,7 +196,9 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
 		key = keys
 	}
-	if key != "" {
+	if key != "" && p.keyErr != nil {
+		return fmt.Errorf("the queue of a key cannot be chosen: %w", p.keyErr)
+	} else if key != "" {
 		i = int(rocketmq.QueueOfGroup(key, int32(len(p.queues))))
 	}
 	err = p.client.Deliver(ctx, &p.queues[i], d.Outgoing)

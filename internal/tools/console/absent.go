@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -16,15 +15,13 @@ const surveyTimeout = time.Second
 // withoutSums has the paths whose pages add up nothing from the brokers, or make their own survey.
 var withoutSums = []string{"/", "/switch", "/names", "/login", "/logout", "/job", "/job/stop", "/message/body"}
 
-// noteAbsentGroups warns of the broker groups of which no broker runs. They are in no route, so
-// their part of every sum would count as 0. Castor's name servers remember them for a day, and
-// controllers until they are removed.
+// noteAbsentGroups warns of the broker groups without a master. Their part of every sum would count
+// as 0, or as what a replica has that may be far behind.
 func (r *request) noteAbsentGroups() {
-	names, _ := r.admin.AbsentGroups(r.ctx, r.surveyedGroups()) // The page reports a failure.
+	r.absent, _ = r.admin.MissingMasters(r.ctx, r.surveyedGroups()) // The page reports a failure.
 	var errs []error
-	for _, name := range names {
-		r.absent = append(r.absent, adminclient.Broker{Name: name, ID: -1})
-		errs = append(errs, fmt.Errorf("no broker of %s is running", name))
+	for _, b := range r.absent {
+		errs = append(errs, b.Masterless())
 	}
 	r.warn(errors.Join(errs...))
 }
@@ -55,7 +52,7 @@ func (r *request) allGroups() ([]adminclient.Broker, error) {
 func (r *request) addAbsentGroups(status *adminclient.Status) {
 	for _, b := range r.absent {
 		if !slices.ContainsFunc(status.Groups, func(g adminclient.GroupStatus) bool { return g.Name == b.Name }) {
-			problem := fmt.Sprintf("no broker of %s is running", b.Name)
+			problem := b.Masterless().Error()
 			status.Groups = append(status.Groups, adminclient.GroupStatus{
 				Name: b.Name, SendProblem: problem, Replicas: []adminclient.ReplicaStatus{{Error: problem}},
 			})

@@ -52,3 +52,14 @@ func TestNoPageForgetsAStoppedBrokerGroup(t *testing.T) {
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes", "The request failed")
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes&broker=a", "Done")
 }
+
+func TestFiguresOfAReplicaAreNotShownAsWhole(t *testing.T) {
+	c, _, cfg := twoGroups(t, nil)
+	v := visit(t, Config{Admin: cfg})
+	c.AddBroker(testcluster.Keys{"brokerName": "b", "brokerId": "1", "brokerRole": "SLAVE"})
+	v.shows("/disks", "b #1")
+	c.Crash(c.Brokers[1])
+	v.shows("/groups", "b has no master.* shipping Unknown No figures from b")
+	v.hides(v.shows("/timers", "b has no master"), "Pending: 0")
+	v.shows("/messages?topic=orders", "b has no master")
+}

@@ -31,7 +31,7 @@ type request struct {
 	ctx       context.Context
 	session   *session // Nil only on the login page.
 	admin     *adminclient.Client
-	absent    []adminclient.Broker // The broker groups of which no broker runs.
+	absent    []adminclient.Broker // The broker groups without a master.
 	responded bool                 // The response is not a page, and has been written.
 	invalid   error                // The first malformed parameter.
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -56,11 +55,13 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 func absentGroups(ctx context.Context, c *adminclient.Client) (gaps []adminext.Gap) {
 	brief, cancel := context.WithTimeout(ctx, surveyTime)
 	defer cancel()
-	surveyed, _ := c.SurveyGroups(brief)      // Without it, the name servers' memory has to do.
-	names, _ := c.AbsentGroups(ctx, surveyed) // A name server has answered just before.
-	for _, name := range names {
-		detail := fmt.Sprintf("no broker of %s is running", name)
-		gaps = append(gaps, adminext.Gap{Broker: name, Cause: adminext.Unreachable, Detail: detail})
+	surveyed, _ := c.SurveyGroups(brief)          // Without it, the name servers' memory has to do.
+	missing, _ := c.MissingMasters(ctx, surveyed) // A name server has answered just before.
+	for _, b := range missing {
+		if b.Addr == "" { // A replica that answers reports its own gap.
+			detail := b.Masterless().Error()
+			gaps = append(gaps, adminext.Gap{Broker: b.Name, Cause: adminext.Unreachable, Detail: detail})
+		}
 	}
 	return gaps
 }

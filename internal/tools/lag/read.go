@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -42,7 +41,7 @@ func Read(
 	cluster.Parallel(brokers, func(i int, b adminclient.Broker) {
 		a := &answers[i]
 		if b.Addr == "" {
-			a.err = fmt.Errorf("no broker of %s is running", b.Name)
+			a.err = b.Masterless()
 			return
 		}
 		a.backlogs, a.err = c.Backlogs(ctx, b.Addr, q)
@@ -51,6 +50,7 @@ func Read(
 		} else if a.err == nil {
 			a.deadLetters, a.deadErr = c.DeadLetterCounts(ctx, b.Addr)
 		}
+		a.err = cmp.Or(a.err, b.Masterless()) // A replica may lack any number of messages.
 	})
 	return merge(brokers, answers)
 }
