@@ -74,7 +74,8 @@ func (s *sim) checkLMQs() {
 					(n == len(got) || errTopic != nil)
 			})
 			s.locked(func() {
-				s.expectLocked(lmqIsComplete, equal, "%s serves in %s the records at %v (%v), and those at %v name it (%v)",
+				s.expectLocked(lmqIsComplete, equal,
+					"%s serves in %s the records at %v (%v), and those at %v name it (%v)",
 					b, queue, got, errLMQ, want, errTopic)
 			})
 		}

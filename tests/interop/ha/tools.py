@@ -106,7 +106,7 @@ def broker_status(w: World) -> None:
         values = w.admin("brokerStatus", "-b", server.address).pairs(":")
         active = "true" if server.address == master else "false"
         expect(values["brokerActive"], active, f"brokerActive of {server.name}")
-        own = {key for key in values if "_/" not in key and not key.startswith("scheduleMessageOffset")}  # Not by folder.
+        own = {key for key in values if "_/" not in key and not key.startswith("scheduleMessageOffset")}
         expect(own, keys or own, f"keys of {server.name}")
         keys = own
     expect(len(set(re.findall(r"^(127\S+) ", w.admin("brokerStatus", "-c", CLUSTER_NAME).ok().out, re.MULTILINE))), 3, "brokers shown")
