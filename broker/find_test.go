@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -366,9 +367,10 @@ func TestFindSaysWhenItIsIncomplete(t *testing.T) {
 // A timer that is delivered during a search has ended, and its copy was not in the index before.
 func TestFindNeverTakesADeliveryForARecall(t *testing.T) {
 	t.Parallel()
-	b := startPopBroker(t, 1)
-
-	b.locator.Clock = hookedClock{b.time, func() { time.Sleep(2 * time.Millisecond) }}
+	b := newTestBroker(t, clock.Real{}, nil)
+	b.prepare = func(b *Broker) { b.locator.Clock = slowClock{} }
+	b.start()
+	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
 	for i := range 20 {
 		key := strconv.Itoa(i)
 		b.client.order(key, message.PropTimerDelayMs, strconv.Itoa(10+3*i))
@@ -380,15 +382,12 @@ func TestFindNeverTakesADeliveryForARecall(t *testing.T) {
 	}
 }
 
-// hookedClock calls a function whenever it is read.
-type hookedClock struct {
-	*skippingClock
-	hook func()
-}
+// slowClock delays whoever reads it, so that a timer can fire between two steps of a search.
+type slowClock struct{ clock.Real }
 
-func (c hookedClock) Now() time.Time {
-	c.hook()
-	return c.skippingClock.Now()
+func (slowClock) Now() time.Time {
+	time.Sleep(2 * time.Millisecond)
+	return time.Now()
 }
 
 func TestFindShowsOnlyWhatItsCallerMaySee(t *testing.T) {
