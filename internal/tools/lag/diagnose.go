@@ -96,7 +96,11 @@ func (list *findings) addIf(holds bool, r *Reason, args ...any) {
 	for _, arg := range args {
 		switch v := arg.(type) {
 		case float64:
-			f.Args = append(f.Args, fmt.Sprintf("%.1f", v))
+			format := "%.1f"
+			if 0 < v && v < 0.1 { // A low rate must not read as none.
+				format = "%.1g"
+			}
+			f.Args = append(f.Args, fmt.Sprintf(format, v))
 		case time.Duration:
 			f.Args = append(f.Args, Duration(v))
 		default:

@@ -71,6 +71,7 @@ func TestDiagnose(t *testing.T) {
 		{nil, func(g *Group) { g.DeadLetters = 120 }, "Dead letters: Dead letters to resend or dismiss: 120."},
 		{nil, func(g *Group) { g.Retries = 2 }, "Retrying: Failed messages that wait for a retry: 2."},
 		{nil, func(g *Group) { g.Rates.Failed = 1 }, "Retrying: 1.0 messages a second fail."},
+		{nil, func(g *Group) { g.Rates.Failed = 1.0 / 60 }, "Retrying: 0.02 messages a second fail."},
 		{nil, func(g *Group) { g.DeadLetters = Unknown }, "Unknown: The dead letters could not be counted."},
 		{nil, func(g *Group) { g.MoreRetries = true }, "Unknown: A broker is still counting the waiting retries."},
 		{nil, func(g *Group) { g.Broadcast = true }, "Unknown: Broadcasting clients keep their own offsets."},
