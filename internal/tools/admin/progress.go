@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -31,11 +32,11 @@ func consumerProgress(t *tool) error {
 		return t.listGroups()
 	}
 	group, topic := t.opts.text("g"), t.opts.text("t")
-	brokers, err := t.progressBrokers(group, topic)
+	brokers, err := t.groupBrokers(group, topic)
 	if err != nil {
 		return err
 	}
-	stats, err := t.client.ConsumeStats(t.ctx, brokers, group, topic)
+	stats, brokers, err := t.newProgressReader().read(brokers, group, topic)
 	if err != nil {
 		return err
 	}
@@ -98,8 +99,13 @@ func (t *tool) listGroups() error {
 		t.warnf("groups without a retry topic are left out: %v", listErr)
 		groups = named
 	}
+	reader := t.newProgressReader()
 	for _, group := range groups {
-		if rowErr := t.addGroupRow(tb, group, slices.Contains(named, group)); rowErr != nil && err == nil {
+		hasRetryTopic := slices.Contains(named, group)
+		if !hasRetryTopic && rocketmq.IsSystemGroup(group) {
+			continue
+		}
+		if rowErr := t.addGroupRow(tb, reader, group, hasRetryTopic); rowErr != nil && err == nil {
 			err = fmt.Errorf("the list is incomplete: group %s: %w", group, rowErr)
 		}
 	}
@@ -107,12 +113,14 @@ func (t *tool) listGroups() error {
 	return err
 }
 
-func (t *tool) addGroupRow(tb *table, group string, hasRetryTopic bool) error {
-	brokers, err := t.progressBrokers(group, "")
-	if err != nil {
-		return err
+func (t *tool) addGroupRow(tb *table, reader *progressReader, group string, hasRetryTopic bool) (err error) {
+	var brokers []adminclient.Broker
+	if hasRetryTopic || t.namesBrokers() {
+		if brokers, err = t.groupBrokers(group, ""); err != nil {
+			return err
+		}
 	}
-	stats, err := t.client.ConsumeStats(t.ctx, brokers, group, "")
+	stats, brokers, err := reader.read(brokers, group, "")
 	if err != nil || len(stats.OffsetTable) == 0 && !hasRetryTopic {
 		return err
 	}

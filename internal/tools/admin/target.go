@@ -60,13 +60,8 @@ func (t *tool) groupBrokers(group, topic string) ([]adminclient.Broker, error) {
 	return t.client.GroupBrokers(t.ctx, group, topic)
 }
 
-// progressBrokers is groupBrokers for a command that adds up the offsets of a group.
-func (t *tool) progressBrokers(group, topic string) ([]adminclient.Broker, error) {
-	if t.opts.has("b") || t.opts.text(routeOption.key()) != "" {
-		return t.groupBrokers(group, topic)
-	}
-	return t.client.ProgressBrokers(t.ctx, group, topic)
-}
+// namesBrokers reports whether an option chooses the brokers of groupBrokers.
+func (t *tool) namesBrokers() bool { return t.opts.has("b") || t.opts.text(routeOption.key()) != "" }
 
 // acrossGroups lists the commands whose result looks whole when a broker group has had no part in it.
 var acrossGroups = []string{

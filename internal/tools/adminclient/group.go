@@ -34,12 +34,12 @@ func (c *Client) UserGroups(ctx context.Context, addr string) (*body.Subscriptio
 
 // GroupNames returns the sorted names of the consumer groups of all broker groups that are running.
 func (c *Client) GroupNames(ctx context.Context) ([]string, error) {
-	brokers, err := c.Brokers(ctx, "")
+	brokers, err := c.OneBrokerPerGroup(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var names []string
-	for _, b := range onePerName(WithoutStandbys(brokers)) {
+	for _, b := range brokers {
 		groups, err := c.Groups(ctx, b.Addr)
 		if err != nil {
 			return nil, err

@@ -141,19 +141,10 @@ func (c *Client) GroupBrokers(ctx context.Context, group, topic string) ([]Broke
 	return onePerName(brokers), err
 }
 
-// ProgressBrokers returns one broker of every name in the clusters of GroupBrokers. A reset or a retry
-// creates the retry topic on one broker only, but the group may have offsets on all.
-func (c *Client) ProgressBrokers(ctx context.Context, group, topic string) ([]Broker, error) {
-	some, err := c.GroupBrokers(ctx, group, topic)
-	if err != nil {
-		return nil, err
-	}
-	all, err := c.Brokers(ctx, "")
-	others := slices.DeleteFunc(onePerName(WithoutStandbys(all)), func(b Broker) bool {
-		return !slices.ContainsFunc(some, func(other Broker) bool { return other.Cluster == b.Cluster }) ||
-			slices.ContainsFunc(some, func(other Broker) bool { return other.Name == b.Name })
-	})
-	return append(some, others...), err
+// OneBrokerPerGroup returns the master, or else a replica, of each broker group that is running.
+func (c *Client) OneBrokerPerGroup(ctx context.Context) ([]Broker, error) {
+	brokers, err := c.Brokers(ctx, "")
+	return onePerName(WithoutStandbys(brokers)), err
 }
 
 // ReadQueues lists the queues of a topic that consumers may read.

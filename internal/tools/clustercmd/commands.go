@@ -93,13 +93,13 @@ func (t *tool) missingTopic(ctx context.Context, name string) error {
 	return fmt.Errorf("there is no topic %q%s", name, nearest.Hint(name, topics))
 }
 
-// warnOfMissingMasters names the broker groups without a master, and reports whether there is one.
-func (t *tool) warnOfMissingMasters(ctx context.Context, effect string) bool {
+// warnOfMissingMasters names the broker groups without a master, and returns one broker for each.
+func (t *tool) warnOfMissingMasters(ctx context.Context, effect string) []adminclient.Broker {
 	missing, _ := t.client.MissingMasters(ctx, nil) // The command reports a lost name server.
 	for _, b := range missing {
 		t.Notef("warning: %v; %s", b.Masterless(), effect)
 	}
-	return len(missing) > 0
+	return missing
 }
 
 // pause waits, and reports whether ctx has not ended.

@@ -2,15 +2,18 @@ package clustercmd
 
 import (
 	"fmt"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // startTwoGroups starts the broker groups a and b. The topic Both is on both, and OnB on the second.
@@ -64,6 +67,33 @@ func TestProgressDoesNotDependOnRetryTopics(t *testing.T) {
 	s.warns("find k -g biling", "", `there is no consumer group "biling" (did you mean "billing"?)`)
 }
 
+func TestProgressOutlastsAnUnrelatedBroker(t *testing.T) {
+	s, _, b := startTwoGroups(t)
+	s.ok("consume OnB -g audit -count 2", "")
+	for _, group := range []string{"audit", "billing"} {
+		s.OK(b, code.UpdateAndCreateTopic, testcluster.NewTopic(message.RetryPrefix+group, 1), nil)
+		s.mqadmin("topicRoute -t " + message.RetryPrefix + group)
+	}
+	mute := httptest.NewUnstartedServer(nil)
+	mute.Config.ReadTimeout = time.Nanosecond // It ends every connection at once.
+	mute.Start()
+	defer mute.Close()
+	addr := mute.Listener.Addr().String()
+	s.OK(s.Names, code.RegisterBroker, &header.RegisterBrokerRequest{
+		ClusterName: "DefaultCluster", BrokerName: "c", BrokerAddr: addr, HAServerAddr: addr,
+	}, nil)
+	for line, want := range map[string]string{
+		"consumerProgress -g billing": "Diff Total: 2", "consumerProgress": `(?ms)^audit .* 1$.*^billing .* 2$`,
+	} {
+		var out, stderr strings.Builder
+		exit := admin.Main(t.Context(), strings.Fields(line+" -n "+s.Names), &out, &stderr)
+		if exit != 0 || !regexp.MustCompile(want).MatchString(out.String()) ||
+			strings.Count(stderr.String(), "c does not answer") != 1 {
+			t.Errorf("%s: exit code %d, output %q, warnings %q", line, exit, &out, &stderr)
+		}
+	}
+}
+
 func TestCommandsNameAStoppedGroup(t *testing.T) {
 	s, _, _ := startTwoGroups(t)
 	s.Crash(s.Brokers[1])
@@ -87,4 +117,22 @@ func TestCommandsNameAGroupWithoutAMaster(t *testing.T) {
 	s.warns("consume Both", "", "b has no master")
 	s.fails("produce Both -json", `{"body":"x","orderingKey":"k"}`+"\n", "cannot be chosen: b has no master")
 	s.ok("produce Both", "without a key\n")
+}
+
+func TestProduceKeepsKeysBesideAnActingMaster(t *testing.T) {
+	t.Parallel()
+	s := start(t, testcluster.Options{
+		Keys:      testcluster.Keys{"enableSlaveActingMaster": "true"},
+		NamesKeys: testcluster.Keys{"supportActingMaster": "true"},
+	})
+	for _, name := range []string{"a", "b"} {
+		addr := s.AddBroker(testcluster.Keys{"brokerName": name}).Addr
+		s.OK(addr, code.UpdateAndCreateTopic, testcluster.NewTopic("Both", 1), nil)
+	}
+	slave := s.AddBroker(testcluster.Keys{"brokerName": "b", "brokerId": "1", "brokerRole": "SLAVE"}).Addr
+	s.OK(slave, code.UpdateAndCreateTopic, testcluster.NewTopic("Both", 1), nil)
+	s.adminShows("clusterList", `(?m)^DefaultCluster +b +1 `)
+	s.Crash(s.Brokers[1])
+	s.adminShows("topicRoute -t Both", `0"?: ?"`+regexp.QuoteMeta(slave))
+	s.fails("produce Both -json", `{"body":"x","orderingKey":"k"}`+"\n", "cannot be chosen: b has no master")
 }

@@ -3,13 +3,13 @@ package clustercmd
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -138,14 +138,16 @@ func count(n int, noun string) string {
 
 // findQueues reads the route once, so that no key changes its queue during the run.
 func (p *producer) findQueues(ctx context.Context) (err error) {
-	degraded := p.warnOfMissingMasters(ctx, "if it has the topic, keys would go to other queues than before")
+	masterless := p.warnOfMissingMasters(ctx, "if it has the topic, keys would go to other queues than before")
 	brokers, routeErr := p.client.TopicBrokers(ctx, p.operand)
-	for _, b := range brokers {
-		p.keyErr = cmp.Or(p.keyErr, b.Masterless())
+	for _, m := range masterless { // The route alone does not tell, because it gives an acting master the id 0.
+		if slices.ContainsFunc(brokers, func(b adminclient.Broker) bool { return b.Name == m.Name }) {
+			p.keyErr = m.Masterless()
+		}
 	}
 	p.queues, err = p.client.WriteQueues(ctx, p.operand)
 	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
-	case missing && (err != nil || degraded):
+	case missing && (err != nil || len(masterless) > 0):
 		return fmt.Errorf("%w; mqadmin updateTopic creates one", p.missingTopic(ctx, p.operand))
 	case err != nil:
 		return err
