@@ -91,11 +91,10 @@ type staticRun struct {
 
 // readStatic reads a topic's mappings from the clusters that have the topic or one of the groups.
 func (c *Client) readStatic(ctx context.Context, topic string, groups []string) (*staticRun, error) {
-	brokers, err := c.Brokers(ctx, "")
+	brokers, err := c.OneBrokerPerGroup(ctx)
 	if err != nil {
 		return nil, err
 	}
-	brokers = onePerName(WithoutStandbys(brokers))
 	clusters := map[string]bool{}
 	for _, name := range groups {
 		i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Name == name })
