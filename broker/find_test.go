@@ -382,7 +382,7 @@ func TestFindNeverTakesADeliveryForARecall(t *testing.T) {
 	}
 }
 
-// slowClock delays whoever reads it, so that a timer can fire between two steps of a search.
+// slowClock delays a search at each reading of the time, so that a timer can fire between two steps.
 type slowClock struct{ clock.Real }
 
 func (slowClock) Now() time.Time {
