@@ -94,6 +94,30 @@ func TestProgressOutlastsAnUnrelatedBroker(t *testing.T) {
 	}
 }
 
+func TestProgressWarnsOfARefusalByAnUnrelatedBroker(t *testing.T) {
+	s, _, b := startTwoGroups(t)
+	s.OK(b, code.UpdateAndCreateTopic, testcluster.NewTopic(message.RetryPrefix+"billing", 1), nil)
+	s.mqadmin("topicRoute -t " + message.RetryPrefix + "billing")
+	// The name server stands for the broker c, because it refuses the request for offsets.
+	s.OK(s.Names, code.RegisterBroker, &header.RegisterBrokerRequest{
+		ClusterName: "DefaultCluster", BrokerName: "c", BrokerAddr: s.Names, HAServerAddr: s.Names,
+	}, nil)
+	var out, stderr strings.Builder
+	exit := admin.Main(t.Context(), strings.Fields("consumerProgress -g billing -n "+s.Names), &out, &stderr)
+	if exit != 0 || !strings.Contains(out.String(), "Diff Total: 2") ||
+		!strings.Contains(stderr.String(), "the offsets of billing on c are left out") {
+		t.Errorf("exit code %d, output %q, warnings %q", exit, &out, &stderr)
+	}
+}
+
+func TestProgressListOmitsSystemGroups(t *testing.T) {
+	s, _, _ := startTwoGroups(t)
+	s.ok("consume OnB -g TOOLS_CONSUMER -count 1", "")
+	s.adminShows("consumerProgress -g TOOLS_CONSUMER", "Diff Total: 2")
+	list := s.adminShows("consumerProgress", `(?m)^billing .* 2$`)
+	check.Equal(t, "a system group is listed", strings.Contains(list, "TOOLS_CONSUMER"), false)
+}
+
 func TestCommandsNameAStoppedGroup(t *testing.T) {
 	s, _, _ := startTwoGroups(t)
 	s.Crash(s.Brokers[1])
