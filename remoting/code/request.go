@@ -204,6 +204,14 @@ const FetchLogTail Request = 1922
 
 // Package remoting answers request 1923 for every server, with its clock.
 
+// Castor's own requests about the definitions that broker groups share. Brokers send ExchangeDefinitions
+// to each other. The body of ForgetBrokerGroup is the name of a broker group.
+const (
+	ExchangeDefinitions Request = 1930
+	GetReconciliation   Request = 1931
+	ForgetBrokerGroup   Request = 1932
+)
+
 // ExplainACL is Castor's own request for `mqadmin explainAcl`.
 const ExplainACL Request = 1951
 
@@ -401,6 +409,9 @@ var requestNames = map[Request]string{
 	FindMessages:                         "FIND_MESSAGES",
 	GetDeadLetters:                       "GET_DEAD_LETTERS",
 	MarkDeadLetters:                      "MARK_DEAD_LETTERS",
+	ExchangeDefinitions:                  "EXCHANGE_DEFINITIONS",
+	GetReconciliation:                    "GET_RECONCILIATION",
+	ForgetBrokerGroup:                    "FORGET_BROKER_GROUP",
 	GetMissed:                            "GET_MISSED",
 	DismissMissed:                        "DISMISS_MISSED",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
