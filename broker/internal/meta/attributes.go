@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -9,48 +8,20 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// attribute defines the legal values of one attribute (Java: TopicAttributes).
-type attribute struct {
-	immutable bool     // can only be set at creation
-	values    []string // nil means any int64 of at least minimum
-	minimum   int64
-	maximum   int64              // 0 means no limit
-	text      func(string) error // replaces values and the range
-}
-
 // MessageTypeAttribute names the attribute that declares the type of a topic's messages.
-const MessageTypeAttribute = "message.type"
-
-var topicAttributes = map[string]attribute{
-	"queue.type":              {immutable: true, values: []string{"BatchCQ", "SimpleCQ"}},
-	rocketmq.CleanupAttribute: {immutable: true, values: []string{"DELETE", "COMPACTION"}},
-	DedupWindowAttribute:      {minimum: 0},
-	MessageTypeAttribute: {values: []string{
-		"UNSPECIFIED", "MIXED", "TRANSACTION", "FIFO", "DELAY", "NORMAL", "PRIORITY", "LITE",
-	}},
-	ReserveAttribute: {minimum: -1},
-	liteExpiration:   {minimum: -1, maximum: maxLiteMinutes},
-}
+const MessageTypeAttribute = schema.MessageType
 
 // MemberProtectionAttribute, if it is false, gives all members of a group the same list, as Java does.
-const MemberProtectionAttribute = "member.protection"
+const MemberProtectionAttribute = schema.MemberProtection
 
-var groupAttributes = map[string]attribute{
-	MemberProtectionAttribute: {text: checkBoolean},
+type attribute = schema.Attribute
 
-	PriorityFactorAttribute: {maximum: 100},
-	liteParent:              {text: ValidateTopic},
-	liteModel:               {values: []string{"Shared", "Exclusive"}},
-	liteRewindEvicted:       {text: checkBoolean},
-	liteRewindLeft:          {text: checkBoolean},
-	liteClientQuota:         {minimum: -1, maximum: math.MaxInt32},
-	liteClientEvents:        {minimum: 10, maximum: math.MaxInt32},
-	liteWildcard:            {text: checkWildcard},
-}
+var topicAttributes, groupAttributes = schema.TopicAttributes, schema.GroupAttributes
 
 // ParseAttributes parses changes of the form "+key=value,-key". The keys keep their sign.
 func ParseAttributes(text string) (map[string]string, error) {
@@ -135,33 +106,16 @@ func checkAlter(
 	switch {
 	case !ok && !remove: // An imported attribute can be removed.
 		return attributeError("unsupported key: %s", key)
-	case a.immutable && !create && current[key] != value:
+	case a.Immutable && !create && current[key] != value:
 		return attributeError("attempt to update an unchangeable attribute. key: %s", key)
 	case remove:
 		return nil
 	}
-	return a.check(value)
-}
-
-// check validates a value.
-func (a *attribute) check(value string) error {
-	if a.text != nil {
-		return a.text(value)
-	}
-	if a.values != nil && !slices.Contains(a.values, value) {
-		return code.New(code.SystemError, "value is not in set: [%s]", strings.Join(a.values, ", "))
-	}
-	if a.values == nil {
-		maximum := cmp.Or(a.maximum, math.MaxInt64)
-		if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < a.minimum || n > maximum {
-			return code.New(code.SystemError, "value is not in range(%d, %d)", a.minimum, maximum)
-		}
-	}
-	return nil
+	return a.Check(value)
 }
 
 // DedupWindowAttribute names the attribute that makes a topic store a retried send once.
-const DedupWindowAttribute = "dedup.window.seconds"
+const DedupWindowAttribute = schema.DedupWindow
 
 // DedupWindowSeconds returns how long a topic recognizes a retried send, or 0 if it does not.
 func DedupWindowSeconds(t *body.TopicConfig) int64 {
@@ -175,7 +129,7 @@ func DedupWindowSeconds(t *body.TopicConfig) int64 {
 
 // PriorityFactorAttribute names the group attribute that holds the percentage of pops that follow
 // the priorities of a priority topic.
-const PriorityFactorAttribute = "priority.factor"
+const PriorityFactorAttribute = schema.PriorityFactor
 
 // EnsureQueues creates or grows a topic of the broker's own, so that it has at least that many
 // queues. It does not validate the name.

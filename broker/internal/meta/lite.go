@@ -8,32 +8,17 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
-
-// The attributes of lite topics' parents and of their groups (Java: LiteMetadataUtil).
-const (
-	liteExpiration    = "lite.topic.expiration"
-	liteParent        = "lite.bind.topic"
-	liteModel         = "lite.sub.model"
-	liteRewindEvicted = "lite.sub.reset.offset.exclusive"
-	liteRewindLeft    = "lite.sub.reset.offset.unsubscribe"
-	liteClientQuota   = "lite.sub.client.quota"
-	liteClientEvents  = "lite.sub.client.max.event.cnt"
-	liteWildcard      = "lite.sub.wildcard"
-)
-
-// maxLiteMinutes is the longest expiration of lite topics.
-const maxLiteMinutes = 30 * 24 * 60
 
 // IsLiteParent reports whether a topic has the message type of lite topics' parents.
 func IsLiteParent(t *body.TopicConfig) bool { return t.Attributes[MessageTypeAttribute] == "LITE" }
 
 // LiteMinutes returns the expiration of a topic's lite topics. They never expire unless it is positive.
 func LiteMinutes(t *body.TopicConfig) int64 {
-	if n, err := strconv.ParseInt(t.Attributes[liteExpiration], 10, 32); err == nil {
+	if n, err := strconv.ParseInt(t.Attributes[schema.LiteExpiration], 10, 32); err == nil {
 		return n
 	}
 	return -1
@@ -67,17 +52,18 @@ type LiteGroup struct {
 
 // LiteGroupOf returns the attributes of a group, which may be nil.
 func LiteGroupOf(g *body.SubscriptionGroupConfig) LiteGroup {
-	if g == nil || g.Attributes[liteParent] == "" {
+	if g == nil || g.Attributes[schema.LiteParent] == "" {
 		return LiteGroup{}
 	}
 	a := g.Attributes
 	lite := LiteGroup{
-		Parent: a[liteParent], Pattern: a[liteWildcard], Exclusive: a[liteModel] == "Exclusive",
-		RewindEvicted: strings.EqualFold(a[liteRewindEvicted], "true"),
-		RewindLeft:    strings.EqualFold(a[liteRewindLeft], "true"),
+		Parent: a[schema.LiteParent], Pattern: a[schema.LiteWildcard], Exclusive: a[schema.LiteModel] == "Exclusive",
+		RewindEvicted: strings.EqualFold(a[schema.LiteRewindEvicted], "true"),
+		RewindLeft:    strings.EqualFold(a[schema.LiteRewindLeft], "true"),
 	}
 	// Java takes any text for all lite topics.
-	if _, wildcard := a[liteWildcard]; wildcard && (!isPattern(lite.Pattern) || checkWildcard(lite.Pattern) != nil) {
+	_, wildcard := a[schema.LiteWildcard]
+	if wildcard && (!schema.IsPattern(lite.Pattern) || schema.CheckWildcard(lite.Pattern) != nil) {
 		lite.Pattern = "*"
 	}
 	return lite
@@ -105,27 +91,9 @@ func (c *Catalog) BoundGroups(parent string) []string {
 // RequestedParents returns the topics to which a request for a change would bind a group.
 func RequestedParents(g *body.SubscriptionGroupConfig) (parents []string) {
 	for signed, value := range g.Attributes {
-		if key, remove, _ := splitSign(signed); key == liteParent && !remove && value != "" {
+		if key, remove, _ := splitSign(signed); key == schema.LiteParent && !remove && value != "" {
 			parents = append(parents, value)
 		}
 	}
 	return parents
-}
-
-func isPattern(text string) bool { return strings.ContainsAny(text, "*?") }
-
-func checkWildcard(text string) error {
-	illegal := func(r rune) bool { return r != '*' && r != '?' && rocketmq.IllegalInLiteName(r) }
-	if len(text) > MaxGroupTopicLen || isPattern(text) && strings.ContainsFunc(text, illegal) {
-		return code.New(code.SystemError, "a pattern in %s has at most %d letters, digits, -, _, * and ?",
-			liteWildcard, MaxGroupTopicLen)
-	}
-	return nil
-}
-
-func checkBoolean(text string) error {
-	if !strings.EqualFold(text, "true") && !strings.EqualFold(text, "false") {
-		return code.New(code.SystemError, "boolean attribute format is wrong.")
-	}
-	return nil
 }

@@ -1,10 +1,7 @@
 package meta
 
 import (
-	"strings"
-
-	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -16,10 +13,10 @@ const (
 
 // Limits on the length of names.
 const (
-	MaxTopicLen = 127
-	MaxGroupLen = 120
+	MaxTopicLen = schema.MaxTopicLen
+	MaxGroupLen = schema.MaxGroupLen
 	// MaxGroupTopicLen applies to retry and dead-letter topics.
-	MaxGroupTopicLen = 255
+	MaxGroupTopicLen = schema.MaxGroupTopicLen
 	// MaxNameLen bounds every name in the state, including imported ones.
 	MaxNameLen = 512
 )
@@ -27,45 +24,14 @@ const (
 // FAQ is the suffix that Java adds to some error messages.
 const FAQ = " See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
 
-// ValidateTopic checks a topic name. The errors are those of Java's TopicValidator.
-func ValidateTopic(name string) error {
-	if err := validateCharacters("topic", name); err != nil {
-		return err
-	}
-	limit := MaxTopicLen
-	if message.IsRetryTopic(name) || strings.HasPrefix(name, message.DLQPrefix) {
-		limit = MaxGroupTopicLen
-	}
-	if len(name) > limit {
-		return code.New(code.InvalidParameter, "The specified topic is longer than topic max length.")
-	}
-	return nil
-}
+// ValidateTopic checks a topic name.
+func ValidateTopic(name string) error { return schema.ValidateTopic(name) }
 
 // ValidateGroup checks the name of a consumer group.
-func ValidateGroup(name string) error {
-	if err := validateCharacters("group", name); err != nil {
-		return err
-	}
-	if len(name) > MaxGroupLen {
-		return code.New(code.InvalidParameter, "The specified group is longer than group max length %d.", MaxGroupLen)
-	}
-	return nil
-}
-
-func validateCharacters(kind, name string) error {
-	if strings.TrimSpace(name) == "" {
-		return code.New(code.InvalidParameter, "The specified %s is blank.", kind)
-	}
-	if strings.ContainsFunc(name, rocketmq.IllegalInName) {
-		return code.New(code.InvalidParameter,
-			"The specified %s: %s, contains illegal characters, allowing only ^[%%|a-zA-Z0-9_-]+$", kind, Clip(name))
-	}
-	return nil
-}
+func ValidateGroup(name string) error { return schema.ValidateGroup(name) }
 
 // Clip shortens an unvalidated name for use in an error message.
-func Clip(name string) string { return name[:min(len(name), MaxGroupTopicLen)] }
+func Clip(name string) string { return schema.Clip(name) }
 
 // UnknownTopic returns the error of an administrative request for a missing topic.
 func UnknownTopic(name string) error {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -12,7 +13,7 @@ import (
 
 const (
 	// ReserveAttribute names the attribute that holds a topic's retention in hours.
-	ReserveAttribute = "reserve.time"
+	ReserveAttribute = schema.Reserve
 	// maxReserveHours keeps a retention in milliseconds within an int64.
 	maxReserveHours = 1 << 32
 )

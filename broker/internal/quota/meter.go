@@ -54,7 +54,7 @@ func (r *rate) average(at time.Duration) float64 {
 
 // Meter applies the rates that concern one request. The zero value has none. It does not allocate.
 type Meter struct {
-	subjects [len(kindsOf)]*subject
+	subjects [subjectTypes]*subject
 	messages Kind // MessagesIn or MessagesOut.
 }
 
@@ -82,7 +82,7 @@ func (t *Table) meter(messages Kind, names ...string) (m Meter) {
 }
 
 // Active reports whether any subject of the request has a quota.
-func (m *Meter) Active() bool { return m.subjects != [len(kindsOf)]*subject{} }
+func (m *Meter) Active() bool { return m.subjects != [subjectTypes]*subject{} }
 
 // Debt is the time until a request is within its rates.
 type Debt struct {

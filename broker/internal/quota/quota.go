@@ -6,7 +6,6 @@ package quota
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -41,52 +41,17 @@ const (
 	userType subjectType = iota
 	topicType
 	groupType
-)
 
-var (
-	typeNames = []string{"User", "Topic", "Group"}
-	// kindsOf lists the quotas that each type of subject can have.
-	kindsOf = [...][]string{
-		userType:  adminext.QuotaKinds[:],
-		topicType: adminext.QuotaKinds[:rateKinds],
-		groupType: adminext.QuotaKinds[MessagesOut:rateKinds],
-	}
+	subjectTypes = len(schema.QuotaSubjects)
 )
-
-const maxNameLen = 255
 
 func parseSubject(text string) (_ subjectType, name string, _ error) {
-	typeName, name, _ := strings.Cut(text, ":")
-	i := slices.IndexFunc(typeNames, func(n string) bool { return strings.EqualFold(n, typeName) })
-	odd := func(r rune) bool { return r < ' ' || r == '*' }
-	if i < 0 || name == "" || len(name) > maxNameLen || name != strings.TrimSpace(name) ||
-		strings.ContainsFunc(name, odd) {
-		return 0, "", fmt.Errorf("the subject %.300q is not User:name, Topic:name or Group:name, without a wildcard",
-			text)
-	}
-	return subjectType(i), name, nil
+	i, name, err := schema.ParseQuotaSubject(text)
+	return subjectType(i), name, err
 }
 
 // Validate returns an error unless Table.Set accepts q.
-func Validate(q adminext.Quota) error {
-	t, _, err := parseSubject(q.Subject)
-	if err != nil {
-		return err
-	}
-	if len(q.Limits) == 0 {
-		return fmt.Errorf("no quota of %s is given", q.Subject)
-	}
-	for kind, limit := range q.Limits {
-		if !slices.Contains(adminext.QuotaKinds[:], kind) || limit != 0 && !slices.Contains(kindsOf[t], kind) {
-			return fmt.Errorf("%s cannot have the quota %.40q, only %s", q.Subject, kind,
-				strings.Join(kindsOf[t], ", "))
-		}
-		if limit < 0 {
-			return fmt.Errorf("the quota %s of %s is negative; 0 removes it", kind, q.Subject)
-		}
-	}
-	return nil
-}
+func Validate(q adminext.Quota) error { return schema.ValidateQuota(q) }
 
 // subject holds the quotas of one user, topic or group.
 type subject struct {
@@ -114,7 +79,7 @@ type Table struct {
 	count atomic.Int64 // The number of subjects, which is read without the lock.
 
 	mu       sync.RWMutex
-	subjects [len(kindsOf)]map[string]*subject // By type and name. Each has some limit.
+	subjects [subjectTypes]map[string]*subject // By type and name. Each has some limit.
 }
 
 // Len returns the number of subjects.
@@ -137,7 +102,7 @@ func (t *Table) Set(q adminext.Quota) error {
 		t.subjects[st] = map[string]*subject{}
 	}
 	all := t.subjects[st]
-	before, s := len(all), cmp.Or(all[name], &subject{name: typeNames[st] + ":" + name})
+	before, s := len(all), cmp.Or(all[name], &subject{name: schema.QuotaSubjects[st] + ":" + name})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for kind, kindName := range adminext.QuotaKinds {

@@ -1,0 +1,108 @@
+package schema
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// Names of attributes.
+const (
+	MessageType      = "message.type"
+	DedupWindow      = "dedup.window.seconds"
+	Reserve          = "reserve.time"
+	MemberProtection = "member.protection"
+	PriorityFactor   = "priority.factor"
+)
+
+// The attributes of lite topics' parents and of their groups (Java: LiteMetadataUtil).
+const (
+	LiteExpiration    = "lite.topic.expiration"
+	LiteParent        = "lite.bind.topic"
+	LiteModel         = "lite.sub.model"
+	LiteRewindEvicted = "lite.sub.reset.offset.exclusive"
+	LiteRewindLeft    = "lite.sub.reset.offset.unsubscribe"
+	LiteClientQuota   = "lite.sub.client.quota"
+	LiteClientEvents  = "lite.sub.client.max.event.cnt"
+	LiteWildcard      = "lite.sub.wildcard"
+)
+
+// maxLiteMinutes is the longest expiration of lite topics.
+const maxLiteMinutes = 30 * 24 * 60
+
+// Attribute defines the legal values of one attribute (Java: TopicAttributes).
+type Attribute struct {
+	Immutable bool     // can only be set at creation
+	values    []string // nil means any int64 of at least minimum
+	minimum   int64
+	maximum   int64              // 0 means no limit
+	text      func(string) error // replaces values and the range
+}
+
+// TopicAttributes lists the attributes of topics.
+var TopicAttributes = map[string]Attribute{
+	"queue.type":              {Immutable: true, values: []string{"BatchCQ", "SimpleCQ"}},
+	rocketmq.CleanupAttribute: {Immutable: true, values: []string{"DELETE", "COMPACTION"}},
+	DedupWindow:               {minimum: 0},
+	MessageType: {values: []string{
+		"UNSPECIFIED", "MIXED", "TRANSACTION", "FIFO", "DELAY", "NORMAL", "PRIORITY", "LITE",
+	}},
+	Reserve:        {minimum: -1},
+	LiteExpiration: {minimum: -1, maximum: maxLiteMinutes},
+}
+
+// GroupAttributes lists the attributes of consumer groups.
+var GroupAttributes = map[string]Attribute{
+	MemberProtection: {text: checkBoolean},
+
+	PriorityFactor:    {maximum: 100},
+	LiteParent:        {text: ValidateTopic},
+	LiteModel:         {values: []string{"Shared", "Exclusive"}},
+	LiteRewindEvicted: {text: checkBoolean},
+	LiteRewindLeft:    {text: checkBoolean},
+	LiteClientQuota:   {minimum: -1, maximum: math.MaxInt32},
+	LiteClientEvents:  {minimum: 10, maximum: math.MaxInt32},
+	LiteWildcard:      {text: CheckWildcard},
+}
+
+// Check validates a value.
+func (a *Attribute) Check(value string) error {
+	if a.text != nil {
+		return a.text(value)
+	}
+	if a.values != nil && !slices.Contains(a.values, value) {
+		return code.New(code.SystemError, "value is not in set: [%s]", strings.Join(a.values, ", "))
+	}
+	if a.values == nil {
+		maximum := cmp.Or(a.maximum, math.MaxInt64)
+		if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < a.minimum || n > maximum {
+			return code.New(code.SystemError, "value is not in range(%d, %d)", a.minimum, maximum)
+		}
+	}
+	return nil
+}
+
+// IsPattern reports whether a value of LiteWildcard selects lite topics by their names.
+func IsPattern(text string) bool { return strings.ContainsAny(text, "*?") }
+
+// CheckWildcard validates a value of LiteWildcard.
+func CheckWildcard(text string) error {
+	illegal := func(r rune) bool { return r != '*' && r != '?' && rocketmq.IllegalInLiteName(r) }
+	if len(text) > MaxGroupTopicLen || IsPattern(text) && strings.ContainsFunc(text, illegal) {
+		return code.New(code.SystemError, "a pattern in %s has at most %d letters, digits, -, _, * and ?",
+			LiteWildcard, MaxGroupTopicLen)
+	}
+	return nil
+}
+
+func checkBoolean(text string) error {
+	if !strings.EqualFold(text, "true") && !strings.EqualFold(text, "false") {
+		return code.New(code.SystemError, "boolean attribute format is wrong.")
+	}
+	return nil
+}
