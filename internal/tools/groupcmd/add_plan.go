@@ -29,18 +29,12 @@ type addPlan struct {
 	*addSurvey
 	wanted  map[adminclient.Key]any // The settings that the target is to have.
 	changes map[adminclient.Key]any // Those of them that it lacks.
-	offsets []firstOffset
+	offsets []adminclient.FirstOffset
 	static  []staticMove
 	ordered map[string]string // The ordered topics whose keys move, with the reason.
 
 	// These lines are for the operator.
 	overwritten, notes, partial, impossible, disputes []string
-}
-
-// firstOffset is a queue of the target that a consumer group is to read from its beginning.
-type firstOffset struct {
-	adminclient.Subscription
-	queueID int32
 }
 
 func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, error) {
@@ -67,7 +61,7 @@ func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, e
 		topic, _ := p.topic(sub.Topic)
 		for id := range topic.ReadQueueNums {
 			if _, ok := s.target.Offsets[sub][id]; !ok && p.group(sub.Group).GroupName != "" {
-				p.offsets = append(p.offsets, firstOffset{sub, id})
+				p.offsets = append(p.offsets, adminclient.FirstOffset{Subscription: sub, QueueID: id})
 			}
 		}
 	}

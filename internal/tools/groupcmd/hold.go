@@ -51,49 +51,9 @@ func (o *holdOptions) check() error {
 	return nil
 }
 
-// orderedTopics returns the ordered topics of the groups, each with the reason. It leaves out
-// static topics, whose keys do not move. The groups must have told their topics and consumer groups.
+// orderedTopics is adminclient.OrderedTopics with the topics of -ordered.
 func (t *tool) orderedTopics(groups []*adminclient.Settings, o holdOptions) map[string]string {
-	orderly := map[string]bool{}
-	for _, g := range groups {
-		for _, value := range g.Values {
-			if c, ok := value.(body.SubscriptionGroupConfig); ok && c.ConsumeMessageOrderly {
-				orderly[c.GroupName] = true
-			}
-		}
-	}
-	readers := map[string]string{} // An orderly consumer group of each topic.
-	for _, g := range groups {
-		for sub := range g.Offsets {
-			if orderly[sub.Group] {
-				readers[sub.Topic] = max(readers[sub.Topic], sub.Group)
-			}
-		}
-	}
-	ordered := map[string]string{}
-	for _, g := range groups {
-		for key, value := range g.Values {
-			switch topic, ok := value.(body.TopicConfig); {
-			case !ok:
-			case rocketmq.IsCompacted(topic.Attributes):
-				ordered[key.Name] = "it is compacted, and a key that moves keeps its old value in its old queue"
-			case topic.Attributes["message.type"] == "FIFO":
-				ordered[key.Name] = "its type is FIFO"
-			case topic.Attributes["message.type"] == "LITE":
-				ordered[key.Name] = "its type is LITE, and each of its lite topics is a key"
-			case topic.Order:
-				ordered[key.Name] = "it has the order flag"
-			case readers[key.Name] != "":
-				ordered[key.Name] = fmt.Sprintf("the orderly group %q reads it", readers[key.Name])
-			case slices.Contains(o.ordered, key.Name):
-				ordered[key.Name] = "-ordered names it"
-			}
-		}
-	}
-	for _, g := range groups {
-		maps.DeleteFunc(ordered, func(topic, _ string) bool { return g.Static[topic] })
-	}
-	return ordered
+	return adminclient.OrderedTopics(groups, o.ordered)
 }
 
 func (t *tool) printOrdered(ordered map[string]string) {
@@ -199,7 +159,7 @@ func heldFor(holds map[string]string, command string) []string {
 func (t *tool) deleteHolds(ctx context.Context, topics []string) error {
 	return t.client.ForEachNameServer(func(addr string) error {
 		at := t.nameServer(addr)
-		return untilFailure(ctx, topics, func(ctx context.Context, topic string) error {
+		return adminclient.UntilFailure(ctx, topics, func(ctx context.Context, topic string) error {
 			return at.DeleteKV(ctx, routeext.HoldNamespace, topic)
 		})
 	})
@@ -232,7 +192,7 @@ func (t *tool) checkNameServers(ctx context.Context) error {
 // consumers have caught up.
 func (t *tool) holdUntilConsumed(ctx context.Context, command string, topics []string, o holdOptions) error {
 	// An interrupt lets the requests end, so that none of them can overtake the undoing.
-	err := untilFailure(context.WithoutCancel(ctx), topics, func(_ context.Context, topic string) error {
+	err := adminclient.UntilFailure(context.WithoutCancel(ctx), topics, func(_ context.Context, topic string) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -113,7 +113,7 @@ func (r *retirement) catchUp(ctx context.Context) error {
 	if err := r.client.PutGroups(ctx, addr, slices.Collect(maps.Values(p.groups))); err != nil {
 		return err
 	}
-	return r.commitFirstOffsets(ctx, addr, p.offsets)
+	return r.client.CommitFirstOffsets(ctx, addr, p.offsets)
 }
 
 func (r *retirement) retire(ctx context.Context) error {

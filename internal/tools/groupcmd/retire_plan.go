@@ -47,7 +47,7 @@ type retirePlan struct {
 
 	// These make the group wait for the consumer groups that it has not met.
 	groups  map[string]body.SubscriptionGroupConfig
-	offsets []firstOffset
+	offsets []adminclient.FirstOffset
 }
 
 func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
@@ -216,7 +216,7 @@ func (p *retirePlan) findStrangers(s *retireSurvey) {
 				p.groups[sub.Group] = config
 			}
 			for id := range topic.ReadQueueNums {
-				p.offsets = append(p.offsets, firstOffset{sub, id})
+				p.offsets = append(p.offsets, adminclient.FirstOffset{Subscription: sub, QueueID: id})
 			}
 			notes = append(notes, fmt.Sprintf("%q has offsets in %q only on other groups, and is waited for too",
 				sub.Group, sub.Topic))

@@ -1,0 +1,55 @@
+package adminclient
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// OrderedTopics returns the ordered topics of the groups, each with the reason. It leaves out
+// static topics, whose keys do not move. The groups must have told their topics and consumer groups.
+func OrderedTopics(groups []*Settings, named []string) map[string]string {
+	orderly := map[string]bool{}
+	for _, g := range groups {
+		for _, value := range g.Values {
+			if c, ok := value.(body.SubscriptionGroupConfig); ok && c.ConsumeMessageOrderly {
+				orderly[c.GroupName] = true
+			}
+		}
+	}
+	readers := map[string]string{} // An orderly consumer group of each topic.
+	for _, g := range groups {
+		for sub := range g.Offsets {
+			if orderly[sub.Group] {
+				readers[sub.Topic] = max(readers[sub.Topic], sub.Group)
+			}
+		}
+	}
+	ordered := map[string]string{}
+	for _, g := range groups {
+		for key, value := range g.Values {
+			switch topic, ok := value.(body.TopicConfig); {
+			case !ok:
+			case rocketmq.IsCompacted(topic.Attributes):
+				ordered[key.Name] = "it is compacted, and a key that moves keeps its old value in its old queue"
+			case topic.Attributes["message.type"] == "FIFO":
+				ordered[key.Name] = "its type is FIFO"
+			case topic.Attributes["message.type"] == "LITE":
+				ordered[key.Name] = "its type is LITE, and each of its lite topics is a key"
+			case topic.Order:
+				ordered[key.Name] = "it has the order flag"
+			case readers[key.Name] != "":
+				ordered[key.Name] = fmt.Sprintf("the orderly group %q reads it", readers[key.Name])
+			case slices.Contains(named, key.Name):
+				ordered[key.Name] = "-ordered names it"
+			}
+		}
+	}
+	for _, g := range groups {
+		maps.DeleteFunc(ordered, func(topic, _ string) bool { return g.Static[topic] })
+	}
+	return ordered
+}
