@@ -104,7 +104,7 @@ func (t *tool) putRules(verb string, put func(context.Context, string, body.AclI
 		})
 	}
 	acl := body.AclInfo{Subject: t.opts.text("s"), Policies: []body.PolicyInfo{policy}}
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		return t.confirm(put(t.ctx, b.Addr, acl), "%s acl to %s success.\n", verb, b.Addr)
 	})
 }
@@ -120,7 +120,7 @@ func deleteACL(t *tool) error {
 		}
 	}
 	h := header.DeleteAclRequest{Subject: t.opts.text("s"), PolicyType: t.opts.text("policyType")}
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		for _, h.Resource = range resources {
 			if err := t.client.DeleteACL(t.ctx, b.Addr, h); err != nil {
 				return err

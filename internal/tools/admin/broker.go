@@ -101,7 +101,7 @@ func getBrokerConfig(t *tool) error {
 }
 
 func updateBrokerConfig(t *tool) error {
-	forEach := t.forEachMaster
+	forEach := t.changeMasters
 	if !t.opts.has("b") && t.opts.bool("a", false) {
 		forEach = t.forEachBroker
 	}
@@ -119,7 +119,7 @@ func updateBrokerConfig(t *tool) error {
 // cleanup returns a command that sends a request without fields to each selected master.
 func cleanup(rc code.Request) func(*tool) error {
 	return func(t *tool) error {
-		err := t.forEachMaster(func(b adminclient.Broker) error {
+		err := t.changeMasters(func(b adminclient.Broker) error {
 			return t.client.Do(t.ctx, b.Addr, cluster.Request{Code: rc})
 		})
 		return t.confirm(err, "success\n")

@@ -76,14 +76,14 @@ func getColdReads(t *tool) error {
 }
 
 func setColdReadLimit(t *tool) error {
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		err := t.client.SetColdReadLimit(t.ctx, b.Addr, t.opts.text("g"), t.opts.int64("v", 0))
 		return t.confirm(err, "updateColdDataFlowCtrGroupConfig success, %s\n", b.Addr)
 	})
 }
 
 func removeColdReadLimit(t *tool) error {
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		err := t.client.RemoveColdReadLimit(t.ctx, b.Addr, t.opts.text("g"))
 		return t.confirm(err, "remove broker cold read threshold success, %s\n", b.Addr)
 	})

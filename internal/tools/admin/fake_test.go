@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -39,9 +40,15 @@ type refusal struct {
 	remark string
 }
 
+// sideQuestions are the requests that a command can do without.
+var sideQuestions = []code.Request{
+	code.GetMissed, code.GetReconciliation, code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetKVListByNamespace,
+}
+
 // servers is a transport that returns canned responses.
 type servers struct {
 	t        *testing.T
+	mu       sync.Mutex
 	answers  responses
 	requests []string // "CODE address" for each request.
 	stderr   bytes.Buffer
@@ -49,10 +56,14 @@ type servers struct {
 
 func (s *servers) Call(_ context.Context, addr string, rc code.Request, h header.Appender, _ []byte) (*remoting.Reply,
 	error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.requests = append(s.requests, rc.String()+" "+addr)
 	answer, ok := s.answers[rc]
-	if !ok && rc == code.GetMissed { // As Apache's broker answers the question that follows a reset.
+	if !ok && slices.Contains(sideQuestions, rc) {
 		answer = &refusal{code: code.RequestCodeNotSupported}
+	} else if !ok && rc == code.GetBrokerClusterInfo {
+		answer = clusters
 	} else if !ok {
 		s.t.Fatalf("no response for %s to %s", rc, addr)
 	}

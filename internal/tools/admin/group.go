@@ -91,6 +91,9 @@ func updateSubGroup(t *tool) error {
 	if err != nil {
 		return err
 	}
+	if t.opts.has("s") || t.opts.has("i") || t.opts.has("w") { // A missing broker group may have other values.
+		t.limitScope(adminclient.PerGroup)
+	}
 	c, keep := fresh, t.opts.has(keepOption.key())
 	err = t.updateMasters(fmt.Sprintf("consumer group %q", c.GroupName), func(b adminclient.Broker) (bool, error) {
 		var old body.SubscriptionGroupConfig
@@ -108,6 +111,7 @@ func updateSubGroup(t *tool) error {
 			c.GroupRetryPolicy = fresh.GroupRetryPolicy
 		}
 		applyGroupOptions(t.opts, &c)
+		t.limitScope(adminclient.GroupScope(old, c))
 		if err = t.client.PutGroup(t.ctx, b.Addr, &c); err == nil && old.GroupName != "" {
 			t.warnOfUnasked(b.Addr, groupSettings(&old), groupSettings(&c))
 		}
@@ -142,10 +146,27 @@ func updateSubGroupList(t *tool) error {
 	if err != nil {
 		return err
 	}
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
+		t.limitScopeOfGroups(b, groups)
 		err := t.client.PutGroups(t.ctx, b.Addr, groups)
 		return t.confirm(err, "submit batch of group config to %s success, please check the result later.\n", b.Addr)
 	})
+}
+
+// limitScopeOfGroups compares a list of consumer groups with the defaults, and with those of a master.
+func (t *tool) limitScopeOfGroups(b adminclient.Broker, groups []body.SubscriptionGroupConfig) {
+	if t.change == nil || len(t.change.Missing) == 0 {
+		return
+	}
+	have, err := t.client.Groups(t.ctx, b.Addr)
+	if err != nil {
+		t.limitScope(adminclient.PerGroup)
+		return
+	}
+	for _, c := range groups {
+		t.limitScope(adminclient.GroupScope(have.SubscriptionGroupTable[c.GroupName], c))
+		t.limitScope(adminclient.GroupScope(body.SubscriptionGroupConfig{}, c))
+	}
 }
 
 func getConsumerConfig(t *tool) error {
@@ -177,8 +198,12 @@ func getConsumerConfig(t *tool) error {
 }
 
 func deleteSubGroup(t *tool) error {
-	group := t.opts.text("g")
-	err := t.forEachMaster(func(b adminclient.Broker) error {
+	group, remove := t.opts.text("g"), t.client.DeleteGroup
+	if t.change != nil {
+		remove = t.client.DeleteGroupInCluster
+	}
+	t.limitScope(adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{}))
+	err := t.changeMasters(func(b adminclient.Broker) error {
 		if all, err := t.client.Groups(t.ctx, b.Addr); err == nil && all.SubscriptionGroupTable[group].GroupName == "" {
 			t.warnf("%s has no group %q", b.Addr, group)
 		}
@@ -186,14 +211,14 @@ func deleteSubGroup(t *tool) error {
 		if b.Cluster != "" {
 			inCluster = " in cluster [" + b.Cluster + "]"
 		}
-		err := t.client.DeleteGroup(t.ctx, b.Addr, group, t.opts.bool("r", false))
+		err := remove(t.ctx, b.Addr, group, t.opts.bool("r", false))
 		return t.confirm(err, "delete subscription group [%s] from broker [%s]%s success.\n", group, b.Addr, inCluster)
 	})
-	if err != nil || t.opts.has("b") {
+	if err != nil || t.change == nil {
 		return err
 	}
 	return cmp.Or(
-		t.client.DeleteTopic(t.ctx, t.opts.text("c"), message.RetryPrefix+group),
-		t.client.DeleteTopic(t.ctx, t.opts.text("c"), message.DLQPrefix+group),
+		t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.RetryPrefix+group),
+		t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.DLQPrefix+group),
 	)
 }

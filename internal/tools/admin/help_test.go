@@ -145,7 +145,7 @@ func TestUnknownMembersOfAFileAreNamed(t *testing.T) {
 		refused := &refusal{code: code.SystemError}
 		_, s, _ := runLine(t, c.command+" "+path+" -b h:1", responses{
 			code.UpdateAndCreateTopicList: nil, code.UpdateAndCreateSubscriptionGroupList: nil,
-			code.GetAllTopicConfig: refused, code.GetBrokerClusterInfo: haClusters,
+			code.GetAllTopicConfig: refused, code.GetBrokerClusterInfo: haClusters, code.GetRouteInfoByTopic: noTopic,
 		})
 		lines, want := strings.Split(strings.TrimSpace(s.stderr.String()), "\n"), strings.Split(c.want, "|")
 		for i := range lines {

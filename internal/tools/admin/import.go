@@ -82,7 +82,7 @@ func (t *tool) importTopics(e *exported, b adminclient.Broker) error {
 	if len(kept) > 0 {
 		t.warnf("%d topics keep their numbers of queues on %s, the first being %q", len(kept), b.Addr, kept[0])
 	}
-	return t.client.PutTopics(t.ctx, b.Addr, topics)
+	return t.putTopics(b, topics)
 }
 
 // importGroups writes the consumer groups and read bans of an export to a master. An existing group
@@ -101,12 +101,15 @@ func (t *tool) importGroups(e *exported, b adminclient.Broker) error {
 			c.RetryQueueNums = old.RetryQueueNums
 		}
 		c.Attributes = adminclient.AttributeChanges(old.Attributes, c.Attributes)
+		t.limitScope(adminclient.GroupScope(old, c))
+		t.limitScope(adminclient.GroupScope(body.SubscriptionGroupConfig{}, c))
 		groups = append(groups, c)
 	}
 	err = t.client.PutGroups(t.ctx, b.Addr, groups)
 	for group, topics := range e.Forbidden {
 		for topic, bits := range topics {
 			if err == nil && bits&rocketmq.PermRead != 0 {
+				t.limitScope(adminclient.PerGroup)
 				err = t.client.ForbidReading(t.ctx, b.Addr, group, topic)
 			}
 		}
@@ -124,7 +127,7 @@ func (t *tool) importTable(
 	if e.ExportTime != 0 {
 		t.warnf("the export adds up the queues of its cluster's groups; each master gets 1/%d of them", e.shares)
 	}
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		return t.confirm(write(e, b), "submit batch of %s config to %s success, please check the result later.\n",
 			what, b.Addr)
 	})

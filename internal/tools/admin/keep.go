@@ -36,11 +36,11 @@ func (t *tool) warnOfUnasked(addr string, before, after []setting) {
 	t.warnf("%s has also changed %s%s", addr, strings.Join(changes, ", "), hint)
 }
 
-// updateMasters is forEachMaster for an update, which reports whether it has found or created its
+// updateMasters is changeMasters for an update, which reports whether it has found or created its
 // record. It fails if --keep has found that nowhere.
 func (t *tool) updateMasters(what string, update func(adminclient.Broker) (bool, error)) error {
 	anywhere := false
-	err := t.forEachMaster(func(b adminclient.Broker) error {
+	err := t.changeMasters(func(b adminclient.Broker) error {
 		updated, err := update(b)
 		anywhere = anywhere || updated
 		return err

@@ -41,6 +41,7 @@ type tool struct {
 	name    string
 	opts    values
 	client  *adminclient.Client
+	change  *clusterChange // Nil unless the command changes the broker groups of a cluster.
 	zone    *time.Location
 	skipped error // Why a message was left out of a list. It fails the command at its end.
 	zoneErr error // Why zone is UTC instead of the configured zone.
@@ -127,7 +128,7 @@ func (t *tool) start(args []string) error {
 	if err := t.askFirst(c); err != nil {
 		return err
 	}
-	if err := c.run(t); err != nil || t.skipped != nil {
+	if err := t.runCommand(c); err != nil || t.skipped != nil {
 		return cmp.Or(err, t.skipped)
 	}
 	for _, o := range c.options {

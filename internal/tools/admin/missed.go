@@ -77,22 +77,17 @@ func dismissMissedLoss(t *tool) string {
 
 // askMisses sends the query of -g and -t to every broker group. It returns what it has got, also with an error.
 func (t *tool) askMisses(ask adminclient.MissRequest) ([]adminclient.BrokerMiss, error) {
-	brokers, err := t.client.OneBrokerPerGroup(t.ctx)
+	roster, err := t.client.Roster(t.ctx)
 	if err != nil {
 		return nil, err
 	}
-	missing, missingErr := t.client.MissingMasters(t.ctx, nil)
-	for _, b := range missing {
-		if adminclient.IndexOf(brokers, b.Name) < 0 {
-			brokers = append(brokers, b)
-		}
-	}
+	brokers := roster.Groups()
 	if len(brokers) == 0 {
-		return nil, errors.Join(errors.New("no broker is running"), missingErr)
+		return nil, errors.New("no broker is running")
 	}
 	q := adminext.MissQuery{Group: t.opts.text("g"), Topic: t.opts.text("t")}
 	list, err := adminclient.AskMisses(t.ctx, brokers, q, ask)
-	if err = errors.Join(err, missingErr); err == nil && len(list) == 0 {
+	if err == nil && len(list) == 0 {
 		err = t.checkMissQuery(q)
 	}
 	return list, err

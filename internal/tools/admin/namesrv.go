@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -71,10 +72,17 @@ func deleteKvConfig(t *tool) error {
 }
 
 func (t *tool) deleteKV(namespace, key string) error {
-	if _, err := t.client.KV(t.ctx, namespace, key); adminclient.Code(err) == code.QueryNotFound {
+	_, err := t.client.KV(t.ctx, namespace, key)
+	known, gone := adminclient.Code(err) != code.QueryNotFound, false
+	if namespace == routeext.DepartedNamespace {
+		gone, err = t.client.ForgetGroup(t.ctx, key)
+	} else {
+		err = t.client.DeleteKV(t.ctx, namespace, key)
+	}
+	if !known && !gone {
 		t.warnf("the namespace %s has no key %q", namespace, key)
 	}
-	return t.client.DeleteKV(t.ctx, namespace, key)
+	return err
 }
 
 func (t *tool) changeWritePerm(

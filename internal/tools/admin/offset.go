@@ -116,6 +116,6 @@ func (t *tool) resetQueue(reset adminclient.Reset) (err error) {
 
 func cloneGroupOffset(t *tool) error {
 	from, to, topic := t.opts.text("s"), t.opts.text("d"), t.opts.text("t")
-	err := t.client.CloneOffsets(t.ctx, topic, from, to)
+	err := t.conclude(t.client.CloneOffsets(t.ctx, topic, from, to))
 	return t.confirm(err, "clone group offset success. srcGroup[%s], destGroup=[%s], topic[%s]\n", from, to, topic)
 }

@@ -41,7 +41,7 @@ func setConsumeMode(t *tool) error {
 	if err := cmp.Or(cli.CheckName(m.Topic), cli.CheckName(m.ConsumerGroup)); err != nil {
 		return err
 	}
-	err := t.forEachMaster(func(b adminclient.Broker) error {
+	err := t.changeMasters(func(b adminclient.Broker) error {
 		return t.confirm(t.client.SetRequestMode(t.ctx, b.Addr, m), "set consume mode to %s success.\n", b.Addr)
 	})
 	return t.confirm(err, "topic[%s] group[%s] consume mode[%s] popShareQueueNum[%d]\n",
@@ -50,7 +50,7 @@ func setConsumeMode(t *tool) error {
 
 func exportPopRecord(t *tool) error {
 	dryRun := t.opts.bool("d", false)
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		config, err := t.client.BrokerConfig(t.ctx, b.Addr)
 		if err == nil && !dryRun {
 			err = t.client.ExportPopRecords(t.ctx, b.Addr)

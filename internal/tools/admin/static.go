@@ -49,6 +49,9 @@ func remappingStaticTopic(t *tool) error {
 
 func (t *tool) changeStatic(afterWord string, plan staticPlanner) (err error) {
 	change := adminclient.StaticChange{Topic: t.opts.text("t"), Force: t.opts.bool("fr", false)}
+	if err := t.requireRunningGroups(change.Force); err != nil {
+		return err
+	}
 	if t.opts.has("mf") {
 		return t.followStaticFile(change)
 	}
@@ -70,6 +73,19 @@ func (t *tool) changeStatic(afterWord string, plan staticPlanner) (err error) {
 	}
 	_, err = t.client.ChangeStatic(t.ctx, change)
 	return err
+}
+
+// requireRunningGroups refuses to change a static topic while a group that may have it is down, unless
+// force accepts the loss of its queues. The change itself waits for a group that elects a master.
+func (t *tool) requireRunningGroups(force bool) error {
+	t.change.judged = true
+	if !force {
+		return adminclient.NothingChanged(t.change.Stopped())
+	}
+	for _, b := range t.change.Stopped() {
+		t.warnf("%v, so it keeps the mapping that it has", b.Masterless())
+	}
+	return nil
 }
 
 // staticGroups returns the broker names of -b, or those of the clusters of -c.
@@ -145,6 +161,9 @@ func (t *tool) importStaticTopics(topics map[string]body.TopicConfig) error {
 	}
 	if t.opts.has("b") {
 		return fmt.Errorf("the static topics %q can be imported only with -c", names)
+	}
+	if err := t.requireRunningGroups(false); err != nil {
+		return err
 	}
 	groups, err := t.staticGroups()
 	if err != nil {

@@ -102,6 +102,7 @@ func (t *tool) printStatus(s *adminclient.Status) {
 		if g.AcceptsSends {
 			t.printNote("acknowledged means", g.Guarantee)
 		}
+		t.printNote("shares no definitions", g.DefinitionsNotShared)
 		t.printNote("cold storage", g.ColdStorage)
 		if g.FormatLevelBlocked != "" {
 			t.printf("  format level %d; newer features are refused: %s\n", g.FormatLevel, g.FormatLevelBlocked)

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
@@ -62,22 +61,3 @@ func (t *tool) groupBrokers(group, topic string) ([]adminclient.Broker, error) {
 
 // namesBrokers reports whether an option chooses the brokers of groupBrokers.
 func (t *tool) namesBrokers() bool { return t.opts.has("b") || t.opts.text(routeOption.key()) != "" }
-
-// acrossGroups lists the commands whose result looks whole when a broker group has had no part in it.
-var acrossGroups = []string{
-	"consumerProgress", "statsAll", "topicStatus", "queryMsgByKey", "queryMsgByUniqueKey", "printMsg",
-	"resetOffsetByTime", "previewResetOffset", "skipAccumulatedMessage", "cloneGroupOffset",
-}
-
-// warnOfMissingMasters names the broker groups without a master after a command of acrossGroups.
-// Whether such a group has the topic is not known, so the exit code stays.
-func (t *tool) warnOfMissingMasters() {
-	c := findCommand(t.name)
-	if t.client == nil || c == nil || !slices.Contains(acrossGroups, c.name) {
-		return
-	}
-	missing, _ := t.client.MissingMasters(t.ctx, nil) // The command has reported a lost name server.
-	for _, b := range missing {
-		t.warnf("%v, so the result may be incomplete", b.Masterless())
-	}
-}

@@ -24,7 +24,7 @@ func switchTimerEngine(t *tool) error {
 	if timerEngines[engine] == "" {
 		return fmt.Errorf("option -e: %q is neither F nor R", engine)
 	}
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		err := t.client.SwitchTimerEngine(t.ctx, b.Addr, engine)
 		return t.confirm(err, "switchTimerEngine to %s success, %s\n", timerEngines[engine], b.Addr)
 	})

@@ -163,13 +163,21 @@ func updateTopic(t *tool) error {
 	}
 	var c body.TopicConfig
 	keep, ordered := t.opts.has(keepOption.key()), map[string]int32{} // The write queues, by broker name.
+	var placements *adminclient.Placements
+	if t.change != nil && len(t.change.Groups()) > 1 {
+		placements = t.client.Placements(t.ctx, t.change.Roster, t.opts.text("t"))
+	}
 	err = t.updateMasters(fmt.Sprintf("topic %q", t.opts.text("t")), func(b adminclient.Broker) (bool, error) {
 		old, err := t.presentTopic(b.Addr)
 		if err != nil || old == nil && keep {
 			return false, err
 		}
-		c = topicFromOptions(t.opts, old)
-		c.Attributes = attributes // The broker keeps those that a request omits.
+		next := topicFromOptions(t.opts, old)
+		next.Attributes = attributes // The broker keeps those that a request omits.
+		if write, err := t.prepareTopic(placements, b, &next); !write {
+			return false, err
+		}
+		c = next
 		if err := t.client.PutTopic(t.ctx, b.Addr, &c); err != nil {
 			return false, err
 		}
@@ -280,16 +288,16 @@ func updateTopicList(t *tool) error {
 	if err != nil {
 		return err
 	}
-	return t.forEachMaster(func(b adminclient.Broker) error {
-		err := t.putListedTopics(b.Addr, topics, given)
+	return t.changeMasters(func(b adminclient.Broker) error {
+		err := t.putListedTopics(b, topics, given)
 		return t.confirm(err, "submit batch of topic config to %s success, please check the result later.\n", b.Addr)
 	})
 }
 
 // putListedTopics writes topics whose entries in a file have the given numbers of queues.
-func (t *tool) putListedTopics(addr string, topics []body.TopicConfig, given []queueNumbers) error {
+func (t *tool) putListedTopics(b adminclient.Broker, topics []body.TopicConfig, given []queueNumbers) error {
 	if slices.ContainsFunc(given, func(n queueNumbers) bool { return n.Read == nil || n.Write == nil }) {
-		have, err := t.client.UserTopics(t.ctx, addr, true)
+		have, err := t.client.UserTopics(t.ctx, b.Addr, true)
 		if err != nil {
 			return err
 		}
@@ -299,12 +307,12 @@ func (t *tool) putListedTopics(addr string, topics []body.TopicConfig, given []q
 				defaultListedQueues, old.ReadQueueNums, old.WriteQueueNums)
 		}
 	}
-	return t.client.PutTopics(t.ctx, addr, topics)
+	return t.putTopics(b, topics)
 }
 
 func updateTopicPerm(t *tool) error {
 	perm := t.opts.int32("p", 0)
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		c, err := t.client.TopicConfig(t.ctx, b.Addr, t.opts.text("t"))
 		if err != nil {
 			return err
@@ -322,7 +330,8 @@ func updateTopicPerm(t *tool) error {
 
 func emptyTopic(t *tool) error {
 	topic := t.opts.text("t")
-	return t.client.EmptyTopic(t.ctx, t.opts.text("c"), topic, func(group string, messages int64) {
+	t.change.judged = true
+	return t.client.EmptyTopic(t.ctx, t.change.Roster, topic, func(group string, messages int64) {
 		t.printf("Hid %d messages of %q on %s.\n", messages, topic, group)
 	})
 }
@@ -332,10 +341,12 @@ func deleteTopic(t *tool) error {
 	topic, cluster := t.opts.text("t"), t.opts.text("c")
 	brokers, routeErr := t.topicBrokers()
 	clusters := adminclient.Clusters(brokers)
-	if err := t.client.DeleteTopic(t.ctx, cluster, topic); err != nil {
+	t.change.judged = true
+	if err := t.client.DeleteTopicOn(t.ctx, t.change.Roster, topic); err != nil {
 		return err
 	}
-	if adminclient.Code(routeErr) == code.TopicNotExist || routeErr == nil && !slices.Contains(clusters, cluster) {
+	absent := adminclient.Code(routeErr) == code.TopicNotExist || routeErr == nil && !slices.Contains(clusters, cluster)
+	if absent && len(t.change.Missing) == 0 {
 		t.warnf("the cluster %s had no topic %q", cluster, topic)
 	}
 	t.printf("delete topic [%s] from cluster [%s] success.\n", topic, cluster)

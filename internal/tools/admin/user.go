@@ -118,7 +118,7 @@ func createUser(t *tool) error {
 	if err != nil || u.Password == "" {
 		return cmp.Or(err, errors.New("one of -p and --passwordFile must be given"))
 	}
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		return t.confirm(t.client.CreateUser(t.ctx, b.Addr, u), "create user to %s success.\n", b.Addr)
 	})
 }
@@ -138,7 +138,7 @@ func deleteUser(t *tool) error {
 }
 
 func (t *tool) changeUser(verb string, change func(addr string) (warning string, _ error)) error {
-	return t.forEachMaster(func(b adminclient.Broker) error {
+	return t.changeMasters(func(b adminclient.Broker) error {
 		warning, err := change(b.Addr)
 		if warning != "" {
 			t.warnf("%s: %s", b.Addr, warning)

@@ -3,43 +3,33 @@ package adminclient
 import (
 	"context"
 	"fmt"
-	"slices"
-
-	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
 
-// SurveyGroups names the broker groups that the name servers list or the controllers know.
-func (c *Client) SurveyGroups(ctx context.Context) (names []string, _ error) {
-	status, err := c.Status(ctx, StatusOptions{WithoutAlerts: true})
+// unregistered is the id of a Broker that stands for a group which the name server does not list.
+const unregistered = -1
+
+// SurveyGroups names the broker groups of a Roster of all clusters.
+func (c *Client) SurveyGroups(ctx context.Context) ([]string, error) {
+	r, err := c.Roster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range status.Groups {
-		names = append(names, g.Name)
-	}
-	return names, nil
+	return Names(r.Groups()), nil
 }
 
-// MissingMasters returns one broker for each broker group that has no master, among the groups that are
-// registered, those of SurveyGroups, and those that Castor's name servers remember for a day. It is a
-// replica, or has no address if no broker of the group runs. Such a group is in no route.
+// MissingMasters is Roster.Missing for a caller that asks often. It sends one request to a name server,
+// and takes the groups that only other servers know from an earlier result of SurveyGroups.
 func (c *Client) MissingMasters(ctx context.Context, surveyed []string) ([]Broker, error) {
-	var health routeext.Health
-	info, err := c.ClusterInfoWith(ctx, map[string]any{routeext.HealthField: &health})
+	r, err := c.registeredGroups(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	names, groups := slices.Clone(surveyed), OnePerName(WithoutStandbys(BrokersIn(info, "")))
-	for _, d := range health.Departed {
-		names = append(names, d.Name)
+	var known []Broker
+	for _, name := range surveyed {
+		known = append(known, Broker{Name: name})
 	}
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		if len(info.BrokerAddrTable[name].BrokerAddrs) == 0 {
-			groups = append(groups, Broker{Name: name, ID: -1})
-		}
-	}
-	return slices.DeleteFunc(groups, func(b Broker) bool { return b.ID == 0 }), nil
+	r.add(known)
+	return r.Missing, nil
 }
 
 // Masterless returns nil for a master. For a broker that stands for its group, it says what the group lacks.
@@ -47,6 +37,8 @@ func (b Broker) Masterless() error {
 	switch {
 	case b.Addr == "":
 		return fmt.Errorf("no broker of %s is running", b.Name)
+	case b.ID == unregistered:
+		return fmt.Errorf("%s is not registered with every name server", b.Name)
 	case b.ID != 0:
 		return fmt.Errorf("%s has no master", b.Name)
 	}

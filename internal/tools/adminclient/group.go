@@ -73,6 +73,12 @@ func (c *Client) DeleteGroup(ctx context.Context, addr, group string, removeOffs
 	return c.Do(ctx, addr, request{Code: code.DeleteSubscriptionGroup, Header: h})
 }
 
+// DeleteGroupInCluster is DeleteGroup as part of a deletion on every broker group.
+func (c *Client) DeleteGroupInCluster(ctx context.Context, addr, group string, removeOffsets bool) error {
+	h := &header.DeleteSubscriptionGroupRequest{GroupName: group, CleanOffset: removeOffsets}
+	return c.Do(ctx, addr, request{Code: code.DeleteSubscriptionGroup, Header: inCluster(h)})
+}
+
 // Consumers returns the online members of a group by client id. It fails if there is none.
 func (c *Client) Consumers(ctx context.Context, brokers []Broker, group string) (*body.ConsumerConnection, error) {
 	h := &header.GetConsumerConnectionListRequest{ConsumerGroup: group}

@@ -31,7 +31,7 @@ type Status struct {
 	// UnfinishedUpgrades names the broker groups whose master supports a higher format level.
 	UnfinishedUpgrades []string `json:"unfinishedUpgrades,omitempty"`
 
-	departed []string // The groups of the brokers that name servers have lost.
+	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.
 }
 
 // AllWell reports whether there is no problem, alert, difference or unfinished upgrade, and nothing
@@ -100,6 +100,8 @@ type GroupStatus struct {
 	FormatLevelBlocked string          `json:"formatLevelBlocked,omitempty"`
 	ColdStorage        string          `json:"coldStorage,omitempty"`
 	Replicas           []ReplicaStatus `json:"replicas"`
+	// DefinitionsNotShared is the reason why the group shares no definitions with the others of its cluster.
+	DefinitionsNotShared string `json:"definitionsNotShared,omitempty"`
 }
 
 // ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the
@@ -175,6 +177,7 @@ func (s *survey) assess() *Status {
 	st.Problems = append(st.Problems, s.holds...)
 	st.Problems = append(st.Problems, s.listenerProblems()...)
 	st.departed = s.departedGroups()
+	s.assessDefinitions(st, f)
 	s.findInNameServers(f)
 	s.findInControllers(f)
 	s.findInProcesses(f)

@@ -60,6 +60,8 @@ func (f *fakeCluster) Call(
 		}
 	case code.GetBrokerRuntimeInfo:
 		data = fastjson.Marshal(body.KVTable{Table: f.info[addr]})
+	case code.GetReconciliation:
+		data = []byte("{}")
 	case code.GetBrokerConfig:
 		data = []byte(f.config)
 	case code.ControllerGetMetadataInfo:

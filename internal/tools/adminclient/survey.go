@@ -41,6 +41,7 @@ type survey struct {
 	holds       []Reason // One problem for each held topic.
 	brokers     []*brokerReport
 	quorums     []*quorumReport
+	retired     map[string]string // By name, the retired groups that are not registered.
 
 	namedAddrs      map[string]string // From a broker's main address to that of the survey's listener.
 	addressProblems []routeext.AddressProblem
@@ -60,6 +61,9 @@ type brokerReport struct {
 	deadLetters      map[string]adminext.DeadLetterCount
 	knowsDeadLetters bool  // Only masters are asked.
 	unchecked        error // Why the alerts are unknown although the broker answers.
+
+	reconciliation    *adminext.Reconciliation // Only masters are asked.
+	reconciliationErr error
 }
 
 type quorumReport struct {
@@ -104,6 +108,7 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 			c.askElections(ctx, q)
 		}
 	})
+	c.dropRetiredGroups(ctx, s)
 	s.translateGroups()
 	c.surveyBrokers(ctx, s.matchReplicas(), !o.WithoutAlerts)
 	if err := ctx.Err(); err != nil {
@@ -175,6 +180,9 @@ func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport, ale
 		b.BrokerState, b.err = c.ReadBroker(ctx, b.Addr)
 		if b.err == nil && alerts {
 			c.askConditions(ctx, b)
+		}
+		if b.err == nil && b.registered && b.ID == 0 {
+			b.reconciliation, b.reconciliationErr = c.Reconciliation(ctx, b.Addr)
 		}
 		b.controllers = cluster.SplitAddrs(b.ControllerList())
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -100,35 +101,51 @@ func (c *Client) PutTopics(ctx context.Context, addr string, topics []body.Topic
 	return nil
 }
 
-// DeleteTopic deletes a topic from all brokers of a cluster and then from the name servers.
+// DeleteTopic is DeleteTopicOn for the roster of a cluster.
 func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
 	if cluster == "" {
 		return errors.New("the cluster name is empty")
 	}
-	brokers, err := c.Brokers(ctx, cluster)
+	r, err := c.Roster(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	req := request{Code: code.DeleteTopicInBroker, Header: &header.DeleteTopicRequest{Topic: topic}}
-	if err := ForEach(brokers, func(b Broker) error { return c.Do(ctx, b.Addr, req) }); err != nil {
+	return c.DeleteTopicOn(ctx, r, topic)
+}
+
+// DeleteTopicOn deletes a topic from all brokers of a roster and then from the name servers. It changes
+// nothing if a group would keep the topic, because the next user of the name would get its messages.
+func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) error {
+	if err := r.RequireAll(Shared); err != nil {
 		return err
 	}
-	h := &header.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}
-	if err := c.broadcast(ctx, request{Code: code.DeleteTopicInNamesrv, Header: h}); err != nil {
+	req := request{Code: code.DeleteTopicInBroker, Header: inCluster(&header.DeleteTopicRequest{Topic: topic})}
+	err := r.Change(Shared, func(master Broker) error { // Apache's replicas need a request of their own.
+		group := slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.Name != master.Name })
+		return ForEach(group, func(b Broker) error { return c.Do(ctx, b.Addr, req) })
+	})
+	if err != nil {
 		return err
+	}
+	for _, cluster := range Clusters(r.Brokers) {
+		h := &header.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}
+		if err := c.broadcast(ctx, request{Code: code.DeleteTopicInNamesrv, Header: h}); err != nil {
+			return err
+		}
 	}
 	return c.DeleteKV(ctx, OrderNamespace, topic)
 }
 
-// EmptyTopic hides the messages of a topic on each group of a cluster that has it, and reports their
+// inCluster marks a deletion as one for every broker group.
+func inCluster(h header.Appender) header.Appender {
+	return rocketmq.WithFields(h, adminext.ScopeField, adminext.ClusterScope)
+}
+
+// EmptyTopic hides the messages of a topic on each group of a roster that has it, and reports their
 // number to emptied.
-func (c *Client) EmptyTopic(ctx context.Context, cluster, topic string, emptied func(string, int64)) error {
-	brokers, err := c.Brokers(ctx, cluster)
-	if err != nil {
-		return err
-	}
+func (c *Client) EmptyTopic(ctx context.Context, r *Roster, topic string, emptied func(string, int64)) error {
 	found, req := false, request{Code: code.EmptyTopic, Header: &header.DeleteTopicRequest{Topic: topic}}
-	err = ForEachMaster(WithoutStandbys(brokers), func(b Broker) error {
+	err := r.Change(PerGroup, func(b Broker) error {
 		reply, err := c.Call(ctx, b.Addr, req)
 		if Code(err) == code.TopicNotExist {
 			return nil
@@ -142,7 +159,7 @@ func (c *Client) EmptyTopic(ctx context.Context, cluster, topic string, emptied 
 		return err
 	})
 	if err == nil && !found {
-		err = fmt.Errorf("the cluster %s has no topic %q", cluster, topic)
+		err = fmt.Errorf("the cluster %s has no topic %q", strings.Join(Clusters(r.Brokers), ", "), topic)
 	}
 	return err
 }

@@ -51,6 +51,9 @@ func TestNoPageForgetsAStoppedBrokerGroup(t *testing.T) {
 	}
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes", "The request failed")
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes&broker=a", "Done")
+	v.expect("POST /topic/delete?topic=orders", "confirmed=yes", "nothing was changed")
+	v.expect("POST /dead/dismiss?group=billing", "confirmed=yes", "the change has reached a, but not b")
+	v.expect("POST /reset?group=billing&topic=orders&to=end", "confirmed=yes", "the change has reached a, but not b")
 }
 
 func TestFiguresOfAReplicaAreNotShownAsWhole(t *testing.T) {

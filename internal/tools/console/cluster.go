@@ -175,10 +175,13 @@ func (r *request) addElections(elections []adminext.Election) {
 
 func switchMaster(r *request) error {
 	name, id := r.text("broker"), r.number("id", 0, math.MaxInt64)
+	if name == "" {
+		return r.errorf("There is no broker %s.", name)
+	}
 	if r.invalid != nil || !r.confirmed("Make master", "Make replica #%d the master of %s?", id, name) {
 		return r.invalid
 	}
-	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
+	return r.redirect(r.changeMasters(adminclient.PerGroup, func(b adminclient.Broker) error {
 		if r.User != "" { // Controllers do not know the brokers' users.
 			u, err := r.admin.User(r.ctx, b.Addr, r.User)
 			if err != nil || u == nil || !strings.EqualFold(u.UserType, "super") {

@@ -267,9 +267,15 @@ func resendDeadLetters(r *request) error {
 		return err
 	}
 	resend := adminclient.Resend{Group: r.text("group"), Spans: spans, ToTopic: r.text("to") == "topic"}
-	j := r.server.jobs.start(r.User, r.bulkClient(), resend)
-	if j == nil {
-		return r.errorf("A resend of this group, or too many others, are still running.")
+	var j *job
+	err = r.changeTopicData(message.DLQPrefix+resend.Group, func() error {
+		if j = r.server.jobs.start(r.User, r.bulkClient(), resend); j == nil {
+			return r.errorf("A resend of this group, or too many others, are still running.")
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return r.redirect(nil, href("/job", "id", j.id))
 }
@@ -280,6 +286,8 @@ func dismissDeadLetters(r *request) error {
 	if err != nil || !r.confirmedFor(spans, "Dismiss", text) {
 		return err
 	}
-	err = r.bulkClient().DismissDeadLetters(r.ctx, r.text("group"), spans)
+	err = r.changeTopicData(message.DLQPrefix+r.text("group"), func() error {
+		return r.bulkClient().DismissDeadLetters(r.ctx, r.text("group"), spans)
+	})
 	return r.redirect(err, href("/dead/group", "group", r.text("group"), "done", 1))
 }

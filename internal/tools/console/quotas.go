@@ -59,7 +59,7 @@ func saveQuota(r *request) error {
 	if !r.confirmed("Set a quota", "Set the quota %s of %s to %d? 0 removes it.", kind, subject, limit) {
 		return nil
 	}
-	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
+	return r.redirect(r.changeMasters(adminclient.Shared, func(b adminclient.Broker) error {
 		return r.admin.UpdateQuotas(r.ctx, b.Addr,
 			adminext.Quota{Subject: subject, Limits: map[string]int64{kind: limit}})
 	}), "/quotas?done=1")

@@ -29,6 +29,7 @@ type request struct {
 	session   *session // Nil only on the login page.
 	admin     *adminclient.Client
 	absent    []adminclient.Broker // The broker groups without a master.
+	pending   bool                 // Groups that are down have yet to take the change over.
 	responded bool                 // The response is not a page, and has been written.
 	invalid   error                // The first malformed parameter.
 }
@@ -80,9 +81,15 @@ func (r *request) hrefWith(name string, value any) string {
 	return strings.TrimSuffix(r.http.URL.Path+"?"+query.Encode(), "?")
 }
 
+// donePending is the value of the parameter "done" after a change that a broker group takes over later.
+const donePending = "2"
+
 // redirect sends the browser to target, unless err is set.
 func (r *request) redirect(err error, target string) error {
 	if err == nil {
+		if r.pending {
+			target = strings.Replace(target, "done=1", "done="+donePending, 1)
+		}
 		http.Redirect(r.w, r.http, target, http.StatusSeeOther)
 		r.responded = true
 	}
@@ -141,17 +148,42 @@ func (r *request) masters() ([]adminclient.Broker, error) {
 }
 
 // changeMasters applies a change to the broker name in the parameter "broker", or else to all.
-func (r *request) changeMasters(change func(adminclient.Broker) error) error {
-	brokers, err := r.allGroups()
+func (r *request) changeMasters(scope adminclient.Scope, change func(adminclient.Broker) error) error {
+	return r.changeGroups(func(roster *adminclient.Roster) error { return roster.Change(scope, change) }, change)
+}
+
+// changeGroups calls one for the master of the parameter "broker". Without it, it calls all, which
+// succeeds only if the change is sure to reach every group.
+func (r *request) changeGroups(all func(*adminclient.Roster) error, one func(adminclient.Broker) error) error {
+	roster, err := r.admin.Roster(r.ctx)
 	if err != nil {
 		return err
 	}
-	name := r.text("broker")
-	brokers = slices.DeleteFunc(brokers, func(b adminclient.Broker) bool { return name != "" && b.Name != name })
-	if len(brokers) == 0 {
+	name, groups := r.text("broker"), roster.Groups()
+	if name == "" {
+		r.pending = len(roster.Missing) > 0
+		return all(roster)
+	}
+	i := adminclient.IndexOf(groups, name)
+	if i < 0 {
 		return r.errorf("There is no broker %s.", name)
 	}
-	return adminclient.ForEachMaster(brokers, change)
+	if err := groups[i].Masterless(); err != nil {
+		return err
+	}
+	return one(groups[i])
+}
+
+// changeTopicData runs a change that takes its brokers from a topic's route, which lacks the groups that are down.
+func (r *request) changeTopicData(topic string, change func() error) error {
+	if r.text("broker") != "" {
+		return change()
+	}
+	roster, err := r.admin.TopicRoster(r.ctx, topic)
+	if err != nil {
+		return err
+	}
+	return roster.Conclude(change())
 }
 
 // gather asks all targets concurrently and yields the successes in order. Failures become warnings.

@@ -79,6 +79,9 @@ func resetOffsets(r *request) error {
 	if err != nil || !r.confirmed("Reset offsets", question, p.Group, p.Topic, p.skipped, p.replayed) {
 		return err
 	}
-	_, err = r.admin.ResetOffsets(r.ctx, p.brokers, p.Reset)
+	err = r.changeTopicData(p.Topic, func() error {
+		_, err := r.admin.ResetOffsets(r.ctx, p.brokers, p.Reset)
+		return err
+	})
 	return r.redirect(err, href("/group", "group", p.Group, "done", 1))
 }

@@ -181,7 +181,9 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 		http.Redirect(w, req, href("/login", "next", next), http.StatusSeeOther)
 		return
 	}
-	if req.URL.Query().Has("done") {
+	if req.URL.Query().Get("done") == donePending {
+		r.notify(good, "Done. The broker groups that are down will take the change over before serving again.", "")
+	} else if req.URL.Query().Has("done") {
 		r.notify(good, "Done. Lists can take a moment to follow.", "")
 	}
 	err := req.ParseForm()

@@ -67,7 +67,8 @@ func saveTopic(r *request) error {
 	if len(existing) > 0 && !r.confirmed("Save", question, topic) {
 		return nil
 	}
-	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
+	var placements *adminclient.Placements // Nil for a change of one broker group.
+	save := func(b adminclient.Broker) error {
 		c := body.TopicConfig{TopicName: topic}
 		if adminclient.IndexOf(existing, b.Name) >= 0 {
 			old, err := r.admin.TopicConfig(r.ctx, b.Addr, topic)
@@ -80,8 +81,17 @@ func saveTopic(r *request) error {
 			c.Attributes = map[string]string{"+" + messageTypeAttribute: kind}
 		}
 		c.ReadQueueNums, c.WriteQueueNums, c.Perm = int32(read), int32(write), int32(perm)
+		if placements != nil {
+			if staysOff, err := placements.Prepare(b.Name, &c); staysOff != "" || err != nil {
+				return err
+			}
+		}
 		return r.admin.PutTopic(r.ctx, b.Addr, &c)
-	}), href("/topics", "q", topic, "done", 1))
+	}
+	return r.redirect(r.changeGroups(func(roster *adminclient.Roster) error {
+		placements = r.admin.Placements(r.ctx, roster, topic)
+		return roster.Change(adminclient.PerGroup, save)
+	}, save), href("/topics", "q", topic, "done", 1))
 }
 
 func deleteTopic(r *request) error {
@@ -90,9 +100,12 @@ func deleteTopic(r *request) error {
 	if err != nil || !r.confirmed("Delete", "Delete the topic %s and all its messages? This cannot be undone.", topic) {
 		return err
 	}
-	return r.redirect(adminclient.ForEach(adminclient.Clusters(brokers), func(cluster string) error {
-		return r.admin.DeleteTopic(r.ctx, cluster, topic)
-	}), "/topics?done=1")
+	roster, err := r.admin.Roster(r.ctx, adminclient.Clusters(brokers)...)
+	if err != nil {
+		return err
+	}
+	r.pending = len(roster.Missing) > 0
+	return r.redirect(r.admin.DeleteTopicOn(r.ctx, roster, topic), "/topics?done=1")
 }
 
 func groupForm(c body.SubscriptionGroupConfig, name, broker field) *form {
@@ -148,15 +161,24 @@ func saveGroup(r *request) error {
 			return nil
 		}
 	}
-	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
-		c, err := r.groupConfig(b)
+	scope := adminclient.Shared
+	save := func(b adminclient.Broker) error {
+		old, err := r.groupConfig(b)
 		if err != nil {
 			return err
 		}
+		c := old
 		c.GroupName, c.RetryMaxTimes, c.Attributes = group, int32(retries), nil // An update lists only changes.
 		c.ConsumeEnable, c.ConsumeMessageOrderly = r.text("enabled") != "false", r.text("ordered") == "true"
+		if !c.ConsumeEnable || adminclient.GroupScope(old, c) == adminclient.PerGroup {
+			scope = adminclient.PerGroup
+		}
 		return r.admin.PutGroup(r.ctx, b.Addr, &c)
-	}), href("/groups", "q", group, "done", 1))
+	}
+	return r.redirect(r.changeGroups(func(roster *adminclient.Roster) error {
+		outcome := roster.Send(save)
+		return roster.Judge(scope, outcome)
+	}, save), href("/groups", "q", group, "done", 1))
 }
 
 func deleteGroup(r *request) error {
@@ -167,7 +189,11 @@ func deleteGroup(r *request) error {
 	if !r.confirmed("Delete", "Delete the group %s, its offsets and its retries? Its dead letters remain.", group) {
 		return nil
 	}
-	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
+	scope := adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{})
+	return r.redirect(r.changeMasters(scope, func(b adminclient.Broker) error {
+		if r.text("broker") == "" {
+			return r.admin.DeleteGroupInCluster(r.ctx, b.Addr, group, true)
+		}
 		return r.admin.DeleteGroup(r.ctx, b.Addr, group, true)
 	}), "/groups?done=1")
 }

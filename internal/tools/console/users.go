@@ -76,7 +76,7 @@ func showUser(r *request) error {
 
 // changeUser applies a change to the brokers and returns to the user's page.
 func (r *request) changeUser(change func(adminclient.Broker) error) error {
-	return r.redirect(r.changeMasters(change), href("/user", "user", r.text("user"), "done", 1))
+	return r.redirect(r.changeMasters(adminclient.Shared, change), href("/user", "user", r.text("user"), "done", 1))
 }
 
 func (r *request) userInfo() body.UserInfo {
@@ -107,7 +107,7 @@ func deleteUser(r *request) error {
 	if !r.confirmed("Delete", "Delete the user %s and its rules?", r.text("user")) {
 		return nil
 	}
-	return r.redirect(r.changeMasters(func(b adminclient.Broker) error {
+	return r.redirect(r.changeMasters(adminclient.Shared, func(b adminclient.Broker) error {
 		return warningOrError(r.admin.DeleteUser(r.ctx, b.Addr, r.text("user")))
 	}), "/users?done=1")
 }

@@ -1,0 +1,140 @@
+package adminclient
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// A change for a cluster succeeds only if every broker group has it or is sure to get it. After such a
+// success, the groups of Roster.Missing are those that take it over before they serve again.
+
+// Scope says whether broker groups pass a change on to each other.
+type Scope int
+
+// The scopes.
+const (
+	// PerGroup is the scope of what each group keeps for itself, such as queues, offsets and settings.
+	PerGroup Scope = iota
+	// Shared is the scope of a change that consists only of definitions, such as users, rules and quotas.
+	Shared
+)
+
+// Outcome is the result of sending a change to the masters.
+type Outcome struct {
+	Reached, Failed []string // Broker names.
+	Err             error    // The errors of Failed.
+}
+
+// Send calls change for every registered master, and continues after a failure.
+func (r *Roster) Send(change func(Broker) error) (o Outcome) {
+	o.Err = ForEach(r.Masters(), func(b Broker) error {
+		err := change(b)
+		if err == nil {
+			o.Reached = append(o.Reached, b.Name)
+		} else {
+			o.Failed = append(o.Failed, b.Name)
+		}
+		return err
+	})
+	return o
+}
+
+// Change is Send followed by Judge.
+func (r *Roster) Change(scope Scope, change func(Broker) error) error {
+	return r.Judge(scope, r.Send(change))
+}
+
+// Judge returns nil if every group has a change or is sure to get it. Otherwise the error says which
+// groups have it and which do not.
+func (r *Roster) Judge(scope Scope, o Outcome) error {
+	if err := r.checkNotEmpty(); err != nil {
+		return err
+	}
+	left := r.leftOut(scope, o.Reached)
+	err := o.Err
+	switch {
+	case len(left) == 0 && (err == nil || len(o.Reached) == 0):
+		return err
+	case err == nil:
+		err = whyMissing(left)
+	case len(left) > 0:
+		err = fmt.Errorf("%w; %w", err, whyMissing(left))
+	}
+	without := strings.Join(append(slices.Clone(o.Failed), Names(left)...), ", ")
+	if len(o.Reached) == 0 {
+		return fmt.Errorf("%w; the change has not reached %s", err, without)
+	}
+	return fmt.Errorf("%w; the change has reached %s, but not %s", err, strings.Join(o.Reached, ", "), without)
+}
+
+// Conclude is Judge for a change that has found its brokers in another way, and has ended with err.
+func (r *Roster) Conclude(err error) error {
+	if len(r.Missing) == 0 {
+		return err
+	}
+	if err != nil {
+		return r.Judge(PerGroup, Outcome{Err: err})
+	}
+	return r.Judge(PerGroup, Outcome{Reached: Names(r.Masters())})
+}
+
+// RequireAll fails unless a change would reach every group. It precedes a change that does harm if only
+// some groups have it.
+func (r *Roster) RequireAll(scope Scope) error {
+	if err := r.checkNotEmpty(); err != nil {
+		return err
+	}
+	return NothingChanged(r.leftOut(scope, Names(r.Masters())))
+}
+
+// NothingChanged returns the refusal of a change that needs the given missing groups, or nil if there is none.
+func NothingChanged(missing []Broker) error {
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w; nothing was changed, because this change needs every broker group", whyMissing(missing))
+}
+
+// leftOut returns the missing groups that are not sure to get a change from the groups that have it.
+// One with a registered broker is never sure, because a replica serves with the definitions that it has.
+func (r *Roster) leftOut(scope Scope, reached []string) []Broker {
+	return slices.DeleteFunc(slices.Clone(r.Missing), func(b Broker) bool {
+		return scope == Shared && b.Addr == "" && slices.ContainsFunc(reached, func(name string) bool {
+			report := r.reports[name]
+			return report != nil && report.Off == "" &&
+				slices.ContainsFunc(report.Peers, func(p adminext.Peer) bool { return p.Name == b.Name && p.Member })
+		})
+	})
+}
+
+func whyMissing(missing []Broker) error {
+	var reasons []string
+	for _, b := range missing {
+		reasons = append(reasons, b.Masterless().Error())
+	}
+	return errors.New(strings.Join(reasons, "; "))
+}
+
+// mirrorGroupPrefix begins the consumer groups in which a mirror keeps the state of each broker group.
+const mirrorGroupPrefix = "castor-mirror-"
+
+// GroupScope returns the scope of a change of a consumer group from old to updated. A configuration
+// without a name stands for a group that does not exist.
+func GroupScope(old, updated body.SubscriptionGroupConfig) Scope {
+	if strings.HasPrefix(old.GroupName, mirrorGroupPrefix) || strings.HasPrefix(updated.GroupName, mirrorGroupPrefix) {
+		return PerGroup
+	}
+	if old.GroupName == "" {
+		old.SetDefaults()
+	}
+	if updated.GroupName != "" && (old.ConsumeEnable != updated.ConsumeEnable || old.BrokerID != updated.BrokerID ||
+		old.WhichBrokerWhenConsumeSlowly != updated.WhichBrokerWhenConsumeSlowly) {
+		return PerGroup
+	}
+	return Shared
+}

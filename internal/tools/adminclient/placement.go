@@ -1,0 +1,93 @@
+package adminclient
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// Placements is what the broker groups of a roster have of one topic before a change.
+type Placements struct {
+	// On has the topic by the name of each group that has it.
+	On map[string]*body.TopicConfigAndQueueMapping
+	// Missing has the reason for each group that a change will not reach, by name.
+	Missing map[string]error
+	// Hidden names a group that has the topic according to its route, but does not answer.
+	Hidden string
+}
+
+// NewPlacements returns the placements of a topic that no group has.
+func (r *Roster) NewPlacements() *Placements {
+	p := &Placements{On: map[string]*body.TopicConfigAndQueueMapping{}, Missing: map[string]error{}}
+	for _, b := range r.Missing {
+		p.Missing[b.Name] = b.Masterless()
+	}
+	return p
+}
+
+// Placements asks one broker of each registered group for a topic.
+func (c *Client) Placements(ctx context.Context, r *Roster, topic string) *Placements {
+	p, brokers := r.NewPlacements(), OnePerName(r.Brokers)
+	configs, errs := make([]*body.TopicConfigAndQueueMapping, len(brokers)), make([]error, len(brokers))
+	cluster.Parallel(brokers, func(i int, b Broker) { configs[i], errs[i] = c.TopicMapping(ctx, b.Addr, topic) })
+	for i, b := range brokers {
+		if errs[i] == nil {
+			p.On[b.Name] = configs[i]
+		} else if Code(errs[i]) == 0 {
+			p.Missing[b.Name] = fmt.Errorf("%s does not answer", b.Name)
+			routed, err := c.TopicBrokers(ctx, topic)
+			if IndexOf(routed, b.Name) >= 0 || err != nil && Code(err) != code.TopicNotExist {
+				p.Hidden = b.Name
+			}
+		}
+	}
+	return p
+}
+
+// Prepare decides on writing c to one group, as part of a change for the whole cluster. The keys of
+// c.Attributes are changes. Where the group lacks the topic, it adds the attributes that the topic has
+// elsewhere, since not every broker inherits them. It returns "compacted" or "static" if the topic is of
+// that kind and must stay off the group. It fails if keys would move while a group is missing.
+func (p *Placements) Prepare(group string, c *body.TopicConfig) (staysOff string, _ error) {
+	old := p.On[group]
+	if old == nil && len(p.On) == 0 && p.Hidden != "" {
+		return "", fmt.Errorf("the topic %s is not put on %s: its attributes are unknown while %s does not answer",
+			c.TopicName, group, p.Hidden)
+	}
+	attributes, ordered := map[string]string{}, c.Order
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.On))) {
+		switch other := p.On[name]; {
+		case old == nil && other.MappingDetail != nil:
+			return "static", nil
+		case old == nil && rocketmq.IsCompacted(other.Attributes):
+			return "compacted", nil
+		case old == nil || other == old:
+			maps.Copy(attributes, other.Attributes)
+			ordered = ordered || other.Order
+		}
+	}
+	for change, value := range c.Attributes {
+		if name, sets := strings.CutPrefix(change, "+"); sets {
+			attributes[name] = value
+		} else {
+			delete(attributes, strings.TrimPrefix(change, "-"))
+		}
+	}
+	if old == nil && len(p.On) > 0 {
+		c.Attributes = AttributeChanges(nil, attributes)
+	}
+	kind := attributes["message.type"]
+	keyed := ordered || kind == "FIFO" || kind == "LITE" || rocketmq.IsCompacted(attributes)
+	if keyed && len(p.Missing) > 0 && (old == nil || old.WriteQueueNums != c.WriteQueueNums || old.Order != c.Order) {
+		return "", fmt.Errorf("the topic %s is not changed on %s: its keys would move to other queues, because %w",
+			c.TopicName, group, p.Missing[slices.Min(slices.Collect(maps.Keys(p.Missing)))])
+	}
+	return "", nil
+}
