@@ -52,7 +52,7 @@ func (o outage) answers() responses {
 	for rc := range code.Request(4000) {
 		answers[rc] = []byte("{}")
 	}
-	answers[code.TriggerLiteDispatch] = nil
+	answers[code.TriggerLiteDispatch], answers[code.SwitchTimerEngine] = nil, nil
 	a := body.BrokerData{Cluster: "C", BrokerName: "a", BrokerAddrs: map[int64]string{0: "a:1"}}
 	info := body.ClusterInfo{
 		ClusterAddrTable: map[string][]string{"C": {"a"}}, BrokerAddrTable: map[string]body.BrokerData{"a": a},

@@ -123,11 +123,11 @@ func TestCommandsNameAStoppedGroup(t *testing.T) {
 	s, _, _ := startTwoGroups(t)
 	s.Crash(s.Brokers[1])
 	const stopped = "no broker of b is running"
-	for _, line := range []string{
-		"consumerProgress -g billing", "queryMsgByKey -t Both -k k", "resetOffsetByTime -g billing -t Both -s now",
-	} {
+	for _, line := range []string{"consumerProgress -g billing", "queryMsgByKey -t Both -k k"} {
 		s.adminShows(line, stopped+", so the result may be incomplete")
 	}
+	s.adminShows("updateSubGroup -c DefaultCluster -g billing -s true", stopped+"; the change has reached a, but not b")
+	s.adminShows("resetOffsetByTime -g billing -t Both -s now", stopped+"; the change has reached a, but not b")
 	s.fails("consume OnB", "", stopped)
 	s.fails("produce OnB", "x\n", "mqadmin updateTopic creates one")
 	s.warns("produce Both", "x\n", stopped)

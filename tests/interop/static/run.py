@@ -64,6 +64,17 @@ def apaches_tool_remaps(s: Story) -> None:
     s.apache("topicStatus", "-t", "Remoting").has("__syslo__global__")
 
 
+def await_route_request(server: socket.socket, topic: str, stack: contextlib.ExitStack) -> None:
+    """Reads requests without answering them, until one names the topic. Earlier ones ask for the broker groups."""
+    while True:
+        connection, seen = stack.enter_context(server.accept()[0]), b""
+        connection.settimeout(60)
+        while data := connection.recv(4096):
+            seen += data
+            if topic.encode() in seen:
+                return
+
+
 def killed_tool_is_finished(s: Story) -> None:
     """The tool waits for a name server that never answers, between its steps, and is killed there."""
     w = s.world
@@ -74,7 +85,7 @@ def killed_tool_is_finished(s: Story) -> None:
             command = [CASTOR, "admin", "remappingStaticTopic", "-b", "a", "-t", app.name, "-n", servers]
             env = {**os.environ, "TMPDIR": str(w.directory)}
             tool = stack.enter_context(Process(w.directory / "killed", *command, env=env).launch())
-            stack.enter_context(silent.accept()[0])
+            await_route_request(silent, app.name, stack)
             tool.end()
     check(s.unfinished(), "status names no unfinished remapping")
     s.settled({"b": QUEUES})
