@@ -31,6 +31,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/registrar"
 	"github.com/castor-mq/castor/broker/internal/retire"
 	"github.com/castor-mq/castor/broker/internal/rpc"
+	"github.com/castor-mq/castor/broker/internal/settings"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/backup"
 	"github.com/castor-mq/castor/internal/clock"
@@ -90,6 +91,7 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 		o.Log = zap.NewNop()
 	}
 	b := &Broker{log: o.Log, clk: o.Clock, fs: o.FS, net: o.Net}
+	b.settings, cfg = settings.Load(cfg, b.fs, b.log)
 	b.conf.Store(cfg)
 	if err := b.open(cfg, o.Ports, o.Objects); err != nil {
 		return nil, errors.Join(err, b.abandon())
@@ -156,7 +158,7 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 	b.connectMetrics()
 	b.connectHandlers(cfg)
 	b.metrics.Connect(&b.gauges, b.addr)
-	return nil
+	return b.connectSettings()
 }
 
 // abandon releases the resources of a broker that will not serve.

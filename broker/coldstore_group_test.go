@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -76,14 +77,15 @@ func TestColdStoreRetentionBelongsToTheGroup(t *testing.T) {
 		follower.awaitColdOnly(first.sealSegment())
 		groupHours := func(b popBroker) int64 { return b.store.ColdStatus().Catalog.Retention.Hours }
 		first.until("the first master's value is the group's", func() bool { return groupHours(first) == 5 })
-		first.setKeys("coldStoreReservedTime=-1")
+		follower.setKeys("coldStoreReservedTime=-1")
+		first.equal("hours after a command to a follower", groupHours(first), int64(-1))
 		follower.until("the command is followed", func() bool {
 			return follower.conf.Load().ColdStoreReservedTime == -1
 		})
 
-		follower.setKeys("coldStoreReservedTime=1") // This stands for a stale file.
+		check.Must(follower.updateConfig([]byte("coldStoreReservedTime=1"))) // This stands for a stale file.
 		follower.awaitStatus("coldStoreConflict", "coldStoreReservedTime is 1 here and -1 for the group")
-		follower.setKeys("coldStoreDeleteAll=true")
+		check.Must(follower.updateConfig([]byte("coldStoreDeleteAll=true")))
 		follower.awaitStatus("coldStoreConflict", "coldStoreDeleteAll")
 		master := popBroker{testBroker: g.kill(first.testBroker)}
 		whole := string(master.client.ok(code.GetBrokerConfig, nil, nil).Body)

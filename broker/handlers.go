@@ -76,6 +76,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 		HA:        b.ha, Readiness: b.readiness, Conf: config, Addr: b.addr,
 	}
 	h.Config = b.configHandlers()
+	h.Settings = rpc.SettingsHandlers{Settings: b.settings, Guard: &b.server.Guard}
 	h.Status = rpc.StatusHandlers{
 		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Conditions,
 		Processes: processes, Visible: b.server.Guard.VisibleTopics,

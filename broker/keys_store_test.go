@@ -70,11 +70,11 @@ func TestKeysOfFlushAndScrub(t *testing.T) {
 	})
 }
 
-// restartWithBlockableSync returns a lock that blocks the syncs of the commit log while it is held.
-func (b *testBroker) restartWithBlockableSync() *sync.Mutex {
+// restartWithBlockable returns a lock that blocks the syncs of the commit log while it is held.
+func (b *testBroker) restartWithBlockable(blockable vfs.Op) *sync.Mutex {
 	var blocked sync.Mutex
 	b.disk = vfs.Faulty(vfs.Unsynced{}, func(op vfs.Op, path string, _, _ int64) error {
-		if op == vfs.OpSyncData && strings.Contains(path, "commitlog") {
+		if op == blockable && strings.Contains(path, "commitlog") {
 			blocked.Lock()
 			defer blocked.Unlock()
 		}
@@ -95,7 +95,7 @@ func TestKeysOfReplicaTimeouts(t *testing.T) {
 	g.replica.stop()
 	m.until("the replica has left", inSync(1))
 	m.client.send("T", 0, "x")
-	blocked := g.replica.restartWithBlockableSync()
+	blocked := g.replica.restartWithBlockable(vfs.OpWrite)
 	m.until("the replica is back", inSync(2))
 	m.setKeys("slaveTimeout=1", "flushDiskType=ASYNC_FLUSH")
 	blocked.Lock()
@@ -119,7 +119,7 @@ func TestKeysOfReplicaFiles(t *testing.T) {
 func TestKeysOfSyncFlush(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, map[string]string{"syncFlushTimeout": "600000"})
-	blocked := b.restartWithBlockableSync()
+	blocked := b.restartWithBlockable(vfs.OpSyncData)
 	b.client.send("T", 0, "x")
 	b.setKeys("flushDiskType=SYNC_FLUSH", "syncFlushTimeout=1")
 	blocked.Lock()

@@ -62,6 +62,7 @@ func (b *Broker) connectMetrics() {
 		Compaction:     b.derived.compaction,
 		CompactedUse:   b.compactionLimits.Use,
 		Retirement:     b.derived.retirement,
+		Settings:       b.settings.Status,
 	}
 	b.alerts = alerts.NewWatch(b.clk, b.metrics.Read)
 }

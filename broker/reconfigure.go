@@ -1,14 +1,19 @@
 package broker
 
 import (
+	"context"
 	"errors"
+	"math"
 	"slices"
-	"sync"
+	"strconv"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/broker/internal/registrar"
 	"github.com/castor-mq/castor/broker/internal/rpc"
+	"github.com/castor-mq/castor/broker/internal/settings"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -21,7 +26,7 @@ var routeKeys = []string{
 
 // configChanges serializes the updates of the configuration.
 type configChanges struct {
-	mu      sync.Mutex
+	mu      longlock.Mutex
 	editor  conf.Editor[conf.Broker, *conf.Broker]
 	version body.DataVersion
 }
@@ -30,7 +35,42 @@ type configChanges struct {
 func (b *Broker) configHandlers() rpc.ConfigHandlers {
 	e := &b.changes.editor
 	e.Current, e.Files, e.Validate, e.Apply = &b.conf, b.fs, b.validateUpdate, b.reconfigureStore
-	return rpc.ConfigHandlers{Read: b.readConfig, Write: b.archive.UpdateConfig}
+	e.Show = b.showMajority
+	return rpc.ConfigHandlers{Read: b.readConfig, Write: b.settings.Update}
+}
+
+// showMajority shows whether a DLedger group waits for all replicas, which by default depends on its age.
+func (b *Broker) showMajority(shown map[string]string) {
+	if c := b.conf.Load(); c.EnableDLegerCommitLog && !c.AllAckGiven {
+		shown["allAckInSyncStateSet"] = strconv.FormatBool(b.ha.Status().Guarantee.Copies == 0)
+	}
+}
+
+// connectSettings puts the group's settings into force, before the store runs or a request is served.
+func (b *Broker) connectSettings() error {
+	b.store.AddApplied(b.settings.Applied)
+	b.ha.OnChange(b.settings.Wake)
+	return b.settings.Connect(settings.Deps{
+		Config: b.conf.Load, Store: b.store, Tables: b.store.State, Journal: b.journal, HA: b.ha, FS: b.fs,
+		Client: b.client, Read: b.changes.editor.Text,
+		Check: b.changes.editor.Check, Write: b.archive.UpdateConfig, Impose: b.imposeConfig,
+		Replicas: func(ctx context.Context) ([]string, error) { return ha.OtherReplicas(ctx, b.ha) },
+		CaughtUp: func() bool { return b.ha.HearsMaster() && b.readiness.Trouble() == nil },
+	})
+}
+
+// imposeConfig is updateConfig for the values of the group, which need no file.
+func (b *Broker) imposeConfig(values map[string]string) error {
+	b.changes.mu.Lock()
+	defer b.changes.mu.Unlock()
+	changed, err := b.changes.editor.Impose(values)
+	if slices.Contains(changed, "fileReservedTime") {
+		b.store.Pins.Aged.Store(0) // The next pass of retention judges by the new value.
+	}
+	if len(changed) > 0 {
+		b.noteChangeLocked(changed)
+	}
+	return err
 }
 
 func (b *Broker) readConfig() ([]byte, body.DataVersion) {
@@ -56,11 +96,15 @@ func (b *Broker) updateConfig(properties []byte) (conf.Outcome, error) {
 		b.log.Warn("there is no configuration file: a change at run time lasts until the next start",
 			zap.Strings("keys", outcome.Applied))
 	}
+	b.noteChangeLocked(outcome.Applied)
+	return outcome, nil
+}
+
+func (b *Broker) noteChangeLocked(keys []string) {
 	b.changes.version.Counter++
 	b.changes.version.Timestamp = b.clk.NowMs()
-	b.reconfigureServices(outcome.Applied)
-	b.log.Info("configuration changed", zap.Strings("keys", outcome.Applied))
-	return outcome, nil
+	b.reconfigureServices(keys)
+	b.log.Info("configuration changed", zap.Strings("keys", keys))
 }
 
 // validateUpdate checks a new advertised host. One that does not resolve only gets a warning,
@@ -82,6 +126,9 @@ func (b *Broker) reconfigureStore(c *conf.Broker) error {
 	storeConfig, err := StoreConfig(c)
 	if err != nil {
 		return err
+	}
+	if b.settings.Stale() { // The group may have lengthened its retention.
+		storeConfig.Retention.Keep = math.MaxInt64
 	}
 	return b.store.Reconfigure(storeConfig)
 }

@@ -63,8 +63,8 @@ func TestFollowerGetsItsOldestSegmentsBack(t *testing.T) {
 func TestOnlyTheMasterLetsSegmentsExpire(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startFilledGroup(t)
+		g[1].setKeys("fileReservedTime=0")
 		for i, want := range []int64{0, g[0].lastSegment()} {
-			g[1-i].client.ok(code.UpdateBrokerConfig, nil, "fileReservedTime=0")
 			g[1-i].client.ok(code.DeleteExpiredCommitLog, nil, nil)
 			time.Sleep(2 * time.Second)
 			for _, b := range g {

@@ -103,6 +103,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	if controlled, ok := b.ha.(*ha.Controlled); ok {
 		g.Go("disk", controlled.WatchDisk)
 	}
+	g.Go("settings", b.settings.Run)
 	g.Go("readiness", b.readiness.Run)
 	g.Go("master services", b.journal.Run)
 	g.Go("long polls", b.polls.Run)

@@ -38,6 +38,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/relocate"
 	"github.com/castor-mq/castor/broker/internal/retire"
 	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/broker/internal/settings"
 	"github.com/castor-mq/castor/broker/internal/static"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/timer"
@@ -59,6 +60,7 @@ type services struct {
 	sessions *session.Registry
 	access   *access.Service
 	refusals *limits.Refusals
+	settings *settings.Service
 
 	ha        ha.Mode
 	readiness *readiness.Monitor
@@ -163,6 +165,7 @@ func (b *Broker) createServices() error {
 
 func (b *Broker) createFoundation() {
 	b.journal = journal.New(b.store, b.clk, func() netip.AddrPort { return b.storeHost })
+	b.journal.Register("settings", b.settings) // The other services begin a term with its values.
 	b.stats = stats.New(b.clk)
 	b.refusals = b.server.Adapter.Refusals
 	b.meta = meta.New(meta.Deps{
@@ -190,7 +193,7 @@ func (b *Broker) createClusterServices() (err error) {
 	b.ha, err = ha.New(ha.Config{
 		TLS: b.tls, Net: b.net,
 		Conf: b.conf.Load, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
-		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem,
+		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,
 		Progress: acting.New(acting.Deps{
 			Queues: b.store.Queues, Store: b.store, Tables: b.store.State, CommitLog: b.store.Log,
 			Config: b.conf.Load, Journal: b.journal, Client: b.client, FS: b.fs, Log: b.log,
@@ -204,7 +207,7 @@ func (b *Broker) createClusterServices() (err error) {
 	b.readiness = readiness.New(readiness.Deps{
 		Config: b.conf.Load, HA: b.ha, Log: b.log, Active: func() bool { return b.journal.Active() != nil },
 		Peers: b.Peers, Ask: readiness.AskWith(b.client), Abort: b.client.Abort, Dismiss: b.dismissClients,
-		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir),
+		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
 	})
 	b.names = registrar.New(registrar.Options{
 		Config: b.conf.Load, Client: b.client, Clock: b.clk, Log: b.log,

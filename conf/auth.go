@@ -9,39 +9,39 @@ import (
 // Auth are the keys of access control for clients and tools.
 type Auth struct {
 	// Require a user's signature on every request.
-	AuthenticationEnabled bool `conf:"authenticationEnabled" default:"false" apply:"deny"`
+	AuthenticationEnabled bool `conf:"authenticationEnabled" default:"false" apply:"deny" scope:"group"`
 	// Require a rule that allows the request.
-	AuthorizationEnabled bool `conf:"authorizationEnabled" default:"false" apply:"deny"`
+	AuthorizationEnabled bool `conf:"authorizationEnabled" default:"false" apply:"deny" scope:"group"`
 	// Serve the requests that the checks would refuse, and only log and count them.
-	AuthLogOnly bool `conf:"authLogOnly" default:"false" apply:"deny"`
+	AuthLogOnly bool `conf:"authLogOnly" default:"false" apply:"deny" scope:"group"`
 	// Request codes and gRPC message names that need no signature, separated by commas.
-	AuthenticationWhitelist string `conf:"authenticationWhitelist" apply:"deny"`
+	AuthenticationWhitelist string `conf:"authenticationWhitelist" apply:"deny" scope:"group"`
 	// Request codes and gRPC message names that need no rule, separated by commas.
-	AuthorizationWhitelist string `conf:"authorizationWhitelist" apply:"deny"`
+	AuthorizationWhitelist string `conf:"authorizationWhitelist" apply:"deny" scope:"group"`
 	// A super user that is created once, as JSON with username and password, or as file:PATH.
-	InitAuthenticationUser string `conf:"initAuthenticationUser" apply:"deny"`
+	InitAuthenticationUser string `conf:"initAuthenticationUser" apply:"deny" scope:"process"`
 	// The super user that signs this server's own requests, as JSON with accessKey and secretKey, or as file:PATH.
-	InnerClientAuthenticationCredentials string `conf:"innerClientAuthenticationCredentials" apply:"deny"`
+	InnerClientAuthenticationCredentials string `conf:"innerClientAuthenticationCredentials" apply:"deny" scope:"process"`
 	// Check signatures and permissions against the ACL files of RocketMQ 4.
-	AclEnable bool `conf:"aclEnable" default:"false" apply:"deny"`
+	AclEnable bool `conf:"aclEnable" default:"false" apply:"deny" scope:"group"`
 	// The main ACL file, under rocketmqHome. Files under conf/acl are read too.
-	AclFilePath string `conf:"aclFilePath" default:"conf/plain_acl.yml" apply:"deny"`
+	AclFilePath string `conf:"aclFilePath" default:"conf/plain_acl.yml" apply:"deny" scope:"process"`
 	// Turn the accounts of the ACL files into replicated users, once each.
-	MigrateAuthFromV1Enabled bool `conf:"migrateAuthFromV1Enabled" default:"false" apply:"deny"`
+	MigrateAuthFromV1Enabled bool `conf:"migrateAuthFromV1Enabled" default:"false" apply:"deny" scope:"process"`
 	// File with the keys that encrypt stored passwords, one per line. The first key encrypts.
-	AuthKeyPath string `conf:"authKeyPath" apply:"deny"`
+	AuthKeyPath string `conf:"authKeyPath" apply:"deny" scope:"process"`
 	// Java class. Only Apache RocketMQ's own is accepted.
-	AuthenticationProvider string `conf:"authenticationProvider" apply:"deny"`
+	AuthenticationProvider string `conf:"authenticationProvider" apply:"deny" scope:"process"`
 	// Java class. Only Apache RocketMQ's own is accepted.
-	AuthorizationProvider string `conf:"authorizationProvider" apply:"deny"`
+	AuthorizationProvider string `conf:"authorizationProvider" apply:"deny" scope:"process"`
 	// Java class. Only Apache RocketMQ's own are accepted.
-	AuthenticationMetadataProvider string `conf:"authenticationMetadataProvider" apply:"deny"`
+	AuthenticationMetadataProvider string `conf:"authenticationMetadataProvider" apply:"deny" scope:"process"`
 	// Java class. Only Apache RocketMQ's own are accepted.
-	AuthorizationMetadataProvider string `conf:"authorizationMetadataProvider" apply:"deny"`
+	AuthorizationMetadataProvider string `conf:"authorizationMetadataProvider" apply:"deny" scope:"process"`
 	// Java class. With either of Apache RocketMQ's, every request is checked.
-	AuthenticationStrategy string `conf:"authenticationStrategy" apply:"deny"`
+	AuthenticationStrategy string `conf:"authenticationStrategy" apply:"deny" scope:"process"`
 	// Java class. With either of Apache RocketMQ's, every request is checked.
-	AuthorizationStrategy string `conf:"authorizationStrategy" apply:"deny"`
+	AuthorizationStrategy string `conf:"authorizationStrategy" apply:"deny" scope:"process"`
 }
 
 // checkAuthClasses refuses plug-ins, which may enforce restrictions that would be lost.

@@ -25,198 +25,198 @@ type Broker struct {
 	Store
 	ColdStore
 	Compaction
-	Server
+	Server `scope:"process"`
 	Client
-	TLS
+	TLS `scope:"process"`
 	Auth
-	Metrics
+	Metrics `scope:"process"`
 	LightQueues
 }
 
 // Identity is the name and the addresses of a broker.
 type Identity struct {
 	// Name of the broker group. Empty: the host name.
-	BrokerName string `conf:"brokerName" apply:"startup"`
+	BrokerName string `conf:"brokerName" apply:"startup" scope:"process"`
 	// Name of the cluster the broker registers under.
-	BrokerClusterName string `conf:"brokerClusterName" default:"DefaultCluster" apply:"startup"`
+	BrokerClusterName string `conf:"brokerClusterName" default:"DefaultCluster" apply:"startup" scope:"process"`
 	// 0 is the master, greater numbers are slaves. With brokerRole ASYNC_MASTER or SYNC_MASTER it is always 0; in
 	// controller mode the controller assigns it and the value given here has no effect.
-	BrokerId int64 `conf:"brokerId" default:"0" min:"-1" apply:"startup"`
+	BrokerId int64 `conf:"brokerId" default:"0" min:"-1" apply:"startup" scope:"process"`
 	// Host name or IP address given to clients. Empty: the address of the default route. A change
 	// at run time reaches routes at once, and message ids, controllers and peers after a restart.
-	BrokerIP1 string `conf:"brokerIP1" form:"host" apply:"hot"`
+	BrokerIP1 string `conf:"brokerIP1" form:"host" apply:"hot" scope:"process"`
 	// Host name or IP address of the replication port. Empty: the address of the default route.
-	BrokerIP2 string `conf:"brokerIP2" form:"host" apply:"restart"`
+	BrokerIP2 string `conf:"brokerIP2" form:"host" apply:"restart" scope:"process"`
 	// Address of a load balancer, Service or virtual IP in front of all replicas. Routes give it to
 	// clients in place of the master's address. It needs Castor's name server.
-	GroupAddress string `conf:"groupAddress" form:"addr" apply:"hot"`
+	GroupAddress string `conf:"groupAddress" form:"addr" apply:"hot" scope:"process"`
 	// The broker's addresses in other networks, name=host:port separated by semicolons. A name server
 	// gives each to the clients of its listener of that name (namedListeners).
-	NamedAddresses string `conf:"namedAddresses" form:"named" apply:"hot"`
+	NamedAddresses string `conf:"namedAddresses" form:"named" apply:"hot" scope:"process"`
 	// What groupAddress is for the clients of named listeners, name=host:port separated by semicolons.
-	NamedGroupAddresses string `conf:"namedGroupAddresses" form:"named" apply:"hot"`
+	NamedGroupAddresses string `conf:"namedGroupAddresses" form:"named" apply:"hot" scope:"process"`
 	// Port of the remoting server; 0 takes a free one. A change at run time reaches routes at once,
 	// and the socket after a restart.
-	ListenPort int32 `conf:"listenPort" default:"10911" min:"0" max:"65535" apply:"hot"`
+	ListenPort int32 `conf:"listenPort" default:"10911" min:"0" max:"65535" apply:"hot" scope:"process"`
 	// Second remoting port, for clients with the VIP channel switched on, which always dial the broker's port minus two.
 	// 0 means listenPort-2, -1 switches it off.
-	FastListenPort int32 `conf:"fastListenPort" default:"0" min:"-1" max:"65535" apply:"restart"`
+	FastListenPort int32 `conf:"fastListenPort" default:"0" min:"-1" max:"65535" apply:"restart" scope:"process"`
 	// Name servers, host:port separated by semicolons.
-	NamesrvAddr string `conf:"namesrvAddr" form:"addrs" apply:"hot"`
+	NamesrvAddr string `conf:"namesrvAddr" form:"addrs" apply:"hot" scope:"process"`
 	// Installation directory. It does not have to exist.
-	RocketmqHome string `conf:"rocketmqHome" apply:"deny"`
+	RocketmqHome string `conf:"rocketmqHome" apply:"deny" scope:"process"`
 	// File to which run-time changes are saved. The option -c sets it.
-	BrokerConfigPath string `conf:"brokerConfigPath" default:"~/store/config/broker.properties" apply:"deny"`
+	BrokerConfigPath string `conf:"brokerConfigPath" default:"~/store/config/broker.properties" apply:"deny" scope:"process"`
 	// Keys that cannot be changed at run time, separated by semicolons. Paths never can.
-	ConfigBlackList string `conf:"configBlackList" default:"configBlackList;brokerConfigPath" apply:"deny"`
+	ConfigBlackList string `conf:"configBlackList" default:"configBlackList;brokerConfigPath" apply:"deny" scope:"process"`
 	// Client permissions: 2 write, 4 read, 6 both, 0 none.
-	BrokerPermission int32 `conf:"brokerPermission" default:"6" min:"0" max:"7" apply:"hot"`
+	BrokerPermission int32 `conf:"brokerPermission" default:"6" min:"0" max:"7" apply:"hot" scope:"group"`
 	// Region name that send responses carry for message traces.
-	RegionId string `conf:"regionId" default:"DefaultRegion" apply:"hot"`
+	RegionId string `conf:"regionId" default:"DefaultRegion" apply:"hot" scope:"process"`
 	// Ask producers, in send responses, to record message traces.
-	TraceOn bool `conf:"traceOn" default:"true" apply:"hot"`
+	TraceOn bool `conf:"traceOn" default:"true" apply:"hot" scope:"group"`
 	// The watchdog kills a master or standby that hangs for this long, if other replicas can take
 	// over. 0 switches the watchdog off.
-	WatchdogTimeoutMillis int64 `conf:"watchdogTimeoutMillis" default:"1000" min:"0" max:"600000" unit:"ms" apply:"restart"`
+	WatchdogTimeoutMillis int64 `conf:"watchdogTimeoutMillis" default:"1000" min:"0" max:"600000" unit:"ms" apply:"restart" scope:"process"`
 	// How long the port keeper relays the clients of a broker that has ended to another replica. Keep it
 	// above the clients' pollNameServerInterval. 0 switches the port keeper off.
-	PortKeeperMillis int64 `conf:"portKeeperMillis" default:"40000" min:"0" max:"3600000" unit:"ms" apply:"restart"`
+	PortKeeperMillis int64 `conf:"portKeeperMillis" default:"40000" min:"0" max:"3600000" unit:"ms" apply:"restart" scope:"process"`
 	// Whether mqbroker runs the broker as a child process in controller mode, so that the port keeper can
 	// outlive the broker. AUTO does so as the main process of a systemd service or a container.
-	SupervisorMode string `conf:"supervisorMode" default:"AUTO" enum:"AUTO,ON,OFF" apply:"restart"`
+	SupervisorMode string `conf:"supervisorMode" default:"AUTO" enum:"AUTO,ON,OFF" apply:"restart" scope:"process"`
 	// Set by mqbrokercontainer. Each connection has its own goroutine and the log is read without a
 	// mapping, so that a slow disk does not delay the other brokers of the process.
-	IsInBrokerContainer bool `conf:"isInBrokerContainer" default:"false" apply:"restart"`
+	IsInBrokerContainer bool `conf:"isInBrokerContainer" default:"false" apply:"restart" scope:"process"`
 }
 
 // Topics are the rules for topics and groups.
 type Topics struct {
 	// Create a topic when a message for an unknown one arrives.
-	AutoCreateTopicEnable bool `conf:"autoCreateTopicEnable" default:"true" apply:"hot"`
+	AutoCreateTopicEnable bool `conf:"autoCreateTopicEnable" default:"true" apply:"hot" scope:"group"`
 	// Maximum number of queues of an automatically created topic. It sets the size of TBW102,
 	// except that a start with the default leaves an existing TBW102 unchanged.
-	DefaultTopicQueueNums int32 `conf:"defaultTopicQueueNums" default:"8" min:"1" max:"65535" apply:"hot"`
+	DefaultTopicQueueNums int32 `conf:"defaultTopicQueueNums" default:"8" min:"1" max:"65535" apply:"hot" scope:"group"`
 	// Create a consumer group when an unknown one asks for messages.
-	AutoCreateSubscriptionGroup bool `conf:"autoCreateSubscriptionGroup" default:"true" apply:"hot"`
+	AutoCreateSubscriptionGroup bool `conf:"autoCreateSubscriptionGroup" default:"true" apply:"hot" scope:"group"`
 	// Allow reading and writing of the topic named like the cluster.
-	ClusterTopicEnable bool `conf:"clusterTopicEnable" default:"true" apply:"restart"`
+	ClusterTopicEnable bool `conf:"clusterTopicEnable" default:"true" apply:"restart" scope:"group"`
 	// Allow reading and writing of the topic named like the broker.
-	BrokerTopicEnable bool `conf:"brokerTopicEnable" default:"true" apply:"restart"`
+	BrokerTopicEnable bool `conf:"brokerTopicEnable" default:"true" apply:"restart" scope:"group"`
 	// Create the message trace topic at start.
-	TraceTopicEnable bool `conf:"traceTopicEnable" default:"false" apply:"restart"`
+	TraceTopicEnable bool `conf:"traceTopicEnable" default:"false" apply:"restart" scope:"group"`
 	// Name of the message trace topic.
-	MsgTraceTopicName string `conf:"msgTraceTopicName" default:"RMQ_SYS_TRACE_TOPIC" apply:"restart"`
+	MsgTraceTopicName string `conf:"msgTraceTopicName" default:"RMQ_SYS_TRACE_TOPIC" apply:"restart" scope:"group"`
 	// Topics per second that a deletion by list removes. 0 or less: no limit.
-	BatchDeleteTopicMaxRate string `conf:"batchDeleteTopicMaxRate" default:"10.0" form:"rate" apply:"hot"`
+	BatchDeleteTopicMaxRate string `conf:"batchDeleteTopicMaxRate" default:"10.0" form:"rate" apply:"hot" scope:"group"`
 	// The same for consumer groups.
-	BatchDeleteSubscriptionGroupMaxRate string `conf:"batchDeleteSubscriptionGroupMaxRate" default:"10.0" form:"rate" apply:"hot"`
+	BatchDeleteSubscriptionGroupMaxRate string `conf:"batchDeleteSubscriptionGroupMaxRate" default:"10.0" form:"rate" apply:"hot" scope:"group"`
 	// Refuse administrative changes of system topics.
-	ValidateSystemTopicWhenUpdateTopic bool `conf:"validateSystemTopicWhenUpdateTopic" default:"true" apply:"hot"`
+	ValidateSystemTopicWhenUpdateTopic bool `conf:"validateSystemTopicWhenUpdateTopic" default:"true" apply:"hot" scope:"group"`
 	// Delete a topic's retry topics of pop consumers together with it.
-	ClearRetryTopicWhenDeleteTopic bool `conf:"clearRetryTopicWhenDeleteTopic" default:"true" apply:"hot"`
+	ClearRetryTopicWhenDeleteTopic bool `conf:"clearRetryTopicWhenDeleteTopic" default:"true" apply:"hot" scope:"group"`
 	// Allow topics of message type MIXED.
-	EnableMixedMessageType bool `conf:"enableMixedMessageType" default:"false" apply:"hot"`
+	EnableMixedMessageType bool `conf:"enableMixedMessageType" default:"false" apply:"hot" scope:"group"`
 }
 
 // Sending are the rules and limits of the write path.
 type Sending struct {
 	// Answer SYSTEM_BUSY to requests that were queued for longer than their waitTimeMills* limit.
-	BrokerFastFailureEnable bool `conf:"brokerFastFailureEnable" default:"true" apply:"hot"`
+	BrokerFastFailureEnable bool `conf:"brokerFastFailureEnable" default:"true" apply:"hot" scope:"process"`
 	// Maximum time that a pull is queued.
-	WaitTimeMillsInPullQueue int64 `conf:"waitTimeMillsInPullQueue" default:"5000" min:"0" unit:"ms" apply:"hot"`
+	WaitTimeMillsInPullQueue int64 `conf:"waitTimeMillsInPullQueue" default:"5000" min:"0" unit:"ms" apply:"hot" scope:"process"`
 	// Maximum time that an administrative request is queued.
-	WaitTimeMillsInAdminBrokerQueue int64 `conf:"waitTimeMillsInAdminBrokerQueue" default:"5000" min:"0" unit:"ms" apply:"hot"`
+	WaitTimeMillsInAdminBrokerQueue int64 `conf:"waitTimeMillsInAdminBrokerQueue" default:"5000" min:"0" unit:"ms" apply:"hot" scope:"process"`
 	// Maximum number of writes that await confirmation. Further sends get SYSTEM_BUSY.
-	SendThreadPoolQueueCapacity int32 `conf:"sendThreadPoolQueueCapacity" default:"10000" min:"1" apply:"restart"`
+	SendThreadPoolQueueCapacity int32 `conf:"sendThreadPoolQueueCapacity" default:"10000" min:"1" apply:"restart" scope:"process"`
 	// Maximum number of queued pulls.
-	PullThreadPoolQueueCapacity int32 `conf:"pullThreadPoolQueueCapacity" default:"100000" min:"1" apply:"restart"`
+	PullThreadPoolQueueCapacity int32 `conf:"pullThreadPoolQueueCapacity" default:"100000" min:"1" apply:"restart" scope:"process"`
 	// Only shown by brokerStatus: lite pulls count against pullThreadPoolQueueCapacity.
-	LitePullThreadPoolQueueCapacity int32 `conf:"litePullThreadPoolQueueCapacity" default:"100000" min:"1" apply:"restart"`
+	LitePullThreadPoolQueueCapacity int32 `conf:"litePullThreadPoolQueueCapacity" default:"100000" min:"1" apply:"restart" scope:"process"`
 	// Only shown by brokerStatus.
-	AckThreadPoolQueueCapacity int32 `conf:"ackThreadPoolQueueCapacity" default:"100000" min:"1" apply:"restart"`
+	AckThreadPoolQueueCapacity int32 `conf:"ackThreadPoolQueueCapacity" default:"100000" min:"1" apply:"restart" scope:"process"`
 	// Maximum number of queued message queries.
-	QueryThreadPoolQueueCapacity int32 `conf:"queryThreadPoolQueueCapacity" default:"20000" min:"1" apply:"restart"`
+	QueryThreadPoolQueueCapacity int32 `conf:"queryThreadPoolQueueCapacity" default:"20000" min:"1" apply:"restart" scope:"process"`
 	// Only shown by brokerStatus.
-	EndTransactionPoolQueueCapacity int32 `conf:"endTransactionPoolQueueCapacity" default:"100000" min:"1" apply:"restart"`
+	EndTransactionPoolQueueCapacity int32 `conf:"endTransactionPoolQueueCapacity" default:"100000" min:"1" apply:"restart" scope:"process"`
 	// Maximum number of queued administrative requests.
-	AdminBrokerThreadPoolQueueCapacity int32 `conf:"adminBrokerThreadPoolQueueCapacity" default:"10000" min:"1" apply:"restart"`
+	AdminBrokerThreadPoolQueueCapacity int32 `conf:"adminBrokerThreadPoolQueueCapacity" default:"10000" min:"1" apply:"restart" scope:"process"`
 	// Sends before this time (milliseconds since 1970) are refused; 0 refuses none.
-	StartAcceptSendRequestTimeStamp int64 `conf:"startAcceptSendRequestTimeStamp" default:"0" min:"0" unit:"ms" apply:"hot"`
+	StartAcceptSendRequestTimeStamp int64 `conf:"startAcceptSendRequestTimeStamp" default:"0" min:"0" unit:"ms" apply:"hot" scope:"group"`
 	// Also store the replies of request-reply messaging in the reply topic.
-	StoreReplyMessageEnable bool `conf:"storeReplyMessageEnable" default:"true" apply:"hot"`
+	StoreReplyMessageEnable bool `conf:"storeReplyMessageEnable" default:"true" apply:"hot" scope:"group"`
 	// Keep a table of connected producers.
-	EnableRegisterProducer bool `conf:"enableRegisterProducer" default:"true" apply:"hot"`
+	EnableRegisterProducer bool `conf:"enableRegisterProducer" default:"true" apply:"hot" scope:"group"`
 }
 
 // Consuming are the rules and limits of pull and pop consumers.
 type Consuming struct {
 	// Hold an empty pull until a message arrives or its timeout expires.
-	LongPollingEnable bool `conf:"longPollingEnable" default:"true" apply:"hot"`
+	LongPollingEnable bool `conf:"longPollingEnable" default:"true" apply:"hot" scope:"group"`
 	// Time for which an empty pull is held when longPollingEnable is false.
-	ShortPollingTimeMills int64 `conf:"shortPollingTimeMills" default:"1000" min:"1" unit:"ms" apply:"hot"`
+	ShortPollingTimeMills int64 `conf:"shortPollingTimeMills" default:"1000" min:"1" unit:"ms" apply:"hot" scope:"group"`
 	// Accept subscriptions by SQL92 expression on message properties.
-	EnablePropertyFilter bool `conf:"enablePropertyFilter" default:"false" apply:"hot"`
+	EnablePropertyFilter bool `conf:"enablePropertyFilter" default:"false" apply:"hot" scope:"group"`
 	// Filter retry messages by the expression too.
-	FilterSupportRetry bool `conf:"filterSupportRetry" default:"false" apply:"hot"`
+	FilterSupportRetry bool `conf:"filterSupportRetry" default:"false" apply:"hot" scope:"group"`
 	// Refuse pull consumers. Push consumers are not affected.
-	RejectPullConsumerEnable bool `conf:"rejectPullConsumerEnable" default:"false" apply:"hot"`
+	RejectPullConsumerEnable bool `conf:"rejectPullConsumerEnable" default:"false" apply:"hot" scope:"group"`
 	// Accept lite pull requests.
-	LitePullMessageEnable bool `conf:"litePullMessageEnable" default:"true" apply:"hot"`
+	LitePullMessageEnable bool `conf:"litePullMessageEnable" default:"true" apply:"hot" scope:"group"`
 	// How long an order lock lasts without a renewal, in ms. Clients renew every 20 s, and rely on a grant for 30 s.
-	LockMaxLiveTime int64 `conf:"lockMaxLiveTime" default:"60000" min:"1000" max:"3600000" apply:"hot"`
+	LockMaxLiveTime int64 `conf:"lockMaxLiveTime" default:"60000" min:"1000" max:"3600000" apply:"hot" scope:"group"`
 	// Grant no order lock on an acting master, or on a master that has too few replicas in sync.
-	LockInStrictMode bool `conf:"lockInStrictMode" default:"false" apply:"hot"`
+	LockInStrictMode bool `conf:"lockInStrictMode" default:"false" apply:"hot" scope:"group"`
 	// Let CONSUME_FROM_LAST_OFFSET start a new group at the end of each queue, even if its messages are recent.
-	StartNewGroupsAtEnd bool `conf:"startNewGroupsAtEnd" default:"false" apply:"hot"`
+	StartNewGroupsAtEnd bool `conf:"startNewGroupsAtEnd" default:"false" apply:"hot" scope:"group"`
 	// Notify the members of a consumer group when one joins or leaves.
-	NotifyConsumerIdsChangedEnable bool `conf:"notifyConsumerIdsChangedEnable" default:"true" apply:"hot"`
+	NotifyConsumerIdsChangedEnable bool `conf:"notifyConsumerIdsChangedEnable" default:"true" apply:"hot" scope:"group"`
 	// Reset offsets in the broker instead of asking the clients to do it.
-	UseServerSideResetOffset bool `conf:"useServerSideResetOffset" default:"true" apply:"hot"`
+	UseServerSideResetOffset bool `conf:"useServerSideResetOffset" default:"true" apply:"hot" scope:"group"`
 	// Remember offsets of broadcast consumers that come through a proxy.
-	EnableBroadcastOffsetStore bool `conf:"enableBroadcastOffsetStore" default:"true" apply:"hot"`
+	EnableBroadcastOffsetStore bool `conf:"enableBroadcastOffsetStore" default:"true" apply:"hot" scope:"group"`
 	// Time after which the broadcast offset of a disconnected client expires.
-	BroadcastOffsetExpireSecond int64 `conf:"broadcastOffsetExpireSecond" default:"120" min:"1" unit:"s" apply:"hot"`
+	BroadcastOffsetExpireSecond int64 `conf:"broadcastOffsetExpireSecond" default:"120" min:"1" unit:"s" apply:"hot" scope:"group"`
 	// Time after which an unused broadcast offset expires even if its client is connected.
-	BroadcastOffsetExpireMaxSecond int64 `conf:"broadcastOffsetExpireMaxSecond" default:"300" min:"1" unit:"s" apply:"hot"`
+	BroadcastOffsetExpireMaxSecond int64 `conf:"broadcastOffsetExpireMaxSecond" default:"300" min:"1" unit:"s" apply:"hot" scope:"group"`
 	// Close a client's connection that has sent no heartbeat for this long.
-	ChannelExpiredTimeout int64 `conf:"channelExpiredTimeout" default:"120000" min:"1000" unit:"ms" apply:"hot"`
+	ChannelExpiredTimeout int64 `conf:"channelExpiredTimeout" default:"120000" min:"1000" unit:"ms" apply:"hot" scope:"group"`
 	// Let the broker assign queues to consumers that ask for it.
-	ServerLoadBalancerEnable bool `conf:"serverLoadBalancerEnable" default:"true" apply:"hot"`
+	ServerLoadBalancerEnable bool `conf:"serverLoadBalancerEnable" default:"true" apply:"hot" scope:"group"`
 	// Request mode of consumer groups that setConsumeMode has not configured.
-	DefaultMessageRequestMode string `conf:"defaultMessageRequestMode" default:"PULL" enum:"PULL,POP" apply:"hot"`
+	DefaultMessageRequestMode string `conf:"defaultMessageRequestMode" default:"PULL" enum:"PULL,POP" apply:"hot" scope:"group"`
 }
 
 // Transactions are the rules of transactional messages.
 type Transactions struct {
 	// Refuse new transactions. Open ones can still end.
-	RejectTransactionMessage bool `conf:"rejectTransactionMessage" default:"false" apply:"hot"`
+	RejectTransactionMessage bool `conf:"rejectTransactionMessage" default:"false" apply:"hot" scope:"group"`
 	// Age from which an undecided transaction is checked with its producer group.
-	TransactionTimeOut int64 `conf:"transactionTimeOut" default:"6000" min:"0" unit:"ms" apply:"hot"`
+	TransactionTimeOut int64 `conf:"transactionTimeOut" default:"6000" min:"0" unit:"ms" apply:"hot" scope:"group"`
 	// Time between two rounds of checks.
-	TransactionCheckInterval int64 `conf:"transactionCheckInterval" default:"30000" min:"1" unit:"ms" apply:"hot"`
+	TransactionCheckInterval int64 `conf:"transactionCheckInterval" default:"30000" min:"1" unit:"ms" apply:"hot" scope:"group"`
 	// Number of checks after which an undecided transaction is discarded.
-	TransactionCheckMax int32 `conf:"transactionCheckMax" default:"15" min:"0" apply:"hot"`
+	TransactionCheckMax int32 `conf:"transactionCheckMax" default:"15" min:"0" apply:"hot" scope:"group"`
 	// Refuse new transactions while this many are open. As many discarded ones can be resumed.
-	TransactionMaxOpen int32 `conf:"transactionMaxOpen" default:"100000" min:"1" apply:"hot"`
+	TransactionMaxOpen int32 `conf:"transactionMaxOpen" default:"100000" min:"1" apply:"hot" scope:"group"`
 }
 
 // Registration is how a broker announces itself to name servers.
 type Registration struct {
 	// Interval between full registrations. It is clamped to between 10000 and 60000.
-	RegisterNameServerPeriod int32 `conf:"registerNameServerPeriod" default:"30000" min:"1000" unit:"ms" apply:"restart"`
+	RegisterNameServerPeriod int32 `conf:"registerNameServerPeriod" default:"30000" min:"1000" unit:"ms" apply:"restart" scope:"process"`
 	// Longest time a registration may take.
-	RegisterBrokerTimeoutMills int32 `conf:"registerBrokerTimeoutMills" default:"24000" min:"100" unit:"ms" apply:"hot"`
+	RegisterBrokerTimeoutMills int32 `conf:"registerBrokerTimeoutMills" default:"24000" min:"100" unit:"ms" apply:"hot" scope:"process"`
 	// Compress the topic table of a registration.
-	CompressedRegister bool `conf:"compressedRegister" default:"false" apply:"hot"`
+	CompressedRegister bool `conf:"compressedRegister" default:"false" apply:"hot" scope:"process"`
 	// Time between two heartbeats to the name servers.
-	BrokerHeartbeatInterval int32 `conf:"brokerHeartbeatInterval" default:"1000" min:"100" unit:"ms" apply:"restart"`
+	BrokerHeartbeatInterval int32 `conf:"brokerHeartbeatInterval" default:"1000" min:"100" unit:"ms" apply:"restart" scope:"process"`
 	// Name servers drop the broker after this time without a heartbeat.
-	BrokerNotActiveTimeoutMillis int64 `conf:"brokerNotActiveTimeoutMillis" default:"10000" min:"100" unit:"ms" apply:"restart"`
+	BrokerNotActiveTimeoutMillis int64 `conf:"brokerNotActiveTimeoutMillis" default:"10000" min:"100" unit:"ms" apply:"restart" scope:"process"`
 	// Longest time a heartbeat may take.
-	SendHeartbeatTimeoutMillis int32 `conf:"sendHeartbeatTimeoutMillis" default:"1000" min:"1" unit:"ms" apply:"restart"`
+	SendHeartbeatTimeoutMillis int32 `conf:"sendHeartbeatTimeoutMillis" default:"1000" min:"1" unit:"ms" apply:"restart" scope:"process"`
 	// Add a second broker name with one write queue to routes, so that a producer's retry reaches
 	// another replica. The extra queue changes the queue that an ordering key maps to.
-	StandbyRoute bool `conf:"standbyRoute" default:"false" apply:"restart"`
+	StandbyRoute bool `conf:"standbyRoute" default:"false" apply:"restart" scope:"group"`
 }
 
 func (*Broker) classes() classes {

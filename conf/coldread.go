@@ -3,25 +3,25 @@ package conf
 // ColdReads are the keys that limit pulls of old messages.
 type ColdReads struct {
 	// Slow down consumer groups that pull more cold data than their limit.
-	ColdDataFlowControlEnable bool `conf:"coldDataFlowControlEnable" default:"false" apply:"hot"`
+	ColdDataFlowControlEnable bool `conf:"coldDataFlowControlEnable" default:"false" apply:"hot" scope:"group"`
 	// Cold data that a group without a limit of its own may pull in five seconds.
-	CgColdReadThreshold int64 `conf:"cgColdReadThreshold" default:"3145728" unit:"B" apply:"hot"`
+	CgColdReadThreshold int64 `conf:"cgColdReadThreshold" default:"3145728" unit:"B" apply:"hot" scope:"group"`
 	// Cold data that all groups together may pull in five seconds.
-	GlobalColdReadThreshold int64 `conf:"globalColdReadThreshold" default:"104857600" unit:"B" apply:"hot"`
+	GlobalColdReadThreshold int64 `conf:"globalColdReadThreshold" default:"104857600" unit:"B" apply:"hot" scope:"group"`
 	// Raise the limits of groups above cgColdReadThreshold while the global limit has room.
-	ColdCtrStrategyEnable bool `conf:"coldCtrStrategyEnable" default:"false" apply:"hot"`
+	ColdCtrStrategyEnable bool `conf:"coldCtrStrategyEnable" default:"false" apply:"hot" scope:"group"`
 	// Steer those limits towards 80% of the global limit, instead of raising them until it is hit.
-	UsePIDColdCtrStrategy bool `conf:"usePIDColdCtrStrategy" default:"true" apply:"hot"`
+	UsePIDColdCtrStrategy bool `conf:"usePIDColdCtrStrategy" default:"true" apply:"hot" scope:"group"`
 	// A message is cold when the log after it is larger than this share of the memory.
-	AccessMessageInMemoryHotRatio int32 `conf:"accessMessageInMemoryHotRatio" default:"26" unit:"%" apply:"hot"`
+	AccessMessageInMemoryHotRatio int32 `conf:"accessMessageInMemoryHotRatio" default:"26" unit:"%" apply:"hot" scope:"process"`
 	// Sample the page cache, and do not treat the messages found there as cold. Linux only.
-	ColdDataScanEnable bool `conf:"coldDataScanEnable" default:"false" apply:"hot"`
+	ColdDataScanEnable bool `conf:"coldDataScanEnable" default:"false" apply:"hot" scope:"process"`
 	// Time between two samples of the page cache, at least one second.
-	TimerColdDataCheckIntervalMs int32 `conf:"timerColdDataCheckIntervalMs" default:"60000" unit:"ms" apply:"hot"`
+	TimerColdDataCheckIntervalMs int32 `conf:"timerColdDataCheckIntervalMs" default:"60000" unit:"ms" apply:"hot" scope:"process"`
 	// Number of pages that one sampled page stands for.
-	SampleSteps int32 `conf:"sampleSteps" default:"32" apply:"hot"`
+	SampleSteps int32 `conf:"sampleSteps" default:"32" apply:"hot" scope:"process"`
 	// Pace pulls from the disk or cold storage while producers are active, to keep sends quick.
-	ColdReadPacingEnable bool `conf:"coldReadPacingEnable" default:"true" apply:"hot"`
+	ColdReadPacingEnable bool `conf:"coldReadPacingEnable" default:"true" apply:"hot" scope:"process"`
 	// Let the kernel read ahead in the CommitLog. Linux only.
-	DataReadAheadEnable bool `conf:"dataReadAheadEnable" default:"true" apply:"hot"`
+	DataReadAheadEnable bool `conf:"dataReadAheadEnable" default:"true" apply:"hot" scope:"process"`
 }

@@ -12,20 +12,20 @@ import (
 // DLedger are the keys of a group whose brokers elect their master themselves.
 type DLedger struct {
 	// Run in controller mode, with one controller inside each broker's process.
-	EnableDLegerCommitLog bool `conf:"enableDLegerCommitLog" default:"false" apply:"startup"`
+	EnableDLegerCommitLog bool `conf:"enableDLegerCommitLog" default:"false" apply:"startup" scope:"process"`
 	// Name of the quorum. Empty: brokerName.
-	DLegerGroup string `conf:"dLegerGroup" apply:"restart"`
+	DLegerGroup string `conf:"dLegerGroup" apply:"restart" scope:"process"`
 	// Members of the group and the addresses of their controllers, id-host:port separated by
 	// semicolons.
-	DLegerPeers string `conf:"dLegerPeers" apply:"restart"`
+	DLegerPeers string `conf:"dLegerPeers" apply:"restart" scope:"process"`
 	// The id of this broker in dLegerPeers.
-	DLegerSelfId string `conf:"dLegerSelfId" apply:"restart"`
+	DLegerSelfId string `conf:"dLegerSelfId" apply:"restart" scope:"process"`
 	// The member that is master while it is in sync. Further ones, after semicolons, win the
 	// elections among equals.
-	PreferredLeaderId string `conf:"preferredLeaderId" apply:"restart"`
+	PreferredLeaderId string `conf:"preferredLeaderId" apply:"restart" scope:"process"`
 	// Directories of Apache RocketMQ's DLedger log, separated by commas. Only castor store import
 	// reads them.
-	StorePathDLedgerCommitLog string `conf:"storePathDLedgerCommitLog" apply:"deny"`
+	StorePathDLedgerCommitLog string `conf:"storePathDLedgerCommitLog" apply:"deny" scope:"process"`
 
 	// AllAckGiven is no key. It means that allAckInSyncStateSet overrides the group's default.
 	AllAckGiven bool
@@ -34,7 +34,7 @@ type DLedger struct {
 // noteGiven records that a key has been set. It reports whether that matters even if the key keeps
 // its value.
 func (d *DLedger) noteGiven(key string) bool {
-	if key != "allAckInSyncStateSet" || !d.EnableDLegerCommitLog || d.AllAckGiven {
+	if key != allAckKey || !d.EnableDLegerCommitLog || d.AllAckGiven {
 		return false
 	}
 	d.AllAckGiven = true

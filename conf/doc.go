@@ -10,6 +10,7 @@
 //	enum:"A,B|1"        the words allowed, in any case; after a bar stands another spelling of the same word
 //	form:"name"         a textual form, see forms in values.go
 //	apply:"..."         what a change at run time does, see Apply
+//	scope:"..."         whose value a broker's key is, see Scope; on an embedded struct it covers all its keys
 //
 // The field's doc comment is the key's documentation: docs/reference/configuration.md is generated from it (internal/tools/gen/confdocs).
 // A field is called like its key with a capital first letter; types are string, bool, int32 (Java's int) and int64 (long).

@@ -32,6 +32,8 @@ type Editor[T any, P Of[T]] struct {
 	// Apply, if set, puts a configuration into effect before it is saved. It must change nothing
 	// when it fails. If saving fails, it is called again with the former configuration.
 	Apply func(*T) error
+	// Show, if set, corrects the values that Text shows for keys whose effect depends on more than the key.
+	Show func(shown map[string]string)
 
 	mu       sync.Mutex
 	inactive map[string]string // Accepted values that are not in force.
@@ -43,8 +45,11 @@ type Outcome struct {
 	AfterRestart []string // In force after the next start.
 	NoEffect     []string // Keys of Apache RocketMQ that Castor does not use.
 	Unknown      []string // Ignored.
+	Unlogged     []string // In force on the master of a broker group, which cannot log them yet.
 	// NoFile reports that the changes were not saved because there is no configuration file.
 	NoFile bool
+	// ReadOnly reports that they were not saved because the process may not write the file.
+	ReadOnly bool
 }
 
 // Remark describes the keys that did not take effect. It is empty if there are none.
@@ -55,7 +60,11 @@ func (o Outcome) Remark() string {
 			notes = append(notes, strings.Join(keys, ", ")+": "+text)
 		}
 	}
+	if o.ReadOnly {
+		note(o.Applied, "in force, but will not outlast a restart, because the configuration file is read-only")
+	}
 	note(o.AfterRestart, "saved, takes effect after a restart")
+	note(o.Unlogged, "in force on the master, and logged for the group as soon as it has enough replicas")
 	note(o.NoEffect, "no effect in Castor")
 	note(o.Unknown, "unknown key, no effect")
 	return strings.Join(notes, "; ")
@@ -79,7 +88,12 @@ func (e *Editor[T, P]) shownLocked() map[string]string {
 		shown[p.Key] = p.Value
 	}
 	for key, value := range e.inactive {
-		shown[key] = masked(key, value)
+		if !alwaysOn(key, "true") {
+			shown[key] = masked(key, value)
+		}
+	}
+	if e.Show != nil {
+		e.Show(shown)
 	}
 	return shown
 }
@@ -89,7 +103,48 @@ func (e *Editor[T, P]) shownLocked() map[string]string {
 //
 // Values that Text shows are skipped, so its output can be sent back. Changing a path or a key on
 // configBlackList fails with ErrDenied. Unknown keys are ignored unless they look like a typo.
-func (e *Editor[T, P]) Update(text []byte) (Outcome, error) {
+//
+// Hot keys are applied even if the file is read-only, and the outcome says so.
+func (e *Editor[T, P]) Update(text []byte) (Outcome, error) { return e.update(text, true) }
+
+// Check returns the error with which Update would refuse the properties before it changes anything.
+// Keys of GroupScope need no file.
+func (e *Editor[T, P]) Check(text []byte) error {
+	_, err := e.update(text, false)
+	return err
+}
+
+// Impose sets declared keys whose values are kept elsewhere than in the file. It applies the hot
+// ones, calling Apply in any case, and returns those that have changed. The others are only shown
+// by Text. The caller has checked the values, as Broker.With does.
+func (e *Editor[T, P]) Impose(values map[string]string) (changed []string, _ error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	next, inactive := *e.Current.Load(), map[string]string{}
+	maps.Copy(inactive, e.inactive)
+	for _, k := range Keys(P(&next)) {
+		value, given := values[k.Name]
+		switch {
+		case !given:
+		case value == sharedText(P(&next), k):
+			delete(inactive, k.Name)
+		case k.Apply != Hot:
+			inactive[k.Name] = value
+		case setShared(P(&next), k, value):
+			changed = append(changed, k.Name)
+		}
+	}
+	if e.Apply != nil {
+		if err := e.Apply(&next); err != nil {
+			return nil, err
+		}
+	}
+	e.inactive = inactive
+	e.Current.Store(&next)
+	return changed, nil
+}
+
+func (e *Editor[T, P]) update(text []byte, apply bool) (Outcome, error) {
 	properties, err := ParseProperties(text)
 	if err != nil {
 		return Outcome{}, err
@@ -109,6 +164,7 @@ func (e *Editor[T, P]) Update(text []byte) (Outcome, error) {
 	}
 	for _, p := range properties {
 		if _, changed := plan.write[p.Key]; noteGiven(&next, p.Key) && !changed {
+			plan.declared[p.Key].set(plan.next, p.Value) // Show may have made it look unchanged.
 			plan.write[p.Key] = plan.declared[p.Key].text(plan.next)
 			plan.outcome.Applied = append(plan.outcome.Applied, p.Key)
 		}
@@ -121,6 +177,13 @@ func (e *Editor[T, P]) Update(text []byte) (Outcome, error) {
 	}
 	if err == nil && e.Validate != nil {
 		err = e.Validate(&restarted)
+	}
+	if err == nil && !apply {
+		inFile := slices.DeleteFunc(plan.outcome.AfterRestart, func(key string) bool {
+			return plan.declared[key].Scope == GroupScope
+		})
+		_, err = e.findFile(*P(&next).configFile(), inFile)
+		return Outcome{}, err
 	}
 	if err == nil {
 		err = e.applyAndSave(&next, &plan)
@@ -147,17 +210,26 @@ func (e *Editor[T, P]) applyAndSave(next *T, plan *updatePlan) error {
 	return nil
 }
 
-func (e *Editor[T, P]) save(path string, plan *updatePlan) error {
+// findFile reports whether there is a file to save in. It fails if there is none for keys that need one.
+func (e *Editor[T, P]) findFile(path string, afterRestart []string) (found bool, _ error) {
 	_, err := e.Files.ReadFile(path)
-	if path == "" || !e.CreateFile && errors.Is(err, fs.ErrNotExist) {
-		if keys := plan.outcome.AfterRestart; len(keys) > 0 {
-			return fmt.Errorf("%s: needs a restart, but there is no configuration file to save it in",
-				strings.Join(keys, ", "))
-		}
-		plan.outcome.NoFile = true
-		return nil
+	found = path != "" && (e.CreateFile || !errors.Is(err, fs.ErrNotExist))
+	if !found && len(afterRestart) > 0 {
+		return false, fmt.Errorf("%s: needs a restart, but there is no configuration file to save it in",
+			strings.Join(afterRestart, ", "))
 	}
-	if err := EditFile(e.Files, path, plan.write); err != nil {
+	return found, nil
+}
+
+func (e *Editor[T, P]) save(path string, plan *updatePlan) error {
+	found, err := e.findFile(path, plan.outcome.AfterRestart)
+	if plan.outcome.NoFile = !found; !found {
+		return err
+	}
+	err = EditFile(e.Files, path, plan.write)
+	if isReadOnly(err) && len(plan.outcome.AfterRestart) == 0 {
+		plan.outcome.ReadOnly = true
+	} else if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotSaved, err)
 	}
 	return nil

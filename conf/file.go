@@ -1,10 +1,15 @@
 package conf
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/castor-mq/castor/internal/vfs"
 )
 
 // Files is what EditFile needs of a file system; vfs.FS has it.
@@ -16,7 +21,8 @@ type Files interface {
 }
 
 // EditFile sets keys of the properties file at path and leaves its other lines as they are, comments included. A missing
-// file is made. After an error the old file is still there, whole.
+// file is made. A file that cannot be replaced, because it is a mount point or its folder is read-only, is
+// overwritten if files is a vfs.FS. After any other error the old file is still there, whole.
 func EditFile(files Files, path string, changes map[string]string) error {
 	text, err := files.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -25,6 +31,7 @@ func EditFile(files Files, path string, changes map[string]string) error {
 	if err != nil {
 		return fmt.Errorf("edit configuration: %w", err)
 	}
+	oldSize := len(text)
 	text, err = EditProperties(text, changes)
 	if err == nil && len(text) > maxText {
 		err = fmt.Errorf("the file would be larger than %d bytes", maxText)
@@ -32,8 +39,34 @@ func EditFile(files Files, path string, changes map[string]string) error {
 	if err != nil {
 		return fmt.Errorf("edit configuration %s: %w", path, err)
 	}
-	if err := files.WriteFileAtomic(path, text); err != nil {
+	err = files.WriteFileAtomic(path, text)
+	if fsys, ok := files.(vfs.FS); ok && oldSize > 0 && (isReadOnly(err) || errors.Is(err, syscall.EBUSY)) {
+		err = overwrite(fsys, path, text, oldSize)
+	}
+	if err != nil {
 		return fmt.Errorf("edit configuration: %w", err)
 	}
 	return nil
+}
+
+func isReadOnly(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
+}
+
+// overwrite writes a file in place. A full disk fails it before the first byte has changed, and
+// blank lines cover the rest of a longer file until that is cut off.
+func overwrite(fsys vfs.FS, path string, text []byte, oldSize int) (err error) {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	blank := func(n int) []byte { return bytes.Repeat([]byte{'\n'}, max(n, 0)) }
+	if _, err := f.WriteAt(blank(len(text)-oldSize), int64(oldSize)); err != nil {
+		return err
+	}
+	if _, err := f.WriteAt(slices.Concat(text, blank(oldSize-len(text))), 0); err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(int64(len(text))), f.SyncData())
 }

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -51,6 +52,7 @@ type Key struct {
 	Min, Max string
 	Enum     []string
 	Apply    Apply
+	Scope    Scope // It is decided for every key of a Broker.
 
 	form  string
 	index []int
@@ -73,6 +75,7 @@ func newKey(name string, f reflect.StructField, owner reflect.Type) Key {
 		Name: name, Field: f.Name, Type: f.Type.Name(), index: f.Index, form: f.Tag.Get("form"),
 		Default: f.Tag.Get("default"), Unit: f.Tag.Get("unit"), Min: f.Tag.Get("min"), Max: f.Tag.Get("max"),
 		Apply: Apply(f.Tag.Get("apply")), Group: owner.FieldByIndex(f.Index[:1]).Name,
+		Scope: Scope(cmp.Or(f.Tag.Get("scope"), owner.FieldByIndex(f.Index[:1]).Tag.Get("scope"))),
 	}
 	for _, word := range split(f.Tag.Get("enum"), ",") {
 		spellings := strings.Split(word, "|")

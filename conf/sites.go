@@ -14,17 +14,17 @@ const maxZoneBytes = 255
 // Sites are the keys of groups whose replicas run in several zones.
 type Sites struct {
 	// The zone of this broker, such as a data centre. Case does not matter. Empty: ROCKETMQ_ZONE.
-	BrokerZone string `conf:"brokerZone" apply:"startup"`
+	BrokerZone string `conf:"brokerZone" apply:"startup" scope:"process"`
 	// Zones that must each have a copy of a message before it is acknowledged.
-	MinInSyncZones int32 `conf:"minInSyncZones" default:"1" min:"1" max:"100" apply:"hot"`
+	MinInSyncZones int32 `conf:"minInSyncZones" default:"1" min:"1" max:"100" apply:"hot" scope:"group"`
 	// Take over by a planned switch when this replica has the lowest brokerElectionPriority in the
 	// SyncStateSet and the master has a higher one.
-	ReturnToPreferredMaster bool `conf:"returnToPreferredMaster" default:"false" apply:"hot"`
+	ReturnToPreferredMaster bool `conf:"returnToPreferredMaster" default:"false" apply:"hot" scope:"process"`
 	// Time for which that must hold before the switch.
-	PreferredMasterDelay int32 `conf:"preferredMasterDelay" default:"10000" min:"0" unit:"ms" apply:"hot"`
+	PreferredMasterDelay int32 `conf:"preferredMasterDelay" default:"10000" min:"0" unit:"ms" apply:"hot" scope:"process"`
 	// An empty replica copies the master's log from its last segment. In controller mode it stays
 	// out of the SyncStateSet until the master has deleted the earlier segments.
-	SyncFromLastFile bool `conf:"syncFromLastFile" default:"false" apply:"restart"`
+	SyncFromLastFile bool `conf:"syncFromLastFile" default:"false" apply:"restart" scope:"process"`
 }
 
 // ForwardsPulls reports whether this broker, as a replica, passes the pulls that it cannot serve

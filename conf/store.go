@@ -5,76 +5,76 @@ import "path/filepath"
 // Store are the keys of the message store. Java: MessageStoreConfig.
 type Store struct {
 	// Data directory.
-	StorePathRootDir string `conf:"storePathRootDir" default:"~/store" apply:"deny"`
+	StorePathRootDir string `conf:"storePathRootDir" default:"~/store" apply:"deny" scope:"process"`
 	// Directories of the commit log, separated by commas. Empty: commitlog under storePathRootDir.
-	StorePathCommitLog string `conf:"storePathCommitLog" apply:"deny"`
+	StorePathCommitLog string `conf:"storePathCommitLog" apply:"deny" scope:"process"`
 	// Directories whose commit log segments are read and expire, and that get no new ones.
-	ReadOnlyCommitLogStorePaths string `conf:"readOnlyCommitLogStorePaths" apply:"deny"`
+	ReadOnlyCommitLogStorePaths string `conf:"readOnlyCommitLogStorePaths" apply:"deny" scope:"process"`
 	// Separator in storePathCommitLog and readOnlyCommitLogStorePaths. It is also a -D option.
-	RocketmqBrokerMultiPathSplitter string `conf:"rocketmq.broker.multiPathSplitter" default:"," apply:"deny"`
+	RocketmqBrokerMultiPathSplitter string `conf:"rocketmq.broker.multiPathSplitter" default:"," apply:"deny" scope:"process"`
 	// File of the master epochs. Empty: epochFileCheckpoint under storePathRootDir.
-	StorePathEpochFile string `conf:"storePathEpochFile" apply:"deny"`
+	StorePathEpochFile string `conf:"storePathEpochFile" apply:"deny" scope:"process"`
 	// File of the broker id that the controller assigned. Empty: brokerIdentity under storePathRootDir.
-	StorePathBrokerIdentity string `conf:"storePathBrokerIdentity" apply:"deny"`
+	StorePathBrokerIdentity string `conf:"storePathBrokerIdentity" apply:"deny" scope:"process"`
 	// Size of a commit log file.
-	MappedFileSizeCommitLog int32 `conf:"mappedFileSizeCommitLog" default:"1073741824" min:"4096" unit:"B" apply:"startup"`
+	MappedFileSizeCommitLog int32 `conf:"mappedFileSizeCommitLog" default:"1073741824" min:"4096" unit:"B" apply:"startup" scope:"process"`
 	// Size of a consume queue file; rounded up to whole entries of 20 bytes.
-	MappedFileSizeConsumeQueue int32 `conf:"mappedFileSizeConsumeQueue" default:"6000000" min:"20" unit:"B" apply:"startup"`
+	MappedFileSizeConsumeQueue int32 `conf:"mappedFileSizeConsumeQueue" default:"6000000" min:"20" unit:"B" apply:"startup" scope:"process"`
 
 	// SYNC_FLUSH acknowledges a send once it is on disk, and ASYNC_FLUSH once it is in the page
 	// cache.
-	FlushDiskType string `conf:"flushDiskType" default:"ASYNC_FLUSH" enum:"ASYNC_FLUSH,SYNC_FLUSH" apply:"hot"`
+	FlushDiskType string `conf:"flushDiskType" default:"ASYNC_FLUSH" enum:"ASYNC_FLUSH,SYNC_FLUSH" apply:"hot" scope:"group"`
 	// Longest time a send waits for the disk before it is answered FLUSH_DISK_TIMEOUT.
-	SyncFlushTimeout int32 `conf:"syncFlushTimeout" default:"5000" min:"1" unit:"ms" apply:"hot"`
+	SyncFlushTimeout int32 `conf:"syncFlushTimeout" default:"5000" min:"1" unit:"ms" apply:"hot" scope:"group"`
 	// Time between two flushes of the commit log with ASYNC_FLUSH.
-	FlushIntervalCommitLog int32 `conf:"flushIntervalCommitLog" default:"500" min:"1" unit:"ms" apply:"hot"`
+	FlushIntervalCommitLog int32 `conf:"flushIntervalCommitLog" default:"500" min:"1" unit:"ms" apply:"hot" scope:"group"`
 
 	// Largest message body.
-	MaxMessageSize int32 `conf:"maxMessageSize" default:"4194304" min:"1" max:"134217728" unit:"B" apply:"hot"`
+	MaxMessageSize int32 `conf:"maxMessageSize" default:"4194304" min:"1" max:"134217728" unit:"B" apply:"hot" scope:"group"`
 	// Largest remoting frame, as -Dcom.rocketmq.remoting.frameMaxLength sets it. A larger maxMessageSize raises it.
-	FrameMaxLength int32 `conf:"frameMaxLength" default:"16777216" min:"1048576" unit:"B" apply:"restart"`
+	FrameMaxLength int32 `conf:"frameMaxLength" default:"16777216" min:"1048576" unit:"B" apply:"restart" scope:"process"`
 	// Add a checksum over the properties to every message.
-	EnabledAppendPropCRC bool `conf:"enabledAppendPropCRC" default:"false" apply:"restart"`
+	EnabledAppendPropCRC bool `conf:"enabledAppendPropCRC" default:"false" apply:"restart" scope:"group"`
 	// Bytes per second at which the commit log and compacted topics are checked for damage once a day. 0 disables the
 	// check.
-	ScrubBytesPerSecond int64 `conf:"scrubBytesPerSecond" default:"4194304" min:"0" unit:"B" apply:"hot"`
+	ScrubBytesPerSecond int64 `conf:"scrubBytesPerSecond" default:"4194304" min:"0" unit:"B" apply:"hot" scope:"process"`
 
 	// Age at which a log segment expires.
-	FileReservedTime int32 `conf:"fileReservedTime" default:"72" min:"0" unit:"h" apply:"hot"`
+	FileReservedTime int32 `conf:"fileReservedTime" default:"72" min:"0" unit:"h" apply:"hot" scope:"group"`
 	// Hours of the day at which expired segments are deleted, separated by semicolons.
-	DeleteWhen string `conf:"deleteWhen" default:"04" form:"hours" apply:"hot"`
+	DeleteWhen string `conf:"deleteWhen" default:"04" form:"hours" apply:"hot" scope:"group"`
 	// Disk usage above which expired segments are deleted at any hour.
-	DiskMaxUsedSpaceRatio int32 `conf:"diskMaxUsedSpaceRatio" default:"75" min:"1" max:"100" unit:"%" apply:"hot"`
+	DiskMaxUsedSpaceRatio int32 `conf:"diskMaxUsedSpaceRatio" default:"75" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
 	// Disk usage above which the oldest segments are deleted before they expire.
-	DiskSpaceCleanForciblyRatio int32 `conf:"diskSpaceCleanForciblyRatio" default:"85" min:"1" max:"100" unit:"%" apply:"hot"`
+	DiskSpaceCleanForciblyRatio int32 `conf:"diskSpaceCleanForciblyRatio" default:"85" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
 	// Disk usage above which sends are refused. The master of a group waits 3 s first, so that
 	// another replica can take over.
-	DiskSpaceWarningLevelRatio int32 `conf:"diskSpaceWarningLevelRatio" default:"90" min:"1" max:"100" unit:"%" apply:"hot"`
+	DiskSpaceWarningLevelRatio int32 `conf:"diskSpaceWarningLevelRatio" default:"90" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
 	// Allow the deletion of unexpired segments above diskSpaceCleanForciblyRatio.
-	CleanFileForciblyEnable bool `conf:"cleanFileForciblyEnable" default:"true" apply:"hot"`
+	CleanFileForciblyEnable bool `conf:"cleanFileForciblyEnable" default:"true" apply:"hot" scope:"group"`
 	// Maximum number of segments deleted in one retention check.
-	DeleteFileBatchMax int32 `conf:"deleteFileBatchMax" default:"10" min:"1" apply:"hot"`
+	DeleteFileBatchMax int32 `conf:"deleteFileBatchMax" default:"10" min:"1" apply:"hot" scope:"process"`
 	// Interval between retention checks.
-	CleanResourceInterval int32 `conf:"cleanResourceInterval" default:"10000" min:"100" unit:"ms" apply:"restart"`
+	CleanResourceInterval int32 `conf:"cleanResourceInterval" default:"10000" min:"100" unit:"ms" apply:"restart" scope:"process"`
 
 	// Maximum size of the messages in a pull response. One with several messages stays below 16 MiB.
-	MaxTransferBytesOnMessageInMemory int32 `conf:"maxTransferBytesOnMessageInMemory" default:"262144" min:"1" unit:"B" apply:"hot"`
+	MaxTransferBytesOnMessageInMemory int32 `conf:"maxTransferBytesOnMessageInMemory" default:"262144" min:"1" unit:"B" apply:"hot" scope:"group"`
 	// Maximum number of messages in a pull response.
-	MaxTransferCountOnMessageInMemory int32 `conf:"maxTransferCountOnMessageInMemory" default:"32" min:"1" apply:"hot"`
+	MaxTransferCountOnMessageInMemory int32 `conf:"maxTransferCountOnMessageInMemory" default:"32" min:"1" apply:"hot" scope:"group"`
 
 	// Keep the index by message key.
-	MessageIndexEnable bool `conf:"messageIndexEnable" default:"true" apply:"restart"`
+	MessageIndexEnable bool `conf:"messageIndexEnable" default:"true" apply:"restart" scope:"group"`
 	// Hash slots of an index file.
-	MaxHashSlotNum int32 `conf:"maxHashSlotNum" default:"5000000" min:"1" apply:"startup"`
+	MaxHashSlotNum int32 `conf:"maxHashSlotNum" default:"5000000" min:"1" apply:"startup" scope:"process"`
 	// Entries of an index file.
-	MaxIndexNum int32 `conf:"maxIndexNum" default:"20000000" min:"1" apply:"startup"`
+	MaxIndexNum int32 `conf:"maxIndexNum" default:"20000000" min:"1" apply:"startup" scope:"process"`
 	// Maximum number of messages that a query by key returns.
-	MaxMsgsNumBatch int32 `conf:"maxMsgsNumBatch" default:"64" min:"1" apply:"hot"`
+	MaxMsgsNumBatch int32 `conf:"maxMsgsNumBatch" default:"64" min:"1" apply:"hot" scope:"group"`
 	// Number of messages that a query by key returns if the request sets no limit.
-	DefaultQueryMaxNum int32 `conf:"defaultQueryMaxNum" default:"32" min:"1" apply:"hot"`
+	DefaultQueryMaxNum int32 `conf:"defaultQueryMaxNum" default:"32" min:"1" apply:"hot" scope:"group"`
 
 	// Delays of the levels 1, 2, 3 ... of delayed messages.
-	MessageDelayLevel string `conf:"messageDelayLevel" default:"1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h" form:"delays" apply:"startup"`
+	MessageDelayLevel string `conf:"messageDelayLevel" default:"1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h" form:"delays" apply:"startup" scope:"group"`
 }
 
 // completePaths follows MessageStoreConfig's getters, which resolve unset paths from the root.
@@ -93,48 +93,48 @@ func (s *Store) completePaths() {
 // Replication are the keys of replica sets and of controller mode. Java: MessageStoreConfig and BrokerConfig.
 type Replication struct {
 	// Role of the broker. In controller mode the controller decides it.
-	BrokerRole string `conf:"brokerRole" default:"ASYNC_MASTER" enum:"ASYNC_MASTER,SYNC_MASTER,SLAVE" apply:"restart"`
+	BrokerRole string `conf:"brokerRole" default:"ASYNC_MASTER" enum:"ASYNC_MASTER,SYNC_MASTER,SLAVE" apply:"restart" scope:"process"`
 	// Port of the replication server. Without one (0 or less) it is listenPort+1.
-	HaListenPort int32 `conf:"haListenPort" default:"0" min:"-1" max:"65535" apply:"restart"`
+	HaListenPort int32 `conf:"haListenPort" default:"0" min:"-1" max:"65535" apply:"restart" scope:"process"`
 	// Limit the catch-up rate of a replica that is far behind to maxHaTransferByteInSecond.
-	HaFlowControlEnable bool `conf:"haFlowControlEnable" default:"false" apply:"hot"`
+	HaFlowControlEnable bool `conf:"haFlowControlEnable" default:"false" apply:"hot" scope:"process"`
 	// Catch-up rate in bytes per second, with haFlowControlEnable.
-	MaxHaTransferByteInSecond int64 `conf:"maxHaTransferByteInSecond" default:"104857600" min:"1048576" unit:"B" apply:"hot"`
+	MaxHaTransferByteInSecond int64 `conf:"maxHaTransferByteInSecond" default:"104857600" min:"1048576" unit:"B" apply:"hot" scope:"process"`
 	// Bytes per second for a replica that catches up beside producers; 0 is 20 MiB for each processor after the first.
-	HaCatchUpBytesPerSecond int64 `conf:"haCatchUpBytesPerSecond" default:"0" min:"0" unit:"B" apply:"hot"`
+	HaCatchUpBytesPerSecond int64 `conf:"haCatchUpBytesPerSecond" default:"0" min:"0" unit:"B" apply:"hot" scope:"process"`
 	// Time after which a replica that lags leaves the set of in-sync replicas.
-	HaMaxTimeSlaveNotCatchup int64 `conf:"haMaxTimeSlaveNotCatchup" default:"3000" min:"100" unit:"ms" apply:"hot"`
+	HaMaxTimeSlaveNotCatchup int64 `conf:"haMaxTimeSlaveNotCatchup" default:"3000" min:"100" unit:"ms" apply:"hot" scope:"group"`
 	// Longest time a send waits for replicas before it is answered FLUSH_SLAVE_TIMEOUT.
-	SlaveTimeout int32 `conf:"slaveTimeout" default:"3000" min:"1" unit:"ms" apply:"hot"`
+	SlaveTimeout int32 `conf:"slaveTimeout" default:"3000" min:"1" unit:"ms" apply:"hot" scope:"group"`
 	// Replicas, the master included, that must have a message before it is acknowledged:
 	// by a SYNC_MASTER, or in controller mode if allAckInSyncStateSet is false.
-	InSyncReplicas int32 `conf:"inSyncReplicas" default:"1" min:"1" max:"100" apply:"hot"`
+	InSyncReplicas int32 `conf:"inSyncReplicas" default:"1" min:"1" max:"100" apply:"hot" scope:"group"`
 	// Replicas that must be in sync for a send to be accepted. 0 means 1 with up to two registered
 	// replicas and 2 with more; a pair founded at format level 1 needs 2. Without controllers it
 	// bounds enableAutoInSyncReplicas, and 0 means 1.
-	MinInSyncReplicas int32 `conf:"minInSyncReplicas" default:"0" min:"0" max:"100" apply:"hot"`
+	MinInSyncReplicas int32 `conf:"minInSyncReplicas" default:"0" min:"0" max:"100" apply:"hot" scope:"group"`
 	// In controller mode, acknowledge a message only when every in-sync replica has it. If false,
 	// inSyncReplicas copies suffice; with one copy, a failover can lose acknowledged messages. A
 	// DLedger group founded at format level 3 waits for a majority unless the key is set.
-	AllAckInSyncStateSet bool `conf:"allAckInSyncStateSet" default:"true" apply:"hot"`
+	AllAckInSyncStateSet bool `conf:"allAckInSyncStateSet" default:"true" apply:"hot" scope:"group"`
 
 	// In controller mode, keep this replica out of the SyncStateSet. Sends do not wait for it, and
 	// it is never elected.
-	AsyncLearner bool `conf:"asyncLearner" default:"false" apply:"restart"`
+	AsyncLearner bool `conf:"asyncLearner" default:"false" apply:"restart" scope:"process"`
 	// For migrations: follow a Java master and, without controllers, let Java slaves follow. Java's
 	// protocol has no authentication, so any host that reaches haListenPort can then read the log.
-	EnableJavaReplication bool `conf:"enableJavaReplication" default:"false" apply:"restart"`
+	EnableJavaReplication bool `conf:"enableJavaReplication" default:"false" apply:"restart" scope:"process"`
 	// Take over a Java store, or follow a Java master, although it uses features that Castor lacks.
 	// Their data becomes unreadable. Without the key, the broker refuses and lists that data.
-	TakeOverDespiteLosses bool `conf:"takeOverDespiteLosses" default:"false" apply:"restart"`
+	TakeOverDespiteLosses bool `conf:"takeOverDespiteLosses" default:"false" apply:"restart" scope:"process"`
 	// Let controllers elect the master.
-	EnableControllerMode bool `conf:"enableControllerMode" default:"false" apply:"startup"`
+	EnableControllerMode bool `conf:"enableControllerMode" default:"false" apply:"startup" scope:"process"`
 	// Controllers, host:port separated by semicolons.
-	ControllerAddr string `conf:"controllerAddr" form:"addrs" apply:"hot"`
+	ControllerAddr string `conf:"controllerAddr" form:"addrs" apply:"hot" scope:"process"`
 	// Controllers consider the broker dead after this time without a heartbeat.
-	ControllerHeartBeatTimeoutMills int64 `conf:"controllerHeartBeatTimeoutMills" default:"800" min:"100" unit:"ms" apply:"restart"`
+	ControllerHeartBeatTimeoutMills int64 `conf:"controllerHeartBeatTimeoutMills" default:"800" min:"100" unit:"ms" apply:"restart" scope:"process"`
 	// Among equally suitable replicas, the one with the lowest value is elected.
-	BrokerElectionPriority int32 `conf:"brokerElectionPriority" default:"2147483647" min:"0" apply:"hot"`
+	BrokerElectionPriority int32 `conf:"brokerElectionPriority" default:"2147483647" min:"0" apply:"hot" scope:"process"`
 	// Interval at which the broker asks the controllers for its role. It is capped at 1000.
-	SyncBrokerMetadataPeriod int64 `conf:"syncBrokerMetadataPeriod" default:"5000" min:"10" unit:"ms" apply:"restart"`
+	SyncBrokerMetadataPeriod int64 `conf:"syncBrokerMetadataPeriod" default:"5000" min:"10" unit:"ms" apply:"restart" scope:"process"`
 }

@@ -113,6 +113,9 @@ func list(c Component) []Property {
 	}
 	for _, k := range cat.java {
 		if _, ok := cat.declared[k.Name]; !ok && !k.Null && slices.Contains(listed, k.Class) {
+			if alwaysOn(k.Name, "true") {
+				k.Default = "true"
+			}
 			out = append(out, Property{Key: k.Name, Value: masked(k.Name, k.Default)})
 		}
 	}

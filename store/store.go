@@ -473,7 +473,8 @@ func (s *Store) AppendChanges(fence *commitlog.Fence, body []byte, w Waiter) err
 	if err := d.Prepare(); err != nil {
 		return err
 	}
-	freesSpace := state.StartsWith(body, state.KindColdOp) || state.StartsWith(body, state.KindLogExpiredPut)
+	freesSpace := state.StartsWith(body, state.KindColdOp) || state.StartsWith(body, state.KindLogExpiredPut) ||
+		state.StartsWith(body, state.KindSettingPut)
 	return s.append([]commitlog.Entry{{Draft: &d, Restart: restart, Fence: fence, FreesSpace: freesSpace}}, w)
 }
 

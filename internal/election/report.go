@@ -89,7 +89,8 @@ type Report struct {
 	// Withheld means that the store cannot vouch for its log yet. Such a report is not sent, so the
 	// election treats the replica as one that is down.
 	Withheld bool `json:"-"`
-	// Leaving means that the replica is about to stop. Its log counts, but it is not elected.
+	// Leaving means that the replica is about to stop, or may not serve clients. Its log counts, but it is
+	// not elected.
 	Leaving bool `json:",omitempty"`
 	// Known is the membership that the store has kept.
 	Known Membership `json:",omitzero"`

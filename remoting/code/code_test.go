@@ -52,7 +52,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 	for _, own := range []Request{
 		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
-		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
+		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup, SyncGroupSettings, GetReplicaSettings,
 		GetMissed, DismissMissed,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
 		GetBacklogs, AnnounceProxy, ListProxies, ListOwnTopics,

@@ -212,6 +212,12 @@ const (
 	ForgetBrokerGroup   Request = 1932
 )
 
+// Castor's own requests between the replicas of a broker group, about its settings.
+const (
+	SyncGroupSettings  Request = 1933
+	GetReplicaSettings Request = 1934
+)
+
 // ExplainACL is Castor's own request for `mqadmin explainAcl`.
 const ExplainACL Request = 1951
 
@@ -411,6 +417,8 @@ var requestNames = map[Request]string{
 	MarkDeadLetters:                      "MARK_DEAD_LETTERS",
 	ExchangeDefinitions:                  "EXCHANGE_DEFINITIONS",
 	GetReconciliation:                    "GET_RECONCILIATION",
+	SyncGroupSettings:                    "SYNC_GROUP_SETTINGS",
+	GetReplicaSettings:                   "GET_REPLICA_SETTINGS",
 	ForgetBrokerGroup:                    "FORGET_BROKER_GROUP",
 	GetMissed:                            "GET_MISSED",
 	DismissMissed:                        "DISMISS_MISSED",

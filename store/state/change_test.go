@@ -66,6 +66,7 @@ func everyKind() []Change {
 		ExpiredPut("T", 2, 8),
 		EmptiedPut("T", 2, 9),
 		LogExpiredPut(1 << 33),
+		SettingPut("fileReservedTime", "720"),
 		Mark(),
 		CompactionStart("T"),
 		CompactionOp("T", "\x02\x00"),

@@ -214,6 +214,9 @@ func (t *Tables) Changes() []Change {
 	if offset, found := t.LogExpired(); found {
 		out = append(out, LogExpiredPut(offset))
 	}
+	for _, e := range t.settings.entries("", "") {
+		out = append(out, SettingPut(e.key.first, e.value))
+	}
 	return out
 }
 

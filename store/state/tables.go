@@ -27,6 +27,7 @@ type Tables struct {
 	expired   table[int64]
 	emptied   table[int64]
 	logExpiry table[int64]
+	settings  settingTable
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -45,6 +46,7 @@ func NewTables() *Tables {
 		KindForbiddenPut: &t.forbidden, KindDeletedBefore: &t.deleted, KindColdReadLimitPut: &t.coldReads,
 		KindQueueMappingPut: &t.mappings, KindCarriedPut: &t.carried,
 		KindExpiredPut: &t.expired, KindEmptiedPut: &t.emptied, KindLogExpiredPut: &t.logExpiry,
+		KindSettingPut: &t.settings,
 	}
 	return t
 }
@@ -240,6 +242,8 @@ func (t *Tables) set(c *Change) {
 		t.emptied.set(k, c.Offset)
 	case KindLogExpiredPut:
 		t.logExpiry.set(k, c.Offset)
+	case KindSettingPut:
+		t.settings.set(k, strings.Clone(c.Data))
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *sim) clusterSettings() (settings []workload.Setting) {
 			return int(groups.SubscriptionGroupTable[fmt.Sprint("team", slot)].RetryMaxTimes), nil
 		})
 	}
-	if s.tries(localSetting) && s.lossless {
+	if s.lossless {
 		command := func(int) string { return "updateBrokerConfig -k fileReservedTime -v" }
 		add("fileReservedTime", 1, command, func(addr string, _ int) (int, error) {
 			keys, err := s.client.admin.BrokerConfig(ctx, addr)

@@ -85,6 +85,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.GetBacklogs, code.AnnounceProxy, code.ListProxies, code.ListOwnTopics,
 	code.GetAlertConditions, code.ReportMirror, code.FindMessages, code.GetDeadLetters, code.MarkDeadLetters,
 	code.ExchangeDefinitions, code.GetReconciliation, code.ForgetBrokerGroup,
+	code.SyncGroupSettings, code.GetReplicaSettings,
 	code.GetMissed, code.DismissMissed,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 

@@ -161,7 +161,8 @@ func (c *Controlled) ReplicaID() int64 { return c.member.ID() }
 
 // CheckHealth implements Mode.
 func (c *Controlled) CheckHealth() error {
-	if err := cmp.Or(c.cfg.Store.Ill(), c.member.CheckGroup(), c.node.Diverged()); err != nil || c.node.Able() {
+	err := cmp.Or(c.cfg.Store.Ill(), c.member.CheckGroup(), c.node.Diverged(), c.cfg.Protection.Exposed())
+	if err != nil || c.node.Able() {
 		return err
 	}
 	return errUnconfirmed
@@ -233,7 +234,8 @@ func (c *Controlled) GroupID() uint64 { return c.member.GroupID() }
 // report describes this replica for an election. One that is about to stop should not win it.
 func (c *Controlled) report() election.Report {
 	r := c.node.Report()
-	r.Leaving = c.leaving.Load()
+	r.Leaving = c.leaving.Load() || c.cfg.Protection.Barred()
+	r.Sick = r.Sick || c.cfg.Protection.Exposed() != nil
 	if level := c.cfg.Store.Level(); level > format.Automatic {
 		r.Level = level
 	}

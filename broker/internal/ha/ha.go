@@ -113,6 +113,11 @@ type Config struct {
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.
 	Bootstrap func() error
 	Progress  Progress
+	// Protection says whether this replica has weaker protection than its group. See package settings.
+	Protection interface {
+		Exposed() error
+		Barred() bool
+	}
 }
 
 // New returns the mode that the configuration selects.

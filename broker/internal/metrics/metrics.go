@@ -25,6 +25,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/readiness"
 	"github.com/castor-mq/castor/broker/internal/retire"
 	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/broker/internal/settings"
 	"github.com/castor-mq/castor/broker/internal/static"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/timer"
@@ -120,6 +121,7 @@ type Sources struct {
 	// Unproven counts the callers that lacked a proof of cluster membership.
 	Unproven func() int64
 
+	Settings func() settings.Status
 	Refusals *limits.Refusals
 	// Quotas describes the quotas whose subjects contain a text.
 	Quotas func(filter string) []adminext.QuotaUse
@@ -163,6 +165,7 @@ var sections = []section{
 	retirementSection,
 	replicationSection,
 	readySection,
+	settingsSection,
 	exporterSection, // Stays last, because it counts the series that the others have dropped.
 }
 

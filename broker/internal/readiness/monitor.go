@@ -59,6 +59,8 @@ type Deps struct {
 	Dismiss func(before time.Time) int
 	// WriteDisk returns once a small write to the store's disk has succeeded or failed. It may be nil.
 	WriteDisk func()
+	// Exposed returns an error while this replica refuses clients for its weak protection. It may be nil.
+	Exposed func() error
 }
 
 // Monitor tracks the readiness of one broker. Its methods are safe for concurrent use.
@@ -183,7 +185,7 @@ func (m *Monitor) lastVerdict() error {
 // Ready returns the reason why the broker should get no clients, or nil.
 func (m *Monitor) Ready() error {
 	if m.joined.Load() {
-		return m.lastVerdict()
+		return cmp.Or(m.exposed(), m.lastVerdict())
 	}
 	return m.Trouble()
 }
@@ -193,7 +195,14 @@ func (m *Monitor) Trouble() error {
 	joinErr := m.checkJoined()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.blameDiskLocked(cmp.Or(joinErr, m.verdict))
+	return m.blameDiskLocked(cmp.Or(m.exposed(), joinErr, m.verdict))
+}
+
+func (m *Monitor) exposed() error {
+	if m.deps.Exposed == nil {
+		return nil
+	}
+	return m.deps.Exposed()
 }
 
 // Dismissed returns the number of connections that have been dismissed.

@@ -31,7 +31,7 @@ func (x *ConfigHandlers) Update(r *remoting.Request) error {
 	switch {
 	case errors.Is(err, conf.ErrDenied):
 		return code.New(code.NoPermission, "Can not update config in black list.")
-	case errors.Is(err, conf.ErrNotSaved):
+	case errors.Is(err, conf.ErrNotSaved), errors.As(err, new(*code.Error)):
 		return err
 	case err != nil:
 		return code.New(code.InvalidParameter, "%v", err)

@@ -36,6 +36,7 @@ type Handlers struct {
 	// The broker itself.
 	Replication ReplicationHandlers
 	Config      ConfigHandlers
+	Settings    SettingsHandlers
 	Status      StatusHandlers
 	Progress    ProgressHandlers
 	Store       StoreHandlers

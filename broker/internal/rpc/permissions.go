@@ -103,6 +103,7 @@ var (
 	memberOrSuper  = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
 	peerOnly       = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}
 	replicaOnly    = permission{role: (*Guard).requireReplica, peer: (*Guard).mayFindReplicationPort}
+	settingsPeer   = permission{role: (*Guard).requireReplica, peer: (*Guard).isMember}
 	controllerOnly = permission{role: (*Guard).requireServer, peer: (*Guard).isController}
 )
 
@@ -221,7 +222,8 @@ func (p *permission) subjects(r *remoting.Request) (names []string) {
 func isForUsers(c code.Request) bool {
 	switch c {
 	case code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange,
-		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover:
+		code.HandOver, code.FetchActingProgress, code.SyncGroupSettings, code.GetReplicaSettings,
+		code.FetchLogTail, code.TakeHandover:
 		return false
 	}
 	return true

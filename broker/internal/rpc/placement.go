@@ -68,7 +68,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 			r.placement = preferMaster
 		}
 		if isGuarded(c) || r.permission.role != nil {
-			table = append(table, s.Guard.protect(r, lanes[r.lane], &s.Forwarder))
+			table = append(table, s.closeIfExposed(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder)))
 			continue
 		}
 		serve := s.Forwarder.place(r.placement, r.serve)
@@ -80,7 +80,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 				return quick(r)
 			}
 		}
-		table = append(table, remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve})
+		table = append(table, s.closeIfExposed(r, remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve}))
 	}
 	return table
 }

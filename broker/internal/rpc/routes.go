@@ -202,6 +202,8 @@ func (h *Handlers) adminRoutes() []route {
 		{code.HandOver, control, local, controllerOnly, remoting.On(h.Replication.HandOver)},
 		{code.FetchActingProgress, control, local, peerOnly, h.Replication.ActingProgress},
 		{code.FetchLogTail, control, local, memberOrSuper, h.Replication.LogTail},
+		{code.SyncGroupSettings, control, local, settingsPeer, h.Settings.Sync},
+		{code.GetReplicaSettings, control, local, settingsPeer, h.Settings.Values},
 		{code.FinishUpgrade, admin, local, updateCluster, h.Replication.FinishUpgrade},
 		{code.GetBrokerHAStatus, admin, local, getReplica, h.Replication.Status},
 		{code.GetBrokerEpochCache, admin, local, getReplica, h.Replication.EpochCache},

@@ -35,6 +35,9 @@ type BrokerStatus struct {
 	// Each of these is empty, or the broker's own words for an operator.
 	NotReady, Sick, SendRefusal, LostTail, RetentionHeld string
 
+	// These say where a replica differs from the settings of its group, or are empty.
+	SettingsOfFile, SettingsUnapplied, SettingsUnlogged, WeakProtection string
+
 	Guarantee    string      // What an acknowledgement means.
 	Retirement   string      // The name of a Stage other than Serving, or empty.
 	Controllers  string      // The addresses that the broker has learned, with semicolons.
@@ -101,6 +104,9 @@ func DecodeBrokerStatus(t StatusTable) BrokerStatus {
 		NotReady: t["notReady"], Sick: t["sick"], SendRefusal: t["sendRefusal"], LostTail: t["lostTail"],
 		RetentionHeld: t["retentionHeld"], Retirement: t["retirement"], Controllers: t["controllers"],
 		ReplicaNotes: t.under("replicaNote."),
+
+		SettingsOfFile: t["settingsOfFile"], SettingsUnapplied: t["settingsUnapplied"],
+		SettingsUnlogged: t["settingsUnlogged"], WeakProtection: t["weakProtection"],
 
 		FormatLevel: t.Int("formatLevel"), MaxFormatLevel: t.Int(MaxLevelKey).V,
 		FormatLevelBlocked: t["formatLevelBlocked"], UpgradeUnfinished: t[UnfinishedKey] != "",

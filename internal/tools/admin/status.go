@@ -103,6 +103,9 @@ func (t *tool) printStatus(s *adminclient.Status) {
 			t.printNote("acknowledged means", g.Guarantee)
 		}
 		t.printNote("shares no definitions", g.DefinitionsNotShared)
+		for _, r := range g.Replicas {
+			t.printNote("overridden in the file of "+oneLine(r.Addr), r.OverriddenKeys)
+		}
 		t.printNote("cold storage", g.ColdStorage)
 		if g.FormatLevelBlocked != "" {
 			t.printf("  format level %d; newer features are refused: %s\n", g.FormatLevel, g.FormatLevelBlocked)
@@ -167,7 +170,7 @@ func (t *tool) printAlerts(s *adminclient.Status) {
 func (t *tool) printDifferences(lines []string) {
 	const maxShown = 20
 	if len(lines) > 0 {
-		t.printf("settings that differ between groups\n")
+		t.printf("settings that differ between groups or replicas\n")
 	}
 	for _, line := range lines[:min(len(lines), maxShown)] {
 		t.printf("  %s\n", oneLine(line))

@@ -26,7 +26,8 @@ type Status struct {
 	MoreAlerts map[string]int `json:"moreAlerts,omitempty"`
 	// Unchecked names the servers that answer but whose alerts are unknown, with the reasons.
 	Unchecked []Reason `json:"unchecked,omitempty"`
-	// Differences is set only with StatusOptions.CompareSettings, or from DifferingSettings.
+	// Differences has the settings that differ between the replicas of a group. Those that differ between
+	// groups are added only with StatusOptions.CompareSettings, or by DifferingSettings.
 	Differences []string `json:"differences,omitempty"`
 	// UnfinishedUpgrades names the broker groups whose master supports a higher format level.
 	UnfinishedUpgrades []string `json:"unfinishedUpgrades,omitempty"`
@@ -122,6 +123,8 @@ type ReplicaStatus struct {
 	Version          string `json:"version,omitempty"`
 	// LargestTopics is set while a disk is almost full. It has only topics that the user may see.
 	LargestTopics []TopicSize `json:"largestTopics,omitempty"`
+	// OverriddenKeys says where the settings of the group override the replica's file.
+	OverriddenKeys string `json:"overriddenKeys,omitempty"`
 	// Stale marks an id whose address another id has taken. Error is set too.
 	Stale bool `json:"stale,omitempty"`
 	// Refused marks a broker that runs, but refuses this user. Error is set too.
@@ -169,6 +172,8 @@ func (s *survey) assess() *Status {
 		for _, problem := range coldStorageProblems(byName[name]) {
 			st.Problems = append(st.Problems, reasonf("cold storage of %s: %v", name, problem))
 		}
+		st.Problems = append(st.Problems, g.protectionProblems()...)
+		st.Differences = append(st.Differences, g.differingReplicas()...)
 		if master := g.master(); master != nil && master.UpgradeUnfinished {
 			st.UnfinishedUpgrades = append(st.UnfinishedUpgrades, name)
 		}
@@ -209,6 +214,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 	}
 	for _, b := range brokers {
 		r := b.status(master, set)
+		r.OverriddenKeys = b.SettingsOfFile
 		if master != nil && b != master {
 			r.Note = cmp.Or(r.Note, master.ReplicaNotes[strconv.FormatInt(r.ID, 10)])
 		}
@@ -219,6 +225,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 	}
 	f.findInGroup(name, brokers, master, quorum)
 	slices.SortFunc(g.Replicas, func(a, b ReplicaStatus) int { return cmp.Compare(a.ID, b.ID) })
+	g.Guarantee = g.guaranteeOfAll()
 	g.SendProblem = s.sendProblem(master, set)
 	if waiting != "" {
 		g.SendProblem = reasonf("%v: %v", g.SendProblem, Reason{Text: waiting})
@@ -250,6 +257,8 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 		return reasonf("unknown, because the master refuses this user: %v", reasonOf(master.err))
 	case master.err != nil:
 		return reasonf("the master is absent: %v", reasonOf(master.err))
+	case master.WeakProtection != "":
+		return reasonf("the master has weaker protection than its group")
 	case master.SendRefusal != "":
 		return Reason{Text: master.SendRefusal}
 	case master.Retirement != "":

@@ -15,6 +15,7 @@ import (
 func (c *Client) DifferingSettings(ctx context.Context, s *Status) []string {
 	clusters, lines := map[string][]Broker{}, []string{}
 	for _, g := range s.Groups {
+		lines = append(lines, g.differingReplicas()...)
 		if r := g.master(); r != nil && g.Cluster != "" {
 			master := Broker{Cluster: g.Cluster, Name: g.Name, Addr: r.Addr}
 			clusters[g.Cluster] = append(clusters[g.Cluster], master)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"fmt"
 	"go/ast"
@@ -98,16 +99,16 @@ func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, s
 			continue
 		}
 		if k.Group != last {
-			fmt.Fprintf(out, "\n### %s\n\n"+
-				"| key | default | unit | values | change | meaning |\n|---|---|---|---|---|---|\n", k.Group)
+			fmt.Fprintf(out, "\n### %s\n\n| key | default | unit | values | change | scope | meaning |\n"+
+				"|---|---|---|---|---|---|---|\n", k.Group)
 		}
 		last, shown[k.Group] = k.Group, title
 		meaning := docs[k.Group+"."+k.Field]
 		if meaning == "" {
 			return fmt.Errorf("%s.%s has no doc comment", k.Group, k.Field)
 		}
-		fmt.Fprintf(out, "| `%s` | %s | %s | %s | %s | %s |\n", k.Name, code(k.Default), k.Unit, values(k), k.Apply,
-			cell(meaning))
+		fmt.Fprintf(out, "| `%s` | %s | %s | %s | %s | %s | %s |\n", k.Name, code(k.Default), k.Unit, values(k),
+			k.Apply, cmp.Or(k.Scope, conf.ProcessScope), cell(meaning))
 	}
 	if len(shared) > 0 {
 		fmt.Fprintf(out, "\nIt also has the broker's keys of %s.\n", strings.Join(shared, ", "))

@@ -1,0 +1,36 @@
+package metrics
+
+import "strings"
+
+var settingsSection = section{status: settingsStatus, metrics: []Metric{
+	{
+		Name: "rocketmq_go_differing_settings", Type: gauge, Labels: []string{"reason"},
+		Help: "Keys of the broker group with another value in this replica's file (file), " +
+			"in force on it (unapplied), or proposed by it (unlogged).",
+		Collect: func(s *scrape) {
+			status := s.Settings()
+			s.add(float64(len(status.File)), "file")
+			s.add(float64(len(status.Unapplied)), "unapplied")
+			s.add(float64(len(status.Unlogged)), "unlogged")
+		},
+	},
+	{
+		Name: "rocketmq_go_weak_protection", Type: gauge,
+		Help:    "Whether this replica refuses clients because its access control is weaker than its group's.",
+		Collect: func(s *scrape) { s.addBool(s.Settings().Exposed != nil) },
+	},
+}}
+
+func settingsStatus(s *Sources, t statusTable) {
+	status := s.Settings()
+	for key, lines := range map[string][]string{
+		"settingsOfFile": status.File, "settingsUnapplied": status.Unapplied, "settingsUnlogged": status.Unlogged,
+	} {
+		if len(lines) > 0 {
+			t[key] = strings.Join(lines, "; ")
+		}
+	}
+	if status.Exposed != nil {
+		t["weakProtection"] = status.Exposed.Remark
+	}
+}

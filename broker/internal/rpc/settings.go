@@ -1,0 +1,59 @@
+package rpc
+
+import (
+	"encoding/json"
+
+	"github.com/castor-mq/castor/broker/internal/settings"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// SettingsHandlers serves the requests with which the replicas of a group share its settings.
+type SettingsHandlers struct {
+	Settings *settings.Service
+	Guard    *Guard
+}
+
+// Sync serves SYNC_GROUP_SETTINGS. A proposal can set keys that UPDATE_BROKER_CONFIG refuses, so it
+// must come from a replica even while access control is off.
+func (x *SettingsHandlers) Sync(r *remoting.Request) error {
+	var p settings.Proposal
+	if err := json.Unmarshal(r.Body, &p); err != nil {
+		return code.New(code.InvalidParameter, "malformed proposal: %v", err)
+	}
+	g, from := x.Guard, peerAddr(r).Addr()
+	if len(p.Values) > 0 && !g.isMember(r) && !g.IsReplica(from) && (g.IsPeer == nil || !g.IsPeer(from)) {
+		return code.New(code.NoPermission, "only a replica that is connected to the master can propose settings")
+	}
+	answer, err := x.Settings.Accept(p)
+	if err != nil {
+		return err
+	}
+	text, _ := json.Marshal(answer) // It holds only texts and numbers.
+	return r.OK(nil, text)
+}
+
+// Values serves GET_REPLICA_SETTINGS.
+func (x *SettingsHandlers) Values(r *remoting.Request) error {
+	text, _ := json.Marshal(x.Settings.Values()) // It holds only texts.
+	return r.OK(nil, text)
+}
+
+// closeIfExposed makes a route refuse its requests while this replica has weaker protection than its
+// group. The replica still follows its master, and tells tools what is wrong.
+func (s *Server) closeIfExposed(row route, open remoting.Route) remoting.Route {
+	switch row.code {
+	case code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetAlertConditions, code.GetBrokerHAStatus,
+		code.GetBrokerEpochCache, code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.HandOver,
+		code.GetReplicaSettings:
+		return open
+	}
+	serve, peer := open.Serve, row.permission.peer
+	open.Serve = func(r *remoting.Request) error {
+		if err := s.Handlers.Settings.Settings.Exposed(); err != nil && (peer == nil || !peer(&s.Guard, r)) {
+			return err
+		}
+		return serve(r)
+	}
+	return open
+}

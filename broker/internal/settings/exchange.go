@@ -1,0 +1,173 @@
+package settings
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+const (
+	// tickInterval is the time between two attempts to reach the master, while one is needed.
+	tickInterval = 500 * time.Millisecond
+	// callTimeout lets a master answer that its commit has timed out.
+	callTimeout = journal.CommitTimeout + 200*time.Millisecond
+	// electionWait is how long an operator's request waits for a master. Tools wait for three seconds.
+	electionWait  = 2 * time.Second
+	electionPause = 50 * time.Millisecond
+)
+
+var errNoMaster = errors.New("there is none now")
+
+// Proposal is the body of SYNC_GROUP_SETTINGS. Without values it only asks for the rows.
+type Proposal struct {
+	// Group is the name of the sender's broker group. Another group may have taken its master's address.
+	Group  string            `json:"group"`
+	Values map[string]string `json:"values,omitempty"`
+}
+
+// Answer is the body of the response to SYNC_GROUP_SETTINGS.
+type Answer struct {
+	// Rows are those that the group has at the log offset Offset. That is 0 if the master cannot
+	// confirm its log, and so does not know them.
+	Rows   map[string]string `json:"rows,omitempty"`
+	Offset int64             `json:"offset,omitempty"`
+	// Unlogged names the proposed keys that are in force on the master, and not logged yet.
+	Unlogged []string `json:"unlogged,omitempty"`
+}
+
+// Run follows the rows, and proposes this replica's own changes, until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	g := lifecycle.New(ctx)
+	ask := lifecycle.NewSignal()
+	g.Go("proposals", func(ctx context.Context) error { // A silent master must not delay the rows.
+		for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, ask) {
+			s.exchange(ctx)
+		}
+		return nil
+	})
+	failed := false
+	for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, s.wake) {
+		if s.outdated() {
+			err := s.refresh()
+			if err != nil && !failed {
+				s.log.Error("the group's settings cannot be put into force", zap.Error(err))
+			}
+			failed = err != nil
+		}
+		ask.Send()
+	}
+	return g.Stop()
+}
+
+// outdated reports whether a refresh has anything to do. It forgets the urgent values of a former master.
+func (s *Service) outdated() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.urgent) > 0 && !s.deps.HA.Role().IsMaster {
+		s.urgent, s.imposed = nil, nil
+	}
+	changed := s.deps.Tables.SettingsVersion() != s.version.Load() && !s.behindLocked()
+	return changed || s.imposed == nil || s.unsaved
+}
+
+// exchange proposes what is not logged yet, and asks for the rows while the state may lack some.
+func (s *Service) exchange(ctx context.Context) {
+	if !s.shared() {
+		return
+	}
+	s.mu.Lock()
+	proposal, behind := s.proposalLocked(), s.behindLocked()
+	s.mu.Unlock()
+	var failure error
+	if len(proposal) > 0 {
+		_, failure = s.propose(ctx, proposal)
+	}
+	if !s.informed.Load() || behind {
+		// A master can refuse a replica that lacks credentials, and still send it the log.
+		if _, err := s.propose(ctx, nil); cluster.Code(err) == code.NoPermission && s.deps.CaughtUp() {
+			s.informed.Store(true)
+		}
+	} else if len(proposal) == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failure = failure
+	_ = s.refreshLocked() // Run repeats it after a failure.
+}
+
+// proposalLocked returns the changes that this replica may propose now. Only a master raises the
+// protection, because every replica without it then refuses clients, and a master would be one of them.
+func (s *Service) proposalLocked() values {
+	proposal := s.memory.Edits.with(s.urgent)
+	group := s.memory.File.without(proposal.has).with(s.memory.Rows)
+	if !s.deps.HA.Role().IsMaster && (!s.informed.Load() || len(group.lacks(group.with(proposal))) > 0) {
+		return proposal.without(isProtection)
+	}
+	return proposal
+}
+
+// submit is propose for an operator, who can wait for an election.
+func (s *Service) submit(ctx context.Context, command values) (unlogged []string, err error) {
+	for deadline := time.Now().Add(electionWait); len(command) > 0; time.Sleep(electionPause) {
+		unlogged, err = s.propose(ctx, command)
+		refusal, refused := errors.AsType[*code.Error](err)
+		if err == nil || refused && refusal.Code != code.ServiceNotAvailable || time.Now().After(deadline) {
+			break
+		}
+	}
+	if refusal, ok := errors.AsType[*code.Error](err); ok {
+		return nil, refusal
+	} else if err != nil {
+		return nil, s.unavailable(err)
+	}
+	return unlogged, nil
+}
+
+func (s *Service) unavailable(cause error) error {
+	return code.New(code.ServiceNotAvailable, "a setting of the broker group needs the master of %s: %v",
+		s.deps.Config().BrokerName, cause)
+}
+
+// propose sends values to the master, which may be this broker, and puts its answer into force.
+func (s *Service) propose(ctx context.Context, proposal values) (unlogged []string, err error) {
+	p, answer := Proposal{Group: s.deps.Config().BrokerName, Values: proposal}, Answer{}
+	switch role := s.deps.HA.Role(); {
+	case role.IsMaster:
+		answer, err = s.accept(proposal.without(isInCatalog))
+	case role.MasterAddr == "":
+		err = errNoMaster
+	default:
+		text, _ := json.Marshal(p) // It holds only texts.
+		err = s.call(ctx, role.MasterAddr, cluster.Request{Code: code.SyncGroupSettings, Body: text}, &answer)
+	}
+	if err != nil || answer.Offset == 0 {
+		return answer.Unlogged, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(answer.Unlogged) == 0 {
+		s.memory.Edits = s.memory.Edits.without(proposal.has)
+	}
+	s.memory.learn(answer.Rows, answer.Offset)
+	s.memory.Offset = answer.Offset // The state may still pass through other values on its way there.
+	s.informed.Store(true)
+	return answer.Unlogged, s.refreshLocked()
+}
+
+func (s *Service) call(ctx context.Context, addr string, req cluster.Request, answer any) error {
+	reply, err := cluster.Via(s.deps.Client, callTimeout).Call(ctx, addr, req)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(reply.Body, answer)
+}

@@ -1,0 +1,91 @@
+package settings
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"maps"
+	"path/filepath"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/vfs"
+)
+
+// memoryFile is in the root of the store. It has a line of JSON and a line with the CRC-32 of that.
+// Without it a replica proposes nothing, and takes the values of its group.
+const memoryFile = "castor.settings"
+
+// memory is what a replica keeps from one start to the next.
+type memory struct {
+	// File has the values with which the file was loaded at the last start.
+	File values `json:"file"`
+	// Written has the values that the broker itself has since written into the file. The file may have
+	// either at the next start, because a container can get a new copy of the original.
+	Written values `json:"written,omitempty"`
+	// Edits has the values that were found changed at a start, and that the group has not logged yet.
+	Edits values `json:"edits,omitempty"`
+	// Rows has the newest known rows, which the group had at the log offset Offset.
+	Rows   values `json:"rows,omitempty"`
+	Offset int64  `json:"offset,omitempty"`
+}
+
+// next returns the memory of a start with the given file.
+func (m memory) next(file values) memory {
+	edited := file.only(m.File.has).unlike(m.File).unlike(m.Written)
+	unlogged := m.Edits.without(m.Edits.unlike(file).has)
+	return memory{File: file, Edits: unlogged.with(edited), Rows: m.Rows, Offset: m.Offset}
+}
+
+// learn notes the rows of an offset.
+func (m *memory) learn(rows values, offset int64) {
+	if !maps.Equal(rows, m.Rows) {
+		m.Rows, m.Offset = rows, offset
+	}
+}
+
+func memoryPath(c *conf.Broker) string { return filepath.Join(c.StorePathRootDir, memoryFile) }
+
+func withChecksum(line []byte) []byte {
+	return fmt.Appendf(bytes.Clone(line), "\n%08x\n", crc32.ChecksumIEEE(line))
+}
+
+func (m memory) encode() []byte {
+	line, _ := json.Marshal(m) // It holds only texts and numbers.
+	return withChecksum(line)
+}
+
+func decodeMemory(text []byte) (m memory, ok bool) {
+	line, _, _ := bytes.Cut(text, []byte("\n"))
+	if !bytes.Equal(text, withChecksum(line)) || json.Unmarshal(line, &m) != nil {
+		return memory{}, false
+	}
+	return m, true
+}
+
+func readMemory(fsys vfs.FS, path string) (memory, error) {
+	text, err := fsys.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return memory{}, nil
+	}
+	m, ok := decodeMemory(text)
+	if err == nil && !ok {
+		err = fmt.Errorf("%s is damaged", path)
+	}
+	return m, err
+}
+
+// saveLocked writes the memory if it has changed. After a failure the next call tries again.
+func (s *Service) saveLocked() error {
+	text := s.memory.encode()
+	if bytes.Equal(text, s.saved) {
+		return nil
+	}
+	err := s.deps.FS.WriteFileAtomic(s.path, text)
+	if err == nil {
+		s.saved = text
+	}
+	return err
+}

@@ -1,0 +1,90 @@
+package settings
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// Status says where a replica differs from its group. Each list has one phrase for each key.
+type Status struct {
+	// File has the keys whose value in the file is overridden by the group's.
+	File []string
+	// Unapplied has the keys whose value in force is not the group's.
+	Unapplied []string
+	// Unlogged has the changes of this replica that the group does not have yet.
+	Unlogged []string
+	// Exposed is set while the replica has weaker protection than its group.
+	Exposed *code.Error
+}
+
+// Status returns the differences at the last change.
+func (s *Service) Status() Status { return *s.status.Load() }
+
+// Exposed returns an error while this replica must not serve clients, because it has weaker protection
+// than its group. It does not allocate.
+func (s *Service) Exposed() error {
+	if err := s.status.Load().Exposed; err != nil {
+		return err
+	}
+	return nil
+}
+
+// Barred reports whether this replica must not be elected for its weak protection. A restored one may be
+// if no other can, because only a master can find that all replicas of its group have been given other files.
+func (s *Service) Barred() bool { return s.Exposed() != nil && !s.restored }
+
+// reportLocked updates the status, and logs what is new. refused has the rows that this process cannot take.
+func (s *Service) reportLocked(refused values) {
+	own, wanted, rows := values(s.Values()), s.wantedLocked(), s.memory.Rows
+	var next Status
+	describe := func(here values, key, remark string) string {
+		return fmt.Sprintf("%s is %.80q here and %.80q in the group%s", key, here[key], wanted[key], remark)
+	}
+	file := s.memory.File.with(s.memory.Written)
+	for _, key := range file.only(wanted.has).unlike(wanted).without(isProtection).keys() {
+		next.File = append(next.File, describe(file, key, ""))
+	}
+	for _, key := range own.only(wanted.has).unlike(wanted).keys() {
+		switch {
+		case refused.has(key):
+			next.Unapplied = append(next.Unapplied, describe(own, key, ", which contradicts this replica's other keys"))
+		case isProtection(key):
+			next.Unapplied = append(next.Unapplied, describe(own, key, ", until this replica's file is changed"))
+		default:
+			next.Unapplied = append(next.Unapplied, describe(own, key, ", until this replica is restarted"))
+		}
+	}
+	unlogged := s.memory.Edits.with(s.urgent).unlike(rows)
+	for _, key := range unlogged.keys() {
+		line := fmt.Sprintf("%s=%.80q", key, unlogged[key])
+		if s.failure != nil {
+			line += fmt.Sprintf(" (%v)", s.failure)
+		}
+		next.Unlogged = append(next.Unlogged, line)
+	}
+	if lacking := own.lacks(own.with(wanted)); len(lacking) > 0 {
+		next.Exposed = code.New(code.ServiceNotAvailable,
+			"this replica serves no clients, because its protection is weaker than its broker group's: "+
+				"give %s the group's values in its file, and restart it", strings.Join(lacking, ", "))
+	}
+	s.logChanges(s.status.Swap(&next), &next)
+}
+
+func (s *Service) logChanges(last, next *Status) {
+	// Later differences are changes of the group, which are logged as such.
+	if len(next.File) > 0 && !s.toldOfFile && s.informed.Load() {
+		s.log.Warn("the broker group's settings override those of the file", zap.Strings("keys", next.File))
+	}
+	s.toldOfFile = s.toldOfFile || s.informed.Load() && len(s.memory.Rows) > 0
+	if len(next.Unapplied) > 0 && !slices.Equal(last.Unapplied, next.Unapplied) {
+		s.log.Warn("settings of the broker group are not in force", zap.Strings("keys", next.Unapplied))
+	}
+	if next.Exposed != nil && last.Exposed == nil {
+		s.log.Error(next.Exposed.Remark)
+	}
+}

@@ -1,0 +1,112 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/conf"
+)
+
+// maxCommandKeys is the size above which an update is taken for a whole configuration that a tool has
+// read and sends back. Its unchanged values are no commands.
+const maxCommandKeys = 64
+
+// Update serves an operator's request at any replica. The keys of the group are committed through the
+// master, and the others stay on this replica. A bad value changes nothing.
+func (s *Service) Update(text []byte) (conf.Outcome, error) {
+	given := parse(text)
+	if len(given.only(isGroupKey)) == 0 {
+		return s.deps.Write(text)
+	}
+	if err := s.deps.Check(text); err != nil {
+		return conf.Outcome{}, err
+	}
+	command, err := s.command(given)
+	if err != nil {
+		return conf.Outcome{}, err
+	}
+	if !s.shared() {
+		return s.updateAlone(text, command)
+	}
+	unlogged, err := s.submit(context.Background(), command)
+	if err != nil {
+		return conf.Outcome{}, err
+	}
+	rows := command.without(isInCatalog)
+	s.copyToFile(rows)
+	outcome, err := s.deps.Write(given.without(isGroupKey).with(command.only(isInCatalog)).properties())
+	if err != nil && len(rows) > 0 {
+		err = fmt.Errorf("the group has taken %s, but for the other keys: %w", strings.Join(rows.keys(), ", "), err)
+	}
+	outcome.AfterRestart = append(outcome.AfterRestart, rows.unlike(s.Values()).only(needsRestart).keys()...)
+	outcome.Unlogged = unlogged
+	return outcome, err
+}
+
+func parse(text []byte) values {
+	properties, _ := conf.ParseProperties(text) // The editor reports the error.
+	given := values{}
+	for _, p := range properties {
+		given[p.Key] = p.Value
+	}
+	return given
+}
+
+func needsRestart(key string) bool {
+	k, ok := conf.GroupKey(key)
+	return ok && k.Apply != conf.Hot
+}
+
+// command returns the group's keys of a checked update, with their values in the form of rows.
+func (s *Service) command(given values) (values, error) {
+	command := given.only(func(key string) bool {
+		k, _ := conf.GroupKey(key)
+		return k.Apply == conf.Hot || k.Apply == conf.Restart // The check lets the others pass only unchanged.
+	})
+	if len(given) > maxCommandKeys {
+		command = command.unlike(parse(s.deps.Read()))
+	}
+	next, err := s.deps.Config().With(command)
+	if err != nil {
+		return nil, err
+	}
+	return values(next.GroupValues()).only(command.has), nil
+}
+
+// updateAlone is Update below format level 4.
+func (s *Service) updateAlone(text []byte, command values) (conf.Outcome, error) {
+	outcome, err := s.deps.Write(text)
+	if err == nil && !outcome.NoFile && !outcome.ReadOnly {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.memory.Written = s.memory.Written.with(command.without(isInCatalog))
+	}
+	return outcome, err
+}
+
+// copyToFile writes the values that an operator has sent to this replica into its file, if it can. The
+// memory comes first, because the next start must not take them for edits, and propose them again.
+func (s *Service) copyToFile(rows values) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	path, before := s.deps.Config().BrokerConfigPath, s.memory.Written
+	changed := rows.unlike(s.memory.File.with(before))
+	if _, err := s.deps.FS.Stat(path); len(changed) == 0 || errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	s.memory.Written = before.with(changed)
+	err := s.saveLocked()
+	if err == nil {
+		err = conf.EditFile(s.deps.FS, path, changed)
+	}
+	if err != nil {
+		s.memory.Written = before
+		s.log.Info("the group keeps the change, but this replica's file does not show it", zap.Error(err))
+	}
+	_ = s.refreshLocked() // Run repeats it after a failure.
+}

@@ -1,0 +1,127 @@
+package settings
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+)
+
+// values holds the texts of keys by name. Its methods return new maps, which are never nil.
+type values map[string]string
+
+func valuesOf(c *conf.Broker) values { return values(c.GroupValues()).without(isInCatalog) }
+
+func (v values) has(key string) bool {
+	_, ok := v[key]
+	return ok
+}
+
+func (v values) keys() []string { return slices.Sorted(maps.Keys(v)) }
+
+func (v values) with(other values) values {
+	all := values{}
+	maps.Copy(all, v)
+	maps.Copy(all, other)
+	return all
+}
+
+func (v values) without(drop func(key string) bool) values {
+	rest := v.with(nil)
+	maps.DeleteFunc(rest, func(key, _ string) bool { return drop(key) })
+	return rest
+}
+
+func (v values) only(keep func(key string) bool) values {
+	return v.without(func(key string) bool { return !keep(key) })
+}
+
+// unlike returns the entries that other lacks, or has with another value.
+func (v values) unlike(other values) values {
+	return v.without(func(key string) bool { return other.has(key) && other[key] == v[key] })
+}
+
+func (v values) properties() (text []byte) {
+	for _, key := range v.keys() {
+		text = conf.AppendProperty(text, key, v[key])
+	}
+	return text
+}
+
+func isGroupKey(key string) bool {
+	_, ok := conf.GroupKey(key)
+	return ok
+}
+
+// isInCatalog reports whether the catalog of cold storage keeps a key, as it has since format level 3.
+// Such a key has no row, and an edit of a file cannot make it delete anything. See package archive.
+func isInCatalog(key string) bool {
+	return key == "coldStoreReservedTime" || key == "coldStoreDeleteAll"
+}
+
+// isRule reports whether a key is part of the acknowledgement rule. A master that lacks replicas can
+// log nothing until such a key is lowered, so it applies the key first.
+func isRule(key string) bool {
+	rule := []string{"allAckInSyncStateSet", "inSyncReplicas", "minInSyncReplicas", "minInSyncZones"}
+	return slices.Contains(rule, key)
+}
+
+// isProtection reports whether a key says how access is checked. The checks need secrets and files of
+// the process, so a row does not switch them on. It says what a replica must have to serve clients.
+func isProtection(key string) bool {
+	k, ok := conf.GroupKey(key)
+	return ok && k.Group == "Auth"
+}
+
+// lacks returns the keys by which the protection of v is weaker than that of other.
+func (v values) lacks(other values) (keys []string) {
+	if other["authLogOnly"] == "true" {
+		return nil
+	}
+	for _, check := range []string{"aclEnable", "authenticationEnabled", "authorizationEnabled"} {
+		switch {
+		case other[check] != "true":
+		case v[check] != "true":
+			keys = append(keys, check)
+		case v["authLogOnly"] == "true":
+			keys = append(keys, "authLogOnly")
+		default:
+			keys = append(keys, v.widerWhitelists(other)...)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func (v values) widerWhitelists(other values) (keys []string) {
+	entries := func(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+	for _, key := range []string{"authenticationWhitelist", "authorizationWhitelist"} {
+		allowed := entries(other[key])
+		if slices.ContainsFunc(entries(v[key]), func(e string) bool { return !slices.Contains(allowed, e) }) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// overlay returns c with the wanted values, apart from those that it cannot take: keys of a later
+// release, and values that contradict the keys of this process.
+func overlay(c *conf.Broker, wanted values) (_ *conf.Broker, accepted values) {
+	differing := wanted.unlike(c.GroupValues())
+	if len(differing) == 0 {
+		return c, wanted
+	}
+	if next, err := c.With(differing); err == nil {
+		return next, wanted
+	}
+	for range 2 { // A value may fit only after a later one is set.
+		for _, key := range differing.keys() {
+			if next, err := c.With(values{key: differing[key]}); err == nil {
+				c = next
+				delete(differing, key)
+			}
+		}
+	}
+	return c, wanted.without(differing.has)
+}
