@@ -51,7 +51,7 @@ func TestStaticTopics(t *testing.T) {
 	c.refused("updateStaticTopic -b a -t S -qn 1", "cannot decrease")
 	c.refused("updateStaticTopic -b a -t TBW102 -qn 1", "an ordinary topic")
 	c.must("updateTopic -c DefaultCluster -t S -a +message.type=NORMAL", "success")
-	c.refused("updateTopic -c DefaultCluster -t S -w 8", "static topic")
+	c.refused("updateTopic -b $A -t S -w 1", "static topic")
 	c.must("updateSubGroup -b $A -g G -r 7", "success")
 	c.must("updateTopic -b $A -t %RETRY%G -r 1 -w 1", "success")
 	c.until("the retry topic", "topicRoute -t %RETRY%G", "$A")
@@ -105,4 +105,25 @@ func TestStaticTopics(t *testing.T) {
 	imported := topics()[0]
 	check.Equal(t, "queues", len(imported.Layout.Queues), 2)
 	check.Equal(t, "type", imported.Layout.Stored["b"].Attributes["message.type"], "NORMAL")
+}
+
+// rocketmq-streams creates its state topic with these two commands.
+func TestStaticTopicTakesMorePhysicalQueues(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	servers := testcluster.Start(t, testcluster.Options{})
+	a := servers.AddBroker(testcluster.Keys{"brokerName": "a"}).Addr
+	b := servers.AddBroker(testcluster.Keys{"brokerName": "b"}).Addr
+	c := &cluster{t: t, names: servers.Names, ran: map[string]bool{}}
+	c.words = strings.NewReplacer("$A", a, "$B", b, "$LOGICAL", "__syslo__global__")
+	c.until("both groups", "clusterList", "(?s)$A.*$B")
+	c.must("updateStaticTopic -c DefaultCluster -t S -qn 4", "mapping")
+	c.must("updateTopic -c DefaultCluster -t S -r 4 -w 4", "success")
+	c.refused("updateTopic -b $A -t S -r 3 -w 8", "unreachable")
+	c.refused("updateTopic -b $A -t S -r 8 -w 3", "unreachable")
+	c.refused("updateTopic -b $A -t S -r 40000 -w 40000", "physical queues")
+	for _, queue := range "0123" { // Each group now has physical queues with all these ids.
+		servers.OK(a, code.SendMessage, testcluster.Send("S", queue-'0'), []byte{'m', byte(queue)})
+	}
+	c.must("remappingStaticTopic -b b -t S", "mapping")
+	c.must("printMsg -t S", `(?s)m0.*m1.*m2.*m3`)
 }

@@ -44,13 +44,19 @@ func (c *Catalog) UpdateStaticTopic(
 	return err
 }
 
-// keepStaticQueues refuses an ordinary update that changes the queues of a static topic.
+// keepStaticQueues refuses an ordinary update that takes physical queues from a static topic, which would hide their
+// messages. It may add some, as rocketmq-streams does. They stay empty, because sends name logical queues.
 func (c *Catalog) keepStaticQueues(update *body.TopicConfig) error {
 	old := c.Topic(update.TopicName)
-	if old == nil || c.QueueMapping(update.TopicName) == nil ||
-		update.ReadQueueNums == old.ReadQueueNums && update.WriteQueueNums == old.WriteQueueNums {
+	switch {
+	case old == nil || c.QueueMapping(update.TopicName) == nil:
 		return nil
+	case update.ReadQueueNums < old.ReadQueueNums || update.WriteQueueNums < old.WriteQueueNums:
+		return code.New(code.InvalidParameter, "%s is a static topic with %d read and %d write queues on this broker; "+
+			"with fewer, messages would become unreachable", old.TopicName, old.ReadQueueNums, old.WriteQueueNums)
+	case max(update.ReadQueueNums, update.WriteQueueNums) > rocketmq.MaxStaticQueues:
+		return code.New(code.InvalidParameter, "%s is a static topic, which has at most %d physical queues on a group",
+			old.TopicName, rocketmq.MaxStaticQueues)
 	}
-	return code.New(code.InvalidParameter, "%s is a static topic with %d read and %d write queues on this broker; "+
-		"only updateStaticTopic changes their number", old.TopicName, old.ReadQueueNums, old.WriteQueueNums)
+	return nil
 }
