@@ -46,6 +46,9 @@ const relayDrainTimeout = 3 * time.Second
 type Options struct {
 	// Log may be nil.
 	Log *zap.Logger
+	// Password, if set, returns the present password of the user as which the proxy signs. If it returns "", the
+	// configured one holds. It is called for each request.
+	Password func(user string) string
 }
 
 // Server is a proxy.
@@ -77,6 +80,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	if s.guard, err = guard.New(cfg, log); err != nil {
 		return nil, err
 	}
+	s.guard.Password = o.Password
 	if s.guard.Enabled() {
 		s.certs.RestrictProxies()
 	}

@@ -103,6 +103,7 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 		f.warnings = append(f.warnings, "the proxy cannot serve clients without namesrvAddr")
 	}
 	p.ProxyMode, p.NamesrvAddr, p.RocketMQClusterName = "LOCAL", b.NamesrvAddr, b.BrokerClusterName
+	d.signsAsFirstUser = p.InnerClientAuthenticationCredentials == "" && b.InnerClientAuthenticationCredentials == ""
 	inheritAccessControl(p, b)
 	if err := inheritTLS(p, b); err != nil {
 		return nil, nil, err
@@ -171,7 +172,7 @@ func withProxy(ctx context.Context, d *daemon, serve func(ctx context.Context, s
 	if d.proxy == nil {
 		return serve(ctx, func() {})
 	}
-	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy")})
+	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy"), Password: d.proxyPassword})
 	if err != nil {
 		return err
 	}
@@ -183,6 +184,15 @@ func withProxy(ctx context.Context, d *daemon, serve func(ctx context.Context, s
 	})
 	err = serve(brokerCtx, func() { d.log.Announce(fmt.Sprintf("%s, address %s", proxyBootLine, p.Addr())) })
 	return errors.Join(err, g.Stop())
+}
+
+// proxyPassword lets a local proxy that signs as the user of initAuthenticationUser follow that user's password, as
+// its broker does. The file has only the first one.
+func (d *daemon) proxyPassword(user string) string {
+	if b := d.broker.Load(); b != nil && d.signsAsFirstUser {
+		return b.Password(user)
+	}
+	return ""
 }
 
 // runDevProxy serves the cluster of castor dev until it stops.

@@ -11,8 +11,10 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const smallBroker = "brokerName=a brokerIP1=HOST brokerIP2=HOST mappedFileSizeCommitLog=8m messageIndexEnable=false "
@@ -231,4 +233,28 @@ func TestDevEndsQuietlyDuringItsDemonstration(t *testing.T) {
 		t.Errorf("%v:\n%s", err, c.log("dev"))
 	}
 	c.run("! ls castor-dev-*", 0, "")
+}
+
+func TestLocalProxyFollowsThePasswordOfTheFirstUser(t *testing.T) {
+	c := install(t, 191)
+	c.boot("names", "sh mqnamesrv", "")
+	const keys = smallBroker + "namesrvAddr=HOST:9876 authenticationEnabled=true authorizationEnabled=true " +
+		`initAuthenticationUser={"username":"root","password":"first"}`
+	server := c.boot("local", "sh mqbroker --enable-proxy", keys)
+	const admin = "ROCKETMQ_ACCESS_KEY=root ROCKETMQ_SECRET_KEY=%s sh mqadmin %s -b HOST:10911"
+	c.run(fmt.Sprintf(admin, "first", "updateUser -u root -p second"), 0, "success")
+	tool := testcluster.NewClient(t, nil)
+	for _, user := range []string{"before", "after"} { // The proxy knows only those that it has read from the broker.
+		c.run(fmt.Sprintf(admin, "second", "createUser -t Super -p pw -u "+user), 0, "success")
+		client, route := tool.As(user, "pw"), &header.GetRouteInfoRequest{Topic: "a"}
+		check.Succeeds(t, func() error {
+			_, err := client.Call(c.host+":8080", code.GetRouteInfoByTopic, route, nil)
+			return err
+		})
+		if user == "before" {
+			c.run("sh mqshutdown broker", 0, "OK")
+			check.NoError(t, server.Wait())
+			c.boot("again", "sh mqbroker --enable-proxy", keys)
+		}
+	}
 }

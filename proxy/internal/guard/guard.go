@@ -27,6 +27,8 @@ type Guard struct {
 	*auth.Checker
 	Watches     auth.Watches
 	ClusterName string
+	// Password is that of proxy.Options. It may be nil, and must be set before Run.
+	Password func(user string) string
 
 	own      auth.Credentials
 	lent     auth.Credentials // They sign for all clients, by enableAclRpcHookForClusterMode.
@@ -81,7 +83,11 @@ func (g *Guard) Own() auth.Credentials {
 	if admin := g.Files.Admin(); admin != nil && g.own.AccessKey == "" {
 		return admin.Credentials()
 	}
-	return cmp.Or(g.own, g.lent)
+	own := g.own
+	if g.Password != nil && g.copiesUsers() {
+		own.SecretKey = cmp.Or(g.Password(own.AccessKey), own.SecretKey)
+	}
+	return cmp.Or(own, g.lent)
 }
 
 // SignerFor returns the credentials with which an admitted request goes to a broker. They are the
