@@ -16,7 +16,7 @@ import (
 func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	adapter, config := b.server.Adapter, b.conf.Load
 	adapter.IsReplica, adapter.Quotas, adapter.Sessions = b.ha.HasReplicaAt, b.access.Quotas(), b.sessions
-	adapter.Static = b.static
+	adapter.Static, adapter.Group = b.static, b.group
 	if controlled, ok := b.ha.(*ha.Controlled); ok {
 		adapter.IsPeer = controlled.HasPeerAt
 	}
@@ -57,7 +57,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.ColdReads = rpc.ColdReadHandlers{ColdReads: b.coldReads, Config: config, UpdateConfig: b.updateConfig}
 
 	h.Clients = rpc.ClientHandlers{Adapter: adapter}
-	h.Relay = rpc.RelayHandlers{Config: config, Journal: b.journal, Meta: b.meta, Sessions: b.sessions}
+	h.Relay = rpc.RelayHandlers{Adapter: adapter, Config: config, Journal: b.journal, Meta: b.meta}
 	h.Topics = rpc.TopicHandlers{Meta: b.meta, Static: b.static, Expiry: b.expiry}
 	h.Users = rpc.UserHandlers{Access: b.access, Authenticate: b.server.Guard.Authenticate}
 	h.Groups = rpc.GroupHandlers{
@@ -78,7 +78,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Config = b.configHandlers()
 	h.Status = rpc.StatusHandlers{
 		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Conditions,
-		Processes: processes, Visible: b.server.Guard.VisibleTopics,
+		Adapter: adapter, Duplicates: duplicates, Processes: processes, Visible: b.server.Guard.VisibleTopics,
 		LargestTopics: (&inspect.Sizes{Clock: b.clk, Queues: b.store.Queues, CommitLog: b.store.Log}).Largest,
 	}
 	h.Store = rpc.StoreHandlers{
@@ -90,7 +90,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}
 	h.Progress = rpc.ProgressHandlers{
-		Inspect: b.inspector, Offsets: b.offsets, Sessions: b.sessions, Duplicates: duplicates, Addr: b.names.Addr,
+		Adapter: adapter, Inspect: b.inspector, Offsets: b.offsets, Duplicates: duplicates, Addr: b.names.Addr,
 	}
 }
 

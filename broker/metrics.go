@@ -58,6 +58,7 @@ func (b *Broker) connectMetrics() {
 		Lite:           b.lite,
 		HiddenMessages: b.expiry.Hidden,
 		DeadLetters:    b.deadLetters,
+		Group:          b.group,
 		Account:        b.account,
 		Compaction:     b.derived.compaction,
 		CompactedUse:   b.compactionLimits.Use,

@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/delay"
 	"github.com/castor-mq/castor/broker/internal/delivery"
 	"github.com/castor-mq/castor/broker/internal/expiry"
+	"github.com/castor-mq/castor/broker/internal/gather"
 	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/broker/internal/inspect"
 	"github.com/castor-mq/castor/broker/internal/journal"
@@ -63,6 +64,7 @@ type services struct {
 	ha        ha.Mode
 	readiness *readiness.Monitor
 	names     *registrar.Registrar
+	group     *gather.Group
 
 	offsets    *offset.Service
 	broadcasts *offset.Broadcasts
@@ -212,6 +214,9 @@ func (b *Broker) createClusterServices() (err error) {
 		Role: b.registeredRole, HAAddr: b.ha.HAAddr, BoundPort: int(b.storeHost.Port()),
 		QueueMapping: b.meta.QueueMapping,
 	})
+	b.group = &gather.Group{
+		Config: b.conf.Load, Transport: b.client, Log: b.log, Addr: b.names.Addr, Replicated: b.ha.Replicated,
+	}
 	b.ha.OnChange(b.names.RoleChanged)
 	b.meta.Subscribe(meta.Listener{TopicsChanged: b.names.TopicsChanged})
 	return nil

@@ -33,7 +33,7 @@ func refusePull(r *Request) bool {
 // addressesProcess reports whether a request concerns one broker process rather than its group.
 func addressesProcess(c code.Request) bool {
 	switch c {
-	case code.UpdateBrokerConfig, code.GetBrokerConfig, code.GetBrokerRuntimeInfo, code.ViewBrokerStatsData,
+	case code.UpdateBrokerConfig, code.GetBrokerConfig, code.GetBrokerRuntimeInfo,
 		code.CleanExpiredConsumeQueue, code.DeleteExpiredCommitLog, code.TriggerDeleteFiles, code.GetColdDataFlowCtrInfo,
 		code.SetCommitLogReadMode, code.CheckRocksDBCQWriteProgress, code.ExportRocksDBConfigToJSON,
 		code.ExchangeBrokerHAInfo, code.GetBrokerHAStatus, code.GetBrokerEpochCache, code.ResetMasterFlushOffset,

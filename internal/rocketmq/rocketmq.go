@@ -20,6 +20,11 @@ const (
 	ConsumerField = HopField + "Consumer"
 	// PollSliceField limits how long the master holds one part of a forwarded poll.
 	PollSliceField = "castorPollSlice"
+	// ReplicaField asks for the rates or clients of one replica, rather than those of its group. It holds
+	// BROKER_NAME@ADDRESS, which any other replica refuses, or AnyReplica.
+	ReplicaField = "castorReplica"
+	// AnyReplica is the ReplicaField for whichever replica receives the request.
+	AnyReplica = "any"
 )
 
 // Permission bits of topics and brokers (Java: PermName).

@@ -124,7 +124,8 @@ func (s *Service) progress(group string, topics []string, storeTime storeTimeFun
 }
 
 // AllProgress returns the progress of every group, topic by topic.
-func (s *Service) AllProgress(orderedOnly bool) *body.ConsumeStatsList {
+// otherTPS returns the rate at which a group reads a topic from the other replicas.
+func (s *Service) AllProgress(orderedOnly bool, otherTPS func(group, topic string) float64) *body.ConsumeStatsList {
 	list, storeTime := &body.ConsumeStatsList{}, s.storeTimes()
 	for _, g := range s.Tables.Groups() {
 		perTopic := []body.ConsumeStats{}
@@ -133,6 +134,7 @@ func (s *Service) AllProgress(orderedOnly bool) *body.ConsumeStatsList {
 				continue
 			}
 			p := s.progress(g.GroupName, []string{name}, storeTime)
+			p.ConsumeTps += otherTPS(g.GroupName, name)
 			perTopic = append(perTopic, *p)
 			for _, row := range p.OffsetTable {
 				list.TotalDiff += row.BrokerOffset - row.ConsumerOffset

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,13 +75,20 @@ var compatMetrics = []Metric{
 func isPlainTopic(topic string) bool      { return !isGroupTopic(topic) }
 func isDeadLetterTopic(topic string) bool { return strings.HasPrefix(topic, message.DLQPrefix) }
 
-func minuteRate(d body.BrokerStatsData) float64 { return d.StatsMinute.Tps }
-func minuteSum(d body.BrokerStatsData) float64  { return float64(d.StatsMinute.Sum) }
+func minuteRate(item body.BrokerStatsItem) float64 { return item.Tps }
+func minuteSum(item body.BrokerStatsItem) float64  { return float64(item.Sum) }
+
+// minute returns a statistic of all replicas over the last minute, and reports whether it exists.
+func (s *scrape) minute(statistic, key string) (body.BrokerStatsItem, bool) {
+	own, here := s.Stats.Item(statistic, key, s.Config().BrokerClusterName)
+	others, elsewhere := s.compat.elsewhere[statistic][key]
+	return stats.Add(own.StatsMinute, others), here || elsewhere
+}
 
 func brokerRate(statistic string) func(*scrape) {
 	return func(s *scrape) {
 		c := s.Config()
-		item, _ := s.Stats.Item(statistic, c.BrokerClusterName, c.BrokerClusterName)
+		item, _ := s.minute(statistic, c.BrokerClusterName)
 		s.add(minuteRate(item), c.BrokerClusterName, s.exporter.brokerAddr, c.BrokerName)
 	}
 }
@@ -98,7 +106,7 @@ func topicRate(statistic string) func(*scrape) {
 	return func(s *scrape) {
 		c := s.Config()
 		for _, t := range s.compat.topics {
-			if item, ok := s.Stats.Item(statistic, t.TopicName, ""); ok && isPlainTopic(t.TopicName) {
+			if item, ok := s.minute(statistic, t.TopicName); ok && isPlainTopic(t.TopicName) {
 				s.add(minuteRate(item), c.BrokerClusterName, c.BrokerName, t.TopicName)
 			}
 		}
@@ -131,19 +139,22 @@ func (s *scrape) sumEndOffsets(t *body.TopicConfig) (sum int64) {
 
 func collectProducerCounts(s *scrape) {
 	c := s.Config()
-	for _, group := range s.Sessions.ProducerGroups() {
-		s.add(float64(len(s.Sessions.Producers(group))), c.BrokerClusterName, c.BrokerName, group)
+	for group, members := range s.compat.producers {
+		s.add(float64(len(members)), c.BrokerClusterName, c.BrokerName, group)
 	}
 }
 
-func groupStatistic(statistic string, value func(body.BrokerStatsData) float64) func(*scrape) {
+func groupStatistic(statistic string, value func(body.BrokerStatsItem) float64) func(*scrape) {
 	return func(s *scrape) {
-		c := s.Config()
-		s.Stats.EachGroup(func(g stats.Consumption) {
-			if item, ok := s.Stats.Item(statistic, g.Topic+"@"+g.Group, ""); ok && isPlainTopic(g.Topic) {
-				s.add(value(item), c.BrokerClusterName, c.BrokerName, g.Topic, g.Group)
+		c, keys := s.Config(), slices.Collect(maps.Keys(s.compat.elsewhere[statistic]))
+		s.Stats.EachGroup(func(g stats.Consumption) { keys = append(keys, g.Topic+"@"+g.Group) })
+		slices.Sort(keys)
+		for _, key := range slices.Compact(keys) {
+			topic, group, _ := strings.Cut(key, "@")
+			if item, ok := s.minute(statistic, key); ok && isPlainTopic(topic) {
+				s.add(value(item), c.BrokerClusterName, c.BrokerName, topic, group)
 			}
-		})
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -9,7 +10,9 @@ import (
 type compatView struct {
 	topics    []*body.TopicConfig
 	progress  []groupProgress
-	consumers map[string][]session.Member // By group. Empty for an offline group with offsets.
+	consumers map[string][]session.Member    // By group. Empty for an offline group with offsets.
+	producers map[string][]body.ProducerInfo // By group, on all replicas.
+	elsewhere stats.Minutes                  // The rates of the other replicas.
 	status    map[string]string
 	reports   []*clientReport
 }
@@ -23,6 +26,8 @@ type groupProgress struct {
 
 func newCompatView(s *Sources, clients *clientReports) *compatView {
 	v := &compatView{topics: s.Tables.Topics(), status: s.Status(), consumers: map[string][]session.Member{}}
+	v.producers, _ = s.Group.AllProducers(s.Sessions)
+	v.elsewhere = s.Group.OtherMinutes(stats.Everything)
 	var last *groupProgress
 	for o := range s.Tables.Offsets() { // Sorted by group and topic.
 		topic := s.Meta.Topic(o.Topic)

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/compact"
 	"github.com/castor-mq/castor/broker/internal/deadletter"
 	"github.com/castor-mq/castor/broker/internal/dedup"
+	"github.com/castor-mq/castor/broker/internal/gather"
 	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind"
@@ -63,6 +64,7 @@ type Store interface {
 
 // Sources holds the services that the reports read.
 type Sources struct {
+	Group     *gather.Group
 	Store     Store
 	CommitLog *commitlog.Log
 	Tables    *state.Tables

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/gather"
 	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/broker/internal/static"
@@ -32,6 +33,7 @@ type Adapter struct {
 	Quotas   *quota.Table
 	Refusals *limits.Refusals
 	Static   *static.Service // It may be nil.
+	Group    *gather.Group
 	delayed  delayedReplies
 	// Throttled counts the bytes of the requests that wait for a quota, and ForwardedPolls the long polls
 	// that this replica is forwarding.

@@ -58,18 +58,22 @@ func (x *ClientHandlers) ConsumerIDs(r *remoting.Request, h *header.GetConsumerL
 
 // Consumers serves GET_CONSUMER_CONNECTION_LIST.
 func (x *ClientHandlers) Consumers(r *remoting.Request, h *header.GetConsumerConnectionListRequest) error {
-	settings := x.Sessions.Group(h.ConsumerGroup).Settings()
-	if settings == nil {
-		return code.New(code.ConsumerNotOnline, "the consumer group[%s] not online", h.ConsumerGroup)
+	var list *body.ConsumerConnection
+	if settings := x.Sessions.Group(h.ConsumerGroup).Settings(); settings != nil {
+		table := make(map[string]body.SubscriptionData, len(settings.Subscriptions))
+		for topic, s := range settings.Subscriptions {
+			table[topic] = *s.Data
+		}
+		list = &body.ConsumerConnection{
+			ConnectionSet: describeMembers(x.Sessions.Consumers(h.ConsumerGroup)), SubscriptionTable: table,
+			ConsumeFromWhere: settings.From, ConsumeType: settings.ConsumeType, MessageModel: settings.Model,
+		}
 	}
-	table := make(map[string]body.SubscriptionData, len(settings.Subscriptions))
-	for topic, s := range settings.Subscriptions {
-		table[topic] = *s.Data
+	list, missing := x.othersFor(r).Consumers(h.ConsumerGroup, list)
+	if list == nil {
+		return notFound(code.ConsumerNotOnline, "the consumer group["+h.ConsumerGroup+"] not online", missing)
 	}
-	return replyJSON(r, &body.ConsumerConnection{
-		ConnectionSet: describeMembers(x.Sessions.Consumers(h.ConsumerGroup)), SubscriptionTable: table,
-		ConsumeFromWhere: settings.From, ConsumeType: settings.ConsumeType, MessageModel: settings.Model,
-	})
+	return replyGathered(r, list, missing)
 }
 
 // Subscription serves QUERY_SUBSCRIPTION_BY_CONSUMER.
@@ -77,31 +81,27 @@ func (x *ClientHandlers) Subscription(r *remoting.Request, h *header.QuerySubscr
 	response := body.QuerySubscriptionResponseBody{Group: h.Group, Topic: h.Topic}
 	if s := x.Sessions.Group(h.Group).Subscription(h.Topic); s != nil {
 		response.SubscriptionData = s.Data
+	} else if all, _ := x.othersFor(r).Consumers(h.Group, nil); all != nil {
+		if data, ok := all.SubscriptionTable[h.Topic]; ok {
+			response.SubscriptionData = &data
+		}
 	}
 	return replyJSON(r, &response)
 }
 
 // Producers serves GET_PRODUCER_CONNECTION_LIST.
 func (x *ClientHandlers) Producers(r *remoting.Request, h *header.GetProducerConnectionListRequest) error {
-	members := x.Sessions.Producers(h.ProducerGroup)
-	if len(members) == 0 {
-		return code.New(code.SystemError, "the producer group[%s] not exist", h.ProducerGroup)
+	list, missing := x.othersFor(r).Producers(h.ProducerGroup, describeMembers(x.Sessions.Producers(h.ProducerGroup)))
+	if len(list) == 0 {
+		return notFound(code.SystemError, "the producer group["+h.ProducerGroup+"] not exist", missing)
 	}
-	return replyJSON(r, &body.ProducerConnection{ConnectionSet: describeMembers(members)})
+	return replyGathered(r, &body.ProducerConnection{ConnectionSet: list}, missing)
 }
 
 // AllProducers serves GET_ALL_PRODUCER_INFO.
 func (x *ClientHandlers) AllProducers(r *remoting.Request) error {
-	table := map[string][]body.ProducerInfo{}
-	for _, group := range x.Sessions.ProducerGroups() {
-		for _, m := range x.Sessions.Producers(group) {
-			table[group] = append(table[group], body.ProducerInfo{
-				ClientID: m.ClientID, RemoteIP: "/" + m.Session.RemoteAddr(), LastUpdateTimestamp: m.LastSeenMs,
-				Language: m.Language.String(), Version: int32(m.Version),
-			})
-		}
-	}
-	return replyJSON(r, &body.ProducerTableInfo{Data: table})
+	table, missing := x.othersFor(r).AllProducers(x.Sessions)
+	return replyGathered(r, &body.ProducerTableInfo{Data: table}, missing)
 }
 
 func describeMembers(members []session.Member) []body.Connection {

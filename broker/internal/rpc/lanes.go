@@ -16,6 +16,8 @@ type Lanes struct {
 	Archive *remoting.Lane
 	// Control serves users, quotas and the servers of the cluster. Tenants cannot fill it.
 	Control *remoting.Lane
+	// Gather serves the requests that wait for the other replicas.
+	Gather *remoting.Lane
 	// Deletion serves deletions by list, which are slow on purpose, one list at a time.
 	Deletion *remoting.Lane
 	// Filter serves the reads whose filters need much of a processor.
@@ -29,6 +31,7 @@ func newLanes(c *conf.Broker) Lanes {
 	computing := (runtime.GOMAXPROCS(0) + 1) / 2
 	l := Lanes{
 		Control:  remoting.NewLane("control", 8, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
+		Gather:   remoting.NewLane("gather", 32, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
 		Deletion: remoting.NewLane("deletion", 1, maxWaitingLists, 0),
 		Filter:   remoting.NewLane("filter", computing, int(c.PullThreadPoolQueueCapacity), 0),
 		Deferred: remoting.NewLane("deferred", computing, int(c.PullThreadPoolQueueCapacity), 0),
@@ -59,12 +62,13 @@ func (l Lanes) Configure(c *conf.Broker) {
 	}
 	l.Filter.SetMaxWait(limit(c.WaitTimeMillsInPullQueue))
 	l.Admin.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
+	l.Gather.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
 	l.Control.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
 }
 
 // Run starts the workers in g.
 func (l Lanes) Run(g *lifecycle.Group) {
-	all := []*remoting.Lane{l.Pull, l.Query, l.Admin, l.Archive, l.Control, l.Filter, l.Deferred, l.Deletion}
+	all := []*remoting.Lane{l.Pull, l.Query, l.Admin, l.Archive, l.Control, l.Filter, l.Deferred, l.Deletion, l.Gather}
 	for _, lane := range all {
 		if lane != nil {
 			lane.Run(g)

@@ -52,6 +52,14 @@ const (
 	masterOnly
 	// masterPoll is masterOnly for requests that may wait for a message.
 	masterPoll
+	// wholeGroup requests concern rates or clients, which each replica knows only of itself. The one that receives
+	// such a request asks the others.
+	wholeGroup
+	// wholeGroupOnce is wholeGroup for figures that tools add up over the broker names of a route. With the standby
+	// route they go to the master, which detects the duplicate.
+	wholeGroupOnce
+	// wholeGroupOnMaster is wholeGroup for a request that is otherwise preferMaster.
+	wholeGroupOnMaster
 )
 
 // routes builds the router's table.
@@ -63,6 +71,12 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 	for _, r := range slices.Concat(s.Handlers.clientRoutes(), s.Handlers.adminRoutes()) {
 		if r.placement == preferMasterOnce && !c.StandbyRoute {
 			r.placement = preferMaster
+		}
+		if (r.placement == wholeGroup || r.placement == wholeGroupOnce) && r.permission.stored == nil {
+			r.permission.peer = (*Guard).isAskedByMember // Brokers with a cluster secret may have no user to sign as.
+		}
+		if r.placement == wholeGroupOnce && c.StandbyRoute {
+			r.placement = wholeGroupOnMaster
 		}
 		if c.SyncFromLastFile && r.placement == localUnlessJoining { // The local queues begin later.
 			r.placement = preferMaster
@@ -119,6 +133,10 @@ func (f *Forwarder) place(p placement, serve ServeFunc) ServeFunc {
 			time.Sleep(DuplicatePause)
 			return forward(r)
 		})
+	case wholeGroup, wholeGroupOnce:
+		return f.gathering(serve)
+	case wholeGroupOnMaster:
+		return f.gatheringOnMaster(serve)
 	case masterPoll:
 		return f.MasterPoll(serve)
 	case masterUnlessAway:

@@ -6,7 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/inspect"
 	"github.com/castor-mq/castor/broker/internal/offset"
-	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -15,9 +15,9 @@ import (
 
 // ProgressHandlers serves the tools' requests about the progress of consumer groups.
 type ProgressHandlers struct {
+	*Adapter
 	Inspect    *inspect.Service
 	Offsets    *offset.Service
-	Sessions   *session.Registry
 	Duplicates *DuplicateFilter
 	// Addr returns the broker's advertised address.
 	Addr func() string
@@ -33,16 +33,24 @@ func (x *ProgressHandlers) Group(r *remoting.Request, h *header.GetConsumeStatsR
 	default:
 		topics = x.Inspect.ActiveTopics(h.ConsumerGroup, h.Topic)
 	}
-	stats := x.Inspect.Progress(h.ConsumerGroup, topics)
-	if r.Language == code.Java {
-		x.Inspect.AdaptForJava(stats)
+	var elsewhere stats.Minutes
+	if len(topics) > 0 {
+		elsewhere = x.othersFor(r).OtherMinutes(h.ConsumerGroup)
 	}
-	return replyJSON(r, stats)
+	progress := x.Inspect.Progress(h.ConsumerGroup, topics)
+	for _, topic := range topics {
+		progress.ConsumeTps += elsewhere.GetTPS(h.ConsumerGroup, topic)
+	}
+	if r.Language == code.Java {
+		x.Inspect.AdaptForJava(progress)
+	}
+	return replyJSON(r, progress)
 }
 
 // AllGroups serves GET_BROKER_CONSUME_STATS.
 func (x *ProgressHandlers) AllGroups(r *remoting.Request, h *header.GetConsumeStatsInBroker) error {
-	list := sumQueuesIfAsked(r, x.Inspect.AllProgress(h.IsOrder))
+	elsewhere := x.othersFor(r).OtherMinutes(stats.Everything)
+	list := sumQueuesIfAsked(r, x.Inspect.AllProgress(h.IsOrder, elsewhere.GetTPS))
 	list.BrokerAddr = x.Addr()
 	return replyJSON(r, list)
 }

@@ -23,14 +23,17 @@ const relayTimeout = 10 * time.Second
 
 // RelayHandlers relays the requests of administrative tools to consumers.
 type RelayHandlers struct {
-	Config   func() *conf.Broker
-	Journal  *journal.Journal
-	Meta     *meta.Catalog
-	Sessions *session.Registry
+	*Adapter
+	Config  func() *conf.Broker
+	Journal *journal.Journal
+	Meta    *meta.Catalog
 }
 
 // RunningInfo serves GET_CONSUMER_RUNNING_INFO.
 func (x *RelayHandlers) RunningInfo(r *remoting.Request, h *header.GetConsumerRunningInfoRequest) error {
+	if host := x.hostOf(r, h.ConsumerGroup, h.ClientID); host != "" {
+		return x.passOn(r, host, h)
+	}
 	m, err := x.findConsumer(h.ConsumerGroup, h.ClientID)
 	if err != nil {
 		return err
@@ -41,6 +44,9 @@ func (x *RelayHandlers) RunningInfo(r *remoting.Request, h *header.GetConsumerRu
 
 // ConsumeDirectly serves CONSUME_MESSAGE_DIRECTLY, which has a client consume one stored message.
 func (x *RelayHandlers) ConsumeDirectly(r *remoting.Request, h *header.ConsumeMessageDirectlyResultRequest) error {
+	if host := x.hostOf(r, h.ConsumerGroup, h.ClientID); host != "" {
+		return x.passOn(r, host, h)
+	}
 	m, err := x.findConsumer(h.ConsumerGroup, h.ClientID)
 	if err != nil {
 		return err
@@ -69,6 +75,9 @@ func (x *RelayHandlers) ConsumeDirectly(r *remoting.Request, h *header.ConsumeMe
 
 // ConsumerStatus serves INVOKE_BROKER_TO_GET_CONSUMER_STATUS.
 func (x *RelayHandlers) ConsumerStatus(r *remoting.Request, h *header.GetConsumerStatusRequest) error {
+	if host := x.hostOf(r, h.Group, h.ClientAddr); host != "" {
+		return x.passOn(r, host, h)
+	}
 	ticket := r.Park()
 	return x.Sessions.CollectOffsets(h.Group, h.Topic, h.ClientAddr, func(offsets session.ClientOffsets) {
 		encoded := fastjson.Marshal(&body.GetConsumerStatusBody{ConsumerTable: offsets})

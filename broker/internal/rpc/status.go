@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/alerts"
+	"github.com/castor-mq/castor/broker/internal/gather"
 	"github.com/castor-mq/castor/broker/internal/inspect"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
@@ -16,8 +17,10 @@ import (
 
 // StatusHandlers serves the broker's runtime figures.
 type StatusHandlers struct {
-	Config func() *conf.Broker
-	Stats  *stats.Recorder
+	*Adapter
+	Duplicates *DuplicateFilter
+	Config     func() *conf.Broker
+	Stats      *stats.Recorder
 	// Status returns the table that mqadmin brokerStatus prints.
 	Status func() map[string]string
 	// Conditions returns the cases of the shipped alert rules on this broker.
@@ -54,9 +57,20 @@ func (x *StatusHandlers) Runtime(r *remoting.Request) error {
 
 // StatsItem serves VIEW_BROKER_STATS_DATA.
 func (x *StatusHandlers) StatsItem(r *remoting.Request, h *header.ViewBrokerStatsDataRequest) error {
-	item, ok := x.Stats.Item(h.StatsName, h.StatsKey, x.Config().BrokerClusterName)
-	if !ok {
-		return code.New(code.SystemError, "The stats <%s> <%s> not exist", h.StatsName, h.StatsKey)
+	cluster := x.Config().BrokerClusterName
+	if h.StatsName == gather.MinutesName && isForReplica(r) {
+		return replyJSON(r, x.Stats.Minutes(h.StatsKey, cluster))
 	}
-	return replyJSON(r, &item)
+	var sum *body.BrokerStatsData
+	var missing gather.Missing
+	if isForReplica(r) || !x.Duplicates.IsDuplicate(r, h.StatsName, h.StatsKey) {
+		if item, ok := x.Stats.Item(h.StatsName, h.StatsKey, cluster); ok {
+			sum = &item
+		}
+		sum, missing = x.othersFor(r).Statistic(h, sum)
+	}
+	if sum == nil {
+		return notFound(code.SystemError, "The stats <"+h.StatsName+"> <"+h.StatsKey+"> not exist", missing)
+	}
+	return replyGathered(r, sum, missing)
 }

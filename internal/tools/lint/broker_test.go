@@ -19,7 +19,7 @@ var brokerRows = [][]string{
 	{"coldread", "compact", "deadletter", "expiry", "lmq", "offset", "orderlock", "readiness", "session"},
 	{"assignment", "brokertest", "dedup", "delay", "relocate", "static", "timer", "txn"},
 	{"lite", "pop", "produce", "pull"},
-	{"acting", "inspect", "locate", "retire"},
+	{"acting", "gather", "inspect", "locate", "retire"},
 	{"backlog", "metrics"},
 	{"rpc"},
 }

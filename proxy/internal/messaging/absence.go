@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -96,8 +97,10 @@ func (s *session) returnIfGone(held []*renewal, lastSeen time.Time) {
 // isListed reports whether any proxy has registered the caller with a broker. It does not ask for the list of
 // consumer ids, which depends on who asks.
 func (s *Service) isListed(c *call, broker, group string) (bool, error) {
+	h := &header.GetConsumerConnectionListRequest{ConsumerGroup: group}
+	own := rocketmq.WithFields(h, rocketmq.ReplicaField, rocketmq.AnyReplica) // A former master may still list it.
 	reply, err := s.Cluster.Shared.Do(c.ctx, broker, upstream.Request{
-		Code: code.GetConsumerConnectionList, Header: &header.GetConsumerConnectionListRequest{ConsumerGroup: group},
+		Code: code.GetConsumerConnectionList, Header: own,
 	})
 	if upstream.HasCode(err, code.ConsumerNotOnline) {
 		return false, nil
