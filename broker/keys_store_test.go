@@ -70,7 +70,7 @@ func TestKeysOfFlushAndScrub(t *testing.T) {
 	})
 }
 
-// restartWithBlockable returns a lock that blocks the syncs of the commit log while it is held.
+// restartWithBlockable returns a lock that blocks an operation on the commit log while it is held.
 func (b *testBroker) restartWithBlockable(blockable vfs.Op) *sync.Mutex {
 	var blocked sync.Mutex
 	b.disk = vfs.Faulty(vfs.Unsynced{}, func(op vfs.Op, path string, _, _ int64) error {
@@ -95,7 +95,7 @@ func TestKeysOfReplicaTimeouts(t *testing.T) {
 	g.replica.stop()
 	m.until("the replica has left", inSync(1))
 	m.client.send("T", 0, "x")
-	blocked := g.replica.restartWithBlockable(vfs.OpWrite)
+	blocked := g.replica.restartWithBlockable(vfs.OpWriteAt)
 	m.until("the replica is back", inSync(2))
 	m.setKeys("slaveTimeout=1", "flushDiskType=ASYNC_FLUSH")
 	blocked.Lock()
