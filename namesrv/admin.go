@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
@@ -130,7 +131,9 @@ func (s *Server) listTopics(r *remoting.Request, enabled bool, list func(*RouteT
 	s.mu.Lock()
 	topics := list(s.table)
 	s.mu.Unlock()
-	return r.OK(nil, fastjson.Marshal(&body.TopicList{TopicList: topics}))
+	return paging.Reply(r, nil, topics, paging.Name, func(page []string) any {
+		return &body.TopicList{TopicList: page}
+	})
 }
 
 func (l *listener) systemTopics(r *remoting.Request) error {

@@ -131,9 +131,18 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerReq
 		s.metrics.registrations.WithLabelValues("refused").Inc()
 		return err
 	}
-	r.Conn.Data.Store(registrar{}) // before the table knows the connection, so that its end is not missed
+	sent := registrarOf(r.Conn) // before the table knows the connection, so that its end is not missed
 	if _, renewal := r.Ext(routeext.Renewal); renewal && s.view.world.Load().brokers[reg.Name] == nil {
 		s.warmup.begin()
+	}
+	if whole, err := sent.assemble(r, reg); err != nil {
+		s.metrics.registrations.WithLabelValues("refused").Inc()
+		return err
+	} else if !whole {
+		s.mu.Lock()
+		s.table.Heartbeat(reg.Cluster, reg.Name, reg.Addr, s.clock.Now()) // The broker sends none meanwhile.
+		s.mu.Unlock()
+		return r.OK(rocketmq.WithFields(nil, routeext.Staged, "true"), nil)
 	}
 	var out Registered
 	s.change(func(t *RouteTable) (fx Effects) {

@@ -214,9 +214,6 @@ func (s *Server) scan(ctx context.Context) error {
 	return nil
 }
 
-// registrar marks connections over which a broker has registered.
-type registrar struct{}
-
 // disconnected runs on the reader of a connection, so it only takes a note.
 func (s *Server) disconnected(c *remoting.Conn) {
 	if c.Data.Load() == nil {

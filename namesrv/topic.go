@@ -114,6 +114,9 @@ func (t *RouteTable) DeleteTopic(topic, cluster string) (fx Effects) {
 	for _, q := range old.Queues {
 		if cluster == "" || t.groups[q.BrokerName].cluster == cluster {
 			t.dropQueue(topic, q.BrokerName, &fx)
+			for _, m := range t.groups[q.BrokerName].members {
+				m.version.Timestamp = 0 // A broker that still has the topic learns that it must register again.
+			}
 		}
 	}
 	return fx

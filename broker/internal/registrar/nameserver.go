@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
-	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -29,6 +28,7 @@ type nameServer struct {
 	// accepted is the role that the name server knows. While it is nil, the next heartbeat is
 	// followed by a registration of all topics.
 	accepted atomic.Pointer[Role]
+	begun    atomic.Int64 // The number of registrations of all topics that have begun.
 
 	// mu is held from reading topics until the name server has answered. Otherwise an older table
 	// could overtake a newer one and remove its topics. Stopping the registrar ends the request.
@@ -37,6 +37,10 @@ type nameServer struct {
 	extended   bool   // The name server reads the fields of package routeext.
 	standby    standbyRegistration
 	mismatch   mismatch // As last logged.
+
+	topics      int              // The number of topics in the last registration of all.
+	sentVersion body.DataVersion // That of the last registration that succeeded.
+	renewed     basis            // That of the last periodic registration.
 }
 
 func newNameServer(r *Registrar, addr string) *nameServer {
@@ -60,7 +64,7 @@ func (s *nameServer) run() {
 		case <-s.wake:
 		}
 		if s.due.Swap(false) {
-			s.registerAll()
+			s.renew()
 		} else {
 			s.heartbeat()
 		}
@@ -93,13 +97,19 @@ func (s *nameServer) heartbeat() {
 	}
 }
 
+// registerAll sends nothing if another call has read the topics since this one began. So a series of
+// deletions does not send a large table once for each.
 func (s *nameServer) registerAll() {
+	before := s.begun.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.registerAllLocked()
+	if s.begun.Load() == before {
+		s.registerAllLocked()
+	}
 }
 
 func (s *nameServer) registerAllLocked() {
+	s.begun.Add(1)
 	role := s.r.opts.Role()
 	if !role.Known || s.r.ctx.Err() != nil {
 		return
@@ -119,7 +129,7 @@ func (s *nameServer) registerAllLocked() {
 		// Java's name server would close the connection when the former address expires.
 		s.unregisterName(req.BrokerName, s.brokerAddr, role.ID)
 	}
-	s.brokerAddr = req.BrokerAddr
+	s.brokerAddr, s.topics = req.BrokerAddr, len(req.topics)
 	_, s.extended = reply.Ext(routeext.Supported)
 	listenerNames, _ := reply.Ext(routeext.ListenerNames)
 	s.warnOfNamesLocked(compareNames(req, listenerNames))
@@ -156,17 +166,6 @@ func (s *nameServer) registerTopics(names []string) {
 		s.log.Warn("changed topics could not be registered; they follow the next heartbeat",
 			zap.Strings("topics", names), zap.Error(err))
 	}
-}
-
-func (s *nameServer) sendLocked(req *request) (*remoting.Reply, error) {
-	ctx, cancel := context.WithTimeout(s.r.ctx, millis(s.r.opts.Config().RegisterBrokerTimeoutMills))
-	defer cancel()
-	req.renewal = s.brokerAddr != ""
-	reply, err := s.r.opts.Client.Call(ctx, s.addr, code.RegisterBroker, req, req.body())
-	if err != nil {
-		return nil, err
-	}
-	return reply, reply.Err()
 }
 
 func (s *nameServer) unregister() {

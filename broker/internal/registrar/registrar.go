@@ -5,7 +5,8 @@
 // has a goroutine of its own, so one that hangs does not delay the heartbeats to the others.
 //
 // registrar.go schedules the work, nameserver.go talks to one name server, request.go builds the
-// requests, standby.go holds the optional standby route, and address.go the advertised address.
+// requests, and pages.go sends large tables. standby.go holds the optional standby route, and
+// address.go the advertised address.
 package registrar
 
 import (
@@ -70,9 +71,11 @@ type Options struct {
 	HAAddr func() string
 	// BoundPort is the client port, which is advertised while listenPort is 0.
 	BoundPort int
-	Client    *remoting.Client
-	Clock     clock.Clock
-	Log       *zap.Logger
+	// PageTopics limits the topics of one request. Zero means paging.MaxRows.
+	PageTopics int
+	Client     *remoting.Client
+	Clock      clock.Clock
+	Log        *zap.Logger
 }
 
 // Registrar registers one broker. It is safe for concurrent use.

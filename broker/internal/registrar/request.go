@@ -20,6 +20,8 @@ type request struct {
 
 	namedAddrs, namedGroupAddrs string
 
+	page, pages int // Both are 0 unless the table takes several requests.
+
 	topics   map[string]body.TopicConfig
 	mappings map[string]body.TopicQueueMappingInfo
 	version  body.DataVersion
@@ -91,8 +93,13 @@ func mappingInfo(detail *body.TopicQueueMappingDetail) body.TopicQueueMappingInf
 // AppendFields implements header.Appender.
 func (q *request) AppendFields(w *header.Writer) {
 	q.RegisterBrokerRequest.AppendFields(w)
+	full := routeext.FullTable
+	if q.pages > 0 {
+		full = routeext.FullPages
+		w.String(routeext.Page, strconv.Itoa(q.page)+"/"+strconv.Itoa(q.pages))
+	}
 	if q.complete {
-		w.Bool(routeext.FullTable, true)
+		w.Bool(full, true)
 	}
 	if q.renewal {
 		w.Bool(routeext.Renewal, true)

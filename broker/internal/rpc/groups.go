@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -76,7 +75,7 @@ func (x *GroupHandlers) List(r *remoting.Request, h *header.GetAllSubscriptionGr
 			delete(table.SubscriptionGroupTable, g.GroupName)
 		}
 	}
-	return r.OK(&header.GetAllSubscriptionGroupResponse{TotalGroupNum: int32(len(all))}, fastjson.Marshal(table))
+	return replyGroups(r, &header.GetAllSubscriptionGroupResponse{TotalGroupNum: int32(len(all))}, table)
 }
 
 // Forbidden serves UPDATE_AND_GET_GROUP_FORBIDDEN. Without the readable field it is only a query.
@@ -107,5 +106,5 @@ func (x *GroupHandlers) SetRequestMode(r *remoting.Request) error {
 
 // RequestModes serves GET_ALL_MESSAGE_REQUEST_MODE.
 func (x *GroupHandlers) RequestModes(r *remoting.Request) error {
-	return replyJSON(r, x.Tables.RequestModeTable())
+	return replyRequestModes(r, x.Tables.RequestModeTable())
 }

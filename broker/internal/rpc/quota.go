@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/quota"
+	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
@@ -143,5 +144,5 @@ func (x *QuotaHandlers) Update(r *remoting.Request) error {
 
 // List serves LIST_QUOTAS.
 func (x *QuotaHandlers) List(r *remoting.Request) error {
-	return replyJSON(r, x.Report(string(r.Body)))
+	return paging.ReplyList(r, x.Report(string(r.Body)), func(u adminext.QuotaUse) string { return u.Subject })
 }

@@ -86,7 +86,7 @@ func (x *StoreHandlers) QueueUnits(r *remoting.Request, h *header.QueryConsumeQu
 
 // ConsumerOffsets serves GET_ALL_CONSUMER_OFFSET.
 func (x *StoreHandlers) ConsumerOffsets(r *remoting.Request) error {
-	return replyJSON(r, x.Tables.OffsetTable())
+	return replyOffsets(r, x.Tables.OffsetTable())
 }
 
 // DelayOffsets serves GET_ALL_DELAY_OFFSET.

@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/expiry"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/static"
+	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -97,15 +98,19 @@ func (x *TopicHandlers) List(r *remoting.Request, h *header.GetAllTopicConfigReq
 	table.DataVersion = x.Meta.TopicsVersion()
 	all := x.Meta.Topics()
 	from, to := page(len(all), h.TopicSeq, h.MaxTopicNum, h.DataVersion, table.DataVersion)
-	table.TopicConfigTable = make(map[string]body.TopicConfig, to-from)
-	table.TopicQueueMappingDetailMap = map[string]body.TopicQueueMappingDetail{}
-	for _, t := range all[from:to] {
-		table.TopicConfigTable[t.TopicName] = *t
-		if m := x.Meta.QueueMapping(t.TopicName); m != nil {
-			table.TopicQueueMappingDetailMap[t.TopicName], table.MappingDataVersion = *m, table.DataVersion
+	name := func(t *body.TopicConfig) string { return t.TopicName }
+	total := &header.GetAllTopicConfigResponse{TotalTopicNum: int32(len(all))}
+	return paging.Reply(r, total, all[from:to], name, func(topics []*body.TopicConfig) any {
+		table.TopicConfigTable = make(map[string]body.TopicConfig, len(topics))
+		table.TopicQueueMappingDetailMap = map[string]body.TopicQueueMappingDetail{}
+		for _, t := range topics {
+			table.TopicConfigTable[t.TopicName] = *t
+			if m := x.Meta.QueueMapping(t.TopicName); m != nil {
+				table.TopicQueueMappingDetailMap[t.TopicName], table.MappingDataVersion = *m, table.DataVersion
+			}
 		}
-	}
-	return r.OK(&header.GetAllTopicConfigResponse{TotalTopicNum: int32(len(all))}, fastjson.Marshal(&table))
+		return &table
+	})
 }
 
 // ListSystem serves GET_SYSTEM_TOPIC_LIST_FROM_BROKER.

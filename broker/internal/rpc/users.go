@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -92,7 +93,7 @@ func (x *UserHandlers) List(r *remoting.Request, h *header.ListUsersRequest) err
 			list = append(list, describeUser(&caller, u))
 		}
 	}
-	return replyJSON(r, list)
+	return paging.ReplyList(r, list, func(u *body.UserInfo) string { return u.Username })
 }
 
 // describeUser reveals the password to a super user, because proxies and copyUser need it.
@@ -153,7 +154,7 @@ func (x *UserHandlers) ListACLs(r *remoting.Request, h *header.ListAclsRequest) 
 			list = append(list, acl)
 		}
 	}
-	return replyJSON(r, list)
+	return paging.ReplyList(r, list, func(acl *body.AclInfo) string { return acl.Subject })
 }
 
 func describeRules(u *auth.User, resourceFilter string) *body.AclInfo {

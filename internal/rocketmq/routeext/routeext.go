@@ -8,6 +8,11 @@ import "github.com/castor-mq/castor/internal/rocketmq"
 const (
 	// FullTable marks a complete topic table: topics that it omits have been deleted.
 	FullTable = "fullTable"
+	// Page marks one of several requests that carry a table together, as in "2/5". The name server
+	// applies them with the last one. One that does not know the field applies each at once.
+	Page = "page"
+	// FullPages takes the place of FullTable in pages, which a name server must not take for whole tables.
+	FullPages = "fullPages"
 	// Renewal marks a broker that has registered at this address before. A name server that does
 	// not know the broker has therefore restarted.
 	Renewal = "renewal"
@@ -21,6 +26,9 @@ const (
 	// Standby marks the replica that should serve the standby name.
 	Standby = "standby"
 )
+
+// Staged is an ext field of the response to a page that the name server keeps until the last one comes.
+const Staged = "staged"
 
 // Supported is an ext field of the response to a request with ReplicaID or GroupAddress. It tells
 // the broker that the name server reads all of these extensions.

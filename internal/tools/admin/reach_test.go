@@ -58,7 +58,8 @@ func (o outage) answers() responses {
 		ClusterAddrTable: map[string][]string{"C": {"a"}}, BrokerAddrTable: map[string]body.BrokerData{"a": a},
 	}
 	if o.replicas != nil {
-		info.ClusterAddrTable["C"], info.BrokerAddrTable["b"] = []string{"a", "b"}, body.BrokerData{BrokerAddrs: o.replicas}
+		info.ClusterAddrTable["C"] = []string{"a", "b"}
+		info.BrokerAddrTable["b"] = body.BrokerData{BrokerAddrs: o.replicas}
 	}
 	var health routeext.Health
 	if o.departed {
@@ -81,7 +82,8 @@ func (o outage) answers() responses {
 			ReplicasInfoTable: map[string]body.ReplicasInfo{"a": {}, "b": {}},
 		}
 	}
-	answers[code.GetReconciliation], answers[code.GetTopicConfig], answers[code.EmptyTopic] = o.report, noTopic, []byte("0")
+	answers[code.GetReconciliation], answers[code.GetTopicConfig] = o.report, noTopic
+	answers[code.EmptyTopic] = []byte("0")
 	return answers
 }
 

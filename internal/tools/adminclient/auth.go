@@ -41,7 +41,7 @@ func (c *Client) User(ctx context.Context, addr, name string) (*body.UserInfo, e
 // Users lists the users whose names contain filter. A super user receives the passwords in clear.
 func (c *Client) Users(ctx context.Context, addr, filter string) ([]body.UserInfo, error) {
 	req := request{Code: code.AuthListUser, Header: &header.ListUsersRequest{Filter: filter}}
-	return decodeValue[[]body.UserInfo](c.Call(ctx, addr, req))
+	return readList[body.UserInfo](ctx, c, addr, req)
 }
 
 // CreateACL adds rules. They replace the subject's rules for the same resources.
@@ -70,7 +70,7 @@ func (c *Client) ACL(ctx context.Context, addr, subject string) (*body.AclInfo, 
 // ACLs lists the rules whose subjects and resources contain the filters.
 func (c *Client) ACLs(ctx context.Context, addr, subjectFilter, resourceFilter string) ([]body.AclInfo, error) {
 	h := &header.ListAclsRequest{SubjectFilter: subjectFilter, ResourceFilter: resourceFilter}
-	return decodeValue[[]body.AclInfo](c.Call(ctx, addr, request{Code: code.AuthListACL, Header: h}))
+	return readList[body.AclInfo](ctx, c, addr, request{Code: code.AuthListACL, Header: h})
 }
 
 // ExplainACL asks a Castor broker how it would decide a request.

@@ -29,10 +29,12 @@ type (
 type Client struct {
 	*cluster.Client
 	Clock clock.Clock
+	// PageRows limits the rows in one page of a table. Zero means as many as the server sends.
+	PageRows int
 }
 
 // New returns a client with the real clock. It opens no connection.
-func New(cfg Config) *Client { return &Client{cluster.New(cfg), clock.Real{}} }
+func New(cfg Config) *Client { return &Client{Client: cluster.New(cfg), Clock: clock.Real{}} }
 
 // ForEachNameServer calls f with the address of every name server, as ForEach does.
 func (c *Client) ForEachNameServer(f func(addr string) error) error {

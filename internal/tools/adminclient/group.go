@@ -17,7 +17,7 @@ import (
 // Groups returns the configuration of all consumer groups on a broker.
 func (c *Client) Groups(ctx context.Context, addr string) (*body.SubscriptionGroupWrapper, error) {
 	req := request{Code: code.GetAllSubscriptionGroupConfig}
-	return cluster.Body[body.SubscriptionGroupWrapper](c.Call(ctx, addr, req))
+	return groupPages.read(c, c.pageCall(ctx, addr, req))
 }
 
 // UserGroups is Groups without the groups of servers and tools.

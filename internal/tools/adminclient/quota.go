@@ -15,5 +15,5 @@ func (c *Client) UpdateQuotas(ctx context.Context, addr string, list ...adminext
 
 // Quotas lists the quotas whose subjects contain filter, with their use on one broker.
 func (c *Client) Quotas(ctx context.Context, addr, filter string) ([]adminext.QuotaUse, error) {
-	return decodeValue[[]adminext.QuotaUse](c.Call(ctx, addr, request{Code: code.ListQuotas, Body: []byte(filter)}))
+	return readList[adminext.QuotaUse](ctx, c, addr, request{Code: code.ListQuotas, Body: []byte(filter)})
 }

@@ -154,16 +154,13 @@ func (c *Client) readGroups(ctx context.Context, s *Settings) error {
 
 func (c *Client) readModes(ctx context.Context, s *Settings) error {
 	req := request{Code: code.GetAllMessageRequestMode}
-	all, err := cluster.Body[body.MessageRequestModeSerializeWrapper](c.Call(ctx, s.Addr, req))
-	if err != nil {
-		return err
-	}
-	for topic, groups := range all.MessageRequestModeMap {
-		for group, mode := range groups {
-			s.Values[Key{KindMode, group, topic}] = mode
+	return readPages(c, c.pageCall(ctx, s.Addr, req), func(page *body.MessageRequestModeSerializeWrapper) {
+		for topic, groups := range page.MessageRequestModeMap {
+			for group, mode := range groups {
+				s.Values[Key{KindMode, group, topic}] = mode
+			}
 		}
-	}
-	return nil
+	})
 }
 
 func (c *Client) readUsers(ctx context.Context, s *Settings) error {
@@ -209,14 +206,15 @@ type Subscription struct{ Group, Topic string }
 // CommittedOffsets returns all offsets of a broker by queue id.
 func (c *Client) CommittedOffsets(ctx context.Context, addr string) (map[Subscription]map[int32]int64, error) {
 	req := request{Code: code.GetAllConsumerOffset, Timeout: statsTimeout}
-	all, err := cluster.Body[body.ConsumerOffsetSerializeWrapper](c.Call(ctx, addr, req))
+	offsets := map[Subscription]map[int32]int64{}
+	err := readPages(c, c.pageCall(ctx, addr, req), func(page *body.ConsumerOffsetSerializeWrapper) {
+		for key, queues := range page.OffsetTable {
+			topic, group, _ := strings.Cut(key, "@")
+			offsets[Subscription{group, topic}] = queues
+		}
+	})
 	if err != nil {
 		return nil, err
-	}
-	offsets := map[Subscription]map[int32]int64{}
-	for key, queues := range all.OffsetTable {
-		topic, group, _ := strings.Cut(key, "@")
-		offsets[Subscription{group, topic}] = queues
 	}
 	return offsets, nil
 }

@@ -19,7 +19,7 @@ func TestStatusOfDefinitions(t *testing.T) {
 		report        adminext.Reconciliation
 		problem, note string
 	}{
-		{report: adminext.Reconciliation{Conflicts: []string{"topic T"}}, problem: "a has not applied a definition: topic T"},
+		{report: adminext.Reconciliation{Conflicts: []string{"T"}}, problem: "a has not applied a definition: T"},
 		{report: adminext.Reconciliation{Off: "no secret"}, note: "no secret"},
 		{report: peer("up"), problem: "a cannot share definitions with up: refused"},
 		{report: peer("unknown"), problem: "unknown belongs to the cluster, but no name server knows it"},

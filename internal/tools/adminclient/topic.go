@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -29,11 +30,15 @@ func IsSystemTopic(name string, brokers []Broker) bool {
 
 // Topics returns the sorted names of all topics.
 func (c *Client) Topics(ctx context.Context) ([]string, error) {
-	list, err := cluster.Body[body.TopicList](c.Lookup(ctx, request{Code: code.GetAllTopicListFromNameserver}))
+	var names []string
+	err := readPages(c, func(h header.Appender) (*remoting.Reply, error) {
+		return c.Lookup(ctx, request{Code: code.GetAllTopicListFromNameserver, Header: h})
+	}, func(page *body.TopicList) { names = append(names, page.TopicList...) })
 	if err != nil {
 		return nil, err
 	}
-	return slices.Sorted(slices.Values(list.TopicList)), nil
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 // TopicConfig returns the configuration of a topic on a broker.
@@ -48,7 +53,7 @@ func (c *Client) UserTopics(
 	ctx context.Context, addr string, groupTopics bool,
 ) (*body.TopicConfigAndMappingSerializeWrapper, error) {
 	req := request{Code: code.GetAllTopicConfig, Timeout: statsTimeout}
-	all, err := cluster.Body[body.TopicConfigAndMappingSerializeWrapper](c.Call(ctx, addr, req))
+	all, err := topicPages.read(c, c.pageCall(ctx, addr, req))
 	if err != nil {
 		return nil, err
 	}

@@ -12,10 +12,13 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -140,11 +143,13 @@ func (g *Guard) reload(ctx context.Context, cluster *upstream.Cluster) error {
 
 func fetch(ctx context.Context, cluster *upstream.Cluster, broker string) (l listing, _ error) {
 	for i, rc := range []code.Request{code.AuthListUser, code.AuthListACL} {
-		reply, err := cluster.Shared.Do(ctx, broker, upstream.Request{Code: rc})
+		list, err := paging.ReadList(nil, 0, func(h header.Appender) (*remoting.Reply, error) {
+			return cluster.Shared.Do(ctx, broker, upstream.Request{Code: rc, Header: h})
+		})
 		if err != nil {
 			return listing{}, err
 		}
-		l[i] = string(reply.Body)
+		l[i] = string(list)
 	}
 	return l, nil
 }
