@@ -2,16 +2,15 @@ package adminclient
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -64,13 +63,12 @@ type numbered[T any] struct {
 	add    func(all, page *T)
 }
 
-// read reads the table by keys. If the broker is of an earlier release and cannot fit it into one
-// frame, it reads the numbered pages.
+// read reads the table by keys. After SYSTEM_ERROR, which is the answer of an earlier release to a
+// table that exceeds a frame, it reads the numbered pages.
 func (n numbered[T]) read(c *Client, call paging.Call) (*T, error) {
 	all := new(T)
 	err := readPages(c, call, func(page *T) { n.add(all, page) })
-	if refusal, ok := errors.AsType[*ResponseError](err); ok &&
-		strings.Contains(refusal.Remark, remoting.ErrTooLarge.Error()) {
+	if Code(err) == code.SystemError {
 		return n.readNumbered(call)
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -19,7 +20,7 @@ func TestNumberedPagesOfAnEarlierRelease(t *testing.T) {
 	all, err := topicPages.read(&Client{}, func(h header.Appender) (*remoting.Reply, error) {
 		asked, ok := h.(*header.GetAllTopicConfigRequest)
 		if !ok {
-			return nil, &ResponseError{Remark: "the reply is larger than a frame may be: 17202962 bytes"}
+			return nil, &ResponseError{Code: code.SystemError, Remark: "the reply is larger than a frame may be"}
 		}
 		var page body.TopicConfigAndMappingSerializeWrapper
 		page.DataVersion, page.TopicConfigTable = version, map[string]body.TopicConfig{}
