@@ -25,7 +25,7 @@ func actingPair(c *cluster) (master, slave *node) {
 		keys{"inSyncReplicas": "2", "messageDelayLevel": "1h", "timerStopDequeue": "true"})
 	// This raises the format level.
 	master.call(code.PopMessage, &header.PopMessageRequest{ConsumerGroup: "%LMQ%", Topic: "%LMQ%", MaxMsgNums: 1}, nil)
-	slave = c.broker("a", "SLAVE", 1, keys{"messageDelayLevel": "1s"})
+	slave = c.broker("a", "SLAVE", 1, keys{"messageDelayLevel": "2s", "timerStopDequeue": "true"})
 	master.awaitStatus("acknowledged", oneSlaveInSync)
 	master.create()
 	master.send(code.Success, "plain")
@@ -36,6 +36,8 @@ func actingPair(c *cluster) (master, slave *node) {
 	check.NoError(c.T, sent.Decode(&half))
 	master.kill()
 	master.Conf["timerStopDequeue"] = "false"
+	slave.kill() // Only an edit of its file gives a replica other values than its group's.
+	slave.start(keys{"messageDelayLevel": "1s", "timerStopDequeue": "false"})
 
 	slave.awaitStatus("brokerActive", "true")
 	_, offset, err := message.ParseID(half.MsgID)

@@ -136,7 +136,8 @@ def failover(case: Case) -> None:
     case.check_flow_control(master)
 
     shutil.rmtree(old.store)
-    old.start(fileReservedTime=72)  # It keeps every segment that it copies.
+    case.admin("updateBrokerConfig", "-b", master.address, "-k", "fileReservedTime", "-v", 72)
+    old.start()  # It keeps every segment that it copies.
     group.await_in_sync(group.brokers)
     number = group.id_of(old)
     case.admin("electMaster", "-a", group.controllers[0].address, *CLUSTER, "-bn", BROKER_NAME, "-b", number)
