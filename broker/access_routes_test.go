@@ -108,9 +108,11 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 	// Every user may send these, and gets only what its rules allow.
 	open := []code.Request{
 		code.GetBrokerRuntimeInfo, code.GetAllSubscriptionGroupConfig, code.FindMessages, code.GetDeadLetters,
-		code.GetBacklogs, code.ListOwnTopics, code.GetMissed, code.DismissMissed,
+		code.GetBacklogs, code.ListOwnTopics, code.GetMissed, code.DismissMissed, code.GetReconciliation,
 	}
-	for _, rc := range rpc.Codes() {
+	// No signature admits this request. See TestOnlyMembersReconcile.
+	codes := slices.DeleteFunc(rpc.Codes(), func(rc code.Request) bool { return rc == code.ExchangeDefinitions })
+	for _, rc := range codes {
 		b.client.refused(rc, h, text, code.NoPermission, "username cannot be null.")
 		b.client.refused(rc, nil, nil, code.NoPermission, "username cannot be null.")
 		forger.refused(rc, h, text, code.NoPermission, "check signature failed.")
@@ -118,8 +120,8 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 			other.refused(rc, h, text, code.NoPermission, "")
 		}
 	}
-	if got := b.access.Audit.Unauthorized.Load(); got != int64(len(rpc.Codes())-len(open)) {
-		t.Errorf("authorization refused %d of %d requests", got, len(rpc.Codes()))
+	if got := b.access.Audit.Unauthorized.Load(); got != int64(len(codes)-len(open)) {
+		t.Errorf("authorization refused %d of %d requests", got, len(codes))
 	}
 	beyondTenant := regexp.MustCompile("Cluster:DefaultCluster|super user|REPLY_TOPIC|CID_RMQ_SYS_MIRROR")
 	for _, rc := range rpc.Codes() {

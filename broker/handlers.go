@@ -65,6 +65,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 		Meta:   b.meta, Visible: b.server.Guard.VisibleGroups,
 	}
 	h.Deletions = rpc.DeletionHandlers{Meta: b.meta, Config: config, Clock: b.clk}
+	h.Definitions = rpc.DefinitionHandlers{Reconciler: b.reconciler, Guard: &b.server.Guard}
 	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement}
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
 	processes := alerts.NewProcesses(b.clk)

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/acting"
 	"github.com/castor-mq/castor/broker/internal/compact"
 	"github.com/castor-mq/castor/broker/internal/dedup"
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/delay"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/lite"
@@ -56,6 +57,7 @@ type derivedState struct {
 	pop          *pop.State
 	retirement   *retire.State
 	users        *access.State
+	definitions  *definition.Table
 	lmqs         *lmq.Table
 	lmqAppender  *lmq.Appender // It is nil until the store is open.
 	compaction   *compact.State
@@ -66,7 +68,7 @@ func newDerivedState(c *conf.Broker) *derivedState {
 		timers: timer.NewState(int64(c.MappedFileSizeCommitLog)), transactions: txn.NewTable(),
 		dedup: dedup.NewWindow(), pop: pop.NewState(), users: access.NewState(), retirement: retire.NewState(),
 		lmqs:       lmq.NewTable(filepath.Join(c.StorePathRootDir, lmq.FileName)),
-		compaction: compact.NewState(),
+		compaction: compact.NewState(), definitions: definition.NewTable(),
 	}
 	// The order matters twice. A static topic chooses a record's queue before LMQs number it. Timers
 	// are exported before POP leases, so that Java also schedules the timer records of those.

@@ -183,13 +183,13 @@ func (s kindSample) run(t *testing.T, row int) {
 	}
 
 	// The group takes its offsets and leases along, but no message.
-	check.NoError(t, b.meta.DeleteGroup("G", true))
+	check.NoError(t, b.meta.DeleteGroup("G", true, meta.ThisGroup))
 	for _, p := range b.progress("G", topic) {
 		check.Equal(t, "progress of a deleted group", p.Started || p.Leased > 0, false)
 	}
 	check.Equal(t, "the pin after that", b.ask(row, topic).pins, s.want.pins && s.want.inFlight == 0)
 
-	check.NoError(t, b.meta.DeleteTopic(topic))
+	check.NoError(t, b.meta.DeleteTopic(topic, meta.ThisGroup))
 	b.skip(2 * time.Hour) // A delay level drops its message when that is due.
 	if !s.outlivesTopic {
 		s.want = kindAnswers{}

@@ -60,6 +60,7 @@ func (b *Broker) connectMetrics() {
 		DeadLetters:    b.deadLetters,
 		Group:          b.group,
 		Account:        b.account,
+		Reconciler:     b.reconciler,
 		Compaction:     b.derived.compaction,
 		CompactedUse:   b.compactionLimits.Use,
 		Retirement:     b.derived.retirement,

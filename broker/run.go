@@ -113,6 +113,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	}
 	g.Go("page cache samples", b.coldReads.Run)
 	g.Go("access control", b.access.Run)
+	g.Go("definitions", b.reconciler.Run)
 	g.Go("sessions", b.sessions.Run)
 	g.Go("broadcast offsets", func(ctx context.Context) error {
 		for range lifecycle.Ticks(ctx, b.clk, broadcastSweepInterval, nil) {

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/compact"
 	"github.com/castor-mq/castor/broker/internal/deadletter"
 	"github.com/castor-mq/castor/broker/internal/dedup"
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/delay"
 	"github.com/castor-mq/castor/broker/internal/delivery"
 	"github.com/castor-mq/castor/broker/internal/expiry"
@@ -35,6 +36,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/pull"
 	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/broker/internal/readiness"
+	"github.com/castor-mq/castor/broker/internal/reconcile"
 	"github.com/castor-mq/castor/broker/internal/registrar"
 	"github.com/castor-mq/castor/broker/internal/relocate"
 	"github.com/castor-mq/castor/broker/internal/retire"
@@ -60,6 +62,9 @@ type services struct {
 	sessions *session.Registry
 	access   *access.Service
 	refusals *limits.Refusals
+
+	definitions *definition.Book
+	reconciler  *reconcile.Service
 
 	ha        ha.Mode
 	readiness *readiness.Monitor
@@ -110,7 +115,7 @@ func (b *Broker) createServices() error {
 	if err := b.createClusterServices(); err != nil {
 		return err
 	}
-	b.access.Connect(b.journal, b.ha.RequireLevel)
+	b.access.Connect(b.journal, b.definitions, b.ha.RequireLevel)
 	b.createConsumerServices()
 	b.createKinds()
 	b.expiry = &expiry.Service{
@@ -160,14 +165,19 @@ func (b *Broker) createServices() error {
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
 		Quotas: b.access.Quotas(),
 	}
-	return nil
+	return b.createReconciler()
 }
 
 func (b *Broker) createFoundation() {
 	b.journal = journal.New(b.store, b.clk, func() netip.AddrPort { return b.storeHost })
 	b.stats = stats.New(b.clk)
 	b.refusals = b.server.Adapter.Refusals
+	b.definitions = &definition.Book{
+		Table: b.derived.definitions, Self: b.conf.Load().BrokerName, Clock: b.clk,
+		Level: b.store.Level, Forked: b.store.Forked,
+	}
 	b.meta = meta.New(meta.Deps{
+		Book: b.definitions, Waiting: b.waitingTopics,
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
 		AdmitReserve:    func(hours int64) error { return b.expiry.Admit(hours) },

@@ -26,7 +26,10 @@ func (d *derivedState) storeConfig(c *conf.Broker) (store.Config, error) {
 	if len(dirs) == 0 { // The configuration was not loaded, so its paths are not completed.
 		dirs = []string{c.StorePathCommitLog}
 	}
-	projections := []projection.Projection{projection.InMemory("users", d.users)}
+	// A user's password is applied before its version can be read.
+	projections := []projection.Projection{
+		projection.InMemory("users", d.users), projection.InMemory("definitions", d.definitions),
+	}
 	var converters []store.JavaConverter
 	for _, k := range d.kinds {
 		if k.projection != nil {

@@ -38,7 +38,8 @@ func addressesProcess(c code.Request) bool {
 		code.SetCommitLogReadMode, code.CheckRocksDBCQWriteProgress, code.ExportRocksDBConfigToJSON,
 		code.ExchangeBrokerHAInfo, code.GetBrokerHAStatus, code.GetBrokerEpochCache, code.ResetMasterFlushOffset,
 		code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange, code.HandOver, code.GetRetirement,
-		code.LeaveCluster, code.GetDiagnostics, code.GetAlertConditions, code.ReportMirror, code.AnnounceProxy:
+		code.LeaveCluster, code.GetDiagnostics, code.GetAlertConditions, code.ReportMirror, code.AnnounceProxy,
+		code.ExchangeDefinitions:
 		return true
 	}
 	return false

@@ -160,6 +160,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has replaced a bad object, or damaged records were given up. See its log."
 
+      - alert: CastorDefinitionsUnchecked
+        expr: rocketmq_go_definitions_unchecked == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} may have missed changes of users and topics. See mqadmin status."
+
+      - alert: CastorDefinitionConflict
+        expr: rocketmq_go_definition_conflicts > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not applied {{ $value }} definitions. See mqadmin status."
+
       - alert: CastorColdRetentionDiffers
         expr: rocketmq_go_cold_store_settings_conflict == 1
         for: 15m

@@ -52,6 +52,9 @@ func (s Scope) pattern() string {
 	return s.resource.String()
 }
 
+// String returns the policy type and the pattern, separated by a space.
+func (s Scope) String() string { return s.policyType() + " " + s.pattern() }
+
 // Rule allows or denies actions on the resources of a scope.
 type Rule struct {
 	scope   Scope

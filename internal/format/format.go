@@ -25,7 +25,8 @@ const (
 	Level2 Level = 2
 	// Level3 covers the election rule of package election, and the ids of groups and stores.
 	Level3 Level = 3
-	// Level4 covers the seals of records, the logged offset of expiry, and marks with their digests.
+	// Level4 covers the seals of records, the logged offset of expiry, marks with their digests, and the
+	// definitions that broker groups share.
 	Level4 Level = 4
 	// Current is the highest level that this binary supports.
 	Current = Level4

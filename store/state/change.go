@@ -187,8 +187,12 @@ func (t *Tables) applyPopOffset(c *Change, timeMs int64) {
 }
 
 // UserOp carries an encoded change of a user or its rules. The tables ignore it; a projection
-// applies it. It does not share a record with other kinds.
+// applies it. Its record begins with a UserOp or a DefinitionOp.
 func UserOp(data string) Change { return Change{Kind: KindUserOp, Data: data} }
+
+// DefinitionOp carries versions of what broker groups share. The tables ignore it; a projection applies
+// it. Its record begins with a DefinitionOp. It needs format level 4.
+func DefinitionOp(data string) Change { return Change{Kind: KindDefinitionOp, Data: data} }
 
 // StartsWith reports whether the first change of a record body has the kind, without decoding it.
 func StartsWith(record []byte, k Kind) bool {

@@ -67,6 +67,7 @@ func everyKind() []Change {
 		EmptiedPut("T", 2, 9),
 		LogExpiredPut(1 << 33),
 		Mark(),
+		DefinitionOp("entries"),
 		CompactionStart("T"),
 		CompactionOp("T", "\x02\x00"),
 		UserOp(`{"op":"delete","username":"u"}`),

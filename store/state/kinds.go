@@ -38,8 +38,9 @@ const (
 	KindLiteOp           Kind = 33
 	KindLogExpiredPut    Kind = 34
 	KindMark             Kind = 35
+	KindDefinitionOp     Kind = 36
 
-	kindEnd Kind = 36
+	kindEnd Kind = 37
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -116,6 +117,7 @@ var kinds = [kindEnd]kind{
 	KindCompactionOp:     {"CompactionOp", []field{fieldTopic, fieldData}, nil, 0},
 	KindLogExpiredPut:    {"LogExpiredPut", []field{fieldOffset}, []field{}, 0},
 	KindMark:             {"Mark", nil, nil, 0},
+	KindDefinitionOp:     {"DefinitionOp", []field{fieldData}, nil, 0},
 }
 
 var topicQueueKey = []field{fieldTopic, fieldQueueID}

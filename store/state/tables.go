@@ -153,7 +153,8 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 			}
 			t.removeNotes("", c.Group, timeMs)
 		}
-	case KindUserOp, KindColdOp, KindPopOp, KindCompactionStart, KindCompactionOp, KindLiteOp, KindMark:
+	case KindUserOp, KindColdOp, KindPopOp, KindCompactionStart, KindCompactionOp, KindLiteOp, KindMark,
+		KindDefinitionOp:
 	case KindPopOffset:
 		t.applyPopOffset(c, timeMs)
 	case KindLogExpiredPut:

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -57,10 +56,7 @@ func (s *sim) clusterSettings() (settings []workload.Setting) {
 		settings = append(settings, workload.Setting{
 			Name: name, Slots: slots, Pause: 2 * time.Second,
 			Write: func(_ *workload.Workload, _ string, slot, version int) error {
-				out, err := s.client.mqadmin("%s %d -c %s", command(slot), base+version, clusterName)
-				if err == nil && !s.tries(absentGroup) && strings.Count(out, "success") < 1+min(1, len(s.neighbours)) {
-					return errors.New("a broker group was passed over")
-				}
+				_, err := s.client.mqadmin("%s %d -c %s", command(slot), base+version, clusterName)
 				if err != nil { // The command may have changed some groups, so this is no refusal.
 					return errors.New(err.Error())
 				}

@@ -15,12 +15,10 @@ type knownFault string
 const (
 	// A broker's key that is set for the cluster reaches only the masters of that moment.
 	localSetting knownFault = "local-setting"
-	// A change for the cluster passes over a broker group that is down, and succeeds.
-	absentGroup knownFault = "absent-group"
 )
 
 var knownFaults = []knownFault{
-	localSetting, absentGroup,
+	localSetting,
 }
 
 // askedFaults returns the known faults that KNOWN asks for.

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"crypto/subtle"
 	"errors"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/remoting/body"
@@ -58,7 +60,7 @@ func (s *Service) submit(caller *auth.Caller, c change) error {
 	if term == nil {
 		return brokerapi.ErrNotMaster
 	}
-	err := s.write(term, func() ([]change, error) { return s.plan(caller, c) })
+	err := s.write(term, func(b *definition.Batch) error { return s.plan(b, caller, c) })
 	if errors.Is(err, brokerapi.ErrNotMaster) {
 		return err
 	}
@@ -72,26 +74,60 @@ func (s *Service) submit(caller *auth.Caller, c change) error {
 }
 
 // plan validates a change by applying it to a copy, because an invalid record would stop the store.
-func (s *Service) plan(caller *auth.Caller, c change) ([]change, error) {
+func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error {
 	before := s.lookup(c.Username)
 	if u := s.Files.User(c.Username); u != nil && before == nil {
-		return nil, code.New(code.NoPermission, "the user %s is defined in %s; edit that file", u.Name, u.File())
+		return code.New(code.NoPermission, "the user %s is defined in %s; edit that file", u.Name, u.File())
 	}
-	if err := checkExistence(&c, before); err != nil || before == nil && c.Op == opDelete {
-		return nil, err
+	if before != nil && c.Op == opCreate && s.repeats(b, caller, c, before) {
+		return nil
+	}
+	if err := checkExistence(&c, before); err != nil {
+		return err
+	}
+	if before == nil && c.Op == opDelete { // A group that is down may have the user.
+		if _, err := (auth.User{Name: c.Username}).Updated(body.UserInfo{}); err == nil && s.isTrusted(caller) {
+			b.Put(describeChange(b, c, nil, ""))
+		}
+		return nil
 	}
 	after, err := entry{user: before}.apply(c, nil)
 	if err != nil {
-		return nil, code.New(code.NoPermission, "%v", err) // Java's code for an invalid user or rule.
+		return code.New(code.NoPermission, "%v", err) // Java's code for an invalid user or rule.
 	}
-	touchesSuper := before != nil && before.Super || after.user != nil && after.user.Super
-	if touchesSuper && !caller.IsSuper() && !s.IsLocalOperator(caller) {
-		return nil, code.New(code.SystemError, "only a super user can create, change or delete a super user")
+	if touchesSuper := before != nil && before.Super || after.user != nil && after.user.Super; touchesSuper &&
+		!s.isTrusted(caller) {
+		return code.New(code.SystemError, "only a super user can create, change or delete a super user")
 	}
 	if (c.Op == opCreate || len(c.Policies) > 0) && s.exceedsLimit(after.user) {
-		return nil, code.New(code.NoPermission, "a group of brokers holds at most %d users and as many rules", maxRules)
+		return code.New(code.NoPermission, "a group of brokers holds at most %d users and as many rules", maxRules)
 	}
-	return append(s.planSeed(c.Username), c), nil
+	f, changes := describeChange(b, c, after.user, caller.Name()), append(s.planSeed(c.Username), c)
+	if c.Op == opCreate { // Groups that had the user before it had a head may have shared rules.
+		if rules, err := ruleChanges(f, true); err == nil && validate(after, rules) == nil {
+			changes = append(changes, rules...)
+		}
+	}
+	s.put(b, f, changes...)
+	return nil
+}
+
+// isTrusted reports whether a caller may read passwords and manage super users.
+func (s *Service) isTrusted(caller *auth.Caller) bool {
+	return caller.IsSuper() || s.IsLocalOperator(caller)
+}
+
+// repeats reports whether a creation asks for the user that exists. Apache's tools send it to every replica
+// of every group. The answer tells whether a password is right, so only a caller who may read passwords
+// gets it, or who has set this one.
+func (s *Service) repeats(b *definition.Batch, caller *auth.Caller, c change, have *auth.User) bool {
+	d, _ := decodeUser(b.Family(definition.User, c.Username).Get(definition.Head))
+	if !s.isTrusted(caller) && (d.By == "" || d.By != caller.Identity() || have.Super) {
+		return false
+	}
+	want, err := entry{}.apply(c, nil)
+	return err == nil && c.Password != "" && want.user.Info() == have.Info() &&
+		subtle.ConstantTimeCompare([]byte(c.Password), []byte(have.Secret.Reveal())) == 1
 }
 
 // checkExistence returns Java's errors for a user that should or should not exist.

@@ -209,7 +209,8 @@ func TestChangesAreAuditedWithoutPasswords(t *testing.T) {
 	f := master(t, conf.Auth{}, nil)
 	info := body.UserInfo{Username: "app", Password: "12345678"}
 	check.NoError(t, f.CreateUser(superUser, info))
-	expectError(t, f.CreateUser(superUser, info), "existed")
+	other := body.UserInfo{Username: "app", Password: "12345678", UserType: "Super"}
+	expectError(t, f.CreateUser(superUser, other), "existed")
 	check.NoError(t, f.DeleteUser(superUser, "app"))
 	check.Equal(t, "changes made", f.logged("change made"), 2)
 	check.Equal(t, "changes failed", f.logged("change failed"), 1)

@@ -58,7 +58,8 @@ func open(t *testing.T, cfg conf.Auth, files map[string]string) (*fixture, error
 	core, logs := observer.New(zap.InfoLevel)
 	s, err := New(Deps{Config: f.Config, Clock: f.Clock, FS: f.FS, Log: zap.New(core), State: f.state})
 	if f.Service, f.logs = s, logs; err == nil {
-		s.journal, s.requireLevel = f.Journal, f.RequireLevel // Unlike Connect, this starts no goroutine.
+		// Unlike Connect, this starts no goroutine.
+		s.journal, s.book, s.requireLevel = f.Journal, f.Book, f.RequireLevel
 	}
 	return f, err
 }

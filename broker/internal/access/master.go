@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
@@ -25,8 +26,9 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 // storeUsers stores the configured users, and encrypts all passwords with the first key.
 func (s *Service) storeUsers(t *journal.Term) (pause time.Duration, _ error) {
 	for _, u := range s.Users() {
-		err := s.write(t, func() ([]change, error) {
-			return slices.Concat(s.planSeed(u.Name), s.planReseal(u.Name)), nil
+		err := s.write(t, func(b *definition.Batch) error {
+			s.put(b, nil, slices.Concat(s.planSeed(u.Name), s.planReseal(u.Name))...)
+			return nil
 		})
 		if err != nil {
 			return retryInterval, fmt.Errorf("user %q: %w", u.Name, err)
@@ -53,33 +55,29 @@ func (s *Service) planReseal(name string) []change {
 	return []change{{Op: opUpdate, UserInfo: body.UserInfo{Username: name, Password: e.user.Secret.Reveal()}}}
 }
 
-// write runs plan on a state that reflects all earlier changes, and waits until its result is
-// applied.
-func (s *Service) write(t *journal.Term, plan func() ([]change, error)) error {
+// write runs plan on a state that reflects all earlier changes, and waits until its batch is applied.
+func (s *Service) write(t *journal.Term, plan func(*definition.Batch) error) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if s.uncertain {
-		if err := s.commitLocked(t, []change{{Op: opUpdate}}); err != nil { // This changes no user.
-			return err
-		}
+	b, err := s.book.Begin(t)
+	if err == nil {
+		err = plan(b)
 	}
-	changes, err := plan()
-	if err != nil || len(changes) == 0 {
+	if err != nil || b.IsEmpty() {
 		return err
 	}
 	if err := s.requireLevel(format.Level2); err != nil {
 		return fmt.Errorf("users cannot be stored yet: %w", err)
 	}
-	return s.commitLocked(t, changes)
+	return b.Commit()
 }
 
-func (s *Service) commitLocked(t *journal.Term, changes []change) error {
+// put adds changes to a batch, with the entries that describe them, which may be nil.
+func (s *Service) put(b *definition.Batch, f *definition.Family, changes ...change) {
 	var ops []state.Change
 	for _, c := range changes {
 		s.deps.State.keys.seal(&c)
 		ops = append(ops, state.UserOp(string(c.encode())))
 	}
-	err := t.Commit(ops...)
-	s.uncertain = err != nil
-	return err
+	b.Put(f, ops...)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/quota"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -28,23 +29,24 @@ func (s *Service) UpdateQuotas(list []adminext.Quota) error {
 	if term == nil {
 		return brokerapi.ErrNotMaster
 	}
-	return s.write(term, func() (changes []change, _ error) {
+	return s.write(term, func(b *definition.Batch) error {
 		subjects := s.Quotas().Len()
 		for i, q := range list {
 			if err := quota.Validate(q); err != nil {
-				return nil, code.New(code.InvalidParameter, "%v", err)
+				return code.New(code.InvalidParameter, "%v", err)
 			}
 			if !s.Quotas().Has(q.Subject) {
 				subjects++
 			}
-			changes = append(changes, change{Op: opQuota, Quota: &list[i]})
+			c := change{Op: opQuota, Quota: &list[i]}
+			s.put(b, describeChange(b, c, nil, ""), c)
 		}
 		if subjects > maxQuotaSubjects {
-			return nil, code.New(code.InvalidParameter, "at most %d subjects can have quotas", maxQuotaSubjects)
+			return code.New(code.InvalidParameter, "at most %d subjects can have quotas", maxQuotaSubjects)
 		}
 		if err := s.requireLevel(format.Level3); err != nil {
-			return nil, fmt.Errorf("quotas cannot be stored yet: %w", err)
+			return fmt.Errorf("quotas cannot be stored yet: %w", err)
 		}
-		return changes, nil
+		return nil
 	})
 }

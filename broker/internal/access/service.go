@@ -18,7 +18,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
@@ -44,13 +46,13 @@ type Service struct {
 
 	deps           Deps
 	journal        *journal.Journal
+	book           *definition.Book
 	requireLevel   func(format.Level) error
 	configured     map[string]*auth.User // Constant after New.
 	initial, inner auth.Credentials
 	controllers    atomic.Pointer[[]netip.Addr]
 
-	writing   sync.Mutex // Held from the validation of a change until it is applied.
-	uncertain bool       // The last change timed out and may still be applied.
+	writing longlock.Mutex // Held from the validation of a change until it is applied.
 }
 
 // New reads the keys and the configured users. It must be called before the store is opened.
@@ -119,8 +121,8 @@ func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
 }
 
 // Connect lets the service write to the log. It must be called before the first term.
-func (s *Service) Connect(j *journal.Journal, requireLevel func(format.Level) error) {
-	s.journal, s.requireLevel = j, requireLevel
+func (s *Service) Connect(j *journal.Journal, book *definition.Book, requireLevel func(format.Level) error) {
+	s.journal, s.book, s.requireLevel = j, book, requireLevel
 	j.Register("users", s)
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/format"
@@ -111,7 +112,7 @@ func TestStoredUserHidesAnAccountOfTheFiles(t *testing.T) {
 func TestMasterRetriesUntilUsersCanBeStored(t *testing.T) {
 	f := check.Must(open(t, conf.Auth{InitAuthenticationUser: rootJSON}, nil))
 	var attempts atomic.Int32
-	f.Connect(f.Journal, func(level format.Level) error {
+	f.Connect(f.Journal, f.Book, func(level format.Level) error {
 		if attempts.Add(1) <= 3 {
 			return format.ErrTooLow
 		}
@@ -179,7 +180,10 @@ func TestRunWarnsAtTheStart(t *testing.T) {
 func TestReplicatedChangesEndConnections(t *testing.T) {
 	for name, revoke := range map[string]func(*fixture) error{
 		"record": func(f *fixture) error {
-			return f.commitLocked(f.Term, []change{{Op: opDelete, UserInfo: body.UserInfo{Username: "app"}}})
+			return f.write(f.Term, func(b *definition.Batch) error {
+				f.put(b, nil, change{Op: opDelete, UserInfo: body.UserInfo{Username: "app"}})
+				return nil
+			})
 		},
 		"snapshot": func(f *fixture) error { return f.state.Decode(nil) },
 	} {

@@ -114,15 +114,23 @@ func (*State) Level() format.Level { return format.Level2 }
 
 // Apply implements projection.State.
 func (s *State) Apply(_ int64, v *message.View) (changed bool, err error) {
-	if string(v.Topic()) != state.Topic || !state.StartsWith(v.Body(), state.KindUserOp) {
+	if string(v.Topic()) != state.Topic ||
+		!state.StartsWith(v.Body(), state.KindUserOp) && !state.StartsWith(v.Body(), state.KindDefinitionOp) {
 		return false, nil
 	}
-	defer s.signal()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return true, state.Each(v.Body(), func(c state.Change) error {
+	err = state.Each(v.Body(), func(c state.Change) error {
+		if c.Kind != state.KindUserOp {
+			return nil
+		}
+		changed = true
 		return s.replay(s.entries, &s.quotas, []byte(c.Data))
 	})
+	if changed {
+		s.signal()
+	}
+	return changed, err
 }
 
 func (s *State) replay(entries map[string]entry, quotas *quota.Table, text []byte) error {

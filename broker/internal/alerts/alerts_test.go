@@ -127,6 +127,8 @@ var cases = []struct {
 		quiet:  values{"consumer_retention_used_ratio G T": .75},
 		firing: values{"consumer_retention_used_ratio G T": .76}, want: "MessagesExpiring G T 0.76",
 	},
+	{firing: values{"definitions_unchecked": 1}, want: "DefinitionsUnchecked 1"},
+	{firing: values{"definition_conflicts": 2}, want: "DefinitionConflict 2"},
 	{firing: values{"given_up_messages": 2}, want: "MessageGivenUp 2"},
 	{firing: values{"cold_store_failing": 1}, want: "ColdStorageFailing 0"},
 	{firing: values{"cold_store_read_failures_total": 1}, window: 2 * time.Minute, want: "ColdStorageFailing 0"},

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/account"
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/delivery"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
@@ -57,6 +58,7 @@ type Broker struct {
 	Journal *journal.Journal
 	Stats   *stats.Recorder
 	Meta    *meta.Catalog
+	Book    *definition.Book
 	Offsets *offset.Service
 	Env     *delivery.Env
 	// Waiting pins nothing unless a test attaches it.
@@ -89,7 +91,9 @@ func New(t testing.TB, keys map[string]string, projections ...projection.Project
 	b.limit.Store(math.MaxInt64)
 	b.FS = vfs.NewMem(b.Clock)
 	copies := new(waiting.Table)
-	projections = append(projections, projection.InMemory("waiting", copies))
+	definitions := definition.NewTable()
+	projections = append(projections,
+		projection.InMemory("waiting", copies), projection.InMemory("definitions", definitions))
 	b.Store, err = store.Open(store.Config{
 		Root: "/store", CommitLogDir: "/store/commitlog", SegmentSize: SegmentSize, QueueFile: 2000,
 		StateFile:  filepath.Join(t.TempDir(), "state.db"), // It cannot be in memory.
@@ -109,7 +113,11 @@ func New(t testing.TB, keys map[string]string, projections ...projection.Project
 		Table: copies, Store: b.Store, Queues: b.Store.Queues, CommitLog: b.Store.Log, Pins: b.Store.Pins,
 		Journal: b.Journal, Clock: b.Clock, Log: b.Log,
 	})
+	b.Book = &definition.Book{
+		Table: definitions, Self: cfg.BrokerName, Clock: b.Jumping, Level: b.Store.Level, Forked: b.Store.Forked,
+	}
 	b.Meta = meta.New(meta.Deps{
+		Book: b.Book, Waiting: func() map[string]bool { return map[string]bool{} },
 		Store: b.Store, Tables: b.Store.State, Queues: b.Store.Queues,
 		Config: b.Config, Clock: b.Clock, Journal: b.Journal, Stats: b.Stats,
 		RequireLevel: b.RequireLevel,

@@ -8,8 +8,10 @@
 package meta
 
 import (
+	"sync"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/broker/internal/stats"
@@ -17,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -26,6 +29,7 @@ type Store interface {
 	Dispatched() int64
 	Level() format.Level
 	MaxDelayLevel() int
+	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }
 
 // Deps lists the dependencies of a Catalog.
@@ -36,6 +40,7 @@ type Deps struct {
 	Queues   *queue.Set
 	Store    Store
 	Journal  *journal.Journal
+	Book     *definition.Book
 	Stats    *stats.Recorder
 	Refusals *limits.Refusals
 	// RequireLevel returns nil if records of a format level may be written. It may block.
@@ -44,6 +49,8 @@ type Deps struct {
 	AdmitReserve func(hours int64) error
 	// AdmitCompaction returns the reason why no topic can be a compacted one now, if there is one.
 	AdmitCompaction func() error
+	// Waiting returns the topics that have messages in no queue yet. The empty name stands for any topic.
+	Waiting func() map[string]bool
 }
 
 // Listener is notified of changes made through this Catalog, but not of replicated ones. Its
@@ -69,7 +76,9 @@ type Catalog struct {
 	longestReserve atomic.Pointer[longestReserve]
 
 	topicMu longlock.Mutex // serializes changes of topics
-	groupMu longlock.Mutex // serializes changes of groups
+	groupMu longlock.Mutex // serializes changes of groups; it is taken after topicMu
+
+	conflicts sync.Map // Has the definition.ID of every conflict, and of some that have ended.
 }
 
 // New returns a catalog over the store's state.

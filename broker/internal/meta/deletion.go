@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -16,17 +17,37 @@ import (
 // maxDeletions bounds the names that are remembered for topics which no longer exist.
 const maxDeletions = 10_000
 
+// Reach says whose data a deletion removes.
+type Reach bool
+
+const (
+	// ThisGroup removes only the messages and offsets of this broker group.
+	ThisGroup Reach = false
+	// Cluster orders every broker group to remove its own.
+	Cluster Reach = true
+)
+
 // DeleteTopic deletes a topic with its queues and consumer offsets. A missing topic is no error.
-func (c *Catalog) DeleteTopic(name string) error {
-	term, cfg := c.deps.Journal.Active(), c.deps.Config()
+func (c *Catalog) DeleteTopic(name string, reach Reach) error {
+	term := c.deps.Journal.Active()
 	if err := c.CheckDeletion(name); err != nil || len(name) > MaxNameLen {
 		return err
 	}
+	return c.deleteTopics(term, c.goingWith(name), func(b *definition.Batch) error {
+		if reach == ThisGroup || !c.sharesTopic(name) {
+			return nil
+		}
+		return c.end(b, definition.Topic, name, true)
+	})
+}
+
+// goingWith returns a topic and the others that its deletion removes.
+func (c *Catalog) goingWith(name string) []string {
 	names := append(c.pulledLiteQueues(name), strings.Clone(name))
-	if cfg.ClearRetryTopicWhenDeleteTopic {
+	if c.deps.Config().ClearRetryTopicWhenDeleteTopic {
 		names = append(names, c.popRetryTopics(name)...)
 	}
-	return c.deleteTopics(term, names)
+	return names
 }
 
 // CheckDeletion returns the reason why a topic may not be deleted, or nil.
@@ -49,7 +70,7 @@ func (c *Catalog) DeleteUnusedQueues() error {
 			unused = append(unused, q.Topic)
 		}
 	}
-	return c.deleteTopics(term, slices.Compact(unused))
+	return c.deleteTopics(term, slices.Compact(unused), nil)
 }
 
 // popRetryTopics lists the retry topics of a topic's POP consumers, in both naming schemes.
@@ -108,23 +129,9 @@ func (c *Catalog) isShared(retryTopic, group string) bool {
 	return false
 }
 
-// deleteTopics deletes topics, and then makes further changes.
-func (c *Catalog) deleteTopics(term *journal.Term, names []string, further ...state.Change) error {
-	var changes []state.Change
-	var configured []string
-	c.topicMu.Lock()
-	for _, name := range names {
-		if c.IsStored(name) {
-			configured = append(configured, name)
-		}
-		changes = append(changes, state.TopicDelete(name))
-	}
-	err := term.Commit(slices.Concat(changes, c.boundaries(configured), further)...)
-	if exact := c.boundaries(configured); err == nil && len(exact) > 0 {
-		// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
-		_ = term.Commit(append(exact, c.surplusBoundaries()...)...)
-	}
-	c.topicMu.Unlock()
+// deleteTopics deletes topics. further, which may be nil, adds other changes to the same batch.
+func (c *Catalog) deleteTopics(term *journal.Term, names []string, further func(*definition.Batch) error) error {
+	configured, err := c.commitDeletions(term, names, further)
 	if err != nil {
 		return err
 	}
@@ -139,6 +146,40 @@ func (c *Catalog) deleteTopics(term *journal.Term, names []string, further ...st
 	}
 	c.notifyTopicsChanged(configured)
 	return nil
+}
+
+// commitDeletions returns those of the names that had a configuration.
+func (c *Catalog) commitDeletions(
+	term *journal.Term, names []string, further func(*definition.Batch) error,
+) (configured []string, _ error) {
+	c.topicMu.Lock()
+	defer c.topicMu.Unlock()
+	c.groupMu.Lock()
+	defer c.groupMu.Unlock()
+	b, err := c.deps.Book.Begin(term)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if b.Put(nil, state.TopicDelete(name)); c.IsStored(name) {
+			configured = append(configured, name)
+		}
+	}
+	b.Put(nil, c.boundaries(configured)...)
+	if further != nil {
+		if err := further(b); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range names {
+		b.Put(c.describeRemoval(b, name))
+	}
+	err = b.Commit()
+	if exact := c.boundaries(configured); err == nil && len(exact) > 0 {
+		// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
+		_ = term.Commit(append(exact, c.surplusBoundaries()...)...)
+	}
+	return configured, err
 }
 
 // boundaries returns the changes that tell the present records of topics from those of later topics

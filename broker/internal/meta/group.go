@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/definition"
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -51,23 +53,26 @@ func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGro
 	if err := c.checkRetryName(name); err != nil {
 		return nil, err
 	}
-	defaults := DefaultGroup(strings.Clone(name))
+	defaults := c.newGroup(strings.Clone(name))
 	term := c.deps.Journal.Accepting()
 	if term == nil {
-		return &defaults, nil
+		return defaults, nil
 	}
 	if !mayBlock {
 		return nil, brokerapi.ErrWouldBlock
 	}
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
-	if g := c.Group(name); g != nil {
-		return g, nil
+	b, err := c.deps.Book.Begin(term)
+	if err == nil && c.Group(name) == nil {
+		defaults = c.newGroup(defaults.GroupName)
+		b.Put(c.describeGroup(b, defaults, implicit), state.GroupPut(defaults))
+		err = b.Commit()
 	}
-	if err := term.Commit(state.GroupPut(&defaults)); err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
+	if err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
 		return nil, err
 	}
-	return cmp.Or(c.Group(name), &defaults), nil
+	return cmp.Or(c.Group(name), defaults), nil
 }
 
 // UpdateGroups creates or updates all of the groups, or none if one is invalid. Existing retry
@@ -87,7 +92,11 @@ func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig) error {
 	if err != nil {
 		return err
 	}
-	return c.putTopics(func() (grown []*body.TopicConfig, _ error) {
+	return c.growRetryTopics(list)
+}
+
+func (c *Catalog) growRetryTopics(list []body.SubscriptionGroupConfig) error {
+	return c.putTopics(nil, func() (grown []*body.TopicConfig, _ error) {
 		for _, g := range list {
 			if old := c.Topic(message.RetryPrefix + g.GroupName); old != nil && old.ReadQueueNums < g.RetryQueueNums {
 				t := *old
@@ -117,35 +126,59 @@ func checkGroup(g *body.SubscriptionGroupConfig) error {
 func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig) error {
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
-	term := c.deps.Journal.Active()
-	var changes []state.Change
+	b, err := c.deps.Book.Begin(c.deps.Journal.Active())
+	if err != nil {
+		return err
+	}
 	for _, g := range list {
-		old, _ := c.deps.Tables.Group(g.GroupName)
-		var current map[string]string
-		if old != nil {
-			current = old.Attributes
+		old, exists := c.deps.Tables.Group(g.GroupName)
+		if !exists {
+			old = c.newGroup(g.GroupName)
 		}
-		var err error
-		if g.Attributes, err = alterAttributes(groupAttributes, old == nil, current, g.Attributes); err != nil {
+		changes := c.withoutRepeated(definition.Group, g.GroupName, old.Attributes, g.Attributes)
+		isNew := !exists && len(old.Attributes) == 0
+		if g.Attributes, err = alterAttributes(groupAttributes, isNew, old.Attributes, changes); err != nil {
 			return err
 		}
-		changes = append(changes, state.GroupPut(&g))
+		b.Put(c.describeGroup(b, &g, defining), state.GroupPut(&g))
 	}
-	return term.Commit(changes...)
+	return b.Commit()
 }
 
-// DeleteGroup deletes a consumer group, and optionally its offsets. Its retry topics go with those,
-// or the next group of that name would repeat every retry. A missing group is no error.
-func (c *Catalog) DeleteGroup(name string, withOffsets bool) error {
+// DeleteGroup deletes a consumer group for the cluster, and optionally its offsets. Its retry topics go
+// with those, or the next group of that name would repeat every retry. A missing group is no error.
+func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error {
 	if len(name) > MaxNameLen {
 		return nil
 	}
-	term := c.deps.Journal.Active()
+	return c.deleteGroup(c.deps.Journal.Active(), name, withOffsets, func(b *definition.Batch) error {
+		if !sharesGroup(name) {
+			return nil
+		}
+		err := c.end(b, definition.Group, name, withOffsets && reach == Cluster)
+		f := b.Family(definition.Group, name)
+		if withOffsets && f.Get(b.Writer).Exists() {
+			f.Delete(b.Writer, b.Stamp)
+		}
+		b.Put(f)
+		return err
+	})
+}
+
+// deleteGroup deletes a consumer group here. describe, which may be nil, adds the entries.
+func (c *Catalog) deleteGroup(
+	term *journal.Term, name string, withOffsets bool, describe func(*definition.Batch) error,
+) error {
 	var retryTopics []string
 	if withOffsets && name != "" {
 		retryTopics = c.retryTopicsOf(name)
 	}
-	if err := c.deleteTopics(term, retryTopics, state.GroupDelete(name, withOffsets)); err != nil {
+	if err := c.deleteTopics(term, retryTopics, func(b *definition.Batch) error {
+		if b.Put(nil, state.GroupDelete(name, withOffsets)); describe == nil {
+			return nil
+		}
+		return describe(b)
+	}); err != nil {
 		return err
 	}
 	c.Settle(withRetryTopic(name)...)

@@ -37,6 +37,9 @@ func (c *Catalog) UpdateStaticTopic(
 	} else if err == nil {
 		err = commit(term, t, state.TopicPut(t))
 	}
+	if err == nil {
+		err = c.describeStatic(term, t, old == nil)
+	}
 	c.topicMu.Unlock()
 	if t != nil && c.Topic(t.TopicName) != nil {
 		c.notifyTopicsChanged([]string{t.TopicName})

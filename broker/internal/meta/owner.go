@@ -46,6 +46,10 @@ func (c *creations) removeLocked(e Entry) {
 // AdmitCreation counts the topics and groups that a client is about to create, or refuses them. They
 // count until they are deleted. If the creation fails, the caller must call Settle.
 func (c *Catalog) AdmitCreation(o limits.Owner, entries ...Entry) error {
+	if err := c.checkNames(); err != nil {
+		c.deps.Refusals.Add(limits.Metadata, o)
+		return err
+	}
 	created, total := &c.created, int64(c.deps.Tables.TopicsAndGroups())
 	created.mu.Lock()
 	defer created.mu.Unlock()

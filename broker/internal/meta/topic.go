@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -40,6 +41,9 @@ func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*b
 		if err := c.CreateSystem(); err != nil {
 			return nil, err
 		}
+	}
+	if err := c.checkWidening(name); err != nil {
+		return nil, err
 	}
 	return c.putTopic(name, func(old *body.TopicConfig) *body.TopicConfig {
 		if old != nil {
@@ -129,11 +133,17 @@ func newTopic(name string, queues, perm int32) *body.TopicConfig {
 func (c *Catalog) putTopic(
 	name string, update func(old *body.TopicConfig) *body.TopicConfig,
 ) (*body.TopicConfig, error) {
-	err := c.putTopics(func() ([]*body.TopicConfig, error) {
-		if t := update(c.Topic(name)); t != nil {
-			return []*body.TopicConfig{t}, nil
+	err := c.putTopics(nil, func() ([]*body.TopicConfig, error) {
+		old := c.Topic(name)
+		t := update(old)
+		if t == nil {
+			return nil, nil
 		}
-		return nil, nil
+		if old == nil {
+			d, _ := c.inherited(name)
+			maps.Copy(t.Attributes, d.Attributes)
+		}
+		return []*body.TopicConfig{t}, nil
 	})
 	if err != nil {
 		return nil, err
@@ -142,10 +152,10 @@ func (c *Catalog) putTopic(
 }
 
 // putTopics stores the configurations that decide returns and notifies the listeners. It skips the
-// ones that are current. No other topic changes while decide runs.
-func (c *Catalog) putTopics(decide func() ([]*body.TopicConfig, error)) error {
+// ones that are current. No other topic changes while decide runs. intents names the operator's topics.
+func (c *Catalog) putTopics(intents map[string]intent, decide func() ([]*body.TopicConfig, error)) error {
 	start := c.deps.Clock.Now()
-	names, err := c.commitTopics(decide)
+	names, err := c.commitTopics(intents, decide)
 	if len(names) > 0 {
 		c.deps.Stats.TopicUpdates.Observe(c.deps.Clock.Now().Sub(start), err, c.IsSystemTopic(names[0]))
 		c.notifyTopicsChanged(names)
@@ -154,23 +164,32 @@ func (c *Catalog) putTopics(decide func() ([]*body.TopicConfig, error)) error {
 }
 
 // commitTopics returns the names of the topics that it stored or tried to store.
-func (c *Catalog) commitTopics(decide func() ([]*body.TopicConfig, error)) (names []string, err error) {
+func (c *Catalog) commitTopics(
+	intents map[string]intent, decide func() ([]*body.TopicConfig, error),
+) (names []string, _ error) {
 	c.topicMu.Lock()
 	defer c.topicMu.Unlock()
-	term := c.deps.Journal.Active()
+	b, err := c.deps.Book.Begin(c.deps.Journal.Active())
+	if err != nil {
+		return nil, err
+	}
 	list, err := decide()
 	if err != nil {
 		return nil, err
 	}
-	var changes []state.Change
 	for _, t := range list {
-		if c.Topic(t.TopicName) != t {
-			if c.Topic(t.TopicName) == nil && rocketmq.IsCompacted(t.Attributes) {
+		var changes []state.Change
+		var since int64
+		old := c.Topic(t.TopicName)
+		if old == nil {
+			if since = b.Ms; rocketmq.IsCompacted(t.Attributes) {
 				changes = append(changes, state.CompactionStart(t.TopicName))
 			}
-			changes = append(changes, state.TopicPut(t))
-			names = append(names, t.TopicName)
 		}
+		if old != t {
+			changes, names = append(changes, state.TopicPut(t)), append(names, t.TopicName)
+		}
+		b.Put(c.describeTopic(b, t, intents[t.TopicName], since), changes...)
 	}
-	return names, term.Commit(changes...)
+	return names, b.Commit()
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -28,14 +29,18 @@ func (c *Catalog) UpdateTopics(list []body.TopicConfig) error {
 		return c.IsImplied(t.TopicName) && len(t.Attributes) == 0 &&
 			t.Perm&rocketmq.PermReadWrite == rocketmq.PermReadWrite
 	})
+	intents := map[string]intent{}
 	for i := range list {
 		if err := c.checkTopic(&list[i]); err != nil {
 			return err
 		}
+		if intents[list[i].TopicName] = placing; len(list[i].Attributes) > 0 {
+			intents[list[i].TopicName] = defining
+		}
 	}
-	return c.putTopics(func() (merged []*body.TopicConfig, _ error) {
+	return c.putTopics(intents, func() (merged []*body.TopicConfig, _ error) {
 		for i := range list {
-			if err := c.keepStaticQueues(&list[i]); err != nil {
+			if err := cmp.Or(c.keepStaticQueues(&list[i]), c.keepStaticKind(list[i].TopicName)); err != nil {
 				return nil, err
 			}
 			t, err := c.mergeTopic(c.Topic(list[i].TopicName), list[i])
@@ -92,14 +97,18 @@ func systemConflict(topic string) error {
 
 // mergeTopic applies an update to old, which may be nil. It returns old if nothing changes.
 func (c *Catalog) mergeTopic(old *body.TopicConfig, update body.TopicConfig) (*body.TopicConfig, error) {
-	var current map[string]string
+	d, holders := c.inherited(update.TopicName)
 	if old != nil {
-		current = old.Attributes
+		d.Attributes, holders = old.Attributes, nil
 	}
-	var err error
-	if update.Attributes, err = alterAttributes(topicAttributes, old == nil, current, update.Attributes); err != nil {
+	changes := c.withoutRepeated(definition.Topic, update.TopicName, d.Attributes, update.Attributes)
+	attributes, err := alterAttributes(topicAttributes, old == nil && holders == nil, d.Attributes, changes)
+	if refusal, ok := errors.AsType[*code.Error](err); ok && holders != nil {
+		return nil, code.New(refusal.Code, "%s; the topic exists on %s", refusal.Remark, strings.Join(holders, ", "))
+	} else if err != nil {
 		return nil, err
 	}
+	update.Attributes = attributes
 	if err := c.checkCompaction(&update); err != nil {
 		return nil, err
 	}

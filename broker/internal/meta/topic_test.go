@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
@@ -38,6 +39,7 @@ func newFirstMaster(t *testing.T) *Catalog {
 	return New(Deps{
 		Store: s, Tables: s.State, Queues: s.Queues,
 		Config: func() *conf.Broker { return cfg }, Clock: clk, Journal: j, Stats: stats.New(clk),
+		Book: &definition.Book{Table: definition.NewTable(), Self: "b", Clock: clk, Level: s.Level, Forked: s.Forked},
 	})
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/pop"
 	"github.com/castor-mq/castor/broker/internal/readiness"
+	"github.com/castor-mq/castor/broker/internal/reconcile"
 	"github.com/castor-mq/castor/broker/internal/retire"
 	"github.com/castor-mq/castor/broker/internal/session"
 	"github.com/castor-mq/castor/broker/internal/static"
@@ -92,6 +93,7 @@ type Sources struct {
 	Compaction   *compact.State
 	DeadLetters  *deadletter.Service
 	Account      *account.Reporter
+	Reconciler   *reconcile.Service
 	// CompactedUse returns the size of a compacted topic and its limit.
 	CompactedUse func(topic string) (size, limit int64)
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.
@@ -153,6 +155,7 @@ var sections = []section{
 	clientSection,
 	missedSection,
 	accessSection,
+	definitionSection,
 	quotaSection,
 	lagSection,
 	coldReadSection,

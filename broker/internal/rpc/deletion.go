@@ -39,7 +39,8 @@ func (x *DeletionHandlers) Topics(r *remoting.Request) error {
 		return err
 	}
 	pause, _ := x.Config().DeletionPauses()
-	return replyEmpty(r, x.deleteAll("topic", list.TopicList, pause, x.Meta.CheckDeletion, x.Meta.DeleteTopic))
+	remove := func(name string) error { return x.Meta.DeleteTopic(name, reachOf(r)) }
+	return replyEmpty(r, x.deleteAll("topic", list.TopicList, pause, x.Meta.CheckDeletion, remove))
 }
 
 // Groups serves DELETE_SUBSCRIPTION_GROUP_LIST.
@@ -54,7 +55,7 @@ func (x *DeletionHandlers) Groups(r *remoting.Request) error {
 		}
 		return nil
 	}
-	remove := func(name string) error { return x.Meta.DeleteGroup(name, list.CleanOffset) }
+	remove := func(name string) error { return x.Meta.DeleteGroup(name, list.CleanOffset, reachOf(r)) }
 	_, pause := x.Config().DeletionPauses()
 	return replyEmpty(r, x.deleteAll("group name", list.Names, pause, check, remove))
 }

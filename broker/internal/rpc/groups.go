@@ -39,7 +39,7 @@ func (x *GroupHandlers) UpdateList(r *remoting.Request) error {
 
 // Delete serves DELETE_SUBSCRIPTIONGROUP.
 func (x *GroupHandlers) Delete(r *remoting.Request, h *header.DeleteSubscriptionGroupRequest) error {
-	return replyEmpty(r, x.Meta.DeleteGroup(h.GroupName, h.CleanOffset))
+	return replyEmpty(r, x.Meta.DeleteGroup(h.GroupName, h.CleanOffset, reachOf(r)))
 }
 
 // Get serves GET_SUBSCRIPTIONGROUP_CONFIG. As in Java, it creates a missing group if allowed.

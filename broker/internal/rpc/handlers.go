@@ -22,16 +22,17 @@ type Handlers struct {
 	ColdStore  ColdStoreHandlers
 
 	// Clients and metadata.
-	Clients    ClientHandlers
-	Relay      RelayHandlers
-	Topics     TopicHandlers
-	Groups     GroupHandlers
-	Deletions  DeletionHandlers
-	Users      UserHandlers
-	Retirement RetirementHandlers
-	Quotas     QuotaHandlers
-	Backlogs   BacklogHandlers
-	Proxies    ProxyHandlers
+	Clients     ClientHandlers
+	Relay       RelayHandlers
+	Topics      TopicHandlers
+	Groups      GroupHandlers
+	Deletions   DeletionHandlers
+	Users       UserHandlers
+	Retirement  RetirementHandlers
+	Quotas      QuotaHandlers
+	Backlogs    BacklogHandlers
+	Proxies     ProxyHandlers
+	Definitions DefinitionHandlers
 
 	// The broker itself.
 	Replication ReplicationHandlers

@@ -96,13 +96,15 @@ var (
 
 // Permissions that depend on a role. See roles.go.
 var (
-	getUsers       = permission{role: managesUsers(auth.Get)}
-	updateUsers    = permission{role: managesUsers(auth.Update)}
-	superOnly      = permission{role: (*Guard).requireSuper}
-	superAudited   = permission{role: (*Guard).requireSuper, audited: true}
-	memberOrSuper  = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
-	peerOnly       = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}
-	replicaOnly    = permission{role: (*Guard).requireReplica, peer: (*Guard).mayFindReplicationPort}
+	getUsers      = permission{role: managesUsers(auth.Get)}
+	updateUsers   = permission{role: managesUsers(auth.Update)}
+	superOnly     = permission{role: (*Guard).requireSuper}
+	superAudited  = permission{role: (*Guard).requireSuper, audited: true}
+	memberOrSuper = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
+	peerOnly      = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}
+	replicaOnly   = permission{role: (*Guard).requireReplica, peer: (*Guard).mayFindReplicationPort}
+	// The handler checks the proof, which can be in the body.
+	ownProof       = permission{peer: func(*Guard, *remoting.Request) bool { return true }}
 	controllerOnly = permission{role: (*Guard).requireServer, peer: (*Guard).isController}
 )
 
@@ -221,7 +223,7 @@ func (p *permission) subjects(r *remoting.Request) (names []string) {
 func isForUsers(c code.Request) bool {
 	switch c {
 	case code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange,
-		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover:
+		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover, code.ExchangeDefinitions:
 		return false
 	}
 	return true

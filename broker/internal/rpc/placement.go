@@ -81,8 +81,11 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 		if c.SyncFromLastFile && r.placement == localUnlessJoining { // The local queues begin later.
 			r.placement = preferMaster
 		}
+		if defines(r.code) {
+			r.serve = s.Handlers.Definitions.afterRefresh(r.serve)
+		}
 		if isGuarded(c) || r.permission.role != nil {
-			table = append(table, s.Guard.protect(r, lanes[r.lane], &s.Forwarder))
+			table = append(table, s.behindGate(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder)))
 			continue
 		}
 		serve := s.Forwarder.place(r.placement, r.serve)
@@ -94,7 +97,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 				return quick(r)
 			}
 		}
-		table = append(table, remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve})
+		table = append(table, s.behindGate(r, remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve}))
 	}
 	return table
 }

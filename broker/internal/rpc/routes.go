@@ -185,6 +185,11 @@ func (h *Handlers) adminRoutes() []route {
 		{code.UpdateQuotas, control, masterOnly, updateCluster, h.Quotas.Update},
 		{code.ListQuotas, control, local, getCluster, h.Quotas.List},
 
+		// The definitions that broker groups share.
+		{code.ExchangeDefinitions, inline, local, ownProof, h.Definitions.Exchange},
+		{code.GetReconciliation, admin, preferMaster, anyUser, h.Definitions.Report},
+		{code.ForgetBrokerGroup, admin, masterOnly, updateCluster, h.Definitions.Forget},
+
 		// The retirement of a group.
 		{code.SetRetirement, admin, masterOnly, updateCluster, h.Retirement.Set},
 		{code.GetRetirement, admin, local, getCluster, h.Retirement.Get},

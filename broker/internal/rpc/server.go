@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/reconcile"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/limits"
@@ -26,6 +27,9 @@ type Server struct {
 	Forwarder Forwarder
 	Guard     Guard
 	Ready     func() bool // Answers the health checks that arrive on the client ports.
+
+	// Gate holds requests until a returning broker has the definitions of the cluster.
+	Gate reconcile.Gate
 
 	// Connections holds the connections of both ports.
 	Connections *limits.Conns

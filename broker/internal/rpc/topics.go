@@ -62,7 +62,7 @@ func (x *TopicHandlers) UpdateList(r *remoting.Request, _ *header.CreateTopicLis
 
 // Delete serves DELETE_TOPIC_IN_BROKER.
 func (x *TopicHandlers) Delete(r *remoting.Request, h *header.DeleteTopicRequest) error {
-	return replyEmpty(r, x.Meta.DeleteTopic(h.Topic))
+	return replyEmpty(r, x.Meta.DeleteTopic(h.Topic, reachOf(r)))
 }
 
 // Empty serves EMPTY_TOPIC.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
+	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
@@ -45,7 +46,7 @@ func TestMembersAreNotifiedOfChanges(t *testing.T) {
 		{func() { f.Disconnect(other) }, 1},
 		{func() { f.beat(s, broadcast) }, 0},
 		{func() { f.PutGroup("G", silence); beat(s, "U") }, 0},
-		{func() { beat(s, "T"); check.NoError(t, f.Meta.DeleteGroup("G", false)) }, 1},
+		{func() { beat(s, "T"); check.NoError(t, f.Meta.DeleteGroup("G", false, meta.ThisGroup)) }, 1},
 		{func() { f.Configure(func(c *conf.Broker) { c.NotifyConsumerIdsChangedEnable = false }); beat(s, "U") }, 0},
 	} {
 		before := len(s.Events())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/broker/internal/shipment"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -184,7 +185,7 @@ func TestProgressOfAnOutboxDoesNotOutliveItsTopic(t *testing.T) {
 		o.due("1")
 		o.meanwhile = func() {
 			o.meanwhile = nil
-			if check.NoError(t, o.Meta.DeleteTopic("T")); createdAtOnce {
+			if check.NoError(t, o.Meta.DeleteTopic("T", meta.ThisGroup)); createdAtOnce {
 				create()
 			}
 		}

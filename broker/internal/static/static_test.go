@@ -49,6 +49,11 @@ func TestMappingIsMetadata(t *testing.T) {
 	check.Equal(t, "offset after updateTopic", w.send("a", "m"), 0)
 
 	w.OK(a.Addr, code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil)
+	// The topic is still static on the other groups.
+	w.refused("a", code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), code.InvalidParameter)
+	for _, at := range []string{"b", "c"} {
+		w.OK(w.addrs[at], code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil)
+	}
 	w.OK(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 8), nil)
 	check.Equal(t, "mapping after a deletion", detail(true), nil)
 }
@@ -515,6 +520,7 @@ func TestPassedSendKeepsItsUser(t *testing.T) {
 		w.OK(w.addrs[at], code.AuthCreateUser, &header.CreateUserRequest{Username: "alice"}, fastjson.Marshal(
 			&body.UserInfo{Username: "alice", Password: "secret-of-alice", UserType: "Normal"}))
 		alice, h := w.As("alice", "secret-of-alice"), testcluster.Send(topic, queue, message.PropReplyToClient, "c")
+		w.OK(w.addrs[at], code.AuthDeleteACL, &header.DeleteAclRequest{Subject: "User:alice"}, nil)
 		check.Equal(t, "without a rule", code.Response(alice.Reply(w.addrs[at], code.SendMessage, h, []byte("x")).Code),
 			code.NoPermission)
 		w.OK(w.addrs[at], code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:alice"}, []byte(

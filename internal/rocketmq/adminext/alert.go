@@ -16,6 +16,8 @@ const (
 	StoreUnusable           = "CastorStoreUnusable"
 	ReplicasDiffer          = "CastorReplicasDiffer"
 	ReplicaLacksSegments    = "CastorReplicaLacksSegments"
+	DefinitionsUnchecked    = "CastorDefinitionsUnchecked"
+	DefinitionConflict      = "CastorDefinitionConflict"
 	RetentionHeld           = "CastorRetentionHeld"
 	MessageGivenUp          = "CastorMessageGivenUp"
 	LogDamaged              = "CastorLogDamaged"
@@ -85,6 +87,9 @@ type ProcessReport struct {
 const (
 	// MirrorGroup is the consumer group on which every mirror has rights.
 	MirrorGroup = "CID_RMQ_SYS_MIRROR"
+	// MirrorStatePrefix begins the names of the consumer groups in which mirrors keep their checkpoints.
+	// Each broker group has its own, so they are no settings.
+	MirrorStatePrefix = "castor-mirror-"
 	// MaxMirrorReportSize bounds the body of REPORT_MIRROR in bytes.
 	MaxMirrorReportSize = 256 << 10
 	// MaxMirrorConditions bounds the conditions in it.

@@ -1,5 +1,22 @@
 package adminext
 
+import (
+	"strings"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+)
+
+// SharesTopic reports whether broker groups share the definition of a topic with this name.
+func SharesTopic(name string) bool {
+	return name != "" && !rocketmq.TopicIs(name, rocketmq.Protected) && !rocketmq.IsLMQ(name)
+}
+
+// SharesGroup reports whether broker groups share the definition of a consumer group with this name.
+func SharesGroup(name string) bool {
+	return name != "" && !rocketmq.IsSystemGroup(name) && !rocketmq.IsLMQGroup(name) &&
+		!strings.HasPrefix(name, MirrorStatePrefix)
+}
+
 // ScopeField is an ext field of the requests that delete topics and consumer groups. With the value
 // ClusterScope, the data goes on every broker group, also on one that is down. Without it, a request
 // removes only the queues or offsets of the broker group that receives it, as on Apache RocketMQ.
@@ -22,9 +39,11 @@ type Reconciliation struct {
 // Peer is another broker group of the cluster.
 type Peer struct {
 	Name string `json:"name"`
-	// Member is set if the group has reconciled before and has not left the cluster. A member takes
-	// over the definitions that it has missed before it serves again.
+	// Member is set if the group has reconciled before and has not left the cluster.
 	Member bool `json:"member"`
+	// Sure is set if the group takes over a definition that is written here before it serves again. That
+	// needs a member that accepts this group, and whose own changes this group has seen.
+	Sure bool `json:"sure"`
 	// Problem is the reason why the last exchange with the group failed, or empty if it succeeded.
 	Problem string `json:"problem,omitempty"`
 }

@@ -44,7 +44,7 @@ type outage struct {
 	report                        adminext.Reconciliation
 }
 
-var member = adminext.Reconciliation{Peers: []adminext.Peer{{Name: "b", Member: true}}}
+var member = adminext.Reconciliation{Peers: []adminext.Peer{{Name: "b", Member: true, Sure: true}}}
 
 // answers lets every request succeed.
 func (o outage) answers() responses {

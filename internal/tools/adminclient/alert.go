@@ -55,6 +55,8 @@ var AlertFormats = map[string]string{
 	adminext.ColdStorageUnchecked:    "%s makes no progress in checking its objects in cold storage: %s are left.",
 	adminext.ColdStorageDamage:       "%s has replaced a bad object or given up damaged records in the last hour.",
 	adminext.ColdRetentionDiffers:    "The retention of cold storage on %s is not its group's.",
+	adminext.DefinitionsUnchecked:    "%s may have missed changes of users and topics: no other group has answered.",
+	adminext.DefinitionConflict:      "%s has not applied %s definitions of the cluster.",
 	adminext.ColdStorageBehind:       "On %s, %s wait for their upload and cannot be deleted.",
 	adminext.SlowSends:               "One in a hundred sends to %s takes over a second.",
 	adminext.ConsumerLagging:         "%s is %s behind in %s.",
@@ -155,7 +157,8 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	case adminext.ProcessNotReady, adminext.ReplicaOutOfSync, adminext.ReplicaSlow, adminext.RetentionHeld:
 		a.Args = append(a.Args, c.Detail)
 	case adminext.FrequentElections, adminext.MessageGivenUp, adminext.ColdObjectLost, adminext.ColdObjectArchived,
-		adminext.ColdStorageUnchecked, adminext.TransactionsDiscarded, adminext.ReplicaLacksSegments:
+		adminext.ColdStorageUnchecked, adminext.TransactionsDiscarded, adminext.ReplicaLacksSegments,
+		adminext.DefinitionConflict:
 		a.Args = append(a.Args, count)
 	case adminext.DiskAlmostFull:
 		a.Args = append(a.Args, c.Detail, fmt.Sprintf("%.0f%%", 100*c.Value))

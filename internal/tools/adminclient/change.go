@@ -1,6 +1,7 @@
 package adminclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -107,7 +108,7 @@ func (r *Roster) leftOut(scope Scope, reached []string) []Broker {
 		return scope == Shared && b.Addr == "" && slices.ContainsFunc(reached, func(name string) bool {
 			report := r.reports[name]
 			return report != nil && report.Off == "" &&
-				slices.ContainsFunc(report.Peers, func(p adminext.Peer) bool { return p.Name == b.Name && p.Member })
+				slices.ContainsFunc(report.Peers, func(p adminext.Peer) bool { return p.Name == b.Name && p.Sure })
 		})
 	})
 }
@@ -120,13 +121,18 @@ func whyMissing(missing []Broker) error {
 	return errors.New(strings.Join(reasons, "; "))
 }
 
-// mirrorGroupPrefix begins the consumer groups in which a mirror keeps the state of each broker group.
-const mirrorGroupPrefix = "castor-mirror-"
+// TopicScope returns the scope of the deletion of a topic.
+func TopicScope(name string) Scope {
+	if adminext.SharesTopic(name) {
+		return Shared
+	}
+	return PerGroup
+}
 
 // GroupScope returns the scope of a change of a consumer group from old to updated. A configuration
 // without a name stands for a group that does not exist.
 func GroupScope(old, updated body.SubscriptionGroupConfig) Scope {
-	if strings.HasPrefix(old.GroupName, mirrorGroupPrefix) || strings.HasPrefix(updated.GroupName, mirrorGroupPrefix) {
+	if !adminext.SharesGroup(cmp.Or(old.GroupName, updated.GroupName)) {
 		return PerGroup
 	}
 	if old.GroupName == "" {

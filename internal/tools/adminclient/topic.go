@@ -121,11 +121,12 @@ func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
 // DeleteTopicOn deletes a topic from all brokers of a roster and then from the name servers. It changes
 // nothing if a group would keep the topic, because the next user of the name would get its messages.
 func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) error {
-	if err := r.RequireAll(Shared); err != nil {
+	if err := r.RequireAll(TopicScope(topic)); err != nil {
 		return err
 	}
 	req := request{Code: code.DeleteTopicInBroker, Header: inCluster(&header.DeleteTopicRequest{Topic: topic})}
-	err := r.Change(Shared, func(master Broker) error { // Apache's replicas need a request of their own.
+	err := r.Change(TopicScope(topic), func(master Broker) error {
+		// Apache's replicas need a request of their own.
 		group := slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.Name != master.Name })
 		return ForEach(group, func(b Broker) error { return c.Do(ctx, b.Addr, req) })
 	})

@@ -180,6 +180,8 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorColdObjectArchived": {'rocketmq_go_cold_store_bad_objects{fault="archived"}': "1+0x20"},
         "CastorColdStorageUnchecked": {"rocketmq_go_cold_store_unchecked_objects": "3+0x20"},
         "CastorColdStorageDamage": {"rocketmq_go_cold_store_reuploads_total": "0+1x20"},
+        "CastorDefinitionsUnchecked": {"rocketmq_go_definitions_unchecked": "1+0x20"},
+        "CastorDefinitionConflict": {"rocketmq_go_definition_conflicts": "1+0x20"},
         "CastorColdRetentionDiffers": {"rocketmq_go_cold_store_settings_conflict": "1+0x20"},
         "CastorColdStorageBehind": {"rocketmq_go_cold_store_backlog_bytes": "1+0x20"},
         "CastorSlowSends": {f'rocketmq_go_put_latency_seconds_bucket{{le="{le}"}}': "0+9x20" for le in (2, "+Inf")},

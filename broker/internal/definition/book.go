@@ -1,0 +1,144 @@
+package definition
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// recordBytes is the size beyond which a batch begins another record.
+const recordBytes = 128 << 10
+
+// Book writes the entries of a broker group.
+type Book struct {
+	Table  *Table
+	Self   string // The name of this broker group.
+	Clock  clock.Clock
+	Level  func() format.Level
+	Forked func() bool
+
+	// A commit that has failed may still be applied. Invariant: settled <= failures, and all of the
+	// first settled failures are applied or will never be.
+	failures, settled atomic.Int64
+}
+
+// Keeps reports whether changes get entries now.
+func (b *Book) Keeps() bool { return b.Level() >= format.Level4 && !b.Forked() }
+
+// Family returns a copy of the entries of a name.
+func (b *Book) Family(kind Kind, name string) *Family { return b.Table.Family(ID{kind, name}) }
+
+// Members returns the sorted names of the other broker groups of the cluster.
+func (b *Book) Members() []string { return b.Table.MembersBeside(b.Self) }
+
+// News holds entries that another group has of one name.
+type News struct {
+	ID
+	Entries []Entry
+	// Password belongs to the head of a user. No entry holds it, so it is stored in one place only.
+	Password string
+}
+
+// Batch collects changes of the state together with their entries.
+//
+// From Begin to Commit the caller holds the lock that serializes the changes of its kinds.
+type Batch struct {
+	Stamp // Of the entries that are written in this batch.
+
+	book     *Book
+	term     *journal.Term
+	keeps    bool
+	families map[ID]*Family
+	units    [][]state.Change // Each holds the changes of one call of Put, and then its entries.
+	entries  int
+}
+
+// Begin returns an empty batch, once the applied state reflects all earlier ones.
+func (b *Book) Begin(t *journal.Term) (*Batch, error) {
+	if n := b.failures.Load(); n > b.settled.Load() && t != nil {
+		if err := t.Confirm(); err != nil {
+			return nil, err
+		}
+		b.settled.Store(n)
+	}
+	stamp := Stamp{b.Clock.NowMs(), b.Self}
+	return &Batch{Stamp: stamp, book: b, term: t, keeps: b.Keeps(), families: map[ID]*Family{}}, nil
+}
+
+// Family returns the entries of a name, with the changes of this batch.
+func (b *Batch) Family(kind Kind, name string) *Family {
+	id := ID{kind, name}
+	if b.families[id] == nil {
+		b.families[id] = b.book.Family(kind, name)
+	}
+	return b.families[id]
+}
+
+// Put adds changes of the state, and the changed entries of a family, which may be nil. They share a
+// record unless they are large. Then the entries come last, so that no entry is stored without its effect.
+func (b *Batch) Put(f *Family, changes ...state.Change) {
+	if f != nil && b.keeps {
+		for _, e := range f.takeChanges() {
+			changes = append(changes, state.DefinitionOp(string(Append(nil, f.ID, e))))
+			b.entries++
+		}
+	}
+	if len(changes) > 0 {
+		b.units = append(b.units, changes)
+	}
+}
+
+// IsEmpty reports whether Commit would store nothing.
+func (b *Batch) IsEmpty() bool { return len(b.units) == 0 }
+
+// Commit blocks until the batch is applied. After an error some of it may still take effect.
+func (b *Batch) Commit() (err error) {
+	if b.entries > 0 {
+		err = b.commitRecords()
+	} else {
+		var changes []state.Change
+		for _, unit := range b.units {
+			changes = append(changes, unit...)
+		}
+		err = b.term.Commit(changes...)
+	}
+	if err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
+		b.book.failures.Add(1)
+	}
+	return err
+}
+
+func (b *Batch) commitRecords() error {
+	records := pack(b.units)
+	last := len(records) - 1
+	for _, record := range records[:last] {
+		if err := b.term.ProposeBody(record, nil); err != nil {
+			return err
+		}
+	}
+	return b.term.Await(func(w store.Waiter) error { return b.term.ProposeBody(records[last], w) })
+}
+
+// pack encodes units as state records. Each begins with an empty DefinitionOp, by which projections know
+// that it can hold entries. A unit of up to recordBytes is never split.
+func pack(units [][]state.Change) (records [][]byte) {
+	var record []byte
+	for _, unit := range units {
+		for i, change := range unit {
+			if record == nil || i == 0 && len(record) > recordBytes || len(record) > 2*recordBytes {
+				if record != nil {
+					records = append(records, record)
+				}
+				record = state.Append(nil, state.DefinitionOp(""))
+			}
+			record = state.Append(record, change)
+		}
+	}
+	return append(records, record)
+}

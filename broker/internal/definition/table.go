@@ -1,0 +1,200 @@
+package definition
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Buckets is the number of parts into which groups divide their entries to find where they differ.
+const Buckets = 1024
+
+// Table holds the entries of a broker group. It implements projection.State, and is safe for concurrent use.
+type Table struct {
+	// Changed holds a token after a change.
+	Changed lifecycle.Signal
+
+	mu sync.RWMutex
+	contents
+}
+
+type contents struct {
+	buckets  [Buckets]bucket
+	root     uint64 // Invariant: the sum of the sums of the buckets.
+	names    int
+	hasUsers bool
+	members  map[string]bool // Invariant: the names of the kind Member whose head exists.
+}
+
+type bucket struct {
+	families map[ID]*Family
+	sum      uint64 // Invariant: the sum of the sums of the families.
+	encoded  []byte // The result of encode, or nil. It keeps a checkpoint from pausing dispatch for long.
+}
+
+// NewTable returns an empty table.
+func NewTable() *Table { return &Table{Changed: lifecycle.NewSignal()} }
+
+func bucketOf(id ID) int { return int(digest.Of([]byte(id.Name), 0) % Buckets) }
+
+func (c *contents) merge(id ID, e Entry) {
+	b := &c.buckets[bucketOf(id)]
+	if b.families == nil {
+		b.families = map[ID]*Family{}
+	}
+	f := b.families[id]
+	if f == nil {
+		f = &Family{ID: id}
+		b.families[id], c.names = f, c.names+1
+	}
+	before := f.sum
+	f.Merge(e)
+	b.sum, c.root, b.encoded = b.sum+f.sum-before, c.root+f.sum-before, nil
+	c.hasUsers = c.hasUsers || id.Kind == User
+	if id.Kind == Member {
+		if c.members == nil {
+			c.members = map[string]bool{}
+		}
+		if c.members[id.Name] = true; !f.Get(Head).Exists() {
+			delete(c.members, id.Name)
+		}
+	}
+}
+
+// mergeEncoded merges any number of encoded entries.
+func (c *contents) mergeEncoded(data []byte) error {
+	r := codec.NewReader(data, ErrMalformed)
+	for r.Len() > 0 {
+		if id, e := Read(&r); r.Err() == nil {
+			c.merge(id, e)
+		}
+	}
+	return r.Err()
+}
+
+// Level implements projection.State.
+func (*Table) Level() format.Level { return format.Level4 }
+
+// Apply implements projection.State.
+func (t *Table) Apply(_ int64, v *message.View) (changed bool, err error) {
+	if string(v.Topic()) != state.Topic || !state.StartsWith(v.Body(), state.KindDefinitionOp) {
+		return false, nil
+	}
+	defer t.Changed.Send()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return true, state.Each(v.Body(), func(c state.Change) error {
+		if c.Kind != state.KindDefinitionOp {
+			return nil
+		}
+		return t.mergeEncoded([]byte(c.Data))
+	})
+}
+
+// Encode implements projection.State.
+func (t *Table) Encode(dst []byte) []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range t.buckets {
+		b := &t.buckets[i]
+		if b.encoded == nil {
+			b.each(func(id ID, e Entry) { b.encoded = Append(b.encoded, id, e) })
+		}
+		dst = append(dst, b.encoded...)
+	}
+	return dst
+}
+
+// each visits the entries in the order of their families and parts.
+func (b *bucket) each(visit func(ID, Entry)) {
+	for _, id := range slices.SortedFunc(maps.Keys(b.families), ID.Compare) {
+		for _, e := range b.families[id].entries {
+			visit(id, e)
+		}
+	}
+}
+
+// Decode implements projection.State.
+func (t *Table) Decode(data []byte) error {
+	decoded := new(contents)
+	if err := decoded.mergeEncoded(data); err != nil {
+		return err
+	}
+	defer t.Changed.Send()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.contents = *decoded
+	return nil
+}
+
+// Digest implements projection.Digester.
+func (t *Table) Digest() func() (uint64, error) {
+	root := t.Root()
+	return func() (uint64, error) { return root, nil }
+}
+
+// Family returns a copy of the entries of a name.
+func (t *Table) Family(id ID) *Family {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if f := t.buckets[bucketOf(id)].families[id]; f != nil {
+		return f.clone()
+	}
+	return (&Family{ID: id}).clone()
+}
+
+// Root returns a digest of all entries.
+func (t *Table) Root() uint64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.root
+}
+
+// Digests returns a digest of each bucket, in eight bytes.
+func (t *Table) Digests() (digests []byte) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for i := range t.buckets {
+		digests = binary.BigEndian.AppendUint64(digests, t.buckets[i].sum)
+	}
+	return digests
+}
+
+// EachDiffering visits the entries of a bucket, unless another group's Digests say that it has the same.
+// visit must not call the table.
+func (t *Table) EachDiffering(bucket int, digests []byte, visit func(ID, Entry)) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if b := &t.buckets[bucket]; b.sum != binary.BigEndian.Uint64(digests[8*bucket:]) {
+		b.each(visit)
+	}
+}
+
+// Names counts the families, including those that are deleted.
+func (t *Table) Names() int {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.names
+}
+
+// HasUsers reports whether any entry concerns a user.
+func (t *Table) HasUsers() bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.hasUsers
+}
+
+// MembersBeside returns the sorted names of the cluster's broker groups, without the given one.
+func (t *Table) MembersBeside(self string) []string {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.members)), func(name string) bool { return name == self })
+}

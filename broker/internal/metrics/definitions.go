@@ -1,0 +1,25 @@
+package metrics
+
+var definitionSection = section{metrics: []Metric{
+	{
+		Name: "rocketmq_go_definitions_unchecked", Type: gauge,
+		Help: "1 while a master serves although no other broker group has told it what it missed while it was away.",
+		Collect: onMaster(func(s *scrape) {
+			var unchecked float64
+			if s.Reconciler.Unchecked() {
+				unchecked = 1
+			}
+			s.add(unchecked)
+		}),
+	},
+	{
+		Name: "rocketmq_go_definition_conflicts", Type: gauge,
+		Help:    "Topics and consumer groups whose definition for the cluster is not applied in this broker group.",
+		Collect: onMaster(func(s *scrape) { s.add(float64(len(s.Meta.Conflicts()))) }),
+	},
+	{
+		Name: "rocketmq_go_definitions_adopted_total", Type: counter,
+		Help:    "Changed definitions that this broker has taken over from other broker groups.",
+		Collect: func(s *scrape) { s.add(float64(s.Reconciler.Adopted())) },
+	},
+}}

@@ -1,0 +1,182 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// peer is a broker group that the name servers list. Each has a goroutine, so one that hangs delays no other.
+type peer struct {
+	name string
+	wake lifecycle.Signal
+	stop context.CancelFunc
+
+	// Service.mu guards the rest.
+	addr string
+	next chan struct{} // It is closed at the end of an exchange that has not begun yet.
+	last sighting
+	seen uint64 // A root of the group whose entries this broker has.
+	err  error  // Of the last exchange.
+}
+
+func (p *peer) sighting(self string, members []string) sighting {
+	g := p.last
+	g.own, g.member = p.name == self, slices.Contains(members, p.name)
+	return g
+}
+
+// addresses chooses a broker of each group of a cluster: the master, or else any that runs. Of the own
+// group it chooses only a master that is another broker.
+func addresses(info *body.ClusterInfo, clusterName, self, ownAddr string) map[string]string {
+	chosen := map[string]string{}
+	for name, g := range info.BrokerAddrTable {
+		if g.Cluster != clusterName || len(g.BrokerAddrs) == 0 || strings.HasSuffix(name, routeext.StandbySuffix) {
+			continue
+		}
+		id := slices.Min(slices.Collect(maps.Keys(g.BrokerAddrs)))
+		if addr := g.BrokerAddrs[id]; name != self || id == 0 && addr != ownAddr {
+			chosen[name] = addr
+		}
+	}
+	return chosen
+}
+
+// findPeers follows the name servers. It asks often after an event, and then less and less often, because
+// a new master tells the other groups its address itself.
+func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
+	for pause, turn := hurry, 0; ctx.Err() == nil; turn++ {
+		if servers := s.deps.NameServers(); s.isActive() && len(servers) > 0 {
+			first := turn % len(servers) // One that has just restarted may not know all groups.
+			client := cluster.Via(s.deps.Transport, interval, slices.Concat(servers[first:], servers[:first])...)
+			if info, err := client.ClusterInfo(ctx); err == nil {
+				s.setPeers(ctx, background, addresses(info, s.deps.Config().BrokerClusterName, s.self, s.deps.Addr))
+			}
+		}
+		if pause = min(2*pause, maxPause); !s.deps.Gate.IsOpen() {
+			pause = hurry
+		}
+		clock.Pause(ctx, hurry)
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause - hurry):
+		case <-s.lookUp:
+			pause = min(pause, interval)
+		}
+	}
+}
+
+// setPeers starts and stops the goroutines of the peers.
+func (s *Service) setPeers(ctx context.Context, background *sync.WaitGroup, listed map[string]string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, p := range s.peers {
+		if listed[name] == "" && (p.err != nil || name == s.self) {
+			p.stop()
+			delete(s.peers, name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(listed)) {
+		p := s.peers[name]
+		if p == nil {
+			own, stop := context.WithCancel(ctx)
+			p = &peer{name: name, wake: lifecycle.NewSignal(), stop: stop, next: make(chan struct{})}
+			p.addr, p.last.pending, s.peers[name] = listed[name], true, p
+			background.Go(func() { s.follow(own, p) })
+		}
+		if p.addr != listed[name] && (p.err != nil || !p.last.serving) {
+			p.addr = listed[name]
+			p.wake.Send()
+		}
+	}
+}
+
+// heard takes note of a master's announcement. This broker asks back at once if there may be news. It does
+// not if it could not take the last news, because two such groups would ask each other without a pause.
+func (s *Service) heard(q question, root uint64) {
+	if q.Master == "" || q.Group == s.self {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.peers[q.Group]
+	if p == nil {
+		s.lookUp.Send()
+		return
+	}
+	news, stuck := p.err != nil || q.Root != root && q.Root != p.seen, p.last.ahead || isMismatch(p.err)
+	if p.addr != q.Master || news && !stuck {
+		p.addr = q.Master
+		p.wake.Send()
+	}
+}
+
+// follow repeats the exchange with one group until ctx ends.
+func (s *Service) follow(ctx context.Context, p *peer) {
+	for backoff := interval; ctx.Err() == nil; {
+		s.mu.Lock()
+		ended, addr, seen := p.next, p.addr, p.seen
+		p.next = make(chan struct{})
+		s.mu.Unlock()
+		pause := interval
+		if s.isActive() && (p.name != s.self || s.deps.Journal.Active() == nil) {
+			a, level, err := s.exchange(ctx, p.name, addr, seen)
+			s.record(p, a, level, err)
+			if backoff = min(2*backoff, maxPause); cluster.Code(err) != code.RequestCodeNotSupported {
+				backoff = interval
+			}
+			pause = backoff
+		}
+		close(ended)
+		if !s.deps.Gate.IsOpen() {
+			pause = min(pause, hurry)
+		}
+		select {
+		case <-ctx.Done():
+		case <-p.wake:
+		case <-time.After(pause):
+		}
+	}
+}
+
+// record keeps the outcome of an exchange.
+func (s *Service) record(p *peer, a answer, level bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.judged.Send()
+	refusal := cluster.Code(err) == code.RequestCodeNotSupported || isMismatch(err)
+	if isMismatch(err) && !isMismatch(p.err) {
+		s.deps.Log.Warn("definitions cannot be shared with a broker group", zap.String("group", p.name), zap.Error(err))
+	}
+	if err != nil && !refusal {
+		s.lookUp.Send()
+	}
+	if a.Group == p.name || refusal {
+		s.refusing[p.name] = refusal
+	}
+	if p.seen, p.err = 0, err; level {
+		p.seen = a.Root
+	}
+	p.last = sighting{
+		refuses: refusal, ahead: a.Group == p.name && !level && !refusal, level: level,
+		serving: a.Serving, checked: a.Checked,
+	}
+}
+
+// isMismatch reports whether an error says that two groups, which both could reconcile, do not accept each other.
+func isMismatch(err error) bool {
+	return cluster.Code(err) == code.NoPermission || errors.Is(err, errRefusal)
+}

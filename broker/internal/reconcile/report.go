@@ -1,0 +1,43 @@
+package reconcile
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// Report describes this group's agreement with the others. Only a master's report is complete.
+func (s *Service) Report() *adminext.Reconciliation {
+	r := &adminext.Reconciliation{Off: s.off(), Peers: []adminext.Peer{}, Conflicts: s.deps.Meta.Conflicts()}
+	members := s.deps.Book.Members()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	names := slices.AppendSeq(slices.Clone(members), maps.Keys(s.peers))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if name == s.self {
+			continue
+		}
+		p, about := s.peers[name], adminext.Peer{Name: name, Member: slices.Contains(members, name)}
+		switch {
+		case r.Off != "":
+		case p == nil:
+			about.Problem = "no name server lists it"
+		case p.err != nil && (about.Member || isMismatch(p.err)):
+			about.Problem = p.err.Error()
+		}
+		about.Sure = about.Member && r.Off == "" && s.checked.Load() && !s.refusing[name]
+		r.Peers = append(r.Peers, about)
+	}
+	return r
+}
+
+// Unchecked reports whether this broker serves clients although it may lack changes that other groups
+// have made while it was away.
+func (s *Service) Unchecked() bool {
+	return !s.checked.Load() && s.deps.Gate.IsOpen() && s.isActive() && len(s.deps.Book.Members()) > 0
+}
+
+// Adopted counts the names of which this broker has taken over news since its start.
+func (s *Service) Adopted() int64 { return s.adopted.Load() }
