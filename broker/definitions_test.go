@@ -205,6 +205,20 @@ func TestReturningGroupServesNothingThatWasRevoked(t *testing.T) {
 	}
 }
 
+func TestABackupFromBeforeTheSecondGroupServesNoDeletedUser(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newSharing(t, withInner(nil))
+		a := c.add("a")
+		a.operator().addUser("shop", "Topic:T")
+		a.putTopic("T", "")
+		restore := a.backUp()
+		b := c.add("b")
+		b.operator().ok(code.AuthDeleteUser, rawHeader{"username": "shop"}, nil)
+		restore()
+		a.login("shop").cannotSend("T", "")
+	})
+}
+
 func TestReturningGroupWaitsOnlySoLong(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSharing(t, nil)

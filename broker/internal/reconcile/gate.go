@@ -39,7 +39,7 @@ func (g *Gate) open() {
 type sighting struct {
 	member  bool // The group is on the cluster's list.
 	own     bool // It is this broker's own group, whose master was asked.
-	pending bool // It has an address, and has not been asked yet.
+	pending bool // It has not been asked yet.
 	refuses bool // It has answered that it does not reconcile with this broker, so waiting would not help.
 	ahead   bool // It has answered with entries that this broker lacks.
 	level   bool // It has answered, and this broker lacks none of its entries.
@@ -63,7 +63,7 @@ func judge(groups []sighting) (serves, checked bool) {
 		if g.own {
 			continue
 		}
-		if g.ahead || g.pending && g.member {
+		if g.ahead || g.pending {
 			return false, false
 		}
 		if g.member {

@@ -59,12 +59,16 @@ func addresses(info *body.ClusterInfo, clusterName, self, ownAddr string) map[st
 // a new master tells the other groups its address itself.
 func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
 	for pause, turn := hurry, 0; ctx.Err() == nil; turn++ {
-		if servers := s.deps.NameServers(); s.isActive() && len(servers) > 0 {
-			first := turn % len(servers) // One that has just restarted may not know all groups.
+		if servers := s.deps.NameServers(); s.isActive() {
+			first := turn % max(len(servers), 1) // One that has just restarted may not know all groups.
 			client := cluster.Via(s.deps.Transport, interval, slices.Concat(servers[first:], servers[:first])...)
 			if info, err := client.ClusterInfo(ctx); err == nil {
 				s.setPeers(ctx, background, addresses(info, s.deps.Config().BrokerClusterName, s.self, s.deps.Addr))
 			}
+			s.mu.Lock()
+			s.lookedUp = true
+			s.mu.Unlock()
+			s.judged.Send()
 		}
 		if pause = min(2*pause, maxPause); !s.deps.Gate.IsOpen() {
 			pause = hurry

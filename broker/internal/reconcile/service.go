@@ -99,13 +99,15 @@ type Service struct {
 	mu       sync.Mutex
 	peers    map[string]*peer
 	refusing map[string]bool // The groups whose last answer was that they do not reconcile with this one.
+	lookedUp bool            // The name servers have been asked for the other groups, with or without success.
 	deadline time.Time       // At which a closed gate opens.
 	// running is set once this process has been part of a group that serves. If it becomes master then,
 	// that is a failover, which does not wait.
 	running bool
 }
 
-// New returns a service. It closes the gate if the store knows of other broker groups.
+// New returns a service. It closes the gate if the store knows of other broker groups. A broker with users
+// closes it anyway until it has asked the name servers, because its store may be new or an old backup.
 func New(d Deps) (_ *Service, err error) {
 	s := &Service{
 		deps: d, self: d.Book.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
@@ -115,16 +117,17 @@ func New(d Deps) (_ *Service, err error) {
 		return nil, fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
 	}
 	s.idleSinceMs.Store(d.Book.Clock.NowMs())
-	s.holdClients()
+	if len(d.Book.Members()) > 0 || d.Guarded() && len(d.NameServers()) > 0 {
+		s.holdClients()
+	} else {
+		s.admitClients()
+	}
+	s.decide()
 	return s, nil
 }
 
-// holdClients closes the gate unless there is nothing to wait for. The caller holds mu, or is New.
+// holdClients closes the gate. The caller holds mu, or is New.
 func (s *Service) holdClients() {
-	if len(s.deps.Book.Members()) == 0 || s.off() != "" {
-		s.admitClients()
-		return
-	}
 	s.deadline = time.Now().Add(ReturnWait)
 	s.deps.Gate.close()
 }
@@ -138,13 +141,13 @@ func (s *Service) admitClients() {
 func (s *Service) BeginTerm(*journal.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.running {
+	if !s.running && len(s.deps.Book.Members()) > 0 && s.off() == "" {
 		for _, p := range s.peers {
 			p.last = sighting{pending: true}
 		}
 		s.holdClients()
-		s.running = s.deps.Gate.IsOpen()
 	}
+	s.running = s.running || s.deps.Gate.IsOpen()
 }
 
 // RunMaster implements journal.MasterService. It describes what the store has without entries, as soon as
@@ -180,7 +183,8 @@ func (s *Service) hasten() {
 
 // isActive reports whether this broker has a reason to ask other groups.
 func (s *Service) isActive() bool {
-	wanted := s.deps.Journal.Active() != nil || !s.checked.Load() && len(s.deps.Book.Members()) > 0
+	wanted := s.deps.Journal.Active() != nil || !s.deps.Gate.IsOpen() ||
+		!s.checked.Load() && len(s.deps.Book.Members()) > 0
 	return wanted && s.off() == ""
 }
 
@@ -209,7 +213,7 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) decide() (closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var groups []sighting
+	groups := []sighting{{pending: !s.lookedUp}}
 	members := s.deps.Book.Members()
 	for _, name := range members {
 		if s.peers[name] == nil {
@@ -224,7 +228,7 @@ func (s *Service) decide() (closed bool) {
 		s.checked.Store(true)
 	}
 	late := !s.deps.Gate.IsOpen() && time.Now().After(s.deadline) && s.adopting.Load() == 0
-	if late && !serves {
+	if serves = serves || !s.deps.Gate.IsOpen() && s.off() != ""; late && !serves {
 		s.deps.Log.Warn("this broker serves clients, but cannot tell whether users, rules or other definitions "+
 			"were changed while it was away", zap.Strings("otherGroups", members))
 	}
