@@ -68,6 +68,7 @@ func everyKind() []Change {
 		LogExpiredPut(1 << 33),
 		SettingPut("fileReservedTime", "720"),
 		Mark(),
+		DefinitionOp("entries"),
 		CompactionStart("T"),
 		CompactionOp("T", "\x02\x00"),
 		UserOp(`{"op":"delete","username":"u"}`),

@@ -38,6 +38,7 @@ const (
 	KindLiteOp           Kind = 33
 	KindLogExpiredPut    Kind = 34
 	KindMark             Kind = 35
+	KindDefinitionOp     Kind = 36
 	KindSettingPut       Kind = 37
 
 	kindEnd Kind = 38
@@ -117,6 +118,7 @@ var kinds = [kindEnd]kind{
 	KindCompactionOp:     {"CompactionOp", []field{fieldTopic, fieldData}, nil, 0},
 	KindLogExpiredPut:    {"LogExpiredPut", []field{fieldOffset}, []field{}, 0},
 	KindMark:             {"Mark", nil, nil, 0},
+	KindDefinitionOp:     {"DefinitionOp", []field{fieldData}, nil, 0},
 	KindSettingPut:       {"SettingPut", []field{fieldGroup, fieldData}, []field{fieldGroup}, 0},
 }
 

@@ -12,14 +12,7 @@ import (
 // out and with its exemption.
 type knownFault string
 
-const (
-	// A change for the cluster passes over a broker group that is down, and succeeds.
-	absentGroup knownFault = "absent-group"
-)
-
-var knownFaults = []knownFault{
-	absentGroup,
-}
+var knownFaults []knownFault
 
 // askedFaults returns the known faults that KNOWN asks for.
 func askedFaults(t *testing.T) (asked []knownFault) {

@@ -48,9 +48,10 @@ func (s *Server) closeIfExposed(row route, open remoting.Route) remoting.Route {
 		code.GetReplicaSettings:
 		return open
 	}
-	serve, peer := open.Serve, row.permission.peer
+	serve, p := open.Serve, row.permission
+	betweenServers := p.role != nil && p.peer != nil
 	open.Serve = func(r *remoting.Request) error {
-		if err := s.Handlers.Settings.Settings.Exposed(); err != nil && (peer == nil || !peer(&s.Guard, r)) {
+		if err := s.Handlers.Settings.Settings.Exposed(); err != nil && (!betweenServers || !p.peer(&s.Guard, r)) {
 			return err
 		}
 		return serve(r)

@@ -5,6 +5,7 @@ bucket. They share one SeaweedFS process, so `weed` must be on PATH.
 """
 
 import shutil
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -136,8 +137,11 @@ def failover(case: Case) -> None:
     case.check_flow_control(master)
 
     shutil.rmtree(old.store)
-    case.admin("updateBrokerConfig", "-b", master.address, "-k", "fileReservedTime", "-v", 72)
-    old.start()  # It keeps every segment that it copies.
+    for broker in survivors:  # They go on deleting at any hour.
+        case.admin("updateBrokerConfig", "-b", broker.address, "-k", "diskMaxUsedSpaceRatio", "-v", 1)
+    far_hour = f"{(time.localtime().tm_hour + 12) % 24:02}"
+    case.admin("updateBrokerConfig", "-b", master.address, "-k", "deleteWhen", "-v", far_hour)
+    old.start(deleteWhen=far_hour, diskMaxUsedSpaceRatio=100)  # It keeps every segment that it copies.
     group.await_in_sync(group.brokers)
     number = group.id_of(old)
     case.admin("electMaster", "-a", group.controllers[0].address, *CLUSTER, "-bn", BROKER_NAME, "-b", number)
