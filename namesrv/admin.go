@@ -27,9 +27,11 @@ func (s *Server) putKV(r *remoting.Request, h *header.PutKVConfigRequest) error 
 	if h.Namespace == drainNamespace {
 		return errDrainNamespace
 	}
+	old := s.readNamespace(h.Namespace)[h.Key]
 	if err := s.kv.put(h.Namespace, h.Key, h.Value); err != nil {
 		return err
 	}
+	s.auditKV(r, h.Namespace, h.Key, old, h.Value)
 	s.kvChanged(h.Namespace)
 	return r.OK(nil, nil)
 }
@@ -41,6 +43,7 @@ func (s *Server) deleteKV(r *remoting.Request, h *header.DeleteKVConfigRequest) 
 	if h.Namespace == drainNamespace {
 		return errDrainNamespace
 	}
+	old := s.readNamespace(h.Namespace)[h.Key]
 	if h.Namespace == routeext.DepartedNamespace {
 		s.roster.departed.forget(h.Key)
 		s.roster.changed.Send()
@@ -48,6 +51,7 @@ func (s *Server) deleteKV(r *remoting.Request, h *header.DeleteKVConfigRequest) 
 	if err := s.kv.delete(h.Namespace, h.Key); err != nil {
 		return err
 	}
+	s.auditKV(r, h.Namespace, h.Key, old, "")
 	s.kvChanged(h.Namespace)
 	return r.OK(nil, nil)
 }

@@ -33,7 +33,7 @@ func (s *Server) wipeWrite(r *remoting.Request, h *header.WipeWritePermOfBrokerR
 		return fx
 	})
 	if drained {
-		s.log.Info("write permission wiped", zap.String("broker", h.BrokerName), zap.Int("topics", topics))
+		s.audit(r, "write permission wiped", zap.String("broker", h.BrokerName), zap.Int("topics", topics))
 		if err := s.kv.put(drainNamespace, h.BrokerName, "true"); err != nil {
 			s.log.Warn("the drain will not survive a restart", zap.String("broker", h.BrokerName), zap.Error(err))
 			remark = "the drain will not survive a restart: " + err.Error()
@@ -57,7 +57,7 @@ func (s *Server) addWrite(r *remoting.Request, h *header.AddWritePermOfBrokerReq
 		return fx
 	})
 	if wasDrained {
-		s.log.Info("write permission given back", zap.String("broker", h.BrokerName), zap.Int("topics", topics))
+		s.audit(r, "write permission given back", zap.String("broker", h.BrokerName), zap.Int("topics", topics))
 		if topics == 0 {
 			remark = "the drain has ended, but the broker has no topics registered"
 		}

@@ -273,7 +273,14 @@ func (s *Server) registerTopic(r *remoting.Request, h *header.RegisterTopicReque
 }
 
 func (s *Server) deleteTopic(r *remoting.Request, h *header.DeleteTopicFromNamesrvRequest) error {
-	s.change(func(t *RouteTable) Effects { return t.DeleteTopic(h.Topic, h.ClusterName) })
+	routed := false
+	s.change(func(t *RouteTable) Effects {
+		fx := t.DeleteTopic(h.Topic, h.ClusterName)
+		routed = len(fx.Topics) > 0
+		return fx
+	})
+	// Brokers have usually withdrawn the route by now, and the request is logged all the same.
+	s.audit(r, "topic deleted", clipped("topic", h.Topic), clipped("cluster", h.ClusterName), zap.Bool("routed", routed))
 	return r.OK(nil, nil)
 }
 
