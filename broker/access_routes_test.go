@@ -109,6 +109,7 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 	open := []code.Request{
 		code.GetBrokerRuntimeInfo, code.GetAllSubscriptionGroupConfig, code.FindMessages, code.GetDeadLetters,
 		code.GetBacklogs, code.ListOwnTopics, code.GetMissed, code.DismissMissed, code.GetReconciliation,
+		code.GetHistory,
 	}
 	// No signature admits this request. See TestOnlyMembersReconcile.
 	codes := slices.DeleteFunc(rpc.Codes(), func(rc code.Request) bool { return rc == code.ExchangeDefinitions })

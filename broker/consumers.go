@@ -24,7 +24,7 @@ func (b *Broker) createConsumerServices() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
-		Used: func(k offset.Key) { b.lite.Used(k) },
+		Used: func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
 	})
 	b.journal.Register("offsets", b.offsets)
 	b.ha.OnChange(func() {

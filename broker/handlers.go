@@ -33,6 +33,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	b.server.Guard = rpc.Guard{
 		Tables: b.store.State, Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Meta: b.meta,
 		TransactionTopic: b.transactions.TopicAt,
+		History:          b.history, Subjects: b.subjects(cfg), Addr: b.names.Addr, Log: b.log,
 	}
 	var duplicates *rpc.DuplicateFilter
 	if cfg.EnableControllerMode && cfg.StandbyRoute {
@@ -88,10 +89,19 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}
 	h.Missed = rpc.MissedHandlers{Account: b.account, Guard: &b.server.Guard}
+	h.History = rpc.HistoryHandlers{Guard: &b.server.Guard}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}
 	h.Progress = rpc.ProgressHandlers{
 		Adapter: adapter, Inspect: b.inspector, Offsets: b.offsets, Duplicates: duplicates, Addr: b.names.Addr,
+	}
+}
+
+// subjects gives the audit the state that administrative requests change.
+func (b *Broker) subjects(cfg *conf.Broker) rpc.Subjects {
+	return rpc.Subjects{
+		BrokerName: cfg.BrokerName, Tables: b.store.State, Meta: b.meta, Access: b.access, Offsets: b.offsets,
+		Settings: b.readConfig, Retirement: b.derived.retirement.Current, Level: b.store.Level,
 	}
 }
 

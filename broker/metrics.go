@@ -50,6 +50,7 @@ func (b *Broker) connectMetrics() {
 		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Transactions: b.transactions, Dedup: b.dedup,
 		LastBackup: b.backups.LastSaved, Pop: b.popper, Timers: b.timers, ColdReads: b.coldReads,
 		PullQueue: lanes.Pull, QueryQueue: lanes.Query, AdminQueue: lanes.Admin, Access: b.access,
+		History:  b.history,
 		Progress: b.progress, HeldPulls: b.polls.Len, RelayedConnections: b.server.Relayed,
 		Unproven: b.tls.Unproven, PacedPulls: b.server.Handlers.Pull.Paced,
 		Readiness: b.readiness, DetouredRequests: b.server.Adapter.Detoured, ColdCheck: b.coldCheck.Status,

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/expiry"
 	"github.com/castor-mq/castor/broker/internal/gather"
 	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/history"
 	"github.com/castor-mq/castor/broker/internal/inspect"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind"
@@ -98,6 +99,7 @@ type services struct {
 	progress kind.ProgressFunc
 
 	account     *account.Reporter
+	history     *history.Book
 	deadLetters *deadletter.Service
 	locator     *locate.Service
 	inspector   *inspect.Service
@@ -185,6 +187,7 @@ func (b *Broker) createFoundation() {
 		AdmitCompaction: b.admitCompaction,
 	})
 	b.stats.Name = b.meta.StatsName
+	b.history = &history.Book{Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level}
 	b.sessions = session.New(session.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
@@ -37,6 +38,11 @@ func Export(cfg Config, fsys vfs.FS, log *zap.Logger, dir string) error {
 	if hidden := s.State.HiddenTopics(); len(hidden) > 0 {
 		log.Warn("a Java broker shows the expired and emptied messages of these topics again",
 			zap.Strings("topics", hidden))
+	}
+	for _, t := range s.State.Topics() {
+		if rocketmq.IsProtected(t.Attributes) {
+			log.Warn("a Java broker does not protect this topic against deletion", zap.String("topic", t.TopicName))
+		}
 	}
 	if s.tracked.Suspended.Load() {
 		return errors.Join(errors.New("the store is damaged: start this replica beside its peers first"), s.Close())

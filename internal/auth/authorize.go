@@ -59,11 +59,16 @@ func (c *Checker) AuthorizeSigned(caller *Caller, res Resource, actions Action) 
 	switch {
 	case !caller.Verified:
 		return c.Refuse(caller, "this request needs a user's signature")
-	case caller.IsSuper() || caller.decide(res, actions).Allows():
+	case caller.AllowsSigned(res, actions):
 		return nil
 	}
 	reason, details := caller.denial(res, actions)
 	return c.Audit.refuse(&c.Audit.Unauthorized, caller, reason, details...)
+}
+
+// AllowsSigned is AuthorizeSigned without an error or an audit record.
+func (c *Caller) AllowsSigned(res Resource, actions Action) bool {
+	return c.IsSuper() || c.Verified && c.decide(res, actions).Allows()
 }
 
 // Refuse records and returns a refusal that does not come from a rule.

@@ -14,6 +14,7 @@ func CommitIgnored(remark string) bool { return remark == RemarkCommitIgnored }
 // attributeWords has the word by which a broker's refusal names an attribute that a topic can do without.
 var attributeWords = map[string]string{
 	"+dedup.window.seconds": "dedup.window.seconds", "+queue.type": "queue.type", "+reserve.time": "reserveTime",
+	"+" + ProtectionAttribute: ProtectionAttribute,
 }
 
 // RefusesOptionalAttribute reports whether the refusal of a topic is due to a change of attributes,

@@ -53,7 +53,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
-		GetMissed, DismissMissed,
+		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
 		GetBacklogs, AnnounceProxy, ListProxies, ListOwnTopics,
 		GetAlertConditions, ReportMirror, FinishUpgrade,

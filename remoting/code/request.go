@@ -234,6 +234,13 @@ const (
 	TakeOverColdObjects Request = 1942
 )
 
+// Castor's own requests for `castor history` and `mqadmin undoResetOffset`.
+const (
+	GetHistory   Request = 1943
+	GetLastReset Request = 1944
+	UndoReset    Request = 1945
+)
+
 // Castor's own requests for `castor console`.
 const (
 	GetRecentElections   Request = 1961
@@ -414,6 +421,9 @@ var requestNames = map[Request]string{
 	ForgetBrokerGroup:                    "FORGET_BROKER_GROUP",
 	GetMissed:                            "GET_MISSED",
 	DismissMissed:                        "DISMISS_MISSED",
+	GetHistory:                           "GET_HISTORY",
+	GetLastReset:                         "GET_LAST_RESET",
+	UndoReset:                            "UNDO_RESET",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	GetBacklogs:                          "GET_BACKLOGS",
 	AnnounceProxy:                        "ANNOUNCE_PROXY",

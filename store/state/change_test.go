@@ -68,6 +68,7 @@ func everyKind() []Change {
 		LogExpiredPut(1 << 33),
 		Mark(),
 		DefinitionOp("entries"),
+		HistoryPut("01", "User:u", "{}"),
 		CompactionStart("T"),
 		CompactionOp("T", "\x02\x00"),
 		UserOp(`{"op":"delete","username":"u"}`),

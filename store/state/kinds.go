@@ -39,8 +39,9 @@ const (
 	KindLogExpiredPut    Kind = 34
 	KindMark             Kind = 35
 	KindDefinitionOp     Kind = 36
+	KindHistoryPut       Kind = 38
 
-	kindEnd Kind = 37
+	kindEnd Kind = 39
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -118,6 +119,7 @@ var kinds = [kindEnd]kind{
 	KindLogExpiredPut:    {"LogExpiredPut", []field{fieldOffset}, []field{}, 0},
 	KindMark:             {"Mark", nil, nil, 0},
 	KindDefinitionOp:     {"DefinitionOp", []field{fieldData}, nil, 0},
+	KindHistoryPut:       {"HistoryPut", []field{fieldTopic, fieldGroup, fieldData}, []field{fieldTopic, fieldGroup}, 0},
 }
 
 var topicQueueKey = []field{fieldTopic, fieldQueueID}

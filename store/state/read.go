@@ -214,6 +214,7 @@ func (t *Tables) Changes() []Change {
 	if offset, found := t.LogExpired(); found {
 		out = append(out, LogExpiredPut(offset))
 	}
+	out = append(out, t.History()...)
 	return out
 }
 

@@ -27,6 +27,7 @@ type Tables struct {
 	expired   table[int64]
 	emptied   table[int64]
 	logExpiry table[int64]
+	history   table[string]
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -45,6 +46,7 @@ func NewTables() *Tables {
 		KindForbiddenPut: &t.forbidden, KindDeletedBefore: &t.deleted, KindColdReadLimitPut: &t.coldReads,
 		KindQueueMappingPut: &t.mappings, KindCarriedPut: &t.carried,
 		KindExpiredPut: &t.expired, KindEmptiedPut: &t.emptied, KindLogExpiredPut: &t.logExpiry,
+		KindHistoryPut: &t.history,
 	}
 	return t
 }
@@ -199,6 +201,8 @@ func (c *Change) isNothing() bool {
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
+	case KindHistoryPut:
+		return c.Data == ""
 	}
 	return false
 }
@@ -241,6 +245,8 @@ func (t *Tables) set(c *Change) {
 		t.emptied.set(k, c.Offset)
 	case KindLogExpiredPut:
 		t.logExpiry.set(k, c.Offset)
+	case KindHistoryPut:
+		t.history.set(k, strings.Clone(c.Data))
 	}
 }
 

@@ -85,7 +85,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.GetBacklogs, code.AnnounceProxy, code.ListProxies, code.ListOwnTopics,
 	code.GetAlertConditions, code.ReportMirror, code.FindMessages, code.GetDeadLetters, code.MarkDeadLetters,
 	code.ExchangeDefinitions, code.GetReconciliation, code.ForgetBrokerGroup,
-	code.GetMissed, code.DismissMissed,
+	code.GetMissed, code.DismissMissed, code.GetHistory, code.GetLastReset, code.UndoReset,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 
 // field is one ext field of a header.

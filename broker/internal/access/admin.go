@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.uber.org/zap"
-
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/conf"
@@ -67,9 +65,7 @@ func (s *Service) submit(caller *auth.Caller, c change) error {
 	s.Watches.Recheck(s.Checker)
 	if c.Password != "" {
 		s.Audit.WarnOfSamplePasswords(&auth.User{Name: c.Username, Secret: auth.NewSecret(c.Password)})
-		c.Password = conf.Mask
 	}
-	s.Audit.Changed(caller, err, zap.Any("change", c))
 	return err
 }
 

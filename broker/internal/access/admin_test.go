@@ -172,7 +172,6 @@ func TestChangeNeedsAnAcceptingMasterAndTheLevel(t *testing.T) {
 	f.LevelErr = nil
 	f.Store.Demote(brokerapi.ErrNotMaster)
 	check.Equal(t, "after the store was demoted", create(), brokerapi.ErrNotMaster)
-	check.Equal(t, "audit records, without those for the master to write", f.logged("change "), 1)
 	f.expectUsers("")
 }
 
@@ -205,15 +204,13 @@ func TestChangeWaitsForConfirmation(t *testing.T) {
 	check.Equal(t, "stored entries", len(f.state.all()), 1)
 }
 
-func TestChangesAreAuditedWithoutPasswords(t *testing.T) {
+func TestASamplePasswordIsReportedAndNotLogged(t *testing.T) {
 	f := master(t, conf.Auth{}, nil)
 	info := body.UserInfo{Username: "app", Password: "12345678"}
 	check.NoError(t, f.CreateUser(superUser, info))
 	other := body.UserInfo{Username: "app", Password: "12345678", UserType: "Super"}
 	expectError(t, f.CreateUser(superUser, other), "existed")
 	check.NoError(t, f.DeleteUser(superUser, "app"))
-	check.Equal(t, "changes made", f.logged("change made"), 2)
-	check.Equal(t, "changes failed", f.logged("change failed"), 1)
 	check.Equal(t, "warnings", f.logged("password of RocketMQ's samples"), 2)
 	for _, line := range f.logs.All() {
 		if text := fmt.Sprint(line.ContextMap()); strings.Contains(text, info.Password) {

@@ -154,6 +154,9 @@ func (s *Service) Empty(topic string) (count int64, _ error) {
 	case !s.Meta.CanHide(topic):
 		return 0, code.New(code.InvalidParameter, "the topic %s holds the broker's own records", topic)
 	}
+	if err := s.Meta.CheckUnprotected(s.Meta.WithPopRetries(topic)...); err != nil {
+		return 0, err
+	}
 	if err := s.Replication.RequireLevel(format.Level3); err != nil {
 		return 0, code.New(code.SystemError, "topics cannot be emptied yet: %v", err)
 	}

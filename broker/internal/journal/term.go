@@ -168,10 +168,13 @@ func (t *Term) Await(start func(store.Waiter) error) error {
 	case err := <-outcome:
 		return err
 	case <-timer.C:
-		return fmt.Errorf("a change of the broker's state was not confirmed in %v; it may still take effect",
-			CommitTimeout)
+		return ErrUnconfirmed
 	}
 }
+
+// ErrUnconfirmed is the error of a change that is in the log, and was not confirmed in time.
+var ErrUnconfirmed = fmt.Errorf("a change of the broker's state was not confirmed in %v; it may still take effect",
+	CommitTimeout)
 
 func translateRefusal(err error) error {
 	if err != nil && (errors.Is(err, commitlog.ErrFenced) || errors.Is(err, store.ErrNotMaster)) {

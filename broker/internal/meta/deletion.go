@@ -58,7 +58,7 @@ func (c *Catalog) CheckDeletion(name string) error {
 	case c.deps.Config().ValidateSystemTopicWhenUpdateTopic && c.IsSystemTopic(name):
 		return systemConflict(name)
 	}
-	return nil
+	return c.CheckUnprotected(name, rocketmq.GoverningTopic(name))
 }
 
 // DeleteUnusedQueues deletes the queues of topics that are no longer configured.
@@ -156,6 +156,9 @@ func (c *Catalog) commitDeletions(
 	defer c.topicMu.Unlock()
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
+	if err := c.CheckUnprotected(names...); err != nil {
+		return nil, err
+	}
 	b, err := c.deps.Book.Begin(term)
 	if err != nil {
 		return nil, err

@@ -115,6 +115,9 @@ func (c *Catalog) mergeTopic(old *body.TopicConfig, update body.TopicConfig) (*b
 	if err := c.checkReserve(old, &update); err != nil {
 		return nil, err
 	}
+	if err := c.checkProtection(old, &update); err != nil {
+		return nil, err
+	}
 	if old != nil && sameTopic(*old, update) {
 		return old, nil
 	}

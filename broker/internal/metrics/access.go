@@ -11,6 +11,11 @@ var accessSection = section{
 			},
 		},
 		{
+			Name: "rocketmq_go_history_failures_total", Type: counter,
+			Help:    "Administrative changes that may be missing from the history. The server's log has them.",
+			Collect: func(s *scrape) { s.add(float64(s.History.Failed.Load())) },
+		},
+		{
 			Name: "rocketmq_go_auth_faults", Type: gauge,
 			Help: "Passwords that no key decrypts, plus one while the ACL files are broken.",
 			Collect: func(s *scrape) {

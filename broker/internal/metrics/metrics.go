@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/gather"
 	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/history"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/lite"
@@ -77,6 +78,7 @@ type Sources struct {
 
 	Config   func() *conf.Broker
 	Access   *access.Service
+	History  *history.Book
 	Clock    clock.Clock
 	Journal  *journal.Journal
 	HA       ha.Mode

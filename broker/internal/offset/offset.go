@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -66,6 +67,8 @@ type Deps struct {
 	Leased func(Key) (offsets []int64, cursor int64)
 	// Used is told of every pull and commit, or is nil.
 	Used func(Key)
+	// Level returns the format level of the store. If it is nil, resets cannot be undone.
+	Level func() format.Level
 }
 
 // Members is the part of session.Registry that this package uses.

@@ -19,6 +19,8 @@ type ResetRequest struct {
 	Offset int64
 	// TimestampMs selects the first message stored at or after it, or the queue's end if negative.
 	TimestampMs int64
+	// ID, unless it is empty, is shared by the requests that make up one reset.
+	ID string
 }
 
 // Reset sets offsets and returns them by queue id. It blocks until they are confirmed. A queue's
@@ -34,15 +36,29 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	}
 	return targets, s.Account.Commit(term, func(e *account.Entry) {
 		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
+		s.noteReset(e, &req, targets)
 		for id, offset := range targets {
 			k := Key{Group: req.Group, Topic: req.Topic, QueueID: id}
-			if !s.kept(k) {
-				e.Add(state.ResetPut(req.Group, req.Topic, id, offset))
-			}
-			e.Add(s.put(k, offset))
 			s.passByReset(e, k, offset)
+			s.move(e, k, offset)
 		}
 	})
+}
+
+// move adds the changes that set an offset, and that send a running consumer there.
+func (s *Service) move(e *account.Entry, k Key, offset int64) {
+	if !s.kept(k) {
+		e.Add(state.ResetPut(k.Group, k.Topic, k.QueueID, offset))
+	}
+	e.Add(s.put(k, offset))
+}
+
+// NoteClientReset makes a reset to the targets of PlanClientReset one that can be undone.
+func (s *Service) NoteClientReset(req ResetRequest, targets map[int32]int64) error {
+	if s.keepsResets(req.Group, req.Topic) != nil {
+		return nil
+	}
+	return s.Account.Commit(s.Journal.Active(), func(e *account.Entry) { s.noteReset(e, &req, targets) })
 }
 
 // PlanClientReset returns, by queue id, the offsets for a reset that the consumers carry out

@@ -119,6 +119,18 @@ func (t *Table) Set(q adminext.Quota) error {
 	return nil
 }
 
+// LimitsOf returns a subject in its usual spelling, and its limits by kind.
+func (t *Table) LimitsOf(text string) (name string, limits map[string]int64) {
+	st, name, err := parseSubject(text)
+	if err != nil {
+		return text, nil
+	}
+	if s := t.find(st, name); s != nil {
+		limits = s.quota().Limits
+	}
+	return typeNames[st] + ":" + name, limits
+}
+
 // Replace gives t the quotas of other, which must not be used afterwards.
 func (t *Table) Replace(other *Table) {
 	t.mu.Lock()
@@ -155,17 +167,21 @@ func (t *Table) sorted() (list []*subject) {
 // All returns the changes that would fill an empty table, sorted by subject.
 func (t *Table) All() (list []adminext.Quota) {
 	for _, s := range t.sorted() {
-		q := adminext.Quota{Subject: s.name, Limits: map[string]int64{}}
-		s.mu.Lock()
-		for kind, limit := range s.limits {
-			if limit > 0 {
-				q.Limits[adminext.QuotaKinds[kind]] = limit
-			}
-		}
-		s.mu.Unlock()
-		list = append(list, q)
+		list = append(list, s.quota())
 	}
 	return list
+}
+
+func (s *subject) quota() adminext.Quota {
+	q := adminext.Quota{Subject: s.name, Limits: map[string]int64{}}
+	s.mu.Lock()
+	for kind, limit := range s.limits {
+		if limit > 0 {
+			q.Limits[adminext.QuotaKinds[kind]] = limit
+		}
+	}
+	s.mu.Unlock()
+	return q
 }
 
 // Limit returns a quota of a user, or 0.

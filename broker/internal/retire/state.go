@@ -192,6 +192,13 @@ func (s *State) view() (plan, []outbox) {
 	return s.Plan, outboxes
 }
 
+// Current returns the retirement that was last set.
+func (s *State) Current() adminext.Retirement {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.Plan.Retirement
+}
+
 func (s *State) copiedBelow(topic string, queueID int32) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

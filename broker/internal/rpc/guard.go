@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/history"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/conf"
@@ -32,6 +33,12 @@ type Guard struct {
 	Tables  *state.Tables
 	// TransactionTopic returns the topic of an unfinished transaction.
 	TransactionTopic func(offset int64) (string, bool)
+
+	// These serve the audit. Addr returns the address of this replica.
+	History  *history.Book
+	Subjects Subjects
+	Addr     func() string
+	Log      *zap.Logger
 }
 
 // protect returns the route of a row whose permission is enforced.
@@ -76,11 +83,13 @@ func (g *Guard) serve(r *remoting.Request, row *route) error {
 	if err != nil {
 		return err
 	}
-	if err = row.serve(r); len(creations) > 0 {
-		g.Meta.Settle(creations...)
+	if p.audited {
+		err = g.audit(r, row, caller)
+	} else {
+		err = row.serve(r)
 	}
-	if p.audited && g.Access.Enabled() && !errors.Is(err, brokerapi.ErrNotMaster) {
-		g.Access.Audit.Changed(&caller, err, zap.Strings("on", p.subjects(r)))
+	if len(creations) > 0 {
+		g.Meta.Settle(creations...)
 	}
 	return err
 }

@@ -38,6 +38,7 @@ type Handlers struct {
 	Replication ReplicationHandlers
 	Config      ConfigHandlers
 	Status      StatusHandlers
+	History     HistoryHandlers
 	Progress    ProgressHandlers
 	Store       StoreHandlers
 	Backup      BackupHandlers

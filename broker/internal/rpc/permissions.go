@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
@@ -24,7 +23,7 @@ type permission struct {
 	stored func(*Guard, *remoting.Request, auth.Caller) error
 	// lasting is set if the effect outlives the handler. A revocation then closes the connection.
 	lasting bool
-	// audited is set for administrative changes.
+	// audited is set for administrative changes. Their routes need an entry in descriptions.
 	audited bool
 	// creates is set if the request creates those of its topics and groups that are missing.
 	creates bool
@@ -68,6 +67,7 @@ var (
 	getUnits      = permission{Needs: with(auth.OnTopic(auth.Get), auth.InList("consumerGroup", auth.Group))}
 	getStats      = permission{Needs: with(getConsumers.Needs, auth.InList("topicList", auth.Topic))}
 	getPending    = permission{Needs: auth.Needs{Actions: auth.Get, More: topicInBody}}
+	getReset      = permission{Needs: auth.Needs{Actions: auth.Get | auth.Update, More: auth.InBody(undoResources)}}
 	getCluster    = permission{Needs: auth.Needs{Actions: auth.Get, Cluster: true}}
 	listCluster   = permission{Needs: auth.Needs{Actions: auth.Get | auth.List, Cluster: true}}
 	getReplica    = permission{Needs: getCluster.Needs, peer: (*Guard).isMember}
@@ -87,6 +87,7 @@ var (
 	wakeGroup     = audited(auth.OnGroups(auth.Update, "group"))
 	updateGroups  = audited(auth.OnGroups(auth.Update, "srcGroup", "destGroup"))
 	updateMode    = audited(auth.Needs{Actions: auth.Update, More: auth.InBody(modeResources)})
+	undoReset     = audited(auth.Needs{Actions: auth.Update, More: auth.InBody(undoResources)})
 	anyAudited    = permission{check: anyUser.check, audited: true}
 	markLetters   = audited(auth.Needs{Actions: auth.Sub | auth.Update, More: auth.InBody(markedGroup)})
 	updateCluster = audited(auth.Needs{Actions: auth.Update, Cluster: true})
@@ -97,7 +98,7 @@ var (
 // Permissions that depend on a role. See roles.go.
 var (
 	getUsers      = permission{role: managesUsers(auth.Get)}
-	updateUsers   = permission{role: managesUsers(auth.Update)}
+	updateUsers   = permission{role: managesUsers(auth.Update), audited: true}
 	superOnly     = permission{role: (*Guard).requireSuper}
 	superAudited  = permission{role: (*Guard).requireSuper, audited: true}
 	memberOrSuper = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
@@ -191,31 +192,6 @@ func deletedGroups(b *groupDeletion) (list []auth.Resource) {
 
 func modeResources(b *body.SetMessageRequestModeRequestBody) []auth.Resource {
 	return []auth.Resource{auth.Topic(b.Topic), auth.Group(b.ConsumerGroup)}
-}
-
-// subjects names the resources or configuration keys of a request for the audit log. It omits
-// values, which can be secret.
-func (p *permission) subjects(r *remoting.Request) (names []string) {
-	if code.Request(r.Code) == code.UpdateBrokerConfig {
-		properties, _ := conf.ParseProperties(r.Body) // The handler has reported any error.
-		for _, property := range properties {
-			names = append(names, meta.Clip(property.Key))
-		}
-	}
-	if code.Request(r.Code) == code.UpdateQuotas {
-		var quotas []adminext.Quota
-		_ = decodeBody(r, &quotas) // The handler has reported any error.
-		for _, q := range quotas {
-			names = append(names, meta.Clip(q.Subject))
-		}
-	}
-	_ = p.Each(&r.Command, "", func(res auth.Resource, _ auth.Action) error {
-		if res.Name != "" {
-			names = append(names, res.String())
-		}
-		return nil
-	})
-	return names
 }
 
 // isForUsers reports whether a caller outside the cluster may send a request at all. The route's

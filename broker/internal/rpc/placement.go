@@ -88,6 +88,9 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 			table = append(table, s.behindGate(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder)))
 			continue
 		}
+		if r.permission.audited {
+			r.serve = s.Guard.auditUnguarded(r)
+		}
 		serve := s.Forwarder.place(r.placement, r.serve)
 		if quick := serve; r.lane == parsed {
 			serve = func(r *remoting.Request) error {

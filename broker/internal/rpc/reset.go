@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -44,12 +45,15 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 			return err
 		}
 	}
-	if !x.Config().UseServerSideResetOffset && lite == "" {
-		return x.resetByClients(r, h)
-	}
-	targets, err := x.Offsets.Reset(offset.ResetRequest{
+	id, _ := r.Ext(adminext.ResetIDField)
+	req := offset.ResetRequest{
 		Group: h.Group, Topic: h.Topic, QueueID: h.QueueID.Or(-1), Offset: h.Offset.Or(-1), TimestampMs: h.Timestamp,
-	})
+		ID: meta.Clip(id),
+	}
+	if !x.Config().UseServerSideResetOffset && lite == "" {
+		return x.resetByClients(r, h, req)
+	}
+	targets, err := x.Offsets.Reset(req)
 	if err != nil {
 		return err
 	}
@@ -64,9 +68,13 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 }
 
 // resetByClients sends the new offsets to the group's members, which commit them.
-func (x *ResetHandlers) resetByClients(r *remoting.Request, h *header.ResetOffsetRequest) error {
+func (x *ResetHandlers) resetByClients(r *remoting.Request, h *header.ResetOffsetRequest, req offset.ResetRequest) error {
 	targets, err := x.Offsets.PlanClientReset(h.Group, h.Topic, h.Timestamp, h.IsForce)
 	if err != nil {
+		return err
+	}
+	// Without members, the tool commits the targets itself. That reset can be undone too.
+	if err := x.Offsets.NoteClientReset(req, targets); err != nil {
 		return err
 	}
 	members := x.Sessions.Consumers(h.Group)

@@ -54,6 +54,8 @@ var TopicAttributes = map[string]Attribute{
 	}},
 	Reserve:        {minimum: -1},
 	LiteExpiration: {minimum: -1, maximum: maxLiteMinutes},
+
+	rocketmq.ProtectionAttribute: {text: checkBoolean},
 }
 
 // GroupAttributes lists the attributes of consumer groups.

@@ -14,7 +14,7 @@ var brokerRows = [][]string{
 	{"alerts", "brokerapi", "longlock", "pacing", "quota"},
 	{"journal", "recovery", "registrar", "stats"},
 	{"access", "archive", "ha", "meta", "shipment", "waiting"},
-	{"delivery", "kind"},
+	{"delivery", "history", "kind"},
 	{"account"},
 	{"coldread", "compact", "deadletter", "expiry", "lmq", "offset", "orderlock", "readiness", "session"},
 	{"assignment", "brokertest", "dedup", "delay", "relocate", "static", "timer", "txn"},

@@ -1,0 +1,27 @@
+package account
+
+// Between returns the skips that reach into the offsets from begin to before end.
+func (e *Entry) Between(k Key, begin, end int64) (skips []Skip) {
+	e.edit(k, func(l ledger) ledger {
+		for _, s := range l {
+			if s.End > begin && s.Begin < end && begin < end {
+				skips = append(skips, s)
+			}
+		}
+		return l
+	})
+	return skips
+}
+
+// Restore takes back a Rewind for the messages from an offset on. skips is what Between returned before it.
+// Of a skip that is not exact, all offsets count, because it is unknown which of them were read since.
+func (e *Entry) Restore(k Key, offset int64, skips []Skip) {
+	e.edit(k, func(l ledger) ledger {
+		for _, s := range skips {
+			if s.Begin, s.Others = max(s.Begin, offset), 0; s.Begin < s.End {
+				l = l.with(s)
+			}
+		}
+		return l
+	})
+}

@@ -1,0 +1,207 @@
+package history
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
+)
+
+const (
+	// maxTurnWait is how long a request waits for another one with the same subject. It is short, because
+	// a deletion by list takes minutes, and two groups can send each other the reset of a static topic.
+	maxTurnWait = 500 * time.Millisecond
+	// maxReplyBytes bounds the events of one response, well below the size of a frame.
+	maxReplyBytes = 4 << 20
+)
+
+// Book keeps the history of a broker group. It is safe for concurrent use.
+type Book struct {
+	Tables  *state.Tables
+	Journal *journal.Journal
+	Clock   clock.Clock
+	// Level returns the format level of the store.
+	Level func() format.Level
+
+	// Failed counts the entries that a master could not write, or not confirm.
+	Failed atomic.Int64
+
+	turnsMu sync.Mutex
+	turns   map[string]chan struct{} // By subject. A channel is closed when its request ends.
+
+	mu    sync.Mutex // It keeps the entries in order in the log.
+	term  *journal.Term
+	index *index // It belongs to term.
+}
+
+// Observe runs a request, and returns its error and the entries for what it has changed. base has
+// the fields that describe the request.
+func (b *Book) Observe(base adminext.Event, subjects []Subject, request func() error) ([]*Entry, error) {
+	subjects = distinct(subjects)
+	defer b.takeTurn(subjects)()
+	outcomes := make([]Outcome, len(subjects))
+	for i, s := range subjects {
+		if s.Watch != nil {
+			outcomes[i] = s.Watch()
+		}
+	}
+	err := request()
+	if base.TimeMs = b.Clock.NowMs(); err != nil {
+		base.Error = clip(err.Error())
+	}
+	var differences []difference
+	for i, s := range subjects {
+		var d difference
+		if outcomes[i] != nil {
+			before, after := outcomes[i](err == nil)
+			d = compare(s, before, after)
+		} else if err == nil {
+			d = difference{Subject: s, action: adminext.Requested}
+		}
+		if d.action == "" && errors.Is(err, journal.ErrUnconfirmed) {
+			d = difference{Subject: s, action: adminext.Unconfirmed}
+		}
+		if d.action != "" {
+			differences = append(differences, d)
+		}
+	}
+	return entriesOf(base, differences), err
+}
+
+// distinct drops the repetitions of a name.
+func distinct(subjects []Subject) (list []Subject) {
+	seen := make(map[string]bool, len(subjects))
+	for _, s := range subjects {
+		if !seen[s.Name] {
+			seen[s.Name], list = true, append(list, s)
+		}
+	}
+	return list
+}
+
+// takeTurn waits for the other requests with one of the subjects, whose changes would otherwise be
+// taken for those of this request. It returns the function that ends the turn.
+func (b *Book) takeTurn(subjects []Subject) (end func()) {
+	done, patience := make(chan struct{}), time.NewTimer(maxTurnWait)
+	defer patience.Stop()
+	for waits := true; ; {
+		other := b.claim(subjects, done, waits)
+		if other == nil {
+			break
+		}
+		select {
+		case <-other:
+		case <-patience.C:
+			waits = false
+		}
+	}
+	return func() {
+		b.turnsMu.Lock()
+		defer b.turnsMu.Unlock()
+		for _, s := range subjects {
+			if b.turns[s.Name] == done {
+				delete(b.turns, s.Name)
+			}
+		}
+		close(done)
+	}
+}
+
+// claim gives all subjects to a request and returns nil, unless it waits and another request has one.
+func (b *Book) claim(subjects []Subject, done chan struct{}, waits bool) (other chan struct{}) {
+	b.turnsMu.Lock()
+	defer b.turnsMu.Unlock()
+	for _, s := range subjects {
+		if other = b.turns[s.Name]; other != nil && waits {
+			return other
+		}
+	}
+	if b.turns == nil {
+		b.turns = map[string]chan struct{}{}
+	}
+	for _, s := range subjects {
+		b.turns[s.Name] = done
+	}
+	return nil
+}
+
+// Write stores the entries of one request in the share of a caller. It blocks until they are applied,
+// unless the request has failed. It does nothing below format level 4, or on a replica that is not master.
+func (b *Book) Write(caller string, entries []*Entry) (err error) {
+	term := b.Journal.Active()
+	if len(entries) == 0 || term == nil || b.Journal.Forked() || b.Level() < format.Level4 {
+		return nil
+	}
+	start := func(w store.Waiter) error {
+		defer b.Journal.Flush()
+		return b.append(term, caller, entries, w)
+	}
+	if entries[0].Error != "" { // The client has waited long enough.
+		err = start(nil)
+	} else {
+		err = term.Await(start)
+	}
+	if err != nil {
+		b.Failed.Add(int64(len(entries)))
+		return fmt.Errorf("write the history: %w", err)
+	}
+	return nil
+}
+
+// append writes one record for each entry. The waiter is that of the last one.
+func (b *Book) append(term *journal.Term, caller string, entries []*Entry, w store.Waiter) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.term != term { // A term starts once all earlier records are applied.
+		b.term, b.index = term, newIndex(b.Tables.History(), MaxBytes)
+	}
+	for i, e := range entries {
+		var waiter store.Waiter
+		if i == len(entries)-1 {
+			waiter = w
+		}
+		changes := b.index.plan(caller, e.encode())
+		if err := term.AppendBody(state.Append(nil, changes...), waiter); err != nil {
+			return err
+		}
+		b.index.apply(changes)
+	}
+	return nil
+}
+
+// Read returns the events that a query selects, among those for which visible is true.
+func (b *Book) Read(q adminext.HistoryQuery, visible func(e *adminext.Event, restricted bool) bool) adminext.History {
+	h, size := adminext.History{Off: b.Level() < format.Level4}, 0
+	if q.Limit <= 0 || q.Limit > adminext.MaxHistoryEvents {
+		q.Limit = adminext.MaxHistoryEvents
+	}
+	for _, row := range slices.Backward(b.Tables.History()) {
+		var entry Entry
+		if json.Unmarshal([]byte(row.Data), &entry) != nil { // Only Write makes rows, and they have checksums.
+			continue
+		}
+		for _, subject := range slices.Backward(entry.Subjects) {
+			e := entry.Event
+			if e.Subject = subject; !q.Selects(&e) || !visible(&e, entry.Restricted) {
+				continue
+			}
+			text, _ := json.Marshal(&e) // It holds only texts and numbers.
+			if size += len(text); len(h.Events) == q.Limit || size > maxReplyBytes {
+				h.More = true
+				return h
+			}
+			h.Events = append(h.Events, e)
+		}
+	}
+	return h
+}

@@ -1,0 +1,51 @@
+package history
+
+import (
+	"encoding/json"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+const (
+	// maxDistinct bounds the different changes of one request that keep their values.
+	maxDistinct = 64
+	// maxNameBytes bounds the names of the subjects of one entry.
+	maxNameBytes = 16 << 10
+)
+
+// Entry holds the events of one request that differ only in their subject, so that a batch costs
+// little more than its names. Its JSON is the stored form.
+type Entry struct {
+	adminext.Event          // Its Subject is empty.
+	Subjects       []string `json:"subjects"`
+	Restricted     bool     `json:"restricted,omitempty"`
+
+	nameBytes int
+}
+
+// entriesOf returns the entries of a request, whose common fields are in base.
+func entriesOf(base adminext.Event, differences []difference) (entries []*Entry) {
+	open := map[string]*Entry{}
+	for _, d := range differences {
+		e := &Entry{Event: base, Restricted: d.Restricted}
+		e.Action, e.Topic, e.Changes, e.Omitted = d.action, clip(d.Topic), d.changes, d.omitted
+		key := e.encode()
+		if open[key] == nil && len(open) >= maxDistinct {
+			e.Changes, e.Omitted = nil, d.omitted+len(d.changes)
+			key = e.encode()
+		}
+		if same := open[key]; same != nil && same.nameBytes < maxNameBytes {
+			e = same
+		} else {
+			open[key], entries = e, append(entries, e)
+		}
+		name := clip(d.Name)
+		e.Subjects, e.nameBytes = append(e.Subjects, name), e.nameBytes+len(name)
+	}
+	return entries
+}
+
+func (e *Entry) encode() string {
+	text, _ := json.Marshal(e) // It holds only texts and numbers.
+	return string(text)
+}

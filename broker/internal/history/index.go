@@ -1,0 +1,97 @@
+package history
+
+import (
+	"fmt"
+	"maps"
+	"strconv"
+
+	"github.com/castor-mq/castor/store/state"
+)
+
+const (
+	// MaxBytes bounds the entries of a broker group.
+	MaxBytes = 8 << 20
+	// minEntryBytes is the least that an entry counts as, which bounds their number at 16,384.
+	minEntryBytes = 512
+)
+
+// index knows the entries that are in the log, whether or not they are applied yet.
+//
+// The oldest entry of the caller who holds the most bytes gives way first, so nobody loses an entry to
+// a caller who holds more.
+type index struct {
+	limit, bytes int
+	next         uint64
+	shares       map[string]share // By caller.
+}
+
+// share holds the entries of one caller, oldest first. It is never empty.
+type share struct {
+	entries []indexed
+	bytes   int
+}
+
+type indexed struct {
+	id    string
+	bytes int
+}
+
+// newIndex takes the rows of state.Tables.History.
+func newIndex(rows []state.Change, limit int) *index {
+	x := &index{limit: limit, shares: map[string]share{}}
+	x.apply(rows)
+	return x
+}
+
+// plan returns the changes that remove the entries which give way to a new one, and then store that.
+func (x *index) plan(caller, text string) (changes []state.Change) {
+	shares, excess := x.shares, x.bytes+weight(text)-x.limit
+	if excess > 0 {
+		shares = maps.Clone(shares)
+	}
+	for excess > 0 && len(shares) > 0 {
+		loser := largest(shares, caller, weight(text))
+		oldest := dropOldest(shares, loser)
+		changes, excess = append(changes, state.HistoryPut(oldest.id, loser, "")), excess-oldest.bytes
+	}
+	return append(changes, state.HistoryPut(fmt.Sprintf("%016x", x.next), caller, text))
+}
+
+// apply takes note of the changes of plan.
+func (x *index) apply(changes []state.Change) {
+	for _, c := range changes {
+		if c.Data == "" {
+			x.bytes -= dropOldest(x.shares, c.Group).bytes
+			continue
+		}
+		s, size := x.shares[c.Group], weight(c.Data)
+		x.shares[c.Group] = share{append(s.entries, indexed{c.Topic, size}), s.bytes + size}
+		number, _ := strconv.ParseUint(c.Topic, 16, 64) // Only plan makes ids.
+		x.bytes, x.next = x.bytes+size, max(x.next, number+1)
+	}
+}
+
+func weight(text string) int { return max(len(text), minEntryBytes) }
+
+func dropOldest(shares map[string]share, caller string) indexed {
+	s := shares[caller]
+	if shares[caller] = (share{s.entries[1:], s.bytes - s.entries[0].bytes}); len(s.entries) == 1 {
+		delete(shares, caller)
+	}
+	return s.entries[0]
+}
+
+// largest returns the caller who holds the most bytes once the writer has added its own. Among equals
+// it is the one with the oldest entry.
+func largest(shares map[string]share, writer string, added int) (found string) {
+	most, oldest := 0, ""
+	for caller, s := range shares {
+		if caller == writer {
+			s.bytes += added
+		}
+		if s.bytes > most || s.bytes == most && s.entries[0].id < oldest {
+			found, most, oldest = caller, s.bytes, s.entries[0].id
+		}
+	}
+	return found
+}

@@ -1,0 +1,123 @@
+package rpc
+
+import (
+	"errors"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/history"
+	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// maxLoggedSubjects bounds the names in the log line of a request that has made no event.
+const maxLoggedSubjects = 100
+
+// audit serves an administrative request, and records what it has changed in the server's log and in
+// the history. A lane sends the reply afterwards, so the caller can read its event at once.
+func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error {
+	describe := descriptions[row.code]
+	client, user := g.clientAddr(r), g.userOf(r, &caller)
+	base := adminext.Event{User: user, Address: client.String(), Replica: g.Addr(), Request: row.code.String()}
+	var entries []*history.Entry
+	var subjects []history.Subject
+	var err error
+	if describe == nil {
+		subjects, err = row.permission.resources(r), row.serve(r)
+	} else {
+		subjects = describe(&g.Subjects, r)
+		entries, err = g.History.Observe(base, subjects, func() error { return row.serve(r) })
+	}
+	from := zap.Stringer("client", client)
+	for _, e := range entries {
+		g.Access.Audit.Changed(&caller, err, logFields(e, from)...)
+	}
+	if len(entries) == 0 && (err != nil || describe == nil) && !errors.Is(err, brokerapi.ErrNotMaster) {
+		var names []string
+		for _, s := range subjects[:min(len(subjects), maxLoggedSubjects)] {
+			names = append(names, meta.Clip(s.Name))
+		}
+		g.Access.Audit.Changed(&caller, err, from, zap.Strings("on", names))
+	}
+	// The change stands, so its caller gets no error.
+	if err := g.History.Write(limits.OwnerOf(user, client.Addr()).String(), entries); err != nil {
+		g.Log.Warn("a change may be missing from the history", zap.Stringer("request", row.code), zap.Error(err))
+	}
+	return err
+}
+
+// auditUnguarded returns the handler of an administrative request while access control is off.
+func (g *Guard) auditUnguarded(row route) ServeFunc {
+	return func(r *remoting.Request) error {
+		caller, _ := g.Authenticate(r) // Nobody is refused, but a valid signature names the user.
+		return g.audit(r, &row, caller)
+	}
+}
+
+func logFields(e *history.Entry, from zap.Field) []zap.Field {
+	fields := []zap.Field{from, zap.String("action", string(e.Action)), zap.Strings("on", e.Subjects)}
+	if e.Topic != "" {
+		fields = append(fields, zap.String("topic", e.Topic))
+	}
+	if len(e.Changes) > 0 {
+		fields = append(fields, zap.Reflect("changes", e.Changes))
+	}
+	if e.Omitted > 0 {
+		fields = append(fields, zap.Int("omittedChanges", e.Omitted))
+	}
+	return fields
+}
+
+// resources returns the topics and groups on which a request needs a right.
+func (p *permission) resources(r *remoting.Request) (list []history.Subject) {
+	_ = p.Each(&r.Command, "", func(res auth.Resource, _ auth.Action) error { // The handler reports any error.
+		if res.Name != "" {
+			list = append(list, history.Subject{Name: res.String()})
+		}
+		return nil
+	})
+	return list
+}
+
+// HistoryHandlers serves the history of administrative changes.
+type HistoryHandlers struct {
+	Guard *Guard
+}
+
+// Get serves GET_HISTORY. It leaves out the events whose subjects the caller may not get.
+func (x *HistoryHandlers) Get(r *remoting.Request) error {
+	var q adminext.HistoryQuery
+	if err := decodeBody(r, &q); err != nil {
+		return err
+	}
+	if q.Limit < 0 || q.Limit > adminext.MaxHistoryEvents {
+		return code.New(code.InvalidParameter, "the limit is at most %d events, not %d", adminext.MaxHistoryEvents, q.Limit)
+	}
+	g := x.Guard
+	caller, err := g.Authenticate(r)
+	if err != nil {
+		return err
+	}
+	gets := func(res auth.Resource) bool { return g.Access.Allows(&caller, res, auth.Get) }
+	cluster := auth.Cluster(g.Config().BrokerClusterName)
+	all, users := gets(cluster), g.Access.IsLocalOperator(&caller) || caller.AllowsSigned(cluster, auth.Get)
+	h := g.History.Read(q, func(e *adminext.Event, restricted bool) bool {
+		switch kind, name, _ := strings.Cut(e.Subject, ":"); {
+		case kind+":" == adminext.UserSubject && !restricted:
+			return users
+		case all || restricted:
+			return all
+		case kind+":" == adminext.GroupSubject:
+			return gets(auth.Group(name)) && (e.Topic == "" || gets(auth.Topic(e.Topic)))
+		default:
+			return kind+":" == adminext.TopicSubject && gets(auth.Topic(name))
+		}
+	})
+	return replyJSON(r, &h)
+}

@@ -1,0 +1,34 @@
+package rpc
+
+import (
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting"
+)
+
+// Last serves GET_LAST_RESET.
+func (x *ResetHandlers) Last(r *remoting.Request) error {
+	var u adminext.Undo
+	if err := decodeBody(r, &u); err != nil {
+		return err
+	}
+	last, err := x.Offsets.LastReset(u.Group, u.Topic)
+	return replyJSONUnless(r, &last, err)
+}
+
+// Undo serves UNDO_RESET.
+func (x *ResetHandlers) Undo(r *remoting.Request) error {
+	var u adminext.Undo
+	if err := decodeBody(r, &u); err != nil {
+		return err
+	}
+	last, err := x.Offsets.UndoReset(u)
+	if err == nil {
+		x.Static.Rewound(u.Group, u.Topic)
+	}
+	return replyJSONUnless(r, &last, err)
+}
+
+func undoResources(u *adminext.Undo) []auth.Resource {
+	return []auth.Resource{auth.Topic(u.Topic), auth.Group(u.Group)}
+}

@@ -1,0 +1,91 @@
+package adminext
+
+import "strings"
+
+// The kinds of subject. A subject is its kind followed by a name.
+const (
+	TopicSubject  = "Topic:"
+	GroupSubject  = "Group:"
+	UserSubject   = "User:"
+	BrokerSubject = "Broker:" // The name is that of a broker group.
+)
+
+// Action says what has happened to the subject of an event.
+type Action string
+
+// The actions. Requested is that of a request whose effect has no values. Unconfirmed means that
+// the request has timed out, and may have taken effect.
+const (
+	Created     Action = "created"
+	Changed     Action = "changed"
+	Deleted     Action = "deleted"
+	Requested   Action = "requested"
+	Unconfirmed Action = "unconfirmed"
+)
+
+// Event is an administrative change of one subject in one broker group.
+type Event struct {
+	TimeMs int64 `json:"timeMs"`
+	// User is empty unless the request has proved it.
+	User string `json:"user"`
+	// Address is that of the client, and Replica that of the broker which has served it.
+	Address string `json:"address"`
+	Replica string `json:"replica"`
+	Request string `json:"request"`
+	Action  Action `json:"action"`
+	Subject string `json:"subject"`
+	// Topic is set if the change concerns a consumer group in that topic.
+	Topic   string        `json:"topic,omitempty"`
+	Changes []ValueChange `json:"changes,omitempty"`
+	// Omitted counts the further values that have changed.
+	Omitted int `json:"omitted,omitempty"`
+	// Error is set if the request has failed after this change.
+	Error string `json:"error,omitempty"`
+}
+
+// ValueChange is the change of one value. An empty text stands for no value.
+type ValueChange struct {
+	Key string `json:"key"`
+	Old string `json:"old"`
+	New string `json:"new"`
+}
+
+// MaxHistoryEvents bounds the events of one response.
+const MaxHistoryEvents = 10_000
+
+// HistoryQuery is the body of GET_HISTORY. A zero field selects all events.
+type HistoryQuery struct {
+	// Subject is a subject, or a name without its kind. A final * stands for any text.
+	Subject string `json:"subject"`
+	User    string `json:"user"`
+	// The events are those from SinceMs to before UntilMs.
+	SinceMs int64 `json:"sinceMs"`
+	UntilMs int64 `json:"untilMs"`
+	// Limit is the number of events, of which the newest are chosen.
+	Limit int `json:"limit"`
+}
+
+// Selects reports whether an event is one that the query asks for.
+func (q *HistoryQuery) Selects(e *Event) bool {
+	if q.User != "" && q.User != e.User || e.TimeMs < q.SinceMs || q.UntilMs != 0 && e.TimeMs >= q.UntilMs {
+		return false
+	}
+	return q.Subject == "" || q.names(e.Subject) || e.Topic != "" && q.names(TopicSubject+e.Topic)
+}
+
+func (q *HistoryQuery) names(subject string) bool {
+	_, name, _ := strings.Cut(subject, ":")
+	if prefix, ok := strings.CutSuffix(q.Subject, "*"); ok {
+		return strings.HasPrefix(name, prefix) || strings.Contains(prefix, ":") && strings.HasPrefix(subject, prefix)
+	}
+	return q.Subject == subject || q.Subject == name
+}
+
+// History is the response to GET_HISTORY.
+type History struct {
+	Events []Event `json:"events"` // The newest comes first.
+	// More is set if the query selects older events too.
+	More bool `json:"more"`
+	// Off is set if the format level of the group is too low for a history.
+	Off bool `json:"off"`
+}

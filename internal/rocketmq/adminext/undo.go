@@ -1,0 +1,46 @@
+package adminext
+
+// ResetIDField is the ext field with which a tool marks the requests that make up one offset reset.
+const ResetIDField = "castorReset"
+
+// Undo is the body of GET_LAST_RESET and UNDO_RESET.
+type Undo struct {
+	Group string `json:"group"`
+	Topic string `json:"topic"`
+	// ID is that of the reset to undo.
+	ID string `json:"id"`
+	// AllowExpired lets a queue whose old offset has expired go to its oldest message.
+	AllowExpired bool `json:"allowExpired"`
+}
+
+// LastReset describes the last offset reset of a consumer group in a topic, on one broker group. It
+// is the response to GET_LAST_RESET and UNDO_RESET.
+type LastReset struct {
+	// ID is the same on all broker groups that a reset has reached. It is empty if there is no reset.
+	ID     string `json:"id"`
+	TimeMs int64  `json:"timeMs"`
+	Undone bool   `json:"undone"`
+	// Queues leaves out those in which the group had no offset.
+	Queues []QueueReset `json:"queues"`
+	// Recreated is set if there is no reset, and an earlier topic of that name was deleted.
+	Recreated bool `json:"recreated"`
+}
+
+// QueueReset is the part of a reset in one queue.
+type QueueReset struct {
+	QueueID int32 `json:"queueId"`
+	// Old and New are the offsets before and after the reset.
+	Old int64 `json:"old"`
+	New int64 `json:"new"`
+	// Current is where the group is now, and Min is the first offset that the queue still has.
+	Current int64 `json:"current"`
+	Min     int64 `json:"min"`
+}
+
+// Expired counts the messages that undoing the reset cannot bring back.
+func (r *LastReset) Expired() (n int64) {
+	for _, q := range r.Queues {
+		n += max(q.Min-q.Old, 0)
+	}
+	return n
+}
