@@ -62,8 +62,8 @@ func TestHistoryHasTheOldAndNewValueOfEveryChange(t *testing.T) {
 		c.changes(code.SetMessageRequestMode, nil, `{"topic":"T","consumerGroup":"G","mode":"POP"}`, "{mode  POP}")
 		c.send("T", 0, "a")
 		c.ok(code.UpdateConsumerOffset, commitOf(0), nil)
-		c.changes(code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{Group: "G", Topic: "T", Timestamp: -1}, nil,
-			"Group:G/T changed [{queue 0 0 1}]")
+		skip := &header.ResetOffsetRequest{Group: "G", Topic: "T", Timestamp: -1}
+		c.changes(code.InvokeBrokerToResetOffset, skip, nil, "Group:G/T changed [{queue 0 0 1}]")
 		pair["readable"] = "false"
 		c.changes(code.UpdateAndGetGroupForbidden, pair, nil, "Group:G/T changed [{readable true false}]")
 		c.changes(code.EmptyTopic, rawHeader{"topic": "T"}, nil, "Topic:T/ changed [{start of queue 0 0 1}]")
@@ -127,9 +127,9 @@ func TestHistoryAndUndoOutliveTheMaster(t *testing.T) {
 		g.master.client.pull("G", "T", 0, 0)
 		g.master.client.ok(code.UpdateConsumerOffset, commitOf(0), nil)
 		// The test's network gives this client the address of the other replica.
-		client := g.other.client
+		client, skip := g.other.client, &header.ResetOffsetRequest{Group: "G", Topic: "T", Timestamp: -1}
 		check.NoError(t, check.Must(g.other.Broker.client.Call(t.Context(), g.follower.Addr(),
-			code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{Group: "G", Topic: "T", Timestamp: -1}, nil)).Err())
+			code.InvokeBrokerToResetOffset, skip, nil)).Err())
 		g.master.stop()
 		g.other.until("there is a new master", func() bool {
 			return g.other.journal.Accepting() != nil || g.follower.journal.Accepting() != nil
@@ -144,7 +144,7 @@ func TestHistoryAndUndoOutliveTheMaster(t *testing.T) {
 
 		g.master.keys["storePathRootDir"] = t.TempDir()
 		g.master.start()
-		g.master.until("a wiped replica has the events", func() bool { return len(g.master.store.State.History()) == 2 })
+		g.master.until("a wiped replica has them", func() bool { return len(g.master.store.State.History()) == 2 })
 	})
 }
 
@@ -243,7 +243,8 @@ func TestAProtectedTopicIsNeitherDeletedNorEmptied(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startBroker(t, nil)
 		c := b.client
-		c.refused(code.UpdateAndCreateTopic, topicWith("T", 1, "+deletion.protection=yes"), nil, code.SystemError, "boolean")
+		c.refused(code.UpdateAndCreateTopic, topicWith("T", 1, "+deletion.protection=yes"), nil,
+			code.SystemError, "boolean")
 		c.ok(code.UpdateAndCreateTopic, topicWith("A", 1, ""), nil)
 		for _, name := range []string{"T", "%RETRY%G"} {
 			c.ok(code.UpdateAndCreateTopic, topicWith(name, 1, "+deletion.protection=True"), nil)

@@ -280,7 +280,8 @@ func (s *Server) deleteTopic(r *remoting.Request, h *header.DeleteTopicFromNames
 		return fx
 	})
 	// Brokers have usually withdrawn the route by now, and the request is logged all the same.
-	s.audit(r, "topic deleted", clipped("topic", h.Topic), clipped("cluster", h.ClusterName), zap.Bool("routed", routed))
+	s.audit(r, "topic deleted", clipped("topic", h.Topic), clipped("cluster", h.ClusterName),
+		zap.Bool("routed", routed))
 	return r.OK(nil, nil)
 }
 

@@ -119,10 +119,13 @@ var kinds = [kindEnd]kind{
 	KindLogExpiredPut:    {"LogExpiredPut", []field{fieldOffset}, []field{}, 0},
 	KindMark:             {"Mark", nil, nil, 0},
 	KindDefinitionOp:     {"DefinitionOp", []field{fieldData}, nil, 0},
-	KindHistoryPut:       {"HistoryPut", []field{fieldTopic, fieldGroup, fieldData}, []field{fieldTopic, fieldGroup}, 0},
+	KindHistoryPut:       {"HistoryPut", []field{fieldTopic, fieldGroup, fieldData}, historyKey, 0},
 }
 
 var topicQueueKey = []field{fieldTopic, fieldQueueID}
+
+// historyKey holds the id of an entry and its caller.
+var historyKey = []field{fieldTopic, fieldGroup}
 
 var queueKey = []field{fieldGroup, fieldTopic, fieldQueueID}
 

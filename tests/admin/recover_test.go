@@ -38,4 +38,5 @@ func recovery(c *cluster, m *member) {
 	c.warns("skipAccumulatedMessage -g billing -t invoices", "dismissMissedMessages -g billing -t invoices")
 	c.must("previewResetOffset -g billing -t invoices -s 0", `broker-a +0 +[12] +0 +0 +[12]\n`)
 	missed(c)
+	undone(c)
 }

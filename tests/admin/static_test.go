@@ -81,6 +81,9 @@ func TestStaticTopics(t *testing.T) {
 	c.refused("queryMsgByOffset -t S -b $LOGICAL -i 2 -o 0", "no group leads a logical queue 2")
 	c.skips("skipAccumulatedMessage -g G -t S", "#offset")
 	c.must("consumerProgress -g G", "Diff Total: 0\n")
+	c.must("undoResetOffset -g G -t S", `(?s)a +1 +3 +1\n.*b +1 +2 +0\n`)
+	c.must("consumerProgress -g G", "Diff Total: 4\n")
+	c.skips("skipAccumulatedMessage -g G -t S", "#offset")
 	c.must("resetOffsetByTime -g G -t S -s 0 -f false", "#offset")
 	c.must("consumerProgress -g G", "Diff Total: 5\n")
 

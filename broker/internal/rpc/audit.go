@@ -97,7 +97,8 @@ func (x *HistoryHandlers) Get(r *remoting.Request) error {
 		return err
 	}
 	if q.Limit < 0 || q.Limit > adminext.MaxHistoryEvents {
-		return code.New(code.InvalidParameter, "the limit is at most %d events, not %d", adminext.MaxHistoryEvents, q.Limit)
+		return code.New(code.InvalidParameter, "the limit is at most %d events, not %d",
+			adminext.MaxHistoryEvents, q.Limit)
 	}
 	g := x.Guard
 	caller, err := g.Authenticate(r)

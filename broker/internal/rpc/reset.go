@@ -68,7 +68,9 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 }
 
 // resetByClients sends the new offsets to the group's members, which commit them.
-func (x *ResetHandlers) resetByClients(r *remoting.Request, h *header.ResetOffsetRequest, req offset.ResetRequest) error {
+func (x *ResetHandlers) resetByClients(
+	r *remoting.Request, h *header.ResetOffsetRequest, req offset.ResetRequest,
+) error {
 	targets, err := x.Offsets.PlanClientReset(h.Group, h.Topic, h.Timestamp, h.IsForce)
 	if err != nil {
 		return err

@@ -34,6 +34,7 @@ func commands() []command {
 		offsetCommands(),
 		recoveryCommands(),
 		missedCommands(),
+		historyCommands(),
 		connectionCommands(),
 		queryCommands(),
 		traceCommands(),

@@ -227,7 +227,7 @@ var goldenCases = []struct {
 		responses{code.GetAllSubscriptionGroupConfig: policyGroup, code.DeleteSubscriptionGroup: nil}},
 	{"164-deleteTopic", "deleteTopic -c DefaultCluster -t AdminTopic", false,
 		responses{code.GetBrokerClusterInfo: clusters, code.GetRouteInfoByTopic: route, code.DeleteTopicInBroker: nil,
-			code.DeleteTopicInNamesrv: nil, code.DeleteKVConfig: nil}},
+			code.DeleteTopicInNamesrv: nil, code.DeleteKVConfig: nil, code.GetTopicConfig: []byte("{}")}},
 }
 
 // now matches the current time in a golden output.

@@ -118,7 +118,8 @@ func (t *tool) printMisses(list []adminclient.BrokerMiss, footer func()) {
 	tb.end(footer)
 }
 
-// warnOfSkips says after a reset how many messages of the topic count as missed because of resets.
+// warnOfSkips says after a reset how many messages of the topic count as missed because of resets, and
+// how to undo it. Standard output stays as Java prints it.
 func (t *tool) warnOfSkips(brokers []adminclient.Broker, r adminclient.Reset) {
 	var skipped int64
 	for _, b := range brokers {
@@ -135,5 +136,8 @@ func (t *tool) warnOfSkips(brokers []adminclient.Broker, r adminclient.Reset) {
 	if skipped > 0 {
 		t.warnf("resets have skipped %d messages, which count as missed until you run "+
 			"mqadmin dismissMissedMessages -g %s -t %s", skipped, r.Group, r.Topic)
+	}
+	if hint := t.undoHint(brokers, r); hint != "" {
+		t.warnf("%s", hint)
 	}
 }

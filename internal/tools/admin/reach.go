@@ -37,8 +37,8 @@ var reaches = map[reach]string{
 		resetOffsetByTime skipAccumulatedMessage cloneGroupOffset resendDeadLetters dismissDeadLetters setConsumeMode
 		exportPopRecord updateBrokerConfig cleanExpiredCQ cleanUnusedTopic deleteExpiredCommitLog switchTimerEngine
 		updateColdDataFlowCtrGroupConfig removeColdDataFlowCtrGroupConfig setCommitLogReadAheadMode
-		triggerLiteDispatch`,
-	checksItself: `status finishUpgrade missedMessages dismissMissedMessages`,
+		triggerLiteDispatch undoResetOffset`,
+	checksItself: `status finishUpgrade missedMessages dismissMissedMessages history`,
 	reads: `clusterList topicList topicRoute topicStatus topicClusterList allocateMQ statsAll consumerProgress
 		previewResetOffset exportDeadLetters queryMsgByKey queryMsgByUniqueKey queryMsgTraceById printMsg
 		printMsgByQueue consumeMessage getConsumerConfig getUser listUser getAcl listAcl explainAcl listQuota

@@ -2,12 +2,14 @@ package adminclient
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -145,6 +147,10 @@ func (c *Client) ResetOffsets(ctx context.Context, brokers []Broker, r Reset) (m
 	offsets := map[body.MessageQueue]int64{}
 	h := &header.ResetOffsetRequest{Group: r.Group, Topic: r.Topic, Timestamp: r.Timestamp, IsForce: r.Force}
 	req := request{Code: code.InvokeBrokerToResetOffset, Header: h}
+	id := rand.Text() // Brokers take the requests for single queues for one reset, which is undone as a whole.
+	resetQueue := func(ctx context.Context, q Queue, group string, offset int64) error {
+		return c.resetQueueOffset(ctx, q, group, offset, adminext.ResetIDField, id)
+	}
 	err := ForEach(brokers, func(b Broker) error {
 		if !r.Force {
 			config, err := c.BrokerConfig(ctx, b.Addr)
@@ -152,7 +158,7 @@ func (c *Client) ResetOffsets(ctx context.Context, brokers []Broker, r Reset) (m
 				return err
 			}
 			if config["useServerSideResetOffset"] == "true" { // Such a broker ignores IsForce.
-				return c.resetByQueue(ctx, b, r, offsets, c.ResetQueueOffset)
+				return c.resetByQueue(ctx, b, r, offsets, resetQueue)
 			}
 		}
 		result, err := cluster.Body[body.ResetOffsetBody](c.Call(ctx, b.Addr, req))
@@ -197,12 +203,17 @@ func (c *Client) resetByQueue(
 
 // ResetQueueOffset moves a group's offset in one queue. A refused offset changes nothing.
 func (c *Client) ResetQueueOffset(ctx context.Context, q Queue, group string, offset int64) error {
+	return c.resetQueueOffset(ctx, q, group, offset)
+}
+
+// resetQueueOffset is ResetQueueOffset with further ext fields, as pairs of key and value.
+func (c *Client) resetQueueOffset(ctx context.Context, q Queue, group string, offset int64, fields ...string) error {
 	if q.QueueID < 0 || offset < 0 { // A broker would skip to the end instead.
 		return fmt.Errorf("the queue id (%d) and the offset (%d) must not be negative", q.QueueID, offset)
 	}
-	req := request{Code: code.InvokeBrokerToResetOffset, Header: &header.ResetOffsetRequest{
+	req := request{Code: code.InvokeBrokerToResetOffset, Header: rocketmq.WithFields(&header.ResetOffsetRequest{
 		Group: group, Topic: q.Topic, QueueID: header.Some(q.QueueID), Offset: header.Some(offset), Timestamp: Latest,
-	}}
+	}, fields...)}
 	result, err := cluster.Body[body.ResetOffsetBody](c.Call(ctx, q.Addr, req))
 	if Code(err) == code.ConsumerNotOnline {
 		return c.CommitOffset(ctx, q, group, offset)

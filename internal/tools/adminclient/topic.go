@@ -124,6 +124,9 @@ func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) err
 	if err := r.RequireAll(TopicScope(topic)); err != nil {
 		return err
 	}
+	if err := c.checkUnprotected(ctx, r.Brokers, topic); err != nil {
+		return err
+	}
 	req := request{Code: code.DeleteTopicInBroker, Header: inCluster(&header.DeleteTopicRequest{Topic: topic})}
 	err := r.Change(TopicScope(topic), func(master Broker) error {
 		// Apache's replicas need a request of their own.
@@ -150,6 +153,9 @@ func inCluster(h header.Appender) header.Appender {
 // EmptyTopic hides the messages of a topic on each group of a roster that has it, and reports their
 // number to emptied.
 func (c *Client) EmptyTopic(ctx context.Context, r *Roster, topic string, emptied func(string, int64)) error {
+	if err := c.checkUnprotected(ctx, r.Brokers, topic); err != nil {
+		return err
+	}
 	found, req := false, request{Code: code.EmptyTopic, Header: &header.DeleteTopicRequest{Topic: topic}}
 	err := r.Change(PerGroup, func(b Broker) error {
 		reply, err := c.Call(ctx, b.Addr, req)

@@ -1,5 +1,5 @@
 // Package clustercmd implements the everyday commands of castor for a running cluster: status,
-// find, produce, consume and bundle.
+// find, history, produce, consume and bundle.
 package clustercmd
 
 import (
@@ -34,6 +34,10 @@ func Commands(env cli.Env) []cli.Command {
 		Brief:   "say where a message is, and what each consumer group has done with it",
 		Details: "The exit code is 1 if nothing is found, and 3 if the search was incomplete.",
 		Example: "castor find order-42\ncastor find order-42 -topic Orders -group billing -from 2h",
+	}), bind(env, defineHistory, cli.Command{
+		Name: "history", Brief: "show who has changed what, and from which value",
+		Details: "The exit code is 3 if the changes of a broker group are missing.",
+		Example: "castor history -since 2h\ncastor history -subject Topic:Orders -user alice -json",
 	}), bind(env, defineProduce, cli.Command{
 		Name: "produce", Operands: "TOPIC", Brief: "send each line of standard input as a message",
 		Details: `Lines without an ordering key go to one queue, so they keep their order. With -json, a line is an

@@ -43,6 +43,7 @@ func menuEntries() []menuEntry {
 		{applicationsSection, "Consumers", []string{"/groups", "/group", "/client"}},
 		{applicationsSection, "Reset offsets", []string{"/reset"}},
 		{accessSection, "Quotas", []string{"/quotas"}},
+		{accessSection, "History", []string{"/history"}},
 	}
 }
 

@@ -83,7 +83,7 @@ func routes() map[string]func(*request) error {
 		"GET /lite": showLiteTopics, "GET /producers": showProducers,
 		"GET /brokers": showBrokerGroups, "GET /disks": showDisks, "GET /config": showConfiguration,
 
-		"GET /quotas": showQuotas, "POST /quotas": saveQuota,
+		"GET /quotas": showQuotas, "POST /quotas": saveQuota, "GET /history": showChanges,
 	}
 }
 
