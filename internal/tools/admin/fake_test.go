@@ -42,7 +42,8 @@ type refusal struct {
 
 // sideQuestions are the requests that a command can do without.
 var sideQuestions = []code.Request{
-	code.GetLastReset, code.GetMissed, code.GetReconciliation, code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetKVListByNamespace,
+	code.GetLastReset,
+	code.GetMissed, code.GetReconciliation, code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetKVListByNamespace,
 }
 
 // servers is a transport that returns canned responses.

@@ -16,7 +16,7 @@ func historyCommands() []command {
 		example: "-s Topic:Orders -b -2h",
 		run:     history, json: true,
 		options: []option{
-			opt("s", "subject", kindName, "only this name, or Topic:, Group:, User: or Broker: and a name; * at its end"),
+			opt("s", "subject", kindName, "only this name, which may follow Topic:, Group:, User: or Broker:"),
 			opt("u", "user", kindName, "only changes by this user"),
 			opt("b", "since", kindTime, "only changes from this time on: "+timeSyntax),
 			opt("e", "until", kindTime, "only changes before this time"),

@@ -18,7 +18,7 @@ func defineHistory(flags *flag.FlagSet) func(context.Context, *tool) error {
 	flags.StringVar(&q.Subject, "subject", "",
 		"only changes of this `name`, which may follow Topic:, Group:, User: or Broker:, and end with *")
 	flags.StringVar(&q.User, "user", "", "only changes by this `user`")
-	flags.IntVar(&q.Limit, "count", adminclient.DefaultHistoryEvents, "show at most this `number` of the newest changes")
+	flags.IntVar(&q.Limit, "count", adminclient.DefaultHistoryEvents, "the `number` of recent changes to show")
 	since := flags.String("since", "", "only changes from this `time` on: ISO 8601, or a duration such as 15m")
 	until := flags.String("until", "", "only changes before this `time`")
 	asJSON := flags.Bool("json", false, "print JSON")
