@@ -128,7 +128,7 @@ func (t *Table) LimitsOf(text string) (name string, limits map[string]int64) {
 	if s := t.find(st, name); s != nil {
 		limits = s.quota().Limits
 	}
-	return typeNames[st] + ":" + name, limits
+	return schema.QuotaSubjects[st] + ":" + name, limits
 }
 
 // Replace gives t the quotas of other, which must not be used afterwards.
