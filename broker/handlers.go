@@ -34,6 +34,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 		Tables: b.store.State, Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Meta: b.meta,
 		TransactionTopic: b.transactions.TopicAt,
 		History:          b.history, Subjects: b.subjects(cfg), Addr: b.names.Addr, Log: b.log,
+		Refresh: b.reconciler.Refresh,
 	}
 	var duplicates *rpc.DuplicateFilter
 	if cfg.EnableControllerMode && cfg.StandbyRoute {

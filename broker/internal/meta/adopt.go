@@ -80,7 +80,8 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 		before, after := c.heads(n)
 		own := c.deps.Book.Family(n.Kind, n.Name).Get(c.deps.Book.Self)
 		if after.Purges(before) && c.sharesTopic(n.Name) && c.IsStored(n.Name) && !placedSince(own, after.PurgedMs) &&
-			!recent.has(after.PurgedMs, c.WithPopRetries(n.Name)...) {
+			!recent.has(after.PurgedMs, c.WithPopRetries(n.Name)...) &&
+			c.CheckUnprotected(c.goingWith(n.Name)...) == nil {
 			doomed = append(doomed, c.goingWith(n.Name)...)
 		}
 	}
@@ -146,6 +147,10 @@ func (c *Catalog) mergeTopicNews(
 func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.TopicConfig, error) {
 	head := f.Get(definition.Head)
 	if f.Get(c.deps.Book.Self).Value == kept {
+		if err := c.CheckUnprotected(t.TopicName); err != nil {
+			return nil, errors.New("it was deleted for the cluster, but is protected here; " +
+				"end its protection and run deleteTopic again, or updateTopic to keep it")
+		}
 		return nil, errors.New("it was deleted for the cluster, but has messages here that were stored after that; " +
 			"run deleteTopic again, or updateTopic to keep it")
 	}
@@ -172,7 +177,8 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 	for _, n := range news {
 		before, after := c.heads(n)
 		purges := after.Purges(before) && belonged
-		spared[n.Name] = purges && recent.has(after.PurgedMs, c.retryTopicsOf(n.Name)...)
+		spared[n.Name] = purges && (recent.has(after.PurgedMs, c.retryTopicsOf(n.Name)...) ||
+			c.CheckUnprotected(c.retryTopicsOf(n.Name)...) != nil)
 		withOffsets := purges && !spared[n.Name] && len(c.deps.Tables.OffsetsOfGroup(n.Name)) > 0
 		if withOffsets || after.Ends(before) && c.Exists(Entry{n.Name, true}) {
 			if err := c.deleteGroup(term, n.Name, purges && !spared[n.Name], nil); err != nil {

@@ -22,6 +22,9 @@ const maxLoggedSubjects = 100
 // audit serves an administrative request, and records what it has changed in the server's log and in
 // the history. A lane sends the reply afterwards, so the caller can read its event at once.
 func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error {
+	if defines(row.code) { // What other groups have changed is not this caller's change.
+		g.Refresh()
+	}
 	describe := descriptions[row.code]
 	client, user := g.clientAddr(r), g.userOf(r, &caller)
 	base := adminext.Event{User: user, Address: client.String(), Replica: g.Addr(), Request: row.code.String()}

@@ -18,6 +18,9 @@ func TestEveryChangingRouteHasADescription(t *testing.T) {
 		if audited[r.code] = r.permission.audited; r.permission.audited != described {
 			t.Errorf("%v: audited is %t, and its presence in descriptions %t", r.code, !described, described)
 		}
+		if defines(r.code) && !r.permission.audited {
+			t.Errorf("%v changes a definition, and only the audit refreshes those first", r.code)
+		}
 		if r.permission.audited && (r.lane == inline || r.lane == parsed) {
 			t.Errorf("%v is audited, which blocks, and has no lane", r.code)
 		}

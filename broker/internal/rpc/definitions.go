@@ -57,13 +57,6 @@ func defines(c code.Request) bool {
 	}, c)
 }
 
-func (x *DefinitionHandlers) afterRefresh(serve ServeFunc) ServeFunc {
-	return func(r *remoting.Request) error {
-		x.Reconciler.Refresh()
-		return serve(r)
-	}
-}
-
 func reachOf(r *remoting.Request) meta.Reach {
 	return auth.Field(&r.Command, adminext.ScopeField) == adminext.ClusterScope
 }

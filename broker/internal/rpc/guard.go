@@ -39,6 +39,8 @@ type Guard struct {
 	Subjects Subjects
 	Addr     func() string
 	Log      *zap.Logger
+	// Refresh takes over the definitions of other broker groups, before a request changes one.
+	Refresh func()
 }
 
 // protect returns the route of a row whose permission is enforced.

@@ -81,9 +81,6 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 		if c.SyncFromLastFile && r.placement == localUnlessJoining { // The local queues begin later.
 			r.placement = preferMaster
 		}
-		if defines(r.code) {
-			r.serve = s.Handlers.Definitions.afterRefresh(r.serve)
-		}
 		if isGuarded(c) || r.permission.role != nil {
 			table = append(table, s.behindGate(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder)))
 			continue

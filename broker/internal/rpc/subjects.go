@@ -73,6 +73,7 @@ var descriptions = map[code.Request]description{
 	code.UpdateBrokerConfig:     (*Subjects).settings,
 	code.SetCommitLogReadMode:   (*Subjects).settings,
 	code.SetRetirement:          (*Subjects).retirement,
+	code.ForgetBrokerGroup:      (*Subjects).forgottenGroup,
 	code.FinishUpgrade:          (*Subjects).formatLevel,
 	code.GiveUpColdObject:       (*Subjects).coldObject,
 	code.TakeOverColdObjects:    (*Subjects).brokerGroup,
@@ -371,6 +372,10 @@ func (s *Subjects) brokerGroup(*remoting.Request) []history.Subject { return s.o
 
 func (s *Subjects) coldObject(r *remoting.Request) []history.Subject {
 	return s.ofBrokerGroup(stating(history.Values{"object given up": string(r.Body)}))
+}
+
+func (s *Subjects) forgottenGroup(r *remoting.Request) []history.Subject {
+	return s.ofBrokerGroup(stating(history.Values{"broker group forgotten": string(r.Body)}))
 }
 
 func (s *Subjects) retirement(*remoting.Request) []history.Subject {
