@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -37,7 +38,7 @@ func (p *peer) changes(rc code.Request, h header.Appender, data any, want string
 	}
 }
 
-func topicWith(name string, queues int32, attributes string) *header.CreateTopicRequest {
+func topicOf(name string, queues int32, attributes string) *header.CreateTopicRequest {
 	return &header.CreateTopicRequest{
 		Topic: name, DefaultTopic: "TBW102", ReadQueueNums: queues, WriteQueueNums: 1, Perm: 6,
 		TopicFilterType: "SINGLE_TAG", Attributes: attributes,
@@ -50,9 +51,9 @@ func TestHistoryHasTheOldAndNewValueOfEveryChange(t *testing.T) {
 		b.verbose = -1
 		b.start()
 		c := b.client
-		c.changes(code.UpdateAndCreateTopic, topicWith("T", 1, ""), nil, "Topic:T/ created [{order  false} {perm  6}")
-		c.changes(code.UpdateAndCreateTopic, topicWith("T", 1, ""), nil, "")
-		c.changes(code.UpdateAndCreateTopic, topicWith("T", 2, "+message.type=FIFO"), nil,
+		c.changes(code.UpdateAndCreateTopic, topicOf("T", 1, ""), nil, "Topic:T/ created [{order  false} {perm  6}")
+		c.changes(code.UpdateAndCreateTopic, topicOf("T", 1, ""), nil, "")
+		c.changes(code.UpdateAndCreateTopic, topicOf("T", 2, "+message.type=FIFO"), nil,
 			"changed [{attributes.message.type  FIFO} {readQueueNums 1 2}]")
 		c.changes(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"G"}`, "Group:G/ created")
 		c.changes(code.UpdateAndCreateSubscriptionGroupList, nil,
@@ -93,9 +94,9 @@ func TestHistoryShowsACallerOnlyWhatItMayGet(t *testing.T) {
 		b.start()
 		root := b.login("root")
 		owner, other := root.addUser("owner", "Topic:T", "Group:G"), root.addUser("other", "Topic:O")
-		owner.ok(code.UpdateAndCreateTopic, topicWith("T", 1, ""), nil)
+		owner.ok(code.UpdateAndCreateTopic, topicOf("T", 1, ""), nil)
 		root.ok(code.UpdateQuotas, nil, `[{"subject":"Topic:T","limits":{"`+adminext.QuotaKinds[0]+`":5}}]`)
-		root.ok(code.UpdateAndCreateTopic, topicWith("X", 1, ""), nil)
+		root.ok(code.UpdateAndCreateTopic, topicOf("X", 1, ""), nil)
 		root.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"G"}`)
 		root.ok(code.SetMessageRequestMode, nil, `{"topic":"X","consumerGroup":"G","mode":"POP"}`)
 		root.ok(code.UpdateBrokerConfig, nil, "fileReservedTime=100")
@@ -154,14 +155,14 @@ func TestBelowLevel4ChangesAreOnlyLogged(t *testing.T) {
 		b.verbose = -1
 		b.start()
 		b.restartAtLevel1()
-		b.client.ok(code.UpdateAndCreateTopic, topicWith("T", 1, ""), nil)
+		b.client.ok(code.UpdateAndCreateTopic, topicOf("T", 1, ""), nil)
 		b.client.pull("G", "T", 0, 0)
 		b.client.resetQueue(0, 0)
 		check.Equal(t, "lines", b.logs.FilterMessage("change made").Len(), 2)
 		check.Equal(t, "rows", fmt.Sprint(len(b.store.State.History()), b.store.State.Note("T", "G", "reset")), "0")
 		check.Equal(t, "off", decode[adminext.History](t, b.client.ok(code.GetHistory, nil, "{}").Body).Off, true)
 		b.client.refused(code.GetLastReset, nil, undoOf(""), code.RequestCodeNotSupported, "format level 4")
-		b.client.refused(code.UpdateAndCreateTopic, topicWith("T", 1, "+deletion.protection=true"), nil,
+		b.client.refused(code.UpdateAndCreateTopic, topicOf("T", 1, "+deletion.protection=true"), nil,
 			code.SystemError, "deletion.protection cannot be set yet")
 	})
 }
@@ -221,7 +222,7 @@ func TestUndoKeepsTheAccountOfMissedMessages(t *testing.T) {
 		expect("after an expiry", 6, "G T 0 5-6 1 reset")
 
 		c.ok(code.DeleteTopicInBroker, rawHeader{"topic": "T"}, nil)
-		c.ok(code.UpdateAndCreateTopic, topicWith("T", 1, ""), nil)
+		c.ok(code.UpdateAndCreateTopic, topicOf("T", 1, ""), nil)
 		check.Equal(t, "recreated", c.lastReset().Recreated, true)
 	})
 }
@@ -243,13 +244,13 @@ func TestAProtectedTopicIsNeitherDeletedNorEmptied(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startBroker(t, nil)
 		c := b.client
-		c.refused(code.UpdateAndCreateTopic, topicWith("T", 1, "+deletion.protection=yes"), nil,
+		c.refused(code.UpdateAndCreateTopic, topicOf("T", 1, "+deletion.protection=yes"), nil,
 			code.SystemError, "boolean")
-		c.ok(code.UpdateAndCreateTopic, topicWith("A", 1, ""), nil)
+		c.ok(code.UpdateAndCreateTopic, topicOf("A", 1, ""), nil)
 		for _, name := range []string{"T", "%RETRY%G"} {
-			c.ok(code.UpdateAndCreateTopic, topicWith(name, 1, "+deletion.protection=True"), nil)
+			c.ok(code.UpdateAndCreateTopic, topicOf(name, 1, "+deletion.protection=True"), nil)
 		}
-		c.ok(code.UpdateAndCreateTopic, topicWith("T", 2, ""), nil)
+		c.ok(code.UpdateAndCreateTopic, topicOf("T", 2, ""), nil)
 		c.send("T", 0, "a")
 		const remark = "is protected against deletion"
 		c.refused(code.DeleteTopicInBroker, rawHeader{"topic": "T"}, nil, code.NoPermission, remark)
@@ -266,7 +267,7 @@ func TestAProtectedTopicIsNeitherDeletedNorEmptied(t *testing.T) {
 		check.Equal(t, "warnings of an export", logs.FilterMessageSnippet("does not protect").Len(), 2)
 		b.start()
 		c = b.client
-		c.ok(code.UpdateAndCreateTopic, topicWith("T", 1, "+deletion.protection=false"), nil)
+		c.ok(code.UpdateAndCreateTopic, topicOf("T", 1, "+deletion.protection=false"), nil)
 		c.ok(code.DeleteTopicInBroker, rawHeader{"topic": "T"}, nil)
 	})
 }
@@ -284,5 +285,20 @@ func TestAResetThatConsumersCarryOutCanBeUndone(t *testing.T) {
 		moved, _ := b.client.pull("G", "T", 0, 3)
 		check.Equal(t, "the running consumer", moved, code.PullOffsetMoved)
 		check.Equal(t, "missed", b.client.missed(), "")
+	})
+}
+
+func TestAProtectedTopicSurvivesADeletionFromAnotherGroup(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newSharing(t, nil)
+		a, b := c.add("a"), c.add("b")
+		b.putTopic("T", "+deletion.protection=true")
+		b.client.send("T", 0, "kept")
+		time.Sleep(time.Minute)
+		a.client.call(code.DeleteTopicInBroker, forCluster(&header.DeleteTopicRequest{Topic: "T"}), nil)
+		a.putTopic("U", "")
+		time.Sleep(time.Second)
+		check.Equal(t, "messages", fmt.Sprint(bodies(b.all("T", 0))), "[kept]")
+		check.Equal(t, b.conflicts(), strings.Contains(b.conflicts(), "is protected here"), true)
 	})
 }
