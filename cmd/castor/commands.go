@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/cmd/castor/internal/portkeeper"
 	"github.com/castor-mq/castor/cmd/castor/internal/watchdog"
 	"github.com/castor-mq/castor/internal/tools/admin"
+	"github.com/castor-mq/castor/internal/tools/applycmd"
 	"github.com/castor-mq/castor/internal/tools/bench"
 	"github.com/castor-mq/castor/internal/tools/chaos"
 	"github.com/castor-mq/castor/internal/tools/cli"
@@ -61,7 +62,7 @@ func operatorCommands() []cli.Command {
 		Example: "castor doctor -b 127.0.0.1:10911\ncastor doctor -c broker.conf",
 	}, {
 		Name: "group", Brief: "change the groups of a running cluster", Sub: groupcmd.Commands(cli.OS()),
-	}, {
+	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {
 		Name: "backup", Brief: "copy a running group's messages and state to a file", Run: runBackup,
 		Example: "castor backup -n 127.0.0.1:9876 -g broker-a -o broker-a.backup",
 	}, {

@@ -8,6 +8,9 @@ import (
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cluster/paging"
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -86,6 +89,9 @@ func (x *UserHandlers) List(r *remoting.Request, h *header.ListUsersRequest) err
 	if err != nil {
 		return err
 	}
+	if _, asked := r.Ext(adminext.ReservedUsersField); asked {
+		return x.replyReserved(r)
+	}
 	x.auditPasswords(r, &caller)
 	list := []*body.UserInfo{}
 	for _, u := range x.Access.Users() {
@@ -94,6 +100,17 @@ func (x *UserHandlers) List(r *remoting.Request, h *header.ListUsersRequest) err
 		}
 	}
 	return paging.ReplyList(r, list, func(u *body.UserInfo) string { return u.Username })
+}
+
+// replyReserved names the users that the broker's own configuration needs or defines.
+func (x *UserHandlers) replyReserved(r *remoting.Request) error {
+	reserved := adminext.ReservedUsers{Servers: x.Access.Signer()}
+	for _, u := range x.Access.Users() {
+		if u.File() != "" {
+			reserved.Files = append(reserved.Files, u.Name)
+		}
+	}
+	return r.OK(rocketmq.WithFields(nil, adminext.ReservedUsersField, "true"), fastjson.Marshal(&reserved))
 }
 
 // describeUser reveals the password to a super user, because proxies and copyUser need it.

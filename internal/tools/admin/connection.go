@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -133,7 +134,7 @@ func (t *tool) compareConsumers(brokers []adminclient.Broker, group string) erro
 		}
 		infos[m.ClientID] = info
 		path := filepath.Join(dir, safeFileName(m.ClientID))
-		err = writeFile(path, []byte(t.runningText(info)))
+		err = cli.WriteFile(path, []byte(t.runningText(info)))
 		return t.confirm(err, "%-10d %-40s %-20s %s\n", len(infos), m.ClientID, code.Version(m.Version), path)
 	})
 	switch {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -36,7 +37,7 @@ func exportCommands() []command {
 // export writes a document to a file in the directory of -f.
 func (t *tool) export(name string, document any) error {
 	path := filepath.Join(t.opts.textOr("f", filepath.Join(t.tempDir, "export")), name)
-	return t.confirm(writeFile(path, fastjson.Encoder{Pretty: true}.Marshal(document)), "export %s success\n", path)
+	return t.confirm(cli.WriteFile(path, fastjson.Encoder{Pretty: true}.Marshal(document)), "export %s success\n", path)
 }
 
 func exportMetadata(t *tool) error {

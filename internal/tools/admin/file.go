@@ -2,10 +2,7 @@ package admin
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -26,26 +23,6 @@ func safeFileName(name string) string {
 		safe = fmt.Sprintf("x%x", safe[:min(len(safe), 64)])
 	}
 	return safe
-}
-
-// writeFile creates a file and its parent directories. It replaces a symbolic link instead of
-// following it, because the directory may be writable by other users.
-func writeFile(path string, data []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".castor-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Chmod(0o644), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-	}
-	return err
 }
 
 // passedOver lists the members of Apache RocketMQ's exports and configuration files that describe

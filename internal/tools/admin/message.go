@@ -9,6 +9,7 @@ import (
 	"golang.org/x/text/encoding"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -71,7 +72,7 @@ func (t *tool) printMessageDetails(m *adminclient.Message, withOffsetID bool) er
 		return err
 	}
 	path := filepath.Join(t.tempDir, "msgbodys", safeFileName(m.ID()))
-	if err := writeFile(path, plain); err != nil {
+	if err := cli.WriteFile(path, plain); err != nil {
 		path = fmt.Sprintf("not written: %v", err)
 	}
 	field := func(name string, value any) { t.printf("%-20s %v\n", name+":", value) }

@@ -105,7 +105,7 @@ func (t *tool) staticGroups() (groups []string, _ error) {
 // saveStaticFile shows the path at once, because it is needed most if the command is killed.
 func (t *tool) saveStaticFile(f *adminclient.StaticFile, word, suffix string) error {
 	path := filepath.Join(filepath.Dir(t.tempDir), fmt.Sprint(safeFileName(f.Topic), "-", f.Epoch, suffix))
-	if err := writeFile(path, fastjson.Marshal(f)); err != nil {
+	if err := cli.WriteFile(path, fastjson.Marshal(f)); err != nil {
 		return err
 	}
 	t.printf("The %s mapping data is written to file %s\n", word, path)
@@ -171,20 +171,13 @@ func (t *tool) importStaticTopics(topics map[string]body.TopicConfig) error {
 	}
 	for _, name := range names {
 		config := topics[name]
-		_, err := t.client.ChangeStatic(t.ctx, adminclient.StaticChange{
-			Topic: name, Groups: groups, Initial: &config,
-			Plan: func(l *adminclient.StaticLayout, _ int64) ([]adminclient.StaticQueue, error) {
-				if len(l.Queues) == 0 {
-					return l.Grow(int(config.WriteQueueNums), groups)
-				}
-				if len(l.Queues) != int(config.WriteQueueNums) {
-					t.warnf("the static topic %q keeps its %d queues", name, len(l.Queues))
-				}
-				return l.Queues, nil
-			},
-		})
+		config.TopicName = name
+		had, err := t.client.CreateStatic(t.ctx, config, groups)
 		if err != nil {
 			return err
+		}
+		if had != 0 && had != int(config.WriteQueueNums) {
+			t.warnf("the static topic %q keeps its %d queues", name, had)
 		}
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -212,7 +213,7 @@ func TestWriteFileDoesNotFollowLinks(t *testing.T) {
 		os.Symlink(victim, link)); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeFile(link, []byte("new")); err != nil {
+	if err := cli.WriteFile(link, []byte("new")); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{victim: "old", link: "new"} {

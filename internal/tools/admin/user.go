@@ -1,18 +1,13 @@
 package admin
 
 import (
-	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/textfile"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
@@ -92,25 +87,7 @@ func (t *tool) readPassword(path string) (string, error) {
 		defer func() { _ = f.Close() }()
 		source = f
 	}
-	lines := bufio.NewScanner(textfile.NewReader(source))
-	lines.Scan()
-	password, rest, _ := strings.Cut(lines.Text(), "\r")
-	invisible := func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
-	switch password = strings.TrimSpace(password); {
-	case password == "":
-		return "", cmp.Or(lines.Err(), fmt.Errorf("the first line of %s has no password", path))
-	case strings.ContainsFunc(password, invisible):
-		return "", fmt.Errorf("the password in %s has an invisible character, or is not UTF-8", path)
-	case unquote(password) != password:
-		t.warnf("the quotes in %s are part of the password", path)
-	}
-	for strings.TrimSpace(rest) == "" && path != "-" && lines.Scan() {
-		rest = lines.Text()
-	}
-	if strings.TrimSpace(rest) != "" {
-		t.warnf("%s has several lines, and only the first is the password", path)
-	}
-	return password, nil
+	return cli.ReadPassword(source, path, t.warnf)
 }
 
 func createUser(t *tool) error {

@@ -6,6 +6,8 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -42,6 +44,22 @@ func (c *Client) User(ctx context.Context, addr, name string) (*body.UserInfo, e
 func (c *Client) Users(ctx context.Context, addr, filter string) ([]body.UserInfo, error) {
 	req := request{Code: code.AuthListUser, Header: &header.ListUsersRequest{Filter: filter}}
 	return readList[body.UserInfo](ctx, c, addr, req)
+}
+
+// ReservedUsers returns the users that a broker's own configuration needs or defines, or nil if the broker
+// does not tell.
+func (c *Client) ReservedUsers(ctx context.Context, addr string) (*adminext.ReservedUsers, error) {
+	// The filter only shortens the list with which other brokers answer.
+	h := rocketmq.WithFields(&header.ListUsersRequest{Filter: adminext.ReservedUsersField},
+		adminext.ReservedUsersField, "true")
+	r, err := c.Call(ctx, addr, request{Code: code.AuthListUser, Header: h})
+	if err != nil {
+		return nil, err
+	}
+	if _, told := r.Ext(adminext.ReservedUsersField); !told {
+		return nil, nil
+	}
+	return cluster.Body[adminext.ReservedUsers](r, nil)
 }
 
 // CreateACL adds rules. They replace the subject's rules for the same resources.

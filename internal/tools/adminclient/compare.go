@@ -78,10 +78,9 @@ func DifferingFields(groups []string, values []any) (lines []string) {
 	passwords := map[string]bool{}
 	for i, value := range values {
 		if u, ok := value.(body.UserInfo); ok && u.Password != "" {
-			passwords[u.Password], u.Password = true, ""
-			value = u
+			passwords[u.Password] = true
 		}
-		for field, text := range fieldsOf(value) {
+		for field, text := range Fields(value) {
 			if byField[field] == nil {
 				byField[field] = slices.Repeat([]string{"unset"}, len(values))
 			}
@@ -102,18 +101,31 @@ func DifferingFields(groups []string, values []any) (lines []string) {
 	return lines
 }
 
-// fieldsOf returns the JSON text of each field that is set. A rule counts as a field.
-func fieldsOf(value any) map[string]string {
+// Fields returns the JSON text of each field of a setting that is set, except a password. The rules for
+// one resource count as a field.
+func Fields(value any) map[string]string {
 	fields := map[string]string{}
+	if u, ok := value.(body.UserInfo); ok {
+		u.Password = ""
+		value = u
+	}
 	acl, ok := value.(body.AclInfo)
 	if !ok {
 		flatten(fields, "", fastjson.Marshal(value))
 	}
+	rules := map[string][]string{}
 	for _, p := range acl.Policies {
 		for _, e := range p.Entries {
-			fields[fmt.Sprintf("%s %q", p.PolicyType, e.Resource)] = fmt.Sprintf("%s %v from %v", e.Decision,
-				slices.Sorted(slices.Values(e.Actions)), slices.Sorted(slices.Values(e.SourceIps)))
+			field := fmt.Sprintf("%s %q", p.PolicyType, e.Resource)
+			text := fmt.Sprint(e.Decision, " ", slices.Sorted(slices.Values(e.Actions)))
+			if len(e.SourceIps) > 0 {
+				text += fmt.Sprint(" from ", slices.Sorted(slices.Values(e.SourceIps)))
+			}
+			rules[field] = append(rules[field], text)
 		}
+	}
+	for field, texts := range rules {
+		fields[field] = strings.Join(slices.Sorted(slices.Values(texts)), " and ")
 	}
 	return fields
 }

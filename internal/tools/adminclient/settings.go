@@ -139,9 +139,7 @@ func (c *Client) readGroups(ctx context.Context, s *Settings) error {
 		return err
 	}
 	for name, g := range all.SubscriptionGroupTable {
-		slices.SortFunc(g.SubscriptionDataSet, func(a, b body.SimpleSubscriptionData) int {
-			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Expression, b.Expression))
-		})
+		SortSubscriptions(g.SubscriptionDataSet)
 		s.Values[Key{Kind: KindGroup, Name: name}] = g
 		for topic, bits := range all.ForbiddenTable[name] {
 			if bits&rocketmq.PermRead != 0 {
@@ -150,6 +148,13 @@ func (c *Client) readGroups(ctx context.Context, s *Settings) error {
 		}
 	}
 	return nil
+}
+
+// SortSubscriptions gives the set of a consumer group's subscriptions the order that it has in Settings.
+func SortSubscriptions(set []body.SimpleSubscriptionData) {
+	slices.SortFunc(set, func(a, b body.SimpleSubscriptionData) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Expression, b.Expression))
+	})
 }
 
 func (c *Client) readModes(ctx context.Context, s *Settings) error {
@@ -196,7 +201,11 @@ func (c *Client) readQuotas(ctx context.Context, s *Settings) error {
 
 // ForbidReading bars a consumer group from a topic on a broker.
 func (c *Client) ForbidReading(ctx context.Context, addr, group, topic string) error {
-	h := &header.UpdateGroupForbiddenRequest{Group: group, Topic: topic, Readable: header.Some(false)}
+	return c.putBan(ctx, addr, body.GroupForbidden{Group: group, Topic: topic})
+}
+
+func (c *Client) putBan(ctx context.Context, addr string, ban body.GroupForbidden) error {
+	h := &header.UpdateGroupForbiddenRequest{Group: ban.Group, Topic: ban.Topic, Readable: header.Some(ban.Readable)}
 	return c.Do(ctx, addr, request{Code: code.UpdateAndGetGroupForbidden, Header: h})
 }
 

@@ -304,7 +304,7 @@ func (c *Client) PutConsumerSetting(ctx context.Context, addr string, value any)
 		value.Attributes = AttributeChanges(nil, value.Attributes)
 		err = c.PutGroup(ctx, addr, &value)
 	case body.GroupForbidden:
-		err = c.ForbidReading(ctx, addr, value.Group, value.Topic)
+		err = c.putBan(ctx, addr, value)
 	case body.SetMessageRequestModeRequestBody:
 		err = c.SetRequestMode(ctx, addr, &value)
 	default:

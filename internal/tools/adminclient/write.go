@@ -151,7 +151,11 @@ func (c *Client) replaceRules(ctx context.Context, addr string, have, want body.
 		}
 		return list
 	}
-	err, kept := c.CreateACL(ctx, addr, want), rules(want)
+	var err error
+	kept := rules(want)
+	if len(kept) > 0 {
+		err = c.CreateACL(ctx, addr, want)
+	}
 	for _, rule := range rules(have) {
 		if err == nil && !slices.Contains(kept, rule) {
 			err = c.DeleteACL(ctx, addr, rule)

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 const (
-	groupPrefix = "castor-mirror-"
+	groupPrefix = adminext.MirrorStatePrefix
 
 	// These limits keep a document within the 64 KiB that Castor allows for a group.
 	queuesPerPart   = 128

@@ -1,0 +1,55 @@
+package adminclient
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// Placeholder returns a topic without queues and permission. A tool that creates a topic on several
+// broker groups first gives each of them this, so that after an interruption it can tell where the
+// topic belongs, and that nobody has used it there.
+func Placeholder(t body.TopicConfig) body.TopicConfig {
+	t.ReadQueueNums, t.WriteQueueNums, t.Perm = 0, 0, 0
+	t.Attributes = AttributeChanges(nil, t.Attributes)
+	return t
+}
+
+// IsPlaceholder reports whether a topic has neither queues nor a permission.
+func IsPlaceholder(t body.TopicConfig) bool {
+	return t.ReadQueueNums == 0 && t.WriteQueueNums == 0 && t.Perm == 0
+}
+
+// Places reports whether the group has more of a topic than a placeholder.
+func (s *Settings) Places(topic string) bool {
+	t, _ := s.Topic(topic)
+	return !IsPlaceholder(t)
+}
+
+// OrderList returns the fixed queue list of a topic that has so many write queues on each group.
+func OrderList(queues map[string]int32) string {
+	var items []string
+	for _, name := range slices.Sorted(maps.Keys(queues)) {
+		items = append(items, fmt.Sprintf("%s:%d", name, queues[name]))
+	}
+	return strings.Join(items, ";")
+}
+
+// CreateStatic spreads the WriteQueueNums queues of a new static topic over some groups. Of an existing
+// one it only finishes an interrupted change. It returns the number of queues that the topic had.
+func (c *Client) CreateStatic(ctx context.Context, t body.TopicConfig, groups []string) (had int, err error) {
+	_, err = c.ChangeStatic(ctx, StaticChange{
+		Topic: t.TopicName, Groups: groups, Initial: &t,
+		Plan: func(l *StaticLayout, _ int64) ([]StaticQueue, error) {
+			if had = len(l.Queues); had == 0 {
+				return l.Grow(int(t.WriteQueueNums), groups)
+			}
+			return l.Queues, nil
+		},
+	})
+	return had, err
+}
