@@ -52,6 +52,10 @@ var recipes = []struct {
 		page: "docs/develop/sending.md", marker: "dedup.window", want: "readQueueNums=2, writeQueueNums=2",
 		before: "mqadmin updateTopic -c DefaultCluster -t orders -r 2 -w 2 >/dev/null",
 	},
+	{
+		page: "docs/operate/definitions.md", marker: "cat >", want: "needs no change",
+		before: "echo 'a long password' > shop.secret",
+	},
 	{page: "docs/start/running.md", marker: "mqshutdown", want: "OK"},
 	{
 		page: "docs/migrate/stores.md", marker: "store export", want: "dedup.window",

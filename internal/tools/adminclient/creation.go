@@ -24,10 +24,11 @@ func IsPlaceholder(t body.TopicConfig) bool {
 	return t.ReadQueueNums == 0 && t.WriteQueueNums == 0 && t.Perm == 0
 }
 
-// Places reports whether the group has more of a topic than a placeholder.
+// Places reports whether the group has more of a topic than a placeholder, or than WriteSettings
+// gives it before it opens.
 func (s *Settings) Places(topic string) bool {
 	t, _ := s.Topic(topic)
-	return !IsPlaceholder(t)
+	return t.WriteQueueNums > 0 || t.Perm != 0
 }
 
 // OrderList returns the fixed queue list of a topic that has so many write queues on each group.

@@ -32,7 +32,7 @@ type FirstOffset struct {
 // WriteSettings makes an update on the group's master, and stops at the first failure.
 //
 // A topic brings clients to the group, so it comes after all that they depend on. Offsets and
-// request modes need their topic, which therefore first exists without any permission.
+// request modes need their topic, which therefore first gets only its read queues.
 func (c *Client) WriteSettings(ctx context.Context, u Update) error {
 	keys := map[Kind][]Key{}
 	for _, key := range SortedKeys(u.Want) {
@@ -91,15 +91,17 @@ func (u *Update) topics(keys map[Kind][]Key) (first, last []body.TopicConfig) {
 		topic := u.Want[key].(body.TopicConfig)
 		old, _ := u.Have.Topic(key.Name)
 		topic.Attributes = AttributeChanges(old.Attributes, topic.Attributes)
-		staysClosed := u.Closed != nil && u.Closed(key.Name)
-		if early[key.Name] || staysClosed {
-			closed := topic
-			closed.Perm, topic.Attributes = old.Perm, nil
+		closed := topic
+		closed.Perm = old.Perm
+		if u.Closed != nil && u.Closed(key.Name) {
+			first = append(first, closed)
+			continue
+		}
+		if early[key.Name] {
+			closed.WriteQueueNums, topic.Attributes = min(old.WriteQueueNums, topic.WriteQueueNums), nil
 			first = append(first, closed)
 		}
-		if !staysClosed {
-			last = append(last, topic)
-		}
+		last = append(last, topic)
 	}
 	return first, last
 }

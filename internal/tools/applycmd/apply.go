@@ -123,10 +123,10 @@ func (t *tool) putOrderList(ctx context.Context, topic, list string) error {
 func (t *tool) delete(ctx context.Context, p *plan, key adminclient.Key) error {
 	switch key.Kind {
 	case adminclient.KindTopic:
-		return t.client.DeleteTopic(ctx, p.cluster, key.Name)
+		return t.client.DeleteTopicOn(ctx, p.roster, key.Name)
 	case adminclient.KindGroup: // Its topics go first, because no plan would find them afterwards.
 		for _, prefix := range []string{message.DLQPrefix, message.RetryPrefix} {
-			if err := t.client.DeleteTopic(ctx, p.cluster, prefix+key.Name); err != nil {
+			if err := t.client.DeleteTopicOn(ctx, p.roster, prefix+key.Name); err != nil {
 				return err
 			}
 		}

@@ -103,7 +103,8 @@ func TestOnlyPruneRemoves(t *testing.T) {
 	f.apply(nothing, "", `topic "Orders"`, unchanged)
 	f.apply(bare, "-prune", applied)
 	expect(t, f.export(), "!FIFO", "!rules", "!readBans", "!requestModes", "!messagesIn", "shop", "Audit")
-	f.apply("topics: {Orders: }", "-prune", `- topic "Audit", which loses all its messages`, "!billing", "!shop", applied)
+	f.apply("topics: {Orders: }", "-prune", `- topic "Audit", which loses all its messages`,
+		"!billing", "!shop", applied)
 
 	mirror := defaultGroup("castor-mirror-X-T")
 	check.NoError(t, f.client.PutGroup(t.Context(), f.brokers["a"].Addr, &mirror))
@@ -244,7 +245,8 @@ func TestConsumersReadNewQueuesFromTheBeginning(t *testing.T) {
 	f := start(t, nil)
 	f.apply("{topics: {T: {placement: {a: {queues: 1}}}}, consumerGroups: {g: }}", "", applied)
 	f.send("a", "T", 0)
-	check.NoError(t, f.client.CommitOffset(t.Context(), adminclient.Broker{Addr: f.brokers["a"].Addr}.Queue("T", 0), "g", 1))
+	q := adminclient.Broker{Addr: f.brokers["a"].Addr}.Queue("T", 0)
+	check.NoError(t, f.client.CommitOffset(t.Context(), q, "g", 1))
 	f.apply("topics: {T: {queues: 2, placement: {a: , b: }}}", "", applied)
 	for group, want := range map[string]string{"a": "map[0:1 1:0]", "b": "map[0:0 1:0]"} {
 		offsets := check.Must(f.client.CommittedOffsets(t.Context(), f.brokers[group].Addr))
@@ -305,7 +307,8 @@ func TestExportNamesDisagreements(t *testing.T) {
 func TestHeldTopicAndRetiringGroupKeepTheirQueues(t *testing.T) {
 	group := func(name string, retiring bool) *brokerGroup {
 		return &brokerGroup{retiring: retiring, noQuotas: true, Settings: &adminclient.Settings{
-			Broker: adminclient.Broker{Name: name}, Values: map[adminclient.Key]any{adminclient.TopicKey("H"): newTopic("H")},
+			Broker: adminclient.Broker{Name: name},
+			Values: map[adminclient.Key]any{adminclient.TopicKey("H"): newTopic("H")},
 		}}
 	}
 	s := &survey{groups: []*brokerGroup{group("a", false), group("b", true)}, holds: map[string]string{"H": "add c"}}

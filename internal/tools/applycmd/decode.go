@@ -37,7 +37,8 @@ func decode(path string, text []byte) *file {
 	f := &file{path: path, lines: map[place]int{}, problems: map[problem]bool{}}
 	switch roots, err := parse(text); {
 	case err != nil:
-		f.refuseLine(failingLine(text, err), "this is not valid YAML: %s", libraryNoise.ReplaceAllString(err.Error(), ""))
+		f.refuseLine(failingLine(text, err), "this is not valid YAML: %s",
+			libraryNoise.ReplaceAllString(err.Error(), ""))
 	case len(roots) == 0:
 		f.refuseLine(1, "the file is empty")
 	case len(roots) > 1:

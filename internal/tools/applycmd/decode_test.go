@@ -11,7 +11,8 @@ import (
 
 // bomb returns a file whose aliases stand for 1000^3 values.
 func bomb() string {
-	text := "users:\n  u: &u {rules: [&r {actions: [" + strings.Repeat("a,", 1000) + "]}" + strings.Repeat(",*r", 1000) + "]}\n"
+	text := "users:\n  u: &u {rules: [&r {actions: [" + strings.Repeat("a,", 1000) + "]}" +
+		strings.Repeat(",*r", 1000) + "]}\n"
 	for i := range 1000 {
 		text += fmt.Sprintf("  u%d: *u\n", i)
 	}
@@ -21,7 +22,7 @@ func bomb() string {
 var badFiles = []struct{ text, want string }{
 	{"# Nothing.\n", ":1: the file is empty"},
 	{"- a\n", ":1: the file must be a mapping"},
-	{"topics:\n  T:\n    queus: 1\n", `:3: "T" has no field "queus"; did you mean "queues"?`},
+	{"topics:\n  T:\n    queus: 1\n", `:3: "T" has no field "queus" (did you mean "queues"?)`},
 	{"topics:\n  T:\n  U:\n  'T':\n", `:4: "T" is already on line 2`},
 	{"topics:\n  T:\n    queues: eight\n", ":3: queues must be a whole number"},
 	{"topics:\n  T:\n    queues: 010\n", ":3: queues must be a whole number"},
@@ -52,7 +53,8 @@ func TestErrorsGiveTheLine(t *testing.T) {
 }
 
 func TestNamesAreTakenAsWrittenAndAliasesWork(t *testing.T) {
-	f := decode("c.yaml", []byte("---\ntopics:\n  true: &t {queues: 1, perm: 4}\n  null: *t\n  0x10: {perm: 2, <<: *t}\n---\n"))
+	f := decode("c.yaml",
+		[]byte("---\ntopics:\n  true: &t {queues: 1, perm: 4}\n  null: *t\n  0x10: {perm: 2, <<: *t}\n---\n"))
 	check.NoError(t, f.err())
 	check.Equal(t, "names", fmt.Sprint(sortedKeys(f.Topics)), "[0x10 null true]")
 	check.Equal(t, "merged", fmt.Sprint(*f.Topics["0x10"].Queues, *f.Topics["0x10"].Perm), "1 2")

@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/textfile"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting"
@@ -54,7 +53,8 @@ func start(t *testing.T, keys testcluster.Keys) *fixture {
 
 // getenv has a password for every variable that an export names.
 func (f *fixture) getenv(name string) string {
-	if strings.HasPrefix(name, "CASTOR_PASSWORD_") && name != "CASTOR_PASSWORD_ROOT" && name != "CASTOR_PASSWORD_INNER" {
+	if strings.HasPrefix(name, "CASTOR_PASSWORD_") && name != "CASTOR_PASSWORD_ROOT" &&
+		name != "CASTOR_PASSWORD_INNER" {
 		return f.env["PW"]
 	}
 	return f.env[name]
@@ -93,7 +93,8 @@ func (f *fixture) export(args ...string) string {
 }
 
 func (f *fixture) send(group, topic string, queue int32) {
-	f.As("root", "root-secret").OK(f.brokers[group].Addr, code.SendMessage, testcluster.Send(topic, queue), []byte("x"))
+	h := testcluster.Send(topic, queue, "KEYS", "k")
+	f.As("root", "root-secret").OK(f.brokers[group].Addr, code.SendMessage, h, []byte("x"))
 }
 
 func expect(t *testing.T, output string, parts ...string) string {
@@ -124,7 +125,7 @@ func (f *failing) Call(
 // interrupt makes the first requests of a plan, and reports whether there were more.
 func (f *fixture) interrupt(text string, requests int32) bool {
 	t := &tool{Env: cli.Env{Getenv: f.getenv, Stderr: os.Stderr}, client: f.client}
-	file := decode("c.yaml", check.Must(textfile.Decode([]byte(text))))
+	file := decode("c.yaml", []byte(text))
 	file.readPasswords(t.Env)
 	p := check.Must(t.plan(f.t.Context(), file, applyOptions{prune: true}))
 	cfg, transport := f.client.Config, &failing{Transport: f.client.Transport}

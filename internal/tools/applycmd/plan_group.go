@@ -99,7 +99,8 @@ func (p *plan) readingOf(at place, g *brokerGroup, name string, r reading, local
 		values[key] = body.GroupForbidden{Group: name, Topic: topic}
 	}
 	for topic, m := range r.Modes {
-		at, key := at.in("requestModes").in(topic), adminclient.Key{Kind: adminclient.KindMode, Name: name, Topic: topic}
+		at := at.in("requestModes").in(topic)
+		key := adminclient.Key{Kind: adminclient.KindMode, Name: name, Topic: topic}
 		switch {
 		case m.Mode != body.ModePull && m.Mode != body.ModePop:
 			p.refuse(at.in("mode"), "%s: the mode is PULL or POP", key)
@@ -170,7 +171,8 @@ func (p *plan) planOffsets() {
 			}
 			have, _ := g.Topic(sub.Topic)
 			for id := range want.ReadQueueNums {
-				if _, ok := g.Offsets[sub][id]; !ok && (id >= have.ReadQueueNums || have.Perm == 0) {
+				opens := id >= have.ReadQueueNums || id >= have.WriteQueueNums && id < want.WriteQueueNums
+				if _, ok := g.Offsets[sub][id]; !ok && opens {
 					u.Offsets = append(u.Offsets, adminclient.FirstOffset{Subscription: sub, QueueID: id})
 				}
 			}

@@ -140,7 +140,8 @@ func (p *plan) wantTopic(at place, g *brokerGroup, want body.TopicConfig, listed
 	}
 	p.checkTopic(at, g, old, want)
 	here := at.in("placement").in(g.Name)
-	if want.ReadQueueNums == have.ReadQueueNums && want.WriteQueueNums == have.WriteQueueNums && want.Perm == have.Perm {
+	if want.ReadQueueNums == have.ReadQueueNums && want.WriteQueueNums == have.WriteQueueNums &&
+		want.Perm == have.Perm {
 		return want
 	}
 	switch {
@@ -224,7 +225,8 @@ func (p *plan) planStatic(at place, name string, t topic) {
 			p.checkTopic(at, g, nil, want)
 		}
 		p.newStatic = append(p.newStatic, want)
-		p.changes.add(nil, "+ %s: staticQueues %d, perm %d, attributes %v", key, *t.StaticQueues, want.Perm, t.Attributes)
+		p.changes.add(nil, "+ %s: staticQueues %d, perm %d, attributes %v",
+			key, *t.StaticQueues, want.Perm, t.Attributes)
 	}
 }
 
@@ -256,7 +258,8 @@ func (p *plan) planOrderList(at place, name string, t topic) {
 	for item := range strings.SplitSeq(strings.TrimSuffix(want, ";"), ";") { // As producers read it.
 		group, count, _ := strings.Cut(item, ":")
 		if n, err := strconv.ParseUint(count, 10, 31); err != nil {
-			p.refuse(at.in("orderList"), "%s: %q is not broker:queues; separate several with semicolons", key, clip(item))
+			p.refuse(at.in("orderList"), "%s: %q is not broker:queues; separate several with semicolons",
+				key, clip(item))
 		} else if p.checkGroupName(at.in("orderList"), group) && int32(n) > queues[group] {
 			p.refuse(at.in("orderList"), "%s has only %d write queues on %s", key, queues[group], group)
 		}

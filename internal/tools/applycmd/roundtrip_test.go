@@ -35,13 +35,15 @@ func populate(f *fixture, r *rand.Rand) {
 		for _, g := range pick(r, []string{"a"}, []string{"b"}, []string{"a", "b"}) {
 			queues[g] = 1 + r.Int32N(3)
 			want[g][adminclient.TopicKey(name)] = body.TopicConfig{
-				TopicName: name, Attributes: attributes, WriteQueueNums: queues[g], ReadQueueNums: queues[g] + r.Int32N(2),
-				Perm: r.Int32N(8), Order: r.IntN(2) == 0, TopicSysFlag: r.Int32N(2),
+				TopicName: name, Attributes: attributes, WriteQueueNums: queues[g],
+				ReadQueueNums: queues[g] + r.Int32N(2),
+				Perm:          r.Int32N(8), Order: r.IntN(2) == 0, TopicSysFlag: r.Int32N(2),
 				TopicFilterType: pick(r, "SINGLE_TAG", "MULTI_TAG"),
 			}
 		}
 		if r.IntN(3) == 0 {
-			check.NoError(f.t, f.client.PutKV(f.t.Context(), adminclient.OrderNamespace, name, adminclient.OrderList(queues)))
+			list := adminclient.OrderList(queues)
+			check.NoError(f.t, f.client.PutKV(f.t.Context(), adminclient.OrderNamespace, name, list))
 		}
 	}
 	for _, name := range some(r, awkwardNames) {
@@ -63,7 +65,8 @@ func populateGroup(r *rand.Rand, want map[string]map[adminclient.Key]any, name s
 	c.RetryMaxTimes, c.ConsumeMessageOrderly = pick[int32](r, 16, 0, -1), r.IntN(2) == 0
 	c.Attributes = pick(r, nil, map[string]string{"member.protection": "false"})
 	c.GroupRetryPolicy = pick(r, c.GroupRetryPolicy,
-		body.GroupRetryPolicy{Type: body.RetryExponential, ExponentialRetryPolicy: &body.ExponentialRetryPolicy{Max: 9}},
+		body.GroupRetryPolicy{Type: body.RetryExponential,
+			ExponentialRetryPolicy: &body.ExponentialRetryPolicy{Max: 9}},
 		body.GroupRetryPolicy{Type: c.GroupRetryPolicy.Type, CustomizedRetryPolicy: &body.CustomizedRetryPolicy{
 			Next: []int64{1, 2},
 		}})
@@ -117,7 +120,7 @@ func TestExportSurvivesARoundTrip(t *testing.T) {
 	t.Parallel()
 	f := start(t, nil)
 	empty := f.export()
-	for seed := range uint64(8) {
+	for seed := range uint64(5) {
 		t.Log("seed", seed)
 		populate(f, rand.New(rand.NewPCG(seed, 0)))
 		text := expect(t, f.export(), "!failed")

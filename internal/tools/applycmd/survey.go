@@ -3,7 +3,6 @@ package applycmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,6 +19,7 @@ import (
 
 // survey is what a cluster has, as far as a file can describe it.
 type survey struct {
+	roster  *adminclient.Roster
 	cluster string
 	caller  auth.Credentials // They sign the requests of the tool.
 	groups  []*brokerGroup   // Sorted by name.
@@ -53,18 +53,18 @@ func userKey(name string) adminclient.Key {
 
 // survey reads all broker groups, and fails unless each has told the given kinds of settings.
 func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, error) {
-	masters, err := t.masters(ctx)
+	roster, err := t.roster(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s := &survey{
-		cluster: masters[0].Cluster, caller: t.client.Credentials,
+		roster: roster, cluster: roster.Brokers[0].Cluster, caller: t.client.Credentials,
 		static: map[string]adminclient.StaticTopic{},
 		written: func(g *brokerGroup, topic string, first int32) (bool, error) {
 			return t.written(ctx, g, topic, first)
 		},
 	}
-	all := t.client.ReadSettings(ctx, masters)
+	all := t.client.ReadSettings(ctx, roster.Masters())
 	for _, settings := range all {
 		g, err := t.surveyGroup(ctx, s, settings, kinds)
 		if err != nil {
@@ -85,26 +85,19 @@ func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, e
 	return s, t.readOrderLists(ctx, s)
 }
 
-// masters returns those of the cluster, and fails if one of its broker groups has none.
-func (t *tool) masters(ctx context.Context) ([]adminclient.Broker, error) {
-	brokers, err := t.client.Brokers(ctx, t.cluster)
+// roster finds the cluster, and fails if one of its broker groups has no master.
+func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
+	r, err := t.client.Roster(ctx, t.cluster)
 	if err != nil {
 		return nil, err
 	}
-	if clusters := adminclient.Clusters(brokers); len(clusters) > 1 {
+	if clusters := adminclient.Clusters(r.Brokers); len(clusters) > 1 {
 		return nil, fmt.Errorf("the name servers know the clusters %q; choose one with -c", clusters)
 	}
-	surveyed, err := t.client.SurveyGroups(ctx)
-	if err != nil {
-		return nil, err
+	if err := adminclient.ForEach(r.Missing, adminclient.Broker.Masterless); err != nil {
+		return nil, fmt.Errorf("the command needs every broker group: %w", err)
 	}
-	missing, err := t.client.MissingMasters(ctx, surveyed)
-	for _, b := range missing {
-		if b.Cluster == "" || b.Cluster == brokers[0].Cluster {
-			err = errors.Join(err, b.Masterless())
-		}
-	}
-	return adminclient.OnePerName(adminclient.WithoutStandbys(brokers)), err
+	return r, r.RequireAll(adminclient.PerGroup) // It fails for an unknown cluster.
 }
 
 func (t *tool) surveyGroup(
@@ -117,8 +110,9 @@ func (t *tool) surveyGroup(
 	g := &brokerGroup{Settings: settings, config: info.Config, castor: info.FormatLevel.V > 0}
 	for _, kind := range kinds {
 		// Apache's brokers refuse to list users unless they check them.
-		if err := g.Unread[kind]; adminclient.Code(err) != 0 && !g.castor && g.config["authenticationEnabled"] != "true" &&
-			(kind == adminclient.KindUser || kind == adminclient.KindRules) {
+		optional := !g.castor && g.config["authenticationEnabled"] != "true" &&
+			(kind == adminclient.KindUser || kind == adminclient.KindRules)
+		if err := g.Unread[kind]; adminclient.Code(err) != 0 && optional {
 			s.notes = append(s.notes, fmt.Sprintf("%s does not check users, and lists no %s: %v", g.Name, kind, err))
 		} else if err != nil {
 			return nil, fmt.Errorf("%s: %w", kind, err)
