@@ -104,7 +104,7 @@ func TestStaticTopics(t *testing.T) {
 	}
 	check.Equal(t, "static topics", len(topics()), 0)
 	c.refused("updateTopicList -b $A -f $DIR/metadata.json", "only with -c")
-	c.warns("updateTopicList -c DefaultCluster -f $DIR/metadata.json", "adds up")
+	c.must("updateTopicList -c DefaultCluster -f $DIR/metadata.json", "success")
 	imported := topics()[0]
 	check.Equal(t, "queues", len(imported.Layout.Queues), 2)
 	check.Equal(t, "type", imported.Layout.Stored["b"].Attributes["message.type"], "NORMAL")

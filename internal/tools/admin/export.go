@@ -45,6 +45,7 @@ func exportMetadata(t *tool) error {
 	var lastTopics *body.TopicConfigAndMappingSerializeWrapper
 	var lastGroups *body.SubscriptionGroupWrapper
 	topics, groups := map[string]body.TopicConfig{}, map[string]body.SubscriptionGroupConfig{}
+	placements := map[string]map[string]body.TopicConfig{}
 	err := t.forEachMaster(func(b adminclient.Broker) (err error) {
 		if lastTopics, err = t.client.UserTopics(t.ctx, b.Addr, t.opts.has("s")); err != nil {
 			return err
@@ -55,6 +56,10 @@ func exportMetadata(t *tool) error {
 		takeStaticTopics(lastTopics, static)
 		// Queue counts are summed over the brokers.
 		for name, c := range lastTopics.TopicConfigTable {
+			if placements[name] == nil {
+				placements[name] = map[string]body.TopicConfig{}
+			}
+			placements[name][b.Name] = c
 			c.ReadQueueNums += topics[name].ReadQueueNums
 			c.WriteQueueNums += topics[name].WriteQueueNums
 			topics[name] = c
@@ -69,6 +74,12 @@ func exportMetadata(t *tool) error {
 	document := map[string]any{"exportTime": now, "topicConfigTable": topics}
 	if len(static) > 0 {
 		document["staticTopicTable"] = static
+	}
+	if err == nil && !t.opts.has("b") {
+		var lists map[string]string
+		lists, err = t.client.KVTable(t.ctx, adminclient.OrderNamespace)
+		maps.DeleteFunc(lists, func(topic, _ string) bool { return placements[topic] == nil })
+		document["placementTable"], document["orderListTable"] = placements, lists
 	}
 	switch {
 	case err != nil:

@@ -136,7 +136,8 @@ func updateSubGroupList(t *tool) error {
 		if err != nil {
 			return err
 		}
-		return t.importTable(e, "group", len(e.Groups), t.importGroups)
+		t.warnOfShares(e)
+		return t.importTable("group", len(e.Groups), func(b adminclient.Broker) error { return t.importGroups(e, b) })
 	}
 	groups, written, err := decodeList[body.SubscriptionGroupConfig, writtenGroup](t, t.opts.text("f"), data)
 	for i, w := range written {

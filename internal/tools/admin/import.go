@@ -2,15 +2,18 @@ package admin
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/textfile"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // exported is a file of exportMetadata (ExportMetadataCommand).
@@ -21,6 +24,9 @@ type exported struct {
 	Static     map[string]body.TopicConfig             `json:"staticTopicTable"`
 	Groups     map[string]body.SubscriptionGroupConfig `json:"subscriptionGroupTable"`
 	Forbidden  map[string]map[string]int32             `json:"forbiddenTable"`
+	// Only Castor's export of a cluster has these two tables, by topic.
+	Placements map[string]map[string]body.TopicConfig `json:"placementTable"` // Then by broker name.
+	OrderLists map[string]string                      `json:"orderListTable"`
 
 	shares int32 // The number of masters among which the numbers of queues are divided.
 }
@@ -59,32 +65,6 @@ func (e *exported) share(queues int32) int32 {
 	return (queues-1)/e.shares + 1
 }
 
-// importTopics writes the topics of an export to a master. An existing topic keeps its numbers of
-// queues, since fewer would strand messages and any other number would move keys.
-func (t *tool) importTopics(e *exported, b adminclient.Broker) error {
-	have, err := t.client.UserTopics(t.ctx, b.Addr, true)
-	if err != nil {
-		return err
-	}
-	var topics []body.TopicConfig
-	var kept []string
-	for _, name := range slices.Sorted(maps.Keys(e.Topics)) {
-		c := e.Topics[name]
-		c.TopicName = cmp.Or(c.TopicName, name)
-		c.ReadQueueNums, c.WriteQueueNums = e.share(c.ReadQueueNums), e.share(c.WriteQueueNums)
-		old, exists := have.TopicConfigTable[c.TopicName]
-		if exists && (old.ReadQueueNums != c.ReadQueueNums || old.WriteQueueNums != c.WriteQueueNums) {
-			c.ReadQueueNums, c.WriteQueueNums, kept = old.ReadQueueNums, old.WriteQueueNums, append(kept, name)
-		}
-		c.Attributes = adminclient.AttributeChanges(old.Attributes, c.Attributes)
-		topics = append(topics, c)
-	}
-	if len(kept) > 0 {
-		t.warnf("%d topics keep their numbers of queues on %s, the first being %q", len(kept), b.Addr, kept[0])
-	}
-	return t.putTopics(b, topics)
-}
-
 // importGroups writes the consumer groups and read bans of an export to a master. An existing group
 // keeps its number of retry queues.
 func (t *tool) importGroups(e *exported, b adminclient.Broker) error {
@@ -105,7 +85,9 @@ func (t *tool) importGroups(e *exported, b adminclient.Broker) error {
 		t.limitScope(adminclient.GroupScope(body.SubscriptionGroupConfig{}, c))
 		groups = append(groups, c)
 	}
-	err = t.client.PutGroups(t.ctx, b.Addr, groups)
+	refused := refusals{}
+	err = putSeparately(groups, refused, func(c body.SubscriptionGroupConfig) string { return c.GroupName },
+		func(part []body.SubscriptionGroupConfig) error { return t.client.PutGroups(t.ctx, b.Addr, part) })
 	for group, topics := range e.Forbidden {
 		for topic, bits := range topics {
 			if err == nil && bits&rocketmq.PermRead != 0 {
@@ -114,21 +96,57 @@ func (t *tool) importGroups(e *exported, b adminclient.Broker) error {
 			}
 		}
 	}
-	return err
+	return cmp.Or(err, refused.err("group"))
+}
+
+// refusals holds the brokers' reasons for the entries that they have refused, by name.
+type refusals map[string]string
+
+// putSeparately writes a list, of which a broker takes all or nothing, without the entries that it refuses.
+func putSeparately[T any](list []T, refused refusals, name func(T) string, put func([]T) error) error {
+	err := put(list)
+	reply, ok := errors.AsType[*adminclient.ResponseError](err)
+	if !ok || reply.Code != code.InvalidParameter && reply.Code != code.SystemError || len(refused) == maxRefusals {
+		return err
+	}
+	if len(list) == 1 {
+		refused[name(list[0])] = reply.Remark
+		return nil
+	}
+	if err := putSeparately(list[:len(list)/2], refused, name, put); err != nil {
+		return err
+	}
+	return putSeparately(list[len(list)/2:], refused, name, put)
+}
+
+// maxRefusals ends an import, because the cause is then likely to be the broker's.
+const maxRefusals = 100
+
+func (r refusals) err(what string) error {
+	if len(r) == 0 {
+		return nil
+	}
+	var items []string
+	for _, name := range slices.Sorted(maps.Keys(r)) {
+		items = append(items, fmt.Sprintf("%s %.300s: %s", what, name, r[name]))
+	}
+	return fmt.Errorf("all is imported except %s", strings.Join(items, "; "))
 }
 
 // importTable writes a table of an export, which has so many entries, to the selected masters.
-func (t *tool) importTable(
-	e *exported, what string, entries int, write func(*exported, adminclient.Broker) error,
-) error {
+func (t *tool) importTable(what string, entries int, write func(adminclient.Broker) error) error {
 	if entries == 0 {
 		return fmt.Errorf("%s is no array, and no export with a %s", t.opts.text("f"), what)
 	}
+	return t.changeMasters(func(b adminclient.Broker) error {
+		return t.confirm(write(b), "submit batch of %s config to %s success, please check the result later.\n",
+			what, b.Addr)
+	})
+}
+
+// warnOfShares says that numbers of queues are divided.
+func (t *tool) warnOfShares(e *exported) {
 	if e.ExportTime != 0 {
 		t.warnf("the export adds up the queues of its cluster's groups; each master gets 1/%d of them", e.shares)
 	}
-	return t.changeMasters(func(b adminclient.Broker) error {
-		return t.confirm(write(e, b), "submit batch of %s config to %s success, please check the result later.\n",
-			what, b.Addr)
-	})
 }

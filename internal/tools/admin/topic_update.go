@@ -279,7 +279,7 @@ func updateTopicList(t *tool) error {
 		if err := t.importStaticTopics(e.Static); err != nil {
 			return err
 		}
-		return t.importTable(e, "topic", len(e.Topics)+len(e.Static), t.importTopics)
+		return t.importTopics(e)
 	}
 	topics, given, err := decodeList[body.TopicConfig, queueNumbers](t, t.opts.text("f"), data)
 	for i, c := range topics {

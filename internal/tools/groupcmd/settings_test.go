@@ -48,14 +48,14 @@ func TestExportCanBeImported(t *testing.T) {
 	g.setUp("updateTopicList -b @c -f "+dir+"/topic.json", "updateSubGroupList -b @c -f "+dir+"/subscriptionGroup.json")
 	check.Equal(t, "the copy of one group", fmt.Sprint(g.settings()[2].Values), want)
 	out, _ := g.mqadmin("updateTopicList -c DefaultCluster -f " + dir + "/metadata.json")
-	g.expect(out, "1/3 of them", "2 topics keep their numbers of queues")
+	g.expect(out, "2 topics exist and stay as they are")
 	check.Equal(t, "the settings after an import in place", fmt.Sprint(g.settings()[0].Values), want)
 
 	other := startGrowing(t, nil, "a", "b")
 	other.setUp("updateTopicList -c DefaultCluster -f "+dir+"/metadata.json",
 		"updateSubGroupList -c DefaultCluster -f "+dir+"/metadata.json")
 	check.Equal(t, "T", fmt.Sprint(other.topic("b", "T")), fmt.Sprint(g.topic("b", "T")))
-	check.Equal(t, "half of 5 queues", other.topic("b", "OnlyA").ReadQueueNums, 3)
+	check.Equal(t, "OnlyA", fmt.Sprint(other.topic("a", "OnlyA").ReadQueueNums, other.topic("b", "OnlyA").Perm), "5 0")
 	ledger := check.Must(other.client.Groups(t.Context(), other.addr["b"])).SubscriptionGroupTable["ledger"]
 	check.Equal(t, "retries and their queues", fmt.Sprint(ledger.RetryMaxTimes, ledger.RetryQueueNums), "2000 1")
 
