@@ -22,7 +22,8 @@ func TestImportKeepsPlacementsAndSkipsWhatCannotBeImported(t *testing.T) {
 		out, exit := g.mqadmin(command + " -c DefaultCluster -f " + dir + "/f.json")
 		check.Equal(t, "the exit code of "+g.expect(out, want...), exit, wantExit)
 	}
-	g.setUp("updateTopic -b @b -t Fifo -r 1 -w 1 -o true -a +message.type=FIFO", "exportMetadata -c DefaultCluster -f "+dir)
+	g.setUp("updateTopic -b @b -t Fifo -r 1 -w 1 -o true -a +message.type=FIFO",
+		"exportMetadata -c DefaultCluster -f "+dir)
 	export := string(check.Must(os.ReadFile(dir + "/metadata.json")))
 	run("updateTopicList", export, 0, "1 topics exist")
 	check.Equal(t, "after an import in place", state("Fifo"), "0 1 b:1")
@@ -40,7 +41,8 @@ func TestImportKeepsPlacementsAndSkipsWhatCannotBeImported(t *testing.T) {
 	check.Equal(t, "the topics", state("Fifo")+", "+state("Half")+", "+state("Sum"), "0 1 b:1, 2 2 , 3 3 a:3;b:3")
 
 	run("updateTopicList", `{"topicConfigTable":{"Invoices":{},"TBW102":{"perm":7},"old-a":{"perm":7},
-		"rmq_sys_SYNC_BROKER_MEMBER_old-a":{},"Old":{"perm":7},"Old_REPLY_TOPIC":{}}}`, 0, "5 system topics are skipped")
+		"rmq_sys_SYNC_BROKER_MEMBER_old-a":{},"Old":{"perm":7},"Old_REPLY_TOPIC":{}}}`, 0,
+		"5 system topics are skipped")
 	check.Equal(t, "a store's topics", state("Invoices")+", "+state("old-a"), "16 16 , 0 0 ")
 
 	run("updateTopicList", `{"topicConfigTable":{"A":{},"B":{"attributes":{"odd":"1"}},"C":{},"D d":{}}}`, 1,
