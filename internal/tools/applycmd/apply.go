@@ -104,12 +104,12 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 			return fmt.Errorf("%s: %w", g.Name, err)
 		}
 	}
-	for _, key := range p.deletions {
+	return adminclient.UntilFailure(ctx, p.deletions, func(ctx context.Context, key adminclient.Key) error {
 		if err := t.delete(ctx, p, key); err != nil {
 			return fmt.Errorf("delete the %s: %w", key, err)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func (t *tool) putOrderList(ctx context.Context, topic, list string) error {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"reflect"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
@@ -37,8 +39,9 @@ func decode(path string, text []byte) *file {
 	f := &file{path: path, lines: map[place]int{}, problems: map[problem]bool{}}
 	switch roots, err := parse(text); {
 	case err != nil:
-		f.refuseLine(failingLine(text, err), "this is not valid YAML: %s",
-			libraryNoise.ReplaceAllString(err.Error(), ""))
+		line := failingLine(text, err)
+		f.refuseLine(line, "this is not valid YAML: %s%s", libraryNoise.ReplaceAllString(err.Error(), ""),
+			likelyCause(text, line))
 	case len(roots) == 0:
 		f.refuseLine(1, "the file is empty")
 	case len(roots) > 1:
@@ -80,6 +83,19 @@ func failingLine(text []byte, whole error) int {
 		_, err := parse(text[:ends[i]])
 		return err != nil && err.Error() == whole.Error()
 	})
+}
+
+// likelyCause names a character of a failing line, or of the one before it, that looks harmless in an editor.
+func likelyCause(text []byte, failing int) string {
+	lines := bytes.Split(text, []byte("\n"))
+	for n := min(failing, len(lines)); n >= max(failing-1, 1); n-- {
+		for _, r := range string(lines[n-1]) {
+			if r == '\t' || r == '：' || r > unicode.MaxASCII && unicode.IsSpace(r) {
+				return fmt.Sprintf("; line %d has %+q, but YAML takes only plain blanks and colons", n, r)
+			}
+		}
+	}
+	return ""
 }
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }

@@ -35,6 +35,7 @@ var badFiles = []struct{ text, want string }{
 	{"topics:\n  T:\n  U:\n\tqueues: 1\n", ":4: this is not valid YAML"},
 	{"topics:\n  T:\n    queues: 1\n    perm: 6\n   order: true\n  U:\n", ":5: this is not valid YAML"},
 	{"topics:\n  T:\n  # \xd6\xd0\xce\xc4\n  U:\n", ":3: this is not valid YAML"},
+	{"topics:\n  T:\n    queues:\u00a01\n    perm: 6\n", `line 3 has '\u00a0'`},
 	{"topics:\n  T: &t\n    <<: *t\n", ":3: the aliases refer to themselves"},
 	{"topics:\n  T: &t\n    <<: [*t, *t, *t, *t, *t]\n", "too many values"},
 	{"topics:\n  T:\n    <<: 1\n", ":3: << takes a mapping"},

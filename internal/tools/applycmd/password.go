@@ -52,7 +52,7 @@ func (u user) password(env cli.Env, dir string) (password, field string, err err
 		return password, "passwordFile", err
 	case u.PasswordEnv == "":
 	case !variableName.MatchString(u.PasswordEnv):
-		err = errors.New("passwordEnv takes the name of a variable, without $")
+		err = errors.New("passwordEnv takes the name of a variable, with only ASCII letters, digits and _")
 	case env.Getenv(u.PasswordEnv) != "":
 		password, err = cli.ReadPassword(strings.NewReader(env.Getenv(u.PasswordEnv)), "$"+u.PasswordEnv, env.Notef)
 	}
