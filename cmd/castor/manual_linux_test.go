@@ -53,7 +53,7 @@ var recipes = []struct {
 		before: "mqadmin updateTopic -c DefaultCluster -t orders -r 2 -w 2 >/dev/null",
 	},
 	{
-		page: "docs/operate/definitions.md", marker: "cat >", want: "needs no change",
+		page: "docs/operate/apply.md", marker: "cat >", want: "needs no change",
 		before: "echo 'a long password' > shop.secret",
 	},
 	{page: "docs/start/running.md", marker: "mqshutdown", want: "OK"},
