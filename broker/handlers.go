@@ -68,7 +68,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	h.Deletions = rpc.DeletionHandlers{Meta: b.meta, Config: config, Clock: b.clk}
 	h.Definitions = rpc.DefinitionHandlers{Reconciler: b.reconciler, Guard: &b.server.Guard}
-	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement}
+	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement, LMQs: b.derived.lmqs, Dedup: b.dedup}
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
 	processes := alerts.NewProcesses(b.clk)
 	h.Proxies.Clock, h.Proxies.Heard = b.clk, processes.PutProxy

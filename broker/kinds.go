@@ -6,7 +6,9 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/acting"
+	"github.com/castor-mq/castor/broker/internal/archive"
 	"github.com/castor-mq/castor/broker/internal/compact"
+	"github.com/castor-mq/castor/broker/internal/deadletter"
 	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/delay"
@@ -100,6 +102,10 @@ func newDerivedState(c *conf.Broker) *derivedState {
 	}, {
 		name: "compaction", start: startCompaction, projection: d.compaction,
 		converter: &compact.JavaConverter{State: d.compaction, Config: c},
+	}, {
+		name: "dead letters", start: startDeadLetters,
+	}, {
+		name: "cold history", start: startColdHistory,
 	}}
 	return d
 }
@@ -119,6 +125,7 @@ func startStaticTopics(b *Broker) kind.Service {
 		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals, RequireLevel: b.ha.RequireLevel,
 		Client: b.client, Sign: b.access.Sign, NameServers: b.names.NameServers, Addr: b.names.Addr,
 		IsHeld: produce.IsHeld, Kept: b.waiting,
+		InheritKeys: func(keys []dedup.Key) { b.dedup.Inherit(keys) }, // Its row comes later.
 	})
 	return kind.Service{
 		Master: b.static, Run: b.static.Run, Progress: b.static.Progress, Owes: b.static.Owes,
@@ -134,6 +141,7 @@ func startLMQs(b *Broker) kind.Service {
 	return kind.Service{
 		Run:   func(ctx context.Context) error { return table.RunTrim(ctx, b.clk, b.log, b.store) },
 		Admit: lmq.Admission{Config: b.conf.Load, Meta: b.meta, Table: table}.Admit,
+		Owes:  (&lmq.Debts{Table: table, Tables: b.store.State, Record: b.store.Record, Clock: b.clk}).Owes,
 	}
 }
 
@@ -161,6 +169,7 @@ func startTimers(b *Broker) kind.Service {
 		Store: b.store, Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Topic: b.meta.Topic,
 		State: b.derived.timers, Replication: b.ha, Delivered: b.countDelayed, Refusals: b.refusals,
+		ForeignUntilMs: (&retire.Namesake{Config: b.conf.Load, Transport: b.client}).TimersUntilMs,
 	})
 	return kind.Service{
 		Master: b.timers, Mover: b.timers, Owes: b.timers.Owes, HandOver: b.timers.HandOver,
@@ -186,7 +195,7 @@ func startDeduplication(b *Broker) kind.Service {
 	b.dedup = dedup.New(dedup.Deps{
 		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup, RequireLevel: b.ha.RequireLevel,
 	})
-	return kind.Service{Master: b.dedup}
+	return kind.Service{Master: b.dedup, Deleted: meta.Listener{TopicDeleted: b.dedup.ForgetTopic}}
 }
 
 func startPop(b *Broker) kind.Service {
@@ -204,6 +213,7 @@ func startRetirement(b *Broker) kind.Service {
 		Replication: b.ha, State: b.derived.retirement, Transport: b.client, StageChanged: b.names.RegisterAll,
 		Kinds: &b.kinds, Progress: b.progress, Subscribers: b.sessions.Subscribers,
 		AdmitsTimers: b.timers.HasRoom, Static: b.static,
+		Handled: func(group string) []deadletter.Range { return b.deadLetters.Marked(group).Handled },
 	})
 	return kind.Service{Master: b.retirement, Mover: b.retirement, Owes: b.derived.retirement.Owes}
 }
@@ -220,4 +230,16 @@ func startCompaction(b *Broker) kind.Service {
 		Master: s, Admit: b.compactionLimits.Admit, AdmitRetirement: s.AdmitRetirement,
 		Run: func(ctx context.Context) error { return b.compactionLimits.Run(ctx, b.clk, b.store.Sync) },
 	}
+}
+
+func startDeadLetters(b *Broker) kind.Service {
+	b.deadLetters = &deadletter.Service{
+		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
+		FirstKept: b.retirement.FirstUncopied,
+	}
+	return kind.Service{Leaves: b.deadLetters.Leaves}
+}
+
+func startColdHistory(b *Broker) kind.Service {
+	return kind.Service{Leaves: func() []string { return archive.Leaves(b.store.ColdStatus().Catalog) }}
 }

@@ -35,9 +35,9 @@ type kindSample struct {
 }
 
 type kindAnswers struct {
-	lag, inFlight                       int64
-	owed                                adminext.DebtKind
-	pins, handedOver, refusesRetirement bool
+	lag, inFlight                               int64
+	owed                                        adminext.DebtKind
+	pins, handedOver, refusesRetirement, leaves bool
 }
 
 var kindSamples = map[string]kindSample{
@@ -111,6 +111,15 @@ var kindSamples = map[string]kindSample{
 			b.client.send("C", 0, "m", message.PropKeys, "k")
 		},
 	},
+	"dead letters": {
+		topic: "%DLQ%G", want: kindAnswers{lag: 1, leaves: true},
+		send: func(b popBroker) {
+			b.addLetters(1)
+			b.client.markLetters("G", 0, 1, adminext.Resent)
+		},
+	},
+	// It has no messages of its own. TestRetireNamesColdHistory has objects.
+	"cold history": {want: kindAnswers{lag: 1, owed: adminext.DebtLag}, send: func(b popBroker) { b.fill(0, "m") }},
 }
 
 // ask returns the answers about a sample of the kind in a row.
@@ -136,6 +145,7 @@ func (b popBroker) ask(row int, topic string) (a kindAnswers) {
 			return false
 		}))
 	}
+	a.leaves = k.Leaves != nil && len(k.Leaves()) > 0
 	a.refusesRetirement = k.AdmitRetirement != nil && k.AdmitRetirement(new(adminext.Retirement)) != nil
 	return a
 }
@@ -190,6 +200,9 @@ func (s kindSample) run(t *testing.T, row int) {
 	check.Equal(t, "the pin after that", b.ask(row, topic).pins, s.want.pins && s.want.inFlight == 0)
 
 	check.NoError(t, b.meta.DeleteTopic(topic, meta.ThisGroup))
+	if topic == "T" && !s.outlivesTopic { // Nothing reaches the next topic of the name.
+		b.client.ok(code.UpdateAndCreateTopic, newTopic(topic, 1), nil)
+	}
 	b.skip(2 * time.Hour) // A delay level drops its message when that is due.
 	if !s.outlivesTopic {
 		s.want = kindAnswers{}

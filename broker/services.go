@@ -152,10 +152,6 @@ func (b *Broker) createServices() error {
 	b.account = &account.Reporter{
 		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics, HasLeft: b.sessions.HasLeft,
 	}
-	b.deadLetters = &deadletter.Service{
-		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
-		Journal: b.journal, Meta: b.meta,
-	}
 	b.locator = &locate.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Meta: b.meta, Sessions: b.sessions,

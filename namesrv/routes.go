@@ -164,6 +164,8 @@ type RouteTable struct {
 	members  int             // The number of members in all groups.
 	lastScan time.Time
 
+	keyHolders keyHolders
+
 	// listeners are the names of the named listeners. They are set before the first use and never
 	// change, so reading them needs no lock.
 	listeners []string
@@ -171,7 +173,10 @@ type RouteTable struct {
 
 // NewRouteTable returns an empty table.
 func NewRouteTable() *RouteTable {
-	return &RouteTable{topics: map[string]*Topic{}, groups: map[string]*group{}, places: map[place][]*member{}, wiped: map[string]bool{}}
+	return &RouteTable{
+		topics: map[string]*Topic{}, groups: map[string]*group{}, places: map[place][]*member{},
+		wiped: map[string]bool{}, keyHolders: keyHolders{},
+	}
 }
 
 // errFenced answers a registration for an id that a broker of a newer master epoch holds. Java answers SUCCESS.
@@ -216,6 +221,7 @@ func (t *RouteTable) Register(r *Registration, now time.Time) (Registered, Effec
 	if r.ID == masterID || r.ActingMaster.Ok && r.ID == g.minID() || g.takesTopicsOfReplica(r) {
 		g.topicsVersion = r.Version.Counter
 		t.takeTopics(g, r, &fx)
+		t.keyHolders.register(r, &fx)
 	}
 	t.refresh(r.Name, g, &fx)
 	if joinsBelow {

@@ -107,6 +107,7 @@ func (t *RouteTable) RegisterTopic(topic string, queues []body.QueueData) (fx Ef
 
 // DeleteTopic removes a topic: from one cluster, or from all if cluster is empty.
 func (t *RouteTable) DeleteTopic(topic, cluster string) (fx Effects) {
+	t.keyHolders.deleteTopic(topic, cluster, &fx)
 	old := t.topics[topic]
 	if old == nil {
 		return fx

@@ -22,7 +22,7 @@ type view struct {
 type world struct {
 	brokers map[string]*Broker
 	order   map[string]string // order configuration by topic; nil while orderMessageEnable is off
-	held    map[string]string // The topics of routeext.HoldNamespace.
+	held    map[string]string // The topics that take no sends now.
 	acting  bool              // supportActingMaster
 	// clusterInfo is the encoded answer to GET_BROKER_CLUSTER_INFO, made by the first who asks.
 	clusterInfo func() []byte
@@ -44,7 +44,7 @@ func encodeClusterInfo(brokers map[string]*Broker) func() []byte {
 // not know.
 func (v *view) publish(t *RouteTable, fx *Effects, order, held map[string]string, acting bool) {
 	if fx.Brokers {
-		w := newWorld(t.Brokers(), order, held, acting)
+		w := newWorld(t.Brokers(), order, t.withIncomplete(held), acting)
 		w.nameWorlds(t.listeners)
 		v.world.Store(w)
 	}

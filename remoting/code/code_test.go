@@ -54,6 +54,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
 		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
+		ListLightQueues, FetchDedupWindow,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
 		GetBacklogs, AnnounceProxy, ListProxies, ListOwnTopics,
 		GetAlertConditions, ReportMirror, FinishUpgrade,

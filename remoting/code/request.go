@@ -187,6 +187,12 @@ const (
 	LeaveCluster  Request = 1907
 )
 
+// ListLightQueues is Castor's own: a retirement asks which lite groups read which lite topics.
+const ListLightQueues Request = 1935
+
+// FetchDedupWindow is Castor's own: the new owner of a static queue asks for the keys of recent sends.
+const FetchDedupWindow Request = 1936
+
 // EmptyTopic is Castor's own request for `mqadmin emptyTopic`. It has the header of DeleteTopicInBroker.
 const EmptyTopic Request = 1908
 
@@ -435,6 +441,8 @@ var requestNames = map[Request]string{
 	EmptyTopic:                           "EMPTY_TOPIC",
 	FinishUpgrade:                        "FINISH_UPGRADE",
 	GetRetirement:                        "GET_RETIREMENT",
+	ListLightQueues:                      "LIST_LIGHT_QUEUES",
+	FetchDedupWindow:                     "FETCH_DEDUP_WINDOW",
 	TakeHandover:                         "TAKE_HANDOVER",
 	LeaveCluster:                         "LEAVE_CLUSTER",
 	UpdateQuotas:                         "UPDATE_QUOTAS",

@@ -6,6 +6,8 @@ package deadletter
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -46,6 +48,8 @@ type Service struct {
 	Store   Store
 	Journal *journal.Journal
 	Meta    *meta.Catalog
+	// FirstKept returns the offset of the first letter in a queue that no retirement has handed over.
+	FirstKept func(*queue.Queue) (int64, error)
 
 	marking sync.Mutex // A change reads the note and writes all of it.
 }
@@ -63,8 +67,29 @@ func (s *Service) bounds(q *queue.Queue) (low, end int64) {
 	return low, max(low, q.Max())
 }
 
-// Count describes the dead letters of a group.
-func (s *Service) Count(group string) (c adminext.DeadLetterCount) {
+// Count describes the dead letters of a group. Those that a retirement has handed over are open on the
+// other broker group, and count as moved here.
+func (s *Service) Count(group string) adminext.DeadLetterCount {
+	c := s.Marked(group)
+	for _, q := range s.queues(group) {
+		low, _ := s.bounds(q)
+		first, err := s.FirstKept(q)
+		if err != nil || first <= low {
+			continue
+		}
+		moved := ranges{{QueueID: q.ID, Begin: low, End: first, State: adminext.Moved}}
+		for _, r := range c.Handled {
+			moved = moved.without(r)
+		}
+		for _, r := range moved {
+			c.Handled, c.Open = ranges(c.Handled).with(r), c.Open-(r.End-r.Begin)
+		}
+	}
+	return c
+}
+
+// Marked is Count by the marks of operators alone.
+func (s *Service) Marked(group string) (c adminext.DeadLetterCount) {
 	var n note
 	if text := s.Tables.Note(message.DLQPrefix+group, group, subject); json.Unmarshal([]byte(text), &n) != nil {
 		n = note{} // All letters are open.
@@ -101,9 +126,21 @@ func (s *Service) Counts(want func(group string) bool) map[string]adminext.DeadL
 	return counts
 }
 
+// Leaves implements kind.Service.Leaves. Like consumed messages, handled letters are not handed over.
+func (s *Service) Leaves() (lines []string) {
+	for group := range s.Counts(func(string) bool { return true }) {
+		if c := s.Marked(group); c.Open < c.Total {
+			lines = append(lines, fmt.Sprintf("dead letters that were resent or dismissed: %d of %q",
+				c.Total-c.Open, group))
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
 // State returns Dead, Resent or Dismissed for one of a group's dead letters.
 func (s *Service) State(group string, queueID int32, offset int64) adminext.State {
-	if marked := ranges(s.Count(group).Handled).within(queueID, offset, offset+1); len(marked) > 0 {
+	if marked := ranges(s.Marked(group).Handled).within(queueID, offset, offset+1); len(marked) > 0 {
 		return marked[0].State
 	}
 	return adminext.Dead
@@ -125,7 +162,7 @@ func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
 	if err := term.Confirm(); err != nil { // An earlier change that has timed out may be in the log.
 		return err
 	}
-	n := note{Ranges: s.Count(m.Group).Handled}
+	n := note{Ranges: s.Marked(m.Group).Handled}
 	for _, r := range m.Ranges {
 		if err := s.check(topic.TopicName, r); err != nil {
 			return err

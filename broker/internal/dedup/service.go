@@ -30,19 +30,21 @@ type Service struct {
 	deps       Deps
 	appending  sync.Mutex // held from the lookup of a key until the window knows of its append
 	duplicates atomic.Int64
+	inherited  map[key]inherited // guarded by appending
 }
 
 // New returns a service, which must be registered with the journal.
 func New(deps Deps) *Service {
 	deps.Window.start(deps.Clock)
 	deps.Window.now(deps.Log.LastStoreTime()) // A window from a checkpoint has seen no time yet.
-	return &Service{deps: deps}
+	return &Service{deps: deps, inherited: map[key]inherited{}}
 }
 
 // BeginTerm implements journal.Beginner.
 func (s *Service) BeginTerm(*journal.Term) {
 	s.appending.Lock()
 	defer s.appending.Unlock()
+	clear(s.inherited)
 	s.deps.Window.beginTerm()
 	s.deps.Window.now(s.deps.Log.LastStoreTime()) // It may have been replaced by a snapshot.
 }
@@ -111,7 +113,9 @@ func (s *Service) tryAppend(term *journal.Term, send *Send) (unread map[int]int6
 		}
 		offset, found := s.deps.Window.find(k, nowMs)
 		if !found {
-			fresh = append(fresh, send.Entries[i])
+			if send.originals[i] = s.inheritedOriginal(k, send.QueueID, nowMs); send.originals[i] == nil {
+				fresh = append(fresh, send.Entries[i])
+			}
 			continue
 		}
 		send.originals[i] = s.deps.Window.original(k, offset)

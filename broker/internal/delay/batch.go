@@ -30,6 +30,7 @@ type batch struct {
 	kept    *waiting.Service
 	log     *zap.Logger
 	topic   func(name string) *body.TopicConfig
+	tables  *state.Tables
 
 	entries     []commitlog.Entry
 	bytes       int
@@ -52,8 +53,9 @@ func (b *batch) Drafts() []message.Draft { return b.drafts[:len(b.entries)] }
 
 // Add reads the message at an offset of q, which was stored at phy, and adds a copy. It may block.
 //
-// A message that is lost, has no topic or cannot be encoded is skipped, so that it does not
-// hold up later ones. If readdress is not nil, it may change the copy, or refuse it with errStays.
+// A message that is lost or cannot be encoded is skipped, so that it does not hold up later ones. So is
+// one whose topic was deleted, also if the name is in use again. If readdress is not nil, it may change
+// the copy, or refuse it with errStays.
 func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.Draft) error) (err error) {
 	i := len(b.entries)
 	var v message.View
@@ -65,7 +67,8 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 	}
 	name := string(v.Properties().Lookup(message.PropRealTopic))
 	topic := b.topic(name)
-	if topic == nil || rocketmq.TopicIs(name, rocketmq.NoSends) {
+	deletedBefore, _ := b.tables.DeletedBefore(rocketmq.GoverningTopic(name))
+	if topic == nil || phy < deletedBefore || rocketmq.TopicIs(name, rocketmq.NoSends) {
 		b.orphans++
 		b.orphanTopic = name
 		return nil

@@ -92,7 +92,8 @@ type head struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{Deps: d, batch: &batch{journal: d.Journal, kept: d.Kept, log: d.Log, topic: d.Topic}}
+	b := &batch{journal: d.Journal, kept: d.Kept, log: d.Log, topic: d.Topic, tables: d.Tables}
+	return &Service{Deps: d, batch: b}
 }
 
 // BeginTerm implements journal.Beginner.

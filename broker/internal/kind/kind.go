@@ -64,7 +64,11 @@ type Service struct {
 	// HandOver offers a batch of those messages to another broker group, and reports whether others
 	// may wait for an offer. Without it, a retirement waits until the kind has delivered them.
 	HandOver func(t *journal.Term, divert journal.Divert) (more bool, err error)
+	// Leaves describes to an operator what a retirement neither waits for nor hands over, and what
+	// therefore leaves the cluster with the group.
+	Leaves func() []string
 	// AdmitRetirement refuses a retirement that would lose what can be neither awaited nor handed over.
+	// A dry run asks it too, so it must change nothing.
 	AdmitRetirement func(*adminext.Retirement) error
 
 	// Deleted tells the master's memory of a deleted topic or consumer group. A projection learns

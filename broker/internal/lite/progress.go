@@ -1,8 +1,6 @@
 package lite
 
 import (
-	"slices"
-
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/lmq"
 	"github.com/castor-mq/castor/broker/internal/meta"
@@ -49,12 +47,11 @@ func (s *Service) Progress(group, topic string, rows []kind.Position) []kind.Pos
 	}}
 }
 
-// Owes implements kind.Service.Owes. If only lite groups read a parent, the lite topics that none of
-// them has begun are in no consumer group's lag.
+// Owes implements kind.Service.Owes. The lite topics that no lite group has begun are in no lag of
+// theirs, even if an ordinary group has consumed the parent.
 func (s *Service) Owes(c kind.Census) error {
-	for topic, groups := range c.Consumers {
-		bound := s.Meta.BoundGroups(topic)
-		if len(groups) > 0 && !slices.ContainsFunc(groups, func(g string) bool { return !slices.Contains(bound, g) }) {
+	for topic := range c.Consumers {
+		if len(s.Meta.BoundGroups(topic)) > 0 {
 			c.Add(adminext.Debt{Kind: adminext.DebtUnread, Topic: topic}, s.unclaimed(topic))
 		}
 	}

@@ -2,6 +2,7 @@ package retire
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
@@ -10,30 +11,49 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // Report counts what the group owes by this replica's log. It may block on the disk.
-func (s *Service) Report() (*adminext.RetirementReport, error) {
+func (s *Service) Report() (*adminext.RetirementReport, error) { return s.Preview(nil) }
+
+// Preview is Report as it would be after Set(*proposal), with the refusal that Set would meet. The
+// report still names the present retirement. proposal may be nil.
+func (s *Service) Preview(proposal *adminext.Retirement) (*adminext.RetirementReport, error) {
 	applied := s.Store.Dispatched()
 	p, _ := s.State.view()
+	report, r := &adminext.RetirementReport{Retirement: p.Retirement}, cmp.Or(proposal, &p.Retirement)
+	if proposal != nil {
+		_, err := s.draftPlan(*proposal)
+		if refusal, ok := errors.AsType[*code.Error](err); ok {
+			report.Refusal = refusal.Remark
+		} else if err != nil {
+			return nil, err
+		}
+	}
 	c := kind.Census{Counts: map[adminext.Debt]int64{}, Consumers: map[string][]string{}}
-	s.listConsumers(c, &p.Retirement)
+	s.listConsumers(c, r)
 	// Messages go from their kinds to the queues, so in this order one that moves is not left out.
 	var err error
 	for _, k := range *s.Kinds {
 		if k.Owes != nil {
 			err = cmp.Or(err, k.Owes(c))
 		}
+		if k.Leaves != nil {
+			report.Left = append(report.Left, k.Leaves()...)
+		}
 	}
-	if err := cmp.Or(err, s.countQueues(c, &p.Retirement)); err != nil {
+	if err := cmp.Or(err, s.countQueues(c, r)); err != nil {
 		return nil, err
 	}
-	report := &adminext.RetirementReport{
-		Retirement: p.Retirement,
-		Exact:      s.CommitLog.Appended() == applied && !s.Journal.Forked() && !s.Store.Joining(),
-	}
+	report.Exact = s.CommitLog.Appended() == applied && !s.Journal.Forked() && !s.Store.Joining()
+	listed := map[adminext.Debt]int64{}
 	for d, count := range c.Counts {
+		d.Group, d.Topic = s.Meta.ListedAs(d.Group, d.Topic)
+		listed[d] += count
+	}
+	for d, count := range listed {
 		d.Count = count
 		report.Debts = append(report.Debts, d)
 	}
@@ -97,8 +117,10 @@ func (s *Service) countQueues(c kind.Census, r *adminext.Retirement) (err error)
 		case queues == nil:
 		case strings.HasPrefix(topic, message.DLQPrefix) && !isConsumed(groups, r):
 			for _, q := range queues.Queues() {
-				first, failure := s.firstUncopied(q)
-				c.Add(adminext.Debt{Kind: adminext.DebtDeadLetters, Topic: topic}, q.Max()-first)
+				spans, failure := s.openLetters(q)
+				for _, span := range spans {
+					c.Add(adminext.Debt{Kind: adminext.DebtDeadLetters, Topic: topic}, span.end-span.begin)
+				}
 				err = cmp.Or(err, failure)
 			}
 		case len(groups) == 0:
@@ -115,9 +137,9 @@ func (s *Service) countQueues(c kind.Census, r *adminext.Retirement) (err error)
 // countLag counts what a consumer group has yet to consume of a topic. The group is empty if the topic
 // has none.
 func (s *Service) countLag(c kind.Census, group, topic string) (err error) {
-	lag, leases := adminext.Debt{Kind: adminext.DebtLag}, adminext.Debt{Kind: adminext.DebtLeases}
 	_, original := receipt.SplitTopic(group, topic)
-	lag.Group, lag.Topic = s.Meta.ListedAs(group, topic)
+	lag, leases := adminext.Debt{Kind: adminext.DebtLag}, adminext.Debt{Kind: adminext.DebtLeases}
+	lag.Group, lag.Topic = s.Meta.ListedAs(group, topic) // There can be millions of LMQs.
 	leases.Group, leases.Topic = s.Meta.ListedAs(group, original)
 	if name, ok := strings.CutPrefix(topic, message.RetryPrefix); ok {
 		name, _, _ = strings.Cut(name, "+")

@@ -19,5 +19,6 @@
 //	take.go     step 2 on the heir, and the same for the outboxes of package static
 //	debts.go    the count
 //	leave.go    the end of a broker
+//	namesake.go what a retired group leaves to the next one of its name
 //	java.go     the export of the store
 package retire

@@ -91,12 +91,16 @@ func (f *filler) address(d *message.Draft) bool {
 		f.stuck = fmt.Errorf("the properties of a message of %q are too long for a handover", d.Topic)
 		return false
 	}
-	r, known := f.routes.known[d.Topic]
+	topic := rocketmq.GoverningTopic(d.Topic)
+	if f.Meta.IsImplied(topic) { // Every group has every LMQ, but no route shows it.
+		topic = rocketmq.SelfTestTopic
+	}
+	r, known := f.routes.known[topic]
 	if !known || f.Clock.Now().Sub(r.at) > routeLifetime {
 		if f.routes.wanted == nil {
 			f.routes.wanted = map[string]bool{}
 		}
-		if f.routes.wanted[d.Topic] = true; !known {
+		if f.routes.wanted[topic] = true; !known {
 			return false
 		}
 	}
@@ -139,22 +143,25 @@ func (c *sender) lookUpRoutes(ctx context.Context) (learned bool, _ error) {
 	return learned, nil
 }
 
-// copyDeadLetters copies the dead letters that no consumer group reads. Any others count as lag.
+// copyDeadLetters copies the open dead letters that no consumer group reads. Any others count as lag.
 func (f *filler) copyDeadLetters() (err error) {
 	count, size := 0, 0
 	for _, q := range f.Queues.All() {
 		if !strings.HasPrefix(q.Topic, message.DLQPrefix) || f.Meta.Topic(q.Topic) == nil {
 			continue
 		}
-		next, failure := f.firstUncopied(q)
-		if r := &f.plan.Retirement; failure == nil && (next == q.Max() ||
+		spans, failure := f.openLetters(q)
+		if r := &f.plan.Retirement; failure == nil && (len(spans) == 0 ||
 			isConsumed(f.consumers(q.Topic, f.Tables.OffsetsOfTopic(q.Topic), r), r)) {
 			continue
 		}
-		for ; failure == nil && next < q.Max() && count < maxDeadLetters && size < maxDeadLetterBytes; next++ {
+		for failure == nil && len(spans) > 0 && count < maxDeadLetters && size < maxDeadLetterBytes {
 			var n int
-			if n, failure = f.copyDeadLetter(q, next); n < 0 {
+			if n, failure = f.copyDeadLetter(q, spans[0].begin); n < 0 {
 				break
+			}
+			if spans[0].begin++; spans[0].begin == spans[0].end {
+				spans = spans[1:]
 			}
 			count, size = count+min(n, 1), size+n
 		}
@@ -188,8 +195,24 @@ func (f *filler) copyDeadLetter(q *queue.Queue, offset int64) (size int, _ error
 	return d.Size(), err
 }
 
-// firstUncopied returns the offset of the first dead letter in q that is in no outbox yet.
-func (s *Service) firstUncopied(q *queue.Queue) (int64, error) {
+// span holds the queue offsets in [begin, end). It is not empty.
+type span struct{ begin, end int64 }
+
+// openLetters returns the dead letters in q that are still to be handed over. One that was resent or
+// dismissed stays, because it would be open again on the heir.
+func (s *Service) openLetters(q *queue.Queue) (spans []span, _ error) {
+	next, err := s.FirstUncopied(q)
+	for _, r := range s.Handled(strings.TrimPrefix(q.Topic, message.DLQPrefix)) {
+		if r.QueueID == q.ID {
+			spans, next = append(spans, span{next, r.Begin}), max(next, r.End)
+		}
+	}
+	spans = append(spans, span{next, q.Max()})
+	return slices.DeleteFunc(spans, func(s span) bool { return s.begin >= s.end }), err
+}
+
+// FirstUncopied returns the offset of the first dead letter in q that is in no outbox yet.
+func (s *Service) FirstUncopied(q *queue.Queue) (int64, error) {
 	first, err := s.Store.MinOffset(q)
 	below := s.State.copiedBelow(q.Topic, q.ID)
 	for end := q.Max(); err == nil && below > 0 && first < end; {

@@ -92,7 +92,8 @@ func (n *network) add(t *testing.T, name string) *group {
 		Config: g.Config, Clock: g.Clock, Log: g.Log, FS: g.FS, Journal: g.Journal, Meta: g.Meta,
 		Replication: g, State: state, Transport: n, Static: ordinary{},
 		AdmitsTimers: func() bool { return !g.full }, StageChanged: func() {},
-		Kinds: kinds, Progress: g.Offsets.Progress(kinds),
+		Handled: func(string) []adminext.DeadLetterRange { return nil },
+		Kinds:   kinds, Progress: g.Offsets.Progress(kinds),
 		Subscribers: func(topic string) []string { return slices.Clone(g.subscribers[topic]) },
 	})
 	g.Start()

@@ -74,6 +74,8 @@ type Deps struct {
 	Kinds       *kind.Table
 	Progress    kind.ProgressFunc
 	Static      StaticTopics
+	// Handled returns those dead letters of a consumer group that were resent or dismissed, in order.
+	Handled func(group string) []adminext.DeadLetterRange
 	// AdmitsTimers reports whether the disks have room for further timers.
 	AdmitsTimers func() bool
 	// StageChanged tells the name servers.
@@ -172,25 +174,11 @@ func (s *Service) Set(want adminext.Retirement) error {
 		if err := s.Replication.RequireLevel(format.Level3); err != nil {
 			return code.New(code.ServiceNotAvailable, "the group cannot be retired yet: %v", err)
 		}
-		old, outboxes := s.State.view()
-		next, err := nextPlan(old, inTransit(outboxes), want, s.Config().BrokerName)
+		d, err := s.draftPlan(want)
 		if err != nil {
-			return code.New(code.InvalidParameter, "%v", err)
+			return err
 		}
-		if invariant.Enabled {
-			checkNextPlan(old, outboxes, next)
-		}
-		for _, k := range *s.Kinds {
-			if k.AdmitRetirement != nil && want.Stage != adminext.Serving {
-				if err := k.AdmitRetirement(&want); err != nil {
-					return err
-				}
-			}
-		}
-		if err = s.appendControl(t, control{Plan: &next}); errors.Is(err, message.ErrProperties) {
-			return code.New(code.InvalidParameter, "the lists of names exceed %d bytes", message.MaxProperties)
-		}
-		return err
+		return s.appendDraft(&d, t.AppendCopies)
 	})
 	if err != nil {
 		return err
@@ -199,6 +187,31 @@ func (s *Service) Set(want adminext.Retirement) error {
 		zap.Strings("heirs", want.Heirs))
 	s.StageChanged()
 	return s.Replication.CheckAck()
+}
+
+// draftPlan returns the record of a change of the retirement, or its refusal. It changes nothing, and
+// a dry run calls it too.
+func (s *Service) draftPlan(want adminext.Retirement) (d message.Draft, _ error) {
+	old, outboxes := s.State.view()
+	next, err := nextPlan(old, inTransit(outboxes), want, s.Config().BrokerName)
+	if err != nil {
+		return d, code.New(code.InvalidParameter, "%v", err)
+	}
+	if invariant.Enabled {
+		checkNextPlan(old, outboxes, next)
+	}
+	for _, k := range *s.Kinds {
+		if k.AdmitRetirement != nil && want.Stage != adminext.Serving {
+			if err := k.AdmitRetirement(&want); err != nil {
+				return d, err
+			}
+		}
+	}
+	if d, err = (control{Plan: &next}).draft(); len(d.Properties) > message.MaxProperties-propertyRoom {
+		return d, code.New(code.InvalidParameter, "the lists of names exceed %d bytes",
+			message.MaxProperties-propertyRoom)
+	}
+	return d, err
 }
 
 // nextPlan keeps the id and the heirs of a retirement that is under way or has messages in transit.

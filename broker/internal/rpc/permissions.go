@@ -199,7 +199,8 @@ func modeResources(b *body.SetMessageRequestModeRequestBody) []auth.Resource {
 func isForUsers(c code.Request) bool {
 	switch c {
 	case code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange,
-		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover, code.ExchangeDefinitions:
+		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover, code.ExchangeDefinitions,
+		code.FetchDedupWindow:
 		return false
 	}
 	return true

@@ -1,19 +1,25 @@
 package rpc
 
 import (
+	"cmp"
 	"strconv"
 
+	"github.com/castor-mq/castor/broker/internal/dedup"
+	"github.com/castor-mq/castor/broker/internal/lmq"
 	"github.com/castor-mq/castor/broker/internal/retire"
 	"github.com/castor-mq/castor/broker/internal/shipment"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
 // RetirementHandlers serves `castor group retire`, and the groups that it retires.
 type RetirementHandlers struct {
 	Retirement *retire.Service
+	LMQs       *lmq.Table
+	Dedup      *dedup.Service
 }
 
 // Set serves SET_RETIREMENT.
@@ -27,11 +33,36 @@ func (x *RetirementHandlers) Set(r *remoting.Request) error {
 
 // Get serves GET_RETIREMENT.
 func (x *RetirementHandlers) Get(r *remoting.Request) error {
-	report, err := x.Retirement.Report()
+	var proposal *adminext.Retirement
+	if len(r.Body) > 0 {
+		proposal = new(adminext.Retirement)
+		if err := decodeBody(r, proposal); err != nil {
+			return err
+		}
+	}
+	report, err := x.Retirement.Preview(proposal)
 	if err != nil {
 		return err
 	}
 	return replyJSON(r, report)
+}
+
+// ListLightQueues serves LIST_LIGHT_QUEUES.
+func (x *RetirementHandlers) ListLightQueues(r *remoting.Request) error {
+	from, err := strconv.ParseUint(cmp.Or(string(r.Body), "0"), 10, 31)
+	if err != nil {
+		return code.New(code.InvalidParameter, "%.32q is not the position of a page", r.Body)
+	}
+	return replyJSON(r, x.LMQs.Page(uint32(from)))
+}
+
+// FetchWindow serves FETCH_DEDUP_WINDOW.
+func (x *RetirementHandlers) FetchWindow(r *remoting.Request) error {
+	var q dedup.Query
+	if err := decodeBody(r, &q); err != nil {
+		return err
+	}
+	return replyJSON(r, x.Dedup.Export(q))
 }
 
 // Take serves TAKE_HANDOVER.

@@ -196,6 +196,8 @@ func (h *Handlers) adminRoutes() []route {
 		// The retirement of a group.
 		{code.SetRetirement, admin, masterOnly, updateCluster, h.Retirement.Set},
 		{code.GetRetirement, admin, local, getCluster, h.Retirement.Get},
+		{code.ListLightQueues, admin, local, getCluster, h.Retirement.ListLightQueues},
+		{code.FetchDedupWindow, admin, masterOnly, memberOrSuper, h.Retirement.FetchWindow},
 		{code.TakeHandover, admin, local, memberOrSuper, h.Retirement.Take},
 		{code.LeaveCluster, admin, local, updateCluster, h.Retirement.Leave},
 

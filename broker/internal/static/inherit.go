@@ -30,6 +30,7 @@ func (s *Service) inherit(ctx context.Context, topic string) error {
 	for id := range v.HostedQueues {
 		if items := s.owned(v, id); len(items) > 1 {
 			s.recentlyMoved(v, id) // This starts its time.
+			s.inheritWindow(v, id) // The earlier group may retire before the next send.
 			if failure == nil {
 				failure = s.inheritQueue(ctx, v, items[:len(items)-1], items.last(), consumers)
 			}

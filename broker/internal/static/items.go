@@ -81,7 +81,9 @@ func (s *Shift) Offset(offset int64) int64 {
 
 // Sent translates the answer to a send.
 func (s *Shift) Sent(h *header.SendMessageResponse) {
-	if s.active {
+	if s.active && h.QueueOffset < 0 {
+		h.QueueID, h.QueueOffset = s.queueID, foreignOffset(h.QueueOffset)
+	} else if s.active {
 		h.QueueID, h.QueueOffset = s.queueID, s.Offset(h.QueueOffset)
 	}
 }

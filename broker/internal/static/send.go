@@ -51,6 +51,10 @@ func (s *Service) Send(o Origin, h *header.SendMessageRequest, data []byte) (Shi
 	if id < 0 {
 		id = rand.Int32N(max(v.TotalQueues, 1))
 	}
+	if s.lacksWindow(v, id) {
+		s.sending.RUnlock()
+		return Shift{}, s.sendTask(o, o.turn(v.Topic, id, false), v.Topic, id, *h, bytes.Clone(data))
+	}
 	// A message that is held back stays where it arrives, because its producer will send the decision or
 	// the recall there. If its queue has moved when it is due, it is carried.
 	if items := v.HostedQueues[id]; !h.Batch.Or(false) && s.deps.IsHeld(message.Props(h.Properties)) {
@@ -115,6 +119,7 @@ func (s *Service) deliver(
 			}
 			answer, err = s.tryOwner(ctx, a, v, id, req)
 		case here:
+			s.inheritWindow(v, id)
 			answer, err = s.tryGroup(ctx, a, v, s.self, req)
 		case predecessor:
 			items := Items(v.HostedQueues[id])

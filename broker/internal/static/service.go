@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/delivery"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
@@ -63,6 +64,8 @@ type Store interface {
 type Deps struct {
 	// IsHeld reports whether a send with these properties waits in a system topic.
 	IsHeld func(message.Props) bool
+	// InheritKeys adds the keys of another group to the deduplication window.
+	InheritKeys func([]dedup.Key)
 
 	Config   func() *conf.Broker
 	Clock    clock.Clock
@@ -146,6 +149,10 @@ type view struct {
 	gates     sync.Map // gate to *gateState
 	inherited atomic.Bool
 	handedOn  atomic.Bool // The new owners have the locks of the queues that have left.
+
+	windows  sync.Map                 // Logical id to the term in which inheritWindow has run.
+	fetching sync.Mutex               // It is held by inheritWindow, and guards silent.
+	silent   map[string]*journal.Term // The term in which a group has not told its window.
 }
 
 // view returns the current view of a topic, or nil unless it is static.
@@ -157,7 +164,7 @@ func (s *Service) view(topic string) *view {
 	if v, ok := s.views.Load(m); ok {
 		return v.(*view)
 	}
-	v := &view{Mapping: m, logicalOf: map[int32]int32{}, since: time.Now()}
+	v := &view{Mapping: m, logicalOf: map[int32]int32{}, since: time.Now(), silent: map[string]*journal.Term{}}
 	v.plain = len(m.HostedQueues) == int(m.TotalQueues)
 	for id, items := range m.HostedQueues {
 		v.plain = v.plain && len(items) == 1 && items[0].BrokerName == s.self && items[0].QueueID == id &&

@@ -31,6 +31,14 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 	if v == tooLate {
 		return "", code.New(code.IllegalOperation, "recall failed, timestamp invalid")
 	}
+	if v == absent && s.deps.ForeignUntilMs != nil { // It was recalled before, unless it is elsewhere.
+		if untilMs, err := s.deps.ForeignUntilMs(); err != nil {
+			return "", recallError(err)
+		} else if h.DueMs <= untilMs {
+			return "", code.New(code.IllegalOperation, "recall failed, the message is not pending here, "+
+				"and a retired group of this name may have handed it to another")
+		}
+	}
 	return h.UniqueKey, nil
 }
 

@@ -59,6 +59,9 @@ type Deps struct {
 	Config      func() *conf.Broker
 	// Topic returns a topic's configuration, or nil.
 	Topic func(name string) *body.TopicConfig
+	// ForeignUntilMs returns the latest due time of a timer that a retired group of the same name may
+	// have handed to another. It may block, and may be nil.
+	ForeignUntilMs func() (int64, error)
 	// Delivered counts a delivered message.
 	Delivered func(topic string, sizeBytes int)
 }

@@ -105,6 +105,26 @@ type RetirementReport struct {
 	Exact bool `json:"exact"`
 	// Trouble is the master's reason for not handing messages over, or empty.
 	Trouble string `json:"trouble"`
+
+	// Refusal is the reason why SET_RETIREMENT would refuse the Retirement in the request's body. A
+	// request without a body, and an earlier release, leave it empty.
+	Refusal string `json:"refusal"`
+	// Left describes what is neither waited for nor handed over, and so leaves with the group.
+	Left []string `json:"left"`
+}
+
+// LightQueues is a page of the response to LIST_LIGHT_QUEUES, whose body is empty or the previous Next.
+type LightQueues struct {
+	Queues []LightQueue `json:"queues"`
+	Next   int64        `json:"next"` // It is 0 on the last page.
+}
+
+// LightQueue is an LMQ, or the queue of a lite topic.
+type LightQueue struct {
+	Name     string `json:"name"`
+	Messages int64  `json:"messages"`
+	// Groups are the lite groups with an offset in it. GET_ALL_CONSUMER_OFFSET lists all others.
+	Groups []string `json:"groups"`
 }
 
 // Owed returns the debts that the retirement waits for.

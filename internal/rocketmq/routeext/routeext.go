@@ -51,6 +51,9 @@ const (
 	LeavingNamespace = "CASTOR_LEAVING_BROKERS"
 	// RetiredNamespace has the cluster of each retired group, until a broker of that name registers.
 	RetiredNamespace = "CASTOR_RETIRED_BROKERS"
+	// HandedTimersNamespace has the time, in Unix milliseconds, by which all timers of a retired group
+	// are due. It outlasts the registration of a new group, which gets the recalls of those timers.
+	HandedTimersNamespace = "CASTOR_HANDED_TIMERS"
 )
 
 // StandbyQueues returns a topic's permission and queue counts under the standby name, given its

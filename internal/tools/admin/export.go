@@ -4,8 +4,10 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
@@ -65,8 +67,10 @@ func exportMetadata(t *tool) error {
 			topics[name] = c
 		}
 		for name, c := range lastGroups.SubscriptionGroupTable {
-			c.RetryQueueNums += groups[name].RetryQueueNums
-			groups[name] = c
+			if !strings.HasPrefix(name, adminext.MirrorStatePrefix) {
+				c.RetryQueueNums += groups[name].RetryQueueNums
+				groups[name] = c
+			}
 		}
 		return nil
 	})

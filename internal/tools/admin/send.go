@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 )
@@ -45,7 +46,11 @@ func sendMessage(t *tool) error {
 	if err != nil {
 		return err
 	}
-	r, err := t.client.Send(t.ctx, queues[rand.IntN(len(queues))], adminclient.Outgoing{
+	i := rand.Int32N(int32(len(queues)))
+	if key := t.opts.text("k"); key != "" && len(queues) > 1 && t.client.IsCompacted(t.ctx, queues[0]) {
+		i = rocketmq.QueueOfGroup(key, int32(len(queues))) // As castor produce and the proxy choose it.
+	}
+	r, err := t.client.Send(t.ctx, queues[i], adminclient.Outgoing{
 		Body:       []byte(t.opts.text("p")),
 		Properties: map[string]string{message.PropKeys: t.opts.text("k"), message.PropTags: t.opts.text("c")},
 	})
@@ -69,6 +74,9 @@ func (t *tool) resend(m *adminclient.Message) error {
 	queues, err := t.client.WriteQueues(t.ctx, m.Topic())
 	if err != nil {
 		return err
+	}
+	if t.client.IsCompacted(t.ctx, queues[0]) { // Its key stays in its queue.
+		queues = []adminclient.Queue{m.Broker.Queue(m.Topic(), m.Record.QueueID())}
 	}
 	out, err := t.client.Copy(m, m.Topic())
 	if err != nil {

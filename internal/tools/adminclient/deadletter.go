@@ -113,7 +113,12 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 		return nil, fmt.Errorf("it names the topic %q as its origin, in which the group %s has no offsets",
 			topic, group)
 	}
-	return c.WriteQueues(ctx, topic)
+	queues, err := c.WriteQueues(ctx, topic)
+	if err == nil && c.IsCompacted(ctx, queues[0]) { // The letter does not name the queue of its key either.
+		return nil, fmt.Errorf("its topic %s is compacted, so it would replace a later value of its key or bring "+
+			"a deleted key back; resend it to the group's retry topic instead", topic)
+	}
+	return queues, err
 }
 
 // keepConsumedLMQs reduces the LMQs of a copy to those in which a group has an offset. They too are a

@@ -2,6 +2,7 @@ package adminclient
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
@@ -18,6 +19,34 @@ func (c *Client) SetRetirement(ctx context.Context, addr string, r adminext.Reti
 func (c *Client) Retirement(ctx context.Context, addr string) (*adminext.RetirementReport, error) {
 	req := request{Code: code.GetRetirement, Timeout: statsTimeout}
 	return cluster.Body[adminext.RetirementReport](c.Call(ctx, addr, req))
+}
+
+// PreviewRetirement is Retirement as if SetRetirement had been called with a proposal. It changes nothing.
+func (c *Client) PreviewRetirement(
+	ctx context.Context, addr string, proposal adminext.Retirement,
+) (*adminext.RetirementReport, error) {
+	req := request{Code: code.GetRetirement, Body: fastjson.Marshal(&proposal), Timeout: statsTimeout}
+	return cluster.Body[adminext.RetirementReport](c.Call(ctx, addr, req))
+}
+
+// EachLightQueue calls f for the LMQs and lite topics of a broker. An earlier release lists none.
+func (c *Client) EachLightQueue(ctx context.Context, addr string, f func(adminext.LightQueue)) error {
+	for from := int64(0); ; {
+		req := request{Code: code.ListLightQueues, Body: strconv.AppendInt(nil, from, 10)}
+		page, err := cluster.Body[adminext.LightQueues](c.Call(ctx, addr, req))
+		if Code(err) == code.RequestCodeNotSupported {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, q := range page.Queues {
+			f(q)
+		}
+		if page.Next <= from {
+			return nil
+		}
+		from = page.Next
+	}
 }
 
 // LeaveCluster stops a broker of a retired group for good.

@@ -59,6 +59,8 @@ type Settings struct {
 	Static map[string]bool // The topics that have a mapping of logical queues.
 	// Offsets are the consumer groups' offsets by queue id. They count as part of KindGroup.
 	Offsets map[Subscription]map[int32]int64
+	// Mirrors are the consumer groups that hold a mirror's checkpoints. They are not in Values.
+	Mirrors []string
 	Unread  map[Kind]error // The kinds that the broker did not tell.
 
 	mappings map[string]body.TopicQueueMappingDetail // By topic.
@@ -139,6 +141,10 @@ func (c *Client) readGroups(ctx context.Context, s *Settings) error {
 		return err
 	}
 	for name, g := range all.SubscriptionGroupTable {
+		if strings.HasPrefix(name, adminext.MirrorStatePrefix) {
+			s.Mirrors = append(s.Mirrors, name)
+			continue
+		}
 		SortSubscriptions(g.SubscriptionDataSet)
 		s.Values[Key{Kind: KindGroup, Name: name}] = g
 		for topic, bits := range all.ForbiddenTable[name] {

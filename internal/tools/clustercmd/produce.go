@@ -164,10 +164,7 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx, p.operand))
 	}
 	p.unordered = rand.IntN(len(p.queues))
-	p.compacted = sync.OnceValue(func() bool { // A user who may only send is refused.
-		config, err := p.client.TopicMapping(ctx, p.queues[0].Addr, p.operand)
-		return err == nil && rocketmq.IsCompacted(config.Attributes)
-	})
+	p.compacted = sync.OnceValue(func() bool { return p.client.IsCompacted(ctx, p.queues[0]) })
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -70,12 +71,20 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	case len(p.changes)+len(p.offsets)+len(p.ordered)+len(p.static) == 0:
 		t.printf("%s needs no change.\n", name)
 		return nil
-	case o.dryRun:
+	case !o.dryRun:
+		if err := t.agree("Change "+name+"?", len(p.ordered) > 0, &o.holdOptions); err != nil {
+			return err
+		}
+	}
+	if err := t.requireAllGroups(ctx, s.target.Cluster); err != nil { // One may have failed during the question.
+		return err
+	}
+	held := slices.Collect(maps.Keys(p.ordered))
+	if _, _, err := t.planHold(ctx, "add "+name, held, o.holdOptions); err != nil {
+		return err
+	} else if o.dryRun {
 		t.printf("This was a dry run.\n")
 		return nil
-	}
-	if err := t.agree("Change "+name+"?", len(p.ordered) > 0, &o.holdOptions); err != nil {
-		return err
 	}
 	if err = t.copySettings(ctx, p); err == nil {
 		err = t.remapStatic(ctx, p.static)
@@ -84,7 +93,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
 	open := func() error { return t.openOrdered(ctx, p, o.holdOptions) }
-	err = t.whileHeld(ctx, "add "+name, slices.Collect(maps.Keys(p.ordered)), o.holdOptions, open)
+	err = t.whileHeld(ctx, "add "+name, held, o.holdOptions, open)
 	if err != nil {
 		return err
 	}
@@ -112,12 +121,35 @@ func (t *tool) mastersAround(ctx context.Context, name string) (masters []adminc
 	return masters, err
 }
 
+// requireAllGroups fails while a group of a cluster has no master. Its topics, its lag and the offsets of
+// its consumer groups would be missing from a plan.
+func (t *tool) requireAllGroups(ctx context.Context, cluster string) error {
+	roster, err := t.client.Roster(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	for _, b := range roster.Missing {
+		err = errors.Join(err, b.Masterless())
+	}
+	if err != nil {
+		return fmt.Errorf("%w; every group must run, so start it, or if it is gone for good, run "+
+			"mqadmin deleteKvConfig -s %s -k BROKERNAME", err, routeext.DepartedNamespace)
+	}
+	return nil
+}
+
 func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error) {
 	masters, err := t.mastersAround(ctx, name)
 	if err != nil {
 		return nil, err
 	}
+	if err := t.requireAllGroups(ctx, masters[0].Cluster); err != nil {
+		return nil, err
+	}
 	s := &addSurvey{subscriptions: map[adminclient.Subscription]bool{}}
+	if s.fitness, err = t.readFitness(ctx, masters); err != nil {
+		return nil, err
+	}
 	if s.holds, err = t.client.Holds(ctx); err != nil {
 		return nil, err
 	}
@@ -155,7 +187,7 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	_, err = t.client.Quotas(ctx, s.target.Addr, "")
 	s.refusesQuotas = adminclient.Code(err) == code.RequestCodeNotSupported ||
 		info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
-	s.checksUsers = info.Config["authenticationEnabled"] == "true" || info.Config["aclEnable"] == "true"
+	s.checksUsers = checksUsers(info.Config)
 	return s, nil
 }
 
@@ -173,6 +205,7 @@ func (t *tool) printAddPlan(p *addPlan) {
 	t.section("Of these, "+p.target.Name+" has with other values", p.overwritten)
 	t.section("Notes", p.notes)
 	t.section("Topics that only some groups have, and that are not copied without -spread", p.partial)
+	t.section("Compacted topics, which are not copied because their keys must stay in their queues", p.compacted)
 	t.printOrdered(p.ordered)
 	t.section("Static topics whose queues move, with their keys", p.staticLines())
 	t.section("Cannot be copied", p.impossible)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/auth"
@@ -20,7 +21,8 @@ type addSurvey struct {
 	holds         map[string]string                 // The command that holds each topic.
 	orderLists    map[string]string                 // By topic.
 	refusesQuotas bool                              // The target is held below format level 3.
-	checksUsers   bool                              // The target refuses unknown users.
+	fitness       fitness
+	checksUsers   bool // The target refuses unknown users.
 }
 
 // addPlan is what remains to be done. It follows from the cluster's state alone, so a run that
@@ -34,7 +36,7 @@ type addPlan struct {
 	ordered map[string]string // The ordered topics whose keys move, with the reason.
 
 	// These lines are for the operator.
-	overwritten, notes, partial, impossible, disputes []string
+	overwritten, notes, partial, compacted, impossible, disputes []string
 }
 
 func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, error) {
@@ -49,6 +51,13 @@ func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, e
 	}
 	sources, err := p.chooseSources(o)
 	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, g := range sources {
+		names = append(names, g.Name)
+	}
+	if err := s.fitness.check(s.target.Name, names...); err != nil {
 		return nil, err
 	}
 	p.chooseSettings(sources, o)
@@ -115,6 +124,7 @@ func (p *addPlan) chooseSettings(sources []*adminclient.Settings, o addOptions) 
 	isLeft := func(key adminclient.Key, _ any) bool {
 		return left[key.Topic] || key.Kind == adminclient.KindTopic && left[key.Name]
 	}
+	p.leaveCompacted(left)
 	var disputed []adminclient.Difference
 	for _, d := range adminclient.Compare(sources) {
 		if d.Kind == adminclient.KindTopic && len(d.Missing) > 0 && !left[d.Name] && p.holds[d.Name] == "" &&
@@ -141,6 +151,19 @@ func (p *addPlan) chooseSettings(sources []*adminclient.Settings, o addOptions) 
 		}
 	}
 	maps.DeleteFunc(p.wanted, isLeft)
+}
+
+// leaveCompacted adds to left the compacted topics that would get further queues. Each queue is compacted
+// on its own, so a key that moves keeps its old value for good.
+func (p *addPlan) leaveCompacted(left map[string]bool) {
+	for key, value := range p.wanted {
+		t, _ := value.(body.TopicConfig)
+		old, _ := p.target.Topic(key.Name)
+		if rocketmq.IsCompacted(t.Attributes) && !takesSends(old) && !left[key.Name] {
+			left[key.Name], p.compacted = true, append(p.compacted, strconv.Quote(key.Name))
+		}
+	}
+	slices.Sort(p.compacted)
 }
 
 // dropImpossible removes from p.wanted what cannot be read or stored, and says why.

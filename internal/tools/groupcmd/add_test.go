@@ -275,7 +275,7 @@ func TestPlanAdd(t *testing.T) {
 				TopicName: "T", Perm: 6, ReadQueueNums: 1, WriteQueueNums: 1,
 				Attributes: map[string]string{"cleanup.policy": "COMPACTION"},
 			}},
-			want: `"T": it is compacted`, changes: 1,
+			options: addOptions{spread: nameList{"*"}}, want: "must stay in their queues:\n  \"T\"",
 		},
 		"named": {a: topic(6, 1, ""), options: named, want: "-ordered", changes: 1},
 		"empty": {a: topic(6, 1, ""), want: "b has no topics", changes: 1},

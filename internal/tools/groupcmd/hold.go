@@ -82,26 +82,46 @@ func (t *tool) agree(question string, keysMove bool, o *holdOptions) error {
 	return nil
 }
 
-// whileHeld calls change while nothing is sent to the topics and their consumers have caught up.
-// A failure before change undoes the holds that this call has made. The holds of an earlier run of
-// the command, and all after a failure of change, stay: the routes may be half changed.
-func (t *tool) whileHeld(
-	ctx context.Context, command string, topics []string, o holdOptions, change func() error,
-) error {
+// planHold returns the topics that an earlier run of a command holds, and those that this one would add.
+// It fails for what would keep whileHeld from beginning, and changes nothing.
+func (t *tool) planHold(
+	ctx context.Context, command string, topics []string, o holdOptions,
+) (inherited, fresh []string, _ error) {
 	if err := o.check(); err != nil {
-		return err
+		return nil, nil, err
 	}
 	holds, err := t.client.Holds(ctx)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	inherited, fresh := heldFor(holds, command), []string{}
 	for _, topic := range topics {
 		if owner, held := holds[topic]; held && owner != command {
-			return fmt.Errorf("the sends of %q are held by castor group %s; finish that first", topic, owner)
+			return nil, nil, fmt.Errorf("the sends of %q are held by castor group %s; finish that first", topic, owner)
 		} else if !held && !o.noHold {
 			fresh = append(fresh, topic)
 		}
+	}
+	if inherited = heldFor(holds, command); len(inherited)+len(fresh) > 0 && !o.noHold {
+		err = t.checkNameServers(ctx)
+	}
+	return inherited, fresh, err
+}
+
+// unchangedError is a failure of the change in whileHeld that has left the routes as they were.
+type unchangedError struct{ error }
+
+// Unwrap returns the failure.
+func (e unchangedError) Unwrap() error { return e.error }
+
+// whileHeld calls change while nothing is sent to the topics and their consumers have caught up.
+// A failure before change, or an unchangedError, undoes the holds that this call has made. The holds of an
+// earlier run of the command, and all after another failure of change, stay: the routes may be half changed.
+func (t *tool) whileHeld(
+	ctx context.Context, command string, topics []string, o holdOptions, change func() error,
+) error {
+	inherited, fresh, err := t.planHold(ctx, command, topics, o)
+	if err != nil {
+		return err
 	}
 	topics = slices.Sorted(slices.Values(slices.Concat(inherited, fresh)))
 	if len(topics) == 0 {
@@ -110,18 +130,20 @@ func (t *tool) whileHeld(
 	stillHeld := func(err error) error {
 		return fmt.Errorf("%w; sends stay held until castor group %s is run again, or with -release", err, command)
 	}
-	if !o.noHold {
-		if err := t.checkNameServers(ctx); err != nil {
-			return err
+	undo := func(err error) error {
+		if failure := t.deleteHolds(context.WithoutCancel(ctx), fresh); failure != nil || len(inherited) > 0 {
+			return stillHeld(errors.Join(err, failure))
 		}
+		return fmt.Errorf("%w; the hold is undone, and no key has moved", err)
+	}
+	if !o.noHold {
 		if err := t.holdUntilConsumed(ctx, command, topics, o); err != nil {
-			if undo := t.deleteHolds(context.WithoutCancel(ctx), fresh); undo != nil || len(inherited) > 0 {
-				return stillHeld(errors.Join(err, undo))
-			}
-			return fmt.Errorf("%w; the hold is undone, and no key has moved", err)
+			return undo(err)
 		}
 	}
-	if err = change(); err == nil {
+	if err = change(); errors.As(err, new(unchangedError)) {
+		return undo(err)
+	} else if err == nil {
 		err = t.awaitSteady(ctx, o, "the routes still change", func() (string, error) {
 			return t.agreedRoutes(ctx, topics)
 		})

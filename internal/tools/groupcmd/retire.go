@@ -66,19 +66,24 @@ func (r *retirement) run(ctx context.Context) error {
 		return err
 	}
 	r.printPlan()
-	switch err := r.plan.checkHomes(); {
-	case err != nil:
+	if err := r.plan.check(); err != nil {
 		return err
-	case r.dryRun:
-		r.printf("This was a dry run.\n")
-		return nil
 	}
 	question := "Retire " + r.name + ", and stop its brokers for good?"
 	if r.cancel {
 		question = "Let " + r.name + " take sends again?"
 	}
-	if err := r.agree(question, len(r.plan.ordered) > 0, &r.holdOptions); err != nil {
+	if !r.dryRun {
+		if err := r.agree(question, len(r.plan.ordered) > 0, &r.holdOptions); err != nil {
+			return err
+		}
+	}
+	held := slices.Collect(maps.Keys(r.plan.ordered))
+	if _, _, err := r.planHold(ctx, r.command(), held, r.holdOptions); err != nil {
 		return err
+	} else if r.dryRun {
+		r.printf("This was a dry run.\n")
+		return nil
 	}
 	if r.cancel && !isWritable(r.plan.permission) {
 		return r.moveKeys(ctx, adminext.Serving, r.name+" is no longer being retired, and stays read-only.\n")
@@ -96,7 +101,18 @@ func (r *retirement) makePlan(ctx context.Context) (*retirePlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return planRetirement(s, r.retireOptions)
+	p, err := planRetirement(s, r.retireOptions)
+	if err != nil || r.cancel {
+		return p, err
+	}
+	proposal := p.want
+	proposal.Stage = max(p.stage, adminext.Draining)
+	report, err := r.client.PreviewRetirement(ctx, s.group.Addr, proposal)
+	if err != nil {
+		return nil, err
+	}
+	p.takeReport(s, report)
+	return p, nil
 }
 
 // catchUp deals with the topics and consumer groups that the cluster has when the group closes. Sends
@@ -107,7 +123,7 @@ func (r *retirement) catchUp(ctx context.Context) error {
 		return err
 	}
 	addr, err := r.masterOf(ctx, r.name)
-	if err = cmp.Or(err, p.checkHomes()); err != nil {
+	if err = cmp.Or(err, p.check()); err != nil {
 		return err
 	}
 	if err := r.client.PutGroups(ctx, addr, slices.Collect(maps.Values(p.groups))); err != nil {
@@ -117,6 +133,9 @@ func (r *retirement) catchUp(ctx context.Context) error {
 }
 
 func (r *retirement) retire(ctx context.Context) error {
+	if err := r.requireAllGroups(ctx, r.plan.cluster); err != nil { // One may have failed during the question.
+		return err
+	}
 	if err := r.remapStatic(ctx, r.plan.remaps); err != nil {
 		return err
 	}
@@ -150,6 +169,9 @@ func (r *retirement) retire(ctx context.Context) error {
 		case err != nil:
 			return err
 		case group != nil:
+			if err := r.noteTimers(ctx); err != nil {
+				return err
+			}
 			return r.remove(ctx, group)
 		}
 	}
@@ -163,7 +185,9 @@ func (r *retirement) pause(ctx context.Context, who string) {
 // moveKeys changes the stage, and with it the writable queues, while the ordered topics are held.
 func (r *retirement) moveKeys(ctx context.Context, stage adminext.Stage, done string) error {
 	err := r.whileHeld(ctx, r.command(), slices.Collect(maps.Keys(r.plan.ordered)), r.holdOptions, func() error {
-		if err := r.setStage(ctx, stage); err != nil {
+		if err := r.setStage(ctx, stage); adminclient.Code(err) == code.InvalidParameter {
+			return unchangedError{err} // The cluster has changed since the plan was made.
+		} else if err != nil {
 			return err
 		}
 		for topic, list := range r.plan.orderLists {

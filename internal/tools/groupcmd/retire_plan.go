@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/format"
@@ -27,6 +28,10 @@ type retireSurvey struct {
 	ordered    map[string]string
 	orderLists map[string]string
 	static     []adminclient.StaticTopic
+	fitness    fitness
+	// light holds the group's LMQs and lite topics that have messages. The offsets of lite groups in
+	// these are added to those of the group and of its heirs.
+	light      map[string]bool
 	recalls    bool  // The group lets producers recall timers.
 	permission int32 // What brokerPermission and wipeWritePerm leave to the group.
 }
@@ -42,6 +47,9 @@ type retirePlan struct {
 	remaps     []staticMove      // In the order of their topics.
 	static     []string          // The static topics that have messages on the group.
 	homeless   []string          // The topics that would take no sends any more.
+	refusals   []error           // The other reasons why the group cannot retire.
+	left       []string          // What is neither waited for nor handed over.
+	maxDelayMs int64             // It bounds the group's timers.
 	permission int32
 	notes      []string
 
@@ -59,7 +67,15 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !r.cancel { // The loss of an heir can be the reason to cancel.
+		if err := r.requireAllGroups(ctx, masters[0].Cluster); err != nil {
+			return nil, err
+		}
+	}
 	s, all := &retireSurvey{}, r.client.ReadSettings(ctx, masters)
+	if s.fitness, err = r.readFitness(ctx, masters); err != nil {
+		return nil, err
+	}
 	for _, g := range all {
 		info, err := r.client.ReadBroker(ctx, g.Addr)
 		if err = cmp.Or(err, g.Unread[adminclient.KindTopic], g.Unread[adminclient.KindGroup]); err != nil {
@@ -73,7 +89,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("%s cannot take part in a retirement: %w", g.Name, err)
-		case info.FormatLevel.V != int64(format.Level3) && info.FormatLevelBlocked != "":
+		case info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != "":
 			return nil, fmt.Errorf("%s needs format level 3: %s", g.Name, info.FormatLevelBlocked)
 		case g.Name == r.name:
 			s.group, s.report, s.permission = g, report, int32(permission)
@@ -88,8 +104,31 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 	if s.static, err = adminclient.StaticTopicsIn(all); err != nil {
 		return nil, err
 	}
-	s.orderLists, err = r.client.KVTable(ctx, adminclient.OrderNamespace)
-	return s, err
+	if s.orderLists, err = r.client.KVTable(ctx, adminclient.OrderNamespace); err != nil {
+		return nil, err
+	}
+	return s, r.surveyLightQueues(ctx, s)
+}
+
+// surveyLightQueues fills in s.light.
+func (r *retirement) surveyLightQueues(ctx context.Context, s *retireSurvey) error {
+	s.light = map[string]bool{}
+	for _, g := range append([]*adminclient.Settings{s.group}, s.heirs...) {
+		if g != s.group && len(s.light) == 0 {
+			break
+		}
+		if err := r.client.EachLightQueue(ctx, g.Addr, func(q adminext.LightQueue) {
+			if g == s.group && q.Messages > 0 {
+				s.light[q.Name] = true
+			}
+			for i := 0; s.light[q.Name] && i < len(q.Groups); i++ {
+				g.Offsets[adminclient.Subscription{Group: q.Groups[i], Topic: q.Name}] = map[int32]int64{0: 0}
+			}
+		}); err != nil {
+			return fmt.Errorf("list the LMQs of %s: %w", g.Name, err)
+		}
+	}
+	return nil
 }
 
 func isWritable(perm int32) bool { return perm&rocketmq.PermWrite != 0 }
@@ -122,17 +161,31 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 			p.notes = append(p.notes, fmt.Sprintf("%s has no topic %q", name, topic))
 		}
 	}
-	p.debts, p.orderLists = s.report.Debts, listsWithout(s.orderLists, name)
+	p.orderLists = listsWithout(s.orderLists, name)
+	maxDelaySec, _ := strconv.ParseInt(s.fitness.configs[name]["timerMaxDelaySec"], 10, 32) // Every release tells it.
+	p.maxDelayMs = maxDelaySec * 1000
+	for _, heir := range p.want.Heirs {
+		p.refusals = append(p.refusals, s.fitness.check(heir, name))
+	}
 	for topic := range p.orderLists {
 		p.ordered[topic] = cmp.Or(s.ordered[topic], "it has a fixed list of queues")
 	}
 	p.planStatic(s)
 	p.findHomeless(s)
+	p.findDifferences(s)
 	p.findStrangers(s)
+	return p, nil
+}
+
+// takeReport adds the group's own answer to the plan.
+func (p *retirePlan) takeReport(s *retireSurvey, report *adminext.RetirementReport) {
+	p.debts, p.left = report.Debts, report.Left
+	if report.Refusal != "" {
+		p.refusals = append(p.refusals, fmt.Errorf("%s refuses: %s", s.group.Name, report.Refusal))
+	}
 	if s.recalls && slices.ContainsFunc(p.debts, func(d adminext.Debt) bool { return d.Kind == adminext.DebtTimers }) {
 		p.notes = append(p.notes, "a timer that has been handed over can no longer be recalled")
 	}
-	return p, nil
 }
 
 // listsWithout returns those lists of queues, such as "a:4;b:4", that change if a group leaves them.
@@ -161,6 +214,9 @@ func (p *retirePlan) planStatic(s *retireSurvey) {
 		}
 		if leads || t.Unfinished {
 			p.remaps = append(p.remaps, staticMove{topic: t.Name, groups: others})
+			if _, err := t.Layout.Spread(others); err != nil && !t.Unfinished {
+				p.refusals = append(p.refusals, fmt.Errorf("remap %q: %w", t.Name, err))
+			}
 		}
 	}
 }
@@ -184,6 +240,9 @@ func (p *retirePlan) findHomeless(s *retireSurvey) {
 	}
 }
 
+// check returns all reasons why the group cannot retire.
+func (p *retirePlan) check() error { return errors.Join(p.checkHomes(), errors.Join(p.refusals...)) }
+
 // checkHomes fails if a topic would leave the cluster with the group.
 func (p *retirePlan) checkHomes() error {
 	if len(p.homeless) == 0 {
@@ -205,13 +264,23 @@ func (p *retirePlan) findStrangers(s *retireSurvey) {
 	for _, heir := range s.heirs {
 		for sub := range heir.Offsets {
 			topic, ok := s.group.Topic(sub.Topic)
+			listed := adminext.Debt{Group: sub.Group, Topic: sub.Topic}
+			if !ok && s.light[sub.Topic] {
+				topic.ReadQueueNums, ok, listed = 1, true, listedAs(sub)
+			}
 			key := adminclient.Key{Kind: adminclient.KindGroup, Name: sub.Group}
 			config, exists := heir.Values[key].(body.SubscriptionGroupConfig)
+			known := s.group.Values[key] != nil || slices.Contains(s.group.Mirrors, sub.Group)
+			if slices.Contains(heir.Mirrors, sub.Group) { // Its checkpoints belong to the heir.
+				config, exists = defaultGroup(sub.Group), true
+			} else if !exists && rocketmq.IsLMQGroup(sub.Group) { // It needs no creation.
+				known, exists = true, true
+			}
 			if !ok || !exists || strangers[sub] || len(s.group.Offsets[sub]) > 0 || s.group.Static[sub.Topic] ||
-				p.want.Excuses(adminext.Debt{Group: sub.Group, Topic: sub.Topic}) {
+				p.want.Excuses(listed) {
 				continue
 			}
-			if strangers[sub] = true; s.group.Values[key] == nil {
+			if strangers[sub] = true; !known {
 				config.Attributes = adminclient.AttributeChanges(nil, config.Attributes)
 				p.groups[sub.Group] = config
 			}
@@ -219,10 +288,19 @@ func (p *retirePlan) findStrangers(s *retireSurvey) {
 				p.offsets = append(p.offsets, adminclient.FirstOffset{Subscription: sub, QueueID: id})
 			}
 			notes = append(notes, fmt.Sprintf("%q has offsets in %q only on other groups, and is waited for too",
-				sub.Group, sub.Topic))
+				listed.Group, listed.Topic))
 		}
 	}
-	p.notes = append(p.notes, slices.Sorted(slices.Values(notes))...)
+	p.notes = append(p.notes, slices.Compact(slices.Sorted(slices.Values(notes)))...)
+}
+
+// listedAs returns the names under which a broker lists the lag in an LMQ or a lite topic.
+func listedAs(sub adminclient.Subscription) adminext.Debt {
+	parent, _, _ := rocketmq.SplitLiteQueue(sub.Topic)
+	if rocketmq.IsLMQGroup(sub.Group) {
+		sub.Group = rocketmq.LMQPrefix
+	}
+	return adminext.Debt{Group: sub.Group, Topic: cmp.Or(parent, rocketmq.LMQPrefix)}
 }
 
 func (r *retirement) printPlan() {
@@ -247,6 +325,7 @@ func (r *retirement) printPlan() {
 	r.section("To be handed to "+strings.Join(p.want.Heirs, ", "), handed)
 	r.section("To be waited for", awaited)
 	r.section("Not waited for, and lost with the group unless consumed or handed over by then", left)
+	r.section("Not handed over, and out of the cluster's reach afterwards", p.left)
 	r.section("Static topics whose queues move", remaps)
 	r.printOrdered(p.ordered)
 	r.section("Notes", p.notes)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -14,6 +15,9 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
+
+// clockMargin allows for a clock of the command that is behind those of the brokers.
+const clockMargin = time.Hour
 
 // leavingGroup is a group whose replicas have all shown that it owes nothing. It is stored in
 // routeext.LeavingNamespace before the first of them stops, and deleted as the last step.
@@ -126,6 +130,14 @@ func (r *retirement) retiredAlready(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
+// noteTimers tells a later group of this name that it may get recalls of timers that are elsewhere.
+func (r *retirement) noteTimers(ctx context.Context) error {
+	untilMs := r.client.Clock.NowMs() + r.plan.maxDelayMs + clockMargin.Milliseconds()
+	return r.await(ctx, func() error {
+		return r.client.PutKV(ctx, routeext.HandedTimersNamespace, r.name, fmt.Sprint(untilMs))
+	})
+}
+
 // remove stops the brokers, and then makes the controllers and the name servers forget the group.
 func (r *retirement) remove(ctx context.Context, g *leavingGroup) error {
 	text, err := json.Marshal(g)
@@ -138,14 +150,28 @@ func (r *retirement) remove(ctx context.Context, g *leavingGroup) error {
 		func() error { return r.cleanControllers(ctx, g) },
 		func() error { return r.endDrain(ctx) },
 		func() error { return r.client.PutKV(ctx, routeext.RetiredNamespace, r.name, g.Cluster) },
+		func() error { return r.forget(ctx, g) },
 		func() error { return r.client.DeleteKV(ctx, routeext.LeavingNamespace, r.name) },
 	} {
 		if err := r.await(ctx, step); err != nil {
 			return err
 		}
 	}
-	r.printf("%s is retired. Its brokers have stopped. Their stores hold the only copy of its old messages.\n", r.name)
+	r.printf("%s is retired. Its brokers have stopped. No other group has its old messages.\n", r.name)
 	return nil
+}
+
+// forget removes the group from the list that the remaining groups keep.
+func (r *retirement) forget(ctx context.Context, g *leavingGroup) error {
+	brokers, err := r.client.Brokers(ctx, g.Cluster)
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(adminclient.WithoutStandbys(brokers),
+		func(b adminclient.Broker) bool { return b.Name == r.name })
+	return adminclient.ForEachMaster(others, func(b adminclient.Broker) error {
+		return r.client.ForgetBrokerGroup(ctx, b.Addr, r.name)
+	})
 }
 
 // stopBrokers fails while a name server lists a broker of the group. One that does not answer has

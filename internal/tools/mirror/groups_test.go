@@ -3,6 +3,7 @@ package mirror
 import (
 	"testing"
 
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -92,4 +93,21 @@ func TestOffsetsOnTheWayBackNeedEveryDestination(t *testing.T) {
 func TestGoneNeedsAName(t *testing.T) {
 	_, err := parseOptions([]string{"status", "-gone", ","})
 	contains(t, err.Error(), "the list is empty")
+}
+
+func TestQueuesLeaveARetiredGroupOfTheTarget(t *testing.T) {
+	t.Parallel()
+	a, b := startSite(t, nil, "broker-a"), startSite(t, nil, "broker-a", "broker-b")
+	a.putTopic(shape{"broker-a": 2}, nil)
+	a.fill(2)
+	a.mirrorTo(b)
+	b.contents(4)
+	a.awaitLagZero(b)
+	b.putTopic(shape{"broker-b": 1}, nil)
+	b.stopGroup("broker-a")
+	a.fill(1)
+	check.NoError(t, b.admin.PutKV(t.Context(), routeext.RetiredNamespace, "broker-a", "DefaultCluster"))
+	b.contents(2)
+	a.awaitLagZero(b)
+	equal(t, 2, len(b.contents(2)[0]))
 }

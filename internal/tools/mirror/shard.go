@@ -97,9 +97,13 @@ func (s *session) open(ctx context.Context) error {
 	if len(state.Queues) > 0 && !slices.Equal(state.Tags, s.topics[s.topic]) {
 		s.log.Warn("the tags have changed; earlier messages are not read again", zap.Strings("previous", state.Tags))
 	}
+	s.saved, s.earlier, s.rewrittenAt = state, state.handled, time.Now()
+	state.Queues = slices.Clone(state.Queues)
+	if err := s.leaveRetired(ctx, state.Queues); err != nil {
+		s.log.Warn("queues keep their destinations on a retired group", zap.Error(err))
+	}
 	s.adopt(state)
 	s.known.add(s.topic, state.Groups)
-	s.saved, s.earlier, s.rewrittenAt = state, state.handled, time.Now()
 	if err := s.save(context.WithoutCancel(ctx), s.snapshot()); err != nil {
 		return err
 	}
@@ -131,6 +135,9 @@ func (s *session) run(parent context.Context) error {
 			if err == nil {
 				err = s.maintain(ctx)
 			}
+			if errors.Is(err, errRetiredTarget) {
+				cancel(err)
+			}
 			if maintained = time.Now(); ctx.Err() == nil {
 				logChange(s.log, "copying is interrupted", &s.problem, err)
 			}
@@ -139,7 +146,7 @@ func (s *session) run(parent context.Context) error {
 		clock.Pause(ctx, pause)
 	}
 	s.goroutines.Wait()
-	if parent.Err() != nil {
+	if parent.Err() != nil || errors.Is(context.Cause(ctx), errRetiredTarget) {
 		if err := s.close(context.WithoutCancel(parent)); err != nil {
 			s.log.Warn("the last checkpoint was not stored; the next start reads it from the target", zap.Error(err))
 		}
@@ -191,6 +198,9 @@ func (s *session) maintain(ctx context.Context) (err error) {
 	}
 	err = cmp.Or(err, s.watchTargets(ctx))
 	state := s.snapshot()
+	if ids, _ := s.retiredTargets(ctx, state.Queues); len(ids) > 0 { // watchTargets has reported the group.
+		return errRetiredTarget
+	}
 	canWait := state.Problem == s.saved.Problem && maps.Equal(state.Groups, s.saved.Groups) &&
 		slices.EqualFunc(state.Queues, s.saved.Queues, func(a, b queueState) bool {
 			return a.Problem == b.Problem && a.loss == b.loss
