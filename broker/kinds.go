@@ -27,6 +27,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -125,7 +126,7 @@ func startStaticTopics(b *Broker) kind.Service {
 		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals, RequireLevel: b.ha.RequireLevel,
 		Client: b.client, Sign: b.access.Sign, NameServers: b.names.NameServers, Addr: b.names.Addr,
 		IsHeld: produce.IsHeld, Kept: b.waiting,
-		InheritKeys: func(keys []dedup.Key) { b.dedup.Inherit(keys) }, // Its row comes later.
+		InheritKeys: func(keys []adminext.DedupKey) { b.dedup.Inherit(keys) }, // Its row comes later.
 	})
 	return kind.Service{
 		Master: b.static, Run: b.static.Run, Progress: b.static.Progress, Owes: b.static.Owes,

@@ -4,35 +4,15 @@ import (
 	"encoding/hex"
 	"maps"
 	"net/netip"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // The queue of a static topic takes its part of the window along when it moves. The master of its new
 // group fetches that part in each term, so it is kept in memory only.
 
-// pageSize is the number of keys in a full Page.
+// pageSize is the number of keys in a full page.
 const pageSize = 8192
-
-// Query is the body of FETCH_DEDUP_WINDOW. It names a physical queue.
-type Query struct {
-	Topic   string `json:"topic"`
-	QueueID int32  `json:"queueId"`
-	From    int64  `json:"from"` // It is 0, or the Next of the previous page.
-}
-
-// Page is the response to a Query.
-type Page struct {
-	Keys []Key `json:"keys"`
-	Next int64 `json:"next"` // It is 0 on the last page.
-}
-
-// Key is a send that is within its window.
-type Key struct {
-	Hash        string `json:"hash"`
-	LeftMs      int64  `json:"leftMs"`
-	Phy         int64  `json:"phy"`
-	QueueOffset int64  `json:"queueOffset"` // It is -1 if it is unknown.
-	StoreHost   string `json:"storeHost"`
-}
 
 type inherited struct {
 	Original
@@ -40,8 +20,8 @@ type inherited struct {
 }
 
 // Export returns keys of a queue, and those of its topic whose queue is unknown.
-func (s *Service) Export(q Query) *Page {
-	w, page, prefix := s.deps.Window, new(Page), keyOf([]byte(q.Topic), nil)
+func (s *Service) Export(q adminext.DedupQuery) *adminext.DedupPage {
+	w, page, prefix := s.deps.Window, new(adminext.DedupPage), keyOf([]byte(q.Topic), nil)
 	unknown, wallMs := Original{QueueID: q.QueueID, QueueOffset: -1}, s.deps.Clock.NowMs()
 	unknown.StoreHost = s.deps.Journal.StoreHost()
 	w.mu.Lock()
@@ -61,8 +41,10 @@ func (s *Service) Export(q Query) *Page {
 		if k := n.key(); len(page.Keys) == pageSize {
 			page.Next = n.offset()
 		} else if o.QueueID == q.QueueID {
-			page.Keys = append(page.Keys,
-				Key{hex.EncodeToString(k[:]), n.deadlineMs - nowMs, n.offset(), o.QueueOffset, o.StoreHost.String()})
+			page.Keys = append(page.Keys, adminext.DedupKey{
+				Hash: hex.EncodeToString(k[:]), LeftMs: n.deadlineMs - nowMs, Phy: n.offset(),
+				QueueOffset: o.QueueOffset, StoreHost: o.StoreHost.String(),
+			})
 		}
 	}
 	return page
@@ -70,7 +52,7 @@ func (s *Service) Export(q Query) *Page {
 
 // Inherit adds the keys of another group until the term ends. Their answers have no recall handle,
 // since a timer stays with that group.
-func (s *Service) Inherit(keys []Key) {
+func (s *Service) Inherit(keys []adminext.DedupKey) {
 	nowMs := s.deps.Window.now(s.deps.Clock.NowMs())
 	s.appending.Lock()
 	defer s.appending.Unlock()

@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/dedup"
-	"github.com/castor-mq/castor/broker/internal/lmq"
 	"github.com/castor-mq/castor/broker/internal/retire"
 	"github.com/castor-mq/castor/broker/internal/shipment"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -18,8 +17,10 @@ import (
 // RetirementHandlers serves `castor group retire`, and the groups that it retires.
 type RetirementHandlers struct {
 	Retirement *retire.Service
-	LMQs       *lmq.Table
-	Dedup      *dedup.Service
+	LMQs       interface {
+		Page(from uint32) *adminext.LightQueues
+	}
+	Dedup *dedup.Service
 }
 
 // Set serves SET_RETIREMENT.
@@ -58,7 +59,7 @@ func (x *RetirementHandlers) ListLightQueues(r *remoting.Request) error {
 
 // FetchWindow serves FETCH_DEDUP_WINDOW.
 func (x *RetirementHandlers) FetchWindow(r *remoting.Request) error {
-	var q dedup.Query
+	var q adminext.DedupQuery
 	if err := decodeBody(r, &q); err != nil {
 		return err
 	}

@@ -24,7 +24,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/delivery"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/meta"
@@ -36,6 +35,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -65,7 +65,7 @@ type Deps struct {
 	// IsHeld reports whether a send with these properties waits in a system topic.
 	IsHeld func(message.Props) bool
 	// InheritKeys adds the keys of another group to the deduplication window.
-	InheritKeys func([]dedup.Key)
+	InheritKeys func([]adminext.DedupKey)
 
 	Config   func() *conf.Broker
 	Clock    clock.Clock

@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/dedup"
 	"github.com/castor-mq/castor/broker/internal/meta"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -58,10 +58,10 @@ func (s *Service) inheritWindow(v *view, id int32) {
 }
 
 func (s *Service) fetchWindow(topic string, item Item) error {
-	for q := (dedup.Query{Topic: topic, QueueID: item.QueueID}); ; {
+	for q := (adminext.DedupQuery{Topic: topic, QueueID: item.QueueID}); ; {
 		ctx, cancel := context.WithTimeout(s.ctx, windowTimeout)
 		req := cluster.Request{Code: code.FetchDedupWindow, Body: fastjson.Marshal(&q)}
-		page, err := cluster.Body[dedup.Page](s.ask(ctx, topic, item.BrokerName, req))
+		page, err := cluster.Body[adminext.DedupPage](s.ask(ctx, topic, item.BrokerName, req))
 		if cancel(); err != nil {
 			return err
 		}
