@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/expiry"
 	"github.com/castor-mq/castor/broker/internal/gather"
 	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/history"
 	"github.com/castor-mq/castor/broker/internal/inspect"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind"
@@ -100,6 +101,7 @@ type services struct {
 	progress kind.ProgressFunc
 
 	account     *account.Reporter
+	history     *history.Book
 	deadLetters *deadletter.Service
 	locator     *locate.Service
 	inspector   *inspect.Service
@@ -152,10 +154,6 @@ func (b *Broker) createServices() error {
 	b.account = &account.Reporter{
 		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics, HasLeft: b.sessions.HasLeft,
 	}
-	b.deadLetters = &deadletter.Service{
-		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
-		Journal: b.journal, Meta: b.meta,
-	}
 	b.locator = &locate.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Meta: b.meta, Sessions: b.sessions,
@@ -188,6 +186,7 @@ func (b *Broker) createFoundation() {
 		AdmitCompaction: b.admitCompaction,
 	})
 	b.stats.Name = b.meta.StatsName
+	b.history = &history.Book{Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level}
 	b.sessions = session.New(session.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,

@@ -52,8 +52,10 @@ func TestCodesAreUpstreams(t *testing.T) {
 	for _, own := range []Request{
 		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
-		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup, SyncGroupSettings, GetReplicaSettings,
-		GetMissed, DismissMissed,
+		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
+		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
+		ListLightQueues, FetchDedupWindow,
+		SyncGroupSettings, GetReplicaSettings,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
 		GetBacklogs, AnnounceProxy, ListProxies, ListOwnTopics,
 		GetAlertConditions, ReportMirror, FinishUpgrade,

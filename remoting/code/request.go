@@ -187,6 +187,12 @@ const (
 	LeaveCluster  Request = 1907
 )
 
+// ListLightQueues is Castor's own: a retirement asks which lite groups read which lite topics.
+const ListLightQueues Request = 1935
+
+// FetchDedupWindow is Castor's own: the new owner of a static queue asks for the keys of recent sends.
+const FetchDedupWindow Request = 1936
+
 // EmptyTopic is Castor's own request for `mqadmin emptyTopic`. It has the header of DeleteTopicInBroker.
 const EmptyTopic Request = 1908
 
@@ -238,6 +244,13 @@ const (
 const (
 	GiveUpColdObject    Request = 1941
 	TakeOverColdObjects Request = 1942
+)
+
+// Castor's own requests for `castor history` and `mqadmin undoResetOffset`.
+const (
+	GetHistory   Request = 1943
+	GetLastReset Request = 1944
+	UndoReset    Request = 1945
 )
 
 // Castor's own requests for `castor console`.
@@ -422,6 +435,9 @@ var requestNames = map[Request]string{
 	ForgetBrokerGroup:                    "FORGET_BROKER_GROUP",
 	GetMissed:                            "GET_MISSED",
 	DismissMissed:                        "DISMISS_MISSED",
+	GetHistory:                           "GET_HISTORY",
+	GetLastReset:                         "GET_LAST_RESET",
+	UndoReset:                            "UNDO_RESET",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	GetBacklogs:                          "GET_BACKLOGS",
 	AnnounceProxy:                        "ANNOUNCE_PROXY",
@@ -433,6 +449,8 @@ var requestNames = map[Request]string{
 	EmptyTopic:                           "EMPTY_TOPIC",
 	FinishUpgrade:                        "FINISH_UPGRADE",
 	GetRetirement:                        "GET_RETIREMENT",
+	ListLightQueues:                      "LIST_LIGHT_QUEUES",
+	FetchDedupWindow:                     "FETCH_DEDUP_WINDOW",
 	TakeHandover:                         "TAKE_HANDOVER",
 	LeaveCluster:                         "LEAVE_CLUSTER",
 	UpdateQuotas:                         "UPDATE_QUOTAS",

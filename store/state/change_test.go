@@ -69,6 +69,7 @@ func everyKind() []Change {
 		SettingPut("fileReservedTime", "720"),
 		Mark(),
 		DefinitionOp("entries"),
+		HistoryPut("01", "User:u", "{}"),
 		CompactionStart("T"),
 		CompactionOp("T", "\x02\x00"),
 		UserOp(`{"op":"delete","username":"u"}`),

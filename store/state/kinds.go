@@ -40,8 +40,9 @@ const (
 	KindMark             Kind = 35
 	KindDefinitionOp     Kind = 36
 	KindSettingPut       Kind = 37
+	KindHistoryPut       Kind = 38
 
-	kindEnd Kind = 38
+	kindEnd Kind = 39
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -120,9 +121,13 @@ var kinds = [kindEnd]kind{
 	KindMark:             {"Mark", nil, nil, 0},
 	KindDefinitionOp:     {"DefinitionOp", []field{fieldData}, nil, 0},
 	KindSettingPut:       {"SettingPut", []field{fieldGroup, fieldData}, []field{fieldGroup}, 0},
+	KindHistoryPut:       {"HistoryPut", []field{fieldTopic, fieldGroup, fieldData}, historyKey, 0},
 }
 
 var topicQueueKey = []field{fieldTopic, fieldQueueID}
+
+// historyKey holds the id of an entry and its caller.
+var historyKey = []field{fieldTopic, fieldGroup}
 
 var queueKey = []field{fieldGroup, fieldTopic, fieldQueueID}
 

@@ -217,6 +217,7 @@ func (t *Tables) Changes() []Change {
 	for _, e := range t.settings.entries("", "") {
 		out = append(out, SettingPut(e.key.first, e.value))
 	}
+	out = append(out, t.History()...)
 	return out
 }
 

@@ -28,6 +28,7 @@ type Tables struct {
 	emptied   table[int64]
 	logExpiry table[int64]
 	settings  settingTable
+	history   table[string]
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -47,6 +48,7 @@ func NewTables() *Tables {
 		KindQueueMappingPut: &t.mappings, KindCarriedPut: &t.carried,
 		KindExpiredPut: &t.expired, KindEmptiedPut: &t.emptied, KindLogExpiredPut: &t.logExpiry,
 		KindSettingPut: &t.settings,
+		KindHistoryPut: &t.history,
 	}
 	return t
 }
@@ -201,6 +203,8 @@ func (c *Change) isNothing() bool {
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
+	case KindHistoryPut:
+		return c.Data == ""
 	}
 	return false
 }
@@ -245,6 +249,8 @@ func (t *Tables) set(c *Change) {
 		t.logExpiry.set(k, c.Offset)
 	case KindSettingPut:
 		t.settings.set(k, strings.Clone(c.Data))
+	case KindHistoryPut:
+		t.history.set(k, strings.Clone(c.Data))
 	}
 }
 

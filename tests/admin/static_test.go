@@ -81,6 +81,9 @@ func TestStaticTopics(t *testing.T) {
 	c.refused("queryMsgByOffset -t S -b $LOGICAL -i 2 -o 0", "no group leads a logical queue 2")
 	c.skips("skipAccumulatedMessage -g G -t S", "#offset")
 	c.must("consumerProgress -g G", "Diff Total: 0\n")
+	c.must("undoResetOffset -g G -t S", `(?s)a +1 +3 +1\n.*b +1 +2 +0\n`)
+	c.must("consumerProgress -g G", "Diff Total: 4\n")
+	c.skips("skipAccumulatedMessage -g G -t S", "#offset")
 	c.must("resetOffsetByTime -g G -t S -s 0 -f false", "#offset")
 	c.must("consumerProgress -g G", "Diff Total: 5\n")
 
@@ -101,7 +104,7 @@ func TestStaticTopics(t *testing.T) {
 	}
 	check.Equal(t, "static topics", len(topics()), 0)
 	c.refused("updateTopicList -b $A -f $DIR/metadata.json", "only with -c")
-	c.warns("updateTopicList -c DefaultCluster -f $DIR/metadata.json", "adds up")
+	c.must("updateTopicList -c DefaultCluster -f $DIR/metadata.json", "success")
 	imported := topics()[0]
 	check.Equal(t, "queues", len(imported.Layout.Queues), 2)
 	check.Equal(t, "type", imported.Layout.Stored["b"].Attributes["message.type"], "NORMAL")

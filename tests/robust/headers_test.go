@@ -81,12 +81,13 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.ExplainACL, code.BeginBackup, code.ReadBackup, code.EndBackup, code.FetchActingProgress,
 	code.FinishUpgrade, readClock,
 	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects, code.UpdateQuotas, code.ListQuotas,
+	code.ListLightQueues, code.FetchDedupWindow,
 	code.SetRetirement, code.GetRetirement, code.TakeHandover, code.LeaveCluster, code.GetDiagnostics,
 	code.GetBacklogs, code.AnnounceProxy, code.ListProxies, code.ListOwnTopics,
 	code.GetAlertConditions, code.ReportMirror, code.FindMessages, code.GetDeadLetters, code.MarkDeadLetters,
 	code.ExchangeDefinitions, code.GetReconciliation, code.ForgetBrokerGroup,
 	code.SyncGroupSettings, code.GetReplicaSettings,
-	code.GetMissed, code.DismissMissed,
+	code.GetMissed, code.DismissMissed, code.GetHistory, code.GetLastReset, code.UndoReset,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 
 // field is one ext field of a header.

@@ -39,6 +39,7 @@ type Handlers struct {
 	Config      ConfigHandlers
 	Settings    SettingsHandlers
 	Status      StatusHandlers
+	History     HistoryHandlers
 	Progress    ProgressHandlers
 	Store       StoreHandlers
 	Backup      BackupHandlers

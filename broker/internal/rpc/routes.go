@@ -99,6 +99,8 @@ func (h *Handlers) adminRoutes() []route {
 		{code.GetAllDelayOffset, admin, local, getCluster, h.Store.DelayOffsets},
 		{code.GetConsumeStats, admin, wholeGroupOnMaster, getStats, remoting.On(h.Progress.Group)},
 		{code.InvokeBrokerToResetOffset, admin, masterOnly, updateGroup, remoting.On(h.Reset.Reset)},
+		{code.GetLastReset, admin, masterOnly, getReset, h.Reset.Last},
+		{code.UndoReset, admin, masterOnly, undoReset, h.Reset.Undo},
 		{code.InvokeBrokerToGetConsumerStatus, admin, wholeGroup, getGroup, remoting.On(h.Relay.ConsumerStatus)},
 		{code.QueryTopicConsumeByWho, admin, preferMaster, getTopic, remoting.On(h.Progress.GroupsOfTopic)},
 		{code.QueryConsumeTimeSpan, admin, preferMaster, getGroup, remoting.On(h.Progress.TimeSpans)},
@@ -144,6 +146,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.GetBrokerConfig, admin, local, getCluster, h.Config.Get},
 		{code.GetDiagnostics, admin, local, superAudited, diagnostics.Serve},
 		{code.GetBrokerRuntimeInfo, admin, local, anyUser, h.Status.Runtime},
+		{code.GetHistory, admin, preferMaster, anyUser, h.History.Get},
 		{code.GetAlertConditions, admin, local, getCluster, h.Status.AlertConditions},
 		{code.ReportMirror, admin, local, mirrorOnly, h.Status.ReportMirror},
 		{code.CleanExpiredConsumeQueue, admin, local, updateCluster, h.Store.CleanQueues},
@@ -193,6 +196,8 @@ func (h *Handlers) adminRoutes() []route {
 		// The retirement of a group.
 		{code.SetRetirement, admin, masterOnly, updateCluster, h.Retirement.Set},
 		{code.GetRetirement, admin, local, getCluster, h.Retirement.Get},
+		{code.ListLightQueues, admin, local, getCluster, h.Retirement.ListLightQueues},
+		{code.FetchDedupWindow, admin, masterOnly, memberOrSuper, h.Retirement.FetchWindow},
 		{code.TakeHandover, admin, local, memberOrSuper, h.Retirement.Take},
 		{code.LeaveCluster, admin, local, updateCluster, h.Retirement.Leave},
 

@@ -4,9 +4,12 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -36,7 +39,7 @@ func exportCommands() []command {
 // export writes a document to a file in the directory of -f.
 func (t *tool) export(name string, document any) error {
 	path := filepath.Join(t.opts.textOr("f", filepath.Join(t.tempDir, "export")), name)
-	return t.confirm(writeFile(path, fastjson.Encoder{Pretty: true}.Marshal(document)), "export %s success\n", path)
+	return t.confirm(cli.WriteFile(path, fastjson.Encoder{Pretty: true}.Marshal(document)), "export %s success\n", path)
 }
 
 func exportMetadata(t *tool) error {
@@ -44,6 +47,7 @@ func exportMetadata(t *tool) error {
 	var lastTopics *body.TopicConfigAndMappingSerializeWrapper
 	var lastGroups *body.SubscriptionGroupWrapper
 	topics, groups := map[string]body.TopicConfig{}, map[string]body.SubscriptionGroupConfig{}
+	placements := map[string]map[string]body.TopicConfig{}
 	err := t.forEachMaster(func(b adminclient.Broker) (err error) {
 		if lastTopics, err = t.client.UserTopics(t.ctx, b.Addr, t.opts.has("s")); err != nil {
 			return err
@@ -54,13 +58,19 @@ func exportMetadata(t *tool) error {
 		takeStaticTopics(lastTopics, static)
 		// Queue counts are summed over the brokers.
 		for name, c := range lastTopics.TopicConfigTable {
+			if placements[name] == nil {
+				placements[name] = map[string]body.TopicConfig{}
+			}
+			placements[name][b.Name] = c
 			c.ReadQueueNums += topics[name].ReadQueueNums
 			c.WriteQueueNums += topics[name].WriteQueueNums
 			topics[name] = c
 		}
 		for name, c := range lastGroups.SubscriptionGroupTable {
-			c.RetryQueueNums += groups[name].RetryQueueNums
-			groups[name] = c
+			if !strings.HasPrefix(name, adminext.MirrorStatePrefix) {
+				c.RetryQueueNums += groups[name].RetryQueueNums
+				groups[name] = c
+			}
 		}
 		return nil
 	})
@@ -68,6 +78,12 @@ func exportMetadata(t *tool) error {
 	document := map[string]any{"exportTime": now, "topicConfigTable": topics}
 	if len(static) > 0 {
 		document["staticTopicTable"] = static
+	}
+	if err == nil && !t.opts.has("b") {
+		var lists map[string]string
+		lists, err = t.client.KVTable(t.ctx, adminclient.OrderNamespace)
+		maps.DeleteFunc(lists, func(topic, _ string) bool { return placements[topic] == nil })
+		document["placementTable"], document["orderListTable"] = placements, lists
 	}
 	switch {
 	case err != nil:
