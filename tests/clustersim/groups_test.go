@@ -85,7 +85,7 @@ func (s *sim) clusterSettings() (settings []workload.Setting) {
 			return int(groups.SubscriptionGroupTable[fmt.Sprint("team", slot)].RetryMaxTimes), nil
 		})
 	}
-	if s.lossless {
+	if s.lossless && s.level == 0 { // Below format level 4, each replica has its own settings.
 		command := func(int) string { return "updateBrokerConfig -k fileReservedTime -v" }
 		add("fileReservedTime", 1, command, func(addr string, _ int) (int, error) {
 			keys, err := s.client.admin.BrokerConfig(ctx, addr)

@@ -145,6 +145,9 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 			defer s.writing.Unlock()
 			return foundingPause, s.found(t)
 		}
+		if !s.shared() {
+			return tickInterval, nil
+		}
 		return agreementInterval, s.agree(ctx, t)
 	}
 	return t.Run(ctx, journal.Job{
@@ -155,9 +158,6 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 // agree gives a row to each key that has none, and has one value on all replicas. It also corrects the
 // row of a protection that all replicas have otherwise, as after a restore with other files.
 func (s *Service) agree(ctx context.Context, t *journal.Term) error {
-	if !s.shared() {
-		return nil
-	}
 	rows, own := values(s.deps.Tables.Settings()), values(s.Values())
 	mayCorrect := !s.Barred() // It may be a weak slave that was made the master, and has no slaves yet.
 	agreed := own.unlike(rows).only(func(key string) bool { return !rows.has(key) || isProtection(key) && mayCorrect })
