@@ -150,10 +150,10 @@ class Cluster(contextlib.ExitStack):
         wait(f"the route of {topic}", routed)
         return topic
 
-    def routed(self) -> dict[str, str]:
-        """Returns the name server's addresses of the group, by broker id."""
+    def routed(self, name: str = BROKER_NAME) -> dict[str, str]:
+        """Returns the name server's addresses of a group, by broker id."""
         table = self.namesrv.call(frames.CLUSTER_INFO).json().get("brokerAddrTable", {})
-        return dict(table.get(BROKER_NAME, {}).get("brokerAddrs", {}))
+        return dict(table.get(name, {}).get("brokerAddrs", {}))
 
     def wanted_route(self) -> dict[str, str]:
         master = self.state().get("masterBrokerId")
@@ -226,6 +226,39 @@ class Cluster(contextlib.ExitStack):
         new = self.successor(old)
         wait("the route of the new master", lambda: self.routed().get("0") == new.address, SWITCH_SECONDS)
         return new
+
+
+class TwoGroups(Cluster):
+    """One controller, and two groups of three replicas of Castor. The first replica of each begins as its master."""
+
+    NAMES, REPLICAS = ("a", "b"), 3
+
+    def __init__(self, directory: Path, keys: Fields = {}) -> None:
+        keys = {**TOLERANT, **SMALL_SEGMENTS, "controllerHeartBeatTimeoutMills": 10000, **keys}
+        super().__init__(directory, keys=keys, brokers=0, controllers=1)
+        for name in self.NAMES * self.REPLICAS:
+            self.add_broker(keys={"brokerName": name})
+
+    def heal(self) -> None:
+        for servers in [self.namesrv, *self.controllers], self.brokers[:len(self.NAMES)]:
+            start_all(*(server for server in servers if not server.running))
+        wait("the first replicas", lambda: all(self.record(name).get("masterAddress") for name in self.NAMES))
+        start_all(*(broker for broker in self.brokers if not broker.running))
+        wait("all replicas", lambda: all(
+            len(self.record(name).get("inSyncReplicas", [])) == len(self.routed(name)) == self.REPLICAS
+            for name in self.NAMES))
+
+    def record(self, name: str) -> dict[str, Any]:
+        """Returns the controller's record of a group."""
+        table = self.controllers[0].call(frames.SYNC_STATE, [name]).json().get("replicasInfoTable", {})
+        return dict(table.get(name, {}))
+
+    def replicas(self, name: str) -> list[Server]:
+        return [broker for broker in self.brokers if broker.keys["brokerName"] == name]
+
+    def master_of(self, name: str) -> Server:
+        return wait(f"a master of {name}", lambda: next(
+            (b for b in self.brokers if b.address == self.record(name).get("masterAddress") and b.running), None))
 
 
 def single(directory: Path, impl: str = "castor", keys: Fields = {}) -> Cluster:

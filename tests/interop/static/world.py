@@ -2,42 +2,25 @@
 
 import itertools
 from pathlib import Path
-from typing import Any
 
 from tests.lib import CASTOR, builds, frames
 from tests.lib.checks import check, expect, wait
-from tests.lib.clusters import CLUSTER_NAME, SMALL_SEGMENTS, TOLERANT, Cluster
+from tests.lib.clusters import CLUSTER_NAME, TwoGroups
 from tests.lib.drivers import Driver
 from tests.lib.processes import output
-from tests.lib.servers import Server, start_all
+from tests.lib.servers import Server
 
 HERE = Path(__file__).resolve().parent
-GROUPS, REPLICAS, QUEUES, KEYS = ["a", "b"], 3, 4, 8
+GROUPS, QUEUES, KEYS = list(TwoGroups.NAMES), 4, 8
 ROUTE_SECONDS = 30  # Java's clients ask for routes this often.
 ARTIFACTS = {"Remoting": builds.CLIENT, "Grpc": "client-java:5.0.8"}
 CLIENT_OF = {"Remoting": "Remoting", "Pop": "Remoting", "Grpc": "Grpc", "Simple": "Grpc"}  # By application.
 
 
-class World(Cluster):
-    def __init__(self, directory: Path) -> None:
-        keys = {**TOLERANT, **SMALL_SEGMENTS, "controllerHeartBeatTimeoutMills": 10000}
-        super().__init__(directory, keys=keys, brokers=0, controllers=1)
-        for group in GROUPS * REPLICAS:
-            self.add_broker(keys={"brokerName": group})
-
+class World(TwoGroups):
     def heal(self) -> None:
-        for servers in [self.namesrv, *self.controllers], self.brokers:
-            start_all(*(server for server in servers if not server.running))
-        wait("all replicas", lambda: all(len(self.record(g).get("inSyncReplicas", [])) == REPLICAS for g in GROUPS))
+        super().heal()
         wait("level 3", lambda: all(self.master_of(group).figure("formatLevel") >= 3 for group in GROUPS))
-
-    def record(self, group: str) -> dict[str, Any]:
-        table = self.controllers[0].call(frames.SYNC_STATE, [group]).json().get("replicasInfoTable", {})
-        return dict(table.get(group, {}))
-
-    def master_of(self, group: str) -> Server:
-        return wait(f"a master of {group}", lambda: next(
-            (b for b in self.brokers if b.address == self.record(group).get("masterAddress") and b.running), None))
 
     def admin(self, *words: object) -> str:
         """Runs Castor's mqadmin."""

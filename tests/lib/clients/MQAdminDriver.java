@@ -10,6 +10,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.locks.LockSupport;
+import org.apache.commons.cli.Option;
+import org.apache.commons.cli.Options;
+import org.apache.rocketmq.acl.common.AclUtils;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.PullResult;
@@ -17,7 +20,9 @@ import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 import org.apache.rocketmq.tools.command.MQAdminStartup;
+import org.apache.rocketmq.tools.command.SubCommand;
 import org.apache.rocketmq.tools.command.offset.ResetOffsetByTimeOldCommand;
 
 /**
@@ -34,6 +39,8 @@ public final class MQAdminDriver {
     private final Map<String, List<String>> consumed = new HashMap<>();
     private final String namesrv = System.getProperty("rocketmq.namesrv.addr");
     private final int clientIntervalMs = Integer.getInteger("clientIntervalMs", 30_000);
+    // The clients sign as mqadmin does. It is null without that file.
+    private final RPCHook signer = AclUtils.getAclRPCHook(System.getProperty("rocketmq.home.dir") + "/conf/tools.yml");
 
     public static void main(String[] args) throws Exception {
         MQAdminDriver driver = new MQAdminDriver();
@@ -52,11 +59,17 @@ public final class MQAdminDriver {
     /**
      * Ends a wait in the tools: when a client shuts down while its event thread polls for events, which it does for
      * three seconds at a time, it waits for that poll. An interrupt ends the poll, and nothing else happens.
+     * clusterRT, which would repeat itself forever, is interrupted in its first pause.
      */
     private static void startHurry(Thread commands) {
         Thread thread = new Thread(() -> {
             while (true) {
-                boolean waits = Arrays.stream(commands.getStackTrace()).anyMatch(frame ->
+                StackTraceElement[] stack = commands.getStackTrace();
+                if (stack.length > 1 && stack[0].getMethodName().equals("sleep")
+                    && stack[1].getClassName().endsWith("SendMsgRTCommand")) {
+                    commands.interrupt();
+                }
+                boolean waits = Arrays.stream(stack).anyMatch(frame ->
                     frame.getClassName().endsWith(".ServiceThread") && frame.getMethodName().equals("shutdown"));
                 if (waits) {
                     Thread.getAllStackTraces().keySet().stream()
@@ -86,7 +99,7 @@ public final class MQAdminDriver {
             case "@producer": // GROUP TRACE-TOPIC, empty for none
                 startProducer(words[0], words[1]);
                 break;
-            case "@send": // GROUP TOPIC QUEUE TAG KEY BODY: prints id, offset id and queue offset
+            case "@send": // GROUP TOPIC [BROKER-NAME:]QUEUE TAG KEY BODY: prints id, offset id and queue offset
                 send(words);
                 break;
             case "@consumer": // GROUP TOPIC TAGS
@@ -102,6 +115,9 @@ public final class MQAdminDriver {
             case "@consumed": // GROUP: prints the bodies consumed so far
                 consumed.get(words[0]).forEach(System.out::println);
                 break;
+            case "@clusterCommands": // Prints the commands whose option -c names a cluster.
+                Commands.printThoseForClusters();
+                break;
             case "@stop": // GROUP
                 stop(words[0]);
                 break;
@@ -111,8 +127,8 @@ public final class MQAdminDriver {
     }
 
     private void startProducer(String group, String traceTopic) throws Exception {
-        DefaultMQProducer producer = traceTopic.isEmpty() ? new DefaultMQProducer(group)
-            : new DefaultMQProducer(group, true, traceTopic);
+        DefaultMQProducer producer = traceTopic.isEmpty() ? new DefaultMQProducer(group, signer)
+            : new DefaultMQProducer(group, signer, true, traceTopic);
         producer.setNamesrvAddr(namesrv);
         producer.setInstanceName(group);
         producer.setPollNameServerInterval(clientIntervalMs);
@@ -122,16 +138,16 @@ public final class MQAdminDriver {
 
     private void send(String[] words) throws Exception {
         DefaultMQProducer producer = producers.get(words[0]);
-        int queue = Integer.parseInt(words[2]);
         Message message = new Message(words[1], words[3], words[4], words[5].getBytes(StandardCharsets.UTF_8));
         SendResult sent = producer.send(message, (queues, m, id) ->
-            queues.stream().filter(q -> q.getQueueId() == (int) id).findAny().get(), queue);
+            queues.stream().filter(q -> id.equals("" + q.getQueueId())
+                || id.equals(q.getBrokerName() + ":" + q.getQueueId())).findAny().get(), words[2]);
         System.out.println(sent.getMsgId() + " " + sent.getOffsetMsgId() + " " + sent.getQueueOffset());
     }
 
     private void startConsumer(String group, String topic, String tags, boolean pop) throws Exception {
         List<String> bodies = consumed.computeIfAbsent(group, g -> new CopyOnWriteArrayList<>());
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, signer);
         consumer.setNamesrvAddr(namesrv);
         consumer.setInstanceName(group);
         consumer.setPollNameServerInterval(clientIntervalMs);
@@ -143,7 +159,7 @@ public final class MQAdminDriver {
 
     private DefaultMQPullConsumer puller(String group) throws Exception {
         if (!pullers.containsKey(group)) {
-            DefaultMQPullConsumer puller = new DefaultMQPullConsumer(group);
+            DefaultMQPullConsumer puller = new DefaultMQPullConsumer(group, signer);
             puller.setNamesrvAddr(namesrv);
             puller.setInstanceName(group);
             puller.start();
@@ -182,6 +198,17 @@ public final class MQAdminDriver {
             // In the tools, but not registered there.
             initCommand(new ResetOffsetByTimeOldCommand());
             main0(words, null);
+        }
+
+        static void printThoseForClusters() {
+            SUB_COMMANDS.clear();
+            initCommand();
+            for (SubCommand command : SUB_COMMANDS) {
+                Option c = command.buildCommandlineOptions(new Options()).getOption("c");
+                if (c != null && c.hasArg() && c.getLongOpt().startsWith("cluster")) {
+                    System.out.println(command.commandName());
+                }
+            }
         }
     }
 }
