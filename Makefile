@@ -97,6 +97,9 @@ interop: build ## official clients and tools against a real cluster; JOBS=2 suit
 lite-test: build ## lite topics with the Java, Python and Node clients, through a failover and a new group
 	LONG=1 tests/interop/run lite
 
+ecosystem-test: build ## rocketmq-streams, Spring Cloud Stream and the Go gRPC SDK on two groups, through a failover
+	tests/interop/run ecosystem
+
 static-test: build ## static topics with the Java and gRPC clients, through remappings, a killed tool and a failover
 	tests/interop/run static
 

@@ -73,7 +73,7 @@ def nats_server() -> Path:
 def kafka() -> str:
     """Returns the class path of Kafka's server and client, which Maven fetches into $CASTOR_CACHE."""
     try:
-        return builds.jars(f"kafka_2.13:{VERSIONS[KAFKA]}", "org.apache.kafka", "")
+        return builds.jars(f"org.apache.kafka:kafka_2.13:{VERSIONS[KAFKA]}")
     except (OSError, RuntimeError) as error:
         raise MissingError(f"cannot fetch Kafka: {error}") from None
 

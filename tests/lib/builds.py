@@ -32,9 +32,10 @@ MQADMIN = "org.apache.rocketmq.tools.command.MQAdminStartup"
 PYTHON_CLIENT, NODE_CLIENT = "rocketmq-python-client==5.1.2", "rocketmq-client-nodejs@1.0.8"
 
 
-def jars(artifacts: str, group: str = "org.apache.rocketmq", prefix: str = "rocketmq-") -> str:
-    """Returns the class path of some artifacts."""
-    names, version = artifacts.split(":")
+def jars(artifacts: str) -> str:
+    """Returns the class path of some artifacts. With three parts, they begin with their group and have no prefix."""
+    *other, names, version = artifacts.split(":")
+    group, prefix = (other[0], "") if other else ("org.apache.rocketmq", "rocketmq-")
     wanted = "".join(f"<dependency><groupId>{group}</groupId><artifactId>{prefix}{name}</artifactId>"
                      f"<version>{version}</version></dependency>" for name in names.split(","))
 
