@@ -100,7 +100,9 @@ func TestOnlyPruneRemoves(t *testing.T) {
 	f.apply(sample, "", applied)
 	const bare = "topics: {Orders: , Audit: }\nconsumerGroups: {billing: {retryMaxTimes: 5}}\nusers: {shop: }\nquotas:"
 	f.apply(bare, "", `"message.type"`, `"Topic:Orders"`, "read ban", "request mode", `"messagesIn"`, unchanged)
+	f.apply("topics: {Audit: {attributes: {deletion.protection: true}}}", "", applied)
 	f.apply(nothing, "", `topic "Orders"`, unchanged)
+	f.apply(nothing, "-prune", "failed: nothing was changed", "c.yaml:1: the topic Audit is protected")
 	f.apply(bare, "-prune", applied)
 	expect(t, f.export(), "!FIFO", "!rules", "!readBans", "!requestModes", "!messagesIn", "shop", "Audit")
 	f.apply("topics: {Orders: }", "-prune", `- topic "Audit", which loses all its messages`,
