@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -30,7 +30,11 @@ func (c *Catalog) Adopt(term *journal.Term, news []definition.News, idleSinceMs 
 		}
 		return err != nil
 	})
-	recent := &recency{Catalog: c, untilMs: idleSinceMs}
+	if len(news) > 0 {
+		c.deletionMu.Lock()
+		defer c.deletionMu.Unlock()
+	}
+	recent := &recency{Catalog: c, untilMs: idleSinceMs, joins: len(c.deps.Book.Members()) == 0}
 	var err error
 	if len(news) > 0 && news[0].Kind == definition.Group {
 		err = c.adoptGroups(term, news, recent)
@@ -68,18 +72,12 @@ func (c *Catalog) heads(n definition.News) (before, after definition.Entry) {
 	return before, f.Get(definition.Head)
 }
 
-// placedSince reports whether this group has created its topic at or after a wall time.
-func placedSince(own definition.Entry, ms int64) bool {
-	since, _ := strconv.ParseInt(own.Value, 10, 64) // 0 if it is unknown.
-	return since != 0 && since >= ms
-}
-
 func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent *recency) error {
 	var doomed []string
 	for _, n := range news {
 		before, after := c.heads(n)
 		own := c.deps.Book.Family(n.Kind, n.Name).Get(c.deps.Book.Self)
-		if after.Purges(before) && c.sharesTopic(n.Name) && c.IsStored(n.Name) && !placedSince(own, after.PurgedMs) &&
+		if after.Purges(before) && c.sharesTopic(n.Name) && c.IsStored(n.Name) && !recent.created(n.Name, own, after) &&
 			!recent.has(after.PurgedMs, c.WithPopRetries(n.Name)...) &&
 			c.CheckUnprotected(c.goingWith(n.Name)...) == nil {
 			doomed = append(doomed, c.goingWith(n.Name)...)
@@ -93,7 +91,7 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 	var changed []string
 	for i := 0; err == nil && i < len(news); i++ {
 		f := b.Family(definition.Topic, news[i].Name)
-		if t := c.mergeTopicNews(b, f, news[i].Entries); t == nil {
+		if t := c.mergeTopicNews(b, f, news[i].Entries, recent); t == nil {
 			b.Put(f)
 		} else {
 			b.Put(f, state.TopicPut(t))
@@ -111,7 +109,7 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 // mergeTopicNews merges entries, and then makes this group's own part true again. It returns the topic if
 // its attributes change.
 func (c *Catalog) mergeTopicNews(
-	b *definition.Batch, f *definition.Family, entries []definition.Entry,
+	b *definition.Batch, f *definition.Family, entries []definition.Entry, recent *recency,
 ) *body.TopicConfig {
 	before, own := f.Get(definition.Head), f.Get(b.Writer)
 	f.Merge(entries...)
@@ -124,7 +122,7 @@ func (c *Catalog) mergeTopicNews(
 		return nil
 	}
 	value := own.Value
-	if head.Purges(before) && !placedSince(own, head.PurgedMs) {
+	if head.Purges(before) && !recent.created(f.Name, own, head) {
 		value = kept
 	} else if !own.Exists() {
 		value = "0"
@@ -172,16 +170,20 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 }
 
 func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent *recency) error {
-	// A deletion of offsets concerns only the groups that belonged to the cluster when it was ordered.
-	belonged, spared := len(c.deps.Book.Members()) > 0, map[string]bool{}
+	spared := map[string]bool{} // It has the consumer groups whose offsets are ordered to be deleted.
 	for _, n := range news {
 		before, after := c.heads(n)
-		purges := after.Purges(before) && belonged
-		spared[n.Name] = purges && (recent.has(after.PurgedMs, c.retryTopicsOf(n.Name)...) ||
-			c.CheckUnprotected(c.retryTopicsOf(n.Name)...) != nil)
-		withOffsets := purges && !spared[n.Name] && len(c.deps.Tables.OffsetsOfGroup(n.Name)) > 0
-		if withOffsets || after.Ends(before) && c.Exists(Entry{n.Name, true}) {
-			if err := c.deleteGroup(term, n.Name, purges && !spared[n.Name], nil); err != nil {
+		// A group that joins keeps its offsets, and all else of a name that was created again.
+		purges, ends := after.Purges(before) && !recent.joins, after.Ends(before) && !(recent.joins && after.Exists())
+		if purges {
+			retryTopics := c.retryTopicsOf(n.Name)
+			spared[n.Name] = recent.has(after.PurgedMs, retryTopics...) || recent.consumed(after.PurgedMs, n.Name) ||
+				c.CheckUnprotected(retryTopics...) != nil
+			purges = !spared[n.Name]
+		}
+		hasData := len(c.deps.Tables.OffsetsOfGroup(n.Name)) > 0 || c.IsStored(message.RetryPrefix+n.Name)
+		if purges && hasData || ends && c.Exists(Entry{n.Name, true}) {
+			if err := c.deleteGroup(term, n.Name, purges, nil); err != nil {
 				return err
 			}
 		}
@@ -192,7 +194,8 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 	for i := 0; err == nil && i < len(news); i++ {
 		f := b.Family(definition.Group, news[i].Name)
 		wasKept := f.Get(b.Writer).Exists()
-		if f.Merge(news[i].Entries...); (spared[f.Name] || wasKept) && !f.Get(b.Writer).Exists() {
+		keeps, ordered := spared[f.Name]
+		if f.Merge(news[i].Entries...); (keeps || wasKept && !ordered) && !f.Get(b.Writer).Exists() {
 			f.Write(b.Writer, kept, b.Stamp)
 			c.conflicts.Store(f.ID, true)
 		}

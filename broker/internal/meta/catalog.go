@@ -75,6 +75,10 @@ type Catalog struct {
 	systemCreated  atomic.Bool // set once CreateSystem has succeeded
 	longestReserve atomic.Pointer[longestReserve]
 
+	// deletionMu keeps a name from being deleted and created again while an adoption decides to delete it.
+	// It is taken before topicMu.
+	deletionMu longlock.Mutex
+
 	topicMu longlock.Mutex // serializes changes of topics
 	groupMu longlock.Mutex // serializes changes of groups; it is taken after topicMu
 

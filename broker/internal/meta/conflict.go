@@ -20,8 +20,9 @@ func (c *Catalog) conflict(f *definition.Family) string {
 		if !f.Get(c.deps.Book.Self).Exists() {
 			return ""
 		}
-		return fmt.Sprintf("consumer group %q: it was deleted with its offsets, but has retries here that were stored "+
-			"after that; run deleteSubGroup again, or updateSubGroup to keep it", f.Name)
+		return fmt.Sprintf("consumer group %q: it was deleted with its offsets, but has consumed or retried "+
+			"messages here that were stored after that; run deleteSubGroup -r true again, or updateSubGroup to keep it",
+			f.Name)
 	}
 	t, stored := c.deps.Tables.Topic(f.Name)
 	if !stored || !c.sharesTopic(f.Name) {

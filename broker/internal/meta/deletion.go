@@ -33,6 +33,8 @@ func (c *Catalog) DeleteTopic(name string, reach Reach) error {
 	if err := c.CheckDeletion(name); err != nil || len(name) > MaxNameLen {
 		return err
 	}
+	c.deletionMu.Lock()
+	defer c.deletionMu.Unlock()
 	return c.deleteTopics(term, c.goingWith(name), func(b *definition.Batch) error {
 		if reach == ThisGroup || !c.sharesTopic(name) {
 			return nil

@@ -151,6 +151,8 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 	if len(name) > MaxNameLen {
 		return nil
 	}
+	c.deletionMu.Lock()
+	defer c.deletionMu.Unlock()
 	return c.deleteGroup(c.deps.Journal.Active(), name, withOffsets, func(b *definition.Batch) error {
 		if !sharesGroup(name) {
 			return nil

@@ -192,6 +192,9 @@ func (c *Catalog) end(b *definition.Batch, kind definition.Kind, name string, pu
 			return err
 		}
 	}
+	if purge && slices.ContainsFunc(f.Parts(), definition.Entry.Exists) {
+		f.Suggest(definition.Head, "") // A group that has kept its data against one order needs a new one.
+	}
 	if f.Delete(definition.Head, b.Stamp); purge {
 		f.Purge(b.Stamp)
 	}

@@ -106,20 +106,20 @@ func (s *Service) page(digests []byte, from cursor, proven bool) (page []byte, n
 		s.deps.Book.Table.EachDiffering(next.Bucket, digests, func(id definition.ID, e definition.Entry) {
 			items = append(items, item{id, e})
 		})
-		var withheld definition.ID
 		for ; next.Skip < len(items); next.Skip++ {
 			if len(page) > 4*limit {
 				return page, next
 			}
 			it, password := items[next.Skip], ""
 			// The password is read after the entry, so it is never the older of the two. If the user
-			// was deleted meanwhile, a later exchange brings the tombstone.
+			// was deleted meanwhile, a later exchange brings the tombstone. Its rules travel even if
+			// no key decrypts the password, so that a revocation does not wait for that.
 			if it.Kind == definition.User && it.Part == definition.Head && it.Exists() {
 				if password = s.deps.Password(it.Name); password == "" {
-					withheld = it.ID
+					continue
 				}
 			}
-			if it.ID != withheld && (proven || it.Kind != definition.User) {
+			if proven || it.Kind != definition.User {
 				page = codec.AppendString(definition.Append(page, it.ID, it.Entry), password)
 			}
 		}

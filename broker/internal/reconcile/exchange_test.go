@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/definition"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/codec"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/projection"
@@ -80,6 +81,30 @@ func TestIdleTrafficDoesNotGrowWithTheTopics(t *testing.T) {
 			t.Errorf("with %d topics, an idle exchange has %d bytes", n, b.link.bytes)
 		}
 	}
+}
+
+func TestRulesTravelWithoutAPasswordThatCannotBeDecrypted(t *testing.T) {
+	a, b := startGroup(t, "a", true), startGroup(t, "b", true)
+	b.link.answer = func(request []byte) ([]byte, error) { return a.Answer(request, true, true) }
+	caller := new(auth.Caller)
+	rule := body.PolicyEntryInfo{Resource: "Topic:T", Actions: []string{"Sub"}, Decision: "Allow"}
+	check.NoError(t, a.users.CreateUser(caller, body.UserInfo{Username: "u", Password: "pw"}))
+	check.NoError(t, a.users.PutRules(caller, "u", []body.PolicyInfo{{Entries: []body.PolicyEntryInfo{rule}}}))
+	check.NoError(t, b.pull("a"))
+	check.Equal(t, "rules", b.users.Users()[0].Policy.Len(), 1)
+	a.deps.Password = func(string) string { return "" }
+	check.NoError(t, a.users.DeleteRules(caller, "u", "", ""))
+	check.NoError(t, b.pull("a"))
+	check.Equal(t, "rules after the revocation", b.users.Users()[0].Policy.Len(), 0)
+}
+
+func TestActingMasterSaysThatItIsUnchecked(t *testing.T) {
+	a, b := startGroup(t, "a", false), startGroup(t, "b", false)
+	b.link.answer = func(request []byte) ([]byte, error) { return a.Answer(request, false, true) }
+	check.NoError(t, b.pull("a"))
+	b.checked.Store(false)
+	b.Book.Forked = func() bool { return true }
+	check.Equal(t, "alert", b.Unchecked(), true)
 }
 
 func TestBadAnswersAreRefused(t *testing.T) {

@@ -36,7 +36,8 @@ func (s *Service) Report() *adminext.Reconciliation {
 // Unchecked reports whether this broker serves clients although it may lack changes that other groups
 // have made while it was away.
 func (s *Service) Unchecked() bool {
-	return !s.checked.Load() && s.deps.Gate.IsOpen() && s.isActive() && len(s.deps.Book.Members()) > 0
+	shares := s.isActive() || s.deps.Book.Forked() // An acting master cannot adopt anything.
+	return shares && !s.checked.Load() && s.deps.Gate.IsOpen() && len(s.deps.Book.Members()) > 0
 }
 
 // Adopted counts the names of which this broker has taken over news since its start.
