@@ -64,7 +64,7 @@ func (c *registrar) assemble(r *remoting.Request, reg *Registration) (whole bool
 		}
 	}
 	if s == nil || s.page != page-1 || s.pages != pages {
-		return false, code.New(code.InvalidParameter, "page %d of a registration has come without those before it", page)
+		return false, code.New(code.InvalidParameter, "page %d of a registration has come without earlier ones", page)
 	}
 	held := len(s.topics) + len(s.mappings) + len(reg.Topics) + len(reg.Mappings)
 	for _, other := range c.staged {

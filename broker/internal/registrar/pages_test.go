@@ -63,9 +63,12 @@ func (n *olderNameServer) look(f func()) {
 
 func registerWithOlderNameServer(t *testing.T, topics int) (*nameServer, *olderNameServer) {
 	n := &olderNameServer{topics: map[string]body.TopicConfig{"Deleted": {}}}
-	routes := []remoting.Route{{Code: code.RegisterBroker, Serve: n.serve}, {Code: code.QueryDataVersion, Serve: n.serve}}
+	routes := []remoting.Route{
+		{Code: code.RegisterBroker, Serve: n.serve}, {Code: code.QueryDataVersion, Serve: n.serve},
+	}
 	log := zap.NewNop()
-	server := check.Must(remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(log, routes), log))
+	router := remoting.NewRouter(log, routes)
+	server := check.Must(remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, router, log))
 	group := lifecycle.New(t.Context())
 	group.Go("name server", server.Run)
 	var list topicList

@@ -13,7 +13,8 @@ import (
 var brokerRows = [][]string{
 	{"alerts", "brokerapi", "longlock", "pacing", "quota"},
 	{"journal", "recovery", "registrar", "stats"},
-	{"access", "archive", "ha", "meta", "shipment", "waiting"},
+	{"definition"},
+	{"access", "archive", "ha", "meta", "reconcile", "shipment", "waiting"},
 	{"delivery", "history", "kind", "settings"},
 	{"account"},
 	{"coldread", "compact", "deadletter", "expiry", "lmq", "offset", "orderlock", "readiness", "session"},
