@@ -44,8 +44,14 @@ class World(TwoGroups):
         command.insert(1, f"-Djava.io.tmpdir={home}")
         return Driver(home, *command, self.namesrv.address)
 
-    def through_a_kill(self, send: Callable[[int], bool]) -> list[int]:
-        """Sends numbers before, while and after the master of a is killed, and returns the acknowledged ones."""
+    def fail_over(self) -> None:
+        """Kills the master of a."""
+        self.master_of("a").end()
+        successor = self.master_of("a")
+        wait("the route of the new master", lambda: self.routed("a").get("0") == successor.address)
+
+    def through_a_kill(self, send: Callable[[int], bool]) -> None:
+        """Sends numbers before, during and after a failover. send reports whether one was acknowledged."""
         acknowledged: list[int] = []
         stop = threading.Event()
 
@@ -62,15 +68,12 @@ class World(TwoGroups):
             producer = pool.submit(produce)
             try:
                 await_round()
-                self.master_of("a").end()
-                successor = self.master_of("a")
-                wait("the route of the new master", lambda: self.routed("a").get("0") == successor.address)
+                self.fail_over()
                 await_round()
             finally:
                 stop.set()
             producer.result()
         self.heal()
-        return acknowledged
 
 
 def deliver(world: World, app: Driver, topics: list[str]) -> None:
@@ -122,17 +125,28 @@ def reads_every_queue(job: Driver) -> bool:
     return False
 
 
+def count(job: Driver, numbers: range) -> None:
+    for number in numbers:
+        job("send", "Lines", f"every word{number}")
+    job.received("counts", f"every={numbers.stop}", *(f"word{number}=1" for number in numbers),
+                 seconds=DELIVERY_SECONDS)
+
+
 def rocketmq_streams(world: World) -> None:
-    """At its first start the job creates its own topics, among them a static one for its state."""
+    """At its first start the job creates its own topics, among them a static one for its state.
+
+    The master dies between two rounds, because the job drops its batch if one of its own sends fails.
+    """
     for topic in "Lines", "Counts":
         world.new_topic(topic)
     with world.java("WordCount", STREAMS) as job:
         job("start")
         wait("counts from every queue", lambda: reads_every_queue(job), pause=1)
-        numbers = world.through_a_kill(lambda number: job.attempt("send", "Lines", f"every word{number}")[0])
-        job.received("counts", f"every={len(numbers)}", *(f"word{number}=1" for number in numbers),
-                     seconds=DELIVERY_SECONDS)
+        count(job, range(ROUND))
+        world.fail_over()
+        count(job, range(ROUND, 2 * ROUND))
         check("recover error" not in job.log(), f"the job could not read its state: {job.log()[-2000:]}")
+    world.heal()
 
 
 def run(suite: Suite) -> None:
