@@ -4,7 +4,8 @@ package admin
 func usersAndRules(c *cluster) {
 	c.must("createUser -c DefaultCluster -u root -p root-pw -t Super", `^create user to $BROKER success\.\n$`)
 	c.must("createUser -b $BROKER -u bob -p bob-pw", `success`)
-	c.refused("createUser -b $BROKER -u bob -p bob-pw", `CODE: 16  DESC: The user is existed`)
+	c.must("createUser -b $BROKER -u bob -p bob-pw", `success`)
+	c.refused("createUser -b $BROKER -u bob -p other-pw", `CODE: 16  DESC: The user is existed`)
 	c.must("updateUser -b $BROKER -u bob -p new-pw", `^update user to $BROKER success`)
 	c.refused("updateUser -b $BROKER -u bob -s off", `neither enable nor disable`)
 	c.findsNothing("getUser -b $BROKER -u eve", "no user")
