@@ -2,11 +2,18 @@ package clustersim
 
 import (
 	"bytes"
+	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/broker"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cold/objstore"
 	"github.com/castor-mq/castor/internal/tools/workload"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/commitlog"
 )
 
 // flip is a bit that has changed in the body of a record on one replica.
@@ -69,6 +76,36 @@ func (s *sim) judgeFlipsLocked() {
 		others := filter(without(s.view.set, f.replica), (*server).running)
 		f.mayBeLost = f.mayBeLost || len(others) == 0
 	}
+}
+
+// stopsAtFlip reports whether a single broker has stopped as the manual says, because its recovery has met a
+// record that a fault has damaged.
+func (s *sim) stopsAtFlip(err error) (stops bool) {
+	damage, ok := errors.AsType[*commitlog.DamageError](err)
+	if !ok || s.replicas > 1 || !strings.Contains(err.Error(), "castor store accept-loss") {
+		return false
+	}
+	s.locked(func() {
+		for _, f := range s.flips {
+			stops = stops || f.position == damage.Offset
+		}
+	})
+	return stops
+}
+
+// acceptDamage does what `castor store accept-loss` does.
+func (s *sim) acceptDamage(p *process, keys *conf.Broker) error {
+	s.event("the operator gives up the damaged records of %s", p.server)
+	cfg, err := broker.StoreConfig(keys)
+	must(err)
+	if cfg.AcceptLoss = true; keys.ColdStorePath != "" {
+		cfg.Cold.Open = func() (objstore.Store, error) { return s.bucket.Mem, nil }
+	}
+	st, err := store.Open(cfg, p.fs, &p.clock, p.log)
+	if err != nil {
+		return err
+	}
+	return st.Close()
 }
 
 // lastRecordOf returns the offset of the newest record of a message, or -1.

@@ -119,6 +119,11 @@ func (s *sim) serveBroker(ctx context.Context, p *process) error {
 		options.Objects = s.bucket.Mem
 	}
 	b, err := broker.New(cfg, options)
+	if s.stopsAtFlip(err) {
+		if err = s.acceptDamage(p, cfg); err == nil {
+			b, err = broker.New(cfg, options)
+		}
+	}
 	if err != nil {
 		return err
 	}
