@@ -44,7 +44,7 @@ func TestMappingIsMetadata(t *testing.T) {
 	all := testcluster.Body[body.TopicConfigAndMappingSerializeWrapper](t, listed)
 	check.Equal(t, "epoch among all topics", all.TopicQueueMappingDetailMap[topic].Epoch, w.epoch)
 
-	w.refused("a", code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 8), code.InvalidParameter)
+	w.refused("a", code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 0), code.InvalidParameter)
 	w.OK(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), nil)
 	check.Equal(t, "offset after updateTopic", w.send("a", "m"), 0)
 

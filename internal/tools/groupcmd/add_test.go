@@ -82,13 +82,14 @@ func TestAddSaysWhatItCannotCopy(t *testing.T) {
 }
 
 func TestAddDoesNotGuess(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b", "c")
+	// Groups that check access and cannot prove their membership do not reconcile, so they can disagree.
+	g := startGrowing(t, rootKeys, "a", "b", "c")
 	g.setUp(
 		"updateTopic -b @a -t T -a +dedup.window.seconds=60", "updateTopic -b @b -t T",
 		"updateTopic -b @a -t OnlyA", "updateTopic -b @b -t OnlyB", "updateSubGroup -b @a -g some",
 	)
 	g.add("c -yes", `topic "T": attributes.dedup.window.seconds is "60" on a, unset on b`, "failed: the existing")
-	check.Equal(t, "settings", len(g.settings()[2].Values), 0)
+	check.Equal(t, "settings besides the super user", len(g.settings()[2].Values)-1, 0)
 	g.add("d", `no group "d"`)
 	g.add("c -like c", "-like")
 	g.add("c -spread Typo", `no other group has a topic "Typo"`)

@@ -76,16 +76,17 @@ func TestRetireHandsOverWaitsAndRemoves(t *testing.T) {
 		"recallMessageEnable":                  "true",
 	}), "a", "b")
 	g.setUp("updateTopic -c DefaultCluster -t plain", "updateTopic -c DefaultCluster -t fifo -a +message.type=FIFO",
-		"updateSubGroup -c DefaultCluster -g g", "updateSubGroup -b @a -g lonely",
+		"updateSubGroup -c DefaultCluster -g g", "updateTopic -b @a -t lonely",
 		"updateOrderConf -m put -t fifo -v a:8;b:8")
 	g.owe("a", "plain")
 	for _, topic := range []string{"plain", "fifo"} {
 		check.NoError(t, g.trySend("a", topic))
 		g.commit("a", "g", topic, 0)
 	}
-	g.retire("a -dry-run", "a is serving", "To be handed to b:", `timers: 2 in "plain"`, "delayed: 1",
+	g.retire("a -dry-run -abandon lonely", "a is serving", "To be handed to b:", `timers: 2 in "plain"`, "delayed: 1",
 		`dead letters: 1 in "%DLQ%g"`, "To be waited for:", `lag: 1 of "g" in "fifo"`, `"fifo": its type is FIFO`,
 		`"lonely" is on no other group`, "can no longer be recalled", "This was a dry run")
+	g.setUp("deleteTopic -c DefaultCluster -t lonely")
 	g.expect(g.watchRetire("a", "n\n", nil), "stop its brokers for good?", "failed: nothing was changed")
 	g.awaitSenders("plain", "a b")
 
