@@ -278,6 +278,35 @@ func TestReplicasOfAReturningGroupWaitButAFailoverDoesNot(t *testing.T) {
 	})
 }
 
+func TestAReplicaWithoutAMasterHeedsRevocations(t *testing.T) {
+	for _, acting := range []string{"false", "true"} {
+		eachInVirtualTime(t, func(t *testing.T) {
+			c := newSharing(t, withInner(map[string]string{"enableSlaveActingMaster": acting}))
+			a, master := c.add("a"), c.add("b", "haListenPort", "10912")
+			slave := c.add("b", "brokerRole", "SLAVE", "brokerId", "1", "haMasterAddress", master.ha.HAAddr())
+			for _, name := range []string{"deleted", "later", "stays"} {
+				master.operator().addUser(name, "Topic:T", "Group:G")
+			}
+			master.putTopic("T", "")
+			master.operator().ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("G"))
+			master.operator().send("T", 0, "secret")
+			time.Sleep(10 * time.Second)
+			slave.stop()
+			master.stop()
+			a.operator().ok(code.AuthDeleteUser, rawHeader{"username": "deleted"}, nil)
+			slave.start()
+			time.Sleep(3 * reconcile.ReturnWait)
+			a.operator().ok(code.AuthDeleteACL, rawHeader{"subject": "User:later"}, nil)
+			time.Sleep(2 * time.Second)
+			reads := func(name string) int { _, list := slave.login(name).pull("G", "T", 0, 0); return len(list) }
+			check.Equal(t, "reads", fmt.Sprint(reads("deleted"), reads("later"), reads("stays")), "0 0 1")
+			a.operator().setRule("later", "Allow", "All", "*")
+			master.start()
+			slave.until("the log's version counts", func() bool { return reads("later") == 1 && reads("deleted") == 0 })
+		})
+	}
+}
+
 func TestDeletionSparesLaterMessages(t *testing.T) {
 	for _, skew := range []time.Duration{0, time.Hour, -time.Hour} {
 		eachInVirtualTime(t, func(t *testing.T) {
@@ -401,6 +430,8 @@ func TestWhatDiffersAtTheUpgradeStaysUntilItIsWritten(t *testing.T) {
 		}
 		a, b := groups[0], groups[1]
 		a.putTopic("State", "+cleanup.policy=COMPACTION")
+		boss := rawHeader{"username": "boss"}
+		a.operator().ok(code.AuthCreateUser, boss, body.UserInfo{Password: "x", UserType: "Super"})
 		g := meta.DefaultGroup("G")
 		g.RetryMaxTimes = 3
 		a.operator().ok(code.UpdateAndCreateSubscriptionGroup, nil, g)
@@ -428,6 +459,8 @@ func TestWhatDiffersAtTheUpgradeStaysUntilItIsWritten(t *testing.T) {
 		a.operator().ok(code.AuthDeleteACL, rawHeader{"subject": "User:both"}, nil)
 		time.Sleep(spread)
 		check.Equal(t, "b after a revocation", b.accounts(), "both:both-password[]only-a:new[Allow Topic:T]")
+		b.operator().addUser("admin", "Cluster:DefaultCluster").refused(code.AuthCreateUser, boss,
+			body.UserInfo{Password: "mine"}, code.SystemError, "only a super user")
 	})
 }
 

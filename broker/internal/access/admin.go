@@ -91,8 +91,9 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 	if err != nil {
 		return code.New(code.NoPermission, "%v", err) // Java's code for an invalid user or rule.
 	}
-	if touchesSuper := before != nil && before.Super || after.user != nil && after.user.Super; touchesSuper &&
-		!s.isTrusted(caller) {
+	touchesSuper := before != nil && before.Super || after.user != nil && after.user.Super ||
+		isOlderSuper(b.Family(definition.User, c.Username))
+	if touchesSuper && !s.isTrusted(caller) {
 		return code.New(code.SystemError, "only a super user can create, change or delete a super user")
 	}
 	if (c.Op == opCreate || len(c.Policies) > 0) && s.exceedsLimit(after.user) {

@@ -52,6 +52,9 @@ type Service struct {
 	initial, inner auth.Credentials
 	controllers    atomic.Pointer[[]netip.Addr]
 
+	foreseeing sync.Mutex                          // Serializes the changes of foreseen.
+	foreseen   atomic.Pointer[map[string]foreseen] // The map is never modified.
+
 	writing longlock.Mutex // Held from the validation of a change until it is applied.
 }
 
@@ -73,7 +76,7 @@ func New(d Deps) (_ *Service, err error) {
 	}
 	s.Checker, err = auth.NewChecker(auth.Options{
 		Config: cfg.Auth, Home: cfg.RocketmqHome, FS: d.FS, Clock: d.Clock, Log: d.Log,
-		Lookup: func(name string) (*auth.User, error) { return s.lookup(name), nil },
+		Lookup: func(name string) (*auth.User, error) { return s.current(name), nil },
 	})
 	return s, err
 }
@@ -137,8 +140,8 @@ func (s *Service) lookup(name string) *auth.User {
 // Users returns the users of all sources, sorted by name.
 func (s *Service) Users() []*auth.User {
 	users := maps.Clone(s.configured)
-	for name, e := range s.deps.State.all() {
-		if users[name] = e.user; e.user == nil {
+	for name := range s.deps.State.all() {
+		if users[name] = s.current(name); users[name] == nil {
 			delete(users, name)
 		}
 	}

@@ -25,6 +25,8 @@ import (
 const (
 	// allRules is the part that says that a user has no rules but those that its entries decide.
 	allRules = "all"
+	// olderSuper is the part that says that some group has a super user of this name, which has no head yet.
+	olderSuper = "super"
 	// rulesPerChange keeps one change well within a record.
 	rulesPerChange = 200
 )
@@ -83,7 +85,7 @@ func describeChange(b *definition.Batch, c change, after *auth.User, by string) 
 		f.Delete(definition.Head, b.Stamp)
 	case c.Op == opRevoke && c.Resource == "":
 		for _, p := range f.Parts() {
-			if p.Part != allRules {
+			if p.Part != allRules && p.Part != olderSuper {
 				f.Delete(p.Part, b.Stamp)
 			}
 		}
@@ -121,7 +123,7 @@ func ruleChanges(f *definition.Family, isNew bool) (changes []change, _ error) {
 	for _, p := range f.Parts() {
 		policyType, resource, _ := strings.Cut(p.Part, " ")
 		switch {
-		case p.Part == allRules || !isNew && !replace && !f.Changed(p.Part):
+		case p.Part == allRules || p.Part == olderSuper || !isNew && !replace && !f.Changed(p.Part):
 		case p.Deleted() && !isNew && resource != "":
 			changes = append(changes, change{Op: opRevoke, UserInfo: who, PolicyType: policyType, Resource: resource})
 		case p.Exists() && (p.Decided() || isNew && !all):
@@ -180,6 +182,26 @@ func quotaChanges(f *definition.Family, n definition.News) ([]change, error) {
 		return nil, nil
 	}
 	return []change{{Op: opQuota, Quota: &q}}, quota.Validate(q)
+}
+
+// Describe tells the other groups the names of the super users from before format level 4. A group that
+// lacks such a user would otherwise let any administrator replace it everywhere.
+func (s *Service) Describe(term *journal.Term) error {
+	return s.write(term, func(b *definition.Batch) error {
+		for _, u := range s.Users() {
+			if f := b.Family(definition.User, u.Name); u.Super && s.configured[u.Name] == nil && u.File() == "" &&
+				f.Get(definition.Head).Generation == 0 {
+				f.Suggest(olderSuper, "")
+				b.Put(f)
+			}
+		}
+		return nil
+	})
+}
+
+// isOlderSuper reports whether Describe has named a user that nobody has written since.
+func isOlderSuper(f *definition.Family) bool {
+	return f.Get(olderSuper).Exists() && f.Get(definition.Head).Generation == 0
 }
 
 // Adopt merges the news of other broker groups about users or quotas, and applies them. An error that

@@ -151,6 +151,16 @@ func (t *Table) Family(id ID) *Family {
 	return (&Family{ID: id}).clone()
 }
 
+// Sum returns a digest of the entries of a name.
+func (t *Table) Sum(id ID) uint64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if f := t.buckets[bucketOf(id)].families[id]; f != nil {
+		return f.sum
+	}
+	return 0
+}
+
 // Root returns a digest of all entries.
 func (t *Table) Root() uint64 {
 	t.mu.RLock()

@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -31,8 +32,8 @@ func (s *Service) needsProof() bool { return s.deps.Guarded() || s.deps.Book.Tab
 // off returns the reason why this group does not reconcile, or "".
 func (s *Service) off() string {
 	switch {
-	case !s.deps.Book.Keeps():
-		return "it is below format level 4, or its master is away; see mqadmin finishUpgrade"
+	case s.deps.Book.Level() < format.Level4:
+		return "it is below format level 4; see mqadmin finishUpgrade"
 	case s.needsProof() && !s.deps.Enforced() && s.inner.key == nil:
 		return "it has users or access control, but neither a clusterSecretFile in enforcing mode " +
 			"nor innerClientAuthenticationCredentials"
@@ -80,8 +81,9 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 	}
 	// The root is read last, so it covers all that this broker had when it began to serve.
 	a := answer{
-		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil, Checked: s.checked.Load(),
-		Group: s.self, Root: s.deps.Book.Table.Root(), NowMs: s.deps.Book.Clock.NowMs(), Leaving: s.deps.Leaving(),
+		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil && !s.deps.Book.Forked(),
+		Checked: s.checked.Load(),
+		Group:   s.self, Root: s.deps.Book.Table.Root(), NowMs: s.deps.Book.Clock.NowMs(), Leaving: s.deps.Leaving(),
 	}
 	if q.Digests == nil {
 		s.heard(q, a.Root)

@@ -22,7 +22,7 @@ const adoptionBatch = 5000
 var errRefusal = errors.New("its answer is refused")
 
 // exchange tells a group this broker's root, and fetches what it has beyond that. A master adopts it.
-// Any other replica only learns whether it lacks something. seen is a root of that group whose entries
+// Any other replica applies it to its users in memory. seen is a root of that group whose entries
 // this broker already has. level says that it now has those of the root in the answer.
 func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) (_ answer, level bool, _ error) {
 	c, table, term := s.deps.Config(), s.deps.Book.Table, s.deps.Journal.Writable()
@@ -39,9 +39,13 @@ func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) 
 			s.adopting.Add(1)
 			defer s.adopting.Add(-1)
 		}
-		news, err := s.fetch(ctx, name, addr, q, term == nil)
-		if err != nil || len(news) > 0 && term == nil {
+		news, err := s.fetch(ctx, name, addr, q)
+		if err != nil {
 			return first, false, err
+		}
+		if len(news) > 0 && term == nil {
+			s.deps.Access.Foresee(news)
+			return first, false, nil
 		}
 		if err := s.adopt(term, name, news); err != nil {
 			return first, false, err
@@ -84,13 +88,10 @@ func (s *Service) envelope() envelope {
 	return s.inner
 }
 
-// fetch returns the families in which a group has entries that this one lacks. With firstOnly it stops
-// at the first page that has any.
-func (s *Service) fetch(
-	ctx context.Context, name, addr string, q question, firstOnly bool,
-) (news []definition.News, _ error) {
+// fetch returns the families in which a group has entries that this one lacks.
+func (s *Service) fetch(ctx context.Context, name, addr string, q question) (news []definition.News, _ error) {
 	table, proven := s.deps.Book.Table, s.deps.Enforced() || s.inner.key != nil
-	for q.Digests = table.Digests(); q.From.Bucket < definition.Buckets && !(firstOnly && len(news) > 0); {
+	for q.Digests = table.Digests(); q.From.Bucket < definition.Buckets; {
 		a, offsetMs, err := s.ask(ctx, name, addr, q)
 		if err != nil {
 			return nil, err

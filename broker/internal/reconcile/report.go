@@ -10,6 +10,9 @@ import (
 // Report describes this group's agreement with the others. Only a master's report is complete.
 func (s *Service) Report() *adminext.Reconciliation {
 	r := &adminext.Reconciliation{Off: s.off(), Peers: []adminext.Peer{}, Conflicts: s.deps.Meta.Conflicts()}
+	if r.Off == "" && s.deps.Book.Forked() {
+		r.Off = "its master is away"
+	}
 	members := s.deps.Book.Members()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,8 +39,7 @@ func (s *Service) Report() *adminext.Reconciliation {
 // Unchecked reports whether this broker serves clients although it may lack changes that other groups
 // have made while it was away.
 func (s *Service) Unchecked() bool {
-	shares := s.isActive() || s.deps.Book.Forked() // An acting master cannot adopt anything.
-	return shares && !s.checked.Load() && s.deps.Gate.IsOpen() && len(s.deps.Book.Members()) > 0
+	return s.isActive() && !s.checked.Load() && s.deps.Gate.IsOpen() && len(s.deps.Book.Members()) > 0
 }
 
 // Adopted counts the names of which this broker has taken over news since its start.

@@ -9,6 +9,7 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -47,13 +48,16 @@ type Access interface {
 	// Adopt merges entries and applies them. An error that wraps definition.ErrMalformed concerns only
 	// the names that it mentions.
 	Adopt(*journal.Term, []definition.News) error
+	// Foresee applies news in memory, on a replica that cannot adopt them.
+	Foresee([]definition.News)
+	// Describe writes the entries of what was stored without any.
+	Describe(*journal.Term) error
 }
 
 // Meta holds topics and consumer groups.
 type Meta interface {
 	// Adopt is Access.Adopt. No client has stored a message from the wall time idleSinceMs on.
 	Adopt(t *journal.Term, news []definition.News, idleSinceMs int64) error
-	// Describe writes the entries of what was stored without any.
 	Describe(*journal.Term) error
 	// Conflicts describes the definitions that are not applied.
 	Conflicts() []string
@@ -161,7 +165,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 			if !s.deps.Book.Keeps() {
 				return interval, nil
 			}
-			if err := s.deps.Meta.Describe(t); err != nil {
+			if err := errors.Join(s.deps.Access.Describe(t), s.deps.Meta.Describe(t)); err != nil {
 				return interval, err
 			}
 			s.hasten()
@@ -184,7 +188,7 @@ func (s *Service) hasten() {
 // isActive reports whether this broker has a reason to ask other groups.
 func (s *Service) isActive() bool {
 	wanted := s.deps.Journal.Active() != nil || !s.deps.Gate.IsOpen() ||
-		!s.checked.Load() && len(s.deps.Book.Members()) > 0
+		!(s.checked.Load() && s.deps.Follows()) && len(s.deps.Book.Members()) > 0
 	return wanted && s.off() == ""
 }
 

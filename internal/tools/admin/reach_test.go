@@ -190,6 +190,9 @@ func TestScopeOfCommandLines(t *testing.T) {
 func TestDeletionsForTheCluster(t *testing.T) {
 	s := expectResult(t, "deleteTopic -c C -t T", outage{departed: true}.answers(), refused)
 	check.Equal(t, "deletions", len(s.sent(code.DeleteTopicInBroker))+len(s.sent(code.DeleteTopicInNamesrv)), 0)
+	static := outage{departed: true, report: member}.answers()
+	static[code.GetTopicConfig] = []byte(`{"topicName":"T","mappingDetail":{"totalQueues":2}}`)
+	expectResult(t, "deleteTopic -c C -t T", static, refused)
 	for line, want := range map[string]string{
 		"deleteTopic -c C -t T": "cluster", "deleteSubGroup -c C -g G": "cluster", "deleteSubGroup -b a:1 -g G": "",
 	} {

@@ -121,14 +121,21 @@ func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
 // DeleteTopicOn deletes a topic from all brokers of a roster and then from the name servers. It changes
 // nothing if a group would keep the topic, because the next user of the name would get its messages.
 func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) error {
-	if err := r.RequireAll(TopicScope(topic)); err != nil {
+	scope := TopicScope(topic)
+	if len(r.Missing) > 0 && slices.ContainsFunc(r.Masters(), func(b Broker) bool {
+		t, err := c.TopicMapping(ctx, b.Addr, topic)
+		return err == nil && t.MappingDetail != nil
+	}) {
+		scope = PerGroup // A returning group would send its outboxes to the next static topic of that name.
+	}
+	if err := r.RequireAll(scope); err != nil {
 		return err
 	}
 	if err := c.checkUnprotected(ctx, r.Brokers, topic); err != nil {
 		return err
 	}
 	req := request{Code: code.DeleteTopicInBroker, Header: inCluster(&header.DeleteTopicRequest{Topic: topic})}
-	err := r.Change(TopicScope(topic), func(master Broker) error {
+	err := r.Change(scope, func(master Broker) error {
 		// Apache's replicas need a request of their own.
 		group := slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.Name != master.Name })
 		return ForEach(group, func(b Broker) error { return c.Do(ctx, b.Addr, req) })
