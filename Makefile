@@ -80,7 +80,7 @@ mutate: ## how many of MUTANTS=150 random faults in PKGS the tests catch (SEED=n
 
 sim: sim-cluster
 
-sim-cluster: ## the real servers in virtual time, under overlapping faults: SEEDS=500 from SEED=1 on (KNOWN=all adds the known faults)
+sim-cluster: ## the real servers in virtual time, under overlapping faults: SEEDS=500 from SEED=1 on
 	GOGC=400 SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),500) tests/clustersim/run -count=1 -timeout 120m
 
 sim-quorum: ## a controller quorum that grows and shrinks under faults: SEEDS=100 from SEED=1 on

@@ -7,7 +7,6 @@
 //
 //	make sim-cluster SEED=1 SEEDS=200
 //	SEEDS=400 tests/clustersim/run -v -run TestSeeds/retention
-//	KNOWN=all SEEDS=100 tests/clustersim/run -run TestSeeds
 //
 // A seed fixes the topology and the draws of the faults, but not the order in which Go runs goroutines,
 // so a failure may not show again. A run that fails, panics or stalls therefore leaves a trace in the
@@ -29,7 +28,6 @@
 //
 //	topology, process, disk   the cluster; groups and upgrade add to it
 //	faults, diskfaults        random faults, made of actions; scenarios and election script some
-//	known                     the faults that runs leave out, because Castor does not survive them yet
 //	workload, linear          the clients, and the check of linearizability
 //	observer, oracle, excuse  what the faults so far allow
 //	recovery, report, trace   the end of a run

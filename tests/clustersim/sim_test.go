@@ -29,13 +29,12 @@ const stallLimit = 15 * time.Second
 
 // TestSeeds runs random topologies under random faults. The name of a seed ends in its profile.
 func TestSeeds(t *testing.T) {
-	first, count, known := envInt(t, "SEED", 1), envInt(t, "SEEDS", uint64(len(profiles))), askedFaults(t)
+	first, count := envInt(t, "SEED", 1), envInt(t, "SEEDS", uint64(len(profiles)))
 	total := newTally()
 	t.Cleanup(func() { total.report(t) })
 	for seed := first; seed < first+count; seed++ {
 		rng, profile := rand.New(rand.NewPCG(seed, 1)), profiles[seed%uint64(len(profiles))]
 		name, top := fmt.Sprint(seed, "-", profile), drawTopology(rng, profile)
-		top.known = known
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := simulate(t, seed, top, func(s *sim) { s.injectFaults(rng) })

@@ -49,10 +49,9 @@ type topology struct {
 	neighbourReplicas int          // It is the size of the second broker group.
 	aged              bool         // Retention has deleted the start of the log before the clients begin.
 
-	diskFaults bool         // Most faults are those of storeFault.
-	lossless   bool         // The faults are such that every promise holds, whatever the oracle would allow.
-	someKinds  bool         // The workload has only some kinds of message.
-	known      []knownFault // The run includes these.
+	diskFaults bool // Most faults are those of storeFault.
+	lossless   bool // The faults are such that every promise holds, whatever the oracle would allow.
+	someKinds  bool // The workload has only some kinds of message.
 }
 
 // profiles says what each seed is about, by its remainder.
