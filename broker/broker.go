@@ -178,11 +178,3 @@ func (b *Broker) abandon() error {
 
 // Addr returns the address that is advertised to clients.
 func (b *Broker) Addr() string { return b.names.Addr() }
-
-// Password returns the present password of a user, or "", for a proxy in the same process.
-func (b *Broker) Password(user string) string {
-	if u, _ := b.access.User(user); u != nil {
-		return u.Credentials().SecretKey
-	}
-	return ""
-}

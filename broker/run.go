@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
@@ -22,6 +23,7 @@ const broadcastSweepInterval = 5 * time.Second
 // Run serves until ctx ends, a service fails or the group is retired, and then closes the store.
 func (b *Broker) Run(ctx context.Context) error {
 	defer b.metrics.Close()
+	auth.OfferUsers(ctx, func(name string) *auth.User { u, _ := b.access.User(name); return u })
 	storage := lifecycle.New(context.WithoutCancel(ctx)) // The store must outlive the services.
 	storage.Go("store", b.store.Run)
 	if started, err := b.takeRole(ctx); !started {

@@ -23,6 +23,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/limits"
@@ -46,9 +47,6 @@ const relayDrainTimeout = 3 * time.Second
 type Options struct {
 	// Log may be nil.
 	Log *zap.Logger
-	// Password, if set, returns the present password of the user as which the proxy signs. If it returns "", the
-	// configured one holds. It is called for each request.
-	Password func(user string) string
 }
 
 // Server is a proxy.
@@ -80,7 +78,6 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	if s.guard, err = guard.New(cfg, log); err != nil {
 		return nil, err
 	}
-	s.guard.Password = o.Password
 	if s.guard.Enabled() {
 		s.certs.RestrictProxies()
 	}
@@ -134,6 +131,7 @@ func (s *Server) MetricsAddr() net.Addr { return s.endpoint.MetricsAddr() }
 // Run serves until ctx ends, and then lets the requests in progress finish.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.endpoint.Close()
+	s.guard.Password = auth.LocalPasswords(ctx)
 	s.endpoint.Attach(telemetry.Source{Ready: s.cluster.Ready, Collect: s.collect})
 	back := lifecycle.New(context.WithoutCancel(ctx))
 	back.Go("cluster", s.cluster.Run)

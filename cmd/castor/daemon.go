@@ -10,13 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/cmd/castor/internal/pidfile"
 	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/cmd/castor/internal/supervisor"
@@ -54,7 +52,6 @@ type daemon struct {
 	proxy    *conf.Proxy // Set if a proxy runs with the broker.
 	// signsAsFirstUser is set if that proxy has no inner user.
 	signsAsFirstUser bool
-	broker           atomic.Pointer[broker.Broker] // Nil until it is created.
 }
 
 // serveFunc loads the configuration, calls accept and startLog, and serves until its context ends.

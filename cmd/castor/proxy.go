@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -172,9 +173,12 @@ func withProxy(ctx context.Context, d *daemon, serve func(ctx context.Context, s
 	if d.proxy == nil {
 		return serve(ctx, func() {})
 	}
-	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy"), Password: d.proxyPassword})
+	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy")})
 	if err != nil {
 		return err
+	}
+	if d.signsAsFirstUser { // It follows that user's password, as its broker does. The file has only the first one.
+		ctx = auth.WithLocalUsers(ctx)
 	}
 	brokerCtx, stopBroker := context.WithCancel(context.WithoutCancel(ctx))
 	g := lifecycle.New(ctx)
@@ -184,15 +188,6 @@ func withProxy(ctx context.Context, d *daemon, serve func(ctx context.Context, s
 	})
 	err = serve(brokerCtx, func() { d.log.Announce(fmt.Sprintf("%s, address %s", proxyBootLine, p.Addr())) })
 	return errors.Join(err, g.Stop())
-}
-
-// proxyPassword lets a local proxy that signs as the user of initAuthenticationUser follow that user's password, as
-// its broker does. The file has only the first one.
-func (d *daemon) proxyPassword(user string) string {
-	if b := d.broker.Load(); b != nil && d.signsAsFirstUser {
-		return b.Password(user)
-	}
-	return ""
 }
 
 // runDevProxy serves the cluster of castor dev until it stops.

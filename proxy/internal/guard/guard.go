@@ -27,7 +27,8 @@ type Guard struct {
 	*auth.Checker
 	Watches     auth.Watches
 	ClusterName string
-	// Password is that of proxy.Options. It may be nil, and must be set before Run.
+	// Password returns the present password of the user as which the proxy signs, or "" if the configured one
+	// holds. It may be nil, and must be set before Run.
 	Password func(user string) string
 
 	own      auth.Credentials
