@@ -2,10 +2,18 @@ package namesrv
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 func compacted(r *Registration) {
@@ -53,4 +61,41 @@ func TestCompactedTopicTakesSendsOnlyWithAllItsGroups(t *testing.T) {
 	b.apply(b.table.DeleteTopic("T", ""))
 	join("a", 0)
 	expect("of a new topic", 6)
+}
+
+func TestRestartedServerKnowsTheGroupsOfACompactedTopic(t *testing.T) {
+	opts := Options{FS: vfs.NewMem(clock.Real{})}
+	register := func(f *fixture, name string) {
+		var b body.RegisterBrokerBody
+		b.TopicConfigSerializeWrapper.TopicConfigTable = map[string]body.TopicConfig{"U": {TopicName: "U"}, "T": {
+			TopicName: "T", Perm: 6, ReadQueueNums: 1, WriteQueueNums: 1,
+			Attributes: map[string]string{rocketmq.CleanupAttribute: "COMPACTION"},
+		}}
+		f.ok(code.RegisterBroker, registerHeader(name, 0, name+":1"), fastjson.Marshal(&b))
+	}
+	stored := func(t *testing.T, want bool) {
+		check.Eventually(t, "the file is written", func() bool {
+			text, _ := opts.FS.ReadFile("/home/namesrv/kvConfig.json.compacted")
+			return strings.Contains(string(text), `"b"`) == want
+		})
+	}
+	run := func(name string, perm int32, groups ...string) {
+		t.Run(name, func(t *testing.T) {
+			f := startOn(t, opts, nil)
+			for _, group := range groups {
+				register(f, group)
+			}
+			check.Equal(t, "the permission", f.lookup("T").QueueDatas[0].Perm, perm)
+			if stored(t, perm == 4 || len(groups) > 1); name == "b is given up" {
+				f.ok(code.DeleteKVConfig,
+					&header.DeleteKVConfigRequest{Namespace: routeext.DepartedNamespace, Key: "b"}, nil)
+				stored(t, false)
+			}
+		})
+	}
+	run("at first", 6, "a", "b")
+	run("b is down", 4, "a")
+	run("b is back", 6, "a", "b")
+	run("b is given up", 4, "a")
+	run("afterwards", 6, "a")
 }

@@ -39,7 +39,8 @@ type roster struct {
 	fs      vfs.FS
 	clock   clock.Clock
 	log     *zap.Logger
-	path    string // kvConfigPath. Empty if the server has no probes; nothing is stored then.
+	path    string // kvConfigPath.
+	probed  bool   // Without probes, the roster is not stored.
 	started time.Time
 	changed lifecycle.Signal
 
@@ -58,11 +59,11 @@ type roster struct {
 func openRoster(cfg *conf.Namesrv, opts Options) *roster {
 	r := &roster{
 		fs: opts.FS, clock: opts.Clock, log: opts.Log, started: opts.Clock.Now(), changed: lifecycle.NewSignal(),
+		path: cfg.KvConfigPath, probed: cfg.HealthPort != 0 || cfg.MetricsExporterType == "PROM",
 	}
-	if cfg.HealthPort == 0 && cfg.MetricsExporterType != "PROM" {
+	if !r.probed {
 		return r
 	}
-	r.path = cfg.KvConfigPath
 	if r.load(rosterSuffix, &r.stored, "readiness does not wait for the groups of the last run") {
 		r.awaited = slices.Clone(r.stored)
 	}
@@ -120,7 +121,7 @@ func (r *roster) ready() error {
 
 // run keeps the file up to date until ctx ends.
 func (r *roster) run(ctx context.Context) error {
-	if r.path == "" {
+	if !r.probed {
 		return nil
 	}
 	failing := false

@@ -66,6 +66,9 @@ type Server struct {
 	mu    sync.Mutex // guards table and writing to view; never held over I/O
 	table *RouteTable
 
+	brokersChanged lifecycle.Signal
+	storedHolders  []keyHolder // The contents of their file. While the server runs, only storeKeyHolders uses them.
+
 	closedMu sync.Mutex
 	closed   []Link           // connections of brokers that have ended; as many as there were connections
 	wake     lifecycle.Signal // closed is not empty
@@ -86,6 +89,8 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 		warmup:        newWarmup(),
 		roster:        openRoster(cfg, opts),
 		wake:          lifecycle.NewSignal(), notices: make(chan Notice, maxNotices),
+
+		brokersChanged: lifecycle.NewSignal(),
 	}
 	s.cfg.Store(cfg)
 	s.editor.Current, s.editor.Files = &s.cfg, opts.FS
@@ -101,6 +106,7 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 		return nil, err
 	}
 	s.restoreDrains()
+	s.restoreKeyHolders()
 	if s.metrics, err = newMetrics(opts.Registry); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
@@ -133,6 +139,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go("certificates", s.tls.Run)
 	g.Go("warmup", func(ctx context.Context) error { return s.warmup.run(ctx, s.clock) })
 	g.Go("roster", s.roster.run)
+	g.Go("compacted topics", s.storeKeyHolders)
 	g.Go("scan", s.scan)
 	g.Go("departures", s.departures)
 	g.Go("notices", func(ctx context.Context) error { return s.notify(ctx, client) })
@@ -180,6 +187,7 @@ func (s *Server) publish(fx *Effects) {
 	s.view.publish(s.table, fx, order, held, cfg.SupportActingMaster)
 	if fx.Brokers {
 		s.roster.observe(s.view.world.Load().brokers)
+		s.brokersChanged.Send()
 	}
 	topics, brokers := s.table.Len()
 	s.metrics.topics.Set(float64(topics))

@@ -66,6 +66,10 @@ func (r *Registrar) newRequest(role Role, read func() []*body.TopicConfig) *requ
 			t.Attributes = map[string]string{routeext.StandbyAttribute: "true"}
 			maps.Copy(t.Attributes, stored.Attributes)
 		}
+		if (stored.Perm&^t.Perm&^role.Withheld)&rocketmq.PermWrite != 0 && rocketmq.IsCompacted(t.Attributes) {
+			t.Attributes = maps.Clone(t.Attributes)
+			t.Attributes[routeext.PausedAttribute] = "true"
+		}
 		req.topics[t.TopicName] = t
 	}
 	return req

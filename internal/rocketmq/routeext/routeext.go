@@ -41,6 +41,10 @@ const (
 	StandbySuffix = ".standby"
 )
 
+// PausedAttribute marks a registered compacted topic that only brokerPermission keeps from taking sends.
+// Its keys still belong to the group.
+const PausedAttribute = "castor.paused"
+
 // HoldNamespace is a key-value namespace of the name server. While it has a key for a topic, the
 // topic's route has no writable queue. The value is the `castor group` command that holds the sends.
 const HoldNamespace = "CASTOR_HELD_TOPICS"
