@@ -66,11 +66,12 @@ func exportMetadata(t *tool) error {
 			c.WriteQueueNums += topics[name].WriteQueueNums
 			topics[name] = c
 		}
+		maps.DeleteFunc(lastGroups.SubscriptionGroupTable, func(name string, _ body.SubscriptionGroupConfig) bool {
+			return strings.HasPrefix(name, adminext.MirrorStatePrefix)
+		})
 		for name, c := range lastGroups.SubscriptionGroupTable {
-			if !strings.HasPrefix(name, adminext.MirrorStatePrefix) {
-				c.RetryQueueNums += groups[name].RetryQueueNums
-				groups[name] = c
-			}
+			c.RetryQueueNums += groups[name].RetryQueueNums
+			groups[name] = c
 		}
 		return nil
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -16,9 +17,7 @@ var protections = []struct {
 	on  func(config map[string]string) bool
 }{
 	{"authenticationEnabled", checksUsers},
-	{"authorizationEnabled", func(c map[string]string) bool {
-		return c["authorizationEnabled"] == "true" || c["aclEnable"] == "true"
-	}},
+	{"authorizationEnabled", checksRules},
 	{"tls.server.mode", func(c map[string]string) bool { return c["tls.server.mode"] == "enforcing" }},
 	{"tls.server.need.client.auth", func(c map[string]string) bool {
 		return c["tls.server.need.client.auth"] == "require"
@@ -27,6 +26,10 @@ var protections = []struct {
 
 func checksUsers(c map[string]string) bool {
 	return c["authenticationEnabled"] == "true" || c["aclEnable"] == "true"
+}
+
+func checksRules(c map[string]string) bool {
+	return c["authorizationEnabled"] == "true" || c["aclEnable"] == "true"
 }
 
 // fitness is what decides whether a group can serve the clients of another.
@@ -45,6 +48,10 @@ func (f *fitness) check(group string, sources ...string) (err error) {
 				group, sources[i], p.key))
 		}
 	}
+	if i := slices.IndexFunc(sources, func(name string) bool { return f.exemptions(group, name) != nil }); i >= 0 {
+		err = errors.Join(err, fmt.Errorf("%s would let in clients that %s keeps out: remove %s on its brokers",
+			group, sources[i], strings.Join(f.exemptions(group, sources[i]), " and ")))
+	}
 	unreached := map[string][]string{} // The groups, by listener.
 	for _, p := range f.problems {
 		unreached[p.Listener] = append(unreached[p.Listener], p.Broker)
@@ -56,6 +63,27 @@ func (f *fitness) check(group string, sources ...string) (err error) {
 		}
 	}
 	return err
+}
+
+// exemptions returns the settings by which a group serves requests that source checks and refuses.
+func (f *fitness) exemptions(group, source string) (list []string) {
+	own, other := f.configs[group], f.configs[source]
+	if other["authLogOnly"] == "true" || !checksUsers(other) {
+		return nil
+	}
+	if own["authLogOnly"] == "true" {
+		list = append(list, "authLogOnly")
+	}
+	entries := func(text string) []string { return strings.Fields(strings.ReplaceAll(text, ",", " ")) }
+	for _, key := range []string{"authenticationWhitelist", "authorizationWhitelist"} {
+		for _, entry := range entries(own[key]) {
+			checked := key == "authenticationWhitelist" || checksRules(other)
+			if checked && !slices.Contains(entries(other[key]), entry) {
+				list = append(list, fmt.Sprintf("%q from %s", entry, key))
+			}
+		}
+	}
+	return list
 }
 
 func (t *tool) readFitness(ctx context.Context, masters []adminclient.Broker) (f fitness, _ error) {

@@ -2,6 +2,9 @@ package groupcmd
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -212,6 +215,12 @@ func TestAMirrorsCheckpointsAreNoSettings(t *testing.T) {
 		"updateSubGroup -b @b -r 2 -g "+mirror)
 	g.commit("b", mirror, "t", 0)
 	check.Equal(t, "differences", g.differences(), "")
+	for _, options := range []string{"-c DefaultCluster", "-c DefaultCluster -g", "-b @a", "-b @a -g"} {
+		dir := t.TempDir()
+		g.setUp("exportMetadata -f " + dir + " " + options)
+		text := check.Must(os.ReadFile(check.Must(filepath.Glob(dir + "/*.json"))[0]))
+		check.Equal(t, "checkpoints in the export of "+options, strings.Contains(string(text), mirror), false)
+	}
 	g.add("a -like b", "a needs no change")
 	g.start("c")
 	g.add("c -yes", "c is added")
@@ -221,4 +230,59 @@ func TestAMirrorsCheckpointsAreNoSettings(t *testing.T) {
 	g.expect(g.watchRetire("c -yes", "", map[string]func(){
 		`Waiting: lag: 1 of "` + mirror: func() { g.commit("c", mirror, "t", 1) },
 	}), "only on other groups", "c is retired")
+}
+
+func TestAGroupThatOnlyLogsOrExemptsRequestsIsUnfit(t *testing.T) {
+	checking := func(key, value string) map[string]string {
+		return map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", key: value}
+	}
+	f := fitness{configs: map[string]map[string]string{
+		"strict": checking("authLogOnly", "false"), "logs": checking("authLogOnly", "true"),
+		"unsigned": checking("authenticationWhitelist", "10, 11"), "sends": checking("authenticationWhitelist", "10"),
+		"unruled": checking("authorizationWhitelist", "11"), "open": {},
+	}}
+	for _, c := range [][3]string{
+		{"logs", "strict", "authLogOnly"}, {"unruled", "strict", `remove "11" from authorizationWhitelist`},
+		{"unsigned", "sends", `remove "11" from authenticationWhitelist`},
+		{"strict", "logs", "<nil>"}, {"logs", "logs", "<nil>"}, {"sends", "unsigned", "<nil>"},
+		{"unsigned", "logs", "<nil>"}, {"unsigned", "open", "<nil>"}, {"logs", "open", "<nil>"},
+	} {
+		(&growing{t: t}).expect(fmt.Sprint(f.check(c[0], c[1])), c[2])
+	}
+}
+
+func TestTheOtherGroupsForgetARetiredOne(t *testing.T) {
+	g := startGrowing(t, nil, "a", "b")
+	isMember := func() bool {
+		return slices.ContainsFunc(check.Must(g.client.Reconciliation(t.Context(), g.addr["b"])).Peers,
+			func(p adminext.Peer) bool { return p.Name == "a" && p.Member })
+	}
+	check.Eventually(t, "a is a member", isMember)
+	g.retire("a -yes", "a is retired")
+	check.Equal(t, "a is a member", isMember(), false)
+}
+
+func TestAResentMessageStaysInTheQueueOfItsKey(t *testing.T) {
+	g := startGrowing(t, nil, "a", "b")
+	g.setUp(compactedState)
+	g.awaitSenders("state", "a b")
+	send := testcluster.Send("state", 2, message.PropKeys, "k", message.PropUniqueKey, "K")
+	id, _ := g.OK(g.addr["b"], code.SendMessage, send, []byte("text")).Ext("msgId")
+	for range 4 {
+		out, _ := g.mqadmin("queryMsgById -t state -s true -i " + id)
+		g.expect(out, "brokerName=b, queueId=2")
+	}
+}
+
+func TestABrokerPermissionMovesNoKeys(t *testing.T) {
+	g := startGrowing(t, nil, "a", "b")
+	g.setUp(compactedState, "updateTopic -c DefaultCluster -t plain")
+	g.awaitSenders("state", "a b")
+	g.setUp("updateBrokerConfig -b @b -k brokerPermission -v 4")
+	g.awaitSenders("plain", "a")
+	g.awaitSenders("state", "")
+	g.setUp("updateBrokerConfig -b @b -k brokerPermission -v 6")
+	g.awaitSenders("state", "a b")
+	g.retire("b -yes -abandon state", "b is retired")
+	g.awaitSenders("state", "a")
 }
