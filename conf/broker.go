@@ -222,7 +222,7 @@ type Registration struct {
 func (*Broker) classes() classes {
 	return classes{
 		listed:   []string{"BrokerConfig", "MessageStoreConfig", "NettyServerConfig", "NettyClientConfig"},
-		accepted: []string{"AuthConfig", "System", "Removed"},
+		accepted: []string{"AuthConfig", "System", "Removed", "Since5.5.1"},
 	}
 }
 

@@ -22,5 +22,5 @@
 // A loaded configuration is immutable. Update makes the next one by copy; EditFile then changes only the changed keys in
 // the user's file and keeps its comments and order. No package-level state, no goroutines; only loading touches the machine.
 //
-// Read broker.go first, then load.go and update.go. javakeys.txt lists the keys of Apache RocketMQ 5.5.0.
+// Read broker.go first, then load.go and update.go. javakeys.txt lists the keys of Apache RocketMQ 5.5.1.
 package conf

@@ -150,13 +150,16 @@ func TestJavaKeys(t *testing.T) {
 	}
 	want := map[string]int{"BrokerConfig": 243, "MessageStoreConfig": 219, "NettyServerConfig": 18, "NettyClientConfig": 20,
 		"NamesrvConfig": 22, "ControllerConfig": 27, "JraftConfig": 7, "AuthConfig": 26, "BrokerContainerConfig": 9, "System": 6, "Removed": 6}
-	want["ProxyConfig"] = 155
+	want["ProxyConfig"], want["Since5.5.1"] = 157, 14
 	if diff := cmp.Diff(want, count); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	broker := newCatalogue(&Broker{})
 	if k := broker.java["messageDelayLevel"]; k.Default != "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h" || k.Important {
 		t.Errorf("messageDelayLevel: %+v", k)
+	}
+	if k := broker.java["popOrderLockTimerTickMs"]; k.Default != "100" {
+		t.Errorf("a key of 5.5.1: %+v", k)
 	}
 	if k := broker.java["namesrvAddr"]; !k.Null || !k.Important || k.Default != "" {
 		t.Errorf("namesrvAddr: %+v", k)

@@ -13,7 +13,7 @@ import (
 //go:embed javakeys.txt
 var javaKeysText string
 
-// JavaKey is a configuration key of Apache RocketMQ 5.5.0.
+// JavaKey is a configuration key of Apache RocketMQ 5.5.1.
 type JavaKey struct {
 	Class, Name string
 	// Type is the Java type.
