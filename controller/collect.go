@@ -115,6 +115,12 @@ func (s *Server) advanceLocked(st *State, now time.Time) (due map[string]Command
 
 // awaitPromotion calls answer when the election that an operator has begun is decided or overdue.
 func (s *Server) awaitPromotion(sealed *Group, named int64, answer func(Result)) {
+	fault := "did not prove that it holds every acknowledged message"
+	s.mu.Lock()
+	if Ballot(sealed, s.table, s.clock.Now()).Alive[named].Sick {
+		fault = "is not healthy (mqadmin status says why), or " + fault
+	}
+	s.mu.Unlock()
 	s.work.Go("election", func(ctx context.Context) error {
 		g := sealed
 		for deadline := s.clock.Now().Add(promotionTime); g.Master == noMaster && s.clock.Now().Before(deadline); {
@@ -132,9 +138,7 @@ func (s *Server) awaitPromotion(sealed *Group, named int64, answer func(Result))
 			res.Err = electionFailed(s.tallyLocked(g, s.clock.Now()).explain())
 			s.mu.Unlock()
 		case named > noMaster && g.Master != named:
-			res.Err = electionFailed(fmt.Sprintf(
-				"replica %d did not prove that it holds every acknowledged message, so replica %d was elected",
-				named, g.Master))
+			res.Err = electionFailed(fmt.Sprintf("replica %d %s, so replica %d was elected", named, fault, g.Master))
 		}
 		answer(res)
 		return nil
