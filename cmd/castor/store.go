@@ -24,10 +24,12 @@ func runStoreExport(_ context.Context, args []string) error {
 	if err := cli.Parse(fs, args); err != nil {
 		return err
 	}
-	_, cfg, err := loadStoreAndKeys(*file, *root)
+	keys, cfg, err := loadStoreAndKeys(*file, *root)
 	if err != nil {
 		return err
 	}
+	var group groupSettings
+	cfg.Converters = append(cfg.Converters, &group)
 	if *to == "" {
 		*to = filepath.Join(cfg.Root, "config")
 	}
@@ -37,6 +39,9 @@ func runStoreExport(_ context.Context, args []string) error {
 	}
 	if err := store.Export(cfg, vfs.OS{}, log.Logger, *to); err != nil {
 		return err
+	}
+	if err := group.compare(os.Stdout, keys, *file); err != nil {
+		return fmt.Errorf("metadata written to %s, but %w", *to, err)
 	}
 	fmt.Printf("metadata written to %s; a Java broker that is started on this store goes on from here\n", *to)
 	return nil
