@@ -141,9 +141,11 @@ func TestSettingThatTheBrokerWroteIsNoEdit(t *testing.T) {
 			g.replica.setKeys("fileReservedTime=100")
 			check.Equal(t, "the file", string(check.Must(os.ReadFile(path))), "fileReservedTime=100\n")
 			g.master.setKeys("fileReservedTime=200")
-			g.replica.edit("fileReservedTime=" + atRestart)
-			g.awaitWhole()
-			check.Equal(t, "hours", g.master.conf.Load().FileReservedTime, 200)
+			for _, hours := range []string{atRestart, "72"} { // The original may return after any number of starts.
+				g.replica.edit("fileReservedTime=" + hours)
+				g.awaitWhole()
+				check.Equal(t, "hours", g.master.conf.Load().FileReservedTime, 200)
+			}
 		}
 	})
 }
@@ -203,7 +205,8 @@ func TestSettingsKeepAWeakReplicaFromServing(t *testing.T) {
 		elect := &header.ElectMasterRequest{
 			ClusterName: "DefaultCluster", BrokerName: "b", BrokerID: weak.ha.ReplicaID(), DesignateElect: true,
 		}
-		_, _ = weak.client.Call(t.Context(), g.controller, code.ControllerElectMaster, elect, nil)
+		r := check.Must(weak.client.Call(t.Context(), g.controller, code.ControllerElectMaster, elect, nil))
+		check.Equal(t, string(r.Remark), strings.Contains(string(r.Remark), "is not healthy"), true)
 		master.awaitMastership()
 		master.stop()
 		time.Sleep(10 * time.Second)
@@ -272,5 +275,54 @@ func TestSettingsGetRowsWhenTheUpgradeIsFinished(t *testing.T) {
 		check.Equal(t, "nothing new below level 4", len(b.store.State.Settings()) == 0 && os.IsNotExist(err), true)
 		check.NoError(t, b.store.RaiseLevel(format.Level4))
 		b.until("the values are logged", func() bool { return b.store.State.Settings()["fileReservedTime"] == "720" })
+
+		// The store has started without a memory, but is not a restored one, which might be elected while weak.
+		stronger := map[string]string{"authenticationEnabled": "true"}
+		check.Must(b.settings.Accept(settings.Proposal{Group: b.conf.Load().BrokerName, Values: stronger}))
+		check.Equal(t, "barred", b.settings.Barred(), true)
+	})
+}
+
+// The manual says to raise the retention in the file, because the messages of an old backup are old.
+func TestSettingsOfABackupDoNotShortenTheRetention(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		old := startGroup(t, map[string]string{"fileReservedTime": "100", "traceOn": "false"})
+		old.awaitWhole()
+		for inFile, want := range map[string]int32{"5000": 5000, "72": 100} {
+			b := startBroker(t, map[string]string{
+				"enableControllerMode": "true", "controllerAddr": startController(t), "haListenPort": "0",
+				"storePathRootDir": restoredStore(t, old.master, func() {}), "fileReservedTime": inFile,
+			})
+			for range 2 {
+				b.awaitMastership()
+				time.Sleep(time.Second)
+				check.Equal(t, "hours", b.conf.Load().FileReservedTime, want)
+				check.Equal(t, "another key", b.conf.Load().TraceOn, false)
+				b.restart()
+			}
+		}
+	})
+}
+
+func TestSettingsShowTheMajorityOfDLedger(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, map[string]string{
+			"enableDLegerCommitLog": "true", "dLegerPeers": "n0-" + startController(t), "dLegerSelfId": "n0",
+			"haListenPort": "0",
+		})
+		b.awaitMastership()
+		check.Equal(t, "by default", b.configText()["allAckInSyncStateSet"], "false")
+		b.setKeys("allAckInSyncStateSet=true")
+		b.restart()
+		check.Equal(t, "once it is set", b.configText()["allAckInSyncStateSet"], "true")
+	})
+}
+
+func TestSettingsOfASyncMasterNeedNoSlave(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, map[string]string{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "2", "haListenPort": "0"})
+		b.setKeys("inSyncReplicas=1")
+		time.Sleep(time.Second) // The master reads its rule at intervals.
+		b.client.send("T", 0, "x")
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
+	"strconv"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -20,10 +21,10 @@ const memoryFile = "castor.settings"
 
 // memory is what a replica keeps from one start to the next.
 type memory struct {
-	// File has the values with which the file was loaded at the last start.
+	// File has the values that the operator had put into the file at the last start.
 	File values `json:"file"`
-	// Written has the values that the broker itself has since written into the file. The file may have
-	// either at the next start, because a container can get a new copy of the original.
+	// Written has the values that the broker itself has written over those. The file may have
+	// either at any later start, because a container can get a new copy of the original.
 	Written values `json:"written,omitempty"`
 	// Edits has the values that were found changed at a start, and that the group has not logged yet.
 	Edits values `json:"edits,omitempty"`
@@ -36,7 +37,22 @@ type memory struct {
 func (m memory) next(file values) memory {
 	edited := file.only(m.File.has).unlike(m.File).unlike(m.Written)
 	unlogged := m.Edits.without(m.Edits.unlike(file).has)
-	return memory{File: file, Edits: unlogged.with(edited), Rows: m.Rows, Offset: m.Offset}
+	written := m.Written.without(m.Written.unlike(file).has)
+	return memory{
+		File: file.with(m.File.only(written.has)), Written: written, Edits: unlogged.with(edited),
+		Rows: m.Rows, Offset: m.Offset,
+	}
+}
+
+// restoredEdits returns the values of a file that outrank the rows of a restored store. One is a longer
+// retention, without which the messages of an old backup would expire at once. The others are the
+// protection of a single broker, which has no other replica that could be right about that.
+func restoredEdits(file, rows values, single bool) values {
+	return file.only(rows.has).unlike(rows).only(func(key string) bool {
+		own, _ := strconv.Atoi(file[key])
+		logged, _ := strconv.Atoi(rows[key])
+		return key == "fileReservedTime" && own > logged || single && isProtection(key)
+	})
 }
 
 // learn notes the rows of an offset.

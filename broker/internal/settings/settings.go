@@ -71,7 +71,7 @@ type Service struct {
 	log  *zap.Logger
 	path string // Of the memory.
 	wake lifecycle.Signal
-	// restored means that the store had a log but no memory at the start, as after a restore.
+	// restored means that the store had a log of level 4 but no memory at the start, as after a restore.
 	restored bool
 
 	version  atomic.Int64 // The SettingsVersion that was last read.
@@ -111,10 +111,8 @@ func (s *Service) Connect(d Deps) error {
 	s.deps = d
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.restored = s.restored && s.position() > 0; s.restored && s.shared() && !d.HA.Replicated() {
-		// A single broker has no other replica that could be right about its protection.
-		rows := values(d.Tables.Settings())
-		s.memory.Edits = s.memory.File.only(isProtection).only(rows.has).unlike(rows)
+	if s.restored = s.restored && s.position() > 0 && s.shared(); s.restored {
+		s.memory.Edits = restoredEdits(s.memory.File, d.Tables.Settings(), !d.HA.Replicated())
 	}
 	return s.refreshLocked()
 }

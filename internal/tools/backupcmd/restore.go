@@ -68,8 +68,8 @@ func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.
 		return err
 	}
 	_, _ = fmt.Fprintf(stderr, "restored %s into %s\n", m, storeConfig.Root)
-	_, _ = fmt.Fprintf(stderr, "The broker will delete messages older than fileReservedTime (%d hours).\n",
-		cfg.FileReservedTime)
+	_, _ = fmt.Fprintf(stderr, "The broker will delete messages older than fileReservedTime (%d hours), "+
+		"unless the backup's settings keep them longer.\n", cfg.FileReservedTime)
 	if m.ColdSegments > 0 {
 		_, _ = fmt.Fprintf(stderr, "%d segments are in cold storage, in objects that belong to the original group. "+
 			"This copy only reads them. If the original is gone for good, run mqadmin takeOverColdObjects, "+
