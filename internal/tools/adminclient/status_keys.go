@@ -55,8 +55,8 @@ func (g *GroupStatus) differingReplicas() (lines []string) {
 // guaranteeOfAll returns the master's guarantee. The master knows only its own disk, so "on disk" is
 // withdrawn unless every replica that may count for an acknowledgement is known to sync too.
 func (g *GroupStatus) guaranteeOfAll() string {
-	const synced = "the message, on disk"
-	if !strings.Contains(g.Guarantee, "have "+synced) { // It speaks of memory, or of the master alone.
+	const have = "have the message, "
+	if !strings.Contains(g.Guarantee, have+"on disk") { // It speaks of memory, or of the master alone.
 		return g.Guarantee
 	}
 	var others []string
@@ -69,6 +69,6 @@ func (g *GroupStatus) guaranteeOfAll() string {
 	if len(others) == 0 {
 		return g.Guarantee
 	}
-	return strings.Replace(g.Guarantee, synced, "the message, synced by the master, but perhaps only in memory on "+
-		strings.Join(others, ", "), 1)
+	where := "synced by the master, but perhaps only in memory on " + strings.Join(others, ", ")
+	return strings.Replace(g.Guarantee, have+"on disk", have+where, 1)
 }

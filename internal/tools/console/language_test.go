@@ -89,7 +89,7 @@ var sentenceSources = []string{
 	"broker/internal/metrics/*.go replicaNotes pinStatus",
 	"store/store.go ErrDiskFull errRoomKept errIncomplete errStalled errDamaged errJoining",
 	"broker/internal/readiness/joined.go", "broker/internal/readiness/judge.go",
-	"broker/internal/archive/settings.go Conflict",
+	"broker/internal/archive/settings.go Conflict", "broker/internal/settings/status.go reportLocked",
 	"controller/*.go Reason Why explain describe describeAddrs",
 }
 
