@@ -55,10 +55,6 @@ func (g *GroupStatus) differingReplicas() (lines []string) {
 // guaranteeOfAll returns the master's guarantee. The master knows only its own disk, so "on disk" is
 // withdrawn unless every replica that may count for an acknowledgement is known to sync too.
 func (g *GroupStatus) guaranteeOfAll() string {
-	const have = "have the message, "
-	if !strings.Contains(g.Guarantee, have+"on disk") { // It speaks of memory, or of the master alone.
-		return g.Guarantee
-	}
 	var others []string
 	for _, r := range g.Replicas {
 		counts := r.InSync == nil || *r.InSync
@@ -70,5 +66,6 @@ func (g *GroupStatus) guaranteeOfAll() string {
 		return g.Guarantee
 	}
 	where := "synced by the master, but perhaps only in memory on " + strings.Join(others, ", ")
+	const have = "have the message, " // A guarantee that speaks of memory, or of the master alone, stays.
 	return strings.Replace(g.Guarantee, have+"on disk", have+where, 1)
 }
