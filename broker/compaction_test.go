@@ -334,6 +334,7 @@ func TestHeldBackMessagesCountWhenTheyAreDelivered(t *testing.T) {
 	b.expireLog()
 	b.expectContent("2:level 3:timer")
 
+	b.client.ok(code.EmptyTopic, &header.DeleteTopicRequest{Topic: "T"}, nil)
 	b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 2), nil) // Transactions go to queue 1.
 	committed := b.client.begin("committed", message.PropKeys, "c")
 	rolledBack := b.client.begin("rolled back", message.PropKeys, "c")

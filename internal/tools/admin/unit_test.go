@@ -346,7 +346,7 @@ func TestConsumerStatusMatchesApache(t *testing.T) {
 
 func TestSendMatchesApache(t *testing.T) {
 	got, _, err := runLine(t, "sendMessage -t TopicTest -p hello -k admin-key -c AdminTag",
-		responses{code.GetRouteInfoByTopic: route,
+		responses{code.GetRouteInfoByTopic: route, code.GetTopicConfig: []byte("{}"),
 			code.SendMessageV2: func(_ string, fields map[string]string) any {
 				props := message.Props(fields["i"])
 				if got := []string{string(props.Lookup("KEYS")), string(props.Lookup("TAGS")),

@@ -114,11 +114,18 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 			topic, group)
 	}
 	queues, err := c.WriteQueues(ctx, topic)
-	if err == nil && c.IsCompacted(ctx, queues[0]) { // The letter does not name the queue of its key either.
+	if err != nil {
+		return nil, err
+	}
+	config, err := c.TopicMapping(ctx, queues[0].Addr, topic)
+	if err != nil && Code(err) == 0 {
+		return nil, fmt.Errorf("whether its topic %s is compacted is unknown: %w", topic, err)
+	}
+	if err == nil && rocketmq.IsCompacted(config.Attributes) { // The letter does not name the queue of its key either.
 		return nil, fmt.Errorf("its topic %s is compacted, so it would replace a later value of its key or bring "+
 			"a deleted key back; resend it to the group's retry topic instead", topic)
 	}
-	return queues, err
+	return queues, nil
 }
 
 // keepConsumedLMQs reduces the LMQs of a copy to those in which a group has an offset. They too are a

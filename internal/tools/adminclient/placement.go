@@ -21,6 +21,8 @@ type Placements struct {
 	Missing map[string]error
 	// Hidden names a group that has the topic according to its route, but does not answer.
 	Hidden string
+	// HoldsKeys names a group on which the topic is compacted and may have messages.
+	HoldsKeys string
 }
 
 // NewPlacements returns the placements of a topic that no group has.
@@ -39,7 +41,9 @@ func (c *Client) Placements(ctx context.Context, r *Roster, topic string) *Place
 	cluster.Parallel(brokers, func(i int, b Broker) { configs[i], errs[i] = c.TopicMapping(ctx, b.Addr, topic) })
 	for i, b := range brokers {
 		if errs[i] == nil {
-			p.On[b.Name] = configs[i]
+			if p.On[b.Name] = configs[i]; rocketmq.IsCompacted(configs[i].Attributes) && !c.isEmpty(ctx, b, topic) {
+				p.HoldsKeys = b.Name
+			}
 		} else if Code(errs[i]) == 0 {
 			p.Missing[b.Name] = fmt.Errorf("%s does not answer", b.Name)
 			routed, err := c.TopicBrokers(ctx, topic)
@@ -51,6 +55,13 @@ func (c *Client) Placements(ctx context.Context, r *Roster, topic string) *Place
 	return p
 }
 
+// isEmpty reports whether a broker says that it has no message of a topic.
+func (c *Client) isEmpty(ctx context.Context, b Broker, topic string) bool {
+	stats, err := c.TopicStats(ctx, []Broker{b}, topic)
+	return err == nil && !slices.ContainsFunc(slices.Collect(maps.Values(stats.OffsetTable)),
+		func(o body.TopicOffset) bool { return o.MaxOffset > o.MinOffset })
+}
+
 // Prepare decides on writing c to one group, as part of a change for the whole cluster. The keys of
 // c.Attributes are changes. Where the group lacks the topic, it adds the attributes that the topic has
 // elsewhere, since not every broker inherits them. It returns "compacted" or "static" if the topic is of
@@ -60,6 +71,10 @@ func (p *Placements) Prepare(group string, c *body.TopicConfig) (staysOff string
 	if old == nil && len(p.On) == 0 && p.Hidden != "" {
 		return "", fmt.Errorf("the topic %s is not put on %s: its attributes are unknown while %s does not answer",
 			c.TopicName, group, p.Hidden)
+	}
+	if old != nil && p.HoldsKeys != "" && old.WriteQueueNums != c.WriteQueueNums { // Keys are hashed over all groups.
+		return "", fmt.Errorf("the compacted topic %s holds keys on %s, which must stay in their queues; "+
+			"keep its %d write queues on %s, or empty it first", c.TopicName, p.HoldsKeys, old.WriteQueueNums, group)
 	}
 	attributes, ordered := map[string]string{}, c.Order
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.On))) {

@@ -71,6 +71,10 @@ func TestCompactedTopicKeepsItsQueues(t *testing.T) {
 	check.NoError(t, g.trySend("a", "state", message.PropKeys, "k"))
 	g.refuses("updateTopic -b @a -t state -r 5 -w 5", "must stay in their queues")
 	g.refuses("updateTopic -b @a -t state -r 3 -w 4", "must stay in their queues")
+	g.refuses("updateTopic -c DefaultCluster -t state -r 5 -w 5", "must stay in their queues")
+	for _, name := range []string{"a", "b"} { // One of them has no key.
+		check.Equal(t, "the queues on "+name, g.topic(name, "state").WriteQueueNums, 4)
+	}
 
 	g.setUp("updateTopic -b @a -t state -r 4 -w 4")
 
