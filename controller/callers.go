@@ -50,6 +50,15 @@ func (n *node) proposeAll(batch []proposal) {
 func (n *node) start(c Command, w waiter) { n.startAll([]proposal{{c, w}}) }
 
 func (n *node) startAll(batch []proposal) {
+	if n.awaitsFirstLevel() {
+		batch = slices.DeleteFunc(batch, func(p proposal) bool {
+			_, asksForID := p.command.(*ApplyID)
+			if asksForID {
+				p.done(Result{}, errBusy)
+			}
+			return asksForID
+		})
+	}
 	first := n.seq + 1
 	var entries []*pb.Entry
 	for _, p := range batch[:min(len(batch), n.Pending-len(n.pending))] {

@@ -133,6 +133,13 @@ func (n *node) maybeRaiseLevel() {
 	if !n.leading || n.state.quorum.level() >= format.Automatic || !n.appliedAll() {
 		return
 	}
+	if common := n.commonLevel(); common > n.state.quorum.level() {
+		n.proposeLevel(common, func(error) {}) // The next call repeats a failed proposal.
+	}
+}
+
+// commonLevel returns the level to which the quorum may rise without the operator.
+func (n *node) commonLevel() format.Level {
 	common := format.Automatic
 	if n.founding {
 		common = format.Current
@@ -140,9 +147,13 @@ func (n *node) maybeRaiseLevel() {
 	for _, m := range slices.Concat(n.members(), n.state.quorum.Wanted) {
 		common = min(common, n.levelOf(m))
 	}
-	if common > n.state.quorum.level() {
-		n.proposeLevel(common, func(error) {}) // The next call repeats a failed proposal.
-	}
+	return common
+}
+
+// awaitsFirstLevel reports whether a new quorum is about to record the current level. A broker that got
+// its id before that would be taken for an old one, and its new group would need mqadmin finishUpgrade.
+func (n *node) awaitsFirstLevel() bool {
+	return n.leading && n.state.quorum.level() < format.Automatic && n.commonLevel() == format.Current
 }
 
 // appliedAll reports whether the state reflects every entry that this node has or has proposed.

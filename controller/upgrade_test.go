@@ -107,6 +107,21 @@ func TestOnlyANewQuorumStartsAtTheCurrentLevel(t *testing.T) {
 	check.Equal(t, "an existing quorum", f.Status().Level, format.Automatic)
 }
 
+func TestABrokerThatStartsWithANewQuorumIsNotTakenForAnOldOne(t *testing.T) {
+	s := newSimulation(t, 1, 3)
+	leader := s.hosts[0].node
+	s.step()
+	check.NoError(t, leader.rn.Campaign())
+	for i := 0; i < 100 && leader.state.Group(testGroup) == nil; i++ {
+		leader.start(applyAt(1, format.Current), waiter{done: func(Result, error) {}})
+		s.step()
+		if leader.leading && leader.state.quorum.level() < format.Automatic {
+			leader.start(applyAt(1, format.Current), waiter{done: func(Result, error) {}})
+		}
+	}
+	check.Equal(t, "the broker's level", leader.state.Group(testGroup).Replicas[1].Level, format.Current)
+}
+
 func TestLateFounderDoesNotFinishAnUpgrade(t *testing.T) {
 	s := newSimulation(t, 1, 3)
 	s.step()
