@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -21,6 +22,10 @@ func TestNoPageForgetsAStoppedBrokerGroup(t *testing.T) {
 	}
 	v.expect("POST /dead/dismiss?group=shipping", "confirmed=yes", "Nothing is left to do")
 	v.shows("/dead", "shipping Handled")
+	check.Eventually(t, "the groups share their definitions", func() bool {
+		r, err := adminclient.New(cfg).Reconciliation(t.Context(), a)
+		return err == nil && len(r.Peers) == 1 && r.Peers[0].Sure
+	})
 	c.Crash(c.Brokers[1])
 	v.shows("/timers", "no broker of b is running")
 
@@ -49,11 +54,11 @@ func TestNoPageForgetsAStoppedBrokerGroup(t *testing.T) {
 		}
 		check.Equal(t, "warnings of "+path, strings.Count(content, "Some data is missing"), 1)
 	}
-	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes", "The request failed")
+	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes", "will take the change over")
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes&broker=a", "Done")
-	v.expect("POST /topic/delete?topic=orders", "confirmed=yes", "nothing was changed")
 	v.expect("POST /dead/dismiss?group=billing", "confirmed=yes", "the change has reached a, but not b")
 	v.expect("POST /reset?group=billing&topic=orders&to=end", "confirmed=yes", "the change has reached a, but not b")
+	v.expect("POST /topic/delete?topic=orders", "confirmed=yes", "will take the change over")
 }
 
 func TestFiguresOfAReplicaAreNotShownAsWhole(t *testing.T) {
@@ -65,4 +70,6 @@ func TestFiguresOfAReplicaAreNotShownAsWhole(t *testing.T) {
 	v.shows("/groups", "b has no master.* shipping Unknown No figures from b")
 	v.hides(v.shows("/timers", "b has no master"), "Pending: 0")
 	v.shows("/messages?topic=orders", "b has no master")
+	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes", "The request failed")
+	v.expect("POST /topic/delete?topic=orders", "confirmed=yes", "nothing was changed")
 }
