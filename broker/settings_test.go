@@ -238,6 +238,23 @@ func TestSettingsLetProtectionChangeOneReplicaAtATime(t *testing.T) {
 	})
 }
 
+func TestSettingsDropACheckOnlyWhenAllFilesDo(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, securedReplicas())
+		g.master.login("root").send("T", 0, "private")
+		first, second := g.replica, g.master
+		first.edit("authenticationEnabled=false", "authorizationEnabled=false")
+		g.awaitWhole()
+		time.Sleep(10 * time.Second)
+		first.client.refused(code.PullMessage, pullRequest("G", "T", 0, 0), nil, code.ServiceNotAvailable, "weaker")
+		check.Equal(t, "the row", second.store.State.Settings()["authenticationEnabled"], "true")
+		second.edit("authenticationEnabled=false", "authorizationEnabled=false")
+		for _, b := range []*testBroker{first, second} {
+			b.until("it serves", func() bool { _, list := b.client.pull("G", "T", 0, 0); return len(list) == 1 })
+		}
+	})
+}
+
 func TestSettingsAreProposedOnlyByReplicas(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startGroup(t, nil)

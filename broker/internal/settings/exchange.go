@@ -108,7 +108,7 @@ func (s *Service) exchange(ctx context.Context) {
 // proposalLocked returns the changes that this replica may propose now. Only a master raises the
 // protection, because every replica without it then refuses clients, and a master would be one of them.
 func (s *Service) proposalLocked() values {
-	proposal := s.memory.Edits.with(s.urgent)
+	proposal := s.editsLocked().with(s.urgent)
 	group := s.memory.File.without(proposal.has).with(s.memory.Rows)
 	if !s.deps.HA.Role().IsMaster && (!s.informed.Load() || len(group.lacks(group.with(proposal))) > 0) {
 		return proposal.without(isProtection)

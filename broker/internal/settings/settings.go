@@ -73,6 +73,8 @@ type Service struct {
 	wake lifecycle.Signal
 	// restored means that the store had a log of level 4 but no memory at the start, as after a restore.
 	restored bool
+	// replicated means that the group can have other replicas.
+	replicated bool
 
 	version  atomic.Int64 // The SettingsVersion that was last read.
 	informed atomic.Bool  // Since its start, this replica has learned the group's current rows.
@@ -108,11 +110,11 @@ func Load(file *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Brok
 
 // Connect puts the rows of the store into force.
 func (s *Service) Connect(d Deps) error {
-	s.deps = d
+	s.deps, s.replicated = d, d.HA.Replicated()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.restored = s.restored && s.position() > 0 && s.shared(); s.restored {
-		s.memory.Edits = restoredEdits(s.memory.File, d.Tables.Settings(), !d.HA.Replicated())
+		s.memory.Edits = restoredEdits(s.memory.File, d.Tables.Settings(), !s.replicated)
 	}
 	return s.refreshLocked()
 }
@@ -138,7 +140,16 @@ func (s *Service) Applied() {
 func (s *Service) Values() map[string]string { return valuesOf(s.deps.Config()) }
 
 // wantedLocked returns the values that override the file.
-func (s *Service) wantedLocked() values { return s.memory.Rows.with(s.memory.Edits).with(s.urgent) }
+func (s *Service) wantedLocked() values { return s.memory.Rows.with(s.editsLocked()).with(s.urgent) }
+
+// editsLocked returns the edits of the file that count. One that drops a check does not, because an old
+// copy of one replica's file would open the group. The master logs it once all replicas have it.
+func (s *Service) editsLocked() values {
+	if s.replicated && s.memory.Rows.with(s.memory.Edits).dropsCheck(s.memory.Rows) {
+		return s.memory.Edits.without(isProtection)
+	}
+	return s.memory.Edits
+}
 
 // position returns the log offset up to which the state is complete.
 func (s *Service) position() int64 { return max(s.deps.Tables.Applied(), s.deps.Store.Dispatched()) }

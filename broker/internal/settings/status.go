@@ -20,6 +20,8 @@ type Status struct {
 	Unlogged []string
 	// Exposed is set while the replica has weaker protection than its group.
 	Exposed *code.Error
+
+	dropsCheck bool // An edit of the file waits for the other replicas.
 }
 
 // Status returns the differences at the last change.
@@ -34,14 +36,16 @@ func (s *Service) Exposed() error {
 	return nil
 }
 
-// Barred reports whether this replica must not be elected for its weak protection. A restored one may be
-// if no other can, because only a master can find that all replicas of its group have been given other files.
-func (s *Service) Barred() bool { return s.Exposed() != nil && !s.restored }
+// Barred reports whether this replica must not be elected for its weak protection. A restored or edited one
+// may be if no other can, because only a master can find that all replicas have been given other files.
+func (s *Service) Barred() bool {
+	return s.Exposed() != nil && !s.restored && !s.status.Load().dropsCheck
+}
 
 // reportLocked updates the status, and logs what is new. refused has the rows that this process cannot take.
 func (s *Service) reportLocked(refused values) {
 	own, wanted, rows := values(s.Values()), s.wantedLocked(), s.memory.Rows
-	var next Status
+	next := Status{dropsCheck: len(s.editsLocked()) < len(s.memory.Edits)}
 	describe := func(here values, key, remark string) string {
 		return fmt.Sprintf("%s is %.80q here and %.80q in the group%s", key, here[key], wanted[key], remark)
 	}

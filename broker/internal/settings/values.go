@@ -94,6 +94,13 @@ func (v values) lacks(other values) (keys []string) {
 	return slices.Compact(keys)
 }
 
+// dropsCheck reports whether v no longer authenticates or authorizes requests, in either way, as other does.
+func (v values) dropsCheck(other values) bool {
+	on := func(v values, check string) bool { return v[check] == "true" || v["aclEnable"] == "true" }
+	dropped := func(check string) bool { return on(other, check) && !on(v, check) }
+	return other["authLogOnly"] != "true" && (dropped("authenticationEnabled") || dropped("authorizationEnabled"))
+}
+
 func (v values) widerWhitelists(other values) (keys []string) {
 	entries := func(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 	for _, key := range []string{"authenticationWhitelist", "authorizationWhitelist"} {
