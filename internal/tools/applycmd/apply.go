@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -125,7 +126,11 @@ func (t *tool) delete(ctx context.Context, p *plan, key adminclient.Key) error {
 	case adminclient.KindTopic:
 		return t.client.DeleteTopicOn(ctx, p.roster, key.Name)
 	case adminclient.KindGroup: // Its topics go first, because no plan would find them afterwards.
-		for _, prefix := range []string{message.DLQPrefix, message.RetryPrefix} {
+		prefixes := []string{message.DLQPrefix}
+		if !slices.ContainsFunc(p.groups, func(g *brokerGroup) bool { return g.retryOwner(key.Name) != "" }) {
+			prefixes = append(prefixes, message.RetryPrefix)
+		}
+		for _, prefix := range prefixes {
 			if err := t.client.DeleteTopicOn(ctx, p.roster, prefix+key.Name); err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package applycmd
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -259,7 +261,11 @@ func TestConsumersReadNewQueuesFromTheBeginning(t *testing.T) {
 func TestApplyFinishesAfterAnyInterruption(t *testing.T) {
 	t.Parallel()
 	f := start(t, nil)
-	for requests, more := int32(1), true; more; requests++ {
+	step := int32(1)
+	if testing.Short() {
+		step = 3
+	}
+	for requests, more := int32(1), true; more; requests += step {
 		more = f.interrupt(sample, requests)
 		f.apply(sample, "", "!failed")
 		check.Equal(t, fmt.Sprint("after ", requests), f.export(), sampleExport)
@@ -323,4 +329,71 @@ func TestHeldTopicAndRetiringGroupKeepTheirQueues(t *testing.T) {
 	}
 	p := check.Must(newPlan(s, decode("c.yaml", []byte("topics: {T: }")), false))
 	expect(t, p.changes.text("", 2), "(on a)")
+}
+
+// asking is a terminal at which something happens while the question is shown.
+type asking func()
+
+func (meanwhile asking) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), "[y/n]") {
+		meanwhile()
+	}
+	return len(p), nil
+}
+
+func TestApplyLooksAgainAfterItsQuestionAndAtTheEnd(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	path := f.save("asked.yaml", "topics: {T: }")
+	env := cli.Env{Getenv: f.getenv, Stdin: strings.NewReader("yes\n"), Stderr: io.Discard}
+	env.Stdout = asking(func() { f.apply("topics: {Late: }", "", applied) })
+	err := ApplyCommand(env).Run(t.Context(), []string{"-prune", "-f", path})
+	expect(t, fmt.Sprint(err), "no longer those shown")
+	expect(t, f.export(), "Late:", "!  T:")
+
+	cfg := f.client.Config
+	cfg.Transport = forgetting{cfg.Transport, f.brokers["b"].Addr}
+	lossy := &tool{Env: env, client: adminclient.New(cfg)}
+	err = lossy.apply(t.Context(), decode("c.yaml", []byte("topics: {Late: {perm: 4}}")), applyOptions{yes: true})
+	expect(t, fmt.Sprint(err), "these differences remain", "perm 6 -> 4 (on b)", "run the command again")
+}
+
+// The POP retries of the group a in the topic b are in the topic that is named like the retry topic of a_b.
+func TestRetriesOfAnotherGroupAreNeitherTakenNorPruned(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	const retries, owner = "%RETRY%shop_Orders", "topics: {Orders: }\nconsumerGroups:\n  shop:\n"
+	f.apply(owner+"  shop_Orders:", "", applied)
+	check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["b"].Addr, new(newTopic(retries))))
+	f.send("b", retries, 0)
+	f.apply(owner, "-prune", `- consumer group "shop_Orders"`, applied)
+	q := adminclient.Broker{Addr: f.brokers["b"].Addr}.Queue(retries, 0)
+	check.Equal(t, "retries", check.Must(f.client.MaxOffset(t.Context(), q)), 1)
+	f.apply(owner+"  shop_Orders:", "", "failed: nothing was changed", "c.yaml:4: ", `retries of "shop"`)
+}
+
+func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {
+	table := newTopic("Table")
+	table.Attributes = map[string]string{"cleanup.policy": "COMPACTION"}
+	for _, c := range []struct {
+		g          brokerGroup
+		text, want string
+	}{
+		{brokerGroup{below4: true}, "T: {attributes: {deletion.protection: true}}", "needs Castor at format level 4"},
+		{brokerGroup{below3: true}, "T: {attributes: {cleanup.policy: COMPACTION}}", "format level 3"},
+		{brokerGroup{below3: true}, "T: {attributes: {reserve.time: 1}}", "format level 3"},
+		{brokerGroup{below3: true}, "T: {staticQueues: 1}", "format level 3"},
+		{brokerGroup{below3: true, below4: true}, "T: {attributes: {deletion.protection: false}}", "<nil>"},
+		{brokerGroup{retiring: true}, "Table: {attributes: {message.type: NORMAL}}", "being retired"},
+		{brokerGroup{}, `Listed: {queues: 2, orderList: "a:8"}`, "only 2 write queues"},
+		{brokerGroup{}, "Listed: {queues: 2}", "only 2 write queues"},
+	} {
+		c.g.Settings = &adminclient.Settings{Broker: adminclient.Broker{Name: "a"}, Values: map[adminclient.Key]any{
+			adminclient.TopicKey("Table"): table, adminclient.TopicKey("Listed"): newTopic("Listed"),
+		}}
+		s := &survey{groups: []*brokerGroup{&c.g}, orderLists: map[string]string{"Listed": "a:8"}}
+		s.written = func(*brokerGroup, string, int32) (bool, error) { return false, nil }
+		_, err := newPlan(s, decode("c.yaml", []byte("topics: {"+c.text+"}")), false)
+		expect(t, fmt.Sprint(c.text, ": ", err), c.want)
+	}
 }

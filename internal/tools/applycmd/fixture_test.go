@@ -122,6 +122,21 @@ func (f *failing) Call(
 	return f.Transport.Call(ctx, addr, rc, h, data)
 }
 
+// forgetting is a transport on which one broker acknowledges changes of topics, and does not keep them.
+type forgetting struct {
+	adminclient.Transport
+	addr string
+}
+
+func (f forgetting) Call(
+	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
+) (*remoting.Reply, error) {
+	if addr == f.addr && (rc == code.UpdateAndCreateTopicList || rc == code.UpdateAndCreateTopic) {
+		rc = code.GetSystemTopicListFromBroker
+	}
+	return f.Transport.Call(ctx, addr, rc, h, data)
+}
+
 // interrupt makes the first requests of a plan, and reports whether there were more.
 func (f *fixture) interrupt(text string, requests int32) bool {
 	t := &tool{Env: cli.Env{Getenv: f.getenv, Stderr: os.Stderr}, client: f.client}

@@ -114,6 +114,9 @@ func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool 
 	return true
 }
 
+// present returns a setting as it is before the updates, or nil.
+func present(g *brokerGroup, key adminclient.Key) any { return g.Values[key] }
+
 // after returns a setting as it will be after the updates, or nil.
 func (p *plan) after(g *brokerGroup, key adminclient.Key) any {
 	if value := p.updates[g].Want[key]; value != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -67,6 +68,12 @@ func (p *plan) planGroup(at place, g *brokerGroup, name string, needed bool) {
 		return
 	}
 	p.check(at, key, schema.ValidateGroup(name))
+	if owner := g.retryOwner(name); owner != "" && !exists && g.castor &&
+		(g.config["authorizationEnabled"] == "true" || g.config["aclEnable"] == "true") {
+		if written, err := p.written(g, message.RetryPrefix+name, 0); written && err == nil {
+			p.refuse(at, "%s would get the retries of %q; choose another name", key, owner)
+		}
+	}
 	p.checkAttributes(at, key, schema.GroupAttributes, &have.Attributes, want.Attributes)
 	p.checkQueues(at.in("retryQueueNums"), key, &want.RetryQueueNums)
 	if n := len(fastjson.Marshal(&want)); n > maxGroupBytes {

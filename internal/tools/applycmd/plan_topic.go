@@ -184,12 +184,23 @@ func (p *plan) checkTopic(at place, g *brokerGroup, old *map[string]string, want
 		p.refuse(at.in(rocketmq.CleanupAttribute), "%s: a compacted topic has no %s, and neither the type PRIORITY "+
 			"nor LITE", key, schema.Reserve)
 	}
+	newReserve := hours > 0 && have.Attributes[schema.Reserve] != want.Attributes[schema.Reserve]
+	_, static := p.static[key.Name]
+	switch compacted := rocketmq.IsCompacted(want.Attributes); {
+	case g.below4 && rocketmq.IsProtected(want.Attributes) && !rocketmq.IsProtected(have.Attributes):
+		p.refuse(at.in(rocketmq.ProtectionAttribute), "%s: %s needs Castor at format level 4 on %s",
+			key, rocketmq.ProtectionAttribute, g.Name)
+	case g.below3 && (compacted || newReserve || !static && p.Topics[key.Name].StaticQueues != nil):
+		p.refuse(at, "%s: compaction, %s and static topics need format level 3 on %s", key, schema.Reserve, g.Name)
+	case g.retiring && compacted:
+		p.refuse(at, "%s is compacted, and %s is being retired; finish or cancel that first", key, g.Name)
+	}
 	setting := "fileReservedTime"
 	if g.config["coldStorePath"] != "" {
 		setting = "coldStoreMaxReserveTime"
 	}
 	limit, err := strconv.ParseInt(g.config[setting], 10, 64)
-	if g.castor && err == nil && hours > limit && have.Attributes[schema.Reserve] != want.Attributes[schema.Reserve] {
+	if g.castor && err == nil && hours > limit && newReserve {
 		p.refuse(at.in(schema.Reserve), "%s: %s cannot exceed %s, which is %d on %s",
 			key, schema.Reserve, setting, limit, g.Name)
 	}
@@ -244,29 +255,30 @@ func (p *plan) createsStatic(g *brokerGroup, name string) bool {
 // flag, as from mqadmin updateTopic.
 func (p *plan) planOrderList(at place, name string, t topic) {
 	key, have, want := adminclient.TopicKey(name), p.orderLists[name], t.OrderList
+	kept := false // The file has no list, and that of the cluster stays.
 	switch {
 	case want != "":
 	case t.Placement == nil && t.StaticQueues == nil && t.Order != nil && *t.Order && p.isNew(name):
 		want = adminclient.OrderList(p.writeQueues(name, p.after, 0))
 	case have == "" || t.Placement == nil || !p.removes(nil, fmt.Sprintf("%s: orderList", key)):
-		return
+		want, kept = have, true
 	}
-	if want == have && !p.unevenLists[name] {
-		return
-	}
-	p.newLists[name] = want
-	p.changes.add(nil, "~ %s: orderList %q -> %q", key, have, want)
-	if want == have || want == "" {
-		return
+	if want != have || !kept && p.unevenLists[name] {
+		p.newLists[name] = want
+		p.changes.add(nil, "~ %s: orderList %q -> %q", key, have, want)
 	}
 	queues := p.writeQueues(name, p.after, 0)
+	if want == "" || want == have && maps.Equal(queues, p.writeQueues(name, present, 0)) {
+		return
+	}
 	for item := range strings.SplitSeq(strings.TrimSuffix(want, ";"), ";") { // As producers read it.
 		group, count, _ := strings.Cut(item, ":")
 		if n, err := strconv.ParseUint(count, 10, 31); err != nil {
 			p.refuse(at.in("orderList"), "%s: %q is not broker:queues; separate several with semicolons",
 				key, clip(item))
 		} else if p.checkGroupName(at.in("orderList"), group) && int32(n) > queues[group] {
-			p.refuse(at.in("orderList"), "%s has only %d write queues on %s", key, queues[group], group)
+			p.refuse(at.in("orderList"), "%s has only %d write queues on %s, and its orderList has %d",
+				key, queues[group], group, n)
 		}
 	}
 }
@@ -285,10 +297,9 @@ func (p *plan) writeQueues(name string, view func(*brokerGroup, adminclient.Key)
 // keepKeys refuses a change of the queues that producers choose from, once an ordered topic has had
 // messages. Stopping or resuming all sends moves no key.
 func (p *plan) keepKeys(at place, name, reason string) {
-	now := func(g *brokerGroup, key adminclient.Key) any { return g.Values[key] }
-	open, opened := p.writeQueues(name, now, rocketmq.PermWrite), p.writeQueues(name, p.after, rocketmq.PermWrite)
+	open, opened := p.writeQueues(name, present, rocketmq.PermWrite), p.writeQueues(name, p.after, rocketmq.PermWrite)
 	list, listed := p.newLists[name]
-	if maps.Equal(p.writeQueues(name, now, 0), p.writeQueues(name, p.after, 0)) &&
+	if maps.Equal(p.writeQueues(name, present, 0), p.writeQueues(name, p.after, 0)) &&
 		(len(open) == 0 || len(opened) == 0 || maps.Equal(open, opened)) && (!listed || list == p.orderLists[name]) {
 		return
 	}

@@ -120,7 +120,11 @@ func TestExportSurvivesARoundTrip(t *testing.T) {
 	t.Parallel()
 	f := start(t, nil)
 	empty := f.export()
-	for seed := range uint64(5) {
+	seeds := uint64(5)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		t.Log("seed", seed)
 		populate(f, rand.New(rand.NewPCG(seed, 0)))
 		text := expect(t, f.export(), "!failed")

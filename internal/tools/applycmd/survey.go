@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -41,6 +42,8 @@ type brokerGroup struct {
 	reserved *adminext.ReservedUsers // It is nil if the broker does not tell.
 	castor   bool
 	retiring bool
+	below3   bool // It is Castor's, and is held below format level 3.
+	below4   bool // It is Apache's, or below format level 4.
 	noQuotas bool // It is Apache's, or is held below format level 3.
 }
 
@@ -108,6 +111,9 @@ func (t *tool) surveyGroup(
 		return nil, err
 	}
 	g := &brokerGroup{Settings: settings, config: info.Config, castor: info.FormatLevel.V > 0}
+	// Without controllers nothing blocks level 3: it rises when it is needed.
+	g.below3 = info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
+	g.below4 = info.FormatLevel.V < int64(format.Level4)
 	for _, kind := range kinds {
 		// Apache's brokers refuse to list users unless they check them.
 		optional := !g.castor && g.config["authenticationEnabled"] != "true" &&
@@ -124,10 +130,8 @@ func (t *tool) surveyGroup(
 		}
 	}
 	if slices.Contains(kinds, adminclient.KindQuota) {
-		// Without controllers nothing blocks the level: it rises with the first quota.
 		_, err = t.client.Quotas(ctx, g.Addr, "")
-		g.noQuotas = adminclient.Code(err) == code.RequestCodeNotSupported ||
-			info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
+		g.noQuotas = adminclient.Code(err) == code.RequestCodeNotSupported || g.below3
 	}
 	if report, err := t.client.Retirement(ctx, g.Addr); err == nil {
 		g.retiring = report.Retirement.Stage != adminext.Serving
@@ -166,6 +170,17 @@ func (g *brokerGroup) defaultMode() body.MessageRequestMode {
 // createsGroups reports whether the broker creates a consumer group, with the defaults, when it meets one.
 func (g *brokerGroup) createsGroups() bool { return g.config["autoCreateSubscriptionGroup"] == "true" }
 
+// retryOwner returns a consumer group whose POP retries go to the retry topic of the given one, or "".
+// The group a has the same one for the topic b as the group a_b has for all topics.
+func (g *brokerGroup) retryOwner(name string) string {
+	for i := range len(name) {
+		if name[i] == '_' && g.Values[groupKey(name[:i])] != nil && g.Values[adminclient.TopicKey(name[i+1:])] != nil {
+			return name[:i]
+		}
+	}
+	return ""
+}
+
 func isSystemGroup(name string) bool {
 	return rocketmq.IsSystemGroup(name) || strings.HasPrefix(name, adminext.MirrorStatePrefix)
 }
@@ -193,6 +208,9 @@ func (t *tool) readOrderLists(ctx context.Context, s *survey) (err error) {
 
 func (t *tool) written(ctx context.Context, g *brokerGroup, topic string, first int32) (bool, error) {
 	c, _ := g.Topic(topic)
+	if message.IsRetryTopic(topic) { // The survey leaves those out.
+		c.ReadQueueNums = 1
+	}
 	for id := first; id < max(c.ReadQueueNums, c.WriteQueueNums); id++ {
 		if end, err := t.client.MaxOffset(ctx, g.Queue(topic, id)); err != nil || end > 0 {
 			return true, err
