@@ -3,6 +3,7 @@ package conf
 import (
 	_ "embed"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -49,7 +50,13 @@ type catalogue struct {
 	foreign  map[string]JavaKey // keys of other classes
 }
 
+// catalogues holds the catalogue of each type of component. Nothing changes one.
+var catalogues sync.Map
+
 func newCatalogue(c Component) catalogue {
+	if cat, ok := catalogues.Load(reflect.TypeOf(c)); ok {
+		return cat.(catalogue)
+	}
 	cat := catalogue{declared: map[string]Key{}, java: map[string]JavaKey{}, foreign: map[string]JavaKey{}}
 	for _, k := range Keys(c) {
 		cat.declared[k.Name] = k
@@ -63,6 +70,7 @@ func newCatalogue(c Component) catalogue {
 			cat.java[k.Name] = k
 		}
 	}
+	catalogues.Store(reflect.TypeOf(c), cat)
 	return cat
 }
 
