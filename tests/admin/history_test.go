@@ -35,6 +35,7 @@ func TestUndoHistoryAndProtectionOnTwoGroups(t *testing.T) {
 	}
 	const undo = "undoResetOffset -g G -t T"
 	c.refused(undo, "nothing to undo: no reset of G in T")
+	c.refused("undoResetOffset -g G -t %LMQ%x", "light message queue or a lite topic cannot be undone")
 	c.must("resetOffsetByTime -g G -t T -s 0", "a ")
 	c.refused(undo, "G had no offsets in T before")
 	_, _, errs := c.run("skipAccumulatedMessage -g G -t T")

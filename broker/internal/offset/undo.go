@@ -51,7 +51,8 @@ func (n resetNote) after(r *ResetRequest, moves map[int32]queueMove, nowMs int64
 	repeats := true
 	for id, m := range moves {
 		earlier, ok := n.Queues[id]
-		repeats = repeats && ok && m.Old == m.New && m.New == earlier.New
+		// A repeated skip has the same id, and finds a new end.
+		repeats = repeats && ok && m.Old == earlier.New && (m.Old == m.New || next.ID == n.ID)
 	}
 	if n.ID == "" || n.Undone || !repeats && r.ID != n.ID {
 		return next
@@ -72,7 +73,7 @@ func (s *Service) keepsResets(group, topic string) error {
 	case s.Meta.Topic(topic) == nil:
 		return meta.UnknownTopic(topic)
 	case !s.Meta.IsStored(topic) || s.Meta.IsImpliedGroup(group): // No deletion would end their notes.
-		return code.New(code.InvalidParameter, "a reset in a light message queue or a lite topic cannot be undone")
+		return code.New(code.InvalidParameter, adminext.NoUndoRemark)
 	case s.Level == nil || s.Level() < format.Level4:
 		return code.New(code.RequestCodeNotSupported, "resets can be undone from format level 4 on")
 	}

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 func historyCommands() []command {
@@ -58,7 +60,9 @@ func history(t *tool) (err error) {
 func (t *tool) planUndo() (u adminext.Undo, _ []adminclient.BrokerReset, _ error) {
 	u = adminext.Undo{Group: t.opts.text("g"), Topic: t.opts.text("t"), AllowExpired: t.opts.has("allowExpired")}
 	brokers, err := t.topicBrokers()
-	if err != nil {
+	if adminclient.Code(err) == code.TopicNotExist && rocketmq.IsLMQ(u.Topic) { // It has no route of its own.
+		return u, nil, errors.New(adminext.NoUndoRemark)
+	} else if err != nil {
 		return u, nil, err
 	}
 	parts, err := t.client.PlanUndo(t.ctx, brokers, u)
