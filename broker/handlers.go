@@ -33,7 +33,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	b.server.Guard = rpc.Guard{
 		Tables: b.store.State, Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Meta: b.meta,
 		TransactionTopic: b.transactions.TopicAt,
-		History:          b.history, Subjects: b.subjects(cfg), Addr: b.names.Addr, Log: b.log,
+		History:          b.history, Subjects: b.subjects(cfg), Addr: b.names.Addr,
 		Refresh: b.reconciler.Refresh,
 	}
 	var duplicates *rpc.DuplicateFilter
@@ -91,6 +91,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}
 	h.Missed = rpc.MissedHandlers{Account: b.account, Guard: &b.server.Guard}
+	b.history.ToMaster = rpc.HistoryToMaster(cfg.BrokerName, b.ha, b.client)
 	h.History = rpc.HistoryHandlers{Guard: &b.server.Guard}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}

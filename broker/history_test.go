@@ -302,3 +302,71 @@ func TestAProtectedTopicSurvivesADeletionFromAnotherGroup(t *testing.T) {
 		check.Equal(t, b.conflicts(), strings.Contains(b.conflicts(), "is protected here"), true)
 	})
 }
+
+// awaitChange waits until the newest event of a broker's group has certain changes, and returns it.
+func (b *testBroker) awaitChange(want string) (e adminext.Event) {
+	b.t.Helper()
+	b.until("the history has "+want, func() bool {
+		for _, e = range b.client.events(adminext.HistoryQuery{Limit: 1}) {
+			return fmt.Sprint(e.Changes) == want
+		}
+		return false
+	})
+	return e
+}
+
+func TestHistoryHasASettingThatWasSentToAFollower(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, nil)
+		g.replica.setKeys("fileReservedTime=720")
+		e := g.master.awaitChange("[{fileReservedTime 72 720}]")
+		check.Equal(t, "the replica", e.Replica, g.replica.Addr())
+		check.Equal(t, "events", len(g.master.client.events(adminext.HistoryQuery{})), 1)
+
+		heal := g.replica.cutOff(g.master.Addr())
+		g.replica.setKeys("deleteFileBatchMax=4")
+		time.Sleep(time.Second)
+		heal()
+		g.master.awaitChange("[{deleteFileBatchMax 10 4}]")
+	})
+}
+
+func TestHistoryHasAChangeBelowTheMinimum(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, map[string]string{"minInSyncReplicas": "2"})
+		g.replica.stop()
+		g.master.until("it keeps progress aside", func() bool { return g.master.ha.Role().Aside })
+		g.master.setKeys("minInSyncReplicas=1")
+		g.master.awaitChange("[{minInSyncReplicas 2 1}]")
+	})
+}
+
+func TestAChangeWaitsOnlyBrieflyForItsEvent(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, nil)
+		g.awaitWhole()
+		heal := g.master.cutOff(g.replica.Addr(), g.controller) // Nobody tells it that the replica is gone.
+		began := time.Now()
+		g.master.setKeys("allAckInSyncStateSet=false")
+		if took := time.Since(began); took >= 2*time.Second {
+			t.Errorf("the answer took %v", took)
+		}
+		heal()
+	})
+}
+
+func TestARepeatedSkipKeepsItsOldOffsetsWhileMessagesArrive(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.putGroup("G", func(*body.SubscriptionGroupConfig) {})
+		b.fill(0, "a b c")
+		b.client.ok(code.UpdateConsumerOffset, commitOf(1), nil)
+		skip := &header.ResetOffsetRequest{Group: "G", Topic: "T", Timestamp: -1}
+		b.client.ok(code.InvokeBrokerToResetOffset, skip, nil)
+		b.fill(0, "d")
+		b.client.changes(code.InvokeBrokerToResetOffset, skip, nil, "[{queue 0 3 4}]")
+		b.client.undo(false)
+		check.Equal(t, "offset", b.client.startOffset("G", "T", 0), 1)
+		check.Equal(t, "missed", b.client.missed(), "")
+	})
+}

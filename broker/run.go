@@ -106,6 +106,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 		g.Go("disk", controlled.WatchDisk)
 	}
 	g.Go("settings", b.settings.Run)
+	g.Go("history", b.history.Run)
 	g.Go("readiness", b.readiness.Run)
 	g.Go("master services", b.journal.Run)
 	g.Go("long polls", b.polls.Run)

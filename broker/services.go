@@ -50,6 +50,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/waiting"
 	"github.com/castor-mq/castor/internal/backup"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -186,7 +187,9 @@ func (b *Broker) createFoundation() {
 		AdmitCompaction: b.admitCompaction,
 	})
 	b.stats.Name = b.meta.StatsName
-	b.history = &history.Book{Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level}
+	b.history = &history.Book{
+		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level, Wake: lifecycle.NewSignal(),
+	}
 	b.sessions = session.New(session.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,

@@ -260,6 +260,8 @@ func TestSettingsAreProposedOnlyByReplicas(t *testing.T) {
 		g := startGroup(t, nil)
 		const proposal = `{"group":"b","values":{"aclEnable":"true"}}`
 		g.master.client.refused(code.SyncGroupSettings, nil, proposal, code.NoPermission, "only a replica")
+		g.master.client.refused(code.SyncGroupSettings, nil, `{"group":"b","history":{"entry":{}}}`,
+			code.NoPermission, "only a replica")
 		g.master.client.refused(code.SyncGroupSettings, nil, "{", code.InvalidParameter, "malformed")
 		g.master.client.refused(code.SyncGroupSettings, nil, `{"group":"c"}`, code.ServiceNotAvailable, "master")
 		_, err := g.master.settings.Accept(settings.Proposal{Group: "b", Values: map[string]string{"listenPort": "1"}})

@@ -1,9 +1,9 @@
 package history
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,8 +12,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -33,7 +33,12 @@ type Book struct {
 	// Level returns the format level of the store.
 	Level func() format.Level
 
-	// Failed counts the entries that a master could not write, or not confirm.
+	// ToMaster sends a record to the master, which passes it to Write.
+	ToMaster func(context.Context, Record) error
+	// Wake tells Run of a postponed record.
+	Wake lifecycle.Signal
+
+	// Failed counts the entries that were given up, or that a master has appended and not confirmed.
 	Failed atomic.Int64
 
 	turnsMu sync.Mutex
@@ -42,6 +47,9 @@ type Book struct {
 	mu    sync.Mutex // It keeps the entries in order in the log.
 	term  *journal.Term
 	index *index // It belongs to term.
+
+	postponedMu sync.Mutex
+	postponed   []Record // The oldest comes first.
 }
 
 // Observe runs a request, and returns its error and the entries for what it has changed. base has
@@ -131,50 +139,6 @@ func (b *Book) claim(subjects []Subject, done chan struct{}, waits bool) (other 
 	}
 	for _, s := range subjects {
 		b.turns[s.Name] = done
-	}
-	return nil
-}
-
-// Write stores the entries of one request in the share of a caller. It blocks until they are applied,
-// unless the request has failed. It does nothing below format level 4, or on a replica that is not master.
-func (b *Book) Write(caller string, entries []*Entry) (err error) {
-	term := b.Journal.Active()
-	if len(entries) == 0 || term == nil || b.Journal.Forked() || b.Level() < format.Level4 {
-		return nil
-	}
-	start := func(w store.Waiter) error {
-		defer b.Journal.Flush()
-		return b.append(term, caller, entries, w)
-	}
-	if entries[0].Error != "" { // The client has waited long enough.
-		err = start(nil)
-	} else {
-		err = term.Await(start)
-	}
-	if err != nil {
-		b.Failed.Add(int64(len(entries)))
-		return fmt.Errorf("write the history: %w", err)
-	}
-	return nil
-}
-
-// append writes one record for each entry. The waiter is that of the last one.
-func (b *Book) append(term *journal.Term, caller string, entries []*Entry, w store.Waiter) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.term != term { // A term starts once all earlier records are applied.
-		b.term, b.index = term, newIndex(b.Tables.History(), MaxBytes)
-	}
-	for i, e := range entries {
-		var waiter store.Waiter
-		if i == len(entries)-1 {
-			waiter = w
-		}
-		changes := b.index.plan(caller, e.encode())
-		if err := term.AppendBody(state.Append(nil, changes...), waiter); err != nil {
-			return err
-		}
-		b.index.apply(changes)
 	}
 	return nil
 }

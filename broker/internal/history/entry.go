@@ -49,3 +49,9 @@ func (e *Entry) encode() string {
 	text, _ := json.Marshal(e) // It holds only texts and numbers.
 	return string(text)
 }
+
+func (e *Entry) clone() *Entry {
+	c := new(Entry)
+	_ = json.Unmarshal([]byte(e.encode()), c) // It reads its own form.
+	return c
+}

@@ -7,7 +7,8 @@
 //	subject.go  subjects, their values, and the differences between those
 //	entry.go    the entries that the differences of one request make
 //	index.go    which entries give way to new ones
-//	book.go     observing a request, writing and reading
+//	book.go     observing a request, and reading
+//	write.go    storing entries, at once or when a master can
 package history
 
 import (

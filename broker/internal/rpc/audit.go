@@ -3,6 +3,7 @@ package rpc
 import (
 	"errors"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -16,11 +17,15 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// maxLoggedSubjects bounds the names in the log line of a request that has made no event.
-const maxLoggedSubjects = 100
+const (
+	// maxLoggedSubjects bounds the names in the log line of a request that has made no event.
+	maxLoggedSubjects = 100
+	// maxEventWait is the age up to which a request waits for its event. Tools wait for three seconds.
+	maxEventWait = time.Second
+)
 
 // audit serves an administrative request, and records what it has changed in the server's log and in
-// the history. A lane sends the reply afterwards, so the caller can read its event at once.
+// the history. A lane sends the reply afterwards, so a master's caller can read its event at once.
 func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error {
 	if defines(row.code) { // What other groups have changed is not this caller's change.
 		g.Refresh()
@@ -48,10 +53,7 @@ func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error
 		}
 		g.Access.Audit.Changed(&caller, err, from, zap.Strings("on", names))
 	}
-	// The change stands, so its caller gets no error.
-	if err := g.History.Write(limits.OwnerOf(user, client.Addr()).String(), entries); err != nil {
-		g.Log.Warn("a change may be missing from the history", zap.Stringer("request", row.code), zap.Error(err))
-	}
+	g.History.Write(limits.OwnerOf(user, client.Addr()).String(), entries, maxEventWait-r.Age())
 	return err
 }
 

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"go.uber.org/zap"
-
 	"github.com/castor-mq/castor/broker/internal/access"
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/history"
@@ -38,7 +36,6 @@ type Guard struct {
 	History  *history.Book
 	Subjects Subjects
 	Addr     func() string
-	Log      *zap.Logger
 	// Refresh takes over the definitions of other broker groups, before a request changes one.
 	Refresh func()
 }

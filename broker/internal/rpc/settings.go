@@ -1,9 +1,14 @@
 package rpc
 
 import (
+	"context"
 	"encoding/json"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/history"
 	"github.com/castor-mq/castor/broker/internal/settings"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -14,20 +19,45 @@ type SettingsHandlers struct {
 	Guard    *Guard
 }
 
+// proposal is the body of SYNC_GROUP_SETTINGS.
+type proposal struct {
+	settings.Proposal
+	// History describes a change that the sender has served, and could not store itself.
+	History *history.Record `json:"history,omitempty"`
+}
+
+// HistoryToMaster returns a replica's history.Book.ToMaster.
+func HistoryToMaster(group string, mode ha.Mode, t cluster.Transport) func(context.Context, history.Record) error {
+	return func(ctx context.Context, r history.Record) error {
+		role := mode.Role()
+		if role.IsMaster || role.MasterAddr == "" {
+			return brokerapi.ErrNotMaster
+		}
+		text, _ := json.Marshal(proposal{settings.Proposal{Group: group}, &r}) // It holds only texts and numbers.
+		req := cluster.Request{Code: code.SyncGroupSettings, Body: text}
+		_, err := cluster.Via(t, forwardTimeout).Call(ctx, role.MasterAddr, req)
+		return err
+	}
+}
+
 // Sync serves SYNC_GROUP_SETTINGS. A proposal can set keys that UPDATE_BROKER_CONFIG refuses, so it
 // must come from a replica even while access control is off.
 func (x *SettingsHandlers) Sync(r *remoting.Request) error {
-	var p settings.Proposal
+	var p proposal
 	if err := json.Unmarshal(r.Body, &p); err != nil {
 		return code.New(code.InvalidParameter, "malformed proposal: %v", err)
 	}
 	g, from := x.Guard, peerAddr(r).Addr()
-	if len(p.Values) > 0 && !g.isMember(r) && !g.IsReplica(from) && (g.IsPeer == nil || !g.IsPeer(from)) {
+	writes := len(p.Values) > 0 || p.History != nil
+	if writes && !g.isMember(r) && !g.IsReplica(from) && (g.IsPeer == nil || !g.IsPeer(from)) {
 		return code.New(code.NoPermission, "only a replica that is connected to the master can propose settings")
 	}
-	answer, err := x.Settings.Accept(p)
+	answer, err := x.Settings.Accept(p.Proposal)
 	if err != nil {
 		return err
+	}
+	if p.History != nil {
+		g.History.Write(p.History.Caller, []*history.Entry{p.History.Entry}, 0)
 	}
 	text, _ := json.Marshal(answer) // It holds only texts and numbers.
 	return r.OK(nil, text)
