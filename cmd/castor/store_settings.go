@@ -31,7 +31,8 @@ func (g *groupSettings) compare(out io.Writer, keys *conf.Broker, file string) e
 		}
 	}
 	if len(lines) > 0 {
-		_, _ = fmt.Fprintf(out, "a Java broker reads only its file, which needs these settings of the group:\n%s", lines)
+		_, _ = fmt.Fprintf(out, "a Java broker reads only its file, which needs these settings of the group:\n%s",
+			lines)
 	}
 	if hours, _ := strconv.Atoi(g.values["fileReservedTime"]); file != "" && hours > int(keys.FileReservedTime) {
 		return fmt.Errorf("a Java broker would delete messages after %d hours: set fileReservedTime=%d in %s first",

@@ -27,7 +27,7 @@ func protection(c *conf.Broker) string {
 }
 
 // needsProof reports whether this broker has something to protect from a caller that poses as a group.
-func (s *Service) needsProof() bool { return s.deps.Guarded() || s.deps.Book.Table.HasUsers() }
+func (s *Service) needsProof() bool { return s.deps.Book.Table.HasUsers() || s.deps.Guarded() }
 
 // off returns the reason why this group does not reconcile, or "".
 func (s *Service) off() string {

@@ -57,3 +57,14 @@ func validateCharacters(kind, name string) error {
 
 // Clip shortens an unvalidated name for use in an error message.
 func Clip(name string) string { return name[:min(len(name), MaxGroupTopicLen)] }
+
+// RetryOwner returns a consumer group whose POP retries go to the retry topic of the named one, or "". The
+// group a has the same one for the topic b as the group a_b has for all topics.
+func RetryOwner(name string, bothExist func(group, topic string) bool) string {
+	for i := range len(name) {
+		if name[i] == '_' && bothExist(name[:i], name[i+1:]) {
+			return name[:i]
+		}
+	}
+	return ""
+}

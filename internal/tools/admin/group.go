@@ -8,9 +8,11 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 func groupCommands() []command {
@@ -204,9 +206,19 @@ func deleteSubGroup(t *tool) error {
 		remove = t.client.DeleteGroupInCluster
 	}
 	t.limitScope(adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{}))
+	var retryOwner string
 	err := t.changeMasters(func(b adminclient.Broker) error {
-		if all, err := t.client.Groups(t.ctx, b.Addr); err == nil && all.SubscriptionGroupTable[group].GroupName == "" {
-			t.warnf("%s has no group %q", b.Addr, group)
+		if all, err := t.client.Groups(t.ctx, b.Addr); err == nil {
+			if all.SubscriptionGroupTable[group].GroupName == "" {
+				t.warnf("%s has no group %q", b.Addr, group)
+			}
+			retryOwner = cmp.Or(retryOwner, schema.RetryOwner(group, func(other, topic string) bool {
+				if all.SubscriptionGroupTable[other].GroupName == "" {
+					return false
+				}
+				_, err := t.client.TopicConfig(t.ctx, b.Addr, topic)
+				return adminclient.Code(err) != code.TopicNotExist
+			}))
 		}
 		inCluster := ""
 		if b.Cluster != "" {
@@ -218,8 +230,10 @@ func deleteSubGroup(t *tool) error {
 	if err != nil || t.change == nil {
 		return err
 	}
-	return cmp.Or(
-		t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.RetryPrefix+group),
-		t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.DLQPrefix+group),
-	)
+	if retryOwner != "" {
+		t.warnf("%s%s stays, because it also holds retries of the group %s", message.RetryPrefix, group, retryOwner)
+	} else {
+		err = t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.RetryPrefix+group)
+	}
+	return cmp.Or(err, t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.DLQPrefix+group))
 }

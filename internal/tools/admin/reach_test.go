@@ -206,6 +206,16 @@ func TestDeletionsForTheCluster(t *testing.T) {
 	}
 }
 
+func TestDeletingAGroupKeepsTheRetriesOfAnother(t *testing.T) {
+	for group, want := range map[string]int{"shop_Orders": 1, "other_Orders": 2} {
+		answers := outage{}.answers()
+		answers[code.GetAllSubscriptionGroupConfig] = []byte(`{"subscriptionGroupTable":{"shop":{"groupName":"shop"}}}`)
+		answers[code.GetTopicConfig] = []byte("{}")
+		s := expectResult(t, "deleteSubGroup -c C -g "+group, answers, "")
+		check.Equal(t, "topics that go with "+group, len(s.sent(code.DeleteTopicInBroker)), want)
+	}
+}
+
 func TestUpdateKeepsATopicOfOneKind(t *testing.T) {
 	list := filepath.Join(t.TempDir(), "topics.json")
 	check.NoError(t, os.WriteFile(list, []byte(`[{"topicName":"T"}]`), 0o600))

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -170,15 +171,11 @@ func (g *brokerGroup) defaultMode() body.MessageRequestMode {
 // createsGroups reports whether the broker creates a consumer group, with the defaults, when it meets one.
 func (g *brokerGroup) createsGroups() bool { return g.config["autoCreateSubscriptionGroup"] == "true" }
 
-// retryOwner returns a consumer group whose POP retries go to the retry topic of the given one, or "".
-// The group a has the same one for the topic b as the group a_b has for all topics.
+// retryOwner is schema.RetryOwner on this broker group.
 func (g *brokerGroup) retryOwner(name string) string {
-	for i := range len(name) {
-		if name[i] == '_' && g.Values[groupKey(name[:i])] != nil && g.Values[adminclient.TopicKey(name[i+1:])] != nil {
-			return name[:i]
-		}
-	}
-	return ""
+	return schema.RetryOwner(name, func(group, topic string) bool {
+		return g.Values[groupKey(group)] != nil && g.Values[adminclient.TopicKey(topic)] != nil
+	})
 }
 
 func isSystemGroup(name string) bool {
