@@ -162,8 +162,8 @@ kube-test: build ## the Helm chart on a real control plane, under load (SCENARIO
 bench: build ## ratios against Apache RocketMQ, RabbitMQ, JetStream and the first release (BENCH=--floors, or other options)
 	tests/bench/run $(BENCH)
 
-bench-definitions: ## two broker groups with 100,000 topics: the time to reconcile, and for a change to spread
-	go test -run '^$$' -bench '^BenchmarkDefinitions$$' -benchtime 3x ./tests/admin
+bench-definitions: ## 100,000 topics: the time from a restart to routes, to reconcile, and for a change to spread
+	go test -run '^$$' -bench '^Benchmark(Definitions|RestartToRoutes)$$' -benchtime 3x ./tests/admin
 
 bench-console: ## the console's lists and search with 10,000 topics and groups; fails on the floor of 2 s
 	go test -run '^$$' -bench '^BenchmarkPages$$' -benchtime 5x ./internal/tools/console

@@ -493,7 +493,7 @@ func TestOnlyMembersReconcile(t *testing.T) {
 				t.Errorf("peers: %v", peers)
 			}
 			request := "\x00" +
-				`{"cluster":"DefaultCluster","protection":"authenticationEnabled and authorizationEnabled"}`
+				`{"cluster":"DefaultCluster","protection":{"aclEnable":"true"}}`
 			a.login("root").refused(code.ExchangeDefinitions, nil, request, code.NoPermission,
 				"neither the clusterSecretFile")
 		})
@@ -505,7 +505,7 @@ func TestClusterSecretProvesAMember(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	writePrivateFile(t, secret, strings.Repeat("s", 32))
 	b := startBroker(t, secured(map[string]string{"clusterSecretFile": secret}))
-	request := "\x00" + `{"cluster":"DefaultCluster","protection":"authenticationEnabled and authorizationEnabled"}`
+	request := "\x00" + `{"cluster":"DefaultCluster","protection":{"aclEnable":"true"}}`
 	b.login("root").refused(code.ExchangeDefinitions, nil, request, code.NoPermission, "only members")
 	member := &peer{Client: b.tls.NewClient(nil), b: b}
 	defer member.Close()

@@ -5,25 +5,19 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/definition"
-	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/codec"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// protection names the checks of a broker. Groups reconcile only if they have the same, because a group
-// with fewer checks would pass on what a stranger has written there.
-func protection(c *conf.Broker) string {
-	authenticates, authorizes := c.AuthenticationEnabled || c.AclEnable, c.AuthorizationEnabled || c.AclEnable
-	switch {
-	case c.AuthLogOnly || !authenticates && !authorizes:
-		return "no access control"
-	case !authorizes:
-		return "only authenticationEnabled"
-	case !authenticates:
-		return "only authorizationEnabled"
+// differingProtection returns a setting in which one of two brokers is weaker than the other, or "". Groups
+// reconcile only without one, because the weaker group would pass on what a stranger has written there.
+func differingProtection(a, b auth.Protection) string {
+	if gaps := append(a.Gaps(b), b.Gaps(a)...); len(gaps) > 0 {
+		return gaps[0].Key
 	}
-	return "authenticationEnabled and authorizationEnabled"
+	return ""
 }
 
 // needsProof reports whether this broker has something to protect from a caller that poses as a group.
@@ -59,13 +53,14 @@ func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope
 	if err := e.unwrap(request, nil, &q); err != nil {
 		return q, e, refuse(err)
 	}
-	switch c := s.deps.Config(); {
+	c := s.deps.Config()
+	switch differing := differingProtection(q.Protection, auth.ProtectionOf(&c.Auth)); {
 	case e.key == nil && !fromMember && s.needsProof():
 		return q, e, refuse("it has neither the clusterSecretFile nor the innerClientAuthenticationCredentials")
 	case q.Cluster != c.BrokerClusterName:
 		return q, e, refuse("it has another brokerClusterName")
-	case q.Protection != protection(c):
-		return q, e, refuse("it has other access control than this group, which has " + protection(c))
+	case differing != "":
+		return q, e, refuse("it has other access control than this group; compare their " + differing)
 	case q.Digests != nil && (len(q.Digests) != 8*definition.Buckets || min(q.From.Bucket, q.From.Skip) < 0):
 		return q, e, refuse("its digests are malformed")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/definition"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -26,7 +27,9 @@ var errRefusal = errors.New("its answer is refused")
 // this broker already has. level says that it now has those of the root in the answer.
 func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) (_ answer, level bool, _ error) {
 	c, table, term := s.deps.Config(), s.deps.Book.Table, s.deps.Journal.Writable()
-	q := question{Cluster: c.BrokerClusterName, Group: s.self, Protection: protection(c), Root: table.Root()}
+	q := question{
+		Cluster: c.BrokerClusterName, Group: s.self, Protection: auth.ProtectionOf(&c.Auth), Root: table.Root(),
+	}
 	if term != nil {
 		q.Master = s.deps.Addr
 	}

@@ -77,7 +77,7 @@ func TestIdleTrafficDoesNotGrowWithTheTopics(t *testing.T) {
 		check.NoError(t, errors.Join(b.pull("a"), a.pull("b"), b.pull("a")))
 		check.Equal(t, "names", b.Book.Table.Names(), n+2)
 		b.link.bytes = 0
-		if check.NoError(t, b.pull("a")); b.link.bytes > 350 {
+		if check.NoError(t, b.pull("a")); b.link.bytes > 500 {
 			t.Errorf("with %d topics, an idle exchange has %d bytes", n, b.link.bytes)
 		}
 	}

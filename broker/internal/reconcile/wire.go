@@ -19,13 +19,13 @@ const maxQuestionBytes = 16 << 10
 
 // question is the body of EXCHANGE_DEFINITIONS. Without Digests it only announces the sender's Root.
 type question struct {
-	Cluster    string `json:"cluster"`
-	Group      string `json:"group"`
-	Master     string `json:"master,omitempty"` // The sender's address, if it is the master.
-	Protection string `json:"protection"`
-	Root       uint64 `json:"root"`
-	Digests    []byte `json:"digests,omitempty"`
-	From       cursor `json:"from"`
+	Cluster    string          `json:"cluster"`
+	Group      string          `json:"group"`
+	Master     string          `json:"master,omitempty"` // The sender's address, if it is the master.
+	Protection auth.Protection `json:"protection"`
+	Root       uint64          `json:"root"`
+	Digests    []byte          `json:"digests,omitempty"`
+	From       cursor          `json:"from"`
 }
 
 // cursor is a place among the entries of a table.

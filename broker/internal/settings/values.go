@@ -3,9 +3,9 @@ package settings
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 )
 
 // values holds the texts of keys by name. Its methods return new maps, which are never nil.
@@ -76,40 +76,16 @@ func isProtection(key string) bool {
 
 // lacks returns the keys by which the protection of v is weaker than that of other.
 func (v values) lacks(other values) (keys []string) {
-	if other["authLogOnly"] == "true" {
-		return nil
+	for _, gap := range auth.Protection(v).Gaps(auth.Protection(other)) {
+		keys = append(keys, gap.Key)
 	}
-	for _, check := range []string{"aclEnable", "authenticationEnabled", "authorizationEnabled"} {
-		switch {
-		case other[check] != "true":
-		case v[check] != "true":
-			keys = append(keys, check)
-		case v["authLogOnly"] == "true":
-			keys = append(keys, "authLogOnly")
-		default:
-			keys = append(keys, v.widerWhitelists(other)...)
-		}
-	}
-	slices.Sort(keys)
 	return slices.Compact(keys)
 }
 
-// dropsCheck reports whether v no longer authenticates or authorizes requests, in either way, as other does.
+// dropsCheck reports whether v lacks a check that other has.
 func (v values) dropsCheck(other values) bool {
-	on := func(v values, check string) bool { return v[check] == "true" || v["aclEnable"] == "true" }
-	dropped := func(check string) bool { return on(other, check) && !on(v, check) }
-	return other["authLogOnly"] != "true" && (dropped("authenticationEnabled") || dropped("authorizationEnabled"))
-}
-
-func (v values) widerWhitelists(other values) (keys []string) {
-	entries := func(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
-	for _, key := range []string{"authenticationWhitelist", "authorizationWhitelist"} {
-		allowed := entries(other[key])
-		if slices.ContainsFunc(entries(v[key]), func(e string) bool { return !slices.Contains(allowed, e) }) {
-			keys = append(keys, key)
-		}
-	}
-	return keys
+	return slices.ContainsFunc(auth.Protection(v).Gaps(auth.Protection(other)),
+		func(g auth.Gap) bool { return g.Missing })
 }
 
 // overlay returns c with the wanted values, apart from those that it cannot take: keys of a later

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -187,7 +188,7 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	_, err = t.client.Quotas(ctx, s.target.Addr, "")
 	s.refusesQuotas = adminclient.Code(err) == code.RequestCodeNotSupported ||
 		info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
-	s.checksUsers = checksUsers(info.Config)
+	s.checksUsers = auth.Protection(info.Config).Has("authentication") != ""
 	return s, nil
 }
 

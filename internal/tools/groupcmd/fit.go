@@ -5,32 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
-// protections lists the keys with which a group keeps clients out, each with the test of its value.
-var protections = []struct {
-	key string
-	on  func(config map[string]string) bool
-}{
-	{"authenticationEnabled", checksUsers},
-	{"authorizationEnabled", checksRules},
-	{"tls.server.mode", func(c map[string]string) bool { return c["tls.server.mode"] == "enforcing" }},
-	{"tls.server.need.client.auth", func(c map[string]string) bool {
-		return c["tls.server.need.client.auth"] == "require"
-	}},
-}
-
-func checksUsers(c map[string]string) bool {
-	return c["authenticationEnabled"] == "true" || c["aclEnable"] == "true"
-}
-
-func checksRules(c map[string]string) bool {
-	return c["authorizationEnabled"] == "true" || c["aclEnable"] == "true"
-}
+// tlsProtections holds the values with which a group keeps clients out before it checks their requests.
+var tlsProtections = [][2]string{{"tls.server.mode", "enforcing"}, {"tls.server.need.client.auth", "require"}}
 
 // fitness is what decides whether a group can serve the clients of another.
 type fitness struct {
@@ -41,16 +23,14 @@ type fitness struct {
 // check fails if a group lets in clients that one of the sources keeps out, or if a listener's clients
 // can reach one of the sources but not the group.
 func (f *fitness) check(group string, sources ...string) (err error) {
-	for _, p := range protections {
-		i := slices.IndexFunc(sources, func(name string) bool { return p.on(f.configs[name]) })
-		if i >= 0 && !p.on(f.configs[group]) {
-			err = errors.Join(err, fmt.Errorf("%s would let in clients that %s keeps out: set %s on its brokers",
-				group, sources[i], p.key))
+	for _, source := range sources {
+		for _, remedy := range remedies(f.configs[group], f.configs[source]) {
+			err = errors.Join(err, fmt.Errorf("%s would let in clients that %s keeps out: %s on its brokers",
+				group, source, remedy))
 		}
-	}
-	if i := slices.IndexFunc(sources, func(name string) bool { return f.exemptions(group, name) != nil }); i >= 0 {
-		err = errors.Join(err, fmt.Errorf("%s would let in clients that %s keeps out: remove %s on its brokers",
-			group, sources[i], strings.Join(f.exemptions(group, sources[i]), " and ")))
+		if err != nil {
+			break
+		}
 	}
 	unreached := map[string][]string{} // The groups, by listener.
 	for _, p := range f.problems {
@@ -65,22 +45,21 @@ func (f *fitness) check(group string, sources ...string) (err error) {
 	return err
 }
 
-// exemptions returns the settings by which a group serves requests that source checks and refuses.
-func (f *fitness) exemptions(group, source string) (list []string) {
-	own, other := f.configs[group], f.configs[source]
-	if other["authLogOnly"] == "true" || !checksUsers(other) {
-		return nil
+// remedies says what a group must change to keep out the clients that another one does.
+func remedies(own, other auth.Protection) (list []string) {
+	for _, gap := range own.Gaps(other) {
+		switch {
+		case gap.Missing:
+			list = append(list, "set "+gap.Key)
+		case gap.Entry != "":
+			list = append(list, fmt.Sprintf("remove %q from %s", gap.Entry, gap.Key))
+		default:
+			list = append(list, "remove "+gap.Key)
+		}
 	}
-	if own["authLogOnly"] == "true" {
-		list = append(list, "authLogOnly")
-	}
-	entries := func(text string) []string { return strings.Fields(strings.ReplaceAll(text, ",", " ")) }
-	for _, key := range []string{"authenticationWhitelist", "authorizationWhitelist"} {
-		for _, entry := range entries(own[key]) {
-			checked := key == "authenticationWhitelist" || checksRules(other)
-			if checked && !slices.Contains(entries(other[key]), entry) {
-				list = append(list, fmt.Sprintf("%q from %s", entry, key))
-			}
+	for _, p := range tlsProtections {
+		if other[p[0]] == p[1] && own[p[0]] != p[1] {
+			list = append(list, "set "+p[0])
 		}
 	}
 	return list
