@@ -37,7 +37,7 @@ func BenchmarkDefinitions(b *testing.B) {
 	put(second.Addr, count, 1)
 	seconds := 1
 	returns := func(missed int) float64 {
-		c.Crash(second)
+		c.Shutdown(second)
 		seconds++
 		put(first.Addr, missed, seconds)
 		start := time.Now()

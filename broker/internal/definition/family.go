@@ -154,17 +154,22 @@ func (f *Family) Merge(entries ...Entry) (news bool) {
 	return news
 }
 
+// lacks reports whether an entry is news.
+func (f *Family) lacks(e Entry) bool {
+	i, found := f.find(e.Part)
+	return (e.Part == Head || e.Of >= f.incarnation()) && (!found || join(f.entries[i], e) != f.entries[i])
+}
+
 func (f *Family) merge(e Entry) bool {
-	if e.Part != Head && e.Of < f.incarnation() {
+	if !f.lacks(e) {
 		return false
 	}
-	if i, found := f.find(e.Part); !found {
-		f.entries = slices.Insert(f.entries, i, e)
-	} else if e = join(f.entries[i], e); e == f.entries[i] {
-		return false
-	} else {
+	if i, found := f.find(e.Part); found {
 		f.sum -= hash(f.ID, f.entries[i])
+		e = join(f.entries[i], e)
 		f.entries[i] = e
+	} else {
+		f.entries = slices.Insert(f.entries, i, e)
 	}
 	if f.sum += hash(f.ID, e); f.changed != nil {
 		f.changed[e.Part] = true

@@ -151,6 +151,14 @@ func (t *Table) Family(id ID) *Family {
 	return (&Family{ID: id}).clone()
 }
 
+// Has reports whether news would change nothing.
+func (t *Table) Has(n News) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	f := t.buckets[bucketOf(n.ID)].families[n.ID]
+	return f != nil && !slices.ContainsFunc(n.Entries, f.lacks)
+}
+
 // Sum returns a digest of the entries of a name.
 func (t *Table) Sum(id ID) uint64 {
 	t.mu.RLock()

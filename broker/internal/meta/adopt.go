@@ -95,7 +95,10 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 			b.Put(f)
 		} else {
 			b.Put(f, state.TopicPut(t))
-			changed = append(changed, t.TopicName)
+			// Routes depend on no other attribute that can change, so nothing waits for the name servers then.
+			if t.Attributes[MessageTypeAttribute] != c.Topic(t.TopicName).Attributes[MessageTypeAttribute] {
+				changed = append(changed, t.TopicName)
+			}
 		}
 	}
 	if err == nil {
@@ -174,7 +177,7 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 	for _, n := range news {
 		before, after := c.heads(n)
 		// A group that joins keeps its offsets, and all else of a name that was created again.
-		purges, ends := after.Purges(before) && !recent.joins, after.Ends(before) && !(recent.joins && after.Exists())
+		purges, ends := after.Purges(before) && !recent.joins, after.Ends(before) && (!recent.joins || !after.Exists())
 		if purges {
 			retryTopics := c.retryTopicsOf(n.Name)
 			spared[n.Name] = recent.has(after.PurgedMs, retryTopics...) || recent.consumed(after.PurgedMs, n.Name) ||

@@ -77,8 +77,8 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 	// The root is read last, so it covers all that this broker had when it began to serve.
 	a := answer{
 		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil && !s.deps.Book.Forked(),
-		Checked: s.checked.Load(),
-		Group:   s.self, Root: s.deps.Book.Table.Root(), NowMs: s.deps.Book.Clock.NowMs(), Leaving: s.deps.Leaving(),
+		Holds:   !s.deps.Gate.IsOpen(), Checked: s.checked.Load(),
+		Group: s.self, Root: s.deps.Book.Table.Root(), NowMs: s.deps.Book.Clock.NowMs(), Leaving: s.deps.Leaving(),
 	}
 	if q.Digests == nil {
 		s.heard(q, a.Root)

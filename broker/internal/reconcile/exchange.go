@@ -19,6 +19,9 @@ import (
 // adoptionBatch bounds the names that are adopted under one lock and one wait for the replicas.
 const adoptionBatch = 5000
 
+// errHolds puts off the exchange with a returning group until that serves, which it announces.
+var errHolds = errors.New("it is taking over what it has missed")
+
 // errRefusal marks an answer that this broker does not accept.
 var errRefusal = errors.New("its answer is refused")
 
@@ -38,6 +41,9 @@ func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) 
 		return first, false, err
 	}
 	if first.Root != seen && first.Root != table.Root() {
+		if first.Holds && term != nil && s.deps.Gate.IsOpen() { // Most of what differs is what it has missed.
+			return answer{}, false, errHolds
+		}
 		if term != nil {
 			s.adopting.Add(1)
 			defer s.adopting.Add(-1)
@@ -106,9 +112,7 @@ func (s *Service) fetch(ctx context.Context, name, addr string, q question) (new
 		if a.Next.Bucket < q.From.Bucket || a.Next.Bucket == q.From.Bucket && a.Next.Skip <= q.From.Skip {
 			return nil, fmt.Errorf("%w: its pages do not advance", errRefusal)
 		}
-		fresh := slices.DeleteFunc(news[checked:], func(n definition.News) bool {
-			return !table.Family(n.ID).Merge(n.Entries...)
-		})
+		fresh := slices.DeleteFunc(news[checked:], table.Has)
 		news, q.From = news[:checked+len(fresh)], a.Next
 	}
 	if !proven && slices.ContainsFunc(news, func(n definition.News) bool { return n.Kind == definition.User }) {

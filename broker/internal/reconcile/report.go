@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -27,6 +28,7 @@ func (s *Service) Report() *adminext.Reconciliation {
 		case r.Off != "":
 		case p == nil:
 			about.Problem = "no name server lists it"
+		case errors.Is(p.err, errHolds):
 		case p.err != nil && (about.Member || isMismatch(p.err)):
 			about.Problem = p.err.Error()
 		}

@@ -180,6 +180,10 @@ func (s *Service) hasten() {
 	s.judged.Send()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.wakePeersLocked()
+}
+
+func (s *Service) wakePeersLocked() {
 	for _, p := range s.peers {
 		p.wake.Send()
 	}
@@ -188,7 +192,7 @@ func (s *Service) hasten() {
 // isActive reports whether this broker has a reason to ask other groups.
 func (s *Service) isActive() bool {
 	wanted := s.deps.Journal.Active() != nil || !s.deps.Gate.IsOpen() ||
-		!(s.checked.Load() && s.deps.Follows()) && len(s.deps.Book.Members()) > 0
+		(!s.checked.Load() || !s.deps.Follows()) && len(s.deps.Book.Members()) > 0
 	return wanted && s.off() == ""
 }
 
@@ -237,7 +241,10 @@ func (s *Service) decide() (closed bool) {
 			"were changed while it was away", zap.Strings("otherGroups", members))
 	}
 	if serves || late {
-		s.admitClients()
+		wasClosed := !s.deps.Gate.IsOpen()
+		if s.admitClients(); wasClosed {
+			s.wakePeersLocked()
+		}
 		s.running = s.running || s.deps.Journal.Active() != nil || s.deps.Follows()
 	}
 	return !s.deps.Gate.IsOpen()
@@ -249,7 +256,7 @@ func (s *Service) Refresh() {
 	var rounds []chan struct{}
 	s.mu.Lock()
 	for _, p := range s.peers {
-		if p.name != s.self && (p.last.level || p.last.pending) {
+		if p.name != s.self && (p.last.level || p.last.pending || errors.Is(p.err, errHolds)) {
 			rounds = append(rounds, p.next)
 			p.wake.Send()
 		}

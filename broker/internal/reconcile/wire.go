@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hkdf"
@@ -40,10 +41,11 @@ type answer struct {
 	Root    uint64 `json:"root"`
 	NowMs   int64  `json:"nowMs"`
 	Serving bool   `json:"serving"`
+	Holds   bool   `json:"holds"` // Its gate is closed.
 	Checked bool   `json:"checked"`
 	Leaving bool   `json:"leaving"`
 	// Entries holds a page of the buckets that differ. A password follows each entry, and may be empty.
-	Entries []byte `json:"entries,omitempty"`
+	Entries []byte `json:"-"`
 	Next    cursor `json:"next"` // Its bucket is definition.Buckets after the last page.
 }
 
@@ -98,7 +100,10 @@ func newEnvelope(c auth.Credentials) (envelope, error) {
 
 // wrap encodes a message. An answer names its request, so that it cannot be replayed for another one.
 func (e envelope) wrap(message any, request []byte) []byte {
-	text, _ := json.Marshal(message) // Numbers, strings and bytes always encode.
+	text, _ := json.Marshal(message)   // Numbers, strings and bytes always encode.
+	if a, ok := message.(answer); ok { // The entries follow as they are, because JSON would cost most of the time.
+		text = append(append(text, '\n'), a.Entries...)
+	}
 	if e.key == nil {
 		return append([]byte{plain}, text...)
 	}
@@ -117,6 +122,9 @@ func (e envelope) unwrap(data, request []byte, message any) (err error) {
 		if data, err = e.key.Open(nil, nil, data, request); err != nil {
 			return errOtherKey
 		}
+	}
+	if a, ok := message.(*answer); ok {
+		data, a.Entries, _ = bytes.Cut(data, []byte("\n"))
 	}
 	if err := json.Unmarshal(data, message); err != nil {
 		return fmt.Errorf("the body is no exchange of definitions: %w", err)
