@@ -16,7 +16,7 @@ import (
 
 // BenchmarkDefinitions has two broker groups with 100,000 topics each. It reports how long a group takes to
 // reconcile when it has missed a change of every topic, and when it has missed one, and how long the slowest
-// of 50 users takes to be in force on the other group.
+// of 50 users takes to be in force on the other group, just after that restart and later.
 func BenchmarkDefinitions(b *testing.B) {
 	const count = 100_000
 	c := testcluster.Start(b, testcluster.Options{SecretFile: testcluster.SecretFile(b), FixedPorts: true})
@@ -51,21 +51,28 @@ func BenchmarkDefinitions(b *testing.B) {
 		check.Equal(b, "the first answer", got, fmt.Sprint(seconds))
 		return time.Since(start).Seconds()
 	}
-	var all, one, spread []float64
-	for b.Loop() {
-		all, one = append(all, returns(count)), append(one, returns(1))
+	users := 0
+	spreads := func() (slowest float64) {
 		for range 50 {
-			name := fmt.Sprint("user", len(spread))
-			c.OK(first.Addr, code.AuthCreateUser, &header.CreateUserRequest{Username: name},
-				[]byte(`{"password":"pw"}`))
+			users++
+			name := fmt.Sprint("user", users)
+			c.OK(first.Addr, code.AuthCreateUser, &header.CreateUserRequest{Username: name}, []byte(`{"password":"x"}`))
 			start := time.Now()
 			for len(c.OK(second.Addr, code.AuthGetUser, &header.GetUserRequest{Username: name}, nil).Body) == 0 {
 				time.Sleep(time.Millisecond)
 			}
-			spread = append(spread, time.Since(start).Seconds())
+			slowest = max(slowest, time.Since(start).Seconds())
 		}
+		return slowest
+	}
+	var all, one, early, settled []float64
+	for b.Loop() {
+		all, one, early = append(all, returns(count)), append(one, returns(1)), append(early, spreads())
+		time.Sleep(3 * time.Second) // The restarted group registers its topics.
+		settled = append(settled, spreads())
 	}
 	b.ReportMetric(slices.Max(all), "missed-all-s")
 	b.ReportMetric(slices.Max(one), "missed-one-s")
-	b.ReportMetric(slices.Max(spread), "in-force-s")
+	b.ReportMetric(slices.Max(early), "in-force-after-restart-s")
+	b.ReportMetric(slices.Max(settled), "in-force-s")
 }
