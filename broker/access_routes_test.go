@@ -220,6 +220,8 @@ func TestAccessAllocatesNothing(t *testing.T) {
 			signed := credentialsOf("app").Sign(h, text)
 			requests.frames = remoting.AppendCommand(requests.frames, &remoting.Command{Code: int32(rc)}, signed, text)
 		}
+		// The first checkpoint allocates for each setting, so it must not fall into the run.
+		check.NoError(t, b.store.Sync())
 		if n := testing.AllocsPerRun(50, func() { requests.run(t) }); n >= 32 {
 			t.Errorf("%s: %v allocations for 64 signed requests", rc, n)
 		}

@@ -105,7 +105,7 @@ func (t *Table) Encode(dst []byte) []byte {
 	defer t.mu.Unlock()
 	for i := range t.buckets {
 		b := &t.buckets[i]
-		if b.encoded == nil {
+		if b.encoded == nil && len(b.families) > 0 {
 			b.each(func(id ID, e Entry) { b.encoded = Append(b.encoded, id, e) })
 		}
 		dst = append(dst, b.encoded...)
