@@ -101,8 +101,10 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 	}
 	f, changes := describeChange(b, c, after.user, caller.Name()), append(s.planSeed(c.Username), c)
 	if c.Op == opCreate { // Groups that had the user before it had a head may have shared rules.
-		if rules, err := ruleChanges(f, true); err == nil && validate(after, rules) == nil {
-			changes = append(changes, rules...)
+		if rules, err := ruleChanges(f, true); err == nil {
+			if _, err := after.applyAll(rules); err == nil {
+				changes = append(changes, rules...)
+			}
 		}
 	}
 	s.put(b, f, changes...)

@@ -29,8 +29,8 @@ func (s *Service) Foresee(news []definition.News) {
 		sum := s.book.Table.Sum(n.ID)
 		e := entry{user: s.lookup(n.Name)}
 		changes, err := userChanges(s.book.Family(n.Kind, n.Name), n, e.user)
-		for i := 0; err == nil && i < len(changes); i++ {
-			e, err = e.apply(changes[i], nil)
+		if err == nil {
+			e, err = e.applyAll(changes)
 		}
 		if err == nil {
 			users[n.Name], changed = foreseen{e.user, sum}, true

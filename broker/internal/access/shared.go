@@ -236,15 +236,18 @@ func (s *Service) planNews(f *definition.Family, n definition.News) ([]change, e
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}
-	return append(s.planSeed(n.Name), changes...), validate(e, changes)
+	_, err = e.applyAll(changes)
+	return append(s.planSeed(n.Name), changes...), err
 }
 
-// validate applies changes to a copy, because an invalid record would stop the store.
-func validate(e entry, changes []change) (err error) {
+// applyAll applies changes to a copy. A master calls it before it writes them, because an invalid record
+// would stop the store.
+func (e entry) applyAll(changes []change) (entry, error) {
+	var err error
 	for i := 0; err == nil && i < len(changes); i++ {
 		e, err = e.apply(changes[i], nil)
 	}
-	return err
+	return e, err
 }
 
 // Password returns the password of a stored user, or "".

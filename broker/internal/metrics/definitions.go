@@ -3,14 +3,8 @@ package metrics
 var definitionSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_go_definitions_unchecked", Type: gauge,
-		Help: "1 while a master serves although no other broker group has told it what it missed while it was away.",
-		Collect: onMaster(func(s *scrape) {
-			var unchecked float64
-			if s.Reconciler.Unchecked() {
-				unchecked = 1
-			}
-			s.add(unchecked)
-		}),
+		Help:    "1 while a master serves although no other broker group has told it what it missed while it was away.",
+		Collect: onMaster(func(s *scrape) { s.addBool(s.Reconciler.Unchecked()) }),
 	},
 	{
 		Name: "rocketmq_go_definition_conflicts", Type: gauge,
