@@ -40,6 +40,9 @@ func (f *File) Open(load func(*Tx) error) error {
 			if opened.Size() < tx.Size() {
 				return Damagedf("it has %d bytes of %d", opened.Size(), tx.Size())
 			}
+			if err := checkPages(tx, f.Path); err != nil {
+				return err
+			}
 			return load(tx)
 		})
 	}

@@ -31,10 +31,6 @@ const (
 	// quickRewrite is the most that is copied to gain little. The store saves nothing meanwhile, and does
 	// not change its role.
 	quickRewrite = 256 << 20
-	// quickCheck is the size of the largest file whose rows are all read when it is opened. A start
-	// must not take longer with every key, so the rows of a larger one are left to reads and to the
-	// scrubber.
-	quickCheck = 32 << 20
 )
 
 var errClosed = code.New(code.SystemBusy, "the compacted topics are being reopened")
@@ -91,7 +87,7 @@ func (f *file) open(fsys vfs.FS, dir string, load func(tables) error) error {
 		if err == nil {
 			err = load(t)
 		}
-		if err == nil && tx.Size() <= quickCheck {
+		if err == nil && tx.Size() <= tablefile.QuickCheck {
 			_, err = t.walkAll(ignoreRow)
 		}
 		f.generation.Store(t.generation)
