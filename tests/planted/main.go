@@ -56,7 +56,7 @@ func run() error {
 	}
 	b := &binaries{dir: dir, overlay: overlay, built: map[string]bool{}}
 	j := &judge{run: b.run, passes: map[test]bool{}}
-	missed := 0
+	var missed []error
 	for _, f := range chosen {
 		began, catchers := time.Now(), f.tests
 		if *seeds > 0 {
@@ -70,12 +70,13 @@ func run() error {
 		verdict := fmt.Sprint("caught by ", catchers)
 		if err != nil {
 			verdict = fmt.Sprint("NOT CAUGHT: ", err)
-			missed++
+			missed = append(missed, fmt.Errorf("FAIL %s: %w", f.name, err))
 		}
 		fmt.Printf("%-26s %5.1f s  %s\n", f.name, time.Since(began).Seconds(), verdict)
 	}
-	if missed > 0 {
-		return fmt.Errorf("%d of %d faults are not caught; the tests' output is in %s", missed, len(chosen), dir)
+	if len(missed) > 0 {
+		return fmt.Errorf("%w\n%d of %d faults are not caught; the tests' output is in %s",
+			errors.Join(missed...), len(missed), len(chosen), dir)
 	}
 	fmt.Printf("All %d faults are caught.\n", len(chosen))
 	return nil
