@@ -99,6 +99,9 @@ func (s *sim) updateViewLocked(info body.ReplicasInfo) {
 	if v.epoch != old.epoch && len(s.flips) > 0 {
 		s.disturb(0) // A master that finds damage hands over.
 	}
+	if v.setEpoch > old.setEpoch+1 && old.setEpoch > 0 && slices.Equal(v.set, old.set) {
+		s.grown = v.time // A member has left and returned between two looks.
+	}
 	if v.master != old.master || v.epoch != old.epoch || !slices.Equal(v.set, old.set) {
 		s.eventLocked("the controllers say: %v", v)
 		s.viewChangedLocked(old)
