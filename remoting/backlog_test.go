@@ -2,11 +2,14 @@ package remoting
 
 import (
 	"bytes"
+	"runtime"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 func TestAFullReadEndsWithOneCallOfOnBacklog(t *testing.T) {
@@ -32,4 +35,43 @@ func TestAFullReadEndsWithOneCallOfOnBacklog(t *testing.T) {
 		check.NoError(t, c.onData(stream[:test.read]))
 		check.Equal(t, "bursts and backlogs", [2]int{bursts, backlogs}, [2]int{test.bursts, test.backlogs})
 	}
+}
+
+func TestBusyPollerLeavesABurstOfLargeRepliesToAGoroutine(t *testing.T) {
+	const requests = 6
+	type run struct {
+		opaque   int32
+		onPoller bool
+	}
+	large, runs := make([]byte, highWater), make(chan run, requests)
+	srv, _ := startServer(t, ServerConfig{}, table(echoTable[0], Route{Code: 1, Serve: func(r *Request) error {
+		var stack [8192]byte
+		runs <- run{r.Opaque, bytes.Contains(stack[:runtime.Stack(stack[:], false)], []byte("onRequest"))}
+		return r.OK(nil, large)
+	}}))
+	consumer, other := newClient(t, nil), newClient(t, nil)
+	c := check.Must(consumer.Conn(t.Context(), srv.at()))
+	for _, client := range []*Client{consumer, other, consumer} {
+		check.Must(client.Call(t.Context(), srv.at(), code.HeartBeat, nil, nil))
+	}
+	var frames []byte
+	for i := range int32(requests) {
+		frames = AppendCommand(frames, &Command{Code: 1, Opaque: 100 + i}, nil, nil)
+	}
+	check.NoError(t, c.tr.send(frames, time.Now().Add(time.Minute)))
+	for i := range int32(requests) {
+		check.Equal(t, "the next request", <-runs, run{100 + i, i == 0})
+	}
+}
+
+// A peer that reads its replies is never closed for the requests that wait for the goroutine.
+func TestRequestsThatOutrunTheGoroutineAreServed(t *testing.T) {
+	out := newNarrow(1 << 30)
+	c := connTo(table(Route{Code: 1, Serve: func(r *Request) error { return r.OK(nil, nil) }}), out)
+	c.held, c.aside = true, true
+	frame := AppendCommand(nil, &Command{Code: 1}, nil, make([]byte, readChunk/2))
+	check.NoError(t, c.onData(frame))
+	check.Equal(t, "replies while little waits", len(out.replies(t)), 0)
+	check.NoError(t, c.onData(frame))
+	check.Equal(t, "replies when much waits", len(out.replies(t)), 2)
 }

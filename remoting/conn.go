@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,6 +115,8 @@ type Conn struct {
 	reading sync.Mutex // serializes onData and resume
 	in      []byte     // guarded by reading: an incomplete frame, or the requests that are held
 	turn    int64      // guarded by reading: the last of owner.turns that was this connection's
+	// sharedUntil is guarded by reading. It is sharedMs after another connection last had a turn, in nowMs.
+	sharedUntil int64
 
 	// These fields are guarded by reading, and used only with a port keeper.
 	kind      peerKind
@@ -129,7 +132,8 @@ type Conn struct {
 	burst   bool            // the reader is serving requests and will flush
 	sending bool            // somebody is in flush
 	slow    bool            // the peer did not take everything at once: drain is running
-	held    bool            // c.in holds requests that wait until drain has ended
+	held    bool            // c.in holds requests that wait until drain has ended, or for serveAside
+	aside   bool            // serveAside is running
 	closed  bool
 	onRead  []func() // who waits until the peer has read
 	opaque  int32
@@ -206,16 +210,23 @@ func (c *Conn) onData(p []byte) error {
 	c.burst = !held
 	c.mu.Unlock()
 	defer c.keepIn()
-	if held {
-		return c.hold(p)
+	if !held {
+		return c.serveBurst(p)
 	}
-	return c.serveBurst(p)
+	if err := c.hold(p); err != nil || len(c.in) < readChunk {
+		return err
+	}
+	return c.resumeLocked() // Requests arrive faster than serveAside serves them, and the peer is not at fault.
 }
 
 // resume serves the requests that were held, unless the peer is slow again.
 func (c *Conn) resume() error {
 	c.reading.Lock()
 	defer c.reading.Unlock()
+	return c.resumeLocked()
+}
+
+func (c *Conn) resumeLocked() error {
 	c.mu.Lock()
 	ready := c.held && !c.slow
 	if ready {
@@ -226,10 +237,30 @@ func (c *Conn) resume() error {
 		return nil
 	}
 	p := c.in
-	c.in = nil
+	c.in = p[:0] // What is left again moves to the front.
 	c.partial.Store(0)
 	defer c.keepIn()
-	return c.serveBurst(p)
+	err := c.serveBurst(p)
+	if len(c.in) == 0 {
+		c.in = nil
+	}
+	return err
+}
+
+// serveAside serves the requests that a poller has left, until none is held or the peer is slow.
+func (c *Conn) serveAside() {
+	defer c.senders.Done()
+	for more := true; more; {
+		runtime.Gosched() // A poller that waits for a processor would otherwise get this one only after 10 ms.
+		err := c.resume()
+		if err != nil {
+			c.tr.abort()
+		}
+		c.mu.Lock()
+		c.aside = c.held && !c.slow && !c.closed && err == nil
+		more = c.aside
+		c.mu.Unlock()
+	}
 }
 
 // hold keeps requests until the peer has read its replies.
@@ -273,7 +304,9 @@ func (o *owner) backlogHook(n int) func() {
 // endBurst calls BurstEnd, or has it called for this connection and others.
 func (c *Conn) endBurst() {
 	last := c.turn
-	c.turn = c.turns.Add(1)
+	if c.turn = c.turns.Add(1); c.turn-last > 1 {
+		c.sharedUntil = c.active.Load() + sharedMs
+	}
 	if c.bell != nil && c.turn-last > crowd {
 		c.bell.ring()
 	} else {
@@ -283,6 +316,9 @@ func (c *Conn) endBurst() {
 
 // crowd is how many bursts of others there must have been since a connection's last one for its next end to be shared with them.
 const crowd = 8
+
+// sharedMs is how long after a burst of another connection a poller expects more of them.
+const sharedMs = 1000
 
 // frames serves the complete frames of c.in and p and keeps the rest in c.in. It tells whether there was one.
 // A burst ends after each limit bytes, unless limit is 0.

@@ -187,7 +187,10 @@ func (c *Conn) takeLocked() *header.Writer {
 	return w
 }
 
-// pause sends in the middle of a burst. It reports whether the rest of the burst must wait because the peer does not read.
+// pause sends in the middle of a burst. It reports whether the rest of the burst must wait.
+//
+// It waits if the peer does not read. A poller that has other work leaves it to a goroutine in any case, because a
+// consumer with a backlog on many queues would keep other connections, and their sends, waiting for milliseconds.
 func (c *Conn) pause() bool {
 	c.mu.Lock()
 	if !c.slow {
@@ -195,7 +198,13 @@ func (c *Conn) pause() bool {
 		c.mu.Lock()
 	}
 	defer c.mu.Unlock()
-	c.held = c.slow && c.full.Load()
+	_, onPoller := c.tr.(*polled)
+	c.held = c.slow && c.full.Load() || onPoller && !c.closed && c.active.Load() < c.sharedUntil
+	if c.held && !c.slow && !c.aside {
+		c.aside = true
+		c.senders.Add(1)
+		go c.serveAside()
+	}
 	return c.held
 }
 
