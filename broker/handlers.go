@@ -47,7 +47,9 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Transactions = rpc.TransactionHandlers{Adapter: adapter, Transactor: b.transactions}
 	h.Pending = rpc.PendingHandlers{Timers: b.timers, Transactions: b.transactions, Progress: b.progress}
 
-	h.Pull = rpc.PullHandlers{Adapter: adapter, Config: config, Puller: b.puller, LogEnd: b.store.Log.End}
+	h.Pull = rpc.PullHandlers{
+		Adapter: adapter, Config: config, Puller: b.puller, LogEnd: b.store.Log.End, SendTimes: b.stats.SendTimes,
+	}
 	h.Pop = rpc.PopHandlers{Adapter: adapter, Config: config, Popper: b.popper, Lite: b.lite}
 	h.Lite = rpc.LiteHandlers{Adapter: adapter, Lite: b.lite}
 	h.Offsets = rpc.OffsetHandlers{Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.MinOffset}

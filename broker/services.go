@@ -205,7 +205,7 @@ func (b *Broker) createClusterServices() (err error) {
 		}
 	}
 	b.ha, err = ha.New(ha.Config{
-		TLS: b.tls, Net: b.net,
+		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes,
 		Conf: b.conf.Load, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,
 		Progress: acting.New(acting.Deps{

@@ -20,8 +20,8 @@ type ColdReads struct {
 	TimerColdDataCheckIntervalMs int32 `conf:"timerColdDataCheckIntervalMs" default:"60000" unit:"ms" apply:"hot" scope:"process"`
 	// Number of pages that one sampled page stands for.
 	SampleSteps int32 `conf:"sampleSteps" default:"32" apply:"hot" scope:"process"`
-	// Pace pulls from the disk or cold storage while producers are active, to keep sends quick.
+	// Make the pulls of a backlog give way to producers, and slow them down while sends wait.
 	ColdReadPacingEnable bool `conf:"coldReadPacingEnable" default:"true" apply:"hot" scope:"process"`
-	// Let the kernel read ahead in the CommitLog. Linux only.
+	// Read ahead in the CommitLog where consumers want much of it. Linux only.
 	DataReadAheadEnable bool `conf:"dataReadAheadEnable" default:"true" apply:"hot" scope:"process"`
 }

@@ -100,7 +100,7 @@ type Replication struct {
 	HaFlowControlEnable bool `conf:"haFlowControlEnable" default:"false" apply:"hot" scope:"process"`
 	// Catch-up rate in bytes per second, with haFlowControlEnable.
 	MaxHaTransferByteInSecond int64 `conf:"maxHaTransferByteInSecond" default:"104857600" min:"1048576" unit:"B" apply:"hot" scope:"process"`
-	// Bytes per second for a replica that catches up beside producers; 0 is 20 MiB for each processor after the first.
+	// Bytes per second for a replica that catches up beside producers; 0 is whatever they leave.
 	HaCatchUpBytesPerSecond int64 `conf:"haCatchUpBytesPerSecond" default:"0" min:"0" unit:"B" apply:"hot" scope:"process"`
 	// Time after which a replica that lags leaves the set of in-sync replicas.
 	HaMaxTimeSlaveNotCatchup int64 `conf:"haMaxTimeSlaveNotCatchup" default:"3000" min:"100" unit:"ms" apply:"hot" scope:"group"`

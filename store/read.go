@@ -227,9 +227,10 @@ func (s *Store) take(p *Plan, q *queue.Queue, u queue.Unit, lim Limits, f Filter
 		full, err = s.takeArchived(p, q, k, f)
 	case !p.archiveDeadline.IsZero(): // A plan holds the messages of one tier.
 		full = true
-	case hot && !s.Log.Hot(u.Phy): // even if the page cache has it: see docs/internals/design-choices.md
+	case hot && !s.Log.Resident(k.place()): // even if the page cache has it: see docs/internals/design-choices.md
 		err = ErrCold
 	case f.Props != nil:
+		s.Log.Announce([]commitlog.Range{k.place()}, !hot)
 		full, err = p.takeLoaded(s, q, k, f, hot)
 	default:
 		p.picks = append(p.picks, k)

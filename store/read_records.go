@@ -32,6 +32,8 @@ type pick struct {
 	queue.Unit
 }
 
+func (k pick) place() commitlog.Range { return commitlog.Range{Offset: k.Phy, Size: int(k.Size)} }
+
 // check points v at the record at the start of b, and verifies that it is intact and is this message.
 func (k pick) check(q *queue.Queue, b []byte, v *message.View) error {
 	if err := v.Parse(b); err != nil {
@@ -52,8 +54,9 @@ func (p *Plan) load(s *Store, q *queue.Queue, hot bool) error {
 	p.records = slices.Grow(p.records, p.bytes) // It grows once, however many ranges there are.
 	p.ranges = p.ranges[:0]
 	for _, k := range picks {
-		p.ranges = append(p.ranges, commitlog.Range{Offset: k.Phy, Size: int(k.Size)})
+		p.ranges = append(p.ranges, k.place())
 	}
+	s.Log.Announce(p.ranges, !hot)
 	intact := func(i int, record []byte) bool { return picks[i].check(q, record, &p.view) == nil }
 	for len(picks) > 0 {
 		var n int

@@ -488,6 +488,7 @@ func (s *Store) restarts(body []byte) (next []*int64, err error) {
 func (s *Store) Run(ctx context.Context) error {
 	g := lifecycle.New(ctx)
 	g.Go("commit log prepare", s.Log.RunPrepare)
+	g.Go("commit log read-ahead", s.Log.RunReadAhead)
 	g.Go("commit log flush", func(ctx context.Context) error {
 		return s.Log.RunFlush(ctx, func() time.Duration { return s.live.Load().flushInterval }, func() {
 			// With ASYNC_FLUSH there is something to do only if the appender's own Write has failed.

@@ -63,11 +63,20 @@ func (s *source) catchUp(ctx context.Context, from int64) error {
 	return err
 }
 
-// sendBacklog keeps to the budget while producers are active, unless the group lacks copies.
+func (n *Node) producers() pacing.Producers {
+	p := pacing.Producers{LogEnd: n.store.Log.End()}
+	if n.cfg.SendTimes != nil {
+		p.Sends, p.Waited = n.cfg.SendTimes()
+	}
+	return p
+}
+
+// sendBacklog gives way to producers, unless the group lacks copies.
 func (s *source) sendBacklog(ctx context.Context, from int64) error {
 	var (
 		limit    pace
 		pacer    pacing.Pacer
+		paced    bool
 		estimate estimator
 	)
 	log, c, reported := s.n.store.Log, cutter{n: s.n}, time.Now()
@@ -80,7 +89,7 @@ func (s *source) sendBacklog(ctx context.Context, from int64) error {
 				zap.Int64("bytesLeft", progress.BytesLeft), zap.Stringer("timeLeft", progress))
 		}
 		batch := farBatch
-		if pacer.Active() {
+		if paced {
 			batch = pacedBatch
 		}
 		if err := errors.Join(s.sendFrame(&c, at, batch), ctx.Err()); err != nil {
@@ -92,7 +101,8 @@ func (s *source) sendBacklog(ctx context.Context, from int64) error {
 			pause = limit.pause(sent, rate, time.Now())
 		case !s.n.lacksCopies.Load():
 			pacer.SetBudget(s.n.cfg.CatchUpBudget())
-			pause = pacer.Pause(0, sent, log.End(), time.Now())
+			pause = pacer.Pause(0, sent, s.n.producers(), time.Now())
+			paced = pause > 0
 		}
 		if err := sleep(ctx, pause); err != nil {
 			return err

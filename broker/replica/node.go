@@ -31,8 +31,11 @@ type Config struct {
 	MaxRate        func() int64 // Bytes per second to a replica that is far behind; 0 is unlimited.
 
 	// CatchUpBudget returns the bytes per second that such a replica gets beside producers if there is
-	// no MaxRate, or 0 for the default. It may be nil.
+	// no MaxRate, or 0 for whatever they leave. It may be nil.
 	CatchUpBudget func() int64
+	// SendTimes returns the number of sends so far and the sum of their times. Such a replica gets less while
+	// those times rise. It may be nil.
+	SendTimes func() (sends int64, waited time.Duration)
 
 	// RegisteredMinInSync returns the largest minimum that the controllers may believe this broker
 	// to keep; nothing is confirmed with fewer replicas. It applies below format level 3.

@@ -33,7 +33,7 @@ const (
 	far      = 32 << 20
 	farBatch = 1 << 20
 	arrived  = 2 * near
-	// pacedBatch replaces farBatch while producers are active.
+	// pacedBatch replaces farBatch while the replica must pause for producers.
 	pacedBatch = 512 << 10
 	// progressInterval is the time between two log lines about a replica that catches up.
 	progressInterval = 10 * time.Second

@@ -13,6 +13,31 @@ func SetReadAhead(f File, on bool) {
 	}
 }
 
+// WillNeed starts to read a range of f into the page cache. It is advice, as SetReadAhead is.
+func WillNeed(f File, offset, n int64) {
+	if o, ok := f.(*osFile); ok {
+		_ = withFd(o.f, func(fd int) error { return willNeed(fd, offset, n) })
+	}
+}
+
+// Load maps a range of f that begins at a page, and waits until all of it is in memory. It fails with
+// errors.ErrUnsupported unless f is a file of OS on Linux.
+func Load(f File, offset, n int64) (m Mapping, err error) {
+	o, ok := f.(*osFile)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	var b []byte
+	err = withFd(o.f, func(fd int) (err error) {
+		b, err = mapLoaded(fd, offset, int(n))
+		return err
+	})
+	if err != nil {
+		return nil, pathError(OpMap, o.f.Name(), err)
+	}
+	return &mapping{bytes: b}, nil
+}
+
 // BypassPageCache turns off read-ahead for f, and returns a function that evicts a range of it.
 // Both are only advice, for a caller that keeps its own cache.
 func BypassPageCache(f *os.File, offset, n int64) (evict func()) {

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -11,6 +12,23 @@ func setReadAhead(fd int, on bool) error {
 		return unix.Fadvise(fd, 0, 0, unix.FADV_NORMAL)
 	}
 	return unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM)
+}
+
+func willNeed(fd int, offset, n int64) error { return unix.Fadvise(fd, offset, n, unix.FADV_WILLNEED) }
+
+func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
+	b, err := unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return nil, err
+	}
+	_ = unix.Madvise(b, unix.MADV_HUGEPAGE) // The kernel then asks the disk for megabytes at a time.
+	if err = unix.Madvise(b, unix.MADV_POPULATE_READ); err == nil {
+		return b, nil
+	}
+	if unmapped := unix.Munmap(b); unmapped != nil || !errors.Is(err, unix.EINVAL) {
+		return nil, errors.Join(err, unmapped)
+	}
+	return unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE) // Before Linux 5.14.
 }
 
 func mincore(mapped, pages []byte) error {

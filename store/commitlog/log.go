@@ -16,8 +16,8 @@
 //
 // # Goroutines
 //
-// RunPrepare makes segments ahead of need and unmaps old ones; RunFlush syncs. Both end with their context. Appends and reads run
-// on their callers.
+// RunPrepare makes segments ahead of need and unmaps old ones; RunFlush syncs; RunReadAhead loads old ranges.
+// All end with their context. Appends and reads run on their callers.
 //
 // # Replicas
 //
@@ -38,6 +38,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -94,6 +95,11 @@ type Config struct {
 	// HotBytes is how far behind the end reads go through the mapping; older ranges are read with pread.
 	// 0 means a quarter of the memory limit, at most 1 GiB.
 	HotBytes int64
+	// ReadAheadBytes bounds the older ranges that are mapped for the readers of a backlog. 0 means an eighth of the
+	// memory limit, at most 256 MiB.
+	ReadAheadBytes int64
+	// CacheBytes is how far behind the end those ranges may stay in the page cache afterwards. 0 means half the memory.
+	CacheBytes int64
 	// ZeroAhead writes zeros ahead of the append position, so that a sync has no file metadata to write. For SYNC_FLUSH.
 	ZeroAhead bool
 	// NoMapping reads hot ranges with pread too. A page fault that waits for the disk would delay the
@@ -110,6 +116,7 @@ type Log struct {
 	generation atomic.Uint64 // counts changes of mode, under mu; see Fence
 
 	randomReads atomic.Bool // see SetReadAhead
+	ahead       readAhead
 
 	cfg Config
 	fs  vfs.FS
@@ -179,9 +186,12 @@ func Open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Log, erro
 	if cfg.HotBytes == 0 {
 		cfg.HotBytes = limits.Memory(4, 1<<30)
 	}
+	cfg.ReadAheadBytes = cmp.Or(cfg.ReadAheadBytes, max(limits.Memory(8, 256<<20), (windowsAhead+2)*windowSize))
+	cfg.CacheBytes = cmp.Or(cfg.CacheBytes, limits.MemoryShare(2))
 	l := &Log{cfg: cfg, fs: fsys, clk: clk, log: log, began: clk.Now(), wantPrep: lifecycle.NewSignal(),
 		wantFlush: lifecycle.NewSignal(),
 		failed:    make(chan struct{})}
+	l.ahead.wanted = make(chan int64, cfg.ReadAheadBytes/windowSize)
 	l.views.New = func() any { return new(message.View) }
 	if cfg.Folders == nil {
 		l.cfg.Folders = logdir.New(logdir.Config{Dirs: []string{cfg.Dir}}, fsys, clk)

@@ -61,5 +61,8 @@ func (l *Log) endMappedRead(s *segment, panicOnFault bool, err *error) {
 	}
 	*err = fmt.Errorf("read the mapping of %s: %w", s.path, syscall.EIO)
 	l.opened.Store(l.End())
+	if of := l.segmentOf(s.base); of != nil && of.windowOf(s.base).loaded.CompareAndSwap(s, nil) {
+		s.letGo()
+	}
 	l.log.Error("a segment of the commit log cannot be read; check the disk", zap.Error(*err))
 }

@@ -8,9 +8,9 @@ type Range struct {
 
 // AppendRanges appends as many of the first ranges as it can read at once, and returns their number.
 // It calls accept with the copy of each, and ends before one that is refused or cannot be read. Like
-// AppendRange, it may block for ranges that are not hot.
+// AppendRange, it may block for ranges that are not resident.
 func (l *Log) AppendRanges(dst []byte, ranges []Range, accept func(i int, b []byte) bool) ([]byte, int) {
-	if s, n := l.hotRun(ranges); n > 0 && s.pin() {
+	if s, n := l.mappedRun(ranges); n > 0 && s.pin() {
 		if out, n, err := l.appendMapped(dst, s, ranges[:n], accept); err == nil {
 			return out, n
 		}
@@ -30,10 +30,10 @@ func (l *Log) AppendRanges(dst []byte, ranges []Range, accept func(i int, b []by
 	return dst, n
 }
 
-// hotRun returns how many of the first ranges can be read from the mapping of one segment.
-func (l *Log) hotRun(ranges []Range) (s *segment, n int) {
+// mappedRun returns how many of the first ranges can be read from one mapping.
+func (l *Log) mappedRun(ranges []Range) (s *segment, n int) {
 	first := ranges[0].Offset
-	if s = l.segmentOf(first); s == nil || !l.Hot(first) || l.cfg.NoMapping {
+	if s = l.mappingOf(ranges[0]); s == nil {
 		return nil, 0
 	}
 	end := min(s.end, l.End())

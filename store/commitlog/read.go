@@ -46,7 +46,8 @@ func (l *Log) locate(offset int64, n int) (*segment, error) {
 	return s, nil
 }
 
-// AppendRange appends the n bytes at offset. A hot range is copied from memory; any other is read from the file and may block.
+// AppendRange appends the n bytes at offset. A resident range is copied from memory; any other is read from the
+// file and may block.
 func (l *Log) AppendRange(dst []byte, offset int64, n int) ([]byte, error) {
 	return l.appendRange(dst, offset, n, vfs.File.ReadAt)
 }
@@ -62,8 +63,8 @@ func (l *Log) appendRange(dst []byte, offset int64, n int, readAt func(f vfs.Fil
 		return dst, err
 	}
 	at := offset - s.base
-	if l.Hot(offset) && !l.cfg.NoMapping && s.pin() {
-		if out, _, err := l.appendMapped(dst, s, []Range{{offset, n}}, nil); err == nil {
+	if mapped := l.mappingOf(Range{offset, n}); mapped != nil && mapped.pin() {
+		if out, _, err := l.appendMapped(dst, mapped, []Range{{offset, n}}, nil); err == nil {
 			return out, nil
 		}
 	}

@@ -16,6 +16,7 @@ type segment struct {
 	file      vfs.File
 
 	randomReads atomic.Bool // read-ahead is off for file
+	windows     []window    // see readahead.go
 
 	m    vfs.Mapping
 	b    []byte       // the mapping's bytes, nil if not mapped
@@ -27,6 +28,7 @@ const closing = int64(1) << 62
 // newSegment returns a segment that is not mapped.
 func (l *Log) newSegment(file vfs.File, path string, base int64) *segment {
 	s := &segment{base: base, end: base + l.cfg.SegmentSize, path: path, file: file}
+	s.windows = make([]window, (l.cfg.SegmentSize-1)/windowSize+1)
 	s.pins.Store(closing)
 	return s
 }
@@ -92,5 +94,6 @@ func (s *segment) letGo() {
 // close unmaps and closes the file. Reads that are under way keep the mapping, not the file.
 func (s *segment) close() error {
 	s.letGo()
+	defer s.unload()
 	return s.file.Close()
 }

@@ -94,6 +94,9 @@ type PullRequest struct {
 	// ProxyBroadcast marks a pull that a proxy makes for the broadcasting consumer ProxyClientID.
 	ProxyBroadcast bool
 	ProxyClientID  string
+
+	// Yield makes a pull outside the hot range fail with ErrColdRead, so that it is repeated where it can pause.
+	Yield bool
 }
 
 // PullResult is the outcome of a pull.
@@ -103,7 +106,8 @@ type PullResult struct {
 	Remark string
 	// Records is nil unless Code is SUCCESS.
 	Records Records
-	Count   int // The number of messages in Records.
+	Count   int  // The number of messages in Records.
+	Old     bool // They lie outside the hot range of the log.
 
 	NextOffset, MinOffset, MaxOffset int64
 	TopicSysFlag, GroupSysFlag       int32

@@ -36,6 +36,7 @@ func (l *roles) baseNodeConfig() replica.Config {
 		},
 	}
 	cfg.CatchUpBudget = func() int64 { return l.cfg.Conf().HaCatchUpBytesPerSecond }
+	cfg.SendTimes = l.cfg.SendTimes
 	l.secure(&cfg)
 	if keys.EnableJavaReplication {
 		cfg.InspectJava, cfg.AcceptJava = l.java.Inspect, keys.FixedRoles()

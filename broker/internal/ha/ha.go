@@ -110,6 +110,8 @@ type Config struct {
 	FS      vfs.FS
 	Clock   clock.Clock
 	Log     *zap.Logger
+	// SendTimes is that of replica.Config.
+	SendTimes func() (sends int64, waited time.Duration)
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.
 	Bootstrap func() error
 	Progress  Progress

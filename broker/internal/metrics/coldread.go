@@ -13,7 +13,12 @@ var coldReadSection = section{metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_paced_pulls_total", Type: counter,
-		Help:    "Pulls from the disk or cold storage that were delayed in favour of producers.",
+		Help:    "Pulls of a backlog that were delayed in favour of producers.",
 		Collect: func(s *scrape) { s.add(float64(s.PacedPulls())) },
+	},
+	{
+		Name: "rocketmq_go_read_ahead_bytes_total", Type: counter,
+		Help:    "Bytes of the CommitLog that were loaded in bulk for the consumers of a backlog.",
+		Collect: func(s *scrape) { s.add(float64(s.CommitLog.ReadAheadBytes())) },
 	},
 }}

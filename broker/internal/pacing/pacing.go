@@ -1,90 +1,141 @@
-// Package pacing spreads out bulk reads of the log while producers are active, so that the reads
-// do not delay their sends. Lowering thread priority is not enough: it reaches neither the disk,
-// nor the network, nor the receiver.
+// Package pacing lets bulk reads of the log use what the producers leave, and slows them down while sends wait.
+// Lowering thread priority is not enough: it reaches neither the disk, nor the network, nor the receiver.
+//
+// How long a send should take depends on the disks and the replicas. The pacer therefore compares the mean time of
+// the latest sends with the lowest recent one. It halves the readers' rate while the difference is large, and
+// otherwise raises it without a limit. Readers begin slowly, so that the lowest time is not one that they caused.
 package pacing
 
 import (
-	"cmp"
 	"maps"
-	"runtime"
 	"sync"
 	"time"
 )
 
 const (
-	// ratePerProcessor is the budget of paced reads, in bytes per second. One processor is left to
-	// the producers, unless it is the only one.
-	ratePerProcessor = 20 << 20
+	// Sends wait if their mean time exceeds slack plus tolerance times the usual one.
+	slack     = time.Millisecond
+	tolerance = 2
+	// memory is the least time for which the lowest mean counts as usual. It does so for at most twice as long.
+	memory = 10 * time.Second
+	// Rates are in bytes per second. Readers begin with firstRate, and always keep lowestRate.
+	firstRate, lowestRate, highestRate = 64 << 20, 8 << 20, 1 << 40
+	// increase multiplies the rate after each sample in which sends have not waited.
+	increase = 1.25
 	// gain is how many times faster than the log grows a reader may always read.
 	gain = 3
-	// activeRate is the growth of the log, in bytes per second, from which producers count as
-	// active. It keeps occasional sends and offset commits from slowing readers down.
-	activeRate = 256 << 10
-	// sampleInterval is the shortest time over which the growth is measured.
+	// budgetGrowth is the growth of the log from which an operator's budget applies. It keeps occasional sends and
+	// offset commits from slowing readers down.
+	budgetGrowth = 256 << 10
+	// sampleInterval is the shortest time over which the producers are measured.
 	sampleInterval = 20 * time.Millisecond
+	// idleAfter is the time without a send after which there are no producers.
+	idleAfter = time.Second
 	// maxCredit is how much unused time is made up for. It covers the lateness of timers.
 	maxCredit = 2 * time.Millisecond
 	// maxPause is far below the timeouts of clients and replicas.
 	maxPause = 100 * time.Millisecond
 )
 
-// Pacer divides one budget among its callers. It reads no clock and is safe for concurrent use.
+// Producers holds counters that only rise while a broker is master.
+type Producers struct {
+	LogEnd, Sends int64
+	// Waited is the sum of the times from the append of each send to its answer.
+	Waited time.Duration
+}
+
+// Pacer divides one rate among its callers. It reads no clock and is safe for concurrent use.
 // The zero value is ready.
 type Pacer struct {
 	mu        sync.Mutex
 	sampledAt time.Time
-	sampled   int64     // the end of the log at sampledAt
+	sampled   Producers
+	sentAt    time.Time // The last sample that had a send.
+	read      int64     // The bytes since sampledAt.
 	growth    float64   // of the log, in bytes per second
-	budget    float64   // in bytes per second
-	chosen    int64     // The budget that SetBudget has set, or 0.
-	next      time.Time // when the budget covers all reads so far
+	usual     lowest
+
+	rate   float64   // What the sends allow.
+	budget int64     // What SetBudget has set, or 0.
+	next   time.Time // when the rate covers all reads so far
 	// readers holds, for each recent reader, when its guaranteed rate covers its reads.
 	readers map[uint64]time.Time
 }
 
-// SetBudget replaces the budget by a number of bytes per second, or with 0 restores the default.
+// lowest is the minimum of the values of the present period and the one before.
+type lowest struct {
+	since        time.Time
+	now, earlier time.Duration
+}
+
+func (l *lowest) add(d time.Duration, now time.Time) time.Duration {
+	if age := now.Sub(l.since); age > 2*memory {
+		*l = lowest{now, d, d}
+	} else if age > memory {
+		*l = lowest{now, d, l.now}
+	}
+	l.now = min(l.now, d)
+	return min(l.now, l.earlier)
+}
+
+// SetBudget limits the readers to a number of bytes per second while the log grows, or with 0 ends that.
 func (p *Pacer) SetBudget(bytesPerSecond int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.chosen = bytesPerSecond
+	p.budget = bytesPerSecond
 }
 
-// Pause returns how long a reader waits after reading n bytes of a log that now ends at end.
-// Concurrent reads of one reader use the same number.
-func (p *Pacer) Pause(reader uint64, n, end int64, now time.Time) time.Duration {
+// Limits reports whether the readers are ahead of their rate, so that the next one is likely to pause.
+func (p *Pacer) Limits(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now.Sub(p.sampledAt) >= sampleInterval {
-		p.sampleLocked(end, now)
-	}
-	if p.growth < activeRate {
+	return p.next.After(now)
+}
+
+// Pause returns how long a reader waits after reading n bytes. Concurrent reads of one reader use the same number.
+func (p *Pacer) Pause(reader uint64, n int64, producers Producers, now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.read += n
+	if !p.sampleLocked(producers, now) {
 		return 0
 	}
-	shared := debt(p.next.Sub(now), n, p.budget)
-	own := min(shared, debt(p.readers[reader].Sub(now), n, gain*p.growth))
+	rate := p.rate
+	if p.budget > 0 && p.growth >= budgetGrowth {
+		rate = min(rate, float64(p.budget))
+	}
+	shared := debt(p.next.Sub(now), n, rate)
+	own := min(shared, debt(p.readers[reader].Sub(now), n, max(gain*p.growth, 1)))
 	p.next, p.readers[reader] = now.Add(shared), now.Add(own)
 	return max(0, own)
 }
 
-func (p *Pacer) sampleLocked(end int64, now time.Time) {
+// sampleLocked adapts the rate if a sample is due, and reports whether there are producers.
+func (p *Pacer) sampleLocked(producers Producers, now time.Time) (active bool) {
 	elapsed := now.Sub(p.sampledAt)
-	p.growth = float64(end-p.sampled) / elapsed.Seconds()
-	if elapsed > time.Second && end > p.sampled { // The average is stale, so begin with care.
-		p.growth = max(p.growth, activeRate)
+	if elapsed < sampleInterval {
+		return now.Sub(p.sentAt) < idleAfter
 	}
-	p.budget = cmp.Or(float64(p.chosen), ratePerProcessor*float64(max(1, runtime.GOMAXPROCS(0)-1)))
-	p.sampledAt, p.sampled = now, end
+	sends := producers.Sends - p.sampled.Sends
+	mean := (producers.Waited - p.sampled.Waited) / time.Duration(max(sends, 1))
+	switch {
+	case elapsed > idleAfter || now.Sub(p.sentAt) > memory: // A reader or the producers have just begun.
+		p.rate = firstRate
+	case sends > 0 && mean > slack+tolerance*p.usual.add(mean, now):
+		p.rate = max(min(p.rate, float64(p.read)/elapsed.Seconds())/2, lowestRate)
+	default:
+		p.rate = min(p.rate*increase, highestRate)
+	}
+	if sends > 0 {
+		p.sentAt = now
+	}
+	p.growth = float64(producers.LogEnd-p.sampled.LogEnd) / elapsed.Seconds()
+	p.sampledAt, p.sampled, p.read = now, producers, 0
 	if p.readers == nil {
 		p.readers = map[uint64]time.Time{}
 	}
 	maps.DeleteFunc(p.readers, func(_ uint64, due time.Time) bool { return now.Sub(due) > maxCredit })
-}
-
-// Active reports whether the last call of Pause found producers to be active.
-func (p *Pacer) Active() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.growth >= activeRate
+	return now.Sub(p.sentAt) < idleAfter
 }
 
 // debt adds the time that n bytes take at a rate to the time that is owed already.

@@ -1,7 +1,6 @@
 package pacing
 
 import (
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -9,52 +8,65 @@ import (
 
 const (
 	chunk    = 64 << 10
-	readTime = 10 * time.Microsecond
+	readTime = 50 * time.Microsecond
+	unpaced  = float64(chunk * time.Second / readTime)
 )
 
-// slowestRate simulates readers beside a growing log, and returns the lowest of their rates.
-func slowestRate(readers int, growth float64) float64 {
-	const seconds = 10
-	var p Pacer
-	due, read := make([]time.Duration, readers), make([]float64, readers)
+// world has producers whose sends take usual, and 20 ms more while the readers exceed harmless bytes per second.
+type world struct {
+	readers          int
+	sendRate, growth float64
+	usual            time.Duration
+	harmless         float64
+	budget           int64
+}
+
+// run returns the lowest rate of a reader, and the share of the sends that were slowed down.
+func (w world) run() (rate, slowed float64) {
+	const seconds, step = 30, 5 * time.Millisecond
+	var (
+		p         Pacer
+		producers = Producers{LogEnd: 1 << 40}
+		stepEnd   time.Duration
+		stepBytes float64
+	)
+	p.SetBudget(w.budget)
+	due, read := make([]time.Duration, w.readers), make([]float64, w.readers)
 	for now := time.Duration(0); now < seconds*time.Second; now = slices.Min(due) {
-		i := slices.Index(due, now)
-		due[i] += readTime + p.Pause(uint64(i), chunk, 1<<40+int64(growth*now.Seconds()), time.Unix(0, 0).Add(now))
-		if now >= time.Second { // The growth is unknown at first.
-			read[i] += chunk
+		for ; stepEnd <= now; stepEnd, stepBytes = stepEnd+step, 0 {
+			sends := int64(w.sendRate*stepEnd.Seconds()) - producers.Sends
+			producers.Sends, producers.Waited = producers.Sends+sends, producers.Waited+time.Duration(sends)*w.usual
+			if producers.LogEnd += int64(w.growth * step.Seconds()); stepBytes > w.harmless*step.Seconds() {
+				producers.Waited, slowed = producers.Waited+time.Duration(sends)*20*time.Millisecond,
+					slowed+float64(sends)
+			}
 		}
+		i := slices.Index(due, now)
+		due[i] += readTime + p.Pause(uint64(i), chunk, producers, time.Unix(0, 0).Add(now))
+		read[i], stepBytes = read[i]+chunk, stepBytes+chunk
 	}
-	return slices.Min(read) / (seconds - 1)
+	return slices.Min(read) / seconds, slowed / float64(max(producers.Sends, 1))
 }
 
 func TestRates(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(3))
-	const budget = 2 * ratePerProcessor
-	unpaced := chunk / readTime.Seconds()
-	for _, c := range []struct {
-		name         string
-		readers      int
-		growth, want float64
+	const mb, all = 1 << 20, 1 << 50
+	for name, c := range map[string]struct {
+		world
+		low, high float64
 	}{
-		{"no producers", 1, 0, unpaced},
-		{"occasional sends", 1, activeRate / 2, unpaced},
-		{"one reader has the whole budget", 1, 1 << 20, budget},
-		{"readers share the budget", 4, 1 << 20, budget / 4},
-		{"a reader outruns fast producers", 1, 2 * budget, gain * 2 * budget},
-		{"each of many readers outruns the producers", 16, budget / 8, gain * budget / 8},
+		"no producers":                 {world{1, 0, 0, 0, 0, 0}, unpaced, unpaced},
+		"sends that do not wait":       {world{1, 1000, mb, 0, all, 0}, unpaced, unpaced},
+		"sends that are always slow":   {world{1, 1000, mb, 30 * time.Millisecond, all, 0}, unpaced, unpaced},
+		"a send every three seconds":   {world{1, 0.33, 1000, 0, all, 0}, unpaced, unpaced},
+		"sends wait above 200 MB/s":    {world{1, 1000, mb, 0, 200 * mb, 0}, 120 * mb, 200 * mb},
+		"readers share that":           {world{4, 1000, mb, 0, 200 * mb, 0}, 30 * mb, 50 * mb},
+		"a budget":                     {world{1, 1000, mb, 0, all, 30 * mb}, 30 * mb, 30 * mb},
+		"a budget and occasional ones": {world{1, 10, budgetGrowth / 2, 0, all, 30 * mb}, unpaced, unpaced},
+		"each outruns fast producers":  {world{8, 1000, 20 * mb, 0, all, mb}, gain * 20 * mb, gain * 20 * mb},
 	} {
-		if got := slowestRate(c.readers, c.growth); got < 0.9*c.want || got > 1.1*c.want {
-			t.Errorf("%s: %.0f bytes/s, want %.0f", c.name, got, c.want)
-		}
-	}
-}
-
-func TestSmallMachinesHaveTheBudgetOfOneProcessor(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	for _, processors := range []int{1, 2} {
-		runtime.GOMAXPROCS(processors)
-		if got := slowestRate(1, 1<<20); got < 0.9*ratePerProcessor || got > 1.1*ratePerProcessor {
-			t.Errorf("%d processors: %.0f bytes/s, want %d", processors, got, ratePerProcessor)
+		if rate, slowed := c.run(); rate < 0.9*c.low || rate > 1.1*c.high || slowed > 0.3 {
+			t.Errorf("%s: %.0f MB/s instead of %.0f to %.0f; %.0f%% of the sends have waited",
+				name, rate/mb, c.low/mb, c.high/mb, 100*slowed)
 		}
 	}
 }
@@ -62,25 +74,13 @@ func TestSmallMachinesHaveTheBudgetOfOneProcessor(t *testing.T) {
 func TestPauseIsBoundedAndEndsWithTheProducers(t *testing.T) {
 	var p Pacer
 	for i, step := range []struct {
-		end  int64
-		want time.Duration
-	}{{0, 0}, {1 << 20, maxPause}, {1 << 20, 0}, {0, 0}} {
-		if got := p.Pause(0, 1<<40, step.end, time.Unix(int64(i), 0)); got != step.want || p.Active() != (got > 0) {
-			t.Errorf("second %d: pause %v, want %v; active %t", i, got, step.want, p.Active())
-		}
-	}
-}
-
-func TestChosenBudgetReplacesTheDefault(t *testing.T) {
-	var p Pacer
-	p.Pause(0, 0, 0, time.Unix(0, 0))
-	for i, c := range []struct {
-		budget int64
-		want   time.Duration
-	}{{100 << 20, 10 * time.Millisecond}, {200 << 20, 5 * time.Millisecond}} {
-		p.SetBudget(c.budget)
-		if got := p.Pause(0, 1<<20, int64(i+1)<<20, time.Unix(int64(i+1), 0)); got != c.want-maxCredit {
-			t.Errorf("with %d bytes/s the pause is %v, want %v", c.budget, got, c.want-maxCredit)
+		sends int64
+		want  time.Duration
+	}{{0, 0}, {1, maxPause}, {1, 0}, {0, 0}} {
+		producers, now := Producers{Sends: step.sends}, time.Unix(int64(i), 0)
+		got := p.Pause(0, 1<<40, producers, now)
+		if got != step.want || p.Limits(now) != (got > 0) {
+			t.Errorf("second %d: pause %v, want %v; limits %t", i, got, step.want, p.Limits(now))
 		}
 	}
 }

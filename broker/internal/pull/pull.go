@@ -84,6 +84,7 @@ type read struct {
 	owner       limits.Owner
 	topicFlag   int32
 	groupFlag   int32
+	yield       bool // see brokerapi.PullRequest
 	held        bool
 	throttled   bool
 }
@@ -102,6 +103,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	if err != nil {
 		return nil, err
 	}
+	r.yield = req.Yield
 	buf := scratchPool.Get().(*scratch)
 	defer scratchPool.Put(buf)
 	target, moved := s.Offsets.TakeReset(r.key)
@@ -165,7 +167,7 @@ func (s *Service) read(r *read, plan *store.Plan, mayBlock bool) error {
 	if errors.Is(err, store.ErrArchived) {
 		return brokerapi.ErrArchiveRead
 	}
-	if errors.Is(err, store.ErrCold) {
+	if errors.Is(err, store.ErrCold) || err == nil && r.yield && !mayBlock && s.isOld(plan) {
 		return brokerapi.ErrColdRead
 	}
 	if err == nil {
@@ -174,13 +176,17 @@ func (s *Service) read(r *read, plan *store.Plan, mayBlock bool) error {
 	return err
 }
 
+func (s *Service) isOld(plan *store.Plan) bool {
+	return plan.Count > 0 && !s.ColdReads.CommitLog.Hot(plan.LastPhy)
+}
+
 // fillResult translates buf.plan into buf.result.
 func (s *Service) fillResult(r *read, buf *scratch) {
 	plan := &buf.plan
 	buf.result = brokerapi.PullResult{
 		Code: responseCode(plan.Status, r.offset), Remark: plan.Status.String(),
 		NextOffset: plan.Next, MinOffset: plan.Min, MaxOffset: plan.Max,
-		TopicSysFlag: r.topicFlag, GroupSysFlag: r.groupFlag, Held: r.held,
+		TopicSysFlag: r.topicFlag, GroupSysFlag: r.groupFlag, Held: r.held, Old: s.isOld(plan),
 	}
 	if plan.Status == store.Found {
 		buf.result.Records, buf.result.Count = plan, plan.Count

@@ -29,8 +29,9 @@ type PullHandlers struct {
 	*Adapter
 	Config func() *conf.Broker
 	Puller brokerapi.Puller
-	// LogEnd returns the end of the log. Pulls that read from disk are paced while it grows.
-	LogEnd func() int64
+	// LogEnd and SendTimes describe the producers, to which the pulls of a backlog give way.
+	LogEnd    func() int64
+	SendTimes func() (sends int64, waited time.Duration)
 
 	pacer  pacing.Pacer
 	pauses atomic.Int64
@@ -38,6 +39,11 @@ type PullHandlers struct {
 
 // Paced returns the number of pulls that the pacer has delayed.
 func (x *PullHandlers) Paced() int64 { return x.pauses.Load() }
+
+func (x *PullHandlers) producers() pacing.Producers {
+	sends, waited := x.SendTimes()
+	return pacing.Producers{LogEnd: x.LogEnd(), Sends: sends, Waited: waited}
+}
 
 var readerSeed = maphash.MakeSeed()
 
@@ -97,9 +103,10 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 	reply := pullReplies.Get().(*pullReply)
 	reply.immediate, reply.held, reply.meter = r.Park(), r.Hold(), meter
 	reply.shift = shift
-	if x.Lanes.readsDisk(r) && x.Config().ColdReadPacingEnable {
-		reply.paced = x
+	if x.Config().ColdReadPacingEnable {
+		reply.paced, reply.mayPause = x, x.Lanes.readsDisk(r)
 		reply.reader = maphash.String(readerSeed, r.Conn.RemoteAddr()) ^ maphash.String(readerSeed, h.ConsumerGroup)
+		req.Yield = !r.OnLane() && x.pacer.Limits(time.Now())
 	}
 	_, err = x.Puller.Pull(x.ConsumerCall(r), req, reply)
 	*req = brokerapi.PullRequest{}
@@ -147,7 +154,8 @@ type pullReply struct {
 	header          header.PullMessageResponse
 	meter           quota.Meter
 	shift           static.Shift
-	paced           *PullHandlers // set if the pull reads from disk or cold storage
+	paced           *PullHandlers // set if pulls give way to producers
+	mayPause        bool          // set if the pull runs in the lane for the disk or cold storage
 	reader          uint64        // identifies the consumer to the pacer
 }
 
@@ -172,8 +180,9 @@ func (p *pullReply) Done(result *brokerapi.PullResult, err error) {
 		p.held.Reply(rc, result.Remark, &p.header, result.Records)
 		return
 	}
-	if x := p.paced; x != nil && result.Records != nil {
-		if pause := x.pacer.Pause(p.reader, int64(result.Records.Len()), x.LogEnd(), time.Now()); pause > 0 {
+	if x := p.paced; x != nil && result.Records != nil && result.Old {
+		pause := x.pacer.Pause(p.reader, int64(result.Records.Len()), x.producers(), time.Now())
+		if pause > 0 && p.mayPause {
 			x.pauses.Add(1)
 			time.Sleep(pause)
 		}

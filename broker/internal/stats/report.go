@@ -3,6 +3,7 @@ package stats
 import (
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -83,6 +84,11 @@ func (s *Recorder) PutLatency() Histogram {
 		h.Count += uint64(s.putTimes.buckets[i].Load())
 	}
 	return h
+}
+
+// SendTimes returns the number of stored sends, and the sum of their times from append to acknowledgement.
+func (s *Recorder) SendTimes() (sends int64, waited time.Duration) {
+	return s.in.calls.Load(), time.Duration(s.putTimes.sum.Load()) * time.Millisecond
 }
 
 // Summary holds the broker-wide figures of GET_BROKER_RUNTIME_INFO.

@@ -1,0 +1,243 @@
+package commitlog
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/castor-mq/castor/internal/vfs"
+)
+
+// This file brings old records into memory for the readers of queues.
+//
+// The records of one queue lie scattered between those of others, so no single reader looks sequential. The log
+// therefore adds up what all readers want of each window of a segment. Once that would cost more in single reads
+// than the whole window does, the window is loaded and mapped, and is read as the hot range is. If it is in such
+// demand again, the next windows are loaded in the background. Readers who want less get only their own pages.
+
+const (
+	windowSize = 8 << 20
+	// seekCost is the number of further bytes that a disk could deliver in the time of one more request.
+	seekCost = 64 << 10
+	// mergedGap is the largest gap between two ranges that are read with one request.
+	mergedGap = 4 << 10
+	// windowsAhead is how many windows are loaded beyond one that is in demand.
+	windowsAhead = 2
+	// demandPeriod is the time over which the demand for a window is added up.
+	demandPeriod = time.Second
+	// windowLife is the number of those periods for which a loaded window is expected to stay in memory.
+	windowLife = 10
+)
+
+// window is a part of a segment. Only the last one of a segment is shorter than windowSize.
+type window struct {
+	// demand holds the number of a period in its upper half, and the cost of that period's reads in the lower.
+	demand atomic.Uint64
+	// loaded is nil unless the window is in memory. It has no file, and ends at or before the end of the log.
+	loaded  atomic.Pointer[segment]
+	loading sync.Mutex // It is held while loaded changes.
+}
+
+// add counts the cost of a read, and returns the sum in this period before and after it.
+func (w *window) add(period uint32, cost int64) (before, after int64) {
+	for {
+		old := w.demand.Load()
+		if before = 0; uint32(old>>32) == period {
+			before = int64(uint32(old))
+		}
+		after = min(before+cost, windowSize)
+		if before == after || w.demand.CompareAndSwap(old, uint64(period)<<32|uint64(after)) {
+			return before, after
+		}
+	}
+}
+
+func (s *segment) windowOf(offset int64) *window { return &s.windows[(offset-s.base)/windowSize] }
+
+// readAhead is the state of a log's windows.
+type readAhead struct {
+	period atomic.Uint32
+	wanted chan int64 // Offsets in windows that are to be loaded. A wish that finds no room is dropped.
+	bytes  atomic.Int64
+
+	mu sync.Mutex
+	// Invariant: windows holds the loaded windows, oldest first, and Config.ReadAheadBytes bounds their number.
+	windows []loadedWindow
+}
+
+type loadedWindow struct {
+	of, part *segment
+	period   uint32
+}
+
+// Resident reports whether a range is expected to be in memory, because it is hot or was read ahead.
+func (l *Log) Resident(r Range) bool { return l.Hot(r.Offset) || l.mappingOf(r) != nil }
+
+// ReadAheadBytes returns how much of the log has been loaded in whole windows.
+func (l *Log) ReadAheadBytes() int64 { return l.ahead.bytes.Load() }
+
+// mappingOf returns the hot segment or the loaded window that holds a range, or nil.
+func (l *Log) mappingOf(r Range) *segment {
+	s := l.segmentOf(r.Offset)
+	if s == nil || l.cfg.NoMapping {
+		return nil
+	}
+	if !l.Hot(r.Offset) {
+		s = s.windowOf(r.Offset).loaded.Load()
+	}
+	if s == nil || int64(r.Size) > s.end-r.Offset {
+		return nil
+	}
+	return s
+}
+
+// Announce tells the log that a reader is about to read some ranges, which are in ascending order. If mayBlock is
+// set, it loads their windows where that pays, and has the disk fetch the other ranges side by side.
+func (l *Log) Announce(ranges []Range, mayBlock bool) {
+	for len(ranges) > 0 && !l.Hot(ranges[0].Offset) {
+		s := l.segmentOf(ranges[0].Offset)
+		if s == nil {
+			return
+		}
+		first := ranges[0].Offset
+		end := min(s.end, first+windowSize-(first-s.base)%windowSize)
+		n, cost := costBelow(ranges, end)
+		w := s.windowOf(first)
+		before, after := w.add(l.ahead.period.Load(), cost)
+		switch loaded := w.loaded.Load() != nil; {
+		case loaded && before < windowSize && after == windowSize:
+			l.wish(end)
+		case loaded || !mayBlock:
+		case after < windowSize || !l.loadWindow(first):
+			adviseRanges(s, ranges[:n])
+		}
+		ranges = ranges[n:]
+	}
+}
+
+// costBelow returns how many of the first ranges begin before end, and what it costs to read them one by one.
+func costBelow(ranges []Range, end int64) (n int, cost int64) {
+	at := ranges[0].Offset - seekCost
+	for ; n < len(ranges) && (n == 0 || at <= ranges[n].Offset && ranges[n].Offset < end); n++ {
+		if cost += int64(ranges[n].Size); ranges[n].Offset-at > mergedGap {
+			cost += seekCost
+		}
+		at = ranges[n].Offset + int64(ranges[n].Size)
+	}
+	return n, cost
+}
+
+// adviseRanges starts to read ranges of a segment, with one request for those that nearly touch.
+func adviseRanges(s *segment, ranges []Range) {
+	from := ranges[0].Offset
+	for i, r := range ranges {
+		to := r.Offset + int64(r.Size)
+		if i+1 < len(ranges) && ranges[i+1].Offset-to > mergedGap {
+			vfs.WillNeed(s.file, from-s.base, to-from)
+			from = ranges[i+1].Offset
+		} else if i+1 == len(ranges) && from > ranges[0].Offset { // The kernel reads ahead of a single run by itself.
+			vfs.WillNeed(s.file, from-s.base, to-from)
+		}
+	}
+}
+
+// wish asks RunReadAhead for the windows from an offset on.
+func (l *Log) wish(offset int64) {
+	select {
+	case l.ahead.wanted <- offset:
+	default:
+	}
+}
+
+// RunReadAhead loads the windows that readers are about to reach, and releases old ones, until ctx ends.
+func (l *Log) RunReadAhead(ctx context.Context) error {
+	tick := l.clk.NewTicker(demandPeriod)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case offset := <-l.ahead.wanted:
+			l.loadAhead(offset)
+		case <-tick.C:
+			l.ahead.period.Add(1)
+			l.releaseWindows(nil)
+		}
+	}
+}
+
+// loadAhead loads the windows from an offset on side by side, which keeps a fast disk busy.
+func (l *Log) loadAhead(offset int64) {
+	var loads sync.WaitGroup
+	for i := range int64(windowsAhead) {
+		loads.Go(func() { l.loadWindow(offset + i*windowSize) })
+	}
+	loads.Wait()
+}
+
+// loadWindow loads the window of an offset, and reports whether it is in memory. A reader reports its own errors.
+func (l *Log) loadWindow(offset int64) bool {
+	s := l.segmentOf(offset)
+	if s == nil || l.Hot(offset) || l.cfg.NoMapping || l.randomReads.Load() {
+		return false
+	}
+	w := s.windowOf(offset)
+	w.loading.Lock()
+	part := w.loaded.Load()
+	if part != nil {
+		w.loading.Unlock()
+		return true
+	}
+	at := (offset - s.base) / windowSize * windowSize
+	end := min(s.base+at+windowSize, s.end, l.End())
+	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
+		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}
+		w.loaded.Store(part)
+	}
+	w.demand.Store(0)
+	w.loading.Unlock()
+	if part != nil {
+		l.ahead.bytes.Add(part.end - part.base)
+		l.releaseWindows(&loadedWindow{s, part, l.ahead.period.Load()})
+	}
+	return part != nil
+}
+
+// releaseWindows adds a window to the list unless it is nil, and releases those that are too old or too many.
+//
+// A window also leaves the page cache if the rest of the log would not fit there beside it. Otherwise its reader
+// would displace the end of the log, which all other consumers need.
+func (l *Log) releaseWindows(added *loadedWindow) {
+	a := &l.ahead
+	a.mu.Lock()
+	if added != nil {
+		a.windows = append(a.windows, *added)
+	}
+	n := max(0, len(a.windows)-int(l.cfg.ReadAheadBytes/windowSize))
+	for n < len(a.windows) && a.period.Load()-a.windows[n].period > windowLife {
+		n++
+	}
+	old := slices.Clone(a.windows[:n])
+	a.windows = slices.Delete(a.windows, 0, n)
+	a.mu.Unlock()
+	for _, w := range old {
+		w.of.windowOf(w.part.base).loaded.CompareAndSwap(w.part, nil)
+		if w.part.letGo(); l.End()-w.part.end > l.cfg.CacheBytes {
+			w.of.file.DontNeed(w.part.base-w.of.base, w.part.end-w.part.base)
+		}
+	}
+}
+
+// unload releases the windows of a segment whose file is closed, so that none of them is loaded again.
+func (s *segment) unload() {
+	for i := range s.windows {
+		w := &s.windows[i]
+		w.loading.Lock()
+		if part := w.loaded.Swap(nil); part != nil {
+			part.letGo()
+		}
+		w.loading.Unlock()
+	}
+}
