@@ -24,6 +24,8 @@ type bucket struct {
 	lost map[int64]bool
 	// outageEnds is the end of the latest outage.
 	outageEnds time.Time
+	// drained is drainTime after that, or after the start of a broker that was down in that time.
+	drained time.Time
 }
 
 func (s *sim) bucketFault() {
@@ -40,7 +42,7 @@ func (s *sim) bucketOutage() {
 		return
 	}
 	ops, d := pick(s.rng, objstoretest.All, objstoretest.Put, objstoretest.Get), s.duration()
-	s.locked(func() { s.bucket.outageEnds = time.Now().Add(d) })
+	s.locked(func() { s.bucket.outageEnds, s.bucket.drained = time.Now().Add(d), time.Now().Add(d+drainTime) })
 	if s.rng.IntN(2) == 0 {
 		s.event("the bucket refuses the operations %05b", ops)
 		s.bucket.Fail(ops, errors.New("the bucket refuses"))

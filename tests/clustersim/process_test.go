@@ -167,6 +167,9 @@ func (s *sim) startLocked(v *server) {
 	}
 	s.eventLocked("%s starts", v)
 	v.disk.mount()
+	if slices.Contains(s.brokers, v) && v.halted.Before(s.bucket.drained) && !v.halted.IsZero() {
+		s.bucket.drained = slices.MaxFunc([]time.Time{s.bucket.drained, time.Now().Add(drainTime)}, time.Time.Compare)
+	}
 	ctx, cancel := context.WithCancelCause(format.WithLimit(context.Background(), cmp.Or(v.level, format.Current)))
 	p := &process{
 		server: v, root: v.disk.root, endpoint: s.net.Endpoint(v.host), cancel: cancel, started: time.Now(),

@@ -62,7 +62,7 @@ func (s *sim) checkRoomLocked(m *sent) {
 		start := f.replica.disk.start()
 		held = held || f.mayBeLost && f.replica == s.view.lastMaster && f.position-f.position%segmentSize == start
 	}
-	if !held && s.load.filled.Load() && time.Since(s.bucket.outageEnds) > drainTime {
+	if !held && s.load.filled.Load() && time.Now().After(s.bucket.drained) {
 		s.expectLocked(loadIsNotRefused, !full, "%s is refused %v", m.name, m.Request)
 	}
 }
