@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
@@ -24,7 +25,7 @@ const (
 	// mergedGap is the largest gap between two ranges that are read with one request.
 	mergedGap = 4 << 10
 	// windowsAhead is how many windows are loaded beyond one that is in demand.
-	windowsAhead = 2
+	windowsAhead = 4
 	// demandPeriod is the time over which the demand for a window is added up.
 	demandPeriod = time.Second
 	// windowLife is the number of those periods for which a loaded window is expected to stay in memory.
@@ -55,6 +56,10 @@ func (w *window) add(period uint32, cost int64) (before, after int64) {
 }
 
 func (s *segment) windowOf(offset int64) *window { return &s.windows[(offset-s.base)/windowSize] }
+
+func (s *segment) windowEnd(offset int64) int64 {
+	return min(s.end, offset+windowSize-(offset-s.base)%windowSize)
+}
 
 // readAhead is the state of a log's windows.
 type readAhead struct {
@@ -102,7 +107,7 @@ func (l *Log) Announce(ranges []Range, mayBlock bool) {
 			return
 		}
 		first := ranges[0].Offset
-		end := min(s.end, first+windowSize-(first-s.base)%windowSize)
+		end := s.windowEnd(first)
 		n, cost := costBelow(ranges, end)
 		w := s.windowOf(first)
 		before, after := w.add(l.ahead.period.Load(), cost)
@@ -143,38 +148,47 @@ func adviseRanges(s *segment, ranges []Range) {
 	}
 }
 
-// wish asks RunReadAhead for the windows from an offset on.
+// wish has the windows from an offset on loaded in the background. It counts each as in demand, so that a reader
+// who arrives early waits for the window instead of fetching single pages of it.
 func (l *Log) wish(offset int64) {
-	select {
-	case l.ahead.wanted <- offset:
-	default:
-	}
-}
-
-// RunReadAhead loads the windows that readers are about to reach, and releases old ones, until ctx ends.
-func (l *Log) RunReadAhead(ctx context.Context) error {
-	tick := l.clk.NewTicker(demandPeriod)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case offset := <-l.ahead.wanted:
-			l.loadAhead(offset)
-		case <-tick.C:
-			l.ahead.period.Add(1)
-			l.releaseWindows(nil)
+	for range windowsAhead {
+		s := l.segmentOf(offset)
+		if s == nil || l.Hot(offset) {
+			return
 		}
+		if w := s.windowOf(offset); w.loaded.Load() == nil {
+			if before, _ := w.add(l.ahead.period.Load(), windowSize); before < windowSize {
+				select {
+				case l.ahead.wanted <- offset:
+				default:
+				}
+			}
+		}
+		offset = s.windowEnd(offset)
 	}
 }
 
-// loadAhead loads the windows from an offset on side by side, which keeps a fast disk busy.
-func (l *Log) loadAhead(offset int64) {
-	var loads sync.WaitGroup
-	for i := range int64(windowsAhead) {
-		loads.Go(func() { l.loadWindow(offset + i*windowSize) })
+// RunReadAhead loads the windows that readers are about to reach, and releases old ones, until ctx ends. Several
+// loads at once keep a fast disk busy.
+func (l *Log) RunReadAhead(ctx context.Context) error {
+	g := lifecycle.New(ctx)
+	for range windowsAhead {
+		g.Go("load", func(ctx context.Context) error {
+			for {
+				select {
+				case <-ctx.Done():
+					return nil
+				case offset := <-l.ahead.wanted:
+					l.loadWindow(offset)
+				}
+			}
+		})
 	}
-	loads.Wait()
+	for range lifecycle.Ticks(ctx, l.clk, demandPeriod, nil) {
+		l.ahead.period.Add(1)
+		l.releaseWindows(nil)
+	}
+	return g.Stop()
 }
 
 // loadWindow loads the window of an offset, and reports whether it is in memory. A reader reports its own errors.

@@ -54,7 +54,7 @@ func drain(t *testing.T, l *Log, data []byte, from, to, stride int64) (fromDisk 
 			}
 		}
 		for len(l.ahead.wanted) > 0 {
-			l.loadAhead(<-l.ahead.wanted)
+			l.loadWindow(<-l.ahead.wanted)
 		}
 	}
 	return fromDisk
