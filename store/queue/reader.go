@@ -10,6 +10,37 @@ type reader struct {
 	f     vfs.File
 	users int  // Queue.mu
 	gone  bool // Queue.mu
+
+	// units holds the verified content of block, which a consumer of a backlog reads many times. Queue.mu.
+	block storedBlock
+	units []byte
+}
+
+// recall copies units from the block that was read last, if that is b as it is now.
+func (q *Queue) recall(b storedBlock, offset int64, dst []Unit) (n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if r := q.reader; r != nil && r.block == b {
+		return decodeUnits(dst, r.units[(offset-b.first)*UnitSize:])
+	}
+	return 0
+}
+
+// remember keeps a verified block with the open file, if there is one.
+func (q *Queue) remember(b storedBlock, data []byte) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if r := q.reader; r != nil {
+		r.block, r.units = b, append(r.units[:0], data...)
+	}
+}
+
+func decodeUnits(dst []Unit, data []byte) int {
+	n := min(len(dst), len(data)/UnitSize)
+	for i := range n {
+		dst[i] = readUnit(data[i*UnitSize:])
+	}
+	return n
 }
 
 // maxReaders is how many queues keep the file open that they were read from last.

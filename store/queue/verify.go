@@ -75,12 +75,21 @@ func (q *Queue) readFile(offset int64, dst []Unit, cached bool) (int, error) {
 	if offset < b.low || offset >= b.end {
 		return 0, q.rangeError(offset)
 	}
+	if cached { // Other readers, such as the scrubber, must see the file.
+		if n := q.recall(b, offset, dst); n > 0 {
+			return n, nil
+		}
+	}
 	buf := blockBuffers.Get().(*[blockUnits * UnitSize]byte)
 	defer blockBuffers.Put(buf)
 	data, at := buf[:(b.end-b.first)*UnitSize], (offset-b.first)*UnitSize
 	lost, err := q.readBlock(b.first, data, cached)
 	switch mender := q.set.mender; {
-	case err != nil || b.matches(data):
+	case err != nil:
+	case b.matches(data):
+		if cached {
+			q.remember(b, data)
+		}
 	case mender == nil && b.sum == noSum:
 		err = lost
 	case mender == nil:
@@ -95,11 +104,7 @@ func (q *Queue) readFile(offset int64, dst []Unit, cached bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	n := min(len(dst), len(data[at:])/UnitSize)
-	for i := range n {
-		dst[i] = readUnit(data[int(at)+i*UnitSize:])
-	}
-	return n, nil
+	return decodeUnits(dst, data[at:]), nil
 }
 
 // readBlock fills data from the unit first on. If the file has lost bytes, lost says why, and they
