@@ -318,7 +318,7 @@ func (c *Conn) endBurst() {
 const crowd = 8
 
 // sharedMs is how long after a burst of another connection a poller expects more of them.
-const sharedMs = 1000
+const sharedMs = 100
 
 // frames serves the complete frames of c.in and p and keeps the rest in c.in. It tells whether there was one.
 // A burst ends after each limit bytes, unless limit is 0.

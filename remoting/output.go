@@ -147,7 +147,7 @@ func (c *Conn) flushLocked() {
 		w := c.takeLocked()
 		c.mu.Unlock()
 		n, err := c.tr.trySend(w.Buf)
-		if err == nil && n < len(w.Buf) {
+		if err == nil && (n < len(w.Buf) || hasUnsent(c.tr)) {
 			c.startDrain(w, n)
 			return
 		}
@@ -277,7 +277,7 @@ func (c *Conn) drain(w *header.Writer, n int) {
 }
 
 func (c *Conn) sendAll(p []byte) error {
-	for len(p) > 0 {
+	for len(p) > 0 || hasUnsent(c.tr) {
 		n := min(sendChunk, len(p))
 		if err := c.tr.send(p[:n], time.Now().Add(c.sendTimeout)); err != nil {
 			return err

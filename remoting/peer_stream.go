@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 
-	"github.com/castor-mq/castor/internal/membership"
 )
 
 // tlsHandshakeByte starts every TLS connection.
@@ -116,8 +115,5 @@ func (s *Server) handshake(nc net.Conn, tcp *net.TCPConn) (stream net.Conn, memb
 	if err != nil {
 		return nil, false, err
 	}
-	if membership.Negotiated(tc.ConnectionState()) {
-		return socket.nonblocking(tc), member, nil
-	}
-	return tc, member, nil
+	return socket.nonblocking(tc), member, nil
 }

@@ -112,8 +112,9 @@ func (c *nonblockingTLS) TryWrite(p []byte) (written int, err error) {
 	return written, err
 }
 
+// Write also waits for the bytes that earlier calls of TryWrite have left.
 func (c *nonblockingTLS) Write(p []byte) (written int, err error) {
-	for written < len(p) && err == nil {
+	for err = c.socket.wait(); written < len(p) && err == nil; {
 		var n int
 		if n, err = c.TryWrite(p[written:]); err == nil {
 			err = c.socket.wait()
@@ -121,6 +122,14 @@ func (c *nonblockingTLS) Write(p []byte) (written int, err error) {
 		written += n
 	}
 	return written, err
+}
+
+// hasUnsent reports whether a transport has taken bytes that its socket has not. Its peer is then slow, and a
+// connection that is closed after its last reply must wait for it.
+func hasUnsent(tr transport) bool {
+	t, _ := tr.(trying)
+	c, ok := t.w.(*nonblockingTLS)
+	return ok && c.socket.busy()
 }
 
 // Close sends no TLS alert, because the framing of the inner protocol reveals a truncation.
