@@ -2,6 +2,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.Scanner;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.atomic.AtomicLong;
@@ -17,10 +18,10 @@ import org.apache.kafka.common.errors.RetriableException;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * The counterpart of `castor bench send --batch 32` for Kafka: KafkaLoad NODES TOPIC COMPILE WARMUP SECONDS.
+ * The counterpart of `castor bench send --batch 32` for Kafka: KafkaLoad NODES.
  *
- * <p>For COMPILE seconds it sends to a topic that it then deletes, so that the JVMs of the client and of the servers
- * compile their hot paths. It then sends to TOPIC, and counts the acknowledgements of SECONDS after WARMUP. It fails if
+ * <p>For each line "TOPIC WARMUP SECONDS" of its input it sends to a new topic, which it then deletes, and prints a line
+ * with the acknowledgements of SECONDS after WARMUP. It fails if
  * a send fails, a replica drops out, or the topic does not hold exactly the acknowledged messages.
  */
 public final class KafkaLoad {
@@ -41,20 +42,21 @@ public final class KafkaLoad {
     }
 
     public static void main(String[] args) throws Exception {
-        String topic = args[1];
-        double seconds = Double.parseDouble(args[4]);
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", args[0]))) {
+        try (Admin admin = Admin.create(Map.of("bootstrap.servers", args[0])); Scanner in = new Scanner(System.in)) {
             KafkaLoad load = new KafkaLoad(args[0], admin);
             await("all nodes", () -> admin.describeCluster().nodes().get().size() == load.replicas);
-            load.run(topic + "-warm", 0, Double.parseDouble(args[2]));
-            admin.deleteTopics(List.of(topic + "-warm")).all().get();
-            Thread.sleep(DELETION_MS);
-            long messages = load.run(topic, Double.parseDouble(args[3]), seconds);
-            if (messages == 0) {
-                throw new IllegalStateException("no message was acknowledged in the measured time");
+            while (in.hasNext()) {
+                String topic = in.next();
+                double warmup = Double.parseDouble(in.next());
+                double seconds = Double.parseDouble(in.next());
+                long messages = load.run(topic, warmup, seconds);
+                if (messages == 0) {
+                    throw new IllegalStateException("no message was acknowledged in the measured time");
+                }
+                admin.deleteTopics(List.of(topic)).all().get();
+                Thread.sleep(DELETION_MS);
+                System.out.println("{\"messages\":" + messages + ",\"rate\":" + messages / seconds + "}");
             }
-            admin.deleteTopics(List.of(topic)).all().get();
-            System.out.println("{\"messages\":" + messages + ",\"rate\":" + messages / seconds + "}");
         }
     }
 

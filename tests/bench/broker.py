@@ -29,7 +29,7 @@ class Measured(Cluster):
         kind = CASTOR if impl == RELEASE else impl
         super().__init__(Path(directory), kind, keys, brokers, controllers, CONTROLLER_KEYS)
         self.servers = [self.namesrv, *self.controllers, *self.brokers]
-        self.warmed: set[tuple[str, str]] = set()  # The loads, with their users, that have reached a steady rate.
+        self.warmed: dict[tuple[str, str], list[float]] = {}  # The rates of each warm-up, by load and user.
         self.use_release(impl == RELEASE)
 
     def use_release(self, released: bool) -> None:

@@ -13,7 +13,7 @@ from tests.lib.checks import wait
 if TYPE_CHECKING:
     from tests.bench.steps import Steps
 
-RATE = 5000  # Messages per second.
+RATE = 1000  # Messages per second.
 IN_FLIGHT = 4096  # A stall of the broker does not reduce the offered rate.
 MARGIN_SECONDS = 0.2
 SETTLE_SECONDS = 8  # A virtual machine can stall for a while after many pages were evicted.

@@ -3,6 +3,7 @@
 import itertools
 import json
 import secrets
+import subprocess
 from pathlib import Path
 
 from tests.bench import programs
@@ -22,14 +23,26 @@ _topics = (f"bench{number}" for number in itertools.count())
 
 class Kafka(Peer):
     impl = KAFKA
-    warm = False
+    client: subprocess.Popen[str] | None = None  # One JVM makes all loads, so that it is warm too.
 
-    def produce(self, compile_seconds: float, warmup: float, seconds: float) -> dict:
-        """Returns the figures of KafkaLoad.java, which explains the arguments. New servers warm up twice as long."""
-        nodes = ",".join(f"127.0.0.1:{self.client_ports[node]}" for node in self.nodes)
-        times = map(str, (compile_seconds * (1 if self.warm else 2), warmup, seconds))
-        self.warm = True
-        return json.loads(self._output("java", *JVM, "-cp", programs.kafka(), LOAD, nodes, next(_topics), *times))
+    def produce(self, warmup: float, seconds: float) -> dict:
+        """Returns the figures of KafkaLoad.java, which explains the arguments."""
+        if not self.client:
+            nodes = ",".join(f"127.0.0.1:{self.client_ports[node]}" for node in self.nodes)
+            with (self.directory / "client.log").open("w") as log:
+                self.client = subprocess.Popen(["java", *JVM, "-cp", programs.kafka(), LOAD, nodes], env=self.env,
+                                               text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
+        assert self.client.stdout
+        print(next(_topics), warmup, seconds, file=self.client.stdin, flush=True)
+        if not (line := self.client.stdout.readline()):
+            raise RuntimeError(f"Kafka's client has ended: {(self.directory / 'client.log').read_text()[-2000:]}")
+        return dict(json.loads(line))
+
+    def __exit__(self, *_: object) -> None:
+        if self.client:
+            self.client.kill()
+            self.client.communicate()
+        super().__exit__()
 
     def _start(self) -> None:
         cluster_id, path = f"A{secrets.token_hex(10)}A", programs.kafka()  # 16 bytes in Base64.

@@ -10,7 +10,7 @@ KAFKA, LOOP = "kafka", "loop"
 VERSIONS = {JAVA: "5.5.0", RABBITMQ: "4.2.5", JETSTREAM: "2.14.10", RELEASE: "95bb8e5", KAFKA: "4.2.0", LOOP: ""}
 PRODUCTS = {JAVA: "Apache", RABBITMQ: "RabbitMQ", JETSTREAM: "JetStream", RELEASE: "Castor", KAFKA: "Kafka",
             LOOP: "bare loop"}
-SLOW_TO_START = {JAVA, RABBITMQ, KAFKA}
+SLOW_TO_START = {JAVA, RABBITMQ, JETSTREAM, KAFKA}  # The other products, which are warmed up until they are steady.
 
 ALL_ACK = {"allAckInSyncStateSet": "true", "minInSyncReplicas": 2, "inSyncReplicas": 2}
 ACCESS_CONTROL = {

@@ -1,9 +1,12 @@
 """Evicts the benchmark's own files from the page cache, and checks the result."""
 
 import contextlib
+import ctypes
 import os
 import subprocess
 from pathlib import Path
+
+PROCESS_MADVISE, MADV_PAGEOUT = 440, 21
 
 
 def evict(folder: Path) -> None:
@@ -15,6 +18,22 @@ def evict(folder: Path) -> None:
                 with contextlib.suppress(FileNotFoundError), file.open("rb") as opened:
                     os.fsync(opened)  # Only clean pages can be dropped.
                     os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def evict_mapped(pid: int, folder: Path) -> None:
+    """Is evict for a folder whose files a running process may have mapped. It needs CAP_SYS_NICE."""
+    evict(folder)  # This writes the dirty pages.
+    process = os.pidfd_open(pid)
+    try:
+        for line in Path(f"/proc/{pid}/maps").read_text().splitlines():
+            if str(folder) in line:
+                low, high = (int(address, 16) for address in line.split()[0].split("-"))
+                span = (ctypes.c_size_t * 2)(low, high - low)
+                # A range that was unmapped meanwhile fails. The caller checks the outcome with cached_bytes.
+                ctypes.CDLL(None).syscall(PROCESS_MADVISE, process, span, 1, MADV_PAGEOUT, 0)
+    finally:
+        os.close(process)
+    evict(folder)
 
 
 def cached_bytes(files: list[Path]) -> int:

@@ -30,6 +30,7 @@ class Peer(abc.ABC):
         self.directory, self.nodes = Path(directory), NODES[:nodes]
         ports = free_ports(8)
         self.client_ports, self.cluster_ports, self.other_ports = ports[:3], ports[3:6], ports[6:]
+        self.warmed: dict[tuple[str, str], list[float]] = {}  # As in broker.Measured.
         self.processes: dict[str, Process] = {}
         # The user's own RABBITMQ_* and ERL_* variables must not reach the nodes.
         self.env = {"PATH": os.environ["PATH"], "HOME": directory, "LANG": "C.UTF-8"}

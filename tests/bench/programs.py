@@ -1,5 +1,6 @@
 """Finds, installs or builds the programs that Castor is compared with. They are kept in $CASTOR_TOOLS."""
 
+import functools
 import os
 import shutil
 import subprocess
@@ -88,6 +89,12 @@ def bare_loop() -> Path:
     return _build("tests/bench/bareloop")
 
 
+def shapes() -> Path:
+    """Builds the load program that acts as applications do, and returns its binary."""
+    return _build("tests/bench/shapes")
+
+
+@functools.cache
 def _build(package: str) -> Path:
     try:
         return builds.go(REPOSITORY / package)

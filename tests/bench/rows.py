@@ -12,7 +12,7 @@ SCENARIOS = {
     "async": Scenario(reuse=True),
     "sync": Scenario(conf={"flushDiskType": "SYNC_FLUSH"}, once=True),
     # The smallest heap that Java's broker works with, and no page of it touched in advance.
-    "idle": Scenario(heap="256m", warm=False, once=True),
+    "idle": Scenario(heap="256m", warm=False),
     # Java's broker keeps a processor busy after its first transaction, so no other load shares it.
     "txn": Scenario(once=True),
     "signed": Scenario(conf=ACCESS_CONTROL, warm=False, once=True),
@@ -100,6 +100,7 @@ ROWS = [
     _at_most("container-memory", "idle memory of each further broker in a container", "MiB", "anonymous_mib", 5,
              floor=20),
     _at_most("memory", "idle memory, anonymous", "MiB", "anonymous_mib", 25, against=JAVA),
+    _at_most("memory", "idle memory, resident", "MiB", "resident_mib", None, name="memory-resident", against=JAVA),
     _at_most("first-ack", "start to first acknowledgement", "s", "seconds", 0.1, against=JAVA),
 ]
 
@@ -121,9 +122,10 @@ class Timing:
     broker_warmup: float
     idle: float
     fill: int          # messages of a pull's topic
+    backlog: int = 1_000_000  # messages
     repeat_all: bool = False  # Loads that usually run once have all rounds too.
-    steady: bool = True  # Apache runs each load until its rate has stopped rising.
+    steady: bool = True  # Other products run each load until their rate is steady, and otherwise get no ratio.
 
 
 FULL = Timing(rounds=3, seconds=4, warmup=1, broker_warmup=15, idle=5, fill=500_000)
-QUICK = Timing(rounds=1, seconds=2, warmup=1, broker_warmup=3, idle=1, fill=50_000, steady=False)
+QUICK = Timing(rounds=1, seconds=2, warmup=1, broker_warmup=3, idle=1, fill=50_000, backlog=100_000, steady=False)

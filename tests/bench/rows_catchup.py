@@ -1,4 +1,4 @@
-"""A producer's p99 beside a replica's catch-up and beside a consumer of old messages, against the producer alone."""
+"""A producer's p99 beside a replica's catch-up and beside a consumer of cold storage, against the producer alone."""
 
 import shutil
 import signal
@@ -18,12 +18,6 @@ MAX_CACHED = 0.05  # The share of the backlog that may remain in the page cache.
 CATCH_UP_AIM = 500  # MB/s, if the disk is as fast.
 READ_WINDOWS = 4  # In a single measuring time, one stall of 40 ms would decide the p99.
 POLL_SECONDS = 0.025
-
-
-def cold_reader(steps: Steps) -> dict:
-    """A consumer reads a backlog from the local disk."""
-    steps.fill(BACKLOG_GIB)
-    return _compare_reader(steps, steps.broker.broker.store / "commitlog")
 
 
 def cold_store_reader(steps: Steps) -> dict:
@@ -109,13 +103,14 @@ def _evict(steps: Steps, source: Path) -> None:
         raise RuntimeError(f"{cached >> 20} MiB of {source} could not be evicted from the page cache")
 
 
-def _rows(load: str, activity: str, unit: str) -> list[Row]:
+def _rows(load: str, activity: str, unit: str, floor: float | None = None) -> list[Row]:
     return [
         Row(f"{load}-slowdown", f"producer p99 beside {activity}, against alone", "times", figure(load, "slowdown"),
-            (load,), False, against=None, floor=3, aim=1.5),
+            (load,), False, against=None),
         Row(f"{load}-p99", f"producer p99 beside {activity}", "ms", figure(load, "p99_ms"), (load,), False,
             against=None),
-        Row(f"{load}-rate", f"rate of {activity}", unit, figure(load, "rate"), (load,), True, against=None),
+        Row(f"{load}-rate", f"rate of {activity}", unit, figure(load, "rate"), (load,), True, against=None,
+            floor=floor),
     ]
 
 
@@ -126,19 +121,16 @@ MOVE_AT_ONCE = {"coldStoreUploadBytesPerSecond": 0, "fileReservedTime": 0, "clea
 
 SCENARIOS = {
     "replica": Scenario(conf=CONF | ALL_ACK, group=3, warm=False, once=True),
-    "catchup": Scenario(conf=CONF, warm=False, once=True),
     "coldstore": Scenario(conf=CONF | MOVE_AT_ONCE, warm=False, once=True, start=_start_with_cold_store),
 }
 LOADS = {
     "replica": Load("replica", run=replica, quick=False),
-    "catchup": Load("catchup", run=cold_reader, quick=False),
     "coldstore": Load("coldstore", run=cold_store_reader, quick=False),
 }
 ROWS = [
-    *_rows("replica", "a replica's catch-up", "MB/s"),
+    *_rows("replica", "a replica's catch-up", "MB/s", floor=150),
     Row("replica-disk", "replica catch-up", f"of {CATCH_UP_AIM} MB/s or the disk's speed",
         lambda r: r["replica"]["rate"] / min(CATCH_UP_AIM, r["replica"]["disk_rate"]), ("replica",), True,
         against=None, aim=1),
-    *_rows("catchup", "a cold reader", "msg/s"),
     *_rows("coldstore", "a reader of cold storage", "msg/s"),
 ]

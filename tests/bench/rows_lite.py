@@ -52,9 +52,11 @@ def _rates(steps: Steps) -> dict[str, float]:
     _fill(steps, PARENT, topics, messages, 1024)
     wait("the dispatch", lambda: steps.broker.broker.figure("dispatchBehindBytes") == 0)
     _consume(steps, "warm", topics, messages, seconds)
-    steps.warm_apache("lite-pop", lambda n: _consume(steps, f"warm-{n}", topics, messages, WINDOW_SECONDS)["rate"])
+    warm_up = steps.warm_peer(
+        "lite-pop", lambda n: _consume(steps, f"warm-{n}", topics, messages, WINDOW_SECONDS)["rate"])
     pop = _consume(steps, GROUP, topics, messages, seconds)
-    return {"pop": pop["rate"], "send": steps.bench(PARENT, f"lite-send --topics {topics}")["rate"]}
+    send = steps.bench(PARENT, f"lite-send --topics {topics}")
+    return {"pop": pop["rate"], "send": send["rate"], "steady": warm_up.get("steady", True) and send.get("steady", True)}
 
 
 def _consumed_million(steps: Steps) -> None:

@@ -1,5 +1,6 @@
 """Deep pipelines and batches against the bare loop, and batches against Kafka."""
 
+from tests.bench import steady
 from tests.bench.kafka import Kafka
 from tests.bench.model import ALL_ACK, KAFKA, LOOP, Load, Row, Scenario, figure
 from tests.bench.steps import Steps
@@ -9,9 +10,10 @@ BATCHES = "send --batch 32 --inflight 128 --coalesce"  # As many messages in fli
 
 
 def batches(steps: Steps) -> dict:
-    """Kafka's client forms its own batches, and warms up in the process that measures."""
-    if isinstance(steps.broker, Kafka):
-        return steps.broker.produce(steps.timing.broker_warmup, steps.timing.warmup, steps.timing.seconds)
+    """Kafka's client forms its own batches."""
+    if isinstance(kafka := steps.broker, Kafka):
+        warm_up = steps.warm_peer("batches", lambda _: kafka.produce(0, steady.WINDOW_SECONDS)["rate"])
+        return kafka.produce(steps.timing.warmup, steps.timing.seconds) | warm_up
     return steps.bench("batches", BATCHES)
 
 

@@ -5,14 +5,15 @@
 
 One implementation runs at a time, each on a fresh store of the same file system; a figure is the median of the rounds.
 Each row shows Castor's figure, the figure that it is compared with, how many times better Castor is, a floor and an
-aim. All results are written to out/bench.json. The exit code is 1 if a measurement failed or a floor was missed.
+aim. A product whose rate does not become steady gets no ratio.
+All results are written to out/bench.json. The exit code is 1 if a measurement failed or a floor was missed.
 
   --quick         one short round; without --rows or --floors, of the rows that do not take long
   --rows PATTERN  rows by name, with * and ?; several with commas
   --floors        only the rows that have a floor, and those that the same measurements yield
   --impl IMPL     only one side
-  --write         replace the table in docs/reference/performance.md; with --rows or --floors,
-                  keep this machine's other rows
+  --write         replace the tables in tests/bench/README.md and docs/reference/performance.md, and the plots;
+                  with --rows or --floors, keep this machine's other rows
   --rounds N      rounds for each scenario (3, but 1 for those that take long and 9 for noisy ones)
   --resume        keep the results that the last run saved in out/bench-progress.json, and measure the rest
   --list          names of the rows
@@ -30,7 +31,7 @@ import shutil
 import sys
 import tempfile
 
-from tests.bench import programs, report
+from tests.bench import pages, programs, report
 from tests.bench.broker import Broker, Group
 from tests.bench.kafka import Kafka
 from tests.bench.loop import BareLoop
@@ -56,7 +57,8 @@ def main():
     if not rows:
         raise SystemExit(f"no row is named like {options.rows}; see --list")
     if options.write:  # before half an hour of work
-        report.around_markers((REPOSITORY / "docs/reference/performance.md").read_text())
+        for page in pages.RESULTS, pages.MANUAL:
+            pages.around_markers((REPOSITORY / page).read_text())
     timing = QUICK if options.quick else FULL
     timing = dataclasses.replace(timing, rounds=options.rounds or timing.rounds, repeat_all=bool(options.rounds))
     OUT.mkdir(exist_ok=True)
@@ -72,7 +74,7 @@ def main():
            "whole": rows == ROWS}
     (OUT / "bench.json").write_text(json.dumps(run, indent=1) + "\n")
     if options.write:
-        report.write_docs(REPOSITORY / "docs/reference", entries, run)
+        pages.write(REPOSITORY, entries, run)
     return 1 if failures else 0
 
 
@@ -182,7 +184,7 @@ def measure_one(impl, scenario, turn, timing, progress):
 
 def brief(result):
     """The figures of a result in one line."""
-    flat = {key: value for key, value in result.items() if isinstance(value, (int, float)) and value}
+    flat = {key: value for key, value in result.items() if type(value) in (int, float) and value}
     if result.get("errors"):
         flat["errors"] = sum(result["errors"].values())
     return ", ".join(f"{key} {report.number(value)}" for key, value in flat.items())

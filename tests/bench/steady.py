@@ -1,18 +1,23 @@
-"""Warms a JVM up, which takes a minute or more for each kind of load."""
+"""Warms another product up, which takes a minute or more for each kind of load, and says whether that has worked."""
 
 from collections.abc import Callable
 
 WINDOW_SECONDS = 10
 SPAN = 3  # The number of windows that are compared with as many before them.
-MAX_WINDOWS = 60
+MAX_WINDOWS = 24
 MAX_RISE = 1.05
+MAX_SPREAD = 1.5  # Of the last windows of a steady rate.
 
 
 def warm(window: Callable[[int], float]) -> list[float]:
-    """Runs numbered loads of WINDOW_SECONDS until their rate has stopped rising, and returns the rates."""
+    """Runs numbered loads of WINDOW_SECONDS until their rate is steady or MAX_WINDOWS have run, and returns the rates."""
     rates: list[float] = []
-    while len(rates) < 2 * SPAN or sum(rates[-SPAN:]) > MAX_RISE * sum(rates[-2 * SPAN:-SPAN]):
-        if len(rates) == MAX_WINDOWS:
-            raise RuntimeError(f"the rate still rises after {MAX_WINDOWS * WINDOW_SECONDS} s: {rates}")
+    while len(rates) < MAX_WINDOWS and not is_steady(rates):
         rates.append(window(len(rates)))
     return rates
+
+
+def is_steady(rates: list[float]) -> bool:
+    """Whether the rates have stopped rising, and the last ones are close to each other."""
+    last, before = rates[-SPAN:], rates[-2 * SPAN:-SPAN]
+    return len(before) == SPAN and sum(last) <= MAX_RISE * sum(before) and max(last) <= MAX_SPREAD * min(last)

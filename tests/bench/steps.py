@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from tests.bench import broker as brokers
 from tests.bench import hosted, peers, steady
-from tests.bench.model import JAVA
+from tests.bench.model import SLOW_TO_START
 from tests.lib import BIN, CASTOR, frames
 from tests.lib.processes import execute
 
@@ -55,13 +55,13 @@ class Steps:
             arguments += ["--fill", str(self.timing.fill)]
         if arguments[0] == "pop" and self.broker.impl == "java":  # It can deliver a new group's first batch twice.
             arguments.append("--allow-repeats")
-        warm_rates = self.warm_apache(" ".join(arguments), lambda number: self._window(topic, number, arguments))
+        warm_up = self.warm_peer(" ".join(arguments), lambda number: self._window(topic, number, arguments))
         result = self.castor(self.timing.seconds + self.timing.warmup, *arguments, "-t", topic,
                               "--seconds", str(self.timing.seconds), "--warmup", str(self.timing.warmup))
         if isinstance(self.broker, brokers.Group) and self.broker.impl == "castor":
             self.broker.check_in_sync()
         result["p99_ms"] = result["latency_us"]["p99"] / 1000
-        return result | {"warm_rates": warm_rates}
+        return result | warm_up
 
     def _window(self, topic: str, number: int, arguments: list[str]) -> float:
         if arguments[0] != "lite-send":  # Another parent would multiply the lite topics.
@@ -70,22 +70,21 @@ class Steps:
         seconds = steady.WINDOW_SECONDS
         return float(self.castor(seconds, *arguments, *fill, "-t", topic, "--seconds", str(seconds))["rate"])
 
-    def warm_apache(self, load: str, window: Callable[[int], float]) -> list[float]:
-        """Brings Apache's servers to a steady rate, once for each load and user, and returns the rates on the way."""
+    def warm_peer(self, load: str, window: Callable[[int], float]) -> dict:
+        """Warms another product up, once for each load and user. Returns figures that belong to the load's result."""
+        if self.broker.impl not in SLOW_TO_START:
+            return {}
+        if not self.timing.steady:
+            return {"steady": False}
         key = load, self.env.get("ROCKETMQ_ACCESS_KEY", "")
-        if not self._needs_steady_rate() or key in self.broker.warmed:
-            return []
-        rates = steady.warm(window)
-        self.broker.warmed.add(key)
-        return rates
-
-    def _needs_steady_rate(self) -> bool:
-        return bool(self.timing.steady and self.broker.impl == JAVA)
+        if key not in self.broker.warmed:
+            self.broker.warmed[key] = steady.warm(window)
+        return {"warm_rates": self.broker.warmed[key], "steady": steady.is_steady(self.broker.warmed[key])}
 
     def warm_up(self):
         """A load that is not measured. Its messages are limited, because a log that grows quickly through memory that
         the machine has not used before would slow a fast broker down."""
-        if self._needs_steady_rate():  # Each load has its own warm-up.
+        if self.timing.steady and self.broker.impl in SLOW_TO_START:  # Each load has its own warm-up.
             return
         seconds = self.timing.broker_warmup
         self.castor(seconds, "send", "-t", "warm", "--seconds", str(seconds), "--messages", str(WARM_MESSAGES),
@@ -132,9 +131,9 @@ class Steps:
         return {"seconds": self.broker.first_ack}
 
     def memory(self):
-        """Anonymous memory of the idle broker: what is its own, not the page cache's."""
+        """The memory of the idle broker. The anonymous part is its own, and not the page cache's."""
         time.sleep(self.timing.idle)
-        return {"anonymous_mib": anonymous_mib(self.broker.pid())}
+        return {"anonymous_mib": anonymous_mib(self.broker.pid()), "resident_mib": resident_mib(self.broker.pid())}
 
     def container_memory(self) -> dict:
         """Anonymous memory of each further idle broker in a container."""
@@ -179,9 +178,17 @@ class Steps:
         return result
 
 
-def anonymous_mib(pid):
+def anonymous_mib(pid: int) -> float:
+    return _status_mib(pid, "RssAnon")
+
+
+def resident_mib(pid: int) -> float:
+    return _status_mib(pid, "VmRSS")
+
+
+def _status_mib(pid: int, key: str) -> float:
     status = pathlib.Path(f"/proc/{pid}/status").read_text()
-    return int(re.findall(r"^RssAnon:\s+(\d+) kB", status, re.M)[0]) / 1024
+    return int(re.findall(rf"^{key}:\s+(\d+) kB", status, re.MULTILINE)[0]) / 1024
 
 
 def disk_speed(folder, size):

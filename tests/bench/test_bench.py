@@ -22,6 +22,7 @@ from tests.bench import (
     loop,
     model,
     pagecache,
+    pages,
     peers,
     programs,
     progress,
@@ -103,46 +104,50 @@ class Table(unittest.TestCase):
         self.assertEqual(["10.0×", "1×", "2×", "aim met"], cells[3][4:])
 
 
-class Docs(unittest.TestCase):
+class Pages(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.results, self.manual = self.root / pages.RESULTS, self.root / pages.MANUAL
+        for page in self.results, self.manual:
+            page.parent.mkdir(parents=True)
+            page.write_text(f"before\n{pages.BEGIN}\nold\n{pages.END}\nafter\n")
+
+    def write(self, name, java=(1,), castor=(2,), **run):
+        entries = report.evaluate([row(name, True, 5)], samples(java, castor, name))
+        pages.write(self.root, entries, {"machine": report.machine()} | run)
+        return re.findall(r"`(.+)`", self.results.read_text())
+
     def test_only_what_is_between_the_markers_changes(self):
-        entries = report.evaluate([row("x", True, 5)], samples([1], [7]))
-        run = {"machine": report.machine()}
-        with tempfile.TemporaryDirectory() as folder:
-            docs = pathlib.Path(folder)
-            page = docs / "performance.md"
-            page.write_text(f"before\n{report.BEGIN}\nold\n{report.END}\nafter\n")
-            report.write_docs(docs, entries, run)
-            first = page.read_text()
-            report.write_docs(docs, entries, run)
-            self.assertEqual(first, page.read_text())
-            self.assertTrue(first.startswith(f"before\n{report.BEGIN}\n|"))
-            self.assertTrue(first.endswith(f"{run['machine']['kernel']}.\n{report.END}\nafter\n"))
-            self.assertNotIn("old", first)
-            self.assertIn("| `x` | title of x (u) | 7.00 | Apache 5.5.0 | 1.00 | 7.00× | – | 5× | aim met | 1 |\n",
-                          first)
+        self.write("pull", [1], [6, 7, 9])
+        first = self.results.read_text()
+        self.write("pull", [1], [6, 7, 9])
+        self.assertEqual(first, self.results.read_text())
+        self.assertTrue(first.startswith(f"before\n{pages.BEGIN}\n|"))
+        self.assertTrue(first.endswith(f"{report.machine()['kernel']}.\n{pages.END}\nafter\n"))
+        self.assertNotIn("old", first)
+        self.assertIn("| 7.00 (6.00–9.00) | Apache 5.5.0 | 1.00 | 7.00× | – | 5× | aim met | 3 |\n", first)
 
     def test_partial_runs_merge_only_on_the_same_machine(self):
-        with tempfile.TemporaryDirectory() as folder:
-            page = pathlib.Path(folder) / "performance.md"
-            page.write_text(report.BEGIN + report.END)
-            for name, cpus, want in ("pull", 3, ["pull"]), ("send-1", 3, ["send-1", "pull"]), ("pop", 1, ["pop"]):
-                run = {"machine": report.machine() | {"cpus": cpus}}
-                report.write_docs(page.parent, report.evaluate([row(name, True, 1)], samples([1], [2], name)), run)
-                self.assertEqual(want, re.findall(r"`(.+)`", page.read_text()))
+        for name, cpus, want in ("pull", 3, ["pull"]), ("send-1", 3, ["send-1", "pull"]), ("pop", 1, ["pop"]):
+            self.assertEqual(want, self.write(name, machine=report.machine() | {"cpus": cpus}))
 
     def test_a_whole_run_leaves_no_row_of_an_earlier_one(self):
-        with tempfile.TemporaryDirectory() as folder:
-            page = pathlib.Path(folder) / "performance.md"
-            page.write_text(report.BEGIN + report.END)
-            for name in "pull", "pop":
-                entries = report.evaluate([row(name, True, 1)], samples([1], [2], name))
-                report.write_docs(page.parent, entries, {"machine": report.machine(), "whole": True})
-            self.assertEqual(["pop"], re.findall(r"`(.+)`", page.read_text()))
+        self.write("pull")
+        self.assertEqual(["pop"], self.write("pop", whole=True))
+
+    def test_the_manual_has_the_headlines_and_every_loss(self):
+        self.write("send-64", [1000], [2000])
+        self.write("pull")
+        self.write("pop", [2], [1])
+        self.assertEqual([pages.HEADLINES["send-64"], "title of pop (u)"],
+                         re.findall(r"^\| (.+?) \| \d", self.manual.read_text(), re.MULTILINE))
+        plot = self.manual.with_name("performance-sends.svg").read_text()
+        self.assertEqual(["340", "170"], re.findall(r'width="(\d+)" height="18"', plot))
 
     def test_a_page_without_markers_is_refused(self):
-        for page in "", report.BEGIN, report.END + report.BEGIN, (report.BEGIN + report.END) * 2:
+        for page in "", pages.BEGIN, pages.END + pages.BEGIN, (pages.BEGIN + pages.END) * 2:
             with self.assertRaises(ValueError):
-                report.around_markers(page)
+                pages.around_markers(page)
 
 
 class Rows(unittest.TestCase):
@@ -188,9 +193,9 @@ class Plan(unittest.TestCase):
                           (model.CASTOR, [(2, "pull")])], self.turns({"pull", "pop"}))
 
     def test_given_rounds_repeat_every_scenario_on_new_servers(self):
-        turns = [(impl, [(number, "first-ack")]) for number in range(3) for impl in (model.JAVA, model.CASTOR)]
-        self.assertEqual(turns[:2], self.turns({"first-ack"}))
-        self.assertEqual(turns, self.turns({"first-ack"}, dataclasses.replace(rows.FULL, repeat_all=True)))
+        turns = [(impl, [(number, "sync-64")]) for number in range(3) for impl in (model.JAVA, model.CASTOR)]
+        self.assertEqual(turns[:2], self.turns({"sync-64"}))
+        self.assertEqual(turns, self.turns({"sync-64"}, dataclasses.replace(rows.FULL, repeat_all=True)))
 
     def test_a_noisy_scenario_has_nine_rounds_of_the_quick_sides(self):
         turns = self.turns({"group-deep"})
@@ -215,16 +220,23 @@ class Plan(unittest.TestCase):
 class WarmUp(unittest.TestCase):
     def measure(self, impl: str, rates: list[int]) -> list[float]:
         """Returns the figures of two rounds on servers whose runs have these rates."""
-        servers = mock.Mock(impl=impl, warmed=set())
+        servers = mock.Mock(impl=impl, warmed={})
         results = [{"rate": rate, "latency_us": {"p99": 1}} for rate in rates]
         with mock.patch.object(steps.Steps, "castor", side_effect=results):
             return [steps.Steps(servers, rows.FULL).bench(topic, "send")["rate"] for topic in "ab"]
 
-    def test_apache_is_measured_after_a_minute_and_at_a_steady_rate(self) -> None:
-        for impl, warm in (model.CASTOR, []), (model.JAVA, [9] * 6), (model.JAVA, [1, 2, 2, 2, 5] + [9] * 6):
+    def test_other_products_are_measured_after_a_minute_and_at_a_steady_rate(self) -> None:
+        for impl, warm in ((model.CASTOR, []), (model.JAVA, [9] * 6), (model.JAVA, [1, 2, 2, 2, 5] + [9] * 6),
+                           (model.RABBITMQ, [9, 9, 9, 9, 2, 9, 9, 9, 9, 9, 9])):
             self.assertEqual([10, 11], self.measure(impl, [*warm, 10, 11]))
-        with self.assertRaisesRegex(RuntimeError, "still rises"):
-            self.measure(model.JAVA, [2**n for n in range(99)])
+
+    def test_a_rate_that_rises_or_swings_gets_no_ratio(self) -> None:
+        for rate, want in (lambda n: 9, 2), (lambda n: 2**n, None), (lambda n: 1 + n % 2, None):
+            warm_up = steps.Steps(mock.Mock(impl=model.KAFKA, warmed={}), rows.FULL).warm_peer("l", rate)
+            found = samples([1], [2])
+            found[model.JAVA][0]["l"] |= warm_up
+            (entry,) = report.evaluate([row("x", True, 5, floor=1)], found)
+            self.assertEqual((want, want and True), (entry["ratio"], entry["floor_met"]))
 
 
 class Followers(unittest.TestCase):
@@ -263,11 +275,11 @@ class Interference(unittest.TestCase):
                 interference.window(log, began, ended)
 
     def test_passes_are_pooled_and_both_sides_have_equal_counts(self):
-        runs = [[600] * 61 + [100] * 2939, [100] * 3000, [200] * 6000 + [9999] * 1000]
+        runs = [[600] * 13 + [100] * 587, [100] * 600, [200] * 1200 + [9999] * 1000]
         prepare, one_second = mock.Mock(), mock.Mock(timing=mock.Mock(seconds=1))
         with mock.patch.object(interference, "latencies_during", side_effect=runs):
             result = interference.compare(one_second, prepare, mock.Mock())
-        self.assertEqual((3, 6000, 2, 3), (result["slowdown"], result["samples"], result["passes"], prepare.call_count))
+        self.assertEqual((3, 1200, 2, 3), (result["slowdown"], result["samples"], result["passes"], prepare.call_count))
 
 
 class Peers(unittest.TestCase):
@@ -280,7 +292,7 @@ class Peers(unittest.TestCase):
                 peers.check_members(members[:2] + last, 10)
 
     def test_both_jetstream_rows_have_one_measurement(self):
-        peer = mock.create_autospec(peers.JetStream, instance=True)
+        peer = mock.create_autospec(peers.JetStream, instance=True, impl=model.JETSTREAM)
         peer.bench.side_effect = [{"rate": rate, "latency_us": {"p99": 1}} for rate in (10, 20, 30)]
         measuring = steps.Steps(peer, rows.QUICK)
         rates = [measuring.run(name, rows.LOADS[name])["rate"] for name in ("group-64", "group-coalesce", "send-1")]

@@ -1,9 +1,10 @@
 // Command load measures a proxy, Castor's or Apache's, for tests/interop/grpc/bench.py.
 //
 //	load send|receive|idle ADDRESS TOPIC COUNT
+//	load bare ADDRESS
 //
 // send and receive print messages per second. idle connects COUNT consumers, prints a line, and
-// keeps them polling until its input ends.
+// keeps them polling until its input ends. bare is a server that only decodes sends and acknowledges them.
 package main
 
 import (
@@ -12,7 +13,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
+	"path"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -39,8 +42,13 @@ const (
 )
 
 func main() {
+	if len(os.Args) == 3 && os.Args[1] == "bare" {
+		port, err := net.Listen("tcp", os.Args[2])
+		check(err)
+		check(grpc.NewServer(grpc.UnknownServiceHandler(serveBare)).Serve(port))
+	}
 	if len(os.Args) != 5 {
-		check(errors.New("usage: load send|receive|idle ADDRESS TOPIC COUNT"))
+		check(errors.New("usage: load send|receive|idle ADDRESS TOPIC COUNT, or load bare ADDRESS"))
 	}
 	row, addr, topic := os.Args[1], os.Args[2], os.Args[3]
 	count, err := strconv.Atoi(os.Args[4])
@@ -68,6 +76,18 @@ func main() {
 		}()
 	}
 	fmt.Printf("%.0f\n", <-finished)
+}
+
+// serveBare answers the first message of a call. Each response has its status in field 1.
+func serveBare(_ any, stream grpc.ServerStream) error {
+	var request proto.Message = new(mqv2.SendMessageRequest)
+	if method, _ := grpc.MethodFromServerStream(stream); path.Base(method) == "Telemetry" {
+		request = new(mqv2.TelemetryCommand)
+	}
+	if err := stream.RecvMsg(request); err != nil {
+		return err
+	}
+	return stream.SendMsg(&mqv2.SendMessageResponse{Status: &mqv2.Status{Code: mqv2.Code_OK}})
 }
 
 // idle connects one group at a time.

@@ -1,0 +1,112 @@
+"""Writes the figures of a run into tests/bench/README.md, and from there into the manual's table and plots."""
+
+import html
+import re
+from pathlib import Path
+from typing import Any
+
+from tests.bench import report
+from tests.bench.model import JAVA, JETSTREAM, KAFKA, RABBITMQ
+from tests.bench.rows import ROWS
+
+BEGIN, END = "<!-- bench:begin -->", "<!-- bench:end -->"
+RESULTS, MANUAL = "tests/bench/README.md", "docs/reference/performance.md"
+CASTOR_CELL, PRODUCT_CELL, OTHER_CELL, RATIO_CELL = 1, 2, 3, 4
+
+# The rows of the manual. It also gets every row in which another product is better.
+HEADLINES = {
+    "send-64": "Sends, 64 in flight (msg/s)",
+    "group-64": "Sends to three replicas, 64 in flight (msg/s)",
+    "application": "64 producers and a consumer (msg/s)",
+    "application-tls": "The same with TLS (msg/s)",
+    "backlog-cached": "Backlog in the page cache (msg/s)",
+    "backlog-restarted": "The same after a restart of Castor (msg/s)",
+    "backlog-sparse": "One of its ten topics, from disk (msg/s)",
+    "backlog-beside": "All of it from disk, beside 1,000 sends a second (msg/s)",
+    "backlog-p99": "99th percentile of those sends (ms)",
+    "replica-rate": "Copy to a new replica, beside 1,000 sends a second (MB/s)",
+    "memory-resident": "Memory of an idle broker, resident (MiB)",
+    "memory": "Of that, not backed by files (MiB)",
+    "first-ack": "From the start to the first acknowledgement (s)",
+    "kafka-batch": "Sends in batches of 32 (msg/s)",
+    "jetstream": "Sends to three replicas, 64 in flight (msg/s)",
+    "rabbitmq": "The same, synced to disk (msg/s)",
+}
+PLOTS = {
+    "performance-sends.svg": {
+        "send-64": "Sends to one broker", "group-64": "Sends to three replicas",
+        "application": "64 producers and a consumer", "application-tls": "The same with TLS"},
+    "performance-backlog.svg": {
+        "backlog-cached": "In the page cache", "backlog-restarted": "After a restart of Castor",
+        "backlog-sparse": "One of ten topics, from disk", "backlog-beside": "From disk, beside a producer"},
+}
+
+Cells = dict[str, list[str]]  # By row, as in report.COLUMNS, followed by the number of rounds.
+
+
+def write(repository: Path, entries: list[dict[str, Any]], run: dict[str, Any]) -> None:
+    """Updates the measured rows. Other rows stay only after a partial run on the same machine."""
+    host = run["machine"]
+    caption = f"Measured on {host['cpus']} × {host['cpu']}, {host['memory_gib']} GiB, Linux {host['kernel']}."
+    old = (repository / RESULTS).read_text().partition(BEGIN)[2].partition(END)[0]
+    found: Cells = {}
+    if caption in old and not run.get("whole"):
+        found = {m[1]: m[2].split(" | ") for m in re.finditer(r"^\| `(.+?)` \| (.*) \|$", old, re.MULTILINE)}
+    found |= {e["name"]: [*report.cells(e), str(len(e["castor_samples"]))] for e in entries if e["castor_samples"]}
+    cells = {row.name: found[row.name] for row in ROWS if row.name in found}
+
+    lines = [["Row", *report.COLUMNS, "Rounds"], ["---", "---", "--:", "---", *["--:"] * 4, "---", "--:"]]
+    _replace(repository / RESULTS, lines + [[f"`{name}`", *line] for name, line in cells.items()], caption)
+    _replace(repository / MANUAL, _headlines(cells), caption)
+    for file, titles in PLOTS.items():
+        (repository / MANUAL).with_name(file).write_text(_plot(titles, cells))
+
+
+def around_markers(page: str) -> tuple[str, str]:
+    """What a page holds before and after the markers, which it must have."""
+    if page.count(BEGIN) != 1 or page.count(END) != 1 or page.index(BEGIN) > page.index(END):
+        raise ValueError(f"the page must have {BEGIN} and {END} once, in this order")
+    before, rest = page.split(BEGIN)
+    return before, rest.split(END)[1]
+
+
+def _replace(page: Path, lines: list[list[str]], caption: str) -> None:
+    before, after = around_markers(page.read_text())
+    table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
+    page.write_text(f"{before}{BEGIN}\n{table}\n{caption}\n{END}{after}")
+
+
+def _numbers(cell: str) -> list[float]:
+    return [float(text.replace(",", "")) for text in re.findall(r"\d[\d,.]*", cell)]
+
+
+def _headlines(cells: Cells) -> list[list[str]]:
+    titles = {name: title for name, title in HEADLINES.items() if name in cells}
+    for row in ROWS:
+        ratio = _numbers(cells[row.name][RATIO_CELL]) if row.name in cells else []
+        if row.against in (JAVA, JETSTREAM, KAFKA, RABBITMQ) and ratio and ratio[0] < 1:
+            titles.setdefault(row.name, cells[row.name][0])
+    return [report.COLUMNS[:RATIO_CELL + 1], ["---", "--:", "---", "--:", "--:"],
+            *([title, *cells[name][CASTOR_CELL:RATIO_CELL + 1]] for name, title in titles.items())]
+
+
+def _plot(titles: dict[str, str], cells: Cells) -> str:
+    """A pair of bars for each row that has a ratio. A line marks the range of the rounds."""
+    left, width, pair = 210, 340, 52
+    shown = {title: cells[name] for name, title in titles.items() if name in cells and cells[name][RATIO_CELL] != "–"}
+    longest = max((n for line in shown.values() for n in _numbers(line[CASTOR_CELL] + " " + line[OTHER_CELL])),
+                  default=1)
+    parts = ['<rect width="100%" height="100%" fill="#fff"/>',
+             f'<text x="{left}" y="20" font-weight="bold">Messages a second</text>']
+    for number, (title, line) in enumerate(shown.items()):
+        top = 34 + number * pair
+        parts.append(f'<text x="{left - 10}" y="{top + 24}" text-anchor="end">{html.escape(title)}</text>')
+        for y, cell, product, colour in ((top, line[CASTOR_CELL], "Castor", "#1f6fb2"),
+                                         (top + 21, line[OTHER_CELL], line[PRODUCT_CELL], "#b8bec6")):
+            ends = [left + n / longest * width for n in _numbers(cell)]
+            parts += [f'<rect x="{left}" y="{y}" width="{ends[0] - left:.0f}" height="18" fill="{colour}"/>',
+                      f'<path d="M{min(ends):.0f} {y + 9}H{max(ends):.0f}" stroke="#111"/>',
+                      f'<text x="{max(ends) + 6:.0f}" y="{y + 14}">{cell.split()[0]} {html.escape(product)}</text>']
+    size = f'width="{left + width + 170}" height="{40 + len(shown) * pair}"'
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13" fill="#111">'
+    return "\n".join([head, *parts, "</svg>", ""])
