@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-
 )
 
 // tlsHandshakeByte starts every TLS connection.

@@ -23,7 +23,8 @@ func backlog(t *testing.T, cfg Config) (*Log, []byte) {
 	cfg.Dir, cfg.SegmentSize = t.TempDir(), backlogSegment
 	data := bytes.Repeat([]byte("a period of 23 letters."), 2*backlogSegment/23+1)[:2*backlogSegment]
 	for base := 0; base < len(data); base += backlogSegment {
-		expect.NoError(t, os.WriteFile(filepath.Join(cfg.Dir, fileName(int64(base))), data[base:][:backlogSegment], 0o600))
+		expect.NoError(t, os.WriteFile(filepath.Join(cfg.Dir, fileName(int64(base))), data[base:][:backlogSegment],
+			0o600))
 	}
 	l := expect.Must(Open(cfg, vfs.OS{}, clock.Real{}, zap.NewNop()))
 	l.opened.Store(l.End())
@@ -150,7 +151,8 @@ func TestReadAheadRunsInTheBackground(t *testing.T) {
 	go l.RunReadAhead(t.Context()) //nolint:errcheck // It ends with the test.
 	l.wish(windowSize)
 	ahead := []Range{{windowSize, 1}, {2 * windowSize, 1}}
-	for deadline := time.Now().Add(time.Minute); slices.ContainsFunc(ahead, func(r Range) bool { return !l.Resident(r) }); {
+	for deadline := time.Now().Add(time.Minute); slices.ContainsFunc(ahead,
+		func(r Range) bool { return !l.Resident(r) }); {
 		if time.Sleep(time.Millisecond); time.Now().After(deadline) {
 			t.Fatal("the windows are not loaded")
 		}

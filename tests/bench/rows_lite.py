@@ -56,7 +56,8 @@ def _rates(steps: Steps) -> dict[str, float]:
         "lite-pop", lambda n: _consume(steps, f"warm-{n}", topics, messages, WINDOW_SECONDS)["rate"])
     pop = _consume(steps, GROUP, topics, messages, seconds)
     send = steps.bench(PARENT, f"lite-send --topics {topics}")
-    return {"pop": pop["rate"], "send": send["rate"], "steady": warm_up.get("steady", True) and send.get("steady", True)}
+    steady = warm_up.get("steady", True) and send.get("steady", True)
+    return {"pop": pop["rate"], "send": send["rate"], "steady": steady}
 
 
 def _consumed_million(steps: Steps) -> None:

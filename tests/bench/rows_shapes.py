@@ -1,4 +1,4 @@
-"""Loads as applications make them, from tests/bench/shapes: the drain of a backlog, and many producers with a consumer."""
+"""The loads of tests/bench/shapes: the drain of a backlog, and many producers with a consumer."""
 
 import itertools
 import json

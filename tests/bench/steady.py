@@ -10,7 +10,7 @@ MAX_SPREAD = 1.5  # Of the last windows of a steady rate.
 
 
 def warm(window: Callable[[int], float]) -> list[float]:
-    """Runs numbered loads of WINDOW_SECONDS until their rate is steady or MAX_WINDOWS have run, and returns the rates."""
+    """Runs numbered loads of WINDOW_SECONDS until they are steady or MAX_WINDOWS have run, and returns their rates."""
     rates: list[float] = []
     while len(rates) < MAX_WINDOWS and not is_steady(rates):
         rates.append(window(len(rates)))

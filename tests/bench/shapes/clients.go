@@ -46,8 +46,8 @@ func (l *load) produce(index int) error {
 		}
 		starts[slot].Store(now.UnixNano())
 		err = c.write(sendMessage, slot, body, `"a":"p","b":"%s%d","c":"TBW102","d":"4","e":"%d","f":"0","g":"%d",`+
-			`"h":"0","i":"KEYS\u0001order-%d\u0002UNIQ_KEY\u0001%016X%016X\u0002WAIT\u0001true\u0002TAGS\u0001g%d\u0002",`+
-			`"j":"0","k":"false","m":"false","n":"broker-a"`,
+			`"h":"0","i":"KEYS\u0001order-%d\u0002UNIQ_KEY\u0001%016X%016X\u0002WAIT\u0001true\u0002`+
+			`TAGS\u0001g%d\u0002","j":"0","k":"false","m":"false","n":"broker-a"`,
 			l.prefix, n%l.topics, n/l.topics%queues, now.UnixMilli(), n, began.UnixNano(), n, n/l.topics/queues%100)
 	}
 	return err
