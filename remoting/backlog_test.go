@@ -2,7 +2,10 @@ package remoting
 
 import (
 	"bytes"
+	"math"
+	"os"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -74,4 +77,37 @@ func TestRequestsThatOutrunTheGoroutineAreServed(t *testing.T) {
 	check.Equal(t, "replies while little waits", len(out.replies(t)), 0)
 	check.NoError(t, c.onData(frame))
 	check.Equal(t, "replies when much waits", len(out.replies(t)), 2)
+}
+
+// busyPolled returns a connection of a busy poller whose peer takes every reply at once. Requests with the code 1 have
+// large replies, and those with the code 2 are counted. The test stands in for serveAside, which never gets a processor.
+func busyPolled(t *testing.T) (c *Conn, counted *int) {
+	sink := check.Must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
+	t.Cleanup(func() { _ = sink.Close() })
+	large, counted := make([]byte, highWater), new(int)
+	c = connTo(table(
+		Route{Code: 1, Serve: func(r *Request) error { return r.OK(nil, large) }},
+		Route{Code: 2, Serve: func(r *Request) error { *counted++; return r.OK(nil, nil) }},
+	), &polled{fd: int(sink.Fd())})
+	c.aside, c.sharedUntil = true, math.MaxInt64
+	return c, counted
+}
+
+func TestOnewayRequestBehindLargeRepliesSurvivesTheClose(t *testing.T) {
+	c, counted := busyPolled(t)
+	frames := bytes.Repeat(AppendCommand(nil, &Command{Code: 1}, nil, nil), 3)
+	check.NoError(t, c.onData(AppendCommand(frames, &Command{Code: 2, Flag: flagOneway}, nil, nil)))
+	c.onClosed()
+	check.Equal(t, "oneway requests that were served", *counted, 1)
+}
+
+func TestLargeSendsBehindManyPullsAreNoFlood(t *testing.T) {
+	const pulls, sends = 100, 6
+	c, counted := busyPolled(t)
+	check.NoError(t, c.onData(bytes.Repeat(AppendCommand(nil, &Command{Code: 1}, nil, nil), pulls)))
+	frames := bytes.Repeat(AppendCommand(nil, &Command{Code: 2}, nil, make([]byte, 4<<20)), sends)
+	for chunk := range slices.Chunk(frames, readChunk) {
+		check.NoError(t, c.onData(chunk))
+	}
+	check.Equal(t, "sends that were served", *counted, sends)
 }

@@ -216,7 +216,8 @@ func (c *Conn) onData(p []byte) error {
 	if err := c.hold(p); err != nil || len(c.in) < readChunk {
 		return err
 	}
-	return c.resumeLocked() // Requests arrive faster than serveAside serves them, and the peer is not at fault.
+	c.sharedUntil = 0 // Requests arrive faster than serveAside serves them, and the peer is not at fault.
+	return c.resumeLocked()
 }
 
 // resume serves the requests that were held, unless the peer is slow again.
@@ -465,6 +466,7 @@ func (c *Conn) onClosed() {
 	c.putOutput(out)
 	c.hasRead()
 	c.reading.Lock()
+	_ = c.resumeLocked() // What was left to serveAside may hold oneway requests, which nobody repeats.
 	c.in = nil
 	c.keepIn()
 	if c.frozen != nil {
