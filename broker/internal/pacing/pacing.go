@@ -18,6 +18,8 @@ const (
 	tolerance = 2
 	// memory is the least time for which the lowest mean counts as usual. It does so for at most twice as long.
 	memory = 10 * time.Second
+	// enoughSends is the fewest sends whose mean may count as usual. The quickest single send is far from usual.
+	enoughSends = 16
 	// Rates are in bytes per second. Readers begin with firstRate, and always keep lowestRate.
 	firstRate, lowestRate, highestRate = 64 << 20, 8 << 20, 1 << 40
 	// increase multiplies the rate after each sample in which sends have not waited.
@@ -62,19 +64,30 @@ type Pacer struct {
 	readers map[uint64]time.Time
 }
 
-// lowest is the minimum of the values of the present period and the one before.
+// lowest is the minimum of the mean times of sends in the present period and the one before.
 type lowest struct {
 	since        time.Time
 	now, earlier time.Duration
+	// These sends are too few to have counted yet.
+	sends  int64
+	waited time.Duration
 }
 
-func (l *lowest) add(d time.Duration, now time.Time) time.Duration {
-	if age := now.Sub(l.since); age > 2*memory {
-		*l = lowest{now, d, d}
-	} else if age > memory {
-		*l = lowest{now, d, l.now}
+// add counts some sends with their mean time, and returns the usual time.
+func (l *lowest) add(sends int64, mean time.Duration, now time.Time) time.Duration {
+	l.sends, l.waited = l.sends+sends, l.waited+time.Duration(sends)*mean
+	d := l.waited / time.Duration(l.sends)
+	switch age := now.Sub(l.since); {
+	case l.sends < enoughSends && age > 2*memory:
+		return d
+	case l.sends < enoughSends:
+	case age > 2*memory:
+		*l = lowest{since: now, now: d, earlier: d}
+	case age > memory:
+		*l = lowest{since: now, now: d, earlier: l.now}
+	default:
+		*l = lowest{since: l.since, now: min(l.now, d), earlier: l.earlier}
 	}
-	l.now = min(l.now, d)
 	return min(l.now, l.earlier)
 }
 
@@ -121,7 +134,7 @@ func (p *Pacer) sampleLocked(producers Producers, now time.Time) (active bool) {
 	switch {
 	case elapsed > idleAfter || now.Sub(p.sentAt) > memory: // A reader or the producers have just begun.
 		p.rate = firstRate
-	case sends > 0 && mean > slack+tolerance*p.usual.add(mean, now):
+	case sends > 0 && mean > slack+tolerance*p.usual.add(sends, mean, now):
 		p.rate = max(min(p.rate, float64(p.read)/elapsed.Seconds())/2, lowestRate)
 	default:
 		p.rate = min(p.rate*increase, highestRate)

@@ -1,6 +1,7 @@
 package pacing
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -82,5 +83,25 @@ func TestPauseIsBoundedAndEndsWithTheProducers(t *testing.T) {
 		if got != step.want || p.Limits(now) != (got > 0) {
 			t.Errorf("second %d: pause %v, want %v; limits %t", i, got, step.want, p.Limits(now))
 		}
+	}
+}
+
+// A disk that syncs makes the times of sends vary, whatever the readers do.
+func TestSendsThatVaryByThemselvesDoNotStarveReaders(t *testing.T) {
+	const seconds, sendRate = 30, 100
+	var (
+		p         Pacer
+		producers Producers
+		read      float64
+	)
+	r := rand.New(rand.NewPCG(1, 1))
+	for now := time.Duration(0); now < seconds*time.Second; read += chunk {
+		for ; producers.Sends < int64(sendRate*now.Seconds()); producers.Sends++ {
+			producers.Waited += time.Duration(2+r.IntN(9)) * time.Millisecond
+		}
+		now += readTime + p.Pause(0, chunk, producers, time.Unix(0, 0).Add(now))
+	}
+	if rate := read / seconds; rate < unpaced/2 {
+		t.Errorf("the reader gets %.0f MB/s of %.0f", rate/1e6, unpaced/1e6)
 	}
 }
