@@ -39,6 +39,11 @@ type window struct {
 	// loaded is nil unless the window is in memory. It has no file, and ends at or before the end of the log.
 	loaded  atomic.Pointer[segment]
 	loading sync.Mutex // It is held while loaded changes.
+	// passed is set if a reader has come near the end of the window since it was loaded.
+	passed atomic.Bool
+	// displaced is set from when the window had to make room before that, until a reader passes it. It is not wished
+	// for meanwhile, or readers at many positions would displace each other's windows without end.
+	displaced atomic.Bool
 }
 
 // add counts the cost of a read, and returns the sum in this period before and after it.
@@ -118,6 +123,10 @@ func (l *Log) Announce(ranges []Range, mayBlock bool) {
 		case after < windowSize || !l.loadWindow(first):
 			adviseRanges(s, ranges[:n])
 		}
+		if last := ranges[n-1]; end-last.Offset-int64(last.Size) < windowSize/8 {
+			w.passed.Store(true)
+			w.displaced.Store(false)
+		}
 		ranges = ranges[n:]
 	}
 }
@@ -156,7 +165,7 @@ func (l *Log) wish(offset int64) {
 		if s == nil || l.Hot(offset) {
 			return
 		}
-		if w := s.windowOf(offset); w.loaded.Load() == nil {
+		if w := s.windowOf(offset); w.loaded.Load() == nil && !w.displaced.Load() {
 			if before, _ := w.add(l.ahead.period.Load(), windowSize); before < windowSize {
 				select {
 				case l.ahead.wanted <- offset:
@@ -208,6 +217,7 @@ func (l *Log) loadWindow(offset int64) bool {
 	end := min(s.base+at+windowSize, s.end, l.End())
 	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
 		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}
+		w.passed.Store(false)
 		w.loaded.Store(part)
 	}
 	w.demand.Store(0)
@@ -222,7 +232,7 @@ func (l *Log) loadWindow(offset int64) bool {
 // releaseWindows adds a window to the list unless it is nil, and releases those that are too old or too many.
 //
 // A window also leaves the page cache if the rest of the log would not fit there beside it. Otherwise its reader
-// would displace the end of the log, which all other consumers need.
+// would displace the end of the log, which all other consumers need. A displaced window stays there for its reader.
 func (l *Log) releaseWindows(added *loadedWindow) {
 	a := &l.ahead
 	a.mu.Lock()
@@ -237,8 +247,12 @@ func (l *Log) releaseWindows(added *loadedWindow) {
 	a.windows = slices.Delete(a.windows, 0, n)
 	a.mu.Unlock()
 	for _, w := range old {
-		w.of.windowOf(w.part.base).loaded.CompareAndSwap(w.part, nil)
-		if w.part.letGo(); l.End()-w.part.end > l.cfg.CacheBytes {
+		state := w.of.windowOf(w.part.base)
+		state.loaded.CompareAndSwap(w.part, nil)
+		w.part.letGo()
+		if !state.passed.Load() && a.period.Load()-w.period <= windowLife {
+			state.displaced.Store(true)
+		} else if l.End()-w.part.end > l.cfg.CacheBytes {
 			w.of.file.DontNeed(w.part.base-w.of.base, w.part.end-w.part.base)
 		}
 	}

@@ -158,3 +158,25 @@ func TestReadAheadRunsInTheBackground(t *testing.T) {
 		}
 	}
 }
+
+func TestReadersAtManyPositionsDoNotLoadWindowsOverAndOver(t *testing.T) {
+	const readers, segment, stride = 3, 8 * windowSize, 10_000
+	cfg := Config{Dir: t.TempDir(), SegmentSize: segment, ReadAheadBytes: (windowsAhead + 2) * windowSize}
+	for i := range int64(readers) {
+		path := filepath.Join(cfg.Dir, fileName(i*segment))
+		expect.NoError(t, os.WriteFile(path, nil, 0o600))
+		expect.NoError(t, os.Truncate(path, segment))
+	}
+	l := expect.Must(Open(cfg, vfs.OS{}, clock.Real{}, zap.NewNop()))
+	l.opened.Store(l.End())
+	t.Cleanup(func() { _ = l.Abandon() })
+	zeros := make([]byte, l.End())
+	for at := int64(0); at+32*stride < segment; at += 32 * stride {
+		for i := range int64(readers) {
+			drain(t, l, zeros, i*segment+at, i*segment+at+32*stride, stride)
+		}
+	}
+	if times := l.ReadAheadBytes() / l.End(); times > 2 {
+		t.Errorf("the log was loaded %d times", times)
+	}
+}
