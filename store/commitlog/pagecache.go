@@ -7,7 +7,7 @@ import (
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
-// SetReadAhead turns the kernel's read-ahead on or off. It is on by default.
+// SetReadAhead turns read-ahead on or off, both the kernel's and that of windows. It is on by default.
 func (l *Log) SetReadAhead(on bool) { l.randomReads.Store(!on) }
 
 // adviseRead applies the read-ahead mode to a segment that is about to be read.

@@ -8,6 +8,7 @@ package pacing
 
 import (
 	"maps"
+	"math"
 	"sync"
 	"time"
 )
@@ -110,12 +111,15 @@ func (p *Pacer) Pause(reader uint64, n int64, producers Producers, now time.Time
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.read += n
-	if !p.sampleLocked(producers, now) {
-		return 0
+	rate := math.Inf(1)
+	if p.sampleLocked(producers, now) {
+		rate = p.rate
 	}
-	rate := p.rate
-	if p.budget > 0 && p.growth >= budgetGrowth {
+	if p.budget > 0 && p.growth >= budgetGrowth { // Due timers and retries make the log grow without sends.
 		rate = min(rate, float64(p.budget))
+	}
+	if math.IsInf(rate, 1) {
+		return 0
 	}
 	shared := debt(p.next.Sub(now), n, rate)
 	own := min(shared, debt(p.readers[reader].Sub(now), n, max(gain*p.growth, 1)))

@@ -62,6 +62,7 @@ func TestRates(t *testing.T) {
 		"sends wait above 200 MB/s":    {world{1, 1000, mb, 0, 200 * mb, 0}, 120 * mb, 200 * mb},
 		"readers share that":           {world{4, 1000, mb, 0, 200 * mb, 0}, 30 * mb, 50 * mb},
 		"a budget":                     {world{1, 1000, mb, 0, all, 30 * mb}, 30 * mb, 30 * mb},
+		"a budget without sends":       {world{1, 0, mb, 0, all, 30 * mb}, 30 * mb, 30 * mb},
 		"a budget and occasional ones": {world{1, 10, budgetGrowth / 2, 0, all, 30 * mb}, unpaced, unpaced},
 		"each outruns fast producers":  {world{8, 1000, 20 * mb, 0, all, mb}, gain * 20 * mb, gain * 20 * mb},
 	} {

@@ -26,7 +26,7 @@ func coldReadCommands() []command {
 		example: "-c DefaultCluster -g billing",
 		run:     removeColdReadLimit, anyOf: brokerOrCluster, options: []option{brokerOption, mastersOption, group},
 	}, {
-		name: "setCommitLogReadAheadMode", brief: "Turns the kernel's read-ahead in the CommitLog on or off.",
+		name: "setCommitLogReadAheadMode", brief: "Turns read-ahead in the CommitLog on or off.",
 		example: "-c DefaultCluster -m 1",
 		run:     setReadAheadMode, anyOf: brokerOrCluster,
 		options: []option{
