@@ -80,7 +80,8 @@ func TestRequestsThatOutrunTheGoroutineAreServed(t *testing.T) {
 }
 
 // busyPolled returns a connection of a busy poller whose peer takes every reply at once. Requests with the code 1 have
-// large replies, and those with the code 2 are counted. The test stands in for serveAside, which never gets a processor.
+// large replies, and those with the code 2 are counted. The test stands in for serveAside, which never gets a
+// processor.
 func busyPolled(t *testing.T) (c *Conn, counted *int) {
 	sink := check.Must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
 	t.Cleanup(func() { _ = sink.Close() })
