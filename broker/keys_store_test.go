@@ -70,11 +70,12 @@ func TestKeysOfFlushAndScrub(t *testing.T) {
 	})
 }
 
-// restartWithBlockable returns a lock that blocks an operation on the commit log while it is held.
-func (b *testBroker) restartWithBlockable(blockable vfs.Op) *sync.Mutex {
+// restartWithBlockable returns a lock that blocks an operation on the commit log while it is held. It leaves
+// out operations on fewer bytes than least.
+func (b *testBroker) restartWithBlockable(blockable vfs.Op, least int64) *sync.Mutex {
 	var blocked sync.Mutex
-	b.disk = vfs.Faulty(vfs.Unsynced{}, func(op vfs.Op, path string, _, _ int64) error {
-		if op == blockable && strings.Contains(path, "commitlog") {
+	b.disk = vfs.Faulty(vfs.Unsynced{}, func(op vfs.Op, path string, _, size int64) error {
+		if op == blockable && size >= least && strings.Contains(path, "commitlog") {
 			blocked.Lock()
 			defer blocked.Unlock()
 		}
@@ -95,12 +96,15 @@ func TestKeysOfReplicaTimeouts(t *testing.T) {
 	g.replica.stop()
 	m.until("the replica has left", inSync(1))
 	m.client.send("T", 0, "x")
-	blocked := g.replica.restartWithBlockable(vfs.OpWriteAt)
+	// The replica writes on a poller that it shares with the master in this process. If it blocked at one of the
+	// master's own small records, the master would not read the send.
+	large := strings.Repeat("x", 16<<10)
+	blocked := g.replica.restartWithBlockable(vfs.OpWriteAt, int64(len(large)))
 	m.until("the replica is back", inSync(2))
 	m.setKeys("slaveTimeout=1", "flushDiskType=ASYNC_FLUSH")
 	blocked.Lock()
 	defer blocked.Unlock()
-	m.client.refused(code.SendMessage, sendToQueueZero("T"), "x", code.FlushSlaveTimeout, "")
+	m.client.refused(code.SendMessage, sendToQueueZero("T"), large, code.FlushSlaveTimeout, "")
 }
 
 func TestKeysOfReplicaFiles(t *testing.T) {
@@ -119,7 +123,7 @@ func TestKeysOfReplicaFiles(t *testing.T) {
 func TestKeysOfSyncFlush(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, map[string]string{"syncFlushTimeout": "600000"})
-	blocked := b.restartWithBlockable(vfs.OpSyncData)
+	blocked := b.restartWithBlockable(vfs.OpSyncData, 0)
 	b.client.send("T", 0, "x")
 	b.setKeys("flushDiskType=SYNC_FLUSH", "syncFlushTimeout=1")
 	blocked.Lock()
