@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +25,8 @@ func TestReceiveFromColdStorage(t *testing.T) {
 	}
 	check.Eventually(t, "the deletion of the local segment", func() bool {
 		c.admin(code.DeleteExpiredCommitLog, nil, "")
-		return strings.Contains(c.admin(code.GetBrokerRuntimeInfo, nil, ""), `"commitLogMinOffset":"65536"`)
+		info := c.admin(code.GetBrokerRuntimeInfo, nil, "")
+		return regexp.MustCompile(`"commitLogMinOffset":"[1-9]`).MatchString(info)
 	})
 
 	check.Must(0, os.Rename(folder, folder+"-away"))
