@@ -75,7 +75,7 @@ func newTestBroker(t testing.TB, clk clock.Clock, keys map[string]string) *testB
 	host, network := newHost(t)
 	all := map[string]string{
 		"listenPort": "0", "fastListenPort": "-1", "bindAddress": host, "brokerIP1": host, "brokerIP2": host,
-		"brokerName": "b", "storePathRootDir": t.TempDir(), "mappedFileSizeCommitLog": "4194304",
+		"brokerName": "b", "storePathRootDir": check.MemoryDir(t), "mappedFileSizeCommitLog": "4194304",
 		"mappedFileSizeConsumeQueue": "20000", "maxHashSlotNum": "1000", "maxIndexNum": "4000",
 		"maxMessageSize": "1048576", "deleteWhen": "",
 	}

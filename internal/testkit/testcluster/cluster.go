@@ -83,7 +83,7 @@ func Start(t testing.TB, o Options) *Cluster {
 	}
 	core, logged := observer.New(level)
 	servers, err := dev.Start(context.Background(), dev.Options{
-		Dir: t.TempDir(), Log: zap.New(core), Brokers: -1, Controllers: cmp.Or(o.Controllers, -1),
+		Dir: check.MemoryDir(t), Log: zap.New(core), Brokers: -1, Controllers: cmp.Or(o.Controllers, -1),
 		Keys: Merge(brokerKeys, o.Keys), NamesKeys: o.NamesKeys, SecretFile: o.SecretFile, FS: vfs.Unsynced{},
 	})
 	t.Cleanup(func() {
