@@ -63,6 +63,7 @@ type owner struct {
 	senders     sync.WaitGroup   // goroutines that send to slow peers
 	turns       atomic.Int64     // bursts so far
 	bell        *bell            // calls BurstEnd for several connections; nil if each does for itself
+	ending      atomic.Bool      // a connection's own goroutine is about to call BurstEnd, also for the others
 	maxBurst    atomic.Int64     // bytes of requests after which replies are sent, whatever else was read; 0: no limit
 
 	// screen sees the requests of non-members and reports whether it has refused one. It may be nil.
@@ -308,9 +309,14 @@ func (c *Conn) endBurst() {
 	if c.turn = c.turns.Add(1); c.turn-last > 1 {
 		c.sharedUntil = c.active.Load() + sharedMs
 	}
-	if c.bell != nil && c.turn-last > crowd {
+	switch _, onPoller := c.tr.(*polled); {
+	case c.bell == nil || c.turn-last <= crowd:
+		c.handler.BurstEnd()
+	case onPoller:
 		c.bell.ring()
-	} else {
+	case !c.ending.Swap(true):
+		runtime.Gosched() // The readers that are ready serve their requests first.
+		c.ending.Store(false)
 		c.handler.BurstEnd()
 	}
 }
@@ -466,7 +472,7 @@ func (c *Conn) onClosed() {
 	c.putOutput(out)
 	c.hasRead()
 	c.reading.Lock()
-	_ = c.resumeLocked() // What was left to serveAside may hold oneway requests, which nobody repeats.
+	_ = c.resumeLocked() // The requests that were held for serveAside may be oneway, and nobody repeats those.
 	c.in = nil
 	c.keepIn()
 	if c.frozen != nil {

@@ -62,8 +62,8 @@ type ServerConfig struct {
 	MaxFrame func() int
 	// SendBuffer and ReceiveBuffer are sizes of the kernel's buffers in bytes; 0 leaves them to the kernel.
 	SendBuffer, ReceiveBuffer int
-	// ShareBursts has the bursts of many connections that take turns end together, when a poller has been through what it has got: for a handler
-	// whose BurstEnd costs much.
+	// ShareBursts ends the bursts of many connections that take turns together, once those that are ready have been
+	// read. It is for a handler whose BurstEnd costs much.
 	ShareBursts bool
 	// Loop reads plain connections with goroutines ("std") or netpoll ("netpoll", the default).
 	Loop string
