@@ -22,8 +22,8 @@ var (
 	errOtherSecret = errors.New("the other side presents a different cluster secret")
 )
 
-// Negotiated reports whether both ends of a connection ran the handshake of this package.
-func Negotiated(state tls.ConnectionState) bool {
+// negotiated reports whether both ends of a connection ran the handshake of this package.
+func negotiated(state tls.ConnectionState) bool {
 	return state.NegotiatedProtocol == secretProtocol || state.NegotiatedProtocol == certificateProtocol
 }
 
@@ -34,7 +34,7 @@ func (c *Credentials) Connect(ctx context.Context, nc net.Conn) (*tls.Conn, erro
 		MinVersion: tls.VersionTLS13, NextProtos: c.protocols(),
 		InsecureSkipVerify: true, // VerifyConnection replaces the check of the host name.
 		VerifyConnection: func(state tls.ConnectionState) error {
-			if protocol = state.NegotiatedProtocol; !Negotiated(state) {
+			if protocol = state.NegotiatedProtocol; !negotiated(state) {
 				return errNoProof
 			}
 			return c.verify(state)
@@ -74,7 +74,7 @@ func (c *Credentials) Accept(ctx context.Context, nc net.Conn, ordinary *tls.Con
 		return tc, false, err
 	}
 	state := tc.ConnectionState()
-	if !Negotiated(state) {
+	if !negotiated(state) {
 		return tc, c.verify(state) == nil, nil
 	}
 	_, err = tc.Write([]byte{confirmation})

@@ -21,7 +21,10 @@ func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = unix.Madvise(b, unix.MADV_HUGEPAGE) // The kernel then asks the disk for megabytes at a time.
+	const step = 1 << 20 // The kernel reads no more than one request's worth for each advice.
+	for at := 0; at < n; at += step {
+		_ = willNeed(fd, offset+int64(at), int64(min(step, n-at)))
+	}
 	if err = unix.Madvise(b, unix.MADV_POPULATE_READ); err == nil {
 		return b, nil
 	}

@@ -214,7 +214,7 @@ func (l *Log) loadWindow(offset int64) bool {
 		return true
 	}
 	at := (offset - s.base) / windowSize * windowSize
-	end := min(s.base+at+windowSize, s.end, l.End())
+	end := min(s.windowEnd(offset), l.End())
 	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
 		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}
 		w.passed.Store(false)
