@@ -22,8 +22,11 @@ func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
 		return nil, err
 	}
 	const step = 1 << 20 // The kernel reads no more than one request's worth for each advice.
-	for at := 0; at < n; at += step {
-		_ = willNeed(fd, offset+int64(at), int64(min(step, n-at)))
+	for at, page := 0, make([]byte, 1); at < n; at += step {
+		// Advice for a cached range would look up each of its pages in vain, so the first page decides.
+		if mincore(b[at:at+1], page) != nil || page[0]&1 == 0 {
+			_ = willNeed(fd, offset+int64(at), int64(min(step, n-at)))
+		}
 	}
 	if err = unix.Madvise(b, unix.MADV_POPULATE_READ); err == nil {
 		return b, nil
