@@ -286,13 +286,20 @@ func (s *Server) deleteTopic(r *remoting.Request, h *header.DeleteTopicFromNames
 }
 
 func (s *Server) heartbeat(r *remoting.Request, h *header.BrokerHeartbeatRequest) error {
+	own, learns := r.Ext(routeext.NameServersField)
 	s.mu.Lock()
 	known := s.table.Heartbeat(h.ClusterName, h.BrokerName, h.BrokerAddr, s.clock.Now())
+	others := s.table.exchangeNameServers(h.ClusterName, h.BrokerName, h.BrokerAddr, routeext.ParseNameServers(own))
 	s.mu.Unlock()
-	if known {
-		return r.OK(nil, nil)
+	var answer header.Appender
+	if learns {
+		answer = rocketmq.WithFields(nil,
+			routeext.IDField, s.id, routeext.NameServersField, routeext.FormatNameServers(others))
 	}
-	return r.OK(rocketmq.WithFields(nil, fieldRegistered, "false"), nil)
+	if !known {
+		answer = rocketmq.WithFields(answer, fieldRegistered, "false")
+	}
+	return r.OK(answer, nil)
 }
 
 // queryDataVersion is also a heartbeat, of brokers that want to be understood by old name servers.

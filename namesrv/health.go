@@ -92,7 +92,7 @@ func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 	if _, asked := r.Ext(routeext.HealthField); !asked {
 		return nil, nil
 	}
-	health := routeext.Health{Version: version.Castor}
+	health := routeext.Health{ID: l.id, Version: version.Castor}
 	if err := l.ready(); err != nil { // The end of its wait adds departures.
 		health.NotReady = err.Error()
 	}

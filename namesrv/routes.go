@@ -113,19 +113,21 @@ func (b *Broker) equal(o *Broker) bool {
 
 // member is one broker process under one broker name.
 type member struct {
-	name       string
-	id         int64
-	at         place
-	haAddr     string
-	version    body.DataVersion
-	filters    []string
-	replica    replicaInfo
-	named      namedAddrs
-	zone       string // In lower case.
-	link       Link
-	lastUpdate time.Time
-	timeout    time.Duration
-	leaves     time.Time // its connection has ended; zero: it has not
+	name    string
+	id      int64
+	at      place
+	haAddr  string
+	version body.DataVersion
+	filters []string
+	replica replicaInfo
+	named   namedAddrs
+	zone    string // In lower case.
+	// nameServers are the working ones of the broker's file, as of its last heartbeat.
+	nameServers []routeext.NameServer
+	link        Link
+	lastUpdate  time.Time
+	timeout     time.Duration
+	leaves      time.Time // its connection has ended; zero: it has not
 }
 
 // place is where a heartbeat comes from. A process may be a member of two broker names: a replica that is also the standby.

@@ -2,6 +2,7 @@ package namesrv
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
 	"sync"
@@ -58,6 +59,7 @@ type Server struct {
 	roster  *roster
 	metrics *metrics
 	started time.Time
+	id      string // See routeext.NameServer.
 
 	listeners []*listener // listenPort comes first.
 
@@ -87,6 +89,7 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 		liveness:      remoting.NewLane("liveness", 1, maxWaiting, 0),
 		admin:         remoting.NewLane("admin", 1, maxWaiting, 0),
 		warmup:        newWarmup(),
+		id:            rand.Text()[:idLength],
 		roster:        openRoster(cfg, opts),
 		wake:          lifecycle.NewSignal(), notices: make(chan Notice, maxNotices),
 

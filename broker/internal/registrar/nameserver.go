@@ -2,6 +2,7 @@ package registrar
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -28,7 +30,8 @@ type nameServer struct {
 	// accepted is the role that the name server knows. While it is nil, the next heartbeat is
 	// followed by a registration of all topics.
 	accepted atomic.Pointer[Role]
-	begun    atomic.Int64 // The number of registrations of all topics that have begun.
+	id       atomic.Pointer[string] // From the last answer to a heartbeat. See routeext.NameServer.
+	begun    atomic.Int64           // The number of registrations of all topics that have begun.
 
 	// mu is held from reading topics until the name server has answered. Otherwise an older table
 	// could overtake a newer one and remove its topics. Stopping the registrar ends the request.
@@ -84,13 +87,18 @@ func (s *nameServer) heartbeat() {
 	}
 	ctx, cancel := context.WithTimeout(s.r.ctx, millis(c.SendHeartbeatTimeoutMillis))
 	defer cancel()
-	reply, err := s.r.opts.Client.Call(ctx, s.addr, code.BrokerHeartbeat, &h, nil)
+	fields := rocketmq.WithFields(&h, routeext.NameServersField, routeext.FormatNameServers(s.r.working()))
+	reply, err := s.r.opts.Client.Call(ctx, s.addr, code.BrokerHeartbeat, fields, nil)
 	if err != nil {
 		if s.accepted.Swap(nil) != nil && s.r.ctx.Err() == nil {
 			s.log.Warn("a name server does not answer", zap.Error(err))
 		}
 		return
 	}
+	id, _ := reply.Ext(routeext.IDField)
+	others, _ := reply.Ext(routeext.NameServersField)
+	s.id.Store(new(strings.Clone(id)))
+	s.r.learned.add(routeext.ParseNameServers(others), c.BrokerIP1, s.r.opts.Clock.Now())
 	registered, _ := reply.Ext("registered")
 	if accepted := s.accepted.Load(); registered == "false" || accepted == nil || *accepted != role {
 		s.registerAll()

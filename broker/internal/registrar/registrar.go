@@ -5,8 +5,8 @@
 // has a goroutine of its own, so one that hangs does not delay the heartbeats to the others.
 //
 // registrar.go schedules the work, nameserver.go talks to one name server, request.go builds the
-// requests, and pages.go sends large tables. standby.go holds the optional standby route, and
-// address.go the advertised address.
+// requests, and pages.go sends large tables. standby.go holds the optional standby route,
+// address.go the advertised address, and learn.go the name servers of other replicas.
 package registrar
 
 import (
@@ -82,6 +82,7 @@ type Options struct {
 type Registrar struct {
 	opts        Options
 	roleChanged lifecycle.Signal
+	learned     learnedServers
 
 	ctx    context.Context // Ends when the registrar stops.
 	cancel context.CancelFunc
@@ -108,7 +109,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 	defer heartbeat.Stop()
 	started := map[*nameServer]bool{}
 	for register := true; ; {
-		for _, addr := range r.NameServers() {
+		for _, addr := range r.targets() {
 			s := r.server(addr)
 			s.schedule(register)
 			if !started[s] {
@@ -177,7 +178,7 @@ func (r *Registrar) server(addr string) *nameServer {
 // forEach calls f for all name servers concurrently and waits for the calls.
 func (r *Registrar) forEach(f func(*nameServer)) {
 	var calls sync.WaitGroup
-	for _, addr := range r.NameServers() {
+	for _, addr := range r.targets() {
 		calls.Go(func() { f(r.server(addr)) })
 	}
 	calls.Wait()

@@ -83,6 +83,7 @@ const HealthField = "castorHealth"
 
 // Health is a name server's report for `castor status`.
 type Health struct {
+	ID       string      `json:"id,omitempty"` // See NameServer.
 	Version  string      `json:"version"`
 	NotReady string      `json:"notReady,omitempty"` // The reason that /readyz gives.
 	Departed []Departure `json:"departed,omitempty"`
