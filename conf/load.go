@@ -203,6 +203,10 @@ func (l *loader) file(path string) error {
 	for _, p := range properties {
 		lastLine[p.Key] = p.Line
 	}
+	if lastLine["hosts"] > 0 && lastLine["dataDir"] > 0 {
+		return fmt.Errorf("%s is a file of castor server; give the file of one part, from the folder parts in its "+
+			"dataDir", path)
+	}
 	var comment xmlComment
 	for _, p := range properties {
 		if l.passOver(&comment, path, p) {

@@ -22,6 +22,9 @@ type Sites struct {
 	ReturnToPreferredMaster bool `conf:"returnToPreferredMaster" default:"false" apply:"hot" scope:"process"`
 	// Time for which that must hold before the switch.
 	PreferredMasterDelay int32 `conf:"preferredMasterDelay" default:"10000" min:"0" unit:"ms" apply:"hot" scope:"process"`
+	// The brokerIP1 of the replica that castor host drain has taken out of service. It is master only if no
+	// other replica can be, it is not ready, and its absence raises no alert.
+	DrainedHost string `conf:"drainedHost" apply:"hot" scope:"group"`
 	// An empty replica copies the master's log from its last segment. In controller mode it stays
 	// out of the SyncStateSet until the master has deleted the earlier segments.
 	SyncFromLastFile bool `conf:"syncFromLastFile" default:"false" apply:"restart" scope:"process"`
@@ -42,6 +45,9 @@ func (b *Broker) checkSites() error {
 	if zone := b.BrokerZone; len(zone) > maxZoneBytes || !utf8.ValidString(zone) ||
 		strings.ContainsFunc(zone, unicode.IsControl) {
 		errs = append(errs, fmt.Errorf("brokerZone: want at most %d bytes without control characters", maxZoneBytes))
+	}
+	if b.DrainedHost != "" {
+		errs = append(errs, checkHost("drainedHost", b.DrainedHost))
 	}
 	reject := func(contradicts bool, setting, other string) {
 		if contradicts {

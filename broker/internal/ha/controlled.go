@@ -77,7 +77,7 @@ func (c *Controlled) memberConfig() member.Config {
 			addrs, _ := conf.Addrs(c.cfg.Conf().ControllerAddr) // Validated when it was set.
 			return addrs
 		},
-		Priority:   func() int32 { return c.cfg.Conf().BrokerElectionPriority },
+		Priority:   func() int32 { return electionPriority(c.cfg.Conf()) },
 		MinInSync:  c.minimumToRegister,
 		Placement:  c.placement,
 		Torn:       c.cfg.Store.Torn,

@@ -21,6 +21,7 @@
 //	aside.go       consumers below the minimum
 //	zones.go       minInSyncZones and the return to the preferred master
 //	handover.go    planned switches
+//	drained.go     drainedHost
 //	dledger.go     preferredLeaderId
 //	disk.go        stopping a replica whose disk fails or hangs
 //	level.go       format levels without controllers

@@ -3,6 +3,7 @@ package ha
 import (
 	"context"
 	"fmt"
+	"net"
 	"time"
 
 	"go.uber.org/zap"
@@ -86,18 +87,20 @@ func (c *Controlled) zoneRefusal(z ZoneGuarantee) error {
 }
 
 // returnToPreferred asks for a planned switch to this replica once the controllers have named it as
-// the preferred master for preferredMasterDelay.
+// the preferred master for preferredMasterDelay, or at once if the master's host is drained.
 func (c *Controlled) returnToPreferred(ctx context.Context) error {
 	var since time.Time
 	for range lifecycle.Ticks(ctx, c.cfg.Clock, preferenceInterval, nil) {
 		keys, id, now := c.cfg.Conf(), c.member.ID(), c.cfg.Clock.Now()
+		masterHost, _, _ := net.SplitHostPort(c.Role().MasterAddr)
+		relieves := isDrained(keys, masterHost)
 		switch {
-		case !keys.ReturnToPreferredMaster || c.leaving.Load() || !c.node.Hears() || c.member.Layout().Preferred != id,
-			c.cfg.Store.Pins.Lacking.Load() > 0:
+		case !keys.ReturnToPreferredMaster && !relieves, c.leaving.Load(), !c.node.Hears(),
+			c.member.Layout().Preferred != id, c.cfg.Store.Pins.Lacking.Load() > 0:
 			since = time.Time{}
-		case since.IsZero():
+		case since.IsZero() && !relieves:
 			since = now
-		case now.Sub(since) >= millis(keys.PreferredMasterDelay):
+		case relieves || now.Sub(since) >= millis(keys.PreferredMasterDelay):
 			since = time.Time{}
 			err := c.member.Designate(ctx, id)
 			c.cfg.Log.Info("asked for a planned switch to this preferred replica", zap.Error(err))

@@ -49,6 +49,15 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 		Collect: func(s *scrape) { s.addBool(s.HA.Status().Guarantee.SingleCopy()) },
 	},
 	{
+		Name: "rocketmq_go_drained_host", Type: gauge, Grouped: true, Labels: []string{"host"},
+		Help: "1 for the host of the broker group that is drained. Every replica reports it.",
+		Collect: func(s *scrape) {
+			if host := s.Config().DrainedHost; host != "" {
+				s.add(1, host)
+			}
+		},
+	},
+	{
 		Name: "rocketmq_go_replica_behind_bytes", Type: gauge, Grouped: true, Labels: []string{"replica"},
 		Help:    "On a master, the bytes of the log that a connected replica lacks.",
 		Collect: collectReplicaLagBytes,

@@ -93,7 +93,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	}
 	g := lifecycle.New(ctx)
 	for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, m.wake) {
-		m.dismiss(m.step(g) != nil)
+		m.dismiss(m.step(g) != nil || m.drained() != nil)
 	}
 	return g.Stop()
 }
@@ -185,17 +185,27 @@ func (m *Monitor) lastVerdict() error {
 // Ready returns the reason why the broker should get no clients, or nil.
 func (m *Monitor) Ready() error {
 	if m.joined.Load() {
-		return cmp.Or(m.exposed(), m.lastVerdict())
+		return cmp.Or(m.exposed(), m.drained(), m.lastVerdict())
 	}
-	return m.Trouble()
+	return cmp.Or(m.Trouble(), m.drained())
 }
 
-// Trouble is Ready without patience: it also returns an error during a failover.
+// Trouble is Ready without patience: it also returns an error during a failover. A drain is no trouble.
 func (m *Monitor) Trouble() error {
 	joinErr := m.checkJoined()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.blameDiskLocked(cmp.Or(m.exposed(), joinErr, m.verdict))
+}
+
+var errDrained = errors.New("its host is drained")
+
+// drained keeps clients away from a drained host, unless its replica has to be master.
+func (m *Monitor) drained() error {
+	if ha.Drained(m.deps.Config()) && !m.deps.HA.Role().IsMaster {
+		return errDrained
+	}
+	return nil
 }
 
 func (m *Monitor) exposed() error {

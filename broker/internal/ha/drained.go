@@ -1,0 +1,29 @@
+package ha
+
+import (
+	"math"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+)
+
+// A drained host changes no rule of the election. Its replica stays in the SyncStateSet and reports the worst
+// priority, so the controllers prefer any other, and that one takes over by a planned switch (returnToPreferred).
+
+func isDrained(keys *conf.Broker, host string) bool {
+	return keys.DrainedHost != "" && strings.EqualFold(strings.Trim(keys.DrainedHost, "[]"), strings.Trim(host, "[]"))
+}
+
+// Drained reports whether the broker of a configuration runs on the drained host.
+func Drained(keys *conf.Broker) bool { return isDrained(keys, keys.BrokerIP1) }
+
+// electionPriority returns the priority for heartbeats. The default is the worst, so the other replicas improve on it.
+func electionPriority(keys *conf.Broker) int32 {
+	switch {
+	case keys.DrainedHost == "":
+		return keys.BrokerElectionPriority
+	case Drained(keys):
+		return math.MaxInt32
+	}
+	return min(keys.BrokerElectionPriority, math.MaxInt32-1)
+}
