@@ -143,7 +143,9 @@ func (p *Pacer) sampleLocked(producers Producers, now time.Time) (active bool) {
 	default:
 		p.rate = min(p.rate*increase, highestRate)
 	}
-	if sends > 0 {
+	if sends > 0 && elapsed > idleAfter { // These sends may be long past, so they count only until the next sample.
+		p.sentAt = now.Add(sampleInterval - idleAfter)
+	} else if sends > 0 {
 		p.sentAt = now
 	}
 	p.growth = float64(producers.LogEnd-p.sampled.LogEnd) / elapsed.Seconds()

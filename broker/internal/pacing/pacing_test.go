@@ -87,6 +87,16 @@ func TestPauseIsBoundedAndEndsWithTheProducers(t *testing.T) {
 	}
 }
 
+func TestSendsBeforeAReaderBeginsSlowItDownForOneSample(t *testing.T) {
+	var p Pacer
+	producers, began := Producers{Sends: 1000}, time.Unix(1000, 0)
+	for _, after := range []time.Duration{0, sampleInterval} {
+		if paused := p.Pause(0, firstRate, producers, began.Add(after)) > 0; paused != (after == 0) {
+			t.Errorf("after %v: paused is %t", after, paused)
+		}
+	}
+}
+
 // A disk that syncs makes the times of sends vary, whatever the readers do.
 func TestSendsThatVaryByThemselvesDoNotStarveReaders(t *testing.T) {
 	const seconds, sendRate = 30, 100
