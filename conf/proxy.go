@@ -45,7 +45,7 @@ type ProxyServer struct {
 	RocketMQClusterName string `conf:"rocketMQClusterName" default:"DefaultCluster" apply:"restart"`
 	// The label cluster of metrics.
 	ProxyClusterName string `conf:"proxyClusterName" default:"DefaultCluster" apply:"restart"`
-	// The label node_id of metrics. Empty: the host name.
+	// The name in the status, and the label node_id of metrics. Each proxy needs its own. Empty: the host name.
 	ProxyName string `conf:"proxyName" apply:"restart"`
 	// Address of both ports.
 	BindAddress string `conf:"bindAddress" default:"0.0.0.0" form:"host" apply:"restart"`

@@ -15,7 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -51,6 +50,7 @@ type Options struct {
 
 // Server is a proxy.
 type Server struct {
+	name      string
 	certs     *remoting.TLS
 	guard     *guard.Guard
 	ports     *listener.Splitter
@@ -65,7 +65,7 @@ type Server struct {
 
 // New binds the ports of a proxy. Run serves and releases them.
 func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
-	s, log := &Server{counters: newCounters()}, cmp.Or(o.Log, zap.NewNop())
+	s, log := &Server{name: cfg.ProxyName, counters: newCounters()}, cmp.Or(o.Log, zap.NewNop())
 	s.refusals = limits.NewRefusals(log)
 	nameServers, namesErr := conf.Addrs(cfg.NamesrvAddr)
 	controllers, err := conf.Addrs(cfg.ControllerAddr)
@@ -161,7 +161,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 func (s *Server) announce(ctx context.Context) error {
 	p := adminext.Proxy{Port: s.Addr().Port, Version: version.Castor, StartedMs: time.Now().UnixMilli()}
-	p.Host, _ = os.Hostname() // Without it, the broker still knows the address.
+	p.Host = s.name // Without one, the broker still knows the address.
 	return s.cluster.Announce(ctx, func() adminext.Proxy {
 		p.GRPCClients, p.RemotingConnections = int64(s.messaging.Clients()), int64(len(s.remoting.Conns()))
 		p.HeldRequests = s.cluster.Held.Load()

@@ -4,18 +4,24 @@ groups:
   - name: castor-availability
     rules:
       # The brokers of a retired group are excused for a day, in which their targets must be removed.
+      # A drained host is excused if the addresses of its targets have its brokerIP1.
       - alert: CastorProcessDown
         expr: >-
-          up{job=~"castor.*"} == 0
+          (up{job=~"castor.*"} == 0 or rocketmq_go_part_up == 0)
+          unless on (job, instance) (
+          label_replace(up, "host", "$1", "instance", `\[?(.*?)\]?:\d+`) and on (host) rocketmq_go_drained_host)
           unless on (job, instance) (
           last_over_time(rocketmq_go_retirement_stage[1d]) and on (cluster, node_id) rocketmq_namesrv_retired_group)
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} of {{ $labels.job }} does not answer."
+          summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer."
 
       - alert: CastorProcessNotReady
-        expr: rocketmq_go_ready == 0
+        expr: >-
+          rocketmq_go_ready == 0
+          unless on (job, instance) (
+          label_replace(up, "host", "$1", "instance", `\[?(.*?)\]?:\d+`) and on (host) rocketmq_go_drained_host)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -41,11 +47,17 @@ groups:
         annotations:
           summary: "The controllers of {{ $labels.group }} have no leader. A failed master will not be replaced."
 
+      # A group may lack one replica while that of its drained host is not in sync.
       - alert: CastorReplicaOutOfSync
         expr: >-
           max by (cluster, broker_set) (
           rocketmq_controller_replicas - rocketmq_controller_sync_state_set_size
-          and on (job, instance) rocketmq_controller_role == 3) > 0
+          and on (job, instance) rocketmq_controller_role == 3)
+          > on (cluster, broker_set) (
+          group by (cluster, broker_set) (label_replace(
+          rocketmq_go_drained_host unless on (cluster, node_id) rocketmq_go_drained_in_sync == 1,
+          "broker_set", "$1", "node_id", "(.*)"))
+          or 0 * group by (cluster, broker_set) (rocketmq_controller_replicas))
         for: 2m
         labels: {severity: warning}
         annotations:

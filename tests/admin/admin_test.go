@@ -216,6 +216,7 @@ func TestEveryCommand(t *testing.T) {
 	retention(c)
 	compaction(c)
 	liteTopics(c, m)
+	c.warns("forgetProxy -p nobody", "no broker knows")
 	c.must("finishUpgrade", "is at format level 4")
 	c.covered()
 }

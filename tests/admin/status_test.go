@@ -8,10 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // awaitStatus repeats the status command until it has the given exit code and matching output.
@@ -54,6 +56,27 @@ func TestStatusFollowsFailures(t *testing.T) {
 	c.awaitStatus("", 1, "cannot take sends: .*too few replicas")
 	kill(2)
 	c.awaitStatus(" -a "+servers.Controllers[0], 1, `broker-a \(not registered\)\n(.*absent.*\n){3}`)
+}
+
+func TestForgottenProxyCountsAsStopped(t *testing.T) {
+	servers := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 2})
+	c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
+	c.awaitStatus("", 0, "all 2 replicas")
+	tool, first := testcluster.NewClient(t, nil), servers.Brokers[0].Addr
+	for _, name := range []string{"mq1", "mq11", "mq2"} {
+		tool.OK(first, code.AnnounceProxy, nil, fmt.Appendf(nil, `{"host":%q,"port":8081}`, name))
+	}
+	c.must("forgetProxy -p MQ1", "proxies forgotten: 1")
+	c.warns("forgetProxy -p mq2:8080", "no broker knows")
+	for i, want := range []string{"mq11:8081 false, mq2:8081 false, mq1:8081 true", "mq1:8081 true"} {
+		var got []string
+		reply := tool.OK(servers.Brokers[i].Addr, code.GetAlertConditions, nil, nil)
+		for _, p := range testcluster.Body[adminext.Conditions](t, reply).Processes {
+			got = append(got, fmt.Sprint(p.Instance, " ", p.Stopped))
+		}
+		check.Equal(t, "the proxies", strings.Join(got, ", "), want)
+	}
+	c.must("forgetProxy -p 127.0.0.1", "proxies forgotten: 2")
 }
 
 func TestStatusMissesAGroupWithoutControllers(t *testing.T) {
@@ -107,6 +130,9 @@ needs attention: 7 alerts, 1 check without a result
 	for want, s := range map[string]*adminclient.Status{
 		"all is well": {Healthy: true}, "not healthy: 1 problem": {Problems: []adminclient.Reason{{Text: "p"}}},
 		"needs attention: 2 notes on settings": {Healthy: true, Differences: []string{"a", "b"}},
+		"h is drained, and its servers raise no alerts\nall is well; h is drained": {
+			Healthy: true, DrainedHosts: []string{"h"},
+		},
 	} {
 		out.Reset()
 		admin.WriteStatus(&out, s)

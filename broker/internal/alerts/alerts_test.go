@@ -222,8 +222,9 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 	for _, shipped := range rules.Shipped(t) {
 		metrics := slices.DeleteFunc(shipped.Metrics(), func(name string) bool {
 			// The tools read these from other processes, or from the runtime table.
-			return slices.ContainsFunc([]string{"_controller_", "_namesrv_", "_mirror_", "_ready", "_retirement_"},
-				func(part string) bool { return strings.Contains(name, part) })
+			return slices.ContainsFunc([]string{
+				"_controller_", "_namesrv_", "_mirror_", "_ready", "_retirement_", "_drained_", "_part_up",
+			}, func(part string) bool { return strings.Contains(name, part) })
 		})
 		i := slices.IndexFunc(own, func(r rule) bool { return r.name == shipped.Alert })
 		if (i >= 0) != (len(metrics) > 0) {
@@ -253,7 +254,7 @@ func TestMirrorsAreRememberedForAnHour(t *testing.T) {
 		clk.Advance(20 * time.Minute)
 	}
 	check.Equal(t, "reports", fmt.Sprint(m.List()),
-		"[{mirror b  0 false [] 2400000} {mirror a  7 false [] 1200000}]")
+		"[{mirror b  0 false [] 2400000 <nil>} {mirror a  7 false [] 1200000 <nil>}]")
 	clk.Advance(21 * time.Minute)
 	check.Equal(t, "reports", len(m.List()), 1)
 }

@@ -58,7 +58,7 @@ func (m *Processes) PutMirror(body []byte) error {
 		return code.New(code.InvalidParameter, "the report has %d conditions, at most %d are allowed",
 			len(r.Conditions), adminext.MaxMirrorConditions)
 	}
-	r.Kind = "mirror"
+	r.Kind, r.Proxy = "mirror", nil
 	m.put(r)
 	return nil
 }
@@ -66,7 +66,7 @@ func (m *Processes) PutMirror(body []byte) error {
 // PutProxy takes the announcement of a proxy.
 func (m *Processes) PutProxy(p adminext.Proxy) {
 	instance := net.JoinHostPort(cmp.Or(p.Host, p.IP), strconv.Itoa(p.Port))
-	m.put(adminext.ProcessReport{Kind: "proxy", Instance: instance, Stopped: p.Stopped})
+	m.put(adminext.ProcessReport{Kind: "proxy", Instance: instance, Stopped: p.Stopped, Proxy: &p})
 }
 
 // put drops the oldest reports of the same kind if there is no room.

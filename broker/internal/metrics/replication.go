@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -54,6 +55,15 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 		Collect: func(s *scrape) {
 			if host := s.Config().DrainedHost; host != "" {
 				s.add(1, host)
+			}
+		},
+	},
+	{
+		Name: "rocketmq_go_drained_in_sync", Type: gauge, Grouped: true,
+		Help: "On the replica of the drained host, whether it is in the SyncStateSet.",
+		Collect: func(s *scrape) {
+			if ha.Drained(s.Config()) {
+				s.addBool(slices.Contains(s.HA.Assigned().SyncStateSet, s.HA.ReplicaID()))
 			}
 		},
 	},

@@ -82,6 +82,7 @@ type ProcessReport struct {
 	Stopped    bool        `json:"stopped,omitempty"` // It is the last report of an orderly stop.
 	Conditions []Condition `json:"conditions,omitempty"`
 	AgeMs      int64       `json:"ageMs,omitempty"` // The broker sets it when it passes the report on.
+	Proxy      *Proxy      `json:"proxy,omitempty"` // The announcement of a proxy.
 }
 
 const (

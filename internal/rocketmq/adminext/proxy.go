@@ -7,7 +7,7 @@ const ProxyInterval = 5 * time.Second
 
 // Proxy is the body of ANNOUNCE_PROXY. The response to LIST_PROXIES is an array of these.
 type Proxy struct {
-	Host                string `json:"host"` // The name that the proxy's machine gives itself.
+	Host                string `json:"host"` // Its proxyName, by default the name of its machine.
 	Port                int    `json:"port"` // Of gRPC.
 	Version             string `json:"version"`
 	StartedMs           int64  `json:"startedMs"`

@@ -38,7 +38,7 @@ var reaches = map[reach]string{
 		exportPopRecord updateBrokerConfig cleanExpiredCQ cleanUnusedTopic deleteExpiredCommitLog switchTimerEngine
 		updateColdDataFlowCtrGroupConfig removeColdDataFlowCtrGroupConfig setCommitLogReadAheadMode
 		triggerLiteDispatch undoResetOffset`,
-	checksItself: `status finishUpgrade missedMessages dismissMissedMessages history`,
+	checksItself: `status finishUpgrade missedMessages dismissMissedMessages history forgetProxy`,
 	reads: `clusterList topicList topicRoute topicStatus topicClusterList allocateMQ statsAll consumerProgress
 		previewResetOffset exportDeadLetters queryMsgByKey queryMsgByUniqueKey queryMsgTraceById printMsg
 		printMsgByQueue consumeMessage getConsumerConfig getUser listUser getAcl listAcl explainAcl listQuota

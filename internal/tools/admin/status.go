@@ -32,7 +32,22 @@ func statusCommands() []command {
 			opt("c", "clusterName", kindText, "only this cluster, and those that share its controllers"),
 			opt("a", "controllerAddress", kindName, "controllers to ask besides those that the brokers name"),
 		},
+	}, {
+		name: "forgetProxy", brief: "Ends the alert about a proxy that is gone for good. Castor only.",
+		example: "-p mq3",
+		run:     forgetProxy,
+		options: []option{
+			required("p", "proxy", kindName, "its proxyName or IP address, or NAME:PORT as the status shows it"),
+		},
 	}}
+}
+
+func forgetProxy(t *tool) error {
+	found, err := t.client.ForgetProxies(t.ctx, t.opts.text("p"))
+	if err == nil && found == 0 {
+		t.warnf("no broker knows a proxy %q that has not stopped", t.opts.text("p"))
+	}
+	return t.confirm(err, "proxies forgotten: %d\n", found)
 }
 
 func finishUpgrade(t *tool) error {
@@ -116,6 +131,9 @@ func (t *tool) printStatus(s *adminclient.Status) {
 	if names := strings.Join(s.UnfinishedUpgrades, ", "); names != "" {
 		t.printf("the upgrade of %s is not finished: %v\n", oneLine(names), format.ErrUnfinished)
 	}
+	for _, note := range s.DrainNotes() {
+		t.printf("%s\n", oneLine(note.Text))
+	}
 	t.printDifferences(s.Differences)
 	t.printAlerts(s)
 	t.printf("%s\n", statusVerdict(s))
@@ -140,13 +158,16 @@ func statusVerdict(s *adminclient.Status) string {
 	count(len(s.Unchecked), "check without a result", "checks without a result")
 	count(len(s.Differences), "note on settings", "notes on settings")
 	count(len(s.UnfinishedUpgrades), "unfinished upgrade", "unfinished upgrades")
-	switch {
-	case s.AllWell():
-		return "all is well"
-	case s.Healthy:
-		return "needs attention: " + strings.Join(parts, ", ")
+	verdict := "not healthy: " + strings.Join(parts, ", ")
+	if s.AllWell() {
+		verdict = "all is well"
+	} else if s.Healthy {
+		verdict = "needs attention: " + strings.Join(parts, ", ")
 	}
-	return "not healthy: " + strings.Join(parts, ", ")
+	for _, host := range s.DrainedHosts {
+		verdict += "; " + oneLine(host) + " is drained"
+	}
+	return verdict
 }
 
 func (t *tool) printAlerts(s *adminclient.Status) {

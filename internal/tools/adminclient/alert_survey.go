@@ -52,11 +52,12 @@ func (c *Client) askConditions(ctx context.Context, b *brokerReport) {
 	}
 }
 
-// askElections reads the histories of the controllers that have answered.
-func (c *Client) askElections(ctx context.Context, q *quorumReport) {
+// askElections reads the histories of the controllers that have answered. A follower on a drained
+// host may stop at any moment, so it is left out.
+func (c *Client) askElections(ctx context.Context, q *quorumReport, isDrained func(addr string) bool) {
 	var addrs []string
 	for _, m := range q.Members {
-		if m.Error == "" {
+		if m.Error == "" && (m.Leader || !isDrained(m.Addr)) {
 			addrs = append(addrs, m.Addr)
 		}
 	}
@@ -69,10 +70,12 @@ func (c *Client) askElections(ctx context.Context, q *quorumReport) {
 // findInNameServers also covers the brokers that only the name servers remember.
 func (s *survey) findInNameServers(f *findings) {
 	for i, n := range s.nameServers {
-		if n.Error != "" {
+		switch {
+		case s.isDrained(n.Addr):
+		case n.Error != "":
 			f.add(adminext.ProcessDown, n.Addr, "", 0)
-		} else if reason := s.health[i].NotReady; reason != "" {
-			f.add(adminext.ProcessNotReady, n.Addr, reason, 0)
+		case s.health[i].NotReady != "":
+			f.add(adminext.ProcessNotReady, n.Addr, s.health[i].NotReady, 0)
 		}
 		for _, d := range s.health[i].Departed {
 			isKnown := func(b *brokerReport) bool {
@@ -82,7 +85,9 @@ func (s *survey) findInNameServers(f *findings) {
 			if s.cluster != "" && d.Cluster != s.cluster || slices.ContainsFunc(s.brokers, isKnown) {
 				continue
 			}
-			f.add(adminext.ProcessDown, cmp.Or(d.Addr, fmt.Sprint(d.Name, "/", d.ID)), "", 0)
+			if !s.isDrained(d.Addr) {
+				f.add(adminext.ProcessDown, cmp.Or(d.Addr, fmt.Sprint(d.Name, "/", d.ID)), "", 0)
+			}
 			if !slices.ContainsFunc(s.brokers, func(b *brokerReport) bool { return b.Name == d.Name }) {
 				f.add(adminext.GroupRefusesSends, d.Name, "", 0)
 			}
@@ -92,7 +97,8 @@ func (s *survey) findInNameServers(f *findings) {
 
 func (s *survey) findInControllers(f *findings) {
 	for _, v := range s.controllers {
-		if !s.isMember(v.Addr) { // A broker's controllerAddr may still name one that was replaced.
+		// A broker's controllerAddr may still name one that was replaced.
+		if !s.isMember(v.Addr) || s.isDrained(v.Addr) {
 			continue
 		}
 		if v.Err != nil {
@@ -146,8 +152,8 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 		}
 	}
 	var outOfSync []string
-	for _, b := range brokers {
-		f.findInBroker(b)
+	for _, b := range inService(brokers) {
+		f.findInBroker(b, brokers)
 		if q != nil && b.replica != nil && !slices.Contains(q.groups[name].InSyncReplicas, *b.replica) &&
 			!slices.Contains(q.learners[name], b.replica.BrokerID) && b.Config["asyncLearner"] != "true" {
 			outOfSync = append(outOfSync, strconv.FormatInt(b.replica.BrokerID, 10))
@@ -162,7 +168,7 @@ func (b *brokerReport) reports(name string) bool {
 	return slices.ContainsFunc(b.alerts.Conditions, func(c adminext.Condition) bool { return c.Name == name })
 }
 
-func (f *findings) findInBroker(b *brokerReport) {
+func (f *findings) findInBroker(b *brokerReport, group []*brokerReport) {
 	switch {
 	case b.stale:
 		return
@@ -185,7 +191,9 @@ func (f *findings) findInBroker(b *brokerReport) {
 		switch c.Name {
 		case adminext.GroupRefusesSends: // Every replica but the master reports it.
 		case adminext.SingleCopy, adminext.ReplicaSlow:
-			f.add(c.Name, b.Name, c.Detail, c.Value)
+			if !isExcusedReplica(group, c.Detail) {
+				f.add(c.Name, b.Name, c.Detail, c.Value)
+			}
 		default:
 			f.add(c.Name, cmp.Or(c.Subject, b.Addr), c.Detail, c.Value)
 		}
@@ -204,6 +212,9 @@ func (s *survey) findInProcesses(f *findings) {
 	}
 	reports := slices.Collect(maps.Values(newest))
 	for _, r := range reports {
+		if r.Kind == "proxy" && s.isDrained(r.Instance) {
+			continue
+		}
 		ended := r.Stopped || r.Job != "" && slices.ContainsFunc(reports, func(next adminext.ProcessReport) bool {
 			return next.Job == r.Job && next.UptimeMs+next.AgeMs < r.AgeMs // It began after the last report.
 		})

@@ -14,7 +14,8 @@ import (
 // Status is a health report. Its JSON form is the output of "mqadmin status --json".
 type Status struct {
 	// Healthy is true if Problems is empty: there is a broker group, every group accepts sends, and
-	// every group in controller mode can fail over. Warnings do not affect it; see AllWell.
+	// every group in controller mode can fail over, or waits only for a drained host. Warnings do not
+	// affect it; see AllWell.
 	Healthy     bool               `json:"healthy"`
 	Problems    []Reason           `json:"problems"`
 	NameServers []NameServerStatus `json:"nameServers"`
@@ -31,6 +32,8 @@ type Status struct {
 	Differences []string `json:"differences,omitempty"`
 	// UnfinishedUpgrades names the broker groups whose master supports a higher format level.
 	UnfinishedUpgrades []string `json:"unfinishedUpgrades,omitempty"`
+	// DrainedHosts are out of service on purpose. Their servers raise no alert or problem.
+	DrainedHosts []string `json:"drainedHosts,omitempty"`
 
 	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.
 }
@@ -103,6 +106,9 @@ type GroupStatus struct {
 	Replicas           []ReplicaStatus `json:"replicas"`
 	// DefinitionsNotShared is the reason why the group shares no definitions with the others of its cluster.
 	DefinitionsNotShared string `json:"definitionsNotShared,omitempty"`
+	// FailoverAwaitsDrainedHost means that a drained host alone causes FailoverProblem, which is then no
+	// problem of the Status.
+	FailoverAwaitsDrainedHost bool `json:"failoverAwaitsDrainedHost,omitempty"`
 }
 
 // ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the
@@ -129,6 +135,8 @@ type ReplicaStatus struct {
 	Stale bool `json:"stale,omitempty"`
 	// Refused marks a broker that runs, but refuses this user. Error is set too.
 	Refused bool `json:"refused,omitempty"`
+	// Drained marks a replica on a drained host that is not the master.
+	Drained bool `json:"drained,omitempty"`
 	// RemoveCommand removes the id from the controllers. It is set if the group works without it.
 	RemoveCommand string `json:"removeCommand,omitempty"`
 	// MaxFormatLevel is the highest level that the broker supports. Releases below level 4 do not say.
@@ -148,6 +156,7 @@ type TopicSize struct {
 // assess derives the report from the responses.
 func (s *survey) assess() *Status {
 	st := &Status{Problems: []Reason{}, NameServers: s.nameServers, Quorums: []QuorumStatus{}, Groups: []GroupStatus{}}
+	st.DrainedHosts = s.drainedHosts
 	f := &findings{openDeadLetters: map[string]int64{}, deadLettersComplete: true}
 	for _, q := range s.quorums {
 		st.Quorums = append(st.Quorums, q.QuorumStatus)
@@ -166,10 +175,10 @@ func (s *survey) assess() *Status {
 		if g.SendProblem.Text != "" {
 			st.Problems = append(st.Problems, reasonf("%s cannot take sends: %v", name, g.SendProblem))
 		}
-		if g.FailoverProblem.Text != "" {
+		if g.FailoverProblem.Text != "" && !g.FailoverAwaitsDrainedHost {
 			st.Problems = append(st.Problems, reasonf("%s cannot fail over: %v", name, g.FailoverProblem))
 		}
-		for _, problem := range coldStorageProblems(byName[name]) {
+		for _, problem := range coldStorageProblems(inService(byName[name])) {
 			st.Problems = append(st.Problems, reasonf("cold storage of %s: %v", name, problem))
 		}
 		st.Problems = append(st.Problems, g.protectionProblems()...)
@@ -213,6 +222,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 		}
 	}
 	for _, b := range brokers {
+		b.excused = b != master && s.isDrained(b.Addr)
 		r := b.status(master, set)
 		r.OverriddenKeys = b.SettingsOfFile
 		if master != nil && b != master {
@@ -240,6 +250,8 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 				"controllers: ask inside the cluster's network, or name them with mqadmin status -a", s.listener())
 		}
 		g.CanFailOver = g.FailoverProblem.Text == ""
+		g.FailoverAwaitsDrainedHost = !g.CanFailOver && quorum != nil &&
+			onlyDrainPreventsFailover(master, set, g.Replicas, quorum.learners[name])
 	}
 	return g
 }

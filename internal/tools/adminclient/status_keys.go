@@ -12,7 +12,7 @@ import (
 // protectionProblems names the replicas that refuse clients for their weak protection.
 func (g *GroupStatus) protectionProblems() (problems []Reason) {
 	for _, r := range g.Replicas {
-		if text := r.State.WeakProtection; text != "" {
+		if text := r.State.WeakProtection; text != "" && !r.Drained {
 			problems = append(problems, reasonf("%s of %s: %v", r.Addr, g.Name, Reason{Text: text}))
 		}
 	}

@@ -41,7 +41,9 @@ func (s *survey) listenerProblems() (problems []Reason) {
 		}
 	}
 	for _, p := range s.addressProblems {
-		problems = append(problems, Reason{Text: p.String()})
+		if !s.isDrained(p.Addr) {
+			problems = append(problems, Reason{Text: p.String()})
+		}
 	}
 	return problems
 }

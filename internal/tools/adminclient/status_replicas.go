@@ -92,6 +92,7 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 		Note: b.LostTail, Unhealthy: b.Sick, Error: errorText(b.err),
 		Zone: strings.ToLower(b.Config["brokerZone"]), Retention: b.RetentionHeld,
 		Version: b.Version(), Stale: b.stale, Refused: b.refuses(), LargestTopics: b.largestTopics(),
+		Drained: b.excused,
 	}
 	if b.err == nil {
 		r.State = b.BrokerState
@@ -115,7 +116,7 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 // the replica is in the SyncStateSet, it may hold the only copy of acknowledged messages.
 func (b *brokerReport) isRemovable(master *brokerReport, set *body.ReplicasInfo) bool {
 	return b.err != nil && b.replica != nil && !b.replica.Alive && master != nil && master.err == nil &&
-		set != nil && !slices.Contains(set.InSyncReplicas, *b.replica)
+		set != nil && !slices.Contains(set.InSyncReplicas, *b.replica) && (!b.excused || b.stale)
 }
 
 func removeCommand(controller string, g *GroupStatus, id int64) string {

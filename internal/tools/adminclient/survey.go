@@ -43,6 +43,8 @@ type survey struct {
 	quorums     []*quorumReport
 	retired     map[string]string // By name, the retired groups that are not registered.
 
+	drainedHosts []string // As hostOf returns them.
+
 	namedAddrs      map[string]string // From a broker's main address to that of the survey's listener.
 	addressProblems []routeext.AddressProblem
 }
@@ -56,6 +58,7 @@ type brokerReport struct {
 
 	replica *body.ReplicaIdentity // What the controllers know of it, or nil.
 	stale   bool                  // Another id has its address.
+	excused bool                  // It is on a drained host, and not the master.
 
 	alerts           adminext.Conditions
 	deadLetters      map[string]adminext.DeadLetterCount
@@ -84,6 +87,7 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	s := c.surveyNameServers(ctx, o.Cluster)
 	s.holds = c.describeHolds(ctx, s)
 	c.surveyBrokers(ctx, s.brokers, !o.WithoutAlerts)
+	s.findDrainedHosts()
 	seeds, names := slices.Clone(o.Controllers), []string{}
 	for _, b := range s.brokers {
 		seeds, names = append(seeds, b.controllers...), append(names, b.Name)
@@ -105,12 +109,13 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 		} else if err := q.readGroups(c.Call(ctx, q.Leader, req)); err != nil {
 			q.Error = err.Error()
 		} else {
-			c.askElections(ctx, q)
+			c.askElections(ctx, q, s.isDrained)
 		}
 	})
 	c.dropRetiredGroups(ctx, s)
 	s.translateGroups()
 	c.surveyBrokers(ctx, s.matchReplicas(), !o.WithoutAlerts)
+	s.findDrainedHosts() // A master that no name server lists has only just been asked.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}

@@ -91,6 +91,9 @@ func (r *request) addVerdict(status *adminclient.Status) {
 	default:
 		r.notify(good, "Every broker group accepts sends, and no alert fires.", "")
 	}
+	for _, note := range status.DrainNotes() {
+		r.notify(neutral, "A host is drained.", r.explain(note))
+	}
 	if len(t.Rows) > 0 {
 		r.addTable("", "findings", t)
 	}

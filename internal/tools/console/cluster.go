@@ -47,13 +47,15 @@ func (p *page) serverNodes(status *adminclient.Status) (servers []node, controll
 			if m.Leader {
 				role = badge(good, "Leader")
 			}
-			if servers = append(servers, p.serverNode(m.Addr, role, m.Error)); m.Error == "" {
+			servers = append(servers, p.serverNode(m.Addr, role, m.Error, status.IsDrained(m.Addr)))
+			if m.Error == "" {
 				controllers = append(controllers, m.Addr)
 			}
 		}
 	}
 	for _, n := range status.NameServers {
-		servers = append(servers, p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error))
+		server := p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error, status.IsDrained(n.Addr))
+		servers = append(servers, server)
 	}
 	return servers, controllers
 }
@@ -79,8 +81,10 @@ func (p *page) noteRefusal(status *adminclient.Status) bool {
 	return refusal != ""
 }
 
-func (p *page) serverNode(addr string, role cell, failure string) node {
-	if failure != "" {
+func (p *page) serverNode(addr string, role cell, failure string, drained bool) node {
+	if failure != "" && drained {
+		role = badge(neutral, "Host drained")
+	} else if failure != "" {
 		role = badge(bad, "Down")
 	}
 	return node{Name: addr, Role: role, Detail: p.sentence(failure)}
@@ -115,7 +119,7 @@ func (p *page) groupBlock(g adminclient.GroupStatus) block {
 }
 
 func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOffset int64) node {
-	n := p.serverNode(fmt.Sprintf("#%d %s", r.ID, r.Addr), badge(neutral, "Replica"), r.Error)
+	n := p.serverNode(fmt.Sprintf("#%d %s", r.ID, r.Addr), badge(neutral, "Replica"), r.Error, r.Drained)
 	switch {
 	case r.Stale:
 		n.Role = badge(caution, "Stale id")
@@ -124,6 +128,8 @@ func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOff
 	case r.Error != "":
 	case r.Master:
 		n.Role = badge(good, "Master")
+	case r.Drained:
+		n.Role = badge(neutral, "Host drained")
 	case r.InSync != nil && *r.InSync:
 		n.Role = badge(neutral, "In sync")
 		n.Action = button("Make master", href("/switch", "broker", group, "id", r.ID))

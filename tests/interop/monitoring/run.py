@@ -96,8 +96,8 @@ def every_query_has_data(g: Monitored) -> None:
     g.group.namesrv.must(frames.PUT_KV, namespace="CASTOR_RETIRED_BROKERS", key="gone", value="elsewhere")
     castor("admin", "updateTopic", "-t", "state", "-a", "+cleanup.policy=COMPACTION",
            "-n", g.group.namesrv.address, "-b", g.group.master().address)
-    # Neither a mirror nor a transaction runs here, and the series about consumers' faults exist only during one.
-    absent = ("go_mirror_|go_discarded_|go_oldest_transaction_"
+    # No mirror, transaction, drain or castor server runs here, and consumers have no faults that would have series.
+    absent = ("go_mirror_|go_discarded_|go_oldest_transaction_|go_drained_|go_part_up"
               "|go_consumer_(?:missed|unreadable|subscriptions|twins|ignores)")
     for name in set(re.findall(rf"rocketmq_(?!{absent})\w+", RULES.read_text())):
         g.expect(f"group({name})", 1)
@@ -222,8 +222,36 @@ def a_retired_group_raises_no_alert(g: Monitored) -> None:
     output("promtool", "test", "rules", path)
 
 
+def a_drained_host_raises_no_alert(g: Monitored) -> None:
+    inputs = {'rocketmq_controller_role{job="castor", instance="c:1"}': 3}
+    for host, name in (("10.0.0.1", "10.0.0.1"), ("[fd00::1]", "fd00::1"), ("10.0.0.11", "")):
+        inputs[f'up{{job="castor", instance="{host}:1"}}'] = 0
+        inputs[f'up{{job="castor", instance="{host}:2"}}'] = 1
+        inputs[f'rocketmq_go_part_up{{job="castor", instance="{host}:2", part="proxy"}}'] = 0
+        inputs[f'rocketmq_go_ready{{job="castor", instance="{host}:2", part="broker"}}'] = 0
+        if name:
+            inputs[f'rocketmq_go_drained_host{{cluster="c", node_id="other", host="{name}"}}'] = 1
+    for name, in_sync in (("stopped", 2), ("two", 1), ("running", 2), ("undrained", 2)):
+        labels = f'{{job="castor", instance="c:1", cluster="c", broker_set="{name}"}}'
+        inputs["rocketmq_controller_replicas" + labels] = 3
+        inputs["rocketmq_controller_sync_state_set_size" + labels] = in_sync
+        if name != "undrained":
+            inputs[f'rocketmq_go_drained_host{{cluster="c", node_id="{name}", host="10.0.0.1"}}'] = 1
+    inputs['rocketmq_go_drained_in_sync{cluster="c", node_id="running"}'] = 1
+    firing = [f'{{alertname="CastorProcess{alert}", instance="10.0.0.11:{port}"}}'
+              for alert, port in (("Down", 1), ("Down", 2), ("NotReady", 2))]
+    firing += [f'{{alertname="CastorReplicaOutOfSync", broker_set="{n}"}}' for n in ("two", "running", "undrained")]
+    path = g.group.directory / "drained_test.yml"
+    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
+        "interval": "1m", "input_series": [{"series": name, "values": f"{n}+0x20"} for name, n in inputs.items()],
+        "promql_expr_test": [{"expr": "count by (alertname, instance, broker_set) (ALERTS)", "eval_time": "20m",
+                              "exp_samples": [{"labels": labels, "value": 1} for labels in firing]}],
+    }]}))
+    output("promtool", "test", "rules", path)
+
+
 CASES = [
-    other_alerts_fire_on_recorded_series, a_retired_group_raises_no_alert,
+    other_alerts_fire_on_recorded_series, a_retired_group_raises_no_alert, a_drained_host_raises_no_alert,
     daemons_are_live_before_they_are_ready, figures_match_what_was_sent,
     every_query_has_data, exporter_names_are_served_once, alerts_fire_when_the_master_dies,
     alerts_end_when_the_replica_returns, doctor_and_alerts_notice_dead_controllers, embedded_controller_shares_the_port,

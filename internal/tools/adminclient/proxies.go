@@ -1,0 +1,73 @@
+package adminclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// ForgetProxy is ForgetProxies for a caller that does not care whether there was one.
+func (c *Client) ForgetProxy(ctx context.Context, name string) error {
+	_, err := c.ForgetProxies(ctx, name)
+	return err
+}
+
+// ForgetProxies makes the brokers forget the proxies with a proxyName, a NAME:PORT or an IP address, and
+// returns how many it has found. One that still runs announces itself again.
+//
+// It announces their stop in their place. The status believes the newest announcement that any broker
+// has, so a broker that cannot be reached is no error as long as another one answers.
+func (c *Client) ForgetProxies(ctx context.Context, name string) (found int, _ error) {
+	brokers, err := c.Brokers(ctx, "")
+	if err != nil {
+		return 0, err
+	}
+	answers, errs := make([]*adminext.Conditions, len(brokers)), make([]error, len(brokers))
+	cluster.Parallel(brokers, func(i int, b Broker) {
+		r, err := c.Call(ctx, b.Addr, request{Code: code.GetAlertConditions})
+		answers[i], errs[i] = cluster.Body[adminext.Conditions](r, err)
+	})
+	var reached []string
+	stops := map[string]adminext.Proxy{}
+	for i, b := range brokers {
+		if rc := Code(errs[i]); rc != 0 && rc != code.RequestCodeNotSupported {
+			return 0, fmt.Errorf("list the proxies: %w", errs[i])
+		}
+		if errs[i] != nil {
+			continue
+		}
+		reached = append(reached, b.Addr)
+		for _, r := range answers[i].Processes {
+			if r.Kind == "proxy" && !r.Stopped && namesProxy(name, r) {
+				host, port, _ := net.SplitHostPort(r.Instance)
+				number, _ := strconv.Atoi(port)
+				stops[r.Instance] = adminext.Proxy{Host: host, Port: number, Stopped: true}
+			}
+		}
+	}
+	if len(reached) == 0 {
+		return 0, errors.Join(append([]error{errors.New("no broker lists its proxies")}, errs...)...)
+	}
+	return len(stops), ForEach(reached, func(addr string) error {
+		for _, p := range stops {
+			if err := c.Do(ctx, addr, request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func namesProxy(name string, r adminext.ProcessReport) bool {
+	if _, _, err := net.SplitHostPort(name); err == nil {
+		return name == r.Instance
+	}
+	return hostOf(name) == hostOf(r.Instance) || r.Proxy != nil && hostOf(name) == r.Proxy.IP
+}

@@ -1,0 +1,113 @@
+package adminclient
+
+import (
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// A drained host is out of service on purpose. Its servers raise nothing, whether they run or not,
+// unless its replica is the master. What their absence does to other servers is still reported.
+
+// hostOf returns the host of an address, or the text itself if it has no port, in the form for comparisons.
+func hostOf(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		addr = host
+	}
+	return strings.ToLower(strings.Trim(addr, "[]"))
+}
+
+// IsDrained reports whether an address, or the name and port of a proxy, is on a drained host.
+func (s *Status) IsDrained(addr string) bool { return slices.Contains(s.DrainedHosts, hostOf(addr)) }
+
+// isDrained also knows a broker by the address of the survey's listener.
+func (s *survey) isDrained(addr string) bool {
+	for main, named := range s.namedAddrs {
+		if named == addr {
+			addr = main
+			break
+		}
+	}
+	return slices.Contains(s.drainedHosts, hostOf(addr))
+}
+
+// findDrainedHosts takes each group's drainedHost from its master. Other replicas may have an old
+// value, so they count only while no master answers.
+func (s *survey) findDrainedHosts() {
+	led := map[string]bool{}
+	for _, b := range s.brokers {
+		led[b.Name] = led[b.Name] || b.err == nil && b.Active
+	}
+	s.drainedHosts = nil
+	for _, b := range s.brokers {
+		if host := b.Config["drainedHost"]; host != "" && b.err == nil && (b.Active || !led[b.Name]) {
+			s.drainedHosts = append(s.drainedHosts, hostOf(host))
+		}
+	}
+	slices.Sort(s.drainedHosts)
+	s.drainedHosts = slices.Compact(s.drainedHosts)
+}
+
+// inService returns the brokers that are not excused.
+func inService(brokers []*brokerReport) []*brokerReport {
+	return slices.DeleteFunc(slices.Clone(brokers), func(b *brokerReport) bool { return b.excused })
+}
+
+// isExcusedReplica reports whether the replica with an id in decimal is excused.
+func isExcusedReplica(brokers []*brokerReport, id string) bool {
+	return slices.ContainsFunc(brokers, func(b *brokerReport) bool {
+		return b.excused && b.replica != nil && strconv.FormatInt(b.replica.BrokerID, 10) == id
+	})
+}
+
+// onlyDrainPreventsFailover reports whether every replica in service is sound, and the group could
+// fail over if the excused ones were too. learners never take over.
+func onlyDrainPreventsFailover(
+	master *brokerReport, set *body.ReplicasInfo, replicas []ReplicaStatus, learners []int64,
+) bool {
+	if master == nil || master.err != nil || set == nil {
+		return false
+	}
+	var whole body.ReplicasInfo
+	replicas = slices.Clone(replicas)
+	for i, r := range replicas {
+		isLive := func(m body.ReplicaIdentity) bool { return m.BrokerID == r.ID && m.Alive }
+		switch {
+		case r.Master, r.Stale, slices.Contains(learners, r.ID), r.State.Config["asyncLearner"] == "true":
+			continue
+		case r.Drained:
+			replicas[i].Error, replicas[i].Unhealthy = "", ""
+			if r.Error != "" {
+				replicas[i].Zone = r.Addr // Its zone is unknown, and may be one of its own.
+			}
+		case r.Error != "" || r.Unhealthy != "" || !slices.ContainsFunc(set.InSyncReplicas, isLive):
+			return false
+		}
+		whole.InSyncReplicas = append(whole.InSyncReplicas, body.ReplicaIdentity{BrokerID: r.ID, Alive: true})
+	}
+	return failoverProblem(master, &whole, replicas).Text == ""
+}
+
+// DrainNotes returns one sentence for each drained host.
+func (s *Status) DrainNotes() (notes []Reason) {
+	for _, host := range s.DrainedHosts {
+		var waiting []string
+		for _, g := range s.Groups {
+			if g.FailoverAwaitsDrainedHost && slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool {
+				return r.Drained && (hostOf(r.Addr) == host || !s.IsDrained(r.Addr))
+			}) {
+				waiting = append(waiting, g.Name)
+			}
+		}
+		if waiting == nil {
+			notes = append(notes, reasonf("%s is drained, and its servers raise no alerts", host))
+		} else {
+			notes = append(notes, reasonf("%s is drained, and its servers raise no alerts; "+
+				"%s cannot fail over until it is back", host, strings.Join(waiting, ", ")))
+		}
+	}
+	return notes
+}
