@@ -19,12 +19,16 @@ type Network interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Listen binds addr in n, or in the machine's network if n is nil.
+// Listen binds addr in n, or in the machine's network if n is nil; see also AllowFloating.
 func Listen(n Network, addr string) (net.Listener, error) {
 	if n != nil {
 		return n.Listen(addr)
 	}
-	return net.Listen("tcp", addr)
+	ln, err := net.Listen("tcp", addr)
+	if err == nil {
+		AllowFloating(ln.(*net.TCPListener))
+	}
+	return ln, err
 }
 
 // Dial connects to addr in n, or in the machine's network if n is nil.

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/netw/proxyproto"
 )
 
@@ -54,7 +55,7 @@ type Splitter struct {
 func Listen(addrs []string, refusals *limits.Refusals, log *zap.Logger) (*Splitter, error) {
 	s := &Splitter{log: log, opening: &limits.Conns{Spare: min(limits.OpenFiles()/8, maxOpening), Refusals: refusals}}
 	for _, addr := range addrs {
-		port, err := net.Listen("tcp", addr)
+		port, err := netw.Listen(nil, addr)
 		if err != nil {
 			s.Close()
 			return nil, err

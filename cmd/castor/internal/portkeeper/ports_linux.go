@@ -18,6 +18,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/netw"
 )
 
 const (
@@ -69,6 +70,7 @@ func (p *Ports) Listen(addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+	netw.AllowFloating(ln)
 	l := &listener{TCPListener: ln, ports: p}
 	if previous != nil {
 		p.log.Info("took the port over from the port keeper", zap.Stringer("address", ln.Addr()))
