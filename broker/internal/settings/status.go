@@ -50,7 +50,7 @@ func (s *Service) reportLocked(refused values) {
 		return fmt.Sprintf("%s is %.80q here and %.80q in the group%s", key, here[key], wanted[key], remark)
 	}
 	file := s.memory.File.with(s.memory.Written)
-	for _, key := range file.only(wanted.has).unlike(wanted).without(isProtection).keys() {
+	for _, key := range file.only(wanted.has).unlike(wanted).without(isProtection).without(isTemporary).keys() {
 		next.File = append(next.File, describe(file, key, ""))
 	}
 	for _, key := range own.only(wanted.has).unlike(wanted).keys() {

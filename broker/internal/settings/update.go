@@ -38,7 +38,7 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 		return conf.Outcome{}, err
 	}
 	rows := command.without(isInCatalog)
-	s.copyToFile(rows)
+	s.copyToFile(rows.without(isTemporary))
 	outcome, err := s.deps.Write(given.without(isGroupKey).with(command.only(isInCatalog)).properties())
 	if err != nil && len(rows) > 0 {
 		err = fmt.Errorf("the group has taken %s, but for the other keys: %w", strings.Join(rows.keys(), ", "), err)

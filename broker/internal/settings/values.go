@@ -60,6 +60,9 @@ func isInCatalog(key string) bool {
 	return key == "coldStoreReservedTime" || key == "coldStoreDeleteAll"
 }
 
+// isTemporary reports whether a key holds a passing state of the group, which no file is expected to show.
+func isTemporary(key string) bool { return key == "drainedHost" }
+
 // isRule reports whether a key is part of the acknowledgement rule. A master that lacks replicas can
 // log nothing until such a key is lowered, so it applies the key first.
 func isRule(key string) bool {
