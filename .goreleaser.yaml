@@ -49,6 +49,7 @@ nfpms:
     maintainer: The Castor project
     section: net
     dependencies: [passwd]
+    suggests: [curl, keepalived]
     bindir: /usr # The binary's name begins with bin/.
     contents:
       - {src: out/release/bin/mq*, dst: /usr/bin/}

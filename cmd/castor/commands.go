@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/tools/chaos"
 	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/internal/tools/groupcmd"
+	"github.com/castor-mq/castor/internal/tools/hostcmd"
 	"github.com/castor-mq/castor/internal/tools/mirror"
 )
 
@@ -20,6 +21,10 @@ func serverCommands() []cli.Command {
 	return []cli.Command{{
 		Name: "dev", Brief: "run a whole cluster in this process and watch a message travel", Run: runDev,
 		Example: "castor dev -dir /tmp/castor",
+	}, {
+		Name: "server", Brief: "run all parts of one host as one service", Run: runServer,
+		Details: "Without a file it is a single server on loopback, which keeps its data in ~/.castor/server.",
+		Example: "castor server\ncastor server -c /etc/castor/castor.conf",
 	}, {
 		Name: "namesrv", Alias: "mqnamesrv", Brief: "run a name server",
 		Run:     daemonCommand("namesrv", serveNamesrv),
@@ -60,6 +65,8 @@ func operatorCommands() []cli.Command {
 	}, {
 		Name: "doctor", Brief: "check a store or a running broker and say what is wrong", Run: runDoctor,
 		Example: "castor doctor -b 127.0.0.1:10911\ncastor doctor -c broker.conf",
+	}, hostcmd.InitCommand(cli.OS()), {
+		Name: "host", Brief: "take a host out of service, or replace it", Sub: hostcmd.Commands(cli.OS()),
 	}, {
 		Name: "group", Brief: "change the groups of a running cluster", Sub: groupcmd.Commands(cli.OS()),
 	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/clock/localzone"
 	"github.com/castor-mq/castor/internal/tools/chaos"
+	"github.com/castor-mq/castor/internal/tools/host"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
@@ -86,6 +87,7 @@ func (d *daemon) run(ctx context.Context, args []string, serve serveFunc) (err e
 	if d.log, err = serverlog.New(os.Stdout, d.flags.logLevel, d.flags.logJSON); err != nil {
 		return err
 	}
+	d.log.Logger = d.log.Named(os.Getenv(host.PartVariable)) // The parts of a host share one output.
 	stopSignals := []os.Signal{shutdownSignal}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it.
 		stopSignals = append(stopSignals, syscall.SIGHUP)

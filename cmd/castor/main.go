@@ -41,7 +41,13 @@ func main() {
 	}
 	// The script mqadmin puts its name before the word.
 	if i := slices.Index(args, cli.CompleteWord); i == 0 || i == 1 && args[0] == "mqadmin" {
-		os.Exit(castor.PrintCompletion(context.Background(), cli.OS(), slices.Delete(args, i, i+1)))
+		args = slices.Delete(args, i, i+1)
+		_ = applyProfile(castor, args) // Without it, only the names in the cluster are not completed.
+		os.Exit(castor.PrintCompletion(context.Background(), cli.OS(), args))
+	}
+	if err := applyProfile(castor, args); err != nil {
+		cli.OS().Notef("%s: %v", name, err)
+		os.Exit(1)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once

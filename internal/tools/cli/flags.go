@@ -29,7 +29,8 @@ func Parse(fs *flag.FlagSet, args []string) error {
 }
 
 // ParseOperands is Parse for a command that also takes the operands in names. They may stand
-// before, between and after the flags. After "--", every word is an operand.
+// before, between and after the flags. After "--", every word is an operand. A last name
+// that ends in "..." stands for one operand or more.
 func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []string, _ error) {
 	fs.SetOutput(io.Discard)
 	fs.Usage = func() {}
@@ -51,7 +52,7 @@ func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []st
 		operands, args = append(operands, fs.Args()[:taken]...), fs.Args()[taken:]
 	}
 	switch want := strings.Fields(names); {
-	case len(operands) > len(want):
+	case len(operands) > len(want) && !strings.HasSuffix(names, "..."):
 		return nil, fmt.Errorf("unexpected argument %q; %s -h lists the options", operands[len(want)], fs.Name())
 	case len(operands) < len(want) || slices.Contains(operands, ""):
 		return nil, fmt.Errorf("usage: %s %s [FLAGS]", fs.Name(), names)

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/controller"
 	"github.com/castor-mq/castor/internal/container"
 	"github.com/castor-mq/castor/internal/telemetry"
+	"github.com/castor-mq/castor/internal/tools/host"
 	"github.com/castor-mq/castor/internal/tools/mirror"
 	"github.com/castor-mq/castor/namesrv"
 	"github.com/castor-mq/castor/proxy"
@@ -66,6 +67,8 @@ func generate() []byte {
 	writeSection(out, "Name server", "Apache RocketMQ's name server has no metrics.", namesrv.Metrics())
 	writeSection(out, "Broker container", "Each of its brokers has its own exporter.", container.Metrics())
 	writeSection(out, "Proxy", "Apache RocketMQ's proxy has only `rocketmq_proxy_up`.", proxy.Metrics())
+	writeSection(out, "Host", "`castor server` serves these, and the metrics of all its parts with the further "+
+		"label `part`.", host.Families())
 	writeSection(out, "Mirror", "Every series has the labels `source` and `target`, the ids of the clusters.",
 		mirror.Families())
 	writeExporterNames(out)

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestProfile(t *testing.T) {
+	home := t.TempDir()
+	path := filepath.Join(home, ".castor", "profile")
+	check.NoError(t, os.Mkdir(filepath.Dir(path), 0o700))
+	text := "\uFEFFnamesrvAddr=a:1;b:1\r\naccessKey=u\r\nsecretKey=p \r\nclusterSecretFile=secret\r\n"
+	check.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	all := "a:1;b:1 p " + filepath.Join(home, ".castor", "secret")
+	for _, c := range []struct{ env, args, want string }{
+		{"", "status", all},
+		{"", "status -n b:1", all},
+		{"", "status -n other:1", ""},
+		{"", "status -n=b:1;other:1", ""},
+		{"", "admin topicList --namesrvAddr other:1", ""},
+		{"", "admin topicList -nother:1", ""},
+		{"NAMESRV_ADDR=other:1", "status", ""},
+		{"JAVA_OPT=-Drocketmq.namesrv.addr=other:1", "status", ""},
+		{"CASTOR_PROFILE=off", "status", ""},
+		{"CASTOR_PROFILE=" + path, "status -n other:1", all},
+		{"ROCKETMQ_ACCESS_KEY=v", "status", strings.Replace(all, " p ", " ", 1)},
+		{"CASTOR_CLUSTER_SECRET_FILE=x", "status", "a:1;b:1 p"},
+	} {
+		name, value, _ := strings.Cut(c.env, "=")
+		env := map[string]string{"HOME": home, name: value}
+		got := check.Must(Profile(func(name string) string { return env[name] }, strings.Fields(c.args)))
+		words := strings.Fields(got["NAMESRV_ADDR"] + " " + got["ROCKETMQ_SECRET_KEY"] + " " +
+			got["CASTOR_CLUSTER_SECRET_FILE"])
+		check.Equal(t, c.env+" "+c.args, strings.Join(words, " "), c.want)
+	}
+}
+
+func TestBadProfile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "profile")
+	for _, c := range [][2]string{
+		{"", "no such file"}, {"accessKey=u", "no namesrvAddr"}, {"\naccesKey=u", ":2: unknown"},
+	} {
+		if c[0] != "" {
+			check.NoError(t, os.WriteFile(path, []byte(c[0]), 0o600))
+		}
+		env := map[string]string{ProfileVariable: path}
+		_, err := Profile(func(name string) string { return env[name] }, nil)
+		if err == nil || !strings.Contains(err.Error(), c[1]) {
+			t.Errorf("%q: %v", c[0], err)
+		}
+	}
+}

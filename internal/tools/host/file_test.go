@@ -1,0 +1,161 @@
+package host
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/vfs"
+)
+
+const three = "host=mq-b\nhosts=mq-b;mq-a;mq-c\n"
+
+func parse(t *testing.T, text string) *File {
+	t.Helper()
+	f, err := Parse("castor.conf", "/etc/castor", []byte(text), t.TempDir())
+	check.NoError(t, err)
+	return f
+}
+
+func TestEachPartGetsItsKeys(t *testing.T) {
+	f := parse(t, three+`floatingIP=10.0.0.9
+		broker.maxMessageSize=2000
+		maxMessageSize=1000
+		broker.listenPort=10921
+		tls.server.certPath=server.pem
+		innerClientAuthenticationCredentials=file:inner.json
+		brokerClusterName=shop
+		console.label=live`)
+	for _, c := range [][3]string{
+		{Broker, "maxMessageSize", "2000"}, {Proxy, "maxMessageSize", "1000"}, {Namesrv, "maxMessageSize", ""},
+		{Namesrv, "listenPort", ""}, {Broker, "groupAddress", "10.0.0.9:10921"}, {Broker, "flushDiskType", ""},
+		{Namesrv, "tls.server.certPath", "/etc/castor/server.pem"}, {Namesrv, "bindAddress", "0.0.0.0"},
+		{Proxy, "innerClientAuthenticationCredentials", "file:/etc/castor/inner.json"},
+		{Broker, "namesrvAddr", "mq-a:9876;mq-b:9876;mq-c:9876"},
+		{Proxy, "namesrvAddr", "mq-b:9876;mq-a:9876;mq-c:9876"},
+		{Controller, "controllerDLegerPeers", "mq_a-mq-a:9878;mq_b-mq-b:9878;mq_c-mq-c:9878"},
+		{Proxy, "rocketMQClusterName", "shop"}, {Console, "label", "live"},
+	} {
+		check.Equal(t, c[0]+" "+c[1], f.keys(c[0], f.Hosts)[c[1]], c[2])
+	}
+}
+
+func TestWithoutKeysItIsADurableServerOnLoopback(t *testing.T) {
+	f := parse(t, "")
+	check.Equal(t, "parts", strings.Join(f.parts(), " "), "namesrv broker proxy console")
+	check.Equal(t, "flush", f.keys(Broker, f.Hosts)["flushDiskType"], "SYNC_FLUSH")
+	check.Equal(t, "metrics", f.MetricsHost, "127.0.0.1")
+	for _, part := range []string{Namesrv, Broker, Proxy} {
+		check.Equal(t, part, f.keys(part, f.Hosts)["bindAddress"], "127.0.0.1")
+	}
+}
+
+func TestBadFileNamesItsLine(t *testing.T) {
+	for text, want := range map[string]string{
+		"\nfileReservedTim=1":                   `:2: "fileReservedTim": unknown key (did you mean`,
+		"\n\nflushDiskType=SOON":                `:3: "flushDiskType": want`,
+		"listenPort=1":                          "write namesrv.listenPort or broker.listenPort",
+		"namesrv.flushDiskType=SYNC_FLUSH":      "the namesrv has no such key",
+		"broker.listenPort=0":                   "cannot be 0",
+		"healthPort=1":                          "set only that",
+		"broker.metricsPromExporterPort=1":      "set only that",
+		"console.port=1":                        "console.listen",
+		"controllerPort=65536":                  "want a port",
+		"dataDir=a\ndataDir=b":                  "also in line 1",
+		"hosts=a;b;c":                           "must say which",
+		"host=d\nhosts=a;b;c":                   "lacks this host",
+		"host=a\nhosts=a;b":                     "two hosts cannot",
+		"host=a\nhosts=a;b;c;d;e;f;g;h":         "from 1 to 7",
+		"host=a\nhosts=a;b-c;B.c":               "differ only in",
+		"host=a\nhosts=a;b;127.0.0.1":           "loopback",
+		"host=a:9876":                           "without a port",
+		"host=0.0.0.0":                          "of one host",
+		"floatingIP=10.0.0.9":                   "three hosts",
+		three + "floatingIP=10.0.0.9/24":        "without a port or a mask",
+		three + "minInSyncZones=2":              "for the broker",
+		"host=a\nhosts=a;b;::9\nfloatingIP=::9": "must not be one of them",
+	} {
+		if _, err := Parse("f", "/", []byte(text), "/data"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestKeyOfApacheAloneGetsAWarning(t *testing.T) {
+	check.Equal(t, "warnings", len(parse(t, "sendMessageThreadPoolNums=7").Warnings), 1)
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add(three + "floatingIP=::9\nbroker.listenPort=1\nconsole.listen=off")
+	f.Fuzz(func(t *testing.T, text string) {
+		if file, err := Parse("f", "/", []byte(text), "/data"); err == nil {
+			check.NoError(t, CheckHosts(file.Hosts))
+			check.Equal(t, "absolute", filepath.IsAbs(file.DataDir), true)
+		}
+	})
+}
+
+func TestChangeAtRunTimeLastsUntilTheFileChangesItsKey(t *testing.T) {
+	dir := t.TempDir()
+	check.NoError(t, os.Mkdir(filepath.Join(dir, partsFolder), 0o700))
+	start := func(text string) keys {
+		f := parse(t, "dataDir="+dir+"\n"+text)
+		check.Must(f.writeConfig(Broker, f.Hosts))
+		return check.Must(readKeys(f.configPath(Broker)))
+	}
+	path := filepath.Join(dir, partsFolder, "broker.conf")
+	start("fileReservedTime=1\ndeleteWhen=01\nmaxMessageSize=1000")
+	changes := keys{"fileReservedTime": "2", "deleteWhen": "02", "brokerPermission": "4"}
+	check.NoError(t, conf.EditFile(vfs.OS{}, path, changes))
+	for range 2 {
+		got := start("fileReservedTime=1\ndeleteWhen=03")
+		for key, want := range (keys{
+			"fileReservedTime": "2", "brokerPermission": "4", "deleteWhen": "03", "maxMessageSize": "",
+		}) {
+			check.Equal(t, key, got[key], want)
+		}
+	}
+	check.Equal(t, "mode", check.Must(os.Stat(path)).Mode().Perm(), 0o600)
+}
+
+func TestHostsOfTheQuorum(t *testing.T) {
+	f := parse(t, three)
+	view := func(leader, peers string) (v cluster.Controller) {
+		v.ControllerLeaderAddress, v.Peers = leader, peers
+		return v
+	}
+	const peers = "mq_d:mq-d:9878;mq_b:mq-b:9878;"
+	if diff := cmp.Diff([]string{"mq-b", "mq-d"}, f.hostsOf(view("mq-d:9878", peers))); diff != "" {
+		t.Error(diff)
+	}
+	for name, v := range map[string]cluster.Controller{
+		"no leader": view("", peers), "without this host": view("x", "mq_d:mq-d:9878"),
+		"another id": view("x", peers+"n1:mq-e:9878"), "another port": view("x", peers+"mq_e:mq-e:9879"),
+	} {
+		check.Equal(t, name, len(f.hostsOf(v)), 0)
+	}
+}
+
+func TestLearnedHostsEndWithAnEditOfTheList(t *testing.T) {
+	f := parse(t, three)
+	check.NoError(t, os.Mkdir(f.partPath(""), 0o700))
+	check.NoError(t, f.saveHosts([]string{"mq-b", "mq-c", "mq-d"}))
+	check.Equal(t, "learned", strings.Join(f.learnedHosts(), " "), "mq-b mq-c mq-d")
+	f.Hosts = []string{"mq-b", "x", "y"}
+	check.Equal(t, "edited", strings.Join(f.learnedHosts(), " "), "mq-b x y")
+}
+
+func TestDaemonRefusesTheFileOfAHost(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "castor.conf")
+	check.NoError(t, os.WriteFile(path, []byte(three+"dataDir=/data\n"), 0o600))
+	_, _, err := conf.LoadTolerant[conf.Broker](path, nil, nil)
+	if err == nil || !strings.Contains(err.Error(), "parts") {
+		t.Error(err)
+	}
+}

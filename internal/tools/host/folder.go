@@ -1,0 +1,145 @@
+package host
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/vfs"
+)
+
+const (
+	partsFolder = "parts"
+	derivedNote = "# castor server derives this file from the host's file. Edit that one.\n"
+)
+
+func (f *File) partPath(name string) string { return filepath.Join(f.DataDir, partsFolder, name) }
+
+func (f *File) profilePath() string { return filepath.Join(f.DataDir, "profile") }
+
+// configPath returns the file of a part.
+func (f *File) configPath(part string) string {
+	if part == Proxy {
+		return f.partPath("proxy.json")
+	}
+	return f.partPath(part + ".conf")
+}
+
+// writeConfig writes the file of a part that does not run, and returns the keys that keep a value from run time.
+//
+// A daemon saves such changes in its file. A second file has the keys without them, and is written last. After a crash
+// between the two, the next call therefore has the same result.
+func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error) {
+	path, next := f.configPath(part), f.keys(part, hosts)
+	if part == Proxy { // It cannot be changed at run time.
+		text, err := json.MarshalIndent(next, "", "  ")
+		if err != nil {
+			return nil, err
+		}
+		return nil, WritePrivate(path, append(text, '\n'))
+	}
+	basePath := f.partPath(part + ".base")
+	base, baseErr := readKeys(basePath)
+	live, liveErr := readKeys(path)
+	if err := errors.Join(baseErr, liveErr); err != nil {
+		return nil, err
+	}
+	if base == nil { // Nothing tells a change from an outdated value.
+		live = nil
+	}
+	merged, kept := keepChanges(base, live, next)
+	if err := writeKeys(path, merged); err != nil {
+		return nil, err
+	}
+	return kept, writeKeys(basePath, next)
+}
+
+// readKeys returns nil for a file that does not exist.
+func readKeys(path string) (keys, error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	properties, err := conf.ParseProperties(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s is damaged; remove it to derive it anew: %w", path, err)
+	}
+	all := keys{}
+	for _, p := range properties {
+		all[p.Key] = p.Value
+	}
+	return all, nil
+}
+
+func writeKeys(path string, all keys) error {
+	text := []byte(derivedNote)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		text = conf.AppendProperty(text, key, all[key])
+	}
+	return WritePrivate(path, text)
+}
+
+// WritePrivate replaces a file that only its owner can read. It leaves one alone that has the text already, so that
+// a server starts on a full disk.
+func WritePrivate(path string, text []byte) error {
+	old, err := os.ReadFile(path)
+	switch {
+	case err == nil && string(old) == string(text):
+		return nil
+	case errors.Is(err, fs.ErrNotExist):
+		if err := os.WriteFile(path, nil, 0o600); err != nil { // The replacement gets these permissions.
+			return err
+		}
+	}
+	return vfs.OS{}.WriteFileAtomic(path, text)
+}
+
+// writeProfile writes what the tools on this host need to reach the cluster.
+func (f *File) writeProfile(broker *conf.Broker, hosts []string) error {
+	user, err := auth.ParseCredentials(broker.InnerClientAuthenticationCredentials)
+	if err != nil {
+		return fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
+	}
+	all := keys{
+		"namesrvAddr": f.keys(Broker, hosts)["namesrvAddr"], "accessKey": user.AccessKey, "secretKey": user.SecretKey,
+		"clusterSecretFile": broker.ClusterSecretFile,
+	}
+	if broker.TLSEnable || broker.TLSServerMode == "enforcing" {
+		maps.Copy(all, keys{
+			"tls.enable": "true", "tls.client.trustCertPath": broker.TLSClientTrustCertPath,
+			"tls.client.certPath": broker.TLSClientCertPath, "tls.client.keyPath": broker.TLSClientKeyPath,
+			"tls.client.keyPassword": broker.TLSClientKeyPassword,
+		})
+		if broker.TLSClientAuthServer {
+			all["tls.client.authServer"] = "true"
+		}
+	}
+	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
+	return writeKeys(f.profilePath(), all)
+}
+
+// learnedHosts returns the hosts that the quorum last reported, unless the file's list was edited since.
+func (f *File) learnedHosts() []string {
+	saved, _ := readKeys(f.partPath("hosts")) // The quorum reports them again.
+	hosts := SplitHosts(saved["learned"])
+	if saved["configured"] != strings.Join(f.Hosts, ";") || !slices.Contains(hosts, f.Host) {
+		return f.Hosts
+	}
+	return hosts
+}
+
+func (f *File) saveHosts(hosts []string) error {
+	return writeKeys(f.partPath("hosts"),
+		keys{"configured": strings.Join(f.Hosts, ";"), "learned": strings.Join(hosts, ";")})
+}

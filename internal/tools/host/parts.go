@@ -1,0 +1,203 @@
+package host
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+)
+
+// keys are the settings of one part.
+type keys = map[string]string
+
+// relayTime is the portKeeperMillis of a group with an address. The keeper is needed only until that has moved.
+const relayTime = "5000"
+
+// Replicated reports whether the cluster has several hosts. A single server needs no controller.
+func (f *File) Replicated() bool { return len(f.Hosts) > 1 }
+
+// parts returns the parts that run on the host.
+func (f *File) parts() []string {
+	return slices.DeleteFunc([]string{Namesrv, Controller, Broker, Proxy, Console}, func(part string) bool {
+		return part == Controller && !f.Replicated() || part == Console && f.value(Console, "listen", "") == off
+	})
+}
+
+// value returns what the file gives a part, or else usual.
+func (f *File) value(part, key, usual string) string {
+	if p, given := f.given[part][key]; given {
+		return p.Value
+	}
+	return usual
+}
+
+// groupAddress returns the address in front of all replicas, or "".
+func (f *File) groupAddress() string {
+	floating := ""
+	if f.FloatingIP.IsValid() {
+		floating = net.JoinHostPort(f.FloatingIP.String(), f.value(Broker, "listenPort", "10911"))
+	}
+	return f.value(Broker, "groupAddress", floating)
+}
+
+// ReadyURL returns the address at which a program on the host asks whether that is ready.
+func (f *File) ReadyURL() string {
+	return "http://" + net.JoinHostPort(reachable(f.MetricsHost), strconv.Itoa(f.MetricsPort)) + "/readyz"
+}
+
+// NameServers returns the namesrvAddr of some hosts.
+func (f *File) NameServers(hosts ...string) string {
+	return join(hosts, f.value(Namesrv, "listenPort", "9876"))
+}
+
+// Endpoints returns the addresses of the proxies of some hosts.
+func (f *File) Endpoints(hosts ...string) string {
+	return join(hosts, f.value(Proxy, "grpcServerPort", "8081"))
+}
+
+func (f *File) controllers(hosts ...string) string {
+	return join(hosts, strconv.Itoa(f.ControllerPort))
+}
+
+// localHost returns an address at which this process reaches a part.
+func (f *File) localHost(part string) string {
+	return reachable(f.value(part, "bindAddress", f.bindAddress()))
+}
+
+// reachable returns an address that leads to a local listener on the given one.
+func reachable(bound string) string {
+	if bound = strings.Trim(bound, "[]"); bound == "0.0.0.0" || bound == "::" || bound == "" {
+		return "127.0.0.1"
+	}
+	return bound
+}
+
+func join(hosts []string, port string) string {
+	addrs := make([]string, len(hosts))
+	for i, h := range hosts {
+		addrs[i] = net.JoinHostPort(h, port)
+	}
+	return strings.Join(addrs, ";")
+}
+
+// keys returns the settings of a part in a cluster of the given hosts. The file overrides what is derived.
+func (f *File) keys(part string, hosts []string) keys {
+	all := f.derived(part, slices.Sorted(slices.Values(hosts)))
+	for key, p := range f.given[part] {
+		all[key] = p.Value
+		path, isReference := strings.CutPrefix(p.Value, "file:")
+		switch {
+		case isReference && (key == "initAuthenticationUser" || key == "innerClientAuthenticationCredentials"):
+			all[key] = "file:" + f.absolute(path)
+		case namesCredential(key) && !strings.HasPrefix(path, "~") && !strings.HasPrefix(path, "$"):
+			all[key] = f.absolute(p.Value) // A tool reads the derived file from another folder.
+		}
+	}
+	return all
+}
+
+func namesCredential(key string) bool {
+	return strings.HasPrefix(key, "tls") && strings.HasSuffix(key, "Path") ||
+		slices.Contains([]string{"clusterSecretFile", "clusterTrustCertPath", "authKeyPath"}, key)
+}
+
+func (f *File) derived(part string, hosts []string) keys {
+	all := keys{"bindAddress": f.bindAddress(), "metricsExporterType": "PROM"}
+	switch part {
+	case Namesrv:
+		all["kvConfigPath"] = filepath.Join(f.DataDir, "namesrv", "kvConfig.json")
+	case Controller:
+		var peers []string
+		for _, h := range hosts {
+			peers = append(peers, ControllerID(h)+"-"+f.controllers(h))
+		}
+		maps.Copy(all, keys{
+			"controllerDLegerGroup": "castor", "controllerDLegerSelfId": ControllerID(f.Host),
+			"controllerDLegerPeers": strings.Join(peers, ";"),
+			"controllerStorePath":   filepath.Join(f.DataDir, "controller"),
+		})
+	case Broker:
+		maps.Copy(all, f.derivedForBroker(hosts))
+	case Proxy:
+		cluster := f.value(Broker, "brokerClusterName", "DefaultCluster")
+		others := slices.DeleteFunc(hosts, func(h string) bool { return h == f.Host })
+		maps.Copy(all, keys{
+			"rocketMQClusterName": cluster, "proxyClusterName": cluster, "proxyName": f.Host,
+			"namesrvAddr":        f.NameServers(append([]string{f.Host}, others...)...),
+			"remotingListenPort": "-1", // The port of gRPC serves both protocols.
+		})
+	case Console:
+		local := "127.0.0.1"
+		if isLoopback(f.Host) {
+			local = f.Host
+		}
+		return keys{"listen": net.JoinHostPort(local, "8082")}
+	}
+	return all
+}
+
+func (f *File) derivedForBroker(hosts []string) keys {
+	all := keys{
+		"brokerName": "broker-a", "brokerIP1": f.Host, "brokerIP2": f.Host, "namesrvAddr": f.NameServers(hosts...),
+		"storePathRootDir": filepath.Join(f.DataDir, "store"),
+	}
+	if !f.Replicated() {
+		all["flushDiskType"] = "SYNC_FLUSH" // Its disk is the only copy.
+		return all
+	}
+	all["enableControllerMode"], all["controllerAddr"], all["supervisorMode"] = "true", f.controllers(hosts...), "ON"
+	if addr := f.groupAddress(); addr != "" {
+		all["groupAddress"], all["portKeeperMillis"] = addr, relayTime
+	}
+	return all
+}
+
+// checkValues loads the configuration of each part, so that a bad file starts none of them.
+func (f *File) checkValues() error {
+	_, namesrvErr := load[conf.Namesrv](f, Namesrv)
+	_, controllerErr := load[conf.Controller](f, Controller)
+	_, brokerErr := load[conf.Broker](f, Broker)
+	_, proxyErr := load[conf.Proxy](f, Proxy)
+	if err := cmp.Or(namesrvErr, controllerErr, brokerErr, proxyErr); err != nil {
+		return err
+	}
+	for part, key := range map[string]string{Namesrv: "listenPort", Broker: "listenPort", Proxy: "grpcServerPort"} {
+		if p := f.given[part][key]; p.Value == "0" {
+			return f.errorf(p, "the other parts must know this port, so it cannot be 0")
+		}
+	}
+	return nil
+}
+
+// load returns the configuration that the file gives a part. An error names the line of a bad value.
+func load[T any, P conf.Of[T]](f *File, part string) (*T, error) {
+	cfg, _, err := conf.Load[T, P]("", f.keys(part, f.Hosts), nil)
+	if bad, ok := errors.AsType[*conf.ValueError](err); ok && f.given[part][bad.Key].Line > 0 {
+		return nil, f.errorf(f.given[part][bad.Key], "want %s", bad.Want)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s, for the %s: %w", f.name, part, err)
+	}
+	return cfg, nil
+}
+
+// keepChanges returns next with the changes that were made at run time, which are where live differs from base.
+// base is what next was at the last start. The later change wins, so an edit of the host's file ends a kept one.
+func keepChanges(base, live, next keys) (merged keys, kept []string) {
+	merged = maps.Clone(next)
+	for _, key := range slices.Sorted(maps.Keys(live)) {
+		before, had := base[key]
+		now, has := next[key]
+		if had == has && before == now && (!had || live[key] != before) {
+			merged[key], kept = live[key], append(kept, key)
+		}
+	}
+	return merged, kept
+}

@@ -1,0 +1,136 @@
+package hostcmd
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+)
+
+const (
+	authorityYears = 20
+	// certificateYears stays within the 825 days that some clients accept.
+	certificateYears = 2
+	// clockSlack lets a machine whose clock is behind accept a new certificate.
+	clockSlack = 24 * time.Hour
+)
+
+// planAuthority creates the authority of a new cluster, or takes the operator's.
+func (c *clusterFiles) planAuthority(now time.Time) (err error) {
+	switch o := c.options; {
+	case o.authority != "":
+		if c.shared[authorityFile], err = os.ReadFile(o.authority); err != nil {
+			return fmt.Errorf("-ca: %w", err)
+		}
+	case o.cert != "" && c.shared[authorityKeyFile] != nil && c.issuer() != nil:
+		delete(c.shared, authorityFile) // The operator's certificates replace those of the cluster's authority.
+	case o.cert == "" && c.shared[settingsFile] == nil:
+		c.shared[authorityFile], c.shared[authorityKeyFile], err = issue(&x509.Certificate{
+			Subject:   pkix.Name{CommonName: "Castor authority " + rand.Text()[:8]},
+			NotBefore: now.Add(-clockSlack), NotAfter: now.AddDate(authorityYears, 0, 0),
+			IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
+		}, nil)
+	}
+	return err
+}
+
+// issuer returns the cluster's own authority, or nil if it has the operator's certificates.
+func (c *clusterFiles) issuer() *tls.Certificate {
+	pair, err := tls.X509KeyPair(c.shared[authorityFile], c.shared[authorityKeyFile])
+	if err != nil {
+		return nil
+	}
+	return &pair
+}
+
+// planCertificate returns the certificate and the key of a host: the operator's, those of its folder, or new ones.
+func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (cert, key []byte, err error) {
+	o, issuer := c.options, c.issuer()
+	if o.cert != "" {
+		cert, err = os.ReadFile(strings.ReplaceAll(o.cert, hostMark, name))
+		if err == nil {
+			key, err = os.ReadFile(strings.ReplaceAll(o.key, hostMark, name))
+		}
+		if err == nil {
+			err = c.verify(cert, key, now)
+		}
+		return cert, key, err
+	}
+	names := []string{name}
+	if c.file.FloatingIP.IsValid() {
+		names = append(names, c.file.FloatingIP.String())
+	}
+	switch {
+	case !o.renew && issuer == nil && c.verify(old[certFile], old[keyFile], now) == nil,
+		!o.renew && issuer != nil && c.verify(old[certFile], old[keyFile], now, names...) == nil:
+		return old[certFile], old[keyFile], nil
+	case issuer == nil:
+		return nil, nil, fmt.Errorf("%s has no %s that could sign it; give -cert and -key", o.dir, authorityKeyFile)
+	}
+	leaf := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "Castor"}, NotBefore: now.Add(-clockSlack),
+		NotAfter: now.AddDate(certificateYears, 0, 0), KeyUsage: x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	for _, n := range names {
+		if ip := net.ParseIP(n); ip != nil {
+			leaf.IPAddresses = append(leaf.IPAddresses, ip)
+		} else {
+			leaf.DNSNames = append(leaf.DNSNames, n)
+		}
+	}
+	return issue(leaf, issuer)
+}
+
+// verify fails unless a key fits its certificate, clients can trust that now, and it is valid for all names.
+func (c *clusterFiles) verify(cert, key []byte, now time.Time, names ...string) error {
+	if strings.Contains(string(key), "ENCRYPTED") {
+		return errors.New("the key has a password; remove it with openssl pkey")
+	}
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return err
+	}
+	check := x509.VerifyOptions{CurrentTime: now, Intermediates: x509.NewCertPool()}
+	check.Intermediates.AppendCertsFromPEM(cert)
+	if text := c.shared[authorityFile]; text != nil {
+		if check.Roots = x509.NewCertPool(); !check.Roots.AppendCertsFromPEM(text) {
+			return errors.New("the file of the authority holds no PEM certificate")
+		}
+	}
+	_, err = pair.Leaf.Verify(check)
+	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
+		return fmt.Errorf("%w; name that with -ca, and put any intermediate certificates into the file of -cert", err)
+	}
+	for _, name := range names {
+		err = errors.Join(err, pair.Leaf.VerifyHostname(name))
+	}
+	return err
+}
+
+// issue returns a certificate and its new key as PEM. Without an issuer, it signs itself.
+func issue(template *x509.Certificate, issuer *tls.Certificate) (cert, key []byte, _ error) {
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, nil, err
+	}
+	if issuer == nil {
+		issuer = &tls.Certificate{Leaf: template, PrivateKey: private}
+	}
+	certDER, err := x509.CreateCertificate(rand.Reader, template, issuer.Leaf, private.Public(), issuer.PrivateKey)
+	if err != nil {
+		return nil, nil, err
+	}
+	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), err
+}

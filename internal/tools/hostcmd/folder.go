@@ -1,0 +1,297 @@
+package hostcmd
+
+import (
+	"bytes"
+	"crypto/rand"
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/template"
+	"time"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/tools/host"
+)
+
+// The files of the cluster's folder. Each host gets a copy of the first five.
+const (
+	settingsFile     = "castor.conf"
+	secretFile       = "cluster.secret"
+	adminFile        = "admin.json"
+	innerFile        = "inner.json"
+	authorityFile    = "ca.pem"
+	authorityKeyFile = "ca.key"
+	profileFile      = "profile"
+)
+
+// The further files of a host's folder.
+const (
+	certFile       = "server.pem"
+	keyFile        = "server.key"
+	installFile    = "install"
+	keepalivedFile = "keepalived.conf"
+)
+
+const adminUser = "admin"
+
+//go:embed templates
+var templates embed.FS
+
+func sharedFiles() []string {
+	return []string{settingsFile, secretFile, adminFile, innerFile, authorityFile, authorityKeyFile, profileFile}
+}
+
+// files holds contents by name.
+type files map[string][]byte
+
+// clusterFiles is all that castor init is about to write. It is complete before anything is written, so a bad
+// argument changes nothing.
+type clusterFiles struct {
+	options initOptions
+	shared  files
+	hosts   map[string]files
+	file    *host.File // That of the first host.
+
+	changed     []changedHost
+	hostsDiffer bool // The folder had other hosts.
+}
+
+// changedHost is a host that must install its folder, with the argument of that script.
+type changedHost struct{ name, argument string }
+
+// planCluster reads the folder, if it exists, and completes its files.
+func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
+	c := &clusterFiles{options: o, hosts: map[string]files{}}
+	if c.shared, err = readFiles(o.dir, sharedFiles()...); err != nil {
+		return nil, err
+	}
+	if err := c.planSecrets(); err != nil {
+		return nil, err
+	}
+	if err := c.planAuthority(now); err != nil {
+		return nil, err
+	}
+	if err := c.planSettings(); err != nil {
+		return nil, err
+	}
+	for i, name := range o.hosts {
+		if err := c.planHost(i, name, now); err != nil {
+			return nil, err
+		}
+	}
+	return c, c.planProfile()
+}
+
+// readFiles leaves out the files that do not exist.
+func readFiles(dir string, names ...string) (files, error) {
+	found := files{}
+	for _, name := range names {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		if err == nil {
+			found[name] = text
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return found, nil
+}
+
+// planSecrets makes the secrets of a new cluster. Those of an existing one must not change unnoticed.
+func (c *clusterFiles) planSecrets() error {
+	secrets := files{
+		secretFile: []byte(rand.Text() + rand.Text() + "\n"),
+		adminFile:  fmt.Appendf(nil, `{"username":%q,"password":%q}`+"\n", adminUser, rand.Text()),
+		innerFile:  fmt.Appendf(nil, `{"accessKey":"inner","secretKey":%q}`+"\n", rand.Text()),
+	}
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		switch {
+		case len(c.shared[name]) > 0:
+		case c.shared[settingsFile] != nil:
+			return fmt.Errorf("%s is missing or empty; copy it from /etc/castor on one of the hosts",
+				filepath.Join(c.options.dir, name))
+		default:
+			c.shared[name] = secrets[name]
+		}
+	}
+	return nil
+}
+
+// planSettings edits the settings that all hosts have, and keeps the operator's other lines.
+func (c *clusterFiles) planSettings() (err error) {
+	o, text := c.options, c.shared[settingsFile]
+	if text == nil {
+		text, _ = templates.ReadFile("templates/" + settingsFile) // It is embedded.
+	}
+	before, err := valuesOf(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(o.dir, settingsFile), err)
+	}
+	changes := map[string]string{"hosts": strings.Join(o.hosts, ";"), "tls.client.authServer": "true"}
+	if c.shared[authorityFile] != nil {
+		changes["tls.client.trustCertPath"] = authorityFile
+	} else if before["tls.client.trustCertPath"] == authorityFile {
+		changes["tls.client.trustCertPath"] = ""
+	}
+	maps.Copy(changes, o.settings)
+	if o.address.IsValid() {
+		changes["floatingIP"] = o.address.String()
+	}
+	if text, err = conf.EditProperties(text, changes); err != nil {
+		return err
+	}
+	c.shared[settingsFile] = text
+	c.hostsDiffer = strings.Contains(before["hosts"], ";") && before["hosts"] != changes["hosts"]
+	c.file, err = host.Parse(filepath.Join(o.dir, settingsFile), "/etc/castor", c.settingsOf(o.hosts[0]), "")
+	return err
+}
+
+func valuesOf(text []byte) (map[string]string, error) {
+	properties, err := conf.ParseProperties(text)
+	values := map[string]string{}
+	for _, p := range properties {
+		values[p.Key] = p.Value
+	}
+	return values, err
+}
+
+// settingsOf returns the file of one host. Its own key comes last, so that errors name the lines of the shared file.
+func (c *clusterFiles) settingsOf(name string) []byte {
+	shared := bytes.Clone(c.shared[settingsFile])
+	return fmt.Appendf(shared, "\n# Only this key differs between the hosts.\nhost=%s\n", name)
+}
+
+// planHost completes the folder of the host at an index of the list.
+func (c *clusterFiles) planHost(index int, name string, now time.Time) error {
+	old, err := readFiles(filepath.Join(c.options.dir, name), certFile, keyFile, settingsFile)
+	if err != nil {
+		return err
+	}
+	next := files{settingsFile: c.settingsOf(name)}
+	if next[certFile], next[keyFile], err = c.planCertificate(name, old, now); err != nil {
+		return fmt.Errorf("the certificate of %s: %w", name, err)
+	}
+	for _, copied := range []string{secretFile, adminFile, innerFile, authorityFile} {
+		if c.shared[copied] != nil {
+			next[copied] = c.shared[copied]
+		}
+	}
+	if err := c.planScripts(next, index, name); err != nil {
+		return err
+	}
+	c.hosts[name] = next
+	switch {
+	case !sameSettings(old[settingsFile], next[settingsFile]):
+		c.changed = append(c.changed, changedHost{name, ""})
+	case !bytes.Equal(old[certFile], next[certFile]):
+		c.changed = append(c.changed, changedHost{name, " certificate"})
+	}
+	return nil
+}
+
+// sameSettings reports whether a host needs no new file. The hosts of a quorum learn of a replacement by themselves.
+func sameSettings(old, next []byte) bool {
+	before, _ := valuesOf(old) // A damaged file differs.
+	after, _ := valuesOf(next)
+	if strings.Contains(before["hosts"], ";") && strings.Contains(after["hosts"], ";") {
+		before["hosts"] = after["hosts"]
+	}
+	return maps.Equal(before, after)
+}
+
+// planScripts adds the files that install a host's folder.
+func (c *clusterFiles) planScripts(next files, index int, name string) error {
+	data := map[string]any{
+		"Host": name, "Address": "", "SecretFiles": strings.Join([]string{secretFile, adminFile, innerFile}, " "),
+		"CertificateFiles": keyFile + " " + certFile,
+	}
+	if next[authorityFile] != nil {
+		data["CertificateFiles"] = authorityFile + " " + keyFile + " " + certFile
+	}
+	names := []string{installFile}
+	if a := c.file.FloatingIP; a.IsValid() {
+		last := a.As16()[15]
+		maps.Copy(data, map[string]any{
+			"Address": a, "Family": map[bool]string{true: "-4", false: "-6"}[a.Is4()], "ReadyURL": c.file.ReadyURL(),
+			"RouterID": max(last, 1), "Priority": 240 - 30*index, // Hosts with other priorities take over in turn.
+		})
+		names = append(names, keepalivedFile)
+	}
+	for _, file := range names {
+		var out bytes.Buffer
+		t, err := template.ParseFS(templates, "templates/"+file)
+		if err == nil {
+			err = t.Execute(&out, data)
+		}
+		if err != nil {
+			return err
+		}
+		next[file] = out.Bytes()
+	}
+	return nil
+}
+
+// planProfile keeps the user of an existing profile, whose password may have been changed since.
+func (c *clusterFiles) planProfile() error {
+	user, err := auth.ParseCredentials(strings.TrimSpace(string(c.shared[adminFile])))
+	if err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(c.options.dir, adminFile), err)
+	}
+	changes := map[string]string{"namesrvAddr": c.file.NameServers(c.options.hosts...), "tls.client.trustCertPath": ""}
+	if c.shared[authorityFile] != nil {
+		changes["tls.client.trustCertPath"] = authorityFile
+	}
+	text := c.shared[profileFile]
+	if text == nil {
+		text = []byte("# The tools read this file if CASTOR_PROFILE names it, or if it is ~/.castor/profile.\n")
+		maps.Copy(changes, map[string]string{
+			"accessKey": user.AccessKey, "secretKey": user.SecretKey, "clusterSecretFile": secretFile,
+			"tls.enable": "true", "tls.client.authServer": "true",
+		})
+	}
+	c.shared[profileFile], err = conf.EditProperties(text, changes)
+	return err
+}
+
+// write stores the files. The settings come last, because their presence says that the secrets must exist.
+func (c *clusterFiles) write() error {
+	first := maps.Clone(c.shared)
+	delete(first, settingsFile)
+	if err := writeFiles(c.options.dir, first); err != nil {
+		return err
+	}
+	if c.shared[authorityFile] == nil {
+		if err := os.RemoveAll(filepath.Join(c.options.dir, authorityFile)); err != nil {
+			return err
+		}
+	}
+	for name, folder := range c.hosts {
+		if err := writeFiles(filepath.Join(c.options.dir, name), folder); err != nil {
+			return err
+		}
+	}
+	return writeFiles(c.options.dir, files{settingsFile: c.shared[settingsFile]})
+}
+
+func writeFiles(dir string, all files) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	for name, text := range all {
+		path := filepath.Join(dir, name)
+		err := host.WritePrivate(path, text)
+		if err == nil && name == installFile {
+			err = os.Chmod(path, 0o700) //nolint:gosec // It is a script.
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

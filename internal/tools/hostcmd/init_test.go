@@ -1,0 +1,133 @@
+package hostcmd
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/tools/host"
+)
+
+// folder is the folder of castor init.
+type folder struct {
+	*testing.T
+	dir string
+}
+
+func newFolder(t *testing.T) folder { return folder{t, filepath.Join(t.TempDir(), "cluster")} }
+
+func (f folder) try(line string) (string, error) {
+	var out strings.Builder
+	err := InitCommand(cli.Env{Stdout: &out}).Run(f.Context(), append(strings.Fields(line), "-dir", f.dir))
+	return out.String(), err
+}
+
+func (f folder) init(line string) string {
+	f.Helper()
+	out, err := f.try(line)
+	check.NoError(f, err)
+	return out
+}
+
+func (f folder) refuses(line, want string) {
+	f.Helper()
+	if _, err := f.try(line); err == nil || !strings.Contains(err.Error(), want) {
+		f.Errorf("%s: got %v, want %q", line, err, want)
+	}
+}
+
+func (f folder) read(name string) string {
+	return string(check.Must(os.ReadFile(filepath.Join(f.dir, name))))
+}
+
+func (f folder) has(text string, want ...string) {
+	f.Helper()
+	for _, w := range want {
+		if !strings.Contains(text, w) {
+			f.Errorf("no %q in:\n%s", w, text)
+		}
+	}
+}
+
+func TestInitWritesAClosedAndPrivateCluster(t *testing.T) {
+	f := newFolder(t)
+	f.has(f.init("a b c -address 10.0.0.9 -set fileReservedTime=720"), "10.0.0.9:9876", "10.0.0.9:8081", "ssh c sudo")
+	f.has(f.read("b/castor.conf"), "\nhost=b\n", "tls.server.mode=enforcing", "authorizationEnabled=true", "=720")
+	f.has(f.read("b/keepalived.conf"), "priority 210", "http://127.0.0.1:5557/readyz", "virtual_router_id 9")
+	check.Must(host.ReadFile(filepath.Join(f.dir, "b", settingsFile), ""))
+	check.NoError(t, filepath.WalkDir(f.dir, func(path string, entry fs.DirEntry, _ error) error {
+		check.Equal(t, path, check.Must(entry.Info()).Mode().Perm()&0o77, 0)
+		if entry.Name() == authorityKeyFile && filepath.Dir(path) != f.dir {
+			t.Errorf("a host gets %s", path)
+		}
+		return nil
+	}))
+	c := &clusterFiles{shared: files{authorityFile: []byte(f.read(authorityFile))}}
+	cert, key := []byte(f.read("b/server.pem")), []byte(f.read("b/server.key"))
+	check.NoError(t, c.verify(cert, key, time.Now(), "b", "10.0.0.9"))
+	other := newFolder(t)
+	other.init("a")
+	check.Equal(t, "the same secret", other.read(secretFile) == f.read(secretFile), false)
+}
+
+func TestInitAgainKeepsWhatItNeedNotChange(t *testing.T) {
+	f := newFolder(t)
+	f.init("a b c -address 10.0.0.9")
+	kept := func() string { return f.read(secretFile) + f.read(adminFile) + f.read(authorityFile) }
+	secrets, cert := kept(), f.read("b/server.pem")
+	f.has(f.init("a b c"), "up to date")
+	out := f.init("b c d")
+	f.has(out, "ssh d sudo d/install\n", "castor host replace")
+	check.Equal(t, "hosts to install", strings.Count(out, "scp"), 1)
+	f.has(f.read("d/keepalived.conf")+f.read(profileFile), "10.0.0.9", "b:9876;c:9876;d:9876")
+	check.Equal(t, "certificate", f.read("b/server.pem"), cert)
+	f.has(f.init("b c d -renew"), "b/install certificate")
+	check.Equal(t, "the same certificate", f.read("b/server.pem") == cert, false)
+	check.Equal(t, "secrets", kept(), secrets)
+	check.NoError(t, os.Remove(filepath.Join(f.dir, secretFile)))
+	f.refuses("b c d", "copy it from /etc/castor")
+}
+
+func TestOwnCertificates(t *testing.T) {
+	source, other, f := newFolder(t), newFolder(t), newFolder(t)
+	source.init("a b c")
+	other.init("a")
+	own := " -cert " + source.dir + "/{host}/server.pem -key " + source.dir + "/{host}/server.key"
+	f.refuses("a b c"+own, "name that with -ca")
+	f.refuses("a b c"+own+" -ca "+other.dir+"/ca.pem", "unknown authority")
+	f.refuses("a b c"+own+" -ca "+other.dir+"/profile", "no PEM certificate")
+	f.refuses("a -cert "+source.dir+"/a/server.pem -key "+source.dir+"/b/server.key", "does not match")
+	f.init("a b c" + own + " -ca " + source.dir + "/ca.pem")
+	check.Equal(t, "key", f.read("c/server.key"), source.read("c/server.key"))
+	check.Equal(t, "authority", f.read("c/ca.pem"), source.read("ca.pem"))
+	f.has(f.init("a b c"), "up to date")
+	f.refuses("b c d", "give -cert and -key")
+	f.refuses("a b c -renew", "give -cert and -key")
+
+	o := check.Must(parseInit(strings.Fields("a b c -dir " + f.dir + own)))
+	if _, err := planCluster(o, time.Now().AddDate(3, 0, 0)); err == nil || !strings.Contains(err.Error(), "expired") {
+		t.Error(err)
+	}
+}
+
+func TestBadArgumentsWriteNothing(t *testing.T) {
+	f := newFolder(t)
+	for line, want := range map[string]string{
+		"": "usage", "a b": "two hosts", "a b a": "differ only", "a b ../c": "not the name",
+		"a b ..":      "cannot be the name",
+		"a b profile": "cannot be the name", "a b c -address 10.0.0.9/24": "without a port or a mask",
+		"a -address 10.0.0.9": "three hosts", "a b 10.0.0.9 -address 10.0.0.9": "must not be one of them",
+		"a -set hosts=b": "any key but", "a -set flushDiskTyp=x": "unknown key", "a -set flushDiskType=x": "want",
+		"a -cert x": "both -cert and -key", "a -ca x": "-ca needs", "a -cert x -key x -renew": "leave -renew out",
+		"a -cert missing -key missing": "no such file",
+	} {
+		f.refuses(line, want)
+	}
+	_, err := os.Stat(f.dir)
+	check.Equal(t, "no folder", os.IsNotExist(err), true)
+}
