@@ -148,6 +148,9 @@ upgrade-test: ## upgrade clusters of earlier releases under load, and replace co
 deploy-test: release ## run the packages, the container files and the manual's tasks; needs root
 	tests/deploy/run
 
+hosts-test: release ## drain, partition, lose and replace a host under official clients, and print their gaps; needs root
+	tests/deploy/run hosts_under_load
+
 install-test: release ## run what go install makes of the last commit; needs root
 	tests/deploy/run go_install
 

@@ -37,6 +37,7 @@ class Machine:
     def __init__(self, image: "Machine | None" = None) -> None:
         number = next(_numbers)
         self.address = f"10.77.0.{number}"
+        self.link = f"veth{number}"  # Its port on the bridge.
         self.folder = Path(tempfile.mkdtemp())
         self.env: dict[str, str] = dict(image.env) if image else {"PATH": "/usr/sbin:/usr/bin", "HOME": "/home"}
         self.user: str = image.user if image else "0"
@@ -47,8 +48,8 @@ class Machine:
             stdin=subprocess.PIPE, stdout=subprocess.PIPE,
         )
         assert self._holder.stdout and self._holder.stdout.readline()
-        self._enter = ["nsenter", "--net", "--mount", "--pid", "--target", str(_child(self._holder.pid))]
-        run(*f"ip link add veth{number} up master bridge0 type veth peer name eth0 netns {self._holder.pid}".split())
+        self.enter = ["nsenter", "--net", "--mount", "--pid", "--target", str(_child(self._holder.pid))]
+        run(*f"ip link add {self.link} up master bridge0 type veth peer name eth0 netns {self._holder.pid}".split())
         self.as_root(f"""
             ip link set lo up
             ip address add {self.address}/24 dev eth0
@@ -64,7 +65,7 @@ class Machine:
 
     def as_root(self, script: str) -> str:
         """Runs a script that prepares the machine."""
-        return run(*self._enter, "sh", "-ec", script)
+        return run(*self.enter, "sh", "-ec", script)
 
     def write(self, path: str, text: str) -> None:
         """Creates a file that belongs to root."""
@@ -78,12 +79,12 @@ class Machine:
 
     def sh(self, script: str) -> str:
         """Runs a script with the machine's user, folder and environment."""
-        return run(*self._enter, *self._as_user(), "bash", "-eo", "pipefail", "-c", script, timeout=90)
+        return run(*self.enter, *self._as_user(), "bash", "-eo", "pipefail", "-c", script, timeout=90)
 
     def start(self, command: list[str]) -> None:
         """Runs a command as process 1, as a container does."""
         with open(self.folder / "log", "ab") as log:
-            prefix = [*self._enter, "unshare", "--pid", "--fork", "--mount-proc", *self._as_user()]
+            prefix = [*self.enter, "unshare", "--pid", "--fork", "--mount-proc", *self._as_user()]
             self._started.append(subprocess.Popen([*prefix, *command], stdout=log, stderr=log))
 
     def stop(self, how: signal.Signals) -> int:

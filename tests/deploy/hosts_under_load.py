@@ -1,0 +1,126 @@
+"""Drains, partitions, loses and replaces a host under official clients of both protocols, and prints their gaps."""
+
+import itertools
+import re
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from tests.deploy.machine import run
+from tests.deploy.operator_site import ADDRESS, HERE, SiteTest, holds_address
+from tests.lib import REPOSITORY, builds
+from tests.lib.checks import wait
+from tests.lib.drivers import Driver
+
+CALM_SECONDS = 8  # Of steady traffic after each step. It exceeds the floors.
+# The longest gaps of the remoting client when the master's host is lost, in seconds: floor and aim.
+TARGETS = {"acked": (4, 1.5), "received": (6, 2.5)}
+
+
+class HostsUnderLoadTest(SiteTest):
+    def test_no_message_is_missed(self):
+        self.open_site("mq0", "mq1", "mq2", "mq3")
+        self.follow("Three hosts")
+        self.follow("Connecting an application")
+        self.operate("mqadmin updateSubGroup -c DefaultCluster -g shop-grpc")
+        self.start_clients()
+        self.missed_floors = []
+
+        with self.step("drains and restarts", may_fail=False):
+            self.assertEqual(self.follow("Restarting a host").count("is in service again"), 3)
+        with self.step("restarts without a drain", may_fail=False):
+            for name in ("mq0", "mq1", "mq2"):
+                self.operate(f"ssh {name} sudo systemctl restart castor")
+                self.expect("castor status", "all 3 replicas")
+        self.gather_on("mq1")
+        with self.step("a partition of the master's host"), self.partitioned("mq1"):
+            wait("the address on another host alone", lambda: self.holders() in (["mq0"], ["mq2"]))
+            self.expect("echo probe | castor produce orders -n mq0:9876", "^")
+        self.gather_on("mq0")
+        with self.step("the loss of the master's host", targets=TARGETS):
+            run("ip", "link", "set", self.hosts["mq0"].link, "down")
+            self.hosts.pop("mq0").close()
+        with self.step("its replacement"):
+            self.follow("Replacing a host")
+        self.expect("castor status", "(?s)mq3:9876.*all 3 replicas")
+        self.assertNotIn("mq0", self.operate("castor status"))
+        self.check_deliveries()
+        self.assertEqual(self.missed_floors, [])
+
+    def start_clients(self):
+        page = (REPOSITORY / "docs/deploy/hosts.md").read_text()
+        options = re.findall(r"-Dtls\.\S+", page.replace("=ca.pem", f"={self.home}/cluster/ca.pem"))
+        self.clients = {}
+        for name, artifacts, port in (("Remoting", builds.CLIENT, 9876), ("Grpc", "client-java:5.2.0", 8081)):
+            java, *rest = builds.java(self.home / name, name, HERE / f"{name}.java", HERE / "Load.java",
+                                      artifacts=artifacts)
+            self.clients[name] = Driver(self.home / name, java, *options, *rest, f"{ADDRESS}:{port}")
+            self.addCleanup(self.clients[name].close)
+        for client in self.clients.values():
+            client("start")
+        for client in self.clients.values():  # A new gRPC consumer begins at the end of each queue.
+            client.wait("the first messages", lambda c=client: len(c.bodies["received"]) > 100)
+        self.ignored = set(self.acked())
+
+    def acked(self):
+        return [body for client in self.clients.values() for body in client.bodies["acked"]]
+
+    def gather_on(self, name):
+        """Puts the master and the floating address on one host, which is the worst to lose."""
+        self.expect("castor status", "all 3 replicas")
+        self.expect(f"mqadmin electMaster -bn broker-a -b $(castor status | awk '$3 ~ /^{name}:10911/ {{ print $2 }}')"
+                    f" || true; castor status", f"master +\\d+ +{name}:")
+        while not holds_address(self.hosts[name]):
+            (holder,) = wait("one holder of the address", self.holders)
+            others = [other for other in ("mq0", "mq1", "mq2") if other != name]
+            self.operate(f"ssh {next(o for o in others if o != holder)} systemctl stop keepalived; "
+                         f"ssh {holder} systemctl stop keepalived")
+            wait(f"the address on {name}", lambda: holds_address(self.hosts[name]))
+            self.operate("".join(f"ssh {other} systemctl restart keepalived;" for other in others))
+        time.sleep(CALM_SECONDS)
+
+    @contextmanager
+    def partitioned(self, name) -> Iterator[None]:
+        """Cuts a host off from the others, also for keepalived. The clients still reach all."""
+        cut = self.hosts[name]
+        pairs = [pair for other in self.hosts.values() if other is not cut for pair in ((cut, other), (other, cut))]
+        for machine, peer in pairs:
+            machine.as_root(f"sysctl -w net.ipv4.conf.eth0.rp_filter=1; ip route add blackhole {peer.address}")
+        yield
+        time.sleep(CALM_SECONDS)
+        for machine, peer in pairs:
+            machine.as_root(f"ip route delete blackhole {peer.address}")
+        self.expect("castor status", "all 3 replicas")
+        wait("one holder of the address", lambda: len(self.holders()) == 1)
+
+    @contextmanager
+    def step(self, title, may_fail=True, targets=None) -> Iterator[None]:
+        """Prints the failed sends and the longest gaps of each client during a step and until all work again."""
+        began = time.monotonic()
+        yield
+        time.sleep(CALM_SECONDS)
+        calm = time.monotonic()
+        for client, event in itertools.product(self.clients.values(), TARGETS):
+            client.wait(f"{event} after {title}", lambda c=client, e=event: c.times[e][-1] > calm)
+        for name, client in self.clients.items():
+            failed = [b for b, at in zip(client.bodies["refused"], client.times["refused"], strict=False) if at > began]
+            line = f"{title}, {name}: {len(failed)} failed sends" + ("" if may_fail else " (floor 0)")
+            if failed and not may_fail:
+                self.missed_floors.append((title, failed[:3]))
+            for event in TARGETS:
+                times = [began, *(at for at in client.times[event] if at > began)]
+                gap = max(later - earlier for earlier, later in itertools.pairwise(times))
+                line += f"; {event}: gap {gap:.1f} s"
+                if targets and name == "Remoting":
+                    line += " (floor {} s, aim {} s)".format(*targets[event])
+                    if gap > targets[event][0]:
+                        self.missed_floors.append((title, event, gap))
+            print(line, flush=True)
+
+    def check_deliveries(self):
+        for client in self.clients.values():
+            client("stop")
+        acked = set(self.acked()) - self.ignored
+        for client in self.clients.values():  # A gRPC delivery that was lost with its proxy is repeated after a minute.
+            client.received("received", *acked, seconds=150)
+        print(f"both consumers have received all {len(acked)} acknowledged messages")
