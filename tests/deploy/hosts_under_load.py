@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from tests.deploy.machine import run
 from tests.deploy.operator_site import ADDRESS, HERE, SiteTest, holds_address
 from tests.lib import REPOSITORY, builds
-from tests.lib.checks import wait
+from tests.lib.checks import eventually, wait
 from tests.lib.drivers import Driver
 
 CALM_SECONDS = 8  # Of steady traffic after each step. It exceeds the floors.
@@ -122,5 +122,7 @@ class HostsUnderLoadTest(SiteTest):
             client("stop")
         acked = set(self.acked()) - self.ignored
         for client in self.clients.values():  # A gRPC delivery that was lost with its proxy is repeated after a minute.
-            client.received("received", *acked, seconds=150)
+            eventually(lambda c=client: acked <= set(c.bodies["received"]), 150, 1)
+            missed = sorted(acked - set(client.bodies["received"]))
+            self.assertEqual(missed, [], self.operate("mqadmin consumerProgress -g shop-grpc; castor status || true"))
         print(f"both consumers have received all {len(acked)} acknowledged messages")

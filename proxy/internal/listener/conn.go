@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/credentials"
@@ -121,6 +122,9 @@ type Conn struct {
 	entry     *limits.Conn
 	meter     meter
 	partial   atomic.Int64
+	opened    time.Time
+	heard     atomic.Int64 // When bytes last arrived, as the time since opened.
+	closed    atomic.Bool
 }
 
 // FromContext returns the connection of a gRPC call.
@@ -130,6 +134,7 @@ func FromContext(ctx context.Context) *Conn {
 }
 
 func (c *Conn) handshake() error {
+	c.opened = time.Now()
 	r := bufio.NewReaderSize(c.raw, proxyproto.MaxSize)
 	proxied, start, err := readPreamble(r)
 	if err != nil {
@@ -168,10 +173,22 @@ func (*Conn) AuthType() string { return "castor" }
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.heard.Store(int64(time.Since(c.opened)))
+	}
 	if size := c.meter.scan(p[:n]); size != c.partial.Load() {
 		c.transport.account(c, size)
 	}
 	return n, err
+}
+
+// roundTrip bounds the time in which bytes that a client sends can still have been sent before it got ours.
+const roundTrip = time.Second
+
+// MayHaveLost reports whether the connection has ended without a sign that it still worked after a write at the given
+// time. A write succeeds long before the kernel finds that the client cannot be reached.
+func (c *Conn) MayHaveLost(written time.Time) bool {
+	return c.closed.Load() && time.Duration(c.heard.Load()) < written.Sub(c.opened)+roundTrip
 }
 
 // Close implements net.Conn. It does not wait for the peer.
@@ -182,6 +199,7 @@ func (c *Conn) Close() error {
 }
 
 func (c *Conn) closeLocked() error {
+	c.closed.Store(true)
 	c.entry.Close()
 	delete(c.transport.conns, c)
 	c.transport.partial -= c.partial.Swap(0)

@@ -67,6 +67,22 @@ func TestAConsumerThatReconnectsKeepsItsMessages(t *testing.T) {
 	})
 }
 
+// A floating IP can leave a host and return. The messages that were written meanwhile have reached nobody.
+func TestMessagesThatMayBeLostWithTheirConnectionAreNotRenewed(t *testing.T) {
+	run(t, nil, func(c *client) {
+		c.join(consumer)
+		c.lease(1)
+		c.Pass(time.Second)
+		c.lease(2)
+		check.NoError(c, c.conn.Close())
+		c.dial()
+		c.join(consumer)
+		c.Pass(40 * time.Second)
+		c.A.One(change, "offset=1", "invisibleTime=60000")
+		check.Equal(c, "leases", c.s.Leases.Used(), 1)
+	})
+}
+
 func TestAConsumerThatMayBeAtAnotherProxyKeepsItsMessages(t *testing.T) {
 	for _, answer := range []fake.Handler{listing("me"), fake.Refuse(code.NoPermission), fake.Answer(nil, "{")} {
 		run(t, fake.Keys{"defaultInvisibleTimeMills": "600000"}, func(c *client) {

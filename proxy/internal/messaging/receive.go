@@ -99,7 +99,7 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 		return err
 	}
 	if req.AutoRenew && s.Config.AutoRenew {
-		err = client.startRenewal(c.caller, p, list)
+		err = client.startRenewal(c, p, list)
 	}
 	if err == nil {
 		err = s.deliver(c, list, req.MessageQueue.Topic, &mqv2.ReceiveMessageResponse{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/proxy/internal/convert"
+	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 )
@@ -22,7 +23,11 @@ type renewal struct {
 	message uint64 // See returns.identify.
 	// attempt is the id of the receive that has delivered the message. It may be empty.
 	attempt string
-	due     time.Time // Guarded by session.mu.
+
+	// These fields are guarded by session.mu.
+	due       time.Time
+	conn      *listener.Conn // That of the latest delivery.
+	delivered time.Time
 
 	mu      sync.Mutex // Held during a request, so that it cannot overtake the client's own change.
 	stopped bool
@@ -31,7 +36,7 @@ type renewal struct {
 // renewInterval leaves half of the invisible time for retries.
 func (s *Service) renewInterval() time.Duration { return millis(s.Config.DefaultInvisibleMs) / 2 }
 
-func (s *session) startRenewal(caller *upstream.Caller, p *popRequest, list []convert.Delivery) error {
+func (s *session) startRenewal(c *call, p *popRequest, list []convert.Delivery) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ctx.Err() != nil {
@@ -40,15 +45,17 @@ func (s *session) startRenewal(caller *upstream.Caller, p *popRequest, list []co
 	now := time.Now()
 	for i := range list {
 		l := p.leaseOf(&list[i])
-		if s.renewals[l] != nil { // An ordered pop was repeated.
+		if r := s.renewals[l]; r != nil { // An ordered pop was repeated.
+			r.conn, r.delivered = c.conn, now
 			continue
 		}
 		if !s.service.Leases.Take(s.owner, 1) {
 			return overLimit(s.owner, limits.Renewals)
 		}
 		s.renewals[l] = &renewal{
-			lease: l, caller: caller, since: now, due: now.Add(s.service.renewInterval()), attempt: p.fields.AttemptID,
+			lease: l, caller: c.caller, since: now, attempt: p.fields.AttemptID,
 			message: s.service.returns.identify(l.group, &list[i].Record),
+			due:     now.Add(s.service.renewInterval()), conn: c.conn, delivered: now,
 		}
 	}
 	return nil
@@ -109,9 +116,15 @@ func (s *session) renewDueLocked(now time.Time) {
 }
 
 // renew extends a lease. After a temporary failure it stays due.
+//
+// A message that may have been lost with its connection is left to return. Its client may well come back to this proxy,
+// and would then keep a message invisible for hours that it has never seen.
 func (s *session) renew(ctx context.Context, r *renewal) {
 	cfg, start := s.service.Config, time.Now()
-	if start.Sub(r.since).Milliseconds() > cfg.RenewMaxMs {
+	s.mu.Lock()
+	lost := r.conn.MayHaveLost(r.delivered)
+	s.mu.Unlock()
+	if lost || start.Sub(r.since).Milliseconds() > cfg.RenewMaxMs {
 		s.stopRenewal(r.lease)
 		return
 	}
