@@ -1,8 +1,8 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
 """Runs the Helm chart on a real Kubernetes control plane, with a stand-in for the kubelet and no container engine.
 
-Needs bin/castor, root, Java 17, Maven, micromamba, iproute2, nftables and OpenSSL. The test has its own network, mounts
-and process ids, and every process ends with it.
+Needs bin/castor, root, Java 17, Maven, micromamba, iproute2 and OpenSSL. It fetches Kubernetes, and Debian's nftables
+if that is missing. The test has its own network, mounts and process ids, and every process ends with it.
 """
 
 import argparse
@@ -67,10 +67,12 @@ def main() -> int:
     if options.isolated:
         return 0 if run_isolated(options.isolated, options.scenarios) else 1
     os.environ["PATH"] += ":/usr/sbin"
-    if missing := [p for p in ("micromamba", "java", "mvn", "ip", "nft", "openssl", "setpriv") if not shutil.which(p)]:
+    if missing := [p for p in ("micromamba", "java", "mvn", "ip", "openssl", "setpriv") if not shutil.which(p)]:
         sys.exit(f"these programs are missing: {', '.join(missing)}")
     if os.geteuid() != 0:
         sys.exit("this test mounts file systems and switches users: run it as root")
+    if not shutil.which("nft"):
+        os.environ["PATH"] += f":{builds.debian('nftables', 'usr/sbin/nft')}"
     os.environ["PATH"] = f"{builds.conda(*PACKAGES)}:{os.environ['PATH']}"
     os.umask(0o022)  # The pods' user reads the programs and its files.
     directory = Path(tempfile.mkdtemp(prefix="castor-kube-", dir="/tmp"))
