@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/retire"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
@@ -16,6 +17,9 @@ import (
 // ErrKilled, as the cancellation cause of Run's context, simulates a killed process: the broker
 // neither hands over mastership nor unregisters from the name servers.
 var ErrKilled = errors.New("killed")
+
+// ErrRetired is wrapped by the error of New for a store whose group has been retired.
+var ErrRetired = retire.ErrRetired
 
 // broadcastSweepInterval is how often the positions of broadcast consumers are committed.
 const broadcastSweepInterval = 5 * time.Second

@@ -30,6 +30,10 @@ func startBroker(ctx context.Context, d *daemon) error {
 	if err != nil {
 		return err
 	}
+	waits, err := waitsWhenRetired()
+	if err != nil {
+		return err
+	}
 	if err := d.accept(findings, cfg); errors.Is(err, errPrinted) {
 		return cmp.Or(checkTakeOver(cfg, d.fs), err)
 	} else if err != nil {
@@ -49,11 +53,15 @@ func startBroker(ctx context.Context, d *daemon) error {
 		// kill.
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGTERM)
 	}
-	return whileScarce(ctx, d.startLog(), "broker", func(ctx context.Context) error {
+	err = whileScarce(ctx, d.startLog(), "broker", func(ctx context.Context) error {
 		return withProxy(ctx, d, func(ctx context.Context, started func()) error {
 			return serveBroker(ctx, d, cfg, started)
 		})
 	})
+	if waits && errors.Is(err, broker.ErrRetired) {
+		return awaitRemoval(ctx, cfg, err, d.log.Logger)
+	}
+	return err
 }
 
 // checkTakeOver tells the check of a file what would stop the take-over of its store. Other

@@ -14,6 +14,9 @@ import (
 // retiredFile, in the root of a store, keeps its broker from joining the cluster again.
 const retiredFile = "castor.retired"
 
+// ErrRetired is the refusal of CheckStore.
+var ErrRetired = errors.New("the group of this store has been retired")
+
 // CheckStore refuses the store of a broker that has left its cluster.
 func CheckStore(fsys vfs.FS, root string) error {
 	path := filepath.Join(root, retiredFile)
@@ -22,7 +25,7 @@ func CheckStore(fsys vfs.FS, root string) error {
 	} else if err != nil {
 		return err
 	}
-	return fmt.Errorf("the group of this store has been retired (%s); a new broker needs an empty store", path)
+	return fmt.Errorf("%w (%s); a new broker needs an empty store", ErrRetired, path)
 }
 
 // Leave ends this broker for good, if its group is hidden and owes nothing by this replica's log.
