@@ -3,14 +3,18 @@
 import json
 import shlex
 import signal
+import tempfile
+from pathlib import Path
 
 import yaml
 
 from tests.deploy import image
 from tests.deploy.machine import run
 from tests.deploy.support import REPOSITORY, DeploymentTest, publish_names
+from tests.lib import manual
 
 CHART = REPOSITORY / "deploy/helm/castor"
+PROTECTED = f"--values={CHART.parent}/protected.yaml"
 
 
 class ImageTest(DeploymentTest):
@@ -122,12 +126,70 @@ class ChartTest(DeploymentTest):
         objects = render("--set=proxy.replicas=1,usersSecret=users,namesrv.config.tlsKeyPassword=hidden")
         for kind, name in ("StatefulSet", "mq-broker-a"), ("Deployment", "mq-proxy"):
             pod = objects[kind, name]["spec"]["template"]["spec"]
-            self.assertIn({"name": "users", "secret": {"secretName": "users"}}, pod["volumes"])
+            self.assertIn({"name": "users", "secret": {"secretName": "users", "defaultMode": 0o440}}, pod["volumes"])
             (folder,) = [m["mountPath"] for m in pod["containers"][0]["volumeMounts"] if m["name"] == "users"]
             self.assertIn(f"file:{folder}/initAuthenticationUser", objects["ConfigMap", name]["data"]["castor.conf"])
         self.assertEqual([key for key, item in objects.items() if "hidden" in str(item)], [("Secret", "mq-namesrv")])
         volumes = objects["StatefulSet", "mq-namesrv"]["spec"]["template"]["spec"]["volumes"]
         self.assertEqual(volumes, [{"name": "config", "secret": {"secretName": "mq-namesrv"}}])
+
+    def test_secrets_are_mounted_as_folders(self):
+        self.assertNotRegex(str(render("--set=proxy.replicas=1")), "secretName|TLS_CONFIG_FILE|tools.yml")
+        for name, pod in templates(render(PROTECTED, "--set=proxy.replicas=1")).items():
+            (container,) = pod["spec"]["containers"]
+            users = ["mq-users"] if container["name"] in ("broker", "proxy") else []
+            secrets = [volume["secret"]["secretName"] for volume in pod["spec"]["volumes"] if "secret" in volume]
+            self.assertCountEqual(secrets, ["mq-tls", "mq-cluster", *users], name)
+            self.assertNotIn("subPath", str(container["volumeMounts"]))
+
+    def test_modes_of_protection(self):
+        def script(options):
+            return templates(render(f"--set={options}"))["mq-namesrv"]["spec"]["containers"][0]["command"][2]
+
+        # The values of a release that an earlier chart has installed lack the modes.
+        both = script("tlsSecret=a,clusterSecret=b,tlsMode=null,clusterAuthMode=null")
+        self.assertRegex(both, r"(?s)\nclusterAuthMode=enforcing\n.*\ntls.server.mode=enforcing\n.*trustCertPath")
+        self.assertNotRegex(script("tlsSecret=a,tlsMode=permissive"), "enforcing|trustCertPath|cluster")
+        self.assertNotRegex(script("clusterSecret=b,clusterAuthMode=permissive"), r"enforcing|tls\.")
+        for setting, error in {
+            "tlsMode=enforce": "tlsMode",
+            "clusterAuthMode=off": "clusterAuthMode",
+            "tlsSecret=My_Secret": "does not match pattern",
+            "tls.secret=a": "invalid propertyName 'tls'",
+            "clustersecret=a": "invalid propertyName 'clustersecret'",
+            "clusterSecret=a,broker.config.clusterAuthMode=permissive": "remove clusterAuthMode from broker.config",
+            r"tlsSecret=a,namesrv.config.tls\.client\.trustCertPath=b": "remove tls.client.trustCertPath from namesrv",
+        }.items():
+            self.assertRaisesRegex(AssertionError, f"(?s)exit status.*{error}", render, f"--set={setting}")
+
+    def test_protected_cluster_serves_the_tools_in_its_pods(self):
+        folder = Path(tempfile.mkdtemp())
+        run("bash", "-ec", manual.blocks("deploy/containers.md", "Certificates and Secrets")[0], cwd=folder)
+        objects = render(PROTECTED, "--set=namesrv.replicas=1,controller.replicas=1,broker.replicas=1,proxy.replicas=1")
+        for name, files in {
+            "mq-tls": {"tls.crt": "server.pem", "tls.key": "server.key", "ca.crt": "ca.pem"},
+            "mq-cluster": {"cluster.secret": "cluster.secret"},
+            "mq-users": {"initAuthenticationUser": "admin.json", "innerClientAuthenticationCredentials": "inner.json"},
+        }.items():
+            objects["Secret", name] = {"data": {key: (folder / file).read_text() for key, file in files.items()}}
+        specs = {name: pod["spec"] for name, pod in templates(objects).items()}
+        pods = {name: self.pod(f"{name}-0", spec, objects) for name, spec in specs.items()}
+        publish_names({f"{host}.prod.svc.cluster.local": pod
+                       for name, pod in pods.items() for host in (name, f"{name}-0.{name}-pods")})
+        pods["mq-controller"].as_root("rm /home/rocketmq/certificate/ca.crt")
+        for name, pod in pods.items():
+            pod.start(specs[name]["containers"][0]["command"])
+        for name, pod in pods.items():
+            self.until(pod, "docker-healthcheck.sh 5556")
+            self.assertNotRegex(pod.log(), "finding|self-signed")
+            self.assertEqual("has no ca.crt" in pod.log(), name == "mq-controller")
+            self.assertEqual("trustCertPath" in pod.sh("cat $TLS_CONFIG_FILE"), name != "mq-controller")
+        broker = pods["mq-broker-a"]
+        self.send_and_receive(broker, "protected")
+        ask = "mqadmin getBrokerConfig -b $POD_IP:10911"
+        broker.sh(ask)
+        broker.sh(f"! env -u TLS_CONFIG_FILE {ask}")
+        self.assertIn("NO_PERMISSION", broker.sh(f"! ROCKETMQ_ACCESS_KEY=inner ROCKETMQ_SECRET_KEY=wrong {ask}"))
 
     def test_each_set_is_selected_on_its_own(self):
         run("helm", "lint", "--strict", CHART, "--set=image.repository=castor")
@@ -201,11 +263,13 @@ class ChartTest(DeploymentTest):
             pod.env[variable["name"]] = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
         mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
         for volume in spec["volumes"]:
-            for file, text in objects["ConfigMap", volume["configMap"]["name"]]["data"].items():
+            secret = volume.get("secret")
+            source = ("Secret", secret["secretName"]) if secret else ("ConfigMap", volume["configMap"]["name"])
+            for file, text in objects[source]["data"].items():
                 pod.write(f"{mounts[volume['name']]}/{file}", text)
-        # A new volume belongs to root and the fsGroup.
-        store, group = mounts["store"], spec["securityContext"]["fsGroup"]
-        pod.as_root(f"mkdir -m 700 {store}/lost+found; chown 0:{group} {store}; chmod 2775 {store}")
+        if store := mounts.get("store"):  # A new volume belongs to root and the fsGroup.
+            group = spec["securityContext"]["fsGroup"]
+            pod.as_root(f"mkdir -m 700 {store}/lost+found; chown 0:{group} {store}; chmod 2775 {store}")
         return pod
 
     def balancer(self, service, pods, container):

@@ -9,6 +9,8 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
@@ -25,6 +27,7 @@ import org.apache.rocketmq.client.producer.selector.SelectMessageQueueByHash;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /**
  * Runs six kinds of official Java client with default settings on one topic and reports each send
@@ -32,6 +35,8 @@ import org.apache.rocketmq.common.message.MessageExt;
  */
 public final class Probe {
     private static final int KEY_COUNT = 32;
+
+    private static RPCHook signer; // Null unless the arguments are a user and its password.
 
     private final String topic;
     private final Executor commands = Executors.newSingleThreadExecutor();
@@ -46,6 +51,9 @@ public final class Probe {
     }
 
     public static void main(String[] args) {
+        if (args.length == 2) {
+            signer = new AclClientRPCHook(new SessionCredentials(args[0], args[1]));
+        }
         Map<String, Probe> sessions = new HashMap<>();
         for (Scanner lines = new Scanner(System.in); lines.hasNextLine();) {
             String[] words = lines.nextLine().split(" ");
@@ -103,7 +111,7 @@ public final class Probe {
     }
 
     private void startProducer(String role) throws MQClientException {
-        DefaultMQProducer producer = new DefaultMQProducer(topic + "-" + role);
+        DefaultMQProducer producer = new DefaultMQProducer(topic + "-" + role, signer);
         configure(producer, role);
         producer.start();
         shutdowns.add(producer::shutdown);
@@ -153,7 +161,7 @@ public final class Probe {
     }
 
     private void startPush(String role) throws MQClientException {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic + "-" + role);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic + "-" + role, signer);
         configure(consumer, role);
         consumer.subscribe(topic, "*");
         if (role.equals("backlog")) {
@@ -175,7 +183,7 @@ public final class Probe {
     }
 
     private void startPull() throws MQClientException {
-        DefaultLitePullConsumer consumer = new DefaultLitePullConsumer(topic + "-pull");
+        DefaultLitePullConsumer consumer = new DefaultLitePullConsumer(topic + "-pull", signer);
         configure(consumer, "pull");
         consumer.subscribe(topic, "*");
         consumer.start();

@@ -4,12 +4,14 @@ A container is process 1 of its own namespaces, with the pod's user, variables, 
 period. It has this machine's files in place of an image, and no limits on its resources.
 """
 
+import base64
 import contextlib
 import http.client
 import os
 import shlex
 import shutil
 import signal
+import tempfile
 import threading
 import time
 import traceback
@@ -23,6 +25,7 @@ from tests.lib.checks import check, eventually
 from tests.lib.processes import Process, execute
 
 RESTART_SECONDS = 10
+ROCKETMQ_HOME = "rocketmq/rocketmq-5.5.0"  # Of the image, below /home.
 
 
 class Kubelet:
@@ -33,7 +36,8 @@ class Kubelet:
         self.history: list[Pod] = []  # All pods, in the order of their start.
         self.errors: list[str] = []  # Failures of the stand-in itself.
         directory.mkdir()
-        threading.Thread(target=self._run, args=[self._watch], daemon=True).start()
+        for watch in self._watch, self._watch_secrets:
+            threading.Thread(target=self._run, args=[watch], daemon=True).start()
 
     def pods(self) -> dict[str, "Pod"]:
         """Returns the pods that have not been deleted, by name."""
@@ -54,6 +58,12 @@ class Kubelet:
                     threading.Thread(target=self._run, args=[known[uid].run], daemon=True).start()
                 if uid in known and "deletionTimestamp" in item["metadata"]:
                     known[uid].deleted.set()
+
+    def _watch_secrets(self) -> None:
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            for item in self.api.watch(f"{CORE}/secrets"):
+                for pod in self.pods().values():
+                    pod.refresh(item["metadata"]["name"])
 
     def _run(self, work: Callable[[], None]) -> None:
         try:
@@ -80,11 +90,16 @@ class Probe:
         return self._misses == 0 or verdict and self._misses < self._spec["failureThreshold"]
 
     def _passes(self) -> bool:
+        return 0 < self.get(self._spec["httpGet"]["path"])[0] < 400
+
+    def get(self, path: str) -> tuple[int, str]:
+        """Returns the status and the text of an answer. Without an answer, the status is 0."""
         connection = http.client.HTTPConnection(self._address, self._port, timeout=self._spec["timeoutSeconds"])
         with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(connection):
-            connection.request("GET", self._spec["httpGet"]["path"])
-            return connection.getresponse().status < 400
-        return False
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        return 0, ""
 
 
 class Pod:
@@ -98,13 +113,15 @@ class Pod:
         self.ready, self.restarts = False, 0
         self.deleted = threading.Event()
         self._volumes: dict[str, Path] = {}
+        self._filling = threading.Lock()
         self._mountable = True
         self.process = Process(self.directory)
 
     def run(self) -> None:
         """Keeps the container running until the pod is deleted."""
         self.directory.mkdir(exist_ok=True)
-        self._volumes = {volume["name"]: self._fill(volume) for volume in self._spec["volumes"]}
+        with self._filling:
+            self._volumes = {volume["name"]: self._fill(volume) for volume in self._spec["volumes"]}
         while not self.deleted.is_set():
             if self._mountable:
                 self._run_container()
@@ -114,6 +131,17 @@ class Pod:
         self._report(False, "Succeeded")
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self._uid}}
         self._kubelet.api.call("DELETE", f"{CORE}/pods/{self.name}", options)
+
+    def health(self, path: str) -> tuple[int, str]:
+        """Asks the port of the probes."""
+        return Probe(self.container, "livenessProbe", self.sandbox.address).get(path)
+
+    def refresh(self, secret: str) -> None:
+        """Gives the volumes of a Secret its present content."""
+        with self._filling:
+            for volume in self._spec["volumes"]:
+                if self._volumes and volume.get("secret", {}).get("secretName") == secret:
+                    self._fill(volume)
 
     def lose_volume(self) -> None:
         """Kills the container and destroys its store. The pod cannot start again."""
@@ -155,8 +183,8 @@ class Pod:
     def _launch(self) -> Process:
         home, user = self.directory / "home", self._spec["securityContext"]
         shutil.rmtree(home, ignore_errors=True)
-        (home / "rocketmq").mkdir(parents=True)
-        os.chown(home / "rocketmq", user["runAsUser"], user["runAsGroup"])
+        (home / ROCKETMQ_HOME / "conf").mkdir(parents=True)
+        shell(f"chown -R {user['runAsUser']}:{user['runAsGroup']} {home}/rocketmq")
         script = [f"hostname {self.name}", f"mount --bind {home} /home"]
         for mount in self.container["volumeMounts"]:
             (home / Path(mount["mountPath"]).relative_to("/home")).mkdir(parents=True)
@@ -166,7 +194,7 @@ class Pod:
         as_user = shlex.join([
             "setpriv", f"--reuid={user['runAsUser']}", f"--regid={user['runAsGroup']}", "--clear-groups",
             "--no-new-privs", "env", "-i", "-C", "/home/rocketmq", "HOME=/home/rocketmq",
-            f"PATH={self._kubelet.programs}:/usr/bin:/bin",
+            f"PATH={self._kubelet.programs}:/usr/bin:/bin", f"ROCKETMQ_HOME=/home/{ROCKETMQ_HOME}",
             *(f"{v['name']}={v.get('value') or fields[v['valueFrom']['fieldRef']['fieldPath']]}"
               for v in self.container["env"])])
         script.append(f"exec {as_user} {shlex.join(self.container['command'])}")
@@ -180,19 +208,23 @@ class Pod:
         return self.process
 
     def _fill(self, volume: Any) -> Path:
-        """Returns the folder of a claim or a ConfigMap."""
-        api = self._kubelet.api
+        """Returns the folder of a claim, a ConfigMap or a Secret."""
+        api, group = self._kubelet.api, self._spec["securityContext"]["fsGroup"]
         if claim := volume.get("persistentVolumeClaim"):
             name = api.call("GET", f"{CORE}/persistentvolumeclaims/{claim['claimName']}")["spec"]["volumeName"]
             folder = self._kubelet.volumes / name
             if not folder.exists():  # A new volume belongs to root and the fsGroup.
-                group = self._spec["securityContext"]["fsGroup"]
                 shell(f"mkdir -p -m 700 {folder}/lost+found; chown 0:{group} {folder}; chmod 2775 {folder}")
             return folder
+        if source := volume.get("secret"):
+            data = api.call("GET", f"{CORE}/secrets/{source['secretName']}")["data"]
+            files = {name: base64.b64decode(text) for name, text in data.items()}
+        else:
+            source = volume["configMap"]
+            data = api.call("GET", f"{CORE}/configmaps/{source['name']}")["data"]
+            files = {name: text.encode() for name, text in data.items()}
         folder = self.directory / volume["name"]
-        folder.mkdir(exist_ok=True)
-        for name, text in api.call("GET", f"{CORE}/configmaps/{volume['configMap']['name']}")["data"].items():
-            (folder / name).write_text(text)
+        _publish(folder, files, source["defaultMode"], group)
         return folder
 
     def _report(self, ready: bool, phase: str = "Running") -> None:
@@ -208,3 +240,19 @@ class Pod:
         self._kubelet.api.call("PATCH", f"{CORE}/pods/{self.name}/status",
                                {"metadata": {"uid": self._uid}, "status": status})
         self.ready = ready
+
+
+def _publish(folder: Path, files: dict[str, bytes], mode: int, group: int) -> None:
+    """Replaces the files of a volume at once, as a kubelet does: each is a link that leads through `..data`."""
+    folder.mkdir(exist_ok=True)
+    version = Path(tempfile.mkdtemp(prefix="..", dir=folder))
+    version.chmod(0o755)
+    for name, content in files.items():
+        (version / name).write_bytes(content)
+        (version / name).chmod(mode)
+        os.chown(version / name, 0, group)
+    (folder / "..data_tmp").symlink_to(version.name)
+    (folder / "..data_tmp").rename(folder / "..data")
+    for name in files:
+        with contextlib.suppress(FileExistsError):
+            (folder / name).symlink_to(f"..data/{name}")

@@ -6,6 +6,7 @@ another the proxies, and a third uses the node ports. A gRPC producer and a gRPC
 
 import contextlib
 import itertools
+import ssl
 import threading
 import time
 from collections.abc import Callable
@@ -33,11 +34,19 @@ def grpc_command(home: Path) -> list[str]:
     return builds.java(home, "Driver", REPOSITORY / "tests/interop/grpc/Driver.java", artifacts="client-java:5.2.0")
 
 
-class Load(contextlib.ExitStack):
-    """Clients on new topics. Leaving the `with` block kills them."""
+def any_certificate() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
 
-    def __init__(self, release: Release, name: str) -> None:
+
+class Load(contextlib.ExitStack):
+    """Clients on new topics. Leaving the `with` block kills them. With a user and its password, they sign and use TLS."""
+
+    def __init__(self, release: Release, name: str, user: tuple[str, str] | None = None) -> None:
         super().__init__()
+        self._user = user
+        self.forbidden_failures: list[str] = []  # Set by finish.
         self._release, self._name, self._home = release, name, release.directory / name
         self._sessions: list[Session] = []
         self._threads: list[threading.Thread] = []
@@ -54,12 +63,15 @@ class Load(contextlib.ExitStack):
                                 "-r", QUEUES, "-w", QUEUES, "-a", "+message.type=NORMAL")
         self._release.admin("updateSubGroup", "-c", "DefaultCluster", "-g", self._topic)
         until("the routes", self._look_up, PATIENCE, 1)
-        probe = self.enter_context(contextlib.closing(Probe("remoting", remoting_command(self._home), self._home)))
+        java, *arguments = remoting_command(self._home)
+        command = [java, "-Dtls.enable=true", *arguments, *self._user] if self._user else [java, *arguments]
+        probe = self.enter_context(contextlib.closing(Probe("remoting", command, self._home)))
         for kind, (host, port) in ENTRANCES.items():
             self._sessions.append(Session(probe, f"{self._name}-{kind}"))
             self._sessions[-1].command("start", f"{host}:{port} {PERIOD_MS}")
         home = self._home / "grpc"
-        self._grpc = self.enter_context(Driver(home, *grpc_command(home), GRPC_ENDPOINT, GRPC_TIMEOUT_SECONDS))
+        self._grpc = self.enter_context(
+            Driver(home, *grpc_command(home), GRPC_ENDPOINT, GRPC_TIMEOUT_SECONDS, *(self._user or ())))
         self._grpc("push", self._topic, self._topic)
         numbers = itertools.count()
         self.callback(self._stopping.set)
@@ -94,8 +106,10 @@ class Load(contextlib.ExitStack):
 
     def _look_up(self) -> None:
         """Asks each Service for a route on a new connection, as a client does that starts."""
+        fields: frames.Fields = {"topic": self._topic}
+        request = frames.encode(frames.ROUTE, frames.signed(fields, *self._user) if self._user else fields)
         for host, port in ENTRANCES.values():
-            (reply,) = frames.exchange(port, [frames.encode(frames.ROUTE, {"topic": self._topic})], host, 15)
+            (reply,) = frames.exchange(port, [request], host, 15, any_certificate() if self._user else None)
             check(reply.ok, f"a route from {host}: {reply}")
             # The test could also reach the pods, unlike a client outside.
             hosts = {addr.split(":")[0] for g in reply.json()["brokerDatas"] for addr in g["brokerAddrs"].values()}
@@ -136,7 +150,7 @@ class Load(contextlib.ExitStack):
                  for at, text in sorted(failures) if at >= self._since]
         (self._home / "failures").write_text("".join(lines))
         print(f"  {acked} messages acknowledged and delivered; {len(lines)} sends or lookups failed", flush=True)
-        check(sends_may_fail or not lines, f"{len(lines)} requests failed: {''.join(lines[:3])}")
+        self.forbidden_failures = [] if sends_may_fail else lines
 
 
 def _delivered(history: History, readers: tuple[str, ...]) -> bool:

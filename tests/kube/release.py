@@ -40,14 +40,17 @@ class Release:
             script = script.replace(old, new)
         self.sh(script)
 
+    def groups(self) -> list[str]:
+        """Returns the broker groups that have pods."""
+        return sorted({pod.name.removeprefix("mq-").rpartition("-")[0] for pod in self.pods("mq-broker")})
+
     def pods(self, prefix: str = "mq-") -> list[Pod]:
         return [pod for name, pod in sorted(self.kubelet.pods().items()) if name.startswith(prefix)]
 
     def _admin(self, *words: object) -> list[object]:
-        """Returns an mqadmin command that runs in the pod of a name server, and asks all of them."""
-        pods = self.pods("mq-namesrv")
-        addresses = ";".join(f"{pod.sandbox.address}:9876" for pod in pods)
-        return [pods[0].directory / "exec", "mqadmin", *words, "-n", addresses]
+        """Returns an mqadmin command that runs in the pod of a proxy, and asks all name servers."""
+        addresses = ";".join(f"{pod.sandbox.address}:9876" for pod in self.pods("mq-namesrv"))
+        return [self.pods("mq-proxy")[0].directory / "exec", "mqadmin", *words, "-n", addresses]
 
     def admin(self, *words: object) -> str:
         return output(*self._admin(*words))

@@ -14,12 +14,13 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.kube import load, network
+from tests.kube import load, network, protection
 from tests.kube.controlplane import PACKAGES, ControlPlane
 from tests.kube.kubelet import Kubelet
 from tests.kube.release import Release
-from tests.kube.scenarios import SCENARIOS, install
+from tests.kube.scenarios import SCENARIOS, install, protect
 from tests.lib import BIN, builds
+from tests.lib.checks import check
 from tests.lib.suites import Suite, exit_on_sigterm
 
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
@@ -39,16 +40,20 @@ def parse_arguments() -> argparse.Namespace:
     return options
 
 
-def under_load(scenario: Callable[[Release, load.Load], None], release: Release) -> None:
+def under_load(scenario: Callable[[Release, load.Load], None], release: Release, completed: list[str]) -> None:
     release.kubelet.log(f"--- {scenario.__name__}")
-    with load.Load(release, scenario.__name__) as clients:
+    user = protection.create_secrets(release) if scenario is protect else None
+    with load.Load(release, scenario.__name__, user) as clients:
         clients.start()
         scenario(release, clients)
     clients.delete_topics()
+    completed.append(scenario.__name__)  # Failed requests leave a whole cluster, so the next scenario can run.
+    failures = clients.forbidden_failures
+    check(not failures, f"{len(failures)} requests failed: {''.join(failures[:3])}")
 
 
 def run_isolated(directory: Path, names: list[str]) -> bool:
-    """Runs the scenarios until one fails. This is process 1, so the pods end with it."""
+    """Runs the scenarios until one is cut short. This is process 1, so the pods end with it."""
     network.prepare(directory)
     memory = directory / "memory"
     network.shell(f"mkdir {memory}; mount -t tmpfs -o mode=755 tmpfs {memory}")
@@ -57,8 +62,13 @@ def run_isolated(directory: Path, names: list[str]) -> bool:
         api = suite.enter_context(ControlPlane(directory / "controlplane"))
         api.start(memory / "etcd")
         release = Release(Kubelet(api, directory / "pods", memory, programs), directory)
-        return suite.case("install", install, release) and all(
-            suite.case(s.__name__, under_load, s, release) for s in SCENARIOS if s.__name__ in names)
+        completed: list[str] = []
+        for scenario in SCENARIOS if suite.case("install", install, release) else ():
+            if (name := scenario.__name__) in names:
+                suite.case(name, under_load, scenario, release, completed)
+                if name not in completed:
+                    break
+        return all(suite.results)
 
 
 def main() -> int:

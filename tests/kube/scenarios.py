@@ -2,6 +2,7 @@
 
 import re
 
+from tests.kube import protection
 from tests.kube.controlplane import CORE
 from tests.kube.kubelet import Pod
 from tests.kube.load import Load
@@ -48,7 +49,7 @@ def restart(release: Release, load: Load) -> None:
 def _await_replacement(release: Release, old: list[Pod]) -> list[Pod]:
     """Returns the pods that have replaced all old ones. Each of those must have stopped cleanly and in time."""
     wait("the end of the old pods", lambda: all(pod.process.process.poll() is not None for pod in old), PATIENCE)
-    release.settle("broker-a")
+    release.settle(*release.groups())
     expect({pod.name: pod.process.process.returncode for pod in old}, {pod.name: 0 for pod in old}, "the exit codes")
     new = [pod for pod in release.kubelet.history if pod in release.pods()]
     expect([pod.restarts for pod in new], [0] * len(old), "the restarts of the new pods")
@@ -131,9 +132,10 @@ def groups(release: Release, load: Load) -> None:
     retired = release.pods("mq-broker-a")
     retire, drop = manual.blocks("deploy/containers.md", "Adding and retiring a group")[1].split("&&", 1)
     release.sh(retire)
-    wait("the refusal of each retired broker to start again",
-         lambda: all(pod.restarts and REFUSAL in pod.process.log() for pod in retired), PATIENCE, 1)
+    until("the retired brokers' answers to their probes", lambda: all(map(_waits_for_removal, retired)), PATIENCE, 1)
     expect([group["name"] for group in release.status()["groups"]], ["broker-b"], "the groups")
+    load.flows()
+    expect([(pod.ready, pod.restarts) for pod in retired], [(False, 1)] * 3, "the retired pods' readiness and restarts")
     release.sh(drop)
     release.settle("broker-b")
     expect({pod.name: pod.restarts for pod in release.pods()}, {pod.name: n for pod, n in others.items()}, "restarts")
@@ -143,5 +145,26 @@ def groups(release: Release, load: Load) -> None:
     load.finish(same_groups=False)
 
 
-# The last one leaves another group than the others expect.
-SCENARIOS = [traffic, upgrade, restart, cut_off, broker_volume, controller_volume, groups]
+def _waits_for_removal(pod: Pod) -> bool:
+    return pod.health("/livez") == (200, "ok\n") and REFUSAL in pod.health("/readyz")[1]
+
+
+def protect(release: Release, load: Load) -> None:
+    """The cluster gets a certificate, a secret and users in two steps. A renewed certificate restarts no pod."""
+    for step in 2, 3:
+        old = release.pods()
+        release.follow(protection.HEADING, step)
+        pods = _await_replacement(release, old)
+        load.flows()
+    protection.check_certificates(release)
+    protection.check_refusals(release)
+    protection.renew_certificate(release)
+    until("the renewed certificate", lambda: protection.check_certificates(release), PATIENCE, 1)
+    expect({pod: pod.restarts for pod in release.pods()}, dict.fromkeys(pods, 0), "the pods and their restarts")
+    for pod in release.pods("mq-broker"):
+        release.sh(f"kubectl exec {pod.name} -- mqadmin status")
+    load.finish(sends_may_fail=True)
+
+
+# The last two leave another group, and a protected cluster, which the others do not expect.
+SCENARIOS = [traffic, upgrade, restart, cut_off, broker_volume, controller_volume, groups, protect]

@@ -1,8 +1,12 @@
 """Requests of the remoting protocol, with JSON headers."""
 
+import base64
+import contextlib
+import hmac
 import json
 import re
 import socket
+import ssl
 import struct
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
@@ -48,11 +52,23 @@ def encode(code: int, fields: Fields, body: bytes = b"", **more: object) -> byte
     return struct.pack(">ii", 4 + len(data) + len(body), len(data)) + data + body
 
 
-def exchange(port: int, frames: Sequence[bytes], ip: str = "127.0.0.1", seconds: float = 5) -> list[Reply]:
+def signed(fields: Fields, user: str, password: str) -> Fields:
+    """Adds the signature of a request without a body."""
+    fields = {**fields, "AccessKey": user}
+    content = "".join(str(fields[name]) for name in sorted(fields))
+    return {**fields, "Signature": base64.b64encode(hmac.digest(password.encode(), content.encode(), "sha1")).decode()}
+
+
+def exchange(port: int, frames: Sequence[bytes], ip: str = "127.0.0.1", seconds: float = 5,
+             tls: ssl.SSLContext | None = None) -> list[Reply]:
     """Sends all frames at once on a new connection, and returns a reply for each that arrives."""
     replies = []
     try:
-        with socket.create_connection((ip, port), seconds) as connection, connection.makefile("rb") as stream:
+        with contextlib.ExitStack() as stack:
+            connection = stack.enter_context(socket.create_connection((ip, port), seconds))
+            if tls:
+                connection = stack.enter_context(tls.wrap_socket(connection))
+            stream = stack.enter_context(connection.makefile("rb"))
             connection.sendall(b"".join(frames))
             for _ in frames:
                 size, header_size = struct.unpack(">ii", stream.read(8))

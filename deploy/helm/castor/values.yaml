@@ -12,8 +12,19 @@ clusterDomain: cluster.local
 antiAffinity: required
 topologyKey: kubernetes.io/hostname
 
-# The name of a Secret with the keys initAuthenticationUser and innerClientAuthenticationCredentials.
-# Brokers and proxies read their two users from it. See docs/deploy/security.md.
+# These name Secrets that exist in the release's namespace. See docs/deploy/containers.md.
+#
+# The certificate of all servers: tls.crt, tls.key and optionally ca.crt, as cert-manager writes them.
+# With ca.crt, servers and the tools in their pods check the certificates of the servers that they call.
+tlsSecret: ""
+# "permissive" also takes plain text, and checks no certificate.
+tlsMode: enforcing
+# The key cluster.secret, by which servers and the tools in their pods prove membership.
+clusterSecret: ""
+# "permissive" also works with servers that prove nothing.
+clusterAuthMode: enforcing
+# The keys initAuthenticationUser and innerClientAuthenticationCredentials, for brokers and proxies.
+# The tools in their pods sign as the second user.
 usersSecret: ""
 
 # Serves remoting clients outside Kubernetes through node ports. See docs/deploy/containers.md.

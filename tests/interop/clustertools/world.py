@@ -1,6 +1,4 @@
 """The cluster, the clients and the messages that the cases look at."""
-import base64
-import hmac
 import json
 from collections.abc import Callable
 from pathlib import Path
@@ -77,10 +75,7 @@ class World(TwoGroups):
     def ask(self, broker: Server, code: int, user: str = "root", password: str = ROOT["secretKey"],
             **fields: object) -> frames.Reply:
         """Sends a signed request, so that an effect is not judged by the tool that has caused it."""
-        fields["AccessKey"] = user
-        content = "".join(str(fields[name]) for name in sorted(fields))
-        signature = base64.b64encode(hmac.digest(password.encode(), content.encode(), "sha1")).decode()
-        return broker.call(code, Signature=signature, **fields)
+        return broker.call(code, **frames.signed(fields, user, password))
 
     def on_each(self, what: str, read: Callable[[Server], object], want: object) -> None:
         """Waits until each of the six replicas gives an answer."""

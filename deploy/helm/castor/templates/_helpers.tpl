@@ -52,17 +52,6 @@ castor/set: {{ .set | quote }}
 {{ end -}}
 {{- end }}
 
-{{/* The keys that point a role at usersSecret, as JSON. */}}
-{{- define "castor.users" -}}
-{{- $keys := dict -}}
-{{- if and .root.Values.usersSecret (has .role (list "broker" "proxy")) -}}
-{{- range list "initAuthenticationUser" "innerClientAuthenticationCredentials" -}}
-{{- $_ := set $keys . (printf "file:/home/rocketmq/users/%s" .) -}}
-{{- end -}}
-{{- end -}}
-{{- toJson $keys -}}
-{{- end }}
-
 {{/* Is not empty if a role's config has a password. Its file is then a Secret, and not a ConfigMap. */}}
 {{- define "castor.confidential" -}}
 {{- range $key, $_ := (index .root.Values .role).config -}}

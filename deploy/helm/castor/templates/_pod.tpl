@@ -3,6 +3,7 @@
 {{- $values := index $all .role -}}
 {{- $selector := dict "matchLabels" (include "castor.labels" . | fromYaml) -}}
 {{- $apart := dict "topologyKey" $all.topologyKey "labelSelector" $selector -}}
+{{- $secrets := include "castor.secrets" . | fromJson -}}
 automountServiceAccountToken: false
 # A Service named rocketmq-* would otherwise set ROCKETMQ_* variables, which override keys.
 enableServiceLinks: false
@@ -48,6 +49,7 @@ containers:
         echo "namedAddresses=outside={{ $all.outside.host }}:$port" >>$file
         {{- end }}
         {{- end }}
+        {{- with include "castor.useSecrets" . | trim }}{{ nindent 8 . }}{{ end }}
         exec castor {{ .role }} -c $file
     env:
       - name: POD_NAME
@@ -57,6 +59,13 @@ containers:
       {{- if eq .role "broker" }}
       - name: NAMESRV_ADDR
         value: {{ include "castor.nameServers" .root | quote }}
+      # A StatefulSet restarts every container that ends.
+      - name: CASTOR_WHEN_RETIRED
+        value: wait
+      {{- end }}
+      {{- if include "castor.tlsKeys" . | fromJson }}
+      - name: TLS_CONFIG_FILE
+        value: /home/rocketmq/tls.properties
       {{- end }}
       {{- with $values.env }}{{ toYaml . | nindent 6 }}{{ end }}
     ports:
@@ -89,8 +98,8 @@ containers:
       {{- if ne .role "proxy" }}
       - {name: store, mountPath: /home/rocketmq/store}
       {{- end }}
-      {{- if include "castor.users" . | fromJson }}
-      - {name: users, mountPath: /home/rocketmq/users, readOnly: true}
+      {{- range $name, $_ := $secrets }}
+      - {name: {{ $name }}, mountPath: /home/rocketmq/{{ $name }}, readOnly: true}
       {{- end }}
       {{- with $values.volumeMounts }}{{ toYaml . | nindent 6 }}{{ end }}
 volumes:
@@ -100,9 +109,9 @@ volumes:
     {{- else }}
     configMap: {name: {{ include "castor.name" . }}}
     {{- end }}
-  {{- if include "castor.users" . | fromJson }}
-  - name: users
-    secret: {secretName: {{ $all.usersSecret | quote }}}
+  {{- range $name, $secret := $secrets }}
+  - name: {{ $name }}
+    secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440, for the fsGroup.
   {{- end }}
   {{- with $values.volumes }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}

@@ -1,0 +1,72 @@
+{{/*
+The operator's Secrets. Each is mounted as a whole folder, because Kubernetes does not update a subPath.
+These templates take the dict of a set. The modes have defaults here too, because --reuse-values
+brings none from a newer chart.
+*/}}
+
+{{/* The Secrets that a role mounts, by the name of their volume and folder, as JSON. */}}
+{{- define "castor.secrets" -}}
+{{- $secrets := dict -}}
+{{- with .root.Values.tlsSecret }}{{ $_ := set $secrets "certificate" . }}{{ end -}}
+{{- with .root.Values.clusterSecret }}{{ $_ := set $secrets "membership" . }}{{ end -}}
+{{- if include "castor.users" . | fromJson }}{{ $_ := set $secrets "users" .root.Values.usersSecret }}{{ end -}}
+{{- toJson $secrets -}}
+{{- end }}
+
+{{/* The keys that point a role at usersSecret, as JSON. */}}
+{{- define "castor.users" -}}
+{{- $keys := dict -}}
+{{- if and .root.Values.usersSecret (has .role (list "broker" "proxy")) -}}
+{{- range list "initAuthenticationUser" "innerClientAuthenticationCredentials" -}}
+{{- $_ := set $keys . (printf "file:/home/rocketmq/users/%s" .) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $keys -}}
+{{- end }}
+
+{{/* The keys of TLS_CONFIG_FILE, which a server shares with the tools in its pod, as JSON. */}}
+{{- define "castor.tlsKeys" -}}
+{{- $all := .root.Values -}}
+{{- $keys := dict -}}
+{{- if $all.tlsSecret -}}
+{{- $_ := set $keys "tls.enable" "true" -}}
+{{- $_ := set $keys "tls.server.mode" ($all.tlsMode | default "enforcing") -}}
+{{- $_ := set $keys "tls.server.certPath" "/home/rocketmq/certificate/tls.crt" -}}
+{{- $_ := set $keys "tls.server.keyPath" "/home/rocketmq/certificate/tls.key" -}}
+{{- end -}}
+{{- if $all.clusterSecret -}}
+{{- $_ := set $keys "clusterSecretFile" "/home/rocketmq/membership/cluster.secret" -}}
+{{- $_ := set $keys "clusterAuthMode" ($all.clusterAuthMode | default "enforcing") -}}
+{{- end -}}
+{{- range $key, $_ := (index $all .role).config -}}
+{{- if or (hasKey $keys $key) (and $all.tlsSecret (eq $key "tls.client.trustCertPath")) -}}
+{{- fail (printf "remove %s from %s.config: tlsSecret or clusterSecret sets it" $key $.role) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $keys -}}
+{{- end }}
+
+{{/* The commands that prepare a container for the Secrets. Only then is it known whether ca.crt exists. */}}
+{{- define "castor.useSecrets" -}}
+{{- $keys := include "castor.tlsKeys" . | fromJson -}}
+{{- if $keys }}
+cat >"$TLS_CONFIG_FILE" <<END
+{{- range $key, $value := $keys }}
+{{ $key }}={{ $value }}
+{{- end }}
+END
+{{- end }}
+{{- if eq (get $keys "tls.server.mode") "enforcing" }}
+authority=/home/rocketmq/certificate/ca.crt
+if [ -s $authority ]; then
+  echo "tls.client.trustCertPath=$authority" >>"$TLS_CONFIG_FILE"
+else
+  echo "tlsSecret has no ca.crt, so this pod does not check the certificates of other servers"
+fi
+{{- end }}
+{{- if include "castor.users" . | fromJson }}
+tools=$ROCKETMQ_HOME/conf/tools.yml
+[ -e "$tools" ] || ln -s /home/rocketmq/users/innerClientAuthenticationCredentials "$tools" ||
+  echo "the tools in this pod need ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY"
+{{- end }}
+{{- end }}
