@@ -30,9 +30,9 @@ class Probe:
         self.sessions: dict[str, Session] = {}
         self.log = directory / f"{name}.log"
         with self.log.open("wb") as log:
-            self.process = subprocess.Popen(
-                command, text=True, bufsize=1, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log
-            )
+            # Linux shares processors between sessions. In that of the test, a JVM's threads would starve the test.
+            self.process = subprocess.Popen(command, text=True, bufsize=1, stdin=subprocess.PIPE,
+                                            stdout=subprocess.PIPE, stderr=log, start_new_session=True)
         threading.Thread(target=self._read, args=[directory / f"{name}.events"], daemon=True).start()
 
     def _read(self, path: Path) -> None:
