@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/internal/version"
@@ -153,10 +154,20 @@ func (s *Server) Run(ctx context.Context) error {
 	case <-relayed.Context().Done():
 	}
 	err := front.Stop()
-	for end := time.Now().Add(relayDrainTimeout); s.relay.Active.Load() > 0 && time.Now().Before(end); {
+	s.drainRelay()
+	return errors.Join(err, relayed.Stop(), back.Stop())
+}
+
+// drainRelay asks the remoting clients to connect again, and waits for the requests in progress. A
+// client that stays would lose a request that it writes while its connection is being closed.
+func (s *Server) drainRelay() {
+	began := time.Now()
+	if s.remoting.Dismiss(began) > 0 {
+		time.Sleep(handoff.DismissWait)
+	}
+	for s.relay.Active.Load() > 0 && time.Since(began) < relayDrainTimeout {
 		time.Sleep(time.Millisecond)
 	}
-	return errors.Join(err, relayed.Stop(), back.Stop())
 }
 
 func (s *Server) announce(ctx context.Context) error {

@@ -11,6 +11,8 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // alone returns the configuration of a proxy that has no name servers.
@@ -73,4 +75,27 @@ func TestRunWaitsForRelayedRequestsAndBackgroundWork(t *testing.T) {
 	check.NoError(t, s.Run(ctx))
 	check.Equal(t, "finished goroutines", len(ended), 1)
 	check.Equal(t, "the cluster has outlasted the request", <-ended >= busyFor, true)
+}
+
+func TestStoppingProxySendsItsProducersElsewhere(t *testing.T) {
+	// A stall of the machine can hide the short time of the answer, so the stop is tried again.
+	check.Eventually(t, "GO_AWAY", func() bool {
+		s := check.Must(New(alone(nil), Options{}))
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- s.Run(ctx) }()
+		defer func() { check.NoError(t, <-ended) }()
+		defer stop()
+		client := remoting.NewClient(nil, nil)
+		defer client.Close()
+		client.Represent(remoting.Origin{Language: code.Java, Version: code.V5_3_1 + 1})
+		conn := check.Must(client.Conn(t.Context(), s.Addr().String()))
+		for {
+			reply, err := conn.Call(t.Context(), code.SendMessage, nil, nil)
+			if err != nil || code.Response(reply.Code) == code.GoAway {
+				return err == nil
+			}
+			stop()
+		}
+	})
 }
