@@ -93,7 +93,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	}
 	g := lifecycle.New(ctx)
 	for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, m.wake) {
-		m.dismiss(m.step(g) != nil || m.drained() != nil)
+		m.dismiss(cmp.Or(m.step(g), m.exposed(), m.drained()) != nil)
 	}
 	return g.Stop()
 }

@@ -46,6 +46,15 @@ type follower struct {
 	later     surroundings
 	aborted   []string
 	writeTime atomic.Int64 // Of a test of the disk.
+
+	exposed, dismissed atomic.Bool
+}
+
+func (f *follower) checkProtection() error {
+	if f.exposed.Load() {
+		return errors.New("weak protection")
+	}
+	return nil
 }
 
 func (f *follower) now() surroundings {
@@ -97,6 +106,7 @@ func watch(t *testing.T, keys map[string]string, roleAfter time.Duration, later 
 		Config: func() *conf.Broker { return cfg }, HA: f, Log: zap.NewNop(), Active: func() bool { return false },
 		Peers: f.peers, Ask: f.ask, Abort: func(addr string) { f.aborted = append(f.aborted, addr) },
 		WriteDisk: func() { clock.Pause(t.Context(), time.Duration(f.writeTime.Load())) },
+		Exposed:   f.checkProtection, Dismiss: func(time.Time) int { f.dismissed.Store(true); return 0 },
 	})
 	go func() { _ = m.Run(t.Context()) }()
 	time.Sleep(time.Until(f.changes))
@@ -200,5 +210,16 @@ func TestFollowerWhoseDiskHangsSaysSo(t *testing.T) {
 		f.writeTime.Store(0)
 		time.Sleep(10 * time.Second)
 		check.Equal(t, "readiness once the disk works", m.Ready(), errElsewhere)
+	})
+}
+
+func TestReplicaWithWeakProtectionMovesItsClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		keys := map[string]string{"groupAddress": "127.0.0.1:2"}
+		_, f := watch(t, keys, 0, surroundings{true, true, linked, linked})
+		check.Equal(t, "dismissed while it serves", f.dismissed.Load(), false)
+		f.exposed.Store(true)
+		time.Sleep(10 * time.Second)
+		check.Equal(t, "dismissed while it refuses", f.dismissed.Load(), true)
 	})
 }
