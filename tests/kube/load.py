@@ -41,7 +41,7 @@ def any_certificate() -> ssl.SSLContext:
 
 
 class Load(contextlib.ExitStack):
-    """Clients on new topics. Leaving the `with` block kills them. With a user and its password, they sign and use TLS."""
+    """Clients on new topics, which sign and use TLS if they get a user. Leaving the `with` block kills them."""
 
     def __init__(self, release: Release, name: str, user: tuple[str, str] | None = None) -> None:
         super().__init__()
