@@ -189,7 +189,7 @@ class ChartTest(DeploymentTest):
         ask = "mqadmin getBrokerConfig -b $POD_IP:10911"
         broker.sh(ask)
         broker.sh(f"! env -u TLS_CONFIG_FILE {ask}")
-        self.assertIn("NO_PERMISSION", broker.sh(f"! ROCKETMQ_ACCESS_KEY=inner ROCKETMQ_SECRET_KEY=wrong {ask}"))
+        self.assertIn("signature failed", broker.sh(f"! ROCKETMQ_ACCESS_KEY=inner ROCKETMQ_SECRET_KEY=wrong {ask}"))
 
     def test_each_set_is_selected_on_its_own(self):
         run("helm", "lint", "--strict", CHART, "--set=image.repository=castor")
