@@ -56,7 +56,7 @@ def check_refusals(release: Release) -> None:
         (reply,) = frames.exchange(port, [frames.encode(frames.CLUSTER_INFO, {})], address, 15)
         expect(reply.code, frames.NO_ANSWER, f"the answer of {name}:{port} to plain text")
     group = release.groups()[0]
-    requests = {
+    requests: dict[str, tuple[int, int, frames.Fields]] = {
         "mq-namesrv": (9876, frames.PUT_KV, {"namespace": "n", "key": "k", "value": "v"}),
         "mq-controller": (9878, frames.ELECT_MASTER,
                           {"clusterName": "DefaultCluster", "brokerName": group, "brokerId": 1}),
