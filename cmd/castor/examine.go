@@ -18,7 +18,7 @@ import (
 )
 
 // examineBroker asks a running broker, and the name servers that it names, for what an operator would look at first.
-func examineBroker(ctx context.Context, addr string) error {
+func examineBroker(ctx context.Context, addr string, d *diagnosis) error {
 	statusCtx := ctx // The status has the timeouts of its requests.
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -35,7 +35,7 @@ func examineBroker(ctx context.Context, addr string) error {
 		return err
 	}
 	config := s.Config
-	printFigures(os.Stdout, addr, s)
+	d.addBroker(addr, s)
 	problems := append(ailments(s), examineQuorum(ctx, tool.Config, s)...)
 	nameServers, _ := conf.Addrs(config["namesrvAddr"])
 	if len(nameServers) == 0 {
@@ -47,18 +47,12 @@ func examineBroker(ctx context.Context, addr string) error {
 		}
 		problems = append(problems, examineListeners(ctx, tool, ns, config["brokerName"])...)
 	}
-	printExposures(os.Stdout, clusterExposures(ctx, admin, config))
+	d.addOpen(clusterExposures(ctx, admin, config)...)
 	own, warnings := examineCluster(statusCtx, tool.Config, advertisedAddr(addr, config), config)
 	problems = append(problems, own...)
 	sort.Strings(problems)
-	for _, w := range warnings {
-		fmt.Println("warning    " + printable(w))
-	}
-	if len(problems) == 0 && len(warnings) > 0 {
-		fmt.Println("no problem found in this broker, but see the warnings")
-		return nil
-	}
-	return verdict(problems)
+	d.addWarnings(warnings)
+	return d.verdict(problems)
 }
 
 // ailments are the signs of trouble in what the broker says of itself.

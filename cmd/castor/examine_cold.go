@@ -15,7 +15,7 @@ import (
 const coldCheckTimeout = time.Minute
 
 // examineColdStore tries the folder or bucket of a broker's file with this process's rights.
-func examineColdStore(ctx context.Context, c *conf.Broker, cfg *cold.Config) (problems []string) {
+func examineColdStore(ctx context.Context, c *conf.Broker, cfg *cold.Config, d *diagnosis) (problems []string) {
 	if cfg.Open == nil {
 		return nil
 	}
@@ -35,7 +35,8 @@ func examineColdStore(ctx context.Context, c *conf.Broker, cfg *cold.Config) (pr
 	case warning != nil:
 		return coldCheckProblems(adminext.ColdWarning, warning.Error())
 	}
-	fmt.Printf("cold       %s can be written, read and deleted\n", objects)
+	d.ColdStore = fmt.Sprint(objects)
+	d.printf("cold       %s can be written, read and deleted\n", d.ColdStore)
 	return nil
 }
 

@@ -35,7 +35,8 @@ func TestDoctorTriesTheBucketOfAFile(t *testing.T) {
 		check.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		keys, cfg, err := loadStoreAndKeys(file, dir)
 		check.NoError(t, err)
-		if got := fmt.Sprint(examineColdStore(t.Context(), keys, cfg.Cold)); !strings.Contains(got, want) {
+		got := fmt.Sprint(examineColdStore(t.Context(), keys, cfg.Cold, newDiagnosis(false)))
+		if !strings.Contains(got, want) {
 			t.Errorf("got %s, want %q", got, want)
 		}
 	}

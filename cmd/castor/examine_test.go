@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 func TestDoctorReportsColdStorage(t *testing.T) {
@@ -28,6 +29,20 @@ log        offsets 0 to 9, unknown to sync
 disk       log 20% full, queues unknown
 rates      in unknown, out 0.2 messages/s
 `)
+}
+
+func TestDoctorsJSONHasNumbersOrNull(t *testing.T) {
+	d := newDiagnosis(true)
+	d.addBroker("h:1", stateOf(map[string]string{
+		"commitLogDiskRatio": "0.2", "consumeQueueDiskRatio": "-1.0", "getTransferredTps": "0.5 0.0 0.0", "putTps": "",
+		"castorVersion": "1.2", "commitLogMinOffset": "0", "remainHowManyDataToFlush": "1.5 KiB",
+	}))
+	check.Equal(t, "figures", cli.JSONLine(d.Broker), `{"addr":"h:1","inPerSecond":null,"logDiskRatio":0.2,`+
+		`"maxOffset":null,"minOffset":0,"name":"a","outPerSecond":0.5,"queueDiskRatio":null,"toSyncBytes":1536,`+
+		`"uptimeSeconds":null,"version":"Castor 1.2"}`+"\n")
+	for _, text := range []string{"", "7", "7 kg", "-1 B", "NaN B"} {
+		check.Equal(t, text, parseSize(text), nil)
+	}
 }
 
 func TestDoctorShowsAllThatTheStatusShows(t *testing.T) {

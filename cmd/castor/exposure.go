@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 
@@ -58,10 +57,4 @@ func clusterExposures(ctx context.Context, admin *adminclient.Client, broker map
 		open = append(open, "anyone who reaches metricsPromExporterPort can read the names of topics and groups")
 	}
 	return append(open, servers...)
-}
-
-func printExposures(w io.Writer, open []string) {
-	for _, text := range open {
-		_, _ = fmt.Fprintln(w, "open       "+text)
-	}
 }

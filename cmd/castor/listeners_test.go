@@ -25,12 +25,12 @@ func TestToolsAndNamedListeners(t *testing.T) {
 		})
 	}
 	awaitProblems(1)
-	if examineBroker(t.Context(), broker) == nil {
+	if castor(t, "doctor -b "+broker) == nil {
 		t.Error("doctor accepts a broker without the name")
 	}
 	c.OK(broker, code.UpdateBrokerConfig, nil, []byte("namedAddresses=out="+broker))
 	awaitProblems(0)
-	check.NoError(t, examineBroker(t.Context(), broker))
+	check.NoError(t, castor(t, "doctor -b "+broker))
 
 	err := program().Resolve([]string{"group", "add"}).Run(t.Context(), []string{"b", "-n", outside})
 	if err == nil || !strings.Contains(err.Error(), "named listener") {

@@ -73,47 +73,39 @@ func runDoctor(ctx context.Context, args []string) error {
 	file := fs.String("c", "", "the broker's properties file")
 	root := fs.String("dir", "", "the store of a stopped broker")
 	addr := fs.String("b", "", "a running broker, host:port")
+	asJSON := cli.JSONFlag(fs)
 	if err := cli.Parse(fs, args); err != nil {
 		return err
 	}
+	d := newDiagnosis(*asJSON)
 	if *addr != "" {
 		if *file+*root != "" {
 			fmt.Fprintln(os.Stderr, "warning: -c and -dir are ignored with -b")
 		}
-		return examineBroker(ctx, *addr)
+		return examineBroker(ctx, *addr, d)
 	}
 	keys, cfg, err := loadStoreAndKeys(*file, *root)
 	if err != nil {
 		return err
 	}
-	coldProblems := examineColdStore(ctx, keys, cfg.Cold)
-	in, err := store.Inspect(cfg, vfs.OS{}, func(offset, end int64) { fmt.Printf("  read %d of %d MiB\n", offset>>20, end>>20) })
+	coldProblems := examineColdStore(ctx, keys, cfg.Cold, d)
+	in, err := store.Inspect(cfg, vfs.OS{}, func(offset, end int64) {
+		d.printf("  read %d of %d MiB\n", offset>>20, end>>20)
+	})
 	if err != nil {
 		if len(coldProblems) > 0 { // A broker that has never run has no store.
-			return errors.Join(err, verdict(coldProblems))
+			return errors.Join(err, d.verdict(coldProblems))
 		}
 		return err
 	}
-	fmt.Printf("store      %s\nlog        %d segments, offsets %d to %d, %d records\nqueues     %d\nmetadata   %d topics, %d groups\nlast stop  %s; the next start reads %d MiB of the log\n",
-		cfg.Root, in.Segments, in.LogMin, in.LogEnd, in.Records, in.Queues, in.Topics, in.Groups, map[bool]string{true: "in order", false: "not in order"}[in.Clean], in.RecoverFor>>20)
+	d.addStore(cfg.Root, in)
 	if info, err := os.Stat(cfg.Root); err == nil && info.Mode()&0o007 != 0 {
-		printExposures(os.Stdout, []string{"every user of this host can read the store (chmod 700 its folders)"})
+		d.addOpen("every user of this host can read the store (chmod 700 its folders)")
 	}
 	if *file != "" {
 		if keys, _, err := load[conf.Broker](&serverFlags{file: *file}); err == nil {
-			printExposures(os.Stdout, exposures(keys))
+			d.addOpen(exposures(keys)...)
 		}
 	}
-	return verdict(append(in.Problems, coldProblems...))
-}
-
-func verdict(problems []string) error {
-	if len(problems) == 0 {
-		fmt.Println("no problem found")
-		return nil
-	}
-	for _, p := range problems {
-		fmt.Println("problem    " + p)
-	}
-	return fmt.Errorf("%d problems found", len(problems))
+	return d.verdict(append(in.Problems, coldProblems...))
 }

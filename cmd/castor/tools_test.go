@@ -167,7 +167,7 @@ func TestEveryToolReachesAStrictCluster(t *testing.T) {
 	}{
 		{"mqadmin", func(t *testing.T) error { return mqadmin(t, "topicStatus -t T -n "+names) }},
 		{"consume", func(t *testing.T) error { return castor(t, "consume T -until 1h -n "+names) }},
-		{"doctor", func(t *testing.T) error { return examineBroker(t.Context(), broker) }},
+		{"doctor", func(t *testing.T) error { return castor(t, "doctor -b "+broker) }},
 		{"backup", func(t *testing.T) error { return backUp(t, "-n", names, "-g", dev.Group) }},
 		{"console", func(t *testing.T) error { return browseConsole(t, names) }},
 		{"mirror", func(t *testing.T) error { return mirrorTopic(t, names, target) }},
