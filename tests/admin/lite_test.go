@@ -9,7 +9,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-func liteTopics(c *cluster, m *member) {
+func createLiteTopics(c *cluster, m *member) {
 	c.must("updateTopic -c DefaultCluster -t Chats -a +message.type=LITE,+lite.topic.expiration=60", "success")
 	c.must("updateSubGroup -c DefaultCluster -g Agents -o true --attributes +lite.bind.topic=Chats", "success")
 	c.until("the route", "topicRoute -t Chats", "broker-a")
@@ -23,7 +23,10 @@ func liteTopics(c *cluster, m *member) {
 	}
 	m.call(c, code.LiteSubscriptionCtl, nil, []byte(`{"subscriptionSet":[{"action":"PARTIAL_ADD","clientId":"me",`+
 		`"group":"Agents","topic":"Chats","liteTopicSet":["a"],"offsetOption":{"type":"OFFSET","value":1}}]}`))
+}
 
+func liteTopics(c *cluster, m *member) {
+	createLiteTopics(c, m)
 	c.must("getBrokerLiteInfo -c DefaultCluster -d",
 		`$BROKER +\w+ +\d+ +2 +1 .*\nTopic Meta: {"Chats":60}\nGroup Meta: {"Chats":\["Agents"\]}`)
 	c.must("getParentTopicInfo -p Chats", `broker-a +60 +2 +2 +\[Agents\]`)

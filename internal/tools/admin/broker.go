@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -33,7 +34,7 @@ func brokerCommands() []command {
 	}, {
 		name: "haStatus", brief: "Shows the replication progress of a broker.",
 		example: "-c DefaultCluster",
-		run:     repeating(haStatus), anyOf: brokerOrCluster,
+		run:     repeating(listing(haStatus)), anyOf: brokerOrCluster,
 		options: []option{mastersOption, brokerOption, intervalOption},
 	}, {
 		name: "cleanExpiredCQ", brief: "Deletes queue files whose messages have expired.",
@@ -93,9 +94,7 @@ func getBrokerConfig(t *tool) error {
 			return err
 		}
 		t.printConfig(title, config)
-		if !t.wantsJSON() {
-			t.printf("\n")
-		}
+		t.printf("\n")
 		return nil
 	})
 }
@@ -140,11 +139,19 @@ func (t *tool) printHAStatus(addr string, info *body.HARuntimeInfo) {
 	kib := func(bytes int64) twoPlaces { return twoPlaces(bytes) / 1024 }
 	if !info.Master {
 		c := info.HAClientRuntimeInfo
+		t.collect(cli.Members(c, cli.Object{"addr": addr, "master": false}))
 		t.printf("\n#MasterAddr\t%s\n#CommitLogMaxOffset\t%d\n", c.MasterAddr, c.MaxOffset)
 		t.printf("#TransferSpeed(KB/s)\t%v\n", kib(c.TransferredByteInSecond))
 		t.printf("#LastReadTime\t%s\n", t.formatTime(c.LastReadTimestamp, layoutMillis, ""))
 		t.printf("#LastWriteTime\t%s\n", t.formatTime(c.LastWriteTimestamp, layoutMillis, ""))
 		t.printf("#MasterFlushOffset\t%d\n", c.MasterFlushOffset)
+		return
+	}
+	if t.wantsJSON() { // The table would be a document of its own.
+		t.collect(cli.Object{
+			"addr": addr, "master": true, "maxOffset": info.MasterCommitLogMaxOffset,
+			"inSyncSlaveNums": info.InSyncSlaveNums, "slaves": info.HAConnectionInfo,
+		})
 		return
 	}
 	t.printf("\n#MasterAddr\t%s\n#MasterCommitLogMaxOffset\t%d\n#SlaveNum\t%d\n#InSyncSlaveNum\t%d\n",

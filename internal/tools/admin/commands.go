@@ -13,8 +13,9 @@ type command struct {
 	options []option
 	oneOf   []string // Exactly one of these options must be given.
 	anyOf   []string // At least one of these options must be given.
-	json    bool     // The command accepts --json.
-	run     func(*tool) error
+	// json gives a command the --json that may be abbreviated. Any other that reads gets addedJSON.
+	json bool
+	run  func(*tool) error
 	// loss, if set, says what the command line destroys; see loss.go.
 	loss func(*tool) string
 }

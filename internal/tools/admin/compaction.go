@@ -47,5 +47,6 @@ func dumpCompactionLog(t *tool) error {
 		}
 		m.Properties = m.Record.Properties().Map()
 		t.printf("%s\n", messageText(&m, nil))
+		t.printJSON(messageObject(&m, nil, nil))
 	}
 }

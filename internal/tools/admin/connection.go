@@ -113,6 +113,7 @@ func consumerStatus(t *tool) error {
 	info, err := t.client.RunningInfo(t.ctx, brokers, group, t.opts.text("i"), t.opts.has("s"))
 	if err == nil {
 		t.printf("%s", t.runningText(info))
+		t.printJSON(runningObject(info))
 	}
 	return err
 }
@@ -127,6 +128,7 @@ func (t *tool) compareConsumers(brokers []adminclient.Broker, group string) erro
 	dir := strconv.FormatInt(t.clock.NowMs(), 10)
 	t.printf("%-10s %-40s %-20s %s\n", "#Index", "#ClientId", "#Version", "#ConsumerRunningInfoFile")
 	infos := map[string]*body.ConsumerRunningInfo{}
+	var states []cli.Object
 	err = adminclient.ForEach(members.ConnectionSet, func(m body.Connection) error {
 		info, err := t.client.RunningInfo(t.ctx, brokers, group, m.ClientID, t.opts.has("s"))
 		if err != nil {
@@ -135,13 +137,23 @@ func (t *tool) compareConsumers(brokers []adminclient.Broker, group string) erro
 		infos[m.ClientID] = info
 		path := filepath.Join(dir, safeFileName(m.ClientID))
 		err = cli.WriteFile(path, []byte(t.runningText(info)))
+		states = append(states, cli.Object{
+			"clientId": m.ClientID, "version": code.Version(m.Version).String(), "file": cli.Known(path, err == nil),
+			"state": runningObject(info),
+		})
 		return t.confirm(err, "%-10d %-40s %-20s %s\n", len(infos), m.ClientID, code.Version(m.Version), path)
+	})
+	same, balanced := sameSubscriptions(infos), !hasSharedQueue(infos)
+	complete := len(infos) == len(members.ConnectionSet) // A member that has not answered may disagree.
+	t.printJSON(cli.Object{
+		"members": states, "sameSubscriptions": cli.Known(same, complete || !same),
+		"rebalanced": cli.Known(balanced, complete || !balanced),
 	})
 	switch {
 	case len(infos) == 0:
-	case !sameSubscriptions(infos):
+	case !same:
 		t.printf("\n\nWARN: Different subscription in the same group of consumer!!!\n")
-	case hasSharedQueue(infos):
+	case !balanced:
 		t.printf("\n\nSame subscription in the same group of consumer\n\nRebalance Failed\n")
 	default:
 		t.printf("\n\nSame subscription in the same group of consumer\n\nRebalance OK\n")

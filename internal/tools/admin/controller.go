@@ -37,7 +37,7 @@ func controllerCommands() []command {
 	}, {
 		name: "getBrokerEpoch", brief: "Shows the master epochs in the log of each broker.",
 		example: "-b broker-a",
-		run:     repeating(getBrokerEpoch), oneOf: brokerOrCluster,
+		run:     repeating(listing(getBrokerEpoch)), oneOf: brokerOrCluster,
 		options: []option{clusterOption, oneName, intervalOption},
 	}, {
 		name: "electMaster", brief: "Makes a replica the master of its group.",
@@ -75,9 +75,14 @@ func getControllerMetaData(t *tool) error {
 	}
 	t.printf("\n#ControllerGroup\t%s\n#ControllerLeaderId\t%s\n#ControllerLeaderAddress\t%s\n",
 		h.Group, h.ControllerLeaderID, h.ControllerLeaderAddress)
-	for _, peer := range cli.SplitList(h.Peers, ";") {
+	peers := cli.SplitList(h.Peers, ";")
+	for _, peer := range peers {
 		t.printf("#Peer:\t%s\n", peer)
 	}
+	t.printJSON(cli.Object{
+		"group": cli.OrNull(h.Group), "leaderId": cli.OrNull(h.ControllerLeaderID),
+		"leaderAddress": cli.OrNull(h.ControllerLeaderAddress), "peers": peers,
+	})
 	return nil
 }
 
@@ -139,9 +144,7 @@ func getSyncStateSet(t *tool) error {
 		if !ok {
 			return fmt.Errorf("the controllers know no broker name %q", name)
 		}
-		if !t.wantsJSON() {
-			t.printSyncStateSet(name, &g)
-		}
+		t.printSyncStateSet(name, &g)
 		return nil
 	})
 }
@@ -182,10 +185,11 @@ func getBrokerEpoch(t *tool) error {
 		}
 		t.printf("\n#clusterName\t%s\n#brokerName\t%s\n#brokerAddr\t%s\n#brokerId\t%d\n",
 			cache.ClusterName, cache.BrokerName, b.Addr, cache.BrokerID)
-		for i, e := range cache.EpochList {
-			if i == len(cache.EpochList)-1 {
-				e.EndOffset = cache.MaxOffset // The current epoch has no end yet.
-			}
+		if n := len(cache.EpochList); n > 0 {
+			cache.EpochList[n-1].EndOffset = cache.MaxOffset // The current epoch has no end yet.
+		}
+		t.collect(cli.Members(cache, cli.Object{"brokerAddr": b.Addr}))
+		for _, e := range cache.EpochList {
 			t.printf("#Epoch: EpochEntry{epoch=%d, startOffset=%d, endOffset=%d}\n",
 				e.Epoch, e.StartOffset, e.EndOffset)
 		}

@@ -6,5 +6,8 @@
 // Apache's tool in testdata/commands.json. A given option that a command never reads is reported on
 // standard error, so a command reads an option only where it has an effect.
 //
+// Each command also has a row in reach.go, which says whether it only reads. One that does takes --json;
+// see json.go.
+//
 // Start reading at main.go.
 package admin

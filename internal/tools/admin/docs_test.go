@@ -30,9 +30,9 @@ func TestDocsListTheCommands(t *testing.T) {
 		t.Fatalf("%s has no place for the list", docsPath)
 	}
 	var b strings.Builder
-	b.WriteString("| command | what it does |\n|---|---|\n")
+	b.WriteString("| command | `--json` | what it does |\n|---|---|---|\n")
 	for _, c := range commands() {
-		fmt.Fprintf(&b, "| `%s` | %s |\n", c.name, c.brief)
+		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", c.name, map[bool]string{true: "yes"}[takesJSON(&c)], c.brief)
 	}
 	if *update {
 		if err := os.WriteFile(docsPath, []byte(before+listBegin+b.String()+listEnd+after), 0o644); err != nil {

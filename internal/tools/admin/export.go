@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/json"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -39,7 +40,13 @@ func exportCommands() []command {
 // export writes a document to a file in the directory of -f.
 func (t *tool) export(name string, document any) error {
 	path := filepath.Join(t.opts.textOr("f", filepath.Join(t.tempDir, "export")), name)
-	return t.confirm(cli.WriteFile(path, fastjson.Encoder{Pretty: true}.Marshal(document)), "export %s success\n", path)
+	text := fastjson.Encoder{Pretty: true}.Marshal(document)
+	if err := cli.WriteFile(path, text); err != nil {
+		return err
+	}
+	t.printf("export %s success\n", path)
+	t.printJSON(cli.Object{"file": path, "content": json.RawMessage(text)})
+	return nil
 }
 
 func exportMetadata(t *tool) error {

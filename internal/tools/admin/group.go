@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -45,7 +46,7 @@ func groupCommands() []command {
 	}, {
 		name: "getConsumerConfig", brief: "Shows the configuration of a consumer group on every master.",
 		example: "-g billing",
-		run:     getConsumerConfig, options: []option{group},
+		run:     listing(getConsumerConfig), options: []option{group},
 	}, {
 		name: "deleteSubGroup", brief: "Deletes a consumer group and, with -c, its retry and dead-letter topics.",
 		example: "-c DefaultCluster -g billing -r true",
@@ -184,6 +185,7 @@ func getConsumerConfig(t *tool) error {
 			return nil
 		}
 		found = true
+		t.collect(cli.Members(c, cli.Object{"clusterName": b.Cluster, "brokerName": b.Name}))
 		rule := strings.Repeat("=", 29)
 		t.printf("%s%s:%s%s\n", rule, b.Cluster, b.Name, rule)
 		for _, f := range groupFields(&c) {

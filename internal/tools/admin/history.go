@@ -50,7 +50,7 @@ func history(t *tool) (err error) {
 	}
 	if t.wantsJSON() {
 		text, _ := json.MarshalIndent(h, "", "  ") // It holds only texts and numbers.
-		t.printf("%s\n", text)
+		t.write(string(text) + "\n")
 	} else {
 		t.printf("%s", h.Text(t.zone))
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // Both commands send to the topic that has a broker's name, which only that broker serves.
@@ -16,11 +17,11 @@ func latencyCommands() []command {
 	return []command{{
 		name: "sendMsgStatus", brief: "Sends messages to a broker and shows the result of each.",
 		example: "-b broker-a -c 10",
-		run:     sendMsgStatus,
+		run:     listing(sendMsgStatus),
 		options: []option{
 			required("b", "brokerName", kindName, "broker name"),
 			opt("s", "messageSize", kindInt32, "bytes per message (default 128)"),
-			opt("c", "count", kindInt32, "number of messages (default 50)"),
+			opt("c", "count", kindInt32, "number of messages (default 50)"), addedJSON,
 		},
 	}, {
 		name: "clusterRT", brief: "Shows the mean send latency of every broker, until it is interrupted.",
@@ -58,6 +59,7 @@ func sendMsgStatus(t *tool) error {
 			return err
 		}
 		t.printf("rt=%dms, SendResult=%s\n", elapsed.Milliseconds(), resultText(r))
+		t.collect(cli.Object{"rtMs": elapsed.Seconds() * 1000, "sendResult": resultObject(r)})
 		unconfirmed = cmp.Or(unconfirmed, err)
 	}
 	return unconfirmed
@@ -79,16 +81,20 @@ func clusterRT(t *tool) error {
 			"#Cluster Name", "#Broker Name", "#RT", "#successCount", "#failCount")
 	}
 	t.opts.given[intervalOption.key()] = t.opts.textOr(intervalOption.key(), "10")
-	return repeating(func(t *tool) (failed error) {
+	return repeating(listing(func(t *tool) (failed error) {
 		for _, b := range brokers {
 			meanMs, confirmed, err := t.measure(b.Name, amount, body)
-			switch {
-			case t.ctx.Err() != nil:
+			if t.ctx.Err() != nil {
 				return failed
-			case asLog:
+			}
+			t.collect(cli.Object{
+				"clusterName": b.Cluster, "brokerName": b.Name, "rtMs": cli.Known(meanMs, confirmed > 0),
+				"successCount": confirmed, "failCount": amount - confirmed,
+			})
+			if asLog {
 				now := t.clock.Now().In(time.FixedZone("GMT+8", 8*3600)).Format(layoutSeconds)
 				t.printf("%s|%s|%s|%s|%.0f\n", now, t.opts.textOr("m", "noname"), b.Cluster, b.Name, math.Round(meanMs))
-			default:
+			} else {
 				t.printf("%-24s  %-24s  %-8s  %-16d  %-16d\n",
 					b.Cluster, b.Name, twoPlaces(meanMs), confirmed, amount-confirmed)
 			}
@@ -97,7 +103,7 @@ func clusterRT(t *tool) error {
 			}
 		}
 		return failed
-	})(t)
+	}))(t)
 }
 
 // measure sends to one broker. The mean leaves out the first of several sends, which may connect.

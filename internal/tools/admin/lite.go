@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -17,7 +18,7 @@ func liteCommands() []command {
 	return []command{{
 		name: "getBrokerLiteInfo", brief: "Shows how many lite topics and subscriptions brokers have.",
 		example: "-c DefaultCluster",
-		run:     getBrokerLiteInfo, oneOf: brokerOrCluster,
+		run:     listing(getBrokerLiteInfo), oneOf: brokerOrCluster,
 		options: []option{
 			brokerOption, opt("c", "cluster", kindName, mastersOption.brief),
 			opt("d", "showDetail", kindFlag, "list the parent topics and their groups"),
@@ -25,11 +26,11 @@ func liteCommands() []command {
 	}, {
 		name: "getParentTopicInfo", brief: "Shows a parent's expiration, number of lite topics and groups.",
 		example: "-p Sessions",
-		run:     getParentTopicInfo, options: []option{parent},
+		run:     listing(getParentTopicInfo), options: []option{parent},
 	}, {
 		name: "getLiteTopicInfo", brief: "Shows the offsets and the subscribers of a lite topic.",
 		example: "-p Sessions -l user-42",
-		run:     getLiteTopicInfo,
+		run:     listing(getLiteTopicInfo),
 		options: []option{
 			parent, required("l", "liteTopic", kindName, "lite topic"),
 			opt("s", "showClientId", kindFlag, "list the subscribers"),
@@ -37,7 +38,7 @@ func liteCommands() []command {
 	}, {
 		name: "getLiteClientInfo", brief: "Shows a client's subscriptions to lite topics.",
 		example: "-p Sessions -g chat -c 10.0.0.1@4711",
-		run:     getLiteClientInfo,
+		run:     listing(getLiteClientInfo),
 		options: []option{
 			parent, group, required("c", "clientId", kindName, "client"),
 			opt("s", "showDetail", kindFlag, "list the lite topics"),
@@ -72,6 +73,7 @@ func (t *tool) forEachOfParent(begin func(), f func(adminclient.Broker) error) e
 		err := f(b)
 		if err != nil {
 			t.printf("[%s] error.\n", b.Name)
+			t.collect(cli.Object{"brokerName": b.Name, "error": err.Error()})
 		}
 		return err
 	})
@@ -90,10 +92,12 @@ func getBrokerLiteInfo(t *tool) error {
 		r, err := t.client.BrokerLiteInfo(t.ctx, b.Addr)
 		if err != nil {
 			t.printf("[%s] error.\n", b.Addr)
+			t.collect(cli.Object{"brokerAddr": b.Addr, "error": err.Error()})
 			return err
 		}
 		t.printf(format, b.Addr, r.StoreType, r.MaxLmqNum, r.CurrentLmqNum, r.LiteSubscriptionCount, r.OrderInfoCount,
 			r.CqTableSize, r.OffsetTableSize, r.EventMapSize)
+		t.collect(cli.Members(r, cli.Object{"brokerAddr": b.Addr}))
 		if t.opts.has("d") {
 			t.printf("Topic Meta: %s\nGroup Meta: %s\n\n",
 				fastjson.Marshal(&r.TopicMeta), fastjson.Marshal(&r.GroupMeta))
@@ -112,6 +116,7 @@ func getParentTopicInfo(t *tool) error {
 		r, err := t.client.ParentInfo(t.ctx, b.Addr, parent)
 		if err == nil {
 			t.printf(format, truncated{b.Name, 40}, r.TTL, r.LiteTopicCount, r.LmqNum, javaList(r.Groups))
+			t.collect(cli.Members(r, cli.Object{"brokerName": b.Name}))
 		}
 		return err
 	})
@@ -130,6 +135,7 @@ func getLiteTopicInfo(t *tool) error {
 		}
 		t.printf(format, truncated{b.Name, 40}, r.TopicOffset.MinOffset, r.TopicOffset.MaxOffset,
 			t.liteTime(r.TopicOffset.LastUpdateTimestamp, "-"), r.ShardingToBroker, len(r.Subscriber))
+		t.collect(cli.Members(r, cli.Object{"brokerName": b.Name}))
 		if t.opts.has("s") {
 			var clients []string
 			for _, s := range r.Subscriber {
@@ -157,6 +163,11 @@ func getLiteClientInfo(t *tool) error {
 			count = r.LiteTopicCount
 		}
 		t.printf(format, b.Name, count, t.liteTime(r.LastAccessTime, "N/A"), t.liteTime(r.LastConsumeTime, "N/A"))
+		t.collect(cli.Members(r, cli.Object{
+			"brokerName": b.Name, "liteTopicCount": cli.Known(r.LiteTopicCount, r.LiteTopicCount >= 0),
+			"lastAccessTime":  cli.Known(r.LastAccessTime, r.LastAccessTime > 0),
+			"lastConsumeTime": cli.Known(r.LastConsumeTime, r.LastConsumeTime > 0),
+		}))
 		if t.opts.has("s") && r.LiteTopicSet != nil {
 			t.printf("Lite Topics: %s\n\n", javaList(r.LiteTopicSet))
 		}
@@ -171,6 +182,7 @@ func getLiteGroupInfo(t *tool) error {
 		return fmt.Errorf("option -k wants a number above 0, not %d", topK)
 	}
 	var sum *body.GetLiteGroupInfoResponseBody
+	var answers []cli.Object
 	err := t.forEachOfParent(func() {
 		sum = &body.GetLiteGroupInfoResponseBody{EarliestUnconsumedTimestamp: t.clock.Now().UnixMilli()}
 		t.printf("Lite Group Info: [%s] [%s]\n", group, t.opts.text("p"))
@@ -186,6 +198,9 @@ func getLiteGroupInfo(t *tool) error {
 			return fmt.Errorf("the group %s is bound to %s, not to %s", group, r.ParentTopic, t.opts.text("p"))
 		}
 		addLiteLag(sum, r)
+		answers = append(answers, cli.Members(r, cli.Object{
+			"brokerName": b.Name, "totalLagCount": cli.Known(r.TotalLagCount, r.TotalLagCount >= 0),
+		}))
 		if o := r.LiteTopicOffsetWrapper; name != "" && o != nil {
 			t.printf(format, b.Name, o.BrokerOffset, o.ConsumerOffset, o.BrokerOffset-o.ConsumerOffset,
 				t.liteTime(o.LastTimestamp, "-"))
@@ -197,6 +212,7 @@ func getLiteGroupInfo(t *tool) error {
 	if err != nil { // A total without some of the brokers would look healthy.
 		return err
 	}
+	t.printJSON(cli.Object{"totalLagCount": sum.TotalLagCount, "brokers": answers})
 	t.printf("Total Lag Count: %d\nMin Unconsumed Timestamp: %d (%d s ago)\n\n", sum.TotalLagCount,
 		sum.EarliestUnconsumedTimestamp, (t.clock.Now().UnixMilli()-sum.EarliestUnconsumedTimestamp)/1000)
 	if name == "" {

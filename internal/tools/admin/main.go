@@ -42,6 +42,7 @@ type tool struct {
 	opts    values
 	client  *adminclient.Client
 	change  *clusterChange // Nil unless the command changes the broker groups of a cluster.
+	items   []cli.Object   // See listing.
 	zone    *time.Location
 	skipped error // Why a message was left out of a list. It fails the command at its end.
 	zoneErr error // Why zone is UTC instead of the configured zone.
@@ -114,6 +115,7 @@ func (t *tool) start(args []string) error {
 	}
 	t.opts = values{given: given, read: map[string]bool{}}
 	if err != nil || t.opts.has(helpOption.short) {
+		delete(given, jsonOption.key()) // The help is always text.
 		t.printUsage(c)
 		return err
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
 
@@ -24,6 +26,29 @@ func messageText(m *adminclient.Message, plain []byte) string {
 		r.BornTimestamp(), r.BornHost(), r.StoreTimestamp(), r.StoreHost(),
 		m.OffsetID(), r.PhyOffset(), message.BodyCRC(r.Body()), r.ReconsumeTimes(), r.PreparedOffset(),
 		m.Topic(), r.Flag(), javaMap(m.Properties), javaBytes(plain))
+}
+
+// messageObject is a message for --json. A nil charset omits the body. One that is not text in the charset
+// is in bodyBase64, so that no byte is lost.
+func messageObject(m *adminclient.Message, plain []byte, charset encoding.Encoding) cli.Object {
+	r := &m.Record
+	o := cli.Object{
+		"msgId": m.ID(), "offsetMsgId": m.OffsetID(), "topic": m.Topic(), "brokerName": cli.OrNull(m.Broker.Name),
+		"queueId": r.QueueID(), "queueOffset": m.QueueOffset(), "commitLogOffset": r.PhyOffset(), "storeSize": r.Size(),
+		"bornTimestamp": r.BornTimestamp(), "bornHost": r.BornHost().String(),
+		"storeTimestamp": r.StoreTimestamp(), "storeHost": r.StoreHost().String(),
+		"flag": r.Flag(), "sysFlag": m.SysFlag(), "reconsumeTimes": r.ReconsumeTimes(), "properties": m.Properties,
+		"tag": cli.OrNull(m.Properties[message.PropTags]), "keys": cli.SplitList(m.Properties[message.PropKeys], " "),
+	}
+	if charset == nil {
+		return o
+	}
+	if text := decodeText(charset, plain); strings.ContainsRune(text, utf8.RuneError) { // It finds invalid bytes too.
+		o["bodyBase64"] = plain
+	} else {
+		o["body"] = text
+	}
+	return o
 }
 
 // javaBytes formats an array of Java's signed bytes.
@@ -53,6 +78,10 @@ func (t *tool) printMessageLine(m *adminclient.Message, charset encoding.Encodin
 		t.skipped = cmp.Or(t.skipped, err)
 		return
 	}
+	if t.wantsJSON() {
+		t.printJSON(messageObject(m, plain, charset))
+		return
+	}
 	text := "NOT PRINT BODY"
 	if charset != nil {
 		text = decodeText(charset, plain)
@@ -72,8 +101,13 @@ func (t *tool) printMessageDetails(m *adminclient.Message, withOffsetID bool) er
 		return err
 	}
 	path := filepath.Join(t.tempDir, "msgbodys", safeFileName(m.ID()))
+	item := messageObject(m, plain, charset)
+	item["bodyFile"] = path
 	if err := cli.WriteFile(path, plain); err != nil {
-		path = fmt.Sprintf("not written: %v", err)
+		item["bodyFile"], path = nil, fmt.Sprintf("not written: %v", err)
+		if t.wantsJSON() {
+			t.warnf("the body is %s", path)
+		}
 	}
 	field := func(name string, value any) { t.printf("%-20s %v\n", name+":", value) }
 	if withOffsetID {
@@ -96,13 +130,17 @@ func (t *tool) printMessageDetails(m *adminclient.Message, withOffsetID bool) er
 	if charset != nil {
 		field("Message Body", decodeText(charset, plain))
 	}
-	return t.printTracks(m)
+	tracks, err := t.printTracks(m)
+	item["tracks"] = cli.Known(tracks, err == nil)
+	t.collect(item)
+	return err
 }
 
-func (t *tool) printTracks(m *adminclient.Message) error {
+// printTracks also returns the tracks for --json.
+func (t *tool) printTracks(m *adminclient.Message) (list []cli.Object, _ error) {
 	tracks, err := t.client.Tracks(t.ctx, m)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	t.printf("\n\n")
 	if len(tracks) == 0 {
@@ -117,8 +155,11 @@ func (t *tool) printTracks(m *adminclient.Message) error {
 		}
 		t.printf("MessageTrack [consumerGroup=%s, trackType=%s, exceptionDesc=%s]\n",
 			track.Group, track.State, oneLine(cause))
+		list = append(list, cli.Object{
+			"consumerGroup": track.Group, "trackType": track.State, "error": cli.Known(cause, track.Err != nil),
+		})
 	}
-	return nil
+	return list, nil
 }
 
 func transactionCommands() []command {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 func offsetCommands() []command {
@@ -66,10 +67,8 @@ func resetOffsetByTime(t *tool) error {
 }
 
 func (t *tool) announceReset(r adminclient.Reset, detail string) {
-	if !t.wantsJSON() {
-		t.printf("start reset consumer offset by specified, group[%s], topic[%s], %s, "+
-			"timestamp(string)[%s], timestamp(long)[%d]\n", r.Group, r.Topic, detail, t.opts.text("s"), r.Timestamp)
-	}
+	t.printf("start reset consumer offset by specified, group[%s], topic[%s], %s, "+
+		"timestamp(string)[%s], timestamp(long)[%d]\n", r.Group, r.Topic, detail, t.opts.text("s"), r.Timestamp)
 }
 
 func skipAccumulatedMessage(t *tool) error {
@@ -107,9 +106,7 @@ func (t *tool) resetQueue(reset adminclient.Reset) (err error) {
 	}
 	if err = t.client.ResetQueueOffset(t.ctx, q, reset.Group, offset); err == nil {
 		t.warnOfSkips([]adminclient.Broker{{Addr: q.Addr}}, reset)
-	}
-	if t.wantsJSON() {
-		return t.confirm(err, "{\"offset\":%d}\n", offset)
+		t.printJSON(cli.Object{"offset": offset})
 	}
 	return t.confirm(err, "reset consumer offset to %d\n", offset)
 }

@@ -55,6 +55,7 @@ var (
 	helpOption     = opt("h", "help", kindFlag, "print this help")
 	namesrvOption  = opt("n", "namesrvAddr", kindText, "name servers, as host:port;host:port (default $NAMESRV_ADDR)")
 	jsonOption     = opt("", "json", kindFlag, "print JSON")
+	addedJSON      = addedFlag(jsonOption.long, jsonOption.brief)
 	yesOption      = addedFlag("yes", "do not ask first")
 	intervalOption = opt("i", "interval", kindInt32, "repeat at this interval in seconds")
 	topicOption    = required("t", "topic", kindName, "topic")
@@ -67,6 +68,8 @@ func (c *command) allOptions() []option {
 	all := append(slices.Clone(c.options), helpOption, namesrvOption)
 	if c.json {
 		all = append(all, jsonOption)
+	} else if c.onlyReads() {
+		all = append(all, addedJSON)
 	}
 	if c.loss != nil {
 		all = append(all, yesOption)

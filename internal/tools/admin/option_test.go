@@ -58,7 +58,7 @@ func TestOptionsMatchApache(t *testing.T) {
 		}
 		for _, o := range c.allOptions() {
 			if !slices.Contains([]option{jsonOption, secretsOption, policyTypeOption, acceptLossOption,
-				masterEpochOption, passwordFileOption, yesOption, keepOption}, o) {
+				masterEpochOption, passwordFileOption, yesOption, keepOption, addedJSON}, o) {
 				got[o.long] = javaOption{Short: o.short, Long: o.long, HasArg: o.kind != kindFlag, Required: o.required}
 			}
 		}

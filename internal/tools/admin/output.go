@@ -15,9 +15,15 @@ import (
 	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
-// printf writes to standard output. The writer keeps its first error, which Main reports.
+// printf writes to standard output, unless --json is given.
 func (t *tool) printf(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
+	if !t.wantsJSON() {
+		t.write(fmt.Sprintf(format, args...))
+	}
+}
+
+// write writes to standard output. The writer keeps its first error, which Main reports.
+func (t *tool) write(text string) {
 	if t.terminal {
 		text = cli.EscapeControls(text)
 	}
@@ -56,11 +62,9 @@ func oneLine(s string) string {
 	}, s)
 }
 
-func (t *tool) wantsJSON() bool { return t.opts.has(jsonOption.key()) }
-
 // printDocument prints indented JSON. Without --json, integer keys are unquoted, as in Java.
 func (t *tool) printDocument(v any) {
-	t.printf("%s\n", fastjson.Encoder{Pretty: true, UnquotedIntKeys: !t.wantsJSON()}.Marshal(v))
+	t.write(string(fastjson.Encoder{Pretty: true, UnquotedIntKeys: !t.wantsJSON()}.Marshal(v)) + "\n")
 }
 
 func (t *tool) printConfig(title string, config map[string]string) {
@@ -90,9 +94,7 @@ func (t *tool) table(format string, columns ...string) *table {
 	for _, column := range columns {
 		cells, tb.keys = append(cells, column), append(tb.keys, jsonKey(column))
 	}
-	if !t.wantsJSON() {
-		t.printf(format+"\n", cells...)
-	}
+	t.printf(format+"\n", cells...)
 	return tb
 }
 
@@ -114,16 +116,16 @@ func (tb *table) add(cells ...any) {
 	for i, cell := range cells {
 		fields[i] = fmt.Sprintf("%q: %s", tb.keys[i], jsonValue(cell))
 	}
-	tb.t.printf("%s\n {%s}", separator, strings.Join(fields, ", "))
+	tb.t.write(separator + "\n {" + strings.Join(fields, ", ") + "}")
 }
 
 // end finishes the table. The footer, which may be nil, is not part of the JSON form.
 func (tb *table) end(footer func()) {
 	switch {
 	case tb.t.wantsJSON() && tb.rows == 0:
-		tb.t.printf("[]\n")
+		tb.t.write("[]\n")
 	case tb.t.wantsJSON():
-		tb.t.printf("\n]\n")
+		tb.t.write("\n]\n")
 	case footer != nil:
 		footer()
 	}

@@ -21,7 +21,7 @@ func queryCommands() []command {
 	return []command{{
 		name: "queryMsgById", brief: "Shows a message by its offset id.",
 		example: "-t Orders -i 7F00000100002A9F0000000000000000",
-		run:     queryMsgByID,
+		run:     listing(queryMsgByID),
 		options: []option{
 			topicOption, required("i", "msgId", kindName, "ids, separated by commas"),
 			group, client, charset, routeOption,
@@ -42,7 +42,7 @@ func queryCommands() []command {
 	}, {
 		name: "queryMsgByUniqueKey", brief: "Shows a message by the id that its producer assigned.",
 		example: "-t Orders -i 7F0000013A5C18B4AAC2054E61A90000",
-		run:     queryMsgByUniqueKey,
+		run:     listing(queryMsgByUniqueKey),
 		options: []option{
 			topicOption, required("i", "msgId", kindName, "message id"), group, client, routeOption,
 			opt("a", "showAll", kindFlag, "show up to 32 messages with this id"),
@@ -51,7 +51,7 @@ func queryCommands() []command {
 	}, {
 		name: "queryMsgByOffset", brief: "Shows the message at an offset of a queue.",
 		example: "-t Orders -b broker-a -i 0 -o 42",
-		run:     queryMsgByOffset,
+		run:     listing(queryMsgByOffset),
 		options: []option{
 			topicOption, required("b", "brokerName", kindName, "broker name"),
 			required("i", "queueId", kindInt32, "queue"), required("o", "offset", kindInt64, "offset"),
@@ -170,6 +170,7 @@ func (t *tool) consumeDirectly(m *adminclient.Message) error {
 	}
 	t.printf("ConsumeMessageDirectlyResult [order=%t, autoCommit=%t, consumeResult=%s, remark=%s, spentTimeMills=%d]\n",
 		r.Order, r.AutoCommit, orNull(string(r.ConsumeResult)), orNull(r.Remark), r.SpentTimeMills)
+	t.collect(cli.Members(r, cli.Object{"msgId": m.ID()}))
 	return nil
 }
 
@@ -213,11 +214,14 @@ func queryCq(t *tool) error {
 		t.printf("Filter data: \n%s\n%s\n", orNull(r.FilterData), rule)
 	}
 	t.printf("Queue data: \nmax: %d, min: %d\n%s\n", r.MaxQueueIndex, r.MinQueueIndex, rule)
+	var entries []cli.Object
 	for i, e := range r.QueueData {
+		entries = append(entries, cli.Members(e, cli.Object{"index": first + int64(i)}))
 		t.printf("idx: %d\nConsumeQueueData{physicOffset=%d, physicSize=%d, tagsCode=%d, ",
 			first+int64(i), e.PhysicOffset, e.PhysicSize, e.TagsCode)
 		t.printf("extendDataJson='%s', bitMap='%s', eval=%t, msg='%s'}\n%s\n",
 			orNull(e.ExtendDataJSON), orNull(e.BitMap), e.Eval, orNull(e.Msg), rule)
 	}
+	t.printJSON(cli.Members(r, cli.Object{"queueData": entries}))
 	return nil
 }

@@ -13,20 +13,23 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// reach says what a command does about the broker groups that it cannot reach.
+// reach says whether a command only reads, and what it does about the broker groups that it cannot reach.
 type reach int
 
 const (
-	// unconcerned commands work on name servers, controllers, files, or on one broker or queue.
-	unconcerned reach = iota + 1
+	// changesOne commands work on name servers, controllers, or on one broker or queue.
+	changesOne reach = iota + 1
+	// readsOne commands read one of those, or a file.
+	readsOne
 	// reads warn of the groups without a master.
 	reads
 	// changesGroups change what each broker group keeps for itself. They fail if one is missing.
 	changesGroups
 	// changesDefinitions also succeed if the missing groups are sure to take the change over.
 	changesDefinitions
-	// checksItself names the missing groups in its own result, and fails.
-	checksItself
+	// readsChecked and changesChecked name the missing groups in their own result, and fail.
+	readsChecked
+	changesChecked
 )
 
 // reaches has every command in one row.
@@ -38,18 +41,19 @@ var reaches = map[reach]string{
 		exportPopRecord updateBrokerConfig cleanExpiredCQ cleanUnusedTopic deleteExpiredCommitLog switchTimerEngine
 		updateColdDataFlowCtrGroupConfig removeColdDataFlowCtrGroupConfig setCommitLogReadAheadMode
 		triggerLiteDispatch undoResetOffset`,
-	checksItself: `status finishUpgrade missedMessages dismissMissedMessages history forgetProxy`,
+	changesChecked: `finishUpgrade dismissMissedMessages forgetProxy`,
+	readsChecked:   `status missedMessages history`,
 	reads: `clusterList topicList topicRoute topicStatus topicClusterList allocateMQ statsAll consumerProgress
 		previewResetOffset exportDeadLetters queryMsgByKey queryMsgByUniqueKey queryMsgTraceById printMsg
 		printMsgByQueue consumeMessage getConsumerConfig getUser listUser getAcl listAcl explainAcl listQuota
 		brokerStatus getBrokerConfig haStatus getColdDataFlowCtrInfo getSyncStateSet getBrokerEpoch clusterRT
 		exportMetadata exportConfigs exportMetrics getBrokerLiteInfo getParentTopicInfo getLiteTopicInfo
 		getLiteClientInfo getLiteGroupInfo consumerConnection consumerStatus producerConnection`,
-	unconcerned: `getNamesrvConfig updateNamesrvConfig updateKvConfig deleteKvConfig wipeWritePerm addWritePerm
-		updateOrderConf getControllerMetaData getControllerConfig updateControllerConfig electMaster
-		cleanBrokerMetadata reviveSite reviveQuorum addBroker removeBroker copyUser copyAcl giveUpColdObject
-		takeOverColdObjects dumpCompactionLog producer brokerConsumeStats queryMsgById queryMsgByOffset queryCq
-		sendMessage sendMsgStatus checkMsgSendRT resumeCheckHalfMessage`,
+	readsOne: `getNamesrvConfig getControllerMetaData getControllerConfig dumpCompactionLog producer
+		brokerConsumeStats queryMsgById queryMsgByOffset queryCq`,
+	changesOne: `updateNamesrvConfig updateKvConfig deleteKvConfig wipeWritePerm addWritePerm updateOrderConf
+		updateControllerConfig electMaster cleanBrokerMetadata reviveSite reviveQuorum addBroker removeBroker copyUser
+		copyAcl giveUpColdObject takeOverColdObjects sendMessage sendMsgStatus checkMsgSendRT resumeCheckHalfMessage`,
 }
 
 // reach returns 0 for a command that is in no row.
@@ -60,6 +64,11 @@ func (c *command) reach() reach {
 		}
 	}
 	return 0
+}
+
+// onlyReads reports whether a command is run for what it shows. Such a command takes --json.
+func (c *command) onlyReads() bool {
+	return slices.Contains([]reach{reads, readsOne, readsChecked}, c.reach())
 }
 
 // clusterChange is the state of a command that changes something on the broker groups of a cluster.

@@ -29,8 +29,8 @@ func TestEveryCommandHasOneReach(t *testing.T) {
 		} else {
 			listed = slices.Delete(listed, i, i+1)
 		}
-		if c.loss != nil && c.reach() == reads {
-			t.Errorf("%s destroys something, but only warns", c.name)
+		if c.loss != nil && c.onlyReads() {
+			t.Errorf("%s destroys something, but counts as reading", c.name)
 		}
 	}
 	check.Equal(t, "repeated or unknown names", strings.Join(listed, " "), "")

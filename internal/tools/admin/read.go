@@ -10,6 +10,7 @@ import (
 	"golang.org/x/text/encoding"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -101,7 +102,9 @@ func (t *tool) scan(q adminclient.Queue, offset, end int64, f func(*adminclient.
 }
 
 func (t *tool) printEndOfQueue(q adminclient.Queue, status adminclient.PullStatus, offset int64) {
-	t.printf("%s print msg finished. status=%s, offset=%d\n", queueText(q.MessageQueue), status, offset)
+	if status != adminclient.NoNewMessage || !t.wantsJSON() { // The usual end deserves no warning.
+		t.notef("%s print msg finished. status=%s, offset=%d", queueText(q.MessageQueue), status, offset)
+	}
 }
 
 func printMsg(t *tool) error {
@@ -165,6 +168,7 @@ func (t *tool) printTagCounts(counts map[string]int) {
 	for _, tag := range slices.SortedFunc(maps.Keys(counts), mostFrequentFirst) {
 		t.printf("Tag: %-30s Count: %d\n", tag, counts[tag])
 	}
+	t.printJSON(cli.Object{"tagCounts": counts})
 }
 
 // selectQueues lists the queues of the topic -t that match the broker name -b and the queue id -i.
@@ -217,14 +221,14 @@ func (t *tool) consumeQueue(q adminclient.Queue, group string, limit int64) erro
 		return err
 	}
 	if offset = max(offset, t.opts.int64("o", 0)); offset > last {
-		t.printf("%s no matched msg, offset=%d\n", queueText(q.MessageQueue), offset)
+		t.notef("%s no matched msg, offset=%d", queueText(q.MessageQueue), offset)
 		return nil
 	}
 	left := last - offset + 1
 	if q.IsLogical() { // Its offsets have gaps, so the messages are counted.
 		left = limit
 	} else if last-offset > limit {
-		t.printf("only the older %d messages will be shown\n", limit)
+		t.notef("only the older %d messages will be shown", limit)
 		last = offset + limit - 1
 	}
 	for offset <= last && left > 0 {

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -102,6 +103,7 @@ func (t *tool) withProgress(verb string, spans []adminclient.Span, run func(prog
 	if done == 0 || done%progressStep != 0 {
 		report()
 	}
+	t.printJSON(cli.Object{"done": done, "total": adminclient.CountMessages(spans)})
 	return err
 }
 

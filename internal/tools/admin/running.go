@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -58,6 +59,18 @@ func (t *tool) runningText(info *body.ConsumerRunningInfo) string {
 		fmt.Fprintf(&b, "\n\n#Consumer jstack#\n%s", info.Jstack)
 	}
 	return b.String()
+}
+
+// runningObject is a consumer's state for --json, in which a queue cannot be a key.
+func runningObject(info *body.ConsumerRunningInfo) cli.Object {
+	return cli.Members(info, cli.Object{"mqTable": queueList(info.MqTable), "mqPopTable": queueList(info.MqPopTable)})
+}
+
+func queueList[V any](table map[body.MessageQueue]V) (list []cli.Object) {
+	for _, q := range adminclient.SortedQueues(table) {
+		list = append(list, cli.Members(table[q], cli.Members(q, nil)))
+	}
+	return list
 }
 
 func (t *tool) processQueueText(p body.ProcessQueueInfo) string {

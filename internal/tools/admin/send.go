@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -88,6 +89,7 @@ func (t *tool) resend(m *adminclient.Message) error {
 	}
 	t.printf("prepare resend msg. originalMsgId=%s\n", m.ID())
 	t.printf("%s\n", resultText(r))
+	t.collect(cli.Object{"originalMsgId": m.ID(), "sendResult": resultObject(r)})
 	return checkAcknowledged(r)
 }
 
@@ -95,6 +97,12 @@ func (t *tool) resend(m *adminclient.Message) error {
 func resultText(r *adminclient.SendResult) string {
 	return fmt.Sprintf("SendResult [sendStatus=%s, msgId=%s, offsetMsgId=%s, messageQueue=%s, queueOffset=%d, "+
 		"recallHandle=null]", r.Status, r.ID, r.OffsetID, queueText(r.Queue), r.Offset)
+}
+
+func resultObject(r *adminclient.SendResult) cli.Object {
+	return cli.Members(r.Queue, cli.Object{
+		"sendStatus": r.Status, "msgId": r.ID, "offsetMsgId": r.OffsetID, "queueOffset": r.Offset,
+	})
 }
 
 // probeOptions returns the number of messages to send, from the option key, and their size, from -s.

@@ -147,7 +147,13 @@ func topicStatus(t *tool) error {
 
 func topicClusterList(t *tool) error {
 	brokers, err := t.topicBrokers()
-	return t.confirm(err, "%s\n", strings.Join(adminclient.Clusters(brokers), "\n"))
+	if err != nil {
+		return err
+	}
+	clusters := adminclient.Clusters(brokers)
+	t.printf("%s\n", strings.Join(clusters, "\n"))
+	t.printJSON(clusters)
+	return nil
 }
 
 func allocateMQ(t *tool) error {
@@ -159,7 +165,9 @@ func allocateMQ(t *tool) error {
 	for _, q := range readable {
 		queues = append(queues, q.MessageQueue)
 	}
-	t.printf("%s\n", fastjson.Marshal(map[string]any{"result": allocate(queues, cli.SplitList(t.opts.text("i"), ","))}))
+	document := map[string]any{"result": allocate(queues, cli.SplitList(t.opts.text("i"), ","))}
+	t.printf("%s\n", fastjson.Marshal(document))
+	t.printJSON(document)
 	return nil
 }
 

@@ -64,7 +64,7 @@ func topicUpdateCommands() []command {
 		run:     updateOrderConf,
 		options: []option{
 			topicOption, required("m", "method", kindText, "put, get or delete"),
-			opt("v", "orderConf", kindText, "with put, broker:queues;broker:queues"),
+			opt("v", "orderConf", kindText, "with put, broker:queues;broker:queues"), addedJSON,
 		},
 	}}
 }
@@ -260,14 +260,23 @@ func updateOrderConf(t *tool) error {
 			}
 		}
 		err := t.client.PutKV(t.ctx, adminclient.OrderNamespace, topic, value)
-		return t.confirm(err, "update orderConf success. topic=[%s], orderConf=[%s]\n", topic, value)
+		return t.confirmOrderConf(err, value, "update orderConf success. topic=[%s], orderConf=[%s]\n", topic, value)
 	case "get":
 		value, err := t.client.KV(t.ctx, adminclient.OrderNamespace, topic)
-		return t.confirm(err, "get orderConf success. topic=[%s], orderConf=[%s]\n", topic, value)
+		return t.confirmOrderConf(err, value, "get orderConf success. topic=[%s], orderConf=[%s]\n", topic, value)
 	case "delete":
-		return t.confirm(t.deleteKV(adminclient.OrderNamespace, topic), "delete orderConf success. topic=[%s]\n", topic)
+		err := t.deleteKV(adminclient.OrderNamespace, topic)
+		return t.confirmOrderConf(err, "", "delete orderConf success. topic=[%s]\n", topic)
 	}
 	return fmt.Errorf("option -m wants put, get or delete, not %q", t.opts.text("m"))
+}
+
+// confirmOrderConf is confirm with the queue list that the topic now has.
+func (t *tool) confirmOrderConf(err error, list, format string, args ...any) error {
+	if err == nil {
+		t.printJSON(cli.Object{"topic": t.opts.text("t"), "orderConf": cli.OrNull(list)})
+	}
+	return t.confirm(err, format, args...)
 }
 
 func updateTopicList(t *tool) error {

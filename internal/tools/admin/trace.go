@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -14,7 +16,7 @@ func traceCommands() []command {
 	return []command{{
 		name: "queryMsgTraceById", brief: "Shows who has sent and consumed a message, from its trace.",
 		example: "-i 7F0000013A5C18B4AAC2054E61A90000",
-		run:     queryMsgTraceByID,
+		run:     listing(queryMsgTraceByID),
 		options: []option{
 			required("i", "msgId", kindName, "the id that the producer assigned"),
 			opt("t", "traceTopic", kindName, "trace topic (default "+rocketmq.TraceTopic+")"),
@@ -67,6 +69,11 @@ func (t *tool) printTrace(kind, groupColumn, timeColumn string, events ...adminc
 		}
 		t.printf(format, kind, oneLine(cmp.Or(e.Group, "null")), e.Host, t.formatTime(e.TimeMs, layoutSeconds, ""),
 			oneLine(e.DurationMs)+"ms", status)
+		costMs, err := strconv.ParseInt(e.DurationMs, 10, 64)
+		t.collect(cli.Object{
+			"type": kind, "group": cli.OrNull(e.Group), "clientHost": e.Host, "eventTimestamp": e.TimeMs,
+			"costMs": cli.Known(costMs, err == nil), "success": cli.Known(e.Result == "true", e.Result != ""),
+		})
 	}
 	t.printf("\n")
 }
