@@ -88,7 +88,7 @@ func TestCompletion(t *testing.T) {
 		"group re": "retire rebalance", "mirror ": "status offsets", "mirror -to": "-to -to-cluster -topics",
 		"mirror offsets -re": "-rewind", "consume --f": "--f --follow --from", "consume -json ": "topic.",
 		"consume -n 'h1' T -group ": "group.h1", "group retire ": "brokername.", "shutdown na": "namesrv",
-		"broker -c ": "files", "bundle -o ": "files", "status -j": "-json", "version ": "",
+		"broker -c ": "files", "bundle -o ": "files", "status -j": "-json", "version -": "-json",
 		"mqadmin topicR": "topicRoute", "admin help topicR": "topicRoute", "mqadmin TOPICROUTE --l": "--list",
 		"mqadmin deleteSubGroup -n=h2 -g ": "group.h2", "mqadmin deleteTopic -t T -c ": "cluster.",
 		"mqadmin updateTopicList -f ": "files", `consume -n a|b topic.a\|`: "topic.a|b",

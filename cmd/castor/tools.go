@@ -13,7 +13,7 @@ func runBackup(ctx context.Context, args []string) error {
 }
 
 func runRestore(ctx context.Context, args []string) error {
-	return backupcmd.Restore(ctx, args, os.Stdin, os.Stderr)
+	return backupcmd.Restore(ctx, args, os.Stdin, os.Stdout, os.Stderr)
 }
 
 func runCold(ctx context.Context, args []string) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -33,8 +34,16 @@ func versionLine() string {
 }
 
 func runVersion(_ context.Context, args []string) error {
-	if err := cli.Parse(flag.NewFlagSet("castor version", flag.ContinueOnError), args); err != nil {
+	fs := flag.NewFlagSet("castor version", flag.ContinueOnError)
+	asJSON := cli.JSONFlag(fs)
+	if err := cli.Parse(fs, args); err != nil {
 		return err
+	}
+	if *asJSON {
+		return cli.PrintJSON(os.Stdout, cli.Object{
+			"version": build.Castor, "formatLevel": format.Current,
+			"go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
+		})
 	}
 	_, err := fmt.Println(versionLine())
 	return err

@@ -127,7 +127,7 @@ func TestBackupKeepsLMQsAndLiteTopics(t *testing.T) {
 	f.Crash(f.Brokers...)
 	f.Wipe(f.Brokers...)
 	check.NoError(t, child.WriteConfig(file+".conf", f.Brokers[0].Conf))
-	check.NoError(t, backupcmd.Restore(t.Context(), []string{"-i", file, "-c", file + ".conf"}, nil, &out))
+	check.NoError(t, backupcmd.Restore(t.Context(), []string{"-i", file, "-c", file + ".conf"}, nil, nil, &out))
 	f.Restart(f.Brokers[0])
 	f.mustAdmin(f.wayOut())
 	f.Restart(f.Brokers[1:]...)

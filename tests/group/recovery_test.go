@@ -125,7 +125,7 @@ func TestRestoringOneOfTwoGroups(t *testing.T) {
 	f.Crash(group...)
 	f.Wipe(group...)
 	check.NoError(t, child.WriteConfig(file+".conf", group[0].Conf))
-	check.NoError(t, backupcmd.Restore(f.T.Context(), []string{"-i", file, "-c", file + ".conf"}, nil, &out))
+	check.NoError(t, backupcmd.Restore(f.T.Context(), []string{"-i", file, "-c", file + ".conf"}, nil, nil, &out))
 	f.Restart(group[0])
 
 	command := f.wayOut()

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // encode returns the text of a document, with sorted names and without the fields that have their defaults.
@@ -19,6 +21,13 @@ func encode(d *document) ([]byte, error) {
 	out.SetIndent(2)
 	err := errors.Join(out.Encode(nodeOf(reflect.ValueOf(d))), out.Close())
 	return text.Bytes(), err
+}
+
+// encodeJSON is encode for -json.
+func encodeJSON(d *document) ([]byte, error) {
+	var tree any
+	err := nodeOf(reflect.ValueOf(d)).Decode(&tree)
+	return []byte(cli.JSONLine(tree)), err
 }
 
 func nodeOf(v reflect.Value) *yaml.Node {

@@ -63,6 +63,7 @@ func bind(env cli.Env, define func(*flag.FlagSet) func(context.Context, *tool) e
 func defineExport(flags *flag.FlagSet) func(context.Context, *tool) error {
 	path := flags.String("o", "", "replace this `file` once the export is complete, instead of printing it")
 	like := flags.String("like", "", "the broker `group` to follow where the groups disagree")
+	asJSON := flags.Bool("json", false, "write JSON, which apply also reads")
 	return func(ctx context.Context, t *tool) error {
 		if info, err := os.Lstat(*path); err == nil && !info.Mode().IsRegular() {
 			return fmt.Errorf("-o: %s is no regular file", *path)
@@ -76,6 +77,9 @@ func defineExport(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return err
 		}
 		text, err := encode(d)
+		if *asJSON {
+			text, err = encodeJSON(d)
+		}
 		if err != nil {
 			return err
 		}

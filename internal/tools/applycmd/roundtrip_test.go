@@ -129,6 +129,7 @@ func TestExportSurvivesARoundTrip(t *testing.T) {
 		populate(f, rand.New(rand.NewPCG(seed, 0)))
 		text := expect(t, f.export(), "!failed")
 		f.apply(text, "-prune", unchanged, "!Not in the file")
+		f.apply(expect(t, f.export("-json"), `{"`), "-prune", unchanged, "!Not in the file")
 		f.apply(nothing, "-prune", applied)
 		check.Equal(t, "the emptied cluster", f.export(), empty)
 		f.apply(text, "", applied)

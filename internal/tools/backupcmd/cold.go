@@ -32,6 +32,7 @@ func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	prefix := flags.String("k", "", "only the objects whose key has this `prefix`, such as CLUSTER/BROKER/")
 	check := flags.Bool("check", false, "list: read each object, and show its number of messages and their times")
 	topic := flags.String("t", "", "read: only the messages of this `topic`")
+	asJSON := flags.Bool("json", false, "print a line of JSON for each object, as read does for each message")
 	verb := ""
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		verb, args = args[0], args[1:]
@@ -50,7 +51,7 @@ func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if closer, ok := objects.(io.Closer); ok {
 		defer func() { _ = closer.Close() }()
 	}
-	b := browser{objects: objects, out: bufio.NewWriter(stdout), check: *check, topic: *topic}
+	b := browser{objects: objects, out: bufio.NewWriter(stdout), check: *check, topic: *topic, json: *asJSON}
 	show := b.list
 	if verb == "read" {
 		show = b.read
@@ -80,6 +81,7 @@ type browser struct {
 	objects objstore.Store
 	out     *bufio.Writer
 	check   bool
+	json    bool
 	topic   string
 }
 
@@ -131,8 +133,8 @@ func (b *browser) eachMessage(ctx context.Context, o objstore.Object, f func(*me
 
 func (b *browser) list(ctx context.Context, o objstore.Object) (err error) {
 	line := fmt.Sprintf("%q\t%d bytes\tuploaded %s", o.Key, o.Size, o.Modified.UTC().Format(time.RFC3339))
+	count, first, last := 0, int64(math.MaxInt64), int64(0)
 	if b.check {
-		count, first, last := 0, int64(math.MaxInt64), int64(0)
 		err = b.eachMessage(ctx, o, func(v *message.View) error {
 			count, first, last = count+1, min(first, v.StoreTimestamp()), max(last, v.StoreTimestamp())
 			return nil
@@ -141,7 +143,15 @@ func (b *browser) list(ctx context.Context, o objstore.Object) (err error) {
 			line += fmt.Sprintf(" from %s to %s", formatMs(first), formatMs(last))
 		}
 	}
-	_, writeErr := fmt.Fprintln(b.out, line)
+	if line += "\n"; b.json {
+		counted := b.check && err == nil
+		line = cli.JSONLine(cli.Object{
+			"object": o.Key, "size": o.Size, "uploadTimestamp": o.Modified.UnixMilli(),
+			"messages": cli.Known(count, counted), "firstStoreTimestamp": cli.Known(first, counted && count > 0),
+			"lastStoreTimestamp": cli.Known(last, counted),
+		})
+	}
+	_, writeErr := b.out.WriteString(line)
 	return errors.Join(err, writeErr)
 }
 

@@ -80,6 +80,22 @@ func TestColdReadsWhatItCan(t *testing.T) {
 	if !strings.Contains(got, "3 messages from 2001") {
 		t.Errorf("check: %s", got)
 	}
+	got = run(`1000-id" is damaged`, "list", "-check", "-json", "-dir", dir)
+	var counts []any
+	for line := range strings.Lines(got + run("", "list", "-json", "-dir", dir)) {
+		var o map[string]any
+		if err := json.Unmarshal([]byte(line), &o); err != nil || o["object"] == nil ||
+			(o["firstStoreTimestamp"] == 1e12) != (o["messages"] != nil) {
+			t.Errorf("%s: %v", line, err)
+		}
+		counts = append(counts, o["messages"])
+	}
+	if got := fmt.Sprint(counts); got != "[2 <nil> 3 <nil> <nil> <nil>]" {
+		t.Errorf("messages: %s", got)
+	}
+	if run("damaged", "read", "-json", "-dir", dir) != run("damaged", "read", "-dir", dir) {
+		t.Error("-json changes the output of read")
+	}
 	run("has no segments", "list", "-dir", dir, "-k", "other/")
 	run("usage", "read", "-check", "-dir", dir)
 	run("usage", "list")

@@ -17,17 +17,18 @@ import (
 )
 
 // Restore runs `castor restore`.
-func Restore(ctx context.Context, args []string, stdin io.Reader, stderr io.Writer) error {
+func Restore(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor restore", flag.ContinueOnError)
 	file := flags.String("c", "", "the properties `file` of the broker that will use the store")
 	root := flags.String("dir", "", "the `folder` of the store, instead of the file's storePathRootDir")
 	path := flags.String("i", "", "the backup `file`, or - for standard input")
 	check := flags.Bool("check", false, "only verify the backup")
+	asJSON := flags.Bool("json", false, "with -check, describe the backup as JSON")
 	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
-	if hasTarget := *file+*root != ""; *path == "" || hasTarget == *check {
-		return errors.New("usage: castor restore -i FILE (-c FILE | -dir FOLDER | -check)")
+	if hasTarget := *file+*root != ""; *path == "" || hasTarget == *check || *asJSON && !*check {
+		return errors.New("usage: castor restore -i FILE (-c FILE | -dir FOLDER | -check [-json])")
 	}
 	in := stdin
 	if *path != standardStream {
@@ -40,6 +41,9 @@ func Restore(ctx context.Context, args []string, stdin io.Reader, stderr io.Writ
 	}
 	if *check {
 		m, err := backup.Verify(in, reportProgress(ctx, stderr))
+		if err == nil && *asJSON {
+			return cli.PrintJSON(stdout, cli.Members(m, cli.Object{"size": m.Size()}))
+		}
 		if err == nil {
 			_, _ = fmt.Fprintf(stderr, "verified %s\n", m)
 		}

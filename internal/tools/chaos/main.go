@@ -33,6 +33,7 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 	fs := flag.NewFlagSet("castor chaos", flag.ContinueOnError)
 	names := fs.String("faults", "", "faults to inject, separated by commas; all in turn if empty")
 	list := fs.Bool("list", false, "list the faults and exit")
+	asJSON := fs.Bool("json", false, "with -list, print a line of JSON for each fault")
 	keys := fs.String("set", "", "key=value pairs for every broker, separated by commas")
 	fs.StringVar(&o.dir, "dir", "", "directory of the cluster; if empty, a temporary one that is kept after a failure")
 	fs.StringVar(&o.mode, "mode", "controller",
@@ -53,6 +54,13 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	switch {
+	case *asJSON && !*list:
+		return errors.New("-json needs -list")
+	case *asJSON:
+		for _, f := range knownFaults(o.mode) {
+			printf(out, "%s", cli.JSONLine(cli.Object{"name": f.name, "description": f.description}))
+		}
+		return nil
 	case *list:
 		for _, f := range knownFaults(o.mode) {
 			printf(out, "%-19s %s\n", f.name, f.description)

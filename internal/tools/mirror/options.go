@@ -69,7 +69,7 @@ type options struct {
 	groups, ignored []string
 	gone            []string // Broker groups of the source.
 	dryRun, rewind  bool
-	yes             bool
+	yes, json       bool
 
 	// tick is the period of lookups, renewals and retries. All instances must agree on both times.
 	tick, leaseTime time.Duration
@@ -121,6 +121,7 @@ func (o *options) flags() *flag.FlagSet {
 		fs.DurationVar(&o.wait, "wait", 0,
 			"wait this long for a lag of 0 and for the source to finish its messages, and fail otherwise")
 		fs.Int64Var(&o.acceptedLoss, "accept-loss", 0, "do not fail for up to this `number` of lost messages")
+		fs.BoolVar(&o.json, "json", false, "print JSON")
 	case commandOffsets:
 		fs.BoolVar(&o.dryRun, "dry-run", false, "print the offsets without storing them")
 		fs.BoolVar(&o.rewind, "rewind", false, "disregard the offsets that the groups have at the target")

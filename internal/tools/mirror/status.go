@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -36,6 +37,9 @@ type queueStatus struct {
 
 // report is the result of one round of castor mirror status.
 type report struct {
+	rows      []queueStatus
+	left      backlog
+	counted   bool // left is complete.
 	lines     []string
 	lag, lost int64
 	failure   error // Anything but a loss, which waiting does not mend.
@@ -51,6 +55,9 @@ func (m *mirror) printStatus(ctx context.Context, out io.Writer) error {
 			if r.lost > m.acceptedLoss {
 				r.failure = errors.Join(r.failure,
 					fmt.Errorf("%d messages were not copied; -accept-loss %[1]d accepts that", r.lost))
+			}
+			if m.json {
+				return errors.Join(r.failure, cli.PrintJSON(out, r.object()))
 			}
 			return errors.Join(r.failure, printTable(out, r.lines))
 		}
@@ -69,6 +76,7 @@ func (m *mirror) inspect(ctx context.Context) report {
 	}
 	rows, statusErr := m.status(ctx)
 	r := summarize(rows)
+	r.rows, r.left, r.counted = rows, left, m.wait > 0 && err == nil
 	if r.failure = cmp.Or(statusErr, err, r.failure); r.failure == nil && r.lag > 0 && m.wait > 0 {
 		r.failure = fmt.Errorf("the lag is still %d after %s", r.lag, m.wait)
 	}
