@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,12 +55,11 @@ func Profile(getenv func(string) string, args []string) (map[string]string, erro
 	if path == "" || path == "off" {
 		return nil, nil
 	}
-	variables, err := readProfile(path)
+	variables, err := readProfile(path, getenv("HOME"))
 	if err != nil {
 		return nil, fmt.Errorf("the profile: %w", err)
 	}
-	own, named := cluster.SplitAddrs(variables["NAMESRV_ADDR"]), cluster.SplitAddrs(namedServers(getenv, args))
-	if !chosen && slices.ContainsFunc(named, func(addr string) bool { return !slices.Contains(own, addr) }) {
+	if !chosen && leadsElsewhere(variables, getenv, args) {
 		return nil, nil
 	}
 	if getenv("ROCKETMQ_ACCESS_KEY")+getenv("ROCKETMQ_SECRET_KEY") != "" {
@@ -85,28 +86,53 @@ func findProfile(home string) string {
 	return ""
 }
 
-// namedServers returns the name servers that a command line or the environment gives.
-func namedServers(getenv func(string) string, args []string) string {
+// leadsElsewhere reports whether a command may be meant for another cluster than that of a profile's variables.
+func leadsElsewhere(variables map[string]string, getenv func(string) string, args []string) bool {
+	if len(args) > 0 && (args[0] == "backup" || args[0] == "doctor") && len(flagValues(args, "c")) > 0 {
+		return true // The variables would override that file of a broker.
+	}
+	own, named := cluster.SplitAddrs(variables["NAMESRV_ADDR"]), flagValues(args, "n", "namesrvAddr")
+	if len(named) == 0 {
+		named = cluster.SplitAddrs(
+			cmp.Or((Env{Getenv: getenv}).javaProperty("rocketmq.namesrv.addr"), getenv("NAMESRV_ADDR")))
+	}
+	if slices.ContainsFunc(named, func(addr string) bool { return !slices.Contains(own, addr) }) {
+		return true
+	}
+	value := func(key string) string { return variables[conf.Variable("tls."+key)] }
+	if value("enable") == "true" && value("client.authServer") == "true" && value("client.trustCertPath") != "" {
+		return false // The handshake with a stranger fails before a request is sent.
+	}
+	return slices.ContainsFunc(flagValues(args, "b", "brokerAddr", "a", "controllerAddress"), func(addr string) bool {
+		host, _, err := net.SplitHostPort(addr) // Some commands have these flags for other values.
+		return err == nil && !slices.ContainsFunc(own, func(server string) bool {
+			return strings.HasPrefix(server, net.JoinHostPort(host, ""))
+		})
+	})
+}
+
+// flagValues returns all that a command line gives some flags, with lists of addresses split.
+func flagValues(args []string, flags ...string) (values []string) {
 	for i, arg := range args {
 		name, value, attached := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 		switch {
 		case !strings.HasPrefix(arg, "-"):
-		case (name == "n" || name == "namesrvAddr") && attached:
-			return value
-		case (name == "n" || name == "namesrvAddr") && i+1 < len(args):
-			return args[i+1]
-		case strings.HasPrefix(arg, "-n") && strings.Contains(name, ":"): // mqadmin takes -nHOST:PORT.
-			return arg[len("-n"):]
+			continue
+		case slices.Contains(flags, name) && attached:
+		case slices.Contains(flags, name) && i+1 < len(args):
+			value = args[i+1]
+		case strings.Contains(name, ":") && slices.Contains(flags, name[:1]): // mqadmin takes -nHOST:PORT.
+			value = name[1:]
+		default:
+			continue
 		}
+		values = append(values, cluster.SplitAddrs(value)...)
 	}
-	if addrs := (Env{Getenv: getenv}).javaProperty("rocketmq.namesrv.addr"); addrs != "" {
-		return addrs
-	}
-	return getenv("NAMESRV_ADDR")
+	return values
 }
 
-// readProfile returns the variables of a file. Its relative paths refer to its own folder.
-func readProfile(path string) (map[string]string, error) {
+// readProfile returns the variables of a file. Its relative paths refer to its own folder, not to that of a link.
+func readProfile(path, home string) (map[string]string, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
@@ -114,6 +140,10 @@ func readProfile(path string) (map[string]string, error) {
 	properties, err := conf.ParseProperties(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	dir := filepath.Dir(path)
+	if target, err := filepath.EvalSymlinks(path); err == nil { // A pipe has no such path.
+		dir = filepath.Dir(target)
 	}
 	known, variables := profileVariables(), map[string]string{}
 	for _, p := range properties {
@@ -123,8 +153,8 @@ func readProfile(path string) (map[string]string, error) {
 				nearest.Hint(p.Key, slices.Sorted(maps.Keys(known))))
 		}
 		isPath := strings.HasSuffix(p.Key, "Path") || strings.HasSuffix(p.Key, "File")
-		if isPath && value != "" && !filepath.IsAbs(value) {
-			value = filepath.Join(filepath.Dir(path), value)
+		if isPath {
+			value = ResolvePath(value, dir, home)
 		}
 		variables[name] = value
 	}
@@ -132,4 +162,15 @@ func readProfile(path string) (map[string]string, error) {
 		return nil, fmt.Errorf("%s has no namesrvAddr", path)
 	}
 	return variables, nil
+}
+
+// ResolvePath returns the file that a path means in a file of the folder dir. An empty path stays empty.
+func ResolvePath(path, dir, home string) string {
+	if rest, ok := strings.CutPrefix(path+"/", "~/"); ok {
+		return filepath.Join(home, rest)
+	}
+	if filepath.IsAbs(path) || path == "" {
+		return path
+	}
+	return filepath.Join(dir, path)
 }

@@ -23,6 +23,15 @@ func TestProfile(t *testing.T) {
 		{"", "status -n=b:1;other:1", ""},
 		{"", "admin topicList --namesrvAddr other:1", ""},
 		{"", "admin topicList -nother:1", ""},
+		{"", "status -n b:1 -n other:1", ""},
+		{"", "admin brokerStatus -b b:2", all},
+		{"", "admin brokerStatus -b other:2", ""},
+		{"", "admin getControllerConfig --controllerAddress=b:3;other:3", ""},
+		{"", "admin updateBrokerConfig -b b:2 -k groupAddress -v other:2", all},
+		{"", "admin wipeWritePerm -b broker-a", all},
+		{"", "admin topicList -c DefaultCluster", all},
+		{"", "backup -c broker.conf", ""},
+		{"", "doctor -c=broker.conf", ""},
 		{"NAMESRV_ADDR=other:1", "status", ""},
 		{"JAVA_OPT=-Drocketmq.namesrv.addr=other:1", "status", ""},
 		{"CASTOR_PROFILE=off", "status", ""},
@@ -53,4 +62,27 @@ func TestBadProfile(t *testing.T) {
 			t.Errorf("%q: %v", c[0], err)
 		}
 	}
+}
+
+func TestAProfileThatVerifiesServersAppliesToAnyBroker(t *testing.T) {
+	home := t.TempDir()
+	path := filepath.Join(home, ".castor", "profile")
+	check.NoError(t, os.Mkdir(filepath.Dir(path), 0o700))
+	text := "namesrvAddr=a:1\ntls.enable=true\ntls.client.authServer=true\ntls.client.trustCertPath=ca.pem"
+	check.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	env := map[string]string{"HOME": home}
+	got := check.Must(Profile(func(name string) string { return env[name] }, []string{"doctor", "-b", "127.0.0.1:2"}))
+	check.Equal(t, "name servers", got["NAMESRV_ADDR"], "a:1")
+}
+
+func TestThePathsOfALinkedProfile(t *testing.T) {
+	home, dir := t.TempDir(), check.Must(filepath.EvalSymlinks(t.TempDir()))
+	text := "namesrvAddr=a:1\nclusterSecretFile=secret\ntls.client.trustCertPath=~/ca.pem"
+	check.NoError(t, os.WriteFile(filepath.Join(dir, "profile"), []byte(text), 0o600))
+	check.NoError(t, os.Mkdir(filepath.Join(home, ".castor"), 0o700))
+	check.NoError(t, os.Symlink(filepath.Join(dir, "profile"), filepath.Join(home, ".castor", "profile")))
+	env := map[string]string{"HOME": home}
+	got := check.Must(Profile(func(name string) string { return env[name] }, nil))
+	check.Equal(t, "secret", got["CASTOR_CLUSTER_SECRET_FILE"], filepath.Join(dir, "secret"))
+	check.Equal(t, "authority", got["ROCKETMQ_TLS_CLIENT_TRUST_CERT_PATH"], filepath.Join(home, "ca.pem"))
 }

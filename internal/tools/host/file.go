@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/nearest"
 	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/textfile"
+	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // The parts of a host. Each name is a subcommand of castor, and a prefix of keys in the host's file.
@@ -197,6 +199,9 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 			return f.errorf(p, "a floating IP needs three hosts or more, and must not be one of them")
 		}
 	}
+	if p := f.own["dataDir"]; strings.ContainsAny(p.Value, `"'#$`) {
+		return f.errorf(p, "want a plain path; quotes, comments and variables would become part of the folder's name")
+	}
 	f.DataDir = f.absolute(cmp.Or(f.own["dataDir"].Value, dataDir))
 	f.MetricsHost = cmp.Or(f.own["metricsPromExporterHost"].Value, f.bindAddress())
 	if f.ControllerPort, err = f.port("controllerPort", 9878); err != nil {
@@ -219,10 +224,7 @@ func (f *File) port(key string, usual int) (int, error) {
 }
 
 func (f *File) absolute(path string) string {
-	if filepath.IsAbs(path) || path == "" {
-		return path
-	}
-	return filepath.Join(f.dir, path)
+	return cli.ResolvePath(path, f.dir, conf.UserHome(os.LookupEnv))
 }
 
 // bindAddress keeps a host with a loopback address off the network.

@@ -68,6 +68,9 @@ func TestBadFileNamesItsLine(t *testing.T) {
 		"console.port=1":                        "console.listen",
 		"controllerPort=65536":                  "want a port",
 		"dataDir=a\ndataDir=b":                  "also in line 1",
+		`dataDir="/data"`:                       "want a plain path",
+		"dataDir=/data # the large disk":        "want a plain path",
+		"dataDir=$HOME/mq":                      "want a plain path",
 		"hosts=a;b;c":                           "must say which",
 		"host=d\nhosts=a;b;c":                   "lacks this host",
 		"host=a\nhosts=a;b":                     "two hosts cannot",
@@ -157,5 +160,20 @@ func TestDaemonRefusesTheFileOfAHost(t *testing.T) {
 	_, _, err := conf.LoadTolerant[conf.Broker](path, nil, nil)
 	if err == nil || !strings.Contains(err.Error(), "parts") {
 		t.Error(err)
+	}
+}
+
+func TestATildeIsTheHomeFolder(t *testing.T) {
+	t.Setenv("HOME", "/home/u")
+	f := parse(t, "dataDir=~/mq\nclusterSecretFile=~/secret")
+	check.Equal(t, "dataDir", f.DataDir, "/home/u/mq")
+	check.Equal(t, "secret", f.keys(Broker, f.Hosts)["clusterSecretFile"], "/home/u/secret")
+}
+
+func TestTheConsoleOfAClosedClusterAsksForALogin(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "", "authenticationEnabled=true": "true", "authenticationEnabled=true\nconsole.login=false": "false",
+	} {
+		check.Equal(t, text, parse(t, text).keys(Console, nil)["login"], want)
 	}
 }

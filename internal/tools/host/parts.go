@@ -96,7 +96,7 @@ func (f *File) keys(part string, hosts []string) keys {
 		switch {
 		case isReference && (key == "initAuthenticationUser" || key == "innerClientAuthenticationCredentials"):
 			all[key] = "file:" + f.absolute(path)
-		case namesCredential(key) && !strings.HasPrefix(path, "~") && !strings.HasPrefix(path, "$"):
+		case namesCredential(key) && !strings.HasPrefix(path, "$"):
 			all[key] = f.absolute(p.Value) // A tool reads the derived file from another folder.
 		}
 	}
@@ -138,7 +138,10 @@ func (f *File) derived(part string, hosts []string) keys {
 		if isLoopback(f.Host) {
 			local = f.Host
 		}
-		return keys{"listen": net.JoinHostPort(local, "8082")}
+		all = keys{"listen": net.JoinHostPort(local, "8082")}
+		if strings.EqualFold(f.value(Broker, "authenticationEnabled", ""), "true") {
+			all["login"] = "true" // The brokers would refuse each request of a visitor without one.
+		}
 	}
 	return all
 }

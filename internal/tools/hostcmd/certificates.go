@@ -33,7 +33,7 @@ func (c *clusterFiles) planAuthority(now time.Time) (err error) {
 		}
 	case o.cert != "" && c.shared[authorityKeyFile] != nil && c.issuer() != nil:
 		delete(c.shared, authorityFile) // The operator's certificates replace those of the cluster's authority.
-	case o.cert == "" && c.shared[settingsFile] == nil:
+	case o.cert == "" && len(c.shared[settingsFile])+len(c.shared[authorityFile])+len(c.shared[authorityKeyFile]) == 0:
 		c.shared[authorityFile], c.shared[authorityKeyFile], err = issue(&x509.Certificate{
 			Subject:   pkix.Name{CommonName: "Castor authority " + rand.Text()[:8]},
 			NotBefore: now.Add(-clockSlack), NotAfter: now.AddDate(authorityYears, 0, 0),
@@ -74,7 +74,8 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 		!o.renew && issuer != nil && c.verify(old[certFile], old[keyFile], now, names...) == nil:
 		return old[certFile], old[keyFile], nil
 	case issuer == nil:
-		return nil, nil, fmt.Errorf("%s has no %s that could sign it; give -cert and -key", o.dir, authorityKeyFile)
+		return nil, nil, fmt.Errorf("%s has no pair of %s and %s that could sign it; give -cert and -key",
+			o.dir, authorityFile, authorityKeyFile)
 	}
 	leaf := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "Castor"}, NotBefore: now.Add(-clockSlack),

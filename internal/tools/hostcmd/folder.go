@@ -2,6 +2,7 @@ package hostcmd
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"embed"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/textfile"
 	"github.com/castor-mq/castor/internal/tools/host"
 )
 
@@ -129,8 +131,9 @@ func (c *clusterFiles) planSettings() (err error) {
 	if text == nil {
 		text, _ = templates.ReadFile("templates/" + settingsFile) // It is embedded.
 	}
+	text, decodeErr := textfile.Decode(text)
 	before, err := valuesOf(text)
-	if err != nil {
+	if err = cmp.Or(decodeErr, err, checkSuccession(host.SplitHosts(before["hosts"]), o.hosts)); err != nil {
 		return fmt.Errorf("%s: %w", filepath.Join(o.dir, settingsFile), err)
 	}
 	changes := map[string]string{"hosts": strings.Join(o.hosts, ";"), "tls.client.authServer": "true"}
@@ -150,6 +153,22 @@ func (c *clusterFiles) planSettings() (err error) {
 	c.hostsDiffer = strings.Contains(before["hosts"], ";") && before["hosts"] != changes["hosts"]
 	c.file, err = host.Parse(filepath.Join(o.dir, settingsFile), "/etc/castor", c.settingsOf(o.hosts[0]), "")
 	return err
+}
+
+// checkSuccession fails for a list whose hosts could start a second cluster with the secret and the names of the first.
+func checkSuccession(before, next []string) error {
+	kept := slices.DeleteFunc(slices.Clone(next), func(h string) bool {
+		return !slices.ContainsFunc(before, func(old string) bool { return strings.EqualFold(old, h) })
+	})
+	switch {
+	case len(before) == 1 && len(kept) == 1 && kept[0] != next[0]:
+		return fmt.Errorf("the single server %s has the messages, which only the first host keeps; name %[1]s first",
+			kept[0])
+	case len(before) > 1 && 2*len(kept) <= max(len(before), len(next)):
+		return fmt.Errorf("the cluster has the hosts %s; name all hosts that stay, which must be a majority before "+
+			"and after, or give another -dir for a new cluster", strings.Join(before, ", "))
+	}
+	return nil
 }
 
 func valuesOf(text []byte) (map[string]string, error) {

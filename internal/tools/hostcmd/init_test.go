@@ -131,3 +131,42 @@ func TestBadArgumentsWriteNothing(t *testing.T) {
 	_, err := os.Stat(f.dir)
 	check.Equal(t, "no folder", os.IsNotExist(err), true)
 }
+
+func TestInitRefusesHostsThatWouldFoundAnotherCluster(t *testing.T) {
+	f := newFolder(t)
+	f.init("a")
+	f.refuses("b a c", "name a first")
+	f.init("a b c")
+	before := f.read(settingsFile) + f.read(profileFile) + f.read("b/castor.conf")
+	for _, line := range []string{"b -renew", "d", "c d e", "a b c d e f g"} {
+		f.refuses(line, "has the hosts a, b, c")
+	}
+	check.Equal(t, "files", f.read(settingsFile)+f.read(profileFile)+f.read("b/castor.conf"), before)
+	f.init("d B c")
+}
+
+func TestInitKeepsAnAuthorityThatIsInTheFolder(t *testing.T) {
+	source, f := newFolder(t), newFolder(t)
+	source.init("a")
+	for _, name := range []string{authorityKeyFile, authorityFile} {
+		check.NoError(t, writeFiles(f.dir, files{name: []byte(source.read(name))}))
+		if name == authorityKeyFile {
+			f.refuses("a", "give -cert and -key")
+		}
+	}
+	f.init("a")
+	check.Equal(t, "authority", f.read(authorityKeyFile)+f.read("a/ca.pem"),
+		source.read(authorityKeyFile)+source.read(authorityFile))
+}
+
+func TestInitReadsSettingsThatWereSavedAsUTF16(t *testing.T) {
+	f := newFolder(t)
+	f.init("a b c")
+	text := []byte{0xFF, 0xFE}
+	for _, b := range []byte(f.read(settingsFile) + "fileReservedTime=9\r\n") {
+		text = append(text, b, 0)
+	}
+	check.NoError(t, writeFiles(f.dir, files{settingsFile: text}))
+	f.init("a b c")
+	f.has(f.read("b/castor.conf"), "fileReservedTime=9")
+}
