@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/castor-mq/castor/internal/netw"
 )
 
 // Feed is a connection of another protocol that is read as those of a Server are: by a poller, without a goroutine that waits for it.
@@ -29,6 +31,9 @@ type TryWriter interface {
 // NewFeed takes over nc, a TCP connection or a TryWriter; nothing is read before Start. After an error nc is closed.
 func NewFeed(nc net.Conn) (*Feed, error) {
 	f := new(Feed)
+	if tcp, ok := nc.(*net.TCPConn); ok && !netw.UsesNetpoll() {
+		nc = tryingTCP{tcp, newStream(tcp, tcp)}
+	}
 	switch nc := nc.(type) {
 	case *net.TCPConn:
 		fd, err := takeFD(nc)
@@ -114,3 +119,11 @@ type trying struct {
 }
 
 func (t trying) trySend(p []byte) (int, error) { return t.w.TryWrite(p) }
+
+// tryingTCP is a TCP connection as a TryWriter.
+type tryingTCP struct {
+	net.Conn
+	socket *stream
+}
+
+func (t tryingTCP) TryWrite(p []byte) (int, error) { return t.socket.trySend(p) }

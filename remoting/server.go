@@ -176,7 +176,7 @@ func (s *Server) Close() { _ = s.ln.Close() }
 
 // Run accepts until ctx ends, then closes every connection and waits for their readers.
 func (s *Server) Run(ctx context.Context) error {
-	if s.cfg.ShareBursts && s.cfg.Cluster.network() == nil { // The bell is read by a poller.
+	if s.cfg.ShareBursts && s.cfg.Cluster.network() == nil && netw.UsesNetpoll() { // The bell is read by a poller.
 		bell, err := newBell(s.handler.BurstEnd)
 		if err != nil {
 			return errors.Join(err, s.ln.Close())
@@ -367,7 +367,7 @@ func (s *Server) open(nc *net.TCPConn) {
 		return
 	}
 	_ = nc.SetReadDeadline(time.Time{})
-	if stream == nc && s.cfg.Loop != "std" {
+	if stream == nc && s.cfg.Loop != "std" && netw.UsesNetpoll() {
 		s.servePolled(nc, nil)
 		return
 	}
