@@ -168,5 +168,8 @@ bench: build ## ratios against Apache RocketMQ, RabbitMQ, JetStream and the firs
 bench-definitions: ## 100,000 topics: the time from a restart to routes, to reconcile, and for a change to spread
 	go test -run '^$$' -bench '^Benchmark(Definitions|RestartToRoutes)$$' -benchtime 3x ./tests/admin
 
+bench-start: ## a broker for an application's tests: the time until it is ready, and its disk
+	go test -run '^$$' -bench '^BenchmarkStart$$' -benchtime 21x ./castortest
+
 bench-console: ## the console's lists and search with 10,000 topics and groups; fails on the floor of 2 s
 	go test -run '^$$' -bench '^BenchmarkPages$$' -benchtime 5x ./internal/tools/console

@@ -19,8 +19,8 @@ import (
 // serverCommands returns the commands that run servers.
 func serverCommands() []cli.Command {
 	return []cli.Command{{
-		Name: "dev", Brief: "run a whole cluster in this process and watch a message travel", Run: runDev,
-		Example: "castor dev -dir /tmp/castor",
+		Name: "dev", Brief: "run a whole cluster in this process, or one broker for an application's tests",
+		Run: runDev, Example: "castor dev -dir /tmp/castor\ncastor dev -single -topic Orders -topic Payments:FIFO:4",
 	}, {
 		Name: "server", Brief: "run all parts of one host as one service", Run: runServer,
 		Details: "Without a file it is a single server on loopback, which keeps its data in ~/.castor/server.",

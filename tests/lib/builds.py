@@ -12,7 +12,7 @@ import os
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from tests.lib import REPOSITORY
@@ -32,6 +32,13 @@ MQADMIN = "org.apache.rocketmq.tools.command.MQAdminStartup"
 PYTHON_CLIENT, NODE_CLIENT = "rocketmq-python-client==5.1.2", "rocketmq-client-nodejs@1.0.8"
 
 
+def maven(project: Path, *arguments: str, env: Mapping[str, str] = {}) -> None:
+    """Runs Maven, which must succeed."""
+    options = f"{QUICK_JVM[1]} {os.environ.get('MAVEN_OPTS', '')}"
+    with _locked("maven"):  # Maven does not lock its local repository.
+        output("mvn", "-q", "-B", *arguments, cwd=project, env={**env, "MAVEN_OPTS": options}, seconds=None)
+
+
 def jars(artifacts: str) -> str:
     """Returns the class path of some artifacts. With three parts, they begin with their group and have no prefix."""
     *other, names, version = artifacts.split(":")
@@ -43,9 +50,7 @@ def jars(artifacts: str) -> str:
         (out / "pom.xml").write_text("<project><modelVersion>4.0.0</modelVersion><groupId>castor</groupId>"
                                      "<artifactId>tests</artifactId><version>1</version>"
                                      f"<dependencies>{wanted}</dependencies></project>")
-        with _locked("maven"):  # Maven does not lock its local repository.
-            output("mvn", "-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=.",
-                   cwd=out, env={"MAVEN_OPTS": f"{QUICK_JVM[1]} {os.environ.get('MAVEN_OPTS', '')}"}, seconds=None)
+        maven(out, "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=.")
 
     return f"{_cached('jars', artifacts, fetch)}/*"
 
@@ -71,11 +76,15 @@ def go(package: Path) -> Path:
     return binary
 
 
+def python_package(requirement: str) -> Path:
+    """Returns a folder for PYTHONPATH with a package and its dependencies."""
+    return _cached(sys.implementation.cache_tag, requirement, lambda out: output(
+        sys.executable, "-m", "pip", "install", "-q", "--no-compile", "--target", out, requirement, seconds=None))
+
+
 def python(driver: Path = CLIENTS / "driver.py") -> list[str]:
     """Returns the command of a driver for the Python client."""
-    folder = _cached(sys.implementation.cache_tag, PYTHON_CLIENT, lambda out: output(
-        sys.executable, "-m", "pip", "install", "-q", "--no-compile", "--target", out, PYTHON_CLIENT, seconds=None))
-    return ["env", f"PYTHONPATH={folder}", sys.executable, str(driver)]
+    return ["env", f"PYTHONPATH={python_package(PYTHON_CLIENT)}", sys.executable, str(driver)]
 
 
 def python_wheels() -> Path:

@@ -231,6 +231,7 @@ func (c *Cluster) NewBroker(keys map[string]string) *Server {
 		"brokerName":           Group,
 		"namesrvAddr":          c.Names,
 		"storePathRootDir":     filepath.Join(c.options.Dir, fmt.Sprint("store-", number)),
+		"brokerConfigPath":     filepath.Join(c.options.Dir, fmt.Sprint("broker-", number, ".properties")),
 		"enableControllerMode": strconv.FormatBool(len(c.Controllers) > 0),
 		"controllerAddr":       strings.Join(c.Controllers, ";"),
 	}, c.options.Keys, keys)

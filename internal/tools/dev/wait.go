@@ -3,6 +3,7 @@ package dev
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/internal/clock"
@@ -22,6 +23,24 @@ func (c *Cluster) AwaitSet(ctx context.Context, client *remoting.Client, n int) 
 		}
 	}
 	return fmt.Errorf("the SyncStateSet did not reach %d members; see the log in %s", n, c.options.Dir)
+}
+
+// ReplicaIDs returns the id that the controllers have given to each broker, by its address. Ids
+// follow the order of registration, which can differ from that of the starts.
+func (c *Cluster) ReplicaIDs(ctx context.Context) (map[string]int64, error) {
+	client := remoting.NewClient(nil, nil)
+	defer client.Close()
+	for ; ctx.Err() == nil; clock.Pause(ctx, pollInterval) {
+		info, _ := cluster.Via(client, 0).Replicas(ctx, c.Controllers, Group) // A failure lists no replica.
+		ids := map[string]int64{}
+		for _, replica := range slices.Concat(info.InSyncReplicas, info.NotInSyncReplicas) {
+			ids[replica.BrokerAddress] = replica.BrokerID
+		}
+		if len(ids) == len(c.Brokers) {
+			return ids, nil
+		}
+	}
+	return nil, fmt.Errorf("not all brokers have registered with the controllers; see the log in %s", c.options.Dir)
 }
 
 // awaitReady waits until a broker reports that it is ready. A replica learns a little after the

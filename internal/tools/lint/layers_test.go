@@ -21,7 +21,7 @@ var layers = []struct {
 	prefix string
 	layer  int
 }{
-	{"cmd", topLayer}, {"tests", topLayer},
+	{"cmd", topLayer}, {"tests", topLayer}, {"castortest", topLayer},
 	{"internal/tools", 6}, {"internal/container", 6}, {"internal/dledger/voter", 6},
 	{"broker", 5}, {"controller", 5}, {"namesrv", 5}, {"proxy", 5},
 	{"internal/auth", 4}, {"internal/cluster", 4},
