@@ -72,3 +72,15 @@ func TestDrainLastsOverRestartsAndCostsNoFailover(t *testing.T) {
 	awaitReadiness(drained, http.StatusOK)
 	check.Equal(t, "notes on the file", f.Status(drained.Addr)["settingsOfFile"], "")
 }
+
+// The group's own value would override the setting as soon as this replica has joined.
+func TestReplicaThatHasNotJoinedRefusesASettingOfTheGroup(t *testing.T) {
+	f := startBrokers(t, 0, nil)
+	f.Crash(f.Quorum...)
+	b := f.AddBroker(nil)
+	f.until("the refusal", func() bool {
+		out, ok := f.mqadmin("updateBrokerConfig -k fileReservedTime -v 720 -b " + b.Addr)
+		check.Equal(t, "accepted", ok, false)
+		return strings.Contains(out, "has not joined the group")
+	})
+}

@@ -30,6 +30,9 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 	if err != nil {
 		return conf.Outcome{}, err
 	}
+	if s.isNewcomer() {
+		return conf.Outcome{}, s.unavailable(errors.New("this replica is empty, and has not joined the group yet"))
+	}
 	if !s.shared() {
 		return s.updateAlone(text, command)
 	}
@@ -46,6 +49,13 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 	outcome.AfterRestart = append(outcome.AfterRestart, rows.unlike(s.Values()).only(needsRestart).keys()...)
 	outcome.Unlogged = unlogged
 	return outcome, err
+}
+
+// isNewcomer reports whether the format level of the store says nothing about the group, whose rows would later
+// override a value that this replica keeps for itself. A master of Apache RocketMQ has no rows, and may have no log.
+func (s *Service) isNewcomer() bool {
+	return s.replicated && !s.shared() && s.position() == 0 && !s.deps.HA.Role().IsMaster &&
+		!s.deps.Config().EnableJavaReplication
 }
 
 func parse(text []byte) values {
