@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -147,6 +148,11 @@ func (s *sim) others(servers ...*server) []*server {
 
 // setKeys changes replication keys of running replicas. It does not wait for the answers.
 func (s *sim) setKeys(keys map[string]string, replicas ...*server) {
+	s.insistOnKeys(0, keys, replicas...)
+}
+
+// insistOnKeys is setKeys for an operator who repeats the change for some time while the group has no master.
+func (s *sim) insistOnKeys(patience time.Duration, keys map[string]string, replicas ...*server) {
 	s.event("set %v on %v", keys, replicas)
 	s.changed = true
 	var properties []byte
@@ -155,7 +161,13 @@ func (s *sim) setKeys(keys map[string]string, replicas ...*server) {
 	}
 	for _, b := range replicas {
 		s.helpers.Go(func() {
-			s.event("%s answers: %v", b, s.operator.do(b.addr, code.UpdateBrokerConfig, nil, properties))
+			for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
+				err := s.operator.do(b.addr, code.UpdateBrokerConfig, nil, properties)
+				s.event("%s answers: %v", b, err)
+				if cluster.Code(err) != code.ServiceNotAvailable || !time.Now().Before(end) {
+					return
+				}
+			}
 		})
 	}
 }

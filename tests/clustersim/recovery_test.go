@@ -22,7 +22,7 @@ func (s *sim) recover() bool {
 	}
 	if s.changed {
 		time.Sleep(time.Second) // Earlier changes arrive first.
-		s.setKeys(s.replicationKeys(), s.brokers...)
+		s.insistOnKeys(recoveryTime, s.replicationKeys(), s.brokers...)
 	}
 	if s.absent != nil {
 		s.recoverWithoutAbsent()
