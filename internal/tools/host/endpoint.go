@@ -63,7 +63,7 @@ func (p *part) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	}
 	reason, _ := io.ReadAll(io.LimitReader(answer.Body, maxReasonBytes))
 	_ = answer.Body.Close()
-	return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(string(reason)), "not ready: "))
+	return nil, errors.New(strings.TrimSpace(string(reason)))
 }
 
 func (p *part) probe(ctx context.Context, path string) error {
@@ -81,7 +81,7 @@ func (p *part) probe(ctx context.Context, path string) error {
 // is unready during each of the quorum's elections.
 func (s *Server) ready(ctx context.Context) error {
 	if s.stopping.Load() {
-		return errors.New("stopping")
+		return errors.New("not ready: stopping")
 	}
 	names := []string{Namesrv, Broker, Proxy}
 	errs := make([]error, len(names))
@@ -99,7 +99,7 @@ func (s *Server) serveEndpoint(ctx context.Context, listener net.Listener) error
 	mux.HandleFunc("GET /livez", live)
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
 		if err := s.ready(r.Context()); err != nil {
-			http.Error(w, "not ready: "+strings.ReplaceAll(err.Error(), "\n", "; "), http.StatusServiceUnavailable)
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
 		live(w, r)

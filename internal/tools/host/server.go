@@ -17,10 +17,10 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/internal/vfs"
-	"github.com/castor-mq/castor/remoting"
 )
 
 const (
@@ -85,9 +85,11 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 func (s *Server) prepare() error {
 	f, hosts := s.file, s.file.learnedHosts()
 	s.hosts.Store(&hosts)
-	if _, err := remoting.NewTLS(s.broker.TLS, vfs.OS{}, clock.Real{}, zap.NewNop()); err != nil {
+	tool, err := cluster.Connect(s.broker.TLS) // This reads the certificates and the secret.
+	if err != nil {
 		return explainPermission(err)
 	}
+	tool.Close()
 	if err := f.writeProfile(s.broker, hosts); err != nil {
 		return explainPermission(err)
 	}
@@ -103,7 +105,6 @@ func (s *Server) prepare() error {
 		if !p.exports {
 			local = f.localHost(name)
 		}
-		var err error
 		if p.probePort, err = freeport.Range(local, 1); err != nil {
 			return err
 		}
