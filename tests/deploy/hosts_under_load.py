@@ -18,13 +18,13 @@ TARGETS = {"acked": (4, 1.5), "received": (6, 2.5)}
 
 
 class HostsUnderLoadTest(SiteTest):
-    def test_no_message_is_missed(self):
+    def test_no_message_is_missed(self) -> None:
         self.open_site("mq0", "mq1", "mq2", "mq3")
         self.follow("Three hosts")
         self.follow("Connecting an application")
         self.operate("mqadmin updateSubGroup -c DefaultCluster -g shop-grpc")
         self.start_clients()
-        self.missed_floors = []
+        self.missed_floors: list[object] = []
 
         with self.step("drains and restarts", may_fail=False):
             self.assertEqual(self.follow("Restarting a host").count("is in service again"), 3)
@@ -37,7 +37,7 @@ class HostsUnderLoadTest(SiteTest):
             wait("the address on another host alone", lambda: self.holders() in (["mq0"], ["mq2"]))
             self.expect("echo probe | castor produce orders -n mq0:9876", "^")
         self.gather_on("mq0")
-        with self.step("the loss of the master's host", targets=TARGETS):
+        with self.step("the loss of the master's host", has_targets=True):
             run("ip", "link", "set", self.hosts["mq0"].link, "down")
             self.hosts.pop("mq0").close()
         with self.step("its replacement"):
@@ -47,10 +47,10 @@ class HostsUnderLoadTest(SiteTest):
         self.check_deliveries()
         self.assertEqual(self.missed_floors, [])
 
-    def start_clients(self):
+    def start_clients(self) -> None:
         page = (REPOSITORY / "docs/deploy/hosts.md").read_text()
         options = re.findall(r"-Dtls\.\S+", page.replace("=ca.pem", f"={self.home}/cluster/ca.pem"))
-        self.clients = {}
+        self.clients: dict[str, Driver] = {}
         for name, artifacts, port in (("Remoting", builds.CLIENT, 9876), ("Grpc", "client-java:5.2.0", 8081)):
             java, *rest = builds.java(self.home / name, name, HERE / f"{name}.java", HERE / "Load.java",
                                       artifacts=artifacts)
@@ -58,14 +58,14 @@ class HostsUnderLoadTest(SiteTest):
             self.addCleanup(self.clients[name].close)
         for client in self.clients.values():
             client("start")
-        for client in self.clients.values():  # A new gRPC consumer begins at the end of each queue.
-            client.wait("the first messages", lambda c=client: len(c.bodies["received"]) > 100)
+        # A new gRPC consumer begins at the end of each queue.
+        wait("the first messages", lambda: all(len(c.bodies["received"]) > 100 for c in self.clients.values()))
         self.ignored = set(self.acked())
 
-    def acked(self):
+    def acked(self) -> list[str]:
         return [body for client in self.clients.values() for body in client.bodies["acked"]]
 
-    def gather_on(self, name):
+    def gather_on(self, name: str) -> None:
         """Puts the master and the floating address on one host, which is the worst to lose."""
         self.expect("castor status", "all 3 replicas")
         self.expect(f"mqadmin electMaster -bn broker-a -b $(castor status | awk '$3 ~ /^{name}:10911/ {{ print $2 }}')"
@@ -80,7 +80,7 @@ class HostsUnderLoadTest(SiteTest):
         time.sleep(CALM_SECONDS)
 
     @contextmanager
-    def partitioned(self, name) -> Iterator[None]:
+    def partitioned(self, name: str) -> Iterator[None]:
         """Cuts a host off from the others, also for keepalived. The clients still reach all."""
         cut = self.hosts[name]
         pairs = [pair for other in self.hosts.values() if other is not cut for pair in ((cut, other), (other, cut))]
@@ -94,14 +94,14 @@ class HostsUnderLoadTest(SiteTest):
         wait("one holder of the address", lambda: len(self.holders()) == 1)
 
     @contextmanager
-    def step(self, title, may_fail=True, targets=None) -> Iterator[None]:
+    def step(self, title: str, may_fail: bool = True, has_targets: bool = False) -> Iterator[None]:
         """Prints the failed sends and the longest gaps of each client during a step and until all work again."""
         began = time.monotonic()
         yield
         time.sleep(CALM_SECONDS)
         calm = time.monotonic()
-        for client, event in itertools.product(self.clients.values(), TARGETS):
-            client.wait(f"{event} after {title}", lambda c=client, e=event: c.times[e][-1] > calm)
+        wait(f"traffic after {title}",
+             lambda: all(c.times[e][-1] > calm for c in self.clients.values() for e in TARGETS))
         for name, client in self.clients.items():
             failed = [b for b, at in zip(client.bodies["refused"], client.times["refused"], strict=False) if at > began]
             line = f"{title}, {name}: {len(failed)} failed sends" + ("" if may_fail else " (floor 0)")
@@ -111,18 +111,20 @@ class HostsUnderLoadTest(SiteTest):
                 times = [began, *(at for at in client.times[event] if at > began)]
                 gap = max(later - earlier for earlier, later in itertools.pairwise(times))
                 line += f"; {event}: gap {gap:.1f} s"
-                if targets and name == "Remoting":
-                    line += " (floor {} s, aim {} s)".format(*targets[event])
-                    if gap > targets[event][0]:
+                if has_targets and name == "Remoting":
+                    line += " (floor {} s, aim {} s)".format(*TARGETS[event])
+                    if gap > TARGETS[event][0]:
                         self.missed_floors.append((title, event, gap))
             print(line, flush=True)
 
-    def check_deliveries(self):
+    def check_deliveries(self) -> None:
         for client in self.clients.values():
             client("stop")
         acked = set(self.acked()) - self.ignored
-        for client in self.clients.values():  # A gRPC delivery that was lost with its proxy is repeated after a minute.
-            eventually(lambda c=client: acked <= set(c.bodies["received"]), 150, 1)
-            missed = sorted(acked - set(client.bodies["received"]))
-            self.assertEqual(missed, [], self.operate("mqadmin consumerProgress -g shop-grpc; castor status || true"))
+
+        def missed() -> dict[str, set[str]]:
+            return {name: rest for name, c in self.clients.items() if (rest := acked - set(c.bodies["received"]))}
+
+        eventually(lambda: not missed(), 150, 1)  # A gRPC delivery that was lost returns after its invisible time.
+        self.assertEqual(missed(), {}, self.operate("mqadmin consumerProgress -g shop-grpc; castor status || true"))
         print(f"both consumers have received all {len(acked)} acknowledged messages")

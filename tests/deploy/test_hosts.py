@@ -7,7 +7,7 @@ SERIAL = "openssl s_client -connect {}:10911 </dev/null 2>/dev/null | openssl x5
 
 
 class HostsTest(SiteTest):
-    def test_a_single_server_grows_and_a_drained_host_is_replaced(self):
+    def test_a_single_server_grows_and_a_drained_host_is_replaced(self) -> None:
         self.open_site("mq0", "mq1", "mq2", "mq3")
         self.hosts["mq0"].as_root(f"printf '%s\\n' {' '.join(SMALL)} >>/etc/castor/castor.conf")
         self.operate("ssh mq0 sudo systemctl restart castor")
