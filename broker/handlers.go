@@ -30,6 +30,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 		Lane: rpc.NewForwardLane(cfg), BrokerName: cfg.BrokerName, Joining: b.store.Joining,
 	}
 	b.server.Ready = func() bool { return b.metrics.Ready() == nil }
+	b.server.ReleasePolls = b.polls.AbortAll
 	b.server.Guard = rpc.Guard{
 		Tables: b.store.State, Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Meta: b.meta,
 		TransactionTopic: b.transactions.TopicAt,

@@ -123,7 +123,6 @@ type Conn struct {
 	kind      peerKind
 	heartbeat []byte       // the last heartbeat frame
 	frozen    *frozenInput // set during a handoff
-	retiring  bool         // pulls are refused
 	guarded   bool         // a ledger was requested
 
 	mu      sync.Mutex
@@ -444,7 +443,7 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 	} else if d.active.Load() && d.turnAway(r) {
 		return
 	}
-	if c.relayed && refuseRelayed(r) || c.retiring && refusePull(r) {
+	if c.relayed && refuseRelayed(r) {
 		return
 	}
 	if c.screen != nil && !r.FromPeer() && c.screen(r) {

@@ -1,20 +1,37 @@
 package remoting
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/netw/handoff"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// dismissal is the part of a Conn that Server.Dismiss needs.
+const (
+	// retireInterval is the time between two checks of a connection that must end.
+	retireInterval = 50 * time.Millisecond
+	// movedQuiet is the silence after which such a connection is closed if its client got GO_AWAY. A
+	// busy Java client goes on writing to it until it has handled that reply, and does not repeat a
+	// request whose connection closes after that.
+	movedQuiet = time.Second
+)
+
+// dismissal is the part of a Conn that Server.Dismiss and Server.retire need.
 type dismissal struct {
+	// byServer is set if a proxy or another server has dialed. It may give the language and the
+	// version of a client, but does not follow GO_AWAY.
+	byServer bool
+
 	classified  bool         // A message request has arrived. Guarded by Conn.reading.
 	clientSince atomic.Int64 // The Unix time of that request in ns, unless a server forwarded it.
 	active      atomic.Bool  // The connection is dismissed.
+	final       atomic.Bool  // The dismissal cannot be withdrawn.
+	told        atomic.Bool  // The client got GO_AWAY.
 	sealed      atomic.Bool  // It is being closed, so a request could not be answered.
 
 	// These fields are guarded by Conn.mu.
@@ -39,10 +56,53 @@ func (s *Server) Dismiss(before time.Time) (dismissed int) {
 	return dismissed
 }
 
+// retire dismisses a TLS connection, which cannot move to another process, and returns when it has
+// ended. If requests are still outstanding when ctx ends, it closes the connection nevertheless.
+func (s *Server) retire(ctx context.Context, c *Conn) {
+	c.dismissal.final.Store(true)
+	for c.Alive() {
+		if c.setDismissed(true); c.awaitsReply() {
+			s.releasePolls()
+		}
+		if !clock.Pause(ctx, retireInterval) {
+			c.Close()
+			return
+		}
+	}
+}
+
+// retireRelayed retires the TLS connection that a port keeper relays for a client; see
+// handoff.DismissTag. The keeper repeats its request, so the connection need not be known yet.
+func (s *Server) retireRelayed(client string) {
+	for _, c := range s.Conns() {
+		if c.relayed && c.Secure && c.remote == client && !c.dismissal.final.Swap(true) {
+			ctx, cancel := context.WithTimeout(context.Background(), handoff.DismissLimit)
+			s.retire(ctx, c)
+			cancel()
+		}
+	}
+}
+
+// releasePolls calls ServerConfig.ReleasePolls, but only once for connections that retire together.
+func (s *Server) releasePolls() {
+	last, now := s.pollsReleased.Load(), nowMs()
+	if s.cfg.ReleasePolls != nil && now-last >= 2*retireInterval.Milliseconds() &&
+		s.pollsReleased.CompareAndSwap(last, now) {
+		s.cfg.ReleasePolls()
+	}
+}
+
+func (c *Conn) awaitsReply() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.replies < c.requests.Load()
+}
+
 // setDismissed begins, continues or ends a dismissal, and reports whether it began one.
 func (c *Conn) setDismissed(on bool) (began bool) {
 	d := &c.dismissal
 	c.mu.Lock()
+	on = on || d.final.Load()
 	if began = !d.active.Swap(on) && on; began {
 		d.since = time.Now()
 	}
@@ -61,6 +121,9 @@ func (c *Conn) setDismissed(on bool) (began bool) {
 func (c *Conn) sealDismissedLocked() bool {
 	if !c.dismissal.due || c.burst || c.held || c.sending || c.out != nil || c.incomplete() ||
 		c.replies < c.requests.Load() {
+		return false
+	}
+	if c.dismissal.final.Load() && c.dismissal.told.Load() && nowMs()-c.active.Load() < movedQuiet.Milliseconds() {
 		return false
 	}
 	return !c.dismissal.sealed.Swap(true)
@@ -83,7 +146,8 @@ func (d *dismissal) turnAway(r *Request) bool {
 	case r.IsOneway():
 		return false
 	case d.sealed.Load(): // The client will repeat it.
-	case r.Language == code.Java && r.Version > code.V5_3_1:
+	case r.Language == code.Java && r.Version > code.V5_3_1 && !d.byServer:
+		d.told.Store(true)
 		r.Reply(code.GoAway, handoff.DismissRemark, nil, nil)
 	case isPoll(widenedCode(r)):
 		r.Reply(code.ServiceNotAvailable, handoff.DismissRemark, nil, nil)

@@ -22,9 +22,9 @@ const (
 	handOffTimeout = 3 * time.Second
 	// openingTimeout limits the wait for the first request of connections that were just accepted.
 	openingTimeout = 100 * time.Millisecond
-	handOffPoll    = 2 * time.Millisecond
-	// retireWait is the time in which consumers repeat the pulls that were released.
-	retireWait = 200 * time.Millisecond
+	// handshakeWait replaces it while a TLS handshake is under way.
+	handshakeWait = time.Second
+	handOffPoll   = 2 * time.Millisecond
 )
 
 var errNotMovable = errors.New("the connection cannot move to another process")
@@ -47,7 +47,8 @@ func (f *frozenInput) add(p []byte, maxHeld int) error {
 
 // HandOff gives the listener and the open connections to the port keeper, if there is one. Each
 // connection moves when its outstanding requests are answered, so release long polls first. A TLS
-// connection is closed at that point instead. HandOff does nothing on a nil server.
+// connection is dismissed instead, so that its client connects again. HandOff does nothing on a nil
+// server.
 func (s *Server) HandOff() {
 	if s == nil || s.keeper == nil || !s.keeper.Kept() {
 		return
@@ -66,7 +67,9 @@ func (s *Server) HandOff() {
 			}
 			seen[c] = true
 			g.Go("hand off", func(context.Context) error {
-				if c.handOff(ctx) == nil {
+				if c.Secure {
+					s.retire(ctx, c)
+				} else if c.handOff(ctx) == nil {
 					moved.Add(1)
 				}
 				return nil
@@ -75,10 +78,13 @@ func (s *Server) HandOff() {
 	}
 	moveAll()
 	deadline := time.Now().Add(openingTimeout)
-	pollUntil(ctx, func() bool {
+	opening, stop := context.WithTimeout(ctx, handshakeWait)
+	defer stop()
+	pollUntil(opening, func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return len(s.opening) == 0 && s.acceptEnded.Load() || time.Now().After(deadline)
+		// A client that has begun a handshake has a request waiting, which would fail with it.
+		return len(s.opening) == 0 && s.acceptEnded.Load() || time.Now().After(deadline) && len(s.shaking) == 0
 	})
 	moveAll()
 	_ = g.Stop() // The goroutines return no errors.
@@ -100,10 +106,6 @@ func pollUntil(ctx context.Context, done func() bool) bool {
 
 // handOff stops serving requests, waits for the outstanding replies and passes the socket on.
 func (c *Conn) handOff(ctx context.Context) error {
-	if c.Secure {
-		c.retire(ctx)
-		return errNotMovable
-	}
 	c.reading.Lock()
 	input := &frozenInput{pending: c.in}
 	c.frozen, c.in = input, nil
@@ -130,23 +132,6 @@ func (c *Conn) handOff(ctx context.Context) error {
 		Started: true, Peer: c.addr.(*net.TCPAddr).AddrPort(), Relayed: c.relayed,
 		Heartbeat: heartbeat, Pending: input.pending,
 	}})
-}
-
-// retire closes a TLS connection between requests. It first refuses pulls for a while, which makes
-// consumers pause, so that no pull is left without a reply.
-func (c *Conn) retire(ctx context.Context) {
-	earliest := time.Now().Add(retireWait)
-	pollUntil(ctx, func() bool {
-		c.reading.Lock()
-		defer c.reading.Unlock()
-		c.retiring = true
-		if time.Now().Before(earliest) || !c.sealOutput(c.requests.Load()) {
-			return false
-		}
-		c.frozen = new(frozenInput)
-		return true
-	})
-	c.Close()
 }
 
 // sealOutput reports whether all requests are answered and sent. If so, nothing more is written.

@@ -119,8 +119,8 @@ func (t *TLS) clientAddr(nc *net.TCPConn, h proxyproto.Header, member bool) net.
 	}
 	from, policy := nc.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap(), t.ProxyPolicy()
 	keepersSign := len(policy.Keys) > 0 && t.MembershipEnforced()
-	if policy.Allows(from, h) ||
-		h.Tag == handoff.RelayTag && !keepersSign && t.cluster.isReplica != nil && t.cluster.isReplica(from) {
+	fromKeeper := h.Tag == handoff.RelayTag || h.Tag == handoff.DismissTag
+	if policy.Allows(from, h) || fromKeeper && !keepersSign && t.cluster.isReplica != nil && t.cluster.isReplica(from) {
 		return net.TCPAddrFromAddrPort(h.Source)
 	}
 	if h.Tag == proxyproto.AdvisoryTag {

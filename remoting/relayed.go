@@ -21,15 +21,6 @@ func refuseRelayed(r *Request) bool {
 	return true
 }
 
-// refusePull refuses a request if it is a pull, and reports whether it did.
-func refusePull(r *Request) bool {
-	if c := code.Request(r.Code); c != code.PullMessage && c != code.LitePullMessage {
-		return false
-	}
-	r.Reply(code.ServiceNotAvailable, "the broker is stopping", nil, nil)
-	return true
-}
-
 // addressesProcess reports whether a request concerns one broker process rather than its group.
 func addressesProcess(c code.Request) bool {
 	switch c {

@@ -78,6 +78,9 @@ type ServerConfig struct {
 	// Ready, if it is not nil, decides the answer to an HTTP request for /readyz on this port. That
 	// request needs no TLS in any Mode.
 	Ready func() bool
+	// ReleasePolls, if it is not nil, answers the long polls that the handler holds. The server calls
+	// it when a TLS connection must end because a broker or a port keeper does.
+	ReleasePolls func()
 }
 
 // Ports opens the listeners of servers.
@@ -97,10 +100,13 @@ type Server struct {
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
 	opening map[net.Conn]*limits.Conn // accepted, and not yet in conns
+	shaking map[net.Conn]struct{}     // those of opening that have begun a TLS handshake
 	stopped bool
 
 	handingOff  atomic.Bool // HandOff has closed the listener
 	acceptEnded atomic.Bool
+
+	pollsReleased atomic.Int64 // nowMs of the last call of ReleasePolls
 
 	shedding sync.Mutex // one shed at a time
 }
@@ -140,7 +146,7 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 	}
 	s := &Server{
 		owner: newOwner(h), cfg: cfg, log: log, ln: ln,
-		conns: map[*Conn]struct{}{}, opening: map[net.Conn]*limits.Conn{},
+		conns: map[*Conn]struct{}{}, opening: map[net.Conn]*limits.Conn{}, shaking: map[net.Conn]struct{}{},
 	}
 	s.owner.shed, s.handlerIdentifies, s.maxFrame = s.shed, cfg.HandlerIdentifies, cfg.MaxFrame
 	if cfg.Cluster.members() != nil {
@@ -293,6 +299,7 @@ func (s *Server) abandon(nc net.Conn) {
 	defer s.mu.Unlock()
 	s.release(s.opening[nc])
 	delete(s.opening, nc)
+	delete(s.shaking, nc)
 }
 
 // add makes an opening connection one of the served. It reports false if the server stops, or if
@@ -302,6 +309,7 @@ func (s *Server) add(c *Conn, nc net.Conn) bool {
 	defer s.mu.Unlock()
 	c.entry = s.opening[nc]
 	delete(s.opening, nc)
+	delete(s.shaking, nc)
 	// The end of an encrypted connection may take its time.
 	if s.stopped || !c.entry.SetEvict(func() { time.AfterFunc(0, c.tr.abort) }) {
 		s.release(c.entry)
@@ -339,10 +347,7 @@ func (s *Server) open(nc *net.TCPConn) {
 	if proxyproto.Starts(first) {
 		br := bufio.NewReaderSize(nc, proxyproto.MaxSize)
 		if proxied, first, err = readProxied(br); err != nil {
-			if proxied.Tag != handoff.RelayTag { // A port keeper also relays idle connections.
-				s.log.Warn("bad PROXY protocol header", zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))
-			}
-			s.abandon(nc)
+			s.endAfterHeader(nc, proxied, err)
 			return
 		}
 		stream = bufferedConn{nc, br}
@@ -356,6 +361,9 @@ func (s *Server) open(nc *net.TCPConn) {
 	secure, member := first == tlsHandshakeByte, false
 	if secure {
 		past = nil
+		s.mu.Lock()
+		s.shaking[nc] = struct{}{}
+		s.mu.Unlock()
 		if stream, member, err = s.handshake(stream, nc); err != nil && !errors.Is(err, membership.ErrTLSDisabled) {
 			s.log.Warn("TLS handshake failed", zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))
 		}
@@ -374,7 +382,22 @@ func (s *Server) open(nc *net.TCPConn) {
 	c := newConn(&s.owner, newTransport(stream, past), nc.LocalAddr(), peer)
 	c.Secure, c.relayed = secure, proxied.Tag == handoff.RelayTag
 	c.member.Store(member)
+	c.dismissal.byServer = member || proxied.Tag == proxyproto.AdvisoryTag
 	s.serveStream(c, stream, nc)
+}
+
+// endAfterHeader closes a connection whose PROXY header is invalid or followed by nothing.
+func (s *Server) endAfterHeader(nc *net.TCPConn, h proxyproto.Header, err error) {
+	s.abandon(nc)
+	switch h.Tag {
+	case handoff.RelayTag: // A port keeper also relays idle connections.
+	case handoff.DismissTag:
+		if client := s.cfg.Cluster.clientAddr(nc, h, false); client != nil {
+			s.retireRelayed(client.String())
+		}
+	default:
+		s.log.Warn("bad PROXY protocol header", zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))
+	}
 }
 
 // tune sets the socket's options.

@@ -36,13 +36,15 @@ import org.apache.rocketmq.remoting.RPCHook;
 public final class Probe {
     private static final int KEY_COUNT = 32;
 
-    private static RPCHook signer; // Null unless the arguments are a user and its password.
+    private static RPCHook defaultSigner; // Null unless the arguments are a user and its password.
 
     private final String topic;
     private final Executor commands = Executors.newSingleThreadExecutor();
     private final List<Thread> senders = new ArrayList<>();
     private final List<Runnable> shutdowns = new ArrayList<>();
     private String namesrv;
+    private RPCHook signer = defaultSigner;
+    private boolean useTls;
     private volatile long periodMs; // Zero stops the producers.
     private volatile boolean closed;
 
@@ -52,7 +54,7 @@ public final class Probe {
 
     public static void main(String[] args) {
         if (args.length == 2) {
-            signer = new AclClientRPCHook(new SessionCredentials(args[0], args[1]));
+            defaultSigner = new AclClientRPCHook(new SessionCredentials(args[0], args[1]));
         }
         Map<String, Probe> sessions = new HashMap<>();
         for (Scanner lines = new Scanner(System.in); lines.hasNextLine();) {
@@ -75,6 +77,10 @@ public final class Probe {
             case "start" -> {
                 namesrv = words[2];
                 periodMs = Long.parseLong(words[3]);
+                if (words.length > 4) {
+                    signer = new AclClientRPCHook(new SessionCredentials(words[4], words[5]));
+                    useTls = true;
+                }
                 startPush("push");
                 startPush("orderly");
                 startPull();
@@ -107,6 +113,7 @@ public final class Probe {
     /** Gives a client an instance of its own, so that it shares no routes or connections. */
     private void configure(ClientConfig client, String role) {
         client.setNamesrvAddr(namesrv);
+        client.setUseTLS(useTls || client.isUseTLS());
         client.setInstanceName(topic + "-" + role);
     }
 

@@ -1,11 +1,14 @@
 """The faults of the table and their floors."""
 
 import signal
+import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import inf
 
 from tests.failover.deployment import Deployment
+
+SHORT_KEEPER_SECONDS = 6
 
 
 @dataclass(frozen=True)
@@ -28,6 +31,9 @@ class Fault:
     # The replica to which HAProxy connects clients: "master", "follower", or "" for no groupAddress.
     proxy_to: str = ""
     needs_third_replica: bool = False
+    # The brokers demand TLS and a user, and the servers a cluster secret. Only the Java client takes part.
+    protected: bool = False
+    broker_keys: tuple[tuple[str, str], ...] = ()
 
 
 def _kill(deployment: Deployment) -> None:
@@ -36,6 +42,11 @@ def _kill(deployment: Deployment) -> None:
 
 def _terminate(deployment: Deployment) -> None:
     deployment.master().terminate()
+
+
+def _outlast_keeper(deployment: Deployment) -> None:
+    _terminate(deployment)
+    time.sleep(SHORT_KEEPER_SECONDS)
 
 
 def _freeze(deployment: Deployment) -> None:
@@ -81,10 +92,21 @@ def _host_fault(name: str, title: str, proxy_to: str, gap: float) -> Fault:
     )
 
 
+def _tls_fault(name: str, title: str, inject: Callable[[Deployment], None], proxy_to: str = "") -> Fault:
+    return Fault(name, title, inject, consumer_gap=4, ordered_failures=0, own_hosts=bool(proxy_to), proxy_to=proxy_to,
+                 protected=True)
+
+
 FAULTS = (
     Fault("kill", "kill -9 of the master", _kill, consumer_gap=4, producer_gap=1, breaks_connections=True),
     Fault("term", "SIGTERM of the master", _terminate, consumer_gap=4),
     Fault("rolling", "rolling restart", _restart_all, consumer_gap=4, stops_every_broker=True),
+    _tls_fault("rolling-tls", "rolling restart with TLS", _restart_all),
+    _tls_fault("rolling-tls-group", "rolling restart with TLS and groupAddress", _restart_all, "master"),
+    replace(
+        _tls_fault("keeper-tls", "end of the port keeper with TLS and groupAddress", _outlast_keeper, "master"),
+        broker_keys=(("portKeeperMillis", str(SHORT_KEEPER_SECONDS * 1000)),),
+    ),
     Fault("stop", "SIGSTOP of the master", _freeze, consumer_gap=6, producer_gap=3, breaks_connections=True),
     Fault("replica", "kill -9 of a replica that is not master", _kill_follower, consumer_gap=2, ordered_failures=0),
     _host_fault("host", "master's host lost, with groupAddress", "master", 8),

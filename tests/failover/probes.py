@@ -3,6 +3,7 @@
 A probe reads lines `TOPIC COMMAND`:
 
     start NAMESRV PERIOD_MS   start three consumers, then three producers
+          [USER PASSWORD]     which sign their requests and use TLS; only in Java
     period PERIOD_MS          change the time between two sends of a producer
     stop                      stop the producers and start the backlog consumer
     close                     shut down all clients of the topic

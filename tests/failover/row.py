@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from tests.failover.deployment import QUEUES, Deployment
+from tests.failover.deployment import PASSWORD, QUEUES, USER, Deployment
 from tests.failover.faults import Fault
 from tests.failover.history import CONSUMERS, PRODUCERS, History
 from tests.failover.probes import Probe, Session
@@ -14,6 +14,7 @@ from tests.lib.checks import eventually, wait
 from tests.lib.servers import Server
 
 FAST_PERIOD_MS, SLOW_PERIOD_MS = 15, 200
+TLS_PERIOD_MS = 2  # A send must be in flight at the moment when its connection ends.
 ROUTE_POLL = 30  # Clients ask for routes at this interval, counted from their start.
 LATEST_FAULT = 12  # Seconds after a route poll.
 KEY_CYCLE = 7  # Seconds in which the slow ordered producer uses all 32 keys.
@@ -28,8 +29,12 @@ class Row:
                  broker_keys: Mapping[str, str]) -> None:
         self.fault, self.replicas = fault, replicas
         name = f"{fault.name}-{replicas}"
-        self.deployment = Deployment(directory / name, replicas, fault.own_hosts, bool(fault.proxy_to), broker_keys)
-        self.sessions = [Session(probe, f"{probe.name}-{name}") for probe in probes]
+        keys = {**dict(fault.broker_keys), **broker_keys}
+        self.deployment = Deployment(directory / name, replicas, fault.own_hosts, bool(fault.proxy_to), keys)
+        self.sessions = [Session(probe, f"{probe.name}-{name}") for probe in probes
+                         if probe.name == "java" or not fault.protected]
+        if fault.protected:
+            self.deployment.protect()
         self.window = (0.0, 0.0)
         self.next_poll = 0.0  # By this time every client has asked for routes again.
 
@@ -41,7 +46,10 @@ class Row:
         if deployment.proxy:
             deployment.start_proxy(entry)
         for session in self.sessions:
-            deployment.create_topic(session.topic, QUEUES, entry=deployment.proxy)
+            if self.fault.protected:
+                deployment.create_protected_topic(session.topic)
+            else:
+                deployment.create_topic(session.topic, QUEUES, entry=deployment.proxy)
             deployment.await_route(session.topic, deployment.proxy or master)
         self._start_clients()
         begin = time.time()
@@ -78,7 +86,8 @@ class Row:
     def _start_clients(self) -> None:
         """Returns when messages flow on all queues and the next route poll is far away."""
         last_poll = time.time()
-        self._command("start", f"{self.deployment.namesrv.address} {FAST_PERIOD_MS}")
+        arguments = f"{TLS_PERIOD_MS} {USER} {PASSWORD}" if self.fault.protected else FAST_PERIOD_MS
+        self._command("start", f"{self.deployment.namesrv.address} {arguments}")
         started = time.time()
         self.next_poll = started + ROUTE_POLL
         wait(

@@ -5,7 +5,7 @@ A lost message, an order violation, a moved key or a wait for the route poll fai
 misses of a floor depend on the machine's load: they are marked, and fail only with --strict.
 
 Needs bin/castor, Go, Java 17 and Maven. The host rows also need HAProxy, iproute2 and user
-namespaces; without these they are skipped, unless they are named or --strict is given.
+namespaces; without these they are skipped, unless they are named or --strict is given. The TLS rows need openssl.
 """
 
 import argparse
@@ -50,6 +50,7 @@ def parse_arguments() -> tuple[argparse.Namespace, Selection]:
         parser.error("--set takes KEY=VALUE")
     options.clients = [options.client] if options.client else ["java", "go"]
     rows = [(f, n) for f in FAULTS for n in (3, 2) if n == 3 or not f.needs_third_replica]
+    rows = [(f, n) for f, n in rows if "java" in options.clients or not f.protected]
     return options, [(f, n) for f, n in rows if wanted & {f.name, f"{f.name}:{n}"}]
 
 

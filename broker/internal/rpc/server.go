@@ -3,6 +3,7 @@ package rpc
 import (
 	"net"
 	"strconv"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -27,6 +28,8 @@ type Server struct {
 	Forwarder Forwarder
 	Guard     Guard
 	Ready     func() bool // Answers the health checks that arrive on the client ports.
+	// ReleasePolls answers the held pulls, so that a dismissed connection can close.
+	ReleasePolls func()
 
 	// Gate holds requests until a returning broker has the definitions of the cluster.
 	Gate reconcile.Gate
@@ -79,6 +82,7 @@ func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Lo
 			Cluster:       tls,
 			Public:        isForUsers,
 			Ready:         func() bool { return s.Ready() },
+			ReleasePolls:  func() { s.ReleasePolls() },
 			MaxFrame:      func() int { return h.Send.Config().MaxFrame() },
 			SendBuffer:    int(c.ServerSocketSndBufSize),
 			ReceiveBuffer: int(c.ServerSocketRcvBufSize),
@@ -143,9 +147,11 @@ func (s *Server) Dismiss(before time.Time) (dismissed int) {
 
 // HandOff passes the ports to the port keeper, if there is one.
 func (s *Server) HandOff() {
+	var ports sync.WaitGroup
 	for _, l := range s.listeners {
-		l.HandOff()
+		ports.Go(l.HandOff)
 	}
+	ports.Wait()
 }
 
 // Close releases the ports of a server that was never started.

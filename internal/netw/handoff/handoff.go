@@ -14,6 +14,10 @@ import (
 // RelayTag is the PROXY header tag of a connection that a port keeper relays.
 const RelayTag = "castor-relay"
 
+// DismissTag is the PROXY header tag with which a port keeper asks a broker to dismiss the relayed TLS
+// connection that has the same source. The keeper cannot write into that one. Nothing follows the header.
+const DismissTag = "castor-dismiss"
+
 // MaxHeartbeat is the size of the largest heartbeat that moves with its connection.
 const MaxHeartbeat = 64 << 10
 
@@ -63,6 +67,9 @@ const (
 	// DismissQuiet is the silence after which a dismissed connection is closed. A busier one is
 	// closed right after a reply, when the client is least likely to be writing.
 	DismissQuiet = 200 * time.Millisecond
+	// DismissLimit is how long a TLS connection stays open at most, once the process that holds or
+	// relays it must end. Clients give up a request after three seconds.
+	DismissLimit = 3 * time.Second
 	// DismissRemark is the remark of the refusals.
 	DismissRemark = "this replica cannot serve now; connect again"
 )

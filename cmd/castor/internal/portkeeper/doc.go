@@ -13,6 +13,8 @@
 //
 //   - A connection moves between processes only at a frame boundary, with no request outstanding
 //     except long polls, which are repeated. No send is lost, repeated or reordered by a move.
+//   - A TLS connection cannot move. The broker that holds its keys dismisses the client, when it stops
+//     or when the keeper asks for that, and closes the connection after the last reply.
 //   - The keeper relays only to brokers. It answers a probe itself and closes a connection that
 //     another keeper opens, so relays cannot form a loop.
 //   - Descriptors pass only between processes of one user.

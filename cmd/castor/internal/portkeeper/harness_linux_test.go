@@ -74,6 +74,7 @@ func (s *stub) main() {
 	log := zap.NewNop()
 	ports := NewPorts(Config{Keep: s.Keep}, log)
 	var pulls atomic.Int64
+	held := make(chan remoting.Ticket, 100)
 	router := remoting.NewRouter(log, []remoting.Route{
 		{Code: code.HeartBeat, Serve: func(r *remoting.Request) error {
 			r.Conn.Data.Store(string(r.Body))
@@ -85,7 +86,11 @@ func (s *stub) main() {
 			e := echo{s.Name, r.Conn.RemoteAddr(), heartbeat, string(r.Body), pulls.Load(), kept}
 			return r.OK(nil, check.Must(json.Marshal(e)))
 		}},
-		{Code: code.PullMessage, Serve: func(r *remoting.Request) error { pulls.Add(1); r.Hold(); return nil }},
+		{Code: code.PullMessage, Serve: func(r *remoting.Request) error {
+			held <- r.Park()
+			pulls.Add(1)
+			return nil
+		}},
 		{Code: code.GetBrokerHAStatus, Serve: func(r *remoting.Request) error {
 			return r.OK(nil, fmt.Appendf(nil, `{"master":%v}`, s.Master))
 		}},
@@ -94,6 +99,12 @@ func (s *stub) main() {
 	s.certs = check.Must(remoting.NewTLS(s.Keys, vfs.OS{}, clock.Real{}, log))
 	cfg := remoting.ServerConfig{Addr: s.Addr, Ports: ports, TLS: s.certs.Server, Mode: s.TLSMode, Cluster: s.certs}
 	cfg.Public = func(code.Request) bool { return true }
+	cfg.ReleasePolls = func() {
+		for len(held) > 0 {
+			ticket := <-held
+			ticket.Reply(code.ServiceNotAvailable, "released", nil, nil)
+		}
+	}
 	server := check.Must(remoting.NewServer(cfg, router, log))
 	serving, keeping := lifecycle.New(context.Background()), lifecycle.New(context.Background())
 	serving.Go("server", server.Run)

@@ -2,7 +2,6 @@ package portkeeper
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -37,8 +36,12 @@ var errWrite = errors.New("a write failed")
 // connection is intact, so that another process could continue it from c.State. The client is
 // dismissed when ending is closed.
 func relay(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <-chan struct{}) (intact bool) {
-	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })()
-	encrypted := false
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		_ = c.SetReadDeadline(time.Now())
+		close(interrupted)
+	})
+	defer stop()
 	if !c.Started {
 		in := bufio.NewReader(c)
 		if _, err := in.Peek(1); err != nil {
@@ -47,17 +50,20 @@ func relay(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <-ch
 		if !readPreamble(c, in, replicas.proxies) {
 			return false
 		}
-		encrypted = c.Pending[0] == tlsHandshakeByte
+		if c.Pending[0] == tlsHandshakeByte {
+			if !stop() {
+				<-interrupted
+				_ = c.SetReadDeadline(time.Time{})
+			}
+			relayTLS(ctx, c, replicas, ending)
+			return false
+		}
 	}
-	replica, err := replicas.dial(ctx, c.Peer)
+	replica, err := replicas.dial(ctx, c.Peer, surveyMaxAge)
 	if err != nil {
-		return !encrypted
+		return true
 	}
 	defer func() { _ = replica.Close() }()
-	if encrypted {
-		relayBytes(ctx, c, replica)
-		return false
-	}
 	r := &frameRelay{client: c, replica: replica, outstanding: map[int32]request{}}
 	relaying, cancel := context.WithCancel(ctx)
 	var dismissal sync.WaitGroup
@@ -73,7 +79,7 @@ func readPreamble(c *handoff.Conn, in *bufio.Reader, proxies membership.ProxyPol
 	if first, _ := in.Peek(1); proxyproto.Starts(first[0]) {
 		h, err := proxyproto.Read(in)
 		switch {
-		case err != nil || h.Tag == handoff.RelayTag:
+		case err != nil || h.Tag == handoff.RelayTag || h.Tag == handoff.DismissTag:
 			return false
 		case !proxies.Allows(c.Peer.Addr(), h):
 			if h.Tag != proxyproto.AdvisoryTag {
@@ -93,20 +99,6 @@ func readPreamble(c *handoff.Conn, in *bufio.Reader, proxies membership.ProxyPol
 	}
 	c.Pending, _ = in.Peek(in.Buffered())
 	return err == nil
-}
-
-// relayBytes relays a TLS connection. The replica holds its keys, so it cannot move.
-func relayBytes(ctx context.Context, c *handoff.Conn, replica net.Conn) {
-	closeBoth := func() { _, _ = c.Close(), replica.Close() }
-	defer context.AfterFunc(ctx, closeBoth)()
-	var work sync.WaitGroup
-	work.Go(func() {
-		_, _ = io.Copy(c.TCPConn, replica)
-		closeBoth()
-	})
-	_, _ = io.Copy(replica, io.MultiReader(bytes.NewReader(c.Pending), c.TCPConn))
-	closeBoth()
-	work.Wait()
 }
 
 // request is a request that the replica has not answered.

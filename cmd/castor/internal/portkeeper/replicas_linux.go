@@ -57,15 +57,16 @@ type replicas struct {
 
 	mu       sync.Mutex // held during a survey
 	best     target
-	surveyed time.Time
+	surveyed time.Time // when the last survey began
 }
 
-// dial connects to the best replica and announces the client's address.
-func (r *replicas) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
+// dial connects to the best replica and announces the client's address. The choice rests on probes
+// that were sent at most maxAge ago.
+func (r *replicas) dial(ctx context.Context, client netip.AddrPort, maxAge time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil; clock.Pause(ctx, surveyMaxAge) {
-		best := r.survey()
+		best := r.survey(time.Now().Add(-maxAge))
 		if best.health < running || best.health == follower && time.Since(r.started) < electionWait {
 			continue
 		}
@@ -85,19 +86,19 @@ func (r *replicas) dial(ctx context.Context, client netip.AddrPort) (net.Conn, e
 // awaitAllDown returns when no replica can be reached or ctx ends. A silent replica may only be
 // slow.
 func (r *replicas) awaitAllDown(ctx context.Context) {
-	for ctx.Err() == nil && r.survey().health != down {
+	for ctx.Err() == nil && r.survey(time.Now().Add(-surveyMaxAge)).health != down {
 		clock.Pause(ctx, surveyInterval)
 	}
 }
 
-// survey probes all replicas and returns the best.
-func (r *replicas) survey() target {
+// survey probes all replicas and returns the best, unless a survey has begun after the given time.
+func (r *replicas) survey(after time.Time) target {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.surveyed) < surveyMaxAge {
+	if r.surveyed.After(after) {
 		return r.best
 	}
-	defer func() { r.surveyed = time.Now() }()
+	r.surveyed = time.Now()
 	results := make(chan target, len(r.addrs))
 	for i, addr := range r.addrs {
 		go func() { results <- target{addr, i, probe(addr)} }()
