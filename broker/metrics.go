@@ -52,7 +52,7 @@ func (b *Broker) connectMetrics() {
 		PullQueue: lanes.Pull, QueryQueue: lanes.Query, AdminQueue: lanes.Admin, Access: b.access,
 		History:  b.history,
 		Progress: b.progress, HeldPulls: b.polls.Len, RelayedConnections: b.server.Relayed,
-		Unproven: b.tls.Unproven, PacedPulls: b.server.Handlers.Pull.Paced,
+		Unproven: b.tls.Unproven, TLS: b.tls.Server, PacedPulls: b.server.Handlers.Pull.Paced,
 		Readiness: b.readiness, DetouredRequests: b.server.Adapter.Detoured, ColdCheck: b.coldCheck.Status,
 		ArchiveFailing: func() bool { return b.archive.Failing() || b.coldCheck.Failing() },
 		ColdSettings:   b.archive, Refusals: b.refusals, Quotas: b.reportQuotas, Static: b.static,

@@ -106,7 +106,7 @@ func (s *Server) openEndpoint(guest *telemetry.Guest) (err error) {
 func (s *Server) runEndpoint(ctx context.Context) error {
 	m := s.metrics
 	defer m.endpoint.Close()
-	source := telemetry.Source{Ready: s.ready, Collect: func(x *telemetry.Export) {
+	source := telemetry.Source{Ready: s.ready, TLS: s.tls.Server, Collect: func(x *telemetry.Export) {
 		x.Gather(m.registry, x.UserLabels)
 		metricTable.Write(x, x.UserLabels, scrape{x, s})
 	}}

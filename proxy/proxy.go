@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -133,7 +134,7 @@ func (s *Server) MetricsAddr() net.Addr { return s.endpoint.MetricsAddr() }
 func (s *Server) Run(ctx context.Context) error {
 	defer s.endpoint.Close()
 	s.guard.Password = auth.LocalPasswords(ctx)
-	s.endpoint.Attach(telemetry.Source{Ready: s.cluster.Ready, Collect: s.collect})
+	s.endpoint.Attach(telemetry.Source{Ready: s.cluster.Ready, Collect: s.collect, TLS: s.certs.Server})
 	back := lifecycle.New(context.WithoutCancel(ctx))
 	back.Go("cluster", s.cluster.Run)
 	back.Go("access control", func(ctx context.Context) error { return s.guard.Run(ctx, s.cluster) })
@@ -173,7 +174,17 @@ func (s *Server) drainRelay() {
 func (s *Server) announce(ctx context.Context) error {
 	p := adminext.Proxy{Port: s.Addr().Port, Version: version.Castor, StartedMs: time.Now().UnixMilli()}
 	p.Host = s.name // Without one, the broker still knows the address.
+	if p.Listen = s.Addr().String(); s.Addr().IP.IsUnspecified() {
+		p.Listen = ":" + strconv.Itoa(p.Port)
+	}
+	// Kubernetes replaces a lost pod by one of another name.
+	hostname, _ := os.Hostname()
+	p.Transient = os.Getenv("KUBERNETES_SERVICE_HOST") != "" && s.name == hostname
 	return s.cluster.Announce(ctx, func() adminext.Proxy {
+		p.NotReady = ""
+		if err := cmp.Or(s.cluster.Trouble(), s.guard.Trouble()); err != nil {
+			p.NotReady = err.Error()
+		}
 		p.GRPCClients, p.RemotingConnections = int64(s.messaging.Clients()), int64(len(s.remoting.Conns()))
 		p.HeldRequests = s.cluster.Held.Load()
 		return p

@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/membership"
+	"github.com/castor-mq/castor/internal/servercert"
 	"github.com/castor-mq/castor/internal/textfile"
 )
 
@@ -230,7 +231,21 @@ func (t *TLS) load() error {
 	t.cluster.credentials.Store(credentials)
 	t.server.Store(server)
 	t.client.Store(client)
+	t.warnOfExpiry()
 	return nil
+}
+
+func (t *TLS) warnOfExpiry() {
+	end, ok := servercert.EndOf(t.Server())
+	if !ok || t.Mode() == TLSDisabled {
+		return
+	}
+	fields := []zap.Field{zap.String("file", t.keys.TLSServerCertPath), zap.Time("end", end)}
+	if left := end.Sub(t.clk.Now()); left < 0 {
+		t.log.Warn("the TLS certificate has expired, and clients that check it cannot connect", fields...)
+	} else if left < servercert.WarningPeriod {
+		t.log.Warn("the TLS certificate expires soon", fields...)
+	}
 }
 
 func (t *TLS) serverConfig() (*tls.Config, error) {
@@ -323,7 +338,7 @@ func selfSigned(now time.Time) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: "castor self-signed"},
+		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: servercert.GeneratedName},
 		NotBefore: now.Add(-24 * time.Hour), NotAfter: now.AddDate(1, 0, 0),
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)

@@ -102,12 +102,17 @@ func examineRoute(ctx context.Context, tool *remote.Tool, ns, addr string, confi
 	}
 	advertised := advertisedAddr(addr, config)
 	var routed []string
+	found := false
 	for _, b := range d.BrokerDatas {
 		for _, a := range b.BrokerAddrs {
 			if a == addr {
 				return ""
 			}
-			if a == advertised || a == config["groupAddress"] {
+			if a == config["groupAddress"] { // The status examines it.
+				found = true
+				continue
+			}
+			if a == advertised {
 				if _, err := tool.Conns.Conn(ctx, a); err != nil {
 					return fmt.Sprintf("clients are sent to %s, which does not answer (%v): check brokerIP1", a, err)
 				}
@@ -115,6 +120,9 @@ func examineRoute(ctx context.Context, tool *remote.Tool, ns, addr string, confi
 			}
 			routed = append(routed, a)
 		}
+	}
+	if found {
+		return ""
 	}
 	sort.Strings(routed)
 	return fmt.Sprintf("name server %s sends clients to %s instead of %s: check brokerName and brokerIP1",

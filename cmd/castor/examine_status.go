@@ -74,6 +74,12 @@ func divideStatus(s *adminclient.Status, addr string) (problems, warnings []stri
 	for _, problem := range s.Problems {
 		others = append(others, problem.Text)
 	}
+	for _, g := range s.Groups {
+		isOwn := slices.ContainsFunc(g.Replicas, func(r adminclient.ReplicaStatus) bool { return r.Addr == addr })
+		if i := slices.Index(others, g.AddressProblem.Text); isOwn && i >= 0 {
+			problems, others = append(problems, printable(others[i])), slices.Delete(others, i, i+1)
+		}
+	}
 	for _, a := range s.Alerts {
 		i := slices.Index(others, a.Summary.Text)
 		if i >= 0 {

@@ -27,6 +27,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready. Its /readyz gives the reason."
 
+      - alert: CastorCertificateExpiring
+        expr: rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
+
+      - alert: CastorCertificateInvalid
+        expr: rocketmq_go_certificate_expiry_timestamp_seconds <= time()
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} has ended. Clients that check it cannot connect."
+
       # This rule and the next also fire when all processes are gone, for up to a day.
       - alert: CastorGroupRefusesSends
         expr: >-

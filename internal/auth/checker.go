@@ -266,13 +266,21 @@ func (c *Checker) identify(op operation, name string, source netip.Addr, signed 
 	}, err
 }
 
+const noUserName = "username cannot be null."
+
+// LacksCredentials reports whether the remark of a NO_PERMISSION means that the request was not signed.
+// The second form is that of Apache's ACL 1.0 (PlainPermissionManager).
+func LacksCredentials(remark string) bool {
+	return strings.Contains(remark, noUserName) || strings.Contains(remark, "No accessKey is configured")
+}
+
 // rejection returns why the caller fails authentication, or "".
 func (c *Checker) rejection(caller *Caller, name string) string {
 	switch u := caller.User; {
 	case caller.Verified || caller.Whitelisted || !c.authentication.covers(caller.operation):
 		return ""
 	case name == "":
-		return "username cannot be null."
+		return noUserName
 	case u == nil:
 		return SubjectPrefix + clip(name) + " is not found."
 	case u.Disabled:

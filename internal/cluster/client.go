@@ -80,6 +80,11 @@ func (c *Client) Call(ctx context.Context, addr string, req Request) (*remoting.
 	r, err := c.Transport.Call(ctx, addr, req.Code, c.Credentials.Sign(req.Header, req.Body), req.Body)
 	if err == nil && code.Response(r.Code) != code.Success {
 		err = &ResponseError{Code: code.Response(r.Code), Remark: string(r.Remark), Addr: addr}
+		_, isTool := c.Transport.(*toolTransport)
+		if isTool && Code(err) == code.NoPermission && c.Credentials.AccessKey == "" &&
+			auth.LacksCredentials(string(r.Remark)) {
+			err = &AccessError{err, needsCredentials}
+		}
 	}
 	return r, err
 }

@@ -3,7 +3,9 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"net"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -17,7 +19,7 @@ import (
 // Tool is the client of a command-line tool, and owns its connections.
 type Tool struct {
 	*Client
-	Conns *remoting.Client // The client's Transport. Its own methods do not sign.
+	Conns *remoting.Client // The connections of the client's Transport. Its own methods do not sign.
 	tls   *remoting.TLS
 }
 
@@ -27,8 +29,16 @@ func Connect(keys conf.TLS) (*Tool, error) {
 	if err != nil {
 		return nil, err
 	}
-	conns := t.NewClient(nil)
-	return &Tool{New(Config{Transport: conns}), conns, t}, nil
+	transport := &toolTransport{conns: t.NewClient(nil), keys: keys}
+	transport.ordinary = sync.OnceValues(func() (*tls.Config, error) {
+		keys.TLSEnable = true
+		encrypting, err := remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, zap.NewNop())
+		if err != nil {
+			return nil, err
+		}
+		return encrypting.Client(), nil
+	})
+	return &Tool{New(Config{Transport: transport}), transport.conns, t}, nil
 }
 
 // OpenTool returns a tool with the settings of ToolKeys. It signs with the broker's inner

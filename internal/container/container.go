@@ -94,7 +94,7 @@ func New(cfg *conf.Container, brokers []*Spec, o Options) (_ *Container, err err
 		c.endpoint.Close()
 		return nil, err
 	}
-	c.endpoint.Attach(telemetry.Source{Ready: c.ready, Collect: c.collect})
+	c.endpoint.Attach(telemetry.Source{Ready: c.ready, Collect: c.collect, TLS: c.tls.Server})
 	if cfg.BrokerConfigDirPath == "" && len(cfg.BrokerFiles()) == 0 {
 		o.Log.Warn("the container has no broker, and addBroker can add none; set brokerConfigDirPath")
 	}

@@ -16,6 +16,7 @@ package telemetry
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -30,6 +31,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/servercert"
 )
 
 var (
@@ -39,8 +41,13 @@ var (
 
 var readyFamily = Family{Name: "rocketmq_go_ready", Type: Gauge, Help: "Whether /readyz answers 200."}
 
+var certificateFamily = Family{
+	Name: "rocketmq_go_certificate_expiry_timestamp_seconds", Type: Gauge,
+	Help: "The time at which the certificate of tls.server.certPath ends; absent without one.",
+}
+
 // Families lists the metrics of every daemon, without those of the Go runtime and the process.
-func Families() []Family { return []Family{readyFamily} }
+func Families() []Family { return []Family{readyFamily, certificateFamily} }
 
 // Options configures an Endpoint.
 type Options struct {
@@ -63,6 +70,8 @@ type Source struct {
 	Starting func() error
 	// Collect writes the metrics. Writing can block on the network, so it must not hold a lock.
 	Collect func(*Export)
+	// TLS returns the configuration that the daemon shows to clients, or nil. It may be nil itself.
+	TLS func() *tls.Config
 }
 
 // Guest lets a second daemon of the process report through the endpoint of the first.
@@ -209,6 +218,12 @@ func (e *Endpoint) export(x *Export) error {
 	x.Add(ready)
 	e.mu.RLock()
 	defer e.mu.RUnlock()
+	if e.source != nil && e.source.TLS != nil {
+		if end, ok := servercert.EndOf(e.source.TLS()); ok {
+			x.Begin(certificateFamily, x.Labels)
+			x.Add(float64(end.Unix()))
+		}
+	}
 	if e.source != nil {
 		e.source.Collect(x)
 	}

@@ -224,6 +224,7 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 			// The tools read these from other processes, or from the runtime table.
 			return slices.ContainsFunc([]string{
 				"_controller_", "_namesrv_", "_mirror_", "_ready", "_retirement_", "_drained_", "_part_up",
+				"_certificate_",
 			}, func(part string) bool { return strings.Contains(name, part) })
 		})
 		i := slices.IndexFunc(own, func(r rule) bool { return r.name == shipped.Alert })
@@ -257,6 +258,17 @@ func TestMirrorsAreRememberedForAnHour(t *testing.T) {
 		"[{mirror b  0 false [] 2400000 <nil>} {mirror a  7 false [] 1200000 <nil>}]")
 	clk.Advance(21 * time.Minute)
 	check.Equal(t, "reports", len(m.List()), 1)
+}
+
+func TestOnlyATransientProxyIsForgotten(t *testing.T) {
+	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
+	m := NewProcesses(clk)
+	m.PutProxy(adminext.Proxy{Host: "pod", Transient: true})
+	m.PutProxy(adminext.Proxy{Host: "host"})
+	check.NoError(t, m.PutMirror([]byte(`{"instance":"a","proxy":{}}`)))
+	clk.Advance(1000 * time.Hour)
+	list := m.List()
+	check.Equal(t, "reports", fmt.Sprint(len(list), " of ", list[0].Instance), "1 of host:0")
 }
 
 func TestMirrorReportsAreBounded(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// reportMemory is the time for which a silent process is missed, and its losses are shown.
+	// reportMemory is the time for which a silent mirror or transient proxy is missed, and its losses are shown.
 	reportMemory = time.Hour
 	// maxReportBytes and maxReports bound the kept reports of each kind, so that they fit into one
 	// response.
@@ -87,12 +87,15 @@ func (m *Processes) put(r adminext.ProcessReport) {
 	}
 }
 
-// List returns the reports of the last hour with their ages.
+// List returns the reports with their ages. That of a proxy stays until another replaces it, also if it
+// tells of a stop, because another broker may have missed that one.
 func (m *Processes) List() (reports []adminext.ProcessReport) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
-	m.list = slices.DeleteFunc(m.list, func(r received) bool { return now.Sub(r.at) > reportMemory })
+	m.list = slices.DeleteFunc(m.list, func(r received) bool {
+		return now.Sub(r.at) > reportMemory && (r.Proxy == nil || r.Proxy.Transient)
+	})
 	for _, r := range m.list {
 		r.AgeMs = now.Sub(r.at).Milliseconds()
 		reports = append(reports, r.ProcessReport)

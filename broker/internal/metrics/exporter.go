@@ -74,7 +74,9 @@ func checkLabels(text string) error {
 // Connect starts to report on the sources.
 func (x *Exporter) Connect(sources *Sources, brokerAddr string) {
 	x.sources, x.brokerAddr = sources, brokerAddr
-	x.Attach(telemetry.Source{Ready: sources.Readiness.Ready, Starting: sources.checkTail, Collect: x.collect})
+	x.Attach(telemetry.Source{
+		Ready: sources.Readiness.Ready, Starting: sources.checkTail, Collect: x.collect, TLS: sources.TLS,
+	})
 }
 
 // Addr returns the address of /metrics, or "" if it is not served.

@@ -8,6 +8,7 @@
 package metrics
 
 import (
+	"crypto/tls"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/access"
@@ -126,6 +127,8 @@ type Sources struct {
 	DetouredRequests func() int64
 	// Unproven counts the callers that lacked a proof of cluster membership.
 	Unproven func() int64
+	// TLS returns the configuration that clients see, or nil.
+	TLS func() *tls.Config
 
 	Settings func() settings.Status
 	Refusals *limits.Refusals

@@ -6,6 +6,8 @@ import "time"
 const (
 	ProcessDown             = "CastorProcessDown"
 	ProcessNotReady         = "CastorProcessNotReady"
+	CertificateExpiring     = "CastorCertificateExpiring"
+	CertificateInvalid      = "CastorCertificateInvalid"
 	GroupRefusesSends       = "CastorGroupRefusesSends"
 	ControllersHaveNoLeader = "CastorControllersHaveNoLeader"
 	ReplicaOutOfSync        = "CastorReplicaOutOfSync"

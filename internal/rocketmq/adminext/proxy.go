@@ -15,6 +15,12 @@ type Proxy struct {
 	RemotingConnections int64  `json:"remotingConnections"`
 	HeldRequests        int64  `json:"heldRequests"`      // They wait for a master.
 	Stopped             bool   `json:"stopped,omitempty"` // It is the last announcement of an orderly stop.
+	// Listen is the address of Port. Its host is empty if that is open on all addresses.
+	Listen string `json:"listen,omitempty"`
+	// NotReady is why the proxy cannot serve new clients.
+	NotReady string `json:"notReady,omitempty"`
+	// Transient marks a proxy whose successor has another name, so that it is missed only for a while.
+	Transient bool `json:"transient,omitempty"`
 
 	// The broker sets these.
 	IP     string `json:"ip"`

@@ -63,7 +63,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	defer transport.Close()
 	t := &tool{
 		ctx: ctx, clock: clock.Real{}, out: bufio.NewWriter(stdout), stderr: stderr, getenv: os.Getenv,
-		transport: transport.Conns, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
+		transport: transport.Transport, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
 		stdin: os.Stdin, terminal: cli.IsTerminal(stdout),
 		ask: cli.Env{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm,
 	}

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
@@ -90,6 +92,9 @@ func (t *tool) printStatus(s *adminclient.Status) {
 		if n.Listener != "" {
 			state += ", listener " + n.Listener
 		}
+		if n.Refused {
+			state, n.Error = "unknown: "+n.Error, ""
+		}
 		t.printServer("", n.Addr, state, n.Version, n.Error)
 	}
 	for _, q := range s.Quorums {
@@ -112,6 +117,7 @@ func (t *tool) printStatus(s *adminclient.Status) {
 		for _, r := range g.Replicas {
 			t.printReplicaStatus(r, g.ControllerMode)
 		}
+		t.printNote("address for clients", cmp.Or(g.AddressProblem.Text, g.Address))
 		t.printNote("cannot take sends", g.SendProblem.Text)
 		t.printNote("cannot fail over", g.FailoverProblem.Text)
 		if g.AcceptsSends {
@@ -128,6 +134,8 @@ func (t *tool) printStatus(s *adminclient.Status) {
 			t.printf("  format level %d\n", g.FormatLevel)
 		}
 	}
+	t.printProxies(s.Proxies)
+	t.printCertificates(s.Certificates)
 	if names := strings.Join(s.UnfinishedUpgrades, ", "); names != "" {
 		t.printf("the upgrade of %s is not finished: %v\n", oneLine(names), format.ErrUnfinished)
 	}
@@ -137,6 +145,39 @@ func (t *tool) printStatus(s *adminclient.Status) {
 	t.printDifferences(s.Differences)
 	t.printAlerts(s)
 	t.printf("%s\n", statusVerdict(s))
+}
+
+func (t *tool) printProxies(proxies []adminclient.ProxyStatus) {
+	if len(proxies) > 0 {
+		t.printf("proxies\n")
+	}
+	for _, p := range proxies {
+		silence := (time.Duration(p.SilentMs) * time.Millisecond).Round(time.Second)
+		state, failure := "up", ""
+		switch {
+		case p.Down:
+			failure = fmt.Sprintf("no report for %v", silence)
+		case p.NotReady != "":
+			state = "not ready: " + p.NotReady
+		case p.Error != "":
+			state = fmt.Sprintf("reported %v ago, but does not answer here: %s", silence, p.Error)
+		case !p.Answers:
+			state = fmt.Sprintf("reported %v ago, not tried from here", silence)
+		}
+		t.printServer("", p.Name, state, p.Version, failure)
+		if p.Down && !p.Drained {
+			t.printNote("            if it is gone for good, remove it with", p.ForgetCommand())
+		}
+	}
+}
+
+// printCertificates names only the one that ends first. Those with a fault have alerts.
+func (t *tool) printCertificates(all []adminclient.CertificateStatus) {
+	if len(all) > 0 {
+		first := slices.MinFunc(all, func(a, b adminclient.CertificateStatus) int { return a.End.Compare(b.End) })
+		t.printf("certificates that clients see: %d checked, the first ends on %s\n",
+			len(all), first.End.Format(time.DateOnly))
+	}
 }
 
 // statusVerdict sums a status up in one line.

@@ -36,6 +36,8 @@ type Alert struct {
 var AlertFormats = map[string]string{
 	adminext.ProcessDown:             "%s is down or cannot be reached.",
 	adminext.ProcessNotReady:         "%s is not ready: %s.",
+	adminext.CertificateExpiring:     "The certificate that %s shows to clients ends on %s.",
+	adminext.CertificateInvalid:      "The certificate that %s shows to clients is not valid: %s.",
 	adminext.GroupRefusesSends:       "%s has no master, or fewer than minInSyncReplicas in sync.",
 	adminext.ControllersHaveNoLeader: "The controllers %s have no leader. A failed master will not be replaced.",
 	adminext.ReplicaOutOfSync:        "%s has replicas out of sync: %s.",
@@ -82,7 +84,7 @@ var criticalAlerts = map[string]bool{
 	adminext.ControllersHaveNoLeader: true, adminext.RetentionHeld: true, adminext.LogDamaged: true,
 	adminext.MessageGivenUp: false, adminext.MirrorLostMessages: false, adminext.SingleCopy: false,
 	adminext.GroupRefusesSends: false, adminext.ColdObjectLost: false,
-	adminext.ReplicasDiffer: true, adminext.StoreUnusable: false,
+	adminext.ReplicasDiffer: true, adminext.StoreUnusable: false, adminext.CertificateInvalid: true,
 }
 
 // summedAlerts count messages, of which each broker group has its own.
@@ -154,7 +156,8 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 		first, second = c.Detail[:i], c.Detail[i+len(adminext.DetailSeparator):]
 	}
 	switch c.Name {
-	case adminext.ProcessNotReady, adminext.ReplicaOutOfSync, adminext.ReplicaSlow, adminext.RetentionHeld:
+	case adminext.ProcessNotReady, adminext.ReplicaOutOfSync, adminext.ReplicaSlow, adminext.RetentionHeld,
+		adminext.CertificateExpiring, adminext.CertificateInvalid:
 		a.Args = append(a.Args, c.Detail)
 	case adminext.FrequentElections, adminext.MessageGivenUp, adminext.ColdObjectLost, adminext.ColdObjectArchived,
 		adminext.ColdStorageUnchecked, adminext.TransactionsDiscarded, adminext.ReplicaLacksSegments,
@@ -195,7 +198,7 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	for i, arg := range a.Args {
 		args[i] = arg
 	}
-	if c.Name == adminext.ProcessNotReady { // Its detail is a sentence.
+	if c.Name == adminext.ProcessNotReady || c.Name == adminext.CertificateInvalid { // Its detail is a sentence.
 		args[1] = Reason{Text: c.Detail}
 	}
 	a.Summary = reasonf(cmp.Or(AlertFormats[c.Name], "%s has an alert that only a newer castor can describe."), args...)

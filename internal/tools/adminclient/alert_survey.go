@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,7 +70,7 @@ func (c *Client) askElections(ctx context.Context, q *quorumReport, isDrained fu
 func (s *survey) findInNameServers(f *findings) {
 	for i, n := range s.nameServers {
 		switch {
-		case s.isDrained(n.Addr):
+		case s.isDrained(n.Addr), n.Refused:
 		case n.Error != "":
 			f.add(adminext.ProcessDown, n.Addr, "", 0)
 		case s.health[i].NotReady != "":
@@ -98,7 +97,7 @@ func (s *survey) findInNameServers(f *findings) {
 func (s *survey) findInControllers(f *findings) {
 	for _, v := range s.controllers {
 		// A broker's controllerAddr may still name one that was replaced.
-		if !s.isMember(v.Addr) || s.isDrained(v.Addr) {
+		if !s.isMember(v.Addr) || s.isDrained(v.Addr) || cluster.Advice(v.Err) != "" {
 			continue
 		}
 		if v.Err != nil {
@@ -170,7 +169,7 @@ func (b *brokerReport) reports(name string) bool {
 
 func (f *findings) findInBroker(b *brokerReport, group []*brokerReport) {
 	switch {
-	case b.stale:
+	case b.stale, cluster.Advice(b.err) != "": // The latter is a problem.
 		return
 	case b.refuses():
 		f.unchecked = append(f.unchecked, reasonf("%v: %v", b.Addr, reasonOf(b.err)))
@@ -200,22 +199,11 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport) {
 	}
 }
 
-// findInProcesses judges each mirror and proxy by the newest report that any broker has.
-func (s *survey) findInProcesses(f *findings) {
-	newest := map[string]adminext.ProcessReport{}
-	for _, b := range s.brokers {
-		for _, r := range b.alerts.Processes {
-			if other, ok := newest[r.Kind+r.Instance]; !ok || r.AgeMs < other.AgeMs {
-				newest[r.Kind+r.Instance] = r
-			}
-		}
-	}
-	reports := slices.Collect(maps.Values(newest))
+// findInMirrors judges each mirror by the newest report that any broker has.
+func (s *survey) findInMirrors(f *findings) {
+	reports := slices.DeleteFunc(s.newestReports(), func(r heardReport) bool { return r.Kind == "proxy" })
 	for _, r := range reports {
-		if r.Kind == "proxy" && s.isDrained(r.Instance) {
-			continue
-		}
-		ended := r.Stopped || r.Job != "" && slices.ContainsFunc(reports, func(next adminext.ProcessReport) bool {
+		ended := r.Stopped || r.Job != "" && slices.ContainsFunc(reports, func(next heardReport) bool {
 			return next.Job == r.Job && next.UptimeMs+next.AgeMs < r.AgeMs // It began after the last report.
 		})
 		if !ended && r.AgeMs > maxSilence.Milliseconds() {

@@ -3,6 +3,7 @@ package adminclient
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -32,6 +34,9 @@ type watched struct {
 	health    routeext.Health
 	learners  map[string][]int64
 	refusals  map[code.Request]code.Response
+
+	shown      map[string]cluster.Handshake // By address.
+	hangsInTLS string
 }
 
 func newWatched() *watched {
@@ -173,6 +178,9 @@ var scenarios = []scenario{
 			adminext.ProcessReport{Kind: "proxy", Instance: "stopped:1", AgeMs: 61_000, Stopped: true},
 			adminext.ProcessReport{Kind: "proxy", Instance: "running:1", AgeMs: 4000})
 	}, "ProcessDown proxy silent:1", false},
+	{shows("ns", "mq", 29, nil), "CertificateExpiring ns|" + inDays(29), false},
+	{shows("b2", "mq", -1, nil), "CertificateInvalid b2|it ended on " + inDays(-1), true},
+	{shows("b2", "mq", 99, errors.New("why")), "CertificateInvalid b2|why", true},
 	{func(w *watched) { w.health.NotReady = "why" }, "ProcessNotReady ns|why", false},
 	{func(w *watched) { w.info["b2"]["notReady"] = "why" }, "ProcessNotReady b2|why", false},
 	{func(w *watched) { w.second.Trouble = "its disk hangs" }, "ProcessNotReady c2|its disk hangs", false},

@@ -2,6 +2,7 @@ package adminclient
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/cluster"
@@ -23,11 +24,18 @@ type PartialError struct {
 }
 
 func (e *PartialError) Error() string {
-	var causes []string
+	var causes, advices []string
 	for _, err := range e.Failures {
-		causes = append(causes, firstLine(err.Error()))
+		text := firstLine(err.Error())
+		if advice := cluster.Advice(err); advice != "" { // It is given once, at the end.
+			if text = strings.ReplaceAll(text, "; "+advice, ""); !slices.Contains(advices, advice) {
+				advices = append(advices, advice)
+			}
+		}
+		causes = append(causes, text)
 	}
-	return fmt.Sprintf("failed on %d of %d servers: %s", len(causes), e.Total, strings.Join(causes, "; "))
+	return fmt.Sprintf("failed on %d of %d servers: %s",
+		len(causes), e.Total, strings.Join(append(causes, advices...), "; "))
 }
 
 func (e *PartialError) Unwrap() []error { return e.Failures }

@@ -16,11 +16,13 @@ type Status struct {
 	// Healthy is true if Problems is empty: there is a broker group, every group accepts sends, and
 	// every group in controller mode can fail over, or waits only for a drained host. Warnings do not
 	// affect it; see AllWell.
-	Healthy     bool               `json:"healthy"`
-	Problems    []Reason           `json:"problems"`
-	NameServers []NameServerStatus `json:"nameServers"`
-	Quorums     []QuorumStatus     `json:"quorums"`
-	Groups      []GroupStatus      `json:"groups"`
+	Healthy      bool                `json:"healthy"`
+	Problems     []Reason            `json:"problems"`
+	NameServers  []NameServerStatus  `json:"nameServers"`
+	Quorums      []QuorumStatus      `json:"quorums"`
+	Groups       []GroupStatus       `json:"groups"`
+	Proxies      []ProxyStatus       `json:"proxies,omitempty"`
+	Certificates []CertificateStatus `json:"certificates,omitempty"`
 	// Alerts has the critical alerts first, and a limited number of each name.
 	Alerts []Alert `json:"alerts"`
 	// MoreAlerts counts by name the alerts that are left out.
@@ -34,6 +36,8 @@ type Status struct {
 	UnfinishedUpgrades []string `json:"unfinishedUpgrades,omitempty"`
 	// DrainedHosts are out of service on purpose. Their servers raise no alert or problem.
 	DrainedHosts []string `json:"drainedHosts,omitempty"`
+	// Refused means that the tool's settings keep it from a running server. The first problem names them.
+	Refused bool `json:"refused,omitempty"`
 
 	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.
 }
@@ -62,6 +66,10 @@ type NameServerStatus struct {
 	// Listener is the name of the named listener at Addr, or empty for listenPort.
 	Listener string `json:"listener,omitempty"`
 	Version  string `json:"version,omitempty"`
+	// Refused marks a name server that runs, but does not accept the tool's connection. Error is set too.
+	Refused bool `json:"refused,omitempty"`
+
+	err error
 }
 
 // QuorumStatus describes a quorum of controllers.
@@ -109,6 +117,9 @@ type GroupStatus struct {
 	// FailoverAwaitsDrainedHost means that a drained host alone causes FailoverProblem, which is then no
 	// problem of the Status.
 	FailoverAwaitsDrainedHost bool `json:"failoverAwaitsDrainedHost,omitempty"`
+	// Address is the groupAddress in the tool's network, and AddressProblem is why it does not lead to the group.
+	Address        string `json:"address,omitempty"`
+	AddressProblem Reason `json:"addressProblem,omitzero"`
 }
 
 // ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the
@@ -165,10 +176,14 @@ func (s *survey) assess() *Status {
 	for _, b := range s.brokers {
 		byName[b.Name] = append(byName[b.Name], b)
 	}
-	if !slices.ContainsFunc(s.nameServers, func(n NameServerStatus) bool { return n.Error == "" }) {
+	st.Problems = append(st.Problems, s.accessProblems()...)
+	st.Refused = len(st.Problems) > 0
+	if slices.ContainsFunc(s.nameServers, func(n NameServerStatus) bool { return n.Error == "" }) {
+		if len(byName) == 0 {
+			st.Problems = append(st.Problems, reasonf("no broker is registered"))
+		}
+	} else if !st.Refused {
 		st.Problems = append(st.Problems, reasonf("no name server responds"))
-	} else if len(byName) == 0 {
-		st.Problems = append(st.Problems, reasonf("no broker is registered"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		g := s.assessGroup(name, byName[name], f)
@@ -194,7 +209,8 @@ func (s *survey) assess() *Status {
 	s.assessDefinitions(st, f)
 	s.findInNameServers(f)
 	s.findInControllers(f)
-	s.findInProcesses(f)
+	s.findInMirrors(f)
+	s.assessPath(st, f)
 	f.report(st)
 	st.Healthy = len(st.Problems) == 0
 	return st

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -66,7 +67,9 @@ func (b *brokerReport) leads(set *body.ReplicasInfo) bool {
 }
 
 // refuses reports whether the broker runs, but does not show its state to this user.
-func (b *brokerReport) refuses() bool { return Code(b.err) == code.NoPermission }
+func (b *brokerReport) refuses() bool {
+	return Code(b.err) == code.NoPermission || cluster.Advice(b.err) != ""
+}
 
 // figure returns a number of the broker's status, or Unknown.
 func figure(n header.Opt[int64]) int64 { return max(n.Or(Unknown), Unknown) }

@@ -25,7 +25,8 @@ type StatusOptions struct {
 	Cluster string
 	// Controllers are addresses of a quorum to examine besides those that the brokers name.
 	Controllers []string
-	// WithoutAlerts spares the brokers their evaluation. The alerts are then incomplete.
+	// WithoutAlerts spares the brokers their evaluation, and leaves out the clients' path. Alerts and
+	// problems are then incomplete.
 	WithoutAlerts bool
 	// CompareSettings adds the result of DifferingSettings, which costs more than the rest.
 	CompareSettings bool
@@ -44,6 +45,11 @@ type survey struct {
 	retired     map[string]string // By name, the retired groups that are not registered.
 
 	drainedHosts []string // As hostOf returns them.
+
+	routes       []*routeTable // Those of nameServers come first.
+	addresses    []*groupAddress
+	proxies      []*ProxyStatus
+	certificates []certificateReport
 
 	namedAddrs      map[string]string // From a broker's main address to that of the survey's listener.
 	addressProblems []routeext.AddressProblem
@@ -116,6 +122,9 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	s.translateGroups()
 	c.surveyBrokers(ctx, s.matchReplicas(), !o.WithoutAlerts)
 	s.findDrainedHosts() // A master that no name server lists has only just been asked.
+	if !o.WithoutAlerts {
+		c.takeClientsPath(ctx, s)
+	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -155,18 +164,20 @@ func (c *Client) surveyNameServers(ctx context.Context, clusterName string) *sur
 	s := &survey{
 		cluster: clusterName, now: c.Clock.Now(), namedAddrs: map[string]string{},
 		nameServers: make([]NameServerStatus, len(c.NameServers)), health: make([]routeext.Health, len(c.NameServers)),
+		routes: make([]*routeTable, len(c.NameServers)),
 	}
 	listed, reports := make([][]Broker, len(c.NameServers)), make([]routeext.Listeners, len(c.NameServers))
 	cluster.Parallel(c.NameServers, func(i int, addr string) {
 		n := &s.nameServers[i]
 		info, err := c.At(addr).ClusterInfoWith(ctx,
 			map[string]any{routeext.ListenersField: &reports[i], routeext.HealthField: &s.health[i]})
+		s.routes[i] = &routeTable{addr: addr, health: s.health[i], info: info}
 		if err == nil {
 			listed[i], n.Listener = BrokersIn(info, clusterName), reports[i].Asked
 			n.Version = serverVersion(s.health[i].Version)
 			n.Drained, err = c.DrainedBrokers(ctx, addr)
 		}
-		n.Addr, n.Error = addr, errorText(err)
+		n.Addr, n.Error, n.Refused, n.err = addr, errorText(err), cluster.Advice(err) != "", err
 	})
 	for _, report := range reports {
 		s.addListeners(report, clusterName)
@@ -224,7 +235,7 @@ func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 		}
 		switch {
 		case v.Err != nil:
-			down = append(down, ControllerStatus{Addr: v.Addr, Error: v.Err.Error()})
+			down = append(down, ControllerStatus{Addr: v.Addr, Error: errorText(v.Err)})
 			failures[v.Addr] = errorText(v.Err)
 		case v.IsLeader:
 			leaders = append(leaders, v)
@@ -260,9 +271,13 @@ func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 	return quorums
 }
 
+// errorText describes an error in a Status, which gives the advice for a refused tool once, as a problem.
 func errorText(err error) string {
 	if err == nil {
 		return ""
+	}
+	if cluster.Advice(err) != "" {
+		return "the settings of this tool keep it out"
 	}
 	return firstLine(err.Error())
 }

@@ -33,6 +33,9 @@ func showCluster(r *request) error {
 		r.add(r.groupBlock(g))
 	}
 	r.add(block{Heading: r.T("Controllers and name servers"), Nodes: servers})
+	if len(status.Proxies) > 0 {
+		r.add(block{Heading: r.T("Proxies"), Nodes: r.proxyNodes(status.Proxies)})
+	}
 	if len(controllers) > 0 {
 		r.addElections(elections)
 	}
@@ -55,14 +58,39 @@ func (p *page) serverNodes(status *adminclient.Status) (servers []node, controll
 	}
 	for _, n := range status.NameServers {
 		server := p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error, status.IsDrained(n.Addr))
+		if n.Refused {
+			server.Role = unknownCell()
+		}
 		servers = append(servers, server)
 	}
 	return servers, controllers
 }
 
+func (p *page) proxyNodes(proxies []adminclient.ProxyStatus) (nodes []node) {
+	for _, proxy := range proxies {
+		n := node{Name: proxy.Name, Role: badge(good, "Serving")}
+		switch {
+		case proxy.Drained:
+			n.Role = badge(neutral, "Host drained")
+		case proxy.Down:
+			n.Role, n.Command = badge(bad, "Down"), proxy.ForgetCommand()
+			n.Detail = p.T("%s. If it will not return, remove it:", p.T("It no longer reports"))
+		case proxy.NotReady != "":
+			n.Role, n.Detail = badge(caution, "Not ready"), p.sentence(proxy.NotReady)
+		case !proxy.Answers:
+			n.Role, n.Detail = badge(neutral, "Reports"), p.T("It cannot be checked from here.")
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
 // noteRefusal reports whether no broker has given its state and one has refused this user. It then
 // asks for another login.
 func (p *page) noteRefusal(status *adminclient.Status) bool {
+	if status.Refused { // Another login would not help.
+		return false
+	}
 	refusal := ""
 	for _, g := range status.Groups {
 		for _, replica := range g.Replicas {
@@ -108,6 +136,9 @@ func (p *page) groupBlock(g adminclient.GroupStatus) block {
 		b.Facts = append(b.Facts, fact{"Master epoch", g.MasterEpoch}, fact{"SyncStateSet", strings.Join(inSync, " ")})
 	} else if g.ControllerMode {
 		b.Facts = append(b.Facts, fact{"SyncStateSet", unknownCell()})
+	}
+	if g.Address != "" {
+		b.Facts = append(b.Facts, fact{"Address for clients", g.Address})
 	}
 	if g.Guarantee != "" {
 		b.Facts = append(b.Facts, fact{"An acknowledgement means", p.sentence(g.Guarantee)})

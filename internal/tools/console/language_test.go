@@ -84,6 +84,8 @@ var sentenceSources = []string{
 	"internal/tools/adminclient/deadletter*.go", "internal/tools/adminclient/span.go",
 	"internal/tools/adminclient/static_read.go staticProblems", "internal/rocketmq/routeext/*.go String",
 	"internal/cluster/controller.go ErrNoLeader", "namesrv/named.go Reason",
+	"internal/cluster/access.go", "proxy/internal/upstream/cluster.go Trouble Ready",
+	"proxy/internal/guard/*.go errNoUsers",
 	"broker/internal/ha/guarantee.go", "broker/internal/ha/tail.go reason", "broker/replica/catchup.go String",
 	"broker/internal/ha/*.go CheckSend CheckHealth errUnconfirmed errTooFewInSync zoneRefusal describeShortfall suffix",
 	"broker/internal/metrics/*.go replicaNotes pinStatus",

@@ -46,9 +46,14 @@ func (t *Transport) Call(
 	switch rc {
 	case code.ControllerElectMaster, code.DeleteTopicInNamesrv, code.DeleteKVConfig:
 		// Each of these follows a request in which a broker has checked the user's rights.
-		return t.member.Conns.Call(ctx, addr, rc, h, data)
+		return t.member.Transport.Call(ctx, addr, rc, h, data)
 	}
-	return t.user.Conns.Call(ctx, addr, rc, h, data)
+	return t.user.Transport.Call(ctx, addr, rc, h, data)
+}
+
+// Handshake implements cluster.Handshaker.
+func (t *Transport) Handshake(ctx context.Context, addr string) (cluster.Handshake, error) {
+	return cluster.HandshakeOver(ctx, t.user.Transport, addr)
 }
 
 // Close closes all connections.
@@ -74,4 +79,8 @@ func (t *failFastTransport) Call(
 		t.failed.Store(addr, err)
 	}
 	return reply, err
+}
+
+func (t *failFastTransport) Handshake(ctx context.Context, addr string) (cluster.Handshake, error) {
+	return cluster.HandshakeOver(ctx, t.next, addr)
 }

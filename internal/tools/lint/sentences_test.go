@@ -16,6 +16,7 @@ import (
 var sentenceReaders = []string{
 	// Apache's servers and Castor's releases.
 	"DecodeBrokerStatus", "IsDenial", "RefusesOptionalAttribute", "BlamesDisk", "WithoutCodes", "IsQuotaRefusal",
+	"LacksCredentials",
 	"replacedEmptyBool", // All adjustments of conf have one kind.
 	"ParseOperands",     // Package flag has no error types.
 }

@@ -75,6 +75,14 @@ func (g *Guard) AwaitUsers(ctx context.Context) {
 	}
 }
 
+// Trouble returns an error while clients are refused because the brokers' users are unknown.
+func (g *Guard) Trouble() error {
+	if g.copiesUsers() && g.users.Load() == nil && g.Enabled() && !g.LogsOnly() {
+		return errNoUsers
+	}
+	return nil
+}
+
 func (g *Guard) lookup(name string) (*auth.User, error) {
 	if u := g.Files.User(name); u != nil || !g.copiesUsers() {
 		return u, nil

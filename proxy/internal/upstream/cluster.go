@@ -62,14 +62,15 @@ type Cluster struct {
 	// MasterChanges counts new masters, and Held the requests that are waiting for one.
 	MasterChanges, Held atomic.Int64
 
-	cfg       Config
-	tasks     *lifecycle.Group
-	ctx       context.Context  // That of tasks.
-	client    *remoting.Client // For name servers and controllers.
-	names     *cluster.Client
-	refreshes singleflight.Group
-	topics    cache[string, *Topic]
-	consumers cache[consumerKey, *body.SubscriptionGroupConfig]
+	cfg          Config
+	tasks        *lifecycle.Group
+	ctx          context.Context  // That of tasks.
+	client       *remoting.Client // For name servers and controllers.
+	names        *cluster.Client
+	refreshes    singleflight.Group
+	refreshFails atomic.Bool
+	topics       cache[string, *Topic]
+	consumers    cache[consumerKey, *body.SubscriptionGroupConfig]
 
 	mu     sync.RWMutex
 	groups map[string]*group
@@ -93,12 +94,12 @@ func New(cfg Config) *Cluster {
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.client.Close()
 	defer c.Shared.Close()
-	for failing := false; ctx.Err() == nil; clock.Pause(ctx, refreshInterval) {
+	for ; ctx.Err() == nil; clock.Pause(ctx, refreshInterval) {
 		err := c.refresh(ctx)
-		if err != nil && !failing && ctx.Err() == nil {
+		if err != nil && !c.refreshFails.Load() && ctx.Err() == nil {
 			c.cfg.Log.Warn("no name server answers; known routes stay in use", zap.Error(err))
 		}
-		failing = err != nil
+		c.refreshFails.Store(err != nil)
 		c.topics.expire()
 		c.consumers.expire()
 	}
@@ -121,6 +122,14 @@ func (c *Cluster) Ready() error {
 		return errors.New("the name servers have not listed a broker yet")
 	}
 	return nil
+}
+
+// Trouble is Ready, and also fails while the proxy serves only the routes that it knows already.
+func (c *Cluster) Trouble() error {
+	if c.refreshFails.Load() {
+		return errors.New("it reaches no name server")
+	}
+	return c.Ready()
 }
 
 // Brokers returns the sorted broker names of the configured cluster, or all if it has none.

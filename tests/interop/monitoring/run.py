@@ -96,8 +96,8 @@ def every_query_has_data(g: Monitored) -> None:
     g.group.namesrv.must(frames.PUT_KV, namespace="CASTOR_RETIRED_BROKERS", key="gone", value="elsewhere")
     castor("admin", "updateTopic", "-t", "state", "-a", "+cleanup.policy=COMPACTION",
            "-n", g.group.namesrv.address, "-b", g.group.master().address)
-    # No mirror, transaction, drain or castor server runs here, and consumers have no faults that would have series.
-    absent = ("go_mirror_|go_discarded_|go_oldest_transaction_|go_drained_|go_part_up"
+    # There is no mirror, transaction, drain, castor server or certificate here, and no consumer has a fault.
+    absent = ("go_mirror_|go_discarded_|go_oldest_transaction_|go_drained_|go_part_up|go_certificate_"
               "|go_consumer_(?:missed|unreadable|subscriptions|twins|ignores)")
     for name in set(re.findall(rf"rocketmq_(?!{absent})\w+", RULES.read_text())):
         g.expect(f"group({name})", 1)
@@ -159,6 +159,8 @@ def embedded_controller_shares_the_port(g: Monitored) -> None:
 def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
     series = {
         "CastorSingleCopy": {"rocketmq_go_single_copy": "1+0x20"},
+        "CastorCertificateExpiring": {"rocketmq_go_certificate_expiry_timestamp_seconds": f"{30 * 86400 + 60}+0x20"},
+        "CastorCertificateInvalid": {"rocketmq_go_certificate_expiry_timestamp_seconds": "600+0x20"},
         "CastorReplicaSlow": {'rocketmq_go_replica_slow{replica="2"}': "1+0x20"},
         "CastorFrequentElections": {"rocketmq_controller_master_epoch": "1+1x20"},
         "CastorDiskAlmostFull": {"rocketmq_go_disk_used_ratio": "0.82+0x20"},

@@ -1,0 +1,131 @@
+package adminclient
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/netw/named"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// secondLookPause is the time after which a fault in the clients' path is looked at again. Brokers register
+// after an election, and a group's address moves, so the first look may have met such a moment.
+const secondLookPause = time.Second
+
+// groupAddress is an address under which routes show a broker group, and what was found there.
+type groupAddress struct {
+	group *brokerReport // A replica that advertises it.
+	addr  string
+	// problem is why clients do not reach the group there, and unchecked is why that is unknown.
+	problem, unchecked Reason
+}
+
+// takeClientsPath goes where clients go: to each name server, group address and proxy, and through TLS.
+func (c *Client) takeClientsPath(ctx context.Context, s *survey) {
+	others := s.otherNameServers()
+	s.routes, s.addresses, s.proxies = append(s.routes, others...), s.groupAddresses(), s.knownProxies()
+	all := func(steps ...func()) { cluster.Parallel(steps, func(_ int, step func()) { step() }) }
+	all(
+		func() { cluster.Parallel(others, func(_ int, t *routeTable) { c.readRoutes(ctx, t) }) },
+		func() { cluster.Parallel(s.addresses, func(_ int, a *groupAddress) { c.visit(ctx, a) }) },
+		func() { cluster.Parallel(s.proxies, func(_ int, p *ProxyStatus) { c.visitProxy(ctx, p) }) },
+	)
+	failed := slices.DeleteFunc(slices.Clone(s.addresses), func(a *groupAddress) bool { return a.problem.Text == "" })
+	if hasGaps := s.findGaps(); (hasGaps || len(failed) > 0) && clock.Pause(ctx, secondLookPause) {
+		all(
+			func() { cluster.Parallel(s.routes, func(_ int, t *routeTable) { c.confirmGaps(ctx, t) }) },
+			func() { cluster.Parallel(failed, func(_ int, a *groupAddress) { c.visit(ctx, a) }) },
+		)
+	}
+	c.fetchCertificates(ctx, s)
+}
+
+// groupAddresses returns those of the survey's network. A broker that answers proves that the tool is in it.
+func (s *survey) groupAddresses() (list []*groupAddress) {
+	for _, b := range s.brokers {
+		addr := b.Config["groupAddress"]
+		if s.listener() != "" {
+			all, _ := named.Addrs(b.Config["namedGroupAddresses"]) // The broker has checked them.
+			addr = ""
+			if i := slices.IndexFunc(all, func(a named.Addr) bool { return a.Name == s.listener() }); i >= 0 {
+				addr = all[i].Addr
+			}
+		}
+		isKnown := func(a *groupAddress) bool { return a.addr == addr && a.group.Name == b.Name }
+		if addr != "" && s.mustBeRouted(b) && !slices.ContainsFunc(list, isKnown) {
+			list = append(list, &groupAddress{group: b, addr: addr})
+		}
+	}
+	return list
+}
+
+// visit asks the server at a group's address for its name.
+func (c *Client) visit(ctx context.Context, a *groupAddress) {
+	config, err := c.BrokerConfig(ctx, a.addr)
+	a.problem, a.unchecked = Reason{}, Reason{}
+	name := a.group.Name
+	switch {
+	case Code(err) == code.RequestCodeNotSupported:
+		a.problem = reasonf("the address %s of %s leads to a server that is no broker", a.addr, name)
+	case Code(err) != 0 || cluster.Advice(err) != "":
+		a.unchecked = reasonf("the address %s of %s: %v", a.addr, name, reasonOf(err))
+	case err != nil:
+		a.problem = reasonf("nothing answers at the address %s of %s, to which clients are sent: %v",
+			a.addr, name, reasonOf(err))
+	case config["brokerName"] != a.group.Config["brokerName"] ||
+		config["brokerClusterName"] != a.group.Config["brokerClusterName"]:
+		a.problem = reasonf("the address %s of %s leads to the broker group %s of %s",
+			a.addr, name, config["brokerName"], config["brokerClusterName"])
+	}
+}
+
+// assessPath adds what takeClientsPath has found.
+func (s *survey) assessPath(st *Status, f *findings) {
+	for _, t := range s.routes {
+		st.Problems = append(st.Problems, t.problems()...)
+	}
+	for _, a := range s.addresses {
+		g := &st.Groups[slices.IndexFunc(st.Groups, func(g GroupStatus) bool { return g.Name == a.group.Name })]
+		if g.AddressProblem.Text == "" {
+			g.Address, g.AddressProblem = a.addr, a.problem
+		}
+		if a.problem.Text != "" {
+			st.Problems = append(st.Problems, a.problem)
+		} else if a.unchecked.Text != "" {
+			f.unchecked = append(f.unchecked, a.unchecked)
+		}
+	}
+	for _, p := range s.proxies {
+		st.Proxies = append(st.Proxies, *p)
+		f.findInProxy(p)
+	}
+	for _, c := range s.certificates {
+		st.Certificates = append(st.Certificates, f.findInCertificate(c, s.now)...)
+	}
+}
+
+// accessProblems names once each setting of the tool that keeps it from running servers.
+func (s *survey) accessProblems() (problems []Reason) {
+	var advices []string
+	add := func(addr string, err error) {
+		if advice := cluster.Advice(err); advice != "" && !s.isDrained(addr) && !slices.Contains(advices, advice) {
+			advices = append(advices, advice)
+			problems = append(problems, reasonf("%s refuses this tool: %v", addr, Reason{Text: advice}))
+		}
+	}
+	for _, n := range s.nameServers {
+		add(n.Addr, n.err)
+	}
+	for _, b := range s.brokers {
+		add(b.Addr, b.err)
+	}
+	for _, v := range s.controllers {
+		if s.isMember(v.Addr) {
+			add(v.Addr, v.Err)
+		}
+	}
+	return problems
+}

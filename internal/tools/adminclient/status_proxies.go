@@ -1,0 +1,105 @@
+package adminclient
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// lateAfter is the time without an announcement after which a proxy that does not answer either is down.
+const lateAfter = 3 * adminext.ProxyInterval
+
+// ProxyStatus describes a proxy that has announced itself and has not stopped in order.
+type ProxyStatus struct {
+	Name string `json:"name"` // Its proxyName and port.
+	// Addr is where it was looked for. It is empty if the proxy cannot be reached from the tool's network.
+	Addr     string `json:"addr,omitempty"`
+	Version  string `json:"version,omitempty"`
+	SilentMs int64  `json:"silentMs"` // The time since its last announcement.
+	Answers  bool   `json:"answers"`
+	Down     bool   `json:"down"`
+	NotReady string `json:"notReady,omitempty"`
+	Drained  bool   `json:"drained,omitempty"`
+	// Error is why it does not answer. That is no fault while it announces itself, because only
+	// clients need to reach it.
+	Error string `json:"error,omitempty"`
+}
+
+// ForgetCommand returns the command that ends the alert about the proxy.
+func (p ProxyStatus) ForgetCommand() string { return "mqadmin forgetProxy -p " + shellWord(p.Name) }
+
+// heardReport is the newest report of a process, and the broker that has it.
+type heardReport struct {
+	adminext.ProcessReport
+	broker string
+}
+
+// newestReports returns the newest report of each mirror and proxy that any broker has, sorted by name.
+func (s *survey) newestReports() []heardReport {
+	newest := map[string]heardReport{}
+	for _, b := range s.brokers {
+		for _, r := range b.alerts.Processes {
+			if other, ok := newest[r.Kind+r.Instance]; !ok || r.AgeMs < other.AgeMs {
+				newest[r.Kind+r.Instance] = heardReport{r, b.Addr}
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(newest), func(a, b heardReport) int {
+		return cmp.Or(cmp.Compare(a.Instance, b.Instance), cmp.Compare(a.Kind, b.Kind))
+	})
+}
+
+func (s *survey) knownProxies() (list []*ProxyStatus) {
+	for _, r := range s.newestReports() {
+		if r.Kind != "proxy" || r.Stopped {
+			continue
+		}
+		p := &ProxyStatus{Name: r.Instance, SilentMs: r.AgeMs, Drained: s.isDrained(r.Instance)}
+		if p.Down = r.AgeMs > maxSilence.Milliseconds(); r.Proxy != nil {
+			p.Version, p.NotReady = serverVersion(r.Proxy.Version), r.Proxy.NotReady
+		}
+		if r.Proxy != nil && s.listener() == "" {
+			p.Addr = proxyAddr(r.Proxy, r.broker)
+		}
+		list = append(list, p)
+	}
+	return list
+}
+
+// proxyAddr returns the address at which a tool that reaches the broker may reach the proxy, or "".
+func proxyAddr(p *adminext.Proxy, broker string) string {
+	host, port, err := net.SplitHostPort(p.Listen)
+	switch {
+	case err != nil, host != "" && isLoopback(host) && !isLoopback(broker):
+		return ""
+	case host == "" && isLoopback(p.IP): // It runs beside the broker.
+		host = hostOf(broker)
+	}
+	return net.JoinHostPort(cmp.Or(host, p.IP), port)
+}
+
+func (c *Client) visitProxy(ctx context.Context, p *ProxyStatus) {
+	// The address of a proxy that is long gone may belong to another, and each status would wait for it.
+	if p.Addr == "" || p.Down || p.Drained {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
+	defer cancel()
+	err := c.Answers(ctx, p.Addr)
+	p.Answers, p.Error = err == nil, errorText(err)
+	p.Down = err != nil && p.SilentMs > lateAfter.Milliseconds()
+}
+
+func (f *findings) findInProxy(p *ProxyStatus) {
+	switch {
+	case p.Drained:
+	case p.Down:
+		f.add(adminext.ProcessDown, "proxy "+p.Name, "", 0)
+	case p.NotReady != "":
+		f.add(adminext.ProcessNotReady, "proxy "+p.Name, p.NotReady, 0)
+	}
+}

@@ -1,0 +1,149 @@
+package adminclient
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// A client believes one name server, so each must know every running replica, and the master as id 0.
+
+// routeTable is what one name server tells clients.
+type routeTable struct {
+	addr   string
+	health routeext.Health
+	info   *body.ClusterInfo // Nil if the name server has not answered.
+	// groups is nil for a name server that the caller has given, which must know all groups. One that
+	// was found in the brokers' namesrvAddr must know the groups that name it.
+	groups []string
+	gaps   []*brokerReport // The brokers that it lacks, or does not know as master.
+}
+
+// otherNameServers returns the name servers that brokers use and the caller has not given.
+func (s *survey) otherNameServers() (tables []*routeTable) {
+	if s.listener() != "" {
+		return nil // Their addresses belong to another network.
+	}
+	groups := map[string][]string{}
+	for _, b := range s.brokers {
+		for _, addr := range cluster.SplitAddrs(b.Config["namesrvAddr"]) {
+			given := slices.ContainsFunc(s.nameServers, func(n NameServerStatus) bool { return n.Addr == addr })
+			if !given && !s.isDrained(addr) && (!isLoopback(addr) || isLoopback(b.Addr)) {
+				groups[addr] = append(groups[addr], b.Name)
+			}
+		}
+	}
+	for _, addr := range slices.Sorted(maps.Keys(groups)) {
+		tables = append(tables, &routeTable{addr: addr, groups: groups[addr]})
+	}
+	return tables
+}
+
+func isLoopback(addr string) bool {
+	ip, err := netip.ParseAddr(hostOf(addr))
+	return hostOf(addr) == "localhost" || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
+}
+
+// readRoutes asks a name server again, or for the first time. One that the caller has not given gets little
+// time and raises nothing by its silence: it may be out of reach from here, or belong to a replaced host.
+func (c *Client) readRoutes(ctx context.Context, t *routeTable) {
+	const patience = 500 * time.Millisecond
+	if t.groups != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, patience)
+		defer cancel()
+	}
+	var listeners routeext.Listeners
+	t.health = routeext.Health{}
+	t.info, _ = c.At(t.addr).ClusterInfoWith(ctx,
+		map[string]any{routeext.HealthField: &t.health, routeext.ListenersField: &listeners})
+	if t.groups != nil && listeners.Asked != "" {
+		t.info = nil // It shows the addresses of another network.
+	}
+}
+
+// mustBeRouted reports whether clients should find the broker. One that no name server lists may be
+// starting or leaving, which its readiness or retirement says.
+func (s *survey) mustBeRouted(b *brokerReport) bool {
+	return b.err == nil && (b.Active || !s.isDrained(b.Addr)) && b.Retirement == "" &&
+		(b.registered || b.NotReady == "" && b.Sick == "")
+}
+
+// lacks reports whether the table does not lead clients to a broker in its role.
+func (t *routeTable) lacks(b *brokerReport) bool {
+	if t.info == nil || t.health.NotReady != "" || t.groups != nil && !slices.Contains(t.groups, b.Name) {
+		return false
+	}
+	addrs := t.info.BrokerAddrTable[b.Name].BrokerAddrs
+	if b.isRoutedAsMaster() {
+		return addrs[0] != b.Addr
+	}
+	return !slices.Contains(slices.Collect(maps.Values(addrs)), b.Addr)
+}
+
+// isRoutedAsMaster reports whether id 0 is due to the broker. A slave that acts as master is active too.
+func (b *brokerReport) isRoutedAsMaster() bool {
+	return b.Active && (len(b.controllers) > 0 || b.ID == 0)
+}
+
+// findGaps fills in the gaps of all tables, and reports whether there are any.
+func (s *survey) findGaps() (found bool) {
+	seen := map[string]bool{}
+	for i, t := range s.routes {
+		repeated := t.health.ID != "" && seen[t.health.ID]
+		seen[t.health.ID] = true
+		// listenerProblems reports a name server that shows the addresses of another network.
+		if repeated || s.isDrained(t.addr) || i < len(s.nameServers) && s.nameServers[i].Listener != s.listener() {
+			continue
+		}
+		for _, b := range s.brokers {
+			if s.mustBeRouted(b) && !strings.HasSuffix(b.Name, routeext.StandbySuffix) && t.lacks(b) {
+				t.gaps, found = append(t.gaps, b), true
+			}
+		}
+	}
+	return found
+}
+
+// confirmGaps keeps the gaps that a name server still has, of brokers that still have their role.
+func (c *Client) confirmGaps(ctx context.Context, t *routeTable) {
+	if len(t.gaps) == 0 {
+		return
+	}
+	c.readRoutes(ctx, t)
+	t.gaps = slices.DeleteFunc(t.gaps, func(b *brokerReport) bool {
+		if !t.lacks(b) {
+			return true
+		}
+		now, err := c.BrokerStatus(ctx, b.Addr)
+		return err != nil || now.Active != b.Active || now.NotReady != b.NotReady
+	})
+}
+
+// problems describes the gaps. A group that is missing as a whole is named once.
+func (t *routeTable) problems() (problems []Reason) {
+	missing := map[string]bool{}
+	for _, b := range t.gaps {
+		switch {
+		case missing[b.Name]:
+		case len(t.info.BrokerAddrTable[b.Name].BrokerAddrs) == 0:
+			missing[b.Name] = true
+			problems = append(problems, reasonf("name server %s does not know the broker group %s; "+
+				"check the namesrvAddr of its brokers", t.addr, b.Name))
+		case b.isRoutedAsMaster():
+			problems = append(problems, reasonf("name server %s does not know %s as the master of %s; "+
+				"check the namesrvAddr of that broker", t.addr, b.Addr, b.Name))
+		default:
+			problems = append(problems, reasonf("name server %s does not know the replica %s of %s; "+
+				"check the namesrvAddr of that broker", t.addr, b.Addr, b.Name))
+		}
+	}
+	return problems
+}
