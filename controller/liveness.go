@@ -345,18 +345,18 @@ func (l *Liveness) Lively(b Broker, now time.Time) bool {
 	return v != nil && !v.lost && now.Sub(v.seen) < lively
 }
 
-// Why says in words why a broker is not alive.
+// Why says in words why a master is not alive. The words are shown beside the address of its successor.
 func (l *Liveness) Why(b Broker, now time.Time) string {
 	v := l.brokers[b]
 	switch {
 	case l.Alive(b, now):
-		return "it lives"
+		return "the former master lives"
 	case v == nil || v.seen.IsZero():
-		return "no controller has heard from it"
+		return "no controller has heard from the former master"
 	case v.refused:
-		return "its process is gone: the connection ended, and its address refuses new ones"
+		return "the former master's process is gone: the connection ended, and its address refuses new ones"
 	}
-	return "its heartbeats stopped"
+	return "the former master's heartbeats stopped"
 }
 
 // SickFor is how long a broker has said, to this controller, that it is sick.

@@ -2,7 +2,9 @@ package proxy_test
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -18,4 +20,17 @@ func TestDashboardUsesExportedMetrics(t *testing.T) {
 	for _, name := range names {
 		c.awaitMetric(name[1] + `{.*cluster="DefaultCluster".*`)
 	}
+}
+
+// A proxy has the labels cluster and node_id too, and "All" matches every node_id.
+func TestPanelsOfBrokersLeaveProxiesOut(t *testing.T) {
+	found := 0
+	for _, file := range check.Must(filepath.Glob("../conf/grafana/*.json")) {
+		text := string(check.Must(os.ReadFile(file)))
+		for _, selector := range regexp.MustCompile(`{[^{}]*node_id=~\\"\$broker[^{}]*}`).FindAllString(text, -1) {
+			found++
+			check.Equal(t, selector+" selects brokers", strings.Contains(selector, `node_type=\"broker\"`), true)
+		}
+	}
+	check.Equal(t, "selectors were found", found > 0, true)
 }

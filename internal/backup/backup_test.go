@@ -128,6 +128,14 @@ func TestProjectionOutlivesTheLogAndStopsAtTheConfirmOffset(t *testing.T) {
 	if f.End(id, true); f.LastSaved() != f.time.Now().Unix() {
 		t.Errorf("LastSaved = %d", f.LastSaved())
 	}
+	copied := t.TempDir()
+	saved := check.Must(vfs.OS{}.ReadFile(f.store.Dir(lastSavedFile)))
+	for text, want := range map[string]int64{string(saved): f.LastSaved(), "damaged": 0} {
+		t.Run("restart", func(t *testing.T) {
+			check.NoError(t, vfs.OS{}.WriteFileAtomic(filepath.Join(copied, lastSavedFile), []byte(text)))
+			check.Equal(t, "LastSaved with "+text, open(t, copied).LastSaved(), want)
+		})
+	}
 }
 
 func TestSessionsAreLimitedAndExpire(t *testing.T) {

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +28,9 @@ const (
 	idleTimeout = 5 * time.Minute
 )
 
+// lastSavedFile in the store's root keeps the time of LastSaved over a restart, in decimal Unix seconds.
+const lastSavedFile = "backup.last"
+
 var errNoSession = fmt.Errorf("unknown backup: the broker has restarted, or it was not read for %s", idleTimeout)
 
 // Service serves backups of one store, on a master or a replica. Its methods may block on the disk.
@@ -36,6 +41,7 @@ type Service struct {
 	log   *zap.Logger
 
 	lastSaved atomic.Int64 // Unix seconds
+	saving    sync.Mutex   // Held while lastSaved and its file are changed.
 
 	mu       sync.Mutex
 	sessions map[string]*session
@@ -54,6 +60,9 @@ type session struct {
 func NewService(st *store.Store, fsys vfs.FS, clk clock.Clock, log *zap.Logger) *Service {
 	s := &Service{store: st, fs: fsys, clock: clk, log: log, sessions: map[string]*session{}}
 	st.AddHeld(s.held)
+	if err := s.loadLastSaved(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("the time of the last backup is unknown", zap.Error(err))
+	}
 	return s
 }
 
@@ -123,12 +132,34 @@ func (s *Service) End(id string, saved bool) {
 		s.log.Warn("backup abandoned", zap.Int64("bytesRead", stream.position))
 		return
 	}
-	s.lastSaved.Store(stream.manifest.Created.Unix())
+	s.storeLastSaved(stream.manifest.Created.Unix())
 	s.log.Info("backup finished", zap.Int64("confirmOffset", stream.manifest.LogEnd))
 }
 
 // LastSaved returns the Unix time at which the last completed backup was taken, or 0.
 func (s *Service) LastSaved() int64 { return s.lastSaved.Load() }
+
+func (s *Service) loadLastSaved() error {
+	text, err := s.fs.ReadFile(s.store.Dir(lastSavedFile))
+	if err != nil {
+		return err
+	}
+	seconds, err := strconv.ParseInt(string(text), 10, 64)
+	if err != nil {
+		return fmt.Errorf("%s: %w", lastSavedFile, err)
+	}
+	s.lastSaved.Store(seconds)
+	return nil
+}
+
+func (s *Service) storeLastSaved(seconds int64) {
+	s.saving.Lock()
+	defer s.saving.Unlock()
+	s.lastSaved.Store(seconds)
+	if err := s.fs.WriteFileAtomic(s.store.Dir(lastSavedFile), strconv.AppendInt(nil, seconds, 10)); err != nil {
+		s.log.Warn("a restart will forget the time of this backup", zap.Error(err))
+	}
+}
 
 // openStream writes the snapshot to a file, so that a slow client cannot delay the store.
 func (s *Service) openStream(id string, m Manifest) (_ *stream, err error) {

@@ -80,7 +80,8 @@ func TestStatusSeesTheCertificatesOfClients(t *testing.T) {
 	useTLSFile(t, "tls.client.trustCertPath="+good["tls.server.certPath"])
 	c.awaitFailure("status", "is not valid: x509: certificate signed by unknown authority")
 
-	cfg, _, err := conf.Load[conf.Proxy]("", testcluster.Merge(testcert.Keys(t, soon.AddDate(-1, 0, 0)), testcluster.Keys{
+	ended := testcert.Keys(t, soon.AddDate(-1, 0, 0))
+	cfg, _, err := conf.Load[conf.Proxy]("", testcluster.Merge(ended, testcluster.Keys{
 		"namesrvAddr": servers.Names, "clusterSecretFile": secret, "proxyName": "edge", "bindAddress": "127.0.0.1",
 		"grpcServerPort": "0", "remotingListenPort": "-1",
 	}), func(string) (string, bool) { return "", false })
@@ -117,7 +118,9 @@ func TestRefusedToolNamesTheCauseOnce(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			tool := toolOf(t, testcluster.Start(t, c.server))
 			useTLSFile(t, c.tool)
-			for _, line := range []string{"status", "getBrokerConfig -c DefaultCluster", "updateTopic -c DefaultCluster -t T"} {
+			for _, line := range []string{
+				"status", "getBrokerConfig -c DefaultCluster", "updateTopic -c DefaultCluster -t T",
+			} {
 				printed := tool.awaitFailure(line, want)
 				t.Log(printed)
 				if strings.Count(printed, "CASTOR_PROFILE") != 1 || strings.Contains(printed, "ProcessDown") {

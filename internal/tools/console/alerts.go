@@ -7,29 +7,77 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/tools/lag"
 )
 
-// comparison is the result of comparing the groups' settings.
+// comparison has the costly findings: how the broker groups' settings differ, and which consumer groups
+// need a person.
 type comparison struct {
-	differences []string
-	problems    []adminclient.Reason
-	at          time.Time
+	differences  []string
+	problems     []adminclient.Reason
+	consumers    []troubledGroup // The worst comes first.
+	consumersErr error
+	at           time.Time
 }
 
-// compareSettings completes a status. Reading all topics costs too much for every refresh of the
-// page, so a session keeps the result for a while.
-func (r *request) compareSettings(status *adminclient.Status) {
+// troubledGroup is a consumer group that the page Consumers shows in red.
+type troubledGroup struct {
+	name string
+	lag.Finding
+}
+
+func (r *request) troubledGroups(status *adminclient.Status) (list []troubledGroup, _ error) {
+	var masters []adminclient.Broker
+	for _, g := range status.Groups {
+		for _, replica := range g.Replicas {
+			if replica.Master && replica.Error == "" { // The status reports the others.
+				masters = append(masters, adminclient.Broker{Cluster: g.Cluster, Name: g.Name, Addr: replica.Addr})
+			}
+		}
+	}
+	groups, err := lag.Read(r.ctx, r.admin, masters, adminext.BacklogQuery{})
+	lag.SortWorstFirst(groups)
+	for _, g := range groups {
+		if worst := g.Diagnose()[0]; worst.Severity == lag.Critical {
+			list = append(list, troubledGroup{g.Group, worst})
+		}
+	}
+	return list, err
+}
+
+// addTroubledGroups lists the first of those that no alert names.
+func (r *request) addTroubledGroups(t *table, status *adminclient.Status, groups []troubledGroup) {
+	const maxListed = 5
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g troubledGroup) bool {
+		return slices.ContainsFunc(status.Alerts, func(a adminclient.Alert) bool { return a.Subject == g.name })
+	})
+	for _, g := range groups[:min(len(groups), maxListed)] {
+		text := r.T("Consumer group %s: %s", g.name, r.reason(g.Finding))
+		t.add(findingBadge(g.Finding), prose(text), "", action("Details", href("/group", "group", g.name)))
+	}
+	if more := len(groups) - maxListed; more > 0 {
+		text := r.T("Further consumer groups that need attention: %d", more)
+		t.add(badge(caution, "Warning"), prose(text), "", action("Details", "/groups"))
+	}
+}
+
+// compareSettings completes a status, and returns the troubled consumer groups. Reading all topics and lags
+// costs too much for every refresh of the page, so a session keeps the result for a while.
+func (r *request) compareSettings(status *adminclient.Status) []troubledGroup {
 	const keptFor = 30 * time.Second
 	c, now := r.session.compared.Load(), r.server.clock.Now()
 	if c == nil || now.Sub(c.at) > keptFor {
 		groups := adminclient.Status{Groups: status.Groups}
 		c = &comparison{differences: r.admin.DifferingSettings(r.ctx, &groups), at: now}
+		c.consumers, c.consumersErr = r.troubledGroups(status)
 		if c.problems = groups.Problems; r.ctx.Err() == nil {
 			r.session.compared.Store(c)
 		}
 	}
 	status.Differences, status.Problems = c.differences, append(status.Problems, c.problems...)
 	status.Healthy = status.Healthy && len(c.problems) == 0
+	r.warn(c.consumersErr)
+	return c.consumers
 }
 
 // findings lists all that is wrong or unknown, the worst first.
@@ -81,10 +129,12 @@ func alertAction(a adminclient.Alert) cell {
 }
 
 // addVerdict opens the page. It is green only if nothing is wrong, unknown or missing.
-func (r *request) addVerdict(status *adminclient.Status) {
+func (r *request) addVerdict(status *adminclient.Status, consumers ...troubledGroup) {
 	t := r.findings(status)
+	critical := len(t.Rows) > 0 && t.Rows[0][0].Tone == bad
+	r.addTroubledGroups(t, status, consumers)
 	switch {
-	case len(t.Rows) > 0 && t.Rows[0][0].Tone == bad:
+	case critical:
 		r.notify(bad, "The cluster needs attention.", "")
 	case len(t.Rows) > 0 || len(r.Notices) > 0 || !status.AllWell():
 		r.notify(caution, "Every broker group accepts sends, but there are warnings.", "")

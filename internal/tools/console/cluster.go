@@ -23,11 +23,11 @@ func showCluster(r *request) error {
 	if refused {
 		return nil
 	}
-	r.compareSettings(status)
+	consumers := r.compareSettings(status)
 	servers, controllers := r.serverNodes(status)
 	elections, err := r.admin.RecentElections(r.ctx, controllers)
 	r.warn(ignoring(err, code.RequestCodeNotSupported))
-	r.addVerdict(status)
+	r.addVerdict(status, consumers...)
 	r.add(block{Plots: r.session.history.plots(&r.page, r.electionMarks(elections))})
 	for _, g := range status.Groups {
 		r.add(r.groupBlock(g))
@@ -171,9 +171,9 @@ func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOff
 		n.Role.Tone = bad
 	}
 	if r.Error == "" && r.Master {
-		n.Facts = []fact{{"Not confirmed yet", bytesCell(r.UnconfirmedBytes)}}
+		n.Facts = []fact{{"In replication", bytesCell(r.UnconfirmedBytes)}}
 	} else if r.Error == "" {
-		n.Facts = []fact{{"Behind the confirm offset", bytesCell(max(confirmOffset-r.LogEnd, 0))}}
+		n.Facts = []fact{{"Replication lag", bytesCell(max(confirmOffset-r.LogEnd, 0))}}
 		if confirmOffset == adminclient.Unknown || r.LogEnd == adminclient.Unknown {
 			n.Facts[0].Value = unknownCell()
 		}

@@ -3,10 +3,12 @@ package console
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/body"
@@ -20,6 +22,7 @@ func userTypeChoice(value string) field {
 func showUsers(r *request) error {
 	r.Title = r.T("Users and rules")
 	brokers, err := r.masters()
+	r.noteOpenBrokers(brokers)
 	t := newTable("User", "Broker", "Type", "State")
 	for b, users := range askEachAbout(r, brokers, r.admin.Users, r.text("q")) {
 		for _, u := range users {
@@ -36,6 +39,33 @@ func showUsers(r *request) error {
 	r.add(block{Heading: r.T("New user"), Form: postForm("/users", "Save", r.textField("Name", "user").required(),
 		input("password", "Password", "password", "").required(), userTypeChoice(""), brokerChoice(brokers))})
 	return err
+}
+
+// noteOpenBrokers names the broker groups on which users or rules have no effect.
+func (r *request) noteOpenBrokers(brokers []adminclient.Broker) {
+	names := map[label][]string{}
+	configs := make([]map[string]string, len(brokers))
+	// A user may be allowed to list users but not to read the configuration, which shows that rules apply.
+	cluster.Parallel(brokers, func(i int, b adminclient.Broker) { configs[i], _ = r.admin.BrokerConfig(r.ctx, b.Addr) })
+	for i, config := range configs {
+		var text label
+		switch on := func(key string) bool { return config[key] == "true" }; {
+		case config == nil:
+			continue
+		case !on("authenticationEnabled") && !on("aclEnable"):
+			text = "Access control is off, so users and rules have no effect. Set authenticationEnabled."
+		case on("authLogOnly"):
+			text = "Requests that fail access control are served. Remove authLogOnly."
+		case !on("authorizationEnabled") && !on("aclEnable"):
+			text = "Rules have no effect, so every user may do everything. Set authorizationEnabled."
+		default:
+			continue
+		}
+		names[text] = append(names[text], brokers[i].Name)
+	}
+	for _, text := range slices.Sorted(maps.Keys(names)) {
+		r.notify(caution, text, strings.Join(names[text], ", "))
+	}
 }
 
 func showUser(r *request) error {

@@ -189,7 +189,12 @@ func TestQueueThatTheMirrorNeverSawIsALoss(t *testing.T) {
 	a.shrink(1, 1)
 	contains(t, a.command(b, "status", "-wait", "1m"),
 		"REMOVED T broker-a/16 0 0 1 T broker-a/32 0 0 1 Total lost: 2 error: 2 messages")
-	a.shrink(33, 1)
+	a.shrink(90, 90)
+	a.send(destination{"broker-a", 89}, "far", nil)
+	a.shrink(1, 1)
+	contains(t, a.command(b, "status", "-former-queues", "90"), "T broker-a/89 0 0 1 Total lost: 3")
+	contains(t, a.command(b, "status", "-former-queues", "65537"), "is at most 65536")
+	a.shrink(90, 1)
 	a.mirrorTo(b)
 	a.awaitLagZero(b)
 }

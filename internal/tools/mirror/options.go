@@ -25,6 +25,7 @@ const (
 	separators = ",; " // Those of lists of addresses and groups.
 
 	maxParallel      = 1024
+	maxFormerQueues  = 1 << 16
 	defaultTick      = time.Second
 	defaultLeaseTime = 3 * time.Second
 )
@@ -66,6 +67,7 @@ type options struct {
 
 	wait            time.Duration
 	acceptedLoss    int64
+	formerQueues    uint
 	groups, ignored []string
 	gone            []string // Broker groups of the source.
 	dryRun, rewind  bool
@@ -94,6 +96,8 @@ func parseOptions(args []string) (options, error) {
 		return o, fmt.Errorf("-parallel must be between 1 and %d", maxParallel)
 	case o.reportInterval <= 0 || o.wait < 0:
 		return o, errors.New("-report and -wait must be positive")
+	case o.formerQueues > maxFormerQueues:
+		return o, fmt.Errorf("-former-queues is at most %d", maxFormerQueues)
 	case o.acceptedLoss < 0:
 		return o, errors.New("-accept-loss must not be negative")
 	case o.command == commandStatus && o.wait == 0 && len(o.groups)+len(o.ignored) > 0:
@@ -122,6 +126,8 @@ func (o *options) flags() *flag.FlagSet {
 			"wait this long for a lag of 0 and for the source to finish its messages, and fail otherwise")
 		fs.Int64Var(&o.acceptedLoss, "accept-loss", 0, "do not fail for up to this `number` of lost messages")
 		fs.BoolVar(&o.json, "json", false, "print JSON")
+		fs.UintVar(&o.formerQueues, "former-queues", 0,
+			"look for messages in removed queues up to this `number` of queues, however many are unused")
 	case commandOffsets:
 		fs.BoolVar(&o.dryRun, "dry-run", false, "print the offsets without storing them")
 		fs.BoolVar(&o.rewind, "rewind", false, "disregard the offsets that the groups have at the target")

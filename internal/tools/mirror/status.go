@@ -20,7 +20,8 @@ import (
 )
 
 // removedQueueProbes is the number of ids in which status looks for messages, past the last queue
-// that it knows. No request lists the queues that a topic once had.
+// that it knows. No request lists the queues that a topic once had, and Apache's broker keeps
+// an object for each id that it is asked about, so looking further needs -former-queues.
 const removedQueueProbes = 16
 
 // queueStatus is a row of castor mirror status.
@@ -233,7 +234,8 @@ func (m *mirror) appendUnseen(ctx context.Context, rows []queueStatus, topic, br
 			probes[i] = queueStatus{queue: q, destination: "-", next: end, end: end, removed: stored}
 			return err
 		})
-		if err != nil || !slices.ContainsFunc(probes, func(r queueStatus) bool { return r.end > 0 }) {
+		used := slices.ContainsFunc(probes, func(r queueStatus) bool { return r.end > 0 })
+		if err != nil || !used && uint(len(rows)+len(probes)) >= m.formerQueues {
 			return rows, err
 		}
 		rows = append(rows, probes...)

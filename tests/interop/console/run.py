@@ -294,7 +294,7 @@ def failover(shop: Shop, b: Browser) -> None:
     assert line.count("M") > 1, line  # The switch has left a gap.
     second = shop.group.master()
     second.end()
-    b.expect(rf"(?=.*{second.address} Down)(?=.*\d Master Not confirmed).*Automatic \w.*Planned")
+    b.expect(rf"(?=.*{second.address} Down)(?=.*\d Master In replication).*Automatic \w.*Planned")
     b.press("中文")
     b.expect("发送确认的含义 全部 2 个同步副本.*离线.*最近的选举.*管理员指定了副本")
     b.screenshot("failover")
