@@ -68,3 +68,16 @@ func stateOf(table map[string]string) adminclient.BrokerState {
 		Config:       map[string]string{"brokerName": "a", "brokerPermission": "6"},
 	}
 }
+
+func TestDoctorFailsForTheAddressOfItsOwnGroup(t *testing.T) {
+	s := &adminclient.Status{}
+	for _, addr := range []string{"h:1", "h:2"} {
+		problem := adminclient.Reason{Text: "nothing answers for " + addr}
+		s.Problems = append(s.Problems, problem)
+		s.Groups = append(s.Groups,
+			adminclient.GroupStatus{AddressProblem: problem, Replicas: []adminclient.ReplicaStatus{{Addr: addr}}})
+	}
+	problems, warnings := divideStatus(s, "h:1")
+	check.Equal(t, "problems", strings.Join(problems, "; "), "nothing answers for h:1")
+	check.Equal(t, "warnings", strings.Join(warnings, "; "), "nothing answers for h:2")
+}

@@ -122,7 +122,6 @@ func TestRefusedToolNamesTheCauseOnce(t *testing.T) {
 				"status", "getBrokerConfig -c DefaultCluster", "updateTopic -c DefaultCluster -t T",
 			} {
 				printed := tool.awaitFailure(line, want)
-				t.Log(printed)
 				if strings.Count(printed, "CASTOR_PROFILE") != 1 || strings.Contains(printed, "ProcessDown") {
 					t.Errorf("%s printed\n%s", line, printed)
 				}

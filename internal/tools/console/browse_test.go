@@ -197,10 +197,10 @@ func TestChinesePagesHaveNoEnglish(t *testing.T) {
 }
 
 // expectChinese fails if a page has English words, other than those that operators type as they are.
-func (v *visitor) expectChinese(path string) {
+func (v *visitor) expectChinese(path string, names ...string) {
 	v.t.Helper()
 	typed := append(strings.Fields("English true false position Pub Sub Get List Create Update Delete All"),
-		adminext.QuotaKinds[:]...)
+		slices.Concat(adminext.QuotaKinds[:], names)...)
 	text := regexp.MustCompile(`(?s)<head>.*</head>|<[^>]*>`).ReplaceAllString(v.get(path), " ")
 	words := englishWords(html.UnescapeString(text))
 	if words = slices.DeleteFunc(words, func(w string) bool { return slices.Contains(typed, w) }); len(words) > 0 {

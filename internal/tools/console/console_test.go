@@ -150,7 +150,7 @@ func TestResendFollowsFailover(t *testing.T) {
 	})
 	v.expect("GET /", "", ">Down<")
 	v.expect("POST /dead/resend?group=billing", "broker=broker-a&queue=0&offset=7&show=all", "Resend 1 dead")
-	v.expectChinese("/?lang=zh")
+	v.expectChinese("/?lang=zh", "billing")
 }
 
 func TestLoginLeadsOnlyToLocalPages(t *testing.T) {
