@@ -72,15 +72,20 @@ func (s *Server) poll(
 	}
 }
 
-// followQuorum keeps the parts informed of the hosts that the local controller lists.
-func (s *Server) followQuorum(ctx context.Context) {
+// followQuorum keeps the parts informed of the hosts that the local controller lists. It fails once the quorum
+// has removed this host, which may have been cut off from the others at the time.
+func (s *Server) followQuorum(ctx context.Context) (replaced error) {
 	f := s.file
 	local, applied := f.controllers(f.localHost(Controller)), slices.Sorted(slices.Values(s.knownHosts()))
 	s.poll(ctx, quorumPoll, "the server cannot follow the quorum", func(c *adminclient.Client) (bool, error) {
 		view := c.AskController(ctx, local)
 		hosts := f.hostsOf(view)
-		if hosts == nil || slices.Equal(hosts, applied) {
-			return false, view.Err
+		if hosts == nil {
+			replaced = s.checkNotReplaced(ctx, c)
+			return replaced != nil, view.Err
+		}
+		if err := f.recordMembership(); err != nil || slices.Equal(hosts, applied) {
+			return false, err
 		}
 		if err := s.applyHosts(ctx, c, hosts); err != nil {
 			return false, err
@@ -89,11 +94,20 @@ func (s *Server) followQuorum(ctx context.Context) {
 		applied = hosts
 		return false, nil
 	})
+	return replaced
 }
 
-// hostsOf returns the sorted hosts of a quorum. It returns nil if the view may be outdated, or lacks this host. A
-// member that castor server would not have named so is no such host, and its list is left to the operator.
-func (f *File) hostsOf(view cluster.Controller) (hosts []string) {
+// hostsOf is membersOf for a view that is current and has this host, and nil otherwise.
+func (f *File) hostsOf(view cluster.Controller) []string {
+	if hosts := f.membersOf(view); view.ControllerLeaderAddress != "" && slices.Contains(hosts, f.Host) {
+		return hosts
+	}
+	return nil
+}
+
+// membersOf returns the sorted hosts of a quorum. It returns nil if castor server would not have named a member so,
+// because such a list is left to the operator.
+func (f *File) membersOf(view cluster.Controller) (hosts []string) {
 	for _, m := range view.Members() {
 		h, port, _ := net.SplitHostPort(m.Addr)
 		if m.ID != ControllerID(h) || port != strconv.Itoa(f.ControllerPort) {
@@ -101,9 +115,7 @@ func (f *File) hostsOf(view cluster.Controller) (hosts []string) {
 		}
 		hosts = append(hosts, h)
 	}
-	if slices.Sort(hosts); view.ControllerLeaderAddress == "" || !slices.Contains(hosts, f.Host) {
-		return nil
-	}
+	slices.Sort(hosts)
 	return hosts
 }
 

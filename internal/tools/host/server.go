@@ -52,7 +52,8 @@ type Server struct {
 	hosts    atomic.Pointer[[]string] // See knownHosts.
 }
 
-// Run serves until ctx ends, and then stops the parts in order. It fails only at its start.
+// Run serves until ctx ends, and then stops the parts in order. It fails only at its start, or when the cluster
+// has replaced this host.
 func Run(ctx context.Context, f *File, o Options) (err error) {
 	s := &Server{opts: o, log: o.Log, file: f}
 	if s.broker, err = load[conf.Broker](f, Broker); err != nil {
@@ -71,14 +72,16 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 	if err := s.prepare(); err != nil {
 		return err
 	}
+	if err := s.checkAtStart(ctx); err != nil {
+		return err
+	}
 	listener, err := net.Listen("tcp", net.JoinHostPort(strings.Trim(f.MetricsHost, "[]"), strconv.Itoa(f.MetricsPort)))
 	if err != nil {
 		return fmt.Errorf("metricsPromExporterPort: %w", err)
 	}
 	reporting := lifecycle.New(context.WithoutCancel(ctx)) // The probes answer until the last part has stopped.
 	reporting.Go("endpoint", func(ctx context.Context) error { return s.serveEndpoint(ctx, listener) })
-	s.runParts(ctx)
-	return reporting.Stop()
+	return errors.Join(s.runParts(ctx), reporting.Stop())
 }
 
 // prepare finds the mistakes with which a part would only be restarted again and again.
@@ -146,7 +149,9 @@ func (f *File) checkPort(name string) error {
 
 // runParts starts all parts, and after the end of ctx stops them. The broker needs the controller and the name server
 // to hand over, and the proxy needs the broker to finish its calls.
-func (s *Server) runParts(ctx context.Context) {
+func (s *Server) runParts(ctx context.Context) (replaced error) {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
 	var stops []func()
 	for _, stage := range [][]string{{Console, Proxy}, {Broker}, {Controller, Namesrv}} {
 		running, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -165,7 +170,7 @@ func (s *Server) runParts(ctx context.Context) {
 	var wasReady bool
 	watchers.Go(func() { wasReady = s.announce(ctx) })
 	if s.file.Replicated() {
-		watchers.Go(func() { s.followQuorum(ctx) })
+		watchers.Go(func() { replaced = s.followQuorum(ctx); end() })
 	}
 	<-ctx.Done()
 	s.stopping.Store(true)
@@ -176,6 +181,7 @@ func (s *Server) runParts(ctx context.Context) {
 	for _, stop := range stops {
 		stop()
 	}
+	return replaced
 }
 
 // awaitTurn delays the first start of a part until what it needs is there, which spares it failures and their pauses.

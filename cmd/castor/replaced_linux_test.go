@@ -1,0 +1,51 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
+	c := install(t, 221)
+	var hosts []string
+	for network := 221; network <= 224; network++ {
+		hosts = append(hosts, strings.Replace(c.host, "221", fmt.Sprint(network), 1))
+	}
+	old, next := hosts[0], hosts[3]
+	write := func(hosts []string) {
+		c.run("./castor init -set dataDir=data -set mappedFileSizeCommitLog=8m -set messageIndexEnable=false "+
+			"-set console.listen=off "+strings.Join(hosts, " "), 0, "")
+	}
+	start := func(host string) (stop func()) {
+		cmd := c.shell(fmt.Sprintf("exec ./castor server -c cluster/%s/castor.conf >%[1]s.log 2>&1", host))
+		check.NoError(t, cmd.Start())
+		stop = func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() }
+		t.Cleanup(stop)
+		return stop
+	}
+	await := func(line string) {
+		check.Within(t, 2*time.Minute, line, func() bool { return c.shell(line).Run() == nil })
+	}
+	const castor = "CASTOR_PROFILE=cluster/profile ./castor "
+	write(hosts[:3])
+	stopOld := start(old)
+	start(hosts[1])
+	start(hosts[2])
+	await(castor + "status && test -e cluster/HOST/data/parts/member")
+	stopOld()
+	write(hosts[1:])
+	stopNext := start(next)
+	await("grep -q 'server is ready' " + next + ".log")
+	stopNext() // The quorum does not list a new host either, and that must start.
+	start(next)
+	await(castor + "host replace " + old + " " + next)
+	await(castor + "status")
+	c.run("timeout 60 ./castor server -c cluster/HOST/castor.conf", 1, "was replaced")
+	c.run("sed -i /^hosts=/d cluster/HOST/castor.conf; timeout 60 ./castor server -c cluster/HOST/castor.conf", 1,
+		"second master")
+}

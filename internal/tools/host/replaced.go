@@ -1,0 +1,53 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/tools/adminclient"
+)
+
+// A replaced host still has the secret and its data. Its broker would join the group again, and the host could take
+// the floating IP. The quorum does not list a new host either, so a file records that it has once listed this one.
+
+func (f *File) memberPath() string { return f.partPath("member") }
+
+func (f *File) recordMembership() error {
+	return WritePrivate(f.memberPath(), []byte("The quorum of controllers has listed this host.\n"))
+}
+
+// checkNotReplaced fails if the quorum has removed this host. While no leader answers, the host counts as a member.
+func (s *Server) checkNotReplaced(ctx context.Context, c *adminclient.Client) error {
+	f := s.file
+	if _, err := os.Stat(f.memberPath()); err != nil {
+		return nil //nolint:nilerr // The host is not known to have been a member.
+	}
+	for _, view := range c.SurveyControllers(ctx, cluster.SplitAddrs(f.controllers(s.knownHosts()...))) {
+		if hosts := f.membersOf(view); view.IsLeader && hosts != nil && !slices.Contains(hosts, f.Host) {
+			return fmt.Errorf("%s was replaced, and the cluster's hosts are now %v; disable castor here, or empty %s "+
+				"to use this as a new host", f.Host, hosts, f.DataDir)
+		}
+	}
+	return nil
+}
+
+// checkAtStart is checkNotReplaced before any part runs.
+func (s *Server) checkAtStart(ctx context.Context) error {
+	if !s.file.Replicated() {
+		if _, err := os.Stat(s.file.memberPath()); err == nil {
+			return fmt.Errorf("%s has the data of a cluster of several hosts, and as a single server this host would "+
+				"be a second master; restore the key hosts, or remove %s if the others are gone for good",
+				s.file.DataDir, s.file.memberPath())
+		}
+		return nil
+	}
+	client, closeAll, err := s.connect()
+	if err != nil {
+		return err
+	}
+	defer closeAll()
+	return s.checkNotReplaced(ctx, client)
+}
