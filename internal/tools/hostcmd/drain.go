@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
@@ -84,14 +83,14 @@ func drainedHost(g adminclient.GroupStatus) string {
 
 func (v view) drainedGroups(host string) []adminclient.GroupStatus {
 	return slices.DeleteFunc(slices.Clone(v.Groups), func(g adminclient.GroupStatus) bool {
-		return !strings.EqualFold(drainedHost(g), host)
+		return !sameHost(drainedHost(g), host)
 	})
 }
 
 // checkSpare returns the reason why the cluster would not take sends, or could not elect, without a host.
 func (v view) checkSpare(host string) error {
 	for _, g := range v.Groups {
-		if other := drainedHost(g); other != "" && !strings.EqualFold(other, host) {
+		if other := drainedHost(g); other != "" && !sameHost(other, host) {
 			return fmt.Errorf("%s is drained already; run castor host resume %[1]s first", other)
 		}
 	}

@@ -72,3 +72,13 @@ func TestChecksOfAHost(t *testing.T) {
 		}
 	}
 }
+
+func TestADrainedAddressIsFoundWithAndWithoutBrackets(t *testing.T) {
+	for _, spellings := range [][2]string{{"[fd00::1]", "fd00::1"}, {"fd00::1", "[fd00::1]"}} {
+		v := healthy()
+		v.Groups[0].Replicas[0].State.Config[drainedKey] = spellings[0]
+		if err := v.checkSpare(spellings[1]); err != nil || len(v.drainedGroups(spellings[1])) != 1 {
+			t.Errorf("%v is not one host: %v", spellings, err)
+		}
+	}
+}

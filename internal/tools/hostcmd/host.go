@@ -115,7 +115,12 @@ func hostOf(addr string) string {
 	return host
 }
 
-func isOn(addr, host string) bool { return strings.EqualFold(hostOf(addr), strings.Trim(host, "[]")) }
+// sameHost ignores case, and the brackets of an IPv6 address.
+func sameHost(a, b string) bool {
+	return strings.EqualFold(strings.Trim(a, "[]"), strings.Trim(b, "[]"))
+}
+
+func isOn(addr, host string) bool { return sameHost(hostOf(addr), host) }
 
 // replicasOn returns the replicas of a group that the controllers know on a host, running or not.
 func replicasOn(g adminclient.GroupStatus, host string) []adminclient.ReplicaStatus {

@@ -17,7 +17,7 @@ import (
 // host are removed last, so that the command finds its work again after an interruption.
 func (t *tool) replace(ctx context.Context, operands []string) error {
 	old, next := operands[0], operands[1]
-	if strings.EqualFold(old, next) {
+	if sameHost(old, next) {
 		return errors.New("a host that keeps its name needs only its folder installed again; its servers then rejoin")
 	}
 	v, err := t.look(ctx)
