@@ -130,10 +130,14 @@ func TestProjectionOutlivesTheLogAndStopsAtTheConfirmOffset(t *testing.T) {
 	}
 	copied := t.TempDir()
 	saved := check.Must(vfs.OS{}.ReadFile(f.store.Dir(lastSavedFile)))
-	for text, want := range map[string]int64{string(saved): f.LastSaved(), "damaged": 0} {
+	for text, want := range map[string]int64{
+		string(saved): f.LastSaved(), "damaged": 0, "": 0, "-5": 0, "5" + string(saved[1:]): 0,
+	} {
 		t.Run("restart", func(t *testing.T) {
 			check.NoError(t, vfs.OS{}.WriteFileAtomic(filepath.Join(copied, lastSavedFile), []byte(text)))
 			check.Equal(t, "LastSaved with "+text, open(t, copied).LastSaved(), want)
+			_, err := vfs.OS{}.ReadFile(filepath.Join(copied, lastSavedFile))
+			check.Equal(t, "whether the file stays", err == nil, want != 0)
 		})
 	}
 }

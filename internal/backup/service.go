@@ -139,14 +139,16 @@ func (s *Service) End(id string, saved bool) {
 // LastSaved returns the Unix time at which the last completed backup was taken, or 0.
 func (s *Service) LastSaved() int64 { return s.lastSaved.Load() }
 
+// loadLastSaved removes a damaged file. A time in the future would silence the alert on the age of backups.
 func (s *Service) loadLastSaved() error {
-	text, err := s.fs.ReadFile(s.store.Dir(lastSavedFile))
+	path := s.store.Dir(lastSavedFile)
+	text, err := s.fs.ReadFile(path)
 	if err != nil {
 		return err
 	}
 	seconds, err := strconv.ParseInt(string(text), 10, 64)
-	if err != nil {
-		return fmt.Errorf("%s: %w", lastSavedFile, err)
+	if err != nil || seconds <= 0 || seconds > s.clock.Now().Unix() {
+		return errors.Join(fmt.Errorf("%s holds no time in the past", lastSavedFile), s.fs.Remove(path))
 	}
 	s.lastSaved.Store(seconds)
 	return nil
