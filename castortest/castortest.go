@@ -57,7 +57,7 @@ func OrderedGroup(name string) Option {
 }
 
 // Set gives a configuration key to the brokers, to the proxy, or to both if both have it. Start
-// refuses an unknown key, and the keys of addresses, roles, TLS and metrics.
+// refuses an unknown key, and the keys of addresses, folders, roles, TLS and metrics.
 func Set(key, value string) Option {
 	return Option{func(o *sandbox.Options) { o.Keys[key] = value }}
 }

@@ -136,7 +136,8 @@ var (
 		"bindAddress", "listenPort", "haListenPort", "grpcServerPort", "remotingListenPort", "brokerIP1", "brokerIP2",
 		"groupAddress", "namedAddresses", "namedGroupAddresses", "namesrvAddr", "controllerAddr", "storePathRootDir",
 		"brokerConfigPath", "brokerName", "brokerId", "brokerRole", "enableControllerMode", "enableDLegerCommitLog",
-		"proxyMode", "watchdogTimeoutMillis", "portKeeperMillis", "supervisorMode",
+		"proxyMode", "watchdogTimeoutMillis", "portKeeperMillis", "supervisorMode", "storePathCommitLog",
+		"storePathEpochFile", "storePathBrokerIdentity",
 	}
 	fixedGroups = []string{"TLS", "Metrics"}
 )

@@ -33,6 +33,7 @@ func TestBadOptionsAreRefusedByName(t *testing.T) {
 		{set("maxMesageSize"), `"maxMessageSize"?`},
 		{set("maxDelayTimeMillis"), `"maxDelayTimeMills"?`},
 		{set("listenPort"), "listenPort cannot be set"},
+		{set("storePathCommitLog"), "storePathCommitLog cannot be set"},
 		{set("tls.enable"), "tls.enable cannot be set"},
 		{set("healthPort"), "healthPort cannot be set"},
 	} {
