@@ -111,7 +111,9 @@ func (s *survey) findInControllers(f *findings) {
 	}
 	for _, q := range s.quorums {
 		addrs := q.Addrs()
-		if slices.Sort(addrs); q.Leader == "" {
+		if slices.Sort(addrs); q.Error == leaderUnknown {
+			f.unchecked = append(f.unchecked, reasonf("the elections: %v", Reason{Text: leaderUnknown}))
+		} else if q.Leader == "" {
 			f.add(adminext.ControllersHaveNoLeader, strings.Join(addrs, ", "), "", 0)
 		} else if q.Error != "" {
 			f.unchecked = append(f.unchecked,

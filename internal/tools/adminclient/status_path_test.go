@@ -192,3 +192,28 @@ func TestCertificatesThatRaiseNothing(t *testing.T) {
 	w.hangsInTLS = "b2"
 	check.Equal(t, "unchecked", fmt.Sprint(w.status(t).Unchecked), "[the certificate of b2: context deadline exceeded]")
 }
+
+// keptOut is a cluster in which one server does not accept the tool's connections.
+type keptOut struct {
+	*watched
+	addr string
+}
+
+func (k keptOut) Call(
+	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
+) (*remoting.Reply, error) {
+	if addr == k.addr {
+		return nil, &cluster.AccessError{Err: errors.New("closed"), Advice: "renew it"}
+	}
+	return k.watched.Call(ctx, addr, rc, h, data)
+}
+
+func TestLeaderThatKeepsTheToolOutIsNotReportedAsMissing(t *testing.T) {
+	c := New(Config{NameServers: []string{"ns"}, Transport: keptOut{newWatched(), "c1"}})
+	s := check.Must(c.Status(t.Context(), StatusOptions{}))
+	check.Equal(t, "the first problem", s.Problems[0].Text, "c1 refuses this tool: renew it")
+	check.Equal(t, "the alerts", len(s.Alerts), 0)
+	check.Equal(t, "the quorum", s.Quorums[0].Error, "unknown, because a controller refuses this tool")
+	check.Equal(t, "the unchecked", fmt.Sprint(s.Unchecked),
+		"[the elections: unknown, because a controller refuses this tool]")
+}

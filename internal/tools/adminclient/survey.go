@@ -110,7 +110,9 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	all := rocketmq.WithFields(nil, "allGroupsOf", cmp.Or(o.Cluster, "*"))
 	req := request{Code: code.ControllerGetSyncStateData, Header: all, Body: fastjson.Marshal(names)}
 	cluster.Parallel(s.quorums, func(_ int, q *quorumReport) {
-		if q.Leader == "" {
+		if q.Leader == "" && s.refusesTool(q) {
+			q.Error = leaderUnknown
+		} else if q.Leader == "" {
 			q.Error = q.explainNoLeader()
 		} else if err := q.readGroups(c.Call(ctx, q.Leader, req)); err != nil {
 			q.Error = err.Error()
@@ -133,6 +135,15 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 		status.Differences = c.DifferingSettings(ctx, status)
 	}
 	return status, nil
+}
+
+const leaderUnknown = "unknown, because a controller refuses this tool"
+
+// refusesTool reports whether a member runs but keeps the tool out. That member may be the leader.
+func (s *survey) refusesTool(q *quorumReport) bool {
+	return slices.ContainsFunc(s.controllers, func(v cluster.Controller) bool {
+		return cluster.Advice(v.Err) != "" && slices.Contains(q.Addrs(), v.Addr)
+	})
 }
 
 // explainNoLeader names the way out if a member survives.
