@@ -42,6 +42,9 @@ func examineBroker(ctx context.Context, addr string, d *diagnosis) error {
 		problems = append(problems, "namesrvAddr is not set: clients cannot find this broker")
 	}
 	for _, ns := range nameServers {
+		if s.IsDrained(ns) {
+			continue
+		}
 		if p := examineRoute(ctx, tool, ns, addr, config); p != "" {
 			problems = append(problems, p)
 		}

@@ -25,7 +25,7 @@ func examineQuorum(ctx context.Context, cfg remote.Config, s adminclient.BrokerS
 	hasLeader := false
 	for _, a := range remote.New(cfg).SurveyControllers(ctx, addrs) {
 		hasLeader = hasLeader || a.IsLeader
-		if a.Err != nil {
+		if a.Err != nil && !s.IsDrained(a.Addr) {
 			problems = append(problems, fmt.Sprintf("controller %s does not answer: %v", a.Addr, a.Err))
 		}
 	}

@@ -1,13 +1,18 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/conf"
+	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/tools/freeport"
 )
 
 func TestDoctorReportsColdStorage(t *testing.T) {
@@ -80,4 +85,33 @@ func TestDoctorFailsForTheAddressOfItsOwnGroup(t *testing.T) {
 	problems, warnings := divideStatus(s, "h:1")
 	check.Equal(t, "problems", strings.Join(problems, "; "), "nothing answers for h:1")
 	check.Equal(t, "warnings", strings.Join(warnings, "; "), "nothing answers for h:2")
+}
+
+func TestDoctorExcusesTheServersOfADrainedHost(t *testing.T) {
+	servers := testcluster.Start(t, testcluster.Options{
+		Brokers: 1, Keys: testcluster.Keys{"mappedFileSizeCommitLog": "8388608"},
+	})
+	broker := servers.Brokers[0].Addr
+	stopped := fmt.Sprint("localhost:", check.Must(freeport.Range("127.0.0.1", 1)))
+	set := func(key, value string) {
+		check.Succeeds(t, func() error { return mqadmin(t, "updateBrokerConfig -b "+broker+" -k "+key+" -v "+value) })
+	}
+	set("namesrvAddr", servers.Names+";"+stopped)
+	if _, out := stdoutOf(t, "doctor -b "+broker); !strings.Contains(out, stopped+" does not answer") {
+		t.Errorf("without a drain: %s", out)
+	}
+	set("drainedHost", "localhost")
+	if _, out := stdoutOf(t, "doctor -b "+broker); strings.Contains(out, stopped) {
+		t.Errorf("with a drain: %s", out)
+	}
+
+	tool := check.Must(remote.Connect(conf.TLS{}))
+	defer tool.Close()
+	s := stateOf(nil)
+	s.Config["enableControllerMode"], s.Config["controllerAddr"] = "true", stopped
+	for host, want := range map[string]bool{"other": true, "localhost": false} {
+		s.Config["drainedHost"] = host
+		problems := fmt.Sprint(examineQuorum(t.Context(), tool.Config, s))
+		check.Equal(t, problems, strings.Contains(problems, stopped+" does not answer"), want)
+	}
 }

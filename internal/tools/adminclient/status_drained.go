@@ -23,6 +23,12 @@ func hostOf(addr string) string {
 // IsDrained reports whether an address, or the name and port of a proxy, is on a drained host.
 func (s *Status) IsDrained(addr string) bool { return slices.Contains(s.DrainedHosts, hostOf(addr)) }
 
+// IsDrained reports whether an address is on the host that the broker knows as drained.
+func (s BrokerState) IsDrained(addr string) bool {
+	host := s.Config["drainedHost"]
+	return host != "" && hostOf(host) == hostOf(addr)
+}
+
 // isDrained also knows a broker by the address of the survey's listener.
 func (s *survey) isDrained(addr string) bool {
 	for main, named := range s.namedAddrs {
