@@ -177,3 +177,16 @@ func TestTheConsoleOfAClosedClusterAsksForALogin(t *testing.T) {
 		check.Equal(t, text, parse(t, text).keys(Console, nil)["login"], want)
 	}
 }
+
+func TestOnlyTheFirstHostBringsTheDataOfASingleServer(t *testing.T) {
+	dir := "dataDir=" + t.TempDir() + "\n"
+	single, first := parse(t, dir), parse(t, dir+three)
+	second := parse(t, dir+"host=mq-b\nhosts=mq-a;mq-b;mq-c")
+	check.NoError(t, os.Mkdir(single.partPath(""), 0o700))
+	check.NoError(t, second.checkFounder())
+	check.Must(single.writeConfig(Broker, single.Hosts))
+	check.Equal(t, "refused", (&Server{file: second}).checkAtStart(t.Context()) != nil, true)
+	check.NoError(t, first.checkFounder())
+	check.Must(first.writeConfig(Broker, first.Hosts))
+	check.NoError(t, second.checkFounder())
+}

@@ -34,7 +34,20 @@ func (s *Server) checkNotReplaced(ctx context.Context, c *adminclient.Client) er
 	return nil
 }
 
-// checkAtStart is checkNotReplaced before any part runs.
+// checkFounder fails if the host was a single server at its last start, and another is to found the broker group. That
+// group would begin with an empty log, and refuse this one.
+func (f *File) checkFounder() error {
+	last, _ := readKeys(f.partPath(Broker + ".base")) // The broker's start reports a damaged file.
+	if len(last) == 0 || last["enableControllerMode"] == "true" || f.Host == f.Hosts[0] {
+		return nil
+	}
+	return fmt.Errorf("%s has the data of a single server, which only the first of the hosts can bring along; "+
+		"run castor init with %s first, and empty dataDir on the others if they have started; "+
+		"to give the data up, empty it here",
+		f.DataDir, f.Host)
+}
+
+// checkAtStart refuses a host whose data does not fit its list of hosts, before any part runs.
 func (s *Server) checkAtStart(ctx context.Context) error {
 	if !s.file.Replicated() {
 		if _, err := os.Stat(s.file.memberPath()); err == nil {
@@ -43,6 +56,9 @@ func (s *Server) checkAtStart(ctx context.Context) error {
 				s.file.DataDir, s.file.memberPath())
 		}
 		return nil
+	}
+	if err := s.file.checkFounder(); err != nil {
+		return err
 	}
 	client, closeAll, err := s.connect()
 	if err != nil {

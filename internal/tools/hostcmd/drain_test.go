@@ -82,3 +82,10 @@ func TestADrainedAddressIsFoundWithAndWithoutBrackets(t *testing.T) {
 		}
 	}
 }
+
+func TestAHostOfTheClusterReplacesNoOther(t *testing.T) {
+	err := new(tool).replaceController(t.Context(), healthy().Quorums[0], "a", "b")
+	if err == nil || !strings.Contains(err.Error(), "a host of the cluster already") {
+		t.Error(err)
+	}
+}

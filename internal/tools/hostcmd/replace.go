@@ -87,6 +87,10 @@ func (t *tool) replaceController(ctx context.Context, q adminclient.QuorumStatus
 	if q.Leader == "" {
 		return fmt.Errorf("nothing was changed: %s", q.Error)
 	}
+	if slices.ContainsFunc(q.Addrs(), func(addr string) bool { return isOn(addr, next) }) {
+		return fmt.Errorf("nothing was changed: %s is a host of the cluster already; if an earlier run of this "+
+			"command has added it, run it again in a moment", next)
+	}
 	_, port, _ := net.SplitHostPort(q.Members[i].Addr)
 	addr := net.JoinHostPort(strings.Trim(next, "[]"), port)
 	keys, err := t.client.ControllerConfig(ctx, addr)
@@ -95,20 +99,13 @@ func (t *tool) replaceController(ctx context.Context, q adminclient.QuorumStatus
 	}
 	peers := []string{keys["controllerDLegerSelfId"] + "-" + addr}
 	for _, m := range q.Members {
-		if !isOn(m.Addr, old) && !isOn(m.Addr, next) {
+		if !isOn(m.Addr, old) {
 			peers = append(peers, m.ID+"-"+m.Addr)
 		}
-	}
-	if len(peers) < minControllers && len(q.Members) >= minControllers {
-		return fmt.Errorf("nothing was changed: %s is a host of the cluster already, and only %d would be left",
-			next, len(peers))
 	}
 	_, err = t.client.UpdateControllerConfig(ctx, q.Leader, "controllerDLegerPeers", strings.Join(peers, ";"))
 	return err
 }
-
-// minControllers is the smallest quorum that survives the loss of a member.
-const minControllers = 3
 
 // checkRemovable fails until the quorums and the broker groups work without the old host.
 func (v view) checkRemovable(old, next string) error {
