@@ -188,7 +188,9 @@ func TestStrangersAtTheReplicationPort(t *testing.T) {
 
 // TestMetricsOfAGroup: every metric of replication is served.
 func TestMetricsOfAGroup(t *testing.T) {
-	f := start(t, map[string]string{"metricsExporterType": "PROM", "metricsPromExporterPort": "0"})
+	f := start(t, map[string]string{
+		"metricsExporterType": "PROM", "metricsPromExporterPort": "0", "drainedHost": "127.0.0.1",
+	})
 	f.AwaitMaster("")
 	text := ""
 	for _, b := range f.Brokers {
