@@ -32,7 +32,8 @@ func (r rebooted) ReadFile(path string) ([]byte, error) {
 // losePower kills the broker after f, and leaves its store as it was on the disk before f.
 func (n *node) losePower(f func()) {
 	n.T.Helper()
-	root, saved := n.StorePath(), n.T.TempDir()
+	root := n.StorePath()
+	saved := check.Must(os.MkdirTemp(n.StorePath(".."), "saved")) // A rename cannot leave the file system.
 	check.Succeeds(n.T, func() error { // The store may rename a file meanwhile.
 		return errors.Join(os.RemoveAll(saved), os.CopyFS(saved, os.DirFS(root)))
 	})
