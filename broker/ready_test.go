@@ -165,9 +165,8 @@ func TestOnlyAReplicaMayAskForADetour(t *testing.T) {
 		check.NoError(t, err)
 		return reply.Err()
 	}
-	if err := ask("127.0.0.1", "castorHopDetour", "true"); err != nil {
-		t.Errorf("the detour of a replica: %v", err)
-	}
+	// On a busy machine the master can refuse a forwarded request, because its deadline has passed.
+	check.Succeeds(t, func() error { return ask("127.0.0.1", "castorHopDetour", "true") })
 	if ask("127.0.0.1") == nil {
 		t.Error("a request without the mark was forwarded twice")
 	}
