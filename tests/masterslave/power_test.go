@@ -34,7 +34,7 @@ func (n *node) losePower(f func()) {
 	n.T.Helper()
 	root := n.StorePath()
 	saved := check.Must(os.MkdirTemp(n.StorePath(".."), "saved")) // A rename cannot leave the file system.
-	check.Succeeds(n.T, func() error { // The store may rename a file meanwhile.
+	check.Succeeds(n.T, func() error {                            // The store may rename a file meanwhile.
 		return errors.Join(os.RemoveAll(saved), os.CopyFS(saved, os.DirFS(root)))
 	})
 	f()
