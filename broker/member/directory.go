@@ -3,13 +3,13 @@ package member
 import (
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -103,8 +103,7 @@ func (d *directory) snapshot() knownControllers {
 
 func isLoopback(addr string) bool {
 	host, _, _ := net.SplitHostPort(addr)
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
+	return netw.IsLoopback(host)
 }
 
 // noteControllers takes the membership from an answer to CONTROLLER_GET_REPLICA_INFO.

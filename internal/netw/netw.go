@@ -46,3 +46,10 @@ func IsHost(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil || hostNamePattern.MatchString(host)
 }
+
+// IsLoopback reports whether a host in lower case leads every machine to itself. That includes the
+// unspecified address.
+func IsLoopback(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
+}

@@ -3,12 +3,12 @@ package registrar
 import (
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
 
@@ -68,10 +68,7 @@ func (l *learnedServers) complete(configured []string, idOf func(addr string) st
 	return all
 }
 
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return strings.EqualFold(host, "localhost") || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
-}
+func isLoopback(host string) bool { return netw.IsLoopback(strings.ToLower(host)) }
 
 // targets returns the addresses of all name servers with which the broker registers.
 func (r *Registrar) targets() []string {

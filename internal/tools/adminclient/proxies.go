@@ -13,12 +13,6 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// ForgetProxy is ForgetProxies for a caller that does not care whether there was one.
-func (c *Client) ForgetProxy(ctx context.Context, name string) error {
-	_, err := c.ForgetProxies(ctx, name)
-	return err
-}
-
 // ForgetProxies makes the brokers forget the proxies with a proxyName, a NAME:PORT or an IP address, and
 // returns how many it has found. One that still runs announces itself again.
 //

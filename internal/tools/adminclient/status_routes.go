@@ -3,12 +3,12 @@ package adminclient
 import (
 	"context"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -46,10 +46,7 @@ func (s *survey) otherNameServers() (tables []*routeTable) {
 	return tables
 }
 
-func isLoopback(addr string) bool {
-	ip, err := netip.ParseAddr(hostOf(addr))
-	return hostOf(addr) == "localhost" || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
-}
+func isLoopback(addr string) bool { return netw.IsLoopback(hostOf(addr)) }
 
 // readRoutes asks a name server again, or for the first time. One that the caller has not given gets little
 // time and raises nothing by its silence: it may be out of reach from here, or belong to a replaced host.

@@ -44,7 +44,7 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 	if v, err = t.await(ctx, func(v view) error { return v.checkRemovable(old, next) }); err != nil {
 		return fmt.Errorf("the replacement is not finished, because %w; run this command again", err)
 	}
-	if err := t.client.ForgetProxy(ctx, old); err != nil {
+	if _, err := t.client.ForgetProxies(ctx, old); err != nil {
 		return fmt.Errorf("the proxy of %s: %w; run this command again", old, err)
 	}
 	if err := t.setDrained(ctx, v.drainedGroups(old), ""); err != nil {
