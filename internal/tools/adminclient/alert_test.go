@@ -37,6 +37,7 @@ type watched struct {
 
 	shown      map[string]cluster.Handshake // By address.
 	hangsInTLS string
+	leaderRuns bool // If c1 is among those that are down, only the tool cannot reach it.
 }
 
 func newWatched() *watched {
@@ -83,7 +84,7 @@ func (w *watched) Call(
 		if addr == "c2" {
 			ext[adminext.ControllerHealthField] = string(check.Must(json.Marshal(w.second)))
 		}
-		if !slices.Contains(w.down, "c1") && (addr != "c2" || w.second.Trouble == "") {
+		if (w.leaderRuns || !slices.Contains(w.down, "c1")) && (addr != "c2" || w.second.Trouble == "") {
 			ext["controllerLeaderId"], ext["controllerLeaderAddress"] = "n1", "c1"
 		}
 	}
@@ -238,6 +239,15 @@ var scenarios = []scenario{
 	fromMirror(adminext.MirrorStalled, "", 0, "m"),
 	fromMirror(adminext.MirrorLagging, "T", 700_000, "T|11m40s"),
 	fromMirror(adminext.MirrorLostMessages, "T", 0, "T"),
+}
+
+func TestLeaderOutOfReachIsUnknownAndNotAbsent(t *testing.T) {
+	w := newWatched()
+	w.down, w.leaderRuns = []string{"c1"}, true
+	s := w.status(t)
+	check.Equal(t, "alerts", brief(s), "ProcessDown c1")
+	check.Equal(t, "the quorum", s.Quorums[0].Error, leaderUnknown)
+	check.Equal(t, "all is well", s.AllWell(), false)
 }
 
 func TestEveryShippedRuleShowsInTheStatus(t *testing.T) {

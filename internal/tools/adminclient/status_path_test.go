@@ -213,7 +213,7 @@ func TestLeaderThatKeepsTheToolOutIsNotReportedAsMissing(t *testing.T) {
 	s := check.Must(c.Status(t.Context(), StatusOptions{}))
 	check.Equal(t, "the first problem", s.Problems[0].Text, "c1 refuses this tool: renew it")
 	check.Equal(t, "the alerts", len(s.Alerts), 0)
-	check.Equal(t, "the quorum", s.Quorums[0].Error, "unknown, because a controller refuses this tool")
+	check.Equal(t, "the quorum", s.Quorums[0].Error, leaderUnknown)
 	check.Equal(t, "the unchecked", fmt.Sprint(s.Unchecked),
-		"[the elections: unknown, because a controller refuses this tool]")
+		"[the elections: unknown, because this tool cannot ask the controller that may lead]")
 }

@@ -110,7 +110,7 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	all := rocketmq.WithFields(nil, "allGroupsOf", cmp.Or(o.Cluster, "*"))
 	req := request{Code: code.ControllerGetSyncStateData, Header: all, Body: fastjson.Marshal(names)}
 	cluster.Parallel(s.quorums, func(_ int, q *quorumReport) {
-		if q.Leader == "" && s.refusesTool(q) {
+		if q.Leader == "" && s.mayHaveLeader(q) {
 			q.Error = leaderUnknown
 		} else if q.Leader == "" {
 			q.Error = q.explainNoLeader()
@@ -137,12 +137,13 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	return status, nil
 }
 
-const leaderUnknown = "unknown, because a controller refuses this tool"
+const leaderUnknown = "unknown, because this tool cannot ask the controller that may lead"
 
-// refusesTool reports whether a member runs but keeps the tool out. That member may be the leader.
-func (s *survey) refusesTool(q *quorumReport) bool {
+// mayHaveLeader reports whether a quorum may have a leader although none has answered as such. A
+// member that keeps the tool out may lead, and a member may follow one that the tool cannot reach.
+func (s *survey) mayHaveLeader(q *quorumReport) bool {
 	return slices.ContainsFunc(s.controllers, func(v cluster.Controller) bool {
-		return cluster.Advice(v.Err) != "" && slices.Contains(q.Addrs(), v.Addr)
+		return (cluster.Advice(v.Err) != "" || v.ControllerLeaderAddress != "") && slices.Contains(q.Addrs(), v.Addr)
 	})
 }
 
