@@ -157,6 +157,8 @@ class ChartTest(DeploymentTest):
             "tlsSecret=My_Secret": "does not match pattern",
             "tls.secret=a": "invalid propertyName 'tls'",
             "clustersecret=a": "invalid propertyName 'clustersecret'",
+            "broker.tlsSecret=a": "invalid propertyName 'tlsSecret'",
+            "proxy.usersSecret=a": "invalid propertyName 'usersSecret'",
             "clusterSecret=a,broker.config.clusterAuthMode=permissive": "remove clusterAuthMode from broker.config",
             r"tlsSecret=a,namesrv.config.tls\.client\.trustCertPath=b": "remove tls.client.trustCertPath from namesrv",
         }.items():
