@@ -39,15 +39,15 @@ type Exemption string
 
 // The exemptions. A test requires each constant of this file that has this type to be in the manual.
 const (
-	CopiesLost Exemption = "What was answered is lost if every copy of it is."
+	CopiesLost Exemption = "An acknowledged message or change is lost if every copy of it is lost."
 	Reported   Exemption = "A message whose last copy is damaged or missing is given up, and the broker reports it."
-	Missed     Exemption = "A message that a group misses is reported until an operator dismisses it."
+	Missed     Exemption = "A message that a consumer group misses is reported until an operator dismisses it."
 	Expired    Exemption = "Retention deletes messages whether or not they were consumed."
-	KeptAside  Exemption = "Offsets, locks, leases and acknowledgements of pops are not replicated " +
+	KeptAside  Exemption = "Offsets, locks, invisible times and acknowledgements of pops are not replicated " +
 		"while a broker serves consumers without enough replicas or without its master."
 	StaleRead Exemption = "A replica other than the current master can answer a query with an older value."
 	Forwarded Exemption = "A replica that forwards a request during a failover can repeat it."
-	ClockStep Exemption = "A step of a broker's clock can shorten a delay or an invisible time."
+	ClockStep Exemption = "A jump of a broker's clock can shorten a delay or an invisible time."
 )
 
 // Excuse returns the exemption that covers a breach, or "". It runs while the history is locked.
