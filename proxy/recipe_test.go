@@ -49,7 +49,7 @@ func (s *site) protect() {
 		innerKey:                 `{"accessKey":"inner","secretKey":"pw"}`,
 	})
 
-	s.step("2. Create the other users and their rules, and let the applications sign.")
+	s.step("2. Create the other users and their ACLs, and let the applications sign.")
 	s.mqadmin(s.quote("createUser -c DefaultCluster -u shop --passwordFile -"))
 	s.mqadmin(s.quote("createAcl -c DefaultCluster -s User:shop -r 'Topic:orders*,Group:shop' -a Pub,Sub -d Allow"))
 	s.load.user.Store(new(login("shop")))

@@ -103,7 +103,7 @@ class Walk(Cluster):
     def await_status(self, text: str, count: int = 1) -> None:
         """Waits for words that the page says to wait for."""
         def shown() -> None:
-            done = self.page.run("mqadmin status", self.variables)
+            done = self.page.run("castor status", self.variables)
             check(done.stdout.count(text) >= count, done.stdout + done.stderr)
 
         until(f"{count} of {text!r}", shown, 120, 1)
@@ -288,7 +288,7 @@ class Walk(Cluster):
 
     def step8_finish(self) -> None:
         self.restart_without("enableJavaReplication")
-        self.sh("mqadmin status")  # It fails unless the group can take sends and fail over.
+        self.sh("castor status")  # It fails unless the group can take sends and fail over.
         for replica in self.replicas:
             expect(replica.pull("ShopOrders", 0, 1).code, NO_PERMISSION, "the answer to an unsigned pull")
 

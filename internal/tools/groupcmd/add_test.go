@@ -241,7 +241,7 @@ func TestManualAddsAGroup(t *testing.T) {
 	page := manual.Pages(t, "../../..")[name]
 	var out string
 	for _, c := range manual.Commands(map[string]string{name: "```\n" + manual.Blocks(page)[0] + "```"}) {
-		if c.Program == "mqadmin" {
+		if c.Program == "mqadmin" || c.Args[0] == "status" {
 			g.setUp(strings.Join(c.Args, " "))
 		} else {
 			out += g.watch(t.Context(), strings.Join(c.Args[2:], " "), "y\ny\n", nil)
