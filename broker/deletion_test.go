@@ -122,7 +122,7 @@ func TestFindHidesWhatWaitedForADeletedTopicFromItsSuccessor(t *testing.T) {
 	p.awaitState("timer", "T expired")
 	p.order("new", message.PropTimerDelaySec, "600")
 	for key, want := range map[string]string{
-		"timer": "", timer.MsgID: "", "half": "", "level": "T waiting", "new": "T waiting",
+		"timer": "", timer.MsgID: "", "half": "", "level": "", "new": "T waiting",
 	} {
 		b.want(key, p.whereIs(adminext.FindRequest{Key: key}), want)
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -164,12 +163,8 @@ func (x *search) checkQueue(r *record) error {
 }
 
 // precedesItsTopic reports whether a record was held back for a deleted topic whose name is in use
-// again. A delay level that still waits is left out, because it will reach the new topic.
+// again.
 func (x *search) precedesItsTopic(r *record) bool {
 	deletedBefore, _ := x.Tables.DeletedBefore(r.destination)
-	if r.Position >= deletedBefore || r.outbound || x.Meta.Topic(r.destination) == nil {
-		return false
-	}
-	_, waiting := x.delayOf(r)
-	return r.StoredIn != rocketmq.ScheduleTopic || !waiting
+	return r.Position < deletedBefore && !r.outbound && x.Meta.Topic(r.destination) != nil
 }
