@@ -282,3 +282,27 @@ func TestColdStoreFailover(t *testing.T) {
 		})
 	})
 }
+
+func TestMessagesOfAnObjectThatWasGivenUpAreMissed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		folder := t.TempDir()
+		b := startColdStoreBroker(t, "coldStorePath", folder)
+		var lost string
+		for _, body := range []string{"a", "lost", "c"} {
+			at := b.store.Log.End()
+			b.client.send("T", 0, body)
+			b.awaitColdOnly(b.sealSegment())
+			if body == "lost" {
+				lost = b.store.ColdStatus().Catalog.Find(at).Key
+			}
+		}
+		check.NoError(t, os.Remove(folder+"/"+lost))
+		b.awaitStatus("coldStoreBadObjectKeys", lost+" is missing")
+		b.client.ok(code.GiveUpColdObject, nil, lost)
+
+		b.awaitPulled("a c")
+		b.pop("a c")
+		b.restart()
+		b.equal("missed", b.client.missed(), "G T 0 1-2 1 damaged; Pullers T 0 1-2 1 damaged")
+	})
+}

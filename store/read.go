@@ -170,6 +170,10 @@ func (s *Store) collect(p *Plan, q *queue.Queue, lim Limits, f Filter, hot bool)
 				return s.finish(p, q, removed, hot)
 			case !ok && p.stopsAtDeleted:
 				return s.finish(p, q, true, hot)
+			case !ok && u.Phy >= s.MinPhyOffset(): // It has not expired, so cold storage has given it up.
+				if removed = true; f.Tags == nil || f.Tags(u.Tags) {
+					p.GivenUp = append(p.GivenUp, p.Next)
+				}
 			case !ok:
 				removed = true
 				if p.Count == 0 { // The queue has yet to learn of the deletion.
