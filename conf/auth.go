@@ -10,13 +10,13 @@ import (
 type Auth struct {
 	// Require a user's signature on every request.
 	AuthenticationEnabled bool `conf:"authenticationEnabled" default:"false" apply:"deny" scope:"group"`
-	// Require a rule that allows the request.
+	// Require an ACL that allows the request.
 	AuthorizationEnabled bool `conf:"authorizationEnabled" default:"false" apply:"deny" scope:"group"`
 	// Serve the requests that the checks would refuse, and only log and count them.
 	AuthLogOnly bool `conf:"authLogOnly" default:"false" apply:"deny" scope:"group"`
 	// Request codes and gRPC message names that need no signature, separated by commas.
 	AuthenticationWhitelist string `conf:"authenticationWhitelist" apply:"deny" scope:"group"`
-	// Request codes and gRPC message names that need no rule, separated by commas.
+	// Request codes and gRPC message names that need no ACL, separated by commas.
 	AuthorizationWhitelist string `conf:"authorizationWhitelist" apply:"deny" scope:"group"`
 	// A super user that is created once, as JSON with username and password, or as file:PATH.
 	InitAuthenticationUser string `conf:"initAuthenticationUser" apply:"deny" scope:"process"`

@@ -67,7 +67,7 @@ type Identity struct {
 	RocketmqHome string `conf:"rocketmqHome" apply:"deny" scope:"process"`
 	// File to which run-time changes are saved. The option -c sets it.
 	BrokerConfigPath string `conf:"brokerConfigPath" default:"~/store/config/broker.properties" apply:"deny" scope:"process"`
-	// Keys that cannot be changed at run time, separated by semicolons. Paths never can.
+	// Settings that cannot be changed at run time, separated by semicolons. Paths never can.
 	ConfigBlackList string `conf:"configBlackList" default:"configBlackList;brokerConfigPath" apply:"deny" scope:"process"`
 	// Client permissions: 2 write, 4 read, 6 both, 0 none.
 	BrokerPermission int32 `conf:"brokerPermission" default:"6" min:"0" max:"7" apply:"hot" scope:"group"`
@@ -166,7 +166,8 @@ type Consuming struct {
 	LockMaxLiveTime int64 `conf:"lockMaxLiveTime" default:"60000" min:"1000" max:"3600000" apply:"hot" scope:"group"`
 	// Grant no order lock on an acting master, or on a master that has too few replicas in sync.
 	LockInStrictMode bool `conf:"lockInStrictMode" default:"false" apply:"hot" scope:"group"`
-	// Let CONSUME_FROM_LAST_OFFSET start a new group at the end of each queue, even if its messages are recent.
+	// Let CONSUME_FROM_LAST_OFFSET start a new consumer group at the end of each queue, even if its
+	// messages are recent.
 	StartNewGroupsAtEnd bool `conf:"startNewGroupsAtEnd" default:"false" apply:"hot" scope:"group"`
 	// Notify the members of a consumer group when one joins or leaves.
 	NotifyConsumerIdsChangedEnable bool `conf:"notifyConsumerIdsChangedEnable" default:"true" apply:"hot" scope:"group"`
@@ -215,7 +216,7 @@ type Registration struct {
 	// Longest time a heartbeat may take.
 	SendHeartbeatTimeoutMillis int32 `conf:"sendHeartbeatTimeoutMillis" default:"1000" min:"1" unit:"ms" apply:"restart" scope:"process"`
 	// Add a second broker name with one write queue to routes, so that a producer's retry reaches
-	// another replica. The extra queue changes the queue that an ordering key maps to.
+	// another replica. The extra queue changes the queue that a sharding key maps to.
 	StandbyRoute bool `conf:"standbyRoute" default:"false" apply:"restart" scope:"group"`
 }
 

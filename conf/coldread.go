@@ -4,11 +4,12 @@ package conf
 type ColdReads struct {
 	// Slow down consumer groups that pull more cold data than their limit.
 	ColdDataFlowControlEnable bool `conf:"coldDataFlowControlEnable" default:"false" apply:"hot" scope:"group"`
-	// Cold data that a group without a limit of its own may pull in five seconds.
+	// Cold data that a consumer group without a limit of its own may pull in five seconds.
 	CgColdReadThreshold int64 `conf:"cgColdReadThreshold" default:"3145728" unit:"B" apply:"hot" scope:"group"`
-	// Cold data that all groups together may pull in five seconds.
+	// Cold data that all consumer groups together may pull in five seconds.
 	GlobalColdReadThreshold int64 `conf:"globalColdReadThreshold" default:"104857600" unit:"B" apply:"hot" scope:"group"`
-	// Raise the limits of groups above cgColdReadThreshold while the global limit has room.
+	// Raise the limits of consumer groups above cgColdReadThreshold while the global limit has
+	// room.
 	ColdCtrStrategyEnable bool `conf:"coldCtrStrategyEnable" default:"false" apply:"hot" scope:"group"`
 	// Steer those limits towards 80% of the global limit, instead of raising them until it is hit.
 	UsePIDColdCtrStrategy bool `conf:"usePIDColdCtrStrategy" default:"true" apply:"hot" scope:"group"`

@@ -8,15 +8,15 @@ import (
 // ColdStore are the keys of cold storage.
 type ColdStore struct {
 	// Existing folder or s3://bucket/prefix to which full log segments are copied. All replicas of
-	// a group must reach the same one. Empty: no cold storage.
+	// a broker group must reach the same one. Empty: no cold storage.
 	ColdStorePath string `conf:"coldStorePath" apply:"deny" scope:"process"`
-	// Age at which a segment in cold storage expires. -1 is unlimited, and 0 is refused. In a group,
-	// only updateBrokerConfig can lower it.
+	// Age at which a segment in cold storage expires. -1 is unlimited, and 0 is refused. In a
+	// broker group, only updateBrokerConfig can lower it.
 	ColdStoreReservedTime int32 `conf:"coldStoreReservedTime" default:"720" min:"-1" unit:"h" apply:"hot" scope:"group"`
 	// Longest reserve.time that a topic can be given. Such a topic keeps the segments of all topics.
 	ColdStoreMaxReserveTime int32 `conf:"coldStoreMaxReserveTime" default:"8760" min:"1" unit:"h" apply:"hot" scope:"group"`
-	// Delete all of the group's messages in cold storage and end the uploads. This cannot be
-	// undone. In a group, it takes effect only through updateBrokerConfig.
+	// Delete all of the broker group's messages in cold storage and end the uploads. This cannot be
+	// undone. In a broker group, it takes effect only through updateBrokerConfig.
 	ColdStoreDeleteAll bool `conf:"coldStoreDeleteAll" default:"false" apply:"hot" scope:"group"`
 	// Memory for blocks that were read from cold storage.
 	ColdStoreCacheSize int64 `conf:"coldStoreCacheSize" default:"67108864" min:"1048576" unit:"B" apply:"restart" scope:"process"`
@@ -38,13 +38,13 @@ type ColdStore struct {
 	ObjectStoreSecretKey string `conf:"objectStoreSecretKey" apply:"deny" scope:"process"`
 	// Session token of a temporary access key.
 	ObjectStoreSessionToken string `conf:"objectStoreSessionToken" apply:"deny" scope:"process"`
-	// File with the keys for the bucket, in the format of Amazon's shared credentials file or as
-	// JSON. A change needs no restart.
+	// File with the credentials for the bucket, in the format of Amazon's shared credentials file
+	// or as JSON. A change needs no restart.
 	ObjectStoreCredentialsFile string `conf:"objectStoreCredentialsFile" apply:"deny" scope:"process"`
-	// Kind of role that provides the keys for the bucket: webIdentity, container or instance. Empty:
-	// no metadata or token service is contacted.
+	// Kind of role that provides the credentials for the bucket: webIdentity, container or
+	// instance. Empty: no metadata or token service is contacted.
 	ObjectStoreRole string `conf:"objectStoreRole" apply:"deny" scope:"process"`
-	// URL of the service that issues the role's keys. Empty: Amazon's.
+	// URL of the service that issues the role's credentials. Empty: Amazon's.
 	ObjectStoreRoleEndpoint string `conf:"objectStoreRoleEndpoint" apply:"deny" scope:"process"`
 	// ARN of a webIdentity role. Empty: AWS_ROLE_ARN.
 	ObjectStoreRoleArn string `conf:"objectStoreRoleArn" apply:"deny" scope:"process"`

@@ -23,7 +23,8 @@ type Hosting struct {
 	RocketmqHome string `conf:"rocketmqHome" apply:"deny"`
 	// The properties file that run-time changes are written to: the one given with -c.
 	ConfigStorePath string `conf:"configStorePath" apply:"deny"`
-	// Keys that a run-time change may not name, separated by semicolons. Paths are always refused.
+	// Settings that a run-time change may not name, separated by semicolons. Paths are always
+	// refused.
 	ConfigBlackList string `conf:"configBlackList" default:"configBlackList;brokerConfigPaths" apply:"deny"`
 }
 

@@ -18,8 +18,9 @@ type Controller struct {
 type Quorum struct {
 	// Name of the quorum.
 	ControllerDLegerGroup string `conf:"controllerDLegerGroup" apply:"startup"`
-	// Members of the quorum, id-host:port separated by semicolons. The address serves raft and requests alike.
-	// updateControllerConfig with this key alone changes the membership of a running quorum.
+	// Members of the quorum, id-host:port separated by semicolons. The address serves raft and
+	// requests alike. updateControllerConfig with this setting alone changes the membership of a
+	// running quorum.
 	ControllerDLegerPeers string `conf:"controllerDLegerPeers" form:"peers" apply:"startup"`
 	// Id of this controller in controllerDLegerPeers.
 	ControllerDLegerSelfId string `conf:"controllerDLegerSelfId" apply:"startup"`
@@ -43,7 +44,7 @@ type Quorum struct {
 	RocketmqHome string `conf:"rocketmqHome" apply:"deny"`
 	// File to which run-time changes are saved. The option -c sets it.
 	ConfigStorePath string `conf:"configStorePath" default:"~/controller/controller.properties" apply:"deny"`
-	// Keys that cannot be changed at run time, separated by semicolons. Paths never can.
+	// Settings that cannot be changed at run time, separated by semicolons. Paths never can.
 	ConfigBlackList string `conf:"configBlackList" default:"configBlackList;configStorePath" apply:"deny"`
 }
 

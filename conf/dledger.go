@@ -15,7 +15,7 @@ type DLedger struct {
 	EnableDLegerCommitLog bool `conf:"enableDLegerCommitLog" default:"false" apply:"startup" scope:"process"`
 	// Name of the quorum. Empty: brokerName.
 	DLegerGroup string `conf:"dLegerGroup" apply:"restart" scope:"process"`
-	// Members of the group and the addresses of their controllers, id-host:port separated by
+	// Members of the broker group and the addresses of their controllers, id-host:port separated by
 	// semicolons.
 	DLegerPeers string `conf:"dLegerPeers" apply:"restart" scope:"process"`
 	// The id of this broker in dLegerPeers.

@@ -21,7 +21,7 @@ type NameServer struct {
 	KvConfigPath string `conf:"kvConfigPath" default:"~/namesrv/kvConfig.json" apply:"deny"`
 	// File to which run-time changes are saved. The option -c sets it.
 	ConfigStorePath string `conf:"configStorePath" default:"~/namesrv/namesrv.properties" apply:"deny"`
-	// Keys that cannot be changed at run time, separated by semicolons. Paths never can.
+	// Settings that cannot be changed at run time, separated by semicolons. Paths never can.
 	ConfigBlackList string `conf:"configBlackList" default:"configBlackList;configStorePath;kvConfigPath" apply:"deny"`
 	// Not supported: true stops the start.
 	ClusterTest bool `conf:"clusterTest" default:"false" apply:"restart"`
@@ -33,7 +33,7 @@ type NameServer struct {
 	ScanNotActiveBrokerInterval int64 `conf:"scanNotActiveBrokerInterval" default:"5000" min:"10" unit:"ms" apply:"restart"`
 	// Without a master, route consumers to the slave with the lowest id.
 	SupportActingMaster bool `conf:"supportActingMaster" default:"false" apply:"hot"`
-	// Notify brokers when the lowest id in their group changes.
+	// Notify brokers when the lowest id in their broker group changes.
 	NotifyMinBrokerIdChanged bool `conf:"notifyMinBrokerIdChanged" default:"false" apply:"hot"`
 	// Answer the request for all topics.
 	EnableAllTopicList bool `conf:"enableAllTopicList" default:"true" apply:"hot"`

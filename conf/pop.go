@@ -5,16 +5,16 @@ type Pop struct {
 	// Number of other members whose queues a POP consumer also reads, unless setConsumeMode has set
 	// it. 0 or less: all queues.
 	DefaultPopShareQueueNum int32 `conf:"defaultPopShareQueueNum" default:"-1" apply:"hot" scope:"group"`
-	// Start a new group at the first message of a queue if that message is recent.
+	// Start a new consumer group at the first message of a queue if that message is recent.
 	InitPopOffsetByCheckMsgInMem bool `conf:"initPopOffsetByCheckMsgInMem" default:"true" apply:"hot" scope:"group"`
-	// Most waiting pops of one group, topic and queue id.
+	// Most waiting pops of one consumer group, topic and queue id.
 	PopPollingSize int32 `conf:"popPollingSize" default:"1024" apply:"hot" scope:"group"`
 	// Most waiting pops and notifications in all.
 	MaxPopPollingSize int64 `conf:"maxPopPollingSize" default:"100000" apply:"hot" scope:"group"`
 	// Apply popInflightMessageThreshold.
 	EnablePopMessageThreshold bool `conf:"enablePopMessageThreshold" default:"false" apply:"hot" scope:"group"`
-	// Number of a group's unacknowledged messages in a queue above which it gets no more from
-	// there.
+	// Number of a consumer group's unacknowledged messages in a queue above which it gets no more
+	// from there.
 	PopInflightMessageThreshold int64 `conf:"popInflightMessageThreshold" default:"10000" apply:"hot" scope:"group"`
 	// Apply the filter expression of a notification.
 	UseMessageFilterForNotification bool `conf:"useMessageFilterForNotification" default:"true" apply:"hot" scope:"group"`

@@ -47,8 +47,8 @@ type Store struct {
 	DiskMaxUsedSpaceRatio int32 `conf:"diskMaxUsedSpaceRatio" default:"75" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
 	// Disk usage above which the oldest segments are deleted before they expire.
 	DiskSpaceCleanForciblyRatio int32 `conf:"diskSpaceCleanForciblyRatio" default:"85" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
-	// Disk usage above which sends are refused. The master of a group waits 3 s first, so that
-	// another replica can take over.
+	// Disk usage above which sends are refused. The master of a broker group waits 3 s first, so
+	// that another replica can take over.
 	DiskSpaceWarningLevelRatio int32 `conf:"diskSpaceWarningLevelRatio" default:"90" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
 	// Allow the deletion of unexpired segments above diskSpaceCleanForciblyRatio.
 	CleanFileForciblyEnable bool `conf:"cleanFileForciblyEnable" default:"true" apply:"hot" scope:"group"`
@@ -110,12 +110,12 @@ type Replication struct {
 	// by a SYNC_MASTER, or in controller mode if allAckInSyncStateSet is false.
 	InSyncReplicas int32 `conf:"inSyncReplicas" default:"1" min:"1" max:"100" apply:"hot" scope:"group"`
 	// Replicas that must be in sync for a send to be accepted. 0 means 1 with up to two registered
-	// replicas and 2 with more; a pair founded at format level 1 needs 2. Without controllers it
+	// replicas and 2 with more; a pair created at format level 1 needs 2. Without controllers it
 	// bounds enableAutoInSyncReplicas, and 0 means 1.
 	MinInSyncReplicas int32 `conf:"minInSyncReplicas" default:"0" min:"0" max:"100" apply:"hot" scope:"group"`
 	// In controller mode, acknowledge a message only when every in-sync replica has it. If false,
 	// inSyncReplicas copies suffice; with one copy, a failover can lose acknowledged messages. A
-	// DLedger group founded at format level 3 waits for a majority unless the key is set.
+	// DLedger broker group created at format level 3 waits for a majority unless this is set.
 	AllAckInSyncStateSet bool `conf:"allAckInSyncStateSet" default:"true" apply:"hot" scope:"group"`
 
 	// In controller mode, keep this replica out of the SyncStateSet. Sends do not wait for it, and
@@ -125,7 +125,7 @@ type Replication struct {
 	// protocol has no authentication, so any host that reaches haListenPort can then read the log.
 	EnableJavaReplication bool `conf:"enableJavaReplication" default:"false" apply:"restart" scope:"process"`
 	// Take over a Java store, or follow a Java master, although it uses features that Castor lacks.
-	// Their data becomes unreadable. Without the key, the broker refuses and lists that data.
+	// Their data becomes unreadable. Without this setting, the broker refuses and lists that data.
 	TakeOverDespiteLosses bool `conf:"takeOverDespiteLosses" default:"false" apply:"restart" scope:"process"`
 	// Let controllers elect the master.
 	EnableControllerMode bool `conf:"enableControllerMode" default:"false" apply:"startup" scope:"process"`

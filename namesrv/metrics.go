@@ -42,7 +42,7 @@ var metricTable = telemetry.Table[scrape]{
 	telemetry.GaugeOf("rocketmq_namesrv_unreachable_brokers",
 		"Brokers that have no address of their own for a named listener.", []string{"listener"}, collectUnreachable),
 	telemetry.GaugeOf("rocketmq_namesrv_retired_group",
-		"1 for each group that `castor group retire` has removed, until its name is used again.",
+		"1 for each broker group that `castor group retire` has removed, until its name is used again.",
 		[]string{"cluster", "node_id"}, func(s scrape) {
 			for name, cluster := range s.server.kv.namespace(routeext.RetiredNamespace) {
 				s.Add(1, strings.ToValidUTF8(cluster, "?"), strings.ToValidUTF8(name, "?"))

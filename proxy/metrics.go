@@ -54,7 +54,7 @@ var metricTable = telemetry.Table[scrape]{
 		}),
 	telemetry.GaugeOf("rocketmq_proxy_held_requests", "Requests that wait for a master.", nil,
 		func(s scrape) { s.Add(float64(s.cluster.Held.Load())) }),
-	telemetry.CounterOf("rocketmq_proxy_master_changes_total", "Changes of a group's master.", nil,
+	telemetry.CounterOf("rocketmq_proxy_master_changes_total", "Changes of a broker group's master.", nil,
 		func(s scrape) { s.Add(float64(s.cluster.MasterChanges.Load())) }),
 	callsMetric, latencyMetric, relayedMetric,
 	telemetry.CounterOf("rocketmq_proxy_limit_refusals_total",

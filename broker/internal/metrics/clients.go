@@ -21,7 +21,7 @@ var clientSection = section{metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_consumer_group_online", Type: gauge, Labels: []string{"consumer_group"},
-		Help:    "Whether a configured group has a member that is online.",
+		Help:    "Whether a configured consumer group has a member that is online.",
 		Collect: collectOnlineGroups,
 	},
 	{

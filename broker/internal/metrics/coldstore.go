@@ -11,7 +11,7 @@ import (
 var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_cold_store_bytes", Type: gauge,
-		Help:    "Size of the group's segments in cold storage.",
+		Help:    "Size of the broker group's segments in cold storage.",
 		Collect: func(s *scrape) { s.add(float64(coldStoreBytes(s.Store.ColdStatus()))) },
 	},
 	{
@@ -46,7 +46,7 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_cold_store_settings_conflict", Type: gauge,
-		Help:    "Whether this broker's coldStoreReservedTime or coldStoreDeleteAll disagrees with its group.",
+		Help:    "Whether this broker's coldStoreReservedTime or coldStoreDeleteAll disagrees with its broker group.",
 		Collect: func(s *scrape) { s.addBool(s.ColdSettings.Conflict() != "") },
 	},
 	{

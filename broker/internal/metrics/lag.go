@@ -23,27 +23,27 @@ var lagLabels = []string{"consumer_group", "topic", "is_retry", "is_system"}
 var lagSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_consumer_lag_messages", Type: gauge, Labels: lagLabels,
-		Help:    "Messages that a group can still consume, filtered ones included.",
+		Help:    "Messages that a consumer group can still consume, filtered ones included.",
 		Collect: perLag(func(l lag) int64 { return l.inflight + l.ready }),
 	},
 	{
 		Name: "rocketmq_consumer_lag_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
-		Help:    "Age of the oldest message that a group has not consumed, 0 if there is none.",
+		Help:    "Age of the oldest message that a consumer group has not consumed, 0 if there is none.",
 		Collect: perLag(func(l lag) int64 { return l.unconsumedAgeMs }),
 	},
 	{
 		Name: "rocketmq_consumer_inflight_messages", Type: gauge, Labels: lagLabels,
-		Help:    "Messages that a group has pulled or popped but not consumed.",
+		Help:    "Messages that a consumer group has pulled or popped but not consumed.",
 		Collect: perLag(func(l lag) int64 { return l.inflight }),
 	},
 	{
 		Name: "rocketmq_consumer_queueing_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
-		Help:    "Age of the oldest message that a group has not pulled, 0 if there is none.",
+		Help:    "Age of the oldest message that a consumer group has not pulled, 0 if there is none.",
 		Collect: perLag(func(l lag) int64 { return l.readyAgeMs }),
 	},
 	{
 		Name: "rocketmq_consumer_ready_messages", Type: gauge, Labels: lagLabels,
-		Help:    "Messages that a group has not pulled.",
+		Help:    "Messages that a consumer group has not pulled.",
 		Collect: perLag(func(l lag) int64 { return l.ready }),
 	},
 }}

@@ -16,7 +16,7 @@ var missedSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_go_consumer_missed_messages", Type: gauge,
 		Labels:  []string{"consumer_group", "topic", "reason"},
-		Help:    "Messages that a group has missed, until an operator dismisses them.",
+		Help:    "Messages that a consumer group has missed, until an operator dismisses them.",
 		Collect: onMaster(collectMissed),
 	},
 	{
@@ -26,27 +26,28 @@ var missedSection = section{metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_consumer_retention_used_ratio", Type: gauge, Labels: []string{"consumer_group", "topic"},
-		Help:    "Age of the oldest message that a group has not consumed, as a share of its topic's retention.",
+		Help: "Age of the oldest message that a consumer group has not consumed, " +
+			"as a share of its topic's retention.",
 		Collect: collectRetentionUsed,
 	},
 	{
 		Name: "rocketmq_go_consumer_unreadable_messages", Type: gauge, Labels: []string{"consumer_group", "topic"},
-		Help:    "Messages that a group has not consumed, in queues beyond the read queues of their topic.",
+		Help:    "Messages that a consumer group has not consumed, in queues beyond the read queues of their topic.",
 		Collect: collectUnreadable,
 	},
 	{
 		Name: "rocketmq_go_consumer_subscriptions", Type: gauge, Labels: []string{"consumer_group"},
-		Help:    "Different subscriptions among the members of a group, if there are several.",
+		Help:    "Different subscriptions among the members of a consumer group, if there are several.",
 		Collect: onMaster(collectSubscriptions),
 	},
 	{
 		Name: "rocketmq_go_consumer_twins", Type: gauge, Labels: []string{"consumer_group", "client_id", "addresses"},
-		Help:    "1 for each client id that several consumers of a group have.",
+		Help:    "1 for each client id that several consumers of a consumer group have.",
 		Collect: onMaster(collectTwins),
 	},
 	{
 		Name: "rocketmq_go_consumer_ignores_order", Type: gauge, Labels: []string{"consumer_group", "topic"},
-		Help:    "1 for each group that is online and pops a FIFO topic without order.",
+		Help:    "1 for each consumer group that is online and pops a FIFO topic without order.",
 		Collect: onMaster(collectUnordered),
 	},
 }}

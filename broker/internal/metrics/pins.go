@@ -35,7 +35,7 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_log_lacking_segments", Type: gauge,
-		Help:    "Segments before the start of this replica's log that have not expired in its group.",
+		Help:    "Segments before the start of this replica's log that have not expired in its broker group.",
 		Collect: func(s *scrape) { s.add(float64(s.Pins.Lacking.Load() / s.CommitLog.SegmentSize())) },
 	},
 	{

@@ -16,7 +16,7 @@ import (
 var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_master", Type: gauge, Grouped: true,
-		Help:    "Whether this broker is the master of its group.",
+		Help:    "Whether this broker is the master of its broker group.",
 		Collect: func(s *scrape) { s.addBool(s.HA.Status().Master) },
 	},
 	{
@@ -119,7 +119,7 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_escaped_messages_total", Type: counter, Grouped: true,
-		Help:    "Messages that an acting master has sent to other groups.",
+		Help:    "Messages that an acting master has sent to other broker groups.",
 		Collect: func(s *scrape) { s.add(float64(s.HA.Status().EscapedMessages)) },
 	},
 	{

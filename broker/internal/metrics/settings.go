@@ -5,7 +5,7 @@ import "strings"
 var settingsSection = section{status: settingsStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_differing_settings", Type: gauge, Labels: []string{"reason"},
-		Help: "Keys of the broker group with another value in this replica's file (file), " +
+		Help: "Settings of the broker group with another value in this replica's file (file), " +
 			"in force on it (unapplied), or proposed by it (unlogged).",
 		Collect: func(s *scrape) {
 			status := s.Settings()
@@ -16,7 +16,7 @@ var settingsSection = section{status: settingsStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_weak_protection", Type: gauge,
-		Help:    "Whether this replica refuses clients because its access control is weaker than its group's.",
+		Help:    "Whether this replica refuses clients because its access control is weaker than its broker group's.",
 		Collect: func(s *scrape) { s.addBool(s.Settings().Exposed != nil) },
 	},
 }}

@@ -34,7 +34,7 @@ var trafficSection = section{status: trafficStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_messages_out_total", Type: counter, Labels: outLabels,
-		Help:    "Messages delivered to groups, without retries and dead letters.",
+		Help:    "Messages delivered to consumer groups, without retries and dead letters.",
 		Collect: perGroup(func(c stats.Consumption) int64 { return c.Messages }),
 	},
 	{
@@ -45,7 +45,7 @@ var trafficSection = section{status: trafficStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_send_to_dlq_messages_total", Type: counter,
 		Labels:  []string{"consumer_group", "topic", "is_system"},
-		Help:    "Messages that a group could not consume; topic is the one they were sent to.",
+		Help:    "Messages that a consumer group could not consume; topic is the one they were sent to.",
 		Collect: collectDeadLetters,
 	},
 	{

@@ -37,7 +37,7 @@ func TestCopyACLCopiesWhatItCan(t *testing.T) {
 	})
 	check.Equal(t, "subjects that got rules", fmt.Sprint(copied), "[User:a User:c]")
 	check.Equal(t, "output", out, "copy acl of User:c from from:1 to to:1 success.\n")
-	check.Equal(t, "error", fmt.Sprint(err), "the rules of 2 of 3 subjects were not copied completely")
+	check.Equal(t, "error", fmt.Sprint(err), "the ACLs of 2 of 3 subjects were not copied completely")
 	check.Equal(t, s.stderr.String(), strings.Count(s.stderr.String(), "a*b"), 2)
 }
 

@@ -27,7 +27,7 @@ func aclCommands() []command {
 		opt("i", "sourceIp", kindText, "addresses or CIDR networks, with commas (default any)"),
 	}
 	return []command{{
-		name: "createAcl", brief: "Sets a user's rules for some resources.", oneOf: brokerOrCluster, options: rule,
+		name: "createAcl", brief: "Sets a user's ACLs for some resources.", oneOf: brokerOrCluster, options: rule,
 		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Pub,Sub -d Allow",
 		run:     func(t *tool) error { return t.putRules("create", t.client.CreateACL) },
 	}, {
@@ -35,7 +35,7 @@ func aclCommands() []command {
 		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Sub -d Allow",
 		run:     func(t *tool) error { return t.putRules("update", t.client.UpdateACL) },
 	}, {
-		name: "deleteAcl", brief: "Deletes a user's rules.", run: deleteACL, oneOf: brokerOrCluster,
+		name: "deleteAcl", brief: "Deletes a user's ACLs.", run: deleteACL, oneOf: brokerOrCluster,
 		example: "-c DefaultCluster -s User:alice -r Topic:Orders",
 		loss:    deleteACLLoss,
 		options: []option{
@@ -43,24 +43,24 @@ func aclCommands() []command {
 			policyTypeOption,
 		},
 	}, {
-		name: "getAcl", brief: "Shows a user's rules.", run: getACL, oneOf: brokerOrCluster, json: true,
+		name: "getAcl", brief: "Shows a user's ACLs.", run: getACL, oneOf: brokerOrCluster, json: true,
 		example: "-c DefaultCluster -s User:alice",
 		options: []option{brokerOption, mastersOption, opt("s", "subject", kindName, "User:name")},
 	}, {
-		name: "listAcl", brief: "Lists rules.", run: listACL, oneOf: brokerOrCluster, json: true,
+		name: "listAcl", brief: "Lists ACLs.", run: listACL, oneOf: brokerOrCluster, json: true,
 		example: "-c DefaultCluster",
 		options: []option{
 			brokerOption, mastersOption, opt("s", "subject", kindText, "part of a subject"),
 			opt("r", "resource", kindText, "part of a resource"),
 		},
 	}, {
-		name: "copyAcl", brief: "Copies rules to another broker.", run: copyACL,
+		name: "copyAcl", brief: "Copies ACLs to another broker.", run: copyACL,
 		example: "-f 10.0.0.1:10911 -t 10.0.0.2:10911",
 		options: []option{
 			copyFromOption, copyToOption, opt("s", "subjects", kindName, "subjects, with commas (default all)"),
 		},
 	}, {
-		name: "explainAcl", brief: "Shows which rule allows or denies a request.",
+		name: "explainAcl", brief: "Shows which ACL allows or denies a request.",
 		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Pub",
 		run:     explainACL, oneOf: brokerOrCluster, json: true,
 		options: []option{
@@ -96,7 +96,7 @@ func (t *tool) putRules(verb string, put func(context.Context, string, body.AclI
 		_, name, _ := strings.Cut(resource, ":")
 		if asked, err := auth.ParseResource(resource); err == nil && asked.Name != name &&
 			!strings.HasSuffix(name, "*") {
-			t.warnf("no request is checked against the rules of %s; those of %s apply", resource, asked)
+			t.warnf("no request is checked against the ACLs of %s; those of %s apply", resource, asked)
 		}
 		policy.Entries = append(policy.Entries, body.PolicyEntryInfo{
 			Resource: resource, Actions: cli.SplitList(t.opts.text("a"), ","), Decision: t.opts.text("d"),
@@ -207,7 +207,7 @@ func copyACL(t *tool) error {
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("the rules of %d of %d subjects were not copied completely", failed, len(acls))
+		return fmt.Errorf("the ACLs of %d of %d subjects were not copied completely", failed, len(acls))
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func brokerCommands() []command {
 		example: "-b 127.0.0.1:10911",
 		run:     getBrokerConfig, json: true, oneOf: brokerOrCluster, options: []option{brokerOption, clusterOption},
 	}, {
-		name: "updateBrokerConfig", brief: "Changes a configuration key of a broker.",
+		name: "updateBrokerConfig", brief: "Changes a setting of a broker.",
 		example: "-c DefaultCluster -k fileReservedTime -v 168",
 		run:     updateBrokerConfig, anyOf: brokerOrCluster,
 		options: []option{

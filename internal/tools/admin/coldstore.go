@@ -9,7 +9,8 @@ func coldStoreCommands() []command {
 		run:     giveUpColdObject,
 		options: []option{broker, required("k", "key", kindName, "the object's key, as status prints it")},
 	}, {
-		name: "takeOverColdObjects", brief: "Lets a restored group delete the objects of its original. Castor only.",
+		name:    "takeOverColdObjects",
+		brief:   "Lets a restored broker group delete the objects of its original. Castor only.",
 		example: "-b 127.0.0.1:10911",
 		loss:    loses("%s will delete objects that the original group can then no longer read.", "b"),
 		run:     takeOverColdObjects, options: []option{broker},

@@ -26,7 +26,7 @@ func controllerCommands() []command {
 		example: "-a 127.0.0.1:9878",
 		run:     getControllerConfig, json: true, options: []option{controllers},
 	}, {
-		name: "updateControllerConfig", brief: "Changes a configuration key of the given controllers.",
+		name: "updateControllerConfig", brief: "Changes a setting of the given controllers.",
 		example: "-k enableElectUncleanMaster -v false",
 		run:     updateControllerConfig, options: []option{controllers, keyOption, valueOption},
 	}, {
@@ -40,7 +40,7 @@ func controllerCommands() []command {
 		run:     repeating(listing(getBrokerEpoch)), oneOf: brokerOrCluster,
 		options: []option{clusterOption, oneName, intervalOption},
 	}, {
-		name: "electMaster", brief: "Makes a replica the master of its group.",
+		name: "electMaster", brief: "Makes a replica the master of its broker group.",
 		example: "-bn broker-a -b 2",
 		loss:    given("l", loses("Acknowledged messages that replica %s of %s lacks are lost.", "b", "bn")),
 		run:     electMaster,

@@ -24,7 +24,7 @@ func liteCommands() []command {
 			opt("d", "showDetail", kindFlag, "list the parent topics and their groups"),
 		},
 	}, {
-		name: "getParentTopicInfo", brief: "Shows a parent's expiration, number of lite topics and groups.",
+		name: "getParentTopicInfo", brief: "Shows a parent's expiration, number of lite topics and consumer groups.",
 		example: "-p Sessions",
 		run:     listing(getParentTopicInfo), options: []option{parent},
 	}, {

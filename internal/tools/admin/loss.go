@@ -125,9 +125,9 @@ func updateOrderConfLoss(t *tool) string {
 
 func deleteACLLoss(t *tool) string {
 	if t.opts.has("r") {
-		return loses("%s loses its rules for %s.", "s", "r")(t)
+		return loses("%s loses its ACLs for %s.", "s", "r")(t)
 	}
-	return loses("%s loses its rules for all resources.", "s")(t)
+	return loses("%s loses its ACLs for all resources.", "s")(t)
 }
 
 func dismissLoss(t *tool) string {

@@ -16,7 +16,7 @@ func namesrvCommands() []command {
 		example: "-n 127.0.0.1:9876",
 		run:     getNamesrvConfig, json: true,
 	}, {
-		name: "updateNamesrvConfig", brief: "Changes a configuration key of the name servers.",
+		name: "updateNamesrvConfig", brief: "Changes a setting of the name servers.",
 		example: "-k orderMessageEnable -v true",
 		run:     updateNamesrvConfig, options: []option{keyOption, valueOption},
 	}, {

@@ -15,7 +15,7 @@ import (
 
 func progressCommands() []command {
 	return []command{{
-		name: "consumerProgress", brief: "Shows the offsets of a consumer group, or the lag of all groups.",
+		name: "consumerProgress", brief: "Shows the offsets of a consumer group, or the lag of all of them.",
 		example: "-g billing",
 		run:     consumerProgress, json: true,
 		options: []option{

@@ -58,7 +58,7 @@ func queryCommands() []command {
 			charset, opt("r", "routeTopic", kindText, "use the route of this topic"),
 		},
 	}, {
-		name: "queryCq", brief: "Shows ConsumeQueue entries and the results of a group's filter.",
+		name: "queryCq", brief: "Shows ConsumeQueue entries and the results of a consumer group's filter.",
 		example: "-t Orders -q 0 -i 42",
 		run:     queryCq,
 		options: []option{

@@ -27,7 +27,7 @@ func staticCommands() []command {
 		run:     updateStaticTopic, oneOf: brokerOrCluster,
 		options: append(slices.Clone(options), required("qn", "totalQueueNum", kindInt32, "number of queues")),
 	}, {
-		name: "remappingStaticTopic", brief: "Spreads the queues of a static topic over some groups.",
+		name: "remappingStaticTopic", brief: "Spreads the queues of a static topic over some broker groups.",
 		example: "-b broker-a,broker-b -t Orders",
 		run:     remappingStaticTopic, oneOf: brokerOrCluster, options: options,
 	}}

@@ -40,9 +40,9 @@ func userCommands() []command {
 			userTypeOption, opt("s", "userStatus", kindName, "enable or disable"),
 		},
 	}, {
-		name: "deleteUser", brief: "Deletes a user and its rules.", run: deleteUser, oneOf: brokerOrCluster,
+		name: "deleteUser", brief: "Deletes a user and its ACLs.", run: deleteUser, oneOf: brokerOrCluster,
 		example: "-c DefaultCluster -u alice",
-		loss:    loses("The user %s and its rules are deleted, and its clients are refused.", "u"),
+		loss:    loses("The user %s and its ACLs are deleted, and its clients are refused.", "u"),
 		options: []option{brokerOption, mastersOption, usernameOption},
 	}, {
 		name: "getUser", brief: "Shows a user.", run: getUser, oneOf: brokerOrCluster, json: true,

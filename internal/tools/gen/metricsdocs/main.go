@@ -51,7 +51,7 @@ func generate() []byte {
 	writeSection(out, "Broker", "Every series has the labels "+list(broker.CommonLabels)+" (the broker's name).\n"+
 		"Those marked * also have "+list(slices.Sorted(maps.Keys(broker.StoredLabels)))+". "+
 		"Those marked ‡ need replicas.\n"+
-		"Only the master of a group exports consumer lag. A metric has at most 50,000 series.", nil)
+		"Only the master of a broker group exports consumer lag. A metric has at most 50,000 series.", nil)
 	for _, m := range broker.Metrics() {
 		marks := ""
 		if m.Stored {
