@@ -92,7 +92,7 @@ func TestSettingReachesEveryReplicaAndOutlastsItsMaster(t *testing.T) {
 		g.rebuild(t, nil)
 		g.master.awaitRetention(720)
 		g.replica.awaitRetention(720)
-		g.replica.wantStatus("settingsOfFile", `fileReservedTime is "1" here and "720" in the group`)
+		g.replica.wantStatus("settingsOfFile", `fileReservedTime is "1" here and "720" in the broker group`)
 		check.Equal(t, "warnings", g.replica.logs.FilterMessageSnippet("override those of the file").Len(), 1)
 
 		heal := g.replica.cutOff(g.master.Addr())
@@ -109,7 +109,8 @@ func TestSettingInAnEditedFileIsProposedOnce(t *testing.T) {
 		g := startGroup(t, nil)
 		g.replica.edit("fileReservedTime=100", "traceTopicEnable=true")
 		g.master.awaitRetention(100)
-		g.master.wantStatus("settingsUnapplied", `traceTopicEnable is "false" here and "true" in the group, until`)
+		g.master.wantStatus("settingsUnapplied",
+			`traceTopicEnable is "false" here and "true" in the broker group, until`)
 
 		g.master.setKeys("fileReservedTime=200")
 		g.replica.restart()

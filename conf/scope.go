@@ -53,7 +53,7 @@ func (b *Broker) With(values map[string]string) (*Broker, error) {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if k, ok := GroupKey(name); !ok {
-			errs = append(errs, fmt.Errorf("%s: not a key of the broker group", quoteOdd(name)))
+			errs = append(errs, fmt.Errorf("%s: not a setting of the broker group", quoteOdd(name)))
 		} else if !setShared(&next, k, values[name]) {
 			errs = append(errs, &ValueError{"update", 0, name, values[name], k.Want()})
 		}

@@ -16,7 +16,7 @@ func checkAcceptLoss(g *Group, l *Liveness, now time.Time, named int64, epoch st
 		return nil
 	}
 	if epoch != "" {
-		return electionFailed(fmt.Sprintf("the epoch of %s is %d, not %.20q; see mqadmin status",
+		return electionFailed(fmt.Sprintf("the epoch of %s is %d, not %.20q; see castor status",
 			g.Name, g.MasterEpoch, epoch))
 	}
 	if g.Master == noMaster || l.Dead(Broker{g.Name, g.Master}, now) {

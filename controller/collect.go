@@ -118,7 +118,7 @@ func (s *Server) awaitPromotion(sealed *Group, named int64, answer func(Result))
 	fault := "did not prove that it holds every acknowledged message"
 	s.mu.Lock()
 	if Ballot(sealed, s.table, s.clock.Now()).Alive[named].Sick {
-		fault = "is not healthy (mqadmin status says why), or " + fault
+		fault = "is not healthy (castor status says why), or " + fault
 	}
 	s.mu.Unlock()
 	s.work.Go("election", func(ctx context.Context) error {

@@ -66,7 +66,7 @@ var metricTable = telemetry.Table[*scrape]{
 		func(_ *Server, g *Group) float64 { return float64(g.MasterEpoch) }),
 	perGroup("rocketmq_controller_master_id", "Broker id of the master, or 0 if there is none.",
 		func(_ *Server, g *Group) float64 { return float64(g.Master) }),
-	perGroup("rocketmq_controller_group_format_level", "Format level of the replica group.",
+	perGroup("rocketmq_controller_group_format_level", "Format level of the broker group.",
 		func(_ *Server, g *Group) float64 { return float64(g.level()) }),
 }
 

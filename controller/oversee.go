@@ -121,7 +121,9 @@ func relief(s *State, l *Liveness, now time.Time, failed map[string]failures) []
 		if best == noMaster || len(others) < int(g.Replicas[best].MinInSync) || !g.spansZones(best, others) {
 			continue
 		}
-		e.Trigger, e.Broker, e.MasterEpoch, e.Reason = ByOperator, best, g.MasterEpoch, fmt.Sprintf("master %d is sick: its disk is full or hangs, its log is damaged, or its replicas do not confirm what it takes", g.Master)
+		e.Trigger, e.Broker, e.MasterEpoch = ByOperator, best, g.MasterEpoch
+		e.Reason = fmt.Sprintf("master %d is unhealthy: its disk is full or hangs, its log is damaged, "+
+			"or its replicas do not confirm what it takes", g.Master)
 		out = append(out, e)
 	}
 	return byGroup(out)

@@ -413,7 +413,8 @@ func (s *Server) relieve(now time.Time) {
 	})
 	for i, e := range due {
 		s.work.Go("relief", func(context.Context) error {
-			s.log.Warn("a sick master is to hand over", zap.String("broker", e.Name), zap.Int64("master", groups[i].Master), zap.Int64("to", e.Broker))
+			s.log.Warn("an unhealthy master is to hand over", zap.String("broker", e.Name),
+				zap.Int64("master", groups[i].Master), zap.Int64("to", e.Broker))
 			if s.canHandOver(groups[i], e.Broker) {
 				_ = s.handOver(groups[i], e.Broker, sickHandOverTime)
 			}

@@ -79,7 +79,7 @@ func newMovable(g *Group, alive map[int64]Vitals, tried map[Broker]time.Time) (_
 	case g.Master == noMaster:
 		return nil, "it has no master"
 	case len(fit) < len(g.SyncStateSet):
-		return nil, "a member of its SyncStateSet is silent or sick"
+		return nil, "a member of its SyncStateSet is silent or unhealthy"
 	}
 	m := &movable{name: g.Name, host: g.Replicas[g.Master].host(), replica: map[string]int64{}}
 	best := alive[g.preferred(alive)].Priority

@@ -102,7 +102,7 @@ func TestBestSuccessor(t *testing.T) {
 }
 
 func TestWhereAMasterCanMove(t *testing.T) {
-	const silent = "a member of its SyncStateSet is silent or sick"
+	const silent = "a member of its SyncStateSet is silent or unhealthy"
 	const priority = "brokerElectionPriority chooses its master"
 	for name, c := range map[string]struct {
 		change func(*Group, map[int64]Vitals)

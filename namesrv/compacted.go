@@ -119,7 +119,7 @@ func (t *RouteTable) withIncomplete(held map[string]string) map[string]string {
 
 // restoreKeyHolders loads the file. It is called before any broker can register.
 func (s *Server) restoreKeyHolders() {
-	const warning = "the keys of a compacted topic may move until all its groups have registered"
+	const warning = "the keys of a compacted topic may move until all its broker groups have registered"
 	if s.roster.load(compactedSuffix, &s.storedHolders, warning) {
 		for _, h := range s.storedHolders {
 			s.table.keyHolders.put(h)

@@ -136,7 +136,7 @@ func (w *world) addressProblems(listeners []string) (problems []routeext.Address
 				case brokersAt[addr] > 1 || groupsAt[addr] > 1:
 					p.Reason = "another broker has also registered " + addr
 				case groupsAt[b.groupAddrs[id]] > 1:
-					p.Reason = "another group has also registered " + b.groupAddrs[id]
+					p.Reason = "another broker group has also registered " + b.groupAddrs[id]
 				default:
 					continue
 				}

@@ -117,7 +117,7 @@ func TestNamedLookupsAreCached(t *testing.T) {
 }
 
 func TestAddressProblems(t *testing.T) {
-	const lacks, broker, group = "its namedAddresses lacks that name", "another broker", "another group"
+	const lacks, broker, group = "its namedAddresses lacks that name", "another broker", "another broker group"
 	for _, c := range []struct {
 		own, group [3]string // Of a:1, a:2 and b:1.
 		want       [3]string

@@ -122,7 +122,7 @@ func (l *Lane) enqueue(rt *Router, route *Route, own *Request) {
 	for _, dropped := range l.push(laneTask{rt, route, own, time.Now()}) {
 		l.done(dropped)
 		rt.Refusals.Add(limits.Lanes, dropped.owner())
-		dropped.Reply(code.SystemBusy, overload+", the "+l.name+" lane is full", nil, nil)
+		dropped.Reply(code.SystemBusy, overload+", the "+l.name+" request queue is full", nil, nil)
 		dropped.Conn.Flush()
 	}
 }

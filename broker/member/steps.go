@@ -241,7 +241,7 @@ func (m *Member) logForgotten(r *remoting.Reply, role, before Role, logged int32
 		return
 	}
 	m.log.Error("the controllers know earlier epochs than this broker: they have lost data. "+
-		"This broker stays as it is until they hold an election; mqadmin status says what that waits for",
+		"This broker stays as it is until they hold an election; castor status says what that waits for",
 		zap.Int64("master", role.Master), zap.Int32("masterEpoch", role.Epoch),
 		zap.Int64("knownMaster", before.Master), zap.Int32("knownEpoch", before.Epoch), zap.Int32("epochInLog", logged))
 }

@@ -64,7 +64,8 @@ func (f *storeFile) load(log *zap.Logger) error {
 		err = errors.New("an id is out of range")
 	}
 	if err != nil {
-		log.Error("a file of the store is damaged, so the store joins its group as a new replica; check the disk",
+		log.Error("a file of the store is damaged, so the store joins its broker group as a new replica; "+
+			"check the disk",
 			zap.String("file", f.path), zap.Error(err))
 		f.renew()
 		return f.fs.Rename(f.path, f.path+".damaged")

@@ -57,7 +57,7 @@ func (l logs) alignWithoutLoss() (step, error) {
 	switch {
 	case l.End > l.Min && l.Min > l.MasterEnd: // 3-3
 		return 0, fmt.Errorf("%w: it begins at %d, behind the end of the master's at %d, which has lost its disk "+
-			"or has that of another group", errStay, l.Min, l.MasterEnd)
+			"or has that of another broker group", errStay, l.Min, l.MasterEnd)
 	case l.Confirmed > l.MasterEnd:
 		return 0, fmt.Errorf("%w: up to %d it was acknowledged, and the master's ends at %d",
 			errStay, l.Confirmed, l.MasterEnd)

@@ -68,9 +68,9 @@ func operatorCommands() []cli.Command {
 	}, hostcmd.InitCommand(cli.OS()), {
 		Name: "host", Brief: "take a host out of service, or replace it", Sub: hostcmd.Commands(cli.OS()),
 	}, {
-		Name: "group", Brief: "change the groups of a running cluster", Sub: groupcmd.Commands(cli.OS()),
+		Name: "group", Brief: "change the broker groups of a running cluster", Sub: groupcmd.Commands(cli.OS()),
 	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {
-		Name: "backup", Brief: "copy a running group's messages and state to a file", Run: runBackup,
+		Name: "backup", Brief: "copy a running broker group's messages and state to a file", Run: runBackup,
 		Example: "castor backup -n 127.0.0.1:9876 -g broker-a -o broker-a.backup",
 	}, {
 		Name: "restore", Brief: "build a store from a backup, or verify one", Run: runRestore,
@@ -81,8 +81,9 @@ func operatorCommands() []cli.Command {
 			"  castor store import -c FILE -from DIR|-to DIR [-tail]\n" +
 			"  castor store accept-loss -c FILE",
 		Sub: []cli.Command{{
-			Name: "export", Brief: "write a stopped broker's topics, groups and offsets as a Java broker's files",
-			Run: runStoreExport, Example: "castor store export -c broker.conf",
+			Name:  "export",
+			Brief: "write a stopped broker's topics, consumer groups and offsets as a Java broker's files",
+			Run:   runStoreExport, Example: "castor store export -c broker.conf",
 		}, {
 			Name: "import", Brief: "convert a DLedger store of Apache RocketMQ",
 			Run: runStoreImport, Example: "castor store import -c broker.conf -to /var/lib/castor/store",

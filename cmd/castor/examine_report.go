@@ -63,7 +63,7 @@ func parseSize(text string) any {
 func (d *diagnosis) addStore(root string, in *store.Inspection) {
 	d.printf("store      %s\nlog        %d segments, offsets %d to %d, %d records\nqueues     %d\n",
 		root, in.Segments, in.LogMin, in.LogEnd, in.Records, in.Queues)
-	d.printf("metadata   %d topics, %d groups\nlast stop  %s; the next start reads %d MiB of the log\n",
+	d.printf("metadata   %d topics, %d consumer groups\nlast stop  %s; the next start reads %d MiB of the log\n",
 		in.Topics, in.Groups, map[bool]string{true: "in order", false: "not in order"}[in.Clean], in.RecoverFor>>20)
 	d.Store = cli.Object{
 		"dir": root, "segments": in.Segments, "minOffset": in.LogMin, "maxOffset": in.LogEnd, "records": in.Records,

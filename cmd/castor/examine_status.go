@@ -98,10 +98,10 @@ func divideStatus(s *adminclient.Status, addr string) (problems, warnings []stri
 		warnings = append(warnings, "alerts are unknown: "+line.Text)
 	}
 	if len(s.UnfinishedUpgrades) > 0 {
-		warnings = append(warnings, "an upgrade is not finished; see mqadmin status")
+		warnings = append(warnings, "an upgrade is not finished; see castor status")
 	}
 	if len(s.Differences) > 0 {
-		warnings = append(warnings, "settings differ or could not be compared; see mqadmin status")
+		warnings = append(warnings, "settings differ or could not be compared; see castor status")
 	}
 	return problems, append(others, warnings...)
 }

@@ -64,7 +64,7 @@ func TestDoctorShowsAllThatTheStatusShows(t *testing.T) {
 	check.Equal(t, "problems", strings.Join(problems, "; "), "A: mine")
 	check.Equal(t, "warnings", strings.Join(warnings, "; "),
 		"g cannot fail over; A: its; B: full; B: and 3 more; alerts are unknown: old; "+
-			"settings differ or could not be compared; see mqadmin status")
+			"settings differ or could not be compared; see castor status")
 }
 
 func stateOf(table map[string]string) adminclient.BrokerState {

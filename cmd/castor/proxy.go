@@ -55,7 +55,7 @@ func serveProxy(ctx context.Context, d *daemon) error {
 		return err
 	}
 	if cfg.NamesrvAddr == "" {
-		return errors.New("a proxy needs name servers: use -n, NAMESRV_ADDR or the key namesrvAddr")
+		return errors.New("a proxy needs name servers: use -n, NAMESRV_ADDR or the setting namesrvAddr")
 	}
 	p, err := proxy.New(cfg, proxy.Options{Log: d.startLog()})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 func TestRetiredBrokerWaitsToBeRemovedIfAsked(t *testing.T) {
 	c := install(t, 135)
-	const refusal = "the group of this store has been retired"
+	const refusal = "the broker group of this store has been retired"
 	c.run("mkdir store && echo a >store/castor.retired", 0, "")
 	const broker = " ROCKETMQ_BIND_ADDRESS=HOST ./castor broker"
 	c.run(broker, 1, refusal)

@@ -31,7 +31,8 @@ func (g *groupSettings) compare(out io.Writer, keys *conf.Broker, file string) e
 		}
 	}
 	if len(lines) > 0 {
-		_, _ = fmt.Fprintf(out, "a Java broker reads only its file, which needs these settings of the group:\n%s",
+		_, _ = fmt.Fprintf(out,
+			"a Java broker reads only its file, which needs these settings of the broker group:\n%s",
 			lines)
 	}
 	if hours, _ := strconv.Atoi(g.values["fileReservedTime"]); file != "" && hours > int(keys.FileReservedTime) {

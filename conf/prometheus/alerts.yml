@@ -48,7 +48,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run mqadmin status."
+          summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status."
 
       - alert: CastorControllersHaveNoLeader
         expr: >-
@@ -160,7 +160,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} finds {{ $value }} objects in cold storage {{ $labels.fault }}."
-          description: "mqadmin status names them. Put them back, or give them up with giveUpColdObject."
+          description: "castor status names them. Put them back, or give them up with giveUpColdObject."
 
       - alert: CastorColdObjectArchived
         expr: rocketmq_go_cold_store_bad_objects{fault="archived"} > 0
@@ -189,21 +189,22 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} may have missed changes of users and topics. See mqadmin status."
+          summary: "{{ $labels.instance }} may have missed changes of users and topics. See castor status."
 
       - alert: CastorDefinitionConflict
         expr: rocketmq_go_definition_conflicts > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not applied {{ $value }} definitions. See mqadmin status."
+          summary: "{{ $labels.instance }} has not applied {{ $value }} definitions. See castor status."
 
       - alert: CastorColdRetentionDiffers
         expr: rocketmq_go_cold_store_settings_conflict == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The retention of cold storage on {{ $labels.instance }} is not its group's. See mqadmin status."
+          summary: "The retention of cold storage on {{ $labels.instance }} is not its broker group's."
+          description: "See castor status."
 
       - alert: CastorColdStorageBehind
         expr: rocketmq_go_cold_store_backlog_bytes > 0
@@ -306,7 +307,7 @@ groups:
         expr: increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has too many topics or groups to report on all of them."
+          summary: "{{ $labels.instance }} has too many topics or consumer groups to report on all of them."
 
   - name: castor-mirror
     rules:

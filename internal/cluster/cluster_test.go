@@ -180,13 +180,13 @@ func TestToolKeysEncryptOrNameTheCause(t *testing.T) {
 		{file, "clusterSecretFile=a\ntls.client.certPath=a", "encrypts false"},
 		{options, "-Dtls.enable=on -Djdk.tls.client.protocols=a -Dtls.config.file=", "encrypts true"},
 		{"ROCKETMQ_TLS_ENABLE", "true", "encrypts true"},
-		{"ROCKETMQ_TLS_ENABLED", "true", "ROCKETMQ_TLS_ENABLED: unknown key"},
+		{"ROCKETMQ_TLS_ENABLED", "true", "ROCKETMQ_TLS_ENABLED: unknown setting"},
 		{file, "tls.enable=true\nkvConfigPath=a\ncontrollerDLegerGroup=a\ntlsTestModeEnable=false", "encrypts true"},
 		{"ROCKETMQ_LISTEN_PORT", "tcp://a", "encrypts false"},
-		{file, "tls.enabled=true", `unknown key "tls.enabled" (did you mean "tls.enable"?)`},
-		{file, "# tls.enable=true", "has no keys"},
+		{file, "tls.enabled=true", `unknown setting "tls.enabled" (did you mean "tls.enable"?)`},
+		{file, "# tls.enable=true", "has no settings"},
 		{file, "tls.enable=true\ntls.client.trustCertPath='/ca'", "the quotes are part of the value"},
-		{file, "export tls.enable=true", "unknown key"},
+		{file, "export tls.enable=true", "unknown setting"},
 		{file, "t\x00l\x00s\x00", "UTF-16"},
 		{file, "\xff\xfe" + strings.Join(strings.Split("tls.enable=true", ""), "\x00") + "\x00", "encrypts true"},
 		{file, "tls.protocols=TLSv1.3", "tls.protocols has no effect without tls.enable"},
@@ -199,8 +199,8 @@ func TestToolKeysEncryptOrNameTheCause(t *testing.T) {
 		{file, "useTLS=true", "useTLS has no effect without tls.enable"},
 		{file, "tls.client.authServer=true", "tls.client.authServer has no effect without tls.enable"},
 		{options, "-Dtls.enable", "want true or false"},
-		{options, "-Dtsl.enable=true", "unknown key"},
-		{options, "-DTLS.config=a", "unknown key"},
+		{options, "-Dtsl.enable=true", "unknown setting"},
+		{options, "-DTLS.config=a", "unknown setting"},
 	} {
 		env := map[string]string{c.variable: c.text}
 		if c.variable == file {

@@ -87,7 +87,7 @@ func (s settings) addFile(path string) error {
 	}
 	file, err := remoting.TLSOverrides(vfs.OS{}, path)
 	if _, decided := s["tls.enable"]; err == nil && len(file) == 0 && !decided {
-		return fmt.Errorf("%s has no keys; set tls.enable to true or false", path)
+		return fmt.Errorf("%s has no settings; set tls.enable to true or false", path)
 	}
 	for key, text := range file {
 		s[key] = setting{text, path}
@@ -111,7 +111,7 @@ func (s settings) checkNames() error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(s)) {
 		if !slices.Contains(known, key) {
-			return fmt.Errorf("%s: unknown key %.80q%s", s[key].source, key, nearest.Hint(key, known))
+			return fmt.Errorf("%s: unknown setting %.80q%s", s[key].source, key, nearest.Hint(key, known))
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ var (
 	// ErrBadObject is the ErrUnavailable of messages whose own object has a Fault.
 	ErrBadObject error = badObjectError{code.New(code.SystemBusy,
 		"the messages are in cold storage, in an object that is missing, damaged, archived or "+
-			"unreadable; see mqadmin status")}
+			"unreadable; see castor status")}
 	// ErrCorrupt means that stored bytes are malformed or have a wrong checksum.
 	ErrCorrupt = errors.New("corrupt cold storage data")
 )

@@ -22,7 +22,8 @@ func recovery(c *cluster, m *member) {
 	c.refused("exportDeadLetters -g billing -b 2021-01-01 -e 2020-01-01", "ends before")
 	c.refused("resendDeadLetters -g billing", "the consumer group billing does not exist")
 	c.must("resendDeadLetters -g billing -o true -e 2020-01-01", "Resent 0 of 0")
-	c.refused("resendDeadLetters -g billing -o true", `names the topic "invoices" as its origin, in which the group`)
+	c.refused("resendDeadLetters -g billing -o true",
+		`names the topic "invoices" as its origin, in which the consumer group`)
 	c.refused("previewResetOffset -g billing -t invoices -s 0", "no offsets")
 	c.must("updateSubGroup -c DefaultCluster -g billing", "success")
 	c.must("resetOffsetByTime -g billing -t invoices -s 0", "broker-a")

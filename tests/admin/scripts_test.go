@@ -26,7 +26,7 @@ func TestArgumentsAreUsedOrNamed(t *testing.T) {
 	c.refused("topicRoute -t A", "CODE: 17")
 	c.must("topicRoute -lt B", "Total:")
 	c.warns("deleteTopic -c DefaultCluster -t Typo", `had no topic "Typo"`)
-	c.warns("deleteSubGroup -b $BROKER -g Typo", `has no group "Typo"`)
+	c.warns("deleteSubGroup -b $BROKER -g Typo", `has no consumer group "Typo"`)
 	c.warns("deleteKvConfig -s S -k Typo", `has no key "Typo"`)
 	c.warns("updateSubGroup -b $BROKER -c DefaultCluster -g G", "-c had no effect")
 	c.warns("consumerProgress -t B", "-t had no effect")

@@ -12,7 +12,7 @@ from tests.lib.checks import check, expect, until, wait
 from tests.lib.processes import execute, output
 
 ROLES = ["namesrv", "controller", "broker", "proxy"]
-REFUSAL = "the group of this store has been retired"
+REFUSAL = "the broker group of this store has been retired"
 
 
 def install(release: Release) -> None:

@@ -97,7 +97,7 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 		return code.New(code.SystemError, "only a super user can create, change or delete a super user")
 	}
 	if (c.Op == opCreate || len(c.Policies) > 0) && s.exceedsLimit(after.user) {
-		return code.New(code.NoPermission, "a group of brokers holds at most %d users and as many rules", maxRules)
+		return code.New(code.NoPermission, "a broker group holds at most %d users and as many ACLs", maxRules)
 	}
 	f, changes := describeChange(b, c, after.user, caller.Name()), append(s.planSeed(c.Username), c)
 	if c.Op == opCreate { // Groups that had the user before it had a head may have shared rules.

@@ -94,7 +94,7 @@ func (s *Service) Escape(ctx context.Context, t *journal.Term) error {
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, OnFork: true, Clock: clock.Real{},
-		Log: s.Log.Warn, Failure: "due messages cannot escape to another group, and wait",
+		Log: s.Log.Warn, Failure: "due messages cannot escape to another broker group, and wait",
 	})
 }
 

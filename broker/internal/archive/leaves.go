@@ -17,6 +17,6 @@ func Leaves(c *cold.Catalog) []string {
 		bytes += c.Segments[i].RecordBytes
 	}
 	return []string{fmt.Sprintf("%d objects in cold storage, with %d bytes of messages, under %q: "+
-		"no other group reads or deletes them, whatever reserve.time says",
+		"no other broker group reads or deletes them, whatever reserve.time says",
 		len(c.Segments), bytes, path.Dir(c.Segments[len(c.Segments)-1].Key))}
 }

@@ -58,7 +58,8 @@ func (c *Catalog) keepStaticQueues(update *body.TopicConfig) error {
 		return code.New(code.InvalidParameter, "%s is a static topic with %d read and %d write queues on this broker; "+
 			"with fewer, messages would become unreachable", old.TopicName, old.ReadQueueNums, old.WriteQueueNums)
 	case max(update.ReadQueueNums, update.WriteQueueNums) > rocketmq.MaxStaticQueues:
-		return code.New(code.InvalidParameter, "%s is a static topic, which has at most %d physical queues on a group",
+		return code.New(code.InvalidParameter,
+			"%s is a static topic, which has at most %d physical queues on a broker group",
 			old.TopicName, rocketmq.MaxStaticQueues)
 	}
 	return nil

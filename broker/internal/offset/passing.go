@@ -129,7 +129,7 @@ func (s *Service) RecordStart(k Key, offset int64) {
 func (s *Service) note(fill func(*account.Entry)) {
 	if term := s.Journal.Accepting(); term != nil {
 		if err := s.Account.Write(term, fill); err != nil {
-			s.Log.Warn("tools will take messages that a group has skipped for consumed", zap.Error(err))
+			s.Log.Warn("tools will take messages that a consumer group has skipped for consumed", zap.Error(err))
 		}
 	}
 }

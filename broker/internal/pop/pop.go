@@ -125,7 +125,7 @@ func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 		Log: s.Log.Warn, Failure: "unacknowledged messages cannot be copied to their retry topics for now",
 	}, journal.Job{
 		Step: m.adoptRetries, Delay: adoptInterval,
-		Log: s.Log.Warn, Failure: "retries cannot be moved to where their group reads them for now",
+		Log: s.Log.Warn, Failure: "retries cannot be moved to where their consumer group reads them for now",
 	})
 	s.State.master.Store(nil)
 	return nil

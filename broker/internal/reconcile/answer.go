@@ -60,7 +60,7 @@ func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope
 	case q.Cluster != c.BrokerClusterName:
 		return q, e, refuse("it has another brokerClusterName")
 	case differing != "":
-		return q, e, refuse("it has other access control than this group; compare their " + differing)
+		return q, e, refuse("it has other access control than this broker group; compare their " + differing)
 	case q.Digests != nil && (len(q.Digests) != 8*definition.Buckets || min(q.From.Bucket, q.From.Skip) < 0):
 		return q, e, refuse("its digests are malformed")
 	}

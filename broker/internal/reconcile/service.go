@@ -237,7 +237,7 @@ func (s *Service) decide() (closed bool) {
 	}
 	late := !s.deps.Gate.IsOpen() && time.Now().After(s.deadline) && s.adopting.Load() == 0
 	if serves = serves || !s.deps.Gate.IsOpen() && s.off() != ""; late && !serves {
-		s.deps.Log.Warn("this broker serves clients, but cannot tell whether users, rules or other definitions "+
+		s.deps.Log.Warn("this broker serves clients, but cannot tell whether users, ACLs or other definitions "+
 			"were changed while it was away", zap.Strings("otherGroups", members))
 	}
 	if serves || late {

@@ -15,7 +15,7 @@ import (
 const retiredFile = "castor.retired"
 
 // ErrRetired is the refusal of CheckStore.
-var ErrRetired = errors.New("the group of this store has been retired")
+var ErrRetired = errors.New("the broker group of this store has been retired")
 
 // CheckStore refuses the store of a broker that has left its cluster.
 func CheckStore(fsys vfs.FS, root string) error {
@@ -37,7 +37,8 @@ func (s *Service) Leave() error {
 	case report.Retirement.Stage != adminext.Hidden:
 		return code.New(code.IllegalOperation, "the broker cannot leave while its group is %v", report.Retirement.Stage)
 	case len(report.Owed()) > 0:
-		return code.New(code.IllegalOperation, "the broker cannot leave while its group owes %s", report.Owed()[0].Kind)
+		return code.New(code.IllegalOperation, "the broker cannot leave while its broker group still has %s",
+			report.Owed()[0].Kind)
 	}
 	if err := s.FS.WriteFileAtomic(s.Store.Dir(retiredFile), []byte(s.Config().BrokerName+"\n")); err != nil {
 		return err

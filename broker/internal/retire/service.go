@@ -124,7 +124,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Wake: s.State.changed, Trouble: &s.trouble,
-		Log: s.Log.Warn, Failure: "messages cannot be handed to other groups; retrying",
+		Log: s.Log.Warn, Failure: "messages cannot be handed to other broker groups; retrying",
 	})
 }
 

@@ -110,7 +110,7 @@ func TestABrokerLeavesOnlyAHiddenGroupWithoutDebts(t *testing.T) {
 	brokertest.Refused(t, a.service.Leave(), code.IllegalOperation, "is closed")
 	a.set(adminext.Hidden)
 	a.Put("t", 0, "text")
-	brokertest.Refused(t, a.service.Leave(), code.IllegalOperation, "owes unread")
+	brokertest.Refused(t, a.service.Leave(), code.IllegalOperation, "still has unread")
 	check.NoError(t, CheckStore(a.FS, a.Store.Dir("")))
 	a.Commit(state.OffsetPut("g", "t", 0, 1))
 	check.NoError(t, a.service.Leave())
@@ -120,7 +120,7 @@ func TestABrokerLeavesOnlyAHiddenGroupWithoutDebts(t *testing.T) {
 
 func TestAnInconsistentCheckpointIsRefused(t *testing.T) {
 	failsWith(t, NewState().Decode([]byte("{")), "the state of retirements")
-	failsWith(t, NewState().Decode([]byte(`{"plan":{"heirs":["b"]}}`)), "0 outboxes for 1 heirs")
+	failsWith(t, NewState().Decode([]byte(`{"plan":{"heirs":["b"]}}`)), "0 outboxes for 1 receiving broker groups")
 }
 
 func TestIgnoringAGroupCoversItsBroadcastOffsets(t *testing.T) {

@@ -160,7 +160,8 @@ func (s *State) Decode(data []byte) error {
 		}
 	}
 	if len(t.Outboxes) != len(t.Plan.Heirs) {
-		return fmt.Errorf("the state of retirements has %d outboxes for %d heirs", len(t.Outboxes), len(t.Plan.Heirs))
+		return fmt.Errorf("the state of retirements has %d outboxes for %d receiving broker groups",
+			len(t.Outboxes), len(t.Plan.Heirs))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

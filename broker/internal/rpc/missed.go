@@ -57,7 +57,7 @@ func (x *MissedHandlers) admit(
 		return all || named && x.Guard.Access.Allows(&caller, auth.Group(group), action)
 	}
 	if query.Group != "" && !allowed(query.Group) {
-		return query, nil, code.New(code.NoPermission, "no permission on the group %s", meta.Clip(query.Group))
+		return query, nil, code.New(code.NoPermission, "no permission on the consumer group %s", meta.Clip(query.Group))
 	}
 	return query, allowed, nil
 }

@@ -59,7 +59,7 @@ func (s *Service) Run(ctx context.Context) error {
 		if s.outdated() {
 			err := s.refresh()
 			if err != nil && !failed {
-				s.log.Error("the group's settings cannot be put into force", zap.Error(err))
+				s.log.Error("the broker group's settings cannot be put into force", zap.Error(err))
 			}
 			failed = err != nil
 		}

@@ -44,7 +44,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.memory.Offset = min(s.memory.Offset, s.position()) // A master's state is the newest that there is.
 	s.informed.Store(true)
 	if err = cmp.Or(err, s.refreshLocked()); err != nil {
-		s.log.Error("the group's settings cannot be logged or put into force", zap.Error(err))
+		s.log.Error("the broker group's settings cannot be logged or put into force", zap.Error(err))
 	}
 	s.Wake()
 }
@@ -121,7 +121,7 @@ func (s *Service) commit(proposal values) (unlogged []string, _ error) {
 	switch {
 	case err == nil:
 		s.memory.Edits, s.urgent = s.memory.Edits.without(proposal.has), s.urgent.without(proposal.has)
-		s.log.Info("settings of the group are logged", zap.Any("values", proposal))
+		s.log.Info("settings of the broker group are logged", zap.Any("values", proposal))
 	case controlled && len(proposal.without(isRule)) == 0 && !s.handsOver():
 		s.urgent, unlogged = s.urgent.with(proposal), proposal.keys()
 	default:
@@ -151,7 +151,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		return agreementInterval, s.agree(ctx, t)
 	}
 	return t.Run(ctx, journal.Job{
-		Step: step, Clock: clock.Real{}, Log: s.log.Warn, Failure: "the settings of the group cannot be logged",
+		Step: step, Clock: clock.Real{}, Log: s.log.Warn, Failure: "the settings of the broker group cannot be logged",
 	})
 }
 

@@ -101,7 +101,8 @@ func Load(file *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Brok
 	s.status.Store(&Status{})
 	last, err := readMemory(fsys, s.path)
 	if err != nil {
-		log.Warn("edits of the configuration file since the last start are not proposed to the group", zap.Error(err))
+		log.Warn("edits of the configuration file since the last start are not proposed to the broker group",
+			zap.Error(err))
 	}
 	s.restored, s.memory = last.File == nil, last.next(valuesOf(file))
 	start, _ := overlay(file, s.wantedLocked().without(isProtection))
@@ -187,7 +188,7 @@ func (s *Service) refreshLocked() error {
 	s.reportLocked(wanted.unlike(accepted))
 	saveErr := s.saveLocked()
 	if saveErr != nil && !s.unsaved {
-		s.log.Warn("the group's settings cannot be noted for the next start", zap.Error(saveErr))
+		s.log.Warn("the broker group's settings cannot be noted for the next start", zap.Error(saveErr))
 	}
 	s.unsaved = saveErr != nil
 	return err

@@ -47,7 +47,7 @@ func (s *Service) reportLocked(refused values) {
 	own, wanted, rows := values(s.Values()), s.wantedLocked(), s.memory.Rows
 	next := Status{dropsCheck: len(s.editsLocked()) < len(s.memory.Edits)}
 	describe := func(here values, key, remark string) string {
-		return fmt.Sprintf("%s is %.80q here and %.80q in the group%s", key, here[key], wanted[key], remark)
+		return fmt.Sprintf("%s is %.80q here and %.80q in the broker group%s", key, here[key], wanted[key], remark)
 	}
 	file := s.memory.File.with(s.memory.Written)
 	for _, key := range file.only(wanted.has).unlike(wanted).without(isProtection).without(isTemporary).keys() {
@@ -56,7 +56,8 @@ func (s *Service) reportLocked(refused values) {
 	for _, key := range own.only(wanted.has).unlike(wanted).keys() {
 		switch {
 		case refused.has(key):
-			next.Unapplied = append(next.Unapplied, describe(own, key, ", which contradicts this replica's other keys"))
+			next.Unapplied = append(next.Unapplied,
+				describe(own, key, ", which contradicts this replica's other settings"))
 		case isProtection(key):
 			next.Unapplied = append(next.Unapplied, describe(own, key, ", until this replica's file is changed"))
 		default:

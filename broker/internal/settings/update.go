@@ -31,7 +31,8 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 		return conf.Outcome{}, err
 	}
 	if s.isNewcomer() {
-		return conf.Outcome{}, s.unavailable(errors.New("this replica is empty, and has not joined the group yet"))
+		return conf.Outcome{}, s.unavailable(
+			errors.New("this replica is empty, and has not joined the broker group yet"))
 	}
 	if !s.shared() {
 		return s.updateAlone(text, command)
@@ -44,7 +45,8 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 	s.copyToFile(rows.without(isTemporary))
 	outcome, err := s.deps.Write(given.without(isGroupKey).with(command.only(isInCatalog)).properties())
 	if err != nil && len(rows) > 0 {
-		err = fmt.Errorf("the group has taken %s, but for the other keys: %w", strings.Join(rows.keys(), ", "), err)
+		err = fmt.Errorf("the broker group has taken %s, but for the other settings: %w",
+			strings.Join(rows.keys(), ", "), err)
 	}
 	outcome.AfterRestart = append(outcome.AfterRestart, rows.unlike(s.Values()).only(needsRestart).keys()...)
 	outcome.Unlogged = unlogged
@@ -116,7 +118,7 @@ func (s *Service) copyToFile(rows values) {
 	}
 	if err != nil {
 		s.memory.Written = before
-		s.log.Info("the group keeps the change, but this replica's file does not show it", zap.Error(err))
+		s.log.Info("the broker group keeps the change, but this replica's file does not show it", zap.Error(err))
 	}
 	_ = s.refreshLocked() // Run repeats it after a failure.
 }

@@ -374,7 +374,7 @@ func (s *Service) RunMaster(ctx context.Context, term *journal.Term) error {
 		return s.pause(), shipper.Err()
 	}
 	return term.Run(ctx, journal.Job{
-		Step: step, Clock: clock.Real{}, Log: s.deps.Log.Warn, Failure: "a static topic waits for another group",
+		Step: step, Clock: clock.Real{}, Log: s.deps.Log.Warn, Failure: "a static topic waits for another broker group",
 	})
 }
 

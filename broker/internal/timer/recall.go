@@ -36,7 +36,7 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 			return "", recallError(err)
 		} else if h.DueMs <= untilMs {
 			return "", code.New(code.IllegalOperation, "recall failed, the message is not pending here, "+
-				"and a retired group of this name may have handed it to another")
+				"and a retired broker group of this name may have handed it to another")
 		}
 	}
 	return h.UniqueKey, nil

@@ -212,7 +212,7 @@ func deleteSubGroup(t *tool) error {
 	err := t.changeMasters(func(b adminclient.Broker) error {
 		if all, err := t.client.Groups(t.ctx, b.Addr); err == nil {
 			if all.SubscriptionGroupTable[group].GroupName == "" {
-				t.warnf("%s has no group %q", b.Addr, group)
+				t.warnf("%s has no consumer group %q", b.Addr, group)
 			}
 			retryOwner = cmp.Or(retryOwner, schema.RetryOwner(group, func(other, topic string) bool {
 				if all.SubscriptionGroupTable[other].GroupName == "" {
@@ -233,7 +233,8 @@ func deleteSubGroup(t *tool) error {
 		return err
 	}
 	if retryOwner != "" {
-		t.warnf("%s%s stays, because it also holds retries of the group %s", message.RetryPrefix, group, retryOwner)
+		t.warnf("%s%s stays, because it also holds retries of the consumer group %s",
+			message.RetryPrefix, group, retryOwner)
 	} else {
 		err = t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.RetryPrefix+group)
 	}

@@ -24,7 +24,7 @@ func missedCommands() []command {
 		run:     dismissMissedMessages, json: true,
 		options: []option{
 			opt("g", "group", kindName, "consumer group"), topic,
-			addedFlag("all", "instead of -g: all groups, and the damaged records that belong to none"),
+			addedFlag("all", "instead of -g: all consumer groups, and the damaged records that belong to none"),
 		},
 	}}
 }

@@ -232,7 +232,7 @@ func (t *tool) printAlerts(s *adminclient.Status) {
 func (t *tool) printDifferences(lines []string) {
 	const maxShown = 20
 	if len(lines) > 0 {
-		t.printf("settings that differ between groups or replicas\n")
+		t.printf("settings that differ between broker groups or replicas\n")
 	}
 	for _, line := range lines[:min(len(lines), maxShown)] {
 		t.printf("  %s\n", oneLine(line))
@@ -276,7 +276,7 @@ func (t *tool) printReplicaStatus(r adminclient.ReplicaStatus, controlled bool) 
 		state += ", " + r.Retention
 	}
 	if r.Unhealthy != "" {
-		state += ", sick: " + r.Unhealthy
+		state += ", unhealthy: " + r.Unhealthy
 	}
 	failure, advice := r.Error, "if it is gone for good, remove it with"
 	if r.Stale {

@@ -110,7 +110,7 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 	if reads, err := c.consumes(ctx, group, topic, topic); err != nil {
 		return nil, err
 	} else if !reads {
-		return nil, fmt.Errorf("it names the topic %q as its origin, in which the group %s has no offsets",
+		return nil, fmt.Errorf("it names the topic %q as its origin, in which the consumer group %s has no offsets",
 			topic, group)
 	}
 	queues, err := c.WriteQueues(ctx, topic)
@@ -123,7 +123,7 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 	}
 	if err == nil && rocketmq.IsCompacted(config.Attributes) { // The letter does not name the queue of its key either.
 		return nil, fmt.Errorf("its topic %s is compacted, so it would replace a later value of its key or bring "+
-			"a deleted key back; resend it to the group's retry topic instead", topic)
+			"a deleted key back; resend it to the consumer group's retry topic instead", topic)
 	}
 	return queues, nil
 }

@@ -64,13 +64,13 @@ func (r *retryReaders) check() error {
 	case r.config == nil:
 		return fmt.Errorf("the consumer group %s does not exist", r.group)
 	case r.config.Attributes["lite.bind.topic"] != "":
-		return fmt.Errorf("the group %s reads only lite topics"+remedy, r.group)
+		return fmt.Errorf("the consumer group %s reads only lite topics"+remedy, r.group)
 	case online && r.members.MessageModel == body.Broadcasting:
-		return fmt.Errorf("the group %s broadcasts, and so reads no retries"+remedy, r.group)
+		return fmt.Errorf("the consumer group %s broadcasts, and so reads no retries"+remedy, r.group)
 	case r.pulls():
 		return nil
 	case online && r.members.ConsumeType == body.ConsumeActively, !r.popsRead && (online || r.retry == nil):
-		return fmt.Errorf("the group does not read %s"+remedy, message.RetryPrefix+r.group)
+		return fmt.Errorf("the consumer group does not read %s"+remedy, message.RetryPrefix+r.group)
 	case r.popsRead && len(readableBrokers(r.origin)) == 0:
 		return fmt.Errorf("its topic %s is missing or not readable, and no push consumer of the group is online",
 			r.topic)

@@ -42,7 +42,7 @@ func OrderedTopics(groups []*Settings, named []string) map[string]string {
 			case topic.Order:
 				ordered[key.Name] = "it has the order flag"
 			case readers[key.Name] != "":
-				ordered[key.Name] = fmt.Sprintf("the orderly group %q reads it", readers[key.Name])
+				ordered[key.Name] = fmt.Sprintf("the orderly consumer group %q reads it", readers[key.Name])
 			case slices.Contains(named, key.Name):
 				ordered[key.Name] = "-ordered names it"
 			}

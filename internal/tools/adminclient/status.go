@@ -263,7 +263,8 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 		g.FailoverProblem = failoverProblem(master, set, g.Replicas)
 		if s.listener() != "" && len(s.quorums) == 0 {
 			g.FailoverProblem = reasonf("unknown, because the listener %s gives no addresses of "+
-				"controllers: ask inside the cluster's network, or name them with mqadmin status -a", s.listener())
+				"controllers: ask inside the cluster's network, or name them with castor status -controllers",
+				s.listener())
 		}
 		g.CanFailOver = g.FailoverProblem.Text == ""
 		g.FailoverAwaitsDrainedHost = !g.CanFailOver && quorum != nil &&
@@ -286,7 +287,7 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 	case master.err != nil:
 		return reasonf("the master is absent: %v", reasonOf(master.err))
 	case master.WeakProtection != "":
-		return reasonf("the master has weaker protection than its group")
+		return reasonf("the master has weaker protection than its broker group")
 	case master.SendRefusal != "":
 		return Reason{Text: master.SendRefusal}
 	case master.Retirement != "":
@@ -313,7 +314,7 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 // failoverProblem returns the reason why sends would not resume after the master's loss, if any.
 func failoverProblem(master *brokerReport, set *body.ReplicasInfo, replicas []ReplicaStatus) Reason {
 	if set == nil {
-		return reasonf("no controller leader reports the group")
+		return reasonf("no controller leader reports the broker group")
 	}
 	survivors, zones := int64(0), map[string]bool{}
 	for _, member := range set.InSyncReplicas {

@@ -27,7 +27,7 @@ func (g *GroupStatus) differingReplicas() (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s of %s: %s", r.Addr, g.Name, text))
 		}
 		if text := r.State.SettingsUnlogged; text != "" {
-			lines = append(lines, fmt.Sprintf("%s of %s has changes that its group has not logged: %s",
+			lines = append(lines, fmt.Sprintf("%s of %s has changes that its broker group has not logged: %s",
 				r.Addr, g.Name, text))
 		}
 		for key, value := range r.State.Config {

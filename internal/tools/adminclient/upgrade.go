@@ -49,7 +49,7 @@ func (c *Client) FinishUpgrade(ctx context.Context, o StatusOptions) (finished [
 		}
 	}
 	if len(failures) > 0 {
-		err = fmt.Errorf("%s; see mqadmin status, and run this command again", strings.Join(failures, "; "))
+		err = fmt.Errorf("%s; see castor status, and run this command again", strings.Join(failures, "; "))
 	}
 	return finished, err
 }

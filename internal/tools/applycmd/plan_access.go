@@ -37,7 +37,7 @@ func (p *plan) planUsers() {
 		}
 		if reason := p.protection(key.Name, true); reason == "" {
 			p.checkRank(top.in(usersSection), key, userOf(p.first(key).(body.UserInfo)).Super && p.prune)
-			p.deleteUnlisted(key, "with its rules")
+			p.deleteUnlisted(key, "with its ACLs")
 		} else if p.prune {
 			p.remarks.add(nil, "%s stays, because %s", key, reason)
 		}
@@ -120,7 +120,7 @@ func (p *plan) checkRules(at place, name string) (rules []rule) {
 			p.check(at.in("rules").in(i), userKey(name), cmp.Or(err, cli.CheckResource(r.Resource)))
 		}
 		if seen[fmt.Sprint(r)] {
-			p.refuse(at.in("rules").in(i), "%s has this rule already", userKey(name))
+			p.refuse(at.in("rules").in(i), "%s has this ACL already", userKey(name))
 		}
 		seen[fmt.Sprint(r)], rules = true, append(rules, r)
 	}

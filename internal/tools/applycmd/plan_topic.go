@@ -214,7 +214,7 @@ func (p *plan) planStatic(at place, name string, t topic) {
 	case t.Placement != nil || cmp.Or(t.Queues, t.ReadQueues, t.WriteQueues) != nil:
 		p.refuse(at, "%s is static, so it has staticQueues and no other queues or placement", key)
 	case exists && t.StaticQueues != nil && int(*t.StaticQueues) != len(static.Layout.Queues):
-		p.refuse(at.in("staticQueues"), "%s has %d queues, and another number would move keys; use mqadmin "+
+		p.refuse(at.in("staticQueues"), "%s has %d queues, and another number would move sharding keys; use mqadmin "+
 			"updateStaticTopic", key, len(static.Layout.Queues))
 	case exists:
 		for _, g := range p.groups {
@@ -305,8 +305,9 @@ func (p *plan) keepKeys(at place, name, reason string) {
 	}
 	key := adminclient.TopicKey(name)
 	if slices.ContainsFunc(p.groups, func(g *brokerGroup) bool { return p.wasWritten(at, g, key, 0) }) {
-		p.refuse(at, "%s: the change would move keys to other queues, and %s; use castor group add or retire for "+
-			"broker groups, or stop the producers, wait until there is no lag, and use mqadmin updateTopic --keep",
+		p.refuse(at, "%s: the change would move sharding keys to other queues, and %s; "+
+			"use castor group add or retire for broker groups, or stop the producers, wait until there is no lag, "+
+			"and use mqadmin updateTopic --keep",
 			key, reason)
 	}
 }

@@ -82,7 +82,7 @@ func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.
 	}
 	if cfg.EnableControllerMode {
 		_, _ = fmt.Fprintln(stderr, "Start this broker first, and the other replicas once it is the master. "+
-			"If the controllers know the group, mqadmin status prints the command that elects it.")
+			"If the controllers know the broker group, castor status prints the command that elects it.")
 	}
 	return nil
 }

@@ -149,7 +149,7 @@ func readProfile(path, home string) (map[string]string, error) {
 	for _, p := range properties {
 		name, value := known[p.Key], strings.TrimSpace(p.Value)
 		if name == "" {
-			return nil, fmt.Errorf("%s:%d: unknown key %.80q%s", path, p.Line, p.Key,
+			return nil, fmt.Errorf("%s:%d: unknown setting %.80q%s", path, p.Line, p.Key,
 				nearest.Hint(p.Key, slices.Sorted(maps.Keys(known))))
 		}
 		isPath := strings.HasSuffix(p.Key, "Path") || strings.HasSuffix(p.Key, "File")

@@ -40,7 +40,7 @@ func Commands(env cli.Env) []cli.Command {
 		Example: "castor history -since 2h\ncastor history -subject Topic:Orders -user alice -json",
 	}), bind(env, defineProduce, cli.Command{
 		Name: "produce", Operands: "TOPIC", Brief: "send each line of standard input as a message",
-		Details: `Lines without an ordering key go to one queue, so they keep their order. With -json, a line is an
+		Details: `Lines without a sharding key go to one queue, so they keep their order. With -json, a line is an
 object with body or bodyBase64, and optionally keys, tag, properties, orderingKey, deliverAt and
 flag. These take precedence over the flags. The command stops at the first line that fails.`,
 		Example: "echo hello | castor produce Orders -key order-42\n" +

@@ -55,7 +55,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 			}
 		})
 		if r.group != "" && r.fromMs != 0 {
-			return errors.New("-group starts at the group's offsets, so -from cannot be given; " +
+			return errors.New("-group starts at the consumer group's offsets, so -from cannot be given; " +
 				"mqadmin resetOffsetByTime moves them")
 		}
 		c.out, c.terminal = bufio.NewWriter(t.Stdout), cli.IsTerminal(t.Stdout)

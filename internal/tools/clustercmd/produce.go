@@ -73,7 +73,7 @@ func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 		return d.set("keys", strings.TrimSpace(d.Properties[message.PropKeys]+" "+key))
 	})
 	add("tag", "the `tag` of the messages", member("tag"))
-	add("ordering-key", "messages with the same `key` go to the same queue", member("orderingKey"))
+	add("ordering-key", "messages with the same sharding `key` go to the same queue", member("orderingKey"))
 	add("deliver-at", "hold the messages until this `time`: ISO 8601, or a duration such as 30s", member("deliverAt"))
 	add("property", "a property as `name=value`; may be repeated", func(d *draft, text string) error {
 		name, value, ok := strings.Cut(text, "=")
@@ -242,7 +242,7 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 	}
 	if key != "" {
 		if i, err = p.queueOfKey(key); err != nil {
-			return fmt.Errorf("the queue of a key cannot be chosen: %w", err)
+			return fmt.Errorf("the queue of a sharding key cannot be chosen: %w", err)
 		}
 	}
 	err = p.client.Deliver(ctx, &p.queues[i], d.Outgoing)

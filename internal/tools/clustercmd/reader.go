@@ -75,9 +75,10 @@ func (r *reader) open(ctx context.Context) error {
 	}
 	switch members, err := r.client.Consumers(ctx, brokers, r.group); {
 	case adminclient.Code(err) == code.NoPermission:
-		r.notef("warning: it is unknown whether the group %s has running consumers: %v", r.group, err)
+		r.notef("warning: it is unknown whether the consumer group %s has running consumers: %v", r.group, err)
 	case err == nil && len(members.ConnectionSet) > 0:
-		return fmt.Errorf("the group %s has running consumers, which own its offsets; leave out -group", r.group)
+		return fmt.Errorf("the consumer group %s has running consumers, which own its offsets; leave out -group",
+			r.group)
 	}
 	return nil
 }
@@ -256,7 +257,7 @@ func (r *reader) commit(ctx context.Context) error {
 	for _, c := range r.cursors {
 		if position := c.position(); r.group != "" && position > c.committed {
 			if err := r.client.CommitOffset(context.WithoutCancel(ctx), c.queue, r.group, position); err != nil {
-				return fmt.Errorf("the group %s will receive messages again: %w", r.group, err)
+				return fmt.Errorf("the consumer group %s will receive messages again: %w", r.group, err)
 			}
 			c.committed = position
 		}

@@ -20,7 +20,7 @@ var (
 	debtLabels = map[adminext.DebtKind]label{
 		adminext.DebtLag: "Lag", adminext.DebtUnread: "Unread messages", adminext.DebtRetries: "Waiting retries",
 		adminext.DebtLeases: "Unacknowledged messages", adminext.DebtTransactions: "Open transactions",
-		adminext.DebtDiscarded: "Discarded transactions", adminext.DebtTimers: "Timers",
+		adminext.DebtDiscarded: "Discarded transactions", adminext.DebtTimers: "Timer messages",
 		adminext.DebtDelayed: "Delayed messages", adminext.DebtDeadLetters: "Dead letters",
 		adminext.DebtInTransit: "In transit",
 	}
@@ -79,7 +79,7 @@ func (r *request) addDebts(retiring []adminclient.Broker) {
 		}
 		t := newTable("Kind", "Topic", "Consumer group", "Messages", "Waited for")
 		if t.Empty = "Nothing was found, but the log changed during the count."; report.Exact {
-			t.Empty = "It owes nothing."
+			t.Empty = "Nothing is left on it."
 		}
 		for _, d := range paged(r, t, "debts", report.Debts) {
 			topic, group, waited := toCell("–"), toCell("–"), label("Yes")
@@ -94,7 +94,7 @@ func (r *request) addDebts(retiring []adminclient.Broker) {
 			}
 			t.add(cell{Label: cmp.Or(debtLabels[d.Kind], "Unknown")}, topic, group, d.Count, cell{Label: waited})
 		}
-		r.add(block{Heading: r.T("What %s still owes", b.Name), Table: t})
+		r.add(block{Heading: r.T("What is left on %s", b.Name), Table: t})
 	}
 }
 

@@ -161,7 +161,7 @@ func TestAnEarlierReleaseLeavesStatesUnknown(t *testing.T) {
 	cfg.Transport = earlierRelease{cfg.Transport}
 	v := visit(t, Config{Admin: cfg})
 	v.expect("GET /find?q=k1", "", "No match in what could be searched.")
-	v.expect("GET /find?q=k1&topic=t1", "", "does not tell which groups")
+	v.expect("GET /find?q=k1&topic=t1", "", "does not tell which consumer groups")
 	record := captures(`href="(/message\?.*?)"`, v.get("/messages?topic=t1"))[0]
 	v.expect("GET "+record, "", "<code>b1</code>")
 	for _, path := range []string{"/dead", "/dead/group?group=g1"} {

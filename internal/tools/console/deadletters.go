@@ -76,7 +76,7 @@ func showDeadLetterGroups(r *request) error {
 	filter.Label = "Name contains"
 	r.add(block{Form: getForm("Filter", filter), Table: t})
 	if jobs := r.server.jobs.ofUser(r.User); len(jobs) > 0 {
-		t := newTable("Group", "Messages", "State")
+		t := newTable("Consumer group", "Messages", "State")
 		for _, j := range slices.Backward(jobs) {
 			t.add(link(j.group, href("/job", "id", j.id)), j.sent.Load(), j.state())
 		}
@@ -263,14 +263,14 @@ func resendDeadLetters(r *request) error {
 	}
 	spans, err := r.selectedDeadLetters(all)
 	if err != nil || !r.confirmedFor(spans, "Resend", question, choice("Deliver to", "to", "",
-		option{"", "This group only"}, option{"topic", "The original topic and all its groups"})) {
+		option{"", "This consumer group only"}, option{"topic", "The original topic and all its consumer groups"})) {
 		return err
 	}
 	resend := adminclient.Resend{Group: r.text("group"), Spans: spans, ToTopic: r.text("to") == "topic"}
 	var j *job
 	err = r.changeTopicData(message.DLQPrefix+resend.Group, func() error {
 		if j = r.server.jobs.start(r.User, r.bulkClient(), resend); j == nil {
-			return r.errorf("A resend of this group, or too many others, are still running.")
+			return r.errorf("A resend of this consumer group, or too many others, are still running.")
 		}
 		return nil
 	})

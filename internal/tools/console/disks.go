@@ -13,7 +13,7 @@ import (
 )
 
 // pinLabels names the services that keep the log from being deleted.
-var pinLabels = map[string]label{"timers": "Timers", "transactions": "Transactions", "retirement": "Retirement"}
+var pinLabels = map[string]label{"timers": "Timer messages", "transactions": "Transactions", "retirement": "Retirement"}
 
 func showDisks(r *request) error {
 	r.Title, r.RefreshSeconds = r.T("Disks and retention"), 30
@@ -115,7 +115,7 @@ func (r *request) addPins(states []*brokerState) {
 	t.Rows = paged(r, t, "pins", t.Rows)
 	r.add(block{
 		Heading: r.T("Pins"), Table: t,
-		Note: "A segment is not deleted while a timer, a transaction or another service needs it.",
+		Note: "A segment is not deleted while a timer message, a transaction or another service needs it.",
 	})
 }
 

@@ -33,31 +33,31 @@ var states = map[adminext.State]struct {
 	adminext.Resent:     {neutral, "Resent", "It was a dead letter, and was sent again."},
 	adminext.Dismissed:  {neutral, "Dismissed", "It is a dead letter that an operator has dismissed."},
 	adminext.Filtered:   {neutral, "Filtered out", ""},
-	adminext.Skipped:    {caution, "Passed over", "The group's offset has moved past it without a delivery."},
-	adminext.Missed:     {bad, "Missed", "The group has not received it."},
-	adminext.Consumed:   {good, "Consumed", "The group's offset is past it."},
+	adminext.Skipped:    {caution, "Passed over", "The consumer group's offset has moved past it without a delivery."},
+	adminext.Missed:     {bad, "Missed", "The consumer group has not received it."},
+	adminext.Consumed:   {good, "Consumed", "The consumer group's offset is past it."},
 }
 
 var stateReasons = map[adminext.Reason]label{
-	adminext.Offline:       "No consumer of the group is online.",
-	adminext.Unsubscribed:  "The group does not subscribe to it.",
-	adminext.Broadcast:     "The group broadcasts, so only each consumer knows.",
-	adminext.FilterChanged: "The group's offset is past it, but its filter has changed since or is not known.",
-	adminext.LiteExpired:   "Its lite topic has expired, and the group's offset with it.",
+	adminext.Offline:       "The consumer group has no consumer online.",
+	adminext.Unsubscribed:  "The consumer group does not subscribe to it.",
+	adminext.Broadcast:     "The consumer group broadcasts, so only each consumer knows.",
+	adminext.FilterChanged: "The consumer group's offset is past it, but its filter has changed since or is not known.",
+	adminext.LiteExpired:   "Its lite topic has expired, and the consumer group's offset with it.",
 	adminext.Reset:         "An offset reset has passed it.",
-	adminext.StartedLater:  "The group began after it.",
-	adminext.Retention:     "It had expired when the group's offset reached it.",
+	adminext.StartedLater:  "The consumer group began after it.",
+	adminext.Retention:     "It had expired when the consumer group's offset reached it.",
 	adminext.RemovedQueue:  "It has expired in a queue that its topic no longer lists.",
 	adminext.Damaged:       "No replica had an intact copy of it.",
 	adminext.MemberFilter:  "A member whose filter excludes it has passed it, although another member wants it.",
-	adminext.Seek:          "A client has set the group's offset past it.",
-	adminext.NoRetries:     "It has failed, and the group has no retry queues.",
-	adminext.MaybeSkipped:  "The group has skipped some messages around it, and no longer knows which.",
+	adminext.Seek:          "A client has set the consumer group's offset past it.",
+	adminext.NoRetries:     "It has failed, and the consumer group has no retry queues.",
+	adminext.MaybeSkipped:  "The consumer group has skipped some messages around it, and no longer knows which.",
 	adminext.NoIndex:       "The index may lack later copies of it.",
 	adminext.Changing:      "Its state is changing. Search again.",
 	adminext.NoOriginal:    "Only a retry or a dead letter of it was found.",
-	adminext.OffsetPassed:  "The group's offset is past it, so it was consumed, filtered or returned for a retry.",
-	adminext.NoStates:      "This broker does not tell which groups have consumed it.",
+	adminext.OffsetPassed:  "The consumer group's offset is past it: it was consumed, filtered or sent back to retry.",
+	adminext.NoStates:      "This broker does not tell which consumer groups have consumed it.",
 }
 
 var gapCauses = map[adminext.Cause]label{
@@ -88,6 +88,8 @@ func (p *page) join(sentences ...string) string {
 
 func (p *page) reason(r adminext.Reason) string { return cmp.Or(p.T(stateReasons[r]), string(r)) }
 
+const findNote = "Only the key or ID is needed. It also finds timer messages, transactions, retries and dead letters."
+
 func findMessages(r *request) error {
 	r.Title = r.T("Find a message")
 	r.add(block{Form: r.withRange(getForm("Search",
@@ -98,7 +100,7 @@ func findMessages(r *request) error {
 		query.EndMs = max(before-1, 1)
 	}
 	if query.Key == "" || r.invalid != nil {
-		r.Blocks[0].Note = "Only the key or ID is needed. Timers, transactions, retries and dead letters are found too."
+		r.Blocks[0].Note = findNote
 		return r.invalid
 	}
 	report, err := find.Search(r.ctx, r.admin, query)
@@ -148,7 +150,7 @@ func (p *page) matchBlock(m *find.Match) block {
 	meaning := p.T(states[m.State].meaning)
 	switch {
 	case m.State == adminext.Waiting:
-		meaning = p.T("It is a timer or a delayed message, and no consumer gets it before %s.", p.formatTime(m.DueMs))
+		meaning = p.T("It is a timer or delayed message, and no consumer gets it before %s.", p.formatTime(m.DueMs))
 	case m.State == adminext.Undecided || m.State == adminext.Discarded:
 		b.Facts = append(b.Facts, fact{"Producer", m.ProducerGroup}, fact{"Checks", m.Checks})
 	case m.State == adminext.Stored && len(m.Groups) == 0 && m.Reason == "":
@@ -178,7 +180,7 @@ func (p *page) groupStates(m *find.Match) *table {
 		}
 		explanation := cell{Text: text, Style: "prose wide"}
 		if len(names) > maxAlikeGroups {
-			list := p.T("%d groups: %s", len(names), abbreviate(strings.Join(names, ", ")))
+			list := p.T("%d consumer groups: %s", len(names), abbreviate(strings.Join(names, ", ")))
 			t.add(prose(list), state, explanation, "")
 			groups = groups[len(names):]
 			continue
@@ -187,7 +189,7 @@ func (p *page) groupStates(m *find.Match) *table {
 		groups = groups[1:]
 	}
 	if m.MoreGroups > 0 {
-		t.add(p.T("Further groups: %d. Name one in the search to see its state.", m.MoreGroups))
+		t.add(p.T("Further consumer groups: %d. Name one in the search to see its state.", m.MoreGroups))
 	}
 	return t
 }
@@ -196,7 +198,7 @@ func (p *page) explainGroup(g find.GroupState) string {
 	parts := []string{p.T(states[g.State].meaning)}
 	switch {
 	case g.State == adminext.Stored:
-		parts[0] = p.T("The group has not received it yet.")
+		parts[0] = p.T("The consumer group has not received it yet.")
 	case g.State == adminext.Filtered:
 		parts[0] = p.T("The filter %s excludes it.", "“"+abbreviate(g.Filter)+"”")
 	case g.State == adminext.Retried && g.UntilMs != 0:

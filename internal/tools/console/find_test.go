@@ -27,8 +27,8 @@ func TestGroupsHaveTheirOwnRowsWhereTheStateDiffers(t *testing.T) {
 	}
 	check.Equal(t, "rows", text, fmt.Sprint(
 		"a|Retried|Its next attempt is due at 1970-01-01 00:00:01. Failed attempts: 2.||\n",
-		"b|Not consumed yet|The group has not received it yet. No consumer of the group is online.||\n",
+		"b|Not consumed yet|The consumer group has not received it yet. The consumer group has no consumer online.||\n",
 		"c|new-state|new-reason||\n",
-		"4 groups: d, e, f, g|Consumed|The group's offset is past it.||\n",
-		"Further groups: 7. Name one in the search to see its state.|\n"))
+		"4 consumer groups: d, e, f, g|Consumed|The consumer group's offset is past it.||\n",
+		"Further consumer groups: 7. Name one in the search to see its state.|\n"))
 }

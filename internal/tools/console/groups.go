@@ -34,7 +34,7 @@ var severityTones = map[lag.Severity]tone{
 
 func showGroups(r *request) error {
 	r.Title, r.RefreshSeconds = r.T("Consumers"), 10
-	r.Actions = []cell{action("New group", "/group/edit")}
+	r.Actions = []cell{action("New consumer group", "/group/edit")}
 	brokers, err := r.allGroups()
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func showGroups(r *request) error {
 
 // groupTable shows one page of groups.
 func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
-	t := newTable("Group", "State", "Reason", "Lag", "Trend", "Oldest", "Produced/s", "Completed/s", "Clients")
+	t := newTable("Consumer group", "State", "Reason", "Lag", "Trend", "Oldest", "Produced/s", "Completed/s", "Clients")
 	groups = paged(r, t, parameter, groups)
 	for range gather(r, groups, func(g *lag.Group) (bool, error) { return true, g.Refine(r.ctx, r.admin) }) {
 	}

@@ -114,7 +114,7 @@ func showJob(r *request) error {
 	}
 	state, sent := j.state(), j.sent.Load()
 	r.add(block{Progress: &progress{sent, j.total}, Facts: []fact{
-		{"State", state}, {"Sent", fmt.Sprint(sent, " / ", j.total)}, {"Group", groupLink(j.group)},
+		{"State", state}, {"Sent", fmt.Sprint(sent, " / ", j.total)}, {"Consumer group", groupLink(j.group)},
 		{"Dead letters", action("Details", href("/dead/group", "group", j.group))},
 	}})
 	return err

@@ -131,7 +131,8 @@ func TestPagesOfServers(t *testing.T) {
 	})
 	v := visit(t, Config{Admin: cfg})
 	c.OK(a, code.SendMessage, testcluster.Send("sessions", 0, "TIMER_DELAY_SEC", "3600"), []byte("x"))
-	v.shows("/disks", `a #0 Has room \d+% .* 2 d 100 / 100 / 100% b #0 .* 3 d .*commitlog \d+% 1 .*a #0 Timers .*`+
+	v.shows("/disks", `a #0 Has room \d+% .* 2 d 100 / 100 / 100% b #0 .* 3 d .*commitlog \d+% 1 .*`+
+		`a #0 Timer messages .*`+
 		`sessions 2 h a state The last message of each key, for good a$`)
 	v.shows("/config", `a #0 · \S+ Master Castor embedded \d .*Name server Castor embedded.*`+
 		`fileReservedTime Differs 48 a #0 72 fileReservedTime Differs 72 b #0 72 .*`+
@@ -146,7 +147,7 @@ func TestPagesOfServers(t *testing.T) {
 	admin := adminclient.New(cfg)
 	draining := adminext.Retirement{Stage: adminext.Draining, Heirs: []string{"a"}}
 	check.NoError(t, admin.SetRetirement(t.Context(), b, draining))
-	v.shows("/brokers", "b Retiring: draining .*What b still owes .*Unread messages unread – 1 Yes")
+	v.shows("/brokers", "b Retiring: draining .*What is left on b .*Unread messages unread – 1 Yes")
 }
 
 func TestPagesOfATenant(t *testing.T) {

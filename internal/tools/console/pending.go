@@ -78,7 +78,7 @@ func (r *request) pendingBlock(
 }
 
 func showTimers(r *request) error {
-	if r.Title = r.T("Timers"); r.text("q") != "" {
+	if r.Title = r.T("Timer messages"); r.text("q") != "" {
 		return r.searchInstead()
 	}
 	t := newTable("Due", "Topic", "Keys", "Broker", "Message ID")

@@ -63,7 +63,7 @@ func saveTopic(r *request) error {
 	if err = cmp.Or(r.invalid, ignoring(err, code.TopicNotExist)); err != nil {
 		return err
 	}
-	const question = "Change the topic %s? Fewer read queues hide messages, and other write queues move ordering keys."
+	const question = "Change the topic %s? Fewer read queues hide messages, and other write queues move sharding keys."
 	if len(existing) > 0 && !r.confirmed("Save", question, topic) {
 		return nil
 	}
@@ -132,7 +132,7 @@ func editGroup(r *request) error {
 	r.Title = group
 	brokers, err := r.masters()
 	if group == "" {
-		r.Title = r.T("New group")
+		r.Title = r.T("New consumer group")
 		var c body.SubscriptionGroupConfig
 		c.SetDefaults()
 		r.add(block{Form: groupForm(c, r.textField("Name", "group").required(), brokerChoice(brokers))})
@@ -157,7 +157,7 @@ func saveGroup(r *request) error {
 		return err
 	}
 	for _, c := range gather(r, brokers, r.groupConfig) {
-		if c.GroupName != "" && !r.confirmed("Save", "Change the existing group %s?", group) {
+		if c.GroupName != "" && !r.confirmed("Save", "Change the existing consumer group %s?", group) {
 			return nil
 		}
 	}
@@ -186,7 +186,8 @@ func deleteGroup(r *request) error {
 	if _, err := r.readGroup(); err != nil {
 		return err
 	}
-	if !r.confirmed("Delete", "Delete the group %s, its offsets and its retries? Its dead letters remain.", group) {
+	const question = "Delete the consumer group %s, its offsets and its retries? Its dead letters remain."
+	if !r.confirmed("Delete", question, group) {
 		return nil
 	}
 	scope := adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{})

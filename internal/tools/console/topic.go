@@ -158,7 +158,7 @@ func (r *request) addTopicGroups(brokers, live []adminclient.Broker) {
 	b := block{Heading: r.T("Consumers"), Table: r.groupTable("groups", groups)}
 	b.Table.Empty = "No consumer group reads this topic."
 	if slices.ContainsFunc(groups, func(g *lag.Group) bool { return len(g.Topics) > 1 }) {
-		b.Note = "The figures of a group cover all its topics."
+		b.Note = "The figures of a consumer group cover all its topics."
 	}
 	r.add(b)
 }
@@ -183,7 +183,7 @@ func (r *request) addStaticLayout(brokers []adminclient.Broker) {
 	if problem := layout.Unfinished(); problem != "" {
 		r.notify(caution, "A change of this static topic is unfinished. Repeat its command.", r.sentence(problem))
 	}
-	t := newTable("Logical queue", "Leading group", "Physical queues, oldest first")
+	t := newTable("Logical queue", "Leading broker group", "Physical queues, oldest first")
 	for id, items := range layout.Queues {
 		var places []string
 		for _, item := range items {

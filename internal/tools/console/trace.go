@@ -30,7 +30,7 @@ func (r *request) addTrace(m *adminclient.Message) {
 	}
 	slices.SortStableFunc(events, func(a, b adminclient.TraceEvent) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 	results := map[string]cell{"true": badge(good, "Succeeded"), "false": badge(bad, "Failed")}
-	t := newTable("Time", "Event", "Group", "Address", "Duration (ms)", "State")
+	t := newTable("Time", "Event", "Producer or consumer group", "Address", "Duration (ms)", "State")
 	for _, e := range paged(r, t, "events", events) {
 		t.add(timeCell(e.TimeMs), r.T(traceLabels[e.Kind]), e.Group, e.Host, e.DurationMs,
 			cmp.Or(results[e.Result], toCell(r.sentence(e.Result))))

@@ -20,7 +20,7 @@ func userTypeChoice(value string) field {
 }
 
 func showUsers(r *request) error {
-	r.Title = r.T("Users and rules")
+	r.Title = r.T("Users and ACLs")
 	brokers, err := r.masters()
 	r.noteOpenBrokers(brokers)
 	t := newTable("User", "Broker", "Type", "State")
@@ -53,11 +53,11 @@ func (r *request) noteOpenBrokers(brokers []adminclient.Broker) {
 		case config == nil:
 			continue
 		case !on("authenticationEnabled") && !on("aclEnable"):
-			text = "Access control is off, so users and rules have no effect. Set authenticationEnabled."
+			text = "Access control is off, so users and ACLs have no effect. Set authenticationEnabled."
 		case on("authLogOnly"):
 			text = "Requests that fail access control are served. Remove authLogOnly."
 		case !on("authorizationEnabled") && !on("aclEnable"):
-			text = "Rules have no effect, so every user may do everything. Set authorizationEnabled."
+			text = "ACLs have no effect, so every user may do everything. Set authorizationEnabled."
 		default:
 			continue
 		}
@@ -92,11 +92,11 @@ func showUser(r *request) error {
 			}
 		}
 	}
-	r.addTable("Rules", "page", t)
+	r.addTable("ACLs", "page", t)
 	r.add(block{
-		Heading: r.T("Set a rule"),
+		Heading: r.T("Set an ACL"),
 		Note:    "Resources: Topic:orders, Group:shop*, *. Actions: Pub, Sub, Get, List, Create, Update, Delete, All.",
-		Form: postForm(href("/rule", "user", name), "Set a rule", r.textField("Resource", "resource").required(),
+		Form: postForm(href("/rule", "user", name), "Set an ACL", r.textField("Resource", "resource").required(),
 			r.textField("Actions", "actions").required(), r.textField("Source addresses", "sources"),
 			choice("Decision", "decision", "", option{"Allow", "Allow"}, option{"Deny", "Deny"}),
 			brokerChoice(brokers)),
@@ -134,7 +134,7 @@ func warningOrError(warning string, err error) error {
 }
 
 func deleteUser(r *request) error {
-	if !r.confirmed("Delete", "Delete the user %s and its rules?", r.text("user")) {
+	if !r.confirmed("Delete", "Delete the user %s and its ACLs?", r.text("user")) {
 		return nil
 	}
 	return r.redirect(r.changeMasters(adminclient.Shared, func(b adminclient.Broker) error {
@@ -143,11 +143,11 @@ func deleteUser(r *request) error {
 }
 
 func saveRule(r *request) error {
-	const question = "Set the rule of %s for %s? It replaces any rule for the same resource."
+	const question = "Set the ACL of %s for %s? It replaces any ACL for the same resource."
 	if err := cli.CheckResource(r.text("resource")); err != nil {
 		return err
 	}
-	if !r.confirmed("Set a rule", question, r.text("user"), r.text("resource")) {
+	if !r.confirmed("Set an ACL", question, r.text("user"), r.text("resource")) {
 		return nil
 	}
 	list := func(name string) []string { return cli.SplitList(r.text(name), ", \t") }
@@ -166,7 +166,7 @@ func deleteRule(r *request) error {
 	if h.Resource == "" { // The broker would delete all rules.
 		return r.errorf("The resource is missing.")
 	}
-	if !r.confirmed("Delete", "Delete the rule of %s for %s?", r.text("user"), h.Resource) {
+	if !r.confirmed("Delete", "Delete the ACL of %s for %s?", r.text("user"), h.Resource) {
 		return nil
 	}
 	return r.changeUser(func(b adminclient.Broker) error { return r.admin.DeleteACL(r.ctx, b.Addr, h) })

@@ -46,7 +46,7 @@ var reasons = map[adminext.Reason]string{
 	adminext.Changing:      "its state is changing; search again",
 	adminext.NoOriginal:    "only a retry or a dead letter of it was found",
 	adminext.OffsetPassed:  "the group's offset is past it, so it was consumed, filtered or returned for a retry",
-	adminext.NoStates:      "this broker does not tell which groups have consumed it",
+	adminext.NoStates:      "this broker does not tell which consumer groups have consumed it",
 }
 
 var causes = map[adminext.Cause]string{
@@ -129,7 +129,7 @@ func (p printer) match(out *strings.Builder, m *Match) {
 	}
 	_ = table.Flush() // A strings.Builder does not fail.
 	if m.MoreGroups > 0 {
-		fmt.Fprintf(out, "    and %s; name one to see its state\n", count(int64(m.MoreGroups), "more group"))
+		fmt.Fprintf(out, "    and %s; name one to see its state\n", count(int64(m.MoreGroups), "more consumer group"))
 	}
 }
 
@@ -146,7 +146,8 @@ func (p printer) state(m *Match) string {
 	case adminext.Waiting:
 		return fmt.Sprintf("waiting until %s (stored at %s)", p.time(m.DueMs), where)
 	case adminext.Undecided, adminext.Discarded:
-		meaning += fmt.Sprintf("; the group %s has had %s", printable(m.ProducerGroup), count(m.Checks, "check"))
+		meaning += fmt.Sprintf("; the producer group %s has had %s",
+			printable(m.ProducerGroup), count(m.Checks, "check"))
 	}
 	return fmt.Sprintf("%s: %s (stored at %s)",
 		printable(string(m.State)), sentence(meaning, "; ", describe(reasons, m.Reason)), where)

@@ -133,7 +133,7 @@ func (t *tool) requireAllGroups(ctx context.Context, cluster string) error {
 		err = errors.Join(err, b.Masterless())
 	}
 	if err != nil {
-		return fmt.Errorf("%w; every group must run, so start it, or if it is gone for good, run "+
+		return fmt.Errorf("%w; every broker group must run, so start it, or if it is gone for good, run "+
 			"mqadmin deleteKvConfig -s %s -k BROKERNAME", err, routeext.DepartedNamespace)
 	}
 	return nil

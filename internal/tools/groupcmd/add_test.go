@@ -122,7 +122,8 @@ func (g *growing) holds() int { return len(check.Must(g.client.Holds(g.t.Context
 
 func TestHoldLastsUntilConsumersHaveCaughtUp(t *testing.T) {
 	g := startBehind(t)
-	g.add("c -yes -timeout 1ms", `the orderly group "ledger" reads it`, "gave up after 1ms", "the hold is undone")
+	g.add("c -yes -timeout 1ms", `the orderly consumer group "ledger" reads it`, "gave up after 1ms",
+		"the hold is undone")
 	g.awaitSenders("Keys", "a b")
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()

@@ -38,7 +38,7 @@ func (o *holdOptions) define(flags *flag.FlagSet) {
 	flags.BoolVar(&o.yes, "yes", false, "do not ask, and hold the sends of ordered topics")
 	flags.BoolVar(&o.release, "release", false, "only undo the hold that an interrupted run has left")
 	flags.Var(&o.ordered, "ordered", "treat these `topics` as ordered too")
-	flags.BoolVar(&o.noHold, "no-hold", false, "let the keys of ordered topics move at once")
+	flags.BoolVar(&o.noHold, "no-hold", false, "let the sharding keys of ordered topics move at once")
 	flags.Var(&o.ignore, "ignore", "consumer `groups` that a hold does not wait for")
 	flags.DurationVar(&o.routeWait, "route-wait", time.Minute, "the `time` in which all producers learn a route")
 	flags.DurationVar(&o.timeout, "timeout", 5*time.Minute, "undo a hold if consumers need more than this `time`")
@@ -134,7 +134,7 @@ func (t *tool) whileHeld(
 		if failure := t.deleteHolds(context.WithoutCancel(ctx), fresh); failure != nil || len(inherited) > 0 {
 			return stillHeld(errors.Join(err, failure))
 		}
-		return fmt.Errorf("%w; the hold is undone, and no key has moved", err)
+		return fmt.Errorf("%w; the hold is undone, and no sharding key has moved", err)
 	}
 	if !o.noHold {
 		if err := t.holdUntilConsumed(ctx, command, topics, o); err != nil {

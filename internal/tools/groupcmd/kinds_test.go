@@ -48,7 +48,7 @@ func TestDryRunMeetsTheRefusalsOfTheGroup(t *testing.T) {
 	}), "abandon them: state", "the hold is undone")
 	g.awaitSenders("fifo", "a b")
 
-	g.retire("a -dry-run", "failed: a refuses: no other group would get the keys")
+	g.retire("a -dry-run", "failed: a refuses: no other broker group would get the keys")
 	out := g.expect(g.watchRetire("a -yes", "", nil), "failed: a refuses")
 	check.Equal(t, "sends were held", strings.Contains(out, "Sends are held"), false)
 	g.retire("a -dry-run -abandon state", "This was a dry run")
@@ -187,7 +187,7 @@ func TestStateStaysWithItsMessages(t *testing.T) {
 	timer := testcluster.Send("t", 0, message.PropTimerDelaySec, "3600", message.PropUniqueKey, "K")
 	handle, _ := g.OK(g.addr["a"], code.SendMessage, timer, []byte("text")).Ext("recallHandle")
 	g.expect(g.watchRetire("a -yes", "", map[string]func(){
-		"owes nothing": func() { check.Equal(t, "open letters on a", g.openLetters("a"), 0) },
+		"nothing left to deliver": func() { check.Equal(t, "open letters on a", g.openLetters("a"), 0) },
 	}), `dead letters: 2 in "%DLQ%g"`, `resent or dismissed: 2 of "g"`, "a is retired")
 	check.Equal(t, "open letters on b", g.openLetters("b"), 2)
 

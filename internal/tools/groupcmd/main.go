@@ -19,10 +19,10 @@ type definition func(*flag.FlagSet) func(context.Context, *tool) error
 func Commands(env cli.Env) []cli.Command {
 	return []cli.Command{bind(env, defineAdd, cli.Command{
 		Name: "add", Operands: "BROKERNAME", Example: "castor group add broker-b",
-		Brief: "give a running group the cluster's topics, consumer groups, users and quotas",
+		Brief: "give a running broker group the cluster's topics, consumer groups, users and quotas",
 	}), bind(env, defineRetire, cli.Command{
 		Name: "retire", Operands: "BROKERNAME", Example: "castor group retire broker-a",
-		Brief: "empty a group without losing a message, and remove it from the cluster",
+		Brief: "empty a broker group without losing a message, and remove it from the cluster",
 	}), bind(env, defineRebalance, cli.Command{
 		Name: "rebalance", Example: "castor group rebalance -n 127.0.0.1:9876",
 		Brief: "spread the masters over their hosts by planned switches",

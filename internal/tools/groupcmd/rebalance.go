@@ -56,7 +56,7 @@ func (t *tool) rebalance(ctx context.Context, controllers []string, dryRun bool,
 	}
 	for left := 2 * len(plan.Switches); len(plan.Switches) > 0; left-- {
 		if left == 0 {
-			return errors.New("masters keep moving; see mqadmin status, and run this command again")
+			return errors.New("masters keep moving; see castor status, and run this command again")
 		}
 		if plan, err = t.client.MasterPlan(ctx, controllers, true); err != nil {
 			return err

@@ -30,7 +30,7 @@ type retireOptions struct {
 
 func defineRetire(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o retireOptions
-	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what the group owes, and change nothing")
+	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what is left on the broker group, and change nothing")
 	flags.Var(&o.abandon, "abandon", "do not wait for the messages of these `topics`")
 	flags.BoolVar(&o.cancel, "cancel", false, "let a group that is being retired take sends again")
 	o.define(flags)
@@ -162,7 +162,7 @@ func (r *retirement) retire(ctx context.Context) error {
 		if err := r.setStage(ctx, adminext.Hidden); err != nil {
 			return err
 		}
-		r.printf("%s owes nothing, and has left the consumers' routes.\n", r.name)
+		r.printf("%s has nothing left to deliver, and has left the consumers' routes.\n", r.name)
 		r.pause(ctx, "consumers")
 		// A consumer may have returned a message, or an operator reset an offset, in the meantime.
 		switch group, err := r.awaitReplicas(ctx); {

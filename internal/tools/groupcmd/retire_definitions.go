@@ -29,7 +29,7 @@ func (p *retirePlan) findDifferences(s *retireSurvey) {
 	}
 	if len(lines) > 0 {
 		p.refusals = append(p.refusals, fmt.Errorf("these definitions would be lost; set them for the whole cluster "+
-			"with mqadmin, or copy them with castor group add HEIR -like %s:\n  %s", s.group.Name,
+			"with mqadmin, or copy them with castor group add BROKERNAME -like %s:\n  %s", s.group.Name,
 			strings.Join(lines, "\n  ")))
 	}
 }

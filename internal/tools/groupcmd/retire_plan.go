@@ -184,7 +184,7 @@ func (p *retirePlan) takeReport(s *retireSurvey, report *adminext.RetirementRepo
 		p.refusals = append(p.refusals, fmt.Errorf("%s refuses: %s", s.group.Name, report.Refusal))
 	}
 	if s.recalls && slices.ContainsFunc(p.debts, func(d adminext.Debt) bool { return d.Kind == adminext.DebtTimers }) {
-		p.notes = append(p.notes, "a timer that has been handed over can no longer be recalled")
+		p.notes = append(p.notes, "a timer message that has been handed over can no longer be recalled")
 	}
 }
 

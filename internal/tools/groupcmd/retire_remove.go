@@ -106,7 +106,7 @@ func (r *retirement) resumeRemoval(ctx context.Context) (over bool, _ error) {
 	if err := json.Unmarshal([]byte(text), &g); err != nil {
 		return false, fmt.Errorf("the key %q of %s: %w", r.name, routeext.LeavingNamespace, err)
 	}
-	r.printf("%s owes nothing, and its brokers are leaving.\n", r.name)
+	r.printf("%s has nothing left to deliver, and its brokers are leaving.\n", r.name)
 	switch {
 	case r.cancel:
 		return true, errors.New("it is too late to cancel; run the command without -cancel")
@@ -157,7 +157,7 @@ func (r *retirement) remove(ctx context.Context, g *leavingGroup) error {
 			return err
 		}
 	}
-	r.printf("%s is retired. Its brokers have stopped. No other group has its old messages.\n", r.name)
+	r.printf("%s is retired. Its brokers have stopped. No other broker group has its old messages.\n", r.name)
 	return nil
 }
 

@@ -18,7 +18,7 @@ func TestStatusNamesSettingsThatDiffer(t *testing.T) {
 	status := func() string {
 		out, exit := g.mqadmin("status")
 		check.Equal(t, "exit code of "+out, exit, 0)
-		_, differences, _ := strings.Cut(out, "settings that differ between groups or replicas\n")
+		_, differences, _ := strings.Cut(out, "settings that differ between broker groups or replicas\n")
 		return regexp.MustCompile(`(?m)^\S(?s:.*)`).ReplaceAllString(differences, "") // The sections after it.
 	}
 	check.Equal(t, "new groups", status(), "")

@@ -99,7 +99,7 @@ func Parse(name, dir string, text []byte, dataDir string) (*File, error) {
 	for _, p := range properties {
 		p.Value = strings.TrimSpace(p.Value)
 		if first := lines[p.Key]; first != 0 {
-			errs = append(errs, f.errorf(p, "the key is also in line %d; remove one", first))
+			errs = append(errs, f.errorf(p, "the setting is also in line %d; remove one", first))
 			continue
 		}
 		lines[p.Key] = p.Line
@@ -143,7 +143,7 @@ func (f *File) add(p conf.Property, known keyTable) error {
 	case part == Console && slices.Contains(consoleFlags, key):
 		f.given[Console][key] = p
 	case part == Console:
-		return f.errorf(p, "the console has the keys console.%s", strings.Join(consoleFlags, ", console."))
+		return f.errorf(p, "the console has the settings console.%s", strings.Join(consoleFlags, ", console."))
 	case key == "healthPort" || slices.Contains(ownKeys, key) && isKnown:
 		return f.errorf(p, "the server reports on all parts at metricsPromExporterPort; set only that")
 	case !isKnown:
@@ -152,13 +152,13 @@ func (f *File) add(p conf.Property, known keyTable) error {
 			names = append(names, name)
 		}
 		slices.Sort(names)
-		return f.errorf(p, "unknown key%s", nearest.Hint(key, names))
+		return f.errorf(p, "unknown setting%s", nearest.Hint(key, names))
 	case p.Key == "listenPort":
-		return f.errorf(p, "two parts have this key; write namesrv.listenPort or broker.listenPort")
+		return f.errorf(p, "two parts have this setting; write namesrv.listenPort or broker.listenPort")
 	case len(parts) == 0:
-		f.Warnings = append(f.Warnings, f.errorf(p, "a key of Apache RocketMQ that has no effect here").Error())
+		f.Warnings = append(f.Warnings, f.errorf(p, "a setting of Apache RocketMQ that has no effect here").Error())
 	case part != "" && !slices.Contains(parts, part):
-		return f.errorf(p, "the %s has no such key", part)
+		return f.errorf(p, "the %s has no such setting", part)
 	case part != "":
 		f.given[part][key] = p
 	default:
@@ -178,7 +178,7 @@ func (f *File) errorf(p conf.Property, format string, args ...any) error {
 func (f *File) readOwnKeys(dataDir string) (err error) {
 	self, list := f.own["host"], f.own["hosts"]
 	if self.Value == "" && list.Value != "" {
-		return f.errorf(list, "the key host must say which of them this is")
+		return f.errorf(list, "the setting host must say which of them this is")
 	}
 	f.Host = cmp.Or(self.Value, "127.0.0.1")
 	if err := CheckHosts([]string{f.Host}); err != nil {

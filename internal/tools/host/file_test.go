@@ -58,10 +58,10 @@ func TestWithoutKeysItIsADurableServerOnLoopback(t *testing.T) {
 
 func TestBadFileNamesItsLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"\nfileReservedTim=1":                   `:2: "fileReservedTim": unknown key (did you mean`,
+		"\nfileReservedTim=1":                   `:2: "fileReservedTim": unknown setting (did you mean`,
 		"\n\nflushDiskType=SOON":                `:3: "flushDiskType": want`,
 		"listenPort=1":                          "write namesrv.listenPort or broker.listenPort",
-		"namesrv.flushDiskType=SYNC_FLUSH":      "the namesrv has no such key",
+		"namesrv.flushDiskType=SYNC_FLUSH":      "the namesrv has no such setting",
 		"broker.listenPort=0":                   "cannot be 0",
 		"healthPort=1":                          "set only that",
 		"broker.metricsPromExporterPort=1":      "set only that",

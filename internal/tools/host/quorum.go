@@ -150,12 +150,12 @@ func (s *Server) awaitGroup(ctx context.Context) {
 	if f.Host == f.Hosts[0] || len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	what := "the broker's store is empty, so it waits until " + f.Hosts[0] + " has founded the broker group"
+	what := "the broker's store is empty, so it waits until " + f.Hosts[0] + " has created the broker group"
 	s.log.Info(what)
 	s.poll(ctx, groupPoll, what, func(c *adminclient.Client) (bool, error) {
 		group, err := c.Replicas(ctx, cluster.SplitAddrs(f.controllers(s.knownHosts()...)), s.broker.BrokerName)
 		if err == nil && group.MasterEpoch == 0 {
-			err = errors.New("the group has not had a master yet")
+			err = errors.New("the broker group has not had a master yet")
 		}
 		return err == nil, err
 	})

@@ -52,7 +52,7 @@ func (s *Server) checkAtStart(ctx context.Context) error {
 	if !s.file.Replicated() {
 		if _, err := os.Stat(s.file.memberPath()); err == nil {
 			return fmt.Errorf("%s has the data of a cluster of several hosts, and as a single server this host would "+
-				"be a second master; restore the key hosts, or remove %s if the others are gone for good",
+				"be a second master; restore the setting hosts, or remove %s if the others are gone for good",
 				s.file.DataDir, s.file.memberPath())
 		}
 		return nil

@@ -95,7 +95,7 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 // verify fails unless a key fits its certificate, clients can trust that now, and it is valid for all names.
 func (c *clusterFiles) verify(cert, key []byte, now time.Time, names ...string) error {
 	if strings.Contains(string(key), "ENCRYPTED") {
-		return errors.New("the key has a password; remove it with openssl pkey")
+		return errors.New("the private key has a password; remove it with openssl pkey")
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {

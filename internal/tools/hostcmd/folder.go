@@ -183,7 +183,7 @@ func valuesOf(text []byte) (map[string]string, error) {
 // settingsOf returns the file of one host. Its own key comes last, so that errors name the lines of the shared file.
 func (c *clusterFiles) settingsOf(name string) []byte {
 	shared := bytes.Clone(c.shared[settingsFile])
-	return fmt.Appendf(shared, "\n# Only this key differs between the hosts.\nhost=%s\n", name)
+	return fmt.Appendf(shared, "\n# Only this setting differs between the hosts.\nhost=%s\n", name)
 }
 
 // planHost completes the folder of the host at an index of the list.

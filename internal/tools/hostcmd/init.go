@@ -35,7 +35,7 @@ func InitCommand(env cli.Env) cli.Command {
 	return cli.Command{
 		Name: "init", Operands: "HOST...", Brief: "write the files of a protected cluster, one folder for each host",
 		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
-The first host founds the cluster. To grow a single server, name that one first.`,
+The first host creates the cluster. To grow a single server, name that one first.`,
 		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init mq0 mq1 mq2 -renew",
 		Run: func(_ context.Context, args []string) error {
 			o, err := parseInit(args)
@@ -67,7 +67,7 @@ func parseInit(args []string) (o initOptions, err error) {
 	fs.Func("set", "a further setting of all hosts, as `key=value`; may be repeated", func(s string) error {
 		key, value, ok := strings.Cut(s, "=")
 		if !ok || key == "" || key == "host" || key == "hosts" {
-			return errors.New("want key=value, for any key but host and hosts")
+			return errors.New("want key=value, for any setting but host and hosts")
 		}
 		o.settings[key] = value
 		return nil

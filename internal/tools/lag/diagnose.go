@@ -42,8 +42,9 @@ func reason(severity Severity, state, format string) *Reason {
 }
 
 var (
-	disabled    = reason(Critical, "Disabled", "The group's settings forbid consuming.")
-	unreadable  = reason(Critical, "Blocked", "The permission of %s, or a read ban, keeps the group from reading it.")
+	disabled   = reason(Critical, "Disabled", "The consumer group's settings forbid consuming.")
+	unreadable = reason(Critical, "Blocked",
+		"The permission of %s, or a read ban, keeps the consumer group from reading it.")
 	noConsumer  = reason(Critical, "No consumer", "No consumer is online.")
 	unowned     = reason(Critical, "No consumer", "Queues with lag and without a consumer: %s, such as %s.")
 	failing     = reason(Critical, "Failing", "Most messages fail: %s a second, while %s succeed.")
@@ -68,7 +69,8 @@ var (
 	retries    = reason(Warning, "Retrying", "Failed messages that wait for a retry: %s.")
 	postponed  = reason(Warning, "Retrying", "Unacknowledged messages, of which clients have put some off: %s.")
 
-	denied      = reason(Uncertain, "Unknown", "You may not read this group's figures, or it has been deleted.")
+	denied = reason(Uncertain, "Unknown",
+		"You may not read this consumer group's figures, or it has been deleted.")
 	silent      = reason(Uncertain, "Unknown", "No figures from %s.")
 	broadcast   = reason(Uncertain, "Unknown", "Broadcasting clients keep their own offsets.")
 	coarse      = reason(Uncertain, "Unknown", "A broker of another release reports no retries and no rates.")

@@ -54,7 +54,7 @@ func (s *session) leaveRetired(ctx context.Context, queues []queueState) error {
 		if err != nil {
 			return err
 		}
-		s.log.Warn("a queue gets another destination, because its group was retired", zap.Int("queue", id),
+		s.log.Warn("a queue gets another destination, because its broker group was retired", zap.Int("queue", id),
 			zap.String("retired", q.Broker), zap.String("to", heir))
 		q.destination, q.TargetEnd, q.TargetSum, q.Problem = to, found[to.Queue].MaxOffset, 0, ""
 	}

@@ -100,7 +100,7 @@ func (s *session) open(ctx context.Context) error {
 	s.saved, s.earlier, s.rewrittenAt = state, state.handled, time.Now()
 	state.Queues = slices.Clone(state.Queues)
 	if err := s.leaveRetired(ctx, state.Queues); err != nil {
-		s.log.Warn("queues keep their destinations on a retired group", zap.Error(err))
+		s.log.Warn("queues keep their destinations on a retired broker group", zap.Error(err))
 	}
 	s.adopt(state)
 	s.known.add(s.topic, state.Groups)

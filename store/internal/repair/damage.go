@@ -70,7 +70,8 @@ func (r *Repairer) Unreadable(at int64, err error) bool {
 }
 
 func (r *Repairer) reportDamage(at int64, err error) {
-	r.Logger.Error("the log is damaged, and is not given to replicas: a group repairs it; otherwise restore the file",
+	r.Logger.Error("the log is damaged, and is not given to replicas: a broker group repairs it; "+
+		"otherwise restore the file",
 		zap.String("store", r.Root), zap.Int64("offset", at), zap.Error(err))
 }
 

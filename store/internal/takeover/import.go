@@ -161,7 +161,7 @@ func (m *Migration) readMetadata(fresh, importing bool) (bool, error) {
 // release.
 func (m *Migration) admitLevel3(first bool, file, topics string) error {
 	if m.Level() < format.Level3 && m.Replicated && !m.Follower && !first {
-		return fmt.Errorf("%w: %s has %s, which need level 3, and this replica's group was at level %d; "+
+		return fmt.Errorf("%w: %s has %s, which need level 3, and this replica's broker group was at level %d; "+
 			"delete them on the Java broker, or upgrade every replica and take over with enableJavaReplication",
 			format.ErrTooLow, m.Path("config", file), topics, m.Level())
 	}

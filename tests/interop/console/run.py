@@ -202,7 +202,7 @@ def layout(_: Shop, b: Browser) -> None:
     b.resize(390)
     b.press("Menu", navigates=False)
     b.screenshot("menu")
-    b.press("Timers")
+    b.press("Timer messages")
     b.expect("Pending")
     b.resize(1360, 660)
     assert b.script("const menu = document.querySelector('aside'); return menu.scrollHeight <= menu.clientHeight")
@@ -303,7 +303,7 @@ def failover(shop: Shop, b: Browser) -> None:
 
 
 def users(shop: Shop, b: Browser) -> None:
-    """A super user creates a user and a rule, and that user has only those rights."""
+    """A super user creates a user and an ACL, and that user has only those rights."""
     keys = {"authenticationEnabled": "true", "authorizationEnabled": "true"}
     keys["initAuthenticationUser"] = json.dumps({"username": "root", "password": "root-secret"})
     with clusters.single(shop.directory / "secured", keys=keys).start() as cluster:
@@ -314,15 +314,15 @@ def users(shop: Shop, b: Browser) -> None:
         b.screenshot("login")
         b.press("Log in", password="root-secret")
         b.press("Save", topic="orders")
-        b.press("Users and rules")
+        b.press("Users and ACLs")
         b.press("Save", user="reader", password="reader-secret")
         for resource in "Topic:orders", "Topic:other":
-            b.press("Set a rule", resource=resource, actions="Get, Sub")
-            b.press("Set a rule")
+            b.press("Set an ACL", resource=resource, actions="Get, Sub")
+            b.press("Set an ACL")
         b.open("/user?user=reader")
         b.screenshot("user")
         b.press("Delete")
-        b.expect("Delete the rule of reader for Topic:other")
+        b.expect("Delete the ACL of reader for Topic:other")
         b.press("Delete")
         b.expect("^(?!.*Topic:other).*Topic:orders .* Allow broker-a")
         assert "-secret" not in b.call("/source")

@@ -165,7 +165,8 @@ func splitKeys(given map[string]string) (broker, proxy map[string]string, _ erro
 	names = slices.Compact(names)
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		if !slices.Contains(names, key) {
-			return nil, nil, fmt.Errorf("neither a broker nor a proxy uses the key %q%s", key, nearest.Hint(key, names))
+			return nil, nil, fmt.Errorf("neither a broker nor a proxy uses the setting %q%s",
+				key, nearest.Hint(key, names))
 		}
 	}
 	return broker, proxy, nil
