@@ -121,3 +121,17 @@ func TestQueuesAreRebuiltIfTheirSummaryIsDamagedToo(t *testing.T) {
 	r.open(t, &g.confirm)
 	check.Equal(t, "the end of the queue", r.Queues.Get("Early", 0).Max(), 1)
 }
+
+// A full disk can leave a store without its summary, and then nothing vouches for the queues' files.
+func TestQueuesAreRebuiltIfTheirSummaryIsMissing(t *testing.T) {
+	for _, clean := range []bool{false, true} {
+		r := newQueueRig(t)
+		noErrors(t, r.RaiseLevel(format.Level4))
+		r.restart(clean, func() {
+			noErrors(t, r.fs.Remove(r.Dir(queueSummaryFile)))
+			r.change(2, func(b []byte) []byte { return make([]byte, len(b)) })
+		})
+		r.expectAll(fmt.Sprint("after a clean stop: ", clean))
+		check.Equal(t, "the next offset", r.queue().Next, rigUnits)
+	}
+}

@@ -40,14 +40,14 @@ type summaryState struct {
 	synced int64 // It lists the units of all records below this log offset.
 	stale  bool  // The file is missing, or was ignored.
 	lost   bool  // Open has found no intact file.
-	wrong  bool  // Open has found one that is damaged, or does not reach SummaryFile.Synced.
+	wrong  bool  // Open has found none that reaches SummaryFile.Synced.
 }
 
 // SummaryLost reports whether Open has found no intact summary.
 func (s *Set) SummaryLost() bool { return s.summary.lost }
 
-// SummaryWrong reports whether Open has found a summary that is damaged, or does not reach
-// SummaryFile.Synced. A missing one is not wrong, because a full disk can cause that.
+// SummaryWrong reports whether the summary was missing or damaged at Open, or did not reach
+// SummaryFile.Synced. Nothing then shows that the files still hold all their units.
 func (s *Set) SummaryWrong() bool { return s.summary.wrong }
 
 // SaveSummary writes the summary that a start after a crash needs. Flush must have written the units
@@ -239,9 +239,8 @@ func (s *Set) restoreSummary(file SummaryFile) (changed []topicSummary, exact bo
 		err = errSummaryStale
 	}
 	if err != nil {
-		s.summary.stale = true
+		s.summary.stale, s.summary.wrong = true, file.Synced > 0
 		if !errors.Is(err, fs.ErrNotExist) {
-			s.summary.wrong = file.Synced > 0
 			s.log.Info("the summary of the consume queues is ignored", zap.String("path", file.Path), zap.Error(err))
 		}
 		return nil, false
