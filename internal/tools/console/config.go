@@ -147,7 +147,7 @@ func (r *request) addSettings(settings []setting, servers int) {
 		}
 	}
 	t.Rows = paged(r, t, "page", t.Rows)
-	r.add(block{Heading: r.T("Configuration"), Table: t, Form: getForm("Filter",
+	r.add(block{Heading: r.T("Settings"), Table: t, Form: getForm("Filter",
 		choice("Servers", "of", r.text("of"),
 			option{"", "Brokers"}, option{"namesrv", "Name servers"}, option{"controller", "Controllers"}),
 		r.listChoice("Settings", "show", option{"", "Differing and changed"},

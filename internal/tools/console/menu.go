@@ -36,7 +36,7 @@ func menuEntries() []menuEntry {
 		{accessSection, "Users and ACLs", []string{"/users", "/user", "/rule"}},
 		{serversSection, "Broker groups", []string{"/brokers"}},
 		{serversSection, "Disks", []string{"/disks"}},
-		{serversSection, "Configuration", []string{"/config"}},
+		{serversSection, "Settings", []string{"/config"}},
 		{applicationsSection, "Topics", []string{"/topics", "/topic"}},
 		{applicationsSection, "Lite topics", []string{"/lite"}},
 		{applicationsSection, "Producers", []string{"/producers"}},
