@@ -42,6 +42,7 @@ archives:
       - CHANGELOG.md
       - LICENSE
       - README.md
+      - README.zh.md
 
 nfpms:
   - formats: [deb]

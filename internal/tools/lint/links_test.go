@@ -20,7 +20,7 @@ var (
 	linkNamedAsFile = regexp.MustCompile(`\[([\w/-]+\.md)\]\(([^)#]*)`)
 	markdownLink    = regexp.MustCompile(`\]\(([^):\s]+)\)`)
 	heading         = regexp.MustCompile(`(?m)^#+ (.*)`)
-	notInAnchor     = regexp.MustCompile(`[^\w -]`)
+	notInAnchor     = regexp.MustCompile(`[^\pL\pN_ -]`)
 	pageMention     = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
 	sourcePath      = regexp.MustCompile(
 		"`((?:broker|cmd|controller|deploy|internal|namesrv|proxy|remoting|tests)/[\\w./-]+|\\w+/[\\w/]+\\.go)`")
