@@ -90,10 +90,23 @@ func refuseEmpty(flags *flag.FlagSet) (err error) {
 	return err
 }
 
-// missingTopic says that a topic does not exist, and suggests another.
-func (t *tool) missingTopic(ctx context.Context, name string) error {
+// missingTopic explains why a topic had no route. The advice follows if the topic does not exist,
+// which a name server that has just started cannot tell.
+func (t *tool) missingTopic(ctx context.Context, name, advice string) error {
+	if info, err := t.client.ClusterInfo(ctx); err == nil && len(info.BrokerAddrTable) == 0 {
+		return fmt.Errorf("the name server knows no broker, so it cannot find the topic %q; "+
+			"try again if it has just started, or else start the brokers", name)
+	}
+	if _, err := t.client.Route(ctx, name); err == nil {
+		return fmt.Errorf("the name server has only just learned of the topic %q; try again", name)
+	}
+	return fmt.Errorf("%s%s", t.noSuchTopic(ctx, name), advice)
+}
+
+// noSuchTopic says that a topic does not exist, and suggests another.
+func (t *tool) noSuchTopic(ctx context.Context, name string) string {
 	topics, _ := t.client.Topics(ctx) // Without them there is no suggestion.
-	return fmt.Errorf("there is no topic %q%s", name, nearest.Hint(name, topics))
+	return fmt.Sprintf("there is no topic %q%s", name, nearest.Hint(name, topics))
 }
 
 // warnOfMissingMasters names the broker groups without a master, and returns one broker for each.

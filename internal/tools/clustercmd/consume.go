@@ -72,7 +72,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 func (c *consumer) run(ctx context.Context, r *reader) error {
 	c.warnOfMissingMasters(ctx, "if it has the topic, messages may be missing")
 	if err := r.open(ctx); adminclient.Code(err) == code.TopicNotExist {
-		return c.missingTopic(ctx, c.operand)
+		return c.missingTopic(ctx, c.operand, "")
 	} else if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		report, err := find.Search(ctx, t.client, q)
 		if adminclient.Code(err) == code.TopicNotExist {
-			return t.missingTopic(ctx, q.Topic)
+			return t.missingTopic(ctx, q.Topic, "")
 		} else if err != nil {
 			return err
 		}

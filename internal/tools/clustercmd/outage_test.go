@@ -197,3 +197,16 @@ func TestProduceKeepsKeysBesideAnActingMaster(t *testing.T) {
 	s.adminShows("topicRoute -t Both", `0"?: ?"`+regexp.QuoteMeta(slave))
 	s.fails("produce Both -json", `{"body":"x","orderingKey":"k"}`+"\n", "cannot be chosen: b has no master")
 }
+
+func TestANameServerWithoutBrokersDeniesNoTopic(t *testing.T) {
+	t.Parallel()
+	s := start(t, testcluster.Options{})
+	for _, line := range []string{"produce Orders", "consume Orders", "find k -topic Orders"} {
+		s.fails(line, "x\n", "the name server knows no broker")
+	}
+	s.AddBroker(nil)
+	s.topics("Orders") // As if the broker had registered just after the first lookup.
+	client := adminclient.New(adminclient.Config{NameServers: []string{s.Names}, Transport: s.Transport})
+	check.Equal(t, "the error", (&tool{client: client}).missingTopic(t.Context(), "Orders", "; advice").Error(),
+		`the name server has only just learned of the topic "Orders"; try again`)
+}

@@ -156,12 +156,12 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 	p.keyErr = cmp.Or(lookupErr, p.checkWhole(ctx, route, append(since, masterless...)))
 	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
 	case missing && (err != nil || len(masterless) > 0):
-		return fmt.Errorf("%w; mqadmin updateTopic creates one", p.missingTopic(ctx, p.operand))
+		return p.missingTopic(ctx, p.operand, "; mqadmin updateTopic creates one")
 	case err != nil:
 		return err
 	case missing:
 		p.creating = true
-		p.Notef("Note: %v. The first message creates it.", p.missingTopic(ctx, p.operand))
+		p.Notef("Note: %v. The first message creates it.", p.noSuchTopic(ctx, p.operand))
 	}
 	p.unordered = rand.IntN(len(p.queues))
 	p.compacted = sync.OnceValue(func() bool { return p.client.IsCompacted(ctx, p.queues[0]) })
