@@ -291,6 +291,21 @@ func TestFindTellsSkippedMessagesFromConsumedOnes(t *testing.T) {
 	p.awaitState("early", "T stored [G skipped(started-later), Pull skipped(started-later)]")
 }
 
+func TestFindWarnsThatANewGroupMayStartAtTheEnd(t *testing.T) {
+	t.Parallel()
+	b := startPopBroker(t, 2, "startNewGroupsAtEnd", "true")
+	p := b.client
+	p.order("early")
+	query := adminext.FindRequest{Key: "early", Group: "G"}
+	check.Equal(t, "without offsets", p.whereIs(query), "T stored [G stored(not-started)]")
+	b.commitOffset("G", "T", 1, 0)
+	p.awaitState("early", "T stored [G stored(not-started)]")
+	p.order("late")
+	p.awaitState("late", "T stored [G stored(offline)]")
+	b.setKeys("startNewGroupsAtEnd=false")
+	p.awaitState("early", "T stored [G stored(offline)]")
+}
+
 func TestFindDoesNotGuessForBroadcasts(t *testing.T) {
 	t.Parallel()
 	b := startPopBroker(t, 1)

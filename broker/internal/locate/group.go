@@ -39,7 +39,11 @@ func (x *search) addGroups(m *adminext.Match, f *family, original *record) {
 		}
 	}
 	if _, known := states[x.query.Group]; !known && x.query.Group != "" && original != nil {
-		states[x.query.Group] = adminext.GroupState{State: adminext.Stored, Reason: adminext.Unsubscribed}
+		s := adminext.GroupState{State: adminext.Stored, Reason: adminext.Unsubscribed}
+		if x.mayStartAfter(x.query.Group, original) {
+			s.Reason = adminext.NotStarted
+		}
+		states[x.query.Group] = s
 	}
 	for group, s := range states {
 		if s.Group = group; s.Reason == "" && s.State.Awaited() && x.Sessions.Group(group) == nil {
@@ -68,6 +72,8 @@ func (x *search) inTopic(group string, r *record) adminext.GroupState {
 		s = adminext.GroupState{State: adminext.Unknown, Reason: adminext.Broadcast}
 	case s.State == adminext.Stored && x.Sessions.Unsubscribed(group, r.topic):
 		s.Reason = adminext.Unsubscribed
+	case s.State == adminext.Stored && x.mayStartAfter(group, r):
+		s.Reason = adminext.NotStarted
 	}
 	switch selection, expression := x.selector(group, r.topic)(r.props, r.Position); {
 	case s.Reason == adminext.MemberFilter:
@@ -77,6 +83,18 @@ func (x *search) inTopic(group string, r *record) adminext.GroupState {
 		return adminext.GroupState{State: adminext.Unknown, Reason: adminext.FilterChanged, Filter: expression}
 	}
 	return s
+}
+
+// mayStartAfter reports whether startNewGroupsAtEnd can make an offline group skip a message. Only
+// its consumers will say where they want to start.
+func (x *search) mayStartAfter(group string, r *record) bool {
+	if !x.Config().StartNewGroupsAtEnd || x.Sessions.Group(group) != nil {
+		return false
+	}
+	k := offset.Key{Group: group, Topic: r.topic, QueueID: r.QueueID}
+	_, started := x.Offsets.Committed(k)
+	start, _, known := x.Offsets.StartOf(k)
+	return !started && (!known || r.Offset < start)
 }
 
 func (x *search) selector(group, topic string) selector {

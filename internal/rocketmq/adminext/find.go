@@ -78,6 +78,7 @@ const (
 	FilterChanged Reason = "filter-changed" // It matches only some of the filters that the group has had since.
 	Reset         Reason = "reset"          // An offset reset has skipped it.
 	StartedLater  Reason = "started-later"  // The group began after it.
+	NotStarted    Reason = "not-started"    // The group has no offset, and may begin after it.
 	LiteExpired   Reason = "lite-expired"   // Its lite topic has expired, and the offsets with it.
 	NoIndex       Reason = "no-index"       // Copies of the message may have been missed.
 	Changing      Reason = "changing"       // Its state changed during each attempt to read it.

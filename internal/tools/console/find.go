@@ -46,6 +46,7 @@ var stateReasons = map[adminext.Reason]label{
 	adminext.LiteExpired:   "Its lite topic has expired, and the consumer group's offset with it.",
 	adminext.Reset:         "An offset reset has passed it.",
 	adminext.StartedLater:  "The consumer group began after it.",
+	adminext.NotStarted:    "The consumer group is new, so with startNewGroupsAtEnd its consumers may begin after it.",
 	adminext.Retention:     "It had expired when the consumer group's offset reached it.",
 	adminext.RemovedQueue:  "It has expired in a queue that its topic no longer lists.",
 	adminext.Damaged:       "No replica had an intact copy of it.",

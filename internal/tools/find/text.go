@@ -34,6 +34,7 @@ var reasons = map[adminext.Reason]string{
 	adminext.FilterChanged: "the group's offset is past it, but its filter has changed, varies or is not known",
 	adminext.Reset:         "an offset reset has moved the group past it",
 	adminext.StartedLater:  "the group began to consume after it",
+	adminext.NotStarted:    "the group is new, so with startNewGroupsAtEnd its consumers may begin after it",
 	adminext.Retention:     "it had expired when the group's offset reached it",
 	adminext.RemovedQueue:  "it has expired in a queue that its topic no longer lists",
 	adminext.Damaged:       "no replica had an intact copy of it",
