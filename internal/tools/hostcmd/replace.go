@@ -110,8 +110,11 @@ func (t *tool) replaceController(ctx context.Context, q adminclient.QuorumStatus
 // checkRemovable fails until the quorums and the broker groups work without the old host.
 func (v view) checkRemovable(old, next string) error {
 	for _, q := range v.Quorums {
-		if q.Leader == "" || slices.ContainsFunc(q.Addrs(), func(addr string) bool { return isOn(addr, old) }) {
-			return fmt.Errorf("the controller of %s is still a member of its quorum, or that has no leader", old)
+		if q.Leader == "" {
+			return errors.New("the controllers have no leader")
+		}
+		if slices.ContainsFunc(q.Addrs(), func(addr string) bool { return isOn(addr, old) }) {
+			return fmt.Errorf("the controller on %s has not yet taken the place of the one on %s", next, old)
 		}
 	}
 	for _, g := range v.groupsOn(old) {
