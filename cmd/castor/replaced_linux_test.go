@@ -38,6 +38,7 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 	start(hosts[2])
 	await(castor + "status && test -e cluster/HOST/data/parts/member")
 	stopOld()
+	await(castor + "status | grep -F 'castor host replace " + old + " NEW'")
 	write(hosts[1:])
 	stopNext := start(next)
 	await("grep -q 'server is ready' " + next + ".log")

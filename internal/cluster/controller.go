@@ -168,3 +168,9 @@ func (c *Client) BrokerStatus(ctx context.Context, addr string) (adminext.Broker
 	}
 	return adminext.DecodeBrokerStatus(info.Table), err
 }
+
+// ControllerID returns the id that castor server gives the controller of a host. An id can contain
+// neither a hyphen nor a colon.
+func ControllerID(host string) string {
+	return strings.NewReplacer("-", "_", ":", "_", ".", "_").Replace(strings.ToLower(host))
+}

@@ -362,6 +362,18 @@ func TestUnknownFiguresAreNotZero(t *testing.T) {
 	check.Equal(t, "without a master", figures(w), "[-1 -1 -1 ][0 -1 0 Castor 7][-1 -1 -1 ]")
 }
 
+func TestALostHostIsReplacedAsAWhole(t *testing.T) {
+	advice := func(id string, stale bool) string {
+		q := QuorumStatus{Leader: "mq-1:9878", Members: []ControllerStatus{{ID: id, Addr: "mq-1:9878"}}}
+		r := ReplicaStatus{ID: 3, Addr: "mq-0:10911", Stale: stale}
+		return removeCommand(q, &GroupStatus{Name: "g", Cluster: "C"}, r)
+	}
+	const clean = "mqadmin cleanBrokerMetadata -a mq-1:9878 -c C -bn g -b 3"
+	check.Equal(t, "a lost host", advice("mq_1", false), "castor host replace mq-0 NEW_HOST")
+	check.Equal(t, "a host with a new disk", advice("mq_1", true), clean)
+	check.Equal(t, "separate daemons", advice("n1", false), clean)
+}
+
 func TestEachReplicaIDIsListed(t *testing.T) {
 	replicas := func(w *watched) (lines []string) {
 		for _, r := range w.status(t).Groups[0].Replicas {

@@ -149,6 +149,7 @@ type ReplicaStatus struct {
 	// Drained marks a replica on a drained host that is not the master.
 	Drained bool `json:"drained,omitempty"`
 	// RemoveCommand removes the id from the controllers. It is set if the group works without it.
+	// For a host of castor server, the operator must fill in the name of a new host.
 	RemoveCommand string `json:"removeCommand,omitempty"`
 	// MaxFormatLevel is the highest level that the broker supports. Releases below level 4 do not say.
 	MaxFormatLevel int64 `json:"maxFormatLevel,omitempty"`
@@ -245,7 +246,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 			r.Note = cmp.Or(r.Note, master.ReplicaNotes[strconv.FormatInt(r.ID, 10)])
 		}
 		if b.isRemovable(master, set) {
-			r.RemoveCommand = removeCommand(quorum.Leader, &g, r.ID)
+			r.RemoveCommand = removeCommand(quorum.QuorumStatus, &g, r)
 		}
 		g.Replicas = append(g.Replicas, r)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -122,9 +123,22 @@ func (b *brokerReport) isRemovable(master *brokerReport, set *body.ReplicasInfo)
 		set != nil && !slices.Contains(set.InSyncReplicas, *b.replica) && (!b.excused || b.stale)
 }
 
-func removeCommand(controller string, g *GroupStatus, id int64) string {
+// isOfHosts reports whether all members are named as castor server names them.
+func (q QuorumStatus) isOfHosts() bool {
+	return !slices.ContainsFunc(q.Members, func(m ControllerStatus) bool {
+		host, _, _ := net.SplitHostPort(m.Addr)
+		return m.ID != cluster.ControllerID(host)
+	})
+}
+
+// removeCommand advises on an absent replica. A lost host has also left a controller behind, but
+// the host of a stale id still runs.
+func removeCommand(q QuorumStatus, g *GroupStatus, r ReplicaStatus) string {
+	if host, _, err := net.SplitHostPort(r.Addr); err == nil && !r.Stale && q.isOfHosts() {
+		return fmt.Sprintf("castor host replace %s NEW_HOST", shellWord(host))
+	}
 	return fmt.Sprintf("mqadmin cleanBrokerMetadata -a %s -c %s -bn %s -b %d",
-		shellWord(controller), shellWord(cmp.Or(g.Cluster, "CLUSTER")), shellWord(g.Name), id)
+		shellWord(q.Leader), shellWord(cmp.Or(g.Cluster, "CLUSTER")), shellWord(g.Name), r.ID)
 }
 
 var plainWord = regexp.MustCompile(`^[\w.:%-]+$`)

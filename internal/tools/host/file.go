@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/nearest"
 	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/textfile"
@@ -262,18 +263,13 @@ func CheckHosts(hosts []string) error {
 		if err != nil && !netw.IsHost(h) || err == nil && (ip.IsUnspecified() || ip.Zone() != "") {
 			return fmt.Errorf("%.80q is not the name or the IP address of one host, without a port", h)
 		}
-		if other, taken := byID[ControllerID(h)]; taken {
+		if other, taken := byID[cluster.ControllerID(h)]; taken {
 			return fmt.Errorf("%s and %s differ only in case or punctuation, if at all", other, h)
 		}
 		if isLoopback(h) != isLoopback(hosts[0]) {
 			return fmt.Errorf("%s and %s cannot reach each other, because one is a loopback address", hosts[0], h)
 		}
-		byID[ControllerID(h)] = h
+		byID[cluster.ControllerID(h)] = h
 	}
 	return nil
-}
-
-// ControllerID returns the id of a host's controller. An id can contain neither a hyphen nor a colon.
-func ControllerID(host string) string {
-	return strings.NewReplacer("-", "_", ":", "_", ".", "_").Replace(strings.ToLower(host))
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cluster"
 )
 
 // keys are the settings of one part.
@@ -116,20 +117,20 @@ func (f *File) derived(part string, hosts []string) keys {
 	case Controller:
 		var peers []string
 		for _, h := range hosts {
-			peers = append(peers, ControllerID(h)+"-"+f.controllers(h))
+			peers = append(peers, cluster.ControllerID(h)+"-"+f.controllers(h))
 		}
 		maps.Copy(all, keys{
-			"controllerDLegerGroup": "castor", "controllerDLegerSelfId": ControllerID(f.Host),
+			"controllerDLegerGroup": "castor", "controllerDLegerSelfId": cluster.ControllerID(f.Host),
 			"controllerDLegerPeers": strings.Join(peers, ";"),
 			"controllerStorePath":   filepath.Join(f.DataDir, "controller"),
 		})
 	case Broker:
 		maps.Copy(all, f.derivedForBroker(hosts))
 	case Proxy:
-		cluster := f.value(Broker, "brokerClusterName", "DefaultCluster")
+		name := f.value(Broker, "brokerClusterName", "DefaultCluster")
 		others := slices.DeleteFunc(hosts, func(h string) bool { return h == f.Host })
 		maps.Copy(all, keys{
-			"rocketMQClusterName": cluster, "proxyClusterName": cluster, "proxyName": f.Host,
+			"rocketMQClusterName": name, "proxyClusterName": name, "proxyName": f.Host,
 			"namesrvAddr":        f.NameServers(append([]string{f.Host}, others...)...),
 			"remotingListenPort": "-1", // The port of gRPC serves both protocols.
 		})

@@ -110,7 +110,7 @@ func (f *File) hostsOf(view cluster.Controller) []string {
 func (f *File) membersOf(view cluster.Controller) (hosts []string) {
 	for _, m := range view.Members() {
 		h, port, _ := net.SplitHostPort(m.Addr)
-		if m.ID != ControllerID(h) || port != strconv.Itoa(f.ControllerPort) {
+		if m.ID != cluster.ControllerID(h) || port != strconv.Itoa(f.ControllerPort) {
 			return nil
 		}
 		hosts = append(hosts, h)
