@@ -92,7 +92,7 @@ func TestSettingReachesEveryReplicaAndOutlastsItsMaster(t *testing.T) {
 		g.rebuild(t, nil)
 		g.master.awaitRetention(720)
 		g.replica.awaitRetention(720)
-		g.replica.wantStatus("settingsOfFile", `fileReservedTime is "1" here and "720" in the broker group`)
+		g.replica.wantStatus("settingsOfFile", `fileReservedTime is "720" in the broker group and "1" in the file`)
 		check.Equal(t, "warnings", g.replica.logs.FilterMessageSnippet("override those of the file").Len(), 1)
 
 		heal := g.replica.cutOff(g.master.Addr())
@@ -101,6 +101,20 @@ func TestSettingReachesEveryReplicaAndOutlastsItsMaster(t *testing.T) {
 		check.Equal(t, "the key of the process", g.replica.conf.Load().DeleteFileBatchMax, 10)
 		g.replica.setKeys("deleteFileBatchMax=4")
 		heal()
+	})
+}
+
+func TestStatusListsOnlySettingsThatTheFileNames(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, nil)
+		path := filepath.Join(t.TempDir(), "broker.conf")
+		check.NoError(t, os.WriteFile(path, []byte("flushDiskType=ASYNC_FLUSH\n"), 0o600))
+		g.replica.edit("brokerConfigPath=" + path)
+		g.awaitWhole()
+		g.master.setKeys("fileReservedTime=720", "flushDiskType=SYNC_FLUSH")
+		g.replica.awaitRetention(720)
+		check.Equal(t, "the note", g.replica.statusOf("settingsOfFile"),
+			`flushDiskType is "SYNC_FLUSH" in the broker group and "ASYNC_FLUSH" in the file`)
 	})
 }
 

@@ -99,7 +99,7 @@ func TestStatusText(t *testing.T) {
 	const unknown = adminclient.Unknown
 	replicas := []adminclient.ReplicaStatus{
 		{ID: 1, Addr: "h", Master: true, LogEnd: unknown, UnconfirmedBytes: unknown},
-		{ID: 2, Addr: "h", BehindBytes: unknown, Version: "Castor 7"},
+		{ID: 2, Addr: "h", BehindBytes: unknown, Version: "Castor 7", OverriddenKeys: "settings"},
 		{ID: 3, Addr: "h", Stale: true, Error: "taken", RemoveCommand: "command"},
 		{ID: 4, Addr: "h", Refused: true, Error: "denied"},
 	}
@@ -119,6 +119,7 @@ g (C)
  replica 3 h stale: taken
  remove it with: command
  replica 4 h unknown: denied
+ the broker group's value applies on h: settings
 alerts
  warning A: a [2J
  warning A: and 5 more

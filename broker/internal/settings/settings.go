@@ -71,6 +71,8 @@ type Service struct {
 	log  *zap.Logger
 	path string // Of the memory.
 	wake lifecycle.Signal
+	// given has the values of the start that were not mere defaults.
+	given values
 	// restored means that the store had a log of level 4 but no memory at the start, as after a restore.
 	restored bool
 	// replicated means that the group can have other replicas.
@@ -97,7 +99,7 @@ type Service struct {
 // Load reads what the replica remembers, and returns the configuration with which it starts. That has
 // the last known values of the group, including those that only a start can put into force.
 func Load(file *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker) {
-	s := &Service{log: log, path: memoryPath(file), wake: lifecycle.NewSignal()}
+	s := &Service{log: log, path: memoryPath(file), wake: lifecycle.NewSignal(), given: givenValues(file, fsys)}
 	s.status.Store(&Status{})
 	last, err := readMemory(fsys, s.path)
 	if err != nil {
@@ -107,6 +109,21 @@ func Load(file *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Brok
 	s.restored, s.memory = last.File == nil, last.next(valuesOf(file))
 	start, _ := overlay(file, s.wantedLocked().without(isProtection))
 	return s, start
+}
+
+// givenValues returns the values that the file names, and those that differ from their defaults, as
+// the environment can make them.
+func givenValues(c *conf.Broker, fsys vfs.FS) values {
+	all := valuesOf(c)
+	given := all.unlike(valuesOf(conf.Default[conf.Broker]()))
+	text, _ := fsys.ReadFile(c.BrokerConfigPath) // A broker needs no file.
+	lines, _ := conf.ParseProperties(text)
+	for _, line := range lines {
+		if all.has(line.Key) {
+			given[line.Key] = all[line.Key]
+		}
+	}
+	return given
 }
 
 // Connect puts the rows of the store into force.

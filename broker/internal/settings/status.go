@@ -12,7 +12,8 @@ import (
 
 // Status says where a replica differs from its group. Each list has one phrase for each key.
 type Status struct {
-	// File has the keys whose value in the file is overridden by the group's.
+	// File has the keys whose value in the file is overridden by the group's. A mere default is
+	// not listed.
 	File []string
 	// Unapplied has the keys whose value in force is not the group's.
 	Unapplied []string
@@ -46,22 +47,23 @@ func (s *Service) Barred() bool {
 func (s *Service) reportLocked(refused values) {
 	own, wanted, rows := values(s.Values()), s.wantedLocked(), s.memory.Rows
 	next := Status{dropsCheck: len(s.editsLocked()) < len(s.memory.Edits)}
-	describe := func(here values, key, remark string) string {
-		return fmt.Sprintf("%s is %.80q here and %.80q in the broker group%s", key, here[key], wanted[key], remark)
+	describe := func(key, remark string) string {
+		return fmt.Sprintf("%s is %.80q here and %.80q in the broker group%s", key, own[key], wanted[key], remark)
 	}
-	file := s.memory.File.with(s.memory.Written)
+	file := s.memory.File.only(s.given.has).with(s.memory.Written)
 	for _, key := range file.only(wanted.has).unlike(wanted).without(isProtection).without(isTemporary).keys() {
-		next.File = append(next.File, describe(file, key, ""))
+		next.File = append(next.File,
+			fmt.Sprintf("%s is %.80q in the broker group and %.80q in the file", key, wanted[key], file[key]))
 	}
 	for _, key := range own.only(wanted.has).unlike(wanted).keys() {
 		switch {
 		case refused.has(key):
 			next.Unapplied = append(next.Unapplied,
-				describe(own, key, ", which contradicts this replica's other settings"))
+				describe(key, ", which contradicts this replica's other settings"))
 		case isProtection(key):
-			next.Unapplied = append(next.Unapplied, describe(own, key, ", until this replica's file is changed"))
+			next.Unapplied = append(next.Unapplied, describe(key, ", until this replica's file is changed"))
 		default:
-			next.Unapplied = append(next.Unapplied, describe(own, key, ", until this replica is restarted"))
+			next.Unapplied = append(next.Unapplied, describe(key, ", until this replica is restarted"))
 		}
 	}
 	unlogged := s.memory.Edits.with(s.urgent).unlike(rows)

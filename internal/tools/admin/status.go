@@ -125,7 +125,7 @@ func (t *tool) printStatus(s *adminclient.Status) {
 		}
 		t.printNote("shares no definitions", g.DefinitionsNotShared)
 		for _, r := range g.Replicas {
-			t.printNote("overridden in the file of "+oneLine(r.Addr), r.OverriddenKeys)
+			t.printNote("the broker group's value applies on "+oneLine(r.Addr), r.OverriddenKeys)
 		}
 		t.printNote("cold storage", g.ColdStorage)
 		if g.FormatLevelBlocked != "" {
