@@ -26,6 +26,8 @@ type memory struct {
 	// Written has the values that the broker itself has written over those. The file may have
 	// either at any later start, because a container can get a new copy of the original.
 	Written values `json:"written,omitempty"`
+	// Replaced has the former Written while the broker rewrites the file, which a crash may leave as it was.
+	Replaced values `json:"replaced,omitempty"`
 	// Edits has the values that were found changed at a start, and that the group has not logged yet.
 	Edits values `json:"edits,omitempty"`
 	// Rows has the newest known rows, which the group had at the log offset Offset.
@@ -35,6 +37,7 @@ type memory struct {
 
 // next returns the memory of a start with the given file.
 func (m memory) next(file values) memory {
+	m.Written = m.Written.with(m.Replaced.without(m.Replaced.unlike(file).has))
 	edited := file.only(m.File.has).unlike(m.File).unlike(m.Written)
 	unlogged := m.Edits.without(m.Edits.unlike(file).has)
 	written := m.Written.without(m.Written.unlike(file).has)

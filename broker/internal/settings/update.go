@@ -111,11 +111,12 @@ func (s *Service) copyToFile(rows values) {
 	if _, err := s.deps.FS.Stat(path); len(changed) == 0 || errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	s.memory.Written = before.with(changed)
+	s.memory.Written, s.memory.Replaced = before.with(changed), before.only(changed.has)
 	err := s.saveLocked()
 	if err == nil {
 		err = conf.EditFile(s.deps.FS, path, changed)
 	}
+	s.memory.Replaced = nil
 	if err != nil {
 		s.memory.Written = before
 		s.log.Info("the broker group keeps the change, but this replica's file does not show it", zap.Error(err))

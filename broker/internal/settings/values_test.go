@@ -60,3 +60,12 @@ func FuzzMemory(f *testing.F) {
 		}
 	})
 }
+
+// The memory is saved before the file, which then still has the value that the broker wrote last time.
+func TestInterruptedWriteOfTheFileIsNoEdit(t *testing.T) {
+	last := memory{File: of("a=1 b=1 c=1"), Written: of("a=3 b=3 c=3"), Replaced: of("a=2 b=2 c=2")}
+	file := of("a=2 b=3 c=4")
+	next := last.next(file)
+	check.Equal(t, "edits", text(next.Edits), "c=4")
+	check.Equal(t, "edits at the start after that", text(next.next(file).Edits), "c=4")
+}
