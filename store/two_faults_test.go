@@ -135,3 +135,23 @@ func TestQueuesAreRebuiltIfTheirSummaryIsMissing(t *testing.T) {
 		check.Equal(t, "the next offset", r.queue().Next, rigUnits)
 	}
 }
+
+// The state of a joining replica is ahead of its queues, so it does not show that they lack a segment.
+func TestJoiningReplicaWithoutItsOldestSegmentIsDistrusted(t *testing.T) {
+	for _, removed := range []bool{false, true} {
+		g, _ := newExpiringGroup(t)
+		r := g.replica
+		var snapshot bytes.Buffer
+		check.Must(g.master.WriteSnapshot(&snapshot, 0))
+		file := bytes.NewReader(snapshot.Bytes())
+		check.Must(r.Install(file, file.Size(), func(int64) error { return nil }))
+		for r.take(g.master, 1<<20) {
+		}
+		noErrors(t, r.abandon())
+		if removed {
+			noErrors(t, r.fs.Remove(fmt.Sprintf("/store/commitlog/%020d", 0)))
+		}
+		r.open(t, &g.confirm)
+		check.Equal(t, "distrusted", r.Integrity.Distrusted() != nil, removed)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -238,6 +239,28 @@ func (s *Set) Remove(bases ...int64) error {
 		}
 	}
 	return nil
+}
+
+// Missing returns the path of a segment that another program has removed, or "". The log goes on using
+// its open file, so nothing else would notice before the next start.
+func (s *Set) Missing() string {
+	isGone := func(path string) bool {
+		_, err := s.fs.Stat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	s.mu.Lock()
+	paths := maps.Clone(s.paths)
+	s.mu.Unlock()
+	maps.DeleteFunc(paths, func(_ int64, path string) bool { return !isGone(path) })
+
+	s.mu.Lock() // Remove may have run meanwhile.
+	defer s.mu.Unlock()
+	for base, path := range paths {
+		if s.paths[base] == path && isGone(path) {
+			return path
+		}
+	}
+	return ""
 }
 
 // RemoveAll deletes all segments, newest first. The folders stay: they may be mount points.

@@ -57,6 +57,11 @@ func (d *Dir) Distrust(path string, cause error) error {
 	return d.ReserveFS().WriteFileAtomic(d.Path(distrustFile), []byte(reason.Error()))
 }
 
+// DistrustWhileOpen is Distrust for a fault that the next start would find by itself. It leaves no file.
+func (d *Dir) DistrustWhileOpen(path string, cause error) {
+	_ = d.noteDistrust(fmt.Errorf("%s: %w", path, cause)) // Distrusted returns it.
+}
+
 func (d *Dir) noteDistrust(reason error) error {
 	advice := Remedy
 	if d.Replicated {

@@ -35,10 +35,13 @@ func (r *Recovery) markTorn() error {
 
 // checkStart notices that a broker without replicas has lost its oldest segments. Its log would look like
 // one from which retention has deleted them. In a group the logged offset of expiry shows what is lacking,
-// and with cold storage the catalog does.
+// and with cold storage the catalog does. A joining replica may lose them before its queues are saved.
 func (r *Recovery) checkStart() error {
 	c, start := r.Checkpoint.Last, r.Log.Min()
 	_, grouped := r.Cold.Expired()
+	if r.heals() && c.Joining && c.Hard < start { // Its state is ahead of its queues, and so hides their gap.
+		return r.Distrust(r.Path(layout.QueuesDir), layout.Outdated(c.Hard, start))
+	}
 	if r.Replicated || c.Grouped || grouped || r.Cold.Catalog().Active || c.SegmentSize == 0 || start <= c.Start {
 		return nil
 	}

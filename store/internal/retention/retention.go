@@ -126,6 +126,7 @@ func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 		case <-tick.C:
 			err = c.pass(requested)
 			c.RestoreReserve(c.Folders)
+			c.checkFiles()
 		case <-c.Pins.Retention:
 			err = c.pass(requested)
 		case q := <-c.requests:
@@ -143,6 +144,16 @@ func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 		if err != nil {
 			c.Logger.Error("old messages could not be deleted", zap.Error(err))
 		}
+	}
+}
+
+var errRemoved = errors.New("another program has removed this segment, so it is lost when this broker stops")
+
+// checkFiles distrusts a store whose log has lost a file. The open file is still served, and may be
+// the last copy, so the broker does not stop.
+func (c *Cleaner) checkFiles() {
+	if path := c.Folders.Missing(); path != "" {
+		c.DistrustWhileOpen(path, errRemoved)
 	}
 }
 
@@ -175,6 +186,7 @@ const requestBatches = 20 // CleanCommitLogService.MAX_MANUAL_DELETE_FILE_TIMES
 // Clean makes one pass: it deletes what may go (with manual regardless of the hour) and sets or
 // clears the state of a full disk.
 func (c *Cleaner) Clean(manual bool) error {
+	c.checkFiles()
 	if !manual {
 		return c.pass(0)
 	}

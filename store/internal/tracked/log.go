@@ -28,7 +28,7 @@ type Log struct {
 	JoinsAt atomic.Int64
 	// Suspended is set until the replay of the start is complete. A replica opens without that if it
 	// needs a record or a copy of the store from a peer. Meanwhile it confirms and dispatches nothing
-	// further, takes no records, and has no part in elections.
+	// further, takes no records, and is not elected.
 	Suspended atomic.Bool
 	// Resets counts the times that the whole log was replaced. Work that runs without a lock reads
 	// it first, and drops its result if it has changed.
