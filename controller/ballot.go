@@ -95,6 +95,7 @@ func newTally(g *Group, l *Liveness, now time.Time, policy electionPolicy) *tall
 			t.ballot.Replicas = append(t.ballot.Replicas, replica)
 		}
 	}
+	t.ballot.DropSuspendedAhead()
 	silent := slices.ContainsFunc(t.ballot.Replicas, func(r election.Replica) bool { return r.Report == nil })
 	waited := slices.ContainsFunc(t.ballot.Replicas, func(r election.Replica) bool { return r.Waited >= foundingTime })
 	t.early = g.MasterEpoch == 0 && (now.Sub(l.since) < foundingDelay || silent && !waited)
@@ -104,6 +105,12 @@ func newTally(g *Group, l *Liveness, now time.Time, policy electionPolicy) *tall
 func (t *tally) sealed(id int64) bool {
 	r := t.reports[id]
 	return r != nil && r.Sealed != 0 && r.Sealed == t.g.MasterEpoch && r.Floor <= r.Sealed
+}
+
+// canServe reports whether a replica has reported a store with which it could be master.
+func (t *tally) canServe(id int64) bool {
+	r := t.reports[id]
+	return r != nil && !r.Partial && !r.Suspended
 }
 
 // next returns the command that takes the election further, or nil if it has to wait.
@@ -122,7 +129,9 @@ func (t *tally) next() Command {
 		return e
 	}
 	// A master that stops at once would leave a set in which no other replica is trusted.
-	verdict.Complete = slices.DeleteFunc(verdict.Complete, func(id int64) bool { return t.reports[id].Leaving })
+	verdict.Complete = slices.DeleteFunc(verdict.Complete, func(id int64) bool {
+		return t.reports[id].Leaving || t.reports[id].Suspended
+	})
 	if len(verdict.Complete) == 0 || !t.collected(verdict) {
 		return nil
 	}
@@ -143,7 +152,7 @@ func (t *tally) verdict() (v election.Verdict, basis Basis) {
 			v = election.Verdict{Missing: departed}
 		}
 	}
-	namedCan := t.reports[named] != nil && !t.reports[named].Partial && (t.sealed(named) || g.ID == 0)
+	namedCan := t.canServe(named) && (t.sealed(named) || g.ID == 0)
 	switch {
 	case g.Seal.AcceptLoss && namedCan && slices.Contains(v.Complete, named):
 		v.Lossy = true // Replicas that have refused to follow this log may do so now.
@@ -283,7 +292,7 @@ func (t *tally) explain() string {
 // best returns the replica with the highest log among all that report.
 func (t *tally) best() (best int64) {
 	for _, id := range t.g.electable() {
-		if r := t.reports[id]; r != nil && !r.Partial && (best == noMaster || r.Log.Compare(t.reports[best].Log) > 0) {
+		if t.canServe(id) && (best == noMaster || t.reports[id].Log.Compare(t.reports[best].Log) > 0) {
 			best = id
 		}
 	}

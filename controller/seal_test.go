@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -464,5 +465,38 @@ func TestStoppingMasterDoesNotEvictASlowSuccessor(t *testing.T) {
 	s.advance()
 	if g := s.group(); !g.trusts(2) {
 		t.Errorf("master %d stops, and replica 2 with the same log is no longer eligible: %v", g.Master, g.members())
+	}
+}
+
+// unfit is a restarted replica whose log is intact, and which needs a master to replace a derived file.
+func unfit(r *election.Report) { r.Continuous, r.Suspended, r.Sick = false, true, true }
+
+func TestReplicasThatCannotServeVouchForAnother(t *testing.T) {
+	s := newSealing(t, 0)
+	s.seal()
+	s.report(1, 100, unfit)
+	s.report(2, 100, unfit)
+	s.report(3, 100, restarted)
+	s.advance()
+	check.Equal(t, "the master", s.group().Master, 3)
+}
+
+func TestLongerLogOfAReplicaThatCannotServe(t *testing.T) {
+	for second, want := range map[bool]int64{true: 2, false: noMaster} {
+		s := newSealing(t, 0)
+		s.seal()
+		for range election.Grace/time.Second + 2 {
+			s.now = s.now.Add(time.Second)
+			s.report(1, 200, unfit)
+			if second {
+				s.report(2, 100, restarted)
+			}
+			s.report(3, 100, restarted)
+		}
+		if why := s.tally().explain(); !second && !strings.Contains(why, "the log of replica 3") {
+			t.Errorf("the explanation is %q", why)
+		}
+		s.advance()
+		check.Equal(t, fmt.Sprint("the master with a majority that can serve: ", second), s.group().Master, want)
 	}
 }

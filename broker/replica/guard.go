@@ -19,15 +19,17 @@ import (
 //
 // The guard therefore compares content. A record states its own offset and store time, so a master
 // that has this replica's newest confirmed record has the history before it too. Without that proof
-// the replica keeps its log, unless an election since its last epoch has accepted a loss. startOver is
-// the only way in which confirmed records leave a log other than by retention.
+// the replica keeps its log, unless an election since its last epoch has accepted a loss. The master
+// must also have that history intact (verifyForCopy). startOver is the only way in which confirmed
+// records leave a log other than by retention.
 
 // copyRetry is how long a replica that can still follow does so after the master has refused it a copy.
 const copyRetry = time.Minute
 
 var (
-	errSuspended = errors.New("the start waits for a repair of the log")
-	errWantsCopy = errors.New("this replica asks for a copy of the master's store")
+	errSuspended     = errors.New("the start waits for a repair of the log")
+	errWantsCopy     = errors.New("this replica asks for a copy of the master's store")
+	errMasterDamaged = errors.New("the master's log is damaged, so it does not replace another")
 )
 
 // suspended reports whether the start of the store waits for a peer.
@@ -53,9 +55,41 @@ func (n *Node) checkCopy(h *hello) error {
 	case h.End == h.Min:
 		return nil
 	case n.store.Damaged():
-		return errors.New("the master's log is damaged, so it does not replace another")
+		return errMasterDamaged
 	case lacked < start && start <= h.End && (!held || holder == h.ID):
 		return errors.New("the master lacks unexpired segments that only this replica has")
+	}
+	return nil
+}
+
+// verifyForCopy reads the records that a replica is about to drop, unless a third replica has them
+// too. Damage that nobody has met yet is then repaired while the replica still has them. A long log
+// takes several requests, each of which goes on where the last has stopped.
+func (n *Node) verifyForCopy(ctx context.Context, h *hello) error {
+	log := n.store.Integrity.Log
+	start := max(log.SegmentBase(h.Min), log.Min())
+	if holder, held := n.store.Pins.Holder(start); held && holder != h.ID {
+		return nil
+	}
+	var records []byte
+	began, end := time.Now(), min(h.End, log.Confirmed.Load())
+	for at := max(start, n.verifiedTo.Load()); at < end; at = max(at+int64(len(records)), log.Min()) {
+		if at == log.SegmentBase(at) {
+			n.verifiedTo.Store(at)
+			if time.Since(began) > preparing/2 {
+				return errors.New("the master is still reading its log before it replaces the only other copy")
+			}
+		}
+		var err error
+		records, err = n.store.ReadIntact(records, at, farBatch)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil && at >= log.Min():
+			n.store.Unreadable(at, err)
+			n.cfg.AbleChanged()
+			return fmt.Errorf("%w: %w", errMasterDamaged, err)
+		}
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store"
@@ -195,4 +196,56 @@ func TestExportedReplicaRejoins(t *testing.T) {
 	f.inSync(master, f.start(2))
 	f.same(master, second)
 	check.Equal(t, "still marked", second.store.Integrity.Exported(), false)
+}
+
+// Nobody has read the damaged record, so the master does not know of it.
+func TestCopyDoesNotDestroyTheLastIntactRecord(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.start(1).end()
+	f.members[1].peers = []string{"2"}
+	f.start(1)
+	follower := f.start(2)
+	master := f.elect(1)
+	master.put("T", 200)
+	f.inSync(master, follower)
+	master.corrupt(10)
+	check.NoError(t, follower.store.Integrity.Distrust("a file", errDisk))
+	f.await("the master's repair", func() bool { return master.store.Repairs() == 1 })
+	follower.node.nextCopy.Store(0)
+	f.await("a copy", func() bool { return follower.store.Ill() == nil })
+	f.inSync(master, follower)
+	f.same(master, follower)
+}
+
+func TestSuspendedReplicaReportsAnIntactLog(t *testing.T) {
+	t.Parallel()
+	f, _, _, stopped := threeInSync(t)
+	f.name(0)
+	end := stopped.store.Log.End()
+	check.NoError(t, stopped.store.Integrity.Distrust("a file", errDisk))
+	stopped.end()
+	check.Equal(t, "withheld below level 4", f.start(3).node.Report().Withheld, true)
+	check.NoError(t, stopped.store.RaiseLevel(format.Level4))
+	r := stopped.node.Report()
+	if r.Withheld || !r.Suspended || r.Partial || r.Log.End != end {
+		t.Errorf("the report is %+v", r)
+	}
+	stopped.store.Unreadable(testSegment, errDisk)
+	check.Equal(t, "withheld with a damaged log", stopped.node.Report().Withheld, true)
+}
+
+func TestReplicaNoticesThatASegmentWasRemovedUnderIt(t *testing.T) {
+	t.Parallel()
+	f, master, second, _ := threeInSync(t)
+	check.NoError(t, second.store.Clean(false))
+	check.NoError(t, second.store.Ill())
+	path := second.store.Log.Segments()[1].Path
+	check.NoError(t, second.fs.Remove(path))
+	check.NoError(t, second.store.Clean(false))
+	check.Equal(t, "it has noticed", second.store.Ill() != nil, true)
+	f.await("a copy", func() bool { return second.store.Ill() == nil })
+	f.inSync(master, second)
+	f.same(master, second)
+	check.Must(second.fs.Stat(path))
 }

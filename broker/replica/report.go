@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/format"
 )
 
 // This file holds a replica's part in the election rule of package election.
@@ -17,16 +18,18 @@ func (n *Node) Report() election.Report {
 	role, master, epochs := n.role, n.leader != nil, n.epochs
 	n.mu.Unlock()
 	position := func(end int64) election.Position { return election.Position{Epoch: epochs.Cut(end).Last(), End: end} }
+	damaged, suspended := n.store.Damaged(), n.suspended() // A repair ends the first before the second.
 	end := n.store.Log.End()
 	sound, _ := n.store.Sound()
 	skipped, err := n.skipped()
 	r := election.Report{
 		Floor: max(epochs.Last(), n.startupEpoch) + 1,
 		Log:   position(end), Synced: position(min(end, max(sound, n.store.Confirmed()))),
-		Continuous: n.continuous(), Partial: n.cfg.Learner || n.store.Joining() || skipped > 0 || err != nil,
-		Sick: n.store.Ill() != nil, Lacking: n.store.Pins.Lacking.Load(), Withheld: n.suspended(),
+		Continuous: n.continuous(), Partial: n.cfg.Learner || skipped > 0 || err != nil,
+		Sick: n.store.Ill() != nil, Lacking: n.store.Pins.Lacking.Load(), Suspended: suspended,
 	}
-	r.Partial = r.Partial || n.store.Pins.Incomplete.Load()
+	r.Partial = r.Partial || n.store.Integrity.Log.Joining() || n.store.Pins.Incomplete.Load()
+	r.Withheld = suspended && (damaged || n.store.Level() < format.Level4)
 	lostEpochs := end > 0 && len(epochs) == 0 && n.cfg.ofGroup() // Log then understates what it holds.
 	r.Torn = (n.store.Torn() || lostEpochs) && !r.Continuous
 	if role.Master == 0 && !master {

@@ -127,9 +127,13 @@ func (s *source) greet(ctx context.Context, r *bufio.Reader) (*hello, error) {
 			if err := s.n.checkCopy(&h); err != nil {
 				return nil, err
 			}
+			if err := s.n.verifyForCopy(ctx, &h); err != nil {
+				return nil, err
+			}
 			if err := s.serveFetch(ctx, buf); err != nil {
 				return nil, err
 			}
+			s.n.verifiedTo.Store(0)
 			fetchable, patience = false, installing
 			continue
 		}

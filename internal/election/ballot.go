@@ -69,6 +69,21 @@ func (b *Ballot) Decide() Verdict {
 	return b.Highest()
 }
 
+// DropSuspendedAhead drops the reports of suspended replicas whose logs are ahead of all others.
+// None of them can be elected, and the rule may be met without them, as if they were down.
+func (b *Ballot) DropSuspendedAhead() {
+	for {
+		highest := b.Highest().Complete
+		ahead := b.filter(func(r *Replica) bool { return slices.Contains(highest, r.ID) && r.Report.Suspended })
+		if len(ahead) == 0 || len(ahead) < len(highest) {
+			return
+		}
+		for _, r := range ahead {
+			r.Report = nil
+		}
+	}
+}
+
 // proven returns the members whose logs are known to hold every confirmed record.
 func (b *Ballot) proven() (complete []int64) {
 	witnesses := b.filter(func(r *Replica) bool {

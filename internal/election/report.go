@@ -89,6 +89,9 @@ type Report struct {
 	// Withheld means that the store cannot vouch for its log yet. Such a report is not sent, so the
 	// election treats the replica as one that is down.
 	Withheld bool `json:"-"`
+	// Suspended means that the log is as described, but that the replica cannot serve before a master has
+	// replaced its derived files. Its log counts, but it is not elected. It needs format level 4.
+	Suspended bool `json:",omitempty"`
 	// Leaving means that the replica is about to stop, or may not serve clients. Its log counts, but it is
 	// not elected.
 	Leaving bool `json:",omitempty"`
