@@ -24,6 +24,9 @@ type Quorum struct {
 	ControllerDLegerPeers string `conf:"controllerDLegerPeers" form:"peers" apply:"startup"`
 	// Id of this controller in controllerDLegerPeers.
 	ControllerDLegerSelfId string `conf:"controllerDLegerSelfId" apply:"startup"`
+	// Never create a quorum, and do not count towards the majority that creates one. A controller
+	// without a log then waits until a quorum that exists has it as a member.
+	ControllerJoinOnly bool `conf:"controllerJoinOnly" default:"false" apply:"startup"`
 	// Data directory. Empty: DLedgerController in the home directory. A new member that shares its
 	// host with another uses the subdirectory raft-ID.
 	ControllerStorePath string `conf:"controllerStorePath" apply:"deny"`

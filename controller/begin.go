@@ -22,7 +22,7 @@ type greeting struct {
 
 	Leader  *Member // It is empty if the speaker knows none.
 	Promise promise // What the speaker has heard from the member that asks.
-	Lost    bool    // The speaker has lost its log, and founds no quorum.
+	Lost    bool    // The speaker has lost its log or only joins, and founds no quorum.
 }
 
 // Standing is the place of a controller in a quorum.
@@ -155,10 +155,12 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 		return said[Learner], false, nil
 	case said[Expected] != 0 && said[Expected] != own:
 		return 0, false, ErrOtherQuorum
-	case said[Expected] != 0, said[Stranger] == 0 && founders > len(n.Peers)/2:
+	case said[Expected] != 0, said[Stranger] == 0 && !n.JoinOnly && founders > len(n.Peers)/2:
 		return own, true, nil
 	case said[Stranger] != 0 && notice:
 		n.Log.Warn("the quorum does not know this controller; name it in controllerDLegerPeers of the leader (mqadmin updateControllerConfig)")
+	case n.JoinOnly && notice:
+		n.Log.Warn("this controller creates no quorum (controllerJoinOnly), and waits for one that has it as a member")
 	case notice:
 		n.Log.Info("waiting for a majority of controllers to start the quorum", zap.Int("present", founders), zap.Int("of", len(n.Peers)))
 	}
@@ -168,7 +170,7 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 // greet answers the hello of a controller that starts without a log.
 func (n *node) greet(id uint64) greeting {
 	g := greeting{First: clusterID(n.Group, n.Peers), Standing: Stranger}
-	if n.lost.Load() {
+	if n.lost.Load() || n.JoinOnly {
 		g.Lost, g.First = true, 0 // An earlier release must not count it as a founder either.
 	}
 	if !n.up.Load() {

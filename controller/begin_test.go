@@ -47,3 +47,25 @@ func TestBeginning(t *testing.T) {
 		t.Errorf("a quorum of one: %d, %v, %v", cluster, fresh, err)
 	}
 }
+
+func TestAControllerThatOnlyJoinsCreatesNoQuorum(t *testing.T) {
+	peers := []Member{{"n0", "a:1"}, {"n1", "b:1"}, {"n2", "c:1"}}
+	own := clusterID("g", peers)
+	plain := &node{nodeConfig: nodeConfig{Group: "g", Peers: peers, Log: zap.NewNop()}}
+	joiner := &node{nodeConfig: nodeConfig{Group: "g", Peers: peers, Log: zap.NewNop(), JoinOnly: true}}
+	for name, tc := range map[string]struct {
+		self  *node
+		heard greeting
+		want  uint64
+	}{
+		"beside another that only joins": {joiner, joiner.greet(0), 0},
+		"beside one that would create":   {joiner, plain.greet(0), 0},
+		"it is no part of a majority":    {plain, joiner.greet(0), 0},
+		"the others have begun":          {joiner, greeting{Cluster: own, Standing: Expected}, own},
+		"it was added":                   {joiner, greeting{Cluster: 99, Standing: Learner}, 99},
+	} {
+		if got, _, err := tc.self.decide(map[string]greeting{"n1": tc.heard}, true); got != tc.want || err != nil {
+			t.Errorf("%s: got %d, %v", name, got, err)
+		}
+	}
+}

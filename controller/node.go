@@ -57,6 +57,8 @@ type nodeConfig struct {
 	Seed    uint64 // random; tells this run of the process from all others
 	Tick    time.Duration
 	Compact int // the log is cut after this many entries
+	// JoinOnly keeps the node out of the creation of a quorum.
+	JoinOnly bool
 	// Send gives a message to the network. It does not block, and may lose it.
 	Send func(to uint64, addr string, m *pb.Message)
 	// Hello asks another member what it knows of this one.

@@ -141,7 +141,7 @@ func (s *Server) assemble(self Member, peers []Member, port string, opts Options
 		Self: self, Peers: peers, Group: s.group, Pending: int(cfg.ControllerRequestThreadPoolQueueCapacity), Store: s.store,
 		Clock: s.clock, Log: s.log, Seed: rand.Uint64(), Tick: raftTick, Compact: snapshotAfter,
 		Send: s.carrier.send, Hello: s.carrier.hello, Rejoin: s.carrier.rejoin,
-		Applied: s.applied, Led: s.leads, Proposed: s.proposed,
+		Applied: s.applied, Led: s.leads, Proposed: s.proposed, JoinOnly: cfg.ControllerJoinOnly,
 	})
 	if err != nil {
 		return err

@@ -37,7 +37,8 @@ const (
 
 // ownKeys are the keys that no daemon has, or that the server takes in their place.
 var ownKeys = []string{
-	"host", "hosts", "dataDir", "floatingIP", "controllerPort", "metricsPromExporterPort", "metricsPromExporterHost",
+	"host", "hosts", "addedHosts", "dataDir", "floatingIP", "controllerPort",
+	"metricsPromExporterPort", "metricsPromExporterHost",
 }
 
 // consoleFlags are the flags of castor console that a file can set.
@@ -55,6 +56,7 @@ type File struct {
 	Host string
 	// Invariant: Hosts contains Host, and passes CheckHosts.
 	Hosts          []string
+	Added          bool       // addedHosts names Host, which therefore never creates a quorum.
 	DataDir        string     // It is absolute.
 	FloatingIP     netip.Addr // The zero value if there is none.
 	ControllerPort int
@@ -192,6 +194,7 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 	if !slices.Contains(f.Hosts, f.Host) {
 		return f.errorf(list, "the list lacks this host, %s", f.Host)
 	}
+	f.Added = HasHost(SplitHosts(f.own["addedHosts"].Value), f.Host)
 	if p := f.own["floatingIP"]; p.Value != "" {
 		if f.FloatingIP, err = netip.ParseAddr(p.Value); err != nil || f.FloatingIP.Zone() != "" {
 			return f.errorf(p, "want an IP address without a port or a mask")
@@ -247,6 +250,11 @@ func isLoopback(host string) bool {
 // SplitHosts splits the value of the key hosts.
 func SplitHosts(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(";, \t", r) })
+}
+
+// HasHost reports whether a list has a host, in any case.
+func HasHost(hosts []string, name string) bool {
+	return slices.ContainsFunc(hosts, func(h string) bool { return strings.EqualFold(h, name) })
 }
 
 // CheckHosts fails for a list that cannot be the hosts of a cluster.

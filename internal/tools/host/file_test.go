@@ -190,3 +190,10 @@ func TestOnlyTheFirstHostBringsTheDataOfASingleServer(t *testing.T) {
 	check.Must(first.writeConfig(Broker, first.Hosts))
 	check.NoError(t, second.checkFounder())
 }
+
+func TestAnAddedHostOnlyJoinsAQuorum(t *testing.T) {
+	for added, want := range map[string]bool{"": false, "mq-a": false, "mq-a;MQ-B": true} {
+		cfg := check.Must(load[conf.Controller](parse(t, three+"addedHosts="+added), Controller))
+		check.Equal(t, added, cfg.ControllerJoinOnly, want)
+	}
+}

@@ -124,6 +124,9 @@ func (f *File) derived(part string, hosts []string) keys {
 			"controllerDLegerPeers": strings.Join(peers, ";"),
 			"controllerStorePath":   filepath.Join(f.DataDir, "controller"),
 		})
+		if f.Added {
+			all["controllerJoinOnly"] = "true"
+		}
 	case Broker:
 		maps.Copy(all, f.derivedForBroker(hosts))
 	case Proxy:

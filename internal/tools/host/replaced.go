@@ -60,6 +60,10 @@ func (s *Server) checkAtStart(ctx context.Context) error {
 	if err := s.file.checkFounder(); err != nil {
 		return err
 	}
+	if _, err := os.Stat(s.file.memberPath()); err != nil && s.file.Added {
+		s.log.Info("addedHosts names this host, so it waits for the cluster's quorum, to which castor host replace " +
+			"adds it; if no host has the cluster's data, run castor init with -set addedHosts= and install again")
+	}
 	client, closeAll, err := s.connect()
 	if err != nil {
 		return err

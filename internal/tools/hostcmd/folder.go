@@ -142,6 +142,9 @@ func (c *clusterFiles) planSettings() (err error) {
 	} else if before["tls.client.trustCertPath"] == authorityFile {
 		changes["tls.client.trustCertPath"] = ""
 	}
+	if added := addedHosts(before, o.hosts); added != before["addedHosts"] {
+		changes["addedHosts"] = added
+	}
 	maps.Copy(changes, o.settings)
 	if o.address.IsValid() {
 		changes["floatingIP"] = o.address.String()
@@ -155,11 +158,18 @@ func (c *clusterFiles) planSettings() (err error) {
 	return err
 }
 
+// addedHosts returns those of next that this or an earlier run has added to a cluster with a
+// quorum. They only join it: a majority of them could otherwise create a second one.
+func addedHosts(before map[string]string, next []string) string {
+	hosts, added := host.SplitHosts(before["hosts"]), host.SplitHosts(before["addedHosts"])
+	return strings.Join(slices.DeleteFunc(slices.Clone(next), func(h string) bool {
+		return len(hosts) < 2 || host.HasHost(hosts, h) && !host.HasHost(added, h)
+	}), ";")
+}
+
 // checkSuccession fails for a list whose hosts could start a second cluster with the secret and the names of the first.
 func checkSuccession(before, next []string) error {
-	kept := slices.DeleteFunc(slices.Clone(next), func(h string) bool {
-		return !slices.ContainsFunc(before, func(old string) bool { return strings.EqualFold(old, h) })
-	})
+	kept := slices.DeleteFunc(slices.Clone(next), func(h string) bool { return !host.HasHost(before, h) })
 	switch {
 	case len(before) == 1 && len(kept) == 1 && kept[0] != next[0]:
 		return fmt.Errorf("the single server %s has the messages, which only the first host keeps; name %[1]s first",
@@ -218,6 +228,9 @@ func (c *clusterFiles) planHost(index int, name string, now time.Time) error {
 func sameSettings(old, next []byte) bool {
 	before, _ := valuesOf(old) // A damaged file differs.
 	after, _ := valuesOf(next)
+	for _, values := range []map[string]string{before, after} { // A host looks only for its own name.
+		values["addedHosts"] = fmt.Sprint(host.HasHost(host.SplitHosts(values["addedHosts"]), values["host"]))
+	}
 	if strings.Contains(before["hosts"], ";") && strings.Contains(after["hosts"], ";") {
 		before["hosts"] = after["hosts"]
 	}

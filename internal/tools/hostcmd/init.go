@@ -121,7 +121,8 @@ func (c *clusterFiles) instructions() string {
 			filepath.Join(dir, h.name), bracketed(h.name), h.name, h.name, h.argument)
 	}
 	if c.hostsDiffer {
-		b.WriteString("\nA running cluster of several hosts takes a new one with castor host replace OLD NEW.\n")
+		b.WriteString("\nA running cluster of several hosts takes a new one with castor host replace OLD NEW.\n" +
+			"New hosts only join a cluster. If none has run yet, repeat this command with -set addedHosts=\n")
 	}
 	abs, _ := filepath.Abs(dir) // The files were written, so there is a working directory.
 	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  export %s=%s\n  castor status\n",

@@ -172,3 +172,23 @@ func TestInitReadsSettingsThatWereSavedAsUTF16(t *testing.T) {
 	f.init("a b c")
 	f.has(f.read("b/castor.conf"), "fileReservedTime=9")
 }
+
+func TestInitRemembersTheHostsThatItHasAdded(t *testing.T) {
+	f := newFolder(t)
+	added := func(line, want string) string {
+		t.Helper()
+		out := f.init(line)
+		values := check.Must(valuesOf([]byte(f.read(strings.Fields(line)[0] + "/castor.conf"))))
+		check.Equal(t, line, values["addedHosts"], want)
+		return out
+	}
+	added("a", "")
+	added("a b c", "") // A single server has no quorum to join.
+	added("d B c", "d")
+	out := added("d e c", "d;e")
+	f.has(out, "-set addedHosts=")
+	check.Equal(t, "hosts to install", strings.Count(out, "scp"), 1)
+	added("d e c", "d;e")
+	added("d a c", "d;a")
+	f.has(added("d a c -set addedHosts=", ""), "d/install\n", "a/install\n")
+}
