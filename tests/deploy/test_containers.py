@@ -1,6 +1,7 @@
 """Runs the image's commands, the Compose file and the rendered Helm chart as real processes."""
 
 import json
+import re
 import shlex
 import signal
 import tempfile
@@ -159,10 +160,26 @@ class ChartTest(DeploymentTest):
             "clustersecret=a": "invalid propertyName 'clustersecret'",
             "broker.tlsSecret=a": "invalid propertyName 'tlsSecret'",
             "proxy.usersSecret=a": "invalid propertyName 'usersSecret'",
+            "authenticationEnabled=true": "invalid propertyName 'authenticationEnabled'",
+            "broker.authenticationEnabled=true": "invalid propertyName 'authenticationEnabled'",
+            "security.tlsSecret=a": "invalid propertyName 'security'",
             "clusterSecret=a,broker.config.clusterAuthMode=permissive": "remove clusterAuthMode from broker.config",
             r"tlsSecret=a,namesrv.config.tls\.client\.trustCertPath=b": "remove tls.client.trustCertPath from namesrv",
         }.items():
             self.assertRaisesRegex(AssertionError, f"(?s)exit status.*{error}", render, f"--set={setting}")
+
+    def test_the_secrets_turn_on_the_checks(self):
+        secrets = "tlsSecret=a,clusterSecret=b,usersSecret=c"
+        for options, checks in {
+            secrets: 4,
+            f"{secrets},clusterAuthMode=null,global.x=y": 4,
+            f"{secrets},proxy.config.authorizationEnabled=false": 3,
+            f"{secrets},tlsMode=permissive,clusterAuthMode=permissive": 0,
+            "usersSecret=c": 0,  # As in release 0.3.0.
+        }.items():
+            objects = render(f"--set=proxy.replicas=1,{options}")
+            files = "".join(objects["ConfigMap", name]["data"]["castor.conf"] for name in ("mq-broker-a", "mq-proxy"))
+            self.assertEqual(len(re.findall(r"auth\w+ationEnabled\W+true", files)), checks, options)
 
     def test_protected_cluster_serves_the_tools_in_its_pods(self):
         folder = Path(tempfile.mkdtemp())

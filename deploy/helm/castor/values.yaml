@@ -21,10 +21,12 @@ tlsSecret: ""
 tlsMode: enforcing
 # The key cluster.secret, by which servers and the tools in their pods prove membership.
 clusterSecret: ""
-# "permissive" also works with servers that prove nothing.
+# "permissive" also works with servers that prove nothing, and leaves the checks of users off.
 clusterAuthMode: enforcing
 # The keys initAuthenticationUser and innerClientAuthenticationCredentials, for brokers and proxies.
 # The tools in their pods sign as the second user.
+# With an enforced clusterSecret, this turns on authenticationEnabled and authorizationEnabled.
+# Otherwise the cluster stays OPEN, unless the config of brokers and proxies turns them on.
 usersSecret: ""
 
 # Serves remoting clients outside Kubernetes through node ports. See docs/deploy/containers.md.

@@ -13,12 +13,18 @@ brings none from a newer chart.
 {{- toJson $secrets -}}
 {{- end }}
 
-{{/* The keys that point a role at usersSecret, as JSON. */}}
+{{/*
+The keys that point a role at usersSecret, as JSON. With an enforced clusterSecret they also turn on
+the checks. usersSecret alone must not, because released charts took it without them.
+*/}}
 {{- define "castor.users" -}}
 {{- $keys := dict -}}
 {{- if and .root.Values.usersSecret (has .role (list "broker" "proxy")) -}}
 {{- range list "initAuthenticationUser" "innerClientAuthenticationCredentials" -}}
 {{- $_ := set $keys . (printf "file:/home/rocketmq/users/%s" .) -}}
+{{- end -}}
+{{- if and .root.Values.clusterSecret (ne (.root.Values.clusterAuthMode | default "") "permissive") -}}
+{{- $_ := merge $keys (dict "authenticationEnabled" true "authorizationEnabled" true) -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $keys -}}
