@@ -28,7 +28,7 @@ const (
 func (c *clusterFiles) planAuthority(now time.Time) (err error) {
 	switch o := c.options; {
 	case o.authority != "":
-		if c.shared[authorityFile], err = os.ReadFile(o.authority); err != nil {
+		if c.shared[authorityFile], err = readCertificates(o.authority); err != nil {
 			return fmt.Errorf("-ca: %w", err)
 		}
 	case o.cert != "" && c.shared[authorityKeyFile] != nil && c.issuer() != nil:
@@ -41,6 +41,23 @@ func (c *clusterFiles) planAuthority(now time.Time) (err error) {
 		}, nil)
 	}
 	return err
+}
+
+// readCertificates returns the certificates of a PEM file, without any private key beside them.
+func readCertificates(path string) (certs []byte, _ error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" {
+			certs = append(certs, pem.EncodeToMemory(block)...)
+		}
+	}
+	if certs == nil {
+		return nil, fmt.Errorf("%s holds no PEM certificate", path)
+	}
+	return certs, nil
 }
 
 // issuer returns the cluster's own authority, or nil if it has the operator's certificates.

@@ -192,3 +192,19 @@ func TestInitRemembersTheHostsThatItHasAdded(t *testing.T) {
 	added("d a c", "d;a")
 	f.has(added("d a c -set addedHosts=", ""), "d/install\n", "a/install\n")
 }
+
+// own returns the flags that take the certificates of this folder as an operator's own.
+func (f folder) own(authority string) string {
+	return " -cert " + f.dir + "/{host}/server.pem -key " + f.dir + "/{host}/server.key -ca " + f.dir + "/" + authority
+}
+
+func TestInitCopiesOnlyTheCertificatesOfAnAuthority(t *testing.T) {
+	source, f := newFolder(t), newFolder(t)
+	source.init("a")
+	both := source.read(authorityKeyFile) + source.read(authorityFile)
+	check.NoError(t, writeFiles(source.dir, files{"both.pem": []byte(both)}))
+	f.init("a" + source.own("both.pem"))
+	check.Equal(t, "the folder's", f.read(authorityFile), source.read(authorityFile))
+	check.Equal(t, "the host's", f.read("a/ca.pem"), source.read(authorityFile))
+	f.refuses("a"+source.own(authorityKeyFile), "no PEM certificate")
+}
