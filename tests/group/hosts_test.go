@@ -57,6 +57,8 @@ func TestDrainLastsOverRestartsAndCostsNoFailover(t *testing.T) {
 	f.AwaitMaster(drained.Addr)
 	awaitReadiness(drained, http.StatusServiceUnavailable)
 	check.Equal(t, "a second drain", strings.Contains(fmt.Sprint(host("drain", others[0])), "drained already"), true)
+	out, _ := f.mqadmin("updateBrokerConfig -k drainedHost -v " + hostOf(others[0]) + " -b " + others[0].Addr)
+	check.Equal(t, "a drain that has looked too early", strings.Contains(out, "drained already"), true)
 
 	f.Shutdown(drained)
 	f.Restart(drained)

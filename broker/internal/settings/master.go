@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -105,6 +106,9 @@ func (s *Service) accept(proposal values) (answer Answer, _ error) {
 func (s *Service) commit(proposal values) (unlogged []string, _ error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	if err := checkOneDrain(s.deps.Tables.Settings()[drainedKey], proposal[drainedKey]); err != nil {
+		return nil, err
+	}
 	t, controlled := s.deps.Journal.Writable(), s.deps.Config().EnableControllerMode
 	var err error
 	if controlled {
@@ -128,6 +132,15 @@ func (s *Service) commit(proposal values) (unlogged []string, _ error) {
 		return nil, s.unavailable(err)
 	}
 	return unlogged, s.refreshLocked()
+}
+
+// checkOneDrain fails if a drain would end another, whose host may be stopping. Only the master can
+// tell, because two tools may both have seen no drain.
+func checkOneDrain(drained, next string) error {
+	if drained == "" || next == "" || strings.EqualFold(strings.Trim(drained, "[]"), strings.Trim(next, "[]")) {
+		return nil
+	}
+	return code.New(code.InvalidParameter, "%s is drained already; run castor host resume %[1]s first", drained)
 }
 
 // handsOver reports whether another replica is, or is about to be, the master.

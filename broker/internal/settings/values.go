@@ -8,6 +8,8 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 )
 
+const drainedKey = "drainedHost"
+
 // values holds the texts of keys by name. Its methods return new maps, which are never nil.
 type values map[string]string
 
@@ -61,7 +63,7 @@ func isInCatalog(key string) bool {
 }
 
 // isTemporary reports whether a key holds a passing state of the group, which no file is expected to show.
-func isTemporary(key string) bool { return key == "drainedHost" }
+func isTemporary(key string) bool { return key == drainedKey }
 
 // isRule reports whether a key is part of the acknowledgement rule. A master that lacks replicas can
 // log nothing until such a key is lowered, so it applies the key first.

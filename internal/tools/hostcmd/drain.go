@@ -29,7 +29,7 @@ func (t *tool) drain(ctx context.Context, operands []string) error {
 		return err
 	}
 	if _, err := t.await(ctx, func(v view) error { return v.checkLeft(host) }); err != nil {
-		return fmt.Errorf("%s is marked as drained, but must not be stopped yet: %w", host, err)
+		return fmt.Errorf("%s was marked as drained, but must not be stopped yet: %w", host, err)
 	}
 	t.printf("%s is drained, and can be stopped. castor host resume %[1]s returns it to service.", host)
 	return nil
@@ -142,11 +142,15 @@ func checkGroupWithout(g adminclient.GroupStatus, host string) error {
 	return nil
 }
 
-// checkLeft fails while a group on a host has no working master elsewhere.
+// checkLeft fails while a group on a host has no working master elsewhere, or lacks the drain.
 func (v view) checkLeft(host string) error {
 	for _, g := range v.groupsOn(host) {
 		if master := masterOf(g); master == nil || isOn(master.Addr, host) || master.State.Inactive {
 			return fmt.Errorf("%s has no master on another host yet", g.Name)
+		}
+		if !sameHost(drainedHost(g), host) {
+			return fmt.Errorf("%s does not have %s as its drained host; another command may have changed that",
+				g.Name, host)
 		}
 	}
 	return nil

@@ -28,6 +28,7 @@ func healthy() view {
 func TestChecksOfAHost(t *testing.T) {
 	type replicas = []adminclient.ReplicaStatus
 	spare := func(v view) error { return v.checkSpare("b") }
+	left := func(v view) error { return v.checkLeft("b") }
 	back := func(v view) error { return v.checkBack("b") }
 	removable := func(v view) error { return v.checkRemovable("b", "c") }
 	withoutController := func(v view) { v.Quorums[0].Members[1].Addr = "d:2" }
@@ -53,6 +54,8 @@ func TestChecksOfAHost(t *testing.T) {
 		{func(v view, _ replicas) { v.NameServers = v.NameServers[1:2] }, spare, "name servers"},
 		{func(view, replicas) {}, func(v view) error { return v.checkKnown("d") }, "its hosts are a, b, c"},
 		{func(view, replicas) {}, func(v view) error { return v.checkLeft("a") }, "no master on another host"},
+		{func(_ view, r replicas) { r[0].State.Config[drainedKey] = "b" }, left, "<nil>"},
+		{func(_ view, r replicas) { r[0].State.Config[drainedKey] = "c" }, left, "does not have b as its drained"},
 		{func(view, replicas) {}, back, "<nil>"},
 		{func(v view, _ replicas) { v.NameServers[1].Error = "down" }, back, "name server b:1"},
 		{func(v view, _ replicas) { v.Quorums[0].Members[1].Error = "down" }, back, "controller b:2"},
