@@ -198,7 +198,8 @@ func (c *clusterFiles) settingsOf(name string) []byte {
 
 // planHost completes the folder of the host at an index of the list.
 func (c *clusterFiles) planHost(index int, name string, now time.Time) error {
-	old, err := readFiles(filepath.Join(c.options.dir, name), certFile, keyFile, settingsFile)
+	old, err := readFiles(filepath.Join(c.options.dir, name),
+		settingsFile, secretFile, adminFile, innerFile, authorityFile, certFile, keyFile)
 	if err != nil {
 		return err
 	}
@@ -215,10 +216,15 @@ func (c *clusterFiles) planHost(index int, name string, now time.Time) error {
 		return err
 	}
 	c.hosts[name] = next
+	differ := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(file string) bool {
+			return next[file] != nil && !bytes.Equal(old[file], next[file])
+		})
+	}
 	switch {
-	case !sameSettings(old[settingsFile], next[settingsFile]):
+	case !sameSettings(old[settingsFile], next[settingsFile]) || differ(secretFile, adminFile, innerFile):
 		c.changed = append(c.changed, changedHost{name, ""})
-	case !bytes.Equal(old[certFile], next[certFile]):
+	case differ(authorityFile, certFile, keyFile):
 		c.changed = append(c.changed, changedHost{name, " certificate"})
 	}
 	return nil

@@ -208,3 +208,16 @@ func TestInitCopiesOnlyTheCertificatesOfAnAuthority(t *testing.T) {
 	check.Equal(t, "the host's", f.read("a/ca.pem"), source.read(authorityFile))
 	f.refuses("a"+source.own(authorityKeyFile), "no PEM certificate")
 }
+
+func TestInitNamesTheHostsWhoseFilesHaveChanged(t *testing.T) {
+	source, other, f := newFolder(t), newFolder(t), newFolder(t)
+	source.init("a")
+	other.init("a")
+	f.init("a" + source.own(authorityFile))
+	bundle := source.read(authorityFile) + other.read(authorityFile)
+	check.NoError(t, writeFiles(source.dir, files{"bundle.pem": []byte(bundle)}))
+	f.has(f.init("a"+source.own("bundle.pem")), "a/install certificate\n")
+	check.NoError(t, writeFiles(f.dir, files{secretFile: []byte(f.read(secretFile) + other.read(secretFile))}))
+	f.has(f.init("a"), "a/install\n")
+	f.has(f.init("a"), "up to date")
+}
