@@ -48,6 +48,18 @@ func (f *File) groupAddress() string {
 	return f.value(Broker, "groupAddress", floating)
 }
 
+// ClientNames returns the names and addresses under which clients reach a host.
+func (f *File) ClientNames(host string) []string {
+	names := []string{host}
+	if f.FloatingIP.IsValid() {
+		names = append(names, f.FloatingIP.String())
+	}
+	if group, _, _ := net.SplitHostPort(f.groupAddress()); group != "" && !HasHost(names, group) {
+		names = append(names, group)
+	}
+	return names
+}
+
 // ReadyURL returns the address at which a program on the host asks whether that is ready.
 func (f *File) ReadyURL() string {
 	return "http://" + net.JoinHostPort(reachable(f.MetricsHost), strconv.Itoa(f.MetricsPort)) + "/readyz"

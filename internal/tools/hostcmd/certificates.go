@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -82,10 +83,7 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 		}
 		return cert, key, err
 	}
-	names := []string{name}
-	if c.file.FloatingIP.IsValid() {
-		names = append(names, c.file.FloatingIP.String())
-	}
+	names := c.file.ClientNames(name)
 	switch {
 	case !o.renew && issuer == nil && c.verify(old[certFile], old[keyFile], now) == nil,
 		!o.renew && issuer != nil && c.verify(old[certFile], old[keyFile], now, names...) == nil:
@@ -107,6 +105,15 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 		}
 	}
 	return issue(leaf, issuer)
+}
+
+// uncovered returns the names of a host that its certificate lacks. That is no error, because
+// clients may use another name, and a public authority signs no private address.
+func (c *clusterFiles) uncovered(name string) []string {
+	pair, err := tls.X509KeyPair(c.hosts[name][certFile], c.hosts[name][keyFile])
+	return slices.DeleteFunc(c.file.ClientNames(name), func(n string) bool {
+		return err == nil && pair.Leaf.VerifyHostname(n) == nil
+	})
 }
 
 // verify fails unless a key fits its certificate, clients can trust that now, and it is valid for all names.

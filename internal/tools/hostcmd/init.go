@@ -142,6 +142,13 @@ For applications:
   TLS             required; %s
   access key      %s, whose secret key is in %s; mqadmin createUser adds others
 `, c.file.NameServers(entries...), c.file.Endpoints(entries...), trust, adminUser, filepath.Join(abs, adminFile))
+	for _, h := range c.options.hosts {
+		if names := c.uncovered(h); len(names) > 0 {
+			fmt.Fprintf(&b, "\nWarning: the certificate of %s does not cover %s.\n"+
+				"Clients that check names, such as gRPC clients, fail there, and castor status does not notice.\n",
+				h, strings.Join(names, " or "))
+		}
+	}
 	return b.String()
 }
 

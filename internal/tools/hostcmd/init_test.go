@@ -221,3 +221,18 @@ func TestInitNamesTheHostsWhoseFilesHaveChanged(t *testing.T) {
 	f.has(f.init("a"), "a/install\n")
 	f.has(f.init("a"), "up to date")
 }
+
+func TestCertificatesCoverWhatClientsConnectTo(t *testing.T) {
+	source, f := newFolder(t), newFolder(t)
+	source.init("a b c -set groupAddress=lb.example:10911")
+	c := &clusterFiles{shared: files{authorityFile: []byte(source.read(authorityFile))}}
+	cert, key := []byte(source.read("b/server.pem")), []byte(source.read("b/server.key"))
+	if err := c.verify(cert, key, time.Now(), "b", "lb.example"); err != nil {
+		t.Error(err)
+	}
+	own := source.own(authorityFile)
+	check.Equal(t, "warnings", strings.Count(f.init("a b c"+own), "Warning"), 0)
+	out := f.init("a b c -address 10.0.0.9" + strings.ReplaceAll(own, hostMark, "a"))
+	f.has(out, "of a does not cover 10.0.0.9.", "of b does not cover b or 10.0.0.9.")
+	f.has(f.init("a b c"), "of b does not cover")
+}
