@@ -73,8 +73,9 @@ func (c *Catalog) AdmitRetries(group string) error {
 func (c *Catalog) AdmitPopped(group, topic string, queues int) error {
 	const perEntry = 2 // A position takes half of entryBytes.
 	if limit := perEntry * c.MaxEntries; int64(queues) >= limit && (c.IsImplied(topic) || c.IsImpliedGroup(group)) {
-		return code.New(code.LMQQuotaExceeded, "%.255q cannot begin to pop %.255q, because consumer groups have popped "+
-			"%d queues, which is the limit; delete LMQs or consumer groups that are no longer used", group, topic, limit)
+		return code.New(code.LMQQuotaExceeded, "%.255q cannot begin to pop %.255q, because consumer groups have "+
+			"popped %d queues, which is the limit; delete LMQs or consumer groups that are no longer used",
+			group, topic, limit)
 	}
 	return nil
 }
