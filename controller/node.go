@@ -153,7 +153,11 @@ func newNode(c nodeConfig) (*node, error) {
 	}
 	owner := c.Store.cluster.Load()
 	n.established.Store(!c.Store.empty() || owner != 0 && owner != clusterID(c.Group, c.Peers))
-	n.status.Store(&Status{Members: n.members(), Level: n.state.quorum.level()})
+	status := &Status{Members: n.members(), Level: n.state.quorum.level()}
+	if c.JoinOnly && !n.established.Load() {
+		status.trouble = "it waits to be added to a quorum, as by castor host replace"
+	}
+	n.status.Store(status)
 	if c.Store.hasLostLog() {
 		n.established.Store(false)
 		n.markLost()

@@ -44,9 +44,28 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 	await("grep -q 'server is ready' " + next + ".log")
 	stopNext() // The quorum does not list a new host either, and that must start.
 	start(next)
+	await(castor + "status | grep -q 'waits to be added'")
 	await(castor + "host replace " + old + " " + next)
 	await(castor + "status")
 	c.run("timeout 60 ./castor server -c cluster/HOST/castor.conf", 1, "was replaced")
 	c.run("sed -i /^hosts=/d cluster/HOST/castor.conf; timeout 60 ./castor server -c cluster/HOST/castor.conf", 1,
 		"second master")
+}
+
+func TestAddedHostsCreateNoSecondCluster(t *testing.T) {
+	c := install(t, 226)
+	h := func(network int) string { return strings.Replace(c.host, "226", fmt.Sprint(network), 1) }
+	for _, hosts := range [][]string{{h(228), h(229), h(230)}, {h(226), h(229), h(230)}, {h(226), h(227), h(230)}} {
+		c.run("./castor init -set dataDir=data -set mappedFileSizeCommitLog=8m -set messageIndexEnable=false "+
+			"-set console.listen=off "+strings.Join(hosts, " "), 0, "")
+	}
+	for _, host := range []string{h(226), h(227)} {
+		cmd := c.shell(fmt.Sprintf("exec ./castor server -c cluster/%s/castor.conf >%[1]s.log 2>&1", host))
+		check.NoError(t, cmd.Start())
+		t.Cleanup(func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() })
+	}
+	check.Within(t, 2*time.Minute, "both say what they wait for", func() bool {
+		return c.shell("test $(grep -l 'creates no quorum' *.log | wc -l) = 2").Run() == nil
+	})
+	c.run("grep addedHosts HOST.log && ! grep 'server is ready' *.log", 0, "")
 }

@@ -96,8 +96,8 @@ func (s *survey) findInNameServers(f *findings) {
 
 func (s *survey) findInControllers(f *findings) {
 	for _, v := range s.controllers {
-		// A broker's controllerAddr may still name one that was replaced.
-		if !s.isMember(v.Addr) || s.isDrained(v.Addr) || cluster.Advice(v.Err) != "" {
+		// A broker's controllerAddr may still name one that was replaced. A new one reports trouble.
+		if !s.isMember(v.Addr) && v.Health.Trouble == "" || s.isDrained(v.Addr) || cluster.Advice(v.Err) != "" {
 			continue
 		}
 		if v.Err != nil {
