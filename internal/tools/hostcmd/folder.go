@@ -11,7 +11,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"text/template"
 	"time"
@@ -61,6 +63,9 @@ type clusterFiles struct {
 	hosts   map[string]files
 	file    *host.File // That of the first host.
 
+	before     []string       // The hosts that the folder had.
+	priorities map[string]int // For keepalived, by the name of a host in lower case.
+
 	changed     []changedHost
 	hostsDiffer bool // The folder had other hosts.
 }
@@ -83,8 +88,9 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	if err := c.planSettings(); err != nil {
 		return nil, err
 	}
-	for i, name := range o.hosts {
-		if err := c.planHost(i, name, now); err != nil {
+	c.planPriorities()
+	for _, name := range o.hosts {
+		if err := c.planHost(name, now); err != nil {
 			return nil, err
 		}
 	}
@@ -133,7 +139,8 @@ func (c *clusterFiles) planSettings() (err error) {
 	}
 	text, decodeErr := textfile.Decode(text)
 	before, err := valuesOf(text)
-	if err = cmp.Or(decodeErr, err, checkSuccession(host.SplitHosts(before["hosts"]), o.hosts)); err != nil {
+	c.before = host.SplitHosts(before["hosts"])
+	if err = cmp.Or(decodeErr, err, checkSuccession(c.before, o.hosts)); err != nil {
 		return fmt.Errorf("%s: %w", filepath.Join(o.dir, settingsFile), err)
 	}
 	changes := map[string]string{"hosts": strings.Join(o.hosts, ";"), "tls.client.authServer": "true"}
@@ -196,8 +203,29 @@ func (c *clusterFiles) settingsOf(name string) []byte {
 	return fmt.Appendf(shared, "\n# Only this setting differs between the hosts.\nhost=%s\n", name)
 }
 
-// planHost completes the folder of the host at an index of the list.
-func (c *clusterFiles) planHost(index int, name string, now time.Time) error {
+var priorityLine = regexp.MustCompile(`(?m)^\s*priority (\d+)`)
+
+// planPriorities gives each host a priority of its own, so that they take the floating IP over in
+// turn. A host that stays keeps the one that it has installed, and one that leaves may still run.
+func (c *clusterFiles) planPriorities() {
+	c.priorities = map[string]int{}
+	for _, name := range c.before {
+		text, _ := os.ReadFile(filepath.Join(c.options.dir, name, keepalivedFile)) // It may have none.
+		if match := priorityLine.FindSubmatch(text); match != nil {
+			c.priorities[strings.ToLower(name)], _ = strconv.Atoi(string(match[1]))
+		}
+	}
+	free := slices.DeleteFunc([]int{240, 210, 180, 150, 120, 90, 60, 30, 225, 195, 165, 135, 105, 75},
+		func(p int) bool { return slices.Contains(slices.Collect(maps.Values(c.priorities)), p) })
+	for _, name := range c.options.hosts {
+		if id := strings.ToLower(name); c.priorities[id] == 0 {
+			c.priorities[id], free = free[0], free[1:] // There are enough for two lists of MaxHosts.
+		}
+	}
+}
+
+// planHost completes the folder of a host.
+func (c *clusterFiles) planHost(name string, now time.Time) error {
 	old, err := readFiles(filepath.Join(c.options.dir, name),
 		settingsFile, secretFile, adminFile, innerFile, authorityFile, certFile, keyFile)
 	if err != nil {
@@ -212,7 +240,7 @@ func (c *clusterFiles) planHost(index int, name string, now time.Time) error {
 			next[copied] = c.shared[copied]
 		}
 	}
-	if err := c.planScripts(next, index, name); err != nil {
+	if err := c.planScripts(next, name); err != nil {
 		return err
 	}
 	c.hosts[name] = next
@@ -244,7 +272,7 @@ func sameSettings(old, next []byte) bool {
 }
 
 // planScripts adds the files that install a host's folder.
-func (c *clusterFiles) planScripts(next files, index int, name string) error {
+func (c *clusterFiles) planScripts(next files, name string) error {
 	data := map[string]any{
 		"Host": name, "Address": "", "SecretFiles": strings.Join([]string{secretFile, adminFile, innerFile}, " "),
 		"CertificateFiles": keyFile + " " + certFile,
@@ -257,7 +285,7 @@ func (c *clusterFiles) planScripts(next files, index int, name string) error {
 		last := a.As16()[15]
 		maps.Copy(data, map[string]any{
 			"Address": a, "Family": map[bool]string{true: "-4", false: "-6"}[a.Is4()], "ReadyURL": c.file.ReadyURL(),
-			"RouterID": max(last, 1), "Priority": 240 - 30*index, // Hosts with other priorities take over in turn.
+			"RouterID": max(last, 1), "Priority": c.priorities[strings.ToLower(name)],
 		})
 		names = append(names, keepalivedFile)
 	}

@@ -236,3 +236,20 @@ func TestCertificatesCoverWhatClientsConnectTo(t *testing.T) {
 	f.has(out, "of a does not cover 10.0.0.9.", "of b does not cover b or 10.0.0.9.")
 	f.has(f.init("a b c"), "of b does not cover")
 }
+
+func TestHostsKeepDifferentPriorities(t *testing.T) {
+	f := newFolder(t)
+	priorities := func(hosts string) (all []string) {
+		f.init(hosts + " -address 10.0.0.9")
+		for _, h := range strings.Fields(hosts) {
+			_, rest, _ := strings.Cut(f.read(h+"/keepalived.conf"), "  priority ")
+			all = append(all, strings.Fields(rest)[0])
+		}
+		return all
+	}
+	for _, step := range [][2]string{
+		{"a b c", "240 210 180"}, {"b c d", "210 180 150"}, {"e c d", "240 180 150"}, {"a e d", "210 240 150"},
+	} {
+		check.Equal(t, step[0], strings.Join(priorities(step[0]), " "), step[1])
+	}
+}
