@@ -52,6 +52,13 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 		"second master")
 }
 
+func TestTheCheckOfAServerReadsItsSecret(t *testing.T) {
+	c := install(t, 225)
+	const checkFile = "./castor server -check -c cluster/HOST/castor.conf"
+	c.run("./castor init HOST && "+checkFile, 0, "")
+	c.run(": >cluster/HOST/cluster.secret; "+checkFile, 1, "clusterSecretFile")
+}
+
 func TestAddedHostsCreateNoSecondCluster(t *testing.T) {
 	c := install(t, 226)
 	h := func(network int) string { return strings.Replace(c.host, "226", fmt.Sprint(network), 1) }

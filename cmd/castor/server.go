@@ -38,7 +38,7 @@ func runServer(ctx context.Context, args []string) error {
 		log.Warn(warning)
 	}
 	if *check {
-		return nil
+		return file.CheckCredentials()
 	}
 	// An upgrade replaces the binary. A part that restarts afterwards must still be of this release.
 	program := "/proc/self/exe"

@@ -88,11 +88,10 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 func (s *Server) prepare() error {
 	f, hosts := s.file, s.file.learnedHosts()
 	s.hosts.Store(&hosts)
-	tool, err := cluster.Connect(s.broker.TLS) // This reads the certificates and the secret.
+	err := f.CheckCredentials()
 	if err != nil {
-		return explainPermission(err)
+		return err
 	}
-	tool.Close()
 	if err := f.writeProfile(s.broker, hosts); err != nil {
 		return explainPermission(err)
 	}
@@ -113,6 +112,20 @@ func (s *Server) prepare() error {
 		}
 		p.probeAddr = net.JoinHostPort(local, strconv.Itoa(p.probePort))
 	}
+	return nil
+}
+
+// CheckCredentials reads the certificates and the secret that the file names.
+func (f *File) CheckCredentials() error {
+	broker, err := load[conf.Broker](f, Broker)
+	if err != nil {
+		return err
+	}
+	tool, err := cluster.Connect(broker.TLS)
+	if err != nil {
+		return explainPermission(err)
+	}
+	tool.Close()
 	return nil
 }
 
