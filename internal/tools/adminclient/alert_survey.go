@@ -96,7 +96,7 @@ func (s *survey) findInNameServers(f *findings) {
 
 func (s *survey) findInControllers(f *findings) {
 	for _, v := range s.controllers {
-		// A broker's controllerAddr may still name one that was replaced. A new one reports trouble.
+		// A broker's controllerAddr may still name a replaced one. A new one reports trouble.
 		if !s.isMember(v.Addr) && v.Health.Trouble == "" || s.isDrained(v.Addr) || cluster.Advice(v.Err) != "" {
 			continue
 		}
