@@ -82,7 +82,8 @@ func newTally(g *Group, l *Liveness, now time.Time, policy electionPolicy) *tall
 		r := g.Replicas[id]
 		replica := election.Replica{ID: id, Addr: r.Addr, Member: g.trusts(id)}
 		if v := l.brokers[Broker{g.Name, id}]; t.facts.lives(id) && v.report != nil &&
-			v.report.Incarnation == r.Incarnation && now.Sub(v.report.last) <= reportLifetime {
+			v.report.Incarnation == r.Incarnation && now.Sub(v.report.last) <= reportLifetime &&
+			(g.ID != 0 || !v.report.Suspended) { // Only the rule for known members can use such a report.
 			t.reports[id] = &v.report.Report
 			if t.sealed(id) {
 				t.open = max(t.open, now.Sub(v.report.sealed))

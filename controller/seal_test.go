@@ -500,3 +500,17 @@ func TestLongerLogOfAReplicaThatCannotServe(t *testing.T) {
 		check.Equal(t, fmt.Sprint("the master with a majority that can serve: ", second), s.group().Master, want)
 	}
 }
+
+func TestSuspendedReplicaIsNotHeardForAnUnknownGroup(t *testing.T) {
+	s := newSealing(t, 0)
+	known := s.group().membership()
+	s.state.groups[testGroup] = s.group().withoutHistory()
+	s.now = s.now.Add(time.Minute)
+	knows := func(r *election.Report) { r.Known = known }
+	s.report(1, 200, unfit, knows)
+	s.report(2, 100, restarted, knows)
+	s.report(3, 100, restarted, knows)
+	if why := s.tally().explain(); !strings.Contains(why, "--acceptLoss") {
+		t.Errorf("the explanation is %q", why)
+	}
+}

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
@@ -154,4 +155,23 @@ func TestJoiningReplicaWithoutItsOldestSegmentIsDistrusted(t *testing.T) {
 		r.open(t, &g.confirm)
 		check.Equal(t, "distrusted", r.Integrity.Distrusted() != nil, removed)
 	}
+}
+
+func TestReplicaWithoutCheckpointAndStateIsTorn(t *testing.T) {
+	g, segment := newExpiringGroup(t)
+	r := g.replica
+	g.logExpiry(segment)
+	noErrors(t, r.RaiseLevel(format.Level4), r.Sync(), r.Clean(true), r.Close())
+	noErrors(t, r.fs.Remove(r.Dir(layout.CheckpointFile)), os.Remove(r.cfg.stateFile()))
+	r.open(t, &g.confirm)
+	check.Equal(t, "distrusted and torn", fmt.Sprint(r.Integrity.Distrusted() != nil, r.Torn()), "true true")
+}
+
+func TestRemovedSegmentCountsOnlyWhileItIsMissing(t *testing.T) {
+	g, _ := newExpiringGroup(t)
+	r := g.replica
+	path := r.Log.Segments()[0].Path
+	noErrors(t, r.fs.Rename(path, "/store/away"), r.Clean(false))
+	check.Equal(t, "distrusted without the file", r.Integrity.Distrusted() != nil, true)
+	noErrors(t, r.fs.Rename("/store/away", path), r.Clean(false), r.Integrity.Distrusted())
 }

@@ -120,7 +120,9 @@ func (m *Member) sendReport(ctx context.Context) answer {
 		if !m.rest(ctx, sealWait, m.wake) {
 			break
 		}
-		report = m.cfg.Election.Report()
+		if report = m.cfg.Election.Report(); report.Withheld {
+			return answer{}
+		}
 	}
 	if !sealed || !ready() {
 		report.Sealed = 0

@@ -206,3 +206,22 @@ func TestSuccessorsOfJavaControllersHaveLostNothing(t *testing.T) {
 		check.Equal(t, name+": notes", s.logs.FilterMessageSnippet("new controllers").Len(), 1-c.errors)
 	}
 }
+
+func TestReportThatIsWithheldDuringTheWaitIsNotSent(t *testing.T) {
+	s := newScripted(t)
+	s.told(record(9, 6, 3, 0))
+	check.NoError(t, s.saveRole())
+	var looks atomic.Int32
+	s.cfg.Election.Report = func() election.Report {
+		first := looks.Add(1) == 1
+		if first {
+			s.Look()
+			return election.Report{Sealed: 5}
+		}
+		return election.Report{Sealed: 6, Withheld: true}
+	}
+	before := len(s.requests(code.ControllerElectMaster))
+	check.NoError(t, s.sendReport(t.Context()).err)
+	check.Equal(t, "looks", looks.Load(), 2)
+	check.Equal(t, "reports", len(s.requests(code.ControllerElectMaster)), before)
+}

@@ -62,20 +62,30 @@ func (n *Node) checkCopy(h *hello) error {
 	return nil
 }
 
-// verifyForCopy reads the records that a replica is about to drop, unless a third replica has them
+// verification says where verifyForCopy goes on if the same replica soon asks again.
+type verification struct {
+	replica, segment int64
+	at               time.Time
+}
+
+// verifyForCopy reads the records that a replica is about to drop, unless a third one in sync has them
 // too. Damage that nobody has met yet is then repaired while the replica still has them. A long log
 // takes several requests, each of which goes on where the last has stopped.
 func (n *Node) verifyForCopy(ctx context.Context, h *hello) error {
 	log := n.store.Integrity.Log
 	start := max(log.SegmentBase(h.Min), log.Min())
-	if holder, held := n.store.Pins.Holder(start); held && holder != h.ID {
+	holder, held := n.store.Pins.Holder(start)
+	if held && holder != h.ID && slices.Contains(n.Status().Role.SyncStateSet, holder) {
 		return nil
+	}
+	if last := n.verified.Load(); last != nil && last.replica == h.ID && time.Since(last.at) < installing {
+		start = max(start, last.segment)
 	}
 	var records []byte
 	began, end := time.Now(), min(h.End, log.Confirmed.Load())
-	for at := max(start, n.verifiedTo.Load()); at < end; at = max(at+int64(len(records)), log.Min()) {
+	for at := start; at < end; at = max(at+int64(len(records)), log.Min()) {
 		if at == log.SegmentBase(at) {
-			n.verifiedTo.Store(at)
+			n.verified.Store(&verification{replica: h.ID, segment: at, at: time.Now()})
 			if time.Since(began) > preparing/2 {
 				return errors.New("the master is still reading its log before it replaces the only other copy")
 			}

@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -231,6 +233,9 @@ func TestSuspendedReplicaReportsAnIntactLog(t *testing.T) {
 	if r.Withheld || !r.Suspended || r.Partial || r.Log.End != end {
 		t.Errorf("the report is %+v", r)
 	}
+	stopped.store.Pins.Incomplete.Store(true)
+	check.Equal(t, "withheld with a partial log", stopped.node.Report().Withheld, true)
+	stopped.store.Pins.Incomplete.Store(false)
 	stopped.store.Unreadable(testSegment, errDisk)
 	check.Equal(t, "withheld with a damaged log", stopped.node.Report().Withheld, true)
 }
@@ -248,4 +253,28 @@ func TestReplicaNoticesThatASegmentWasRemovedUnderIt(t *testing.T) {
 	f.inSync(master, second)
 	f.same(master, second)
 	check.Must(second.fs.Stat(path))
+}
+
+func TestMasterSkipsItsReadOnlyForGoodReason(t *testing.T) {
+	for name, c := range map[string]struct {
+		set   []int64
+		last  *verification
+		reads bool
+	}{
+		"a third replica in sync":   {[]int64{3}, nil, false},
+		"one that is still copying": {nil, nil, true},
+		"a read for this replica":   {nil, &verification{2, testSegment, time.Now()}, false},
+		"one for another":           {nil, &verification{4, testSegment, time.Now()}, true},
+		"one long ago":              {nil, &verification{2, testSegment, time.Now().Add(-time.Hour)}, true},
+	} {
+		m := stillMaster(t, noRule, 70, c.set...)
+		m.store.Integrity.Log.Confirmed.Store(m.end())
+		file := check.Must(m.fs.Open(m.store.Log.Segments()[0].Path))
+		check.Must(file.WriteAt([]byte("rot"), 500))
+		check.NoError(t, file.Close())
+		m.store.Pins.PostFollower(3, pins.Room{}, false, 0)
+		m.verified.Store(c.last)
+		err := m.verifyForCopy(t.Context(), &hello{ID: 2, End: m.end()})
+		check.Equal(t, name, errors.Is(err, errMasterDamaged), c.reads)
+	}
 }

@@ -109,10 +109,10 @@ type Node struct {
 	sources          atomic.Pointer[[]*source]
 	mismatch         atomic.Int64 // An offset before which the logs of master and follower differ, or 0.
 	nextCopy         atomic.Int64 // The uptime from which wantsCopy may be true again.
-	verifiedTo       atomic.Int64 // The segment at which verifyForCopy goes on, or 0 after a copy.
 	snapshotSeq      atomic.Int64
-	sent             atomic.Int64 // Bytes sent to replicas.
-	received         atomic.Int64 // Bytes received from masters.
+	sent             atomic.Int64                 // Bytes sent to replicas.
+	received         atomic.Int64                 // Bytes received from masters.
+	verified         atomic.Pointer[verification] // It is nil after a copy.
 	link             atomic.Pointer[link]
 	cutter           cutter // Used by push only.
 	started          time.Time

@@ -29,7 +29,7 @@ func (n *Node) Report() election.Report {
 		Sick: n.store.Ill() != nil, Lacking: n.store.Pins.Lacking.Load(), Suspended: suspended,
 	}
 	r.Partial = r.Partial || n.store.Integrity.Log.Joining() || n.store.Pins.Incomplete.Load()
-	r.Withheld = suspended && (damaged || n.store.Level() < format.Level4)
+	r.Withheld = suspended && (damaged || r.Partial || n.store.Level() < format.Level4)
 	lostEpochs := end > 0 && len(epochs) == 0 && n.cfg.ofGroup() // Log then understates what it holds.
 	r.Torn = (n.store.Torn() || lostEpochs) && !r.Continuous
 	if role.Master == 0 && !master {

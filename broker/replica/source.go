@@ -133,7 +133,7 @@ func (s *source) greet(ctx context.Context, r *bufio.Reader) (*hello, error) {
 			if err := s.serveFetch(ctx, buf); err != nil {
 				return nil, err
 			}
-			s.n.verifiedTo.Store(0)
+			s.n.verified.Store(nil)
 			fetchable, patience = false, installing
 			continue
 		}

@@ -50,6 +50,7 @@ type Dir struct {
 	Replicated, AcceptLoss bool
 
 	distrust atomic.Pointer[error] // See Distrusted.
+	removed  atomic.Pointer[error] // See NoteRemoved.
 
 	raising sync.Mutex // Serializes writes of levelFile.
 	// Invariant: after RestoreLevel, level is at most the level that levelFile holds durably.

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -57,9 +58,17 @@ func (d *Dir) Distrust(path string, cause error) error {
 	return d.ReserveFS().WriteFileAtomic(d.Path(distrustFile), []byte(reason.Error()))
 }
 
-// DistrustWhileOpen is Distrust for a fault that the next start would find by itself. It leaves no file.
-func (d *Dir) DistrustWhileOpen(path string, cause error) {
-	_ = d.noteDistrust(fmt.Errorf("%s: %w", path, cause)) // Distrusted returns it.
+// NoteRemoved names a segment that was removed under the open store, or none with "". The store is
+// distrusted only meanwhile, because the next start finds that fault by itself.
+func (d *Dir) NoteRemoved(path string) {
+	if path == "" {
+		d.removed.Store(nil)
+		return
+	}
+	err := fmt.Errorf("%s: another program has removed this segment, so it is lost when this broker stops", path)
+	if d.removed.Swap(&err) == nil {
+		d.Logger.Error("a file of the store is unusable", zap.Error(err))
+	}
 }
 
 func (d *Dir) noteDistrust(reason error) error {
@@ -74,9 +83,9 @@ func (d *Dir) noteDistrust(reason error) error {
 	return err
 }
 
-// Distrusted returns the first reason that Distrust was given since Trust, or nil.
+// Distrusted returns the first reason that Distrust was given since Trust, or that of NoteRemoved, or nil.
 func (d *Dir) Distrusted() error {
-	if err := d.distrust.Load(); err != nil {
+	if err := cmp.Or(d.distrust.Load(), d.removed.Load()); err != nil {
 		return *err
 	}
 	return nil
@@ -104,6 +113,7 @@ func (d *Dir) Trust() error {
 	err := errors.Join(d.RemoveFile(distrustFile), d.SyncRoot())
 	if err == nil {
 		d.distrust.Store(nil)
+		d.removed.Store(nil)
 	}
 	return err
 }

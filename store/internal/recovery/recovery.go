@@ -108,6 +108,9 @@ func (r *Recovery) RecoverLog(java bool) error {
 			return err
 		}
 	}
+	if r.Fresh && r.Distrusted() != nil { // Neither checkpoint nor state says where the log should end.
+		r.Checkpoint.Last.Torn = true
+	}
 	cp := r.Checkpoint.Last
 	plan := r.makePlan(cp)
 	r.plan = plan

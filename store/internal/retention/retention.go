@@ -147,15 +147,9 @@ func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 	}
 }
 
-var errRemoved = errors.New("another program has removed this segment, so it is lost when this broker stops")
-
-// checkFiles distrusts a store whose log has lost a file. The open file is still served, and may be
+// checkFiles distrusts a store while its log lacks a file. The open file is still served, and may be
 // the last copy, so the broker does not stop.
-func (c *Cleaner) checkFiles() {
-	if path := c.Folders.Missing(); path != "" {
-		c.DistrustWhileOpen(path, errRemoved)
-	}
-}
+func (c *Cleaner) checkFiles() { c.NoteRemoved(c.Folders.Missing()) }
 
 // Request is something that Run can be asked to do at once.
 type Request int
