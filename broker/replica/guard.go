@@ -69,8 +69,8 @@ type verification struct {
 }
 
 // verifyForCopy reads the records that a replica is about to drop, unless a third one in sync has them
-// too. Damage that nobody has met yet is then repaired while the replica still has them. A long log
-// takes several requests, each of which goes on where the last has stopped.
+// too. Damage that the master has not read yet is then repaired while the replica still has them. A
+// long log takes several requests, each of which goes on where the last has stopped.
 func (n *Node) verifyForCopy(ctx context.Context, h *hello) error {
 	log := n.store.Integrity.Log
 	start := max(log.SegmentBase(h.Min), log.Min())

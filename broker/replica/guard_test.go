@@ -200,7 +200,7 @@ func TestExportedReplicaRejoins(t *testing.T) {
 	check.Equal(t, "still marked", second.store.Integrity.Exported(), false)
 }
 
-// Nobody has read the damaged record, so the master does not know of it.
+// No consumer has read the damaged record, so the master does not know of it.
 func TestCopyDoesNotDestroyTheLastIntactRecord(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)

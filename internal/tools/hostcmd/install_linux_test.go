@@ -13,7 +13,7 @@ import (
 func TestInstallSaysWhatItDid(t *testing.T) {
 	f, etc := newFolder(t), t.TempDir()
 	f.init("a")
-	// The script gets a folder in place of /etc/castor, and functions in place of what needs root.
+	// The script gets a folder in place of /etc/castor, and functions in place of the commands that need root.
 	script := "id() { echo 0; }; getent() { :; }; install() { :; }; castor() { :; }; systemctl() { :; }\n" +
 		strings.ReplaceAll(f.read("a/install"), "/etc/castor", etc)
 	run := func(present string, args ...string) string {
