@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"regexp"
+	"strings"
 )
 
 // Network replaces the machine's TCP for one process. Its addresses are of type *net.TCPAddr, and
@@ -52,4 +53,10 @@ func IsHost(host string) bool {
 func IsLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
+}
+
+// SameHost reports whether two hosts are spelled alike, apart from case and the brackets of an IPv6
+// address.
+func SameHost(a, b string) bool {
+	return strings.EqualFold(strings.Trim(a, "[]"), strings.Trim(b, "[]"))
 }

@@ -2,16 +2,16 @@ package ha
 
 import (
 	"math"
-	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/netw"
 )
 
 // A drained host changes no rule of the election. Its replica stays in the SyncStateSet and reports the worst
 // priority, so the controllers prefer any other, and that one takes over by a planned switch (returnToPreferred).
 
 func isDrained(keys *conf.Broker, host string) bool {
-	return keys.DrainedHost != "" && strings.EqualFold(strings.Trim(keys.DrainedHost, "[]"), strings.Trim(host, "[]"))
+	return keys.DrainedHost != "" && netw.SameHost(keys.DrainedHost, host)
 }
 
 // Drained reports whether the broker of a configuration runs on the drained host.

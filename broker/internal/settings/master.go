@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -14,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -137,7 +137,7 @@ func (s *Service) commit(proposal values) (unlogged []string, _ error) {
 // checkOneDrain fails if a drain would end another, whose host may be stopping. Only the master can
 // tell, because two tools may both have seen no drain.
 func checkOneDrain(drained, next string) error {
-	if drained == "" || next == "" || strings.EqualFold(strings.Trim(drained, "[]"), strings.Trim(next, "[]")) {
+	if drained == "" || next == "" || netw.SameHost(drained, next) {
 		return nil
 	}
 	return code.New(code.InvalidParameter, "%s is drained already; run castor host resume %[1]s first", drained)

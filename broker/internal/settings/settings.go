@@ -115,15 +115,8 @@ func Load(file *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Brok
 // the environment can make them.
 func givenValues(c *conf.Broker, fsys vfs.FS) values {
 	all := valuesOf(c)
-	given := all.unlike(valuesOf(conf.Default[conf.Broker]()))
 	text, _ := fsys.ReadFile(c.BrokerConfigPath) // A broker needs no file.
-	lines, _ := conf.ParseProperties(text)
-	for _, line := range lines {
-		if all.has(line.Key) {
-			given[line.Key] = all[line.Key]
-		}
-	}
-	return given
+	return all.unlike(valuesOf(conf.Default[conf.Broker]())).with(all.only(parse(text).has))
 }
 
 // Connect puts the rows of the store into force.

@@ -88,7 +88,7 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 func (s *Server) prepare() error {
 	f, hosts := s.file, s.file.learnedHosts()
 	s.hosts.Store(&hosts)
-	err := f.CheckCredentials()
+	err := readCredentials(s.broker)
 	if err != nil {
 		return err
 	}
@@ -121,6 +121,10 @@ func (f *File) CheckCredentials() error {
 	if err != nil {
 		return err
 	}
+	return readCredentials(broker)
+}
+
+func readCredentials(broker *conf.Broker) error {
 	tool, err := cluster.Connect(broker.TLS)
 	if err != nil {
 		return explainPermission(err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
@@ -83,14 +84,14 @@ func drainedHost(g adminclient.GroupStatus) string {
 
 func (v view) drainedGroups(host string) []adminclient.GroupStatus {
 	return slices.DeleteFunc(slices.Clone(v.Groups), func(g adminclient.GroupStatus) bool {
-		return !sameHost(drainedHost(g), host)
+		return !netw.SameHost(drainedHost(g), host)
 	})
 }
 
 // checkSpare returns the reason why the cluster would not take sends, or could not elect, without a host.
 func (v view) checkSpare(host string) error {
 	for _, g := range v.Groups {
-		if other := drainedHost(g); other != "" && !sameHost(other, host) {
+		if other := drainedHost(g); other != "" && !netw.SameHost(other, host) {
 			return fmt.Errorf("%s is drained already; run castor host resume %[1]s first", other)
 		}
 	}
@@ -148,7 +149,7 @@ func (v view) checkLeft(host string) error {
 		if master := masterOf(g); master == nil || isOn(master.Addr, host) || master.State.Inactive {
 			return fmt.Errorf("%s has no master on another host yet", g.Name)
 		}
-		if !sameHost(drainedHost(g), host) {
+		if !netw.SameHost(drainedHost(g), host) {
 			return fmt.Errorf("%s does not have %s as its drained host; another command may have changed that",
 				g.Name, host)
 		}

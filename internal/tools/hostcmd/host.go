@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/internal/tools/cli"
 )
@@ -115,12 +116,7 @@ func hostOf(addr string) string {
 	return host
 }
 
-// sameHost ignores case, and the brackets of an IPv6 address.
-func sameHost(a, b string) bool {
-	return strings.EqualFold(strings.Trim(a, "[]"), strings.Trim(b, "[]"))
-}
-
-func isOn(addr, host string) bool { return sameHost(hostOf(addr), host) }
+func isOn(addr, host string) bool { return netw.SameHost(hostOf(addr), host) }
 
 // replicasOn returns the replicas of a group that the controllers know on a host, running or not.
 func replicasOn(g adminclient.GroupStatus, host string) []adminclient.ReplicaStatus {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -17,7 +18,7 @@ import (
 // host are removed last, so that the command finds its work again after an interruption.
 func (t *tool) replace(ctx context.Context, operands []string) error {
 	old, next := operands[0], operands[1]
-	if sameHost(old, next) {
+	if netw.SameHost(old, next) {
 		return errors.New("a host that keeps its name needs only its folder installed again; its servers then rejoin")
 	}
 	v, err := t.look(ctx)
