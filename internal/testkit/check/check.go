@@ -3,17 +3,24 @@ package check
 
 import (
 	"flag"
+	"runtime"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/race"
 )
 
 // Timeout bounds a wait. It is long because tests also run on overloaded machines.
 const Timeout = 30 * time.Second
 
 // Overlap lets n parallel tests run at once, unless -parallel says otherwise. It is for the
-// TestMain of a package whose tests mostly wait.
+// TestMain of a package whose tests mostly wait. Under the race detector they mostly compute, and
+// the requests between their servers would time out in the queue for a processor, so fewer run.
 func Overlap(n int) {
+	if race.Enabled {
+		n = min(n, 2*runtime.GOMAXPROCS(0))
+	}
 	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
 		panic(err)
 	}
