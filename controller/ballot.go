@@ -96,7 +96,6 @@ func newTally(g *Group, l *Liveness, now time.Time, policy electionPolicy) *tall
 			t.ballot.Replicas = append(t.ballot.Replicas, replica)
 		}
 	}
-	t.ballot.DropSuspendedAhead()
 	silent := slices.ContainsFunc(t.ballot.Replicas, func(r election.Replica) bool { return r.Report == nil })
 	waited := slices.ContainsFunc(t.ballot.Replicas, func(r election.Replica) bool { return r.Waited >= foundingTime })
 	t.early = g.MasterEpoch == 0 && (now.Sub(l.since) < foundingDelay || silent && !waited)
@@ -111,7 +110,7 @@ func (t *tally) sealed(id int64) bool {
 // canServe reports whether a replica has reported a store with which it could be master.
 func (t *tally) canServe(id int64) bool {
 	r := t.reports[id]
-	return r != nil && !r.Partial && !r.Suspended
+	return r != nil && r.Electable()
 }
 
 // next returns the command that takes the election further, or nil if it has to wait.
@@ -130,9 +129,7 @@ func (t *tally) next() Command {
 		return e
 	}
 	// A master that stops at once would leave a set in which no other replica is trusted.
-	verdict.Complete = slices.DeleteFunc(verdict.Complete, func(id int64) bool {
-		return t.reports[id].Leaving || t.reports[id].Suspended
-	})
+	verdict.Complete = slices.DeleteFunc(verdict.Complete, func(id int64) bool { return t.reports[id].Leaving })
 	if len(verdict.Complete) == 0 || !t.collected(verdict) {
 		return nil
 	}

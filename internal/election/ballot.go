@@ -48,6 +48,10 @@ func (b *Ballot) Decide() Verdict {
 	if complete := b.proven(); len(complete) > 0 {
 		return Verdict{Complete: complete}
 	}
+	b = &Ballot{Group: b.Group, Replicas: slices.Clone(b.Replicas), Laggards: b.Laggards, Former: b.Former}
+	for _, r := range b.unelectableAhead() {
+		r.Report = nil
+	}
 	members := b.filter(func(r *Replica) bool { return r.Member })
 	heard := b.filter(func(r *Replica) bool { return r.Member && r.Report != nil })
 	intact := b.intactMembers(0)
@@ -69,25 +73,25 @@ func (b *Ballot) Decide() Verdict {
 	return b.Highest()
 }
 
-// DropSuspendedAhead drops the reports of suspended replicas whose logs are ahead of all others.
-// None of them can be elected, and the rule may be met without them, as if they were down.
-func (b *Ballot) DropSuspendedAhead() {
-	for {
-		highest := b.Highest().Complete
-		ahead := b.filter(func(r *Replica) bool { return slices.Contains(highest, r.ID) && r.Report.Suspended })
-		if len(ahead) == 0 || len(ahead) < len(highest) {
-			return
-		}
-		for _, r := range ahead {
-			r.Report = nil
-		}
+// unelectableAhead returns the intact members that cannot be elected, and are ahead of all candidates.
+// Such a member may hold the last copy of a confirmed record, so it must not vouch for a shorter log.
+// It counts as down.
+func (b *Ballot) unelectableAhead() []*Replica {
+	candidates := b.candidates()
+	if len(candidates) == 0 {
+		return nil
 	}
+	return slices.DeleteFunc(b.intactMembers(0), func(r *Replica) bool {
+		return r.Report.Electable() || slices.ContainsFunc(candidates, func(c *Replica) bool {
+			return c.Report.intact().Compare(r.Report.Log) >= 0
+		})
+	})
 }
 
 // proven returns the members whose logs are known to hold every confirmed record.
 func (b *Ballot) proven() (complete []int64) {
 	witnesses := b.filter(func(r *Replica) bool {
-		return r.Member && r.Report != nil && r.Report.Continuous && !r.Report.Partial
+		return r.Member && r.Report != nil && r.Report.Continuous && r.Report.Electable()
 	})
 	for _, candidate := range witnesses {
 		support := slices.DeleteFunc(slices.Clone(witnesses), func(w *Replica) bool {
@@ -105,14 +109,12 @@ func (b *Ballot) covers(members []*Replica) bool {
 	return len(members) > b.Laggards || slices.ContainsFunc(members, func(r *Replica) bool { return r.ID == b.Former })
 }
 
-// Highest returns the replicas with the highest log among those that have reported, whether or not
-// the rule is met. Where intact members hold every confirmed record, a torn log counts only as far
-// as it was synced, because the rest may have holes.
+// Highest returns the candidates with the highest log, whether or not the rule is met. Where intact
+// members hold every confirmed record, a torn log counts only as far as it was synced, because the
+// rest may have holes.
 func (b *Ballot) Highest() Verdict {
 	v := Verdict{Lossy: !b.covers(b.intactMembers(0))}
-	candidates := b.filter(func(r *Replica) bool {
-		return r.Report != nil && !r.Report.Partial && (r.Member || r.Report.Known.Group == b.Group)
-	})
+	candidates := b.candidates()
 	compare := func(x, y *Replica) int {
 		if order := v.position(x.Report).Compare(v.position(y.Report)); order != 0 || x.Report.Torn == y.Report.Torn {
 			return order
@@ -131,10 +133,17 @@ func (b *Ballot) Highest() Verdict {
 }
 
 func (v *Verdict) position(r *Report) Position {
-	if r.Torn && !v.Lossy {
-		return r.Synced
+	if v.Lossy {
+		return r.Log
 	}
-	return r.Log
+	return r.intact()
+}
+
+// candidates returns the replicas that have reported a log of the group, and can be elected.
+func (b *Ballot) candidates() []*Replica {
+	return b.filter(func(r *Replica) bool {
+		return r.Report != nil && r.Report.Electable() && (r.Member || r.Report.Known.Group == b.Group)
+	})
 }
 
 // intactMembers returns the members that are not torn and have reported for at least this long.

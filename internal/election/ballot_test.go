@@ -24,7 +24,7 @@ func replicas(descriptions ...string) (list []Replica) {
 		if _, err := fmt.Sscanf(words[0], "%d:%d", &log.Epoch, &log.End); err == nil {
 			r.Report = &Report{
 				Log: log, Synced: log, Continuous: !has("restarted") && !has("torn"), Torn: has("torn"),
-				Partial: has("partial"), Known: Membership{Group: testGroup},
+				Partial: has("partial"), Suspended: has("suspended"), Known: Membership{Group: testGroup},
 			}
 			if has("torn") {
 				r.Report.Synced.End -= 50
@@ -78,6 +78,22 @@ func TestDecide(t *testing.T) {
 		{"a replica outside has kept more", 0, 1, replicas("1:80 torn", "1:90 outside"), lossy(2)},
 		{"a store of unknown origin", 0, 1, replicas("1:80 torn", "9:90 outside stranger"), lossy(1)},
 		{"a store without the log's beginning", 0, 1, replicas("1:80 torn", "1:90 outside partial"), lossy(1)},
+		{"a partial member has the second copy", 1, 1,
+			replicas("-", "1:100 partial waited", "1:90 waited"), waitsFor("b1", "b2")},
+		{"a partial member that is not ahead vouches", 1, 1,
+			replicas("-", "1:90 partial waited", "1:90 waited"), elected(3)},
+		{"a partial member has what the master has lost", 0, 1,
+			replicas("1:100 torn waited", "1:100 partial waited"), waitsFor("b2")},
+		{"the master has synced all that a partial member has", 0, 1,
+			replicas("1:150 torn", "1:100 partial"), elected(1)},
+		{"two others need no partial member", 1, 1,
+			replicas("1:90 restarted waited", "1:100 partial waited", "1:90 waited"), elected(1, 3)},
+		{"a member that has lost its log holds nothing up", 0, 1,
+			replicas("1:80 torn", "1:200 torn partial"), lossy(1)},
+		{"a suspended member has the second copy", 1, 1,
+			replicas("-", "1:100 restarted suspended waited", "1:90 waited"), waitsFor("b1", "b2")},
+		{"a suspended member vouches, and is not elected", 1, 1,
+			replicas("-", "1:90 restarted suspended waited", "1:90 waited"), elected(3)},
 		{"both copies were replaced", 1, 9, replicas("1:80 waited"), Verdict{}},
 		{"all members were replaced", 0, 9, replicas("1:80 outside waited"), Verdict{}},
 	} {
@@ -116,6 +132,8 @@ func TestFound(t *testing.T) {
 			[]Membership{none, membership(1, 1, 1, 2, 3), none}, nil, Verdict{}},
 		{"the master has survived them", replicas("1:90", "0:0", "0:0"),
 			[]Membership{membership(1, 1, 1, 2, 3), none, none}, nil, elected(1)},
+		{"a partial member has the last copy", replicas("0:0", "1:100 partial", "1:90"),
+			[]Membership{none, membership(1, 1, 1, 2, 3), membership(1, 1, 1, 2, 3)}, nil, waitsFor("b2")},
 		{"stores of two groups", replicas("1:90", "1:90"), []Membership{membership(1, 0, 1), {Group: 5}}, nil, Verdict{}},
 		{"a log without a membership", replicas("3:90"), []Membership{none}, nil, inGrace()},
 		{"the same later", replicas("3:90 waited"), []Membership{none}, nil, elected(1)},

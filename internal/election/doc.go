@@ -17,8 +17,9 @@
 //  4. The new master confirms nothing before a record of its own epoch has the required copies.
 //     A log that ends later than another therefore holds every confirmed record that the other holds.
 //
-// A suspended replica is a restarted one that is never chosen. The model covers it, because any
-// complete replica may win there, and any report may go unheard.
+// A partial or suspended replica is never chosen, and its report is ignored if its log is ahead of
+// all others. The model covers that, because any complete replica may win there, and any report may
+// go unheard.
 //
 // Controllers that have no record of a group use Found, which takes the members from the replicas.
 package election

@@ -39,6 +39,9 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	}
 	awaited = slices.DeleteFunc(awaited, func(addr string) bool { return slices.Contains(addrs(reporters), addr) })
 	awaited = slices.AppendSeq(awaited, maps.Values(unheard))
+	if newest.Group != 0 {
+		awaited = append(awaited, addrs(b.unelectableAhead())...)
+	}
 	slices.Sort(awaited)
 	switch {
 	case len(awaited) > 0:
