@@ -54,7 +54,11 @@ func TestMappingIsMetadata(t *testing.T) {
 	for _, at := range []string{"b", "c"} {
 		w.OK(w.addrs[at], code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil)
 	}
-	w.OK(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 8), nil)
+	// A change waits only 0.3 s for the news of other groups, so it may not have seen these deletions.
+	check.Succeeds(t, func() error {
+		_, err := w.Call(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 8), nil)
+		return err
+	})
 	check.Equal(t, "mapping after a deletion", detail(true), nil)
 }
 
