@@ -45,7 +45,6 @@ CONF = {
     "mappedFileSizeConsumeQueue": 60000, "maxHashSlotNum": 20000, "maxIndexNum": 60000,
     "recallMessageEnable": "true", "transactionTimeOut": 500, "transactionCheckInterval": 500,
     "transactionCheckMax": 1000,
-    "cleanFileForciblyEnable": "false",  # Other tests may fill the disk, and every message is checked.
     **SMALL_SEGMENTS, **TOLERANT,
 }
 

@@ -101,7 +101,7 @@ class Machine:
     def close(self) -> None:
         """Ends every process of the machine."""
         if self._holder.returncode is None:
-            self._holder.communicate()
+            self._holder.communicate(timeout=60)
         for process in self._started:
             process.wait()
 

@@ -13,9 +13,7 @@ from tests.lib.checks import Failed, until
 
 HERE = Path(__file__).resolve().parent / "hosts"
 ADDRESS = "10.77.0.250"
-# Small files, and no regard for what else fills the disk of this machine.
-SMALL = ("mappedFileSizeCommitLog=16m", "maxHashSlotNum=1000", "maxIndexNum=40000", "diskMaxUsedSpaceRatio=100",
-         "diskSpaceCleanForciblyRatio=100", "diskSpaceWarningLevelRatio=100")
+SMALL = ("mappedFileSizeCommitLog=16m", "maxHashSlotNum=1000", "maxIndexNum=40000")
 SCP = 'tar -C "$(dirname "$2")" -c "$(basename "$2")" | ssh "${3%:}" tar -x'
 
 

@@ -22,8 +22,9 @@ SWITCH_SECONDS = 30
 SHORT_SPIN: Fields = {"transactionMetricFlushInterval": 500}
 # It also spends a fifth of a core on saving its timers, which is of use only if they must survive a kill.
 UNSAVED_TIMERS: Fields = {"timerFlushIntervalMs": 60_000}
-# A loaded machine or a well-filled disk is no reason to refuse a send.
-TOLERANT: Fields = {"waitTimeMillsInSendQueue": 5000, "diskMaxUsedSpaceRatio": 95}
+# What else fills the disk of this machine is no reason to delete or refuse messages.
+ANY_DISK: Fields = {"diskMaxUsedSpaceRatio": 100, "diskSpaceCleanForciblyRatio": 100, "diskSpaceWarningLevelRatio": 100}
+TOLERANT: Fields = {**ANY_DISK, "waitTimeMillsInSendQueue": 5000}  # Nor is a loaded machine.
 FEATURES: Fields = {
     "autoCreateTopicEnable": "true", "enablePropertyFilter": "true", "mappedFileSizeCommitLog": 64 << 20,
     # Sixteen retries take seconds. Levels 1 to 3 and the last one differ, so a test can tell which was taken.
@@ -67,7 +68,7 @@ class Cluster(contextlib.ExitStack):
     def add_broker(self, impl: str = "", keys: Fields = {}, ip: str = "") -> Server:
         number = len(self.brokers)
         broker = self.add(f"broker{number}", "broker", {}, impl, ip)
-        broker.keys |= {"brokerName": BROKER_NAME, "brokerIP1": broker.ip, "brokerIP2": broker.ip,
+        broker.keys |= {**ANY_DISK, "brokerName": BROKER_NAME, "brokerIP1": broker.ip, "brokerIP2": broker.ip,
                         "haListenPort": broker.port + 1, "namesrvAddr": self.namesrv.address,
                         "storePathRootDir": broker.store}
         if self.dledger:

@@ -12,7 +12,7 @@ from tests.lib.servers import Server
 TOPIC = "Load"
 SEGMENT = 1 << 20
 TEST_KEYS = {
-    "mappedFileSizeCommitLog": SEGMENT, "maxHashSlotNum": 1000, "maxIndexNum": 100000, "diskMaxUsedSpaceRatio": 95,
+    "mappedFileSizeCommitLog": SEGMENT, "maxHashSlotNum": 1000, "maxIndexNum": 100000,
     "messageDelayLevel": " ".join(["2s"] * 18), "transactionTimeOut": 2000, "transactionCheckInterval": 1000,
     "waitTimeMillsInSendQueue": 5000, "osPageCacheBusyTimeOutMills": 5000, **SHORT_SPIN,
 }
