@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"math"
 
 	"go.uber.org/zap"
 
@@ -26,7 +27,9 @@ func (s *Store) Unreadable(at int64, err error) bool { return s.repairs.Unreadab
 func (s *Store) Damaged() bool { return s.repairs.Damaged() }
 
 // Verify reads the confirmed log from the segment that holds offset on, and notes the first damage.
-func (s *Store) Verify(ctx context.Context, offset int64) { s.repairs.Verify(ctx, offset) }
+func (s *Store) Verify(ctx context.Context, offset int64) {
+	_ = s.repairs.Verify(ctx, offset, math.MaxInt64) // Damaged tells the result.
+}
 
 // ReadIntact returns confirmed records with valid checksums from a record boundary on: about limit
 // bytes, or fewer if damage follows. It fails if the first record is damaged.

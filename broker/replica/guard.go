@@ -81,27 +81,18 @@ func (n *Node) verifyForCopy(ctx context.Context, h *hello) error {
 	if last := n.verified.Load(); last != nil && last.replica == h.ID && time.Since(last.at) < installing {
 		start = max(start, last.segment)
 	}
-	var records []byte
 	began, end := time.Now(), min(h.End, log.Confirmed.Load())
-	for at := start; at < end; at = max(at+int64(len(records)), log.Min()) {
-		if at == log.SegmentBase(at) {
-			n.verified.Store(&verification{replica: h.ID, segment: at, at: time.Now()})
-			if time.Since(began) > preparing/2 {
-				return errors.New("the master is still reading its log before it replaces the only other copy")
-			}
+	for at := start; at < end && ctx.Err() == nil; at += log.SegmentSize() {
+		n.verified.Store(&verification{replica: h.ID, segment: at, at: time.Now()})
+		if time.Since(began) > preparing/2 {
+			return errors.New("the master is still reading its log before it replaces the only other copy")
 		}
-		var err error
-		records, err = n.store.ReadIntact(records, at, farBatch)
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case err != nil && at >= log.Min():
-			n.store.Unreadable(at, err)
+		if err := n.store.Integrity.Verify(ctx, at, at+log.SegmentSize()); err != nil {
 			n.cfg.AbleChanged()
 			return fmt.Errorf("%w: %w", errMasterDamaged, err)
 		}
 	}
-	return nil
+	return ctx.Err()
 }
 
 // compareNewest returns the end of the newest intact confirmed record, if the master has the same one.

@@ -121,13 +121,16 @@ func (r *Repairer) Recheck() {
 	r.reportDamage(at, err)
 }
 
-// Verify reads the confirmed log from the segment that holds offset on, and notes the first damage.
-func (r *Repairer) Verify(ctx context.Context, offset int64) {
+// Verify reads the confirmed log from the segment that holds from up to the record boundary to. It
+// notes the first damage, and returns its cause.
+func (r *Repairer) Verify(ctx context.Context, from, to int64) error {
 	resets := r.Log.Resets.Load()
-	_, at, err := r.findDamage(ctx, max(r.Log.Min(), r.Log.SegmentBase(offset)), r.Log.Confirmed.Load())
-	if err != nil && ctx.Err() == nil && resets == r.Log.Resets.Load() {
-		r.Unreadable(at, err)
+	_, at, err := r.findDamage(ctx, max(r.Log.Min(), r.Log.SegmentBase(from)), min(to, r.Log.Confirmed.Load()))
+	if err == nil || ctx.Err() != nil || resets != r.Log.Resets.Load() || at < r.Log.Min() {
+		return nil
 	}
+	r.Unreadable(at, err)
+	return err
 }
 
 // findDamage returns the offset of the first damaged record in [from, to), the start of the intact

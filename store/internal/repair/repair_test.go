@@ -30,7 +30,7 @@ func TestRepairLeavesAReplacedLogAlone(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
 		r, peer := newRepairer(t), newRepairer(t)
 		damage(r)
-		r.Verify(t.Context(), 0)
+		_ = r.Verify(t.Context(), 0, r.Log.End())
 		err := r.Repair(t.Context(), func(_ context.Context, offset int64, limit int) ([]byte, error) {
 			if replaced {
 				r.Log.Resets.Add(1)
