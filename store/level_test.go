@@ -13,7 +13,9 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/store/internal/layout"
 )
 
 func TestLevelRisesAndSurvivesARestart(t *testing.T) {
@@ -59,6 +61,9 @@ func TestUnknownLevelIsRefusedWithoutChanges(t *testing.T) {
 	for text, want := range map[string]string{"200\r\n": "unsupported format level 200", "": "not a format level"} {
 		if err := os.WriteFile(s.Dir(levelFile), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
+		}
+		if text == "" { // The checkpoint has a copy of the level.
+			check.NoError(t, os.Remove(s.Dir(layout.CheckpointFile)))
 		}
 		before := contents()
 		_, openErr := Open(cfg, vfs.OS{}, clock.Real{}, zap.NewNop())

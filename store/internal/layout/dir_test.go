@@ -26,6 +26,16 @@ func TestRaisedLevelSurvivesAPowerLoss(t *testing.T) {
 	check.Equal(t, "level", after.Level(), format.Level2)
 }
 
+// The checkpoint takes its copy of a raised level only with its next write.
+func TestDamagedLevelIsRestoredFromAnyCopy(t *testing.T) {
+	d := newDir(t)
+	check.NoError(t, d.FS.WriteFileAtomic(d.Path(levelFile), []byte{0, 0}))
+	check.Equal(t, "refused without a copy", d.LoadLevel(0) != nil, true)
+	check.NoError(t, d.LoadLevel(format.Level1))
+	check.NoError(t, d.RestoreLevel())
+	check.NoError(t, d.LoadLevel(0))
+}
+
 func TestMarksTellWhoUsedTheStoreLast(t *testing.T) {
 	for _, c := range []struct {
 		files map[string]string

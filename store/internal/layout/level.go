@@ -47,8 +47,8 @@ func (d *Dir) RaiseLevel(level format.Level) error {
 // projections of higher levels.
 func (d *Dir) LoadLevel(copied format.Level) error {
 	level, err := d.readLevel()
-	if errors.Is(err, tablefile.ErrDamaged) && copied > format.Level1 {
-		err = nil
+	if errors.Is(err, tablefile.ErrDamaged) && copied >= format.Level1 {
+		level, err = 0, nil
 	}
 	if err == nil {
 		err = max(level, copied).Check()
