@@ -103,6 +103,34 @@ func TestDerivedFileThatIsOlderThanTheLogStopsTheStart(t *testing.T) {
 	}
 }
 
+func TestReplicaThatWaitsForACopyTakesItsFileBack(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"state.db", "projections/list/checkpoint"} {
+		cfg := testConfig(t.TempDir(), false)
+		var acked []stored
+		s, _ := openWithList(t, cfg)
+		s.fill(100, rand.New(rand.NewPCG(1, 1)), &acked)
+		s.forceRetention()
+		s.stop()
+		path := filepath.Join(cfg.Root, name)
+		check.NoError(t, os.Rename(path, path+".away"))
+		for _, lost := range []bool{true, true, false} {
+			if !lost {
+				check.NoError(t, os.Rename(path+".away", path))
+			}
+			cfg.Projections = []projection.Projection{projection.InMemory("list", &offsetList{})}
+			cfg.Replicated = true
+			replica := check.Must(Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop()))
+			check.Equal(t, "it waits because of "+name, replica.Joining() || replica.Ill() != nil, lost)
+			check.NoError(t, replica.Close())
+		}
+		cfg.Replicated = false
+		s, list := openWithList(t, cfg)
+		list.check(t, acked)
+		s.stop()
+	}
+}
+
 // idle is a projection that no record changes, and that therefore never writes a file.
 type idle struct{ projection.Projection }
 

@@ -20,10 +20,13 @@ const Remedy = "restore the file or a backup, or give up what it held with `cast
 const acceptedLoss = "the loss of a file is accepted"
 
 // Rebuild reports that the derived file at path reflects the log only up to an offset, which is 0 if the
-// file is lost or damaged. A replay completes it if the log begins no later. Otherwise Rebuild is Distrust.
+// file is lost or damaged. A replay completes it if the log begins no later. Otherwise Rebuild is Distrust,
+// but leaves no mark: a distrusted start saves nothing, so the next one finds the same fault unless the
+// file has been restored.
 func (d *Dir) Rebuild(path string, cause error, reflects, logStart int64) error {
 	if reflects < logStart {
-		return d.Distrust(path, cause)
+		_, err := d.distrustForNow(path, cause)
+		return err
 	}
 	d.Logger.Warn("a file of the store is rebuilt from the log; check the disk",
 		zap.String("file", path), zap.Int64("from", reflects), zap.Error(cause))
@@ -43,19 +46,23 @@ func Outdated(reflects, wanted int64) error {
 // serve before its master has replaced its store. Otherwise the caller must change nothing, and
 // return the error, which names the file and the remedy.
 func (d *Dir) Distrust(path string, cause error) error {
-	if d.AcceptLoss {
-		d.Logger.Error(acceptedLoss, zap.String("file", path), zap.Error(cause))
-		return nil
-	}
-	reason := fmt.Errorf("%s: %w", path, cause)
-	err := d.noteDistrust(reason)
-	if !d.Replicated {
+	waits, err := d.distrustForNow(path, cause)
+	if !waits || d.HasFile(distrustFile) {
 		return err
 	}
-	if d.HasFile(distrustFile) {
-		return nil
+	return d.ReserveFS().WriteFileAtomic(d.Path(distrustFile), fmt.Appendf(nil, "%s: %v", path, cause))
+}
+
+// distrustForNow is Distrust until the process ends. It reports whether the store waits for a copy.
+func (d *Dir) distrustForNow(path string, cause error) (waits bool, _ error) {
+	if d.AcceptLoss {
+		d.Logger.Error(acceptedLoss, zap.String("file", path), zap.Error(cause))
+		return false, nil
 	}
-	return d.ReserveFS().WriteFileAtomic(d.Path(distrustFile), []byte(reason.Error()))
+	if err := d.noteDistrust(fmt.Errorf("%s: %w", path, cause)); !d.Replicated {
+		return false, err
+	}
+	return true, nil
 }
 
 // NoteRemoved names a segment that was removed under the open store, or none with "". The store is
