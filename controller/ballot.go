@@ -211,7 +211,10 @@ func (t *tally) collected(v election.Verdict) bool {
 // promote chooses the master among the complete replicas. The healthy ones form its SyncStateSet.
 func (t *tally) promote(v election.Verdict, basis Basis) *promotion {
 	g, master := t.g, slices.MinFunc(v.Complete, t.compare)
-	if basis == InSync && !slices.Contains(g.SyncStateSet, master) {
+	switch {
+	case basis != FromRest && !g.Seal.AcceptLoss && (v.Lossy || v.Doubtful):
+		basis = unproven
+	case basis == InSync && !slices.Contains(g.SyncStateSet, master):
 		basis = FromELR
 	}
 	p := &promotion{

@@ -57,6 +57,11 @@ const (
 	FromRest Basis = "unclean: acknowledged messages may be lost"
 )
 
+// unproven is the basis of a member that is elected although it may lack acknowledged messages.
+const unproven Basis = "unclean: no replica that can be elected is known to hold every acknowledged message"
+
+func (b Basis) unclean() bool { return b == FromRest || b == unproven }
+
 // Election is the outcome of an Elect, for the log and the metrics.
 type Election struct {
 	Trigger   Trigger

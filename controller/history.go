@@ -28,8 +28,15 @@ func (h *electionHistory) record(nowMs int64, g *Group, e *Election) {
 	}
 	h.list = append(h.list, adminext.Election{
 		TimeMs: nowMs, Group: g.Name, MasterEpoch: g.MasterEpoch, Master: g.MasterAddr(), Reason: e.Reason,
-		Planned: e.Trigger == ByOperator, Unclean: e.Basis == FromRest,
+		Planned: e.Trigger == ByOperator && e.Basis != unproven, Unclean: e.Basis.unclean(),
 	})
+}
+
+// countUnclean returns the number of a group's elections that raise an alert.
+func (h *electionHistory) countUnclean(nowMs int64, g *Group) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return adminext.CountUnclean(h.list, g.Name, nowMs)
 }
 
 func (s *Server) recentElections(r *remoting.Request) error {

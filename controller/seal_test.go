@@ -501,6 +501,32 @@ func TestLongerLogOfAReplicaThatCannotServe(t *testing.T) {
 	}
 }
 
+func TestElectionThatMayLoseMessagesIsReported(t *testing.T) {
+	torn := func(r *election.Report) { r.Continuous, r.Torn = false, true }
+	for name, c := range map[string]struct {
+		copies        int32
+		first, others func(*election.Report)
+		want          int
+	}{
+		"all have restarted":          {0, restarted, restarted, 0},
+		"all have lost power":         {0, torn, torn, 1},
+		"a longer log is passed over": {2, unfit, restarted, 1},
+	} {
+		s := newSealing(t, c.copies)
+		s.seal()
+		for range election.Grace/time.Second + 2 {
+			s.now = s.now.Add(time.Second)
+			s.report(1, 200, c.first)
+			s.report(2, 100, c.others)
+			s.report(3, 100, c.others)
+		}
+		var history electionHistory
+		result := s.apply(s.tally().next())
+		history.record(0, result.Group, result.Election)
+		check.Equal(t, name, history.countUnclean(0, s.group()), c.want)
+	}
+}
+
 func TestSuspendedReplicaIsNotHeardForAnUnknownGroup(t *testing.T) {
 	s := newSealing(t, 0)
 	known := s.group().membership()

@@ -475,7 +475,7 @@ func (s *Server) applied(res Result) {
 	switch e.Outcome {
 	case NewMaster:
 		log := s.log.Info
-		if e.Basis == FromRest {
+		if e.Basis.unclean() {
 			log = s.log.Error
 		}
 		log("master elected", append(fields, zap.String("basis", string(e.Basis)))...)

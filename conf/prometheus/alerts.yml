@@ -97,6 +97,12 @@ groups:
         annotations:
           summary: "{{ $labels.broker_set }} has had {{ $value }} elections in 15 minutes."
 
+      - alert: CastorUncleanElection
+        expr: max by (cluster, broker_set) (rocketmq_controller_unclean_elections) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.broker_set }} may have lost acknowledged messages in an election of the last hour."
+
   - name: castor-storage
     rules:
       - alert: CastorDiskAlmostFull

@@ -37,6 +37,9 @@ type Verdict struct {
 	Complete []int64
 	// Lossy means that every replica which had to hold the last confirmed records is torn.
 	Lossy bool
+	// Doubtful means that a member which cannot be elected has a longer log, and that the others would
+	// lack confirmed records if just one of them ran on an old copy of its disk.
+	Doubtful bool
 	// Missing are the addresses of the replicas for whose reports the group waits.
 	Missing []string
 	// InGrace means that the election will take place without them after Grace.
@@ -49,7 +52,8 @@ func (b *Ballot) Decide() Verdict {
 		return Verdict{Complete: complete}
 	}
 	b = &Ballot{Group: b.Group, Replicas: slices.Clone(b.Replicas), Laggards: b.Laggards, Former: b.Former}
-	for _, r := range b.unelectableAhead() {
+	ahead := b.unelectableAhead()
+	for _, r := range ahead {
 		r.Report = nil
 	}
 	members := b.filter(func(r *Replica) bool { return r.Member })
@@ -70,7 +74,9 @@ func (b *Ballot) Decide() Verdict {
 	if !b.covers(intact) && len(absent) > 0 && recent {
 		return Verdict{Missing: addrs(absent), InGrace: true}
 	}
-	return b.Highest()
+	v := b.Highest()
+	v.Doubtful = len(ahead) > 0 && len(intact) <= b.Laggards+1
+	return v
 }
 
 // unelectableAhead returns the intact members that cannot be elected, and are ahead of all candidates.

@@ -40,6 +40,7 @@ func replicas(descriptions ...string) (list []Replica) {
 
 func elected(ids ...int64) Verdict     { return Verdict{Complete: ids} }
 func lossy(ids ...int64) Verdict       { return Verdict{Complete: ids, Lossy: true} }
+func doubtful(ids ...int64) Verdict    { return Verdict{Complete: ids, Doubtful: true} }
 func waitsFor(addrs ...string) Verdict { return Verdict{Missing: addrs} }
 func inGrace(addrs ...string) Verdict  { return Verdict{Missing: addrs, InGrace: true} }
 
@@ -87,7 +88,11 @@ func TestDecide(t *testing.T) {
 		{"the master has synced all that a partial member has", 0, 1,
 			replicas("1:150 torn", "1:100 partial"), elected(1)},
 		{"two others need no partial member", 1, 1,
-			replicas("1:90 restarted waited", "1:100 partial waited", "1:90 waited"), elected(1, 3)},
+			replicas("1:90 restarted waited", "1:100 partial waited", "1:90 waited"), doubtful(1, 3)},
+		{"with the whole set, one of them may have lost records", 0, 1,
+			replicas("1:90 restarted waited", "1:100 partial waited", "1:90 restarted waited"), elected(1, 3)},
+		{"a pair's shorter log may be an old copy", 0, 1,
+			replicas("1:100 restarted suspended waited", "1:90 restarted waited"), doubtful(2)},
 		{"a member that has lost its log holds nothing up", 0, 1,
 			replicas("1:80 torn", "1:200 torn partial"), lossy(1)},
 		{"a suspended member has the second copy", 1, 1,

@@ -1,6 +1,8 @@
 // Package adminext defines the JSON responses to Castor's own administration requests.
 package adminext
 
+import "time"
+
 // Election is a change of a group's master.
 type Election struct {
 	TimeMs      int64  `json:"timeMs"`
@@ -10,6 +12,17 @@ type Election struct {
 	Reason      string `json:"reason"`
 	Planned     bool   `json:"planned"`
 	Unclean     bool   `json:"unclean"` // Acknowledged messages may have been lost.
+}
+
+// CountUnclean returns how many of a group's elections in the last hour may have lost acknowledged
+// messages, although no operator had asked for them.
+func CountUnclean(elections []Election, group string, nowMs int64) (n int) {
+	for _, e := range elections {
+		if e.Group == group && e.Unclean && !e.Planned && nowMs-e.TimeMs <= time.Hour.Milliseconds() {
+			n++
+		}
+	}
+	return n
 }
 
 // Elections is the response to GET_RECENT_ELECTIONS.

@@ -14,6 +14,7 @@ const (
 	SingleCopy              = "CastorSingleCopy"
 	ReplicaSlow             = "CastorReplicaSlow"
 	FrequentElections       = "CastorFrequentElections"
+	UncleanElection         = "CastorUncleanElection"
 	DiskAlmostFull          = "CastorDiskAlmostFull"
 	StoreUnusable           = "CastorStoreUnusable"
 	ReplicasDiffer          = "CastorReplicasDiffer"

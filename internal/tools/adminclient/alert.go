@@ -44,6 +44,7 @@ var AlertFormats = map[string]string{
 	adminext.SingleCopy:              "%s acknowledges messages that only its master has.",
 	adminext.ReplicaSlow:             "In %s, replica %s is much slower than the others.",
 	adminext.FrequentElections:       "%s has had %s elections in 15 minutes.",
+	adminext.UncleanElection:         "%s may have lost acknowledged messages in an election of the last hour.",
 	adminext.DiskAlmostFull:          "On %s, the disk of %s is %s full.",
 	adminext.ReplicaLacksSegments:    "%s lacks %s unexpired segments. It fetches them when its disk has room.",
 	adminext.RetentionHeld:           "%s cannot free its disk because of %s.",
@@ -83,7 +84,7 @@ var AlertFormats = map[string]string{
 var criticalAlerts = map[string]bool{
 	adminext.ControllersHaveNoLeader: true, adminext.RetentionHeld: true, adminext.LogDamaged: true,
 	adminext.MessageGivenUp: false, adminext.MirrorLostMessages: false, adminext.SingleCopy: false,
-	adminext.GroupRefusesSends: false, adminext.ColdObjectLost: false,
+	adminext.GroupRefusesSends: false, adminext.ColdObjectLost: false, adminext.UncleanElection: false,
 	adminext.ReplicasDiffer: true, adminext.StoreUnusable: false, adminext.CertificateInvalid: true,
 }
 

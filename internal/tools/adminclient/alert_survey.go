@@ -126,6 +126,9 @@ func (s *survey) findInControllers(f *findings) {
 			if n := q.countElections(name, g, s.now); n > maxElections {
 				f.add(adminext.FrequentElections, name, "", float64(n))
 			}
+			if adminext.CountUnclean(q.elections, name, s.now.UnixMilli()) > 0 {
+				f.add(adminext.UncleanElection, name, "", 0)
+			}
 		}
 	}
 }

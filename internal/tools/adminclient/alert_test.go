@@ -152,6 +152,15 @@ func elections(n int32, oldest time.Duration) func(*watched) {
 	}
 }
 
+func uncleanElection(group string, age time.Duration, planned bool) func(*watched) {
+	return func(w *watched) {
+		w.elections = []adminext.Election{{
+			Group: group, MasterEpoch: w.set.MasterEpoch, TimeMs: time.Now().Add(-age).UnixMilli(),
+			Unclean: true, Planned: planned,
+		}}
+	}
+}
+
 func departs(d routeext.Departure) func(*watched) {
 	return func(w *watched) { w.health.Departed = []routeext.Departure{d} }
 }
@@ -192,6 +201,10 @@ var scenarios = []scenario{
 	{elections(6, 14*time.Minute), "FrequentElections g|6", false},
 	{elections(5, 14*time.Minute), "", false},
 	{elections(6, 16*time.Minute), "", false},
+	{uncleanElection("g", 59*time.Minute, false), "UncleanElection g", false},
+	{uncleanElection("g", 61*time.Minute, false), "", false},
+	{uncleanElection("g", 0, true), "", false},
+	{uncleanElection("other", 0, false), "", false},
 	{func(w *watched) { w.says("b2", adminext.GroupRefusesSends, "", "", 0) }, "", false},
 	{func(w *watched) { w.info["b2"]["commitLogDiskRatio"] = "0.85" }, "DiskAlmostFull b2|commitlog|85%", false},
 	fromMaster(adminext.GroupRefusesSends, "", "", 0, "g", true),

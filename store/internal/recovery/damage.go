@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/internal/logdir"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -133,6 +135,7 @@ func (r *Recovery) checkEnd(cp checkpoint.Record, end int64) error {
 	case cp.Clean || end < r.Log.Allocated():
 		return nil
 	case r.heals():
+		r.Logger.Warn("the last segment is full, so a later one may be lost", zap.String("file", r.segmentPath(end-1)))
 		return r.markTorn()
 	case cp.Grouped || r.HandedOver || r.java || end <= cp.Soft:
 		return nil

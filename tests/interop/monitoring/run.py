@@ -163,6 +163,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorCertificateInvalid": {"rocketmq_go_certificate_expiry_timestamp_seconds": "600+0x20"},
         "CastorReplicaSlow": {'rocketmq_go_replica_slow{replica="2"}': "1+0x20"},
         "CastorFrequentElections": {"rocketmq_controller_master_epoch": "1+1x20"},
+        "CastorUncleanElection": {"rocketmq_controller_unclean_elections": "0+0x10 1+0x10"},
         "CastorDiskAlmostFull": {"rocketmq_go_disk_used_ratio": "0.82+0x20"},
         "CastorReplicaLacksSegments": {"rocketmq_go_log_lacking_segments": "3+0x20"},
         "CastorRetentionHeld": {'rocketmq_go_retention_held_seconds{instance="b"}': "0+60x20",
