@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store/internal/layout"
 )
 
@@ -174,4 +177,56 @@ func TestRemovedSegmentCountsOnlyWhileItIsMissing(t *testing.T) {
 	noErrors(t, r.fs.Rename(path, "/store/away"), r.Clean(false))
 	check.Equal(t, "distrusted without the file", r.Integrity.Distrusted() != nil, true)
 	noErrors(t, r.fs.Rename("/store/away", path), r.Clean(false), r.Integrity.Distrusted())
+}
+
+// The store goes on writing to the file that it has open, so a copy at its path is outdated.
+func TestCopyOfAnOpenFileDoesNotReplaceIt(t *testing.T) {
+	g, _ := newExpiringGroup(t)
+	single := openStore(t, testConfig(t.TempDir(), false), vfs.Unsynced{})
+	defer single.stop()
+	f := func(name string, s *Store, disk vfs.FS, path string) {
+		t.Run(name, func(t *testing.T) {
+			expect := func(when string, distrusted bool) {
+				check.NoError(t, s.Clean(false))
+				check.Equal(t, when, strings.Contains(fmt.Sprint(s.Ill()), path), distrusted)
+			}
+			content := check.Must(disk.ReadFile(path))
+			check.NoError(t, disk.Rename(path, path+".away"))
+			expect("distrusted without the file", true)
+			check.NoError(t, disk.WriteFileAtomic(path, content))
+			expect("distrusted with a copy", true)
+			check.NoError(t, disk.Rename(path+".away", path))
+			expect("distrusted with the same file", false)
+		})
+	}
+	f("a segment in memory", g.replica.Store, g.replica.fs, g.replica.Log.Segments()[0].Path)
+	f("a segment on disk", single.Store, vfs.OS{}, single.Log.Segments()[0].Path)
+	f("the state", single.Store, vfs.OS{}, single.cfg.stateFile())
+}
+
+func TestInstalledSnapshotReplacesTheWatchedFiles(t *testing.T) {
+	g, _ := newExpiringGroup(t)
+	r := g.replica
+	var snapshot bytes.Buffer
+	check.Must(g.master.WriteSnapshot(&snapshot, 0))
+	file := bytes.NewReader(snapshot.Bytes())
+	check.Must(r.Install(file, file.Size(), func(int64) error { return nil }))
+	for r.take(g.master, 1<<20) {
+	}
+	noErrors(t, r.Clean(false), r.Integrity.Distrusted(), os.Remove(r.cfg.stateFile()), r.Clean(false))
+	check.Equal(t, "distrusted without the new state", r.Integrity.Distrusted() != nil, true)
+}
+
+// bereft is a projection that has lost an open file.
+type bereft struct{ projection.Projection }
+
+func (bereft) Missing() string { return "its file" }
+
+func TestRemovedFileOfAProjectionIsNoticed(t *testing.T) {
+	cfg := testConfig(t.TempDir(), false)
+	cfg.Projections = []projection.Projection{bereft{projection.InMemory("list", &offsetList{})}}
+	s := openStore(t, cfg, vfs.Unsynced{})
+	defer s.stop()
+	check.NoError(t, s.Clean(false))
+	check.Equal(t, "it is named", strings.Contains(fmt.Sprint(s.Ill()), "its file"), true)
 }

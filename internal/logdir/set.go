@@ -58,15 +58,16 @@ type Set struct {
 	clk     clock.Clock
 	folders []*folder // Sorted by path.
 
-	mu       sync.Mutex       // It is held over changes of files.
-	paths    map[int64]string // The segment files by base offset.
-	recorded []byte           // The inventory on disk: nil if there is none, empty if it is unknown.
-	saved    bool             // The inventory matches paths.
+	mu       sync.Mutex         // It is held over changes of files.
+	paths    map[int64]string   // The segment files by base offset.
+	open     map[int64]vfs.File // Those of them that the log has opened.
+	recorded []byte             // The inventory on disk: nil if there is none, empty if it is unknown.
+	saved    bool               // The inventory matches paths.
 }
 
 // New returns the set of cfg's folders without accessing them.
 func New(cfg Config, fsys vfs.FS, clk clock.Clock) *Set {
-	s := &Set{cfg: cfg, fs: fsys, clk: clk, paths: map[int64]string{}}
+	s := &Set{cfg: cfg, fs: fsys, clk: clk, paths: map[int64]string{}, open: map[int64]vfs.File{}}
 	for i, path := range slices.Concat(cfg.Dirs, cfg.ReadOnly) {
 		f := s.folder(path)
 		if f == nil {
@@ -203,11 +204,18 @@ func (s *Set) emptyLocked() []string {
 	return s.matching(func(f *folder) bool { return len(held[filepath.Clean(f.path)]) == 0 })
 }
 
-// Add makes the name of a new segment file durable and lists it. After an error, call Remove.
-func (s *Set) Add(base int64, path string) error {
+// Watch tells Missing which file the log has opened for a segment that Load has found.
+func (s *Set) Watch(base int64, file vfs.File) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.paths[base], s.saved = path, false
+	s.open[base] = file
+}
+
+// Add makes the name of a new segment file durable, and lists and watches it. After an error, call Remove.
+func (s *Set) Add(base int64, path string, file vfs.File) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.paths[base], s.open[base], s.saved = path, file, false
 	if err := s.fs.SyncDir(filepath.Dir(path)); err != nil {
 		return err
 	}
@@ -234,6 +242,7 @@ func (s *Set) Remove(bases ...int64) error {
 			return err
 		}
 		delete(s.paths, base)
+		delete(s.open, base)
 		if err := s.fs.SyncDir(filepath.Dir(path)); err != nil {
 			return err
 		}
@@ -241,22 +250,18 @@ func (s *Set) Remove(bases ...int64) error {
 	return nil
 }
 
-// Missing returns the path of a segment that another program has removed, or "". The log goes on using
-// its open file, so nothing else would notice before the next start.
+// Missing returns the path of a segment that another program has removed or replaced, or "". The log goes
+// on using its open file, so nothing else would notice before the next start.
 func (s *Set) Missing() string {
-	isGone := func(path string) bool {
-		_, err := s.fs.Stat(path)
-		return errors.Is(err, fs.ErrNotExist)
-	}
 	s.mu.Lock()
-	paths := maps.Clone(s.paths)
+	paths, open := maps.Clone(s.paths), maps.Clone(s.open)
 	s.mu.Unlock()
-	maps.DeleteFunc(paths, func(_ int64, path string) bool { return !isGone(path) })
+	maps.DeleteFunc(paths, func(base int64, path string) bool { return !vfs.Displaced(s.fs, path, open[base]) })
 
-	s.mu.Lock() // Remove may have run meanwhile.
+	s.mu.Lock() // Remove and Add may have run meanwhile.
 	defer s.mu.Unlock()
 	for base, path := range paths {
-		if s.paths[base] == path && isGone(path) {
+		if s.paths[base] == path && vfs.Displaced(s.fs, path, s.open[base]) {
 			return path
 		}
 	}

@@ -66,6 +66,13 @@ type Pinner interface {
 	Pinned() int64
 }
 
+// Watcher is implemented by a Projection that keeps files open.
+type Watcher interface {
+	// Missing returns the path of an open file that another program has removed or replaced, or "". It
+	// is called concurrently with all other methods.
+	Missing() string
+}
+
 // Digester is implemented by a Projection that replicas can compare (package digest). InMemory compares
 // the encoding of a State, unless that implements Digester itself.
 type Digester interface {

@@ -42,6 +42,8 @@ type File struct {
 	Options
 
 	size atomic.Int64
+	// held is the open file while Path should name it, and nil otherwise.
+	held atomic.Pointer[identity]
 	// broken is set after a panic in a write, or at the beginning of a view. bbolt may then hold one
 	// of its locks for good, so it is not called again, not even to close the file.
 	broken atomic.Bool
@@ -56,6 +58,27 @@ type File struct {
 	mu     sync.RWMutex
 	db     *bolt.DB
 	closed bool
+}
+
+// identity tells a file from a copy at its path.
+type identity struct {
+	path string
+	info fs.FileInfo
+}
+
+// Missing returns Path if another program has removed or replaced the open file, and otherwise "". It
+// never waits for a transaction, and may run while Options change.
+func (f *File) Missing() string {
+	held := f.held.Load()
+	if held == nil {
+		return ""
+	}
+	named, err := os.Stat(held.path)
+	displaced := errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(named, held.info)
+	if !displaced || f.held.Load() != held { // The owner may have replaced it meanwhile.
+		return ""
+	}
+	return held.path
 }
 
 // Size returns the size of the file, which is 0 unless it is open. It never waits for the disk.
@@ -152,10 +175,18 @@ func (f *File) Replace(fill func(next *File) error) error {
 	if err != nil {
 		return errors.Join(err, next.Close(), os.RemoveAll(next.Path))
 	}
-	return f.swap(next.db, false)
+	return f.adopt(next)
+}
+
+// adopt goes on with the database of another File, which now lies at Path.
+func (f *File) adopt(other *File) error {
+	err := f.swap(other.db, false)
+	f.held.Store(&identity{f.Path, other.held.Load().info})
+	return err
 }
 
 func (f *File) rename() error {
+	f.held.Store(nil)
 	err := f.step(vfs.OpRename, func() error { return os.Rename(f.NextPath, f.Path) })
 	if err == nil {
 		err = f.syncDir()
@@ -225,6 +256,7 @@ func (f *File) syncDir() error {
 
 // swap closes the present database, and goes on with another one or with none.
 func (f *File) swap(db *bolt.DB, closed bool) error {
+	f.held.Store(nil)
 	f.mu.Lock()
 	old := f.db
 	f.db, f.closed = db, closed

@@ -53,7 +53,7 @@ func (f *File) Open(load func(*Tx) error) error {
 		return errors.Join(err, opened.Close(), f.swap(nil, true))
 	}
 	_ = os.Remove(f.NextPath) // The next Replace reports a failure.
-	return f.swap(opened.db, false)
+	return f.adopt(opened)
 }
 
 // openDB opens the database of a File that no other goroutine knows yet.
@@ -96,6 +96,11 @@ func (f *File) openFile(flag int, perm os.FileMode) (*os.File, error) {
 		}
 	}
 	file, err := open(f.Path, flag, perm)
+	if err != nil {
+		return nil, err
+	}
+	info, err := file.Stat()
+	f.held.Store(&identity{f.Path, info})
 	if err == nil && f.Create && f.unfinished(file) {
 		err = file.Truncate(0) // After an error bbolt closes the file.
 	}

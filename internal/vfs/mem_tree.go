@@ -141,6 +141,7 @@ func sortedNames(entries map[string]*inode) []string {
 
 // memInfo is the FileInfo of an inode at one moment.
 type memInfo struct {
+	ino     *inode // It serves only as the file's identity.
 	losses  cacheLosses
 	name    string
 	size    int64
@@ -153,7 +154,7 @@ func (i *inode) info(name string) memInfo {
 	if i.isDir() {
 		mode = fs.ModeDir | dirPerm
 	}
-	return memInfo{name: name, size: i.size, mode: mode, modTime: i.modTime}
+	return memInfo{ino: i, name: name, size: i.size, mode: mode, modTime: i.modTime}
 }
 
 func (m memInfo) Name() string       { return m.name }

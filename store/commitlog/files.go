@@ -47,6 +47,7 @@ func (l *Log) load() (segs []*segment, err error) {
 			_ = closeAll(segs)
 			return nil, fmt.Errorf("commit log: %w", err)
 		}
+		l.cfg.Folders.Watch(f.Base, file)
 		segs = append(segs, l.newSegment(file, f.Path, f.Base))
 	}
 	return segs, nil
@@ -96,7 +97,7 @@ func (l *Log) createSegment(base int64) (*segment, error) {
 			skipped = errors.Join(skipped, err)
 			continue
 		}
-		if err := l.cfg.Folders.Add(base, s.path); err != nil {
+		if err := l.cfg.Folders.Add(base, s.path, s.file); err != nil {
 			return nil, errors.Join(err, l.discard(s))
 		}
 		if skipped != nil {

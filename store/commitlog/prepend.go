@@ -66,7 +66,7 @@ func (l *Log) putBefore(first, s *segment, temp string) error {
 	if err := l.fs.Rename(temp, s.path); err != nil {
 		return err
 	}
-	if err := l.cfg.Folders.Add(s.base, s.path); err != nil {
+	if err := l.cfg.Folders.Add(s.base, s.path, s.file); err != nil {
 		l.expired = append(l.expired, s.base) // It must go before the next one, or leave a gap.
 		return err
 	}

@@ -209,3 +209,6 @@ func (s *State) replaceTopics(topics map[string]*topic) {
 	s.measureLocked()
 	s.inUse.Store(len(topics) > 0)
 }
+
+// Missing implements projection.Watcher.
+func (s *State) Missing() string { return s.file.Missing() }

@@ -91,6 +91,9 @@ func (*Table) Name() string { return "lmq" }
 // Level implements projection.Projection.
 func (*Table) Level() format.Level { return format.Level3 }
 
+// Missing implements projection.Watcher.
+func (t *Table) Missing() string { return t.file.Missing() }
+
 // ArrivedFunc is told of the messages of watched queues, as store.Arrivals is.
 type ArrivedFunc func(q *queue.Queue, offset, tags int64, v *message.View)
 

@@ -238,6 +238,9 @@ func (s *State) Install(r io.Reader, applied int64) error {
 // Digest implements projection.Digester. It leaves out the summary, which earlier releases kept in other ways.
 func (s *State) Digest() func() (uint64, error) { return s.index.Digest() }
 
+// Missing implements projection.Watcher.
+func (s *State) Missing() string { return s.index.Missing() }
+
 // Pinned implements projection.Pinner.
 func (s *State) Pinned() int64 {
 	s.mu.Lock()

@@ -57,7 +57,8 @@ type Files struct {
 	// Saving is held over I/O by whoever writes these files, or uses Checkpoint.Last.
 	Saving sync.Mutex
 
-	stateFile string
+	stateFile  string
+	stateFiles openedFiles
 }
 
 // Open loads the state, the queues and, unless keys is nil, the index. After an error the caller
@@ -82,7 +83,7 @@ func (d *Files) Open(stateFile string, queueFileSize int64, keys *index.Config) 
 
 // openState sets a damaged file aside, if something can take its place.
 func (d *Files) openState() (err error) {
-	options := state.Options{BeforeCommit: d.Log.Sync}
+	options := state.Options{OpenFile: d.stateFiles.open, BeforeCommit: d.Log.Sync}
 	d.DB, d.State, _, err = state.Open(d.stateFile, options)
 	damage, damaged := errors.AsType[*state.DamagedError](err)
 	if !damaged {

@@ -65,14 +65,15 @@ func (d *Dir) distrustForNow(path string, cause error) (waits bool, _ error) {
 	return true, nil
 }
 
-// NoteRemoved names a segment that was removed under the open store, or none with "". The store is
+// NoteRemoved names a file that was removed or replaced under the open store, or none with "". The store is
 // distrusted only meanwhile, because the next start finds that fault by itself.
 func (d *Dir) NoteRemoved(path string) {
 	if path == "" {
 		d.removed.Store(nil)
 		return
 	}
-	err := fmt.Errorf("%s: another program has removed this segment, so it is lost when this broker stops", path)
+	err := fmt.Errorf("%s: another program has removed or replaced this open file, "+
+		"so its content is lost when this broker stops", path)
 	if d.removed.Swap(&err) == nil {
 		d.Logger.Error("a file of the store is unusable", zap.Error(err))
 	}

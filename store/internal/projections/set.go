@@ -21,7 +21,7 @@ import (
 	"github.com/castor-mq/castor/store/internal/tracked"
 )
 
-// Set holds the open projections. Only Pins, PinnedSegment and the Compactor may be used
+// Set holds the open projections. Only Pins, PinnedSegment, Missing and the Compactor may be used
 // concurrently with Apply.
 type Set struct {
 	*layout.Dir
@@ -143,6 +143,18 @@ func (s *Set) Close() (err error) {
 		err = errors.Join(err, p.Close())
 	}
 	return err
+}
+
+// Missing returns the path of an open file that another program has removed or replaced, or "".
+func (s *Set) Missing() string {
+	for i := range s.All {
+		if w, ok := s.All[i].Projection.(projection.Watcher); ok {
+			if path := w.Missing(); path != "" {
+				return path
+			}
+		}
+	}
+	return ""
 }
 
 // Pins returns the pins of the projections that have one, lowest first.

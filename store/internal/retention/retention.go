@@ -18,6 +18,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -147,9 +148,9 @@ func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 	}
 }
 
-// checkFiles distrusts a store while its log lacks a file. The open file is still served, and may be
-// the last copy, so the broker does not stop.
-func (c *Cleaner) checkFiles() { c.NoteRemoved(c.Folders.Missing()) }
+// checkFiles distrusts a store while a file of its log, its state or a projection is not at its path. The
+// open file is still served, and may be the last copy, so the broker does not stop.
+func (c *Cleaner) checkFiles() { c.NoteRemoved(cmp.Or(c.Folders.Missing(), c.Derived.Missing())) }
 
 // Request is something that Run can be asked to do at once.
 type Request int

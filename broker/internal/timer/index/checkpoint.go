@@ -30,7 +30,9 @@ type manifest struct {
 
 // Open loads the last checkpoint in dir, if any, and decodes the caller's part of it into summary.
 func (x *Index) Open(fsys vfs.FS, dir string, summary any) error {
+	x.files.Lock()
 	x.fs, x.dir = fsys, dir
+	x.files.Unlock()
 	data, err := fsys.ReadFile(x.path(manifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -49,7 +51,9 @@ func (x *Index) Open(fsys vfs.FS, dir string, summary any) error {
 	for _, info := range m.Runs {
 		r := &run{runInfo: info}
 		if r.file, err = fsys.Open(x.path(info.Name)); err == nil {
+			x.mu.Lock()
 			x.runs = append(x.runs, r)
+			x.mu.Unlock()
 			err = r.load()
 		}
 		if err != nil {
@@ -57,6 +61,21 @@ func (x *Index) Open(fsys vfs.FS, dir string, summary any) error {
 		}
 	}
 	return nil
+}
+
+// Missing returns the path of a run that another program has removed or replaced, or "".
+func (x *Index) Missing() string {
+	x.files.RLock()
+	defer x.files.RUnlock()
+	x.mu.Lock()
+	runs := x.runs
+	x.mu.Unlock()
+	for _, r := range runs {
+		if path := x.path(r.Name); vfs.Displaced(x.fs, path, r.file) {
+			return path
+		}
+	}
+	return ""
 }
 
 // Checkpoint captures the set. The returned function stores it and the summary atomically.

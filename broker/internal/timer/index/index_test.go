@@ -107,3 +107,16 @@ func FuzzDecodeBlock(f *testing.F) {
 		}
 	})
 }
+
+func TestRemovedRunIsMissing(t *testing.T) {
+	disk := vfs.NewMem(clock.Real{})
+	x := open(t, disk, "/")
+	for phy := range int64(3) { // Runs are merged.
+		x.Add(Entry{Key: Key{1, phy}})
+		check.NoError(t, x.Checkpoint(nil)())
+		check.Equal(t, "after a checkpoint", x.Missing(), "")
+	}
+	path := x.path(x.runs[0].Name)
+	check.NoError(t, disk.Remove(path))
+	check.Equal(t, "after the removal", x.Missing(), path)
+}
