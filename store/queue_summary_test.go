@@ -6,11 +6,19 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/state"
 )
 
 const (
@@ -123,4 +131,72 @@ func TestJavaBrokerInvalidatesQueueSummary(t *testing.T) {
 			t.Errorf("the summary stays valid after a change of %s", name)
 		}
 	}
+}
+
+// idleStore returns a stopped store without a summary. The five messages of its topic Idle have expired, and
+// the topic Busy has one in the log.
+func idleStore(t *testing.T, witness state.Change) Config {
+	cfg := testConfig(t.TempDir(), false)
+	s := openStore(t, cfg, vfs.Unsynced{})
+	check.NoError(t, s.RaiseLevel(format.Level4))
+	for _, topic := range []string{"Idle", "Busy"} {
+		config := &body.TopicConfig{TopicName: topic, ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6}
+		check.NoError(t, s.Propose(nil, state.TopicPut(config)))
+	}
+	for range 5 {
+		s.put("Idle", 0, "k", 10)
+	}
+	for range 5 {
+		s.put("Other", 0, "k", 30_000)
+	}
+	s.forceRetention()
+	s.put("Busy", 0, "k", 10)
+	check.NoError(t, s.Propose(nil, witness, state.OffsetPut("G", "Busy", 0, 9), state.OffsetPut("G", "None", 0, 9)))
+	s.stop()
+	check.NoError(t, os.Remove(s.Dir(queueSummaryFile)))
+	return cfg
+}
+
+func TestLostSummaryHealsWhileTheExpiredQueuesAreIntact(t *testing.T) {
+	cfg := idleStore(t, state.OffsetPut("G", "Idle", 0, 5))
+	check.NoError(t, os.RemoveAll(filepath.Join(cfg.Root, "consumequeue/Busy")))
+	s := openStore(t, cfg, vfs.Unsynced{})
+	defer s.stop()
+	check.NoError(t, s.Ill())
+	check.Equal(t, "the next offset", s.put("Idle", 0, "k", 10).QueueOffset, 5)
+}
+
+func TestQueueThatEndsBeforeAnOffsetInTheStateIsDistrusted(t *testing.T) {
+	t.Parallel()
+	zero := func(dir string) error {
+		return os.WriteFile(filepath.Join(dir, "0/00000000000000000000"), make([]byte, 1000), 0o644)
+	}
+	f := func(name string, witness state.Change, harm func(dir string) error, replicated bool) {
+		t.Run(name, func(t *testing.T) {
+			cfg := idleStore(t, witness)
+			dir := filepath.Join(cfg.Root, "consumequeue/Idle")
+			check.NoError(t, harm(dir))
+			cfg.Replicated = replicated
+			for range 2 { // The first attempt has not hidden the loss.
+				s, err := Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop())
+				check.Equal(t, "it starts", err == nil, replicated)
+				if err == nil {
+					err = errors.Join(s.Ill(), s.Close())
+				}
+				text := fmt.Sprint(err)
+				check.Equal(t, text, strings.Contains(text, dir) && strings.Contains(text, layout.Remedy), true)
+			}
+			cfg.Replicated = false
+			for _, cfg.AcceptLoss = range []bool{true, false} {
+				s := openStore(t, cfg, vfs.Unsynced{})
+				check.Equal(t, "the end after the loss is accepted", s.Queues.Get("Idle", 0).Max(), 5)
+				s.kill()
+			}
+		})
+	}
+	committed := state.OffsetPut("G", "Idle", 0, 5)
+	f("removed", committed, os.RemoveAll, false)
+	f("zeroed", committed, zero, false)
+	f("on a replica", committed, os.RemoveAll, true)
+	f("emptied topic", state.EmptiedPut("Idle", 0, 5), os.RemoveAll, false)
 }

@@ -59,6 +59,8 @@ type Files struct {
 
 	stateFile  string
 	stateFiles openedFiles
+	// endsUnchecked says that CheckQueueEnds has yet to pass.
+	endsUnchecked bool
 }
 
 // Open loads the state, the queues and, unless keys is nil, the index. After an error the caller
@@ -72,7 +74,7 @@ func (d *Files) Open(stateFile string, queueFileSize int64, keys *index.Config) 
 	summary := d.QueueSummary()
 	d.Queues, err = queue.OpenWithSummary(queues, d.FS, d.Logger, summary)
 	if err == nil {
-		err = d.checkQueueEnds(summary)
+		err = d.doubtQueueEnds(summary)
 	}
 	if err == nil && keys != nil {
 		d.Index, err = index.Open(*keys, d.FS, d.Clock, d.Logger)

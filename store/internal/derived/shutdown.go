@@ -76,18 +76,6 @@ func (d *Files) cleanToken() (token [32]byte) {
 	return sha256.Sum256(binary.BigEndian.AppendUint64(checkpoints, uint64(d.Log.Min())))
 }
 
-// checkQueueEnds distrusts a store that has lost both its queues and their summary after segments
-// have expired. A queue without a message in the log would otherwise start over at offset 0. Cold
-// storage has its own list of these offsets.
-func (d *Files) checkQueueEnds(summary queue.SummaryFile) error {
-	if !d.Queues.SummaryLost() || summary.Synced == 0 || d.Log.Min() == 0 || len(d.Queues.All()) > 0 ||
-		d.HasFile(layout.ColdProgressFile) {
-		return nil
-	}
-	return d.Distrust(d.Path(layout.QueuesDir),
-		errors.New("it is lost together with "+queueSummaryFile+", so the offsets of expired queues are unknown"))
-}
-
 // writeQueueSummary is the last step of a clean shutdown. A failure only slows the next start.
 func (d *Files) writeQueueSummary() {
 	if file := d.QueueSummary(); file.Token != [32]byte{} {

@@ -93,6 +93,9 @@ func (r *Recovery) replayRest(dispatch Dispatch, between func(at int64) error) (
 		return fmt.Errorf("commit log is damaged: %s, log offset %d (%w): %s",
 			r.segmentPath(damage.Offset), damage.Offset, err, layout.Remedy)
 	}
+	if err == nil && r.Distrusted() == nil {
+		err = r.CheckQueueEnds()
+	}
 	if distrust := r.Distrusted(); distrust != nil && r.Replicated && !r.java {
 		return nil
 	} else if distrust != nil || err != nil {

@@ -59,7 +59,7 @@ func (r *Recovery) StartOver(base int64, fill func() (applied int64, err error))
 			r.Log.Confirmed.Store(base)
 			r.Reached(base)
 			r.Log.JoinsAt.Store(applied)
-			err = errors.Join(r.Projections.Capture()(), r.Trust())
+			err = errors.Join(r.Projections.Capture()(), r.TrustQueueEnds(), r.Trust())
 		}
 		if err == nil {
 			err = r.Checkpoint.Write(checkpoint.Record{
@@ -114,5 +114,5 @@ func (r *Recovery) finishWipe(folders *logdir.Set, stateFile string) error {
 		}
 	}
 	r.Checkpoint.Last.Wiping, r.Checkpoint.Last.Joining = false, false
-	return errors.Join(state.Remove(stateFile), r.Trust())
+	return errors.Join(state.Remove(stateFile), r.TrustQueueEnds(), r.Trust())
 }

@@ -1,0 +1,101 @@
+package derived
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/internal/units"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// The log cannot restore the end of a queue whose messages have all expired. Without the summary, only the
+// queue's own file states that end, and may be lost too. The queue would then give its offsets out again, and
+// consumers would skip the new messages. Cold storage has its own list of these ends.
+
+// uncheckedFile exists from a start without the summary until CheckQueueEnds has passed. The replay writes a
+// new summary, which would otherwise hide the loss from the next start.
+const uncheckedFile = "castor.unchecked"
+
+// doubtQueueEnds notes that no summary vouches for the ends of expired queues. It distrusts the store at once
+// if no queue is left.
+func (d *Files) doubtQueueEnds(summary queue.SummaryFile) error {
+	d.endsUnchecked = d.HasFile(uncheckedFile)
+	if summary.Synced == 0 || d.Log.Min() == 0 || d.HasFile(layout.ColdProgressFile) {
+		return nil
+	}
+	if d.Queues.SummaryLost() && len(d.Queues.All()) == 0 {
+		cause := errors.New("it is lost together with " + queueSummaryFile +
+			", so the offsets of expired queues are unknown")
+		if err := d.Distrust(d.Path(layout.QueuesDir), cause); err != nil {
+			return err
+		}
+	}
+	// Below level 4, an earlier release may have run, which does not keep the summary up to date.
+	if d.endsUnchecked || !d.Queues.SummaryWrong() || d.Level() < format.Level4 {
+		return nil
+	}
+	d.endsUnchecked = true
+	return layout.IgnoreNoSpace(d.ReserveFS().WriteFileAtomic(d.Path(uncheckedFile), nil))
+}
+
+// CheckQueueEnds follows the replay. If the summary was lost, it distrusts a store in which an expired queue
+// ends before an offset that the state has for it. If that loss is accepted, the queue continues there.
+func (d *Files) CheckQueueEnds() error {
+	if !d.endsUnchecked {
+		return nil
+	}
+	for _, w := range d.witnesses() {
+		var low, end int64
+		if q := d.Queues.Get(w.Topic, w.QueueID); q != nil {
+			low, end = q.Min(), q.Max()
+		}
+		if low < end || w.Offset <= end {
+			continue
+		}
+		cause := fmt.Errorf("this queue ends at offset %d, but the state shows that it had reached %d, "+
+			"and %s was lost or outdated", end, w.Offset, queueSummaryFile)
+		err := d.Distrust(d.Path(layout.QueuesDir, w.Topic, strconv.Itoa(int(w.QueueID))), cause)
+		if err != nil || !d.AcceptLoss {
+			return err
+		}
+		if d.Queues.Preset(w.Topic, w.QueueID, w.Offset, units.Unknown) != nil {
+			continue // A client has committed an offset that no queue can have.
+		}
+		if _, err := d.Queues.Flush(true, d.Log.Flushed()); err != nil {
+			return err
+		}
+	}
+	return d.TrustQueueEnds()
+}
+
+// witnesses returns the rows of the state that hold an offset which a queue has reached. It leaves out
+// compacted topics, whose projection knows their ends.
+func (d *Files) witnesses() (rows []state.Change) {
+	compacted := map[string]bool{}
+	if c := d.Projections.Compactor; c != nil {
+		c.EachEnd(func(topic string, _ int32, _ int64) { compacted[topic] = true })
+	}
+	for _, c := range d.State.Changes() {
+		switch c.Kind {
+		case state.KindOffsetPut, state.KindResetPut, state.KindExpiredPut, state.KindEmptiedPut:
+			if _, exists := d.State.Topic(c.Topic); exists && !compacted[c.Topic] {
+				rows = append(rows, c)
+			}
+		case state.KindDelayOffsetPut:
+			rows = append(rows, state.Change{Topic: rocketmq.ScheduleTopic, QueueID: c.QueueID - 1, Offset: c.Offset})
+		default:
+		}
+	}
+	return rows
+}
+
+// TrustQueueEnds ends the doubt. The queues have been checked, or are being replaced.
+func (d *Files) TrustQueueEnds() error {
+	d.endsUnchecked = false
+	return d.RemoveFile(uncheckedFile)
+}
