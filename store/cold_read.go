@@ -15,7 +15,7 @@ import (
 var (
 	// ErrArchived is the ErrCold of a read that needs cold storage.
 	ErrArchived = fmt.Errorf("%w, but in cold storage", ErrCold)
-	// ErrColdUnavailable means that a message may be in cold storage and cannot be read now.
+	// ErrColdUnavailable means that a message may be in cold storage or on other replicas, and cannot be read now.
 	ErrColdUnavailable error = cold.ErrUnavailable
 )
 

@@ -217,3 +217,21 @@ func TestSingleBrokerNamesALostSegmentUntilItsLossIsAccepted(t *testing.T) {
 		}
 	}
 }
+
+func TestSingleBrokerNamesItsLostActiveSegment(t *testing.T) {
+	cfg := testConfig(t.TempDir(), false)
+	s := openStore(t, cfg, vfs.Unsynced{})
+	for s.Log.End() < 2*cfg.SegmentSize {
+		s.put("T", 0, "k", 5000)
+	}
+	check.NoError(t, s.Sync())
+	path := s.Log.Segments()[2].Path
+	s.kill()
+	spare := filepath.Join(filepath.Dir(path), fmt.Sprintf("%020d", 3*cfg.SegmentSize))
+	check.NoError(t, errors.Join(os.Remove(path), os.RemoveAll(spare)))
+	_, err := Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop())
+	text := fmt.Sprint(err)
+	check.Equal(t, text, strings.Contains(text, path) && strings.Contains(text, layout.Remedy), true)
+	cfg.AcceptLoss = true
+	check.NoError(t, check.Must(Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop())).Close())
+}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -248,4 +250,16 @@ func TestUnitsAreNotRestoredWhileTheReplayWaitsForARepair(t *testing.T) {
 	}))
 	noErrors(t, r.retention.Fetch(t.Context()))
 	g.checkAllUnits()
+}
+
+func TestLackingReplicaDoesNotBlameColdStorage(t *testing.T) {
+	g, _ := newExpiringGroup(t)
+	g.loseSegments(2, removeUnitsFile)
+	r := g.replica
+	_, unitsErr := r.MinOffset(r.Queues.Get("T", 0))
+	_, recordErr := r.Record(0, nil, new(message.View))
+	for _, err := range []error{unitsErr, recordErr} {
+		answer, _ := errors.AsType[*code.Error](err)
+		check.Equal(t, answer.Remark, strings.Contains(answer.Remark, "another replica"), true)
+	}
 }

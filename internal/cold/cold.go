@@ -30,16 +30,20 @@ var (
 	// text, and not the cause that accompanies it.
 	ErrUnavailable = code.New(code.SystemBusy, "the messages are in cold storage, which is unavailable; try again")
 	// ErrBadObject is the ErrUnavailable of messages whose own object has a Fault.
-	ErrBadObject error = badObjectError{code.New(code.SystemBusy,
+	ErrBadObject error = unavailableError{code.New(code.SystemBusy,
 		"the messages are in cold storage, in an object that is missing, damaged, archived or "+
 			"unreadable; see castor status")}
+	// ErrLacking is the ErrUnavailable of messages that only other replicas have.
+	ErrLacking error = unavailableError{code.New(code.SystemBusy,
+		"this broker lacks the segments of the messages, and waits for another replica to supply them; try again")}
 	// ErrCorrupt means that stored bytes are malformed or have a wrong checksum.
 	ErrCorrupt = errors.New("corrupt cold storage data")
 )
 
-type badObjectError struct{ error }
+// unavailableError matches ErrUnavailable, but gives clients its own text.
+type unavailableError struct{ error }
 
-func (e badObjectError) Unwrap() []error { return []error{e.error, ErrUnavailable} }
+func (e unavailableError) Unwrap() []error { return []error{e.error, ErrUnavailable} }
 
 // IgnoreBadObject returns nil for ErrBadObject, for callers that can do without its messages.
 func IgnoreBadObject(err error) error {

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"path/filepath"
 	"slices"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/internal/layout"
 )
 
 // DamageError tells that the log is broken where recovery may not cut: behind the damage there are valid records.
@@ -63,7 +65,9 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 	limit := l.limit()
 	from := max(r.From, segs[0].base)
 	if from > limit {
-		return 0, 0, fmt.Errorf("commit log: it ends before %d, up to which it was known to be good: segments are missing", from)
+		return 0, 0, fmt.Errorf("commit log: it ends before %d, up to which it was known to be good: "+
+			"segments are missing from %s on: %s",
+			from, filepath.Join(filepath.Dir(segs[len(segs)-1].path), fileName(limit)), layout.Remedy)
 	}
 	l.written.Store(limit) // reads during the scan
 	end, why, err := l.findEnd(r, from, limit)

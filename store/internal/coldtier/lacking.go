@@ -74,7 +74,7 @@ func (t *Tier) PeerRecord(ctx context.Context, dst []byte, phy int64, v *message
 		err = v.Parse(records)
 	}
 	if err != nil {
-		return dst, fmt.Errorf("%w: no replica supplies the record at %d: %w", cold.ErrUnavailable, phy, err)
+		return dst, fmt.Errorf("%w: no replica supplies the record at %d: %w", cold.ErrLacking, phy, err)
 	}
 	all := append(dst, v.Bytes()...)
 	return all, v.Parse(all[len(dst):])

@@ -17,6 +17,14 @@ import (
 
 var errRestoring = fmt.Errorf("%w: this replica is still restoring its queues and index", cold.ErrUnavailable)
 
+// restoring returns the error for a reader that must wait for units or keys, which names their source.
+func (t *Tier) restoring() error {
+	if t.everUsed() {
+		return errRestoring
+	}
+	return cold.ErrLacking
+}
+
 // Deleted reports whether the record at a log offset is in neither the local log nor cold storage,
 // and cannot be expected from another replica.
 func (t *Tier) Deleted(phy int64) bool {
@@ -32,7 +40,7 @@ func (t *Tier) FirstStored(q *queue.Queue) (int64, error) {
 	switch {
 	case low == 0:
 	case incomplete || t.queuesIncomplete():
-		return low, errRestoring
+		return low, t.restoring()
 	case t.SkippedBelow(q) != nil:
 		return low, cold.ErrBadObject
 	}
@@ -46,10 +54,10 @@ func (t *Tier) RestoreAgain() error {
 	defer t.mu.Unlock()
 	local := t.Log.Min()
 	if err := t.amendLocked(func(p *progress) { p.QueuesFrom = local }); err != nil {
-		return errors.Join(errRestoring, err)
+		return errors.Join(t.restoring(), err)
 	}
 	t.queuesFrom.Store(local)
-	return errors.Join(errRestoring, t.Queues.CorrectMin(local))
+	return errors.Join(t.restoring(), t.Queues.CorrectMin(local))
 }
 
 // Archived returns the cold segment of a log offset that is no longer local, or nil.
@@ -192,7 +200,7 @@ func (t *Tier) QueryKey(topic, key string, limit int, beginMs, endMs int64, foun
 	}
 	switch {
 	case more && (incomplete || x != t.index.Load()):
-		return errRestoring
+		return t.restoring()
 	case more && skipped && err == nil:
 		return cold.ErrBadObject
 	}
