@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -78,8 +79,9 @@ func TestColdStoreScrubFindsAFlippedBit(t *testing.T) {
 	path := coldObjects(folder)[0]
 	data, err := os.ReadFile(path)
 	b.equal("read", err, nil)
-	data[100] ^= 1
-	b.equal("write", os.WriteFile(path, data, 0o600), nil)
+	file := check.Must(os.OpenFile(path, os.O_WRONLY, 0)) // A probe would notice a file that is cut for a moment.
+	check.Must(file.WriteAt([]byte{data[100] ^ 1}, 100))
+	check.NoError(t, file.Close())
 	b.awaitColdOnly(b.sealSegment())
 	b.equal("bad objects without a scrub", b.gauges.Status()["coldStoreBadObjects"], "0")
 	b.setKeys("coldStoreScrubBytesPerSecond=1000")
