@@ -122,6 +122,9 @@ func TestReplicaThatWaitsForACopyTakesItsFileBack(t *testing.T) {
 			cfg.Replicated = true
 			replica := check.Must(Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop()))
 			check.Equal(t, "it waits because of "+name, replica.Joining() || replica.Ill() != nil, lost)
+			if lost { // A slave that tries to act for its master must not save the empty files as current.
+				check.Equal(t, "the fork", replica.BeginFork(nil), ErrJoining)
+			}
 			check.NoError(t, replica.Close())
 		}
 		cfg.Replicated = false

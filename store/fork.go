@@ -19,10 +19,13 @@ func (s *Store) BeginFork(divert func(*message.View) error) error {
 	}
 	s.derived.Saving.Lock()
 	defer s.derived.Saving.Unlock()
+	if s.Joining() { // A distrusted store must not save its files, or the next start would trust them.
+		return ErrJoining
+	}
 	if err := errors.Join(s.derived.SaveProjections(), s.derived.DB.Commit()); err != nil {
 		return err
 	}
-	if s.Joining() || s.Dispatched() < s.Log.End() {
+	if s.Dispatched() < s.Log.End() {
 		return ErrJoining
 	}
 	s.tracked.Fork.Store(&tracked.Fork{Divert: divert})

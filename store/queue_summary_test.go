@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -164,6 +165,24 @@ func TestLostSummaryHealsWhileTheExpiredQueuesAreIntact(t *testing.T) {
 	defer s.stop()
 	check.NoError(t, s.Ill())
 	check.Equal(t, "the next offset", s.put("Idle", 0, "k", 10).QueueOffset, 5)
+}
+
+func TestJoiningReplicaIsNotDistrustedForTheOffsetsOfItsSnapshot(t *testing.T) {
+	g, _ := newExpiringGroup(t)
+	m := g.master
+	config := &body.TopicConfig{TopicName: "Late", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6}
+	g.put("Late", 0)
+	check.NoError(t, m.Propose(nil, state.TopicPut(config), state.OffsetPut("G", "Late", 0, 1)))
+	g.logExpiry(0)
+	var snapshot bytes.Buffer
+	check.Must(m.WriteSnapshot(&snapshot, m.Log.SegmentSize()))
+	file, r := bytes.NewReader(snapshot.Bytes()), g.replica
+	check.NoError(t, r.RaiseLevel(format.Level4))
+	check.Must(r.Install(file, file.Size(), func(int64) error { return nil }))
+	noErrors(t, r.abandon(), layout.IgnoreMissing(r.fs.Remove(r.Dir(queueSummaryFile))))
+	r.open(t, &g.confirm)
+	check.Equal(t, "it is joining", r.Joining(), true)
+	check.NoError(t, r.Integrity.Distrusted())
 }
 
 func TestQueueThatEndsBeforeAnOffsetInTheStateIsDistrusted(t *testing.T) {

@@ -46,7 +46,7 @@ func (d *Files) doubtQueueEnds(summary queue.SummaryFile) error {
 // CheckQueueEnds follows the replay. If the summary was lost, it distrusts a store in which an expired queue
 // ends before an offset that the state has for it. If that loss is accepted, the queue continues there.
 func (d *Files) CheckQueueEnds() error {
-	if !d.endsUnchecked {
+	if !d.endsUnchecked || d.Log.Joining() { // The state of a joining replica is ahead of its queues.
 		return nil
 	}
 	for _, w := range d.witnesses() {
