@@ -52,10 +52,7 @@ func (b *Ballot) Decide() Verdict {
 		return Verdict{Complete: complete}
 	}
 	b = &Ballot{Group: b.Group, Replicas: slices.Clone(b.Replicas), Laggards: b.Laggards, Former: b.Former}
-	ahead := b.unelectableAhead()
-	for _, r := range ahead {
-		r.Report = nil
-	}
+	doubtful := b.dropUnelectableAhead()
 	members := b.filter(func(r *Replica) bool { return r.Member })
 	heard := b.filter(func(r *Replica) bool { return r.Member && r.Report != nil })
 	intact := b.intactMembers(0)
@@ -75,23 +72,23 @@ func (b *Ballot) Decide() Verdict {
 		return Verdict{Missing: addrs(absent), InGrace: true}
 	}
 	v := b.Highest()
-	v.Doubtful = len(ahead) > 0 && len(intact) <= b.Laggards+1
+	v.Doubtful = doubtful
 	return v
 }
 
-// unelectableAhead returns the intact members that cannot be elected, and are ahead of all candidates.
-// Such a member may hold the last copy of a confirmed record, so it must not vouch for a shorter log.
-// It counts as down.
-func (b *Ballot) unelectableAhead() []*Replica {
-	candidates := b.candidates()
-	if len(candidates) == 0 {
-		return nil
+// dropUnelectableAhead drops the reports of intact members that cannot be elected, and are ahead of all
+// that can. Such a member may hold the last copy of a confirmed record, so it must not vouch for a
+// shorter log. The result is Verdict.Doubtful for an election among the rest.
+func (b *Ballot) dropUnelectableAhead() (doubtful bool) {
+	v := b.Highest()
+	highest := b.filter(func(r *Replica) bool { return slices.Contains(v.Complete, r.ID) })
+	dropped := false
+	for _, r := range b.intactMembers(0) {
+		if len(highest) > 0 && !r.Report.Electable() && r.Report.Log.Compare(v.position(highest[0].Report)) > 0 {
+			r.Report, dropped = nil, true
+		}
 	}
-	return slices.DeleteFunc(b.intactMembers(0), func(r *Replica) bool {
-		return r.Report.Electable() || slices.ContainsFunc(candidates, func(c *Replica) bool {
-			return c.Report.intact().Compare(r.Report.Log) >= 0
-		})
-	})
+	return dropped && len(b.intactMembers(0)) <= b.Laggards+1
 }
 
 // proven returns the members whose logs are known to hold every confirmed record.
@@ -115,12 +112,14 @@ func (b *Ballot) covers(members []*Replica) bool {
 	return len(members) > b.Laggards || slices.ContainsFunc(members, func(r *Replica) bool { return r.ID == b.Former })
 }
 
-// Highest returns the candidates with the highest log, whether or not the rule is met. Where intact
-// members hold every confirmed record, a torn log counts only as far as it was synced, because the
-// rest may have holes.
+// Highest returns the electable replicas with the highest log, whether or not the rule is met. Where
+// intact members hold every confirmed record, a torn log counts only as far as it was synced, because
+// the rest may have holes.
 func (b *Ballot) Highest() Verdict {
 	v := Verdict{Lossy: !b.covers(b.intactMembers(0))}
-	candidates := b.candidates()
+	candidates := b.filter(func(r *Replica) bool {
+		return r.Report != nil && r.Report.Electable() && (r.Member || r.Report.Known.Group == b.Group)
+	})
 	compare := func(x, y *Replica) int {
 		if order := v.position(x.Report).Compare(v.position(y.Report)); order != 0 || x.Report.Torn == y.Report.Torn {
 			return order
@@ -139,17 +138,10 @@ func (b *Ballot) Highest() Verdict {
 }
 
 func (v *Verdict) position(r *Report) Position {
-	if v.Lossy {
-		return r.Log
+	if r.Torn && !v.Lossy {
+		return r.Synced
 	}
-	return r.intact()
-}
-
-// candidates returns the replicas that have reported a log of the group, and can be elected.
-func (b *Ballot) candidates() []*Replica {
-	return b.filter(func(r *Replica) bool {
-		return r.Report != nil && r.Report.Electable() && (r.Member || r.Report.Known.Group == b.Group)
-	})
+	return r.Log
 }
 
 // intactMembers returns the members that are not torn and have reported for at least this long.

@@ -39,22 +39,21 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	}
 	awaited = slices.DeleteFunc(awaited, func(addr string) bool { return slices.Contains(addrs(reporters), addr) })
 	awaited = slices.AppendSeq(awaited, maps.Values(unheard))
-	if newest.Group != 0 {
-		awaited = append(awaited, addrs(b.unelectableAhead())...)
-	}
 	slices.Sort(awaited)
+	peersUnknown := slices.ContainsFunc(reporters, func(r *Replica) bool {
+		return r.Report.Log.Epoch > newest.Epoch && r.Waited < Grace
+	})
+	doubtful := b.Group != 0 && b.dropUnelectableAhead()
 	switch {
 	case len(awaited) > 0:
 		return Verdict{Missing: slices.Compact(awaited)}, b.Group
 	case !b.covers(b.filter(func(r *Replica) bool { return r.Member && r.Report != nil })):
 		return Verdict{}, b.Group
-	case slices.ContainsFunc(reporters, func(r *Replica) bool {
-		return r.Report.Log.Epoch > newest.Epoch && r.Waited < Grace // Its peers are unknown.
-	}):
+	case peersUnknown:
 		return Verdict{InGrace: true}, b.Group
 	}
 	v = b.Highest()
-	v.Lossy = v.Lossy && b.Group != 0
+	v.Lossy, v.Doubtful = v.Lossy && b.Group != 0, doubtful
 	return v, b.Group
 }
 

@@ -110,14 +110,6 @@ type Report struct {
 // Electable reports whether the replica could be master with its store.
 func (r *Report) Electable() bool { return !r.Partial && !r.Suspended }
 
-// intact returns the part of the log that has no holes.
-func (r *Report) intact() Position {
-	if r.Torn {
-		return r.Synced
-	}
-	return r.Log
-}
-
 // Encode returns the text of an ext field.
 func Encode[T Report | Membership | Rule](v T) string {
 	text, _ := json.Marshal(v) // Plain data always encodes.
