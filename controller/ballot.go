@@ -212,7 +212,7 @@ func (t *tally) collected(v election.Verdict) bool {
 func (t *tally) promote(v election.Verdict, basis Basis) *promotion {
 	g, master := t.g, slices.MinFunc(v.Complete, t.compare)
 	switch {
-	case basis != FromRest && !g.Seal.AcceptLoss && (v.Lossy || v.Doubtful):
+	case basis != FromRest && (v.Lossy || v.Doubtful):
 		basis = unproven
 	case basis == InSync && !slices.Contains(g.SyncStateSet, master):
 		basis = FromELR

@@ -65,7 +65,7 @@ var metricTable = telemetry.Table[*scrape]{
 	perGroup("rocketmq_controller_master_epoch", "Master epoch.",
 		func(_ *Server, g *Group) float64 { return float64(g.MasterEpoch) }),
 	perGroup("rocketmq_controller_unclean_elections",
-		"Elections of the last hour that this controller decided unasked, and that may have lost messages.",
+		"This controller's elections of the last hour that may have lost messages without an operator's consent.",
 		func(s *Server, g *Group) float64 { return float64(s.history.countUnclean(s.clock.NowMs(), g)) }),
 	perGroup("rocketmq_controller_master_id", "Broker id of the master, or 0 if there is none.",
 		func(_ *Server, g *Group) float64 { return float64(g.Master) }),

@@ -506,14 +506,19 @@ func TestElectionThatMayLoseMessagesIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		copies        int32
 		first, others func(*election.Report)
+		accepted      bool
 		want          int
 	}{
-		"all have restarted":          {0, restarted, restarted, 0},
-		"all have lost power":         {0, torn, torn, 1},
-		"a longer log is passed over": {2, unfit, restarted, 1},
+		"all have restarted":          {0, restarted, restarted, false, 0},
+		"all have lost power":         {0, torn, torn, false, 1},
+		"a longer log is passed over": {2, unfit, restarted, false, 1},
+		"one copy was enough":         {1, unfit, restarted, false, 1},
+		"the loss is accepted":        {0, torn, torn, true, 0},
 	} {
 		s := newSealing(t, c.copies)
 		s.seal()
+		s.group().Seal.Trigger = ByOperator // So is the relief of a sick master.
+		s.group().Seal.AcceptLoss, s.group().Seal.Successor = c.accepted, 2
 		for range election.Grace/time.Second + 2 {
 			s.now = s.now.Add(time.Second)
 			s.report(1, 200, c.first)

@@ -12,13 +12,15 @@ type Election struct {
 	Reason      string `json:"reason"`
 	Planned     bool   `json:"planned"`
 	Unclean     bool   `json:"unclean"` // Acknowledged messages may have been lost.
+	// Accepted means that an operator has agreed to that loss.
+	Accepted bool `json:"accepted,omitempty"`
 }
 
 // CountUnclean returns how many of a group's elections in the last hour may have lost acknowledged
-// messages, although no operator had asked for them.
+// messages, although no operator had agreed to that.
 func CountUnclean(elections []Election, group string, nowMs int64) (n int) {
 	for _, e := range elections {
-		if e.Group == group && e.Unclean && !e.Planned && nowMs-e.TimeMs <= time.Hour.Milliseconds() {
+		if e.Group == group && e.Unclean && !e.Accepted && nowMs-e.TimeMs <= time.Hour.Milliseconds() {
 			n++
 		}
 	}

@@ -152,11 +152,11 @@ func elections(n int32, oldest time.Duration) func(*watched) {
 	}
 }
 
-func uncleanElection(group string, age time.Duration, planned bool) func(*watched) {
+func uncleanElection(group string, age time.Duration, accepted bool) func(*watched) {
 	return func(w *watched) {
 		w.elections = []adminext.Election{{
 			Group: group, MasterEpoch: w.set.MasterEpoch, TimeMs: time.Now().Add(-age).UnixMilli(),
-			Unclean: true, Planned: planned,
+			Unclean: true, Planned: true, Accepted: accepted,
 		}}
 	}
 }
