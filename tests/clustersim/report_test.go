@@ -12,8 +12,9 @@ import (
 	"github.com/castor-mq/castor/internal/tools/workload"
 )
 
-// longRun is the number of seeds from which every guarantee must have been exercised.
-const longRun = 500
+// longRun is the number of seeds from which every guarantee must have been exercised. The rarest one
+// comes up about once in 170 seeds, so a run of 500 would often miss it by chance.
+const longRun = 2000
 
 // maxVoidPercent bounds the runs whose faults leave no promise to check.
 const maxVoidPercent = 5
