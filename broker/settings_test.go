@@ -144,6 +144,24 @@ func TestSettingInAnEditedFileIsProposedOnce(t *testing.T) {
 	})
 }
 
+// Only a restored store may propose a longer retention unasked.
+func TestReplicaWithoutItsMemoryTakesTheShorterRetentionOfItsGroup(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, map[string]string{"fileReservedTime": "720"})
+		g.awaitWhole()
+		g.master.setKeys("fileReservedTime=48")
+		g.replica.awaitRetention(48)
+		g.replica.stop()
+		check.NoError(t, os.Remove(g.replica.store.Dir("castor.settings")))
+		g.replica.start()
+		g.awaitWhole()
+		time.Sleep(5 * time.Second)
+		for _, b := range []*testBroker{g.master, g.replica} {
+			check.Equal(t, "hours", b.conf.Load().FileReservedTime, 48)
+		}
+	})
+}
+
 // The broker writes a change into the file. Neither that value nor the original one is an edit.
 func TestSettingThatTheBrokerWroteIsNoEdit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

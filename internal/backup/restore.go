@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
@@ -49,6 +50,9 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress)
 	if err == nil {
 		if err = fill(st, d); err == nil {
 			m.ColdSegments, err = inherit(st)
+		}
+		if err == nil && st.Level() >= format.Level4 {
+			err = vfs.OS{}.WriteFileAtomic(st.Dir(format.SettingsFile), []byte(format.RestoredSettings))
 		}
 		err = errors.Join(err, st.Close())
 	}

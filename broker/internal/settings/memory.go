@@ -12,15 +12,15 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 
-// memoryFile is in the root of the store. It has a line of JSON and a line with the CRC-32 of that.
-// Without it a replica proposes nothing, and takes the values of its group.
-const memoryFile = "castor.settings"
-
-// memory is what a replica keeps from one start to the next.
+// memory is what a replica keeps from one start to the next, in format.SettingsFile: a line of JSON and a
+// line with the CRC-32 of that. Without it a replica proposes nothing, and takes the values of its group.
 type memory struct {
+	// restored means that the file has format.RestoredSettings instead.
+	restored bool
 	// File has the values that the operator had put into the file at the last start.
 	File values `json:"file"`
 	// Written has the values that the broker itself has written over those. The file may have
@@ -65,7 +65,7 @@ func (m *memory) learn(rows values, offset int64) {
 	}
 }
 
-func memoryPath(c *conf.Broker) string { return filepath.Join(c.StorePathRootDir, memoryFile) }
+func memoryPath(c *conf.Broker) string { return filepath.Join(c.StorePathRootDir, format.SettingsFile) }
 
 func withChecksum(line []byte) []byte {
 	return fmt.Appendf(bytes.Clone(line), "\n%08x\n", crc32.ChecksumIEEE(line))
@@ -88,6 +88,9 @@ func readMemory(fsys vfs.FS, path string) (memory, error) {
 	text, err := fsys.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return memory{}, nil
+	}
+	if string(text) == format.RestoredSettings {
+		return memory{restored: true}, nil
 	}
 	m, ok := decodeMemory(text)
 	if err == nil && !ok {

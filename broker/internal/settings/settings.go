@@ -73,8 +73,11 @@ type Service struct {
 	wake lifecycle.Signal
 	// given has the values of the start that were not mere defaults.
 	given values
-	// restored means that the store had a log of level 4 but no memory at the start, as after a restore.
+	// restored means that this is the first start after the restore of a backup of level 4. A single broker
+	// without its memory counts too, because no other replica knows better.
 	restored bool
+	// forgot means that the start has found no memory.
+	forgot bool
 	// replicated means that the group can have other replicas.
 	replicated bool
 
@@ -106,7 +109,7 @@ func Load(file *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Brok
 		log.Warn("edits of the configuration file since the last start are not proposed to the broker group",
 			zap.Error(err))
 	}
-	s.restored, s.memory = last.File == nil, last.next(valuesOf(file))
+	s.restored, s.forgot, s.memory = last.restored, last.File == nil, last.next(valuesOf(file))
 	start, _ := overlay(file, s.wantedLocked().without(isProtection))
 	return s, start
 }
@@ -124,7 +127,7 @@ func (s *Service) Connect(d Deps) error {
 	s.deps, s.replicated = d, d.HA.Replicated()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.restored = s.restored && s.position() > 0 && s.shared(); s.restored {
+	if s.restored = (s.restored || s.forgot && !s.replicated) && s.position() > 0 && s.shared(); s.restored {
 		s.memory.Edits = restoredEdits(s.memory.File, d.Tables.Settings(), !s.replicated)
 	}
 	return s.refreshLocked()

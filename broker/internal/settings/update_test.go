@@ -31,7 +31,7 @@ func TestCrashBeforeTheFileIsRewrittenProposesNothing(t *testing.T) {
 	cfg := &conf.Broker{}
 	cfg.BrokerConfigPath = dir + "/broker.conf"
 	check.NoError(t, disk.WriteFileAtomic(cfg.BrokerConfigPath, []byte("fileReservedTime=2\n")))
-	s := &Service{path: dir + "/" + memoryFile, log: zap.NewNop()}
+	s := &Service{path: dir + "/" + format.SettingsFile, log: zap.NewNop()}
 	s.memory = memory{File: of("fileReservedTime=1"), Written: of("fileReservedTime=2")}
 	edits := "the file was not read"
 	s.deps = Deps{Config: func() *conf.Broker { return cfg }, Store: oldStore{}, FS: watchedFS{disk, func() {
