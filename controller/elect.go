@@ -69,7 +69,7 @@ type Election struct {
 	Outcome   string // one of the election_result labels of Java's ControllerMetricsConstant
 	OldMaster int64
 	Basis     Basis // of the new master
-	accepted  bool  // An operator has agreed to the loss that the basis allows.
+	Accepted  bool  // An operator has agreed to the loss that the basis allows.
 }
 
 // The outcomes.

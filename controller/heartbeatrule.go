@@ -78,7 +78,7 @@ func (heartbeatRule) elect(s *State, g *Group, c *Elect) Result {
 	case winner != noMaster && winner == g.Master:
 		return keepMaster(g, e)
 	case winner != noMaster && epoch < maxMasterEpoch:
-		e.Outcome, e.Basis, e.accepted = NewMaster, basis, c.Trigger == ByOperator && c.Unclean
+		e.Outcome, e.Basis, e.Accepted = NewMaster, basis, c.Trigger == ByOperator && c.Unclean
 		g = c.promote(g.clone(), winner, basis, epoch+1)
 		s.groups[g.Name] = g
 		return Result{Group: g, Election: e}

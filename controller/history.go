@@ -28,7 +28,7 @@ func (h *electionHistory) record(nowMs int64, g *Group, e *Election) {
 	}
 	h.list = append(h.list, adminext.Election{
 		TimeMs: nowMs, Group: g.Name, MasterEpoch: g.MasterEpoch, Master: g.MasterAddr(), Reason: e.Reason,
-		Planned: e.Trigger == ByOperator, Unclean: e.Basis.unclean(), Accepted: e.accepted,
+		Planned: e.Trigger == ByOperator, Unclean: e.Basis.unclean(), Accepted: e.Accepted,
 	})
 }
 

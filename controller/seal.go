@@ -183,7 +183,7 @@ func (c *promotion) apply(s *State) Result {
 	}
 	e := &Election{
 		Trigger: cmp.Or(g.Seal.Trigger, ByBroker), Reason: cmp.Or(g.Seal.Reason, "there is no master"),
-		Outcome: NewMaster, OldMaster: g.Seal.Former, Basis: c.Basis, accepted: g.Seal.AcceptLoss,
+		Outcome: NewMaster, OldMaster: g.Seal.Former, Basis: c.Basis, Accepted: g.Seal.AcceptLoss,
 	}
 	g = g.clone()
 	if g.ID == 0 {
