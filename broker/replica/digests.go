@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/event"
 	"github.com/castor-mq/castor/internal/projection/digest"
 )
 
@@ -17,7 +18,8 @@ import (
 func (n *Node) compareDigests(others []digest.Report) {
 	now, before := n.store.Digests.Compare(others, n.Status().Role.Replicas)
 	if len(now.Differs) > 0 && !slices.Equal(now.Differs, before.Differs) {
-		n.log.Error("the replicas have derived different content from their log", zap.Strings("parts", now.Differs))
+		n.log.Error("the replicas have derived different content from their log",
+			event.ReplicasDiffer.Field(), zap.Strings("parts", now.Differs))
 	}
 	if len(now.Outvoted) == 0 || n.outvoted.Swap(true) {
 		return

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/event"
 )
 
 // A replica that cannot go on from its own store copies the master's, which removes every record
@@ -57,7 +59,7 @@ func (n *Node) checkCopy(h *hello) error {
 	case n.store.Damaged():
 		return errMasterDamaged
 	case lacked < start && start <= h.End && (!held || holder == h.ID):
-		return errors.New("the master lacks unexpired segments that only this replica has")
+		return event.ReplicaHasLastCopy.NewError("the master lacks unexpired segments that only this replica has")
 	}
 	return nil
 }
@@ -155,6 +157,7 @@ func (k *sink) startOver(ctx context.Context, nc net.Conn, r *bufio.Reader, l *l
 		k.kept = from
 	}
 	k.n.log.Warn("the log is fetched from where the master's begins: ours is of no use to go on from",
+		event.ReplicaCopying.Field(),
 		zap.Int64("ours", l.Min), zap.Int64("oursTo", l.End), zap.Int64("confirmed", l.Confirmed),
 		zap.Int64("same", l.Common), zap.Int64("masters", w.Min), zap.Int64("mastersTo", w.End))
 	if err := k.fetch(nc, r, false); err != nil {

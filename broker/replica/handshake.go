@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/event"
 )
 
 // serveConn runs Config.Handshake on an accepted connection and then serves the replica.
@@ -28,6 +30,7 @@ func (n *Node) serveConn(ctx context.Context, nc net.Conn) {
 	}
 	_ = nc.Close()
 	if ctx.Err() == nil && n.warnings.isNew(err.Error(), time.Now()) {
-		n.log.Warn("refused a replication connection", zap.Stringer("from", nc.RemoteAddr()), zap.Error(err))
+		n.log.Warn("refused a replication connection", event.FieldOf(err),
+			zap.Stringer("from", nc.RemoteAddr()), zap.Error(err))
 	}
 }

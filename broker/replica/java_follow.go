@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/event"
 )
 
 // JavaMaster describes a master that runs Apache RocketMQ.
@@ -117,7 +119,8 @@ func (j *javaSink) alignWith(master *JavaMaster) error {
 				errStay, l.Common, l.Confirmed)
 		}
 		if step == stepStartOver {
-			j.n.log.Warn("the log is fetched from where the Java master's begins", zap.Int64("offset", master.Min))
+			j.n.log.Warn("the log is fetched from where the Java master's begins",
+				event.ReplicaCopying.Field(), zap.Int64("offset", master.Min))
 			if err := j.n.store.Reset(master.Min); err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/event"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/vfs"
@@ -136,7 +137,9 @@ func (k *sink) follow(ctx context.Context) error {
 	if err := k.align(ctx, nc, r); err != nil {
 		return err
 	}
-	k.n.log.Info("following the master", zap.Int64("master", k.role.Master), zap.String("address", addr), zap.Int32("epoch", k.role.Epoch), zap.Int64("offset", k.n.store.Log.End()))
+	k.n.log.Info("following the master", event.ReplicaFollowing.Field(),
+		zap.Int64("master", k.role.Master), zap.String("address", addr),
+		zap.Int32("epoch", k.role.Epoch), zap.Int64("offset", k.n.store.Log.End()))
 	k.attached = true
 	k.startReports(ctx)
 	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr,

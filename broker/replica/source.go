@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/event"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting"
@@ -98,7 +99,8 @@ func (n *Node) serveReplica(ctx context.Context, nc net.Conn) {
 		err = s.send(ctx, r, h)
 	}
 	if err != nil && ctx.Err() == nil && n.warnings.isNew(fmt.Sprint(s.id, s.epoch, err), time.Now()) {
-		n.log.Warn("a connection of a replica ended", zap.String("from", s.addr), zap.Int64("replica", s.id), zap.Error(err))
+		n.log.Warn("a connection of a replica ended", event.FieldOf(err),
+			zap.String("from", s.addr), zap.Int64("replica", s.id), zap.Error(err))
 	}
 }
 

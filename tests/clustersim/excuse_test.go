@@ -1,10 +1,8 @@
 package clustersim
 
 import (
-	"regexp"
 	"slices"
 	"sort"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/tools/workload"
@@ -111,52 +109,6 @@ func (s *sim) currentLocked(r workload.Request) bool {
 // request. Any replica may have forwarded the request to that broker.
 func (s *sim) keptAsideLocked(r workload.Request) bool {
 	return slices.ContainsFunc(s.brokers, func(b *server) bool { return slices.ContainsFunc(b.asides, r.Overlaps) })
-}
-
-var (
-	asideBegins   = regexp.MustCompile(`keeps their progress aside|the master is away`)
-	asideEnds     = regexp.MustCompile(`was kept aside is|serving as master|the master answers`)
-	keepsLastCopy = regexp.MustCompile(`"from": "([\d.]+:).*the master lacks unexpired segments`)
-	givesUp       = regexp.MustCompile(`a message is given up.*"phyOffset": (\d+)`)
-)
-
-// readLogLocked notes what a broker tells its operator. The exemptions KeptAside and Reported hold only
-// where it has done so.
-func (s *sim) readLogLocked(p *process, line string) {
-	if match := givesUp.FindStringSubmatch(line); match != nil {
-		s.givenUp[segmentOf(match[1])] = p
-	}
-	if s.replicas == 1 && len(s.flips) > 0 && strings.Contains(line, "until a peer has mended") {
-		s.eventLocked("oracle: the file must be restored, so no promise holds")
-		s.void = true
-	}
-	// Every fault of a file must be noticed before it shows in a digest.
-	if strings.Contains(line, "have derived different content") {
-		s.failLocked(storesDiffer, "%s: %s", p.server, line)
-	}
-	if match := keepsLastCopy.FindStringSubmatch(line); match != nil {
-		for _, b := range s.brokers {
-			b.lastCopy = b.lastCopy || strings.HasPrefix(b.addr, match[1])
-		}
-	}
-	if begins := strings.Contains(line, "the log is fetched from"); begins || strings.Contains(line, "following the") {
-		p.copying, p.unidentified = begins, false
-	}
-	if strings.Contains(line, "serving as master") {
-		p.terms = append(p.terms, since(time.Now()))
-	}
-	if begins := asideBegins.MatchString(line); begins || asideEnds.MatchString(line) {
-		p.endAside()
-		if begins {
-			p.asides = append(p.asides, workload.Span{Begin: time.Now(), End: time.Now().Add(time.Hour)})
-		}
-	}
-}
-
-func (v *server) endAside() {
-	if n := len(v.asides) - 1; n >= 0 && v.asides[n].End.After(time.Now()) {
-		v.asides[n].End = time.Now()
-	}
 }
 
 // excuseNeighbour is excuse for the second broker group.

@@ -38,7 +38,8 @@ func (s *sim) logger(p *process) *zap.Logger {
 		EncodeLevel: zapcore.CapitalLevelEncoder, EncodeDuration: zapcore.StringDurationEncoder,
 	})
 	enabled := zap.LevelEnablerFunc(func(level zapcore.Level) bool { return level >= zap.InfoLevel && !p.dead.Load() })
-	return zap.New(zapcore.NewCore(encoder, zapcore.AddSync(logWriter{s, p}), enabled))
+	text := zapcore.NewCore(encoder, zapcore.AddSync(logWriter{s, p}), enabled)
+	return zap.New(zapcore.NewTee(text, &eventCore{LevelEnabler: enabled, sim: s, process: p}))
 }
 
 type logWriter struct {
@@ -47,9 +48,7 @@ type logWriter struct {
 }
 
 func (w logWriter) Write(data []byte) (int, error) {
-	line := strings.TrimSpace(string(data))
-	w.sim.trace.add(w.process.name, line)
-	w.sim.locked(func() { w.sim.readLogLocked(w.process, line) })
+	w.sim.trace.add(w.process.name, strings.TrimSpace(string(data)))
 	return len(data), nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/longlock"
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/event"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
@@ -91,7 +92,7 @@ func (c *Controlled) beginAsideLocked(r *Role) error {
 	}
 	next.term.Start()
 	c.cfg.Log.Warn("below its minimum this master serves consumers only, and keeps their progress aside",
-		zap.Int64s("syncStateSet", c.Assigned().SyncStateSet))
+		event.ProgressKeptAside.Field(), zap.Int64s("syncStateSet", c.Assigned().SyncStateSet))
 	c.notify()
 	return nil
 }
@@ -129,7 +130,8 @@ func (c *Controlled) changeRole(r replica.Role, master bool) {
 func (c *Controlled) beginLocked(r replica.Role, master bool) {
 	if r.Master != 0 {
 		if err := c.settleProgress(master); err != nil {
-			c.cfg.Log.Error("the progress that was kept aside is lost; messages may be repeated", zap.Error(err))
+			c.cfg.Log.Error("the progress that was kept aside is lost; messages may be repeated",
+				event.ProgressLost.Field(), zap.Error(err))
 		}
 	}
 	c.begin(r, master)
@@ -153,7 +155,8 @@ func (c *Controlled) settleProgress(master bool) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReplay, err)
 	}
-	c.cfg.Log.Info("the progress that was kept aside is in the log", zap.Int64("bytes", size))
+	c.cfg.Log.Info("the progress that was kept aside is in the log",
+		event.ProgressSettled.Field(), zap.Int64("bytes", size))
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/ha/javasync"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/event"
 )
 
 // pollInterval is the pause between checks during the short waits of a role change.
@@ -95,7 +96,8 @@ func (l *roles) activate(ctx context.Context) error {
 				return err
 			}
 			r.term.Start()
-			l.cfg.Log.Info("serving as master", zap.Int32("epoch", r.Epoch), zap.Int64("offset", r.inherited))
+			l.cfg.Log.Info("serving as master",
+				event.MasterServing.Field(), zap.Int32("epoch", r.Epoch), zap.Int64("offset", r.inherited))
 			if err := l.cfg.Bootstrap(); err != nil {
 				l.cfg.Log.Error("cannot create the system topics", zap.Error(err))
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/event"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )
@@ -108,12 +109,12 @@ func (s *Slave) step(ctx context.Context) error {
 	s.follow(ctx)
 	switch role := s.Role(); {
 	case present && role.MasterAddr != s.masterAddr:
-		s.cfg.Log.Info("the master answers", zap.String("address", s.masterAddr))
+		s.cfg.Log.Info("the master answers", event.MasterFound.Field(), zap.String("address", s.masterAddr))
 		s.begin(replica.Role{Master: replica.FixedMasterID, MasterAddr: s.masterAddr}, false)
 		s.notify()
 	case !present && !role.MasterAway:
 		s.cfg.Log.Warn("the master is away: this slave serves consumers and refuses sends",
-			zap.String("address", s.masterAddr))
+			event.MasterAway.Field(), zap.String("address", s.masterAddr))
 		s.enter(&Role{MasterAway: true})
 		s.notify()
 	}

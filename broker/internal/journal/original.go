@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/event"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -168,6 +169,7 @@ func (d *damage) giveUp(phy, segment int64, now time.Time, wait time.Duration, c
 	if !r.lost && (now.Sub(r.first) >= wait || follows) {
 		r.lost, d.lastSegment, d.lastLost = true, segment, now
 		d.log.Error("a message is given up, because its record is damaged and was not repaired; check the disk",
+			event.MessageGivenUp.Field(),
 			zap.Int64("phyOffset", phy), zap.Int64("suchMessages", d.lost.Add(1)), zap.Error(cause))
 		if d.onGiveUp != nil {
 			d.onGiveUp(phy)

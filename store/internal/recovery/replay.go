@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/event"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -69,7 +70,8 @@ func (r *Recovery) Replay(dispatch Dispatch) (read int64, err error) {
 		return ignoreDeferred(err)
 	})
 	if err == nil && r.Log.Suspended.Load() {
-		r.Logger.Warn("this replica serves nothing of its own until a peer has mended its store")
+		r.Logger.Warn("this replica serves nothing of its own until a peer has mended its store",
+			event.StoreSuspended.Field())
 	}
 	return r.Log.Dispatched.Load() - from, err
 }

@@ -1,0 +1,87 @@
+package clustersim
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"go.uber.org/zap/zapcore"
+
+	"github.com/castor-mq/castor/internal/event"
+	"github.com/castor-mq/castor/internal/tools/workload"
+)
+
+// eventCore passes the log entries of one process that have an event id to the oracle. It passes
+// their fields but not their text, so no check can depend on the wording.
+type eventCore struct {
+	zapcore.LevelEnabler
+	sim     *sim
+	process *process
+	context []zapcore.Field
+}
+
+func (c *eventCore) With(fields []zapcore.Field) zapcore.Core {
+	child := *c
+	child.context = slices.Concat(c.context, fields)
+	return &child
+}
+
+func (c *eventCore) Check(entry zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	if !c.Enabled(entry.Level) {
+		return checked
+	}
+	return checked.AddCore(entry, c)
+}
+
+func (c *eventCore) Write(_ zapcore.Entry, fields []zapcore.Field) error {
+	i := slices.IndexFunc(fields, func(f zapcore.Field) bool { return f.Key == event.Key })
+	if i < 0 {
+		return nil
+	}
+	values := zapcore.NewMapObjectEncoder()
+	for _, f := range slices.Concat(c.context, fields) {
+		f.AddTo(values)
+	}
+	c.sim.locked(func() { c.sim.noteEventLocked(c.process, event.ID(fields[i].String), values.Fields) })
+	return nil
+}
+
+func (*eventCore) Sync() error { return nil }
+
+// noteEventLocked notes what a broker tells its operator. The exemptions KeptAside and Reported hold
+// only where it has done so. It panics if an event lacks a field that package event promises.
+func (s *sim) noteEventLocked(p *process, id event.ID, fields map[string]any) {
+	switch id {
+	case event.MessageGivenUp:
+		s.givenUp[fields["phyOffset"].(int64)] = p
+	case event.StoreSuspended:
+		if s.replicas == 1 && len(s.flips) > 0 {
+			s.eventLocked("oracle: the file must be restored, so no promise holds")
+			s.void = true
+		}
+	case event.ReplicasDiffer: // Every fault of a file must be noticed before it shows in a digest.
+		s.failLocked(storesDiffer, "%s: %v", p.server, fields["parts"])
+	case event.ReplicaHasLastCopy:
+		from := netip.MustParseAddrPort(fields["from"].(string)).Addr()
+		for _, b := range s.brokers {
+			b.lastCopy = b.lastCopy || b.host == from
+		}
+	case event.ReplicaCopying, event.ReplicaFollowing:
+		p.copying = id == event.ReplicaCopying
+		p.unidentified = false
+	case event.MasterServing:
+		p.terms = append(p.terms, since(time.Now()))
+		p.endAside()
+	case event.ProgressKeptAside, event.MasterAway:
+		p.endAside()
+		p.asides = append(p.asides, workload.Span{Begin: time.Now(), End: time.Now().Add(time.Hour)})
+	case event.ProgressSettled, event.ProgressLost, event.MasterFound:
+		p.endAside()
+	}
+}
+
+func (v *server) endAside() {
+	if n := len(v.asides) - 1; n >= 0 && v.asides[n].End.After(time.Now()) {
+		v.asides[n].End = time.Now()
+	}
+}
