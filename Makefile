@@ -5,7 +5,7 @@ PKGS  := ./...
 CHECKED := $(BIN)/checked/castor
 BUILD := version=$$(scripts/version) && CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-X main.version=$$version"
 # These tests wait in real time for elections, timeouts and processes.
-SLOW  := ./tests/group ./tests/masterslave ./tests/robust ./broker/internal/static ./broker/member ./cmd/castor \
+SLOW  := ./tests/group ./tests/masterslave ./tests/robust ./broker/internal/kinds/static ./broker/member ./cmd/castor \
   ./cmd/castor/internal/watchdog ./proxy ./internal/container ./internal/tools/bench ./internal/tools/groupcmd
 QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(EXCEPT))")
 # Property tests draw from SEED, so that a run can be repeated.

@@ -26,12 +26,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/access"
-	"github.com/castor-mq/castor/broker/internal/metrics"
-	"github.com/castor-mq/castor/broker/internal/registrar"
-	"github.com/castor-mq/castor/broker/internal/retire"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
+	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
+	"github.com/castor-mq/castor/broker/internal/metadata/settings"
+	"github.com/castor-mq/castor/broker/internal/observe/metrics"
 	"github.com/castor-mq/castor/broker/internal/rpc"
-	"github.com/castor-mq/castor/broker/internal/settings"
+	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/backup"
 	"github.com/castor-mq/castor/internal/clock"

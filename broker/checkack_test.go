@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/kinds/txn"
 	"github.com/castor-mq/castor/broker/internal/produce"
-	"github.com/castor-mq/castor/broker/internal/txn"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"

@@ -3,15 +3,15 @@ package broker
 import (
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/account"
-	"github.com/castor-mq/castor/broker/internal/assignment"
-	"github.com/castor-mq/castor/broker/internal/coldread"
-	"github.com/castor-mq/castor/broker/internal/delivery"
-	"github.com/castor-mq/castor/broker/internal/lite"
-	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/broker/internal/offset"
-	"github.com/castor-mq/castor/broker/internal/orderlock"
-	"github.com/castor-mq/castor/broker/internal/pull"
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/assignment"
+	"github.com/castor-mq/castor/broker/internal/consume/coldread"
+	"github.com/castor-mq/castor/broker/internal/consume/delivery"
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
+	"github.com/castor-mq/castor/broker/internal/consume/orderlock"
+	"github.com/castor-mq/castor/broker/internal/consume/pull"
+	"github.com/castor-mq/castor/broker/internal/kinds/lite"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

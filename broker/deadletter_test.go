@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/castor-mq/castor/broker/internal/deadletter"
+	"github.com/castor-mq/castor/broker/internal/consume/deadletter"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/broker/internal/kind"
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"

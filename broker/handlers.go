@@ -3,12 +3,12 @@ package broker
 import (
 	"runtime"
 
-	"github.com/castor-mq/castor/broker/internal/alerts"
-	"github.com/castor-mq/castor/broker/internal/delivery"
-	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/broker/internal/inspect"
+	"github.com/castor-mq/castor/broker/internal/consume/delivery"
+	"github.com/castor-mq/castor/broker/internal/observe/alerts"
+	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/rpc"
-	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/session"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/testkit/check"

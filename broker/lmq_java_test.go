@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/broker/internal/lmq"
+	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/oldstore"

@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"github.com/castor-mq/castor/broker/internal/alerts"
-	"github.com/castor-mq/castor/broker/internal/metrics"
+	"github.com/castor-mq/castor/broker/internal/observe/alerts"
+	"github.com/castor-mq/castor/broker/internal/observe/metrics"
 )
 
 // Metric describes one metric of a broker.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/pop/lease"
+	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"

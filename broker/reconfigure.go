@@ -9,12 +9,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/broker/internal/longlock"
-	"github.com/castor-mq/castor/broker/internal/registrar"
+	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
+	"github.com/castor-mq/castor/broker/internal/metadata/settings"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/rpc"
-	"github.com/castor-mq/castor/broker/internal/settings"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

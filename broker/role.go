@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/broker/internal/registrar"
+	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/internal/membership"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/broker/internal/retire"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/lifecycle"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"

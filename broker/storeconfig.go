@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/archive"
+	"github.com/castor-mq/castor/broker/internal/retention/archive"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/store"

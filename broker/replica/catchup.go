@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/pacing"
+	"github.com/castor-mq/castor/broker/internal/consume/pacing"
 )
 
 // estimateInterval is the time over which the progress of a replica is measured.

@@ -19,7 +19,7 @@ const memoryLimitKiB = 3 << 20
 
 // servers names the packages whose tests also run a package, besides those in the folders above it.
 var servers = map[string][]string{
-	"internal/auth":  {"broker/internal/access", "broker", "proxy"},
+	"internal/auth":  {"broker/internal/metadata/access", "broker", "proxy"},
 	"internal/cold":  {"store", "broker"},
 	"controller":     {"broker/member", "tests/group"},
 	"broker/replica": {"tests/group"},

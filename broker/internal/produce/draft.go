@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/kind"
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"

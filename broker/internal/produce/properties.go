@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/castor-mq/castor/broker/internal/stats"
-	"github.com/castor-mq/castor/broker/internal/timer"
+	"github.com/castor-mq/castor/broker/internal/kinds/timer"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"

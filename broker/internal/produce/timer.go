@@ -4,7 +4,7 @@ import (
 	"unsafe"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/quota"
+	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )

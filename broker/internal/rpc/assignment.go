@@ -1,7 +1,7 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/broker/internal/assignment"
+	"github.com/castor-mq/castor/broker/internal/consume/assignment"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 )

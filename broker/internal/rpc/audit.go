@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/history"
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/history"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"

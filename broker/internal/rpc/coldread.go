@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/castor-mq/castor/broker/internal/coldread"
+	"github.com/castor-mq/castor/broker/internal/consume/coldread"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"

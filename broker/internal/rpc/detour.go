@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/ha"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"

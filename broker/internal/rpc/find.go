@@ -3,9 +3,9 @@ package rpc
 import (
 	"encoding/json"
 
-	"github.com/castor-mq/castor/broker/internal/deadletter"
-	"github.com/castor-mq/castor/broker/internal/locate"
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/consume/deadletter"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/observe/locate"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/ha"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/readiness"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"

@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/gather"
+	"github.com/castor-mq/castor/broker/internal/observe/gather"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"

@@ -3,7 +3,7 @@ package rpc
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/broker/internal/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"

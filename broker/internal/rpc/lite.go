@@ -4,8 +4,8 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/lite"
-	"github.com/castor-mq/castor/broker/internal/quota"
+	"github.com/castor-mq/castor/broker/internal/kinds/lite"
+	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"

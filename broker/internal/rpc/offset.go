@@ -2,7 +2,7 @@ package rpc
 
 import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/static"
+	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"

@@ -1,9 +1,9 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/broker/internal/kind"
-	"github.com/castor-mq/castor/broker/internal/timer"
-	"github.com/castor-mq/castor/broker/internal/txn"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/kinds/timer"
+	"github.com/castor-mq/castor/broker/internal/kinds/txn"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/header"

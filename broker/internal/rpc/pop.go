@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/lite"
-	"github.com/castor-mq/castor/broker/internal/quota"
+	"github.com/castor-mq/castor/broker/internal/kinds/lite"
+	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"

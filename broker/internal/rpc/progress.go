@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/broker/internal/inspect"
-	"github.com/castor-mq/castor/broker/internal/offset"
-	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
+	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/access"
-	"github.com/castor-mq/castor/broker/internal/quota"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
+	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/broker/internal/readiness"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"

@@ -8,7 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/static"
+	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"

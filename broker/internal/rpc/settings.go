@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/ha"
-	"github.com/castor-mq/castor/broker/internal/history"
-	"github.com/castor-mq/castor/broker/internal/settings"
+	"github.com/castor-mq/castor/broker/internal/metadata/history"
+	"github.com/castor-mq/castor/broker/internal/metadata/settings"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"

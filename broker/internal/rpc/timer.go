@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/broker/internal/timer"
+	"github.com/castor-mq/castor/broker/internal/kinds/timer"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting"

@@ -3,9 +3,9 @@ package rpc
 import (
 	"strconv"
 
-	"github.com/castor-mq/castor/broker/internal/expiry"
-	"github.com/castor-mq/castor/broker/internal/meta"
-	"github.com/castor-mq/castor/broker/internal/static"
+	"github.com/castor-mq/castor/broker/internal/kinds/static"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/retention/expiry"
 	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/remoting"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/broker/internal/access"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/internal/fastjson"

@@ -165,7 +165,7 @@ func departs(d routeext.Departure) func(*watched) {
 	return func(w *watched) { w.health.Departed = []routeext.Departure{d} }
 }
 
-// The conditions that brokers report are tested in broker/internal/alerts.
+// The conditions that brokers report are tested in broker/internal/observe/alerts.
 var scenarios = []scenario{
 	{func(*watched) {}, "", false},
 	{func(w *watched) { w.down = []string{"b3"} }, "ProcessDown b3", false},

@@ -41,7 +41,7 @@ func TestBrokerServicesImportEarlierRows(t *testing.T) {
 			continue
 		}
 		if row < 0 {
-			_, row, _ = brokerService(module + "broker/internal/timer")
+			_, row, _ = brokerService(module + "broker/internal/kinds/timer")
 		}
 		for _, imported := range p.Imports {
 			other, otherRow, ok := brokerService(imported)

@@ -16,7 +16,7 @@ import (
 
 // ownLinks are the paths that may send requests to name servers and controllers in their own way.
 var ownLinks = []string{
-	"internal/cluster/", "broker/member/", "broker/internal/registrar/", "proxy/internal/upstream/link.go",
+	"internal/cluster/", "broker/member/", "broker/internal/metadata/registrar/", "proxy/internal/upstream/link.go",
 	"internal/tools/bench/elections_", // It simulates members and registrars.
 	"namesrv/", "controller/",
 	"broker/internal/rpc/routes.go", // It serves codes, some of which the other servers serve too.

@@ -61,7 +61,7 @@ func TestEveryPropertyHasARow(t *testing.T) {
 func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 	// These show or keep a mark as it is, or read the log of another broker.
 	verbatim := []string{
-		"internal/rocketmq/", "message/", "internal/tools/admin/message.go", "broker/internal/acting/acting.go",
+		"internal/rocketmq/", "message/", "internal/tools/admin/message.go", "broker/internal/replication/acting/acting.go",
 		"internal/dledger/writer.go",
 	}
 	eachSourceNode(t, func(path string, n ast.Node) {
@@ -78,7 +78,7 @@ func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 		}
 		// A priority is dropped by its value, and a policy is no record.
 		if name == "Without" && !hasAnyPrefix(path, "internal/rocketmq/", "broker/internal/produce/priority.go",
-			"broker/internal/access/") {
+			"broker/internal/metadata/access/") {
 			t.Errorf("%s drops properties; use rocketmq.Copy", path)
 		}
 	})

@@ -1,0 +1,207 @@
+// Package account records the messages that consumer groups have passed without consuming them.
+//
+// Whatever moves a group past such a message first writes its offset and the reason to the Book. That
+// record precedes the move in the log, so a master that knows the new offset also knows the loss. A crash
+// between the two leaves a report of a message that is delivered after all, and never the reverse.
+//
+// Messages that have expired before the group returns need no record. They follow from its offset and
+// the start of the queue, which are both replicated. Report adds them.
+//
+//	ledger.go  the skips of one group in one queue
+//	book.go    reading and writing ledgers
+//	report.go  what groups have missed, and its dismissal
+//	lost.go    messages that were given up before they reached a queue
+package account
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Key identifies a ledger. Methods borrow its strings.
+type Key = brokerapi.GroupQueue
+
+// subjectPrefix and the queue id form the subject of the note that holds a ledger.
+const subjectPrefix = "skips"
+
+// Book holds the ledgers, as notes of the replicated state. It is safe for concurrent use.
+type Book struct {
+	Tables  *state.Tables
+	Journal *journal.Journal
+	Meta    *meta.Catalog
+	Clock   clock.Clock
+	Log     *zap.Logger
+
+	writing sync.Mutex // It keeps the versions of a ledger in order in the log, and is taken before mu.
+
+	mu sync.Mutex
+	// written holds the ledgers that term has appended and that may not be applied yet.
+	written map[Key]*ledger
+	term    *journal.Term
+	lost    lostRecords
+}
+
+// applied returns a ledger as the replicated state has it.
+func (b *Book) applied(k Key) (l ledger) {
+	text := b.Tables.Note(k.Topic, k.Group, subjectPrefix+strconv.Itoa(int(k.QueueID)))
+	if text == "" || json.Unmarshal([]byte(text), &l) != nil {
+		return nil
+	}
+	for i, s := range l {
+		if l[i].Reason = cmp.Or(s.Reason, adminext.StartedLater); s.Reset {
+			l[i].Reason = adminext.Reset
+		}
+	}
+	return l
+}
+
+// Skipped returns the skip that has passed an offset, or else one that is not Exact and may have.
+func (b *Book) Skipped(k Key, offset int64) (Skip, bool) { return b.applied(k).at(offset) }
+
+// Entry collects the changes of one Write.
+type Entry struct {
+	book    *Book
+	ledgers map[Key]*ledger
+	changes []state.Change
+}
+
+// Pass notes that a group passes the messages from begin to before end, if there are any.
+func (e *Entry) Pass(k Key, begin, end int64, reason adminext.Reason) {
+	if begin >= end {
+		return
+	}
+	s := Skip{Begin: begin, End: end, Reason: reason, Reset: reason == adminext.Reset, TimeMs: e.book.Clock.NowMs()}
+	s.Open = reason.Missed() && !rocketmq.IsSystemGroup(k.Group)
+	e.edit(k, func(l ledger) ledger { return l.with(s) })
+}
+
+// Count notes that a group passes n messages in the lite topics of a parent. Their ledger has the queue
+// id -1, and its offsets only number the messages.
+func (e *Entry) Count(group, parent string, n int64, reason adminext.Reason) {
+	e.edit(Key{Group: group, Topic: parent, QueueID: -1}, func(l ledger) ledger {
+		s := Skip{Reason: reason, Open: true, TimeMs: e.book.Clock.NowMs()}
+		for _, old := range l {
+			s.Begin = max(s.Begin, old.End)
+		}
+		s.End = s.Begin + n
+		return l.with(s)
+	})
+}
+
+// Rewind notes that a group reads everything from an offset on.
+func (e *Entry) Rewind(k Key, offset int64) {
+	e.edit(k, func(l ledger) ledger { return l.before(offset) })
+}
+
+// Add appends further changes together with the ledgers.
+func (e *Entry) Add(changes ...state.Change) { e.changes = append(e.changes, changes...) }
+
+func (e *Entry) edit(k Key, change func(ledger) ledger) {
+	b := e.book
+	// There may be millions of LMQs and of their groups, and no deletion would end their notes.
+	if k != everyGroup && (!b.Meta.IsStored(k.Topic) || b.Meta.IsImpliedGroup(k.Group)) {
+		return
+	}
+	old := e.ledgers[k]
+	if old == nil {
+		b.mu.Lock()
+		old = b.written[k]
+		b.mu.Unlock()
+	}
+	if old == nil {
+		old = new(b.applied(k))
+	}
+	if next := change(*old); !slices.Equal(*old, next) {
+		e.ledgers[k.Clone()] = &next
+	}
+}
+
+// Write appends what fill puts into an entry. It does not block, so it can return before that is
+// confirmed. fill must not write. The caller must hold no lock that the store's dispatcher takes.
+func (b *Book) Write(t *journal.Term, fill func(*Entry)) error { return b.write(t, fill, nil) }
+
+// Commit is like Write, but blocks until the ledgers are confirmed and applied.
+func (b *Book) Commit(t *journal.Term, fill func(*Entry)) error {
+	if t == nil {
+		return brokerapi.ErrNotMaster
+	}
+	return t.Await(func(w store.Waiter) error { return b.write(t, fill, w) })
+}
+
+// write appends nothing if there is neither a change nor a waiter.
+func (b *Book) write(t *journal.Term, fill func(*Entry), w store.Waiter) error {
+	if t == nil {
+		return brokerapi.ErrNotMaster
+	}
+	appended, err := b.append(t, fill, w)
+	if appended {
+		b.Journal.Flush()
+	}
+	return err
+}
+
+func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appended bool, _ error) {
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	b.mu.Lock()
+	if b.term != t {
+		b.term, b.written = t, map[Key]*ledger{}
+	}
+	b.mu.Unlock()
+	e := &Entry{book: b, ledgers: map[Key]*ledger{}}
+	fill(e)
+	if len(e.ledgers)+len(e.changes) == 0 && w == nil {
+		return false, nil
+	}
+	var records journal.Records
+	for k, l := range e.ledgers {
+		text, _ := json.Marshal(l) // It holds only numbers and the names of reasons.
+		records.Add(state.NotePut(k.Topic, k.Group, subjectPrefix+strconv.Itoa(int(k.QueueID)), string(text)))
+	}
+	for _, c := range e.changes {
+		records.Add(c)
+	}
+	applied := false // It is guarded by mu.
+	err := records.Propose(t.AppendBody, journal.WaiterFunc(func(err error) {
+		if w != nil {
+			defer w.Done(err)
+		}
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		applied = err == nil // After a timeout, the record is still in the log.
+		for k, l := range e.ledgers {
+			if applied && b.written[k] == l {
+				delete(b.written, k)
+			}
+		}
+	}))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for k, l := range e.ledgers {
+		if err == nil && applied {
+			delete(b.written, k)
+		} else if err == nil {
+			b.written[k] = l
+		}
+	}
+	return true, err
+}
+
+// Pass is Write for one range.
+func (b *Book) Pass(t *journal.Term, k Key, begin, end int64, reason adminext.Reason) error {
+	return b.Write(t, func(e *Entry) { e.Pass(k, begin, end, reason) })
+}

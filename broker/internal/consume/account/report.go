@@ -1,0 +1,135 @@
+package account
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// Reporter lists what groups have missed. Its methods may block on the disk.
+type Reporter struct {
+	Book     *Book
+	Progress kind.ProgressFunc
+	// Topics returns, by group, the topics that groups consume. only is empty for all groups.
+	Topics func(only []string) map[string][]string
+	// HasLeft reports whether a group no longer subscribes to a topic in which it has offsets.
+	HasLeft func(group, topic string) bool
+}
+
+// Selection chooses the misses of a group and a topic. An empty name chooses all.
+type Selection = adminext.MissQuery
+
+func selects(s Selection, k Key) bool {
+	return (s.Group == "" || s.Group == k.Group) && (s.Topic == "" || s.Topic == k.Topic)
+}
+
+// expired returns the ranges that have expired before their groups' offsets have reached them.
+func (r *Reporter) expired(s Selection) map[Key]Skip {
+	var only []string
+	if s.Group != "" {
+		only = []string{s.Group}
+	}
+	skips := map[Key]Skip{}
+	for group, topics := range r.Topics(only) {
+		for _, topic := range topics {
+			if rocketmq.IsSystemGroup(group) || !selects(s, Key{Group: group, Topic: topic}) ||
+				r.HasLeft(group, topic) {
+				continue
+			}
+			for _, p := range r.Progress(group, topic) {
+				skip := Skip{Reason: adminext.Retention, Open: true}
+				if p.Unlisted {
+					skip.Reason = adminext.RemovedQueue
+				}
+				if skip.Begin, skip.End = p.Expired(); skip.Begin < skip.End {
+					skips[Key{Group: group, Topic: topic, QueueID: p.QueueID}] = skip
+				}
+			}
+		}
+	}
+	return skips
+}
+
+// ledgers returns the selected ledgers that are stored.
+func (r *Reporter) ledgers(s Selection) map[Key]ledger {
+	all := map[Key]ledger{}
+	r.Book.Tables.EachNote(func(topic, group, subject string) {
+		digits, isLedger := strings.CutPrefix(subject, subjectPrefix)
+		id, err := strconv.ParseInt(digits, 10, 32)
+		if k := (Key{Group: group, Topic: topic, QueueID: int32(id)}); isLedger && err == nil && selects(s, k) {
+			all[k] = nil
+		}
+	})
+	for k := range all {
+		all[k] = r.Book.applied(k)
+	}
+	return all
+}
+
+// Missed returns the selected misses that nobody has dismissed, by group, topic, queue and offset.
+func (r *Reporter) Missed(s Selection) (list []adminext.Miss) {
+	all := r.ledgers(s)
+	for k, skip := range r.expired(s) {
+		all[k] = all[k].with(skip)
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(all), compareKeys) {
+		if k != everyGroup && r.Book.Meta.Group(k.Group) == nil {
+			continue
+		}
+		for _, skip := range all[k] {
+			if skip.Open {
+				list = append(list, missOf(k, skip))
+			}
+		}
+	}
+	return list
+}
+
+func compareKeys(a, b Key) int {
+	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
+}
+
+func missOf(k Key, s Skip) adminext.Miss {
+	return adminext.Miss{
+		Group: k.Group, Topic: k.Topic, QueueID: k.QueueID,
+		Begin: s.Begin, End: s.End, Count: s.Count(), Reason: s.Reason, TimeMs: s.TimeMs,
+	}
+}
+
+// Dismiss ends the report of the selected misses, and returns them once that is confirmed. The ledgers
+// keep their ranges.
+func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
+	b := r.Book
+	term := b.Journal.Active()
+	keys, expired := r.ledgers(s), r.expired(s)
+	for k := range expired {
+		keys[k] = nil
+	}
+	err := b.Commit(term, func(e *Entry) {
+		for _, k := range slices.SortedFunc(maps.Keys(keys), compareKeys) {
+			e.edit(k, func(l ledger) ledger {
+				l = l.with(expired[k])
+				for _, skip := range l {
+					if skip.Open {
+						list = append(list, missOf(k, skip))
+					}
+				}
+				return l.dismissed()
+			})
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.Log.Info("missed messages were dismissed",
+		zap.String("group", s.Group), zap.String("topic", s.Topic), zap.Int("ranges", len(list)))
+	return list, nil
+}

@@ -1,0 +1,168 @@
+// Package offset tracks the progress of consumer groups.
+//
+// Committed offsets and pending resets are rows of the replicated state. The master collects
+// commits for a few milliseconds and writes them as one record (commit.go). A query waits for the
+// unconfirmed commits of its queue, so a client reads back even a one-way commit (query.go).
+//
+// Pull offsets and the positions of broadcasting consumers are kept in each replica's memory. Before
+// an offset passes a message that no consumer has received, the account is told of it (passing.go).
+//
+// Java: ConsumerOffsetManager and BroadcastOffsetManager.
+package offset
+
+import (
+	"maps"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Key identifies an offset. Methods borrow its strings.
+type Key = brokerapi.GroupQueue
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	Dispatched() int64
+	EarliestTime(q *queue.Queue) int64
+	EstimateTimeAt(q *queue.Queue, offset int64) int64
+	MinOffset(q *queue.Queue) (int64, error)
+	MinPhyOffset() int64
+	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
+}
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	Tables    *state.Tables
+	Queues    *queue.Set
+	CommitLog *commitlog.Log
+	Store     Store
+	Journal   *journal.Journal
+	Clock     clock.Clock
+	Log       *zap.Logger
+	Meta      *meta.Catalog
+	Config    func() *conf.Broker
+	Account   *account.Book
+	// Members may be nil.
+	Members Members
+	// Alone reports whether the broker has no replicas. It may be nil.
+	Alone func() bool
+	// Keeper may be nil.
+	Keeper Keeper
+	// Leased is pop.State.Leased, or nil.
+	Leased func(Key) (offsets []int64, cursor int64)
+	// Used is told of every pull and commit, or is nil.
+	Used func(Key)
+	// Level returns the format level of the store. If it is nil, resets cannot be undone.
+	Level func() format.Level
+}
+
+// Members is the part of session.Registry that this package uses.
+type Members interface {
+	StartsFrom(group string) body.ConsumeFromWhere
+	Split(group string) bool
+}
+
+// Keeper holds some offsets in place of the replicated state's rows. They have no pending resets.
+type Keeper interface {
+	// Keeps reports whether an offset is the keeper's. The other methods take only such keys.
+	Keeps(Key) bool
+	Offset(Key) (offset int64, ok bool)
+	// Put returns the change that sets an offset.
+	Put(k Key, offset int64) state.Change
+}
+
+func (s *Service) kept(k Key) bool { return s.Keeper != nil && s.Keeper.Keeps(k) }
+
+// Stored returns the offset that a group has committed, whatever reset is pending.
+func (s *Service) Stored(k Key) (offset int64, ok bool) {
+	if s.kept(k) {
+		return s.Keeper.Offset(k)
+	}
+	return s.Tables.Offset(k.Group, k.Topic, k.QueueID)
+}
+
+// put returns the change that sets an offset.
+func (s *Service) put(k Key, offset int64) state.Change {
+	if s.kept(k) {
+		return s.Keeper.Put(k, offset)
+	}
+	return state.OffsetPut(k.Group, k.Topic, k.QueueID, offset)
+}
+
+// Service implements brokerapi.Offsets and journal.MasterService. It is safe for concurrent use.
+type Service struct {
+	Deps
+	wakeup lifecycle.Signal // signalled when the open batch gains a commit
+
+	flushMu sync.Mutex // keeps batches in order in the log; taken before mu
+
+	mu       sync.Mutex
+	term     *journal.Term // nil between terms, and then the open batch is empty
+	open     *batch        // collects commits
+	inFlight []*batch      // proposed and not yet confirmed, oldest first
+	local    localOffsets
+
+	readingsMu sync.RWMutex
+	readings   map[Key]*reading
+}
+
+// New returns a service that the caller must register with the journal.
+func New(d Deps) *Service {
+	return &Service{Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0), readings: map[Key]*reading{}}
+}
+
+// ForgetGroup drops the pull offsets and unwritten commits of a deleted group.
+func (s *Service) ForgetGroup(group string) {
+	s.forget(func(k Key) bool { return k.Group == group })
+}
+
+// ForgetTopic drops the pull offsets and unwritten commits of a deleted topic.
+func (s *Service) ForgetTopic(topic string) {
+	s.forget(func(k Key) bool { return k.Topic == topic })
+}
+
+func (s *Service) forget(match func(Key) bool) {
+	s.mu.Lock()
+	maps.DeleteFunc(s.open.offsets, func(k Key, _ *int64) bool { return match(k) })
+	s.mu.Unlock()
+	s.readingsMu.Lock()
+	maps.DeleteFunc(s.readings, func(k Key, _ *reading) bool { return match(k) })
+	s.readingsMu.Unlock()
+}
+
+// table maps keys to offsets. The values are pointers because assigning to an existing map entry
+// would replace its key with the borrowed one.
+type table map[Key]*int64
+
+func (t table) put(k Key, offset int64) {
+	slot := t[k]
+	if slot == nil {
+		slot = new(int64)
+		t[k.Clone()] = slot
+	}
+	*slot = offset
+}
+
+func errUnknownGroup(group string) error {
+	return code.New(code.SubscriptionGroupNotExist, "Group %.255s not exist!", group)
+}
+
+func errIllegalQueue(topic *body.TopicConfig, id int32) error {
+	return code.New(code.InvalidParameter, "queueId[%d] is illegal, topic[%s] has %d queues to read",
+		id, topic.TopicName, topic.ReadQueueNums)
+}

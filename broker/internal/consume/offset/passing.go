@@ -1,0 +1,246 @@
+package offset
+
+import (
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// This file tells the account which messages an offset passes although no consumer has received them.
+
+const (
+	// maxReadings bounds the table of readings.
+	maxReadings = 1 << 20
+	// starting is reading.next for a group that was told that it has no offset.
+	starting = -1
+)
+
+// reading is what a replica has seen of a group's pulls from one queue.
+type reading struct {
+	next int64 // It is where the last pull was told to go on, or starting.
+	// This replica has delivered or filtered every message in [first, end).
+	first, end int64
+	// member is the session of the last pull, if that is a member's.
+	member brokerapi.Session
+}
+
+// Pulled describes a pull that is answered.
+type Pulled struct {
+	Offset, Next int64
+	// Min is the start of the queue. Moved means that a reset has set Next.
+	Min   int64
+	Moved bool
+	// Member is the session of the pull if it is a member that pulls only from this broker, or else nil.
+	Member brokerapi.Session
+}
+
+// add notes a pull. It returns the first offset that the consumer has left out, if it has jumped ahead.
+func (r *reading) add(p Pulled) (skippedFrom int64, jumped bool) {
+	skippedFrom = max(r.end, r.next)
+	jumped = r.next != starting && p.Offset > skippedFrom
+	switch {
+	case p.Moved:
+		r.first, r.end, jumped = p.Next, p.Next, false
+	case p.Offset < p.Min: // The consumer does not have the messages from its offset on.
+		r.first, r.end = min(r.first, p.Offset), min(r.end, p.Offset)
+	case r.next != starting && p.Offset <= r.end && p.Next >= r.first:
+		r.first, r.end = min(r.first, p.Offset), max(r.end, p.Next)
+	case jumped || r.next == starting || p.Offset > r.end:
+		r.first, r.end = p.Offset, p.Next
+	}
+	r.next = p.Next
+	return skippedFrom, jumped
+}
+
+// RecordPull notes a pull that is answered. Any number of LMQs and their groups exist, so those count
+// only once they have committed an offset. It does not allocate for a queue that the group has pulled.
+func (s *Service) RecordPull(k Key, p Pulled) {
+	if s.Used != nil {
+		s.Used(k)
+	}
+	if s.Meta.IsImplied(k.Topic) || s.Meta.IsImpliedGroup(k.Group) {
+		if _, ok := s.Tables.Offset(k.Group, k.Topic, k.QueueID); !ok {
+			return
+		}
+	}
+	s.readingsMu.Lock()
+	r := s.readings[k]
+	started := r != nil && r.next == starting
+	if r == nil {
+		if r = (&reading{next: starting}); len(s.readings) < maxReadings {
+			s.readings[k.Clone()] = r
+		}
+	}
+	from, jumped := r.add(p)
+	jumped = jumped && s.seesAllPulls(r, p.Member)
+	r.member = p.Member
+	s.readingsMu.Unlock()
+	if started {
+		s.RecordStart(k, p.Offset)
+	} else if jumped {
+		if stored, ok := s.Stored(k); ok {
+			s.note(func(e *account.Entry) { e.Pass(k, max(from, stored, p.Min), p.Offset, adminext.Seek) })
+		}
+	}
+}
+
+// seesAllPulls reports whether a consumer that is ahead of a reading cannot have read elsewhere.
+func (s *Service) seesAllPulls(r *reading, member brokerapi.Session) bool {
+	return member != nil && member == r.member || s.Alone != nil && s.Alone()
+}
+
+// PullOffset returns the Next last given to RecordPull, or -1.
+func (s *Service) PullOffset(group, topic string, queueID int32) int64 {
+	return s.readingOf(Key{Group: group, Topic: topic, QueueID: queueID}).next
+}
+
+func (s *Service) readingOf(k Key) reading {
+	s.readingsMu.RLock()
+	defer s.readingsMu.RUnlock()
+	if r := s.readings[k]; r != nil {
+		return *r
+	}
+	return reading{next: starting}
+}
+
+// expectStart makes the group's next pull of a queue call RecordStart.
+func (s *Service) expectStart(k Key) {
+	if s.Meta.IsImplied(k.Topic) || s.Meta.Group(k.Group) == nil {
+		return
+	}
+	s.readingsMu.Lock()
+	defer s.readingsMu.Unlock()
+	if len(s.readings) < maxReadings || s.readings[k] != nil {
+		s.readings[k.Clone()] = &reading{next: starting}
+	}
+}
+
+// RecordStart notes the offset at which a group without one begins to read a queue.
+func (s *Service) RecordStart(k Key, offset int64) {
+	s.note(func(e *account.Entry) { e.Pass(k, 0, offset, adminext.StartedLater) })
+}
+
+// note writes skips that do not count as missed.
+func (s *Service) note(fill func(*account.Entry)) {
+	if term := s.Journal.Accepting(); term != nil {
+		if err := s.Account.Write(term, fill); err != nil {
+			s.Log.Warn("tools will take messages that a consumer group has skipped for consumed", zap.Error(err))
+		}
+	}
+}
+
+// position returns the offset from which a group is owed the messages of a queue. ok is false if the
+// group is new to the topic.
+func (s *Service) position(k Key) (offset int64, ok bool) {
+	if offset, ok = s.Stored(k); ok {
+		return offset, true
+	}
+	return s.startOf(k)
+}
+
+// Expired returns the range of messages that a group is owed, and that have left the queue before a
+// consumer has received them, as far as they lie below an offset.
+func (s *Service) Expired(k Key, below int64) (begin, end int64) {
+	low, err := s.MinOffset(k.Topic, k.QueueID)
+	if low == 0 || err != nil {
+		return 0, 0
+	}
+	begin, owed := s.position(k)
+	if !owed {
+		return 0, 0
+	}
+	if r := s.readingOf(k); r.first <= begin {
+		begin = max(begin, r.end)
+	}
+	return begin, min(low, below)
+}
+
+// accountFor writes what a batch of commits passes, before the batch itself is written.
+func (s *Service) accountFor(t *journal.Term, b *batch) error {
+	type pass struct {
+		key        Key
+		begin, end int64
+		reason     adminext.Reason
+	}
+	var passes []pass
+	var unstarted []Key
+	for k, offset := range b.offsets {
+		if s.kept(k) || s.resetPending(k) {
+			continue
+		}
+		stored, ok := s.Stored(k)
+		if begin, end := s.Expired(k, *offset); begin < end {
+			passes = append(passes, pass{k, begin, end, adminext.Retention})
+		}
+		if !ok {
+			unstarted = append(unstarted, k)
+		} else if r := s.readingOf(k); r.next != starting && *offset > max(r.end, r.next, stored) &&
+			s.seesAllPulls(&r, b.committers[k]) {
+			_, end := s.Bounds(k.Topic, k.QueueID)
+			passes = append(passes, pass{k, max(r.end, r.next, stored), min(*offset, end), adminext.Seek})
+		}
+	}
+	if len(passes)+len(unstarted) == 0 {
+		return nil
+	}
+	return s.Account.Write(t, func(e *account.Entry) {
+		for _, p := range passes {
+			e.Pass(p.key, p.begin, p.end, p.reason)
+		}
+		s.noteStarts(e, unstarted...)
+	})
+}
+
+// passByReset notes what a reset skips and what it delivers again. It also ends the leases of popped
+// messages. A group that is new to the topic misses nothing by it.
+func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
+	if s.kept(k) {
+		return
+	}
+	from, owed := s.position(k)
+	committed, started := s.Committed(k)
+	if started {
+		from = committed
+	}
+	var leased []int64
+	if s.Leased != nil {
+		var cursor int64
+		leased, cursor = s.Leased(k)
+		from, owed = max(from, cursor), owed || cursor >= 0 // The committed offset follows a pop with a delay.
+		started = started || cursor >= 0
+	}
+	low, end := s.Bounds(k.Topic, k.QueueID)
+	e.Rewind(k, max(min(from, target), low)) // Expired messages do not come again.
+	if !owed {
+		e.Pass(k, 0, target, adminext.StartedLater)
+		return
+	}
+	if !started {
+		e.Pass(k, 0, min(from, target), adminext.StartedLater)
+	}
+	if begin, end := s.Expired(k, target); begin < end {
+		e.Pass(k, max(begin, from), end, adminext.Retention)
+	}
+	e.Pass(k, from, min(target, end), adminext.Reset)
+	slices.Sort(leased)
+	for i, first := 0, 0; i < len(leased); i++ {
+		if i+1 == len(leased) || leased[i+1] != leased[i]+1 {
+			e.Pass(k, leased[first], min(leased[i]+1, target), adminext.Reset)
+			first = i + 1
+		}
+	}
+}
+
+// RecordClientReset notes the targets of PlanClientReset, before the consumers are sent them.
+func (s *Service) RecordClientReset(group, topic string, targets map[int32]int64) error {
+	return s.Account.Write(s.Journal.Active(), func(e *account.Entry) {
+		for id, offset := range targets {
+			s.passByReset(e, Key{Group: group, Topic: topic, QueueID: id}, offset)
+		}
+	})
+}

@@ -1,0 +1,62 @@
+package offset
+
+import (
+	"math"
+	"sync"
+
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/message"
+)
+
+// Progress returns the function that reads the positions of a consumer group. It begins with the
+// group's offsets, and lets each kind add what it knows.
+func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
+	storedMs := s.Store.EstimateTimeAt
+	return func(group, topic string) (rows []kind.Position) {
+		config := s.Meta.Topic(topic)
+		if config == nil {
+			return nil
+		}
+		known := sync.OnceValue(func() bool { return message.IsRetryTopic(topic) || s.reads(group, topic) })
+		starts := sync.OnceValue(func() map[int32]int64 { return s.starts(group, topic) })
+		add := func(id int32) {
+			k := Key{Group: group, Topic: topic, QueueID: id}
+			r := s.readingOf(k)
+			p := kind.Position{
+				QueueID: id, Queue: s.Queues.Get(topic, id), Unlisted: id >= config.ReadQueueNums,
+				Pulled: r.next, StoredMs: storedMs,
+			}
+			p.Committed, p.Started = s.Stored(k)
+			if p.Owed = p.Committed; !p.Started {
+				if p.Owed = starts()[id]; !known() {
+					p.Owed = math.MaxInt64
+				}
+			}
+			if r.first <= p.Owed {
+				p.Owed = max(p.Owed, r.end)
+			}
+			if p.Queue != nil {
+				p.Min, p.Err = s.Store.MinOffset(p.Queue)
+				p.End = p.Queue.Max()
+			}
+			rows = append(rows, p)
+		}
+		rows = make([]kind.Position, 0, config.ReadQueueNums)
+		for id := range config.ReadQueueNums {
+			add(id)
+		}
+		if queues := s.Queues.Topic(topic); queues != nil {
+			for _, q := range queues.Queues() {
+				if q.ID >= config.ReadQueueNums {
+					add(q.ID)
+				}
+			}
+		}
+		for _, k := range *kinds {
+			if k.Progress != nil {
+				rows = k.Progress(group, topic, rows)
+			}
+		}
+		return rows
+	}
+}

@@ -1,0 +1,164 @@
+package offset
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// ResetRequest moves a group's offsets in a topic.
+type ResetRequest struct {
+	Group, Topic string
+	// QueueID is negative for all queues.
+	QueueID int32
+	// Offset is the target in a single queue, or -1 to use TimestampMs.
+	Offset int64
+	// TimestampMs selects the first message stored at or after it, or the queue's end if negative.
+	TimestampMs int64
+	// ID, unless it is empty, is shared by the requests that make up one reset.
+	ID string
+}
+
+// Reset sets offsets and returns them by queue id. It blocks until they are confirmed. A queue's
+// reset stays pending until the group pulls from it, and commits are ignored in the meantime.
+func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
+	term := s.Journal.Active()
+	if s.Meta.Group(req.Group) == nil && s.Meta.Topic(req.Topic) != nil {
+		return nil, errUnknownGroup(req.Group)
+	}
+	targets, err := s.resetTargets(req)
+	if err != nil {
+		return nil, err
+	}
+	return targets, s.Account.Commit(term, func(e *account.Entry) {
+		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
+		s.noteReset(e, &req, targets)
+		for id, offset := range targets {
+			k := Key{Group: req.Group, Topic: req.Topic, QueueID: id}
+			s.passByReset(e, k, offset)
+			s.move(e, k, offset)
+		}
+	})
+}
+
+// move adds the changes that set an offset, and that send a running consumer there.
+func (s *Service) move(e *account.Entry, k Key, offset int64) {
+	if !s.kept(k) {
+		e.Add(state.ResetPut(k.Group, k.Topic, k.QueueID, offset))
+	}
+	e.Add(s.put(k, offset))
+}
+
+// NoteClientReset makes a reset to the targets of PlanClientReset one that can be undone.
+func (s *Service) NoteClientReset(req ResetRequest, targets map[int32]int64) error {
+	if s.keepsResets(req.Group, req.Topic) != nil {
+		return nil
+	}
+	return s.Account.Commit(s.Journal.Active(), func(e *account.Entry) { s.noteReset(e, &req, targets) })
+}
+
+// PlanClientReset returns, by queue id, the offsets for a reset that the consumers carry out
+// themselves. Unless force is set, no offset moves forward. It may block on the disk.
+func (s *Service) PlanClientReset(group, topic string, timestampMs int64, force bool) (map[int32]int64, error) {
+	targets, err := s.resetTargets(ResetRequest{Topic: topic, QueueID: -1, Offset: -1, TimestampMs: timestampMs})
+	if err != nil {
+		return nil, err
+	}
+	for id, offset := range targets {
+		current, ok := s.Tables.Offset(group, topic, id)
+		if !ok {
+			return nil, code.New(code.SystemError, "THe consumer group <%.255s> not exist", group)
+		}
+		if !force {
+			targets[id] = min(offset, current)
+		}
+	}
+	return targets, nil
+}
+
+// TakeReset returns and clears a pending reset. Only the master reports one: a replica cannot clear
+// it, and would send the consumer back on every pull.
+func (s *Service) TakeReset(k Key) (offset int64, ok bool) {
+	term := s.Journal.Accepting()
+	if offset, ok = s.Tables.Reset(k.Group, k.Topic, k.QueueID); !ok || term == nil {
+		return 0, false
+	}
+	k = k.Clone()
+	if err := term.Propose(nil, state.ResetTake(k.Group, k.Topic, k.QueueID)); err != nil {
+		s.Log.Warn("a reset offset stays pending", zap.Error(err))
+	}
+	return offset, true
+}
+
+func (s *Service) resetPending(k Key) bool {
+	_, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID)
+	return pending
+}
+
+func (s *Service) resetTargets(req ResetRequest) (map[int32]int64, error) {
+	topic := s.Meta.Topic(req.Topic)
+	switch {
+	case topic == nil:
+		return nil, code.New(code.TopicNotExist, "Topic %.255s does not exist", req.Topic)
+	case req.QueueID >= max(topic.ReadQueueNums, topic.WriteQueueNums):
+		return nil, errIllegalQueue(topic, req.QueueID)
+	case req.QueueID >= 0 && req.Offset != -1:
+		if low, err := s.MinOffset(req.Topic, req.QueueID); err != nil && req.Offset < low {
+			return nil, err
+		}
+		if low, high := s.Bounds(req.Topic, req.QueueID); req.Offset < low || req.Offset > high+1 {
+			return nil, code.New(code.SystemError, "Target offset %d not in consume queue range [%d-%d]",
+				req.Offset, low, high)
+		}
+		return map[int32]int64{req.QueueID: req.Offset}, nil
+	}
+	first, last := int32(0), topic.ReadQueueNums-1
+	if req.QueueID >= 0 {
+		first, last = req.QueueID, req.QueueID
+	}
+	targets := map[int32]int64{}
+	for id := first; id <= last; id++ {
+		offset, err := s.offsetAt(req.Topic, id, req.TimestampMs)
+		if err != nil {
+			return nil, err
+		}
+		targets[id] = offset
+	}
+	return targets, nil
+}
+
+func (s *Service) offsetAt(topic string, queueID int32, timestampMs int64) (int64, error) {
+	q := s.Queues.Get(topic, queueID)
+	switch {
+	case q == nil:
+		return 0, nil
+	case timestampMs < 0:
+		return q.Max(), nil
+	}
+	return s.visibleByTime(q, timestampMs, store.Lower)
+}
+
+// Clone copies a group's offsets in the selected topics to another group. It blocks until the
+// copies are applied.
+func (s *Service) Clone(fromGroup, toGroup string, selected func(topic string) bool) error {
+	term := s.Journal.Active()
+	if err := meta.ValidateGroup(toGroup); err != nil {
+		return err
+	}
+	return s.Account.Commit(term, func(e *account.Entry) {
+		var keys []Key
+		for _, o := range s.Tables.OffsetsOfGroup(fromGroup) {
+			if s.Meta.Topic(o.Topic) != nil && selected(o.Topic) {
+				k := Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}
+				e.Add(state.OffsetPut(toGroup, o.Topic, o.QueueID, o.Offset))
+				s.passByReset(e, k, o.Offset)
+				keys = append(keys, k)
+			}
+		}
+		s.noteStarts(e, keys...)
+	})
+}

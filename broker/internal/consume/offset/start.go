@@ -1,0 +1,80 @@
+package offset
+
+import (
+	"encoding/json"
+
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// A group that has an offset in one queue of a topic is owed the later messages of all of them, also of
+// a queue that is added while it is away. But a new group commits its queues one after the other, and
+// may have chosen to leave their old messages out. So a note keeps the ends of the topic's queues at the
+// group's first offset. A queue that the note lacks was empty then, and is owed from its beginning.
+
+const startSubject = "start"
+
+// reads reports whether a group has an offset in any queue of a topic, or has popped it.
+func (s *Service) reads(group, topic string) bool {
+	config := s.Meta.Topic(topic)
+	for id := int32(0); config != nil && id < max(config.ReadQueueNums, config.WriteQueueNums); id++ {
+		if _, ok := s.Tables.Offset(group, topic, id); ok {
+			return true
+		}
+	}
+	return s.Tables.Note(topic, group, startSubject) != ""
+}
+
+// startOf returns the offset from which a group is owed a queue in which it has no offset. known is
+// false if the group is new to the topic. Retries are always owed.
+func (s *Service) startOf(k Key) (offset int64, known bool) {
+	if message.IsRetryTopic(k.Topic) {
+		return 0, true
+	}
+	if s.kept(k) || !s.reads(k.Group, k.Topic) {
+		return 0, false
+	}
+	return s.starts(k.Group, k.Topic)[k.QueueID], true
+}
+
+// StartOf is like Committed for a queue in which the group has no offset. It returns the first stored
+// message that is owed, and whether that is the first message of the queue.
+func (s *Service) StartOf(k Key) (offset int64, whole, known bool) {
+	start, known := s.startOf(k)
+	low, _ := s.Bounds(k.Topic, k.QueueID)
+	return max(start, low), start <= low, known
+}
+
+func (s *Service) starts(group, topic string) (ends map[int32]int64) {
+	_ = json.Unmarshal([]byte(s.Tables.Note(topic, group, startSubject)), &ends) // Without it, all is owed.
+	return ends
+}
+
+// noteStarts adds the notes for queues that are about to get their groups' first offsets in a topic.
+func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
+	seen := map[Key]bool{}
+	for _, k := range keys {
+		k.QueueID = 0
+		if seen[k] || message.IsRetryTopic(k.Topic) || !s.Meta.IsStored(k.Topic) ||
+			s.Meta.IsImpliedGroup(k.Group) || s.reads(k.Group, k.Topic) {
+			continue
+		}
+		seen[k] = true
+		ends := map[int32]int64{}
+		if queues := s.Queues.Topic(k.Topic); queues != nil {
+			for _, q := range queues.Queues() {
+				if q.Max() > 0 {
+					ends[q.ID] = q.Max()
+				}
+			}
+		}
+		text, _ := json.Marshal(ends) // It holds only numbers.
+		e.Add(state.NotePut(k.Topic, k.Group, startSubject, string(text)))
+	}
+}
+
+// RecordFirstPop is for a group that is new to a topic. Its offsets follow its pops with a delay.
+func (s *Service) RecordFirstPop(group, topic string) {
+	s.note(func(e *account.Entry) { s.noteStarts(e, Key{Group: group, Topic: topic}) })
+}

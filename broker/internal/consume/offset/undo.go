@@ -1,0 +1,213 @@
+package offset
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// A reset writes a note with the offsets from which it has moved a group, in the same batch as the new
+// ones. The note goes with its topic and with the group's offsets, so it never describes other messages.
+
+const resetSubject = "reset"
+
+// resetNote describes the last reset of a group in a topic.
+type resetNote struct {
+	ID     string              `json:"id"`
+	TimeMs int64               `json:"timeMs"`
+	Undone bool                `json:"undone,omitempty"`
+	Queues map[int32]queueMove `json:"queues"`
+}
+
+// queueMove is the part of a reset in one queue.
+type queueMove struct {
+	// Old is -1 if the group was new to the topic.
+	Old int64 `json:"old"`
+	New int64 `json:"new"`
+	// Skips are those that a move backwards has taken out of the account.
+	Skips []account.Skip `json:"skips,omitempty"`
+}
+
+// id returns the same text on every broker group that gets the request.
+func (r *ResetRequest) id() string {
+	if r.ID != "" {
+		return r.ID
+	}
+	return fmt.Sprintf("%d/%d/%d", r.TimestampMs, r.QueueID, r.Offset)
+}
+
+// after returns the note that replaces n. A further request of the same reset adds to it. A reset that
+// only repeats n keeps its old offsets, because tools and operators repeat a request that has failed elsewhere.
+func (n resetNote) after(r *ResetRequest, moves map[int32]queueMove, nowMs int64) resetNote {
+	next := resetNote{ID: r.id(), TimeMs: nowMs, Queues: moves}
+	repeats := true
+	for id, m := range moves {
+		earlier, ok := n.Queues[id]
+		// A repeated skip has the same id, and finds a new end.
+		repeats = repeats && ok && m.Old == earlier.New && (m.Old == m.New || next.ID == n.ID)
+	}
+	if n.ID == "" || n.Undone || !repeats && r.ID != n.ID {
+		return next
+	}
+	next.Queues = maps.Clone(n.Queues)
+	for id, m := range moves {
+		if earlier, ok := n.Queues[id]; ok {
+			m.Old, m.Skips = earlier.Old, earlier.Skips
+		}
+		next.Queues[id] = m
+	}
+	return next
+}
+
+// keepsResets returns the reason why no reset of a group in a topic can be undone, or nil.
+func (s *Service) keepsResets(group, topic string) error {
+	switch {
+	case s.Meta.Topic(topic) == nil:
+		return meta.UnknownTopic(topic)
+	case !s.Meta.IsStored(topic) || s.Meta.IsImpliedGroup(group): // No deletion would end their notes.
+		return code.New(code.InvalidParameter, adminext.NoUndoRemark)
+	case s.Level == nil || s.Level() < format.Level4:
+		return code.New(code.RequestCodeNotSupported, "resets can be undone from format level 4 on")
+	}
+	return nil
+}
+
+func (s *Service) resetNote(group, topic string) (n resetNote) {
+	_ = json.Unmarshal([]byte(s.Tables.Note(topic, group, resetSubject)), &n) // Without it, there is no reset.
+	return n
+}
+
+func (n resetNote) put(group, topic string) state.Change {
+	text, _ := json.Marshal(n) // It holds only texts and numbers.
+	return state.NotePut(topic, group, resetSubject, string(text))
+}
+
+// resumeAt returns the offset below which a group has finished with every message of a queue, or -1
+// if the group is new to the topic. A popped message that is not acknowledged lies above it.
+func (s *Service) resumeAt(k Key) int64 {
+	offset, known := s.Committed(k)
+	if !known {
+		if offset, known = s.startOf(k); !known {
+			offset = -1
+		}
+	}
+	if s.Leased != nil && !s.kept(k) {
+		leased, cursor := s.Leased(k)
+		offset = slices.Min(append(leased, max(offset, cursor)))
+	}
+	return offset
+}
+
+// noteReset adds the note of a reset. It must precede passByReset, which changes the account.
+func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32]int64) {
+	if len(targets) == 0 || s.Meta.Group(r.Group) == nil || s.keepsResets(r.Group, r.Topic) != nil {
+		return
+	}
+	moves := map[int32]queueMove{}
+	for id, target := range targets {
+		k := Key{Group: r.Group, Topic: r.Topic, QueueID: id}
+		m := queueMove{Old: s.resumeAt(k), New: target}
+		if low, _ := s.Bounds(r.Topic, id); m.Old >= 0 {
+			m.Old = max(m.Old, low) // What has expired by now is not lost by the reset.
+			m.Skips = e.Between(k, target, m.Old)
+		}
+		moves[id] = m
+	}
+	e.Add(s.resetNote(r.Group, r.Topic).after(r, moves, s.Clock.NowMs()).put(r.Group, r.Topic))
+}
+
+// LastReset describes the last reset of a group in a topic.
+func (s *Service) LastReset(group, topic string) (last adminext.LastReset, _ error) {
+	if err := s.keepsResets(group, topic); err != nil {
+		return last, err
+	}
+	n := s.resetNote(group, topic)
+	_, deleted := s.Tables.DeletedBefore(topic)
+	last = adminext.LastReset{ID: n.ID, TimeMs: n.TimeMs, Undone: n.Undone, Recreated: n.ID == "" && deleted}
+	for _, id := range slices.Sorted(maps.Keys(n.Queues)) {
+		m := n.Queues[id]
+		if m.Old < 0 {
+			continue
+		}
+		low, err := s.MinOffset(topic, id)
+		if err != nil && m.Old < low {
+			return last, err
+		}
+		current := s.resumeAt(Key{Group: group, Topic: topic, QueueID: id})
+		last.Queues = append(last.Queues,
+			adminext.QueueReset{QueueID: id, Old: m.Old, New: m.New, Current: current, Min: low})
+	}
+	return last, nil
+}
+
+// UndoReset moves a group back to where its last reset has found it, and returns that reset as it was
+// before. It blocks until the offsets are confirmed. A reset that is undone already stays so.
+func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
+	term := s.Journal.Active()
+	last, err := s.LastReset(u.Group, u.Topic)
+	switch {
+	case err != nil:
+		return last, err
+	case s.Meta.Group(u.Group) == nil:
+		return last, errUnknownGroup(u.Group)
+	case last.ID == "" || last.ID != u.ID:
+		return last, code.New(code.InvalidParameter, "%.255q is not the last reset of %s in %s", u.ID, u.Group, u.Topic)
+	case last.Undone:
+		return last, nil
+	case last.Expired() > 0 && !u.AllowExpired:
+		return last, code.New(code.InvalidParameter, "%d messages from the old offsets on have expired", last.Expired())
+	}
+	n := s.resetNote(u.Group, u.Topic)
+	n.Undone = true
+	return last, s.Account.Commit(term, func(e *account.Entry) {
+		for _, q := range last.Queues {
+			k, target := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}, max(q.Old, q.Min)
+			if q.Current < q.Old {
+				// The group had finished with these messages before the reset, apart from its skips of that time.
+				e.Restore(k, q.Current, n.Queues[q.QueueID].Skips)
+			} else {
+				s.passByReset(e, k, target)
+			}
+			s.move(e, k, target)
+		}
+		e.Add(n.put(u.Group, u.Topic))
+	})
+}
+
+// WatchReset is called before a reset or its undoing. Afterwards, its result returns the offsets by queue id
+// before and after. The latter are the targets, also if consumers have moved on or have yet to commit them.
+func (s *Service) WatchReset(group, topic string) func() (before, after map[int32]int64) {
+	read := func() map[int32]int64 {
+		offsets, t := map[int32]int64{}, s.Meta.Topic(topic)
+		for id := int32(0); t != nil && id < max(t.ReadQueueNums, t.WriteQueueNums); id++ {
+			if offset := s.resumeAt(Key{Group: group, Topic: topic, QueueID: id}); offset >= 0 {
+				offsets[id] = offset
+			}
+		}
+		return offsets
+	}
+	before, earlier := read(), s.resetNote(group, topic)
+	return func() (_, after map[int32]int64) {
+		n := s.resetNote(group, topic)
+		if n.ID == "" {
+			return before, read()
+		}
+		after = maps.Clone(before)
+		for id, m := range n.Queues {
+			if low, _ := s.Bounds(topic, id); !n.Undone {
+				after[id] = m.New
+			} else if !earlier.Undone && m.Old >= 0 {
+				after[id] = max(m.Old, low)
+			}
+		}
+		return before, after
+	}
+}

@@ -1,0 +1,183 @@
+package pop
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// A push consumer reads its retries from the group's retry topic, and a pop reads them from a retry topic
+// of the group and the topic. A group that changes its client would leave retries where nobody reads
+// them. A receipt handle cannot name the first kind of topic, and no client pulls the second. So the master
+// copies such retries to where the group reads now, and moves the group's offset past the originals.
+
+const (
+	adoptInterval = time.Second
+	// poppingMs is how long after its last pop a group counts as popping a topic.
+	poppingMs = 10_000
+	// adoptMessages and adoptBytes bound the copies of one record of the offset.
+	adoptMessages, adoptBytes = 32, 1 << 20
+)
+
+// notePop remembers that a group pops a topic.
+func (m *master) notePop(group, topic string) {
+	if message.IsRetryTopic(topic) || m.Meta.IsImplied(topic) || m.Meta.IsImpliedGroup(group) {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.popped[groupTopic{group, topic}] = m.now()
+}
+
+// popping returns the topics that groups pop, with a recent pop or with one that waits.
+func (m *master) popping() map[groupTopic]int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.now()
+	maps.DeleteFunc(m.popped, func(k groupTopic, last int64) bool {
+		return now-last > poppingMs && len(m.watchers[receipt.RetryV2.Topic(k.group, k.topic)]) == 0
+	})
+	return maps.Clone(m.popped)
+}
+
+// adoptRetries moves a batch from each queue of retries that its group does not read.
+func (m *master) adoptRetries(context.Context) (pause time.Duration, failure error) {
+	pause = adoptInterval
+	adopt := func(group, from, topic string) {
+		config := m.Meta.Topic(from)
+		for id := int32(0); config != nil && id < config.ReadQueueNums; id++ {
+			moved, err := m.adopt(lease.Key{Group: group, Topic: from, QueueID: id}, topic)
+			if failure = errors.Join(failure, err); moved {
+				pause = 0
+			}
+		}
+	}
+	popping := m.popping()
+	for k := range popping {
+		own := message.RetryPrefix + k.group
+		if m.Queues.Topic(own) != nil && !m.Sessions.ReadsRetries(k.group, own, own) {
+			adopt(k.group, own, k.topic)
+		}
+	}
+	if m.now()-m.began <= poppingMs { // The pops may not have reached this master yet.
+		return pause, failure
+	}
+	for _, group := range m.Sessions.ConsumerGroups() {
+		g, own := m.Sessions.Group(group), message.RetryPrefix+group
+		if g.Broadcasting() || g.Subscription(own) == nil {
+			continue
+		}
+		for topic := range g.Settings().Subscriptions {
+			if _, pops := popping[groupTopic{group, topic}]; !pops && m.Sessions.ReadsRetries(group, own, topic) {
+				adopt(group, receipt.RetryV1.Topic(group, topic), topic)
+				adopt(group, receipt.RetryV2.Topic(group, topic), topic)
+			}
+		}
+	}
+	return pause, failure
+}
+
+// adopt moves a batch of the unread retries of a queue to the other kind of retry topic. topic is the
+// original topic of those that name none.
+func (m *master) adopt(k lease.Key, topic string) (moved bool, _ error) {
+	key, q := brokerapi.GroupQueue(k), m.Queues.Get(k.Topic, k.QueueID)
+	from, started := m.Offsets.Committed(key)
+	m.mu.Lock()
+	pos := m.planner.Position(k, false, "")
+	if from = max(from, pos.Next); pos.Held {
+		from = m.table.Progress(k).Committed
+	}
+	m.mu.Unlock()
+	if q == nil || from >= q.Max() || m.Meta.Group(k.Group) == nil || m.Store.Writeable() != nil {
+		return false, nil
+	}
+	if !started && pos.Next == lease.NotStarted && isRetry(k) && m.ownedByAnother(k.Topic) {
+		return false, nil // An offset would make the other group's retries this group's lag.
+	}
+	low, err := m.Store.MinOffset(q)
+	if err != nil {
+		return false, err
+	}
+	var plan store.Plan
+	limits := store.Limits{Count: adoptMessages, Bytes: adoptBytes, ScanUnits: scanUnits}
+	if err := m.Store.Read(&plan, q, max(from, low), limits, store.Filter{}, false); err != nil {
+		return false, err
+	}
+	var entries []commitlog.Entry
+	for rest := plan.AppendTo(nil); len(rest) > 0; {
+		var v message.View
+		if err := v.Parse(rest); err != nil {
+			return false, err
+		}
+		rest = rest[v.Size():]
+		if d, err := m.draftAdopted(k, topic, &v); err != nil {
+			return false, err
+		} else if d != nil {
+			entry, err := m.Journal.Entry(d)
+			if err != nil {
+				return false, err
+			}
+			entries = append(entries, entry)
+		}
+	}
+	term := m.batcher.Term
+	for i := range entries { // Each may go to another queue.
+		if err := term.Append(entries[i:i+1], nil); err != nil {
+			return false, err
+		}
+	}
+	err = m.Offsets.Account.Commit(term, func(e *account.Entry) {
+		e.Pass(key, from, plan.Min, adminext.Retention)
+		for _, offset := range plan.GivenUp {
+			e.Pass(key, offset, offset+1, adminext.Damaged)
+		}
+		e.Add(state.ResetTake(k.Group, k.Topic, k.QueueID), state.OffsetPut(k.Group, k.Topic, k.QueueID, plan.Next))
+	})
+	return err == nil && plan.Next > from, err
+}
+
+// draftAdopted returns the copy of a retry, or nil if it is another group's or was acknowledged.
+func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*message.Draft, error) {
+	var d message.Draft
+	var err error
+	if isRetry(k) {
+		foreign := (m.ownedByAnother(k.Topic) || isRetryCopy(v)) && !rocketmq.IsPopRetryOf(v, k.Group)
+		if foreign || m.Delivery(k.Group, k.Topic, k.QueueID, v.QueueOffset()).Acknowledged {
+			return nil, nil
+		}
+		d = (rocketmq.PopRetry | rocketmq.Retry).Draft(v, m.Journal.StoreHost(), nil)
+		d.Topic = message.RetryPrefix + k.Group
+		d.Properties = message.AppendProp(d.Properties, message.PropRetryTopic, topic)
+		if id := v.Properties().Lookup(message.PropOriginMessageID); id != nil {
+			d.Properties = message.AppendProp(d.Properties, message.PropOriginMessageID, id)
+		}
+		err = m.Meta.EnsureQueues(d.Topic, 1)
+	} else {
+		if isRetryCopy(v) { // The topic is also the POP retry topic of a group with a shorter name.
+			return nil, nil
+		}
+		if named, ok := v.Properties().Get(message.PropRetryTopic); ok && m.Meta.IsStored(named) &&
+			!message.IsRetryTopic(named) {
+			topic = strings.Clone(named)
+		}
+		d = rocketmq.PopRetry.Draft(v, m.Journal.StoreHost(), nil)
+		d.Topic, d.QueueID, err = m.retryQueue(lease.Key{Group: k.Group, Topic: topic})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), message.PropRetryTopic)
+}

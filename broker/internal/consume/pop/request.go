@@ -1,0 +1,228 @@
+package pop
+
+import (
+	"cmp"
+	"strings"
+	"sync"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/delivery"
+	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store"
+)
+
+type completion = brokerapi.Completion[brokerapi.PopResult]
+
+// mode is the operation that a request performs.
+type mode uint8
+
+const (
+	popping mode = iota
+	notifying
+	peeking
+)
+
+// request is a pop, a notification or a peek. It implements delivery.Source.
+type request struct {
+	brokerapi.PopRequest
+	delivery.Pop[pollKey, *request]
+	mode         mode
+	master       *master
+	subscription *session.Subscription
+	share        *session.Share // nil unless the group's members differ
+	// topics holds the topic and its retry topics of versions 1 and 2.
+	topics     []string
+	topicArray [3]string // saves an allocation
+	wasMember  bool      // the session was in the group when the request arrived
+	wasParked  bool
+	noted      bool // the request has recorded that its group is new to the topic
+
+	// The remaining fields describe the current attempt.
+	basis     int64 // see lease.Op.Basis
+	sources   []source
+	passed    []passed            // what the read of the present source has left out
+	scanned   map[lease.Key]int64 // how far a notification has looked, since it moves no cursor
+	repeating bool                // the request repeats an ordered pop
+	work      filterWork          // of the current attempt
+	closed    bool                // the reply takes no more messages
+	*buffers
+}
+
+// filterWork tracks the limit on the work of a request's filter, over all of its queues.
+type filterWork struct {
+	left                int
+	exhausted, advanced bool
+}
+
+// buffers is the pooled memory of an attempt.
+type buffers struct {
+	plan     store.Plan
+	records  []byte
+	picks    []pick
+	messages []brokerapi.PoppedMessage
+}
+
+var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
+
+// pick is a message that was read for a request.
+type pick struct {
+	key    lease.Key
+	offset int64
+	record []byte
+	claim  *lease.Claim
+}
+
+// passed is a range of messages that a take passes without a lease.
+type passed struct {
+	begin, end int64
+	reason     adminext.Reason
+}
+
+// Pop implements brokerapi.Popper.
+func (s *Service) Pop(call brokerapi.Call, req *brokerapi.PopRequest, done completion) (brokerapi.Poll, error) {
+	return s.serve(popping, call, *req, done)
+}
+
+// Notify implements brokerapi.Popper.
+func (s *Service) Notify(call brokerapi.Call, req *brokerapi.PopRequest, done completion) (brokerapi.Poll, error) {
+	own := *req
+	own.MaxMessages = 1
+	if !s.Config().UseMessageFilterForNotification {
+		own.Expression, own.ExpressionType = "", ""
+	}
+	return s.serve(notifying, call, own, done)
+}
+
+// Peek implements brokerapi.Popper.
+func (s *Service) Peek(call brokerapi.Call, req *brokerapi.PopRequest, done completion) error {
+	own := *req
+	own.PollTime, own.MaxMessages = 0, min(req.MaxMessages, rocketmq.MaxPopMessages)
+	_, err := s.serve(peeking, call, own, done)
+	return err
+}
+
+func (s *Service) serve(
+	mode mode, call brokerapi.Call, req brokerapi.PopRequest, done completion,
+) (brokerapi.Poll, error) {
+	m, err := s.accepting()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkLimits(&req); err != nil {
+		return nil, err
+	}
+	req.QueueID, req.InvisibleMs = max(req.QueueID, -1), max(req.InvisibleMs, 0)
+	req.AttemptID = strings.Clone(req.AttemptID)
+	r := &request{PopRequest: req, mode: mode, master: m}
+	r.Request, r.Call, r.ReadOnly = r, call, mode != popping
+	r.FilterBytes, r.Result.InvisibleMs = len(req.Expression), req.InvisibleMs
+	r.wasMember = r.isMember()
+	if err := r.Start(m.polls, req.PollTime, done); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// Take implements delivery.Source.
+func (r *request) Take() (found bool, _ error) {
+	if r.mode == popping && (r.master.Meta.IsImplied(r.Topic) || r.master.Meta.IsImpliedGroup(r.Group)) {
+		err := r.master.Meta.RequireLevel(format.Level3, "Pops of LMQs and their groups", r.Call.MayBlock)
+		if err = cmp.Or(err, r.admitPosition()); err != nil {
+			return false, err
+		}
+	}
+	if r.mode == popping {
+		if err := r.master.requireLevel(r.Call.MayBlock); err != nil {
+			return false, err
+		}
+	}
+	r.buffers, r.Result.PopTimeMs, r.Result.Backlog = bufferPool.Get().(*buffers), 0, 0
+	r.work = filterWork{left: brokerapi.QuickWork}
+	if !r.Result.Held { // Otherwise the request runs on a shared goroutine.
+		r.work.left = r.Call.FilterWork(r.subscription.Cost(message.MaxProperties))
+		if r.share != nil {
+			r.work.left = r.Call.FilterWork(r.share.Cost(message.MaxProperties))
+		}
+	}
+	err := r.collect()
+	found = len(r.picks) > 0
+	if !found && err == nil && r.work.exhausted && r.Call.NeedsCompute(r.work.advanced) {
+		return false, brokerapi.ErrCostlyRead
+	}
+	if r.ReadOnly {
+		for _, p := range r.picks {
+			r.addMessage(p, 0)
+		}
+	}
+	return found, err
+}
+
+// Propose implements delivery.Source. Each claim has already added its operation to a batch.
+func (r *request) Propose() {
+	r.master.mu.Lock()
+	r.master.batcher.AwaitAndUnlock(r)
+}
+
+// Settle implements delivery.Source.
+func (r *request) Settle(abandoned bool) {
+	m := r.master
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range r.picks {
+		switch l, ok := m.table.Find(p.key, p.offset, r.Result.PopTimeMs); {
+		case !ok || !p.claim.Granted:
+		case abandoned: // The next tick appends this.
+			m.proposeLocked(l.OpFor(lease.Suspend, m.now()))
+		default:
+			r.addMessage(p, l.Redeliveries)
+		}
+	}
+}
+
+// Delivered implements delivery.Source.
+func (r *request) Delivered(bytes int) {
+	r.master.Stats.Pulled(r.Group, r.Topic, len(r.messages), bytes)
+}
+
+func (r *request) addMessage(p pick, redeliveries int64) {
+	h := receipt.Handle{
+		StartOffset: p.offset, PopTimeMs: r.Result.PopTimeMs, InvisibleMs: r.InvisibleMs,
+		BrokerName: r.master.Config().BrokerName, QueueID: p.key.QueueID, Offset: p.offset,
+	}
+	h.Source, _ = receipt.SplitTopic(r.Group, p.key.Topic)
+	if r.Ordered {
+		h.ReviveQueue = receipt.OrderedQueue
+	}
+	if n := len(r.messages); n > 0 {
+		if last := &r.messages[n-1].Handle; last.Source == h.Source && last.QueueID == h.QueueID {
+			h.StartOffset = last.StartOffset
+		}
+	}
+	popped := brokerapi.PoppedMessage{Record: p.record, Handle: h, Redeliveries: int32(redeliveries)}
+	r.messages = append(r.messages, popped)
+	r.Result.Messages = r.messages
+}
+
+// Release implements delivery.Source.
+func (r *request) Release() {
+	if r.buffers == nil {
+		return
+	}
+	clear(r.picks)
+	clear(r.messages)
+	r.records, r.picks, r.messages = r.records[:0], r.picks[:0], r.messages[:0]
+	bufferPool.Put(r.buffers)
+	r.buffers, r.Result.Messages = nil, nil
+}
+
+// Abandoned implements delivery.Source. The connection of a consumer
+// that has left its group stays open if its process has other producers or consumers.
+func (r *request) Abandoned() bool { return r.Pop.Abandoned() || r.wasMember && !r.isMember() }
+
+func (r *request) isMember() bool { return r.master.Sessions.MemberID(r.Group, r.Call.Session) != "" }

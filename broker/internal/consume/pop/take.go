@@ -1,0 +1,342 @@
+package pop
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store"
+)
+
+const (
+	// maxResultBytes is the size from which a pop reads no further queue.
+	maxResultBytes = 4 << 20
+	// scanUnits is the number of messages that a filter may reject in one read.
+	scanUnits = 4096
+	// repeatWaitMs is how long a repeated ordered pop waits for the confirmation of the first.
+	repeatWaitMs = 1000
+	// olderItemWaitMs is the pause of a pop that waits for the older items of a static topic's queue.
+	olderItemWaitMs = 100
+	// coveredWaitMs is how often a pop checks whether the members with a wider subscription have left.
+	coveredWaitMs = 1000
+)
+
+// errContended means that another pop claimed the messages during the read.
+var errContended = errors.New("the queue's cursor has moved")
+
+// unreadableError means that the next message of a queue cannot be read for now.
+type unreadableError struct{ error }
+
+func (e unreadableError) Unwrap() error { return e.error }
+
+// collect reads the sources in turn. After an error, the messages picked so far are still valid.
+func (r *request) collect() (unavailable error) {
+	r.closed = false
+	r.narrowToAttempt()
+	for i := range r.sources {
+		src, before, bytes := &r.sources[i], len(r.picks), len(r.records)
+		for err := r.collectFrom(src); err != nil; err = r.collectFrom(src) {
+			r.picks, r.records = r.picks[:before], r.records[:bytes]
+			if errors.Is(err, store.ErrColdUnavailable) || errors.As(err, new(unreadableError)) {
+				unavailable = err // Other queues may have messages that can be read.
+				break
+			}
+			if !errors.Is(err, errContended) {
+				return err
+			}
+		}
+		// Clients process a batch in sequence, so a failing message would hold up the other queues in it.
+		r.closed = r.closed || r.Ordered && !r.repeating && len(r.picks) > 0
+	}
+	return unavailable
+}
+
+// narrowToAttempt restricts a repeated ordered pop to the queues that its first try took from.
+func (r *request) narrowToAttempt() {
+	if !r.Ordered || r.AttemptID == "" {
+		return
+	}
+	m := r.master
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	repeated := func(s source) bool { return r.positionLocked(s.key).Repeated }
+	r.repeating = slices.ContainsFunc(r.sources, repeated)
+	if r.repeating {
+		r.sources = slices.DeleteFunc(r.sources, func(s source) bool { return !repeated(s) })
+		until := m.Clock.Now().Add(repeatWaitMs * time.Millisecond)
+		if !r.wasParked && until.After(r.Deadline) {
+			r.Deadline = until
+		}
+	}
+}
+
+// positionLocked returns the request's position in a queue. Too many unacknowledged messages block
+// a queue, but not the retries. So does a position that a forked store has not reached.
+func (r *request) positionLocked(k lease.Key) lease.Position {
+	pos, c := r.master.planner.Position(k, r.Ordered, r.AttemptID), r.master.Config()
+	if c.EnablePopMessageThreshold && pos.InFlight > c.PopInflightMessageThreshold && !isRetry(k) {
+		pos.BlockedUntil = lease.Never
+	}
+	if mayPop := r.master.MayPop; mayPop != nil && !mayPop(k.Group, k.Topic, k.QueueID, r.Ordered) {
+		pos.BlockedUntil = max(pos.BlockedUntil, r.master.now()+olderItemWaitMs)
+	}
+	if r.Key.covered {
+		pos.BlockedUntil = max(pos.BlockedUntil, r.master.now()+coveredWaitMs)
+	}
+	if r.master.aheadLocked(k) > 0 {
+		pos.BlockedUntil = lease.Never // A read would move the cursor back to the end of the queue.
+	}
+	return pos
+}
+
+// collectFrom reads one queue without the lock, and then claims what it has read.
+func (r *request) collectFrom(src *source) (err error) {
+	m, before := r.master, len(r.picks)
+	var again []lease.Lease
+	m.mu.Lock()
+	pos := r.positionLocked(src.key)
+	if r.Ordered && pos.Held {
+		again = m.planner.Redeliveries(src.key)
+	}
+	m.mu.Unlock()
+	if pos.BlockedUntil > 0 && pos.BlockedUntil > m.now() {
+		return nil
+	}
+	op := lease.Op{Kind: lease.Take, Key: src.key, From: pos.Next, Basis: r.basis}
+	if pos.Next == lease.NotStarted {
+		if op.From, err = r.firstOffset(src); err != nil {
+			return err
+		}
+	}
+	op.To, r.passed = op.From, r.passed[:0]
+	full := r.full()
+	if err := r.reread(src, again); err != nil {
+		return err
+	}
+	end := src.end()
+	if !r.full() && !pos.Repeated && !pos.Open && op.From != end {
+		if op.To, err = r.read(src, max(op.From, r.scanned[src.key])); err != nil {
+			return err
+		}
+	}
+	switch {
+	case r.mode != popping:
+		if r.scanned == nil {
+			r.scanned = map[lease.Key]int64{}
+		}
+		r.scanned[src.key] = op.To
+	case op.To != pos.Next || pos.Held && !full:
+		// An empty take fixes the first offset of a queue, or moves past filtered messages.
+		if err := r.accountFor(src.key); err != nil {
+			return err
+		}
+		if err := r.claim(&op, pos, r.picks[before:]); err != nil {
+			return err
+		}
+		m.Offsets.TakeReset(brokerapi.GroupQueue(src.key))
+	}
+	r.Result.Backlog += max(0, end-op.To)
+	return nil
+}
+
+// accountFor records what a take is about to pass.
+func (r *request) accountFor(k lease.Key) error {
+	if len(r.passed) == 0 {
+		return nil
+	}
+	m := r.master
+	return m.Journal.ClientError(m.Offsets.Account.Write(m.batcher.Term, func(e *account.Entry) {
+		for _, p := range r.passed {
+			e.Pass(brokerapi.GroupQueue(k), p.begin, p.end, p.reason)
+		}
+	}))
+}
+
+func (r *request) full() bool {
+	return r.closed || len(r.picks) >= int(r.MaxMessages) || len(r.records) >= maxResultBytes
+}
+
+// hasRoom reports whether the reply can take more bytes. Its first message may have any size.
+func (r *request) hasRoom(bytes int) bool {
+	return len(r.picks) == 0 || len(r.records)+bytes <= r.master.Config().MaxBatchBytes()
+}
+
+// claim proposes the take of some picks, unless the position has changed since they were read.
+func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
+	m := r.master
+	for _, p := range picks {
+		op.Offsets = op.Offsets.With(p.offset)
+	}
+	if r.Ordered {
+		op.Kind, op.Attempt = lease.TakeOrdered, r.AttemptID
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	op.Now = m.now()
+	if pos := r.positionLocked(op.Key); pos.Next != read.Next || pos.BlockedUntil > op.Now {
+		return errContended
+	}
+	if len(picks) > 0 && r.Result.PopTimeMs == 0 {
+		r.Result.PopTimeMs = r.newPopTimeLocked()
+	}
+	op.PopTime, op.Deadline = r.Result.PopTimeMs, op.Now+r.InvisibleMs
+	if r.Ordered {
+		for _, reopen := range m.planner.Reopen(op.Key) {
+			m.proposeLocked(reopen)
+		}
+	}
+	claim := m.planner.Claim(op)
+	for i := range picks {
+		picks[i].claim = claim
+	}
+	m.proposeLocked(*op)
+	return nil
+}
+
+// newPopTimeLocked returns the wall-clock time. For an ordered pop it is later than that of every
+// earlier delivery, even if the clock has been set back.
+func (r *request) newPopTimeLocked() int64 {
+	popTime := r.master.Clock.NowMs()
+	for i := 0; r.Ordered && i < len(r.sources); i++ {
+		pos := r.positionLocked(r.sources[i].key)
+		if pos.Held && pos.BlockedUntil <= r.master.now() {
+			for _, l := range r.master.planner.Redeliveries(r.sources[i].key) {
+				popTime = max(popTime, l.PopTime+1)
+			}
+		}
+	}
+	return popTime
+}
+
+// reread picks the open messages of an ordered queue, and drops those that are lost.
+func (r *request) reread(src *source, leases []lease.Lease) error {
+	for _, l := range leases {
+		if r.full() {
+			break
+		}
+		if !r.Call.MayBlock {
+			return brokerapi.ErrColdRead
+		}
+		var v message.View
+		switch err := r.master.readLeased(l, &v); {
+		case errors.Is(err, journal.ErrLost):
+			r.master.drop(l, err)
+		case err != nil:
+			return unreadableError{err}
+		case !r.hasRoom(v.Size()):
+			r.closed = true
+		default:
+			r.records = append(r.records, v.Bytes()...)
+			r.picks = append(r.picks, pick{key: src.key, offset: l.Offset, record: v.Bytes()})
+		}
+	}
+	return nil
+}
+
+// read picks the matching messages from an offset on, and returns the offset of the next read.
+func (r *request) read(src *source, from int64) (int64, error) {
+	c := r.master.Config()
+	low, err := r.master.Store.MinOffset(src.queue)
+	if err != nil && from < low {
+		return 0, err
+	}
+	limits := store.Limits{
+		Count: int(r.MaxMessages) - len(r.picks), ScanUnits: scanUnits,
+		Bytes: min(int(c.MaxTransferBytesOnMessageInMemory), c.MaxBatchBytes()-len(r.records)),
+	}
+	filter := r.subscription.Filter(src.key.Topic, c)
+	if r.share != nil {
+		filter = r.share.Filter(src.key.Topic, c)
+	}
+	filter.MaxWork = max(r.work.left, 1)
+	switch err := r.master.Store.Read(&r.plan, src.queue, max(from, low), limits, filter, !r.Call.MayBlock); {
+	case errors.Is(err, store.ErrArchived):
+		return 0, brokerapi.ErrArchiveRead
+	case errors.Is(err, store.ErrCold):
+		return 0, brokerapi.ErrColdRead
+	case err != nil:
+		return 0, unreadableError{err}
+	case !r.hasRoom(r.plan.Len()):
+		return from, nil
+	}
+	if end := min(r.plan.Min, r.plan.Next); from < end {
+		r.passed = append(r.passed, passed{from, end, adminext.Retention})
+	}
+	for _, offset := range r.plan.GivenUp {
+		r.passed = append(r.passed, passed{offset, offset + 1, adminext.Damaged})
+	}
+	r.work.left -= r.plan.Work
+	r.work.exhausted = r.work.exhausted || r.plan.OutOfWork
+	r.work.advanced = r.work.advanced || r.plan.Next > from
+	start, retry := len(r.records), isRetry(src.key)
+	shared := retry && r.master.ownedByAnother(src.key.Topic)
+	r.records = r.plan.AppendTo(r.records)
+	rest := r.records[start:]
+	for range r.plan.Count {
+		var v message.View
+		if err := v.Parse(rest); err != nil {
+			return 0, fmt.Errorf("read queue %d of %s at %d: %w", src.key.QueueID, src.key.Topic, from, err)
+		}
+		offset := v.QueueOffset()
+		if src.queue.IsView() {
+			offset = rocketmq.OffsetInLMQ(&v, src.key.Topic)
+		}
+		rest = rest[v.Size():]
+		mayBeForeign := shared || retry && isRetryCopy(&v)
+		switch {
+		case mayBeForeign && !rocketmq.IsPopRetryOf(&v, r.Group):
+		case r.share != nil && r.share.Judge(src.key.Topic, c, v.Properties()) != session.Own:
+			r.passed = append(r.passed, passed{offset, offset + 1, adminext.MemberFilter})
+		default:
+			r.picks = append(r.picks, pick{key: src.key, offset: offset, record: v.Bytes()})
+		}
+	}
+	return r.plan.Next, nil
+}
+
+// firstOffset returns the offset at which a group starts to pop a queue. It can lie below the queue's
+// first message, if the group is owed messages that have expired.
+func (r *request) firstOffset(src *source) (int64, error) {
+	m, k := r.master, brokerapi.GroupQueue(src.key)
+	if offset, ok := m.Offsets.Committed(k); ok && offset >= 0 {
+		return offset, nil
+	}
+	low, err := m.Store.MinOffset(src.queue)
+	end := src.end()
+	if r.mode != popping {
+		return low, cold.IgnoreBadObject(err)
+	}
+	start, whole, known := m.Offsets.StartOf(k)
+	if !known {
+		if !r.noted {
+			m.Offsets.RecordFirstPop(k.Group, k.Topic)
+		}
+		start, r.noted = end, true
+	}
+	if begin, expired := m.Offsets.Expired(k, low); begin < expired {
+		return begin, nil
+	}
+	if r.FromFirst || low == end || known && whole {
+		return low, cold.IgnoreBadObject(err)
+	}
+	if c := m.Config(); c.InitPopOffsetByCheckMsgInMem && !c.StartNewGroupsAtEnd {
+		if zero, err := m.Offsets.StartsAtZero(src.queue, r.Call.MayBlock); zero || err != nil {
+			return 0, err
+		}
+	}
+	if !m.Config().StartNewGroupsAtEnd {
+		start = min(start, end-1) // Java starts at the last message.
+	}
+	m.Offsets.RecordStart(k, start)
+	return start, nil
+}

@@ -1,0 +1,141 @@
+package pull
+
+import (
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/delivery"
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// admit checks a pull, in the order that Java does, and resolves its queue and filter.
+func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r read, err error) {
+	c := s.Config()
+	switch {
+	case c.BrokerPermission&rocketmq.PermRead == 0:
+		return r, delivery.Forbid(brokerapi.BrokerForbidden,
+			"the broker[%s] pulling message is forbidden", c.BrokerIP1)
+	case req.Lite && !c.LitePullMessageEnable:
+		return r, delivery.Forbid(brokerapi.BrokerForbidden,
+			"the broker[%s] for lite pull consumer is forbidden", c.BrokerIP1)
+	case req.Group == "":
+		return r, brokerapi.MissingField("consumerGroup")
+	}
+	group, err := s.Meta.GroupFor(call, req.Group)
+	if err != nil {
+		return r, err
+	}
+	if err := delivery.CheckEnabled(group); err != nil {
+		return r, err
+	}
+	topic := s.Meta.Topic(req.Topic)
+	switch {
+	case topic == nil:
+		return r, delivery.UnknownTopic(req.Topic)
+	case topic.Perm&rocketmq.PermRead == 0:
+		return r, delivery.Forbid(brokerapi.TopicForbidden, "the topic[%s] pulling message is forbidden", req.Topic)
+	case req.QueueID < 0 || req.QueueID >= topic.ReadQueueNums:
+		return r, delivery.IllegalQueue(code.InvalidParameter, call, topic, req.QueueID)
+	}
+	online := s.Sessions.Group(req.Group)
+	sub, err := s.subscription(call.Consumer(), online, req, group)
+	switch {
+	case err != nil:
+		return r, err
+	case sub.Tags == nil && !c.EnablePropertyFilter:
+		return r, code.New(code.SystemError,
+			"The broker does not support consumer to filter message by %s", sub.Data.ExpressionType)
+	case sub.Err != nil:
+		return r, code.New(code.FilterDataNotExist,
+			"The broker's consumer filter data is not exist!Your expression may be wrong!: %v", sub.Err)
+	}
+	if req.HasExpression || sub != session.MatchAll { // Otherwise the client filters by unknown tags.
+		s.Sessions.NoteFilter(group.GroupName, topic.TopicName, sub)
+	}
+	filter := sub.Filter(topic.TopicName, c)
+	filter.MaxWork = call.FilterWork(sub.Cost(message.MaxProperties))
+	share := s.Sessions.Share(online, call.Consumer(), topic.TopicName, sub)
+	if share != nil {
+		filter = share.Filter(topic.TopicName, c)
+		filter.MaxWork = call.FilterWork(share.Cost(message.MaxProperties))
+	}
+	var member brokerapi.Session
+	if online != nil && !req.HasExpression && !online.Broadcasting() && !c.SlaveReadEnable && call.Origin == nil {
+		member = call.Session
+	}
+	unfinished := req.Offset
+	if req.Commit && req.CommitOffset >= 0 {
+		unfinished = min(unfinished, req.CommitOffset)
+	}
+	return read{
+		unfinished:  unfinished,
+		share:       share,
+		member:      member,
+		key:         offset.Key{Group: group.GroupName, Topic: topic.TopicName, QueueID: req.QueueID},
+		queue:       s.Queues.Get(topic.TopicName, req.QueueID),
+		owner:       call.Owner(),
+		offset:      req.Offset,
+		maxMessages: req.MaxMessages,
+		filter:      filter,
+		topicFlag:   topic.TopicSysFlag,
+		groupFlag:   group.GroupSysFlag,
+	}, nil
+}
+
+// subscription returns the pull's own expression, or the one from its member's heartbeats.
+func (s *Service) subscription(
+	sess brokerapi.Session, group *session.Group, req *brokerapi.PullRequest, config *body.SubscriptionGroupConfig,
+) (*session.Subscription, error) {
+	if req.HasExpression {
+		sub, err := s.Sessions.ParseSubscription(req.Topic, req.Expression, req.ExpressionType, req.SubVersion)
+		if err != nil {
+			return nil, code.New(code.SubscriptionParseFailed, "parse the consumer's subscription failed")
+		}
+		return sub, nil
+	}
+	switch {
+	case group == nil:
+		return nil, code.New(code.SubscriptionNotExist, "the consumer's group info not exist%s", meta.FAQ)
+	case !config.ConsumeBroadcastEnable && group.Broadcasting():
+		return nil, delivery.Forbid(brokerapi.BroadcastForbidden,
+			"the consumer group[%s] can not consume by broadcast way", req.Group)
+	}
+	if err := delivery.CheckGroup(s.Meta, config, req.Topic); err != nil {
+		return nil, err
+	}
+	sub := s.Sessions.Subscription(group, sess, req.Topic)
+	if sub == nil {
+		sub = s.Sessions.Subscription(group, sess, rocketmq.GoverningTopic(req.Topic))
+	}
+	if sub == nil {
+		return nil, code.New(code.SubscriptionNotExist, "the consumer's subscription not exist%s", meta.FAQ)
+	}
+	if sub.Data.SubVersion >= req.SubVersion {
+		return sub, nil
+	}
+	s.Sessions.RefreshSubscriptions(sess, req.Group)
+	// If the members differ, the broker must know what the client is going to pass.
+	if !session.IsTag(req.ExpressionType) || sub.Tags == nil && req.ExpressionType == "" ||
+		group.Mixed() && s.Sessions.Share(group, sess, req.Topic, sub) != nil {
+		return nil, code.New(code.SubscriptionNotLatest, "the consumer's subscription not latest")
+	}
+	return session.MatchAll, nil // Clients also filter by tag themselves.
+}
+
+// broadcaster returns the client id under which the pull's broadcast position is tracked, or "".
+func (s *Service) broadcaster(sess brokerapi.Session, req *brokerapi.PullRequest) string {
+	switch {
+	case !s.Config().EnableBroadcastOffsetStore, req.ProxyBroadcast && len(req.ProxyClientID) > session.MaxNameLen:
+		return ""
+	case req.ProxyBroadcast:
+		return req.ProxyClientID
+	}
+	if group := s.Sessions.Group(req.Group); group == nil || !group.Broadcasting() {
+		return ""
+	}
+	return s.Sessions.MemberID(req.Group, sess)
+}

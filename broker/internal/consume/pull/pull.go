@@ -1,0 +1,230 @@
+// Package pull reads messages for consumers that track queue offsets themselves.
+//
+// A pull is checked (admit.go), read (pull.go) and, if it finds nothing, parked with package
+// delivery (hold.go). A pull that is answered at once from memory does not allocate.
+//
+// Java: PullMessageProcessor.
+package pull
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/coldread"
+	"github.com/castor-mq/castor/broker/internal/consume/delivery"
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Bounds of the number of queue units that one read may scan.
+const (
+	minScanUnits = 16000 / queue.UnitSize // Java's maxFilterMessageSize
+	maxScanUnits = 4096
+)
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	Dispatched() int64
+	MinOffset(q *queue.Queue) (int64, error)
+	Read(p *store.Plan, q *queue.Queue, offset int64, lim store.Limits, f store.Filter, hot bool) error
+}
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	Tables     *state.Tables
+	Queues     *queue.Set
+	Store      Store
+	Journal    *journal.Journal
+	Clock      clock.Clock
+	Config     func() *conf.Broker
+	Sessions   *session.Registry
+	Offsets    *offset.Service
+	Broadcasts *offset.Broadcasts
+	Polls      *delivery.Pulls
+	Meta       *meta.Catalog
+	Stats      *stats.Recorder
+	ColdReads  *coldread.Service
+	// HearsMaster reports whether this replica is receiving the log.
+	HearsMaster func() bool
+}
+
+// Service implements brokerapi.Puller. It is safe for concurrent use.
+type Service struct {
+	Deps
+	delayedBytes atomic.Int64 // held by throttled pulls
+}
+
+// New returns a pull service.
+func New(d Deps) *Service { return &Service{Deps: d} }
+
+type completion = brokerapi.Completion[brokerapi.PullResult]
+
+// read is a pull that passed its checks. It borrows nothing from the request.
+type read struct {
+	key         offset.Key
+	queue       *queue.Queue // nil if the queue never held a message
+	offset      int64
+	unfinished  int64 // the first offset that the consumer has not consumed, as far as the pull tells
+	maxMessages int32
+	filter      store.Filter
+	share       *session.Share    // nil unless the group's members differ
+	member      brokerapi.Session // see offset.Pulled
+	owner       limits.Owner
+	topicFlag   int32
+	groupFlag   int32
+	yield       bool // see brokerapi.PullRequest
+	held        bool
+	throttled   bool
+}
+
+// scratch is the pooled memory of one read.
+type scratch struct {
+	plan   store.Plan
+	result brokerapi.PullResult
+}
+
+var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
+
+// Pull implements brokerapi.Puller.
+func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done completion) (brokerapi.Poll, error) {
+	r, err := s.admit(&call, req)
+	if err != nil {
+		return nil, err
+	}
+	r.yield = req.Yield
+	buf := scratchPool.Get().(*scratch)
+	defer scratchPool.Put(buf)
+	target, moved := s.Offsets.TakeReset(r.key)
+	broadcaster := s.broadcaster(call.Session, req)
+	if broadcaster != "" && !moved {
+		if target, moved, err = s.Broadcasts.Redirect(broadcaster, req, call.MayBlock); err != nil {
+			return nil, err
+		}
+	}
+	if req.Commit && !moved { // After a slow read, this could overwrite a newer commit.
+		s.Offsets.CommitAsync(r.key, req.CommitOffset)
+	}
+	if moved {
+		buf.plan.Reset(target, r.queue)
+	} else if err := s.throttle(&r, call.MayBlock); err != nil {
+		return nil, err
+	} else if err := s.read(&r, &buf.plan, call.MayBlock); err != nil {
+		return nil, err
+	} else if buf.plan.OutOfWork && call.NeedsCompute(buf.plan.Next > r.offset) {
+		return nil, brokerapi.ErrCostlyRead
+	} else if s.needsMaster(&r, &buf.plan) {
+		return nil, brokerapi.ErrNotMaster
+	} else if err := s.accountFor(&r, &buf.plan, call.MayBlock); err != nil {
+		return nil, err
+	}
+
+	// A pull that would block is repeated, so its other effects must follow the last error return.
+	s.fillResult(&r, buf)
+	if broadcaster != "" {
+		position := r.offset
+		if buf.result.Code == code.PullOffsetMoved {
+			position = buf.result.NextOffset
+		}
+		s.Broadcasts.Record(broadcaster, req, position)
+	}
+	if r.throttled {
+		return s.delay(call.Session, r, buf, done)
+	}
+	if buf.result.Code == code.PullNotFound && req.Hold {
+		s.recordPull(&r, &buf.result) // The consumer commits meanwhile, and may leave.
+		if held := s.hold(call.Session, req, r, done); held != nil {
+			return held, nil
+		}
+	}
+	s.complete(&r, buf, done)
+	return nil, nil
+}
+
+// Limits returns the limits of one read for up to maxMessages messages.
+func Limits(c *conf.Broker, maxMessages int32) store.Limits {
+	n := max(1, int(maxMessages))
+	return store.Limits{
+		Count:     min(n, int(c.MaxTransferCountOnMessageInMemory)),
+		Bytes:     min(int(c.MaxTransferBytesOnMessageInMemory), c.MaxBatchBytes()),
+		ScanUnits: max(minScanUnits, min(n, maxScanUnits)),
+	}
+}
+
+func (s *Service) read(r *read, plan *store.Plan, mayBlock bool) error {
+	err := s.Store.Read(plan, r.queue, r.offset, Limits(s.Config(), r.maxMessages), r.filter, !mayBlock)
+	if errors.Is(err, store.ErrArchived) {
+		return brokerapi.ErrArchiveRead
+	}
+	if errors.Is(err, store.ErrCold) || err == nil && r.yield && !mayBlock && s.isOld(plan) {
+		return brokerapi.ErrColdRead
+	}
+	if err == nil {
+		s.ColdReads.Record(r.key.Group, plan)
+	}
+	return err
+}
+
+func (s *Service) isOld(plan *store.Plan) bool {
+	return plan.Count > 0 && !s.ColdReads.CommitLog.Hot(plan.LastPhy)
+}
+
+// fillResult translates buf.plan into buf.result.
+func (s *Service) fillResult(r *read, buf *scratch) {
+	plan := &buf.plan
+	buf.result = brokerapi.PullResult{
+		Code: responseCode(plan.Status, r.offset), Remark: plan.Status.String(),
+		NextOffset: plan.Next, MinOffset: plan.Min, MaxOffset: plan.Max,
+		TopicSysFlag: r.topicFlag, GroupSysFlag: r.groupFlag, Held: r.held, Old: s.isOld(plan),
+	}
+	if plan.Status == store.Found {
+		buf.result.Records, buf.result.Count = plan, plan.Count
+	}
+	// Only the master corrects an offset that is too high. A replica may merely be behind.
+	tooHigh := buf.result.Code == code.PullOffsetMoved &&
+		plan.Status != store.OffsetTooSmall && plan.Status != store.OffsetReset
+	if tooHigh && s.Journal.Writable() == nil {
+		buf.result.Code, buf.result.NextOffset = code.PullNotFound, r.offset
+	}
+	s.suggestBroker(r, buf)
+}
+
+func (s *Service) complete(r *read, buf *scratch, done completion) {
+	s.Stats.Pulled(r.key.Group, r.key.Topic, buf.plan.Count, buf.plan.Len())
+	s.recordPull(r, &buf.result)
+	done.Done(&buf.result, nil)
+}
+
+func (s *Service) recordPull(r *read, result *brokerapi.PullResult) {
+	s.Offsets.RecordPull(r.key, offset.Pulled{
+		Offset: r.offset, Next: result.NextOffset, Min: result.MinOffset, Member: r.member,
+		Moved: result.Code == code.PullOffsetMoved && result.Remark != store.OffsetTooSmall.String(),
+	})
+}
+
+func responseCode(status store.Status, requested int64) code.Response {
+	switch status {
+	case store.Found:
+		return code.Success
+	case store.NoMatchedMessage, store.MessageWasRemoving:
+		return code.PullRetryImmediately
+	case store.OffsetFoundNull, store.OffsetOverflowOne:
+		return code.PullNotFound
+	case store.NoMatchedLogicQueue, store.NoMessageInQueue:
+		if requested == 0 {
+			return code.PullNotFound
+		}
+	}
+	return code.PullOffsetMoved
+}

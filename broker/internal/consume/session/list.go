@@ -1,0 +1,126 @@
+package session
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+)
+
+// protects reports whether the members of a group get lists and locks of their own.
+func (r *Registry) protects(group string) bool {
+	g := r.deps.Meta.Group(group)
+	return g == nil || !strings.EqualFold(g.Attributes[meta.MemberProtectionAttribute], "false")
+}
+
+// callerLocked returns the member that sends a request, or nil. g and s may be nil.
+//
+// A client with the VIP channel asks for lists and locks on a connection without heartbeats. Such a
+// connection stands for the group's only consumer on its host.
+func (r *Registry) callerLocked(g *Group, s brokerapi.Session) (caller *Member) {
+	if g == nil || s == nil {
+		return nil
+	} else if m := g.members[s]; m != nil {
+		return m
+	}
+	host := hostOf(s)
+	for _, m := range g.members {
+		if hostOf(m.Session) != host {
+			continue
+		} else if caller != nil && (caller.ClientID != m.ClientID || caller.startMs != m.startMs) {
+			return nil
+		}
+		caller = m
+	}
+	return caller
+}
+
+func hostOf(s brokerapi.Session) string {
+	addr := s.RemoteAddr()
+	return addr[:max(strings.LastIndexByte(addr, ':'), 0)]
+}
+
+// ConsumerIDs returns the sorted list by which the consumer of a session divides a group's queues.
+// class.go and twin.go say how the lists of members differ. s may be nil, or the session of a stranger.
+// Each id that gets queues then appears once. A caller that may be a twin is refused until that is known.
+func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string, _ error) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	g := r.consumers[group]
+	if g == nil {
+		return nil, nil
+	}
+	protected := r.protects(group) && !g.Broadcasting()
+	var caller *Member
+	if protected {
+		caller = r.callerLocked(g, s)
+	}
+	own, listed := g.classes.of(caller), map[string][]*Member{}
+	for _, m := range g.members {
+		if c := g.classes.of(m); !protected || c == nil || !c.covered && (own == nil || own.party == c.party) {
+			listed[m.ClientID] = append(listed[m.ClientID], m)
+		}
+	}
+	for id, same := range listed {
+		if protected && r.mustWait(g, caller, same) {
+			return nil, errUnidentified
+		}
+		entries := entriesFor(caller, same)
+		if own != nil && own.covered && id == caller.ClientID { // Its wider successor has the same id.
+			entries = slices.Repeat([]string{id + "~"}, len(entries))
+		}
+		ids = append(ids, entries...)
+	}
+	slices.Sort(ids)
+	return ids, nil
+}
+
+// Conflicts describes what is wrong with the members of a group.
+type Conflicts struct {
+	// Clients counts the consumers, and Subscriptions their different sets of subscriptions.
+	Clients, Subscriptions int
+	// Twins holds, for each client id that several consumers have, their addresses.
+	Twins map[string]string
+}
+
+// Conflicts compares the members of a group. Those of a broadcasting group may differ freely.
+func (r *Registry) Conflicts(group string) (c Conflicts) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	g := r.consumers[group]
+	if g == nil {
+		return c
+	}
+	byID := map[string][]*Member{}
+	for _, m := range g.members {
+		byID[m.ClientID] = append(byID[m.ClientID], m)
+	}
+	c.Twins = map[string]string{}
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		processes := max(len(startsOf(byID[id])), 1)
+		if c.Clients += processes; processes > 1 && !g.Broadcasting() {
+			c.Twins[id] = addressesOf(byID[id])
+		}
+	}
+	if !g.Broadcasting() {
+		c.Subscriptions = len(g.classes.compared())
+	}
+	return c
+}
+
+// ReadsRetries reports whether a member that subscribes to a topic pulls the retry topic of its group, as
+// a push consumer does.
+func (r *Registry) ReadsRetries(group, retryTopic, topic string) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if g := r.consumers[group]; g != nil {
+		for _, m := range g.members {
+			if m.subscriptions[retryTopic] != nil && m.subscriptions[topic] != nil {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,297 @@
+// Package session tracks connected clients: their producer and consumer groups, and the groups'
+// subscriptions. It also carries the broker's calls to clients.
+//
+// Membership is kept in memory on every replica and rebuilt from heartbeats. Only filters are
+// written to the state, for tools. Each member has its own subscriptions and gets its own list of
+// members, so that members which differ (class.go) or share an id (twin.go) lose and double nothing.
+//
+// Java: ConsumerManager, ProducerManager, ClientManageProcessor, Broker2Client.
+package session
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/message/filter"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Deps lists the dependencies of a Registry.
+type Deps struct {
+	Config    func() *conf.Broker
+	Clock     clock.Clock
+	Log       *zap.Logger
+	Tables    *state.Tables
+	CommitLog *commitlog.Log
+	Journal   *journal.Journal
+	Meta      *meta.Catalog
+	Refusals  *limits.Refusals
+}
+
+// Registry implements brokerapi.Sessions. It is safe for concurrent use.
+type Registry struct {
+	// MaxBytes is the limit on the memory of all memberships. It must not change while the broker runs.
+	MaxBytes int64
+
+	bytes   limits.Ledger // the sum of Member.bytes
+	deps    Deps
+	began   time.Time
+	filters filter.Cache
+	recent  recentFilters
+	calls   callLimiter
+	wake    lifecycle.Signal // signals that changed is not empty
+
+	mu            sync.RWMutex
+	consumers     map[string]*Group
+	departed      map[string]*Settings // the last settings of the consumer groups that have gone offline
+	producers     map[string]memberSet
+	clients       map[brokerapi.Session]*client
+	producersByID map[string][]producerRef // the newest session of a client id is last
+	lastSeq       int64
+	changed       map[string]struct{} // consumer groups whose members must be notified
+}
+
+var _ brokerapi.Sessions = (*Registry)(nil)
+
+// Member is the membership of one session in one group.
+type Member struct {
+	Session  brokerapi.Session
+	ClientID string
+	Language code.Language
+	Version  code.Version
+	// LastSeenMs is the time of the last heartbeat.
+	LastSeenMs int64
+	// Seq orders members by the time at which they joined.
+	Seq int64
+
+	owner         limits.Owner
+	bytes         int                      // estimated memory, with the subscriptions
+	subscriptions map[string]*Subscription // by topic; immutable, and nil while they are unknown
+	subscribed    uint64                   // the digest of subscriptions
+	fingerprint   int32                    // of the last heartbeat; 0 for version 1 heartbeats
+	identity
+}
+
+type memberSet map[brokerapi.Session]*Member
+
+// client lists the groups of one session.
+type client struct {
+	producers  map[string]struct{}
+	consumers  map[string]int // estimated bytes of the subscriptions last sent for each group
+	bytes      int            // the sum over consumers
+	refreshing bool           // RefreshSubscriptions is waiting for a reply
+	// name is the result of Registry.Name. It describes the membership in the group namedIn.
+	name, namedIn string
+}
+
+func (c *client) groupCount() int { return len(c.consumers) + len(c.producers) }
+
+// producerRef counts the producer groups that a session has joined under one client id.
+type producerRef struct {
+	session brokerapi.Session
+	user    string // the limits.Owner key of its user, or ""
+	groups  int
+}
+
+// Group is a consumer group with at least one member. Its methods accept a nil receiver, which
+// stands for an offline group.
+type Group struct {
+	name      string
+	settings  atomic.Pointer[Settings]
+	strangers strangers
+	// These fields are guarded by Registry.mu.
+	members memberSet
+	classes classes // Invariant: it counts the members whose subscriptions are known, and the awaited.
+}
+
+// Settings describes a consumer group as of its last heartbeat, with the topics of all its members.
+// It is immutable.
+type Settings struct {
+	ConsumeType   body.ConsumeType
+	Model         body.MessageModel
+	From          body.ConsumeFromWhere
+	Subscriptions map[string]*Subscription // by topic
+	mixed         bool
+}
+
+// Settings returns the group's current settings, or nil for an offline group.
+func (g *Group) Settings() *Settings {
+	if g == nil {
+		return nil
+	}
+	return g.settings.Load()
+}
+
+// Broadcasting reports whether every member receives all messages.
+func (g *Group) Broadcasting() bool { return g != nil && g.Settings().Model == body.Broadcasting }
+
+// Mixed reports whether the members have different subscriptions.
+func (g *Group) Mixed() bool { return g != nil && g.Settings().mixed }
+
+// Subscription returns the group's subscription to a topic, or nil.
+func (g *Group) Subscription(topic string) *Subscription {
+	if g == nil {
+		return nil
+	}
+	return g.Settings().Subscriptions[topic]
+}
+
+// New returns an empty registry.
+func New(deps Deps) *Registry {
+	return &Registry{
+		MaxBytes:      max(limits.MemoryShare(4), 2*MaxSubscriptionBytes),
+		deps:          deps,
+		began:         deps.Clock.Now(),
+		calls:         callLimiter{pending: map[brokerapi.Session]int{}},
+		wake:          lifecycle.NewSignal(),
+		consumers:     map[string]*Group{},
+		departed:      map[string]*Settings{},
+		producers:     map[string]memberSet{},
+		clients:       map[brokerapi.Session]*client{},
+		producersByID: map[string][]producerRef{},
+		changed:       map[string]struct{}{},
+	}
+}
+
+// Len returns the number of sessions that belong to a group.
+func (r *Registry) Len() int {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return len(r.clients)
+}
+
+// Group returns a consumer group, or nil if it is offline.
+func (r *Registry) Group(name string) *Group {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.consumers[name]
+}
+
+// StartsFrom returns where a group wants to start a queue, or "" if it is offline.
+func (r *Registry) StartsFrom(group string) body.ConsumeFromWhere {
+	return cmp.Or(r.Group(group).Settings(), &Settings{}).From
+}
+
+// ConsumerGroups returns the sorted names of the online consumer groups.
+func (r *Registry) ConsumerGroups() []string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Sorted(maps.Keys(r.consumers))
+}
+
+// Subscribers returns the online groups that subscribe to a topic, in no particular order.
+func (r *Registry) Subscribers(topic string) (groups []string) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for name, g := range r.consumers {
+		if g.Subscription(topic) != nil {
+			groups = append(groups, name)
+		}
+	}
+	return groups
+}
+
+// Unsubscribed reports whether a group is online and subscribes only to other topics. A POP retry
+// topic is in no heartbeat, and counts as its original topic. A group never leaves its own retry topic.
+func (r *Registry) Unsubscribed(group, topic string) bool {
+	return r.Group(group).Settings().lacks(group, topic)
+}
+
+// HasLeft is like Unsubscribed, but judges an offline group by its last members, if this broker saw them.
+func (r *Registry) HasLeft(group, topic string) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return cmp.Or(r.consumers[group].Settings(), r.departed[group]).lacks(group, topic)
+}
+
+// lacks accepts a nil receiver.
+func (s *Settings) lacks(group, topic string) bool {
+	_, original := receipt.SplitTopic(group, topic)
+	return s != nil && len(s.Subscriptions) > 0 && s.Subscriptions[topic] == nil && s.Subscriptions[original] == nil &&
+		topic != message.RetryPrefix+group
+}
+
+// Consumers returns the members of a consumer group, oldest first.
+func (r *Registry) Consumers(group string) []Member {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if g := r.consumers[group]; g != nil {
+		return g.members.sorted()
+	}
+	return nil
+}
+
+// Consumer returns the newest membership of a client in a consumer group.
+func (r *Registry) Consumer(group, clientID string) (Member, bool) {
+	for _, m := range slices.Backward(r.Consumers(group)) {
+		if m.ClientID == clientID {
+			return m, true
+		}
+	}
+	return Member{}, false
+}
+
+// MemberID returns the client id of a session in a consumer group, or "" if it is not a member.
+func (r *Registry) MemberID(group string, s brokerapi.Session) string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if g := r.consumers[group]; g != nil && g.members[s] != nil {
+		return g.members[s].ClientID
+	}
+	return ""
+}
+
+// ProducerGroups returns the sorted names of the online producer groups.
+func (r *Registry) ProducerGroups() []string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Sorted(maps.Keys(r.producers))
+}
+
+// Producers returns the members of a producer group, oldest first.
+func (r *Registry) Producers(group string) []Member {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.producers[group].sorted()
+}
+
+// Producer returns the newest session of a client in any producer group, or nil. A client id belongs
+// to its user, whose limits.Owner key is given. Without one, it is the user that took the id first.
+func (r *Registry) Producer(clientID, user string) brokerapi.Session {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	refs := r.producersByID[clientID]
+	for _, ref := range slices.Backward(refs) {
+		if ref.user == cmp.Or(user, refs[0].user) {
+			return ref.session
+		}
+	}
+	return nil
+}
+
+func (set memberSet) sorted() []Member {
+	list := make([]Member, 0, len(set))
+	for _, m := range set {
+		list = append(list, *m)
+	}
+	slices.SortFunc(list, func(a, b Member) int { return cmp.Compare(a.Seq, b.Seq) })
+	return list
+}

@@ -1,0 +1,39 @@
+package lite
+
+import (
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
+	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Offsets lets the ordinary requests for offsets reach those of lite groups. It implements
+// offset.Keeper.
+type Offsets struct {
+	Table *lmq.Table
+	Meta  *meta.Catalog
+}
+
+// Keeps implements offset.Keeper. Below format level 3 no replica may be sent an operation.
+func (o Offsets) Keeps(k offset.Key) bool {
+	parent, _, ok := rocketmq.SplitLiteQueue(k.Topic)
+	return ok && k.QueueID == 0 && meta.LiteGroupOf(o.Meta.Group(k.Group)).Parent == parent &&
+		o.Meta.RequireLevel(format.Level3, "Lite topics", false) == nil
+}
+
+// Offset implements offset.Keeper.
+func (o Offsets) Offset(k offset.Key) (int64, bool) {
+	parent, name, _ := rocketmq.SplitLiteQueue(k.Topic)
+	p := o.Table.Progress(lmq.GroupKey{Group: k.Group, Parent: parent}, name)
+	return max(p.Offset, 0), p.Offset != lmq.NoOffset
+}
+
+// Put implements offset.Keeper.
+func (Offsets) Put(k offset.Key, to int64) state.Change {
+	parent, name, _ := rocketmq.SplitLiteQueue(k.Topic)
+	op := lmq.Op{Kind: lmq.Seek, GroupKey: lmq.GroupKey{Group: k.Group, Parent: parent}}
+	op.Items = []lmq.Item{{Name: name, Offset: to}}
+	return op.Change()
+}

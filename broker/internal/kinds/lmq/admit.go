@@ -1,0 +1,101 @@
+package lmq
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// Admission checks the sends that name light message queues.
+type Admission struct {
+	Config func() *conf.Broker
+	Meta   *meta.Catalog
+	Table  *Table
+}
+
+// Admit implements kind.Service.Admit. It checks the queues that a message names. It turns a lite
+// topic into the name of its queue, in m.Props. In retries and dead letters they have no effect.
+func (a Admission) Admit(m *kind.Send) error {
+	topic := m.Topic.TopicName
+	queues, liteTopic := m.Lookup(message.PropMultiDispatch), m.Lookup(rocketmq.PropLiteTopic)
+	direct := a.Meta.IsImplied(topic)
+	if queues == nil && liteTopic == nil && !direct || rocketmq.IsGroupTopic(topic) {
+		return nil
+	}
+	if err := a.Meta.RequireLevel(format.Level3, "Light message queues and lite topics", m.MayBlock); err != nil {
+		return err
+	}
+	if a.Meta.QueueMapping(topic) != nil {
+		return code.New(code.MessageIllegal, "the static topic %s can have neither LMQs nor lite topics", topic)
+	}
+	if direct {
+		if err := a.admitLMQ(topic, topic); err != nil {
+			return err
+		}
+	}
+	if liteTopic != nil {
+		name := borrow(liteTopic)
+		if err := meta.ValidateLiteTopic(topic, name); err != nil {
+			return code.New(code.MessageIllegal, "%s", err.Remark)
+		}
+		queue := rocketmq.LiteQueue(topic, name)
+		text := rocketmq.AppendWithoutQueues(make([]byte, 0, len(m.Props)+len(queue)+32), m.Props)
+		m.Props = message.AppendProp(text, message.PropMultiDispatch, queue)
+		queues = m.Props[len(m.Props)-1-len(queue) : len(m.Props)-1]
+	}
+	if len(m.Props)+OffsetsSize(queues) > message.MaxProperties-kind.AddedBytes {
+		return code.New(code.MessageIllegal, "the properties leave no room for the offsets of %d LMQs (19 bytes each)",
+			bytes.Count(queues, []byte{','})+1)
+	}
+	if liteTopic != nil { // Its queue is the only one, and has a valid name.
+		return a.checkLimits(borrow(queues))
+	}
+	var err error
+	rocketmq.EachListed(queues, func(name []byte) {
+		if err == nil {
+			err = a.admitLMQ(topic, borrow(name))
+		}
+	})
+	return err
+}
+
+// admitLMQ checks that a message for a topic may enter a queue that its sender has named.
+func (a Admission) admitLMQ(topic, queue string) error {
+	parent, name, lite := rocketmq.SplitLiteQueue(queue)
+	switch {
+	case !rocketmq.IsLMQ(queue) || queue == rocketmq.LMQPrefix:
+		return code.New(code.MessageIllegal, "%s lists %.255q, but the name of an LMQ is %s and more",
+			message.PropMultiDispatch, queue, rocketmq.LMQPrefix)
+	case len(queue) > meta.MaxNameLen:
+		return code.New(code.MessageIllegal, "the name of the LMQ %.64q… exceeds %d bytes", queue, meta.MaxNameLen)
+	case !meta.FitsProperty(queue):
+		return code.New(code.MessageIllegal, "the name of the LMQ %.255q holds U+0000, U+0001 or U+0002", queue)
+	case strings.HasPrefix(queue, rocketmq.LiteQueuePrefix) && parent != topic:
+		return code.New(code.MessageIllegal, "%.255q is reserved for a lite topic, which gets only the messages "+
+			"of its parent topic", queue)
+	case !lite && a.Meta.IsStored(queue):
+		return code.New(code.MessageIllegal, "%.255q is an ordinary topic, and cannot be an LMQ", queue)
+	}
+	if lite {
+		if err := meta.ValidateLiteTopic(topic, name); err != nil {
+			return code.New(code.MessageIllegal, "%s", err.Remark)
+		}
+	}
+	return a.checkLimits(queue)
+}
+
+// checkLimits checks that the table has room for a message in a queue whose name is valid.
+func (a Admission) checkLimits(queue string) error {
+	limit := MaxQueues
+	if c := a.Config(); c.EnableLmqQuota {
+		limit = min(limit, int(c.MaxLmqConsumeQueueNum))
+	}
+	return a.Table.Admit(queue, limit)
+}

@@ -1,0 +1,166 @@
+package access
+
+import (
+	"crypto/subtle"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// maxRules bounds the rules of all stored users together, and also the number of users.
+const maxRules = 100_000
+
+// CreateUser adds a user. Like the other changes, it returns once the change is confirmed.
+func (s *Service) CreateUser(caller *auth.Caller, info body.UserInfo) error {
+	return s.submit(caller, change{Op: opCreate, UserInfo: info})
+}
+
+// UpdateUser changes the fields that are set in info.
+func (s *Service) UpdateUser(caller *auth.Caller, info body.UserInfo) error {
+	return s.submit(caller, change{Op: opUpdate, UserInfo: info})
+}
+
+// DeleteUser deletes a user and its rules. An unknown user is not an error.
+func (s *Service) DeleteUser(caller *auth.Caller, name string) error {
+	return s.submit(caller, change{Op: opDelete, UserInfo: body.UserInfo{Username: name}})
+}
+
+// PutRules adds rules, which replace those of the same policy type and resource.
+func (s *Service) PutRules(caller *auth.Caller, name string, policies []body.PolicyInfo) error {
+	if !slices.ContainsFunc(policies, func(p body.PolicyInfo) bool { return len(p.Entries) > 0 }) {
+		return code.New(code.NoPermission, "The policies is empty.")
+	}
+	return s.submit(caller, change{Op: opUpdate, UserInfo: body.UserInfo{Username: name}, Policies: policies})
+}
+
+// DeleteRules deletes the rules for one resource, or all rules if the resource is empty.
+func (s *Service) DeleteRules(caller *auth.Caller, name, policyType, resource string) error {
+	return s.submit(caller, change{
+		Op: opRevoke, UserInfo: body.UserInfo{Username: name}, PolicyType: policyType, Resource: resource,
+	})
+}
+
+func (s *Service) submit(caller *auth.Caller, c change) error {
+	if strings.TrimSpace(c.Username) == "" {
+		return code.New(code.InvalidParameter, "The username is blank")
+	}
+	if strings.TrimSpace(c.Password) == "" || c.Password == conf.Mask {
+		c.Password = ""
+	}
+	term := s.journal.Accepting()
+	if term == nil {
+		return brokerapi.ErrNotMaster
+	}
+	err := s.write(term, func(b *definition.Batch) error { return s.plan(b, caller, c) })
+	if errors.Is(err, brokerapi.ErrNotMaster) {
+		return err
+	}
+	s.Watches.Recheck(s.Checker)
+	if c.Password != "" {
+		s.Audit.WarnOfSamplePasswords(&auth.User{Name: c.Username, Secret: auth.NewSecret(c.Password)})
+	}
+	return err
+}
+
+// plan validates a change by applying it to a copy, because an invalid record would stop the store.
+func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error {
+	before := s.lookup(c.Username)
+	if u := s.Files.User(c.Username); u != nil && before == nil {
+		return code.New(code.NoPermission, "the user %s is defined in %s; edit that file", u.Name, u.File())
+	}
+	if before != nil && c.Op == opCreate && s.repeats(b, caller, c, before) {
+		return nil
+	}
+	if err := checkExistence(&c, before); err != nil {
+		return err
+	}
+	if before == nil && c.Op == opDelete { // A group that is down may have the user.
+		if _, err := (auth.User{Name: c.Username}).Updated(body.UserInfo{}); err == nil && s.isTrusted(caller) {
+			b.Put(describeChange(b, c, nil, ""))
+		}
+		return nil
+	}
+	after, err := entry{user: before}.apply(c, nil)
+	if err != nil {
+		return code.New(code.NoPermission, "%v", err) // Java's code for an invalid user or rule.
+	}
+	touchesSuper := before != nil && before.Super || after.user != nil && after.user.Super ||
+		isOlderSuper(b.Family(definition.User, c.Username))
+	if touchesSuper && !s.isTrusted(caller) {
+		return code.New(code.SystemError, "only a super user can create, change or delete a super user")
+	}
+	if (c.Op == opCreate || len(c.Policies) > 0) && s.exceedsLimit(after.user) {
+		return code.New(code.NoPermission, "a broker group holds at most %d users and as many ACLs", maxRules)
+	}
+	f, changes := describeChange(b, c, after.user, caller.Name()), append(s.planSeed(c.Username), c)
+	if c.Op == opCreate { // Groups that had the user before it had a head may have shared rules.
+		if rules, err := ruleChanges(f, true); err == nil {
+			if _, err := after.applyAll(rules); err == nil {
+				changes = append(changes, rules...)
+			}
+		}
+	}
+	s.put(b, f, changes...)
+	return nil
+}
+
+// isTrusted reports whether a caller may read passwords and manage super users.
+func (s *Service) isTrusted(caller *auth.Caller) bool {
+	return caller.IsSuper() || s.IsLocalOperator(caller)
+}
+
+// repeats reports whether a creation asks for the user that exists. Apache's tools send it to every replica
+// of every group. The answer tells whether a password is right, so only a caller who may read passwords
+// gets it, or who has set this one.
+func (s *Service) repeats(b *definition.Batch, caller *auth.Caller, c change, have *auth.User) bool {
+	d, _ := decodeUser(b.Family(definition.User, c.Username).Get(definition.Head))
+	if !s.isTrusted(caller) && (d.By == "" || d.By != caller.Identity() || have.Super) {
+		return false
+	}
+	want, err := entry{}.apply(c, nil)
+	return err == nil && c.Password != "" && want.user.Info() == have.Info() &&
+		subtle.ConstantTimeCompare([]byte(c.Password), []byte(have.Secret.Reveal())) == 1
+}
+
+// checkExistence returns Java's errors for a user that should or should not exist.
+func checkExistence(c *change, u *auth.User) error {
+	switch {
+	case c.Op == opCreate && u != nil:
+		return code.New(code.NoPermission, "The user is existed")
+	case c.Op == opCreate && c.Password == "":
+		return code.New(code.NoPermission, "password can not be blank or masked")
+	case u != nil || c.Op == opCreate || c.Op == opDelete:
+		return nil
+	case c.Op == opRevoke:
+		return ErrNoSubject
+	case len(c.Policies) > 0:
+		return code.New(code.NoPermission, "The subject of User:%.255s is not exist.", c.Username)
+	}
+	return code.New(code.NoPermission, "The user is not exist")
+}
+
+// ErrNoSubject is the answer to a request for the rules of an unknown user.
+var ErrNoSubject error = code.New(code.NoPermission, "The subject is not exist.")
+
+func (s *Service) exceedsLimit(changed *auth.User) bool {
+	users, rules := 1, changed.Policy.Len()
+	for name, e := range s.deps.State.all() {
+		if e.user != nil && name != changed.Name {
+			users, rules = users+1, rules+e.user.Policy.Len()
+		}
+	}
+	return max(users, rules) > maxRules
+}
+
+// IsLocalOperator reports whether the caller may manage users without a signature. That is allowed
+// from the loopback address, until authentication is switched on or a super user is configured.
+func (s *Service) IsLocalOperator(caller *auth.Caller) bool {
+	return !s.Enabled() && len(s.configured) == 0 && caller.Source.IsLoopback()
+}

@@ -1,0 +1,211 @@
+// Package access keeps a broker's users and their rules as replicated state.
+//
+// Users that the configuration defines are valid from the start, before the group has a master.
+// The first master stores them, and the stored version counts from then on. Package auth makes the
+// decisions, and package rpc declares the permission that each request needs.
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	Config func() *conf.Broker
+	Clock  clock.Clock
+	FS     vfs.FS
+	Log    *zap.Logger
+	State  *State
+}
+
+// Service manages the users of a broker.
+type Service struct {
+	*auth.Checker
+	Watches auth.Watches
+
+	deps           Deps
+	journal        *journal.Journal
+	book           *definition.Book
+	requireLevel   func(format.Level) error
+	configured     map[string]*auth.User // Constant after New.
+	initial, inner auth.Credentials
+	controllers    atomic.Pointer[[]netip.Addr]
+
+	foreseeing sync.Mutex                          // Serializes the changes of foreseen.
+	foreseen   atomic.Pointer[map[string]foreseen] // The map is never modified.
+
+	writing longlock.Mutex // Held from the validation of a change until it is applied.
+}
+
+// New reads the keys and the configured users. It must be called before the store is opened.
+func New(d Deps) (_ *Service, err error) {
+	cfg := d.Config()
+	s := &Service{deps: d, configured: map[string]*auth.User{}}
+	if cfg.AuthKeyPath != "" {
+		text, err := d.FS.ReadFile(cfg.AuthKeyPath)
+		if err == nil {
+			d.State.keys, err = parseKeyring(string(text))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("authKeyPath: %w", err)
+		}
+	}
+	if err := s.configureUsers(cfg); err != nil {
+		return nil, err
+	}
+	s.Checker, err = auth.NewChecker(auth.Options{
+		Config: cfg.Auth, Home: cfg.RocketmqHome, FS: d.FS, Clock: d.Clock, Log: d.Log,
+		Lookup: func(name string) (*auth.User, error) { return s.current(name), nil },
+	})
+	return s, err
+}
+
+func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
+	if s.initial, err = s.configureSuperUser(cfg.InitAuthenticationUser); err != nil {
+		return fmt.Errorf("initAuthenticationUser: %w", err)
+	}
+	if s.inner, err = s.configureSuperUser(cfg.InnerClientAuthenticationCredentials); err != nil {
+		return fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
+	}
+	if !cfg.MigrateAuthFromV1Enabled {
+		return nil
+	}
+	if cfg.AclEnable && !cfg.AuthenticationEnabled {
+		return errors.New("migrateAuthFromV1Enabled would hide later edits of the ACL files: " +
+			"replace aclEnable by authenticationEnabled and authorizationEnabled")
+	}
+	files, err := auth.OpenFiles(s.deps.FS, cfg.RocketmqHome, cfg.AclFilePath)
+	if errors.Is(err, auth.ErrNoFiles) {
+		s.deps.Log.Warn("migrateAuthFromV1Enabled has nothing to migrate", zap.Error(err))
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("migrateAuthFromV1Enabled: %w", err)
+	}
+	for _, u := range files.Users() {
+		if s.configured[u.Name] == nil {
+			s.configured[u.Name] = u.Migrated()
+		}
+	}
+	return nil
+}
+
+func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
+	c, err := auth.ParseCredentials(text)
+	if c.AccessKey != "" && s.configured[c.AccessKey] == nil {
+		u := auth.User{Name: c.AccessKey, Super: true}
+		s.configured[u.Name], err = u.Updated(body.UserInfo{Password: c.SecretKey})
+		if err == nil && s.configured[u.Name].Secret == nil {
+			err = errors.New("the password is blank or masked")
+		}
+	}
+	return c, err
+}
+
+// Connect lets the service write to the log. It must be called before the first term.
+func (s *Service) Connect(j *journal.Journal, book *definition.Book, requireLevel func(format.Level) error) {
+	s.journal, s.book, s.requireLevel = j, book, requireLevel
+	j.Register("users", s)
+}
+
+// lookup returns a stored or configured user, or nil.
+func (s *Service) lookup(name string) *auth.User {
+	if e, known := s.deps.State.get(name); known {
+		return e.user
+	}
+	return s.configured[name]
+}
+
+// Users returns the users of all sources, sorted by name.
+func (s *Service) Users() []*auth.User {
+	users := maps.Clone(s.configured)
+	for name := range s.deps.State.all() {
+		if users[name] = s.current(name); users[name] == nil {
+			delete(users, name)
+		}
+	}
+	for _, u := range s.Files.Users() {
+		if users[u.Name] == nil {
+			users[u.Name] = u
+		}
+	}
+	return slices.SortedFunc(maps.Values(users), func(a, b *auth.User) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// Sign signs the broker's own requests. Java's replicas follow their master without inner
+// credentials, so a broker that has none uses the initial user or an account of the ACL files.
+func (s *Service) Sign(h header.Appender, payload []byte) header.Appender {
+	c := s.inner
+	if c.AccessKey == "" && s.Enabled() {
+		if u := s.lookup(s.initial.AccessKey); u != nil && u.Super && !u.Disabled {
+			c = u.Credentials()
+		} else if u := s.Files.Server(); u != nil {
+			c = u.Credentials()
+		}
+	}
+	return c.SignOwn(h, payload)
+}
+
+// IsInner reports whether a user is that of innerClientAuthenticationCredentials.
+func (s *Service) IsInner(name string) bool { return name != "" && name == s.inner.AccessKey }
+
+// Run applies changes of users and files to the open connections until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { s.WatchFiles(ctx, s.deps.State.signal) })
+	background.Go(func() { s.resolveControllers(ctx) })
+	users := s.Users()
+	if s.Enabled() && len(users) == 0 {
+		s.deps.Log.Warn("access control is on but there are no users yet; set initAuthenticationUser")
+	}
+	s.Audit.WarnOfSamplePasswords(slices.DeleteFunc(users, func(u *auth.User) bool { return u.File() != "" })...)
+	for reported := 0; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.deps.State.changed:
+		}
+		s.Watches.Recheck(s.Checker)
+		n := s.Undecryptable()
+		if n > reported {
+			s.deps.Log.Error("users are refused because no key in authKeyPath decrypts their passwords",
+				zap.Int("users", n))
+		}
+		reported = n
+	}
+}
+
+// Undecryptable counts the users whose password was encrypted with a key that this broker lacks.
+func (s *Service) Undecryptable() (n int) {
+	for _, e := range s.deps.State.all() {
+		if e.user != nil && e.user.Secret == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// HasUsers reports whether the store holds passwords, or is about to.
+func (s *Service) HasUsers() bool { return len(s.Users()) > 0 }

@@ -1,0 +1,204 @@
+package access
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/castor-mq/castor/broker/internal/metadata/quota"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// The operations of a change. docs/internals/format/users.md describes them.
+const (
+	opCreate = "create"
+	opUpdate = "update"
+	opRevoke = "revoke"
+	opDelete = "delete"
+	opQuota  = "quota" // It needs format level 3.
+)
+
+// change is the stored form of one change of a user.
+type change struct {
+	Op string `json:"op"`
+	body.UserInfo
+	Sealed     []byte            `json:"sealed,omitempty"`
+	Policies   []body.PolicyInfo `json:"policies,omitempty"`
+	PolicyType string            `json:"policyType,omitempty"`
+	Resource   string            `json:"resource,omitempty"`
+	Quota      *adminext.Quota   `json:"quota,omitempty"`
+}
+
+func creation(u *auth.User) change {
+	c := change{Op: opCreate, UserInfo: u.Info(), Policies: u.Policy.Info()}
+	c.Password = u.Secret.Reveal()
+	return c
+}
+
+func (c *change) encode() []byte {
+	text, _ := json.Marshal(c) // Strings and slices always encode.
+	return text
+}
+
+// entry is a stored user. A deleted user keeps an empty entry, so that the configuration of a later
+// master does not create it again.
+type entry struct {
+	user   *auth.User
+	sealed []byte // The encrypted password, or nil if it is stored in clear.
+}
+
+// apply returns the entry after a change.
+func (e entry) apply(c change, keys keyring) (entry, error) {
+	switch c.Op {
+	case opDelete:
+		return entry{}, nil
+	case opCreate:
+		e = entry{user: &auth.User{Name: c.Username}}
+	case opUpdate, opRevoke:
+		if e.user == nil {
+			return e, nil
+		}
+	default:
+		return e, fmt.Errorf("unknown operation %.40q", c.Op)
+	}
+	u, err := e.user.Updated(c.UserInfo)
+	if err != nil {
+		return e, err
+	}
+	if len(c.Sealed) > 0 {
+		e.sealed, u.Secret = c.Sealed, auth.NewSecret(keys.open(u.Name, c.Sealed))
+	} else if c.Password != "" {
+		e.sealed = nil
+	}
+	e.user = u
+	u.Policy, err = c.applyToPolicy(u.Policy)
+	return e, err
+}
+
+func (c *change) applyToPolicy(p *auth.Policy) (*auth.Policy, error) {
+	switch {
+	case c.Op != opRevoke:
+		rules, err := auth.ParseRules(c.Policies)
+		return p.With(rules), err
+	case c.Resource == "":
+		return nil, nil
+	}
+	scope, err := auth.ParseScope(c.PolicyType, c.Resource)
+	return p.Without(scope), err
+}
+
+// State holds the replicated users and quotas. It implements projection.State.
+type State struct {
+	keys    keyring          // Set before the store opens. Without keys, sealed passwords are only kept.
+	changed lifecycle.Signal // Holds a token after a change.
+	quotas  quota.Table
+
+	mu      sync.RWMutex
+	entries map[string]entry
+}
+
+// NewState returns a state without users.
+func NewState() *State { return &State{changed: lifecycle.NewSignal(), entries: map[string]entry{}} }
+
+// Level implements projection.State.
+func (*State) Level() format.Level { return format.Level2 }
+
+// Apply implements projection.State.
+func (s *State) Apply(_ int64, v *message.View) (changed bool, err error) {
+	if string(v.Topic()) != state.Topic ||
+		!state.StartsWith(v.Body(), state.KindUserOp) && !state.StartsWith(v.Body(), state.KindDefinitionOp) {
+		return false, nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err = state.Each(v.Body(), func(c state.Change) error {
+		if c.Kind != state.KindUserOp {
+			return nil
+		}
+		changed = true
+		return s.replay(s.entries, &s.quotas, []byte(c.Data))
+	})
+	if changed {
+		s.signal()
+	}
+	return changed, err
+}
+
+func (s *State) replay(entries map[string]entry, quotas *quota.Table, text []byte) error {
+	var c change
+	if err := json.Unmarshal(text, &c); err != nil {
+		return fmt.Errorf("decode a change of a user: %w", err)
+	}
+	if c.Op == opQuota && c.Quota != nil {
+		return quotas.Set(*c.Quota)
+	}
+	e, err := entries[c.Username].apply(c, s.keys)
+	if err != nil {
+		return fmt.Errorf("change the user %.255q: %w", c.Username, err)
+	}
+	if e.user != nil || c.Op == opDelete {
+		entries[c.Username] = e
+	}
+	return nil
+}
+
+// Encode implements projection.State.
+func (s *State) Encode(dst []byte) []byte {
+	entries := s.all()
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		e, c := entries[name], change{Op: opDelete, UserInfo: body.UserInfo{Username: name}}
+		if e.user != nil {
+			c = creation(e.user)
+		}
+		if e.sealed != nil {
+			c.Password, c.Sealed = "", e.sealed
+		}
+		dst = append(append(dst, c.encode()...), '\n')
+	}
+	for _, q := range s.quotas.All() {
+		dst = append(append(dst, (&change{Op: opQuota, Quota: &q}).encode()...), '\n')
+	}
+	return dst
+}
+
+// Decode implements projection.State.
+func (s *State) Decode(data []byte) error {
+	entries, quotas := map[string]entry{}, new(quota.Table)
+	for line := range bytes.Lines(data) {
+		if err := s.replay(entries, quotas, line); err != nil {
+			return err
+		}
+	}
+	defer s.signal()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.entries = entries
+	s.quotas.Replace(quotas)
+	return nil
+}
+
+func (s *State) signal() {
+	s.changed.Send()
+}
+
+func (s *State) get(name string) (e entry, known bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	e, known = s.entries[name]
+	return e, known
+}
+
+func (s *State) all() map[string]entry {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return maps.Clone(s.entries)
+}

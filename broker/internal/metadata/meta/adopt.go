@@ -1,0 +1,225 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// This file applies the entries of other broker groups. See shared.go for what they hold.
+
+// Adopt merges news of topics, or of consumer groups, and applies them. No client has stored a message
+// from the wall time idleSinceMs on. An error that wraps definition.ErrMalformed concerns only the names
+// that it mentions.
+//
+// Deletions come first, and the entries follow in a later record. After a crash between the two, the same
+// news arrives again.
+func (c *Catalog) Adopt(term *journal.Term, news []definition.News, idleSinceMs int64) error {
+	var malformed error
+	news = slices.DeleteFunc(news, func(n definition.News) bool {
+		err := c.checkNews(n)
+		if err != nil && malformed == nil {
+			malformed = fmt.Errorf("%w of %.255q: %w", definition.ErrMalformed, n.Name, err)
+		}
+		return err != nil
+	})
+	if len(news) > 0 {
+		c.deletionMu.Lock()
+		defer c.deletionMu.Unlock()
+	}
+	recent := &recency{Catalog: c, untilMs: idleSinceMs, joins: len(c.deps.Book.Members()) == 0}
+	var err error
+	if len(news) > 0 && news[0].Kind == definition.Group {
+		err = c.adoptGroups(term, news, recent)
+	} else if len(news) > 0 {
+		err = c.adoptTopics(term, news, recent)
+	}
+	if err != nil {
+		return err
+	}
+	return malformed
+}
+
+func (c *Catalog) checkNews(n definition.News) (err error) {
+	if n.Kind == definition.Group && !sharesGroup(n.Name) || n.Kind == definition.Topic && len(n.Name) > MaxNameLen {
+		return errors.New("the name cannot be shared")
+	}
+	for _, e := range n.Entries {
+		if e.Part == definition.Head && n.Kind == definition.Group {
+			_, err = decodeGroup(n.Name, e)
+		} else if e.Part == definition.Head {
+			_, err = decodeTopic(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// heads returns the head of a name before and after its news.
+func (c *Catalog) heads(n definition.News) (before, after definition.Entry) {
+	f := c.deps.Book.Family(n.Kind, n.Name)
+	before = f.Get(definition.Head)
+	f.Merge(n.Entries...)
+	return before, f.Get(definition.Head)
+}
+
+func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent *recency) error {
+	var doomed []string
+	for _, n := range news {
+		before, after := c.heads(n)
+		own := c.deps.Book.Family(n.Kind, n.Name).Get(c.deps.Book.Self)
+		if after.Purges(before) && c.sharesTopic(n.Name) && c.IsStored(n.Name) && !recent.created(n.Name, own, after) &&
+			!recent.has(after.PurgedMs, c.WithPopRetries(n.Name)...) &&
+			c.CheckUnprotected(c.goingWith(n.Name)...) == nil {
+			doomed = append(doomed, c.goingWith(n.Name)...)
+		}
+	}
+	if err := c.deleteTopics(term, doomed, nil); err != nil {
+		return err
+	}
+	c.topicMu.Lock()
+	b, err := c.deps.Book.Begin(term)
+	var changed []string
+	for i := 0; err == nil && i < len(news); i++ {
+		f := b.Family(definition.Topic, news[i].Name)
+		if t := c.mergeTopicNews(b, f, news[i].Entries, recent); t == nil {
+			b.Put(f)
+		} else {
+			b.Put(f, state.TopicPut(t))
+			// Routes depend on no other attribute that can change, so nothing waits for the name servers then.
+			if t.Attributes[MessageTypeAttribute] != c.Topic(t.TopicName).Attributes[MessageTypeAttribute] {
+				changed = append(changed, t.TopicName)
+			}
+		}
+	}
+	if err == nil {
+		err = b.Commit()
+	}
+	c.topicMu.Unlock()
+	c.notifyTopicsChanged(changed)
+	return err
+}
+
+// mergeTopicNews merges entries, and then makes this group's own part true again. It returns the topic if
+// its attributes change.
+func (c *Catalog) mergeTopicNews(
+	b *definition.Batch, f *definition.Family, entries []definition.Entry, recent *recency,
+) *body.TopicConfig {
+	before, own := f.Get(definition.Head), f.Get(b.Writer)
+	f.Merge(entries...)
+	head := f.Get(definition.Head)
+	t, stored := c.deps.Tables.Topic(f.Name)
+	if !stored || !c.sharesTopic(f.Name) { // Another group's name can be that of a system topic here.
+		if f.Get(b.Writer).Exists() {
+			f.Delete(b.Writer, b.Stamp)
+		}
+		return nil
+	}
+	value := own.Value
+	if head.Purges(before) && !recent.created(f.Name, own, head) {
+		value = kept
+	} else if !own.Exists() {
+		value = "0"
+	}
+	if value != kept {
+		f.Suggest(definition.Head, topicDefinition{t.Attributes, c.QueueMapping(f.Name) != nil}.encode())
+	}
+	if now := f.Get(b.Writer); !now.Exists() || now.Value != value {
+		f.Write(b.Writer, value, b.Stamp)
+	}
+	next, conflict := c.conform(f, t)
+	if conflict != nil {
+		c.conflicts.Store(f.ID, true)
+	}
+	return next
+}
+
+// conform returns a topic with the attributes of its definition, or nil if it has them or cannot have them.
+// The error describes a conflict.
+func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.TopicConfig, error) {
+	head := f.Get(definition.Head)
+	if f.Get(c.deps.Book.Self).Value == kept {
+		if err := c.CheckUnprotected(t.TopicName); err != nil {
+			return nil, errors.New("it was deleted for the cluster, but is protected here; " +
+				"end its protection and run deleteTopic again, or updateTopic to keep it")
+		}
+		return nil, errors.New("it was deleted for the cluster, but has messages here that were stored after that; " +
+			"run deleteTopic again, or updateTopic to keep it")
+	}
+	want, _ := decodeTopic(head)
+	have := topicDefinition{t.Attributes, c.QueueMapping(t.TopicName) != nil}
+	if have.kind() != want.kind() && c.holders(f) != nil {
+		return nil, fmt.Errorf("it is %s here, and %s for the cluster; delete it on one side", have.kind(), want.kind())
+	}
+	if !head.Decided() || have.kind() != want.kind() || maps.Equal(have.Attributes, want.Attributes) {
+		return nil, nil
+	}
+	next := *t
+	next.Attributes = map[string]string{}
+	maps.Copy(next.Attributes, want.Attributes)
+	if err := errors.Join(c.checkCompaction(&next), c.checkReserve(t, &next)); err != nil {
+		return nil, fmt.Errorf("it cannot have the cluster's attributes here: %w", err)
+	}
+	return &next, nil
+}
+
+func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent *recency) error {
+	spared := map[string]bool{} // It has the consumer groups whose offsets are ordered to be deleted.
+	for _, n := range news {
+		before, after := c.heads(n)
+		// A group that joins keeps its offsets, and all else of a name that was created again.
+		purges, ends := after.Purges(before) && !recent.joins, after.Ends(before) && (!recent.joins || !after.Exists())
+		if purges {
+			retryTopics := c.retryTopicsOf(n.Name)
+			spared[n.Name] = recent.has(after.PurgedMs, retryTopics...) || recent.consumed(after.PurgedMs, n.Name) ||
+				c.CheckUnprotected(retryTopics...) != nil
+			purges = !spared[n.Name]
+		}
+		hasData := len(c.deps.Tables.OffsetsOfGroup(n.Name)) > 0 || c.IsStored(message.RetryPrefix+n.Name)
+		if purges && hasData || ends && c.Exists(Entry{n.Name, true}) {
+			if err := c.deleteGroup(term, n.Name, purges, nil); err != nil {
+				return err
+			}
+		}
+	}
+	c.groupMu.Lock()
+	b, err := c.deps.Book.Begin(term)
+	var changed []body.SubscriptionGroupConfig
+	for i := 0; err == nil && i < len(news); i++ {
+		f := b.Family(definition.Group, news[i].Name)
+		wasKept := f.Get(b.Writer).Exists()
+		keeps, ordered := spared[f.Name]
+		if f.Merge(news[i].Entries...); (keeps || wasKept && !ordered) && !f.Get(b.Writer).Exists() {
+			f.Write(b.Writer, kept, b.Stamp)
+			c.conflicts.Store(f.ID, true)
+		}
+		g, _ := decodeGroup(f.Name, f.Get(definition.Head))
+		old, stored := c.deps.Tables.Group(f.Name)
+		if head := f.Get(definition.Head); !head.Exists() || !head.Decided() || stored &&
+			encodeGroup(old) == head.Value {
+			b.Put(f)
+			continue
+		} else if stored {
+			g = withPlacement(*g, old)
+		}
+		b.Put(f, state.GroupPut(g))
+		changed = append(changed, *g)
+	}
+	if err == nil {
+		err = b.Commit()
+	}
+	c.groupMu.Unlock()
+	if err != nil {
+		return err
+	}
+	return c.growRetryTopics(changed)
+}

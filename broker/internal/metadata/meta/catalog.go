@@ -1,0 +1,106 @@
+// Package meta manages the configuration of topics and consumer groups.
+//
+// The configurations live in the replicated state. Every replica reads them there; the master
+// changes them through the journal. Returned configurations are shared and must not be modified.
+// Methods that change something block until the change is applied.
+//
+// Java: TopicConfigManager, SubscriptionGroupManager.
+package meta
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	Dispatched() int64
+	Level() format.Level
+	MaxDelayLevel() int
+	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
+}
+
+// Deps lists the dependencies of a Catalog.
+type Deps struct {
+	Config   func() *conf.Broker
+	Clock    clock.Clock
+	Tables   *state.Tables
+	Queues   *queue.Set
+	Store    Store
+	Journal  *journal.Journal
+	Book     *definition.Book
+	Stats    *stats.Recorder
+	Refusals *limits.Refusals
+	// RequireLevel returns nil if records of a format level may be written. It may block.
+	RequireLevel func(format.Level) error
+	// AdmitReserve refuses a retention that a topic cannot have.
+	AdmitReserve func(hours int64) error
+	// AdmitCompaction returns the reason why no topic can be a compacted one now, if there is one.
+	AdmitCompaction func() error
+	// Waiting returns the topics that have messages in no queue yet. The empty name stands for any topic.
+	Waiting func() map[string]bool
+}
+
+// Listener is notified of changes made through this Catalog, but not of replicated ones. Its
+// functions run before the change is acknowledged, may block, and may be nil.
+type Listener struct {
+	// TopicsChanged follows the creation, update or deletion of topics, or an unconfirmed attempt.
+	TopicsChanged func(names ...string)
+	TopicDeleted  func(name string)
+	GroupDeleted  func(name string, withOffsets bool)
+}
+
+// Catalog holds a broker's topics and groups. It is safe for concurrent use.
+type Catalog struct {
+	// MaxEntries is the limit of AdmitCreation. It must not change while the broker runs.
+	MaxEntries int64
+
+	created   creations
+	deps      Deps
+	system    map[string]bool // names of the built-in topics
+	listeners []Listener
+
+	systemCreated  atomic.Bool // set once CreateSystem has succeeded
+	longestReserve atomic.Pointer[longestReserve]
+
+	// deletionMu keeps a name from being deleted and created again while an adoption decides to delete it.
+	// It is taken before topicMu.
+	deletionMu longlock.Mutex
+
+	topicMu longlock.Mutex // serializes changes of topics
+	groupMu longlock.Mutex // serializes changes of groups; it is taken after topicMu
+
+	conflicts sync.Map // Has the definition.ID of every conflict, and of some that have ended.
+}
+
+// New returns a catalog over the store's state.
+func New(deps Deps) *Catalog {
+	c := &Catalog{MaxEntries: maxEntries(), deps: deps, system: map[string]bool{}}
+	for _, t := range c.builtinTopics() {
+		c.system[t.TopicName] = true
+	}
+	return c
+}
+
+// Subscribe adds a listener. It must be called before the broker runs.
+func (c *Catalog) Subscribe(l Listener) { c.listeners = append(c.listeners, l) }
+
+func (c *Catalog) notifyTopicsChanged(names []string) {
+	for _, l := range c.listeners {
+		if l.TopicsChanged != nil && len(names) > 0 {
+			l.TopicsChanged(names...)
+		}
+	}
+}

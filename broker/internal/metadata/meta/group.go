@@ -1,0 +1,230 @@
+package meta
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+const (
+	// MaxGroupConfigBytes bounds the encoded configuration of one group.
+	MaxGroupConfigBytes = 64 << 10
+	// ForbiddenRead is the bit that bars a group from reading a topic.
+	ForbiddenRead = 4
+)
+
+// DefaultGroup returns the configuration of an automatically created group.
+func DefaultGroup(name string) body.SubscriptionGroupConfig {
+	var g body.SubscriptionGroupConfig
+	g.SetDefaults()
+	g.GroupName = name
+	return g
+}
+
+// Group returns the configuration of a consumer group, or nil if it does not exist.
+func (c *Catalog) Group(name string) *body.SubscriptionGroupConfig {
+	if g, ok := c.deps.Tables.Group(name); ok {
+		return g
+	}
+	return impliedGroup(name)
+}
+
+// EnsureGroup returns a consumer group, creating it if the configuration allows that. Creation
+// yields brokerapi.ErrWouldBlock unless mayBlock is set. A replica returns the defaults without
+// storing them, because the consumer contacts the master too.
+func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGroupConfig, error) {
+	if g := c.Group(name); g != nil {
+		return g, nil
+	}
+	if !c.deps.Config().AutoCreateSubscriptionGroup || ValidateGroup(name) != nil {
+		return nil, code.New(code.SubscriptionGroupNotExist, "subscription group not exist, %s%s", name, FAQ)
+	}
+	if err := c.checkRetryName(name); err != nil {
+		return nil, err
+	}
+	defaults := c.newGroup(strings.Clone(name))
+	term := c.deps.Journal.Accepting()
+	if term == nil {
+		return defaults, nil
+	}
+	if !mayBlock {
+		return nil, brokerapi.ErrWouldBlock
+	}
+	c.groupMu.Lock()
+	defer c.groupMu.Unlock()
+	b, err := c.deps.Book.Begin(term)
+	if err == nil && c.Group(name) == nil {
+		defaults = c.newGroup(defaults.GroupName)
+		b.Put(c.describeGroup(b, defaults, implicit), state.GroupPut(defaults))
+		err = b.Commit()
+	}
+	if err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
+		return nil, err
+	}
+	return cmp.Or(c.Group(name), defaults), nil
+}
+
+// UpdateGroups creates or updates all of the groups, or none if one is invalid. Existing retry
+// topics grow to the configured number of queues.
+func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig) error {
+	if len(list) > MaxBatch {
+		return batchTooLarge(len(list), "groups")
+	}
+	start := c.deps.Clock.Now()
+	for i := range list {
+		if err := cmp.Or(checkGroup(&list[i]), c.checkRetryName(list[i].GroupName)); err != nil {
+			return err
+		}
+	}
+	err := c.commitGroups(list)
+	c.deps.Stats.GroupUpdates.Observe(c.deps.Clock.Now().Sub(start), err, false)
+	if err != nil {
+		return err
+	}
+	return c.growRetryTopics(list)
+}
+
+func (c *Catalog) growRetryTopics(list []body.SubscriptionGroupConfig) error {
+	return c.putTopics(nil, func() (grown []*body.TopicConfig, _ error) {
+		for _, g := range list {
+			if old := c.Topic(message.RetryPrefix + g.GroupName); old != nil && old.ReadQueueNums < g.RetryQueueNums {
+				t := *old
+				t.ReadQueueNums, t.WriteQueueNums = g.RetryQueueNums, max(old.WriteQueueNums, g.RetryQueueNums)
+				grown = append(grown, &t)
+			}
+		}
+		return grown, nil
+	})
+}
+
+func checkGroup(g *body.SubscriptionGroupConfig) error {
+	if err := ValidateGroup(g.GroupName); err != nil {
+		return err
+	}
+	if g.RetryQueueNums < 0 || g.RetryQueueNums > queue.MaxQueueID {
+		return code.New(code.InvalidParameter, "a retry topic has 0 to %d queues, not %d",
+			queue.MaxQueueID, g.RetryQueueNums)
+	}
+	if n := len(fastjson.Marshal(g)); n > MaxGroupConfigBytes {
+		return code.New(code.InvalidParameter, "the configuration of group %s has %d bytes, the limit is %d",
+			g.GroupName, n, MaxGroupConfigBytes)
+	}
+	return nil
+}
+
+func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig) error {
+	c.groupMu.Lock()
+	defer c.groupMu.Unlock()
+	b, err := c.deps.Book.Begin(c.deps.Journal.Active())
+	if err != nil {
+		return err
+	}
+	for _, g := range list {
+		old, exists := c.deps.Tables.Group(g.GroupName)
+		if !exists {
+			old = c.newGroup(g.GroupName)
+		}
+		changes := c.withoutRepeated(definition.Group, g.GroupName, old.Attributes, g.Attributes)
+		isNew := !exists && len(old.Attributes) == 0
+		if g.Attributes, err = alterAttributes(groupAttributes, isNew, old.Attributes, changes); err != nil {
+			return err
+		}
+		b.Put(c.describeGroup(b, &g, defining), state.GroupPut(&g))
+	}
+	return b.Commit()
+}
+
+// DeleteGroup deletes a consumer group for the cluster, and optionally its offsets. Its retry topics go
+// with those, or the next group of that name would repeat every retry. A missing group is no error.
+func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error {
+	if len(name) > MaxNameLen {
+		return nil
+	}
+	c.deletionMu.Lock()
+	defer c.deletionMu.Unlock()
+	return c.deleteGroup(c.deps.Journal.Active(), name, withOffsets, func(b *definition.Batch) error {
+		if !sharesGroup(name) {
+			return nil
+		}
+		err := c.end(b, definition.Group, name, withOffsets && reach == Cluster)
+		f := b.Family(definition.Group, name)
+		if withOffsets && f.Get(b.Writer).Exists() {
+			f.Delete(b.Writer, b.Stamp)
+		}
+		b.Put(f)
+		return err
+	})
+}
+
+// deleteGroup deletes a consumer group here. describe, which may be nil, adds the entries.
+func (c *Catalog) deleteGroup(
+	term *journal.Term, name string, withOffsets bool, describe func(*definition.Batch) error,
+) error {
+	var retryTopics []string
+	if withOffsets && name != "" {
+		retryTopics = c.retryTopicsOf(name)
+	}
+	if err := c.deleteTopics(term, retryTopics, func(b *definition.Batch) error {
+		if b.Put(nil, state.GroupDelete(name, withOffsets)); describe == nil {
+			return nil
+		}
+		return describe(b)
+	}); err != nil {
+		return err
+	}
+	c.Settle(withRetryTopic(name)...)
+	c.deps.Stats.ForgetGroup(name)
+	for _, l := range c.listeners {
+		if l.GroupDeleted != nil {
+			l.GroupDeleted(name, withOffsets)
+		}
+	}
+	return nil
+}
+
+// Readable reports whether a group may read a topic.
+func (c *Catalog) Readable(group, topic string) bool {
+	return c.deps.Tables.Forbidden(group, rocketmq.GoverningTopic(topic))&ForbiddenRead == 0
+}
+
+// SetReadable allows or forbids a group to read a topic. The names must be valid.
+func (c *Catalog) SetReadable(group, topic string, readable bool) error {
+	term := c.deps.Journal.Active()
+	bits := c.deps.Tables.Forbidden(group, topic) &^ ForbiddenRead
+	if !readable {
+		bits |= ForbiddenRead
+	}
+	return term.Commit(state.ForbiddenPut(group, topic, bits))
+}
+
+// SetRequestMode sets how a group consumes a topic.
+func (c *Catalog) SetRequestMode(mode *body.SetMessageRequestModeRequestBody) error {
+	term := c.deps.Journal.Active()
+	switch {
+	case message.IsRetryTopic(mode.Topic):
+		return code.New(code.NoPermission, "retry topic is not allowed to set mode")
+	case mode.Mode != body.ModePull && mode.Mode != body.ModePop:
+		return code.New(code.InvalidParameter, "the request mode is PULL or POP, not %.20q", mode.Mode)
+	}
+	if err := ValidateTopic(mode.Topic); err != nil && !c.IsImplied(mode.Topic) {
+		return err
+	}
+	if c.Topic(mode.Topic) == nil {
+		return UnknownTopic(mode.Topic)
+	}
+	if _, err := c.EnsureGroup(mode.ConsumerGroup, true); err != nil {
+		return err
+	}
+	return term.Commit(state.RequestModePut(mode))
+}

@@ -1,0 +1,125 @@
+package reconcile
+
+import (
+	"cmp"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// differingProtection returns a setting in which one of two brokers is weaker than the other, or "". Groups
+// reconcile only without one, because the weaker group would pass on what a stranger has written there.
+func differingProtection(a, b auth.Protection) string {
+	if gaps := append(a.Gaps(b), b.Gaps(a)...); len(gaps) > 0 {
+		return gaps[0].Key
+	}
+	return ""
+}
+
+// needsProof reports whether this broker has something to protect from a caller that poses as a group.
+func (s *Service) needsProof() bool { return s.deps.Book.Table.HasUsers() || s.deps.Guarded() }
+
+// off returns the reason why this group does not reconcile, or "".
+func (s *Service) off() string {
+	switch {
+	case s.deps.Book.Level() < format.Level4:
+		return "it is below format level 4; see mqadmin finishUpgrade"
+	case s.needsProof() && !s.deps.Enforced() && s.inner.key == nil:
+		return "it has users or access control, but neither a clusterSecretFile in enforcing mode " +
+			"nor innerClientAuthenticationCredentials"
+	}
+	return ""
+}
+
+// admit decodes a request, and returns the envelope for its answer. fromMember says whether the
+// connection has proved membership of the cluster.
+func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope, _ error) {
+	if reason := s.off(); reason != "" {
+		return q, e, code.New(code.RequestCodeNotSupported, "%s shares no definitions: %s", s.self, reason)
+	}
+	refuse := func(reason any) error {
+		return code.New(code.NoPermission, "%s refuses to share definitions with the caller: %v", s.self, reason)
+	}
+	if len(request) > maxQuestionBytes {
+		return q, e, refuse("the request is too large")
+	}
+	if len(request) > 0 && request[0] == sealed {
+		e = s.inner
+	}
+	if err := e.unwrap(request, nil, &q); err != nil {
+		return q, e, refuse(err)
+	}
+	c := s.deps.Config()
+	switch differing := differingProtection(q.Protection, auth.ProtectionOf(&c.Auth)); {
+	case e.key == nil && !fromMember && s.needsProof():
+		return q, e, refuse("it has neither the clusterSecretFile nor the innerClientAuthenticationCredentials")
+	case q.Cluster != c.BrokerClusterName:
+		return q, e, refuse("it has another brokerClusterName")
+	case differing != "":
+		return q, e, refuse("it has other access control than this broker group; compare their " + differing)
+	case q.Digests != nil && (len(q.Digests) != 8*definition.Buckets || min(q.From.Bucket, q.From.Skip) < 0):
+		return q, e, refuse("its digests are malformed")
+	}
+	return q, e, nil
+}
+
+// Answer serves EXCHANGE_DEFINITIONS. A request for entries yields brokerapi.ErrWouldBlock unless
+// mayBlock is set.
+func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, error) {
+	q, e, err := s.admit(request, fromMember)
+	if err != nil {
+		return nil, err
+	}
+	// The root is read last, so it covers all that this broker had when it began to serve.
+	a := answer{
+		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil && !s.deps.Book.Forked(),
+		Holds:   !s.deps.Gate.IsOpen(), Checked: s.checked.Load(),
+		Group: s.self, Root: s.deps.Book.Table.Root(), NowMs: s.deps.Book.Clock.NowMs(), Leaving: s.deps.Leaving(),
+	}
+	if q.Digests == nil {
+		s.heard(q, a.Root)
+	} else if !mayBlock {
+		return nil, brokerapi.ErrWouldBlock
+	} else {
+		a.Entries, a.Next = s.page(q.Digests, q.From, e.key != nil || fromMember)
+	}
+	return e.wrap(a, request), nil
+}
+
+// page encodes entries of the buckets that differ. It ends between two buckets unless one is huge, so
+// that a user travels with its rules.
+func (s *Service) page(digests []byte, from cursor, proven bool) (page []byte, next cursor) {
+	type item struct {
+		definition.ID
+		definition.Entry
+	}
+	limit := cmp.Or(s.deps.PageBytes, pageBytes)
+	for next = from; next.Bucket < definition.Buckets && len(page) < limit; next = (cursor{Bucket: next.Bucket + 1}) {
+		var items []item
+		s.deps.Book.Table.EachDiffering(next.Bucket, digests, func(id definition.ID, e definition.Entry) {
+			items = append(items, item{id, e})
+		})
+		for ; next.Skip < len(items); next.Skip++ {
+			if len(page) > 4*limit {
+				return page, next
+			}
+			it, password := items[next.Skip], ""
+			// The password is read after the entry, so it is never the older of the two. If the user
+			// was deleted meanwhile, a later exchange brings the tombstone. Its rules travel even if
+			// no key decrypts the password, so that a revocation does not wait for that.
+			if it.Kind == definition.User && it.Part == definition.Head && it.Exists() {
+				if password = s.deps.Password(it.Name); password == "" {
+					continue
+				}
+			}
+			if proven || it.Kind != definition.User {
+				page = codec.AppendString(definition.Append(page, it.ID, it.Entry), password)
+			}
+		}
+	}
+	return page, next
+}

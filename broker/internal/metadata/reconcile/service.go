@@ -1,0 +1,277 @@
+// Package reconcile keeps the definitions of a cluster's broker groups equal.
+//
+// Each master fetches from every other group the entries of package definition that it lacks, and applies
+// them through its own log. Groups that agree exchange one digest a second. A broker that has been away
+// holds its clients at a Gate until it has seen that it lacks nothing.
+//
+// docs/internals/definitions.md explains the rules.
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/lifecycle"
+)
+
+const (
+	// ReturnWait is how long a returning broker holds its clients if no other group answers.
+	ReturnWait = 5 * time.Second
+	// interval is the pause between the exchanges of two idle groups.
+	interval = time.Second
+	// hurry is the pause while clients are held.
+	hurry = 50 * time.Millisecond
+	// maxPause bounds the pause between lookups, and between requests to a group that does not reconcile.
+	maxPause = 30 * time.Second
+	// refreshWait bounds how long an operator's change waits for news from a group that hangs.
+	refreshWait    = 300 * time.Millisecond
+	requestTimeout = 3 * time.Second
+	pageBytes      = 1 << 20
+)
+
+// Access holds users, rules and quotas.
+type Access interface {
+	// Adopt merges entries and applies them. An error that wraps definition.ErrMalformed concerns only
+	// the names that it mentions.
+	Adopt(*journal.Term, []definition.News) error
+	// Foresee applies news in memory, on a replica that cannot adopt them.
+	Foresee([]definition.News)
+	// Describe writes the entries of what was stored without any.
+	Describe(*journal.Term) error
+}
+
+// Meta holds topics and consumer groups.
+type Meta interface {
+	// Adopt is Access.Adopt. No client has stored a message from the wall time idleSinceMs on.
+	Adopt(t *journal.Term, news []definition.News, idleSinceMs int64) error
+	Describe(*journal.Term) error
+	// Conflicts describes the definitions that are not applied.
+	Conflicts() []string
+}
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	Config      func() *conf.Broker
+	Log         *zap.Logger
+	Journal     *journal.Journal
+	Book        *definition.Book
+	Gate        *Gate
+	Access      Access
+	Meta        Meta
+	Transport   cluster.Transport
+	NameServers func() []string
+	Addr        string // By which other brokers reach this one.
+
+	Inner    auth.Credentials         // Those of innerClientAuthenticationCredentials.
+	Enforced func() bool              // Reports whether both ends of each connection prove their membership.
+	Guarded  func() bool              // Reports whether the broker has users or access control.
+	Password func(user string) string // Returns "" if it is unknown.
+	Leaving  func() bool              // Reports whether the group is being retired.
+	Follows  func() bool              // Reports whether this replica receives the log of a master.
+
+	PageBytes int // Zero means pageBytes.
+}
+
+// Service reconciles one broker. It runs on every replica, and is also a journal.MasterService.
+type Service struct {
+	deps  Deps
+	self  string
+	inner envelope
+
+	lookUp, judged  lifecycle.Signal
+	changingMembers longlock.Mutex
+	adopting        atomic.Int32 // The exchanges that are fetching or applying entries.
+	adopted         atomic.Int64
+	checked         atomic.Bool // See judge. It never becomes false again.
+	// idleSinceMs is the wall time of the start while the gate has never been open, and then math.MaxInt64.
+	idleSinceMs atomic.Int64
+
+	mu       sync.Mutex
+	peers    map[string]*peer
+	refusing map[string]bool // The groups whose last answer was that they do not reconcile with this one.
+	lookedUp bool            // The name servers have been asked for the other groups, with or without success.
+	deadline time.Time       // At which a closed gate opens.
+	// running is set once this process has been part of a group that serves. If it becomes master then,
+	// that is a failover, which does not wait.
+	running bool
+}
+
+// New returns a service. It closes the gate if the store knows of other broker groups. A broker with users
+// closes it anyway until it has asked the name servers, because its store may be new or an old backup.
+func New(d Deps) (_ *Service, err error) {
+	s := &Service{
+		deps: d, self: d.Book.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
+		lookUp: lifecycle.NewSignal(), judged: lifecycle.NewSignal(),
+	}
+	if s.inner, err = newEnvelope(d.Inner); err != nil {
+		return nil, fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
+	}
+	s.idleSinceMs.Store(d.Book.Clock.NowMs())
+	if len(d.Book.Members()) > 0 || d.Guarded() && len(d.NameServers()) > 0 {
+		s.holdClients()
+	} else {
+		s.admitClients()
+	}
+	s.decide()
+	return s, nil
+}
+
+// holdClients closes the gate. The caller holds mu, or is New.
+func (s *Service) holdClients() {
+	s.deadline = time.Now().Add(ReturnWait)
+	s.deps.Gate.close()
+}
+
+func (s *Service) admitClients() {
+	s.idleSinceMs.Store(math.MaxInt64)
+	s.deps.Gate.open()
+}
+
+// BeginTerm implements journal.Beginner.
+func (s *Service) BeginTerm(*journal.Term) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.running && len(s.deps.Book.Members()) > 0 && s.off() == "" {
+		for _, p := range s.peers {
+			p.last = sighting{pending: true}
+		}
+		s.holdClients()
+	}
+	s.running = s.running || s.deps.Gate.IsOpen()
+}
+
+// RunMaster implements journal.MasterService. It describes what the store has without entries, as soon as
+// the format level allows that.
+func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
+	s.hasten()
+	return t.Run(ctx, journal.Job{
+		Clock: clock.Real{}, Log: s.deps.Log.Warn,
+		Failure: "other broker groups do not know the topics and consumer groups of this one yet",
+		Step: func(context.Context) (time.Duration, error) {
+			if !s.deps.Book.Keeps() {
+				return interval, nil
+			}
+			if err := errors.Join(s.deps.Access.Describe(t), s.deps.Meta.Describe(t)); err != nil {
+				return interval, err
+			}
+			s.hasten()
+			return journal.Idle, nil
+		},
+	})
+}
+
+// hasten ends all pauses.
+func (s *Service) hasten() {
+	s.lookUp.Send()
+	s.judged.Send()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.wakePeersLocked()
+}
+
+func (s *Service) wakePeersLocked() {
+	for _, p := range s.peers {
+		p.wake.Send()
+	}
+}
+
+// isActive reports whether this broker has a reason to ask other groups.
+func (s *Service) isActive() bool {
+	wanted := s.deps.Journal.Active() != nil || !s.deps.Gate.IsOpen() ||
+		(!s.checked.Load() || !s.deps.Follows()) && len(s.deps.Book.Members()) > 0
+	return wanted && s.off() == ""
+}
+
+// Run works until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { s.findPeers(ctx, &background) })
+	for {
+		var poll <-chan time.Time
+		if s.decide() {
+			poll = time.After(hurry)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.deps.Book.Table.Changed:
+			s.hasten()
+		case <-s.judged:
+		case <-poll:
+		}
+	}
+}
+
+// decide opens the gate if that is due, and reports whether it is still closed.
+func (s *Service) decide() (closed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	groups := []sighting{{pending: !s.lookedUp}}
+	members := s.deps.Book.Members()
+	for _, name := range members {
+		if s.peers[name] == nil {
+			groups = append(groups, sighting{member: true})
+		}
+	}
+	for _, p := range s.peers {
+		groups = append(groups, p.sighting(s.self, members))
+	}
+	serves, checked := judge(groups)
+	if checked {
+		s.checked.Store(true)
+	}
+	late := !s.deps.Gate.IsOpen() && time.Now().After(s.deadline) && s.adopting.Load() == 0
+	if serves = serves || !s.deps.Gate.IsOpen() && s.off() != ""; late && !serves {
+		s.deps.Log.Warn("this broker serves clients, but cannot tell whether users, ACLs or other definitions "+
+			"were changed while it was away", zap.Strings("otherGroups", members))
+	}
+	if serves || late {
+		wasClosed := !s.deps.Gate.IsOpen()
+		if s.admitClients(); wasClosed {
+			s.wakePeersLocked()
+		}
+		s.running = s.running || s.deps.Journal.Active() != nil || s.deps.Follows()
+	}
+	return !s.deps.Gate.IsOpen()
+}
+
+// Refresh takes over the news of the groups that answer. An operator's change calls it first, so that it
+// outranks a change which was just made on another group.
+func (s *Service) Refresh() {
+	var rounds []chan struct{}
+	s.mu.Lock()
+	for _, p := range s.peers {
+		if p.name != s.self && (p.last.level || p.last.pending || errors.Is(p.err, errHolds)) {
+			rounds = append(rounds, p.next)
+			p.wake.Send()
+		}
+	}
+	s.mu.Unlock()
+	if len(rounds) == 0 {
+		return
+	}
+	timer := time.NewTimer(refreshWait)
+	defer timer.Stop()
+	for _, ended := range rounds {
+		select {
+		case <-ended:
+		case <-timer.C:
+			return
+		}
+	}
+}

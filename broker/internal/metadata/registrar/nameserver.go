@@ -1,0 +1,197 @@
+package registrar
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+const unregisterTimeout = time.Second
+
+// nameServer is the state of the registration with one name server.
+type nameServer struct {
+	r    *Registrar
+	addr string
+	log  *zap.Logger
+
+	wake lifecycle.Signal
+	due  atomic.Bool // A registration of all topics is scheduled.
+	// accepted is the role that the name server knows. While it is nil, the next heartbeat is
+	// followed by a registration of all topics.
+	accepted atomic.Pointer[Role]
+	id       atomic.Pointer[string] // From the last answer to a heartbeat. See routeext.NameServer.
+	begun    atomic.Int64           // The number of registrations of all topics that have begun.
+
+	// mu is held from reading topics until the name server has answered. Otherwise an older table
+	// could overtake a newer one and remove its topics. Stopping the registrar ends the request.
+	mu         longlock.Mutex
+	brokerAddr string // The address last registered; empty before the first registration.
+	extended   bool   // The name server reads the fields of package routeext.
+	standby    standbyRegistration
+	mismatch   mismatch // As last logged.
+
+	topics      int              // The number of topics in the last registration of all.
+	sentVersion body.DataVersion // That of the last registration that succeeded.
+	renewed     basis            // That of the last periodic registration.
+}
+
+func newNameServer(r *Registrar, addr string) *nameServer {
+	log := r.opts.Log.With(zap.String("nameServer", addr))
+	return &nameServer{r: r, addr: addr, log: log, wake: lifecycle.NewSignal()}
+}
+
+// schedule asks run for a registration of all topics, or else for a heartbeat.
+func (s *nameServer) schedule(register bool) {
+	if register {
+		s.due.Store(true)
+	}
+	s.wake.Send()
+}
+
+func (s *nameServer) run() {
+	for {
+		select {
+		case <-s.r.ctx.Done():
+			return
+		case <-s.wake:
+		}
+		if s.due.Swap(false) {
+			s.renew()
+		} else {
+			s.heartbeat()
+		}
+		s.syncStandby()
+	}
+}
+
+// heartbeat renews the registration, and repeats it if the name server's copy is lost or outdated.
+func (s *nameServer) heartbeat() {
+	c, role := s.r.opts.Config(), s.r.opts.Role()
+	if !role.Known {
+		return
+	}
+	h := header.BrokerHeartbeatRequest{
+		ClusterName: c.BrokerClusterName, BrokerName: c.BrokerName, BrokerAddr: s.r.Addr(),
+		BrokerID: header.Some(role.ID),
+	}
+	ctx, cancel := context.WithTimeout(s.r.ctx, millis(c.SendHeartbeatTimeoutMillis))
+	defer cancel()
+	fields := rocketmq.WithFields(&h, routeext.NameServersField, routeext.FormatNameServers(s.r.working()))
+	reply, err := s.r.opts.Client.Call(ctx, s.addr, code.BrokerHeartbeat, fields, nil)
+	if err != nil {
+		if s.accepted.Swap(nil) != nil && s.r.ctx.Err() == nil {
+			s.log.Warn("a name server does not answer", zap.Error(err))
+		}
+		return
+	}
+	id, _ := reply.Ext(routeext.IDField)
+	others, _ := reply.Ext(routeext.NameServersField)
+	s.id.Store(new(strings.Clone(id)))
+	s.r.learned.add(routeext.ParseNameServers(others), c.BrokerIP1, s.r.opts.Clock.Now())
+	registered, _ := reply.Ext("registered")
+	if accepted := s.accepted.Load(); registered == "false" || accepted == nil || *accepted != role {
+		s.registerAll()
+	}
+}
+
+// registerAll sends nothing if another call has read the topics since this one began. So a series of
+// deletions does not send a large table once for each.
+func (s *nameServer) registerAll() {
+	before := s.begun.Load()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.begun.Load() == before {
+		s.registerAllLocked()
+	}
+}
+
+func (s *nameServer) registerAllLocked() {
+	s.begun.Add(1)
+	role := s.r.opts.Role()
+	if !role.Known || s.r.ctx.Err() != nil {
+		return
+	}
+	req := s.r.newRequest(role, s.r.opts.Topics.Topics)
+	req.complete = role.ID != 0 || role.Active
+	reply, err := s.sendLocked(req)
+	if err != nil {
+		s.accepted.Store(nil)
+		if s.r.ctx.Err() == nil {
+			s.log.Warn("registration with a name server failed: clients that ask it do not find this broker; "+
+				"check namesrvAddr and the network", zap.Error(err))
+		}
+		return
+	}
+	if s.brokerAddr != "" && s.brokerAddr != req.BrokerAddr {
+		// Java's name server would close the connection when the former address expires.
+		s.unregisterName(req.BrokerName, s.brokerAddr, role.ID)
+	}
+	s.brokerAddr, s.topics = req.BrokerAddr, len(req.topics)
+	_, s.extended = reply.Ext(routeext.Supported)
+	listenerNames, _ := reply.Ext(routeext.ListenerNames)
+	s.warnOfNamesLocked(compareNames(req, listenerNames))
+	s.standby.current = false
+	if s.accepted.Swap(&role) != nil {
+		return
+	}
+	s.log.Info("registered with a name server", zap.Int("topics", len(req.topics)))
+	if req.groupAddr != "" && !s.extended {
+		s.log.Warn("this name server ignores groupAddress and routes clients to the master's own address; " +
+			"use a current Castor name server")
+	}
+}
+
+func (s *nameServer) registerTopics(names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.accepted.Load() == nil {
+		return // All topics follow the next heartbeat.
+	}
+	req := s.r.newRequest(s.r.opts.Role(), func() (topics []*body.TopicConfig) {
+		for _, name := range names {
+			if t, ok := s.r.opts.Topics.Topic(name); ok {
+				topics = append(topics, t)
+			}
+		}
+		return topics
+	})
+	if len(req.topics) == 0 {
+		return
+	}
+	if _, err := s.sendLocked(req); err != nil && s.r.ctx.Err() == nil {
+		s.accepted.Store(nil)
+		s.log.Warn("changed topics could not be registered; they follow the next heartbeat",
+			zap.Strings("topics", names), zap.Error(err))
+	}
+}
+
+func (s *nameServer) unregister() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unregisterStandbyLocked()
+	if role := s.r.opts.Role(); role.Known {
+		s.unregisterName(s.r.opts.Config().BrokerName, s.r.Addr(), role.ID)
+	}
+}
+
+func (s *nameServer) unregisterName(name, brokerAddr string, id int64) {
+	ctx, cancel := context.WithTimeout(context.Background(), unregisterTimeout)
+	defer cancel()
+	h := header.UnRegisterBrokerRequest{
+		ClusterName: s.r.opts.Config().BrokerClusterName, BrokerName: name, BrokerAddr: brokerAddr, BrokerID: id,
+	}
+	if _, err := s.r.opts.Client.Call(ctx, s.addr, code.UnregisterBroker, &h, nil); err != nil {
+		s.log.Warn("could not unregister", zap.String("name", name), zap.Error(err))
+	}
+}

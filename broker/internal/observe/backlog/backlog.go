@@ -1,0 +1,251 @@
+// Package backlog reports the work that each consumer group has left, and how that changes.
+//
+// Every replica samples the offsets, so the history survives a failover. Only a master sees
+// failures. The history is kept in memory, and one goroutine, Run, extends it.
+//
+//	backlog.go  the samples
+//	history.go  rates and trends
+//	report.go   the response to GET_BACKLOGS
+package backlog
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/consume/coldread"
+	"github.com/castor-mq/castor/broker/internal/consume/pop"
+	"github.com/castor-mq/castor/broker/internal/kinds/delay"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/quota"
+	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// idleFactor is how many times the duration of a sample must pass before the next.
+const idleFactor = 100
+
+// Service is safe for concurrent use. Its methods may block on the disk.
+type Service struct {
+	Inspect   *inspect.Service
+	Pop       *pop.Service
+	Delays    *delay.Service
+	ColdReads *coldread.Service
+	Quotas    *quota.Table
+
+	mu     sync.Mutex
+	epoch  time.Time // Times are measured from here, so that a step of the clock changes no rate.
+	groups map[string]*group
+}
+
+// group is what the service remembers of a consumer group.
+type group struct {
+	totals
+	history  history
+	failures int64 // The broker's counters at the last measurement.
+	// unpassed counts failed messages that are still lag. Passing them later completes nothing.
+	unpassed int64
+	topics   []topicEnds
+	waiting  map[queueKey]*head // The queues that have lag.
+}
+
+// topicEnds holds sums over the queues of a topic.
+type topicEnds struct {
+	name        string
+	retry       bool
+	end, passed int64
+}
+
+type queueKey struct {
+	topic string
+	id    int32
+}
+
+// head is the oldest unconsumed message of a queue.
+type head struct {
+	offset, sinceMs int64
+	storedMs        int64 // It is 0 until a report has read it.
+}
+
+// position is a queue with its head, which is nil without lag.
+type position struct {
+	adminext.QueueBacklog
+	kind.Position
+	head *head
+}
+
+// pass holds what is read once for all groups.
+type pass struct {
+	nowMs      int64
+	topics     map[string][]string // By group.
+	failures   map[string]int64
+	extendedMs map[[2]string]int64 // By group and topic.
+}
+
+// Run samples all groups until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	clk := s.Inspect.Clock
+	for pause := sampleMs * time.Millisecond; clock.Sleep(ctx, clk, pause); {
+		start := clk.Now()
+		s.measure(nil, func(string) bool { return true }, nil)
+		pause = max(sampleMs*time.Millisecond, idleFactor*clk.Now().Sub(start))
+	}
+	return nil
+}
+
+// visitor is called for each measured group. It must not keep the positions.
+type visitor func(*pass, *body.SubscriptionGroupConfig, *group, []position)
+
+// measure updates the allowed groups, or only those of them that are named. visit may be nil.
+func (s *Service) measure(only []string, allowed func(group string) bool, visit visitor) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.groups == nil {
+		s.groups, s.epoch = map[string]*group{}, s.Inspect.Clock.Now()
+	}
+	state := s.Inspect.Tables
+	maps.DeleteFunc(s.groups, func(name string, _ *group) bool {
+		_, exists := state.Group(name)
+		return !exists
+	})
+	p := s.newPass(only)
+	var configs []*body.SubscriptionGroupConfig
+	if len(only) == 0 {
+		configs = state.Groups()
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(only))) {
+		if config := s.Inspect.Meta.Group(name); config != nil {
+			configs = append(configs, config)
+		}
+	}
+	var positions []position
+	for _, config := range configs {
+		name := config.GroupName
+		if len(only) == 0 && rocketmq.IsSystemGroup(name) || !allowed(name) {
+			continue
+		}
+		g := s.groups[name]
+		if g == nil {
+			g = &group{failures: p.failures[name], unpassed: p.failures[name], waiting: map[queueKey]*head{}}
+			s.groups[name] = g
+		}
+		positions = positions[:0]
+		for _, topic := range s.topicsOf(config, p.topics[name]) {
+			positions = s.appendPositions(positions, name, topic)
+		}
+		g.update(p.nowMs, positions, p.failures[name])
+		if visit != nil {
+			visit(p, config, g, positions)
+		}
+	}
+}
+
+func (s *Service) newPass(only []string) *pass {
+	p := &pass{
+		nowMs:    s.Inspect.Clock.Now().Sub(s.epoch).Milliseconds(),
+		topics:   s.Inspect.ConsumedTopics(only),
+		failures: map[string]int64{}, extendedMs: map[[2]string]int64{},
+	}
+	s.Inspect.Stats.EachGroup(func(c stats.Consumption) {
+		p.failures[c.Group] += max(c.SentBack, c.DeadLetters) // Most dead letters are sent back.
+	})
+	for _, c := range s.Pop.Counts() {
+		p.failures[c.Group] += c.Retries
+		p.extendedMs[[2]string{c.Group, c.Topic}] = c.ExtendedMs
+	}
+	return p
+}
+
+// topicsOf returns the sorted topics of a group's lag, and those to which it has only subscribed.
+func (s *Service) topicsOf(config *body.SubscriptionGroupConfig, consumed []string) []string {
+	online := s.Inspect.Sessions.Group(config.GroupName)
+	if online == nil || online.Broadcasting() || meta.LiteGroupOf(config).Parent != "" {
+		return consumed
+	}
+	topics := slices.AppendSeq(consumed, maps.Keys(online.Settings().Subscriptions))
+	slices.Sort(topics)
+	return slices.Compact(topics)
+}
+
+func (s *Service) appendPositions(list []position, group, topic string) []position {
+	source, _ := receipt.SplitTopic(group, topic)
+	retry := source != receipt.Original || topic == message.RetryPrefix+group
+	for _, p := range s.Inspect.Positions(group, topic) {
+		if !p.Unlisted {
+			oldest, next, inFlight := p.Unconsumed()
+			list = append(list, position{Position: p, QueueBacklog: adminext.QueueBacklog{
+				Topic: topic, ID: p.QueueID, Retry: retry,
+				Offset: oldest, InFlight: inFlight, Lag: inFlight + p.End - next,
+			}})
+		}
+	}
+	return list
+}
+
+// update adds the movement since the last measurement, and sets the heads of the positions, which
+// are sorted by topic. A topic that is new to the group, and a move backwards, add nothing.
+func (g *group) update(nowMs int64, positions []position, failures int64) {
+	var topics []topicEnds
+	g.lag = 0
+	waiting := 0
+	for i := range positions {
+		p := &positions[i]
+		if len(topics) == 0 || topics[len(topics)-1].name != p.Topic {
+			topics = append(topics, topicEnds{name: p.Topic, retry: p.Retry})
+		}
+		t := &topics[len(topics)-1]
+		t.end, t.passed = t.end+p.End, t.passed+p.End-p.Lag
+		if p.Lag == 0 {
+			continue
+		}
+		key := queueKey{p.Topic, p.ID}
+		if p.head = g.waiting[key]; p.head == nil || p.head.offset != p.Offset {
+			p.head = &head{offset: p.Offset, sinceMs: nowMs}
+			g.waiting[key] = p.head
+		}
+		p.StillMs, waiting = nowMs-p.head.sinceMs, waiting+1
+		if !p.Retry {
+			g.lag += p.Lag
+		}
+	}
+	if waiting < len(g.waiting) {
+		clear(g.waiting)
+		for _, p := range positions {
+			if p.head != nil {
+				g.waiting[queueKey{p.Topic, p.ID}] = p.head
+			}
+		}
+	}
+	g.count(topics, failures)
+	g.history.add(nowMs, g.totals)
+}
+
+func (g *group) count(topics []topicEnds, failures int64) {
+	var passed, left int64
+	for _, t := range topics {
+		left += t.end - t.passed
+		i, known := slices.BinarySearchFunc(g.topics, t.name, func(a topicEnds, name string) int {
+			return cmp.Compare(a.name, name)
+		})
+		if !known {
+			continue
+		}
+		if passed += max(t.passed-g.topics[i].passed, 0); !t.retry {
+			g.produced += max(t.end-g.topics[i].end, 0)
+		}
+	}
+	failed := max(failures-g.failures, 0)
+	g.failed, g.unpassed = g.failed+failed, g.unpassed+failed
+	g.completed += max(passed-g.unpassed, 0)
+	g.topics, g.failures, g.unpassed = topics, failures, min(max(g.unpassed-passed, 0), left)
+}

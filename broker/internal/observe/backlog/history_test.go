@@ -1,0 +1,78 @@
+package backlog
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestRatesCoverTheLastMinute(t *testing.T) {
+	var h history
+	var now totals
+	h.add(0, now)
+	check.Equal(t, "rates after one sample", h.rates(sampleMs-1, now), nil)
+	nowMs := int64(0)
+	run := func(seconds, produced, passed, failed int64) adminext.Rates {
+		for range seconds {
+			nowMs += 1000
+			now.lag, now.produced = now.lag+produced-passed, now.produced+produced
+			now.completed, now.failed = now.completed+passed-failed, now.failed+failed
+			h.add(nowMs, now)
+		}
+		return *h.rates(nowMs, now)
+	}
+	check.Equal(t, "idle", run(3600, 0, 0, 0), adminext.Rates{})
+	check.Equal(t, "samples of an idle group", len(h), 1)
+	check.Equal(t, "trend of an idle group", len(h.trend(nowMs, now.lag)), 0)
+	check.Equal(t, "half a minute of work", run(30, 10, 4, 0), adminext.Rates{Produced: 5, Completed: 2})
+	check.Equal(t, "failures", run(600, 10, 4, 3), adminext.Rates{Produced: 10, Completed: 1, Failed: 3})
+	if len(h) > historyMs/minSpacingMs+2 {
+		t.Errorf("the history has grown to %d samples", len(h))
+	}
+	trend := h.trend(nowMs, now.lag)
+	check.Equal(t, "points", len(trend), historyMs/adminext.TrendStepMs+1)
+	if first := now.lag - 6*historyMs/1000; trend[0] > first || trend[0] < first-6*sampleMs/1000 {
+		t.Errorf("the trend begins with %d instead of about %d", trend[0], first)
+	}
+	check.Equal(t, "idle again", run(70, 0, 0, 0), adminext.Rates{})
+}
+
+func TestOnlyMovesForwardInKnownTopicsCount(t *testing.T) {
+	at := func(topic string, offset, end int64) position {
+		q := adminext.QueueBacklog{Topic: topic, Offset: offset, Lag: end - offset, Retry: topic == "%RETRY%g"}
+		return position{QueueBacklog: q, Position: kind.Position{End: end}}
+	}
+	g := &group{waiting: map[queueKey]*head{}}
+	for i, step := range []struct {
+		what      string
+		positions []position
+		want      totals
+		stillMs   int64
+	}{
+		{"the first look", []position{at("a", 100, 110)}, totals{lag: 10}, 0},
+		{"a new topic", []position{at("a", 100, 112), at("b", 900, 900)}, totals{lag: 12, produced: 2}, 1000},
+		{"progress", []position{at("a", 105, 112), at("b", 900, 900)}, totals{lag: 7, produced: 2, completed: 5}, 0},
+		{"a reset", []position{at("%RETRY%g", 0, 0), at("a", 0, 112)}, totals{lag: 112, produced: 2, completed: 5}, 0},
+		{"retries", []position{at("%RETRY%g", 1, 3), at("a", 112, 112)}, totals{produced: 2, completed: 118}, 0},
+	} {
+		g.update(int64(i)*1000, step.positions, 0)
+		check.Equal(t, step.what, g.totals, step.want)
+		check.Equal(t, fmt.Sprint("time without a move after ", step.what), step.positions[0].StillMs, step.stillMs)
+	}
+	check.Equal(t, "queues with lag", len(g.waiting), 1)
+}
+
+// A client sends a failed message back at once, and commits its offset some seconds later.
+func TestAnOffsetThatPassesFailedMessagesCompletesNothing(t *testing.T) {
+	g := &group{}
+	for _, step := range []struct{ end, passed, failures, completed int64 }{
+		{10, 0, 0, 0}, {10, 0, 8, 0}, {10, 10, 8, 2},
+		{10, 10, 9, 2}, {20, 20, 9, 12}, // A message can also be sent back after its offset.
+	} {
+		g.count([]topicEnds{{name: "T", end: step.end, passed: step.passed}}, step.failures)
+		check.Equal(t, fmt.Sprint("completed at ", step), g.completed, step.completed)
+	}
+}

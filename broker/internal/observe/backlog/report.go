@@ -1,0 +1,134 @@
+package backlog
+
+import (
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/metadata/quota"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// readBudget bounds the reads of the log for retries, and again for ages. A later report goes on.
+const readBudget = 300 * time.Millisecond
+
+// report builds one response.
+type report struct {
+	*Service
+	deadline    time.Time
+	retries     map[string]int64 // By retry topic.
+	moreRetries bool
+	usedUp      map[string]bool // By subject.
+}
+
+// Report describes the groups that a query selects, if they are allowed.
+func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string) bool) (list []adminext.Backlog) {
+	clk := s.Inspect.Clock
+	r := &report{Service: s, usedUp: map[string]bool{}}
+	r.retries, r.moreRetries = s.Delays.WaitingRetries(clk.Now().Add(readBudget))
+	for _, u := range s.Quotas.Report("", func(string, quota.Kind) int64 { return 0 }) {
+		onReads := u.Kind == "messagesOut" || u.Kind == "bytesOut"
+		if onReads && u.Throttled > 0 && u.Use >= adminext.QuotaUsedUp*float64(u.Limit) {
+			r.usedUp[u.Subject] = true
+		}
+	}
+	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
+		if r.deadline.IsZero() {
+			r.deadline = clk.Now().Add(readBudget)
+		}
+		b := r.describe(c, positions)
+		b.Lag, b.Rates, b.Trend = g.lag, g.history.rates(p.nowMs, g.totals), g.history.trend(p.nowMs, g.lag)
+		for i := range positions {
+			r.addQueue(&b, &positions[i], p)
+			if query.Queues || len(b.Queues) == 0 && b.StuckQueues == 1 {
+				b.Queues = append(b.Queues, positions[i].QueueBacklog)
+			}
+		}
+		list = append(list, b)
+	})
+	return list
+}
+
+// describe returns the facts about a group that do not come from its offsets.
+func (r *report) describe(config *body.SubscriptionGroupConfig, positions []position) adminext.Backlog {
+	name, sessions := config.GroupName, r.Inspect.Sessions
+	b := adminext.Backlog{
+		Group: name, Disabled: !config.ConsumeEnable, Broadcast: sessions.Group(name).Broadcasting(),
+		Retries: r.retries[message.RetryPrefix+name], MoreRetries: r.moreRetries,
+	}
+	for _, p := range positions {
+		if !p.Retry && (len(b.Topics) == 0 || b.Topics[len(b.Topics)-1] != p.Topic) {
+			b.Topics = append(b.Topics, p.Topic)
+		}
+	}
+	if b.Broadcast {
+		for topic := range sessions.Group(name).Settings().Subscriptions {
+			b.Topics = append(b.Topics, topic)
+		}
+	}
+	if sessions.Group(name) == nil {
+		return b
+	}
+	members := sessions.Consumers(name)
+	b.Clients, b.Disagree = sessions.Conflicts(name).Clients, sessions.Group(name).Mixed()
+	subjects := []string{"Group:" + name}
+	for _, topic := range b.Topics {
+		subjects = append(subjects, "Topic:"+topic)
+	}
+	for _, m := range members {
+		subjects = append(subjects, "User:"+m.User())
+	}
+	if i := slices.IndexFunc(subjects, func(subject string) bool { return r.usedUp[subject] }); i >= 0 {
+		b.Quota = subjects[i]
+	}
+	return b
+}
+
+// addQueue sets the age of a position and adds it to the group's figures.
+func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
+	if p.head != nil {
+		p.AgeMs = adminext.UnknownAge
+		if r.storeTime(p) > 0 {
+			p.AgeMs = max(r.Inspect.Clock.NowMs()-p.head.storedMs, 0)
+		}
+	}
+	if p.Retry {
+		b.Retries += p.Lag
+		return
+	}
+	if b.QueueCount++; p.head == nil {
+		return
+	}
+	if b.AgeMs == adminext.UnknownAge || p.AgeMs == adminext.UnknownAge {
+		b.AgeMs = adminext.UnknownAge
+	} else {
+		b.AgeMs = max(b.AgeMs, p.AgeMs)
+	}
+	if at := pass.extendedMs[[2]string{b.Group, p.Topic}]; at > 0 && at >= p.head.storedMs {
+		b.Postponed += p.Leased
+	}
+	if p.StillMs >= adminext.StuckMs {
+		b.StuckQueues++
+	}
+	if p.AgeMs >= adminext.LateMs || p.StillMs >= adminext.LateMs {
+		b.LateQueues++
+	}
+	if topic := r.Inspect.Meta.Topic(p.Topic); topic != nil && topic.Perm&rocketmq.PermRead == 0 ||
+		!r.Inspect.Meta.Readable(b.Group, p.Topic) {
+		b.Unreadable = p.Topic
+	}
+	if b.Clients > 0 && !b.ColdReads {
+		b.ColdReads, _ = r.ColdReads.Throttled(b.Group, p.Queue, p.Offset+p.InFlight, true)
+	}
+}
+
+// storeTime returns the time of a position's head, or 0 if it is unknown.
+func (r *report) storeTime(p *position) int64 {
+	if p.head.storedMs > 0 && p.ID >= 0 || r.Inspect.Clock.Now().After(r.deadline) {
+		return p.head.storedMs
+	}
+	p.head.storedMs = max(p.StoredMs(p.Queue, p.Offset), 0)
+	return p.head.storedMs
+}

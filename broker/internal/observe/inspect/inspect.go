@@ -1,0 +1,64 @@
+// Package inspect answers the read-only queries of administrative tools: messages by key, the
+// contents of queues, and the progress of consumer groups. Its methods may block on the disk.
+//
+// Java: QueryMessageProcessor and the reads of AdminBrokerProcessor.
+package inspect
+
+import (
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/index"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	MinOffset(q *queue.Queue) (int64, error)
+	QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error
+	Record(phy int64, buf []byte, v *message.View) ([]byte, error)
+	TimeAt(q *queue.Queue, offset int64) int64
+}
+
+// Service answers queries. It has no state of its own and is safe for concurrent use.
+type Service struct {
+	Config    func() *conf.Broker
+	Clock     clock.Clock
+	Tables    *state.Tables
+	Queues    *queue.Set
+	Index     *index.Index
+	Store     Store
+	Journal   *journal.Journal
+	Meta      *meta.Catalog
+	Sessions  *session.Registry
+	Stats     *stats.Recorder
+	Positions kind.ProgressFunc
+}
+
+func (s *Service) messageQueue(topic string, id int32) body.MessageQueue {
+	return body.MessageQueue{Topic: topic, BrokerName: s.Config().BrokerName, QueueID: id}
+}
+
+// lookupBudgetMs bounds the store time lookups of one query. Clients wait for three seconds.
+const lookupBudgetMs = 2000
+
+// storeTimeFunc returns the store time of a message in ms, or 0 if it is unknown.
+type storeTimeFunc func(q *queue.Queue, offset int64) int64
+
+// storeTimes returns a lookup for one query, which yields 0 once its time budget is spent.
+func (s *Service) storeTimes() storeTimeFunc {
+	deadline := s.Clock.NowMs() + lookupBudgetMs
+	return func(q *queue.Queue, offset int64) int64 {
+		if low, _ := s.Store.MinOffset(q); q == nil || offset < low || s.Clock.NowMs() > deadline {
+			return 0
+		}
+		return max(s.Store.TimeAt(q, offset), 0)
+	}
+}

@@ -1,0 +1,109 @@
+package inspect
+
+import (
+	"fmt"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/queue"
+)
+
+// The number of ConsumeQueue units that QueueUnits returns.
+const (
+	DefaultQueueUnits = 10
+	MaxQueueUnits     = 300
+)
+
+// TopicStats returns the offset range and the time of the last message of each queue of a topic.
+func (s *Service) TopicStats(name string) (*body.TopicStatsTable, error) {
+	topic := s.Meta.Topic(name)
+	if topic == nil {
+		return nil, meta.UnknownTopic(name)
+	}
+	table, storeTime := map[body.MessageQueue]body.TopicOffset{}, s.storeTimes()
+	for id := range max(topic.WriteQueueNums, topic.ReadQueueNums) {
+		var o body.TopicOffset
+		if q := s.Queues.Get(name, id); q != nil {
+			low, err := s.Store.MinOffset(q)
+			if err != nil { // A reader that starts here must not skip messages that are being restored.
+				low = 0
+			}
+			o = body.TopicOffset{MinOffset: low, MaxOffset: q.Max(), LastUpdateTimestamp: storeTime(q, q.Max()-1)}
+		}
+		table[s.messageQueue(topic.TopicName, id)] = o
+	}
+	return &body.TopicStatsTable{OffsetTable: table, TopicPutTps: s.Stats.PutTPS(name)}, nil
+}
+
+// QueueUnits lists units of a ConsumeQueue and, if k names a group, whether its subscription
+// matches them. It returns nil if from lies outside the queue.
+func (s *Service) QueueUnits(
+	k brokerapi.GroupQueue, from int64, count int32,
+) (*body.QueryConsumeQueueResponseBody, error) {
+	q := s.Queues.Get(k.Topic, k.QueueID)
+	if q == nil {
+		return nil, code.New(code.SystemError, "%d@%s is not exist!", k.QueueID, meta.Clip(k.Topic))
+	}
+	low, _ := s.Store.MinOffset(q)
+	low = max(low, q.Min()) // The survivors of a compacted topic have no units.
+	if from < low || from >= q.Max() {
+		return nil, nil
+	}
+	result := &body.QueryConsumeQueueResponseBody{MinQueueIndex: low, MaxQueueIndex: q.Max()}
+	f := s.describeFilter(result, k.Group, k.Topic)
+	if count <= 0 {
+		count = DefaultQueueUnits
+	}
+	for units := make([]queue.Unit, min(count, MaxQueueUnits)); from < q.Max() && len(units) > 0; {
+		n, err := q.Read(from, units)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range units[:n] {
+			result.QueueData = append(result.QueueData, s.describeUnit(u, f))
+		}
+		from, units = from+int64(n), units[n:]
+	}
+	return result, nil
+}
+
+// describeFilter adds a group's subscription to result and returns its filter, or nil.
+func (s *Service) describeFilter(result *body.QueryConsumeQueueResponseBody, group, topic string) *store.Filter {
+	if group == "" {
+		return nil
+	}
+	sub := s.Sessions.Group(group).Subscription(topic)
+	if sub == nil {
+		result.FilterData = fmt.Sprintf("%s@%s is not online!", meta.Clip(group), topic)
+		return nil
+	}
+	result.SubscriptionData, result.FilterData = sub.Data, "null"
+	if saved, ok := s.Tables.Filter(topic, group); ok {
+		result.FilterData = string(fastjson.Marshal(saved))
+	}
+	if sub.Err != nil {
+		return nil
+	}
+	f := sub.Filter(topic, s.Config())
+	return &f
+}
+
+func (s *Service) describeUnit(u queue.Unit, f *store.Filter) body.ConsumeQueueData {
+	d := body.ConsumeQueueData{PhysicOffset: u.Phy, PhysicSize: u.Size, TagsCode: u.Tags}
+	d.Eval = f != nil && (f.Tags == nil || f.Tags(u.Tags))
+	if !d.Eval || f.Props == nil {
+		return d
+	}
+	var v message.View
+	if _, err := s.Store.Record(u.Phy, nil, &v); err != nil {
+		d.Eval, d.Msg = false, err.Error()
+		return d
+	}
+	d.Eval = f.Props(v.Properties())
+	return d
+}

@@ -1,0 +1,154 @@
+package metrics
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
+)
+
+// ageLookupMs bounds the time that one scrape spends reading store times, which may be on disk.
+const ageLookupMs = 2000
+
+// unknownAge exceeds every age, so it prevails in the maximum over the queues.
+const unknownAge = math.MaxInt64
+
+var lagLabels = []string{"consumer_group", "topic", "is_retry", "is_system"}
+
+var lagSection = section{metrics: []Metric{
+	{
+		Name: "rocketmq_consumer_lag_messages", Type: gauge, Labels: lagLabels,
+		Help:    "Messages that a consumer group can still consume, filtered ones included.",
+		Collect: perLag(func(l lag) int64 { return l.inflight + l.ready }),
+	},
+	{
+		Name: "rocketmq_consumer_lag_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
+		Help:    "Age of the oldest message that a consumer group has not consumed, 0 if there is none.",
+		Collect: perLag(func(l lag) int64 { return l.unconsumedAgeMs }),
+	},
+	{
+		Name: "rocketmq_consumer_inflight_messages", Type: gauge, Labels: lagLabels,
+		Help:    "Messages that a consumer group has pulled or popped but not consumed.",
+		Collect: perLag(func(l lag) int64 { return l.inflight }),
+	},
+	{
+		Name: "rocketmq_consumer_queueing_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
+		Help:    "Age of the oldest message that a consumer group has not pulled, 0 if there is none.",
+		Collect: perLag(func(l lag) int64 { return l.readyAgeMs }),
+	},
+	{
+		Name: "rocketmq_consumer_ready_messages", Type: gauge, Labels: lagLabels,
+		Help:    "Messages that a consumer group has not pulled.",
+		Collect: perLag(func(l lag) int64 { return l.ready }),
+	},
+}}
+
+// lag is the backlog of one group in one topic.
+type lag struct {
+	lagKey
+	inflight                    int64 // Pulled, but not consumed.
+	ready                       int64 // Not pulled.
+	unreadable                  int64 // In queues beyond the read queues. They are no lag.
+	unconsumedAgeMs, readyAgeMs int64 // Either may be unknownAge.
+}
+
+type lagKey struct {
+	group, topic string
+	retry        bool // The messages are in the POP retry topics of the topic, or it is a retry topic.
+}
+
+func perLag(value func(lag) int64) func(*scrape) {
+	return func(s *scrape) {
+		for _, l := range s.lags() {
+			if value(l) == unknownAge {
+				s.unknown++
+				continue
+			}
+			s.add(float64(value(l)), l.group, l.topic, strconv.FormatBool(l.retry), s.isSystem(l.topic, l.group))
+		}
+	}
+}
+
+// consumerLags returns at most limit lags. Only a master reports them, so that a sum over all
+// brokers counts each message once. Unlike in Java, offline groups are included, because their lag
+// matters most.
+func consumerLags(s *Sources, limit int) (lags []lag) {
+	if s.Journal.Active() == nil {
+		return nil
+	}
+	deadlineMs := s.Clock.NowMs() + ageLookupMs
+	index := map[lagKey]int{}
+	add := func(group, topic string) {
+		source, original := receipt.SplitTopic(group, topic)
+		rows, own := s.Progress(group, topic), topic == message.RetryPrefix+group
+		// Java has no series for the retry topic of a group, so it has one only while it has lag.
+		if len(rows) == 0 || message.IsRetryTopic(original) &&
+			(!own || !slices.ContainsFunc(rows, func(p kind.Position) bool { return p.Remaining() > 0 })) {
+			return
+		}
+		key := lagKey{s.Meta.StatsName(group), s.Meta.StatsName(original), own || source != receipt.Original}
+		if _, listed := index[key]; !listed {
+			if len(lags) == limit {
+				return
+			}
+			index[key] = len(lags)
+			lags = append(lags, lag{lagKey: key})
+		}
+		for _, p := range rows {
+			if !p.Unlisted {
+				lags[index[key]].add(s, &p, deadlineMs)
+			} else if !p.InTransit && s.Meta.QueueMapping(topic) == nil {
+				if !p.Started {
+					p.Committed = p.Owed
+				}
+				lags[index[key]].unreadable += p.Remaining()
+			}
+		}
+	}
+	parents := map[string]string{}
+	for _, k := range s.Lite.Table.Groups() { // These have had a client or an offset.
+		parents[k.Group] = k.Parent
+	}
+	topics := s.Account.Topics(nil)
+	for _, group := range slices.Sorted(maps.Keys(topics)) {
+		for _, topic := range topics[group] {
+			if meta.LiteGroupOf(s.Meta.Group(group)).Parent != topic || parents[group] == topic {
+				add(group, topic)
+			}
+		}
+	}
+	return lags
+}
+
+func (l *lag) add(s *Sources, p *kind.Position, deadlineMs int64) {
+	oldest, next, inFlight := p.Unconsumed()
+	l.inflight += inFlight
+	l.ready += p.End - next + p.Delayed
+	ageMs := messageAgeMs(s, p, oldest, deadlineMs)
+	l.unconsumedAgeMs = max(l.unconsumedAgeMs, ageMs)
+	if next != oldest {
+		ageMs = messageAgeMs(s, p, next, deadlineMs)
+	}
+	l.readyAgeMs = max(l.readyAgeMs, ageMs)
+}
+
+// messageAgeMs returns 0 at the end of a queue, and unknownAge if the message cannot be read or the
+// deadline has passed.
+func messageAgeMs(s *Sources, p *kind.Position, offset, deadlineMs int64) int64 {
+	nowMs := s.Clock.NowMs()
+	if offset >= p.End {
+		return 0
+	}
+	if nowMs > deadlineMs {
+		return unknownAge
+	}
+	if storedMs := p.StoredMs(p.Queue, offset); storedMs > 0 {
+		return max(nowMs-storedMs, 0) // Store times stay ahead after the clock is set back.
+	}
+	return unknownAge
+}

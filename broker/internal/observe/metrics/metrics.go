@@ -1,0 +1,205 @@
+// Package metrics reports a broker's state to Prometheus and to brokerStatus. It keeps no counters
+// of its own, and reads the services when it is asked.
+//
+// Each subject has a file with one section, which holds its metrics and its brokerStatus figures.
+// To report on a new service, add such a file, list its section in sections, and add the service
+// to Sources. docs/reference/metrics.md is generated from the sections. Metrics without "go_" in their name
+// are those of Apache RocketMQ.
+package metrics
+
+import (
+	"crypto/tls"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/coldread"
+	"github.com/castor-mq/castor/broker/internal/consume/deadletter"
+	"github.com/castor-mq/castor/broker/internal/consume/pop"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/compact"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/kinds/lite"
+	"github.com/castor-mq/castor/broker/internal/kinds/static"
+	"github.com/castor-mq/castor/broker/internal/kinds/timer"
+	"github.com/castor-mq/castor/broker/internal/kinds/txn"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
+	"github.com/castor-mq/castor/broker/internal/metadata/history"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/reconcile"
+	"github.com/castor-mq/castor/broker/internal/metadata/settings"
+	"github.com/castor-mq/castor/broker/internal/observe/gather"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/produce/dedup"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/broker/internal/replication/readiness"
+	"github.com/castor-mq/castor/broker/internal/transfer/retire"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/telemetry"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	BootTime() time.Time
+	ColdStatus() store.ColdStatus
+	Confirmed() int64
+	Damaged() bool
+	DiskUsed() (log, rest int)
+	Dispatched() int64
+	Level() format.Level
+	LogCapacity() (total, free int64, err error)
+	LogFolders() []store.LogFolder
+	OldestTime() int64
+	Repairs() int64
+	Stats() *store.Stats
+	Waiting() int
+	Writeable() error
+}
+
+// Sources holds the services that the reports read.
+type Sources struct {
+	Group     *gather.Group
+	Store     Store
+	CommitLog *commitlog.Log
+	Tables    *state.Tables
+	Queues    *queue.Set
+	Pins      *pins.Board
+	Digests   *digest.Board
+	// Distrusted names a file of the store that is unusable, if there is one.
+	Distrusted func() error
+
+	Config   func() *conf.Broker
+	Access   *access.Service
+	History  *history.Book
+	Clock    clock.Clock
+	Journal  *journal.Journal
+	HA       ha.Mode
+	Meta     *meta.Catalog
+	Sessions *session.Registry
+	Pop      *pop.Service
+	Lite     *lite.Service
+	Stats    *stats.Recorder
+	Timers   *timer.Service
+
+	Transactions *txn.Service
+	Dedup        *dedup.Service
+	Static       *static.Service
+	Compaction   *compact.State
+	DeadLetters  *deadletter.Service
+	Account      *account.Reporter
+	Reconciler   *reconcile.Service
+	// CompactedUse returns the size of a compacted topic and its limit.
+	CompactedUse func(topic string) (size, limit int64)
+	// HiddenMessages counts the stored messages of a topic that consumers do not get.
+	HiddenMessages func(topic string) int64
+	Retirement     *retire.State
+	ColdReads      *coldread.Service
+	Readiness      *readiness.Monitor
+
+	PullQueue, QueryQueue, AdminQueue RequestQueue
+	Progress                          kind.ProgressFunc
+	HeldPulls                         func() int
+	PacedPulls                        func() int64
+	// ArchiveFailing reports whether this replica cannot reach or update cold storage.
+	ArchiveFailing func() bool
+	// ColdSettings describes the retention of cold storage.
+	ColdSettings interface {
+		Conflict() string
+		ReservedHours() int64
+	}
+	// ColdCheck returns the outcome of this replica's last check of its access to cold storage.
+	ColdCheck func() string
+	// LastBackup returns the Unix time of the last completed backup, or 0.
+	LastBackup func() int64
+	// RelayedConnections counts the connections that arrive through a port keeper.
+	RelayedConnections func() int
+	// DetouredRequests counts the requests that reached the master through another replica.
+	DetouredRequests func() int64
+	// Unproven counts the callers that lacked a proof of cluster membership.
+	Unproven func() int64
+	// TLS returns the configuration that clients see, or nil.
+	TLS func() *tls.Config
+
+	Settings func() settings.Status
+	Refusals *limits.Refusals
+	// Quotas describes the quotas whose subjects contain a text.
+	Quotas func(filter string) []adminext.QuotaUse
+}
+
+// RequestQueue holds requests that wait for a worker.
+type RequestQueue interface {
+	Depth() int
+	Capacity() int
+	HeadWait() time.Duration
+}
+
+// section is the report on one subject. Either part may be nil.
+type section struct {
+	metrics []Metric
+	status  func(*Sources, statusTable)
+}
+
+var sections = []section{
+	brokerSection,
+	requestSection,
+	trafficSection,
+	transactionSection,
+	dedupSection,
+	staticSection,
+	expirySection,
+	liteSection,
+	compactionSection,
+	clientSection,
+	missedSection,
+	accessSection,
+	definitionSection,
+	quotaSection,
+	lagSection,
+	coldReadSection,
+	popSection,
+	storeSection,
+	pinSection,
+	integritySection,
+	coldStoreSection,
+	timerSection,
+	retirementSection,
+	replicationSection,
+	readySection,
+	settingsSection,
+	exporterSection, // Stays last, because it counts the series that the others have dropped.
+}
+
+// Types of metrics.
+const (
+	gauge     = telemetry.Gauge
+	counter   = telemetry.Counter
+	histogram = telemetry.Histogram
+)
+
+// Metric is a row of the broker's table.
+type Metric = telemetry.Metric[*scrape]
+
+var (
+	// CommonLabels are the labels of every series.
+	CommonLabels = []string{"cluster", "node_type", "node_id"}
+	// StoredLabels are the constant labels of the store's series.
+	StoredLabels = map[string]string{"storage_type": "local", "storage_medium": "disk"}
+)
+
+// All returns the broker's metrics, without those of the Go runtime and the process.
+func All() (all []Metric) {
+	for _, s := range sections {
+		all = append(all, s.metrics...)
+	}
+	return all
+}

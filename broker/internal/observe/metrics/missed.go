@@ -1,0 +1,143 @@
+package metrics
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// Only a master reports on consumer groups, so that a sum over all brokers counts each case once.
+var missedSection = section{metrics: []Metric{
+	{
+		Name: "rocketmq_go_consumer_missed_messages", Type: gauge,
+		Labels:  []string{"consumer_group", "topic", "reason"},
+		Help:    "Messages that a consumer group has missed, until an operator dismisses them.",
+		Collect: onMaster(collectMissed),
+	},
+	{
+		Name: "rocketmq_go_given_up_messages", Type: gauge,
+		Help:    "Damaged records that were given up, until an operator dismisses them.",
+		Collect: func(s *scrape) { s.add(float64(s.Account.Book.GivenUp())) },
+	},
+	{
+		Name: "rocketmq_go_consumer_retention_used_ratio", Type: gauge, Labels: []string{"consumer_group", "topic"},
+		Help: "Age of the oldest message that a consumer group has not consumed, " +
+			"as a share of its topic's retention.",
+		Collect: collectRetentionUsed,
+	},
+	{
+		Name: "rocketmq_go_consumer_unreadable_messages", Type: gauge, Labels: []string{"consumer_group", "topic"},
+		Help:    "Messages that a consumer group has not consumed, in queues beyond the read queues of their topic.",
+		Collect: collectUnreadable,
+	},
+	{
+		Name: "rocketmq_go_consumer_subscriptions", Type: gauge, Labels: []string{"consumer_group"},
+		Help:    "Different subscriptions among the members of a consumer group, if there are several.",
+		Collect: onMaster(collectSubscriptions),
+	},
+	{
+		Name: "rocketmq_go_consumer_twins", Type: gauge, Labels: []string{"consumer_group", "client_id", "addresses"},
+		Help:    "1 for each client id that several consumers of a consumer group have.",
+		Collect: onMaster(collectTwins),
+	},
+	{
+		Name: "rocketmq_go_consumer_ignores_order", Type: gauge, Labels: []string{"consumer_group", "topic"},
+		Help:    "1 for each consumer group that is online and pops a FIFO topic without order.",
+		Collect: onMaster(collectUnordered),
+	},
+}}
+
+func onMaster(collect func(*scrape)) func(*scrape) {
+	return func(s *scrape) {
+		if s.Journal.Active() != nil {
+			collect(s)
+		}
+	}
+}
+
+func collectMissed(s *scrape) {
+	var order [][3]string
+	counts := map[[3]string]int64{}
+	for _, m := range s.Account.Missed(account.Selection{}) {
+		labels := [3]string{s.Meta.StatsName(m.Group), s.Meta.StatsName(m.Topic), string(m.Reason)}
+		if m.Group == adminext.EveryGroup {
+			continue
+		} else if counts[labels] == 0 {
+			order = append(order, labels)
+		}
+		counts[labels] += m.Count
+	}
+	for _, labels := range order {
+		s.add(float64(counts[labels]), labels[:]...)
+	}
+}
+
+func collectRetentionUsed(s *scrape) {
+	c := s.Config()
+	oldest := map[[2]string]int64{}
+	var order [][2]string
+	for _, l := range s.lags() {
+		k := [2]string{l.group, l.topic}
+		if l.unconsumedAgeMs == 0 || l.unconsumedAgeMs == unknownAge || rocketmq.IsSystemGroup(l.group) {
+			continue
+		} else if oldest[k] == 0 {
+			order = append(order, k)
+		}
+		oldest[k] = max(oldest[k], l.unconsumedAgeMs)
+	}
+	for _, k := range order {
+		topic := s.Meta.Topic(k[1])
+		hours := meta.ReserveHours(topic)
+		if hours == 0 {
+			if hours = int64(c.FileReservedTime); c.ColdStorePath != "" {
+				hours = max(hours, s.ColdSettings.ReservedHours())
+			}
+		}
+		if hours > 0 && (topic == nil || !rocketmq.IsCompacted(topic.Attributes)) {
+			s.add(float64(oldest[k])/float64(hours*time.Hour.Milliseconds()), k[:]...)
+		}
+	}
+}
+
+func collectUnreadable(s *scrape) {
+	for _, l := range s.lags() {
+		if l.unreadable > 0 && !l.retry && !rocketmq.IsSystemGroup(l.group) {
+			s.add(float64(l.unreadable), l.group, l.topic)
+		}
+	}
+}
+
+func collectSubscriptions(s *scrape) {
+	for _, group := range s.Sessions.ConsumerGroups() {
+		if !s.Sessions.Group(group).Mixed() || rocketmq.IsSystemGroup(group) {
+			continue
+		}
+		if n := s.Sessions.Conflicts(group).Subscriptions; n > 1 {
+			s.add(float64(n), group)
+		}
+	}
+}
+
+func collectTwins(s *scrape) {
+	for _, group := range s.Sessions.ConsumerGroups() {
+		twins := s.Sessions.Conflicts(group).Twins
+		for _, id := range slices.Sorted(maps.Keys(twins)) {
+			s.add(1, group, id, twins[id])
+		}
+	}
+}
+
+func collectUnordered(s *scrape) {
+	for _, c := range s.Pop.Counts() {
+		topic := s.Meta.Topic(c.Topic)
+		if c.Unordered && topic != nil && topic.Attributes[meta.MessageTypeAttribute] == "FIFO" &&
+			s.Sessions.Group(c.Group) != nil {
+			s.add(1, c.Group, c.Topic)
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package metrics
+
+import "github.com/castor-mq/castor/broker/internal/replication/ha"
+
+var readySection = section{status: readyStatus, metrics: []Metric{
+	{
+		Name: "rocketmq_go_detoured_requests_total", Type: counter, Grouped: true,
+		Help:    "Requests that reached the master through another replica, because this one could not reach it.",
+		Collect: func(s *scrape) { s.add(float64(s.DetouredRequests())) },
+	},
+	{
+		Name: "rocketmq_go_dismissed_connections_total", Type: counter, Grouped: true,
+		Help:    "Connections whose clients were made to connect again, because this replica was not ready.",
+		Collect: func(s *scrape) { s.add(float64(s.Readiness.Dismissed())) },
+	},
+}}
+
+func readyStatus(s *Sources, t statusTable) {
+	if err := s.Readiness.Trouble(); err != nil {
+		t["notReady"] = err.Error()
+	}
+	if err := s.checkTail(); err != nil {
+		t["lostTail"] = err.Error()
+	}
+}
+
+// checkTail returns the reason why a master by configuration may lack the end of its log, or nil.
+func (s *Sources) checkTail() error {
+	if master, ok := s.HA.(*ha.Master); ok {
+		return master.CheckTail()
+	}
+	return nil
+}

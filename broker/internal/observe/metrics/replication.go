@@ -1,0 +1,205 @@
+package metrics
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+var replicationSection = section{status: replicationStatus, metrics: []Metric{
+	{
+		Name: "rocketmq_go_master", Type: gauge, Grouped: true,
+		Help:    "Whether this broker is the master of its broker group.",
+		Collect: func(s *scrape) { s.addBool(s.HA.Status().Master) },
+	},
+	{
+		Name: "rocketmq_go_acknowledging", Type: gauge, Grouped: true,
+		Help:    "Whether this broker is an active master with enough replicas in sync to acknowledge sends.",
+		Collect: func(s *scrape) { s.addBool(s.Journal.Accepting() != nil && s.HA.Status().Enough) },
+	},
+	{
+		Name: "rocketmq_go_master_epoch", Type: gauge, Grouped: true,
+		Help:    "The epoch of the present master. It rises with each election.",
+		Collect: func(s *scrape) { s.add(float64(s.HA.Role().Epoch)) },
+	},
+	{
+		Name: "rocketmq_go_role_age_seconds", Type: gauge, Grouped: true,
+		Help:    "Time since the last election that this broker knows of.",
+		Collect: func(s *scrape) { s.add(time.Since(s.HA.Role().Since).Seconds()) },
+	},
+	{
+		Name: "rocketmq_go_sync_state_set_size", Type: gauge, Grouped: true,
+		Help:    "Replicas in sync, the master included.",
+		Collect: func(s *scrape) { s.add(float64(len(s.HA.Status().Role.SyncStateSet))) },
+	},
+	{
+		Name: "rocketmq_go_min_in_sync_replicas", Type: gauge, Grouped: true,
+		Help:    "Replicas that must be in sync for a send to be acknowledged.",
+		Collect: func(s *scrape) { s.add(float64(s.HA.Status().Guarantee.MinInSync)) },
+	},
+	{
+		Name: "rocketmq_go_single_copy", Type: gauge, Grouped: true,
+		Help:    "Whether this master acknowledges messages while no other replica is in sync.",
+		Collect: func(s *scrape) { s.addBool(s.HA.Status().Guarantee.SingleCopy()) },
+	},
+	{
+		Name: "rocketmq_go_drained_host", Type: gauge, Grouped: true, Labels: []string{"host"},
+		Help: "1 for the host of the broker group that is drained. Every replica reports it.",
+		Collect: func(s *scrape) {
+			if host := s.Config().DrainedHost; host != "" {
+				s.add(1, host)
+			}
+		},
+	},
+	{
+		Name: "rocketmq_go_drained_in_sync", Type: gauge, Grouped: true,
+		Help: "On the replica of the drained host, whether it is in the SyncStateSet.",
+		Collect: func(s *scrape) {
+			if ha.Drained(s.Config()) {
+				s.addBool(slices.Contains(s.HA.Assigned().SyncStateSet, s.HA.ReplicaID()))
+			}
+		},
+	},
+	{
+		Name: "rocketmq_go_replica_behind_bytes", Type: gauge, Grouped: true, Labels: []string{"replica"},
+		Help:    "On a master, the bytes of the log that a connected replica lacks.",
+		Collect: collectReplicaLagBytes,
+	},
+	{
+		Name: "rocketmq_go_replica_behind_milliseconds", Type: gauge, Grouped: true, Labels: []string{"replica"},
+		Help:    "On a master, the time since a connected replica last had the whole log.",
+		Collect: collectReplicaLagTime,
+	},
+	{
+		Name: "rocketmq_go_replica_slow", Type: gauge, Grouped: true, Labels: []string{"replica"},
+		Help:    "On a master, whether a connected replica is much slower than the others.",
+		Collect: collectSlowReplicas,
+	},
+	{
+		Name: "rocketmq_go_replica_catch_up_seconds", Type: gauge, Grouped: true, Labels: []string{"replica"},
+		Help:    "On a master, the estimated time until a connected replica is near the log's end; absent if unknown.",
+		Collect: collectCatchUpTimes,
+	},
+	{
+		Name: "rocketmq_go_replication_sent_bytes_total", Type: counter, Grouped: true,
+		Help:    "Bytes of the log sent to replicas.",
+		Collect: func(s *scrape) { s.add(float64(s.HA.Status().SentBytes)) },
+	},
+	{
+		Name: "rocketmq_go_replication_received_bytes_total", Type: counter, Grouped: true,
+		Help:    "Bytes of the log received from masters.",
+		Collect: func(s *scrape) { s.add(float64(s.HA.Status().ReceivedBytes)) },
+	},
+	{
+		Name: "rocketmq_go_java_copy_timestamp_seconds", Type: gauge, Grouped: true,
+		Help:    "The time up to which this replica has the log and the metadata of a Java master, or 0.",
+		Collect: func(s *scrape) { s.add(float64(s.HA.Status().JavaCopyMs) / 1000) },
+	},
+	{
+		Name: "rocketmq_go_acting_master", Type: gauge, Grouped: true,
+		Help:    "Whether this slave acts for its absent master.",
+		Collect: func(s *scrape) { s.addBool(s.HA.Role().Acting) },
+	},
+	{
+		Name: "rocketmq_go_progress_aside", Type: gauge, Grouped: true,
+		Help:    "Whether this master is below its minimum and keeps the progress of consumers outside the log.",
+		Collect: func(s *scrape) { s.addBool(s.HA.Role().Aside) },
+	},
+	{
+		Name: "rocketmq_go_escape_waiting_messages", Type: gauge, Grouped: true,
+		Help:    "Messages that became due on an acting master, and that no master has yet.",
+		Collect: func(s *scrape) { s.add(float64(s.HA.Status().WaitingMessages)) },
+	},
+	{
+		Name: "rocketmq_go_escaped_messages_total", Type: counter, Grouped: true,
+		Help:    "Messages that an acting master has sent to other broker groups.",
+		Collect: func(s *scrape) { s.add(float64(s.HA.Status().EscapedMessages)) },
+	},
+	{
+		Name: "rocketmq_go_format_level", Type: gauge,
+		Help:    "Format level of the store.",
+		Collect: func(s *scrape) { s.add(float64(s.Store.Level())) },
+	},
+}}
+
+func collectReplicaLagBytes(s *scrape) {
+	end := s.CommitLog.End()
+	for id, acked := range s.HA.Status().Acked {
+		s.add(float64(max(end-acked, 0)), strconv.FormatInt(id, 10))
+	}
+}
+
+func collectReplicaLagTime(s *scrape) {
+	for id, behind := range s.HA.Status().Behind {
+		s.add(float64(behind.Milliseconds()), strconv.FormatInt(id, 10))
+	}
+}
+
+func collectSlowReplicas(s *scrape) {
+	status := s.HA.Status()
+	for id := range status.Acked {
+		s.addBool(slices.Contains(status.Slow, id), strconv.FormatInt(id, 10))
+	}
+}
+
+func collectCatchUpTimes(s *scrape) {
+	status := s.HA.Status()
+	for id := range status.Acked {
+		if progress, far := status.CatchingUp[id]; !far || progress.TimeLeft > 0 {
+			s.add(progress.TimeLeft.Seconds(), strconv.FormatInt(id, 10))
+		}
+	}
+}
+
+// replicaNotes says by id what keeps a replica out of the SyncStateSet.
+func replicaNotes(status *replica.Status, t statusTable) {
+	key := func(id int64) string { return "replicaNote." + strconv.FormatInt(id, 10) }
+	for _, id := range status.Slow {
+		t[key(id)] = "much slower than the other replicas"
+	}
+	for id, progress := range status.CatchingUp {
+		t[key(id)] = "catches up in " + progress.String()
+	}
+}
+
+func replicationStatus(s *Sources, t statusTable) {
+	status := s.HA.Status()
+	replicaNotes(&status.Status, t)
+	t["brokerActive"] = strconv.FormatBool(s.Journal.Active() != nil)
+	t["acknowledged"] = status.Guarantee.String()
+	if ms := status.JavaCopyMs; ms != 0 {
+		t.setInt("javaCopyAgeMillis", s.Clock.NowMs()-ms)
+	}
+	if s.HA.Role().Acting {
+		t.setInt("escapeWaitingMessages", status.WaitingMessages)
+	}
+	t.setInt("formatLevel", int64(s.Store.Level()))
+	t.setInt(adminext.MaxLevelKey, int64(format.Current))
+	if s.HA.RequireLevel(format.Current) != nil { // No mode rises above format.Automatic on demand.
+		t[adminext.UnfinishedKey] = "true"
+	}
+	if mode, ok := s.HA.(interface{ Controllers() []string }); ok {
+		// Without controllers, RequireLevel would raise the level and shut out older slaves.
+		if err := s.HA.RequireLevel(format.Automatic); err != nil {
+			t["formatLevelBlocked"] = err.Error()
+		}
+		t["controllers"] = strings.Join(mode.Controllers(), ";")
+		t.setInt("minInSyncReplicas", int64(status.Guarantee.MinInSync))
+		if status.Guarantee.Zones.Suspended {
+			t.setInt("minInSyncZones", 1)
+		}
+	}
+	if err := cmp.Or(s.Store.Writeable(), s.HA.CheckSend()); err != nil && status.Master {
+		t["sendRefusal"] = err.Error()
+	}
+	if err := s.HA.CheckHealth(); err != nil {
+		t["sick"] = err.Error()
+	}
+}

@@ -1,0 +1,108 @@
+package metrics
+
+import (
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/castor-mq/castor/broker/internal/kinds/lite"
+	"github.com/castor-mq/castor/broker/internal/kinds/static"
+	"github.com/castor-mq/castor/broker/internal/kinds/timer"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/telemetry"
+)
+
+// scrape streams the series of one export. Adding a series can block on the network, so a collect
+// function must not do it under a service's lock.
+type scrape struct {
+	*Sources
+	exporter *Exporter
+	out      *telemetry.Export
+	sink     sink // Is out, unless the series are read within the process.
+
+	// Each of these is computed once per scrape.
+	lags   func() []lag
+	quotas func() []adminext.QuotaUse
+	lite   func() lite.Totals
+	static func() static.Stats
+	timers func() *timer.Report
+
+	compat    *compatView // Nil unless the metrics of rocketmq-exporter are served.
+	maxSeries int         // Series allowed for one name.
+	series    int         // Series offered for the current name.
+	unknown   int         // Series of the current name whose value could not be found in time.
+}
+
+type sink interface {
+	Add(value float64, labels ...string)
+	AddHistogram(count uint64, sum float64, buckets map[float64]uint64, labels ...string)
+}
+
+func (x *Exporter) newScrape(to sink) *scrape {
+	s := &scrape{Sources: x.sources, exporter: x, sink: to, maxSeries: int(x.MaxSeries.Load())}
+	s.quotas = sync.OnceValue(func() []adminext.QuotaUse { return s.Quotas("") })
+	s.lite = sync.OnceValue(s.Lite.Totals)
+	s.static = sync.OnceValue(s.Static.Stats)
+	s.timers = sync.OnceValue(func() *timer.Report {
+		report, _ := s.Timers.Report() // The service logs an unreadable index when it delivers.
+		return &report
+	})
+	s.lags = sync.OnceValue(func() []lag { return consumerLags(x.sources, s.maxSeries+1) })
+	return s
+}
+
+// omitted returns the number of series of the current name that were left out.
+func (s *scrape) omitted() int { return max(s.series-s.maxSeries, 0) + s.unknown }
+
+// write collects a metric under each of its names.
+func (s *scrape) write(m Metric, constant map[string]string) {
+	if s.out.Failed() || m.Grouped && !s.HA.Replicated() {
+		return
+	}
+	names := m.Names()
+	if s.out.Pushed {
+		names = names[:1]
+	}
+	for _, m.Name = range names {
+		s.series, s.unknown = 0, 0
+		s.out.Begin(m.Family(), constant)
+		m.Collect(s)
+	}
+	s.exporter.dropped.Add(int64(s.omitted()))
+}
+
+// add emits one series of a gauge or counter. It panics if the labels do not fit the metric.
+func (s *scrape) add(value float64, labels ...string) {
+	if s.admit() {
+		s.sink.Add(value, labels...)
+	}
+}
+
+// addBool emits 1 or 0.
+func (s *scrape) addBool(value bool, labels ...string) {
+	if value {
+		s.add(1, labels...)
+	} else {
+		s.add(0, labels...)
+	}
+}
+
+func (s *scrape) addHistogram(h stats.Histogram, labels ...string) {
+	if s.admit() {
+		s.sink.AddHistogram(h.Count, h.Sum, h.Buckets, labels...)
+	}
+}
+
+// admit counts a series, and reports whether the metric has room for it.
+func (s *scrape) admit() bool {
+	s.series++
+	return s.series <= s.maxSeries
+}
+
+// isSystem returns the label is_system. Either name may be empty.
+func (s *scrape) isSystem(topic, group string) string {
+	systemGroup := strings.HasPrefix(strings.ToUpper(group), rocketmq.SystemGroupPrefix)
+	return strconv.FormatBool(s.Meta.IsSystemTopic(topic) || systemGroup)
+}

@@ -1,0 +1,200 @@
+// Package archive runs the cold storage archiver while the broker is master.
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/store/state"
+)
+
+const (
+	// maxIdleInterval bounds the time until a sealed segment is noticed.
+	maxIdleInterval = time.Second
+	// repairWait is how long a master with replicas waits with a damaged segment. Controllers need
+	// seconds to elect an intact replica, from which this one is then repaired.
+	repairWait = 10 * time.Minute
+	// maxLoggedHoles bounds the log lines of one upload.
+	maxLoggedHoles = 16
+	// giveUpTimeout bounds the read that precedes giving an object up.
+	giveUpTimeout = 2 * time.Minute
+)
+
+// StoreConfig returns the store's part of the cold storage configuration.
+func StoreConfig(c *conf.Broker) *cold.Config {
+	cfg := &cold.Config{
+		// A Java master never activates the catalog, so its followers must not wait for that.
+		Expected:    c.ColdStorePath != "" && !c.ColdStoreDeleteAll && !c.EnableJavaReplication,
+		CacheBytes:  c.ColdStoreCacheSize,
+		ReadTimeout: time.Duration(c.ColdStoreReadTimeout) * time.Millisecond,
+
+		Endpoint: c.ObjectStoreEndpoint, Cluster: c.BrokerClusterName, Group: c.BrokerName,
+		BytesPerSecond: c.ColdStoreUploadBytesPerSecond, ScrubBytesPerSecond: c.ColdStoreScrubBytesPerSecond,
+	}
+	if c.ColdStorePath != "" {
+		cfg.Open = func() (objstore.Store, error) { return objstore.Open(objectStoreConfig(&c.ColdStore)) }
+	}
+	return cfg
+}
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	Archiver(cluster, group string, commit func(cold.Op) error) *cold.Archiver
+	Level() format.Level
+}
+
+// Service implements journal.MasterService.
+type Service struct {
+	Config       func() *conf.Broker
+	Clock        clock.Clock
+	Log          *zap.Logger
+	Store        Store
+	Journal      *journal.Journal
+	RequireLevel func(format.Level) error
+	// LongestReserve returns the longest retention of a topic in hours, or 0.
+	LongestReserve func() int64
+	// Replicated reports whether the broker has replicas.
+	Replicated func() bool
+	// Away returns the number of replicas that have not said lately where their logs begin.
+	Away func() int
+	// WriteConfig changes this broker's configuration and its file.
+	WriteConfig func(properties []byte) (conf.Outcome, error)
+
+	trouble atomic.Pointer[error]
+	overdue atomic.Bool
+
+	// settings is held while the configuration and the catalog's Retention may disagree.
+	settings longlock.Mutex
+	followed cold.Retention // The last one that was copied to the configuration.
+}
+
+// New completes a service. The commands that the store has applied already are not followed again,
+// because the file may have been edited since.
+func New(s *Service) *Service {
+	s.followed = s.catalog().Retention
+	return s
+}
+
+func (s *Service) catalog() *cold.Catalog { return s.archiver(nil).Log.Catalog() }
+
+func (s *Service) archiver(t *journal.Term) *cold.Archiver {
+	cfg := s.Config()
+	return s.Store.Archiver(cfg.BrokerClusterName, cfg.BrokerName, func(op cold.Op) error { return s.commit(t, op) })
+}
+
+func (s *Service) idleInterval() time.Duration {
+	return min(max(time.Duration(s.Config().CleanResourceInterval), 10)*time.Millisecond, maxIdleInterval)
+}
+
+// Failing reports whether the last attempt to upload, expire or delete segments failed, or
+// whether overdue segments are held back.
+func (s *Service) Failing() bool { return s.trouble.Load() != nil || s.overdue.Load() }
+
+// RunMaster implements journal.MasterService.
+func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
+	archiver := s.archiver(t)
+	if archiver.Objects == nil && !archiver.Log.Catalog().Active {
+		return nil
+	}
+	defer s.overdue.Store(false)
+	step := func(ctx context.Context) (time.Duration, error) {
+		before := archiver.Log.Catalog()
+		p, err := s.policy(t)
+		if err == nil {
+			err = archiver.Step(ctx, p)
+		}
+		if overdue := archiver.Overdue(); s.overdue.Swap(overdue) != overdue && overdue {
+			s.Log.Warn("cold segments are more than a day past their retention and are deleted gradually; "+
+				"check the clock and coldStoreReservedTime", zap.Int64("hours", s.ReservedHours()))
+		}
+		switch {
+		case archiver.Log.Catalog() != before:
+			return 0, err
+		case err != nil:
+			return time.Duration(s.Config().CleanResourceInterval) * time.Millisecond, err
+		}
+		return s.idleInterval(), nil
+	}
+	return t.Run(ctx, journal.Job{
+		Step: step, Trouble: &s.trouble,
+		Log: s.Log.Error, Failure: "cold storage cannot be updated; local segments are kept until it can",
+	})
+}
+
+// GiveUp removes an unreadable object from the catalog.
+func (s *Service) GiveUp(key string) error {
+	// A replica deletes a local segment that the catalog does not list, although it may be the last
+	// copy.
+	if n := s.Away(); n > 0 {
+		return fmt.Errorf("%.200s is not given up, because replicas that are away may have its segment (%d of them): "+
+			"start them, or remove them with mqadmin cleanBrokerMetadata or from totalReplicas", key, n)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), giveUpTimeout)
+	defer cancel()
+	return s.archiver(s.Journal.Accepting()).GiveUp(ctx, key)
+}
+
+// TakeOver makes a restored group the owner of the objects that it has inherited.
+func (s *Service) TakeOver() error {
+	inherited := s.catalog().Inherited()
+	if len(inherited) == 0 {
+		return errors.New("the group has no inherited objects")
+	}
+	a := s.archiver(s.Journal.Accepting())
+	if key := inherited[len(inherited)-1].Key; !a.Names(key) {
+		return fmt.Errorf("objects such as %s can be taken over only under their cluster and broker name", key)
+	}
+	return a.Commit(cold.Op{Kind: cold.OpTakeOver})
+}
+
+func (s *Service) commit(t *journal.Term, op cold.Op) error {
+	if t == nil || s.Journal.Writable() != t {
+		return brokerapi.ErrNotMaster
+	}
+	if op.Kind == cold.OpDeleteTopic && s.Store.Level() < op.Level() { // It is not worth raising the level.
+		return format.ErrTooLow
+	}
+	if err := s.RequireLevel(op.Level()); err != nil {
+		return err
+	}
+	if err := t.Commit(state.ColdOp(op.Encode())); err != nil {
+		return err
+	}
+	switch op.Kind {
+	case cold.OpBegin:
+		s.Log.Info("segments are copied to cold storage", zap.Int64("from", op.Base))
+	case cold.OpAdd:
+		s.Log.Info("segment uploaded and verified", zap.String("object", op.Key))
+	case cold.OpReplace:
+		s.Log.Error("an object that cannot be read is replaced under a new key; check the disk and "+
+			"the bucket, and remove what is left of the old object", zap.String("object", op.Key))
+	case cold.OpGiveUp:
+		s.Log.Warn("an object in cold storage was given up by command", zap.String("object", op.Key))
+	case cold.OpTakeOver:
+		s.Log.Warn("the inherited objects in cold storage were taken over by command")
+	case cold.OpSetHours, cold.OpRaiseHours:
+		s.Log.Info("the group's retention of cold storage is set", zap.Int64("hours", s.catalog().Retention.Hours))
+	case cold.OpExpire:
+		s.Log.Info("cold segments expired", zap.Int64("below", op.End))
+	case cold.OpRetire:
+		s.Log.Warn("cold storage is turned off and its segments are deleted, because coldStoreDeleteAll is set")
+	}
+	for _, hole := range op.Holes[:min(len(op.Holes), maxLoggedHoles)] {
+		s.Log.Error("damaged records were not repaired, and are given up; their segment is uploaded without them",
+			zap.Int64("from", hole.Base), zap.Int64("to", hole.End), zap.Int("places", len(op.Holes)))
+	}
+	return nil
+}

@@ -1,0 +1,193 @@
+// Package expiry hides the messages of single topics before retention deletes their segments.
+// [Group] decides when those segments expire for all replicas.
+//
+// The master stores, for each queue, the offset below which its messages are hidden, and
+// store.MinOffset applies it on every replica. Nothing is erased. The offset that follows from a
+// topic's retention is computed anew in each pass, so a wrong clock or a mistyped value loses nothing.
+// The offset of an emptied topic only rises.
+package expiry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// intervals is the pause between passes, in multiples of cleanResourceInterval.
+const intervals = 6
+
+var errLevel = errors.New("the store is below format level 3: set reserve.time again to another value")
+
+// Replication is the part of ha.Mode that the service needs.
+type Replication interface {
+	RequireLevel(format.Level) error
+	CheckAck() error
+}
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	Level() format.Level
+	MinOffset(q *queue.Queue) (int64, error)
+	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
+}
+
+// Service implements journal.MasterService. It is safe for concurrent use.
+type Service struct {
+	Config      func() *conf.Broker
+	Clock       clock.Clock
+	Log         *zap.Logger
+	Tables      *state.Tables
+	Queues      *queue.Set
+	Store       Store
+	Journal     *journal.Journal
+	Meta        *meta.Catalog
+	Replication Replication
+
+	emptying sync.Mutex // Keeps an earlier call of Empty from lowering the offsets of a later one.
+}
+
+// Admit returns the reason why a topic cannot have a retention of this many hours, if there is one.
+func (s *Service) Admit(hours int64) error {
+	switch c := s.Config(); {
+	case c.ColdStorePath == "" && hours > int64(c.FileReservedTime):
+		return fmt.Errorf("without cold storage it cannot exceed fileReservedTime, which is %d", c.FileReservedTime)
+	case c.ColdStorePath != "" && hours > int64(c.ColdStoreMaxReserveTime):
+		return fmt.Errorf("it cannot exceed coldStoreMaxReserveTime, which is %d",
+			c.ColdStoreMaxReserveTime)
+	}
+	return s.Replication.RequireLevel(format.Level3)
+}
+
+// RunMaster implements journal.MasterService.
+func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
+	interval := intervals * max(time.Duration(s.Config().CleanResourceInterval), 10) * time.Millisecond
+	return t.Run(ctx, journal.Job{
+		Delay: interval, Log: s.Log.Warn, Failure: "messages stay visible beyond the reserve.time of their topic",
+		Step: func(ctx context.Context) (time.Duration, error) { return interval, s.pass(ctx, t) },
+	})
+}
+
+// pass moves the offsets of all topics that have a retention of their own, or had one.
+func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) {
+	hidden, nowMs := s.Tables.HiddenTopics(), s.Clock.NowMs()
+	if len(hidden) == 0 && s.Meta.LongestReserveHours() == 0 {
+		return nil
+	}
+	changes := map[*body.TopicConfig][]state.Change{}
+	for _, t := range s.Meta.Topics() {
+		hours := meta.ReserveHours(t)
+		if _, was := slices.BinarySearch(hidden, t.TopicName); hours == 0 && !was || !s.Meta.CanHide(t.TopicName) {
+			continue
+		}
+		for _, q := range s.queues(t.TopicName) {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			below, err := s.expiredBelow(q, nowMs, hours)
+			if old, _ := s.Tables.Hidden(q.Topic, q.ID); err != nil {
+				failure = fmt.Errorf("queue %d of %s: %w", q.ID, q.Topic, err)
+			} else if below != old {
+				changes[t] = append(changes[t], state.ExpiredPut(q.Topic, q.ID, below))
+			}
+		}
+	}
+	switch {
+	case len(changes) == 0:
+		return failure
+	case s.Store.Level() < format.Level3: // The attribute has come with a Java store.
+		return errLevel
+	}
+	_, err := s.Meta.CommitWhileCurrent(term, changes) // The next pass deals with the skipped topics.
+	return errors.Join(err, failure)
+}
+
+// expiredBelow returns the offset below which the messages of q are older than that, or 0 if none is.
+func (s *Service) expiredBelow(q *queue.Queue, nowMs, hours int64) (int64, error) {
+	if hours == 0 {
+		return 0, nil
+	}
+	return s.Store.OffsetByTime(q, nowMs-hours*time.Hour.Milliseconds(), store.Lower)
+}
+
+// queues returns the queues that consumers read. The outboxes of a static topic are not among them.
+func (s *Service) queues(topic string) []*queue.Queue {
+	t := s.Queues.Topic(topic)
+	if t == nil {
+		return nil
+	}
+	return slices.DeleteFunc(t.Queues(), func(q *queue.Queue) bool {
+		return q.ID >= rocketmq.MaxStaticQueues && s.Meta.QueueMapping(topic) != nil
+	})
+}
+
+// Empty hides the confirmed messages of a topic and the retries of its POP consumers for good. It
+// blocks, and returns the number of the topic's messages that were visible.
+func (s *Service) Empty(topic string) (count int64, _ error) {
+	s.emptying.Lock()
+	defer s.emptying.Unlock()
+	term := s.Journal.Active()
+	switch {
+	case term == nil || s.Journal.Forked():
+		return 0, brokerapi.ErrNotMaster
+	case s.Meta.Topic(topic) == nil:
+		return 0, meta.UnknownTopic(topic)
+	case s.Meta.IsImplied(topic):
+		return 0, code.New(code.InvalidParameter, "an LMQ cannot be emptied; delete it, or empty its parent topic")
+	case !s.Meta.CanHide(topic):
+		return 0, code.New(code.InvalidParameter, "the topic %s holds the broker's own records", topic)
+	}
+	if err := s.Meta.CheckUnprotected(s.Meta.WithPopRetries(topic)...); err != nil {
+		return 0, err
+	}
+	if err := s.Replication.RequireLevel(format.Level3); err != nil {
+		return 0, code.New(code.SystemError, "topics cannot be emptied yet: %v", err)
+	}
+	changes := map[*body.TopicConfig][]state.Change{}
+	for _, name := range s.Meta.WithPopRetries(topic) {
+		t := s.Meta.Topic(name)
+		for _, q := range s.queues(name) {
+			low, _ := s.Store.MinOffset(q) // Only the count depends on it.
+			end := q.Max()
+			if t != nil {
+				changes[t] = append(changes[t], state.EmptiedPut(q.Topic, q.ID, end))
+			}
+			if name == topic {
+				count += end - low
+			}
+		}
+	}
+	if skipped, err := s.Meta.CommitWhileCurrent(term, changes); err != nil {
+		return 0, err
+	} else if skipped > 0 {
+		return 0, code.New(code.SystemBusy, "the topic %s has changed meanwhile; try again", topic)
+	}
+	s.Log.Info("topic emptied", zap.String("topic", topic), zap.Int64("messages", count))
+	return count, s.Replication.CheckAck()
+}
+
+// Hidden returns the number of a topic's messages that are stored and hidden.
+func (s *Service) Hidden(topic string) (count int64) {
+	for _, q := range s.queues(topic) {
+		low, _ := s.Store.MinOffset(q)
+		count += max(low-q.Min(), 0)
+	}
+	return count
+}
