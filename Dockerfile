@@ -8,7 +8,7 @@ ARG TARGETARCH
 # The default comes from .git, which a git worktree lacks. `make image` works there too.
 ARG VERSION
 RUN deploy/stage out/image && cp deploy/docker/*.sh out/image/bin/ && cp LICENSE out/image/
-RUN CGO_ENABLED=0 go run -trimpath ./internal/tools/gen/notices -target linux_${TARGETARCH:-$(go env GOARCH)} \
+RUN CGO_ENABLED=0 go run -trimpath ./scripts/gen/notices -target linux_${TARGETARCH:-$(go env GOARCH)} \
     ./cmd/castor >out/image/THIRD_PARTY_NOTICES
 RUN version=$(scripts/version) && CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
     -o out/image/bin/castor -ldflags "-s -w -X main.version=$version" ./cmd/castor

@@ -6,7 +6,7 @@ CHECKED := $(BIN)/checked/castor
 BUILD := version=$$(scripts/version) && CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-X main.version=$$version"
 # These tests wait in real time for elections, timeouts and processes.
 SLOW  := ./tests/group ./tests/masterslave ./tests/robust ./broker/internal/kinds/static ./broker/member ./cmd/castor \
-  ./cmd/castor/internal/watchdog ./proxy ./internal/container ./internal/tools/bench ./internal/tools/groupcmd
+  ./internal/server/watchdog ./proxy ./internal/server/container ./internal/cli/bench ./internal/cli/groupcmd
 QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(EXCEPT))")
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
@@ -30,7 +30,7 @@ dev: build ## run a cluster in one process and watch a producer and a consumer g
 	$(BIN)/castor dev
 
 generate: ## write generated files anew
-	go generate ./... && for tool in confdocs headers metricsdocs; do go run ./internal/tools/gen/$$tool || exit; done
+	go generate ./... && for tool in confdocs headers metricsdocs; do go run ./scripts/gen/$$tool || exit; done
 
 release: ## archives, Debian packages and checksums in dist/ (VERSION=1.2.3, TARGETS=linux_amd64); needs goreleaser
 	scripts/release
@@ -172,4 +172,4 @@ bench-start: ## a broker for an application's tests: the time until it is ready,
 	go test -run '^$$' -bench '^BenchmarkStart$$' -benchtime 21x ./castortest
 
 bench-console: ## the console's lists and search with 10,000 topics and groups; fails on the floor of 2 s
-	go test -run '^$$' -bench '^BenchmarkPages$$' -benchtime 5x ./internal/tools/console
+	go test -run '^$$' -bench '^BenchmarkPages$$' -benchtime 5x ./internal/console

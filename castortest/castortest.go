@@ -22,7 +22,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/netw"
-	"github.com/castor-mq/castor/internal/tools/dev/sandbox"
+	"github.com/castor-mq/castor/internal/server/dev/sandbox"
 )
 
 // shownLines is how much of the servers' log a failed test prints.

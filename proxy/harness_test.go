@@ -28,9 +28,9 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/proxy"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"

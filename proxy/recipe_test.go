@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/server/dev"
+	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/dev"
-	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/cmd/castor/internal/portkeeper"
-	"github.com/castor-mq/castor/cmd/castor/internal/supervisor"
-	"github.com/castor-mq/castor/cmd/castor/internal/watchdog"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/dledger/voter"
 	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
+	"github.com/castor-mq/castor/internal/server/portkeeper"
+	"github.com/castor-mq/castor/internal/server/supervisor"
+	"github.com/castor-mq/castor/internal/server/voter"
+	"github.com/castor-mq/castor/internal/server/watchdog"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 )

@@ -4,16 +4,16 @@ import (
 	"context"
 	"os"
 
-	"github.com/castor-mq/castor/cmd/castor/internal/portkeeper"
-	"github.com/castor-mq/castor/cmd/castor/internal/watchdog"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/applycmd"
-	"github.com/castor-mq/castor/internal/tools/bench"
-	"github.com/castor-mq/castor/internal/tools/chaos"
-	"github.com/castor-mq/castor/internal/tools/cli"
-	"github.com/castor-mq/castor/internal/tools/groupcmd"
-	"github.com/castor-mq/castor/internal/tools/hostcmd"
-	"github.com/castor-mq/castor/internal/tools/mirror"
+	"github.com/castor-mq/castor/internal/chaos"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cli/applycmd"
+	"github.com/castor-mq/castor/internal/cli/bench"
+	"github.com/castor-mq/castor/internal/cli/groupcmd"
+	"github.com/castor-mq/castor/internal/cli/hostcmd"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/mirror"
+	"github.com/castor-mq/castor/internal/server/portkeeper"
+	"github.com/castor-mq/castor/internal/server/watchdog"
 )
 
 // serverCommands returns the commands that run servers.
@@ -58,9 +58,9 @@ func serverCommands() []cli.Command {
 func operatorCommands() []cli.Command {
 	return []cli.Command{{
 		Name: "admin", Alias: "mqadmin", Brief: "administer brokers and name servers",
-		OwnHelp: true, OwnSub: admin.Commands,
+		OwnHelp: true, OwnSub: mqadmin.Commands,
 		Run: func(ctx context.Context, args []string) error {
-			return &cli.Exit{Code: admin.Main(ctx, args, os.Stdout, os.Stderr)}
+			return &cli.Exit{Code: mqadmin.Main(ctx, args, os.Stdout, os.Stderr)}
 		},
 	}, {
 		Name: "doctor", Brief: "check a store or a running broker and say what is wrong", Run: runDoctor,

@@ -11,10 +11,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/cli"
 	remote "github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/tools/cli"
-	"github.com/castor-mq/castor/internal/tools/console"
-	"github.com/castor-mq/castor/internal/tools/dev"
+	"github.com/castor-mq/castor/internal/console"
+	"github.com/castor-mq/castor/internal/server/dev"
 )
 
 const consolePort = 8082

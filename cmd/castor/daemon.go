@@ -15,14 +15,14 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/cmd/castor/internal/pidfile"
-	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
-	"github.com/castor-mq/castor/cmd/castor/internal/supervisor"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/chaos"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/clock/localzone"
-	"github.com/castor-mq/castor/internal/tools/chaos"
-	"github.com/castor-mq/castor/internal/tools/host"
+	"github.com/castor-mq/castor/internal/server/host"
+	"github.com/castor-mq/castor/internal/server/pidfile"
+	"github.com/castor-mq/castor/internal/server/serverlog"
+	"github.com/castor-mq/castor/internal/server/supervisor"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 

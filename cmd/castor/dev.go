@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/tools/cli"
-	"github.com/castor-mq/castor/internal/tools/dev"
-	"github.com/castor-mq/castor/internal/tools/dev/sandbox"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/server/dev"
+	"github.com/castor-mq/castor/internal/server/dev/sandbox"
 )
 
 // devStartTimeout bounds the wait for the brokers' ids.

@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

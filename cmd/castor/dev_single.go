@@ -13,7 +13,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/castor-mq/castor/internal/tools/dev/sandbox"
+	"github.com/castor-mq/castor/internal/server/dev/sandbox"
 )
 
 // devReady is the line that castor dev -single prints. Programs read it, so its fields stay.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 // examineBroker asks a running broker, and the name servers that it names, for what an operator would look at first.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	remote "github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 const controllerTimeout = 2 * time.Second

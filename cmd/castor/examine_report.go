@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/store"
 )
 

@@ -11,8 +11,8 @@ import (
 	"unicode"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	remote "github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 // printFigures prints the head of doctor's report.

@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/tools/cli"
-	"github.com/castor-mq/castor/internal/tools/freeport"
 )
 
 func TestDoctorReportsColdStorage(t *testing.T) {

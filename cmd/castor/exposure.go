@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/membership"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
 )
 
 // exposures lists the access that the components of a process leave open.

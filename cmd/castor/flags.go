@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/cli"
 )
 
 // serverFlags holds the options of a server.

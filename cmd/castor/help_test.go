@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/testkit/manual"
-	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 func runCastor(t *testing.T, args ...string) (exit int, stdout, stderr string) {

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -13,10 +13,10 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cli/clustercmd"
 	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/nearest"
-	"github.com/castor-mq/castor/internal/tools/cli"
-	"github.com/castor-mq/castor/internal/tools/clustercmd"
 )
 
 // program returns the table of what castor can do.

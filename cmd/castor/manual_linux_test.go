@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
-	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 const repositoryRoot = "../.."

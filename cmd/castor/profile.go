@@ -4,7 +4,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/cli"
 )
 
 // profileUsers are the commands that reach one running cluster as its client. Servers read the same variables as

@@ -13,7 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/tools/dev"
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/proxy"
 )

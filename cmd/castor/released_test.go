@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/cli"
 )
 
 // helpAndFlags returns the help text of a command, and the flags that its parser takes. Those that
@@ -20,7 +20,7 @@ func helpAndFlags(t *testing.T, command string) (help string, taken map[string]b
 	taken = map[string]bool{}
 	var out strings.Builder
 	if in.OwnHelp {
-		check.Equal(t, command+": exit code", admin.Main(t.Context(), in.Args, &out, &out), 0)
+		check.Equal(t, command+": exit code", mqadmin.Main(t.Context(), in.Args, &out, &out), 0)
 		for _, o := range (&cli.Command{Sub: in.OwnSub()}).Resolve(in.Args).Options {
 			taken[o.Name+suffix[o.Switch]] = true
 		}

@@ -10,10 +10,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/tools/cli"
-	"github.com/castor-mq/castor/internal/tools/host"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/server/host"
+	"github.com/castor-mq/castor/internal/server/serverlog"
 )
 
 // runServer runs all parts of a host.

@@ -8,11 +8,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/cmd/castor/internal/otlp"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/server/otlp"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/namesrv"

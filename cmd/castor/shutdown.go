@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/castor-mq/castor/cmd/castor/internal/pidfile"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/nearest"
-	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/server/pidfile"
 )
 
 // shutdownSignal requests an orderly stop. Unlike SIGTERM, it does not kill a server that is

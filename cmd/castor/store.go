@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/server/serverlog"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 )

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/server/serverlog"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store"
 )

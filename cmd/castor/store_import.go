@@ -12,10 +12,10 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/cmd/castor/internal/serverlog"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/dledger"
-	"github.com/castor-mq/castor/internal/tools/cli"
+	"github.com/castor-mq/castor/internal/server/serverlog"
 )
 
 const importUsage = "castor store import -c FILE -from DIR|-to DIR: convert a DLedger store of Apache RocketMQ"

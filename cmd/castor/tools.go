@@ -4,8 +4,8 @@ import (
 	"context"
 	"os"
 
-	"github.com/castor-mq/castor/internal/tools/backupcmd"
-	"github.com/castor-mq/castor/internal/tools/mirror"
+	"github.com/castor-mq/castor/internal/cli/backupcmd"
+	"github.com/castor-mq/castor/internal/mirror"
 )
 
 func runBackup(ctx context.Context, args []string) error {

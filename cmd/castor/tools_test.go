@@ -17,12 +17,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/server/dev"
+	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/dev"
-	"github.com/castor-mq/castor/internal/tools/freeport"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/namesrv"
 )
@@ -49,8 +49,8 @@ func startStrictCluster(t *testing.T) (nameServer, broker string) {
 	check.NoError(t, err)
 	nameServer = names.Addr().String()
 	check.Eventually(t, "a topic", func() bool {
-		return mqadmin(t, "updateTopic -c DefaultCluster -t T -n "+nameServer) == nil &&
-			mqadmin(t, "sendMessage -t T -p text -n "+nameServer) == nil
+		return runMqadmin(t, "updateTopic -c DefaultCluster -t T -n "+nameServer) == nil &&
+			runMqadmin(t, "sendMessage -t T -p text -n "+nameServer) == nil
 	})
 	return nameServer, servers.Brokers[0].Addr
 }
@@ -67,9 +67,9 @@ func deadServer(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-func mqadmin(t *testing.T, line string) error {
+func runMqadmin(t *testing.T, line string) error {
 	var stderr strings.Builder
-	if admin.Main(t.Context(), strings.Fields(line), io.Discard, &stderr) != 0 {
+	if mqadmin.Main(t.Context(), strings.Fields(line), io.Discard, &stderr) != 0 {
 		return errors.New(stderr.String())
 	}
 	return nil
@@ -165,7 +165,7 @@ func TestEveryToolReachesAStrictCluster(t *testing.T) {
 		name string
 		run  func(*testing.T) error
 	}{
-		{"mqadmin", func(t *testing.T) error { return mqadmin(t, "topicStatus -t T -n "+names) }},
+		{"mqadmin", func(t *testing.T) error { return runMqadmin(t, "topicStatus -t T -n "+names) }},
 		{"consume", func(t *testing.T) error { return castor(t, "consume T -until 1h -n "+names) }},
 		{"doctor", func(t *testing.T) error { return castor(t, "doctor -b "+broker) }},
 		{"backup", func(t *testing.T) error { return backUp(t, "-n", names, "-g", dev.Group) }},

@@ -10,8 +10,8 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/tools/cli"
 	build "github.com/castor-mq/castor/internal/version"
 )
 

@@ -1,6 +1,6 @@
 package header
 
-//go:generate go run ../../internal/tools/gen/headers .
+//go:generate go run ../../scripts/gen/headers .
 
 import (
 	"bytes"

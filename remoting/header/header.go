@@ -1,7 +1,7 @@
 // Package header declares the custom headers of RocketMQ's remoting commands (the "ext fields") as plain structs.
 //
 // Each struct is the only declaration of its header: the field tag names the key on the wire, and headers_gen.go, written
-// by internal/tools/gen/headers, holds the codec. Nothing here uses reflection at run time.
+// by scripts/gen/headers, holds the codec. Nothing here uses reflection at run time.
 //
 // Tag form: `h:"key[,required][,alias=otherKey]"`. Field types: string, bool, int32, int64 and Opt of the last three (absent
 // differs from zero: Java's boxed types). An embedded struct contributes its fields (Java's RpcRequestHeader family).

@@ -14,10 +14,10 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/admin"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -65,7 +65,7 @@ func (c *cluster) run(line string) (exit int, stdout, stderr string) {
 	defer cancel()
 	words := strings.Split(c.words.Replace(line), " ")
 	c.ran[words[0]] = true
-	exit = admin.Main(ctx, append(words, "-n", c.names), &out, &errs)
+	exit = mqadmin.Main(ctx, append(words, "-n", c.names), &out, &errs)
 	return exit, out.String(), errs.String()
 }
 
@@ -225,14 +225,14 @@ func TestEveryCommand(t *testing.T) {
 var ofGroups = []string{"getControllerMetaData", "getControllerConfig", "updateControllerConfig", "getSyncStateSet", "getBrokerEpoch", "electMaster", "cleanBrokerMetadata",
 	"reviveSite", "reviveQuorum"}
 
-// ofContainers are the commands that the tests of internal/container run.
+// ofContainers are the commands that the tests of internal/server/container run.
 var ofContainers = []string{"addBroker", "removeBroker"}
 
 // covered checks that every command of the table has run.
 func (c *cluster) covered() {
 	c.t.Helper()
 	var out bytes.Buffer
-	if exit := admin.Main(context.Background(), []string{"help"}, &out, &out); exit != 0 {
+	if exit := mqadmin.Main(context.Background(), []string{"help"}, &out, &out); exit != 0 {
 		c.t.Fatal(out.String())
 	}
 	list := regexp.MustCompile(`(?m)^   (\w+) `).FindAllStringSubmatch(out.String(), -1)

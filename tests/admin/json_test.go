@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/cli"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -208,7 +208,7 @@ func TestEveryCommandWithJSONPrintsIt(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for _, command := range admin.Commands() {
+	for _, command := range mqadmin.Commands() {
 		takesJSON := slices.ContainsFunc(command.Options, func(o cli.Option) bool { return o.Name == "--json" })
 		if takesJSON && !c.ran[command.Name] {
 			t.Errorf("no case runs %s --json", command.Name)

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -104,7 +104,7 @@ func TestStatusText(t *testing.T) {
 		{ID: 4, Addr: "h", Refused: true, Error: "denied"},
 	}
 	var out strings.Builder
-	admin.WriteStatus(&out, &adminclient.Status{
+	mqadmin.WriteStatus(&out, &adminclient.Status{
 		Healthy: true, MoreAlerts: map[string]int{"A": 5}, Unchecked: []adminclient.Reason{{Text: "why"}},
 		Alerts: []adminclient.Alert{
 			{Name: "A", Severity: "warning", Summary: adminclient.Reason{Text: "a\x1b[2J"}},
@@ -136,7 +136,7 @@ needs attention: 7 alerts, 1 check without a result
 		},
 	} {
 		out.Reset()
-		admin.WriteStatus(&out, s)
+		mqadmin.WriteStatus(&out, s)
 		check.Equal(t, "the last line is "+want, strings.HasSuffix(out.String(), "\n"+want+"\n"), true)
 	}
 }
@@ -161,7 +161,7 @@ func TestStatusPrintsTheCommandThatRemovesAReplica(t *testing.T) {
 func TestStatusNamesTheTopicsThatFillADisk(t *testing.T) {
 	var out strings.Builder
 	largest := []adminclient.TopicSize{{Topic: "orders", Bytes: 3 << 20}, {Topic: "clicks", Bytes: 1 << 19}}
-	admin.WriteStatus(&out, &adminclient.Status{
+	mqadmin.WriteStatus(&out, &adminclient.Status{
 		Groups: []adminclient.GroupStatus{{Replicas: []adminclient.ReplicaStatus{{LargestTopics: largest}}}},
 	})
 	const want = "the largest topics take about: orders 3.0 MiB, clicks 0.5 MiB\n"

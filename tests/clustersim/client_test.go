@@ -9,12 +9,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/chaos/workload"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/netw"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/adminclient"
-	"github.com/castor-mq/castor/internal/tools/workload"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -60,6 +60,6 @@ func (c *client) do(addr string, rc code.Request, h header.Appender, body []byte
 func (c *client) mqadmin(format string, args ...any) (string, error) {
 	var out strings.Builder
 	line := fmt.Sprintf(format, args...) + " -n " + namesrvAddr
-	err := admin.RunOver(context.Background(), c, strings.Fields(line), &out)
+	err := mqadmin.RunOver(context.Background(), c, strings.Fields(line), &out)
 	return out.String(), err
 }

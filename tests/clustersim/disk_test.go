@@ -10,8 +10,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/tools/workload"
 	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/message"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/tools/workload"
+	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/vfs"
 )
 

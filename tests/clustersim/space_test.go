@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/tools/adminclient"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 )
 
 // This file holds the checks of a run on small disks.

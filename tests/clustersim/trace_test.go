@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/castor-mq/castor/internal/tools/workload"
+	"github.com/castor-mq/castor/internal/chaos/workload"
 )
 
 // trace is the file with the events of a run and the logs of its servers. It is written line by line,

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/tools/workload"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/tools/dev"
 )
 
 // TestOldDisk: a replica that does not know how often it has started runs on an old copy of its disk. It takes note of what the controllers know, and is

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

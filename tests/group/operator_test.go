@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/admin"
-	"github.com/castor-mq/castor/internal/tools/dev"
 )
 
 // This file holds what an operator does to a cluster.
@@ -18,7 +18,7 @@ import (
 // mqadmin runs a command line, and returns its output and whether it has succeeded.
 func (f *fixture) mqadmin(line string) (string, bool) {
 	var out strings.Builder
-	exit := admin.Main(f.T.Context(), append(strings.Fields(line), "-n", f.Names), &out, &out)
+	exit := mqadmin.Main(f.T.Context(), append(strings.Fields(line), "-n", f.Names), &out, &out)
 	return out.String(), exit == 0
 }
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli/backupcmd"
+	"github.com/castor-mq/castor/internal/server/child"
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/tools/backupcmd"
-	"github.com/castor-mq/castor/internal/tools/child"
-	"github.com/castor-mq/castor/internal/tools/dev"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )

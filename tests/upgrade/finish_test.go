@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
-	"github.com/castor-mq/castor/internal/tools/freeport"
 )
 
 // awaitAdmin repeats a command of mqadmin until it prints a text.

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/server/child"
+	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/tools/child"
-	"github.com/castor-mq/castor/internal/tools/freeport"
 )
 
 // Binary returns the castor of the working tree: that in CASTOR_BIN, or else one that is built.

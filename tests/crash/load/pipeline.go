@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/tools/workload"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"

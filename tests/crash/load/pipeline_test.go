@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
+	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/tools/workload"
 )
 
 func TestPipelineMustFillItsQueueInOrder(t *testing.T) {

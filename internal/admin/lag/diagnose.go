@@ -1,0 +1,277 @@
+package lag
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// Severity orders findings from the best to the worst.
+type Severity int
+
+const (
+	// Idle groups have neither consumers nor work.
+	Idle Severity = iota
+	// Well is given only if every figure is known.
+	Well
+	// Uncertain means that a figure is missing.
+	Uncertain
+	// Warning is for what can pass by itself.
+	Warning
+	// Critical is for what needs a person.
+	Critical
+)
+
+// Reason is a kind of finding, in English. Format has only the verb %s.
+type Reason struct {
+	Severity      Severity
+	State, Format string
+}
+
+// Reasons lists all reasons, for translations.
+var Reasons []*Reason
+
+func reason(severity Severity, state, format string) *Reason {
+	Reasons = append(Reasons, &Reason{severity, state, format})
+	return Reasons[len(Reasons)-1]
+}
+
+var (
+	disabled   = reason(Critical, "Disabled", "The consumer group's settings forbid consuming.")
+	unreadable = reason(Critical, "Blocked",
+		"The permission of %s, or a read ban, keeps the consumer group from reading it.")
+	noConsumer  = reason(Critical, "No consumer", "No consumer is online.")
+	unowned     = reason(Critical, "No consumer", "Queues with lag and without a consumer: %s, such as %s.")
+	failing     = reason(Critical, "Failing", "Most messages fail: %s a second, while %s succeed.")
+	slowClient  = reason(Critical, "Slow client", "The client %s holds %s of the lag.")
+	slowHandler = reason(Critical, "Slow client", "The client %s takes %s for a message, and the others at most %s.")
+	stalled     = reason(Critical, "Stalled", "Consumers are online, but have completed nothing for %s.")
+	stuckQueue  = reason(Critical, "Stuck", "The queue %s has stayed at offset %s for %s.")
+	stuckQueues = reason(Critical, "Stuck", "%s of %s queues do not move, such as %s.")
+	slower      = reason(Critical, "Too slow", "It completes %s messages a second, while %s are produced.")
+	growing     = reason(Critical, "Too slow", "The lag has grown by %s in the last %s.")
+	deadLetters = reason(Critical, "Dead letters", "Dead letters to resend or dismiss: %s.")
+	missed      = reason(Critical, "Missed", "Missed messages to look into and dismiss: %s.")
+	disagree    = reason(Critical, "Mismatch", "The clients have different subscriptions. "+
+		"One gets no queues while another takes all its messages. Otherwise messages can be missed.")
+
+	throttled  = reason(Warning, "Throttled", "The quota of %s limits its reads.")
+	coldReads  = reason(Warning, "Throttled", "The limit on cold reads delays it.")
+	catchingUp = reason(Warning, "Catching up", "At this rate it catches up in %s.")
+	behind     = reason(Warning, "Behind", "Messages have waited for more than %s.")
+	uneven     = reason(Warning, "Behind", "Only %s of %s queues are behind.")
+	someFail   = reason(Warning, "Retrying", "%s messages a second fail.")
+	retries    = reason(Warning, "Retrying", "Failed messages that wait for a retry: %s.")
+	postponed  = reason(Warning, "Retrying", "Unacknowledged messages, of which clients have put some off: %s.")
+
+	denied = reason(Uncertain, "Unknown",
+		"You may not read this consumer group's figures, or it has been deleted.")
+	silent      = reason(Uncertain, "Unknown", "No figures from %s.")
+	broadcast   = reason(Uncertain, "Unknown", "Broadcasting clients keep their own offsets.")
+	coarse      = reason(Uncertain, "Unknown", "A broker of another release reports no retries and no rates.")
+	moreRetries = reason(Uncertain, "Unknown", "A broker is still counting the waiting retries.")
+	noDeadCount = reason(Uncertain, "Unknown", "The dead letters could not be counted.")
+	noMissCount = reason(Uncertain, "Unknown", "The missed messages could not be counted.")
+	noAge       = reason(Uncertain, "Unknown", "The age of the oldest message could not be read.")
+
+	well = reason(Well, "Keeping up", "")
+	idle = reason(Idle, "Idle", "")
+)
+
+// Finding is a reason with the figures and names of one group.
+type Finding struct {
+	*Reason
+	Args []any // Each is a string or a Duration.
+}
+
+// String returns the English sentence.
+func (f Finding) String() string { return fmt.Sprintf(f.Format, f.Args...) }
+
+type findings []Finding
+
+func (list *findings) addIf(holds bool, r *Reason, args ...any) {
+	if !holds {
+		return
+	}
+	f := Finding{Reason: r}
+	for _, arg := range args {
+		switch v := arg.(type) {
+		case float64:
+			format := "%.1f"
+			if 0 < v && v < 0.1 { // A low rate must not read as none.
+				format = "%.1g"
+			}
+			f.Args = append(f.Args, fmt.Sprintf(format, v))
+		case time.Duration:
+			f.Args = append(f.Args, Duration(v))
+		default:
+			f.Args = append(f.Args, fmt.Sprint(v))
+		}
+	}
+	*list = append(*list, f)
+}
+
+// Diagnose returns at least one finding. The worst comes first, and among equals a cause precedes
+// its effects.
+func (g *Group) Diagnose() []Finding {
+	var list findings
+	if list.addIf(g.Denied, denied); g.Denied {
+		return list
+	}
+	list.addIf(g.Disabled && (g.Lag+g.Retries > 0 || g.Clients > 0), disabled)
+	list.addIf(g.Unreadable != "", unreadable, g.Unreadable)
+	// Some consumers commit offsets without sending heartbeats.
+	moving := g.Rates != nil && g.Rates.Completed > 0 && g.LateQueues == 0
+	list.addIf(g.Clients == 0 && g.Lag+g.Retries > 0 && !moving, noConsumer)
+	explained := len(list) > 0
+	list.addIf(g.Disagree, disagree)
+	if r := g.Rates; r != nil && r.Failed > 0 {
+		list.addIf(r.Failed > r.Completed, failing, r.Failed, r.Completed)
+		list.addIf(r.Failed <= r.Completed, someFail, r.Failed)
+	}
+	if !explained && g.LateQueues > 0 {
+		g.explainLateness(&list)
+	}
+	list.addIf(g.DeadLetters > 0, deadLetters, g.DeadLetters)
+	list.addIf(len(g.Misses) > 0, missed, adminclient.CountMissed(g.Misses))
+	list.addIf(g.Retries > 0, retries, g.Retries)
+	list.addIf(g.Postponed > 0, postponed, g.Postponed)
+
+	list.addIf(len(g.Silent) > 0, silent, strings.Join(g.Silent, ", "))
+	list.addIf(g.Broadcast, broadcast)
+	list.addIf(g.Coarse, coarse)
+	list.addIf(g.MoreRetries, moreRetries)
+	list.addIf(g.DeadLetters == Unknown && !g.Coarse && len(g.Silent) == 0, noDeadCount)
+	list.addIf(g.MoreMisses && !g.Coarse && len(g.Silent) == 0, noMissCount)
+	list.addIf(g.AgeMs == adminext.UnknownAge && !g.Coarse, noAge)
+
+	list.addIf(len(list) == 0 && (g.Clients > 0 || moving), well)
+	list.addIf(len(list) == 0, idle)
+	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
+	return list
+}
+
+// explainLateness adds at least one finding about a group whose consumers may read.
+func (g *Group) explainLateness(list *findings) {
+	if g.Quota != "" || g.ColdReads {
+		list.addIf(g.Quota != "", throttled, g.Quota)
+		list.addIf(g.ColdReads, coldReads)
+		return
+	}
+	orphans := slices.DeleteFunc(slices.Clone(g.Queues), func(q Queue) bool { return !g.Orphaned(&q) || q.Lag == 0 })
+	if len(orphans) > 0 {
+		list.addIf(true, unowned, len(orphans), orphans[0].name())
+		return
+	}
+	// A slow consumer works on one queue while the others wait. Those are not stuck.
+	stuck := g.StuckQueues == g.LateQueues
+	if stuck && g.StuckQueues == 1 {
+		g.explainStuck(list)
+		return
+	}
+	named := g.nameSlowClient(list)
+	n := len(g.Trend)
+	switch r := g.Rates; {
+	case stuck:
+		g.explainStuck(list)
+		return
+	case r == nil || r.Completed == 0 && r.Produced == 0:
+		list.addIf(true, behind, adminext.LateMs*time.Millisecond)
+	case r.Completed <= r.Produced:
+		list.addIf(true, slower, r.Completed, r.Produced)
+	case n > 2 && g.Trend[n-1] > g.Trend[n-2] && g.Trend[n-2] > g.Trend[n-3]: // The rates are older.
+		list.addIf(true, growing, g.Trend[n-1]-g.Trend[n-3], 2*adminext.TrendStepMs*time.Millisecond)
+	default:
+		seconds := min(float64(g.Lag)/(r.Completed-r.Produced), 1e9)
+		list.addIf(true, catchingUp, time.Duration(seconds+1)*time.Second)
+	}
+	list.addIf(!named && g.Uneven(), uneven, g.LateQueues, g.QueueCount)
+}
+
+func (g *Group) explainStuck(list *findings) {
+	i := slices.IndexFunc(g.Queues, func(q Queue) bool { return !q.Retry && q.StillMs >= adminext.StuckMs })
+	if i < 0 {
+		list.addIf(true, behind, adminext.StuckMs*time.Millisecond)
+		return
+	}
+	q := &g.Queues[i]
+	still := time.Duration(q.StillMs) * time.Millisecond
+	switch {
+	case g.StuckQueues == 1 && q.ID >= 0:
+		list.addIf(true, stuckQueue, q.name(), q.Offset, still)
+	case g.Rates != nil && g.Rates.Completed == 0:
+		list.addIf(true, stalled, min(still, time.Minute)) // The rates cover no more.
+	default:
+		list.addIf(true, stuckQueues, g.StuckQueues, g.QueueCount, q.name())
+	}
+}
+
+// nameSlowClient looks for a client that holds far more than its share of the lag or, where
+// clients share their queues, takes far longer than all others.
+func (g *Group) nameSlowClient(list *findings) bool {
+	const mostOfTheLag, farLonger = 0.8, 5
+	if len(g.Members) < 2 {
+		return false
+	}
+	worst := slices.MaxFunc(g.Members, func(a, b Member) int { return cmp.Compare(a.Lag, b.Lag) })
+	share := float64(worst.Lag) / float64(max(g.Lag, 1))
+	if share >= mostOfTheLag && worst.Queues < g.QueueCount {
+		list.addIf(true, slowClient, worst.ID, fmt.Sprintf("%.0f%%", 100*min(share, 1)))
+		return true
+	}
+	byTime := slices.SortedFunc(slices.Values(g.Members), func(a, b Member) int {
+		return cmp.Compare(b.ConsumeMs, a.ConsumeMs)
+	})
+	slowest, next := byTime[0].ConsumeMs, byTime[1].ConsumeMs
+	found := next > 0 && slowest >= farLonger*max(next, 1)
+	list.addIf(found, slowHandler, byTime[0].ID, fmt.Sprintf("%.0f ms", slowest), fmt.Sprintf("%.0f ms", max(next, 1)))
+	return found
+}
+
+// Uneven reports whether some queues are late and others are not. ReadClients may say why.
+func (g *Group) Uneven() bool {
+	return g.Clients > 0 && g.LateQueues > 0 && g.LateQueues < g.QueueCount
+}
+
+// Orphaned reports whether a queue is known to have no consumer.
+func (g *Group) Orphaned(q *Queue) bool {
+	return g.Assigned && len(q.Owners) == 0 && !q.Retry && !q.Logical && q.ID >= 0
+}
+
+func (q *Queue) name() string { return fmt.Sprintf("%s/%s/%d", q.Topic, q.Broker, q.ID) }
+
+// Duration prints as its two largest units, down to seconds.
+type Duration time.Duration
+
+// String implements fmt.Stringer.
+func (d Duration) String() string {
+	const minute, hour, day = 60, 3600, 86400
+	switch s := int64(time.Duration(d) / time.Second); {
+	case s < minute:
+		return fmt.Sprintf("%d s", s)
+	case s < hour:
+		return strings.TrimSuffix(fmt.Sprintf("%d min %d s", s/minute, s%minute), " 0 s")
+	case s < day:
+		return strings.TrimSuffix(fmt.Sprintf("%d h %d min", s/hour, s%hour/minute), " 0 min")
+	default:
+		return strings.TrimSuffix(fmt.Sprintf("%d d %d h", s/day, s%day/hour), " 0 h")
+	}
+}
+
+// SortWorstFirst orders groups by the severity of their first finding, and then by their work.
+func SortWorstFirst(groups []*Group) {
+	severity := make(map[*Group]Severity, len(groups))
+	for _, g := range groups {
+		severity[g] = g.Diagnose()[0].Severity
+	}
+	work := func(g *Group) int64 { return g.Lag + g.Retries + max(g.DeadLetters, 0) }
+	slices.SortFunc(groups, func(a, b *Group) int {
+		return cmp.Or(cmp.Compare(severity[b], severity[a]), cmp.Compare(work(b), work(a)),
+			cmp.Compare(a.Group, b.Group))
+	})
+}

@@ -1,0 +1,300 @@
+package lag
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// answer is what one broker has said.
+type answer struct {
+	backlogs    []adminext.Backlog
+	deadLetters map[string]adminext.DeadLetterCount
+	coarse      bool
+	err         error
+	deadErr     error
+	misses      []adminext.Miss
+	missErr     error
+}
+
+// One returns the query for one group with all its queues.
+func One(group string) adminext.BacklogQuery {
+	return adminext.BacklogQuery{Groups: []string{group}, Queues: true}
+}
+
+// Read returns the groups that a query selects, in no particular order. It takes one broker of each
+// name, and sends each a fixed number of requests. One without an address stands for a group that
+// is down. An error means that figures are missing.
+func Read(
+	ctx context.Context, c *adminclient.Client, brokers []adminclient.Broker, q adminext.BacklogQuery,
+) ([]*Group, error) {
+	answers := make([]answer, len(brokers))
+	cluster.Parallel(brokers, func(i int, b adminclient.Broker) {
+		a := &answers[i]
+		if b.Addr == "" {
+			a.err = b.Masterless()
+			return
+		}
+		a.backlogs, a.err = c.Backlogs(ctx, b.Addr, q)
+		if a.coarse = adminclient.Code(a.err) == code.RequestCodeNotSupported; a.coarse {
+			a.backlogs, a.err = readOffsets(ctx, c, b, q)
+		} else if a.err == nil {
+			a.deadLetters, a.deadErr = c.DeadLetterCounts(ctx, b.Addr, "")
+			var only adminext.MissQuery
+			if len(q.Groups) == 1 {
+				only.Group = q.Groups[0]
+			}
+			a.misses, a.missErr = c.Missed(ctx, b.Addr, only)
+		}
+		a.err = cmp.Or(a.err, b.Masterless()) // A replica may lack any number of messages.
+	})
+	return merge(brokers, answers)
+}
+
+func merge(brokers []adminclient.Broker, answers []answer) ([]*Group, error) {
+	byName := map[string]*Group{}
+	var silent []string
+	var errs []error
+	for i, a := range answers {
+		if errs = append(errs, a.err, a.deadErr); a.err != nil {
+			silent = append(silent, brokers[i].Name)
+		}
+		for k := range a.backlogs {
+			name := a.backlogs[k].Group
+			g := byName[name]
+			if g == nil {
+				g = &Group{}
+				byName[name] = g
+			}
+			g.add(brokers[i], &a.backlogs[k])
+			g.Coarse, g.DeadLetters = g.Coarse || a.coarse, g.DeadLetters+a.deadLetters[name].Open
+		}
+		for _, m := range a.misses {
+			if g := byName[m.Group]; g != nil {
+				g.Misses = append(g.Misses, adminclient.BrokerMiss{Miss: m, Broker: brokers[i].Name})
+			}
+		}
+	}
+	uncounted := slices.ContainsFunc(answers, func(a answer) bool { return a.err != nil || a.deadErr != nil })
+	unaccounted := slices.ContainsFunc(answers, func(a answer) bool { return a.err != nil || a.missErr != nil })
+	for _, g := range byName {
+		g.MoreMisses = unaccounted || g.Coarse || g.Denied
+		if g.Silent = silent; len(silent) > 0 {
+			g.Rates, g.Trend = nil, nil
+		}
+		if g.DeadLetters == 0 && (uncounted || g.Coarse || g.Denied) {
+			g.DeadLetters = Unknown
+		}
+	}
+	return slices.Collect(maps.Values(byName)), errors.Join(errs...)
+}
+
+// readOffsets makes backlogs from the requests that every broker knows.
+func readOffsets(
+	ctx context.Context, c *adminclient.Client, b adminclient.Broker, q adminext.BacklogQuery,
+) (list []adminext.Backlog, _ error) {
+	all, err := c.UserGroups(ctx, b.Addr)
+	if err != nil {
+		return nil, err
+	}
+	configs := all.SubscriptionGroupTable
+	maps.DeleteFunc(configs, func(name string, _ body.SubscriptionGroupConfig) bool {
+		return len(q.Groups) > 0 && !slices.Contains(q.Groups, name)
+	})
+	if len(configs) == 0 {
+		return nil, nil
+	}
+	offsets, err := offsetsByGroup(ctx, c, b, q.Groups)
+	refused := adminclient.Code(err) == code.NoPermission
+	if err != nil && !refused {
+		return nil, err
+	}
+	for name, config := range configs {
+		backlog := backlogOf(name, offsets[name])
+		backlog.Denied, backlog.Disabled = refused, !config.ConsumeEnable
+		list = append(list, backlog)
+	}
+	return list, nil
+}
+
+func offsetsByGroup(
+	ctx context.Context, c *adminclient.Client, b adminclient.Broker, names []string,
+) (map[string][]body.ConsumeStats, error) {
+	if len(names) == 1 {
+		stats, err := c.ConsumeStats(ctx, []adminclient.Broker{b}, names[0], "")
+		if err != nil {
+			return nil, err
+		}
+		return map[string][]body.ConsumeStats{names[0]: {*stats}}, nil
+	}
+	all, err := c.GroupLags(ctx, b.Addr)
+	if err != nil {
+		return nil, err
+	}
+	offsets := map[string][]body.ConsumeStats{}
+	for _, entry := range all.ConsumeStatsList {
+		maps.Copy(offsets, entry)
+	}
+	return offsets, nil
+}
+
+func backlogOf(group string, offsets []body.ConsumeStats) adminext.Backlog {
+	b := adminext.Backlog{Group: group, Clients: Unknown}
+	for _, stats := range offsets {
+		for _, mq := range adminclient.SortedQueues(stats.OffsetTable) {
+			o := stats.OffsetTable[mq]
+			q := adminext.QueueBacklog{
+				Topic: mq.Topic, ID: mq.QueueID, Retry: message.IsRetryTopic(mq.Topic), Offset: o.ConsumerOffset,
+				Lag: max(o.BrokerOffset-o.ConsumerOffset, 0), InFlight: max(o.PullOffset-o.ConsumerOffset, 0),
+			}
+			if q.Lag > 0 {
+				q.AgeMs = adminext.UnknownAge
+			}
+			if b.Queues = append(b.Queues, q); q.Retry {
+				b.Retries += q.Lag
+				continue
+			}
+			b.Lag, b.AgeMs, b.QueueCount = b.Lag+q.Lag, older(b.AgeMs, q.AgeMs), b.QueueCount+1
+			b.Topics = append(b.Topics, q.Topic)
+		}
+	}
+	return b
+}
+
+// Refine reads the ages and the number of clients of a Coarse group, with requests of its own.
+func (g *Group) Refine(ctx context.Context, c *adminclient.Client) error {
+	if !g.Coarse || g.Denied {
+		return nil
+	}
+	members, err := g.connections(ctx, c)
+	if err != nil {
+		return err
+	}
+	g.Clients, g.Broadcast = len(members.ConnectionSet), members.MessageModel == body.Broadcasting
+	ages := map[body.MessageQueue]int64{} // The id -1 stands for all queues of a topic.
+	var oldestMs int64
+	late := 0
+	for i := range g.Queues {
+		q := &g.Queues[i]
+		all := body.MessageQueue{Topic: q.Topic, BrokerName: q.Broker, QueueID: -1}
+		if _, asked := ages[all]; q.AgeMs == adminext.UnknownAge && !asked {
+			k := adminclient.IndexOf(g.Brokers, q.Broker)
+			part, err := c.LagAges(ctx, g.Brokers[k].Addr, g.Group, q.Topic)
+			if err != nil {
+				return err
+			}
+			ages[all] = adminext.UnknownAge
+			for mq, age := range part {
+				mq.BrokerName = q.Broker
+				ages[mq], ages[all] = age.Milliseconds(), max(ages[all], age.Milliseconds())
+			}
+		}
+		all.QueueID = q.ID
+		if age, ok := ages[all]; ok && q.AgeMs == adminext.UnknownAge {
+			if q.AgeMs = age; age >= adminext.LateMs && !q.Retry {
+				late++
+			}
+		}
+		if !q.Retry {
+			oldestMs = older(oldestMs, q.AgeMs)
+		}
+	}
+	g.AgeMs, g.LateQueues = oldestMs, g.LateQueues+late
+	return nil
+}
+
+// connections returns an empty set for a group that is offline.
+func (g *Group) connections(ctx context.Context, c *adminclient.Client) (*body.ConsumerConnection, error) {
+	members, err := c.Consumers(ctx, g.Brokers, g.Group)
+	if adminclient.Code(err) == code.ConsumerNotOnline {
+		return &body.ConsumerConnection{}, nil
+	}
+	return members, err
+}
+
+// ReadClients asks each consumer which queues it holds. The group must come from the query One.
+// Clients that do not answer before ctx ends are listed without their state.
+func (g *Group) ReadClients(ctx context.Context, c *adminclient.Client) error {
+	members, err := g.connections(ctx, c)
+	if err != nil {
+		return err
+	}
+	infos := make([]*body.ConsumerRunningInfo, len(members.ConnectionSet))
+	cluster.Parallel(members.ConnectionSet, func(i int, m body.Connection) {
+		infos[i], _ = c.RunningInfo(ctx, g.Brokers, g.Group, m.ClientID, false) // Many clients cannot answer.
+	})
+	g.assign(members, infos)
+	return nil
+}
+
+// assign takes the clients' reports, which may be nil, in the order of their connections.
+func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerRunningInfo) {
+	holders, subscriptions := map[body.MessageQueue][]int{}, map[string]bool{}
+	g.Members = make([]Member, len(infos))
+	for i, info := range infos {
+		c, m := members.ConnectionSet[i], &g.Members[i]
+		if *m = (Member{ID: c.ClientID, Addr: c.ClientAddr, Language: c.Language}); info == nil {
+			continue
+		}
+		m.Reported, m.Subscriptions = true, describeSubscriptions(info)
+		subscriptions[m.Subscriptions] = true
+		for q, state := range info.MqTable {
+			if !state.Dropped {
+				holders[q] = append(holders[q], i)
+			}
+		}
+		for q := range info.MqPopTable {
+			holders[q] = append(holders[q], i)
+		}
+		for _, status := range info.StatusTable {
+			m.ConsumeMs = max(m.ConsumeMs, status.ConsumeRT)
+		}
+	}
+	static := map[string]bool{}
+	for q := range holders {
+		static[q.Topic] = static[q.Topic] || strings.HasPrefix(q.BrokerName, cluster.StaticBrokerPrefix)
+	}
+	g.Disagree = g.Disagree || len(subscriptions) > 1
+	g.Assigned = !slices.Contains(infos, nil) &&
+		(len(infos) == 0 || len(holders) > 0 || members.ConsumeType == body.ConsumePassively)
+	for i := range g.Queues {
+		q := &g.Queues[i]
+		q.Logical = static[q.Topic]
+		_, original := receipt.SplitTopic(g.Group, q.Topic)
+		alone := holders[body.MessageQueue{Topic: q.Topic, BrokerName: q.Broker, QueueID: q.ID}]
+		shared := holders[body.MessageQueue{Topic: original, BrokerName: q.Broker, QueueID: -1}]
+		for _, k := range slices.Compact(slices.Concat(alone, shared)) {
+			q.Owners = append(q.Owners, g.Members[k].ID)
+		}
+		if len(q.Owners) == 1 && !q.Retry {
+			m := &g.Members[slices.Concat(alone, shared)[0]]
+			m.Queues, m.Lag = m.Queues+1, m.Lag+q.Lag
+		}
+	}
+}
+
+func describeSubscriptions(info *body.ConsumerRunningInfo) string {
+	var parts []string
+	for _, s := range info.SubscriptionSet {
+		expression := cmp.Or(s.SubString, "*")
+		if len(s.TagsSet) > 0 {
+			expression = strings.Join(slices.Sorted(slices.Values(s.TagsSet)), " || ")
+		}
+		if !message.IsRetryTopic(s.Topic) {
+			parts = append(parts, s.Topic+": "+expression)
+		}
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,193 @@
+package applycmd
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// plan is what remains to be done for a file. It checks only the values that the cluster does not have
+// yet, because a store that came from Apache RocketMQ may hold some that Castor would refuse.
+type plan struct {
+	*survey
+	*file
+	prune bool
+
+	updates      map[*brokerGroup]*adminclient.Update
+	placeholders map[*brokerGroup][]body.TopicConfig // They are created before any update.
+	newLists     map[string]string                   // The queue lists to write. An empty one is deleted.
+	newStatic    []body.TopicConfig
+	deletions    []adminclient.Key
+
+	changes, kept, remarks report
+	// blind lists the passwords that are written because the brokers do not show theirs.
+	blind report
+}
+
+// report holds lines for the operator, each with the broker groups that it is true of.
+type report struct {
+	lines  []string
+	groups map[string][]string
+}
+
+// add adds a line for a broker group, or for the cluster if g is nil.
+func (r *report) add(g *brokerGroup, format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	names, seen := r.groups[line]
+	if !seen {
+		r.lines = append(r.lines, line)
+	}
+	if g != nil && !slices.Contains(names, g.Name) {
+		names = append(names, g.Name)
+	}
+	r.groups = with(r.groups, line, names)
+}
+
+// text returns the lines under a title, or "". It names the broker groups unless they are all.
+func (r *report) text(title string, all int) string {
+	if len(r.lines) == 0 {
+		return ""
+	}
+	var text strings.Builder
+	for _, line := range r.lines {
+		if names := r.groups[line]; len(names) > 0 && len(names) < all {
+			line += " (on " + strings.Join(names, ", ") + ")"
+		}
+		text.WriteString("  " + line + "\n")
+	}
+	return title + ":\n" + text.String()
+}
+
+// newPlan compares a file with the cluster. Its error lists every refusal.
+func newPlan(s *survey, f *file, prune bool) (*plan, error) {
+	p := &plan{
+		survey: s, file: f, prune: prune, updates: map[*brokerGroup]*adminclient.Update{},
+		placeholders: map[*brokerGroup][]body.TopicConfig{}, newLists: map[string]string{},
+	}
+	for _, g := range s.groups {
+		p.updates[g] = &adminclient.Update{Have: g.Settings, Want: map[adminclient.Key]any{}}
+	}
+	for _, note := range s.notes {
+		p.remarks.add(nil, "%s", note)
+	}
+	p.planUsers()
+	p.planQuotas()
+	p.planTopics()
+	p.planGroups()
+	p.planOffsets()
+	return p, f.err()
+}
+
+// want plans to write a setting, unless the broker group has it. A new one is shown as it differs from
+// usual. It reports whether there is a change.
+func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool {
+	have, sign := g.Values[key], "~"
+	if have == nil {
+		have, sign = usual, "+"
+	}
+	before, after := adminclient.Fields(have), adminclient.Fields(value)
+	var parts []string
+	for _, field := range sortedKeys(after) {
+		if old, had := before[field]; !had || sign == "+" && old != after[field] {
+			parts = append(parts, field+" "+after[field])
+		} else if old != after[field] {
+			parts = append(parts, field+" "+old+" -> "+after[field])
+		}
+	}
+	for _, field := range sortedKeys(before) {
+		if _, stays := after[field]; !stays {
+			parts = append(parts, "remove "+field+" "+before[field])
+		}
+	}
+	if len(parts) == 0 && sign == "~" {
+		return false
+	}
+	p.updates[g].Want[key] = value
+	p.changes.add(g, "%s", strings.TrimSuffix(fmt.Sprintf("%s %s: %s", sign, key, strings.Join(parts, ", ")), ": "))
+	return true
+}
+
+// present returns a setting as it is before the updates, or nil.
+func present(g *brokerGroup, key adminclient.Key) any { return g.Values[key] }
+
+// after returns a setting as it will be after the updates, or nil.
+func (p *plan) after(g *brokerGroup, key adminclient.Key) any {
+	if value := p.updates[g].Want[key]; value != nil {
+		return value
+	}
+	return g.Values[key]
+}
+
+// removes decides about something that the file does not list. It reports whether that is to go.
+func (p *plan) removes(g *brokerGroup, what any) bool {
+	if !p.prune {
+		p.kept.add(g, "%v", what)
+	}
+	return p.prune
+}
+
+// deleteUnlisted plans the deletion of an entry that the file does not list, and says what is lost with it.
+func (p *plan) deleteUnlisted(key adminclient.Key, loss string) {
+	if p.removes(nil, key) {
+		p.deletions = append(p.deletions, key)
+		p.changes.add(nil, "- %s, %s", key, loss)
+	}
+}
+
+// merge returns the attributes or limits of the file, together with the others that stay.
+func merge[V any](p *plan, g *brokerGroup, key adminclient.Key, have, listed map[string]V) map[string]V {
+	all := map[string]V{}
+	maps.Copy(all, listed)
+	for _, name := range sortedKeys(have) {
+		if _, ok := listed[name]; !ok && !p.removes(g, fmt.Sprintf("%s: %q", key, name)) {
+			all[name] = have[name]
+		}
+	}
+	return all
+}
+
+// checkAttributes refuses the changes that a broker would. have is nil for a new topic or consumer group.
+func (p *plan) checkAttributes(at place, key adminclient.Key, known map[string]schema.Attribute,
+	have *map[string]string, want map[string]string,
+) {
+	var old map[string]string
+	set(&old, have)
+	for signed, value := range adminclient.AttributeChanges(old, want) {
+		name := signed[1:]
+		switch a, ok := known[name]; {
+		case a.Immutable && have != nil:
+			p.refuse(at.in("attributes").in(name), "%s: %s cannot change after the creation", key, name)
+		case signed[0] == '-':
+		case !ok:
+			p.refuse(at.in("attributes").in(name), "%s: there is no attribute %q%s", key, clip(name),
+				hint(name, sortedKeys(known)))
+		default:
+			p.check(at.in("attributes").in(name), fmt.Sprintf("%s: %s", key, name), a.Check(value))
+		}
+	}
+}
+
+// check refuses a value for which a validation has returned an error. It reports whether there is none.
+func (p *plan) check(at place, what any, err error) bool {
+	if refusal, ok := errors.AsType[*code.Error](err); ok {
+		p.refuse(at, "%.400v: %s", what, refusal.Remark)
+	} else if err != nil {
+		p.refuse(at, "%.400v: %v", what, err)
+	}
+	return err == nil
+}
+
+// checkGroupName reports whether the cluster has a broker group, and refuses the name otherwise.
+func (p *plan) checkGroupName(at place, name string) bool {
+	if p.group(name) == nil {
+		p.refuse(at, "the cluster has no broker group %q%s", clip(name), hint(name, p.groupNames()))
+	}
+	return p.group(name) != nil
+}

@@ -1,0 +1,88 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/backup"
+	"github.com/castor-mq/castor/internal/cli"
+)
+
+// Restore runs `castor restore`.
+func Restore(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
+	flags := flag.NewFlagSet("castor restore", flag.ContinueOnError)
+	file := flags.String("c", "", "the properties `file` of the broker that will use the store")
+	root := flags.String("dir", "", "the `folder` of the store, instead of the file's storePathRootDir")
+	path := flags.String("i", "", "the backup `file`, or - for standard input")
+	check := flags.Bool("check", false, "only verify the backup")
+	asJSON := flags.Bool("json", false, "with -check, describe the backup as JSON")
+	if err := cli.Parse(flags, args); err != nil {
+		return err
+	}
+	if hasTarget := *file+*root != ""; *path == "" || hasTarget == *check || *asJSON && !*check {
+		return errors.New("usage: castor restore -i FILE (-c FILE | -dir FOLDER | -check [-json])")
+	}
+	in := stdin
+	if *path != standardStream {
+		f, err := os.Open(*path)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }()
+		in = f
+	}
+	if *check {
+		m, err := backup.Verify(in, reportProgress(ctx, stderr))
+		if err == nil && *asJSON {
+			return cli.PrintJSON(stdout, cli.Members(m, cli.Object{"size": m.Size()}))
+		}
+		if err == nil {
+			_, _ = fmt.Fprintf(stderr, "verified %s\n", m)
+		}
+		return err
+	}
+	cfg, err := loadConfig(*file, map[string]string{"storePathRootDir": *root})
+	if err != nil {
+		return err
+	}
+	return restoreInto(ctx, in, cfg, stderr)
+}
+
+func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.Writer) error {
+	// These files may lie outside the store, and would tie it to the old group.
+	for _, path := range []string{cfg.StorePathEpochFile, cfg.StorePathBrokerIdentity} {
+		if err := checkAbsent(path); err != nil {
+			return fmt.Errorf("the store is not empty: %w; move the old store aside first", err)
+		}
+	}
+	storeConfig, err := broker.StoreConfig(cfg)
+	if err != nil {
+		return err
+	}
+	m, err := backup.Restore(in, storeConfig, zap.NewNop(), reportProgress(ctx, stderr))
+	if err != nil {
+		return err
+	}
+	_, _ = fmt.Fprintf(stderr, "restored %s into %s\n", m, storeConfig.Root)
+	_, _ = fmt.Fprintf(stderr, "The broker will delete messages older than fileReservedTime (%d hours), "+
+		"unless the backup's settings keep them longer.\n", cfg.FileReservedTime)
+	if m.ColdSegments > 0 {
+		_, _ = fmt.Fprintf(stderr, "%d segments are in cold storage, in objects that belong to the original group. "+
+			"This copy only reads them. If the original is gone for good, run mqadmin takeOverColdObjects, "+
+			"so that they are deleted when they expire. castor cold reads the objects that were uploaded after "+
+			"the backup.\n", m.ColdSegments)
+	}
+	if cfg.EnableControllerMode {
+		_, _ = fmt.Fprintln(stderr, "Start this broker first, and the other replicas once it is the master. "+
+			"If the controllers know the broker group, castor status prints the command that elects it.")
+	}
+	return nil
+}

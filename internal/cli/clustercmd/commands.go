@@ -1,0 +1,119 @@
+// Package clustercmd implements the everyday commands of castor for a running cluster: status,
+// find, history, produce, consume and bundle.
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/nearest"
+)
+
+// tool is the environment of one command.
+type tool struct {
+	cli.Env
+	client  *adminclient.Client
+	operand string
+}
+
+// definition adds a command's flags, and returns what runs once they are parsed.
+type definition func(*flag.FlagSet) func(context.Context, *tool) error
+
+// Commands returns the commands, which run in env.
+func Commands(env cli.Env) []cli.Command {
+	return []cli.Command{bind(env, defineStatus, cli.Command{
+		Name: "status", Brief: "show whether the cluster is healthy, and what needs attention",
+		Details: "The exit code is 1 if the cluster is not healthy.",
+		Example: "castor status -n 127.0.0.1:9876\ncastor status -json | jq .alerts",
+	}), bind(env, defineFind, cli.Command{
+		Name: "find", Operands: "KEY-OR-ID",
+		Brief:   "say where a message is, and what each consumer group has done with it",
+		Details: "The exit code is 1 if nothing is found, and 3 if the search was incomplete.",
+		Example: "castor find order-42\ncastor find order-42 -topic Orders -group billing -from 2h",
+	}), bind(env, defineHistory, cli.Command{
+		Name: "history", Brief: "show who has changed what, and from which value",
+		Details: "The exit code is 3 if the changes of a broker group are missing.",
+		Example: "castor history -since 2h\ncastor history -subject Topic:Orders -user alice -json",
+	}), bind(env, defineProduce, cli.Command{
+		Name: "produce", Operands: "TOPIC", Brief: "send each line of standard input as a message",
+		Details: `Lines without a sharding key go to one queue, so they keep their order. With -json, a line is an
+object with body or bodyBase64, and optionally keys, tag, properties, orderingKey, deliverAt and
+flag. These take precedence over the flags. The command stops at the first line that fails.`,
+		Example: "echo hello | castor produce Orders -key order-42\n" +
+			"castor consume Orders -json -from 1h | castor produce OrdersCopy -json",
+	}), bind(env, defineConsume, cli.Command{
+		Name: "consume", Operands: "TOPIC", Brief: "print the messages of a topic, from the oldest to the newest",
+		Details: "It moves no offsets unless -group is given.",
+		Example: "castor consume Orders -from 15m -count 10\ncastor consume Orders -from now -follow -json",
+	}), bind(env, defineBundle, cli.Command{
+		Name: "bundle", Brief: "collect the status, configuration, logs and profiles of all servers in one archive",
+		Details: "The archive has no secrets and no message bodies. Its file missing.txt lists what it lacks.",
+		Example: "castor bundle -o support.tar.gz",
+	})}
+}
+
+// bind gives a command its Run.
+func bind(env cli.Env, define definition, c cli.Command) cli.Command {
+	c.Run = func(ctx context.Context, args []string) error {
+		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
+		nameServers, run := cli.NameServerFlag(flags), define(flags)
+		operands, err := cli.ParseOperands(flags, args, c.Operands)
+		if err = cmp.Or(err, refuseEmpty(flags)); err != nil {
+			return err
+		}
+		client, closeAll, err := env.Connect(*nameServers)
+		if err != nil {
+			return err
+		}
+		defer closeAll()
+		t := &tool{Env: env, client: client}
+		if len(operands) > 0 {
+			t.operand = operands[0]
+		}
+		return run(ctx, t)
+	}
+	return c
+}
+
+// refuseEmpty fails for a text flag with an empty value, which would count as not given. That of -n
+// falls back to the environment, as in mqadmin.
+func refuseEmpty(flags *flag.FlagSet) (err error) {
+	flags.Visit(func(f *flag.Flag) {
+		if value, ok := f.Value.(flag.Getter); ok && value.Get() == "" && f.Name != "n" {
+			err = fmt.Errorf("-%s has an empty value; give one, or leave the flag out", f.Name)
+		}
+	})
+	return err
+}
+
+// missingTopic explains why a topic had no route. The advice follows if the topic does not exist,
+// which a name server that has just started cannot tell.
+func (t *tool) missingTopic(ctx context.Context, name, advice string) error {
+	if info, err := t.client.ClusterInfo(ctx); err == nil && len(info.BrokerAddrTable) == 0 {
+		return fmt.Errorf("the name server knows no broker, so it cannot find the topic %q; "+
+			"try again if it has just started, or else start the brokers", name)
+	}
+	if _, err := t.client.Route(ctx, name); err == nil {
+		return fmt.Errorf("the name server has only just learned of the topic %q; try again", name)
+	}
+	return fmt.Errorf("%s%s", t.noSuchTopic(ctx, name), advice)
+}
+
+// noSuchTopic says that a topic does not exist, and suggests another.
+func (t *tool) noSuchTopic(ctx context.Context, name string) string {
+	topics, _ := t.client.Topics(ctx) // Without them there is no suggestion.
+	return fmt.Sprintf("there is no topic %q%s", name, nearest.Hint(name, topics))
+}
+
+// warnOfMissingMasters names the broker groups without a master, and returns one broker for each.
+func (t *tool) warnOfMissingMasters(ctx context.Context, effect string) []adminclient.Broker {
+	missing, _ := t.client.MissingMasters(ctx, nil) // The command reports a lost name server.
+	for _, b := range missing {
+		t.Notef("warning: %v; %s", b.Masterless(), effect)
+	}
+	return missing
+}

@@ -1,0 +1,128 @@
+package clustercmd
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+	"unicode/utf8"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// consumer prints the messages that a reader yields.
+type consumer struct {
+	*tool
+	json      bool
+	remaining int64 // Negative without -count.
+	zone      *time.Location
+	out       *bufio.Writer
+	terminal  bool
+	warned    bool
+}
+
+func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
+	c, r := &consumer{}, &reader{patience: patience}
+	times := cli.TimeRangeFlags(flags)
+	flags.BoolVar(&c.json, "json", false, "print each message as a JSON object, instead of its body")
+	limit := flags.Uint("count", 0, "stop after this `number` of messages")
+	flags.BoolVar(&r.follow, "follow", false, "wait for new messages, also through a failover")
+	cli.Short(flags, "f", "follow")
+	flags.StringVar(&r.tags, "tag", "", "only messages with one of these `tags`, as in 'Paid || Sent'")
+	flags.StringVar(&r.group, "group", "", "start at the offsets of this consumer `group`, and move them")
+	cli.Short(flags, "g", "group")
+	return func(ctx context.Context, t *tool) (err error) {
+		zone := t.Zone()
+		if r.fromMs, r.untilMs, err = times.Millis(time.Now(), zone); err != nil {
+			return err
+		}
+		if _, err := cli.ParseTags(r.tags); err != nil {
+			return fmt.Errorf("-tag: %w", err)
+		}
+		c.tool, c.zone, c.remaining = t, cmp.Or(zone, time.UTC), -1
+		flags.Visit(func(f *flag.Flag) {
+			if f.Name == "count" {
+				c.remaining = int64(*limit)
+			}
+		})
+		if r.group != "" && r.fromMs != 0 {
+			return errors.New("-group starts at the consumer group's offsets, so -from cannot be given; " +
+				"mqadmin resetOffsetByTime moves them")
+		}
+		c.out, c.terminal = bufio.NewWriter(t.Stdout), cli.IsTerminal(t.Stdout)
+		r.client, r.topic, r.notef = t.client, t.operand, t.Notef
+		// With a handler, a write to a closed pipe returns an error instead of ending the process.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+		if err := c.run(ctx, r); !errors.Is(err, syscall.EPIPE) {
+			return err
+		}
+		return nil
+	}
+}
+
+func (c *consumer) run(ctx context.Context, r *reader) error {
+	c.warnOfMissingMasters(ctx, "if it has the topic, messages may be missing")
+	if err := r.open(ctx); adminclient.Code(err) == code.TopicNotExist {
+		return c.missingTopic(ctx, c.operand, "")
+	} else if err != nil {
+		return err
+	}
+	for c.remaining != 0 && !r.done() {
+		progress, err := r.round(ctx, c.print)
+		// Only what has been written is committed.
+		if flushErr := c.out.Flush(); flushErr != nil {
+			return flushErr
+		}
+		commitErr := r.commit(ctx)
+		switch {
+		case err != nil || commitErr != nil && !isTransient(commitErr):
+			return errors.Join(err, commitErr)
+		case cli.ReaderLeft(c.Stdout):
+			return commitErr
+		case c.remaining == 0 || r.done():
+		case ctx.Err() == nil && (progress || clock.Pause(ctx, pollInterval)):
+		case r.follow:
+			return commitErr
+		default:
+			return errors.Join(errors.New("interrupted"), commitErr)
+		}
+	}
+	// The last commit must outlast a failover too.
+	err := r.commit(ctx)
+	for start := time.Now(); err != nil && time.Since(start) < r.patience && clock.Pause(ctx, pollInterval); {
+		_ = r.readRoute(ctx) // The commit tells what is wrong.
+		err = r.commit(ctx)
+	}
+	return err
+}
+
+// print writes a message, and reports whether more are wanted.
+func (c *consumer) print(m *adminclient.Message, q adminclient.Queue) (more bool, _ error) {
+	text, err := m.Body()
+	if err != nil {
+		return false, fmt.Errorf("%s, queue %d, offset %d: %w", q.BrokerName, q.QueueID, m.OffsetIn(q), err)
+	}
+	if !c.json {
+		text = append(text[:len(text):len(text)], '\n')
+	} else if text, err = formatLine(m, q, text, c.zone); err != nil {
+		return false, err
+	} else if !c.warned && !utf8.Valid(m.Record.Properties()) {
+		c.warned = true
+		c.Notef("warning: message %s has properties that are not UTF-8; such bytes are printed as U+FFFD", m.ID())
+	}
+	if c.terminal {
+		text = []byte(cli.EscapeControls(string(text)))
+	}
+	_, err = c.out.Write(text)
+	c.remaining--
+	return c.remaining != 0, err
+}

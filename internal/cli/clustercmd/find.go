@@ -1,0 +1,85 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/find"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// incompleteCode is the exit code of a search that has gaps.
+const incompleteCode = 3
+
+func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
+	var q find.Query
+	flags.StringVar(&q.Topic, "topic", "", "only messages of this `topic`")
+	flags.StringVar(&q.Group, "group", "", "only the state in this consumer `group`")
+	cli.Short(flags, "t", "topic")
+	cli.Short(flags, "g", "group")
+	times, asJSON := cli.TimeRangeFlags(flags), flags.Bool("json", false, "print JSON")
+	return func(ctx context.Context, t *tool) (err error) {
+		zone := t.Zone()
+		if q.BeginMs, q.EndMs, err = times.Millis(time.Now(), zone); err != nil {
+			return err
+		}
+		if q.Key = t.operand; q.EndMs > 1 {
+			q.EndMs-- // The bound of a query is inclusive.
+		}
+		report, err := find.Search(ctx, t.client, q)
+		if adminclient.Code(err) == code.TopicNotExist {
+			return t.missingTopic(ctx, q.Topic, "")
+		} else if err != nil {
+			return err
+		}
+		t.warnOfUnknownGroup(ctx, q.Group)
+		var text string
+		if *asJSON {
+			text, err = indentedJSON(report)
+		} else {
+			var b strings.Builder
+			err = report.WriteText(&b, cmp.Or(zone, time.UTC))
+			text = b.String()
+		}
+		return cmp.Or(err, t.Print(text), verdict(q, report))
+	}
+}
+
+// warnOfUnknownGroup does not fail, because a group that has never been online is a valid answer.
+func (t *tool) warnOfUnknownGroup(ctx context.Context, group string) {
+	if group == "" {
+		return
+	}
+	if names, err := t.client.GroupNames(ctx); err == nil && !slices.Contains(names, group) {
+		t.Notef("warning: there is no consumer group %q%s", group, nearest.Hint(group, names))
+	}
+}
+
+// verdict returns nil only if a search has matches and no gaps.
+func verdict(q find.Query, report *find.Report) error {
+	switch {
+	case len(report.Gaps) > 0 && len(report.Matches) > 0:
+		return &cli.Exit{Code: incompleteCode, Err: errors.New("the search was incomplete, so there may be more")}
+	case len(report.Gaps) > 0:
+		return &cli.Exit{Code: incompleteCode, Err: errors.New("nothing was found, but the search was incomplete")}
+	case len(report.Matches) > 0:
+		return nil
+	}
+	where := ""
+	if q.Topic != "" {
+		where = " in the topic " + q.Topic
+	}
+	if q.BeginMs != 0 || q.EndMs != 0 {
+		where += " in that time"
+	}
+	return fmt.Errorf("no message%s has the key or id %q; it was not sent with that key, or has expired", where, q.Key)
+}

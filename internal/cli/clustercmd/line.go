@@ -1,0 +1,245 @@
+package clustercmd
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+)
+
+const timeLayout = "2006-01-02T15:04:05.000Z07:00"
+
+// line is a message as consume -json prints it. It has either Body or BodyBase64.
+type line struct {
+	Topic    string `json:"topic"`
+	Broker   string `json:"broker"`
+	Queue    int32  `json:"queue"`
+	Offset   int64  `json:"offset"`
+	ID       string `json:"id"`
+	StoredAt string `json:"storedAt"`
+	Attempts int32  `json:"attempts,omitempty"`
+
+	Keys        []string          `json:"keys,omitempty"`
+	Tag         string            `json:"tag,omitempty"`
+	OrderingKey string            `json:"orderingKey,omitempty"`
+	DeliverAt   string            `json:"deliverAt,omitempty"`
+	Flag        int32             `json:"flag,omitempty"`
+	Properties  map[string]string `json:"properties,omitempty"`
+	Body        *string           `json:"body,omitempty"`
+	BodyBase64  []byte            `json:"bodyBase64,omitempty"`
+}
+
+var (
+	// sentMembers are those of a line that produce sends.
+	sentMembers = []string{"body", "bodyBase64", "keys", "tag", "orderingKey", "deliverAt", "flag", "properties"}
+	// originMembers say where consume or mqadmin exportDeadLetters found a message.
+	originMembers = []string{"topic", "broker", "queue", "offset", "id", "storedAt", "storedMs", "attempts"}
+)
+
+// isHistory reports whether a property describes one stored message, so that a copy lacks it.
+func isHistory(name string) bool {
+	return rocketmq.Resend.Drops([]byte(name)) ||
+		name == message.PropUniqueKey || name == rocketmq.PropMinOffset || name == rocketmq.PropMaxOffset
+}
+
+// formatLine returns a message of a queue as a line of JSON.
+func formatLine(m *adminclient.Message, q adminclient.Queue, body []byte, zone *time.Location) ([]byte, error) {
+	format := func(ms int64) string { return time.UnixMilli(ms).In(zone).Format(timeLayout) }
+	props := maps.Clone(m.Properties)
+	l := line{
+		Topic: q.Topic, Broker: q.BrokerName, Queue: q.QueueID, Offset: m.OffsetIn(q), ID: m.ID(),
+		StoredAt: format(m.Record.StoreTimestamp()), Attempts: m.Record.ReconsumeTimes(), Flag: m.Record.Flag(),
+		Keys: strings.FieldsFunc(props[message.PropKeys], func(r rune) bool { return r == ' ' }),
+		Tag:  props[message.PropTags], OrderingKey: props[message.PropShardingKey], Properties: props, BodyBase64: body,
+	}
+	if ms, err := strconv.ParseInt(props[message.PropTimerDeliverMs], 10, 64); err == nil {
+		l.DeliverAt = format(ms)
+	}
+	maps.DeleteFunc(props, func(name, _ string) bool {
+		return isHistory(name) || name == message.PropKeys || name == message.PropTags ||
+			name == message.PropShardingKey
+	})
+	if utf8.Valid(body) {
+		l.Body, l.BodyBase64 = new(string(body)), nil
+	}
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(l)
+	return out.Bytes(), err
+}
+
+// draft is a message that the flags and a line build up.
+type draft struct {
+	adminclient.Outgoing
+	now  time.Time
+	zone *time.Location
+	// dropped lists the properties that were given, but that only clients and brokers set.
+	dropped []string
+}
+
+// parseLine sets the members of a line of JSON.
+func (d *draft) parseLine(text []byte) error {
+	if !utf8.Valid(text) {
+		return errors.New("it is not UTF-8; convert the input with iconv, or use bodyBase64")
+	}
+	members, err := objectMembers(text)
+	if err != nil {
+		return fmt.Errorf("it is not one JSON object: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if !slices.Contains(sentMembers, name) && !slices.Contains(originMembers, name) {
+			return fmt.Errorf("unknown member %.80q%s; the members are %s",
+				name, nearest.Hint(name, sentMembers), strings.Join(sentMembers, ", "))
+		}
+	}
+	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" })
+	if (members["body"] == nil) == (members["bodyBase64"] == nil) {
+		return errors.New("it needs either body or bodyBase64")
+	}
+	for _, name := range slices.Backward(sentMembers) { // The properties come first, and may be replaced.
+		if value := members[name]; value != nil {
+			if err := d.setMember(name, value); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// objectMembers splits a JSON object. Unlike json.Unmarshal, it refuses a name that occurs twice.
+func objectMembers(text []byte) (map[string]json.RawMessage, error) {
+	decoder, members := json.NewDecoder(bytes.NewReader(text)), map[string]json.RawMessage{}
+	if first, err := decoder.Token(); err != nil || first != json.Delim('{') {
+		return nil, errors.New("it does not begin with {; jq -c prints one object on each line")
+	}
+	for {
+		token, err := decoder.Token()
+		name, isName := token.(string)
+		var value json.RawMessage
+		if isName {
+			err = decoder.Decode(&value)
+		}
+		switch {
+		case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+			return nil, errors.New("it ends before its }; jq -c prints one object on each line")
+		case err != nil:
+			return nil, err
+		case !isName && len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0:
+			return nil, errors.New("text follows its }")
+		case !isName:
+			return members, nil
+		case members[name] != nil:
+			return nil, fmt.Errorf("it has %.80q twice", name)
+		}
+		members[name] = value
+	}
+}
+
+// scalarText returns the content of a string, or the JSON of a number or a boolean.
+func scalarText(value json.RawMessage) (text string, err error) {
+	switch value[0] {
+	case '"':
+		err = json.Unmarshal(value, &text)
+		return text, err
+	case '{', '[', 'n':
+		return "", errors.New("it must be a string")
+	}
+	return string(value), nil
+}
+
+func (d *draft) setMember(name string, value json.RawMessage) error {
+	var parts map[string]json.RawMessage
+	var keys []json.RawMessage
+	switch {
+	case name == "body" && value[0] != '"': // A document is the body as it stands.
+		d.Body = value
+	case name == "properties":
+		var err error
+		if parts, err = objectMembers(value); err != nil {
+			return fmt.Errorf("it must be an object: %w", err)
+		}
+		for _, key := range slices.Sorted(maps.Keys(parts)) {
+			text, err := scalarText(parts[key])
+			if err == nil {
+				err = d.setProperty(key, text)
+			}
+			if err != nil {
+				return fmt.Errorf("%.80q: %w", key, err)
+			}
+		}
+	case name == "keys" && json.Unmarshal(value, &keys) == nil:
+		var texts []string
+		for _, key := range keys {
+			text, err := scalarText(key)
+			if err != nil || strings.Contains(text, " ") {
+				return errors.New("each key must be a string without spaces")
+			}
+			texts = append(texts, text)
+		}
+		return d.set(name, strings.Join(texts, " "))
+	default:
+		text, err := scalarText(value)
+		if err != nil {
+			return err
+		}
+		return d.set(name, text)
+	}
+	return nil
+}
+
+// set sets a member other than properties from its text.
+func (d *draft) set(name, text string) (err error) {
+	switch name {
+	case "body":
+		d.Body = []byte(text)
+	case "bodyBase64":
+		d.Body, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "=\r\n"))
+	case "flag":
+		n, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 32)
+		if d.Flag = int32(n); err != nil {
+			return fmt.Errorf("%.80q is not an integer of 32 bits", text)
+		}
+	case "deliverAt":
+		at, err := cli.ParseTime(text, d.now, d.zone, cli.Future)
+		d.Properties[message.PropTimerDeliverMs] = fmt.Sprint(at.UnixMilli())
+		return err
+	case "keys":
+		return d.setProperty(message.PropKeys, text)
+	case "tag":
+		return d.setProperty(message.PropTags, text)
+	case "orderingKey":
+		return d.setProperty(message.PropShardingKey, text)
+	}
+	return err
+}
+
+func (d *draft) setProperty(name, value string) error {
+	switch {
+	case name == "":
+		return errors.New("a property needs a name")
+	case strings.ContainsAny(name+value, "\x01\x02") || !utf8.ValidString(name+value):
+		return errors.New("it must be UTF-8 without U+0001 and U+0002")
+	case isHistory(name):
+		d.dropped = append(d.dropped, name)
+	case value == "": // The format of properties has no empty values.
+		delete(d.Properties, name)
+	default:
+		d.Properties[name] = value
+	}
+	return nil
+}

@@ -1,0 +1,90 @@
+package clustercmd
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/manual"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// TestFindingAnOrderFromTheManual runs the commands of the page in their order, and compares its
+// example with the real output.
+func TestFindingAnOrderFromTheManual(t *testing.T) {
+	page := manual.Pages(t, "../../..")["docs/operate/find.md"]
+	t.Chdir(t.TempDir())
+	s := start(t, testcluster.Options{Brokers: 1})
+	t.Setenv("NAMESRV_ADDR", s.Names)
+	s.loseOrders()
+
+	var printed strings.Builder
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
+		for line := range strings.Lines(block[1]) {
+			if rest, ok := strings.CutPrefix(line, "castor "); ok {
+				printed.WriteString(s.ok(rest, ""))
+			} else if exit := mqadmin.Main(t.Context(), strings.Fields(line)[1:], &printed, &printed); exit != 0 {
+				t.Fatalf("%s%s", line, &printed)
+			}
+		}
+	}
+	varying := regexp.MustCompile(`\d{4}-\S+Z|\d+ failed attempts?|queue \d+, offset \d+|^[0-9A-F]{32}`)
+	example := varying.ReplaceAllString(manual.Blocks(page)[1], "")
+	if got := varying.ReplaceAllString(printed.String(), ""); !strings.HasPrefix(got, example) {
+		t.Errorf("the page shows\n%s\nbut the commands print\n%s", example, got)
+	}
+	for _, want := range []string{"Exported 1 of 1", "Resent 1 of 1", fmt.Sprintf("%032d", 1002)} {
+		check.Equal(t, "the commands print "+want, strings.Contains(printed.String(), want), true)
+	}
+	check.Equal(t, "the export", strings.Contains(string(check.Must(os.ReadFile("dead.jsonl"))), "order-1001"), true)
+
+	for key, state := range map[string]string{
+		"order-1001": "resent", "order-1002": "waiting", "order-1003": "rolled-back",
+		"order-1001 -group shipping": "filtered",
+	} {
+		answer := s.ok("find "+key, "")
+		if !strings.Contains(answer, "  "+state) || !strings.Contains(page, "\n| `"+state+"`") {
+			t.Errorf("%s is not %s, or the page does not explain that:\n%s", key, state, answer)
+		}
+	}
+}
+
+// loseOrders sends an order that billing gives up and shipping filters, a timer, and one that is rolled back.
+func (s *shell) loseOrders() {
+	addr := s.Brokers[0].Addr
+	s.OK(addr, code.UpdateAndCreateTopic, testcluster.NewTopic("Orders", 1), nil)
+	send := func(number int, props ...string) int64 {
+		props = append(props, message.PropKeys, fmt.Sprint("order-", number), message.PropTags, "paid",
+			message.PropUniqueKey, fmt.Sprintf("%032d", number))
+		id, _ := s.OK(addr, code.SendMessage, testcluster.Send("Orders", 0, props...), []byte("{}")).Ext("msgId")
+		_, position, err := message.ParseID(id)
+		check.NoError(s.t, err)
+		return position
+	}
+	first := send(1001)
+	send(1002, message.PropTimerDelaySec, "3600")
+	s.OK(addr, code.EndTransaction, &header.EndTransactionRequest{
+		CommitLogOffset: send(1003, message.PropTransaction, "true", message.PropProducerGroup, "p"),
+		ProducerGroup:   "p", CommitOrRollback: message.FlagRollback,
+	}, nil)
+	for group, tags := range map[string]string{"billing": "*", "shipping": "shipped", "audit": "*"} {
+		s.OK(addr, code.HeartBeat, nil, fmt.Appendf(nil, `{"clientID":"c","consumerDataSet":[{"groupName":%q,`+
+			`"consumeType":"CONSUME_PASSIVELY","messageModel":"CLUSTERING","subscriptionDataSet":[`+
+			`{"topic":"Orders","subString":%q},{"topic":"%%RETRY%%%s","subString":"*"}]}]}`, group, tags, group))
+		s.OK(addr, code.UpdateConsumerOffset, testcluster.Commit(group, "Orders", 0, 1), nil)
+	}
+	s.OK(addr, code.ConsumerSendMsgBack,
+		&header.ConsumerSendMsgBackRequest{Group: "billing", Offset: first, DelayLevel: -1}, nil)
+	client := adminclient.New(adminclient.Config{NameServers: []string{s.Names}, Transport: s.Transport})
+	for _, topic := range []string{"Orders", "%DLQ%billing", "%RETRY%billing", "%RETRY%shipping"} {
+		check.Succeeds(s.t, func() error { _, err := client.Route(s.t.Context(), topic); return err })
+	}
+}

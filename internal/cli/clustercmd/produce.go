@@ -1,0 +1,298 @@
+package clustercmd
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/textfile"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// maxLineBytes leaves room for the escapes of the largest body.
+const maxLineBytes = 4 * remoting.MaxFrame
+
+// producer sends one line at a time, and each only after the one before is acknowledged.
+type producer struct {
+	*tool
+	json     bool
+	defaults []func(*draft) error // From the flags.
+	zone     *time.Location
+	without  []string // Broker groups that the user knows not to have the topic.
+
+	queues    []adminclient.Queue
+	unordered int         // The index of the queue for lines without an ordering key.
+	creating  bool        // The topic has no route yet.
+	keyErr    error       // Why queues may lack a part of the topic.
+	logical   int32       // The number of queues of a static topic, some of which queues may lack.
+	compacted func() bool // Each key must keep to one queue.
+	warned    map[string]bool
+}
+
+func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
+	p := &producer{warned: map[string]bool{}}
+	flags.BoolVar(&p.json, "json", false, "each line is a JSON object, as consume -json prints it")
+	flags.Func("without", "broker `groups` that are down and do not have the topic, separated by commas",
+		func(list string) error {
+			p.without = append(p.without, cli.SplitList(list, ",")...)
+			return nil
+		})
+	add := func(name, usage string, set func(d *draft, value string) error) {
+		flags.Func(name, usage, func(value string) error {
+			p.defaults = append(p.defaults, func(d *draft) error {
+				if err := set(d, value); err != nil {
+					return fmt.Errorf("-%s: %w", name, err)
+				}
+				return nil
+			})
+			return nil
+		})
+	}
+	member := func(name string) func(*draft, string) error {
+		return func(d *draft, value string) error { return d.set(name, value) }
+	}
+	add("key", "a `key` by which the messages can be found; may be repeated", func(d *draft, key string) error {
+		return d.set("keys", strings.TrimSpace(d.Properties[message.PropKeys]+" "+key))
+	})
+	add("tag", "the `tag` of the messages", member("tag"))
+	add("ordering-key", "messages with the same sharding `key` go to the same queue", member("orderingKey"))
+	add("deliver-at", "hold the messages until this `time`: ISO 8601, or a duration such as 30s", member("deliverAt"))
+	add("property", "a property as `name=value`; may be repeated", func(d *draft, text string) error {
+		name, value, ok := strings.Cut(text, "=")
+		if !ok {
+			return errors.New("it must have the form name=value")
+		}
+		return d.setProperty(name, value)
+	})
+	return func(ctx context.Context, t *tool) error {
+		p.tool, p.zone = t, t.Zone()
+		return p.run(ctx)
+	}
+}
+
+func (p *producer) run(ctx context.Context) error {
+	if _, err := p.newDraft(); err != nil {
+		return err
+	}
+	if err := p.findQueues(ctx); err != nil {
+		return err
+	}
+	if cli.IsTerminal(p.Stdin) {
+		p.Notef("Each line is a message to %s. Ctrl-D ends the input.", p.operand)
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	lines, sent, blank := readLines(ctx, p.Stdin), 0, 0
+	for number := 1; ; number++ {
+		var in inputLine
+		select {
+		case in = <-lines:
+		case <-ctx.Done():
+			in.err = errors.New("interrupted")
+		}
+		switch {
+		case errors.Is(in.err, io.EOF):
+			p.summarize(sent, blank)
+			return nil
+		case in.err != nil:
+		case len(in.text) == 0 || p.json && len(bytes.TrimSpace(in.text)) == 0:
+			blank++
+			continue
+		default:
+			in.err = p.send(ctx, in.text)
+		}
+		if in.err != nil {
+			return fmt.Errorf("line %d: %w (sent %s before it, and none after it)",
+				number, in.err, count(sent, "message"))
+		}
+		sent++
+	}
+}
+
+func (p *producer) summarize(sent, blank int) {
+	skipped := ""
+	if blank > 0 {
+		skipped = ", and skipped " + count(blank, "empty line")
+	}
+	if blank > 0 || cli.IsTerminal(p.Stderr) {
+		p.Notef("Sent %s to %s%s.", count(sent, "message"), p.operand, skipped)
+	}
+}
+
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// findQueues reads the route once, so that no key changes its queue during the run.
+func (p *producer) findQueues(ctx context.Context) (err error) {
+	masterless := p.warnOfMissingMasters(ctx, "its queues get no messages")
+	route, routeErr := p.client.Route(ctx, p.operand)
+	if routeErr == nil && len(route.TopicQueueMappingByBroker) > 0 {
+		p.logical, _ = cluster.StaticQueues(route)
+	}
+	p.queues, err = p.client.WriteQueues(ctx, p.operand)
+	since, lookupErr := p.client.MissingMasters(ctx, nil) // A group may have left before the route was read.
+	p.keyErr = cmp.Or(lookupErr, p.checkWhole(ctx, route, append(since, masterless...)))
+	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
+	case missing && (err != nil || len(masterless) > 0):
+		return p.missingTopic(ctx, p.operand, "; mqadmin updateTopic creates one")
+	case err != nil:
+		return err
+	case missing:
+		p.creating = true
+		p.Notef("Note: %v. The first message creates it.", p.noSuchTopic(ctx, p.operand))
+	}
+	p.unordered = rand.IntN(len(p.queues))
+	p.compacted = sync.OnceValue(func() bool { return p.client.IsCompacted(ctx, p.queues[0]) })
+	return nil
+}
+
+// checkWhole fails if a broker group without a master may have the topic. Its queues are then missing
+// from the writable ones, over which keys are spread. route may be nil.
+func (p *producer) checkWhole(ctx context.Context, route *body.TopicRouteData, masterless []adminclient.Broker) error {
+	for _, m := range masterless {
+		if m.Addr == "" && !slices.Contains(p.without, m.Name) {
+			return fmt.Errorf("%w; if it does not have the topic, give -without %s", m.Masterless(), m.Name)
+		}
+		// The route shows an acting master as a master, and may lack a group that only has replicas.
+		has := slices.ContainsFunc(cluster.Shards(route), func(s cluster.Shard) bool { return s.Broker == m.Name })
+		if !has && !slices.Contains(p.without, m.Name) {
+			_, err := p.client.TopicMapping(ctx, m.Addr, p.operand)
+			has = !slices.Contains([]code.Response{code.TopicNotExist, code.NoPermission}, adminclient.Code(err))
+		}
+		if has {
+			return m.Masterless()
+		}
+	}
+	return nil
+}
+
+// queueOfKey returns the index of the queue that a key has while all broker groups run.
+func (p *producer) queueOfKey(key string) (int, error) {
+	if p.logical == 0 {
+		return int(rocketmq.QueueOfGroup(key, int32(len(p.queues)))), p.keyErr
+	}
+	id := rocketmq.QueueOfGroup(key, p.logical)
+	if i := slices.IndexFunc(p.queues, func(q adminclient.Queue) bool { return q.QueueID == id }); i >= 0 {
+		return i, nil
+	}
+	return 0, fmt.Errorf("no broker takes messages of the logical queue %d", id)
+}
+
+// newDraft returns a message with the values of the flags.
+func (p *producer) newDraft() (*draft, error) {
+	d := &draft{Outgoing: adminclient.Outgoing{Properties: map[string]string{}}, now: time.Now(), zone: p.zone}
+	for _, set := range p.defaults {
+		if err := set(d); err != nil {
+			return nil, err
+		}
+	}
+	return d, nil
+}
+
+func (p *producer) send(ctx context.Context, text []byte) error {
+	d, err := p.newDraft()
+	if err != nil {
+		return err
+	}
+	if d.Body = text; p.json {
+		if err := d.parseLine(text); err != nil {
+			return err
+		}
+	}
+	const headroom = 64 << 10 // A server closes the connection of a frame that is too large.
+	if len(d.Body) == 0 || len(d.Body) > remoting.MaxFrame-headroom {
+		return fmt.Errorf("no broker takes a body of %d bytes", len(d.Body))
+	}
+	for _, name := range d.dropped {
+		if !p.warned[name] {
+			p.warned[name] = true
+			p.Notef("warning: the property %s is left out, since it belongs to one stored message", name)
+		}
+	}
+	if tag := d.Properties[message.PropTags]; !p.warned[message.PropTags] &&
+		(tag != strings.TrimSpace(tag) || strings.Contains(tag, "||")) {
+		p.warned[message.PropTags] = true
+		p.Notef("warning: no filter can select the tag %.80q, since filters are split at || and lose their blanks", tag)
+	}
+	i, key := p.unordered, d.Properties[message.PropShardingKey]
+	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
+		key = keys
+	}
+	if key != "" {
+		if i, err = p.queueOfKey(key); err != nil {
+			return fmt.Errorf("the queue of a sharding key cannot be chosen: %w", err)
+		}
+	}
+	err = p.client.Deliver(ctx, &p.queues[i], d.Outgoing)
+	if err != nil && isTransient(err) {
+		err = fmt.Errorf("%w; this message may or may not have been stored", err)
+	}
+	if err == nil && p.creating {
+		p.awaitRoute(ctx)
+	}
+	return err
+}
+
+// awaitRoute lets the name servers learn of a new topic, so that the next command finds it.
+func (p *producer) awaitRoute(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.DefaultTimeout)
+	defer cancel()
+	p.creating = false
+	_ = clock.Retry(ctx, pollInterval, func() error {
+		_, err := p.client.Route(ctx, p.operand)
+		return err
+	})
+}
+
+// inputLine is a line without its end, or the error that ends the input.
+type inputLine struct {
+	text []byte
+	err  error
+}
+
+// readLines reads in a goroutine, since an interrupt does not end a read.
+func readLines(ctx context.Context, in io.Reader) <-chan inputLine {
+	lines := make(chan inputLine)
+	go func() {
+		scanner := bufio.NewScanner(textfile.NewReader(in))
+		scanner.Buffer(nil, maxLineBytes)
+		for more := true; more; {
+			next := inputLine{err: io.EOF}
+			if more = scanner.Scan() && scanner.Err() == nil; more {
+				next = inputLine{text: bytes.Clone(scanner.Bytes())}
+			} else if errors.Is(scanner.Err(), bufio.ErrTooLong) {
+				next.err = fmt.Errorf("it is longer than %d bytes", maxLineBytes)
+			} else if scanner.Err() != nil {
+				next.err = scanner.Err()
+			}
+			select {
+			case lines <- next:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return lines
+}

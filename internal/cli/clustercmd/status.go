@@ -1,0 +1,50 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"flag"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/cluster"
+)
+
+// statusFlags adds the flags that select servers. The result is valid once they are parsed.
+func statusFlags(flags *flag.FlagSet) *adminclient.StatusOptions {
+	o := &adminclient.StatusOptions{CompareSettings: true}
+	flags.StringVar(&o.Cluster, "cluster", "", "only the brokers of this `cluster`")
+	flags.Func("controllers", "`addresses` of controllers that no running broker names", func(list string) error {
+		o.Controllers = cluster.SplitAddrs(list)
+		return nil
+	})
+	return o
+}
+
+func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
+	o, asJSON := statusFlags(flags), flags.Bool("json", false, "print JSON")
+	return func(ctx context.Context, t *tool) error {
+		s, err := t.client.Status(ctx, *o)
+		if err != nil {
+			return err
+		}
+		text := statusText(s)
+		if *asJSON {
+			text, err = indentedJSON(s)
+		}
+		return cmp.Or(err, t.Print(text), s.Err())
+	}
+}
+
+func statusText(s *adminclient.Status) string {
+	var b strings.Builder
+	mqadmin.WriteStatus(&b, s)
+	return b.String()
+}
+
+func indentedJSON(v any) (string, error) {
+	text, err := json.MarshalIndent(v, "", "  ")
+	return string(text) + "\n", err
+}

@@ -1,0 +1,196 @@
+package cli
+
+import (
+	"context"
+	"flag"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
+)
+
+// lookupTimeout bounds the time for which a completion waits for the cluster.
+const lookupTimeout = time.Second
+
+// Kind says what a value is. It is the word in backquotes in a flag's usage, or an operand in
+// lower case. The shell completes other kinds as files.
+type Kind string
+
+// The kinds whose values come from the cluster.
+const (
+	Topic      Kind = "topic"
+	Group      Kind = "group"
+	BrokerName Kind = "brokername"
+	Cluster    Kind = "cluster"
+)
+
+// Option describes a flag for the completion.
+type Option struct {
+	Name   string // With its dashes.
+	Brief  string
+	Switch bool // It takes no value.
+	Kind   Kind
+}
+
+func optionsOf(fs *flag.FlagSet) (options []Option) {
+	if fs == nil {
+		return nil
+	}
+	fs.VisitAll(func(f *flag.Flag) {
+		described := f
+		if long, ok := strings.CutPrefix(f.Usage, shortPrefix); ok {
+			described = fs.Lookup(long)
+		}
+		kind, brief := flag.UnquoteUsage(described)
+		options = append(options, Option{"-" + f.Name, brief, IsSwitch(f), Kind(strings.ToLower(kind))})
+	})
+	return options
+}
+
+// Candidate is a way to complete a word.
+type Candidate struct{ Word, Brief string }
+
+// Lookup returns the names of a kind in a cluster. nameServers is the value of -n, or empty.
+type Lookup func(ctx context.Context, nameServers string, kind Kind) []string
+
+// Complete returns the candidates for the last of words, which follow the program's name. If ok is
+// false, the word may be a file.
+func (c *Command) Complete(ctx context.Context, words []string, lookup Lookup) (_ []Candidate, ok bool) {
+	if len(words) == 0 {
+		return nil, false
+	}
+	last := len(words) - 1
+	in := c.resolveForCompletion(words[:last])
+	options := in.Options
+	if options == nil {
+		options = optionsOf(in.Flags(ctx))
+	}
+	at := locate(options, in.Args)
+	var all []Candidate
+	kind := Kind("")
+	switch operands := strings.Fields(strings.ToLower(in.Operands)); {
+	case at.pending != nil:
+		kind = at.pending.Kind
+	case strings.HasPrefix(words[last], "-") || len(in.Sub) == 0 && at.operands >= len(operands):
+		for _, o := range options {
+			if in.Options == nil && strings.HasPrefix(words[last], "--") {
+				o.Name = "-" + o.Name // Package flag takes either form.
+			}
+			all = append(all, Candidate{o.Name, o.Brief})
+		}
+	case len(in.Args) == 0 && len(in.Sub) > 0:
+		for _, s := range in.listed() {
+			all = append(all, Candidate{s.Name, s.Brief})
+		}
+	case at.operands < len(operands) && strings.Contains(operands[at.operands], "|"):
+		for word := range strings.SplitSeq(strings.Fields(in.Operands)[at.operands], "|") {
+			all = append(all, Candidate{Word: word})
+		}
+	case at.operands < len(operands):
+		kind = Kind(operands[at.operands])
+	}
+	if slices.Contains([]Kind{Topic, Group, BrokerName, Cluster}, kind) {
+		all = offerNames(lookup(ctx, at.nameServers, kind), words[last])
+	} else if at.pending != nil {
+		return nil, false
+	}
+	typed := strings.ReplaceAll(words[last], `\`, "") // The shells escape the | of a name.
+	return slices.DeleteFunc(all, func(c Candidate) bool { return !strings.HasPrefix(c.Word, typed) }), true
+}
+
+// resolveForCompletion is Resolve, but also enters commands with their own help, and passes "help".
+func (c *Command) resolveForCompletion(words []string) Invocation {
+	in := c.Resolve(words)
+	if in.OwnSub != nil {
+		described := *in.Command
+		described.Sub = in.OwnSub()
+		in.Command = &described
+	}
+	switch {
+	case len(in.Sub) > 0 && len(in.Args) > 0 && in.Args[0] == "help":
+		return c.resolveForCompletion(slices.Concat(in.Path[1:], in.Args[1:]))
+	case in.OwnHelp && len(in.Args) > 0:
+		i := slices.IndexFunc(in.Sub, func(s Command) bool { return strings.EqualFold(s.Name, in.Args[0]) })
+		if i >= 0 {
+			in.Command, in.Args = &in.Sub[i], in.Args[1:]
+		}
+	}
+	return in
+}
+
+// position is what the words before the cursor tell.
+type position struct {
+	pending     *Option // The flag that awaits its value.
+	operands    int
+	nameServers string
+}
+
+func locate(options []Option, words []string) (at position) {
+	for _, word := range words {
+		name, value, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
+		i := slices.IndexFunc(options, func(o Option) bool { return strings.TrimLeft(o.Name, "-") == name })
+		switch {
+		case at.pending != nil:
+			name, value, at.pending = strings.TrimLeft(at.pending.Name, "-"), word, nil
+		case !strings.HasPrefix(word, "-"):
+			at.operands++
+			continue
+		case i >= 0 && !options[i].Switch && !hasValue:
+			at.pending = &options[i]
+		}
+		if name == "n" || name == "namesrvAddr" {
+			at.nameServers = strings.NewReplacer(`"`, "", `'`, "", `\`, "").Replace(value)
+		}
+	}
+	return at
+}
+
+// safeName matches the names that are offered. A shell or a terminal could interpret others.
+var safeName = regexp.MustCompile(`^[%\w][%|\w.-]*$`)
+
+// offerNames sorts names. It leaves out those of the system until the user has begun to type.
+func offerNames(names []string, typed string) (list []Candidate) {
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		system := rocketmq.TopicIs(name, rocketmq.System) || rocketmq.IsGroupTopic(name) || rocketmq.IsSystemGroup(name)
+		if safeName.MatchString(name) && (typed != "" || !system) {
+			list = append(list, Candidate{Word: name})
+		}
+	}
+	return list
+}
+
+// LookUp is the Lookup that asks the cluster. It returns what it has learned after lookupTimeout.
+func (e Env) LookUp(ctx context.Context, nameServers string, kind Kind) (names []string) {
+	client, closeAll, err := e.Connect(nameServers)
+	if err != nil {
+		return nil
+	}
+	defer closeAll()
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	if kind == Topic {
+		names, _ = client.Topics(ctx)
+		return names
+	}
+	brokers, _ := client.Brokers(ctx, "")
+	var mu sync.Mutex
+	cluster.Parallel(adminclient.WithoutStandbys(brokers), func(_ int, b adminclient.Broker) {
+		found := map[Kind][]string{BrokerName: {b.Name}, Cluster: {b.Cluster}}[kind]
+		if kind == Group && b.ID == 0 {
+			if groups, err := client.Groups(ctx, b.Addr); err == nil {
+				found = slices.Collect(maps.Keys(groups.SubscriptionGroupTable))
+			}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		names = append(names, found...)
+	})
+	return names
+}

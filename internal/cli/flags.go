@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/nearest"
+)
+
+// Help is the error of a command that was asked for its help text. Main prints that text.
+type Help struct{ Flags *flag.FlagSet }
+
+func (*Help) Error() string { return flag.ErrHelp.Error() }
+func (*Help) Unwrap() error { return flag.ErrHelp }
+
+// Parse parses the arguments of a command that takes only flags. It prints nothing.
+func Parse(fs *flag.FlagSet, args []string) error {
+	_, err := ParseOperands(fs, args, "")
+	return err
+}
+
+// ParseOperands is Parse for a command that also takes the operands in names. They may stand
+// before, between and after the flags. After "--", every word is an operand. A last name
+// that ends in "..." stands for one operand or more.
+func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []string, _ error) {
+	fs.SetOutput(io.Discard)
+	fs.Usage = func() {}
+	for len(args) > 0 {
+		err := fs.Parse(args)
+		if errors.Is(err, flag.ErrHelp) {
+			return nil, &Help{fs}
+		}
+		if name, ok := strings.CutPrefix(fmt.Sprint(err), "flag provided but not defined: "); ok {
+			return nil, fmt.Errorf("there is no flag %s%s; %s -h lists the flags", name, FlagHint(fs, name), fs.Name())
+		}
+		if err != nil {
+			return nil, err
+		}
+		taken := min(fs.NArg(), 1)
+		if parsed := args[:len(args)-fs.NArg()]; len(parsed) > 0 && parsed[len(parsed)-1] == "--" {
+			taken = fs.NArg()
+		}
+		operands, args = append(operands, fs.Args()[:taken]...), fs.Args()[taken:]
+	}
+	switch want := strings.Fields(names); {
+	case len(operands) > len(want) && !strings.HasSuffix(names, "..."):
+		return nil, fmt.Errorf("unexpected argument %q; %s -h lists the options", operands[len(want)], fs.Name())
+	case len(operands) < len(want) || slices.Contains(operands, ""):
+		return nil, fmt.Errorf("usage: %s %s [FLAGS]", fs.Name(), names)
+	}
+	return operands, nil
+}
+
+// FlagHint suggests a flag in place of an unknown one, as nearest.Hint does.
+func FlagHint(fs *flag.FlagSet, word string) string {
+	var names []string
+	for _, o := range optionsOf(fs) {
+		names = append(names, o.Name)
+	}
+	return nearest.Hint("-"+strings.TrimLeft(word, "-"), names)
+}
+
+// Short gives a flag a second name.
+func Short(fs *flag.FlagSet, short, long string) {
+	fs.Var(fs.Lookup(long).Value, short, shortPrefix+long)
+}
+
+const shortPrefix = "short for -"
+
+// IsSwitch reports whether a flag takes no value.
+func IsSwitch(f *flag.Flag) bool {
+	_, ok := f.Value.(interface{ IsBoolFlag() bool })
+	return ok
+}
+
+// NameServerFlag adds -n, whose value is for Connect.
+func NameServerFlag(fs *flag.FlagSet) *string {
+	return fs.String("n", "", "name server `addresses`, separated by semicolons (default $NAMESRV_ADDR)")
+}
+
+// Connect returns a client with the name servers, the credentials and the TLS settings that
+// mqadmin would use. nameServers may be empty. The caller calls closeAll.
+func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func(), _ error) {
+	addrs := cluster.SplitAddrs(cmp.Or(nameServers, e.javaProperty("rocketmq.namesrv.addr"), e.Getenv("NAMESRV_ADDR")))
+	if len(addrs) == 0 {
+		return nil, nil, fmt.Errorf("%w: give -n HOST:PORT or set NAMESRV_ADDR", cluster.ErrNoNameServer)
+	}
+	tool, err := cluster.OpenTool(e.Getenv, nil, addrs...)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, warning := range auth.ToolWarnings(e.Getenv) {
+		e.Notef("warning: %s", warning)
+	}
+	return adminclient.New(tool.Config), tool.Close, nil
+}
+
+// javaProperty returns a -D setting of JAVA_OPT or JAVA_OPT_EXT.
+func (e Env) javaProperty(key string) string {
+	return conf.JavaProperties(func(name string) (string, bool) { return e.Getenv(name), e.Getenv(name) != "" })[key]
+}

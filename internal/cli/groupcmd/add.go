@@ -1,0 +1,214 @@
+package groupcmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// addOptions are the flags of `castor group add`.
+type addOptions struct {
+	holdOptions
+	like               string
+	spread, skip       nameList
+	dryRun, incomplete bool
+}
+
+// nameList is a flag with names that are separated by commas.
+type nameList []string
+
+func (l *nameList) String() string { return strings.Join(*l, ",") }
+
+func (l *nameList) Set(text string) error {
+	*l = append(*l, strings.Fields(strings.ReplaceAll(text, ",", " "))...)
+	return nil
+}
+
+func defineAdd(flags *flag.FlagSet) func(context.Context, *tool) error {
+	var o addOptions
+	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and change nothing")
+	flags.StringVar(&o.like, "like", "", "the `group` to follow where the existing groups disagree")
+	flags.Var(&o.spread, "spread", "also copy these `topics`, which only some groups have; * means all")
+	flags.Var(&o.skip, "skip", "do not copy these `topics`")
+	flags.BoolVar(&o.incomplete, "incomplete", false, "go on without the settings that cannot be copied")
+	o.define(flags)
+	return func(ctx context.Context, t *tool) error {
+		if err := o.check(); err != nil {
+			return err
+		}
+		if o.release {
+			return t.releaseHolds(ctx, "add "+t.operands[0], o.dryRun)
+		}
+		return t.add(ctx, t.operands[0], o)
+	}
+}
+
+func (t *tool) add(ctx context.Context, name string, o addOptions) error {
+	s, err := t.surveyForAdd(ctx, name)
+	if err != nil {
+		return err
+	}
+	p, err := planAdd(s, o, t.orderedTopics(s.others, o.holdOptions))
+	if err != nil {
+		return err
+	}
+	t.printAddPlan(p)
+	switch {
+	case len(p.disputes) > 0:
+		return errors.New("the existing groups disagree; make them agree, or name the one to follow with -like")
+	case len(p.impossible) > 0 && !o.incomplete:
+		return errors.New("some settings cannot be copied, so nothing was changed; -incomplete goes on without them")
+	case len(p.changes)+len(p.offsets)+len(p.ordered)+len(p.static) == 0:
+		t.printf("%s needs no change.\n", name)
+		return nil
+	case !o.dryRun:
+		if err := t.agree("Change "+name+"?", len(p.ordered) > 0, &o.holdOptions); err != nil {
+			return err
+		}
+	}
+	if err := t.requireAllGroups(ctx, s.target.Cluster); err != nil { // One may have failed during the question.
+		return err
+	}
+	held := slices.Collect(maps.Keys(p.ordered))
+	if _, _, err := t.planHold(ctx, "add "+name, held, o.holdOptions); err != nil {
+		return err
+	} else if o.dryRun {
+		t.printf("This was a dry run.\n")
+		return nil
+	}
+	if err = t.copySettings(ctx, p); err == nil {
+		err = t.remapStatic(ctx, p.static)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; run the command again to finish", err)
+	}
+	open := func() error { return t.openOrdered(ctx, p, o.holdOptions) }
+	err = t.whileHeld(ctx, "add "+name, held, o.holdOptions, open)
+	if err != nil {
+		return err
+	}
+	t.printf("%s is added.\n", name)
+	return nil
+}
+
+// mastersAround returns the masters of the cluster that has the named group.
+func (t *tool) mastersAround(ctx context.Context, name string) (masters []adminclient.Broker, _ error) {
+	brokers, err := t.client.Brokers(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	brokers = adminclient.WithoutStandbys(brokers)
+	i := adminclient.IndexOf(brokers, name)
+	if i < 0 {
+		return nil, fmt.Errorf("the name server knows no group %q; start its brokers first", name)
+	}
+	own := brokers[i].Cluster
+	brokers = slices.DeleteFunc(brokers, func(b adminclient.Broker) bool { return b.Cluster != own })
+	err = adminclient.ForEachMaster(brokers, func(b adminclient.Broker) error {
+		masters = append(masters, b)
+		return nil
+	})
+	return masters, err
+}
+
+// requireAllGroups fails while a group of a cluster has no master. Its topics, its lag and the offsets of
+// its consumer groups would be missing from a plan.
+func (t *tool) requireAllGroups(ctx context.Context, cluster string) error {
+	roster, err := t.client.Roster(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	for _, b := range roster.Missing {
+		err = errors.Join(err, b.Masterless())
+	}
+	if err != nil {
+		return fmt.Errorf("%w; every broker group must run, so start it, or if it is gone for good, run "+
+			"mqadmin deleteKvConfig -s %s -k BROKERNAME", err, routeext.DepartedNamespace)
+	}
+	return nil
+}
+
+func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error) {
+	masters, err := t.mastersAround(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.requireAllGroups(ctx, masters[0].Cluster); err != nil {
+		return nil, err
+	}
+	s := &addSurvey{subscriptions: map[adminclient.Subscription]bool{}}
+	if s.fitness, err = t.readFitness(ctx, masters); err != nil {
+		return nil, err
+	}
+	if s.holds, err = t.client.Holds(ctx); err != nil {
+		return nil, err
+	}
+	if s.orderLists, err = t.client.KVTable(ctx, adminclient.OrderNamespace); err != nil {
+		return nil, err
+	}
+	drained, err := t.client.KVTable(ctx, adminclient.DrainNamespace)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := drained[name]; ok { // Its keys would move only later, and without a hold.
+		return nil, fmt.Errorf("%s is drained; run mqadmin addWritePerm first", name)
+	}
+	for _, g := range t.client.ReadSettings(ctx, masters) {
+		if report, err := t.client.Retirement(ctx, g.Addr); err == nil && report.Retirement.Stage != adminext.Serving {
+			return nil, fmt.Errorf("%s is being retired; finish or cancel that first", g.Name)
+		}
+		if err := errors.Join(g.Unread[adminclient.KindTopic], g.Unread[adminclient.KindGroup]); err != nil {
+			return nil, fmt.Errorf("read %s: %w", g.Name, err)
+		}
+		if g.Name == name {
+			s.target = g
+			continue
+		}
+		s.others = append(s.others, g)
+		for sub := range g.Offsets {
+			s.subscriptions[sub] = true
+		}
+	}
+	info, err := t.client.ReadBroker(ctx, s.target.Addr)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", name, err)
+	}
+	// Without controllers nothing blocks the level: it rises with the first quota.
+	_, err = t.client.Quotas(ctx, s.target.Addr, "")
+	s.refusesQuotas = adminclient.Code(err) == code.RequestCodeNotSupported ||
+		info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
+	s.checksUsers = auth.Protection(info.Config).Has("authentication") != ""
+	return s, nil
+}
+
+func (t *tool) printAddPlan(p *addPlan) {
+	var counts []string
+	for _, kind := range adminclient.Kinds {
+		if n := len(p.keys(kind)); n > 0 {
+			counts = append(counts, fmt.Sprintf("%s: %d", kind, n))
+		}
+	}
+	if len(p.offsets) > 0 {
+		counts = append(counts, fmt.Sprintf("consumer offset: %d", len(p.offsets)))
+	}
+	t.section("To be written to "+p.target.Name, counts)
+	t.section("Of these, "+p.target.Name+" has with other values", p.overwritten)
+	t.section("Notes", p.notes)
+	t.section("Topics that only some groups have, and that are not copied without -spread", p.partial)
+	t.section("Compacted topics, which are not copied because their keys must stay in their queues", p.compacted)
+	t.printOrdered(p.ordered)
+	t.section("Static topics whose queues move, with their keys", p.staticLines())
+	t.section("Cannot be copied", p.impossible)
+	t.section("The existing groups disagree", p.disputes)
+}

@@ -1,0 +1,413 @@
+package groupcmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// A hold keeps the order of keys while a topic's set of writable queues changes. The name servers
+// show no writable queue of a held topic, so a producer sees the old set, none, or the new set.
+
+// errNotHeld ends a wait at once, because producers may still be sending.
+var errNotHeld = errors.New("the hold is not in effect")
+
+// holdOptions are the flags of the commands that move keys.
+type holdOptions struct {
+	ordered, ignore      nameList
+	yes, noHold, release bool
+	routeWait, timeout   time.Duration
+}
+
+func (o *holdOptions) define(flags *flag.FlagSet) {
+	flags.BoolVar(&o.yes, "yes", false, "do not ask, and hold the sends of ordered topics")
+	flags.BoolVar(&o.release, "release", false, "only undo the hold that an interrupted run has left")
+	flags.Var(&o.ordered, "ordered", "treat these `topics` as ordered too")
+	flags.BoolVar(&o.noHold, "no-hold", false, "let the sharding keys of ordered topics move at once")
+	flags.Var(&o.ignore, "ignore", "consumer `groups` that a hold does not wait for")
+	flags.DurationVar(&o.routeWait, "route-wait", time.Minute, "the `time` in which all producers learn a route")
+	flags.DurationVar(&o.timeout, "timeout", 5*time.Minute, "undo a hold if consumers need more than this `time`")
+}
+
+func (o *holdOptions) check() error {
+	if o.routeWait < 0 || o.timeout <= 0 {
+		return errors.New("-timeout must be positive, and -route-wait not negative")
+	}
+	return nil
+}
+
+// orderedTopics is adminclient.OrderedTopics with the topics of -ordered.
+func (t *tool) orderedTopics(groups []*adminclient.Settings, o holdOptions) map[string]string {
+	return adminclient.OrderedTopics(groups, o.ordered)
+}
+
+func (t *tool) printOrdered(ordered map[string]string) {
+	var lines []string
+	for _, topic := range slices.Sorted(maps.Keys(ordered)) {
+		lines = append(lines, fmt.Sprintf("%q: %s", topic, ordered[topic]))
+	}
+	t.section("Ordered topics whose keys move to other queues", lines)
+}
+
+// agree fails unless the operator agrees to a command. If keys move, it also offers a hold.
+func (t *tool) agree(question string, keysMove bool, o *holdOptions) error {
+	if o.yes {
+		return nil
+	}
+	agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question)
+	if agreed && keysMove && !o.noHold {
+		var hold bool
+		hold, err = cli.Ask(t.ctx, t.stdin, t.stdout, fmt.Sprintf(
+			"Hold the sends of the ordered topics for %v and until their consumers have caught up?", o.routeWait))
+		o.noHold = !hold
+	}
+	if err != nil || !agreed {
+		return errors.Join(cli.ErrDeclined, err)
+	}
+	return nil
+}
+
+// planHold returns the topics that an earlier run of a command holds, and those that this one would add.
+// It fails for what would keep whileHeld from beginning, and changes nothing.
+func (t *tool) planHold(
+	ctx context.Context, command string, topics []string, o holdOptions,
+) (inherited, fresh []string, _ error) {
+	if err := o.check(); err != nil {
+		return nil, nil, err
+	}
+	holds, err := t.client.Holds(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, topic := range topics {
+		if owner, held := holds[topic]; held && owner != command {
+			return nil, nil, fmt.Errorf("the sends of %q are held by castor group %s; finish that first", topic, owner)
+		} else if !held && !o.noHold {
+			fresh = append(fresh, topic)
+		}
+	}
+	if inherited = heldFor(holds, command); len(inherited)+len(fresh) > 0 && !o.noHold {
+		err = t.checkNameServers(ctx)
+	}
+	return inherited, fresh, err
+}
+
+// unchangedError is a failure of the change in whileHeld that has left the routes as they were.
+type unchangedError struct{ error }
+
+// Unwrap returns the failure.
+func (e unchangedError) Unwrap() error { return e.error }
+
+// whileHeld calls change while nothing is sent to the topics and their consumers have caught up.
+// A failure before change, or an unchangedError, undoes the holds that this call has made. The holds of an
+// earlier run of the command, and all after another failure of change, stay: the routes may be half changed.
+func (t *tool) whileHeld(
+	ctx context.Context, command string, topics []string, o holdOptions, change func() error,
+) error {
+	inherited, fresh, err := t.planHold(ctx, command, topics, o)
+	if err != nil {
+		return err
+	}
+	topics = slices.Sorted(slices.Values(slices.Concat(inherited, fresh)))
+	if len(topics) == 0 {
+		return change()
+	}
+	stillHeld := func(err error) error {
+		return fmt.Errorf("%w; sends stay held until castor group %s is run again, or with -release", err, command)
+	}
+	undo := func(err error) error {
+		if failure := t.deleteHolds(context.WithoutCancel(ctx), fresh); failure != nil || len(inherited) > 0 {
+			return stillHeld(errors.Join(err, failure))
+		}
+		return fmt.Errorf("%w; the hold is undone, and no sharding key has moved", err)
+	}
+	if !o.noHold {
+		if err := t.holdUntilConsumed(ctx, command, topics, o); err != nil {
+			return undo(err)
+		}
+	}
+	if err = change(); errors.As(err, new(unchangedError)) {
+		return undo(err)
+	} else if err == nil {
+		err = t.awaitSteady(ctx, o, "the routes still change", func() (string, error) {
+			return t.agreedRoutes(ctx, topics)
+		})
+	}
+	if err == nil {
+		err = t.deleteHolds(context.WithoutCancel(ctx), topics)
+	}
+	if err != nil {
+		return stillHeld(err)
+	}
+	t.printf("Sends are no longer held.\n")
+	return nil
+}
+
+// releaseHolds deletes the holds of a command without any wait.
+func (t *tool) releaseHolds(ctx context.Context, command string, dryRun bool) error {
+	holds, err := t.client.Holds(ctx)
+	if err != nil {
+		return err
+	}
+	topics := heldFor(holds, command)
+	t.printf("Topics that castor group %s holds: %q\n", command, topics)
+	if dryRun {
+		return nil
+	}
+	return t.deleteHolds(ctx, topics)
+}
+
+func heldFor(holds map[string]string, command string) []string {
+	topics := slices.Sorted(maps.Keys(holds))
+	return slices.DeleteFunc(topics, func(topic string) bool { return holds[topic] != command })
+}
+
+// deleteHolds goes on after a failure, so that the name servers which answer release every topic.
+func (t *tool) deleteHolds(ctx context.Context, topics []string) error {
+	return t.client.ForEachNameServer(func(addr string) error {
+		at := t.nameServer(addr)
+		return adminclient.UntilFailure(ctx, topics, func(ctx context.Context, topic string) error {
+			return at.DeleteKV(ctx, routeext.HoldNamespace, topic)
+		})
+	})
+}
+
+func (t *tool) nameServer(addr string) *adminclient.Client {
+	return &adminclient.Client{Client: t.client.At(addr), Clock: t.client.Clock}
+}
+
+// checkNameServers refuses a hold that cannot reach all name servers. Brokers may know them by other
+// names, so only the numbers are compared.
+func (t *tool) checkNameServers(ctx context.Context) error {
+	var masters map[string]string
+	if err := t.client.ForEachNameServer(func(addr string) (err error) {
+		masters, err = t.nameServer(addr).Masters(ctx)
+		return err
+	}); err != nil {
+		return fmt.Errorf("a hold needs every name server: %w", err)
+	}
+	for name, addr := range masters {
+		config, _ := t.client.BrokerConfig(ctx, addr) // A master may be changing; the others tell.
+		if list := config["namesrvAddr"]; len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
+			return fmt.Errorf("a hold needs every name server, and %s uses %q; give all of them in -n", name, list)
+		}
+	}
+	return nil
+}
+
+// holdUntilConsumed records the holds, and returns once the producers know of them and the
+// consumers have caught up.
+func (t *tool) holdUntilConsumed(ctx context.Context, command string, topics []string, o holdOptions) error {
+	// An interrupt lets the requests end, so that none of them can overtake the undoing.
+	err := adminclient.UntilFailure(context.WithoutCancel(ctx), topics, func(_ context.Context, topic string) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return t.client.PutKV(context.WithoutCancel(ctx), routeext.HoldNamespace, topic, command)
+	})
+	if err != nil {
+		return fmt.Errorf("record the hold: %w", err)
+	}
+	hosts := map[string][]string{}
+	if err := t.checkHeld(ctx, topics, hosts); err != nil {
+		return err
+	}
+	t.printf("Sends are held. Waiting %v for the producers to learn that.\n", o.routeWait)
+	clock.Sleep(ctx, t.client.Clock, o.routeWait)
+	return t.awaitSteady(ctx, o, "messages still arrive", func() (string, error) {
+		if err := t.checkHeld(ctx, topics, hosts); err != nil { // A name server may have lost its file.
+			return "", err
+		}
+		return t.consumedEnds(ctx, hosts, o.ignore)
+	})
+}
+
+// routes returns a topic's route on each name server. It is empty where the topic is unknown.
+func (t *tool) routes(ctx context.Context, topic string) (routes []*body.TopicRouteData, _ error) {
+	err := t.client.ForEachNameServer(func(addr string) error {
+		route, err := t.nameServer(addr).Route(ctx, topic)
+		if adminclient.Code(err) == code.TopicNotExist {
+			route, err = &body.TopicRouteData{}, nil
+		}
+		routes = append(routes, route)
+		return err
+	})
+	return routes, err
+}
+
+// checkHeld checks the routes on every name server. It adds the groups of each topic to hosts, so
+// that a group which leaves the routes is still waited for.
+func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string][]string) error {
+	for _, topic := range topics {
+		routes, err := t.routes(ctx, topic)
+		if err != nil {
+			return err
+		}
+		for i, route := range routes {
+			for _, q := range route.QueueDatas {
+				if q.Perm&rocketmq.PermWrite != 0 || route.OrderTopicConf != "" {
+					return fmt.Errorf("%w: the name server %s routes sends to %q. It is Apache's, is too old, or has "+
+						"lost the hold; stop the producers yourself and give -no-hold",
+						errNotHeld, t.client.NameServers[i], topic)
+				}
+				standby := strings.HasSuffix(q.BrokerName, routeext.StandbySuffix)
+				if !standby && !slices.Contains(hosts[topic], q.BrokerName) {
+					hosts[topic] = append(hosts[topic], q.BrokerName)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// consumedEnds describes the ends of the topics' queues. It fails while a consumer group is behind.
+func (t *tool) consumedEnds(ctx context.Context, hosts map[string][]string, ignored []string) (string, error) {
+	// Only a master is asked, since another replica may lack messages.
+	masters, err := t.client.Masters(ctx)
+	if err != nil {
+		return "", err
+	}
+	var ends int64
+	var behind []string
+	for _, topic := range slices.Sorted(maps.Keys(hosts)) {
+		var brokers []adminclient.Broker
+		for _, name := range hosts[topic] {
+			if masters[name] == "" {
+				return "", fmt.Errorf("%s has no master", name)
+			}
+			brokers = append(brokers, adminclient.Broker{Name: name, Addr: masters[name]})
+		}
+		groups, err := t.client.TopicGroups(ctx, brokers, topic)
+		if err != nil {
+			return "", err
+		}
+		liteLags, err := t.liteLags(ctx, brokers, topic)
+		if err != nil {
+			return "", err
+		}
+		groups = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(groups, maps.Keys(liteLags)))))
+		for _, group := range groups {
+			if rocketmq.IsSystemGroup(group) || adminext.NamesGroup(ignored, group) {
+				continue
+			}
+			stats, err := t.client.ConsumeStats(ctx, brokers, group, topic)
+			if err != nil {
+				return "", err
+			}
+			unacked, err := t.client.UnackedPops(ctx, brokers, group, topic)
+			if err != nil {
+				return "", err
+			}
+			var lag int64
+			for _, o := range stats.OffsetTable {
+				lag, ends = lag+max(0, o.BrokerOffset-o.ConsumerOffset), ends+o.BrokerOffset
+			}
+			// The rows include unacknowledged pops, except those of retries and those on an earlier release.
+			lag = max(lag, unacked)
+			if liteLag, lite := liteLags[group]; lite { // It has no offsets in the topic's own queues.
+				lag = liteLag
+			}
+			if lag > 0 {
+				behind = append(behind, fmt.Sprintf("%q is %d behind in %q", group, lag, topic))
+			}
+		}
+	}
+	if len(behind) > 0 {
+		return "", errors.New(strings.Join(behind, ", "))
+	}
+	return fmt.Sprint(ends), nil
+}
+
+// liteLags returns the lag of each group in the lite topics of a topic.
+func (t *tool) liteLags(ctx context.Context, brokers []adminclient.Broker, topic string) (map[string]int64, error) {
+	lags := map[string]int64{}
+	for _, b := range brokers {
+		groups, err := t.client.LiteGroups(ctx, b.Addr, topic)
+		if err != nil {
+			return nil, err
+		}
+		for _, group := range groups {
+			info, err := t.client.LiteGroupInfo(ctx, b.Addr, group, "", 1)
+			if err != nil {
+				return nil, err
+			}
+			lags[group] += info.TotalLagCount
+		}
+	}
+	return lags, nil
+}
+
+// agreedRoutes describes the topics' queues. It fails while the name servers differ in them, or a
+// group has no address for sends.
+func (t *tool) agreedRoutes(ctx context.Context, topics []string) (string, error) {
+	var all strings.Builder
+	for _, topic := range topics {
+		routes, err := t.routes(ctx, topic)
+		if err != nil {
+			return "", err
+		}
+		for _, route := range routes {
+			if !slices.Equal(route.QueueDatas, routes[0].QueueDatas) {
+				return "", fmt.Errorf("the name servers differ in the route of %q", topic)
+			}
+			for _, b := range route.BrokerDatas {
+				if b.BrokerAddrs[0] == "" {
+					return "", fmt.Errorf("%s has no master", b.BrokerName)
+				}
+			}
+		}
+		fmt.Fprintln(&all, routes[0].QueueDatas)
+	}
+	return all.String(), nil
+}
+
+// awaitSteady returns once look has succeeded twice in a row with the same value. It shows look's
+// errors and waits them out, as in a failover. unsteady says what another value means.
+func (t *tool) awaitSteady(ctx context.Context, o holdOptions, unsteady string, look func() (string, error)) error {
+	deadline := t.client.Clock.Now().Add(o.timeout)
+	var last *string
+	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, t.client.Clock, o.pollInterval()) {
+		value, err := look()
+		switch {
+		case errors.Is(err, errNotHeld):
+			return err
+		case err != nil:
+			last = nil
+		case last == nil:
+			last = &value
+			continue
+		case *last == value:
+			return nil
+		default:
+			last, err = &value, errors.New(unsteady)
+		}
+		if err.Error() != shown && ctx.Err() == nil {
+			shown = err.Error()
+			t.printf("Waiting: %s.\n", shown)
+		}
+		if t.client.Clock.Now().After(deadline) {
+			return fmt.Errorf("gave up after %v: %w", o.timeout, err)
+		}
+	}
+	return ctx.Err()
+}
+
+// pollInterval returns the time between two looks at the cluster.
+func (o *holdOptions) pollInterval() time.Duration {
+	return min(max(o.routeWait, 10*time.Millisecond), time.Second)
+}

@@ -1,0 +1,80 @@
+// Package groupcmd implements `castor group`, whose subcommands change the groups of a cluster.
+package groupcmd
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+)
+
+// definition adds a subcommand's flags, and returns what runs once they are parsed.
+type definition func(*flag.FlagSet) func(context.Context, *tool) error
+
+// Commands returns the subcommands of castor group, which run in env.
+func Commands(env cli.Env) []cli.Command {
+	return []cli.Command{bind(env, defineAdd, cli.Command{
+		Name: "add", Operands: "BROKERNAME", Example: "castor group add broker-b",
+		Brief: "give a running broker group the cluster's topics, consumer groups, users and quotas",
+	}), bind(env, defineRetire, cli.Command{
+		Name: "retire", Operands: "BROKERNAME", Example: "castor group retire broker-a",
+		Brief: "empty a broker group without losing a message, and remove it from the cluster",
+	}), bind(env, defineRebalance, cli.Command{
+		Name: "rebalance", Example: "castor group rebalance -n 127.0.0.1:9876",
+		Brief: "spread the masters over their hosts by planned switches",
+	})}
+}
+
+// tool is the environment of one subcommand.
+type tool struct {
+	client   *adminclient.Client // It has the name servers of -n, and mqadmin's TLS and credentials.
+	operands []string
+	stdin    io.Reader
+	stdout   io.Writer
+
+	ctx context.Context // It ends the wait for an answer.
+}
+
+// bind gives a subcommand its Run.
+func bind(env cli.Env, define definition, c cli.Command) cli.Command {
+	c.Run = func(ctx context.Context, args []string) error {
+		flags := flag.NewFlagSet("castor group "+c.Name, flag.ContinueOnError)
+		nameServers, run := cli.NameServerFlag(flags), define(flags)
+		operands, err := cli.ParseOperands(flags, args, c.Operands)
+		if err != nil {
+			return err
+		}
+		client, closeAll, err := env.Connect(*nameServers)
+		if err != nil {
+			return err
+		}
+		defer closeAll()
+		if err := client.RequireInside(ctx); err != nil {
+			return err
+		}
+		return run(ctx, &tool{client: client, operands: operands, stdin: env.Stdin, stdout: env.Stdout, ctx: ctx})
+	}
+	return c
+}
+
+func (t *tool) printf(format string, args ...any) { _, _ = fmt.Fprintf(t.stdout, format, args...) }
+
+// masterOf returns the address of a group's master, and fails if it has none.
+func (t *tool) masterOf(ctx context.Context, group string) (string, error) {
+	masters, err := t.client.Masters(ctx)
+	if err == nil && masters[group] == "" {
+		err = fmt.Errorf("%s has no master", group)
+	}
+	return masters[group], err
+}
+
+// section prints a list under its title, unless it is empty.
+func (t *tool) section(title string, lines []string) {
+	if len(lines) > 0 {
+		t.printf("%s:\n  %s\n", title, strings.Join(lines, "\n  "))
+	}
+}

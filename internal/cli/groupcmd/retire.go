@@ -1,0 +1,294 @@
+package groupcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// The command keeps no state of its own. A retirement's stage is in the group's log, its holds are
+// on the name servers, and so is the list of its brokers while they leave. Every step can be repeated.
+
+// retireOptions are the flags of `castor group retire`.
+type retireOptions struct {
+	holdOptions
+	abandon        nameList
+	dryRun, cancel bool
+}
+
+func defineRetire(flags *flag.FlagSet) func(context.Context, *tool) error {
+	var o retireOptions
+	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what is left on the broker group, and change nothing")
+	flags.Var(&o.abandon, "abandon", "do not wait for the messages of these `topics`")
+	flags.BoolVar(&o.cancel, "cancel", false, "let a group that is being retired take sends again")
+	o.define(flags)
+	flags.Lookup("ignore").Usage = "consumer `groups` that are not waited for"
+	return func(ctx context.Context, t *tool) error {
+		if err := o.check(); err != nil {
+			return err
+		}
+		r := &retirement{tool: t, name: t.operands[0], retireOptions: o}
+		if o.release {
+			return t.releaseHolds(ctx, r.command(), o.dryRun)
+		}
+		return r.run(ctx)
+	}
+}
+
+// retirement is one run of the command.
+type retirement struct {
+	*tool
+	retireOptions
+	name string
+	plan *retirePlan
+}
+
+func (r *retirement) command() string { return "retire " + r.name }
+
+func (r *retirement) run(ctx context.Context) error {
+	if over, err := r.resumeRemoval(ctx); over || err != nil {
+		return err
+	}
+	var err error
+	if r.plan, err = r.makePlan(ctx); err != nil {
+		return err
+	}
+	r.printPlan()
+	if err := r.plan.check(); err != nil {
+		return err
+	}
+	question := "Retire " + r.name + ", and stop its brokers for good?"
+	if r.cancel {
+		question = "Let " + r.name + " take sends again?"
+	}
+	if !r.dryRun {
+		if err := r.agree(question, len(r.plan.ordered) > 0, &r.holdOptions); err != nil {
+			return err
+		}
+	}
+	held := slices.Collect(maps.Keys(r.plan.ordered))
+	if _, _, err := r.planHold(ctx, r.command(), held, r.holdOptions); err != nil {
+		return err
+	} else if r.dryRun {
+		r.printf("This was a dry run.\n")
+		return nil
+	}
+	if r.cancel && !isWritable(r.plan.permission) {
+		return r.moveKeys(ctx, adminext.Serving, r.name+" is no longer being retired, and stays read-only.\n")
+	} else if r.cancel {
+		return r.moveKeys(ctx, adminext.Serving, r.name+" takes sends again.\n")
+	}
+	if err := r.retire(ctx); err != nil {
+		return fmt.Errorf("%w; run the command again to go on, or with -cancel", err)
+	}
+	return nil
+}
+
+func (r *retirement) makePlan(ctx context.Context) (*retirePlan, error) {
+	s, err := r.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := planRetirement(s, r.retireOptions)
+	if err != nil || r.cancel {
+		return p, err
+	}
+	proposal := p.want
+	proposal.Stage = max(p.stage, adminext.Draining)
+	report, err := r.client.PreviewRetirement(ctx, s.group.Addr, proposal)
+	if err != nil {
+		return nil, err
+	}
+	p.takeReport(s, report)
+	return p, nil
+}
+
+// catchUp deals with the topics and consumer groups that the cluster has when the group closes. Sends
+// may have created topics since the plan was made.
+func (r *retirement) catchUp(ctx context.Context) error {
+	p, err := r.makePlan(ctx)
+	if err != nil {
+		return err
+	}
+	addr, err := r.masterOf(ctx, r.name)
+	if err = cmp.Or(err, p.check()); err != nil {
+		return err
+	}
+	if err := r.client.PutGroups(ctx, addr, slices.Collect(maps.Values(p.groups))); err != nil {
+		return err
+	}
+	return r.client.CommitFirstOffsets(ctx, addr, p.offsets)
+}
+
+func (r *retirement) retire(ctx context.Context) error {
+	if err := r.requireAllGroups(ctx, r.plan.cluster); err != nil { // One may have failed during the question.
+		return err
+	}
+	if err := r.remapStatic(ctx, r.plan.remaps); err != nil {
+		return err
+	}
+	stage := max(r.plan.stage, adminext.Draining)
+	if err := r.moveKeys(ctx, stage, r.name+" has left the producers' routes.\n"); err != nil {
+		return err
+	}
+	if stage == adminext.Draining {
+		r.pause(ctx, "producers")
+	}
+	for {
+		if err := r.setStage(ctx, adminext.Closed); err != nil {
+			return err
+		}
+		if err := r.await(ctx, func() error { return r.catchUp(ctx) }); err != nil {
+			return err
+		}
+		if err := r.awaitNoDebts(ctx); err != nil {
+			return err
+		}
+		if err := r.dropStaticItems(ctx); err != nil {
+			return err
+		}
+		if err := r.setStage(ctx, adminext.Hidden); err != nil {
+			return err
+		}
+		r.printf("%s has nothing left to deliver, and has left the consumers' routes.\n", r.name)
+		r.pause(ctx, "consumers")
+		// A consumer may have returned a message, or an operator reset an offset, in the meantime.
+		switch group, err := r.awaitReplicas(ctx); {
+		case err != nil:
+			return err
+		case group != nil:
+			if err := r.noteTimers(ctx); err != nil {
+				return err
+			}
+			return r.remove(ctx, group)
+		}
+	}
+}
+
+func (r *retirement) pause(ctx context.Context, who string) {
+	r.printf("Waiting %v for the %s to learn that.\n", r.routeWait, who)
+	clock.Sleep(ctx, r.client.Clock, r.routeWait)
+}
+
+// moveKeys changes the stage, and with it the writable queues, while the ordered topics are held.
+func (r *retirement) moveKeys(ctx context.Context, stage adminext.Stage, done string) error {
+	err := r.whileHeld(ctx, r.command(), slices.Collect(maps.Keys(r.plan.ordered)), r.holdOptions, func() error {
+		if err := r.setStage(ctx, stage); adminclient.Code(err) == code.InvalidParameter {
+			return unchangedError{err} // The cluster has changed since the plan was made.
+		} else if err != nil {
+			return err
+		}
+		for topic, list := range r.plan.orderLists {
+			var err error
+			if list == "" { // Producers then use the queues of the route.
+				err = r.client.DeleteKV(ctx, adminclient.OrderNamespace, topic)
+			} else {
+				err = r.client.PutKV(ctx, adminclient.OrderNamespace, topic, list)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		r.printf("%s", done)
+	}
+	return err
+}
+
+// setStage returns once the name servers show the stage.
+func (r *retirement) setStage(ctx context.Context, stage adminext.Stage) error {
+	want := r.plan.want
+	want.Stage = stage
+	if err := r.await(ctx, func() error {
+		addr, err := r.masterOf(ctx, r.name)
+		if err != nil {
+			return err
+		}
+		return r.client.SetRetirement(ctx, addr, want)
+	}); err != nil {
+		return err
+	}
+	return r.await(ctx, func() error { return r.checkRoutes(ctx, stage) })
+}
+
+// checkRoutes fails while a name server has not learned of the stage. A hold hides the permission of
+// an ordered topic, so it looks at a topic that every broker has.
+func (r *retirement) checkRoutes(ctx context.Context, stage adminext.Stage) error {
+	routes, err := r.routes(ctx, rocketmq.SelfTestTopic)
+	if err != nil {
+		return err
+	}
+	// Only a group that returns must regain the permission to write: an operator may take it meanwhile.
+	needed, withheld := r.plan.permission&rocketmq.PermRead, stage.Withheld()
+	if stage == adminext.Serving {
+		needed = r.plan.permission & rocketmq.PermReadWrite
+	}
+	for i, route := range routes {
+		at := slices.IndexFunc(route.QueueDatas, func(q body.QueueData) bool { return q.BrokerName == r.name })
+		if at < 0 || route.QueueDatas[at].Perm&(needed|withheld) != needed&^withheld ||
+			!slices.Contains(routes[0].QueueDatas, route.QueueDatas[at]) {
+			return fmt.Errorf("the name server %s does not show that %s is %v", r.client.NameServers[i], r.name, stage)
+		}
+	}
+	return nil
+}
+
+func (r *retirement) awaitNoDebts(ctx context.Context) error {
+	return r.await(ctx, func() error {
+		addr, err := r.masterOf(ctx, r.name)
+		if err != nil {
+			return err
+		}
+		report, err := r.client.Retirement(ctx, addr)
+		switch {
+		case err != nil:
+			return err
+		case report.Retirement.Stage != adminext.Closed:
+			return errChanged
+		case len(report.Owed()) > 0 && report.Trouble != "":
+			return fmt.Errorf("%s; the handover fails: %q", summarize(report.Owed()), report.Trouble)
+		case len(report.Owed()) > 0:
+			return errors.New(summarize(report.Owed()))
+		case !report.Exact:
+			return errors.New("the log still changes")
+		}
+		return nil
+	})
+}
+
+var errChanged = errors.New("another command has changed the retirement")
+
+// progressInterval is the least time between two lines about one wait.
+const progressInterval = 2 * time.Second
+
+// await repeats attempt until it succeeds or is refused for good, and shows why it waits.
+func (r *retirement) await(ctx context.Context, attempt func() error) error {
+	var shownAt time.Time
+	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, r.client.Clock, r.pollInterval()) {
+		err := attempt()
+		final := []code.Response{code.InvalidParameter, code.NoPermission, code.RequestCodeNotSupported}
+		if err == nil || errors.Is(err, errChanged) || slices.Contains(final, adminclient.Code(err)) {
+			return err
+		}
+		now := r.client.Clock.Now()
+		if err.Error() != shown && ctx.Err() == nil && now.Sub(shownAt) >= min(r.routeWait, progressInterval) {
+			shown, shownAt = err.Error(), now
+			r.printf("Waiting: %s.\n", shown)
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,161 @@
+// Package hostcmd implements castor init, which writes the files of a cluster of castor servers, and castor host,
+// which takes a host of a running cluster out of service or replaces it.
+package hostcmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/server/host"
+)
+
+// initOptions are the arguments of castor init.
+type initOptions struct {
+	dir      string
+	hosts    []string
+	address  netip.Addr // The zero value keeps the one that the folder has.
+	settings map[string]string
+	renew    bool
+	// These name the operator's own files, or are empty. In cert and key, hostMark stands for each host.
+	cert, key, authority string
+}
+
+const hostMark = "{host}"
+
+// InitCommand returns castor init, which runs in env.
+func InitCommand(env cli.Env) cli.Command {
+	return cli.Command{
+		Name: "init", Operands: "HOST...", Brief: "write the files of a protected cluster, one folder for each host",
+		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
+The first host creates the cluster. To grow a single server, name that one first.`,
+		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init mq0 mq1 mq2 -renew",
+		Run: func(_ context.Context, args []string) error {
+			o, err := parseInit(args)
+			if err != nil {
+				return err
+			}
+			c, err := planCluster(o, time.Now())
+			if err != nil {
+				return err
+			}
+			if err := c.write(); err != nil {
+				return err
+			}
+			return env.Print(c.instructions())
+		},
+	}
+}
+
+func parseInit(args []string) (o initOptions, err error) {
+	o.settings = map[string]string{}
+	fs := flag.NewFlagSet("castor init", flag.ContinueOnError)
+	fs.StringVar(&o.dir, "dir", "cluster", "the `folder` to write")
+	fs.Func("address", "a free `IP` of the hosts' network, which moves to a ready host", func(s string) error {
+		if o.address, err = netip.ParseAddr(s); err != nil || !o.address.IsGlobalUnicast() || o.address.Zone() != "" {
+			return errors.New("want an IP address of the hosts' network, without a port or a mask")
+		}
+		return nil
+	})
+	fs.Func("set", "a further setting of all hosts, as `key=value`; may be repeated", func(s string) error {
+		key, value, ok := strings.Cut(s, "=")
+		if !ok || key == "" || key == "host" || key == "hosts" {
+			return errors.New("want key=value, for any setting but host and hosts")
+		}
+		o.settings[key] = value
+		return nil
+	})
+	fs.BoolVar(&o.renew, "renew", false, "issue new certificates for all hosts")
+	fs.StringVar(&o.cert, "cert", "", "your own certificate chain, PEM; "+hostMark+" in the `path` is each host")
+	fs.StringVar(&o.key, "key", "", "its private key, PEM without a password; the `path` may have "+hostMark+" too")
+	fs.StringVar(&o.authority, "ca", "", "the `path` of its authority, unless the system trusts that")
+	words, err := cli.ParseOperands(fs, args, "HOST...")
+	if err != nil {
+		return o, err
+	}
+	o.hosts = host.SplitHosts(strings.Join(words, " "))
+	return o, o.check()
+}
+
+func (o *initOptions) check() error {
+	if err := host.CheckHosts(o.hosts); err != nil {
+		return err
+	}
+	switch {
+	case o.dir == "":
+		return errors.New("-dir is empty")
+	case (o.cert == "") != (o.key == ""):
+		return errors.New("give both -cert and -key, or neither")
+	case o.authority != "" && o.cert == "":
+		return errors.New("-ca needs -cert and -key")
+	case o.renew && o.cert != "":
+		return errors.New("-cert replaces the certificates by itself; leave -renew out")
+	}
+	for _, h := range o.hosts {
+		if slices.Contains(sharedFiles(), h) || !filepath.IsLocal(h) || strings.ContainsAny(h[:1], ".-") {
+			return fmt.Errorf("%q cannot be the name of a host's folder; use another name of that host", h)
+		}
+	}
+	return nil
+}
+
+// instructions says what to do with the folder.
+func (c *clusterFiles) instructions() string {
+	var b strings.Builder
+	dir := c.options.dir
+	fmt.Fprintf(&b, "The folder %s holds the cluster's secrets. Keep it, and keep it private.\n", dir)
+	if len(c.changed) == 0 {
+		b.WriteString("The folders of all hosts were up to date.\n")
+	} else {
+		b.WriteString("\nWith Castor's package on each host, run:\n")
+	}
+	for _, h := range c.changed {
+		fmt.Fprintf(&b, "  scp -r %s %s: && ssh %s sudo %s/install%s\n",
+			filepath.Join(dir, h.name), bracketed(h.name), h.name, h.name, h.argument)
+	}
+	if c.hostsDiffer {
+		b.WriteString("\nA running cluster of several hosts takes a new one with castor host replace OLD NEW.\n" +
+			"New hosts only join a cluster. If none has run yet, repeat this command with -set addedHosts=\n")
+	}
+	abs, _ := filepath.Abs(dir) // The files were written, so there is a working directory.
+	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  export %s=%s\n  castor status\n",
+		cli.ProfileVariable, filepath.Join(abs, profileFile))
+	entries := c.options.hosts
+	if c.file.FloatingIP.IsValid() {
+		entries = []string{c.file.FloatingIP.String()}
+	}
+	trust := "signed by an authority that the system trusts"
+	if c.shared[authorityFile] != nil {
+		trust = "trust " + filepath.Join(abs, authorityFile)
+	}
+	fmt.Fprintf(&b, `
+For applications:
+  name servers    %s
+  gRPC endpoints  %s
+  TLS             required; %s
+  access key      %s, whose secret key is in %s; mqadmin createUser adds others
+`, c.file.NameServers(entries...), c.file.Endpoints(entries...), trust, adminUser, filepath.Join(abs, adminFile))
+	for _, h := range c.options.hosts {
+		if names := c.uncovered(h); len(names) > 0 {
+			fmt.Fprintf(&b, "\nWarning: the certificate of %s does not cover %s.\n"+
+				"Clients that check names, such as gRPC clients, fail there, and castor status does not notice.\n",
+				h, strings.Join(names, " or "))
+		}
+	}
+	return b.String()
+}
+
+// bracketed returns a host as scp needs it.
+func bracketed(host string) string {
+	if strings.Contains(host, ":") {
+		return "[" + host + "]"
+	}
+	return host
+}

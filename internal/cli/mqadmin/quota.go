@@ -1,0 +1,143 @@
+package mqadmin
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+func quotaCommands() []command {
+	target := []option{
+		brokerOption, mastersOption, required("s", "subject", kindName,
+			"User:name, Topic:name or Group:name, with commas"),
+	}
+	briefs := [len(adminext.QuotaKinds)]string{
+		"messages sent per second", "bytes sent per second", "messages consumed per second",
+		"bytes consumed per second", "connections of a user", "pending timers of a user", "open transactions of a user",
+	}
+	var limits []option
+	for i, kind := range adminext.QuotaKinds {
+		limits = append(limits, opt("", kind, kindInt64, briefs[i]+"; 0 removes the quota"))
+	}
+	return []command{{
+		name: "updateQuota", brief: "Sets quotas of users, topics or consumer groups.", run: updateQuota,
+		example: "-c DefaultCluster -s User:alice --messagesIn 1000",
+		oneOf:   brokerOrCluster, options: append(target, limits...),
+	}, {
+		name: "deleteQuota", brief: "Removes all quotas of users, topics or consumer groups.", run: deleteQuota,
+		example: "-c DefaultCluster -s User:alice",
+		loss:    loses("All quotas of %s are deleted.", "s"),
+		oneOf:   brokerOrCluster, options: target,
+	}, {
+		name: "listQuota", brief: "Lists quotas and their use.", run: listQuota, oneOf: brokerOrCluster, json: true,
+		example: "-c DefaultCluster",
+		options: []option{brokerOption, mastersOption, opt("s", "subject", kindText, "part of a subject")},
+	}}
+}
+
+func updateQuota(t *tool) error {
+	limits := map[string]int64{}
+	for _, kind := range adminext.QuotaKinds {
+		if t.opts.has(kind) {
+			limits[kind] = t.opts.int64(kind, 0)
+		}
+	}
+	if len(limits) == 0 {
+		return errors.New("no quota is given, such as --messagesIn 1000")
+	}
+	subjects, err := t.resourcesOption("s", "subject")
+	if err == nil {
+		err = t.changeQuotas("update", limits)
+	}
+	if err == nil {
+		t.warnOfMissingSubjects(subjects)
+	}
+	return err
+}
+
+// warnOfMissingSubjects names the users, topics and consumer groups that none of the selected masters has.
+func (t *tool) warnOfMissingSubjects(subjects []string) {
+	known := map[string]map[string]bool{} // By kind. It is nil for a kind that could not be listed.
+	for _, subject := range subjects {
+		kind, name, _ := strings.Cut(subject, ":")
+		kind = strings.ToLower(kind)
+		if _, listed := known[kind]; !listed {
+			known[kind] = t.namesOf(kind)
+		}
+		unlisted := rocketmq.TopicIs(name, rocketmq.System) || rocketmq.IsLMQGroup(name)
+		if known[kind] != nil && !known[kind][name] && !unlisted {
+			t.warnf("%q does not exist, so its quotas have no effect yet", subject)
+		}
+	}
+}
+
+// namesOf returns the names of a kind of subject on the selected masters, or nil if one does not tell them.
+func (t *tool) namesOf(kind string) map[string]bool {
+	names := map[string]bool{}
+	err := t.forEachMaster(func(b adminclient.Broker) error {
+		switch kind {
+		case "user":
+			users, err := t.client.Users(t.ctx, b.Addr, "")
+			for _, u := range users {
+				names[u.Username] = true
+			}
+			return err
+		case "topic":
+			all, err := t.client.UserTopics(t.ctx, b.Addr, true)
+			if err == nil {
+				addKeys(names, all.TopicConfigTable)
+			}
+			return err
+		}
+		all, err := t.client.Groups(t.ctx, b.Addr)
+		if err == nil {
+			addKeys(names, all.SubscriptionGroupTable)
+		}
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	return names
+}
+
+func addKeys[V any](set map[string]bool, table map[string]V) {
+	for key := range table {
+		set[key] = true
+	}
+}
+
+func deleteQuota(t *tool) error {
+	limits := map[string]int64{}
+	for _, kind := range adminext.QuotaKinds {
+		limits[kind] = 0
+	}
+	return t.changeQuotas("delete", limits)
+}
+
+func (t *tool) changeQuotas(verb string, limits map[string]int64) error {
+	var list []adminext.Quota
+	for _, subject := range cli.SplitList(t.opts.text("s"), ",") {
+		list = append(list, adminext.Quota{Subject: subject, Limits: limits})
+	}
+	return t.changeMasters(func(b adminclient.Broker) error {
+		return t.confirm(t.client.UpdateQuotas(t.ctx, b.Addr, list...), "%s quota to %s success.\n", verb, b.Addr)
+	})
+}
+
+func listQuota(t *tool) error {
+	rows := t.table("%-22s  %-30s  %-14s  %-12v  %-14v  %v",
+		"#Broker", "#Subject", "#Quota", "#Limit", "#Use", "#Throttled")
+	defer rows.end(nil)
+	return t.forEachMaster(func(b adminclient.Broker) error {
+		list, err := t.client.Quotas(t.ctx, b.Addr, t.opts.text("s"))
+		for _, u := range list {
+			rows.add(b.Addr, u.Subject, u.Kind, u.Limit, twoPlaces(u.Use), u.Throttled)
+		}
+		return err
+	})
+}

@@ -1,0 +1,309 @@
+package mqadmin
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/format"
+)
+
+// statusCommands returns the commands that Apache's tool does not have.
+func statusCommands() []command {
+	return []command{{
+		name: "status", brief: "Checks that every broker group can take sends and fail over. Castor only.",
+		example: "-i 5",
+		run:     repeating(status), json: true,
+		options: []option{
+			opt("c", "clusterName", kindText, "only this cluster"),
+			opt("a", "controllerAddress", kindName, "controllers to ask besides those that the brokers name"),
+			intervalOption,
+		},
+	}, {
+		name: "finishUpgrade", brief: "Raises controllers and brokers to this release's format level. Castor only.",
+		example: "-c DefaultCluster",
+		loss:    loses("No controller or broker can return to an earlier release afterwards."),
+		run:     finishUpgrade,
+		options: []option{
+			opt("c", "clusterName", kindText, "only this cluster, and those that share its controllers"),
+			opt("a", "controllerAddress", kindName, "controllers to ask besides those that the brokers name"),
+		},
+	}, {
+		name: "forgetProxy", brief: "Ends the alert about a proxy that is gone for good. Castor only.",
+		example: "-p mq3",
+		run:     forgetProxy,
+		options: []option{
+			required("p", "proxy", kindName, "its proxyName or IP address, or NAME:PORT as the status shows it"),
+		},
+	}}
+}
+
+func forgetProxy(t *tool) error {
+	found, err := t.client.ForgetProxies(t.ctx, t.opts.text("p"))
+	if err == nil && found == 0 {
+		t.warnf("no broker knows a proxy %q that has not stopped", t.opts.text("p"))
+	}
+	return t.confirm(err, "proxies forgotten: %d\n", found)
+}
+
+func finishUpgrade(t *tool) error {
+	scope := adminclient.StatusOptions{Cluster: t.opts.text("c"), Controllers: t.controllers()}
+	groups, err := t.client.FinishUpgrade(t.ctx, scope)
+	for _, name := range groups {
+		t.printf("%s is at format level %d\n", oneLine(name), format.Current)
+	}
+	return t.confirm(err, "the upgrade is finished\n")
+}
+
+func status(t *tool) error {
+	s, err := t.client.Status(t.ctx, adminclient.StatusOptions{
+		Cluster: t.opts.text("c"), Controllers: t.controllers(), CompareSettings: true,
+	})
+	if err != nil {
+		return err
+	}
+	if t.wantsJSON() {
+		encoder := json.NewEncoder(t.out)
+		encoder.SetIndent("", "  ")
+		err = encoder.Encode(s)
+	} else {
+		t.printStatus(s)
+	}
+	return cmp.Or(s.Err(), err)
+}
+
+// WriteStatus prints the text form of a status.
+func WriteStatus(w io.Writer, s *adminclient.Status) {
+	t := &tool{out: bufio.NewWriter(w), terminal: true}
+	t.printStatus(s)
+	_ = t.out.Flush()
+}
+
+func (t *tool) printStatus(s *adminclient.Status) {
+	t.printf("name servers\n")
+	for _, n := range s.NameServers {
+		state := "up"
+		if n.Listener != "" {
+			state += ", listener " + n.Listener
+		}
+		if n.Refused {
+			state, n.Error = "unknown: "+n.Error, ""
+		}
+		t.printServer("", n.Addr, state, n.Version, n.Error)
+	}
+	for _, q := range s.Quorums {
+		t.printf("controllers\n")
+		for _, m := range q.Members {
+			role := "follower"
+			if m.Leader {
+				role = "leader"
+			} else if m.Trouble != "" {
+				role = oneLine(m.Trouble)
+			} else if q.Leader == "" {
+				role = "up"
+			}
+			t.printServer(m.ID, m.Addr, role, m.Version, m.Error)
+		}
+		t.printNote("cannot elect masters", q.Error)
+	}
+	for _, g := range s.Groups {
+		t.printf("%s (%s)\n", oneLine(g.Name), oneLine(cmp.Or(g.Cluster, "not registered")))
+		for _, r := range g.Replicas {
+			t.printReplicaStatus(r, g.ControllerMode)
+		}
+		t.printNote("address for clients", cmp.Or(g.AddressProblem.Text, g.Address))
+		t.printNote("cannot take sends", g.SendProblem.Text)
+		t.printNote("cannot fail over", g.FailoverProblem.Text)
+		if g.AcceptsSends {
+			t.printNote("acknowledged means", g.Guarantee)
+		}
+		t.printNote("shares no definitions", g.DefinitionsNotShared)
+		for _, r := range g.Replicas {
+			t.printNote("the broker group's value applies on "+oneLine(r.Addr), r.OverriddenKeys)
+		}
+		t.printNote("cold storage", g.ColdStorage)
+		if g.FormatLevelBlocked != "" {
+			t.printf("  format level %d; newer features are refused: %s\n", g.FormatLevel, g.FormatLevelBlocked)
+		} else if g.FormatLevel > 0 {
+			t.printf("  format level %d\n", g.FormatLevel)
+		}
+	}
+	t.printProxies(s.Proxies)
+	t.printCertificates(s.Certificates)
+	if names := strings.Join(s.UnfinishedUpgrades, ", "); names != "" {
+		t.printf("the upgrade of %s is not finished: %v\n", oneLine(names), format.ErrUnfinished)
+	}
+	for _, note := range s.DrainNotes() {
+		t.printf("%s\n", oneLine(note.Text))
+	}
+	t.printDifferences(s.Differences)
+	t.printAlerts(s)
+	t.printf("%s\n", statusVerdict(s))
+}
+
+func (t *tool) printProxies(proxies []adminclient.ProxyStatus) {
+	if len(proxies) > 0 {
+		t.printf("proxies\n")
+	}
+	for _, p := range proxies {
+		silence := (time.Duration(p.SilentMs) * time.Millisecond).Round(time.Second)
+		state, failure := "up", ""
+		switch {
+		case p.Down:
+			failure = fmt.Sprintf("no report for %v", silence)
+		case p.NotReady != "":
+			state = "not ready: " + p.NotReady
+		case p.Error != "":
+			state = fmt.Sprintf("reported %v ago, but does not answer here: %s", silence, p.Error)
+		case !p.Answers:
+			state = fmt.Sprintf("reported %v ago, not tried from here", silence)
+		}
+		t.printServer("", p.Name, state, p.Version, failure)
+		if p.Down && !p.Drained {
+			t.printNote("            if it is gone for good, remove it with", p.ForgetCommand())
+		}
+	}
+}
+
+// printCertificates names only the one that ends first. Those with a fault have alerts.
+func (t *tool) printCertificates(all []adminclient.CertificateStatus) {
+	if len(all) > 0 {
+		first := slices.MinFunc(all, func(a, b adminclient.CertificateStatus) int { return a.End.Compare(b.End) })
+		t.printf("certificates that clients see: %d checked, the first ends on %s\n",
+			len(all), first.End.Format(time.DateOnly))
+	}
+}
+
+// statusVerdict sums a status up in one line.
+func statusVerdict(s *adminclient.Status) string {
+	alerts := len(s.Alerts)
+	for _, n := range s.MoreAlerts {
+		alerts += n
+	}
+	var parts []string
+	count := func(n int, one, many string) {
+		if n == 1 {
+			parts = append(parts, "1 "+one)
+		} else if n > 1 {
+			parts = append(parts, fmt.Sprint(n, " ", many))
+		}
+	}
+	count(len(s.Problems), "problem", "problems")
+	count(alerts, "alert", "alerts")
+	count(len(s.Unchecked), "check without a result", "checks without a result")
+	count(len(s.Differences), "note on settings", "notes on settings")
+	count(len(s.UnfinishedUpgrades), "unfinished upgrade", "unfinished upgrades")
+	verdict := "not healthy: " + strings.Join(parts, ", ")
+	if s.AllWell() {
+		verdict = "all is well"
+	} else if s.Healthy {
+		verdict = "needs attention: " + strings.Join(parts, ", ")
+	}
+	for _, host := range s.DrainedHosts {
+		verdict += "; " + oneLine(host) + " is drained"
+	}
+	return verdict
+}
+
+func (t *tool) printAlerts(s *adminclient.Status) {
+	if len(s.Alerts) > 0 {
+		t.printf("alerts\n")
+	}
+	for i, a := range s.Alerts {
+		t.printf("  %-8s  %s: %s\n", a.Severity, oneLine(a.Name), oneLine(a.Summary.Text))
+		if n := s.MoreAlerts[a.Name]; n > 0 && (i == len(s.Alerts)-1 || s.Alerts[i+1].Name != a.Name) {
+			t.printf("  %-8s  %s: and %d more\n", a.Severity, oneLine(a.Name), n)
+		}
+	}
+	if len(s.Unchecked) > 0 {
+		t.printf("alerts that are unknown\n")
+	}
+	for _, line := range s.Unchecked {
+		t.printf("  %s\n", oneLine(line.Text))
+	}
+}
+
+func (t *tool) printDifferences(lines []string) {
+	const maxShown = 20
+	if len(lines) > 0 {
+		t.printf("settings that differ between broker groups or replicas\n")
+	}
+	for _, line := range lines[:min(len(lines), maxShown)] {
+		t.printf("  %s\n", oneLine(line))
+	}
+	if len(lines) > maxShown {
+		t.printf("  and %d more, which --json lists\n", len(lines)-maxShown)
+	}
+}
+
+// figure formats a number that may be adminclient.Unknown.
+func figure(n int64, format, unknown string) string {
+	if n == adminclient.Unknown {
+		return unknown
+	}
+	return fmt.Sprintf(format, n)
+}
+
+func (t *tool) printReplicaStatus(r adminclient.ReplicaStatus, controlled bool) {
+	role, state := "replica", figure(r.LogEnd, "log end %d, ", "log end unknown, ")
+	if r.Master {
+		role, state = "master", state+figure(r.UnconfirmedBytes, "%d bytes not confirmed", "confirmed part unknown")
+	} else {
+		state += figure(r.BehindBytes, "%d bytes behind", "distance unknown")
+	}
+	switch {
+	case r.Master:
+	case r.InSync != nil && *r.InSync:
+		state += ", in sync"
+	case r.InSync != nil:
+		state += ", not in sync"
+	case controlled:
+		state += ", sync state unknown"
+	}
+	if r.Zone != "" {
+		state += ", zone " + r.Zone
+	}
+	if r.Note != "" {
+		state += ", " + r.Note
+	}
+	if r.Retention != "" {
+		state += ", " + r.Retention
+	}
+	if r.Unhealthy != "" {
+		state += ", unhealthy: " + r.Unhealthy
+	}
+	failure, advice := r.Error, "if it is gone for good, remove it with"
+	if r.Stale {
+		state, failure, advice = "stale: "+r.Error, "", "remove it with"
+	} else if r.Refused {
+		state, failure = "unknown: "+r.Error, ""
+	}
+	t.printServer(fmt.Sprintf("%-7s %d", role, r.ID), r.Addr, state, r.Version, failure)
+	t.printNote("            "+advice, r.RemoveCommand)
+	var largest []string
+	for _, size := range r.LargestTopics {
+		largest = append(largest, fmt.Sprintf("%s %.1f MiB", size.Topic, float64(size.Bytes)/(1<<20)))
+	}
+	t.printNote("            its disk is almost full; the largest topics take about", strings.Join(largest, ", "))
+}
+
+func (t *tool) printServer(label, addr, state, version, failure string) {
+	if state = oneLine(state); failure != "" {
+		state = "absent: " + oneLine(failure)
+	} else if version != "" {
+		state += " (" + oneLine(version) + ")"
+	}
+	t.printf("  %-11s %-22s %s\n", oneLine(label), oneLine(addr), state)
+}
+
+func (t *tool) printNote(label, text string) {
+	if text != "" {
+		t.printf("  %s: %s\n", label, oneLine(text))
+	}
+}

@@ -1,0 +1,150 @@
+package console
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// comparison has the costly findings: how the broker groups' settings differ, and which consumer groups
+// need a person.
+type comparison struct {
+	differences  []string
+	problems     []adminclient.Reason
+	consumers    []troubledGroup // The worst comes first.
+	consumersErr error
+	at           time.Time
+}
+
+// troubledGroup is a consumer group that the page Consumers shows in red.
+type troubledGroup struct {
+	name string
+	lag.Finding
+}
+
+func (r *request) troubledGroups(status *adminclient.Status) (list []troubledGroup, _ error) {
+	var masters []adminclient.Broker
+	for _, g := range status.Groups {
+		for _, replica := range g.Replicas {
+			if replica.Master && replica.Error == "" { // The status reports the others.
+				masters = append(masters, adminclient.Broker{Cluster: g.Cluster, Name: g.Name, Addr: replica.Addr})
+			}
+		}
+	}
+	groups, err := lag.Read(r.ctx, r.admin, masters, adminext.BacklogQuery{})
+	lag.SortWorstFirst(groups)
+	for _, g := range groups {
+		if worst := g.Diagnose()[0]; worst.Severity == lag.Critical {
+			list = append(list, troubledGroup{g.Group, worst})
+		}
+	}
+	return list, err
+}
+
+// addTroubledGroups lists the first of those that no alert names.
+func (r *request) addTroubledGroups(t *table, status *adminclient.Status, groups []troubledGroup) {
+	const maxListed = 5
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g troubledGroup) bool {
+		return slices.ContainsFunc(status.Alerts, func(a adminclient.Alert) bool { return a.Subject == g.name })
+	})
+	for _, g := range groups[:min(len(groups), maxListed)] {
+		text := r.T("Consumer group %s: %s", g.name, r.reason(g.Finding))
+		t.add(findingBadge(g.Finding), prose(text), "", action("Details", href("/group", "group", g.name)))
+	}
+	if more := len(groups) - maxListed; more > 0 {
+		text := r.T("Further consumer groups that need attention: %d", more)
+		t.add(badge(caution, "Warning"), prose(text), "", action("Details", "/groups"))
+	}
+}
+
+// compareSettings completes a status, and returns the troubled consumer groups. Reading all topics and lags
+// costs too much for every refresh of the page, so a session keeps the result for a while.
+func (r *request) compareSettings(status *adminclient.Status) []troubledGroup {
+	const keptFor = 30 * time.Second
+	c, now := r.session.compared.Load(), r.server.clock.Now()
+	if c == nil || now.Sub(c.at) > keptFor {
+		groups := adminclient.Status{Groups: status.Groups}
+		c = &comparison{differences: r.admin.DifferingSettings(r.ctx, &groups), at: now}
+		c.consumers, c.consumersErr = r.troubledGroups(status)
+		if c.problems = groups.Problems; r.ctx.Err() == nil {
+			r.session.compared.Store(c)
+		}
+	}
+	status.Differences, status.Problems = c.differences, append(status.Problems, c.problems...)
+	status.Healthy = status.Healthy && len(c.problems) == 0
+	r.warn(c.consumersErr)
+	return c.consumers
+}
+
+// findings lists all that is wrong or unknown, the worst first.
+func (p *page) findings(status *adminclient.Status) *table {
+	t := newTable("Severity", "Finding", "Alert", "")
+	for _, problem := range status.Problems {
+		isAlert := func(a adminclient.Alert) bool { return a.Summary.Text == problem.Text }
+		if !slices.ContainsFunc(status.Alerts, isAlert) {
+			t.add(badge(bad, "Critical"), prose(p.explain(problem)), "", "")
+		}
+	}
+	for _, a := range status.Alerts {
+		severity := badge(caution, "Warning")
+		if a.Severity == adminclient.SeverityCritical {
+			severity = badge(bad, "Critical")
+		}
+		t.add(severity, prose(p.explain(a.Summary)), a.Name, alertAction(a))
+	}
+	for _, name := range slices.Sorted(maps.Keys(status.MoreAlerts)) {
+		text := p.T("Further alerts of this kind: %d", status.MoreAlerts[name])
+		t.add(badge(caution, "Warning"), prose(text), name, "")
+	}
+	for _, line := range status.Unchecked {
+		t.add(unknownCell(), prose(p.explain(line)), "", "")
+	}
+	for _, name := range status.UnfinishedUpgrades {
+		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for mqadmin finishUpgrade.", name)), "", "")
+	}
+	for _, line := range status.Differences {
+		t.add(badge(caution, "Settings differ"), prose(p.sentence(line)), "", "")
+	}
+	return t
+}
+
+// alertAction leads to the page on which an alert is dealt with.
+func alertAction(a adminclient.Alert) cell {
+	switch a.Name {
+	case adminext.ConsumerLagging, adminext.MessagesMissed, adminext.MessagesExpiring, adminext.QueuesUnreadable,
+		adminext.SubscriptionsDiffer, adminext.ClientIDShared, adminext.OrderIgnored:
+		return action("Details", href("/group", "group", a.Subject))
+	case adminext.DeadLetters:
+		return action("Details", href("/dead/group", "group", a.Subject))
+	case adminext.TransactionUndecided:
+		return action("Details", href("/transactions"))
+	case adminext.TransactionsDiscarded:
+		return action("Details", href("/transactions", "show", "discarded"))
+	}
+	return cell{}
+}
+
+// addVerdict opens the page. It is green only if nothing is wrong, unknown or missing.
+func (r *request) addVerdict(status *adminclient.Status, consumers ...troubledGroup) {
+	t := r.findings(status)
+	critical := len(t.Rows) > 0 && t.Rows[0][0].Tone == bad
+	r.addTroubledGroups(t, status, consumers)
+	switch {
+	case critical:
+		r.notify(bad, "The cluster needs attention.", "")
+	case len(t.Rows) > 0 || len(r.Notices) > 0 || !status.AllWell():
+		r.notify(caution, "Every broker group accepts sends, but there are warnings.", "")
+	default:
+		r.notify(good, "Every broker group accepts sends, and no alert fires.", "")
+	}
+	for _, note := range status.DrainNotes() {
+		r.notify(neutral, "A host is drained.", r.explain(note))
+	}
+	if len(t.Rows) > 0 {
+		r.addTable("", "findings", t)
+	}
+}

@@ -1,0 +1,242 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+func showCluster(r *request) error {
+	r.Title, r.RefreshSeconds = r.T("Cluster"), 2
+	status, err := r.admin.Status(r.ctx, adminclient.StatusOptions{})
+	if err != nil {
+		return err
+	}
+	refused := r.noteRefusal(status)
+	r.session.history.wanted.Store(!refused)
+	if refused {
+		return nil
+	}
+	consumers := r.compareSettings(status)
+	servers, controllers := r.serverNodes(status)
+	elections, err := r.admin.RecentElections(r.ctx, controllers)
+	r.warn(ignoring(err, code.RequestCodeNotSupported))
+	r.addVerdict(status, consumers...)
+	r.add(block{Plots: r.session.history.plots(&r.page, r.electionMarks(elections))})
+	for _, g := range status.Groups {
+		r.add(r.groupBlock(g))
+	}
+	r.add(block{Heading: r.T("Controllers and name servers"), Nodes: servers})
+	if len(status.Proxies) > 0 {
+		r.add(block{Heading: r.T("Proxies"), Nodes: r.proxyNodes(status.Proxies)})
+	}
+	if len(controllers) > 0 {
+		r.addElections(elections)
+	}
+	return nil
+}
+
+// serverNodes shows controllers and name servers, and returns the controllers that answer.
+func (p *page) serverNodes(status *adminclient.Status) (servers []node, controllers []string) {
+	for _, q := range status.Quorums {
+		for _, m := range q.Members {
+			role := badge(neutral, "Follower")
+			if m.Leader {
+				role = badge(good, "Leader")
+			}
+			servers = append(servers, p.serverNode(m.Addr, role, m.Error, status.IsDrained(m.Addr)))
+			if m.Error == "" {
+				controllers = append(controllers, m.Addr)
+			}
+		}
+	}
+	for _, n := range status.NameServers {
+		server := p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error, status.IsDrained(n.Addr))
+		if n.Refused {
+			server.Role = unknownCell()
+		}
+		servers = append(servers, server)
+	}
+	return servers, controllers
+}
+
+func (p *page) proxyNodes(proxies []adminclient.ProxyStatus) (nodes []node) {
+	for _, proxy := range proxies {
+		n := node{Name: proxy.Name, Role: badge(good, "Serving")}
+		switch {
+		case proxy.Drained:
+			n.Role = badge(neutral, "Host drained")
+		case proxy.Down:
+			n.Role, n.Command = badge(bad, "Down"), proxy.ForgetCommand()
+			n.Detail = p.T("%s. If it will not return, remove it:", p.T("It no longer reports"))
+		case proxy.NotReady != "":
+			n.Role, n.Detail = badge(caution, "Not ready"), p.sentence(proxy.NotReady)
+		case !proxy.Answers:
+			n.Role, n.Detail = badge(neutral, "Reports"), p.T("It cannot be checked from here.")
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
+// noteRefusal reports whether no broker has given its state and one has refused this user. It then
+// asks for another login.
+func (p *page) noteRefusal(status *adminclient.Status) bool {
+	if status.Refused { // Another login would not help.
+		return false
+	}
+	refusal := ""
+	for _, g := range status.Groups {
+		for _, replica := range g.Replicas {
+			if replica.Error == "" {
+				return false
+			}
+			if replica.Refused {
+				refusal = replica.Error
+			}
+		}
+	}
+	if refusal != "" {
+		p.RefreshSeconds = 0
+		p.notify(caution, "Log in as a user who may read the state of the cluster.", p.sentence(refusal))
+	}
+	return refusal != ""
+}
+
+func (p *page) serverNode(addr string, role cell, failure string, drained bool) node {
+	if failure != "" && drained {
+		role = badge(neutral, "Host drained")
+	} else if failure != "" {
+		role = badge(bad, "Down")
+	}
+	return node{Name: addr, Role: role, Detail: p.sentence(failure)}
+}
+
+func (p *page) groupBlock(g adminclient.GroupStatus) block {
+	b := block{Heading: strings.TrimSuffix(g.Name+" · "+g.Cluster, " · ")}
+	confirmOffset, inSync := int64(adminclient.Unknown), []string{}
+	for _, r := range g.Replicas {
+		if r.Master && r.Error == "" && r.LogEnd != adminclient.Unknown && r.UnconfirmedBytes != adminclient.Unknown {
+			confirmOffset = r.LogEnd - r.UnconfirmedBytes
+		}
+		if r.InSync != nil && *r.InSync {
+			inSync = append(inSync, fmt.Sprint("#", r.ID))
+		}
+	}
+	if b.Facts = []fact{{"Confirm offset", confirmOffset}}; confirmOffset == adminclient.Unknown {
+		b.Facts[0].Value = unknownCell()
+	}
+	if len(inSync) > 0 {
+		b.Facts = append(b.Facts, fact{"Master epoch", g.MasterEpoch}, fact{"SyncStateSet", strings.Join(inSync, " ")})
+	} else if g.ControllerMode {
+		b.Facts = append(b.Facts, fact{"SyncStateSet", unknownCell()})
+	}
+	if g.Address != "" {
+		b.Facts = append(b.Facts, fact{"Address for clients", g.Address})
+	}
+	if g.Guarantee != "" {
+		b.Facts = append(b.Facts, fact{"An acknowledgement means", p.sentence(g.Guarantee)})
+	}
+	for _, replica := range g.Replicas {
+		b.Nodes = append(b.Nodes, p.replicaNode(g.Name, replica, confirmOffset))
+	}
+	return b
+}
+
+func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOffset int64) node {
+	n := p.serverNode(fmt.Sprintf("#%d %s", r.ID, r.Addr), badge(neutral, "Replica"), r.Error, r.Drained)
+	switch {
+	case r.Stale:
+		n.Role = badge(caution, "Stale id")
+	case r.Refused:
+		n.Role = unknownCell()
+	case r.Error != "":
+	case r.Master:
+		n.Role = badge(good, "Master")
+	case r.Drained:
+		n.Role = badge(neutral, "Host drained")
+	case r.InSync != nil && *r.InSync:
+		n.Role = badge(neutral, "In sync")
+		n.Action = button("Make master", href("/switch", "broker", group, "id", r.ID))
+	case r.InSync != nil:
+		n.Role = badge(caution, "Out of sync")
+	}
+	if r.Error == "" && r.Unhealthy != "" {
+		n.Role.Tone = bad
+	}
+	if r.Error == "" && r.Master {
+		n.Facts = []fact{{"In replication", bytesCell(r.UnconfirmedBytes)}}
+	} else if r.Error == "" {
+		n.Facts = []fact{{"Replication lag", bytesCell(max(confirmOffset-r.LogEnd, 0))}}
+		if confirmOffset == adminclient.Unknown || r.LogEnd == adminclient.Unknown {
+			n.Facts[0].Value = unknownCell()
+		}
+	}
+	n.Detail = cmp.Or(n.Detail, p.sentence(cmp.Or(r.Unhealthy, r.Note, r.Retention)))
+	if n.Command = r.RemoveCommand; n.Command != "" {
+		n.Detail = p.T("%s. If it will not return, remove it:", n.Detail)
+	}
+	return n
+}
+
+func (p *page) electionMarks(elections []adminext.Election) (marks []mark) {
+	for _, e := range elections {
+		text := p.T("Election in %s: %s", e.Group, p.sentence(e.Reason))
+		marks = append(marks, mark{time.UnixMilli(e.TimeMs), text})
+	}
+	return marks
+}
+
+func (r *request) addElections(elections []adminext.Election) {
+	t := newTable("Time", "Broker", "Master epoch", "Master", "Type", "Reason")
+	for _, e := range elections {
+		kind := badge(neutral, "Automatic")
+		switch {
+		case e.Master == "":
+			kind = badge(bad, "No master")
+		case e.Unclean:
+			kind = badge(bad, "Unclean")
+		case e.Planned:
+			kind = badge(good, "Planned")
+		}
+		t.add(timeCell(e.TimeMs), e.Group, e.MasterEpoch, e.Master, kind, prose(r.sentence(e.Reason)))
+	}
+	r.addTable("Recent elections", "page", t)
+}
+
+func switchMaster(r *request) error {
+	name, id := r.text("broker"), r.number("id", 0, math.MaxInt64)
+	if name == "" {
+		return r.errorf("There is no broker %s.", name)
+	}
+	if r.invalid != nil || !r.confirmed("Make master", "Make replica #%d the master of %s?", id, name) {
+		return r.invalid
+	}
+	return r.redirect(r.changeMasters(adminclient.PerGroup, func(b adminclient.Broker) error {
+		if r.User != "" { // Controllers do not know the brokers' users.
+			u, err := r.admin.User(r.ctx, b.Addr, r.User)
+			if err != nil || u == nil || !strings.EqualFold(u.UserType, "super") {
+				return cmp.Or(ignoring(err, code.NoPermission), r.errorf("Only a super user may switch masters."))
+			}
+		}
+		status, err := r.admin.Status(r.ctx, adminclient.StatusOptions{Cluster: b.Cluster})
+		if err != nil {
+			return err
+		}
+		for _, q := range status.Quorums {
+			leader := []string{q.Leader}
+			sets, err := r.admin.SyncStateSets(r.ctx, leader, []string{name})
+			if err == nil && sets.ReplicasInfoTable[name].MasterAddress == b.Addr {
+				_, err = r.admin.ElectMaster(r.ctx, leader, b.Cluster, name, id, nil)
+				return err
+			}
+		}
+		return r.errorf("No controller confirms the current master of %s.", name)
+	}), "/")
+}

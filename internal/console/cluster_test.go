@@ -1,0 +1,56 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestTheClusterIsGreenOnlyIfAllIsKnownToBeWell(t *testing.T) {
+	alert := func(severity string) []adminclient.Alert { return []adminclient.Alert{{Severity: severity}} }
+	for i, c := range []struct {
+		want   tone
+		status adminclient.Status
+	}{
+		{good, adminclient.Status{Healthy: true}},
+		{bad, adminclient.Status{Problems: []adminclient.Reason{{Text: "no broker is registered"}}}},
+		{bad, adminclient.Status{Healthy: true, Alerts: alert(adminclient.SeverityCritical)}},
+		{caution, adminclient.Status{Healthy: true, Alerts: alert(adminclient.SeverityWarning)}},
+		{caution, adminclient.Status{Healthy: true, Unchecked: []adminclient.Reason{{Text: "h:1"}}}},
+		{caution, adminclient.Status{Healthy: true, Differences: []string{"a has no topics"}}},
+	} {
+		r := requestFor("/")
+		r.addVerdict(&c.status)
+		check.Equal(t, fmt.Sprint("case ", i), r.Notices[0].Tone, c.want)
+		check.Equal(t, "lists the findings", len(r.Blocks) == 1, c.want != good)
+	}
+}
+
+func TestStaleIdsAndUnknownDistancesAreShownAsSuch(t *testing.T) {
+	const unknown = adminclient.Unknown
+	b := (&page{}).groupBlock(adminclient.GroupStatus{Replicas: []adminclient.ReplicaStatus{
+		{ID: 1, Master: true, Error: "connection closed", LogEnd: unknown, UnconfirmedBytes: unknown},
+		{ID: 2, Stale: true, Error: "replaced", RemoveCommand: "mqadmin remove"},
+		{ID: 3, BehindBytes: unknown},
+	}})
+	check.Equal(t, "confirm offset", b.Facts[0].Value, any(unknownCell()))
+	check.Equal(t, "stale id", fmt.Sprint(b.Nodes[1].Role.Label, ": ", b.Nodes[1].Command), "Stale id: mqadmin remove")
+	check.Equal(t, "distance", b.Nodes[2].Facts[0].Value, any(unknownCell()))
+}
+
+func TestProxiesAndDrainedHostsAreShown(t *testing.T) {
+	r := requestFor("/")
+	r.addVerdict(&adminclient.Status{Healthy: true, DrainedHosts: []string{"mq3"}})
+	check.Equal(t, "notices", fmt.Sprint(r.Notices[0].Tone, " ", r.Notices[1]),
+		"good {neutral A host is drained. mq3 is drained, and its servers raise no alerts}")
+	var got []string
+	for _, n := range r.proxyNodes([]adminclient.ProxyStatus{
+		{Answers: true}, {}, {NotReady: "why"}, {Name: "p:1", Down: true}, {Down: true, Drained: true},
+	}) {
+		got = append(got, string(n.Role.Label)+n.Command)
+	}
+	check.Equal(t, "proxies", fmt.Sprintf("%q", got),
+		`["Serving" "Reports" "Not ready" "Downmqadmin forgetProxy -p p:1" "Host drained"]`)
+}

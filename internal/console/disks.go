@@ -1,0 +1,183 @@
+package console
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// pinLabels names the services that keep the log from being deleted.
+var pinLabels = map[string]label{"timers": "Timer messages", "transactions": "Transactions", "retirement": "Retirement"}
+
+func showDisks(r *request) error {
+	r.Title, r.RefreshSeconds = r.T("Disks and retention"), 30
+	status, states, err := r.readCluster()
+	if status == nil {
+		return err
+	}
+	t := newTable("Broker", "State", "Disk use", "Free", "Log size", "Oldest message", "Retention", "Limits of use")
+	for _, s := range states {
+		if s.Table == nil {
+			u := unknownCell()
+			t.add(s.title(), badge(bad, "No answer"), u, u, u, u, u, u)
+			continue
+		}
+		used := max(s.LogDiskRatio, s.QueueDiskRatio)
+		free, size := unknownCell(), bytesCell(s.LogEnd.Or(-1)-max(s.LogStart.V, 0))
+		if s.FreeSpace != "" {
+			free = cell{Text: s.FreeSpace, Numeric: true}
+		}
+		t.add(s.title(), diskState(s, used), percentCell(used), free, size,
+			timeCell(s.OldestMessageMs), r.retention(s.BrokerState),
+			fmt.Sprintf("%s / %s / %s%%", s.Config["diskMaxUsedSpaceRatio"],
+				s.Config["diskSpaceCleanForciblyRatio"], s.Config["diskSpaceWarningLevelRatio"]))
+	}
+	t.Rows = paged(r, t, "page", t.Rows)
+	r.add(block{
+		Heading: r.T("Disks"), Table: t,
+		Note: "Above its three limits a broker deletes expired segments at once, deletes early, and refuses sends.",
+	})
+	r.addFolders(states)
+	r.addPins(states)
+	r.addColdStorage(states)
+	r.addTopicRetention(leaders(states))
+	return nil
+}
+
+func percentCell(ratio float64) cell {
+	if !(ratio >= 0) {
+		return unknownCell()
+	}
+	return cell{Text: fmt.Sprintf("%.0f%%", 100*ratio), Meter: fmt.Sprintf("%.3f", ratio), Numeric: true}
+}
+
+// diskState says what a broker does at a ratio of use.
+func diskState(s *brokerState, used float64) cell {
+	percent := math.Round(100 * used)
+	switch {
+	case len(s.FailedFolders) > 0:
+		return badge(bad, "A folder has failed")
+	case percent > s.Config.Float("diskSpaceWarningLevelRatio"):
+		return badge(bad, "Refuses sends")
+	case percent > s.Config.Float("diskSpaceCleanForciblyRatio") && s.Config["cleanFileForciblyEnable"] != "false":
+		return badge(bad, "Deletes early")
+	case s.RetentionHeld != "":
+		return badge(caution, "Retention is held up")
+	case percent > s.Config.Float("diskMaxUsedSpaceRatio"):
+		return badge(caution, "Filling up")
+	case percent >= 0 && percent <= s.Config.Float("diskMaxUsedSpaceRatio"):
+		return badge(good, "Has room")
+	}
+	return unknownCell()
+}
+
+func (r *request) addFolders(states []*brokerState) {
+	t := newTable("Broker", "Folder", "Disk use", "Segments")
+	for _, s := range states {
+		for _, path := range slices.Sorted(maps.Keys(s.FolderRatios)) {
+			used := percentCell(s.FolderRatios.Float(path))
+			if s.FailedFolders[path] != "" {
+				used = badge(bad, "Failed")
+			}
+			t.add(s.title(), path, used, countCell(true, s.FolderSegments.Int(path).Or(-1)))
+		}
+	}
+	r.addTable("Log folders", "folders", t)
+}
+
+func (r *request) addPins(states []*brokerState) {
+	t := newTable("Broker", "Pinned by", "Pinned log", "Deletion overdue for")
+	t.Empty = "No broker reports a pin."
+	shown := map[[2]string]bool{} // The replicas of a group have the same pins.
+	for _, s := range states {
+		for _, service := range slices.Sorted(maps.Keys(s.PinnedOffsets)) {
+			by, overdue := toCell(service), noFigure
+			if text, ok := pinLabels[service]; ok {
+				by = cell{Label: text}
+			}
+			if ms := s.OverdueMs.Int(service).Or(-1); ms >= 0 {
+				overdue = r.durationCell(ms)
+				overdue.Tone = caution
+			} else if shown[[2]string{s.Name, service}] {
+				continue
+			}
+			shown[[2]string{s.Name, service}] = true
+			pinned := max(s.LogEnd.V-s.PinnedOffsets.Int(service).V, 0)
+			t.add(s.title(), by, bytesCell(pinned), overdue)
+		}
+	}
+	t.Rows = paged(r, t, "pins", t.Rows)
+	r.add(block{
+		Heading: r.T("Pins"), Table: t,
+		Note: "A segment is not deleted while a timer message, a transaction or another service needs it.",
+	})
+}
+
+func (r *request) addColdStorage(states []*brokerState) {
+	t := newTable("Broker", "State", "Location", "Segments", "Size", "To upload", "Retention")
+	t.Empty = "No broker reports cold storage."
+	for _, s := range states {
+		if s.Cold.Used {
+			kept := toCell("–")
+			if hours := s.Cold.ReservedHours; hours != 0 {
+				kept = toCell(r.hours(hours))
+			}
+			t.add(s.title(), coldState(s), masked("", s.Cold.Path), countCell(s.Cold.Segments.Ok, s.Cold.Segments.V),
+				bytesCell(s.Cold.Bytes.Or(-1)), bytesCell(s.Cold.BacklogBytes.Or(-1)), kept)
+		}
+	}
+	r.addTable("Cold storage", "cold", t)
+}
+
+func coldState(s *brokerState) cell {
+	switch {
+	case s.Cold.Failing:
+		return badge(bad, "Failing")
+	case s.Cold.BadObjects > 0:
+		return badge(bad, "Unreadable objects")
+	case s.Cold.Conflict != "":
+		return badge(caution, "Settings conflict")
+	case s.Cold.Restoring:
+		return badge(caution, "Restoring")
+	case s.Cold.Check == adminext.ColdPending || s.Cold.UncheckedObjects > 0:
+		return badge(neutral, "Not checked yet")
+	case s.Cold.InheritedSegments > 0:
+		return badge(neutral, "Has inherited segments")
+	}
+	return badge(good, "Working")
+}
+
+// addTopicRetention lists the topics that do not follow the log's retention.
+func (r *request) addTopicRetention(brokers []adminclient.Broker) {
+	where := map[[2]string][]string{} // By topic and retention.
+	r.eachTopicConfig(brokers, func(b adminclient.Broker, c *body.TopicConfig, _ bool) {
+		if kept := r.ownRetention(c); kept != "" {
+			key := [2]string{c.TopicName, kept}
+			where[key] = append(where[key], b.Name)
+		}
+	})
+	t := newTable("Topic", "Retention", "Broker groups")
+	t.Empty = "No broker reports a topic with a retention of its own."
+	keys := slices.SortedFunc(maps.Keys(where), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
+	for _, key := range paged(r, t, "topics", keys) {
+		t.add(topicLink(key[0]), key[1], strings.Join(where[key], ", "))
+	}
+	r.add(block{Heading: r.T("Retention by topic"), Table: t})
+}
+
+// ownRetention returns "" for a topic that follows the log.
+func (r *request) ownRetention(c *body.TopicConfig) string {
+	if isCompacted(c) {
+		return r.T("The last message of each key, for good")
+	}
+	if hours := reserveHours(c); hours > 0 {
+		return r.hours(hours)
+	}
+	return ""
+}

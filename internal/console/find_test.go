@@ -1,0 +1,34 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/admin/find"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestGroupsHaveTheirOwnRowsWhereTheStateDiffers(t *testing.T) {
+	m := &find.Match{State: adminext.Stored, MoreGroups: 7, Groups: []find.GroupState{
+		{Group: "a", State: adminext.Retried, Retries: 2, UntilMs: 1000},
+		{Group: "b", State: adminext.Stored, Reason: adminext.Offline},
+		{Group: "c", State: "new-state", Reason: "new-reason"},
+	}}
+	for _, name := range []string{"d", "e", "f", "g"} {
+		m.Groups = append(m.Groups, find.GroupState{Group: name, State: adminext.Consumed})
+	}
+	r, text := requestFor("/"), ""
+	for _, row := range r.matchBlock(m).Table.Rows {
+		for _, c := range row {
+			text += r.finishCell(c).Text + "|"
+		}
+		text += "\n"
+	}
+	check.Equal(t, "rows", text, fmt.Sprint(
+		"a|Retried|Its next attempt is due at 1970-01-01 00:00:01. Failed attempts: 2.||\n",
+		"b|Not consumed yet|The consumer group has not received it yet. The consumer group has no consumer online.||\n",
+		"c|new-state|new-reason||\n",
+		"4 consumer groups: d, e, f, g|Consumed|The consumer group's offset is past it.||\n",
+		"Further consumer groups: 7. Name one in the search to see its state.|\n"))
+}

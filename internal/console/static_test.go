@@ -1,0 +1,31 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
+)
+
+func TestStaticTopic(t *testing.T) {
+	servers := testcluster.Start(t, testcluster.Options{})
+	cfg := adminclient.Config{NameServers: []string{servers.Names}, Transport: servers.Transport}
+	client, v := adminclient.New(cfg), visit(t, Config{Admin: cfg})
+	for _, name := range []string{"a", "b"} {
+		servers.AddBroker(testcluster.Keys{"brokerName": name})
+		check.Succeeds(t, func() error { _, err := client.Route(t.Context(), name); return err })
+	}
+	groups := []string{"a"}
+	plan := func(l *adminclient.StaticLayout, _ int64) ([]adminclient.StaticQueue, error) {
+		return l.Grow(1, groups)
+	}
+	check.Must(client.ChangeStatic(t.Context(), adminclient.StaticChange{Topic: "S", Groups: groups, Plan: plan}))
+	v.expect("POST /topic/send?topic=S", "body=before-the-move", "before-the-move")
+	check.Must(client.RemapStatic(t.Context(), "S", []string{"b"}))
+	v.expect("POST /topic/send?topic=S", "body=after-the-move", "after-the-move")
+	v.expect("GET /messages?topic=S", "", "before-the-move")
+	v.expect("GET /messages?topic=S", "", "after-the-move")
+	v.expect("POST /topic/edit", "topic=S&broker=a&read=8&write=8&perm=6&confirmed=yes", "Done")
+	v.expect("POST /topic/edit", "topic=S&broker=a&read=4&write=4&perm=6&confirmed=yes", "is a static topic")
+}

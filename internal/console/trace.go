@@ -1,0 +1,45 @@
+package console
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+var traceLabels = map[adminclient.TraceKind]label{
+	adminclient.TraceSent: "Sent", adminclient.TraceReceived: "Received", adminclient.TraceProcessed: "Processed",
+	adminclient.TraceEnded: "Transaction ended", adminclient.TraceRecalled: "Recalled",
+}
+
+func (r *request) addTrace(m *adminclient.Message) {
+	topic := cmp.Or(r.text("trace"), rocketmq.TraceTopic)
+	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
+	r.warn(ignoring(err, code.TopicNotExist))
+	var events []adminclient.TraceEvent
+	for _, found := range gather(r, brokers, func(b adminclient.Broker) ([]adminclient.TraceEvent, error) {
+		found, err := r.admin.Trace(r.ctx, []adminclient.Broker{b}, adminclient.KeyQuery{
+			Topic: topic, Key: m.ID(), Type: adminclient.ByKey, End: math.MaxInt64, Limit: maxKeyMatches,
+		})
+		return found, ignoring(err, code.NoMessage)
+	}) {
+		events = append(events, found...)
+	}
+	slices.SortStableFunc(events, func(a, b adminclient.TraceEvent) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+	results := map[string]cell{"true": badge(good, "Succeeded"), "false": badge(bad, "Failed")}
+	t := newTable("Time", "Event", "Producer or consumer group", "Address", "Duration (ms)", "State")
+	for _, e := range paged(r, t, "events", events) {
+		t.add(timeCell(e.TimeMs), r.T(traceLabels[e.Kind]), e.Group, e.Host, e.DurationMs,
+			cmp.Or(results[e.Result], toCell(r.sentence(e.Result))))
+	}
+	b := block{Heading: r.T("Trace"), Table: t}
+	if len(events) == 0 {
+		b.Note = "Only clients with tracing enabled write a trace."
+		b.Form = getForm("Search", hidden("broker", m.Broker.Name), hidden("topic", m.Topic()),
+			hidden("position", r.text("position")), input("text", "Trace topic", "trace", topic))
+	}
+	r.add(b)
+}

@@ -1,0 +1,102 @@
+package mirror
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+)
+
+const (
+	// propBornTime holds the original born time of a copy that has the born time of its batch.
+	propBornTime = rocketmq.PropMirrorBornTime
+
+	compressionTypeMask = 0x700
+	keptSysFlags        = message.FlagCompressed | message.FlagMultiTags | compressionTypeMask
+	maxBatchBytes       = 256 << 10
+)
+
+// rules selects the messages of one source queue and turns them into copies.
+type rules struct {
+	topic         string
+	queue         queueID
+	targetCluster string
+	tags          []string // Empty means all messages.
+	skip          []int64  // Offsets that the operator has excluded.
+	nativeOnly    bool
+	shareBornTime bool
+}
+
+func (u *rules) selects(r *record) bool {
+	if _, loops := r.origin.in(u.targetCluster); loops || u.nativeOnly && len(r.origin) > 0 {
+		return false
+	}
+	return !slices.Contains(u.skip, r.offset) &&
+		(len(u.tags) == 0 || slices.Contains(u.tags, string(r.props.Lookup(message.PropTags))))
+}
+
+// batch is the content of one send. The protocol has one set of header fields for all its items.
+type batch struct {
+	bornMs                  int64
+	sysFlag, reconsumeTimes int32
+	items                   []message.BatchItem
+}
+
+// nextBatch converts a prefix of records, whose first must be selected, into at most limit copies.
+// It also returns the last converted record, which is nil if the first is damaged or has too many
+// properties. at is the progress before the first. A batch ends before a loss.
+func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, last *record) {
+	first := &records[0]
+	b = batch{bornMs: first.bornMs, sysFlag: first.sysFlag & keptSysFlags, reconsumeTimes: first.reconsumeTimes}
+	size, after := 0, at.CopiedEnd
+	for i := 0; i < len(records) && len(b.items) < limit; i++ {
+		r := &records[i]
+		if r.offset != first.offset+int64(i) || slices.Contains(u.skip, r.offset) {
+			break
+		}
+		if !u.selects(r) {
+			continue
+		}
+		if r.damaged || r.sysFlag&keptSysFlags != b.sysFlag || r.reconsumeTimes != b.reconsumeTimes ||
+			r.bornMs != b.bornMs && !u.shareBornTime {
+			break
+		}
+		props := u.properties(r, b.bornMs, hop{u.queue, r.offset, r.storedMs, after, at.loss})
+		size += len(r.body) + len(props)
+		alone := props.Lookup(message.PropMultiDispatch) != nil // Java gives a batch's messages to no LMQ.
+		if len(props) > message.MaxProperties || i > 0 && (size > maxBatchBytes || alone) {
+			break
+		}
+		b.items = append(b.items, message.BatchItem{Flag: r.flag, Body: r.body, Properties: props})
+		if last, after = r, r.offset+1; alone {
+			break
+		}
+	}
+	return b, last
+}
+
+func (u *rules) properties(r *record, bornMs int64, from hop) message.Props {
+	path := append(slices.Clip(r.origin), from).encode(u.topic, bornMs)
+	props := rocketmq.Mirror.Props(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+3), r.props)
+	if r.props.Lookup(message.PropMultiDispatch) != nil {
+		props = withDispatchedLMQs(props, r.props.Lookup(rocketmq.PropMultiOffsets) != nil)
+	}
+	if bornMs != r.bornMs && r.props.Lookup(propBornTime) == nil {
+		props = message.AppendProp(props, propBornTime, strconv.FormatInt(r.bornMs, 10))
+	}
+	return message.AppendProp(props, propOrigin, path)
+}
+
+// withDispatchedLMQs reduces a message's list to the LMQs that it has entered at the source. Java
+// stores any list, and without enableLmq it dispatches to none.
+func withDispatchedLMQs(props message.Props, dispatched bool) message.Props {
+	names := adminclient.ListedLMQs(string(props.Lookup(message.PropMultiDispatch)))
+	props = rocketmq.AppendWithoutQueues(nil, props)
+	if !dispatched || len(names) == 0 {
+		return props
+	}
+	return message.AppendProp(props, message.PropMultiDispatch, strings.Join(names, ","))
+}

@@ -1,0 +1,283 @@
+package host
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/textfile"
+)
+
+// The parts of a host. Each name is a subcommand of castor, and a prefix of keys in the host's file.
+const (
+	Namesrv    = "namesrv"
+	Controller = "controller"
+	Broker     = "broker"
+	Proxy      = "proxy"
+	Console    = "console"
+)
+
+const (
+	// MaxHosts bounds a cluster. Each host has a copy of every message, and a send waits for all of them.
+	MaxHosts = 7
+	// off as console.listen leaves the console out.
+	off = "off"
+)
+
+// ownKeys are the keys that no daemon has, or that the server takes in their place.
+var ownKeys = []string{
+	"host", "hosts", "addedHosts", "dataDir", "floatingIP", "controllerPort",
+	"metricsPromExporterPort", "metricsPromExporterHost",
+}
+
+// consoleFlags are the flags of castor console that a file can set.
+var consoleFlags = []string{"listen", "host", "label", "cert", "key", "login"}
+
+// components has an empty configuration of each part that reads a file.
+func components() map[string]conf.Component {
+	return map[string]conf.Component{
+		Namesrv: new(conf.Namesrv), Controller: new(conf.Controller), Broker: new(conf.Broker), Proxy: new(conf.Proxy),
+	}
+}
+
+// File is the content of a host's file.
+type File struct {
+	Host string
+	// Invariant: Hosts contains Host, and passes CheckHosts.
+	Hosts          []string
+	Added          bool       // addedHosts names Host, which therefore never creates a quorum.
+	DataDir        string     // It is absolute.
+	FloatingIP     netip.Addr // The zero value if there is none.
+	ControllerPort int
+	MetricsHost    string
+	MetricsPort    int
+	Warnings       []string
+
+	name string // For errors.
+	dir  string // Relative paths refer to it.
+	own  map[string]conf.Property
+	// given has the keys of each part. One with the part's prefix has replaced the same key without it.
+	given map[string]map[string]conf.Property
+}
+
+// ReadFile reads a host's file. An empty path stands for an empty file. dataDir is the default of that key.
+func ReadFile(path, dataDir string) (*File, error) {
+	if path == "" {
+		return Parse("the defaults", "/", nil, dataDir)
+	}
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	abs, err := filepath.Abs(path)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(path, filepath.Dir(abs), text, dataDir)
+}
+
+// Parse reads the text of a file in the absolute folder dir. It refuses unknown keys and bad values.
+func Parse(name, dir string, text []byte, dataDir string) (*File, error) {
+	properties, err := conf.ParseProperties(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	f := &File{name: name, dir: dir, own: map[string]conf.Property{}, given: map[string]map[string]conf.Property{}}
+	for _, part := range []string{Namesrv, Controller, Broker, Proxy, Console} {
+		f.given[part] = map[string]conf.Property{}
+	}
+	var errs []error
+	known, lines := knownKeys(), map[string]int{}
+	for _, p := range properties {
+		p.Value = strings.TrimSpace(p.Value)
+		if first := lines[p.Key]; first != 0 {
+			errs = append(errs, f.errorf(p, "the setting is also in line %d; remove one", first))
+			continue
+		}
+		lines[p.Key] = p.Line
+		errs = append(errs, f.add(p, known))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	if err := f.readOwnKeys(dataDir); err != nil {
+		return nil, err
+	}
+	return f, f.checkValues()
+}
+
+// keyTable has the parts that declare each key. A key that only Apache RocketMQ uses has none.
+type keyTable map[string][]string
+
+func knownKeys() keyTable {
+	known := keyTable{}
+	for part, c := range components() {
+		for _, k := range conf.Keys(c) {
+			known[k.Name] = append(known[k.Name], part)
+		}
+		for _, k := range conf.Unsupported(c) {
+			known[k.Name] = slices.Clip(known[k.Name])
+		}
+	}
+	return known
+}
+
+// add gives a property to the server, to the part of its prefix, or else to all parts that have the key.
+func (f *File) add(p conf.Property, known keyTable) error {
+	part, key, _ := strings.Cut(p.Key, ".")
+	if f.given[part] == nil {
+		part, key = "", p.Key
+	}
+	parts, isKnown := known[key]
+	switch {
+	case slices.Contains(ownKeys, p.Key):
+		f.own[p.Key] = p
+	case part == Console && slices.Contains(consoleFlags, key):
+		f.given[Console][key] = p
+	case part == Console:
+		return f.errorf(p, "the console has the settings console.%s", strings.Join(consoleFlags, ", console."))
+	case key == "healthPort" || slices.Contains(ownKeys, key) && isKnown:
+		return f.errorf(p, "the server reports on all parts at metricsPromExporterPort; set only that")
+	case !isKnown:
+		names := slices.Clone(ownKeys)
+		for name := range known {
+			names = append(names, name)
+		}
+		slices.Sort(names)
+		return f.errorf(p, "unknown setting%s", nearest.Hint(key, names))
+	case p.Key == "listenPort":
+		return f.errorf(p, "two parts have this setting; write namesrv.listenPort or broker.listenPort")
+	case len(parts) == 0:
+		f.Warnings = append(f.Warnings, f.errorf(p, "a setting of Apache RocketMQ that has no effect here").Error())
+	case part != "" && !slices.Contains(parts, part):
+		return f.errorf(p, "the %s has no such setting", part)
+	case part != "":
+		f.given[part][key] = p
+	default:
+		for _, part := range parts {
+			if _, prefixed := f.given[part][key]; !prefixed {
+				f.given[part][key] = p
+			}
+		}
+	}
+	return nil
+}
+
+func (f *File) errorf(p conf.Property, format string, args ...any) error {
+	return fmt.Errorf("%s:%d: %.80q: %w", f.name, p.Line, p.Key, fmt.Errorf(format, args...))
+}
+
+func (f *File) readOwnKeys(dataDir string) (err error) {
+	self, list := f.own["host"], f.own["hosts"]
+	if self.Value == "" && list.Value != "" {
+		return f.errorf(list, "the setting host must say which of them this is")
+	}
+	f.Host = cmp.Or(self.Value, "127.0.0.1")
+	if err := CheckHosts([]string{f.Host}); err != nil {
+		return f.errorf(self, "%w", err)
+	}
+	f.Hosts = SplitHosts(cmp.Or(list.Value, f.Host))
+	if err := CheckHosts(f.Hosts); err != nil {
+		return f.errorf(list, "%w", err)
+	}
+	if !slices.Contains(f.Hosts, f.Host) {
+		return f.errorf(list, "the list lacks this host, %s", f.Host)
+	}
+	f.Added = HasHost(SplitHosts(f.own["addedHosts"].Value), f.Host)
+	if p := f.own["floatingIP"]; p.Value != "" {
+		if f.FloatingIP, err = netip.ParseAddr(p.Value); err != nil || f.FloatingIP.Zone() != "" {
+			return f.errorf(p, "want an IP address without a port or a mask")
+		}
+		if !f.Replicated() || slices.Contains(f.Hosts, p.Value) {
+			return f.errorf(p, "a floating IP needs three hosts or more, and must not be one of them")
+		}
+	}
+	if p := f.own["dataDir"]; strings.ContainsAny(p.Value, `"'#$`) {
+		return f.errorf(p, "want a plain path; quotes, comments and variables would become part of the folder's name")
+	}
+	f.DataDir = f.absolute(cmp.Or(f.own["dataDir"].Value, dataDir))
+	f.MetricsHost = cmp.Or(f.own["metricsPromExporterHost"].Value, f.bindAddress())
+	if f.ControllerPort, err = f.port("controllerPort", 9878); err != nil {
+		return err
+	}
+	f.MetricsPort, err = f.port("metricsPromExporterPort", 5557)
+	return err
+}
+
+func (f *File) port(key string, usual int) (int, error) {
+	p, given := f.own[key]
+	if !given {
+		return usual, nil
+	}
+	n, err := strconv.ParseUint(p.Value, 10, 16)
+	if err != nil || n == 0 {
+		return 0, f.errorf(p, "want a port from 1 to 65535")
+	}
+	return int(n), nil
+}
+
+func (f *File) absolute(path string) string {
+	return cli.ResolvePath(path, f.dir, conf.UserHome(os.LookupEnv))
+}
+
+// bindAddress keeps a host with a loopback address off the network.
+func (f *File) bindAddress() string {
+	if p, given := f.given[Broker]["bindAddress"]; given && p.Key == "bindAddress" {
+		return p.Value
+	}
+	if isLoopback(f.Host) {
+		return f.Host
+	}
+	return "0.0.0.0"
+}
+
+func isLoopback(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.IsLoopback()
+}
+
+// SplitHosts splits the value of the key hosts.
+func SplitHosts(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(";, \t", r) })
+}
+
+// HasHost reports whether a list has a host, in any case.
+func HasHost(hosts []string, name string) bool {
+	return slices.ContainsFunc(hosts, func(h string) bool { return strings.EqualFold(h, name) })
+}
+
+// CheckHosts fails for a list that cannot be the hosts of a cluster.
+func CheckHosts(hosts []string) error {
+	switch {
+	case len(hosts) == 2:
+		return errors.New("two hosts cannot elect a master once one is lost; give one host, or three")
+	case len(hosts) == 0 || len(hosts) > MaxHosts:
+		return fmt.Errorf("a cluster has from 1 to %d hosts, and there are %d", MaxHosts, len(hosts))
+	}
+	byID := map[string]string{}
+	for _, h := range hosts {
+		ip, err := netip.ParseAddr(h)
+		if err != nil && !netw.IsHost(h) || err == nil && (ip.IsUnspecified() || ip.Zone() != "") {
+			return fmt.Errorf("%.80q is not the name or the IP address of one host, without a port", h)
+		}
+		if other, taken := byID[cluster.ControllerID(h)]; taken {
+			return fmt.Errorf("%s and %s differ only in case or punctuation, if at all", other, h)
+		}
+		if isLoopback(h) != isLoopback(hosts[0]) {
+			return fmt.Errorf("%s and %s cannot reach each other, because one is a loopback address", hosts[0], h)
+		}
+		byID[cluster.ControllerID(h)] = h
+	}
+	return nil
+}

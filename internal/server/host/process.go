@@ -1,0 +1,137 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/server/child"
+)
+
+// PartVariable holds the name of a part in the environment of its process, for its log.
+const PartVariable = "CASTOR_PART"
+
+const (
+	// The pause before a restart doubles from minPause to maxPause while a part runs for less than maxPause.
+	minPause = 500 * time.Millisecond
+	maxPause = 8 * time.Second
+	// stopTimeout is how long a part may take to stop, besides the time of a broker's port keeper.
+	stopTimeout = 30 * time.Second
+)
+
+// part is one daemon of the host.
+type part struct {
+	name string
+	// probeAddr is where the part serves its probes, and its metrics if exports is set. The console has none.
+	probeAddr string
+	probePort int
+	exports   bool
+
+	running  atomic.Bool
+	restarts atomic.Int64
+
+	mu sync.Mutex
+	// end stops the present process, which is then started again. It is nil before the first start.
+	end context.CancelFunc
+}
+
+// restart stops the part's process in order, so that the next one has new settings.
+func (p *part) restart() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.end != nil {
+		p.end()
+	}
+}
+
+// keepRunning runs a part until ctx ends, and starts it again whenever it exits.
+func (s *Server) keepRunning(ctx context.Context, p *part) {
+	for pause := minPause; ctx.Err() == nil; {
+		run, end := context.WithCancel(ctx)
+		p.mu.Lock()
+		p.end = end
+		p.mu.Unlock()
+		began := time.Now()
+		err := s.runOnce(run, p)
+		asked := run.Err() != nil
+		end()
+		if asked {
+			continue
+		}
+		if time.Since(began) > maxPause {
+			pause = minPause
+		}
+		p.restarts.Add(1)
+		s.log.Error("the "+p.name+" has ended, and starts again", zap.Duration("pause", pause), zap.Error(err))
+		clock.Pause(ctx, pause)
+		pause = min(2*pause, maxPause)
+	}
+}
+
+// runOnce runs one process of a part. The end of ctx stops it.
+func (s *Server) runOnce(ctx context.Context, p *part) error {
+	args, err := s.arguments(p.name)
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, s.opts.Program, args...)
+	cmd.Args[0] = "castor"
+	cmd.Dir, cmd.Env = s.file.dir, append(os.Environ(), s.environment(p)...)
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, child.Attributes()
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = stopTimeout + time.Duration(s.broker.PortKeeperMillis)*time.Millisecond
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	p.running.Store(true)
+	defer p.running.Store(false)
+	return cmd.Wait()
+}
+
+// arguments writes the file of a part, and returns its command line.
+func (s *Server) arguments(name string) ([]string, error) {
+	args, hosts := []string{name}, s.knownHosts()
+	if name == Console {
+		flags := s.file.keys(Console, hosts)
+		for _, flag := range slices.Sorted(maps.Keys(flags)) {
+			args = append(args, "-"+flag+"="+flags[flag])
+		}
+		return args, nil
+	}
+	kept, err := s.file.writeConfig(name, hosts)
+	if err != nil {
+		return nil, fmt.Errorf("write the file of the %s: %w", name, err)
+	}
+	if len(kept) > 0 {
+		s.log.Info("settings that were changed at run time override the host's file until it changes them",
+			zap.String("file", s.file.configPath(name)), zap.Strings("keys", kept))
+	}
+	return slices.Concat(args, []string{"-c", s.file.configPath(name)}, s.opts.LogFlags), nil
+}
+
+// environment returns the variables of a part. They hold what changes with each start, so that its file does not.
+func (s *Server) environment(p *part) []string {
+	env := []string{PartVariable + "=" + p.name, "CASTOR_RUN_DIR=off"}
+	switch port := strconv.Itoa(p.probePort); {
+	case p.name == Console:
+		return append(env, cli.ProfileVariable+"="+s.file.profilePath(), "NAMESRV_ADDR=")
+	case p.exports:
+		return append(env, conf.Variable("metricsPromExporterHost")+"=127.0.0.1",
+			conf.Variable("metricsPromExporterPort")+"="+port)
+	default:
+		return append(env, conf.Variable("healthPort")+"="+port)
+	}
+}

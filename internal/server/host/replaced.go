@@ -1,0 +1,73 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster"
+)
+
+// A replaced host still has the secret and its data. Its broker would join the group again, and the host could take
+// the floating IP. The quorum does not list a new host either, so a file records that it has once listed this one.
+
+func (f *File) memberPath() string { return f.partPath("member") }
+
+func (f *File) recordMembership() error {
+	return WritePrivate(f.memberPath(), []byte("The quorum of controllers has listed this host.\n"))
+}
+
+// checkNotReplaced fails if the quorum has removed this host. While no leader answers, the host counts as a member.
+func (s *Server) checkNotReplaced(ctx context.Context, c *adminclient.Client) error {
+	f := s.file
+	if _, err := os.Stat(f.memberPath()); err != nil {
+		return nil //nolint:nilerr // The host is not known to have been a member.
+	}
+	for _, view := range c.SurveyControllers(ctx, cluster.SplitAddrs(f.controllers(s.knownHosts()...))) {
+		if hosts := f.membersOf(view); view.IsLeader && hosts != nil && !slices.Contains(hosts, f.Host) {
+			return fmt.Errorf("%s was replaced, and the cluster's hosts are now %v; disable castor here, or empty %s "+
+				"to use this as a new host", f.Host, hosts, f.DataDir)
+		}
+	}
+	return nil
+}
+
+// checkFounder fails if the host was a single server at its last start, and another is to found the broker group. That
+// group would begin with an empty log, and refuse this one.
+func (f *File) checkFounder() error {
+	last, _ := readKeys(f.partPath(Broker + ".base")) // The broker's start reports a damaged file.
+	if len(last) == 0 || last["enableControllerMode"] == "true" || f.Host == f.Hosts[0] {
+		return nil
+	}
+	return fmt.Errorf("%s has the data of a single server, which only the first of the hosts can bring along; "+
+		"run castor init with %s first, and empty dataDir on the others if they have started; "+
+		"to give the data up, empty it here",
+		f.DataDir, f.Host)
+}
+
+// checkAtStart refuses a host whose data does not fit its list of hosts, before any part runs.
+func (s *Server) checkAtStart(ctx context.Context) error {
+	if !s.file.Replicated() {
+		if _, err := os.Stat(s.file.memberPath()); err == nil {
+			return fmt.Errorf("%s has the data of a cluster of several hosts, and as a single server this host would "+
+				"be a second master; restore the setting hosts, or remove %s if the others are gone for good",
+				s.file.DataDir, s.file.memberPath())
+		}
+		return nil
+	}
+	if err := s.file.checkFounder(); err != nil {
+		return err
+	}
+	if _, err := os.Stat(s.file.memberPath()); err != nil && s.file.Added {
+		s.log.Info("addedHosts names this host, so it waits for the cluster's quorum, to which castor host replace " +
+			"adds it; if no host has the cluster's data, run castor init with -set addedHosts= and install again")
+	}
+	client, closeAll, err := s.connect()
+	if err != nil {
+		return err
+	}
+	defer closeAll()
+	return s.checkNotReplaced(ctx, client)
+}

@@ -1,0 +1,233 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/server/freeport"
+	"github.com/castor-mq/castor/internal/vfs"
+)
+
+const (
+	// moveTime is how long a host with a groupAddress goes on serving after it has become unready for its stop. It
+	// covers two checks of keepalived or of a load balancer.
+	moveTime = 2500 * time.Millisecond
+	// readyPoll is the time between two checks for the first readiness.
+	readyPoll = 50 * time.Millisecond
+)
+
+// Options hold what a Server needs of its process.
+type Options struct {
+	Program  string   // The path of the castor binary.
+	LogFlags []string // For the daemons.
+	Log      *zap.Logger
+	// Announce prints the line that says that the host is ready.
+	Announce func(line string)
+}
+
+// Server runs the parts of a host.
+type Server struct {
+	opts   Options
+	log    *zap.Logger
+	file   *File
+	broker *conf.Broker // Without the changes of run time.
+	parts  []*part
+
+	stopping atomic.Bool
+	hosts    atomic.Pointer[[]string] // See knownHosts.
+}
+
+// Run serves until ctx ends, and then stops the parts in order. It fails only at its start, or when the cluster
+// has replaced this host.
+func Run(ctx context.Context, f *File, o Options) (err error) {
+	s := &Server{opts: o, log: o.Log, file: f}
+	if s.broker, err = load[conf.Broker](f, Broker); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(f.partPath(""), 0o700); err != nil {
+		return fmt.Errorf("dataDir: %w", err)
+	}
+	lock, err := vfs.OS{}.Lock(f.partPath("lock"))
+	if errors.Is(err, vfs.ErrLocked) {
+		return fmt.Errorf("another castor server uses %s; stop it, or choose another dataDir", f.DataDir)
+	} else if err != nil {
+		return fmt.Errorf("dataDir: %w", err)
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	if err := s.prepare(); err != nil {
+		return err
+	}
+	if err := s.checkAtStart(ctx); err != nil {
+		return err
+	}
+	listener, err := net.Listen("tcp", net.JoinHostPort(strings.Trim(f.MetricsHost, "[]"), strconv.Itoa(f.MetricsPort)))
+	if err != nil {
+		return fmt.Errorf("metricsPromExporterPort: %w", err)
+	}
+	reporting := lifecycle.New(context.WithoutCancel(ctx)) // The probes answer until the last part has stopped.
+	reporting.Go("endpoint", func(ctx context.Context) error { return s.serveEndpoint(ctx, listener) })
+	return errors.Join(s.runParts(ctx), reporting.Stop())
+}
+
+// prepare finds the mistakes with which a part would only be restarted again and again.
+func (s *Server) prepare() error {
+	f, hosts := s.file, s.file.learnedHosts()
+	s.hosts.Store(&hosts)
+	err := readCredentials(s.broker)
+	if err != nil {
+		return err
+	}
+	if err := f.writeProfile(s.broker, hosts); err != nil {
+		return explainPermission(err)
+	}
+	for _, name := range f.parts() {
+		if err := f.checkPort(name); err != nil {
+			return err
+		}
+		p := &part{name: name, exports: strings.EqualFold(f.value(name, "metricsExporterType", "PROM"), "PROM")}
+		if s.parts = append(s.parts, p); name == Console {
+			continue
+		}
+		local := "127.0.0.1"
+		if !p.exports {
+			local = f.localHost(name)
+		}
+		if p.probePort, err = freeport.Range(local, 1); err != nil {
+			return err
+		}
+		p.probeAddr = net.JoinHostPort(local, strconv.Itoa(p.probePort))
+	}
+	return nil
+}
+
+// CheckCredentials reads the certificates and the secret that the file names.
+func (f *File) CheckCredentials() error {
+	broker, err := load[conf.Broker](f, Broker)
+	if err != nil {
+		return err
+	}
+	return readCredentials(broker)
+}
+
+func readCredentials(broker *conf.Broker) error {
+	tool, err := cluster.Connect(broker.TLS)
+	if err != nil {
+		return explainPermission(err)
+	}
+	tool.Close()
+	return nil
+}
+
+func explainPermission(err error) error {
+	if errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("%w; the user of this process, id %d, must own that file", err, os.Geteuid())
+	}
+	return err
+}
+
+// checkPort fails if the port of a part is taken. That of a replica may be with the port keeper of an earlier run.
+func (f *File) checkPort(name string) error {
+	bound, key, addr := strings.Trim(f.value(name, "bindAddress", f.bindAddress()), "[]"), "", ""
+	switch {
+	case name == Namesrv:
+		key, addr = "namesrv.listenPort", f.NameServers(bound)
+	case name == Controller:
+		key, addr = "controllerPort", f.controllers(bound)
+	case name == Proxy:
+		key, addr = "grpcServerPort", f.Endpoints(bound)
+	case name == Console:
+		key, addr = "console.listen", f.keys(Console, nil)["listen"]
+	case f.Replicated():
+		return nil
+	default:
+		key, addr = "broker.listenPort", net.JoinHostPort(bound, f.value(Broker, "listenPort", "10911"))
+	}
+	listener, err := net.Listen("tcp", addr)
+	if err != nil {
+		return fmt.Errorf("the %s cannot listen: %w; free that address, or set %s", name, err, key)
+	}
+	return listener.Close()
+}
+
+// runParts starts all parts, and after the end of ctx stops them. The broker needs the controller and the name server
+// to hand over, and the proxy needs the broker to finish its calls.
+func (s *Server) runParts(ctx context.Context) (replaced error) {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	var stops []func()
+	for _, stage := range [][]string{{Console, Proxy}, {Broker}, {Controller, Namesrv}} {
+		running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		var ended sync.WaitGroup
+		for _, p := range s.parts {
+			if slices.Contains(stage, p.name) {
+				ended.Go(func() {
+					s.awaitTurn(running, p.name)
+					s.keepRunning(running, p)
+				})
+			}
+		}
+		stops = append(stops, func() { cancel(); ended.Wait() })
+	}
+	var watchers sync.WaitGroup
+	var wasReady bool
+	watchers.Go(func() { wasReady = s.announce(ctx) })
+	if s.file.Replicated() {
+		watchers.Go(func() { replaced = s.followQuorum(ctx); end() })
+	}
+	<-ctx.Done()
+	s.stopping.Store(true)
+	if watchers.Wait(); wasReady && s.file.groupAddress() != "" {
+		s.log.Info("this host is no longer ready, and stops once groupAddress can have moved")
+		time.Sleep(moveTime)
+	}
+	for _, stop := range stops {
+		stop()
+	}
+	return replaced
+}
+
+// awaitTurn delays the first start of a part until what it needs is there, which spares it failures and their pauses.
+func (s *Server) awaitTurn(ctx context.Context, name string) {
+	if name != Broker && name != Proxy {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, maxPause)
+	defer cancel()
+	_ = clock.Retry(limited, readyPoll/5, func() error { return s.part(Namesrv).probe(limited, "/livez") })
+	if name == Broker && s.file.Replicated() {
+		s.awaitGroup(ctx)
+	}
+}
+
+func (s *Server) part(name string) *part {
+	if i := slices.IndexFunc(s.parts, func(p *part) bool { return p.name == name }); i >= 0 {
+		return s.parts[i]
+	}
+	return nil
+}
+
+// announce waits for the first readiness, and reports whether that has come.
+func (s *Server) announce(ctx context.Context) bool {
+	if clock.Retry(ctx, readyPoll, func() error { return s.ready(ctx) }) != nil {
+		return false
+	}
+	f := s.file
+	s.opts.Announce(fmt.Sprintf("castor server is ready: name server %s, gRPC endpoint %s, data in %s",
+		f.NameServers(f.Host), f.Endpoints(f.Host), f.DataDir))
+	return true
+}
