@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/locktime"
+	"github.com/castor-mq/castor/internal/storage/locktime"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/projection/digest"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
 )

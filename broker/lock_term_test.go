@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 // startWithLock returns a broker whose queue 0 has just been locked by the client "one".

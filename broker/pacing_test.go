@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"

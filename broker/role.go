@@ -6,7 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
-	"github.com/castor-mq/castor/internal/membership"
+	"github.com/castor-mq/castor/internal/auth/membership"
 )
 
 // Replaceable reports whether clients are better served by killing this broker than by waiting for

@@ -11,7 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 )
 
 // ErrKilled, as the cancellation cause of Run's context, simulates a killed process: the broker

@@ -48,12 +48,12 @@ import (
 	"github.com/castor-mq/castor/broker/internal/retention/relocate"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
-	"github.com/castor-mq/castor/internal/backup"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/storage/backup"
 	"github.com/castor-mq/castor/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/settings"
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"

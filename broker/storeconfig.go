@@ -6,7 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/retention/archive"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/store"
 )
 

@@ -21,7 +21,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/server/dev/sandbox"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 )
 
 // localAddress returns the address under which others most likely reach this machine: the one of the default route. Java's

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // Files is what EditFile needs of a file system; vfs.FS has it.

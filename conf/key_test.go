@@ -16,7 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/base/nearest"
 )
 
 var components = []Component{&Broker{}, &Namesrv{}, &Controller{}, &Container{}}

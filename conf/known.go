@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/base/nearest"
 )
 
 //go:embed javakeys.txt

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 func TestEveryKeyOfABrokerHasAScope(t *testing.T) {

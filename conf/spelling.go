@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/base/nearest"
 )
 
 var (

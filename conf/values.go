@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/netw/named"
+	"github.com/castor-mq/castor/internal/base/netw/named"
 )
 
 // form is a textual form of string values, named by the tag form.

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/tablefile"
+	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/invariant"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

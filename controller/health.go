@@ -9,9 +9,9 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 const (

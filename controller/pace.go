@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 // A controller of many groups pauses between operations that can serve many events at once. The

@@ -3,7 +3,7 @@ package controller
 import (
 	"errors"
 
-	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/base/codec"
 )
 
 // A compact report replaces JSON from format level 2 on, because a report lists every broker. It is

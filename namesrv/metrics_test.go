@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 func TestReadyAfterWaitSecondsForService(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/netw/named"
+	"github.com/castor-mq/castor/internal/base/netw/named"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
 

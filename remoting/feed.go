@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 )
 
 // Feed is a connection of another protocol that is read as those of a Server are: by a poller, without a goroutine that waits for it.

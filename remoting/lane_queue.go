@@ -6,7 +6,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 // This file decides the order in which a Lane serves its requests, and which ones it refuses.

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 // maxKept bounds what all peers of a server together make it keep: frames that have not ended, requests behind answers that are not

@@ -3,7 +3,7 @@ package remoting
 import (
 	"net"
 
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 )
 
 // UseNetwork makes the clients and servers that belong to t, and DialPeer, use n in place of the

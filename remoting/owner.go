@@ -4,7 +4,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"net"
 
-	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
 )
 
 // readProxied consumes a PROXY header and returns it with the first byte that follows.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -21,11 +21,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/membership"
-	"github.com/castor-mq/castor/internal/servercert"
-	"github.com/castor-mq/castor/internal/textfile"
+	"github.com/castor-mq/castor/internal/auth/membership"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/textfile"
+	"github.com/castor-mq/castor/internal/telemetry/servercert"
 )
 
 // TLSConfigFile is where Java looks for a file of tls.* keys (tls.config.file).

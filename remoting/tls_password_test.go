@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 func TestKeysDecryptPrivateKeys(t *testing.T) {

@@ -3,8 +3,8 @@ package store
 import (
 	"time"
 
-	"github.com/castor-mq/castor/internal/invariant"
-	"github.com/castor-mq/castor/internal/locktime"
+	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/storage/locktime"
 )
 
 const (

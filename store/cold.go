@@ -3,7 +3,7 @@ package store
 import (
 	"errors"
 
-	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/queue"

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/message"
 )
 

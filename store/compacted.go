@@ -6,7 +6,7 @@ import (
 	"math"
 	"sort"
 
-	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/internal/units"
 	"github.com/castor-mq/castor/store/queue"

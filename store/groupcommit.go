@@ -3,7 +3,7 @@ package store
 import (
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/store/internal/groupcommit"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store/internal/takeover"
 	"github.com/castor-mq/castor/store/internal/units"
 	"github.com/castor-mq/castor/store/state"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/coldtier"

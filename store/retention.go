@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/logdir"
+	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/retention"
 	"github.com/castor-mq/castor/store/state"

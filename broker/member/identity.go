@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // identity is the content of brokerIdentity; with a check code, that of brokerIdentity-temp.

@@ -11,10 +11,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/base/codec"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 // storeIdentity ties a store to its replica id and to its group. It is kept in the store, so it

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/event"
-	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/internal/base/event"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 )
 
 // compareDigests judges this replica by the reports of the others. If it is outvoted, it distrusts its

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/invariant"
 )
 
 // errDisown means that the controllers still rely on log bytes that must be dropped.

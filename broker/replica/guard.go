@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/event"
+	"github.com/castor-mq/castor/internal/base/event"
 )
 
 // A replica that cannot go on from its own store copies the master's, which removes every record

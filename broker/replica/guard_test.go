@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"

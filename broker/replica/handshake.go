@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/event"
+	"github.com/castor-mq/castor/internal/base/event"
 )
 
 // serveConn runs Config.Handshake on an accepted connection and then serves the replica.

@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/event"
+	"github.com/castor-mq/castor/internal/base/event"
 )
 
 // JavaMaster describes a master that runs Apache RocketMQ.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/invariant"
 )
 
 // Limits of a master's patience.

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 func emptyHello() *hello {

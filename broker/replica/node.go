@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/projection/digest"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 )
 
 // A follower reports its room to a master of level 3 over a connection of its own, because one with

@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/projection/digest"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

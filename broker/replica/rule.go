@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/invariant"
 )
 
 // This file holds the part of a Leader that applies the rule for confirming records.

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 // unableTimeout is how long requests wait for confirmation while the master is not Able.

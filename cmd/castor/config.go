@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/server/container"
 	"github.com/castor-mq/castor/internal/server/serverlog"
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"

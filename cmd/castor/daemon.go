@@ -16,14 +16,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/clock/localzone"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/chaos"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/clock/localzone"
 	"github.com/castor-mq/castor/internal/server/host"
 	"github.com/castor-mq/castor/internal/server/pidfile"
 	"github.com/castor-mq/castor/internal/server/serverlog"
 	"github.com/castor-mq/castor/internal/server/supervisor"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 // off, as the value of CASTOR_LOG_DIR or CASTOR_RUN_DIR, disables those files.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

@@ -94,7 +94,7 @@ func TestDoctorExcusesTheServersOfADrainedHost(t *testing.T) {
 	broker := servers.Brokers[0].Addr
 	stopped := fmt.Sprint("localhost:", check.Must(freeport.Range("127.0.0.1", 1)))
 	set := func(key, value string) {
-		check.Succeeds(t, func() error { return mqadmin(t, "updateBrokerConfig -b "+broker+" -k "+key+" -v "+value) })
+		check.Succeeds(t, func() error { return runMqadmin(t, "updateBrokerConfig -b "+broker+" -k "+key+" -v "+value) })
 	}
 	set("namesrvAddr", servers.Names+";"+stopped)
 	if _, out := stdoutOf(t, "doctor -b "+broker); !strings.Contains(out, stopped+" does not answer") {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/membership"
+	"github.com/castor-mq/castor/internal/auth/membership"
 )
 
 // exposures lists the access that the components of a process leave open.

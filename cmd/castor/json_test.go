@@ -49,8 +49,8 @@ func TestReadingCommandsPrintJSON(t *testing.T) {
 	t.Setenv("NAMESRV_ADDR", servers.Names)
 	t.Chdir(t.TempDir())
 	broker := servers.Brokers[0]
-	check.Succeeds(t, func() error { return mqadmin(t, "updateTopic -c DefaultCluster -t T -r 1 -w 1") })
-	check.Succeeds(t, func() error { return mqadmin(t, "sendMessage -t T -p text -k key") })
+	check.Succeeds(t, func() error { return runMqadmin(t, "updateTopic -c DefaultCluster -t T -r 1 -w 1") })
+	check.Succeeds(t, func() error { return runMqadmin(t, "sendMessage -t T -p text -k key") })
 	check.NoError(t, castor(t, "backup -o saved -b "+broker.Addr))
 	expect := func(line string, wantExit int, parts ...string) {
 		t.Helper()
@@ -72,7 +72,7 @@ func TestReadingCommandsPrintJSON(t *testing.T) {
 	expect("chaos -list", 0, `"description":"`)
 	expect("restore -check -i saved", 0, `"brokerName":"broker-a"`, `"logStart":0`)
 	expect("doctor -b "+broker.Addr, 0, `"name":"broker-a"`, `"minOffset":0`, `"problems":[]`, `"store":null`)
-	check.NoError(t, mqadmin(t, "updateBrokerConfig -k brokerPermission -v 4 -b "+broker.Addr))
+	check.NoError(t, runMqadmin(t, "updateBrokerConfig -k brokerPermission -v 4 -b "+broker.Addr))
 	expect("doctor -b "+broker.Addr, 1, `brokerPermission is 4`)
 	check.NoError(t, os.WriteFile("keys", []byte("mappedFileSizeCommitLog=8388608"), 0o600))
 	check.NoError(t, castor(t, "restore -i saved -c keys -dir copy"))

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/nearest"
 	"github.com/castor-mq/castor/internal/server/pidfile"
 )
 

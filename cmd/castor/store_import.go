@@ -14,8 +14,8 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/dledger"
 	"github.com/castor-mq/castor/internal/server/serverlog"
+	"github.com/castor-mq/castor/internal/storage/dledger"
 )
 
 const importUsage = "castor store import -c FILE -from DIR|-to DIR: convert a DLedger store of Apache RocketMQ"

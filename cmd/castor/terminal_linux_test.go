@@ -57,7 +57,7 @@ func TestTerminal(t *testing.T) {
 		"updateTopic -c DefaultCluster -t Orders", "updateSubGroup -c DefaultCluster -g billing",
 		"topicRoute -t Orders",
 	} {
-		check.Succeeds(t, func() error { return mqadmin(t, line+" -n "+servers.Names) })
+		check.Succeeds(t, func() error { return runMqadmin(t, line+" -n "+servers.Names) })
 	}
 	c := install(t, 97)
 	check.NoError(t, os.WriteFile(filepath.Join(c.dir, "topics.json"), nil, 0o600))

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/nearest"
-	"github.com/castor-mq/castor/internal/textfile"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/textfile"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // Credentials identify a client. The zero value signs nothing.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 func TestTimelineExcusesOnlyWhatTheFaultsAllow(t *testing.T) {

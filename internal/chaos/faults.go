@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 // fault is one way to break a cluster.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 func (p *process) setDisk(mode diskMode) error { return writeControl(p.path("disk"), string(mode)) }

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 func kill(target selector) injectFunc { return apply(target, (*process).kill, (*process).start) }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

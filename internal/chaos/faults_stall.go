@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 // stallTime is the length of a stall that hits all brokers alike. None of them may exit in it.

@@ -11,8 +11,8 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // These environment variables name the control files of a server that castor chaos has started.

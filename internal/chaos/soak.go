@@ -16,8 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/chaos/workload"
-	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/server/freeport"
 )
 

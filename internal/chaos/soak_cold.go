@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/chaos/workload"
-	"github.com/castor-mq/castor/internal/clock"
 )
 
 // oldMessage is an acknowledged message that can be read again until it expires.

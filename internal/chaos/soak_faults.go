@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/chaos/workload"
-	"github.com/castor-mq/castor/internal/clock"
 )
 
 // The brokers of a soak run have fixed parts, so that a leak has time to show.

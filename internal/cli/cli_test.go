@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock/localzone"
+	"github.com/castor-mq/castor/internal/base/clock/localzone"
 )
 
 var testNow, east = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), time.FixedZone("", 8*3600)

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/base/nearest"
 )
 
 // Command is a program, a command or a subcommand.

@@ -12,7 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/castor-mq/castor/internal/textfile"
+	"github.com/castor-mq/castor/internal/base/textfile"
 )
 
 // WriteFile creates a file and its parent directories. It replaces a symbolic link instead of

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/nearest"
-	"github.com/castor-mq/castor/internal/textfile"
 )
 
 // A profile is a properties file that stands for the variables with which a tool reaches a cluster.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock/localzone"
+	"github.com/castor-mq/castor/internal/base/clock/localzone"
 )
 
 // Direction says whether a duration without a sign lies in the past or in the future.

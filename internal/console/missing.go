@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/nearest"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/heap"
+	"github.com/castor-mq/castor/internal/base/heap"
 )
 
 // One page examines about this much, however few messages match.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 )
 
 // BatchAckMessageRequestBody is the body of BATCH_ACK_MESSAGE.

@@ -1,5 +1,5 @@
 // Package body holds the JSON bodies of remoting commands as plain structs, named as the Java classes they mirror. They
-// are written and read by internal/fastjson, whose package comment explains the tags.
+// are written and read by internal/base/fastjson, whose package comment explains the tags.
 //
 // Reading is tolerant: clients of other languages leave members out, write numbers as strings, enum names in any case
 // or enums as ordinals. What a peer must find is always written: maps and lists that clients dereference carry the tag

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 )
 
 // The enums below are read from their name in any letter case or from their ordinal. Anything else leaves

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 )
 
 // form is one row of testdata/json-forms.json: what the reader and writer of RocketMQ 5.5.0 do with an input.

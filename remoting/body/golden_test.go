@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 )
 
 // wireBody is one row of testdata/wire.txt: bodies that Apache RocketMQ 5.5.0 sent, one a line, with the number of the

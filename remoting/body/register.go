@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 )
 
 // RegisterBrokerBody is the body of REGISTER_BROKER.

@@ -1,6 +1,6 @@
 package body
 
-import "github.com/castor-mq/castor/internal/fastjson"
+import "github.com/castor-mq/castor/internal/base/fastjson"
 
 // MessageQueue names one queue. It is a map key in several bodies.
 type MessageQueue struct {

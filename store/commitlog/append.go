@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/locktime"
+	"github.com/castor-mq/castor/internal/storage/locktime"
 	"github.com/castor-mq/castor/message"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // SetReadAhead turns read-ahead on or off, both the kernel's and that of windows. It is on by default.

@@ -8,7 +8,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/message"
 )
 

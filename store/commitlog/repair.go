@@ -3,7 +3,7 @@ package commitlog
 import (
 	"fmt"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/message"
 )
 

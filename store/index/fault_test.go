@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // fill puts n messages from number first on; message i is at i*10, has the key "k<i>" and the store time startMs+i*100.

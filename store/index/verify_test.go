@@ -6,7 +6,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 func unpaced(int) bool { return true }

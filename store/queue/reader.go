@@ -1,7 +1,7 @@
 package queue
 
 import (
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // reader is an open file of a queue that is being read. It is closed by the last one who uses it after the queue has let it go.

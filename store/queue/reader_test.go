@@ -3,9 +3,9 @@ package queue
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 func TestPullsReadABlockOnceUntilItGrows(t *testing.T) {

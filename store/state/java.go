@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/textfile"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/textfile"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/queuemap"
 	"github.com/castor-mq/castor/remoting/body"
 )

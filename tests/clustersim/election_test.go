@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // Each of these scripts loses an acknowledged message unless one part of the election rule holds.

@@ -60,7 +60,7 @@ func TestNoDecisionRestsOnASentence(t *testing.T) {
 		check.Equal(t, call, len(proseSearches("package p; func f() {"+call+"}")), want)
 	}
 	except := []string{
-		"internal/tablefile/", "store/state/", // bbolt turns the errors of the system into text.
+		"internal/storage/tablefile/", "store/state/", // bbolt turns the errors of the system into text.
 		"internal/chaos/faults_sites.go", // It checks that a log tells the operator the cause.
 	}
 	eachSource(t, except, func(path, text string) {

@@ -9,8 +9,8 @@ import (
 func TestOnlyTablefileImportsBbolt(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imported := range p.Imports {
-			if strings.HasPrefix(imported, "go.etcd.io/bbolt") && p.ImportPath != module+"internal/tablefile" {
-				t.Errorf("%s imports %s: use internal/tablefile", p.ImportPath, imported)
+			if strings.HasPrefix(imported, "go.etcd.io/bbolt") && p.ImportPath != module+"internal/storage/tablefile" {
+				t.Errorf("%s imports %s: use internal/storage/tablefile", p.ImportPath, imported)
 			}
 		}
 	}

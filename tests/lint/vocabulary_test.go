@@ -62,7 +62,7 @@ func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 	// These show or keep a mark as it is, or read the log of another broker.
 	verbatim := []string{
 		"internal/rocketmq/", "message/", "internal/cli/mqadmin/message.go", "broker/internal/replication/acting/acting.go",
-		"internal/dledger/writer.go",
+		"internal/storage/dledger/writer.go",
 	}
 	eachSourceNode(t, func(path string, n ast.Node) {
 		var name string

@@ -32,7 +32,7 @@ const (
 // defaultPackages hold the refusals and the guards of the guarantees.
 var defaultPackages = strings.Fields(`./broker/internal/metadata/access/... ./broker/internal/produce/...
 	./broker/internal/consume/pop/... ./broker/internal/kinds/txn/... ./broker/internal/kinds/timer/... ./broker/internal/consume/session/...
-	./internal/auth ./internal/cold ./internal/cold/blockcache ./controller
+	./internal/auth ./internal/storage/cold ./internal/storage/cold/blockcache ./controller
 	./broker/replica ./broker/member ./proxy/...`)
 
 // spent is the processor time of all child processes, in nanoseconds.

@@ -19,11 +19,11 @@ const memoryLimitKiB = 3 << 20
 
 // servers names the packages whose tests also run a package, besides those in the folders above it.
 var servers = map[string][]string{
-	"internal/auth":  {"broker/internal/metadata/access", "broker", "proxy"},
-	"internal/cold":  {"store", "broker"},
-	"controller":     {"broker/member", "tests/group"},
-	"broker/replica": {"tests/group"},
-	"broker/member":  {"tests/group"},
+	"internal/auth":         {"broker/internal/metadata/access", "broker", "proxy"},
+	"internal/storage/cold": {"store", "broker"},
+	"controller":            {"broker/member", "tests/group"},
+	"broker/replica":        {"tests/group"},
+	"broker/member":         {"tests/group"},
 }
 
 // suitesOf returns the packages whose tests may catch a mutant of pkg, starting with pkg.

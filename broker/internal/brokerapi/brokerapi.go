@@ -17,7 +17,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 // JumpingClock is the clock of a service that has goroutines, in a synctest bubble. They never read

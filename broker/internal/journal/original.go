@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/event"
-	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/base/event"
+	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 )

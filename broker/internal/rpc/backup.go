@@ -1,7 +1,7 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/internal/backup"
+	"github.com/castor-mq/castor/internal/storage/backup"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/observe/gather"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"

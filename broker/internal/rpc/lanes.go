@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -3,7 +3,7 @@ package rpc
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/fastjson"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

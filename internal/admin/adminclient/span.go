@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

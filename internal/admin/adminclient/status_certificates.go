@@ -8,7 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/servercert"
+	"github.com/castor-mq/castor/internal/telemetry/servercert"
 )
 
 // CertificateStatus describes the certificate that a server shows to clients, unless it has generated it.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/netw/named"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/netw/named"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

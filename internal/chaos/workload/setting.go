@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

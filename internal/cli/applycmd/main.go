@@ -14,8 +14,8 @@ import (
 	"os"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/textfile"
 )
 
 // tool is the environment of one command.

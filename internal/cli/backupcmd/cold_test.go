@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/cold/objstore"
+	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/message"
 )
 

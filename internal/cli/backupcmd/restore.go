@@ -12,8 +12,8 @@ import (
 
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/backup"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/storage/backup"
 )
 
 // Restore runs `castor restore`.

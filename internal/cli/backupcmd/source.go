@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/backup"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/storage/backup"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/message"
 )
 

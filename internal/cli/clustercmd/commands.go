@@ -9,8 +9,8 @@ import (
 	"fmt"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/nearest"
 )
 
 // tool is the environment of one command.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/find"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/nearest"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 )
 
 // drainedKey is the setting of a broker group that names its drained host.

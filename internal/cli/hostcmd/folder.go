@@ -20,8 +20,8 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/server/host"
-	"github.com/castor-mq/castor/internal/textfile"
 )
 
 // The files of the cluster's folder. Each host gets a copy of the first five.

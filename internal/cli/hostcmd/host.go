@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/nearest"
-	"github.com/castor-mq/castor/internal/netw"
 )
 
 // pollInterval is the time between two looks at the cluster while a command waits.

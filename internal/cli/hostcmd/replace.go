@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/remoting/header"
 )
 

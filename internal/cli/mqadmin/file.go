@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/nearest"
 )
 
 // safeFileName makes a name chosen by a client safe to use as one element of a path.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock/localzone"
+	"github.com/castor-mq/castor/internal/base/clock/localzone"
 )
 
 // javaResults returns the lines of a file in testdata/grammar. They record the results of OpenJDK

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
 	"github.com/castor-mq/castor/remoting/code"

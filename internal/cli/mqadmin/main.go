@@ -17,11 +17,11 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/clock/localzone"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/clock/localzone"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/nearest"
 )
 
 // tool is the environment of one command.

@@ -10,9 +10,9 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/fastjson"
 )
 
 // printf writes to standard output, unless --json is given.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/nearest"
 )
 
 // parser accepts the command lines that Commons CLI's DefaultParser accepts, with the same result.

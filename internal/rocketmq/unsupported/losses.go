@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // OverrideKey is the configuration key that lets a take-over go on.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 func TestOrdinaryRequestsPassWithoutAllocating(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/fastjson"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // Identity names a broker in a container. It does not change with the broker's role.

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/internal/lifecycle"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/server/voter"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -12,11 +12,11 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/nearest"
-	"github.com/castor-mq/castor/internal/netw"
-	"github.com/castor-mq/castor/internal/textfile"
 )
 
 // The parts of a host. Each name is a subcommand of castor, and a prefix of keys in the host's file.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/castor-mq/castor/internal/membership"
-	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/auth/membership"
+	"github.com/castor-mq/castor/internal/base/netw/handoff"
 )
 
 // The kinds of messages. A takeover crosses releases, so kinds and fields keep their names.

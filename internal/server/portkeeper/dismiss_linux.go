@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"

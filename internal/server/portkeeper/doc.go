@@ -27,7 +27,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/castor-mq/castor/internal/membership"
+	"github.com/castor-mq/castor/internal/auth/membership"
 )
 
 // Command is the subcommand that must run Main.

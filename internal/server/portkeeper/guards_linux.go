@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/netw/handoff"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/membership"
-	"github.com/castor-mq/castor/internal/netw/handoff"
-	"github.com/castor-mq/castor/internal/netw/healthcheck"
-	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/auth/membership"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/netw/handoff"
+	"github.com/castor-mq/castor/internal/base/netw/healthcheck"
+	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )

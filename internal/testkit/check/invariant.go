@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // Violates fails the test unless f violates an invariant whose message contains text. It skips the

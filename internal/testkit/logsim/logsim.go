@@ -10,7 +10,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
 )
 

@@ -17,9 +17,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"github.com/castor-mq/castor/internal/limits"
-	"github.com/castor-mq/castor/internal/netw"
-	"github.com/castor-mq/castor/internal/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
 )
 
 const (

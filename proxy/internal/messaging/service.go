@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"

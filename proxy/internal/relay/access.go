@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/upstream"

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/guard"

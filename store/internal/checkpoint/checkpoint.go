@@ -15,8 +15,8 @@ import (
 	"io/fs"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store/internal/layout"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/projection"
-	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -3,8 +3,8 @@ package coldtier
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

@@ -10,7 +10,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/units"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/snapshot"
 )

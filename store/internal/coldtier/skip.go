@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"

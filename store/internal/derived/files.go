@@ -23,9 +23,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/castor-mq/castor/internal/projection/digest"
-	"github.com/castor-mq/castor/internal/tablefile"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/layout"

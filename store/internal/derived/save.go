@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/invariant"
-	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 const (

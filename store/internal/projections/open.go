@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/castor-mq/castor/internal/projection"
-	"github.com/castor-mq/castor/internal/tablefile"
+	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/store/internal/layout"
 )
 

@@ -15,8 +15,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/projection"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/tracked"
 )

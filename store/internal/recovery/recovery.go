@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/logdir"
+	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/coldtier"

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/cold"
-	"github.com/castor-mq/castor/internal/logdir"
+	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/checkpoint"

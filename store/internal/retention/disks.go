@@ -3,8 +3,8 @@ package retention
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/logdir"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/logdir"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 )
 
 // DiskUsage measures the log's folders and the root. Deleted segments count as free at once.

@@ -7,13 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/logdir"
-	"github.com/castor-mq/castor/internal/projection"
-	"github.com/castor-mq/castor/internal/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/logdir"
+	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/parttest"
 )

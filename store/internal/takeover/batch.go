@@ -12,9 +12,9 @@ import (
 	"sort"
 	"strconv"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
-	"github.com/castor-mq/castor/internal/vfs"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/units"
 )

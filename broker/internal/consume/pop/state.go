@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/projection"
-	"github.com/castor-mq/castor/internal/projection/digest"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -8,10 +8,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/projection"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/tablefile"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/message"
 )
 

@@ -4,7 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/base/codec"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/projection"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )

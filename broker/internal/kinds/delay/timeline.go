@@ -5,7 +5,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 const (

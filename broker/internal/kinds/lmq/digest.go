@@ -1,8 +1,8 @@
 package lmq
 
 import (
-	"github.com/castor-mq/castor/internal/projection/digest"
-	"github.com/castor-mq/castor/internal/tablefile"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/internal/storage/tablefile"
 )
 
 // Digest implements projection.Digester. It covers the ends of the queues, their offsets and their

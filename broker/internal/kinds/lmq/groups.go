@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/heap"
+	"github.com/castor-mq/castor/internal/base/heap"
 )
 
 // NoOffset is the offset of a group that has not started on a lite topic.

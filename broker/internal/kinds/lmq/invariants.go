@@ -3,7 +3,7 @@ package lmq
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // checkLease asserts the invariants of a lease that an operation has changed and not ended.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/heap"
-	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/base/heap"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // readerKey identifies a lite topic as consumed by one group.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 const (

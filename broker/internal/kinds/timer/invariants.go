@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
-	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // checkUnclaimed asserts that no unapplied record settles the timer already. It compares whole keys,

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/queue"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
-	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/commitlog"

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // summary holds the totals of the pending set. It is stored with the index, as JSON.

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/codec"
-	"github.com/castor-mq/castor/internal/invariant"
-	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/internal/base/codec"
+	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 )
 
 const (

@@ -3,7 +3,7 @@ package txn
 import (
 	"maps"
 
-	"github.com/castor-mq/castor/internal/invariant"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // checkInvariantsLocked asserts what the fields of Table state. That holds whatever the records and

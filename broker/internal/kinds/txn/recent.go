@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/base/codec"
 )
 
 // recentCommits is the number of commits after which a delayed attempt is still recognized.

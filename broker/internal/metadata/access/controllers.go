@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 const resolveInterval = 10 * time.Second

@@ -3,8 +3,8 @@ package definition
 import (
 	"errors"
 
-	"github.com/castor-mq/castor/internal/codec"
-	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/internal/base/codec"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 )
 
 // maxNumber bounds the numbers of an entry, so that no later change can make one overflow.

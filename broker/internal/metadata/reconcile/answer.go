@@ -6,7 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/base/codec"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/base/codec"
 )
 
 // maxQuestionBytes bounds a request, which is decoded on the connection's reader.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
 

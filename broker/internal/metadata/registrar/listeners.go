@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/netw/named"
+	"github.com/castor-mq/castor/internal/base/netw/named"
 )
 
 // mismatch is how a broker's named addresses differ from a name server's named listeners.

@@ -12,8 +12,8 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 // memory is what a replica keeps from one start to the next, in format.SettingsFile: a line of JSON and a

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/cold"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/cold"
+	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/store"
 )
 

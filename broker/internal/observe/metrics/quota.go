@@ -1,7 +1,7 @@
 package metrics
 
 import (
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 

@@ -3,7 +3,7 @@ package dedup
 import (
 	"iter"
 
-	"github.com/castor-mq/castor/internal/heap"
+	"github.com/castor-mq/castor/internal/base/heap"
 )
 
 // entryList holds entries in log order, by their expiry, and by topic. Slots stand in for pointers,

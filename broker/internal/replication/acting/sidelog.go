@@ -7,7 +7,7 @@ import (
 	"io"
 	"io/fs"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/message"
 )
 

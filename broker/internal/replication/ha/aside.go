@@ -9,10 +9,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/event"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/event"
-	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 // A master below its minimum confirms nothing, so the replicas that left the SyncStateSet remain

@@ -18,11 +18,11 @@ import (
 	"github.com/castor-mq/castor/broker/member"
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/lifecycle"
-	"github.com/castor-mq/castor/internal/netw"
 )
 
 // identityFile holds the ids of a store and of its group.

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/netw"
+	"github.com/castor-mq/castor/internal/base/netw"
 )
 
 // A drained host changes no rule of the election. Its replica stays in the SyncStateSet and reports the worst

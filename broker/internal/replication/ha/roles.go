@@ -10,7 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/replication/ha/javasync"
 	"github.com/castor-mq/castor/broker/replica"
-	"github.com/castor-mq/castor/internal/event"
+	"github.com/castor-mq/castor/internal/base/event"
 )
 
 // pollInterval is the pause between checks during the short waits of a role change.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/netw"
 	"github.com/castor-mq/castor/remoting"
 )
 

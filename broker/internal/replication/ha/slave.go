@@ -11,10 +11,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/replica"
-	"github.com/castor-mq/castor/internal/clock"
-	"github.com/castor-mq/castor/internal/event"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/event"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/lifecycle"
 )
 
 // masterCheckInterval is how often a slave checks whether its master is there.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/member"
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

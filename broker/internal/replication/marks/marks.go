@@ -11,7 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/store/state"
 )
 

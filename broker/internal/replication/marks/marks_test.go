@@ -3,7 +3,7 @@ package marks
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/projection/digest"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

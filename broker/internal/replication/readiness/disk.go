@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/limits"
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 // chargeSteps divides a delay into the steps to which the ends of its charges are rounded up. It

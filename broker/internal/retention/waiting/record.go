@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/castor-mq/castor/internal/codec"
+	"github.com/castor-mq/castor/internal/base/codec"
 	"github.com/castor-mq/castor/internal/rocketmq"
 )
 

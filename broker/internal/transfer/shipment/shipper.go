@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 // retryInterval is the time for which an outbox rests after a failure. A broker group that does not

@@ -1,6 +1,6 @@
 package sandbox
 
-import "github.com/castor-mq/castor/internal/vfs"
+import "github.com/castor-mq/castor/internal/base/vfs"
 
 // sparseFS neither waits for the disk nor reserves blocks, so a segment takes only what is written to it.
 type sparseFS struct{ vfs.Unsynced }

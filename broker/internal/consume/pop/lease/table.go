@@ -30,7 +30,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/heap"
+	"github.com/castor-mq/castor/internal/base/heap"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/projection/digest"
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/projection/digest"
 )
 
 const (

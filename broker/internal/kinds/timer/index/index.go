@@ -10,7 +10,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/castor-mq/castor/internal/vfs"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // Index is a sorted set of timers. Add, Remove, Scan and CountBefore are safe for concurrent use.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/clock"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/vfs"
 )
 
 func open(t testing.TB, fsys vfs.FS, dir string) *Index {

@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/store/commitlog"
+)
+
+// stream produces the bytes of one backup file on demand. It is not safe for concurrent use.
+type stream struct {
+	encoder
+	manifest Manifest
+	snapshot vfs.File
+	log      *commitlog.Log
+
+	snapshotOffset, logOffset int64  // of the next frame
+	position                  int64  // bytes returned so far
+	pending                   []byte // encoded but not yet returned
+	scratch                   []byte
+}
+
+// next returns up to chunkSize bytes, which the caller may keep, or none at the end of the file.
+func (s *stream) next() ([]byte, error) {
+	if len(s.pending) == 0 && !s.finished() {
+		if err := s.readPayload(); err != nil {
+			return nil, err
+		}
+		s.pending = s.appendFrame(nil, s.scratch)
+	}
+	data := s.pending[:min(len(s.pending), chunkSize)]
+	s.pending = s.pending[len(data):]
+	s.position += int64(len(data))
+	return data, nil
+}
+
+func (s *stream) finished() bool {
+	return len(s.pending) == 0 && s.snapshotOffset == s.manifest.SnapshotSize && s.logOffset == s.manifest.LogEnd
+}
+
+// readPayload reads the next piece of the snapshot or the log into scratch.
+func (s *stream) readPayload() error {
+	const payloadSize = chunkSize - frameHeaderSize
+	if left := s.manifest.SnapshotSize - s.snapshotOffset; left > 0 {
+		s.scratch = make([]byte, min(left, payloadSize))
+		if _, err := io.ReadFull(io.NewSectionReader(s.snapshot, s.snapshotOffset, left), s.scratch); err != nil {
+			return fmt.Errorf("read the snapshot: %w", err)
+		}
+		s.snapshotOffset += int64(len(s.scratch))
+		return nil
+	}
+	from, end := s.logOffset, s.manifest.LogEnd
+	if from < s.log.Min() {
+		return fmt.Errorf("the log at %d was deleted before it could be copied; check the free disk space", from)
+	}
+	records, to, err := s.log.AppendRecords(s.scratch[:0], from, int(min(end-from, payloadSize)))
+	if err == nil {
+		err = s.log.VerifyRecords(records, from)
+	}
+	if err != nil {
+		return fmt.Errorf("read the log at %d: %w", from, err)
+	}
+	if to == from || to > end {
+		return fmt.Errorf("the log at %d was replaced during the backup", from)
+	}
+	s.scratch, s.logOffset = records, to
+	return nil
+}
