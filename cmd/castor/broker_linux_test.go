@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/server/daemon"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
@@ -183,7 +184,7 @@ func testSupervised(t *testing.T, network int, fault syscall.Signal, wrapper ...
 		check.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
 	}
 	c.awaitLog("first", "waiting for its port keeper", 1)
-	check.NoError(t, syscall.Kill(supervisor, shutdownSignal)) // A late mqshutdown must not end the keeper.
+	check.NoError(t, syscall.Kill(supervisor, daemon.ShutdownSignal)) // A late mqshutdown must not end the keeper.
 	for _, conn := range conns {
 		check.Eventually(c.t, "the consumer's membership", func() bool {
 			h := &header.GetConsumerConnectionListRequest{ConsumerGroup: "g"}

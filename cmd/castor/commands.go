@@ -4,14 +4,20 @@ import (
 	"context"
 	"os"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/chaos"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/applycmd"
 	"github.com/castor-mq/castor/internal/cli/bench"
+	"github.com/castor-mq/castor/internal/cli/consolecmd"
+	"github.com/castor-mq/castor/internal/cli/devcmd"
+	"github.com/castor-mq/castor/internal/cli/doctorcmd"
 	"github.com/castor-mq/castor/internal/cli/groupcmd"
 	"github.com/castor-mq/castor/internal/cli/hostcmd"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/cli/storecmd"
 	"github.com/castor-mq/castor/internal/mirror"
+	"github.com/castor-mq/castor/internal/server/daemon"
 	"github.com/castor-mq/castor/internal/server/portkeeper"
 	"github.com/castor-mq/castor/internal/server/watchdog"
 )
@@ -20,37 +26,37 @@ import (
 func serverCommands() []cli.Command {
 	return []cli.Command{{
 		Name: "dev", Brief: "run a whole cluster in this process, or one broker for an application's tests",
-		Run: runDev, Example: "castor dev -dir /tmp/castor\ncastor dev -single -topic Orders -topic Payments:FIFO:4",
+		Run: devcmd.Run, Example: "castor dev -dir /tmp/castor\ncastor dev -single -topic Orders -topic Payments:FIFO:4",
 	}, {
-		Name: "server", Brief: "run all parts of one host as one service", Run: runServer,
+		Name: "server", Brief: "run all parts of one host as one service", Run: daemon.RunHost,
 		Details: "Without a file it is a single server on loopback, which keeps its data in ~/.castor/server.",
 		Example: "castor server\ncastor server -c /etc/castor/castor.conf",
 	}, {
 		Name: "namesrv", Alias: "mqnamesrv", Brief: "run a name server",
-		Run:     daemonCommand("namesrv", serveNamesrv),
+		Run:     daemon.Command("namesrv"),
 		Example: "castor namesrv -c namesrv.conf",
 	}, {
 		Name: "broker", Alias: "mqbroker", Brief: "run a broker",
-		Run:     daemonCommand("broker", startBroker),
+		Run:     daemon.Command("broker"),
 		Example: "castor broker -n 127.0.0.1:9876 -c broker.conf",
 	}, {
 		Name: "controller", Alias: "mqcontroller", Brief: "run a controller, which elects masters",
-		Run:     daemonCommand("controller", serveController),
+		Run:     daemon.Command("controller"),
 		Example: "castor controller -c controller.conf",
 	}, {
 		Name: "container", Alias: "mqbrokercontainer", Brief: "run several brokers in one process",
-		Run:     daemonCommand(containerKind, serveContainer),
+		Run:     daemon.Command(daemon.ContainerKind),
 		Example: "castor container -c container.conf -b broker-a.conf:broker-b.conf",
 	}, {
 		Name: "proxy", Alias: "mqproxy", Brief: "run a proxy, which serves gRPC clients",
-		Run:     daemonCommand("proxy", serveProxy),
+		Run:     daemon.Command("proxy"),
 		Example: "castor proxy -n 127.0.0.1:9876",
 	}, {
-		Name: "console", Brief: "serve the web console", Run: runConsole,
+		Name: "console", Brief: "serve the web console", Run: consolecmd.Run,
 		Example: "castor console -n 127.0.0.1:9876",
 	}, {
 		Name: "shutdown", Alias: "mqshutdown", Brief: "stop the brokers, name servers or controllers of this user",
-		Run: runShutdown, Operands: shutdownOperands, Example: "castor shutdown broker -wait 2m",
+		Run: daemon.RunShutdown, Operands: daemon.ShutdownOperands, Example: "castor shutdown broker -wait 2m",
 	}}
 }
 
@@ -63,7 +69,7 @@ func operatorCommands() []cli.Command {
 			return &cli.Exit{Code: mqadmin.Main(ctx, args, os.Stdout, os.Stderr)}
 		},
 	}, {
-		Name: "doctor", Brief: "check a store or a running broker and say what is wrong", Run: runDoctor,
+		Name: "doctor", Brief: "check a store or a running broker and say what is wrong", Run: doctorcmd.Run,
 		Example: "castor doctor -b 127.0.0.1:10911\ncastor doctor -c broker.conf",
 	}, hostcmd.InitCommand(cli.OS()), {
 		Name: "host", Brief: "take a host out of service, or replace it", Sub: hostcmd.Commands(cli.OS()),
@@ -83,13 +89,13 @@ func operatorCommands() []cli.Command {
 		Sub: []cli.Command{{
 			Name:  "export",
 			Brief: "write a stopped broker's topics, consumer groups and offsets as a Java broker's files",
-			Run:   runStoreExport, Example: "castor store export -c broker.conf",
+			Run:   storecmd.Export, Example: "castor store export -c broker.conf",
 		}, {
 			Name: "import", Brief: "convert a DLedger store of Apache RocketMQ",
-			Run: runStoreImport, Example: "castor store import -c broker.conf -to /var/lib/castor/store",
+			Run: storecmd.Import, Example: "castor store import -c broker.conf -to /var/lib/castor/store",
 		}, {
 			Name: "accept-loss", Brief: "give up what a stopped broker's lost or damaged files held",
-			Run: runStoreAcceptLoss, Example: "castor store accept-loss -c broker.conf",
+			Run: storecmd.AcceptLoss, Example: "castor store accept-loss -c broker.conf",
 		}},
 	}, {
 		Name: "cold", Brief: "list or read the objects in cold storage, without a broker", Run: runCold,
@@ -114,10 +120,17 @@ func installationCommands() []cli.Command {
 		Example: "castor scripts -dir /usr/local/bin",
 	},
 		{Name: "version", Brief: "print the version", Run: runVersion, Example: "castor version"},
-		{Name: "chaos-broker", Run: daemonCommand("broker", underChaos(startBroker))},
-		{Name: "chaos-container", Run: daemonCommand(containerKind, underChaos(serveContainer))},
-		{Name: "chaos-controller", Run: daemonCommand("controller", underChaos(serveController))},
+		{Name: "chaos-broker", Run: underChaos("broker")},
+		{Name: "chaos-container", Run: underChaos(daemon.ContainerKind)},
+		{Name: "chaos-controller", Run: underChaos("controller")},
 		{Name: portkeeper.Command, Run: func(context.Context, []string) error { return portkeeper.Main() }},
 		{Name: "watchdog", Run: func(_ context.Context, args []string) error { return watchdog.Main(args) }},
+	}
+}
+
+// underChaos returns the command that runs a server on the disk and the clock that castor chaos controls.
+func underChaos(kind string) func(context.Context, []string) error {
+	return func(ctx context.Context, args []string) error {
+		return daemon.Run(ctx, kind, chaos.Disk(vfs.OS{}), chaos.Clock(), args)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli/devcmd"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -22,7 +23,7 @@ import (
 
 // single is a running castor dev -single.
 type single struct {
-	devReady
+	devcmd.Ready
 	cmd    *exec.Cmd
 	stdin  io.Closer
 	stdout io.Reader // What follows the first line.
@@ -37,7 +38,7 @@ func (c *cluster) startSingle(options string) *single {
 	c.t.Cleanup(func() { _, _ = s.cmd.Process.Kill(), s.cmd.Wait() })
 	line, err := stdout.ReadBytes('\n')
 	check.NoError(c.t, err)
-	check.NoError(c.t, json.Unmarshal(line, &s.devReady))
+	check.NoError(c.t, json.Unmarshal(line, &s.Ready))
 	return s
 }
 

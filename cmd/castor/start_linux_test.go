@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/server/daemon"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
@@ -183,7 +184,7 @@ func TestLocalModeIsABrokerAndAProxy(t *testing.T) {
 		t.Cleanup(func() { _, _ = server.Process.Kill(), server.Wait() })
 		for _, name := range []string{"broker", "proxy"} {
 			c.awaitLog("logs/rocketmqlogs/"+name, "boot success", i+1)
-			c.awaitLog("logs/rocketmqlogs/"+name, proxyBootLine, i+1)
+			c.awaitLog("logs/rocketmqlogs/"+name, daemon.ProxyBootLine, i+1)
 		}
 		c.run("sh mqshutdown "+way.stop, 0, fmt.Sprintf("mq%s(%d) OK", way.stop, server.Process.Pid))
 		check.NoError(t, server.Wait())

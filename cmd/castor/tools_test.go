@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/cli/consolecmd"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/server/freeport"
@@ -87,7 +88,7 @@ func browseConsole(t *testing.T, nameServers string) error {
 	addr := "127.0.0.1:" + check.Must(freeport.Find("127.0.0.1", 1))[0]
 	running := lifecycle.New(t.Context())
 	running.Go("console", func(ctx context.Context) error {
-		return runConsole(ctx, []string{"-n", nameServers, "-listen", addr, "-login"})
+		return consolecmd.Run(ctx, []string{"-n", nameServers, "-listen", addr, "-login"})
 	})
 	defer func() { check.NoError(t, running.Stop()) }()
 	browser := http.Client{Jar: check.Must(cookiejar.New(nil))}

@@ -27,12 +27,6 @@ func init() {
 	build.Castor = cmp.Or(version, module, "devel")
 }
 
-// versionLine describes this binary.
-func versionLine() string {
-	return fmt.Sprintf("castor %s (format level %d, %s, %s/%s)",
-		build.Castor, format.Current, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-}
-
 func runVersion(_ context.Context, args []string) error {
 	fs := flag.NewFlagSet("castor version", flag.ContinueOnError)
 	asJSON := cli.JSONFlag(fs)
@@ -45,6 +39,6 @@ func runVersion(_ context.Context, args []string) error {
 			"go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH,
 		})
 	}
-	_, err := fmt.Println(versionLine())
+	_, err := fmt.Println(build.Line())
 	return err
 }

@@ -41,7 +41,7 @@ func TestChineseIsComplete(t *testing.T) {
 func TestEveryReasonHasATranslationUnderItsID(t *testing.T) {
 	call, joint := regexp.MustCompile(`reasonf\(\s*"([^"]*)"`), regexp.MustCompile(`" ?\+\s*"`)
 	found := 0
-	for _, file := range check.Must(filepath.Glob("../adminclient/*.go")) {
+	for _, file := range check.Must(filepath.Glob("../admin/adminclient/*.go")) {
 		text := joint.ReplaceAllString(string(check.Must(os.ReadFile(file))), "")
 		for _, match := range call.FindAllStringSubmatch(text, -1) {
 			found++

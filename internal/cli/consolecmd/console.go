@@ -1,0 +1,73 @@
+// Package consolecmd implements castor console.
+package consolecmd
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/cli"
+	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/console"
+)
+
+// Port is the default port of the console.
+const Port = 8082
+
+// Run serves the web console.
+func Run(ctx context.Context, args []string) (err error) {
+	var cfg console.Config
+	fs := flag.NewFlagSet("castor console", flag.ContinueOnError)
+	names := fs.String("n", os.Getenv("NAMESRV_ADDR"), "name servers as host:port, separated by semicolons")
+	fs.StringVar(&cfg.Listen, "listen", fmt.Sprint("127.0.0.1:", Port),
+		"address; any but loopback implies -login")
+	fs.BoolVar(&cfg.RequireLogin, "login", false, "require a login as a user of the brokers")
+	fs.Func("host", "a DNS `name` of the console; may be repeated, and implies -login", func(name string) error {
+		cfg.Hosts = append(cfg.Hosts, name)
+		return nil
+	})
+	fs.StringVar(&cfg.Label, "label", "", "a `text` to show on every page, such as production")
+	certFile := fs.String("cert", "", "PEM certificate for HTTPS")
+	keyFile := fs.String("key", "", "PEM private key for HTTPS")
+	if err := cli.Parse(fs, args); err != nil {
+		return err
+	}
+	if cfg.Admin.NameServers = remote.SplitAddrs(*names); len(cfg.Admin.NameServers) == 0 {
+		return errors.New("give -n HOST:PORT or set NAMESRV_ADDR")
+	}
+	if *certFile != "" || *keyFile != "" {
+		pair, err := tls.LoadX509KeyPair(*certFile, *keyFile)
+		if err != nil {
+			return fmt.Errorf("-cert and -key: %w", err)
+		}
+		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
+	}
+	if cfg.Log, err = zap.NewProduction(); err != nil {
+		return err
+	}
+	return Serve(ctx, cfg, os.Getenv)
+}
+
+// Serve prints the address of a console, and runs it until ctx ends.
+func Serve(ctx context.Context, cfg console.Config, getenv func(string) string) error {
+	transport, err := console.NewTransport(getenv)
+	if err != nil {
+		return err
+	}
+	defer transport.Close()
+	cfg.Admin.Transport = transport
+	s, err := console.New(cfg)
+	if err != nil {
+		return err
+	}
+	if s.RequiresLogin() && cfg.TLS == nil {
+		cfg.Log.Warn("passwords are not encrypted; use -cert and -key, or an HTTPS proxy")
+	}
+	fmt.Printf("The console is at %s\n", s.URL())
+	return s.Run(ctx)
+}

@@ -1,0 +1,107 @@
+package doctorcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	remote "github.com/castor-mq/castor/internal/cluster"
+)
+
+// printFigures prints the head of doctor's report.
+func printFigures(w io.Writer, addr string, s adminclient.BrokerState) {
+	text := func(value string) string { return printable(cmp.Or(value, "unknown")) }
+	figure := func(n float64, format string) string {
+		if n >= 0 {
+			return fmt.Sprintf(format, n)
+		}
+		return "unknown"
+	}
+	t, up := s.Table, "unknown"
+	if hours := int(s.Uptime.Hours()); hours >= 24 {
+		up = fmt.Sprintf("%dd%dh", hours/24, hours%24)
+	} else if s.Uptime >= 0 {
+		up = s.Uptime.String()
+	}
+	_, _ = fmt.Fprintf(w, "broker     %s %s, %s, up %s\n",
+		text(s.Config["brokerName"]), addr, text(s.Version()), up)
+	_, _ = fmt.Fprintf(w, "log        offsets %s to %s, %s to sync\n",
+		text(t["commitLogMinOffset"]), text(t["commitLogMaxOffset"]), text(t["remainHowManyDataToFlush"]))
+	_, _ = fmt.Fprintf(w, "disk       log %s, queues %s\n",
+		figure(100*s.LogDiskRatio, "%.0f%% full"), figure(100*s.QueueDiskRatio, "%.0f%% full"))
+	_, _ = fmt.Fprintf(w, "rates      in %s, out %s\n",
+		figure(t.Float("putTps"), "%.1f messages/s"), figure(t.Float("getTransferredTps"), "%.1f messages/s"))
+}
+
+// printable keeps a server's text from controlling the terminal.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
+			return ' '
+		}
+		return r
+	}, s)
+}
+
+// examineCluster returns what the status of the broker's cluster shows. addr is as in the routes.
+func examineCluster(ctx context.Context, cfg remote.Config, addr string, config map[string]string) (
+	problems, warnings []string,
+) {
+	if cfg.NameServers, _ = conf.Addrs(config["namesrvAddr"]); len(cfg.NameServers) == 0 {
+		return nil, nil // That is a problem already.
+	}
+	cfg.Timeout = controllerTimeout
+	admin := adminclient.New(cfg)
+	s, err := admin.Status(ctx, adminclient.StatusOptions{
+		Cluster: config["brokerClusterName"], CompareSettings: true,
+	})
+	if err != nil {
+		return nil, []string{"the status of the cluster is unknown: " + err.Error()}
+	}
+	return divideStatus(s, addr)
+}
+
+// divideStatus returns as problems only those of the status that lie with the broker at addr.
+func divideStatus(s *adminclient.Status, addr string) (problems, warnings []string) {
+	var others []string
+	for _, problem := range s.Problems {
+		others = append(others, problem.Text)
+	}
+	for _, g := range s.Groups {
+		isOwn := slices.ContainsFunc(g.Replicas, func(r adminclient.ReplicaStatus) bool { return r.Addr == addr })
+		if i := slices.Index(others, g.AddressProblem.Text); isOwn && i >= 0 {
+			problems, others = append(problems, printable(others[i])), slices.Delete(others, i, i+1)
+		}
+	}
+	for _, a := range s.Alerts {
+		i := slices.Index(others, a.Summary.Text)
+		if i >= 0 {
+			others = slices.Delete(others, i, i+1)
+		}
+		if line := a.Name + ": " + a.Summary.Text; i >= 0 && a.Subject == addr {
+			problems = append(problems, printable(line))
+		} else {
+			warnings = append(warnings, line)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.MoreAlerts)) {
+		warnings = append(warnings, fmt.Sprintf("%s: and %d more", name, s.MoreAlerts[name]))
+	}
+	for _, line := range s.Unchecked {
+		warnings = append(warnings, "alerts are unknown: "+line.Text)
+	}
+	if len(s.UnfinishedUpgrades) > 0 {
+		warnings = append(warnings, "an upgrade is not finished; see castor status")
+	}
+	if len(s.Differences) > 0 {
+		warnings = append(warnings, "settings differ or could not be compared; see castor status")
+	}
+	return problems, append(others, warnings...)
+}
