@@ -22,7 +22,6 @@ SCENARIOS = {
     "slave": Scenario(conf=ALL_ACK, heap="1g", group=2, classic=True, same_files=True, once=True),
     "group-pop": Scenario(conf=ALL_ACK | {"timerWheelEnable": "true"}, heap="1g", group=3, warm=False, once=True),
     "dledger": Scenario(conf={"enableDLegerCommitLog": "true"}, heap="1g", group=3, once=True),
-    "container": Scenario(warm=False, once=True),
 }
 
 # Loads of a scenario run in this order on one broker.
@@ -46,7 +45,6 @@ LOADS = {
     "slave-64": Load("slave", "send --inflight 64"),
     "leases": Load("group-pop", step="leases", quick=False),
     "dledger-64": Load("dledger", "send --inflight 64", quick=False),
-    "container-memory": Load("container", step="container_memory"),
     "first-ack": Load("idle", step="first_ack"),
     "memory": Load("idle", step="memory"),
 }
@@ -97,8 +95,6 @@ ROWS = [
     _rate("slave-64", "SYNC_MASTER and a slave, the same files, 64 in flight", 8, floor=2.5),
     # Apache's rate on these files is so low, for no known reason, that a ratio would mislead.
     _rate("dledger-64", "three brokers, DLedger files, 64 in flight", None, against=None),
-    _at_most("container-memory", "idle memory of each further broker in a container", "MiB", "anonymous_mib", 5,
-             floor=20),
     _at_most("memory", "idle memory, anonymous", "MiB", "anonymous_mib", 25, against=JAVA),
     _at_most("memory", "idle memory, resident", "MiB", "resident_mib", None, name="memory-resident", against=JAVA),
     _at_most("first-ack", "start to first acknowledgement", "s", "seconds", 0.1, against=JAVA),

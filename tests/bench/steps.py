@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 
 from tests.bench import broker as brokers
-from tests.bench import hosted, peers, steady
+from tests.bench import peers, steady
 from tests.bench.model import SLOW_TO_START
 from tests.lib import BIN, CASTOR, frames
 from tests.lib.processes import execute
@@ -64,8 +64,7 @@ class Steps:
         return result | warm_up
 
     def _window(self, topic: str, number: int, arguments: list[str]) -> float:
-        if arguments[0] != "lite-send":  # Another parent would multiply the lite topics.
-            topic = f"{topic}-warm-{number}"
+        topic = f"{topic}-warm-{number}"
         fill = ["--fill", str(WARM_PULL_FILL)] if arguments[0] == "pull" else []
         seconds = steady.WINDOW_SECONDS
         return float(self.castor(seconds, *arguments, *fill, "-t", topic, "--seconds", str(seconds))["rate"])
@@ -134,12 +133,6 @@ class Steps:
         """The memory of the idle broker. The anonymous part is its own, and not the page cache's."""
         time.sleep(self.timing.idle)
         return {"anonymous_mib": anonymous_mib(self.broker.pid()), "resident_mib": resident_mib(self.broker.pid())}
-
-    def container_memory(self) -> dict:
-        """Anonymous memory of each further idle broker in a container."""
-        mib = hosted.container_memory(self.broker.directory, self.broker.namesrv.address, self.timing.idle,
-                                      anonymous_mib)
-        return {"anonymous_mib": mib}
 
     def leases(self) -> dict[str, float]:
         """The master's memory with a million unacknowledged messages, and how soon its successor confirms a pop."""

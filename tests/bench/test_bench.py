@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import re
-import signal
 import socket
 import struct
 import subprocess
@@ -17,7 +16,6 @@ from unittest import mock
 
 from tests.bench import (
     broker,
-    followers,
     interference,
     loop,
     model,
@@ -31,7 +29,6 @@ from tests.bench import (
     run,
     steps,
 )
-from tests.lib.checks import wait
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -237,20 +234,6 @@ class WarmUp(unittest.TestCase):
             found[model.JAVA][0]["l"] |= warm_up
             (entry,) = report.evaluate([row("x", True, 5, floor=1)], found)
             self.assertEqual((want, want and True), (entry["ratio"], entry["floor_met"]))
-
-
-class Followers(unittest.TestCase):
-    def test_the_longest_gap_is_between_replies_and_includes_both_ends(self):
-        log = "1000000 0\n5000000 0\n6000000 2000000\n7000000 1000000\n"  # Replies at 1, 5, 8 and 8 s.
-        for began, ended, gap in (4, 7, 3), (1.5, 8, 3.5), (4, 13, 5), (9, 10, 1):
-            self.assertEqual(gap, followers.longest_gap(log, began, ended))
-
-    def test_pauses_repeat_and_leave_the_process_running(self):
-        process = mock.Mock()
-        with mock.patch.multiple(followers, PAUSE_SECONDS=0.001, PERIOD_SECONDS=0.002), followers.pauses(process):
-            wait("three pauses", lambda: process.send_signal.call_count >= 5, pause=0.01)
-        signals = [call.args[0] for call in process.send_signal.call_args_list]
-        self.assertEqual([signal.SIGSTOP, signal.SIGCONT] * (len(signals) // 2), signals)
 
 
 class Processes(unittest.TestCase):
