@@ -9,7 +9,7 @@ import (
 )
 
 func TestGeneratedFileIsUpToDate(t *testing.T) {
-	dir := filepath.Join("..", "..", "..", "..", "remoting", "header")
+	dir := filepath.Join("..", "..", "..", "remoting", "header")
 	want, err := generate(dir)
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 
 // TestUpToDate fails when the table of metrics has changed and nobody has run the generator.
 func TestUpToDate(t *testing.T) {
-	got, err := os.ReadFile(filepath.Join("..", "..", "..", "..", outName))
+	got, err := os.ReadFile(filepath.Join("..", "..", "..", outName))
 	if err != nil {
 		t.Fatal(err)
 	}
