@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -91,7 +92,7 @@ func (p *page) findings(status *adminclient.Status) *table {
 	}
 	for _, a := range status.Alerts {
 		severity := badge(caution, "Warning")
-		if a.Severity == adminclient.SeverityCritical {
+		if a.Severity == alertrule.Critical {
 			severity = badge(bad, "Critical")
 		}
 		t.add(severity, prose(p.explain(a.Summary)), a.Name, alertAction(a))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -16,8 +17,8 @@ func TestTheClusterIsGreenOnlyIfAllIsKnownToBeWell(t *testing.T) {
 	}{
 		{good, adminclient.Status{Healthy: true}},
 		{bad, adminclient.Status{Problems: []adminclient.Reason{{Text: "no broker is registered"}}}},
-		{bad, adminclient.Status{Healthy: true, Alerts: alert(adminclient.SeverityCritical)}},
-		{caution, adminclient.Status{Healthy: true, Alerts: alert(adminclient.SeverityWarning)}},
+		{bad, adminclient.Status{Healthy: true, Alerts: alert(alertrule.Critical)}},
+		{caution, adminclient.Status{Healthy: true, Alerts: alert(alertrule.Warning)}},
 		{caution, adminclient.Status{Healthy: true, Unchecked: []adminclient.Reason{{Text: "h:1"}}}},
 		{caution, adminclient.Status{Healthy: true, Differences: []string{"a has no topics"}}},
 	} {

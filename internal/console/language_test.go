@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -31,9 +32,9 @@ func TestChineseIsComplete(t *testing.T) {
 			}
 		}
 	}
-	for name, format := range adminclient.AlertFormats {
-		if chinese()[label(format)] == "" {
-			t.Errorf("%s: no translation of %q", name, format)
+	for _, r := range alertrule.All() {
+		if chinese()[label(r.Format)] == "" {
+			t.Errorf("%s: no translation of %q", r.Name, r.Format)
 		}
 	}
 }

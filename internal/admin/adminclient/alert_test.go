@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -273,7 +274,7 @@ func TestEveryShippedRuleShowsInTheStatus(t *testing.T) {
 			t.Errorf("want %q, got %q, problems %q, unchecked %q", c.want, brief(s), s.Problems, s.Unchecked)
 		}
 		for _, a := range s.Alerts {
-			if seen[a.Name] = a; strings.Count(AlertFormats[a.Name], "%s") != len(a.Args) {
+			if seen[a.Name] = a; strings.Count(alertrule.Named(a.Name).Format, "%s") != len(a.Args) {
 				t.Errorf("%s: %s", a.Name, a.Summary)
 			}
 		}
@@ -283,7 +284,7 @@ func TestEveryShippedRuleShowsInTheStatus(t *testing.T) {
 		check.Equal(t, "the severity of the counterpart of "+r.Alert, seen[r.Alert].Severity, r.Labels.Severity)
 		check.Equal(t, "the manual explains "+r.Alert, strings.Contains(manual, "| `"+r.Alert+"`"), true)
 	}
-	check.Equal(t, "formats", len(AlertFormats), len(shipped))
+	check.Equal(t, "formats", len(alertrule.All()), len(shipped))
 }
 
 func TestAlertsOfOneNameAreMergedAndBounded(t *testing.T) {

@@ -1,0 +1,107 @@
+// Package alertrule is the table of alerts. The Prometheus rules in conf/prometheus/alerts.yml are
+// generated from it, and castor status and the console describe their alerts by it.
+//
+// To add an alert:
+//
+//  1. Name it in package adminext, and add a Rule to one of the Groups.
+//  2. Detect it without Prometheus: in broker/internal/observe/alerts if it reads a broker's
+//     metrics, and otherwise in the survey of the status.
+//  3. Translate its Format in internal/console/assets/zh, and explain it in
+//     docs/operate/monitoring.md.
+//  4. Run make generate.
+//
+// A test fails for each step that is left out.
+package alertrule
+
+import "time"
+
+// The severities of alerts.
+const (
+	Warning  = "warning"
+	Critical = "critical"
+)
+
+// Rule defines one alert.
+type Rule struct {
+	Name     string
+	Severity string
+
+	// Comment precedes the rule in alerts.yml. Expr is in PromQL. Both may have several lines, whose
+	// indentation is ignored.
+	Comment, Expr string
+	// For is how long Expr must hold before Prometheus fires the alert.
+	For time.Duration
+	// Summary and Description are the templates of the annotations. Description is optional.
+	Summary, Description string
+
+	// Format is the English sentence in the status. Its only verb is %s. The first one takes the
+	// subject of the condition, and the others take Args.
+	Format string
+	Args   []Arg
+	// Problem means that the alert makes the status unhealthy. Critical alerts lack it if they are
+	// remembered events, are normal with fixed roles, or come with a problem that says more.
+	Problem bool
+	// Summed means that the values from several brokers are added, because they count messages of
+	// which each broker group has its own. Otherwise the status shows the highest value.
+	Summed bool
+}
+
+// Arg says which part of an adminext.Condition fills a verb of a Format, and in which form.
+type Arg int
+
+// The arguments of formats.
+const (
+	Detail             Arg = iota // The detail as it is.
+	Sentence                      // The detail is a sentence, which the console translates.
+	DetailHead                    // The detail before its last separator.
+	QuotedDetailHead              // The same in quotes, for text that a client has chosen.
+	DetailTail                    // The detail after its last separator.
+	Count                         // The value as a whole number.
+	Percent                       // The value is a ratio, shown as the nearest percentage.
+	PercentRoundedDown            // The same, but 100% only when the limit is reached.
+	Bytes                         // The value is in bytes, shown in MiB.
+	Milliseconds                  // The value is in milliseconds, shown as a duration.
+	Seconds                       // The value is in seconds, shown as a duration.
+	OpenDeadLetters               // The number of the subject's open dead letters.
+)
+
+// Group is a group of rules in alerts.yml.
+type Group struct {
+	Name  string
+	Rules []Rule
+}
+
+// Groups holds every rule, in the order of alerts.yml.
+var Groups = []Group{
+	{"castor-availability", availability},
+	{"castor-storage", storage},
+	{"castor-consumers", consumers},
+	{"castor-mirror", mirror},
+}
+
+var byName = index()
+
+func index() map[string]Rule {
+	rules := map[string]Rule{}
+	for _, r := range All() {
+		rules[r.Name] = r
+	}
+	return rules
+}
+
+// All returns the rules of all groups.
+func All() (rules []Rule) {
+	for _, g := range Groups {
+		rules = append(rules, g.Rules...)
+	}
+	return rules
+}
+
+// Named returns the rule of an alert. For a name that only a newer server knows, it returns a warning
+// without a Format.
+func Named(name string) Rule {
+	if r, ok := byName[name]; ok {
+		return r
+	}
+	return Rule{Name: name, Severity: Warning}
+}

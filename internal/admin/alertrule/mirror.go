@@ -1,0 +1,38 @@
+package alertrule
+
+import (
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+var mirror = []Rule{
+	{
+		Name:     adminext.MirrorStalled,
+		Severity: Warning,
+		Expr:     `rocketmq_go_mirror_stalled_queues > 0 or rocketmq_go_mirror_missing_topics > 0`,
+		For:      5 * time.Minute,
+		Summary:  "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status.",
+		Format:   "The mirror %s cannot copy some queues. Run castor mirror status.",
+	},
+	{
+		Name:     adminext.MirrorLagging,
+		Severity: Warning,
+		Expr:     `rocketmq_go_mirror_lag_seconds > 600`,
+		For:      5 * time.Minute,
+		Summary:  "The mirror of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind.",
+		Format:   "The mirror of %s is %s behind.",
+		Args:     []Arg{Milliseconds},
+	},
+	{
+		Name:     adminext.MirrorLostMessages,
+		Severity: Critical,
+		Comment:  "The second part is for a server that has missed the 0 with which the series begins.",
+		Expr: `
+			increase(rocketmq_go_mirror_expired_messages_total[1h]) > 0
+			or (rocketmq_go_mirror_expired_messages_total > 0
+			unless last_over_time(rocketmq_go_mirror_expired_messages_total[10m] offset 1h))`,
+		Summary: "Messages of {{ $labels.topic }} expired before they were copied. Run castor mirror status.",
+		Format:  "Messages of %s expired before they were copied. Run castor mirror status.",
+	},
+}
