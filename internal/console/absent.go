@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 )
 
 // surveyTimeout bounds the delay that a hung server adds to a page that does not need it.
@@ -49,13 +50,13 @@ func (r *request) allGroups() ([]adminclient.Broker, error) {
 }
 
 // addAbsentGroups gives a status the absent groups that no controller knows.
-func (r *request) addAbsentGroups(status *adminclient.Status) {
+func (r *request) addAbsentGroups(report *status.Status) {
 	for _, b := range r.absent {
-		if !slices.ContainsFunc(status.Groups, func(g adminclient.GroupStatus) bool { return g.Name == b.Name }) {
+		if !slices.ContainsFunc(report.Groups, func(g status.GroupStatus) bool { return g.Name == b.Name }) {
 			problem := b.Masterless().Error()
-			status.Groups = append(status.Groups, adminclient.GroupStatus{
-				Name: b.Name, SendProblem: adminclient.Reason{Text: problem},
-				Replicas: []adminclient.ReplicaStatus{{Error: problem}},
+			report.Groups = append(report.Groups, status.GroupStatus{
+				Name: b.Name, SendProblem: status.Reason{Text: problem},
+				Replicas: []status.ReplicaStatus{{Error: problem}},
 			})
 		}
 	}

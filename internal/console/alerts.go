@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -15,7 +16,7 @@ import (
 // need a person.
 type comparison struct {
 	differences  []string
-	problems     []adminclient.Reason
+	problems     []status.Reason
 	consumers    []troubledGroup // The worst comes first.
 	consumersErr error
 	at           time.Time
@@ -27,9 +28,9 @@ type troubledGroup struct {
 	lag.Finding
 }
 
-func (r *request) troubledGroups(status *adminclient.Status) (list []troubledGroup, _ error) {
+func (r *request) troubledGroups(report *status.Status) (list []troubledGroup, _ error) {
 	var masters []adminclient.Broker
-	for _, g := range status.Groups {
+	for _, g := range report.Groups {
 		for _, replica := range g.Replicas {
 			if replica.Master && replica.Error == "" { // The status reports the others.
 				masters = append(masters, adminclient.Broker{Cluster: g.Cluster, Name: g.Name, Addr: replica.Addr})
@@ -47,10 +48,10 @@ func (r *request) troubledGroups(status *adminclient.Status) (list []troubledGro
 }
 
 // addTroubledGroups lists the first of those that no alert names.
-func (r *request) addTroubledGroups(t *table, status *adminclient.Status, groups []troubledGroup) {
+func (r *request) addTroubledGroups(t *table, report *status.Status, groups []troubledGroup) {
 	const maxListed = 5
 	groups = slices.DeleteFunc(slices.Clone(groups), func(g troubledGroup) bool {
-		return slices.ContainsFunc(status.Alerts, func(a adminclient.Alert) bool { return a.Subject == g.name })
+		return slices.ContainsFunc(report.Alerts, func(a status.Alert) bool { return a.Subject == g.name })
 	})
 	for _, g := range groups[:min(len(groups), maxListed)] {
 		text := r.T("Consumer group %s: %s", g.name, r.reason(g.Finding))
@@ -64,57 +65,57 @@ func (r *request) addTroubledGroups(t *table, status *adminclient.Status, groups
 
 // compareSettings completes a status, and returns the troubled consumer groups. Reading all topics and lags
 // costs too much for every refresh of the page, so a session keeps the result for a while.
-func (r *request) compareSettings(status *adminclient.Status) []troubledGroup {
+func (r *request) compareSettings(report *status.Status) []troubledGroup {
 	const keptFor = 30 * time.Second
 	c, now := r.session.compared.Load(), r.server.clock.Now()
 	if c == nil || now.Sub(c.at) > keptFor {
-		groups := adminclient.Status{Groups: status.Groups}
-		c = &comparison{differences: r.admin.DifferingSettings(r.ctx, &groups), at: now}
-		c.consumers, c.consumersErr = r.troubledGroups(status)
+		groups := status.Status{Groups: report.Groups}
+		c = &comparison{differences: status.DifferingSettings(r.ctx, r.admin, &groups), at: now}
+		c.consumers, c.consumersErr = r.troubledGroups(report)
 		if c.problems = groups.Problems; r.ctx.Err() == nil {
 			r.session.compared.Store(c)
 		}
 	}
-	status.Differences, status.Problems = c.differences, append(status.Problems, c.problems...)
-	status.Healthy = status.Healthy && len(c.problems) == 0
+	report.Differences, report.Problems = c.differences, append(report.Problems, c.problems...)
+	report.Healthy = report.Healthy && len(c.problems) == 0
 	r.warn(c.consumersErr)
 	return c.consumers
 }
 
 // findings lists all that is wrong or unknown, the worst first.
-func (p *page) findings(status *adminclient.Status) *table {
+func (p *page) findings(report *status.Status) *table {
 	t := newTable("Severity", "Finding", "Alert", "")
-	for _, problem := range status.Problems {
-		isAlert := func(a adminclient.Alert) bool { return a.Summary.Text == problem.Text }
-		if !slices.ContainsFunc(status.Alerts, isAlert) {
+	for _, problem := range report.Problems {
+		isAlert := func(a status.Alert) bool { return a.Summary.Text == problem.Text }
+		if !slices.ContainsFunc(report.Alerts, isAlert) {
 			t.add(badge(bad, "Critical"), prose(p.explain(problem)), "", "")
 		}
 	}
-	for _, a := range status.Alerts {
+	for _, a := range report.Alerts {
 		severity := badge(caution, "Warning")
 		if a.Severity == alertrule.Critical {
 			severity = badge(bad, "Critical")
 		}
 		t.add(severity, prose(p.explain(a.Summary)), a.Name, alertAction(a))
 	}
-	for _, name := range slices.Sorted(maps.Keys(status.MoreAlerts)) {
-		text := p.T("Further alerts of this kind: %d", status.MoreAlerts[name])
+	for _, name := range slices.Sorted(maps.Keys(report.MoreAlerts)) {
+		text := p.T("Further alerts of this kind: %d", report.MoreAlerts[name])
 		t.add(badge(caution, "Warning"), prose(text), name, "")
 	}
-	for _, line := range status.Unchecked {
+	for _, line := range report.Unchecked {
 		t.add(unknownCell(), prose(p.explain(line)), "", "")
 	}
-	for _, name := range status.UnfinishedUpgrades {
+	for _, name := range report.UnfinishedUpgrades {
 		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for mqadmin finishUpgrade.", name)), "", "")
 	}
-	for _, line := range status.Differences {
+	for _, line := range report.Differences {
 		t.add(badge(caution, "Settings differ"), prose(p.sentence(line)), "", "")
 	}
 	return t
 }
 
 // alertAction leads to the page on which an alert is dealt with.
-func alertAction(a adminclient.Alert) cell {
+func alertAction(a status.Alert) cell {
 	switch a.Name {
 	case adminext.ConsumerLagging, adminext.MessagesMissed, adminext.MessagesExpiring, adminext.QueuesUnreadable,
 		adminext.SubscriptionsDiffer, adminext.ClientIDShared, adminext.OrderIgnored:
@@ -130,19 +131,19 @@ func alertAction(a adminclient.Alert) cell {
 }
 
 // addVerdict opens the page. It is green only if nothing is wrong, unknown or missing.
-func (r *request) addVerdict(status *adminclient.Status, consumers ...troubledGroup) {
-	t := r.findings(status)
+func (r *request) addVerdict(report *status.Status, consumers ...troubledGroup) {
+	t := r.findings(report)
 	critical := len(t.Rows) > 0 && t.Rows[0][0].Tone == bad
-	r.addTroubledGroups(t, status, consumers)
+	r.addTroubledGroups(t, report, consumers)
 	switch {
 	case critical:
 		r.notify(bad, "The cluster needs attention.", "")
-	case len(t.Rows) > 0 || len(r.Notices) > 0 || !status.AllWell():
+	case len(t.Rows) > 0 || len(r.Notices) > 0 || !report.AllWell():
 		r.notify(caution, "Every broker group accepts sends, but there are warnings.", "")
 	default:
 		r.notify(good, "Every broker group accepts sends, and no alert fires.", "")
 	}
-	for _, note := range status.DrainNotes() {
+	for _, note := range report.DrainNotes() {
 		r.notify(neutral, "A host is drained.", r.explain(note))
 	}
 	if len(t.Rows) > 0 {

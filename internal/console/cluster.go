@@ -8,33 +8,34 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 func showCluster(r *request) error {
 	r.Title, r.RefreshSeconds = r.T("Cluster"), 2
-	status, err := r.admin.Status(r.ctx, adminclient.StatusOptions{})
+	report, err := status.Read(r.ctx, r.admin, status.Options{})
 	if err != nil {
 		return err
 	}
-	refused := r.noteRefusal(status)
+	refused := r.noteRefusal(report)
 	r.session.history.wanted.Store(!refused)
 	if refused {
 		return nil
 	}
-	consumers := r.compareSettings(status)
-	servers, controllers := r.serverNodes(status)
+	consumers := r.compareSettings(report)
+	servers, controllers := r.serverNodes(report)
 	elections, err := r.admin.RecentElections(r.ctx, controllers)
 	r.warn(ignoring(err, code.RequestCodeNotSupported))
-	r.addVerdict(status, consumers...)
+	r.addVerdict(report, consumers...)
 	r.add(block{Plots: r.session.history.plots(&r.page, r.electionMarks(elections))})
-	for _, g := range status.Groups {
+	for _, g := range report.Groups {
 		r.add(r.groupBlock(g))
 	}
 	r.add(block{Heading: r.T("Controllers and name servers"), Nodes: servers})
-	if len(status.Proxies) > 0 {
-		r.add(block{Heading: r.T("Proxies"), Nodes: r.proxyNodes(status.Proxies)})
+	if len(report.Proxies) > 0 {
+		r.add(block{Heading: r.T("Proxies"), Nodes: r.proxyNodes(report.Proxies)})
 	}
 	if len(controllers) > 0 {
 		r.addElections(elections)
@@ -43,21 +44,21 @@ func showCluster(r *request) error {
 }
 
 // serverNodes shows controllers and name servers, and returns the controllers that answer.
-func (p *page) serverNodes(status *adminclient.Status) (servers []node, controllers []string) {
-	for _, q := range status.Quorums {
+func (p *page) serverNodes(report *status.Status) (servers []node, controllers []string) {
+	for _, q := range report.Quorums {
 		for _, m := range q.Members {
 			role := badge(neutral, "Follower")
 			if m.Leader {
 				role = badge(good, "Leader")
 			}
-			servers = append(servers, p.serverNode(m.Addr, role, m.Error, status.IsDrained(m.Addr)))
+			servers = append(servers, p.serverNode(m.Addr, role, m.Error, report.IsDrained(m.Addr)))
 			if m.Error == "" {
 				controllers = append(controllers, m.Addr)
 			}
 		}
 	}
-	for _, n := range status.NameServers {
-		server := p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error, status.IsDrained(n.Addr))
+	for _, n := range report.NameServers {
+		server := p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error, report.IsDrained(n.Addr))
 		if n.Refused {
 			server.Role = unknownCell()
 		}
@@ -66,7 +67,7 @@ func (p *page) serverNodes(status *adminclient.Status) (servers []node, controll
 	return servers, controllers
 }
 
-func (p *page) proxyNodes(proxies []adminclient.ProxyStatus) (nodes []node) {
+func (p *page) proxyNodes(proxies []status.ProxyStatus) (nodes []node) {
 	for _, proxy := range proxies {
 		n := node{Name: proxy.Name, Role: badge(good, "Serving")}
 		switch {
@@ -87,12 +88,12 @@ func (p *page) proxyNodes(proxies []adminclient.ProxyStatus) (nodes []node) {
 
 // noteRefusal reports whether no broker has given its state and one has refused this user. It then
 // asks for another login.
-func (p *page) noteRefusal(status *adminclient.Status) bool {
-	if status.Refused { // Another login would not help.
+func (p *page) noteRefusal(report *status.Status) bool {
+	if report.Refused { // Another login would not help.
 		return false
 	}
 	refusal := ""
-	for _, g := range status.Groups {
+	for _, g := range report.Groups {
 		for _, replica := range g.Replicas {
 			if replica.Error == "" {
 				return false
@@ -118,18 +119,18 @@ func (p *page) serverNode(addr string, role cell, failure string, drained bool) 
 	return node{Name: addr, Role: role, Detail: p.sentence(failure)}
 }
 
-func (p *page) groupBlock(g adminclient.GroupStatus) block {
+func (p *page) groupBlock(g status.GroupStatus) block {
 	b := block{Heading: strings.TrimSuffix(g.Name+" · "+g.Cluster, " · ")}
-	confirmOffset, inSync := int64(adminclient.Unknown), []string{}
+	confirmOffset, inSync := int64(status.Unknown), []string{}
 	for _, r := range g.Replicas {
-		if r.Master && r.Error == "" && r.LogEnd != adminclient.Unknown && r.UnconfirmedBytes != adminclient.Unknown {
+		if r.Master && r.Error == "" && r.LogEnd != status.Unknown && r.UnconfirmedBytes != status.Unknown {
 			confirmOffset = r.LogEnd - r.UnconfirmedBytes
 		}
 		if r.InSync != nil && *r.InSync {
 			inSync = append(inSync, fmt.Sprint("#", r.ID))
 		}
 	}
-	if b.Facts = []fact{{"Confirm offset", confirmOffset}}; confirmOffset == adminclient.Unknown {
+	if b.Facts = []fact{{"Confirm offset", confirmOffset}}; confirmOffset == status.Unknown {
 		b.Facts[0].Value = unknownCell()
 	}
 	if len(inSync) > 0 {
@@ -149,7 +150,7 @@ func (p *page) groupBlock(g adminclient.GroupStatus) block {
 	return b
 }
 
-func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOffset int64) node {
+func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset int64) node {
 	n := p.serverNode(fmt.Sprintf("#%d %s", r.ID, r.Addr), badge(neutral, "Replica"), r.Error, r.Drained)
 	switch {
 	case r.Stale:
@@ -174,7 +175,7 @@ func (p *page) replicaNode(group string, r adminclient.ReplicaStatus, confirmOff
 		n.Facts = []fact{{"In replication", bytesCell(r.UnconfirmedBytes)}}
 	} else if r.Error == "" {
 		n.Facts = []fact{{"Replication lag", bytesCell(max(confirmOffset-r.LogEnd, 0))}}
-		if confirmOffset == adminclient.Unknown || r.LogEnd == adminclient.Unknown {
+		if confirmOffset == status.Unknown || r.LogEnd == status.Unknown {
 			n.Facts[0].Value = unknownCell()
 		}
 	}
@@ -225,11 +226,11 @@ func switchMaster(r *request) error {
 				return cmp.Or(ignoring(err, code.NoPermission), r.errorf("Only a super user may switch masters."))
 			}
 		}
-		status, err := r.admin.Status(r.ctx, adminclient.StatusOptions{Cluster: b.Cluster})
+		report, err := status.Read(r.ctx, r.admin, status.Options{Cluster: b.Cluster})
 		if err != nil {
 			return err
 		}
-		for _, q := range status.Quorums {
+		for _, q := range report.Quorums {
 			leader := []string{q.Leader}
 			sets, err := r.admin.SyncStateSets(r.ctx, leader, []string{name})
 			if err == nil && sets.ReplicasInfoTable[name].MasterAddress == b.Addr {

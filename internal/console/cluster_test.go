@@ -4,34 +4,34 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/alertrule"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestTheClusterIsGreenOnlyIfAllIsKnownToBeWell(t *testing.T) {
-	alert := func(severity string) []adminclient.Alert { return []adminclient.Alert{{Severity: severity}} }
+	alert := func(severity string) []status.Alert { return []status.Alert{{Severity: severity}} }
 	for i, c := range []struct {
 		want   tone
-		status adminclient.Status
+		report status.Status
 	}{
-		{good, adminclient.Status{Healthy: true}},
-		{bad, adminclient.Status{Problems: []adminclient.Reason{{Text: "no broker is registered"}}}},
-		{bad, adminclient.Status{Healthy: true, Alerts: alert(alertrule.Critical)}},
-		{caution, adminclient.Status{Healthy: true, Alerts: alert(alertrule.Warning)}},
-		{caution, adminclient.Status{Healthy: true, Unchecked: []adminclient.Reason{{Text: "h:1"}}}},
-		{caution, adminclient.Status{Healthy: true, Differences: []string{"a has no topics"}}},
+		{good, status.Status{Healthy: true}},
+		{bad, status.Status{Problems: []status.Reason{{Text: "no broker is registered"}}}},
+		{bad, status.Status{Healthy: true, Alerts: alert(alertrule.Critical)}},
+		{caution, status.Status{Healthy: true, Alerts: alert(alertrule.Warning)}},
+		{caution, status.Status{Healthy: true, Unchecked: []status.Reason{{Text: "h:1"}}}},
+		{caution, status.Status{Healthy: true, Differences: []string{"a has no topics"}}},
 	} {
 		r := requestFor("/")
-		r.addVerdict(&c.status)
+		r.addVerdict(&c.report)
 		check.Equal(t, fmt.Sprint("case ", i), r.Notices[0].Tone, c.want)
 		check.Equal(t, "lists the findings", len(r.Blocks) == 1, c.want != good)
 	}
 }
 
 func TestStaleIdsAndUnknownDistancesAreShownAsSuch(t *testing.T) {
-	const unknown = adminclient.Unknown
-	b := (&page{}).groupBlock(adminclient.GroupStatus{Replicas: []adminclient.ReplicaStatus{
+	const unknown = status.Unknown
+	b := (&page{}).groupBlock(status.GroupStatus{Replicas: []status.ReplicaStatus{
 		{ID: 1, Master: true, Error: "connection closed", LogEnd: unknown, UnconfirmedBytes: unknown},
 		{ID: 2, Stale: true, Error: "replaced", RemoveCommand: "mqadmin remove"},
 		{ID: 3, BehindBytes: unknown},
@@ -43,11 +43,11 @@ func TestStaleIdsAndUnknownDistancesAreShownAsSuch(t *testing.T) {
 
 func TestProxiesAndDrainedHostsAreShown(t *testing.T) {
 	r := requestFor("/")
-	r.addVerdict(&adminclient.Status{Healthy: true, DrainedHosts: []string{"mq3"}})
+	r.addVerdict(&status.Status{Healthy: true, DrainedHosts: []string{"mq3"}})
 	check.Equal(t, "notices", fmt.Sprint(r.Notices[0].Tone, " ", r.Notices[1]),
 		"good {neutral A host is drained. mq3 is drained, and its servers raise no alerts}")
 	var got []string
-	for _, n := range r.proxyNodes([]adminclient.ProxyStatus{
+	for _, n := range r.proxyNodes([]status.ProxyStatus{
 		{Answers: true}, {}, {NotReady: "why"}, {Name: "p:1", Down: true}, {Down: true, Drained: true},
 	}) {
 		got = append(got, string(n.Role.Label)+n.Command)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 )
 
 // ownKey matches the keys that name a server's own place, and so are expected to differ.
@@ -90,11 +91,11 @@ func compareConfigs(defaults conf.Component, servers []serverConfig) (list []set
 
 func showConfiguration(r *request) error {
 	r.Title = r.T("Versions and configuration")
-	status, states, err := r.readCluster()
-	if status == nil {
+	report, states, err := r.readCluster()
+	if report == nil {
 		return err
 	}
-	r.addVersions(status, states)
+	r.addVersions(report, states)
 	var defaults conf.Component
 	var servers []serverConfig
 	var addrs []string
@@ -111,7 +112,7 @@ func showConfiguration(r *request) error {
 		defaults, addrs = conf.Default[conf.Namesrv](), r.admin.NameServers
 	case "controller":
 		defaults, read = conf.Default[conf.Controller](), r.admin.ControllerConfig
-		for _, q := range status.Quorums {
+		for _, q := range report.Quorums {
 			addrs = append(addrs, q.Addrs()...)
 		}
 	default:
@@ -155,7 +156,7 @@ func (r *request) addSettings(settings []setting, servers int) {
 		r.textField("Name contains", "q"))})
 }
 
-func (r *request) addVersions(status *adminclient.Status, states []*brokerState) {
+func (r *request) addVersions(report *status.Status, states []*brokerState) {
 	t, versions := newTable("Server", "Role", "Version", "Format level", "Started"), map[string]bool{}
 	add := func(name string, role label, version string, level, started cell) {
 		shown := unknownCell()
@@ -175,18 +176,18 @@ func (r *request) addVersions(status *adminclient.Status, states []*brokerState)
 		add(fmt.Sprint(s.title(), " · ", s.Addr), role, s.replica.Version, level, started)
 	}
 	none := toCell("–")
-	for _, q := range status.Quorums {
+	for _, q := range report.Quorums {
 		for _, m := range q.Members {
 			add(m.Addr, "Controller", m.Version, none, none)
 		}
 	}
-	for _, n := range status.NameServers {
+	for _, n := range report.NameServers {
 		add(n.Addr, "Name server", n.Version, none, none)
 	}
 	if delete(versions, adminclient.VersionUnknown); len(versions) > 1 {
 		r.notify(caution, "The servers run different versions.", "")
 	}
-	for _, g := range status.Groups {
+	for _, g := range report.Groups {
 		if g.FormatLevelBlocked != "" {
 			r.notify(caution, "A format level cannot rise.", g.Name+": "+r.sentence(g.FormatLevelBlocked))
 		}

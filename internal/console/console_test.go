@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -29,9 +30,9 @@ func startCluster(t *testing.T, keys map[string]string, c auth.Credentials) (*de
 	})
 	cfg := adminclient.Config{NameServers: []string{cluster.Names}, Transport: cluster.Transport, Credentials: c}
 	check.Succeeds(t, func() error {
-		status, err := adminclient.New(cfg).Status(t.Context(), adminclient.StatusOptions{})
-		if err == nil && !status.Healthy {
-			err = fmt.Errorf("unhealthy: %v", status.Problems)
+		report, err := status.Read(t.Context(), adminclient.New(cfg), status.Options{})
+		if err == nil && !report.Healthy {
+			err = fmt.Errorf("unhealthy: %v", report.Problems)
 		}
 		return err
 	})

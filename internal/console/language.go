@@ -12,7 +12,7 @@ import (
 	"sync"
 	"unicode"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
@@ -81,13 +81,13 @@ func (p *page) T(text label, args ...any) string {
 }
 
 // explain returns a reason in the viewer's language. It finds the translation by the reason's id.
-func (p *page) explain(reason adminclient.Reason) string {
+func (p *page) explain(reason status.Reason) string {
 	if reason.ID == "" {
 		return p.sentence(reason.Text)
 	}
 	args := slices.Clone(reason.Args)
 	for i, arg := range args {
-		if inner, ok := arg.(adminclient.Reason); ok {
+		if inner, ok := arg.(status.Reason); ok {
 			args[i] = p.explain(inner)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/alertrule"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -42,7 +43,7 @@ func TestChineseIsComplete(t *testing.T) {
 func TestEveryReasonHasATranslationUnderItsID(t *testing.T) {
 	call, joint := regexp.MustCompile(`reasonf\(\s*"([^"]*)"`), regexp.MustCompile(`" ?\+\s*"`)
 	found := 0
-	for _, file := range check.Must(filepath.Glob("../admin/adminclient/*.go")) {
+	for _, file := range check.Must(filepath.Glob("../admin/status/*.go")) {
 		text := joint.ReplaceAllString(string(check.Must(os.ReadFile(file))), "")
 		for _, match := range call.FindAllStringSubmatch(text, -1) {
 			found++
@@ -54,8 +55,8 @@ func TestEveryReasonHasATranslationUnderItsID(t *testing.T) {
 
 // No pattern would match this name, and none may translate it.
 func TestAReasonKeepsItsNames(t *testing.T) {
-	got := (&page{Lang: "zh"}).explain(adminclient.Reason{
-		ID: "%s cannot take sends: %v", Args: []any{"on disk", adminclient.Reason{Text: "the disk hangs"}},
+	got := (&page{Lang: "zh"}).explain(status.Reason{
+		ID: "%s cannot take sends: %v", Args: []any{"on disk", status.Reason{Text: "the disk hangs"}},
 	})
 	check.Equal(t, got, strings.Join(englishWords(got), " "), "on disk")
 }
@@ -79,11 +80,11 @@ func TestTranslationsUseEveryArgumentOnce(t *testing.T) {
 // sentenceSources names the code whose English reaches the pages. After a file come the functions
 // and variables that matter, if not all do.
 var sentenceSources = []string{
-	"internal/admin/adminclient/status*.go", "internal/admin/adminclient/alert*.go",
-	"internal/admin/adminclient/survey.go", "internal/admin/adminclient/hold.go",
+	"internal/admin/status/[^u]*.go", // The console does not use upgrade.go.
+	"internal/admin/adminclient/broker.go VersionOlder VersionUnknown Version ServerVersion",
 	"internal/admin/adminclient/compare.go", "internal/admin/adminclient/errors.go",
 	"internal/admin/adminclient/deadletter*.go", "internal/admin/adminclient/span.go",
-	"internal/admin/adminclient/static_read.go staticProblems", "internal/rocketmq/routeext/*.go String",
+	"internal/rocketmq/routeext/*.go String",
 	"internal/cluster/controller.go ErrNoLeader", "namesrv/named.go Reason",
 	"internal/cluster/access.go", "proxy/internal/upstream/cluster.go Trouble Ready",
 	"proxy/internal/guard/*.go errNoUsers",

@@ -9,13 +9,14 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 )
 
 // brokerState is what one broker says about itself. The tables are nil if it has not answered.
 type brokerState struct {
 	adminclient.Broker
 	adminclient.BrokerState
-	replica adminclient.ReplicaStatus
+	replica status.ReplicaStatus
 }
 
 // title tells the replicas of a group apart.
@@ -23,29 +24,29 @@ func (s *brokerState) title() string { return s.Name + " #" + strconv.FormatInt(
 
 // readCluster returns the status and every replica, also those that are down. The status is nil if
 // the page cannot be shown.
-func (r *request) readCluster() (*adminclient.Status, []*brokerState, error) {
-	status, err := r.admin.Status(r.ctx, adminclient.StatusOptions{WithoutAlerts: true})
+func (r *request) readCluster() (*status.Status, []*brokerState, error) {
+	report, err := status.Read(r.ctx, r.admin, status.Options{WithoutAlerts: true})
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(status.Groups) == 0 {
+	if len(report.Groups) == 0 {
 		if _, err := r.masters(); err != nil {
 			return nil, nil, err
 		}
 	}
-	if r.noteRefusal(status) {
+	if r.noteRefusal(report) {
 		return nil, nil, nil
 	}
-	r.addAbsentGroups(status)
+	r.addAbsentGroups(report)
 	var all []*brokerState
-	for _, g := range status.Groups {
+	for _, g := range report.Groups {
 		for _, replica := range g.Replicas {
 			s := &brokerState{BrokerState: replica.State, replica: replica}
 			s.Cluster, s.Name, s.Addr = g.Cluster, g.Name, replica.Addr
 			all = append(all, s)
 		}
 	}
-	return status, all, nil
+	return report, all, nil
 }
 
 // leaders returns one broker of each name that has answered: the master, if it is among them.

@@ -7,15 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 func (s *site) shows(alert string) bool {
-	status := check.Must(s.admin.Status(s.t.Context(), adminclient.StatusOptions{}))
-	return slices.ContainsFunc(status.Alerts, func(a adminclient.Alert) bool { return a.Name == alert })
+	report := check.Must(status.Read(s.t.Context(), s.admin, status.Options{}))
+	return slices.ContainsFunc(report.Alerts, func(a status.Alert) bool { return a.Name == alert })
 }
 
 func TestStatusOfBothClustersShowsAStalledMirror(t *testing.T) {
@@ -67,13 +67,13 @@ func TestReportFollowsTheMetrics(t *testing.T) {
 func TestLagThatCannotBeReadIsUnknown(t *testing.T) {
 	a, b := startPair(t, 1, nil)
 	m := a.prepare(b)
-	status := func() string {
+	report := func() string {
 		rows, err := m.status(t.Context())
 		equal(t, true, err != nil)
 		return strings.Join(summarize(rows).lines, "\n")
 	}
 	m.source.view.Store(&map[string]brokerGroup{"broker-a": {err: errNoMaster}})
-	contains(t, status(), "T\tbroker-a\t-\t-\t-\t-\t-\tunknown\nTotal lag: unknown")
+	contains(t, report(), "T\tbroker-a\t-\t-\t-\t-\t-\tunknown\nTotal lag: unknown")
 	m.topics = map[string][]string{"missing": nil}
-	contains(t, status(), "Total lag: unknown")
+	contains(t, report(), "Total lag: unknown")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	remote "github.com/castor-mq/castor/internal/cluster"
@@ -61,7 +62,7 @@ func BenchmarkStatus(b *testing.B) {
 		clk.aheadMs.Store(lag.Milliseconds())
 		b.Run(fmt.Sprint("lag=", lag), func(b *testing.B) {
 			for b.Loop() {
-				s := check.Must(client.Status(b.Context(), adminclient.StatusOptions{}))
+				s := check.Must(status.Read(b.Context(), client, status.Options{}))
 				check.Equal(b, "alerts that are left out", s.MoreAlerts["CastorConsumerLagging"] == count-20, lag > 0)
 			}
 		})

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -32,7 +32,7 @@ func (c *cluster) awaitStatus(options string, wantExit int, pattern string) (out
 func TestStatusFollowsFailures(t *testing.T) {
 	servers := testcluster.Start(t, testcluster.Options{Controllers: 3, Brokers: 3})
 	c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
-	var s adminclient.Status
+	var s status.Status
 	check.NoError(t, json.Unmarshal([]byte(c.awaitStatus(" --json", 0, "all 3 replicas")), &s))
 	if len(s.Quorums) != 1 || len(s.Quorums[0].Members) != 3 || len(s.Groups[0].Replicas) != 3 {
 		t.Fatalf("status %+v", s)
@@ -43,7 +43,7 @@ func TestStatusFollowsFailures(t *testing.T) {
 	id := c.must("printMsg -t T", `msgId=(\w+)`)[0]
 
 	replicas := s.Groups[0].Replicas
-	first := slices.IndexFunc(replicas, func(r adminclient.ReplicaStatus) bool { return r.Master })
+	first := slices.IndexFunc(replicas, func(r status.ReplicaStatus) bool { return r.Master })
 	kill := func(i int) string {
 		b := servers.Broker(replicas[(first+i)%3].Addr)
 		servers.Crash(b)
@@ -96,21 +96,21 @@ func TestStatusMissesAGroupWithoutControllers(t *testing.T) {
 }
 
 func TestStatusText(t *testing.T) {
-	const unknown = adminclient.Unknown
-	replicas := []adminclient.ReplicaStatus{
+	const unknown = status.Unknown
+	replicas := []status.ReplicaStatus{
 		{ID: 1, Addr: "h", Master: true, LogEnd: unknown, UnconfirmedBytes: unknown},
 		{ID: 2, Addr: "h", BehindBytes: unknown, Version: "Castor 7", OverriddenKeys: "settings"},
 		{ID: 3, Addr: "h", Stale: true, Error: "taken", RemoveCommand: "command"},
 		{ID: 4, Addr: "h", Refused: true, Error: "denied"},
 	}
 	var out strings.Builder
-	mqadmin.WriteStatus(&out, &adminclient.Status{
-		Healthy: true, MoreAlerts: map[string]int{"A": 5}, Unchecked: []adminclient.Reason{{Text: "why"}},
-		Alerts: []adminclient.Alert{
-			{Name: "A", Severity: "warning", Summary: adminclient.Reason{Text: "a\x1b[2J"}},
-			{Name: "B", Severity: "warning", Summary: adminclient.Reason{Text: "b"}},
+	mqadmin.WriteStatus(&out, &status.Status{
+		Healthy: true, MoreAlerts: map[string]int{"A": 5}, Unchecked: []status.Reason{{Text: "why"}},
+		Alerts: []status.Alert{
+			{Name: "A", Severity: "warning", Summary: status.Reason{Text: "a\x1b[2J"}},
+			{Name: "B", Severity: "warning", Summary: status.Reason{Text: "b"}},
 		},
-		Groups: []adminclient.GroupStatus{{Name: "g", Cluster: "C", ControllerMode: true, Replicas: replicas}},
+		Groups: []status.GroupStatus{{Name: "g", Cluster: "C", ControllerMode: true, Replicas: replicas}},
 	})
 	check.Equal(t, "text", regexp.MustCompile(" +").ReplaceAllString(out.String(), " "), `name servers
 g (C)
@@ -128,8 +128,8 @@ alerts that are unknown
  why
 needs attention: 7 alerts, 1 check without a result
 `)
-	for want, s := range map[string]*adminclient.Status{
-		"all is well": {Healthy: true}, "not healthy: 1 problem": {Problems: []adminclient.Reason{{Text: "p"}}},
+	for want, s := range map[string]*status.Status{
+		"all is well": {Healthy: true}, "not healthy: 1 problem": {Problems: []status.Reason{{Text: "p"}}},
 		"needs attention: 2 notes on settings": {Healthy: true, Differences: []string{"a", "b"}},
 		"h is drained, and its servers raise no alerts\nall is well; h is drained": {
 			Healthy: true, DrainedHosts: []string{"h"},
@@ -160,9 +160,9 @@ func TestStatusPrintsTheCommandThatRemovesAReplica(t *testing.T) {
 
 func TestStatusNamesTheTopicsThatFillADisk(t *testing.T) {
 	var out strings.Builder
-	largest := []adminclient.TopicSize{{Topic: "orders", Bytes: 3 << 20}, {Topic: "clicks", Bytes: 1 << 19}}
-	mqadmin.WriteStatus(&out, &adminclient.Status{
-		Groups: []adminclient.GroupStatus{{Replicas: []adminclient.ReplicaStatus{{LargestTopics: largest}}}},
+	largest := []status.TopicSize{{Topic: "orders", Bytes: 3 << 20}, {Topic: "clicks", Bytes: 1 << 19}}
+	mqadmin.WriteStatus(&out, &status.Status{
+		Groups: []status.GroupStatus{{Replicas: []status.ReplicaStatus{{LargestTopics: largest}}}},
 	})
 	const want = "the largest topics take about: orders 3.0 MiB, clicks 0.5 MiB\n"
 	if !strings.Contains(out.String(), want) {

@@ -3,6 +3,8 @@ package adminclient
 import (
 	"cmp"
 	"context"
+	"net"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
@@ -130,4 +132,48 @@ func (c *Client) GiveUpColdObject(ctx context.Context, master, key string) error
 // TakeOverColdObjects makes a restored group the owner of the objects that it has inherited.
 func (c *Client) TakeOverColdObjects(ctx context.Context, master string) error {
 	return c.Do(ctx, master, request{Code: code.TakeOverColdObjects})
+}
+
+// IsDrained reports whether an address is on the host that the broker knows as drained.
+func (s BrokerState) IsDrained(addr string) bool {
+	host := s.Config["drainedHost"]
+	return host != "" && HostOf(host) == HostOf(addr)
+}
+
+// HostOf returns the host of an address, or the text itself if it has no port, in the form for comparisons.
+func HostOf(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		addr = host
+	}
+	return strings.ToLower(strings.Trim(addr, "[]"))
+}
+
+// A server's Version is "Castor " or "Apache RocketMQ " and a number, or one of these. It is empty
+// if the server does not answer.
+const (
+	VersionOlder   = "an older Castor"
+	VersionUnknown = "Apache RocketMQ or an older Castor"
+)
+
+// Version names the software of the broker, or returns "" if it has not answered.
+func (s *BrokerState) Version() string {
+	switch {
+	case len(s.Table) == 0:
+		return ""
+	case s.CastorVersion != "":
+		return ServerVersion(s.CastorVersion)
+	case s.IsCastor:
+		return VersionOlder
+	case s.ApacheVersion != "":
+		return "Apache RocketMQ " + s.ApacheVersion
+	}
+	return VersionUnknown
+}
+
+// ServerVersion describes a server that has answered with a Castor version, or without one.
+func ServerVersion(castor string) string {
+	if castor == "" {
+		return VersionUnknown
+	}
+	return "Castor " + castor
 }

@@ -30,23 +30,3 @@ func (c *Client) KVTable(ctx context.Context, namespace string) (map[string]stri
 	}
 	return all, nil
 }
-
-// describeHolds names the holds for a status. It does not wait again for a silent name server.
-func (c *Client) describeHolds(ctx context.Context, s *survey) (lines []Reason) {
-	cfg := c.Config
-	cfg.NameServers = nil
-	for _, n := range s.nameServers {
-		if n.Error == "" {
-			cfg.NameServers = append(cfg.NameServers, n.Addr)
-		}
-	}
-	holds, err := New(cfg).Holds(ctx)
-	if err != nil && len(cfg.NameServers) > 0 {
-		return []Reason{reasonf("whether sends are held is unknown: %v", reasonOf(err))}
-	}
-	for _, topic := range slices.Sorted(maps.Keys(holds)) {
-		lines = append(lines, reasonf("the sends of %q are held until castor group %v ends or is run again",
-			topic, holds[topic]))
-	}
-	return lines
-}

@@ -63,5 +63,5 @@ func namesProxy(name string, r adminext.ProcessReport) bool {
 	if _, _, err := net.SplitHostPort(name); err == nil {
 		return name == r.Instance
 	}
-	return hostOf(name) == hostOf(r.Instance) || r.Proxy != nil && hostOf(name) == r.Proxy.IP
+	return HostOf(name) == HostOf(r.Instance) || r.Proxy != nil && HostOf(name) == r.Proxy.IP
 }

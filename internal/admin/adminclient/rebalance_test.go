@@ -13,19 +13,21 @@ import (
 )
 
 // earlierControllers are a quorum that does not know REBALANCE_MASTERS.
-type earlierControllers struct{ *fakeCluster }
+type earlierControllers struct{}
 
-func (c earlierControllers) Call(
-	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
+func (earlierControllers) Call(
+	_ context.Context, _ string, rc code.Request, _ header.Appender, _ []byte,
 ) (*remoting.Reply, error) {
 	if rc == code.RebalanceMasters {
 		return &remoting.Reply{Command: remoting.Command{Code: int32(code.RequestCodeNotSupported)}}, nil
 	}
-	return c.fakeCluster.Call(ctx, addr, rc, h, data)
+	r := &remoting.Reply{}
+	h := &header.GetMetaDataResponse{ControllerLeaderID: "n1", ControllerLeaderAddress: "c1", IsLeader: true}
+	return r, r.Parse(remoting.AppendCommand(nil, &remoting.Command{Flag: 1}, h, nil)[4:])
 }
 
 func TestRebalanceNamesAnEarlierController(t *testing.T) {
-	c := New(Config{Transport: earlierControllers{newFakeCluster()}})
+	c := New(Config{Transport: earlierControllers{}})
 	_, err := c.MasterPlan(t.Context(), []string{"c1"}, false)
 	check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "upgrade the controllers"), true)
 }

@@ -84,7 +84,7 @@ func (s *Settings) HasTopics() bool {
 
 // ReadSettings asks each broker for its settings and offsets, with one request for each kind.
 func (c *Client) ReadSettings(ctx context.Context, brokers []Broker) []*Settings {
-	all := c.readSettings(ctx, brokers)
+	all := c.ReadDefinitions(ctx, brokers)
 	cluster.Parallel(all, func(_ int, s *Settings) {
 		var err error
 		if s.Offsets, err = c.CommittedOffsets(ctx, s.Addr); err != nil {
@@ -94,7 +94,8 @@ func (c *Client) ReadSettings(ctx context.Context, brokers []Broker) []*Settings
 	return all
 }
 
-func (c *Client) readSettings(ctx context.Context, brokers []Broker) []*Settings {
+// ReadDefinitions is ReadSettings without the offsets.
+func (c *Client) ReadDefinitions(ctx context.Context, brokers []Broker) []*Settings {
 	readers := []struct {
 		kinds []Kind
 		read  func(context.Context, *Settings) error

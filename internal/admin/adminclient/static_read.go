@@ -99,20 +99,3 @@ func (l *StaticLayout) AddLogicalRanges(table map[body.MessageQueue]body.TopicOf
 		}
 	}
 }
-
-// staticProblems names the static topics that a tool has left half changed.
-func staticProblems(groups []*Settings) (problems []Reason) {
-	topics, err := StaticTopicsIn(groups)
-	if err != nil {
-		for line := range strings.SplitSeq(err.Error(), "\n") {
-			problems = append(problems, Reason{Text: line})
-		}
-	}
-	for _, t := range topics {
-		if t.Unfinished {
-			problems = append(problems, reasonf("the static topic %q has an unfinished remapping, which "+
-				"remappingStaticTopic finishes: %v", t.Name, Reason{Text: t.Layout.Unfinished()}))
-		}
-	}
-	return problems
-}

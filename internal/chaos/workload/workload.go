@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -250,12 +251,12 @@ func (w *Workload) awaitDeliveries(patience time.Duration, audited []string) {
 }
 
 func (w *Workload) allWell() bool {
-	status, err := w.cfg.Client.Status(w.running, adminclient.StatusOptions{})
+	report, err := status.Read(w.running, w.cfg.Client, status.Options{})
 	if err != nil {
 		return false
 	}
-	status.Differences = w.cfg.Client.DifferingSettings(w.running, status)
-	return status.AllWell()
+	report.Differences = status.DifferingSettings(w.running, w.cfg.Client, report)
+	return report.AllWell()
 }
 
 // Close ends all clients and waits for them. It may be called more than once.

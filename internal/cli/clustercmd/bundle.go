@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -84,8 +85,8 @@ func defineBundle(flags *flag.FlagSet) func(context.Context, *tool) error {
 var errNoAnswer = errors.New("no server has answered, so the archive has only the status")
 
 // write writes the archive, and tells what it lacks.
-func (b *bundle) write(ctx context.Context, t *tool, o adminclient.StatusOptions, w io.Writer) error {
-	s, err := t.client.Status(ctx, o)
+func (b *bundle) write(ctx context.Context, t *tool, o status.Options, w io.Writer) error {
+	s, err := status.Read(ctx, t.client, o)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (b *bundle) write(ctx context.Context, t *tool, o adminclient.StatusOptions
 }
 
 // collect fills the archive, and reports whether any server has contributed to it.
-func (b *bundle) collect(ctx context.Context, s *adminclient.Status) bool {
+func (b *bundle) collect(ctx context.Context, s *status.Status) bool {
 	text, err := indentedJSON(s)
 	b.add("status.json", []byte(text), err)
 	b.add("status.txt", []byte(statusText(s)), nil)
@@ -128,7 +129,7 @@ func (b *bundle) missingLines() (lines []string) {
 var unsafeInPath = regexp.MustCompile(`[^\w.-]+`)
 
 // serversOf lists all servers of a status. One that counts as absent may still answer.
-func (b *bundle) serversOf(s *adminclient.Status) (list []server) {
+func (b *bundle) serversOf(s *status.Status) (list []server) {
 	add := func(kind string, s server) {
 		s.folder = unsafeInPath.ReplaceAllString(string(redact([]byte(kind)))+"-"+s.addr, "_")
 		if !slices.ContainsFunc(list, func(other server) bool { return other.folder == s.folder }) {

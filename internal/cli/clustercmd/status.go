@@ -7,14 +7,14 @@ import (
 	"flag"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
 // statusFlags adds the flags that select servers. The result is valid once they are parsed.
-func statusFlags(flags *flag.FlagSet) *adminclient.StatusOptions {
-	o := &adminclient.StatusOptions{CompareSettings: true}
+func statusFlags(flags *flag.FlagSet) *status.Options {
+	o := &status.Options{CompareSettings: true}
 	flags.StringVar(&o.Cluster, "cluster", "", "only the brokers of this `cluster`")
 	flags.Func("controllers", "`addresses` of controllers that no running broker names", func(list string) error {
 		o.Controllers = cluster.SplitAddrs(list)
@@ -26,7 +26,7 @@ func statusFlags(flags *flag.FlagSet) *adminclient.StatusOptions {
 func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 	o, asJSON := statusFlags(flags), flags.Bool("json", false, "print JSON")
 	return func(ctx context.Context, t *tool) error {
-		s, err := t.client.Status(ctx, *o)
+		s, err := status.Read(ctx, t.client, *o)
 		if err != nil {
 			return err
 		}
@@ -38,7 +38,7 @@ func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 	}
 }
 
-func statusText(s *adminclient.Status) string {
+func statusText(s *status.Status) string {
 	var b strings.Builder
 	mqadmin.WriteStatus(&b, s)
 	return b.String()

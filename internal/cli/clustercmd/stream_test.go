@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/find"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -326,11 +326,11 @@ func TestFailover(t *testing.T) {
 	check.Equal(t, "a second reader", s.ok("consume T", ""), received.String())
 	check.Equal(t, "the group's rest", s.ok("consume T -group G", ""), "")
 
-	var status adminclient.Status
+	var report status.Status
 	_, text, _ := s.run("status -json", "")
-	check.NoError(t, json.Unmarshal([]byte(text), &status))
-	replicas := status.Groups[0].Replicas
-	dead := replicas[slices.IndexFunc(replicas, func(r adminclient.ReplicaStatus) bool { return r.Addr == master })]
+	check.NoError(t, json.Unmarshal([]byte(text), &report))
+	replicas := report.Groups[0].Replicas
+	dead := replicas[slices.IndexFunc(replicas, func(r status.ReplicaStatus) bool { return r.Addr == master })]
 	check.Equal(t, "the dead replica is absent", dead.Error != "", true)
 	s.mqadmin(fmt.Sprint("cleanBrokerMetadata -bn broker-a -b ", dead.ID)) // It looks up -a and -c.
 	check.Equal(t, "the replica is gone", strings.Contains(s.mqadmin("getSyncStateSet"), master), false)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	remote "github.com/castor-mq/castor/internal/cluster"
@@ -53,13 +54,13 @@ func TestDoctorsJSONHasNumbersOrNull(t *testing.T) {
 }
 
 func TestDoctorShowsAllThatTheStatusShows(t *testing.T) {
-	problems, warnings := divideStatus(&adminclient.Status{
-		Problems:  []adminclient.Reason{{Text: "g cannot fail over"}, {Text: "mine"}, {Text: "its"}},
-		Unchecked: []adminclient.Reason{{Text: "old"}},
-		Alerts: []adminclient.Alert{
-			{Name: "A", Subject: "h:1", Summary: adminclient.Reason{Text: "mine"}},
-			{Name: "A", Subject: "h:2", Summary: adminclient.Reason{Text: "its"}},
-			{Name: "B", Subject: "h:1", Summary: adminclient.Reason{Text: "full"}},
+	problems, warnings := divideStatus(&status.Status{
+		Problems:  []status.Reason{{Text: "g cannot fail over"}, {Text: "mine"}, {Text: "its"}},
+		Unchecked: []status.Reason{{Text: "old"}},
+		Alerts: []status.Alert{
+			{Name: "A", Subject: "h:1", Summary: status.Reason{Text: "mine"}},
+			{Name: "A", Subject: "h:2", Summary: status.Reason{Text: "its"}},
+			{Name: "B", Subject: "h:1", Summary: status.Reason{Text: "full"}},
 		},
 		MoreAlerts: map[string]int{"B": 3}, Differences: []string{"d"},
 	}, "h:1")
@@ -77,12 +78,12 @@ func stateOf(table map[string]string) adminclient.BrokerState {
 }
 
 func TestDoctorFailsForTheAddressOfItsOwnGroup(t *testing.T) {
-	s := &adminclient.Status{}
+	s := &status.Status{}
 	for _, addr := range []string{"h:1", "h:2"} {
-		problem := adminclient.Reason{Text: "nothing answers for " + addr}
+		problem := status.Reason{Text: "nothing answers for " + addr}
 		s.Problems = append(s.Problems, problem)
 		s.Groups = append(s.Groups,
-			adminclient.GroupStatus{AddressProblem: problem, Replicas: []adminclient.ReplicaStatus{{Addr: addr}}})
+			status.GroupStatus{AddressProblem: problem, Replicas: []status.ReplicaStatus{{Addr: addr}}})
 	}
 	problems, warnings := divideStatus(s, "h:1")
 	check.Equal(t, "problems", strings.Join(problems, "; "), "nothing answers for h:1")

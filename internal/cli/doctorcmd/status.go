@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	remote "github.com/castor-mq/castor/internal/cluster"
 )
 
@@ -59,7 +60,7 @@ func examineCluster(ctx context.Context, cfg remote.Config, addr string, config 
 	}
 	cfg.Timeout = controllerTimeout
 	admin := adminclient.New(cfg)
-	s, err := admin.Status(ctx, adminclient.StatusOptions{
+	s, err := status.Read(ctx, admin, status.Options{
 		Cluster: config["brokerClusterName"], CompareSettings: true,
 	})
 	if err != nil {
@@ -69,13 +70,13 @@ func examineCluster(ctx context.Context, cfg remote.Config, addr string, config 
 }
 
 // divideStatus returns as problems only those of the status that lie with the broker at addr.
-func divideStatus(s *adminclient.Status, addr string) (problems, warnings []string) {
+func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 	var others []string
 	for _, problem := range s.Problems {
 		others = append(others, problem.Text)
 	}
 	for _, g := range s.Groups {
-		isOwn := slices.ContainsFunc(g.Replicas, func(r adminclient.ReplicaStatus) bool { return r.Addr == addr })
+		isOwn := slices.ContainsFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Addr == addr })
 		if i := slices.Index(others, g.AddressProblem.Text); isOwn && i >= 0 {
 			problems, others = append(problems, printable(others[i])), slices.Delete(others, i, i+1)
 		}

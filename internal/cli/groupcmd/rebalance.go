@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -24,14 +24,14 @@ func defineRebalance(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if *pause < 0 {
 			return errors.New("-pause is negative")
 		}
-		status, err := t.client.Status(ctx, adminclient.StatusOptions{})
+		report, err := status.Read(ctx, t.client, status.Options{})
 		if err != nil {
 			return err
 		}
-		if len(status.Quorums) == 0 {
+		if len(report.Quorums) == 0 {
 			return errors.New("the name servers know no broker with controllers, so no master can be moved")
 		}
-		for _, q := range status.Quorums {
+		for _, q := range report.Quorums {
 			controllers := q.Addrs()
 			if err := t.rebalance(ctx, controllers, *dryRun, *pause); err != nil {
 				return fmt.Errorf("the controllers %v: %w", controllers, err)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/netw"
 )
 
@@ -61,7 +61,7 @@ func (t *tool) resume(ctx context.Context, operands []string) error {
 	return nil
 }
 
-func (t *tool) setDrained(ctx context.Context, groups []adminclient.GroupStatus, host string) error {
+func (t *tool) setDrained(ctx context.Context, groups []status.GroupStatus, host string) error {
 	for _, g := range groups {
 		err := errors.New("it has no master")
 		if master := masterOf(g); master != nil {
@@ -75,15 +75,15 @@ func (t *tool) setDrained(ctx context.Context, groups []adminclient.GroupStatus,
 }
 
 // drainedHost returns the drained host of a group, as its master has it.
-func drainedHost(g adminclient.GroupStatus) string {
+func drainedHost(g status.GroupStatus) string {
 	if master := masterOf(g); master != nil {
 		return master.State.Config[drainedKey]
 	}
 	return ""
 }
 
-func (v view) drainedGroups(host string) []adminclient.GroupStatus {
-	return slices.DeleteFunc(slices.Clone(v.Groups), func(g adminclient.GroupStatus) bool {
+func (v view) drainedGroups(host string) []status.GroupStatus {
+	return slices.DeleteFunc(slices.Clone(v.Groups), func(g status.GroupStatus) bool {
 		return !netw.SameHost(drainedHost(g), host)
 	})
 }
@@ -101,14 +101,14 @@ func (v view) checkSpare(host string) error {
 		}
 	}
 	for _, q := range v.Quorums {
-		left := slices.DeleteFunc(slices.Clone(q.Members), func(m adminclient.ControllerStatus) bool {
+		left := slices.DeleteFunc(slices.Clone(q.Members), func(m status.ControllerStatus) bool {
 			return isOn(m.Addr, host) || m.Error != "" || m.Trouble != ""
 		})
 		if 2*len(left) <= len(q.Members) {
 			return fmt.Errorf("%d of %d controllers would be left, which is no majority", len(left), len(q.Members))
 		}
 	}
-	if !slices.ContainsFunc(v.NameServers, func(n adminclient.NameServerStatus) bool {
+	if !slices.ContainsFunc(v.NameServers, func(n status.NameServerStatus) bool {
 		return n.Error == "" && !isOn(n.Addr, host)
 	}) {
 		return errors.New("none of the given name servers answers on another host")
@@ -117,7 +117,7 @@ func (v view) checkSpare(host string) error {
 }
 
 // checkGroupWithout returns an error that continues a sentence about the group.
-func checkGroupWithout(g adminclient.GroupStatus, host string) error {
+func checkGroupWithout(g status.GroupStatus, host string) error {
 	master := masterOf(g)
 	switch {
 	case !g.ControllerMode:

@@ -5,28 +5,28 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // healthy returns a cluster on the hosts a, b and c, whose master is on a.
 func healthy() view {
-	v := view{&adminclient.Status{
-		Quorums: []adminclient.QuorumStatus{{Leader: "a:2"}},
-		Groups:  []adminclient.GroupStatus{{Name: "g", ControllerMode: true}},
+	v := view{&status.Status{
+		Quorums: []status.QuorumStatus{{Leader: "a:2"}},
+		Groups:  []status.GroupStatus{{Name: "g", ControllerMode: true}},
 	}}
 	for _, h := range []string{"a", "b", "c"} {
-		r := adminclient.ReplicaStatus{Addr: h + ":3", Master: h == "a", InSync: new(true), MaxFormatLevel: 4}
+		r := status.ReplicaStatus{Addr: h + ":3", Master: h == "a", InSync: new(true), MaxFormatLevel: 4}
 		r.State.Table, r.State.Config = adminext.StatusTable{"minInSyncReplicas": "2"}, adminext.StatusTable{}
 		v.Groups[0].Replicas = append(v.Groups[0].Replicas, r)
-		v.NameServers = append(v.NameServers, adminclient.NameServerStatus{Addr: h + ":1"})
-		v.Quorums[0].Members = append(v.Quorums[0].Members, adminclient.ControllerStatus{Addr: h + ":2"})
+		v.NameServers = append(v.NameServers, status.NameServerStatus{Addr: h + ":1"})
+		v.Quorums[0].Members = append(v.Quorums[0].Members, status.ControllerStatus{Addr: h + ":2"})
 	}
 	return v
 }
 
 func TestChecksOfAHost(t *testing.T) {
-	type replicas = []adminclient.ReplicaStatus
+	type replicas = []status.ReplicaStatus
 	spare := func(v view) error { return v.checkSpare("b") }
 	left := func(v view) error { return v.checkLeft("b") }
 	back := func(v view) error { return v.checkBack("b") }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/base/netw"
@@ -76,10 +77,10 @@ func bind(
 func (t *tool) printf(format string, args ...any) { _ = t.Print(fmt.Sprintf(format, args...) + "\n") }
 
 // view is the status of a cluster that has at least one broker group.
-type view struct{ *adminclient.Status }
+type view struct{ *status.Status }
 
 func (t *tool) look(ctx context.Context) (view, error) {
-	s, err := t.client.Status(ctx, adminclient.StatusOptions{WithoutAlerts: true})
+	s, err := status.Read(ctx, t.client, status.Options{WithoutAlerts: true})
 	if err == nil && len(s.Groups) == 0 {
 		err = s.Err()
 	}
@@ -119,15 +120,15 @@ func hostOf(addr string) string {
 func isOn(addr, host string) bool { return netw.SameHost(hostOf(addr), host) }
 
 // replicasOn returns the replicas of a group that the controllers know on a host, running or not.
-func replicasOn(g adminclient.GroupStatus, host string) []adminclient.ReplicaStatus {
-	return slices.DeleteFunc(slices.Clone(g.Replicas), func(r adminclient.ReplicaStatus) bool {
+func replicasOn(g status.GroupStatus, host string) []status.ReplicaStatus {
+	return slices.DeleteFunc(slices.Clone(g.Replicas), func(r status.ReplicaStatus) bool {
 		return !isOn(r.Addr, host)
 	})
 }
 
 // groupsOn returns the broker groups that have a replica on a host.
-func (v view) groupsOn(host string) []adminclient.GroupStatus {
-	return slices.DeleteFunc(slices.Clone(v.Groups), func(g adminclient.GroupStatus) bool {
+func (v view) groupsOn(host string) []status.GroupStatus {
+	return slices.DeleteFunc(slices.Clone(v.Groups), func(g status.GroupStatus) bool {
 		return len(replicasOn(g, host)) == 0
 	})
 }
@@ -149,8 +150,8 @@ func (v view) checkKnown(host string) error {
 		host, nearest.Hint(host, hosts), strings.Join(hosts, ", "))
 }
 
-func masterOf(g adminclient.GroupStatus) *adminclient.ReplicaStatus {
-	i := slices.IndexFunc(g.Replicas, func(r adminclient.ReplicaStatus) bool { return r.Master && r.Error == "" })
+func masterOf(g status.GroupStatus) *status.ReplicaStatus {
+	i := slices.IndexFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Master && r.Error == "" })
 	if i >= 0 {
 		return &g.Replicas[i]
 	}
@@ -158,12 +159,12 @@ func masterOf(g adminclient.GroupStatus) *adminclient.ReplicaStatus {
 }
 
 // isFit reports whether a replica runs, is healthy and has all acknowledged messages.
-func isFit(r adminclient.ReplicaStatus) bool {
+func isFit(r status.ReplicaStatus) bool {
 	return r.Error == "" && r.Unhealthy == "" && r.InSync != nil && *r.InSync
 }
 
 // checkCaughtUp fails unless each of some groups has a fit replica on a host.
-func checkCaughtUp(groups []adminclient.GroupStatus, host string) error {
+func checkCaughtUp(groups []status.GroupStatus, host string) error {
 	for _, g := range groups {
 		if !slices.ContainsFunc(replicasOn(g, host), isFit) {
 			return fmt.Errorf("%s has no replica in sync on %s", g.Name, host)

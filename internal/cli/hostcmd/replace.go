@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -32,7 +32,7 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 		return err
 	}
 	for _, g := range v.groupsOn(old) {
-		if slices.ContainsFunc(replicasOn(g, old), func(r adminclient.ReplicaStatus) bool { return r.Error == "" }) {
+		if slices.ContainsFunc(replicasOn(g, old), func(r status.ReplicaStatus) bool { return r.Error == "" }) {
 			return fmt.Errorf("%s has all messages, but %s still runs: drain it, stop castor there for good, and run "+
 				"this command again", next, old)
 		}
@@ -80,8 +80,8 @@ func (t *tool) awaitCopy(ctx context.Context, old, next string) (view, error) {
 }
 
 // replaceController asks a quorum for the new member in place of the old one, which goes once the new one votes.
-func (t *tool) replaceController(ctx context.Context, q adminclient.QuorumStatus, old, next string) error {
-	i := slices.IndexFunc(q.Members, func(m adminclient.ControllerStatus) bool { return isOn(m.Addr, old) })
+func (t *tool) replaceController(ctx context.Context, q status.QuorumStatus, old, next string) error {
+	i := slices.IndexFunc(q.Members, func(m status.ControllerStatus) bool { return isOn(m.Addr, old) })
 	if i < 0 {
 		return nil
 	}

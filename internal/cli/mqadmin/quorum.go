@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"
@@ -34,7 +35,7 @@ func (t *tool) findControllers(name string) ([]string, error) {
 		}
 		return t.controllers(), nil
 	}
-	s, err := t.client.Status(t.ctx, adminclient.StatusOptions{})
+	s, err := status.Read(t.ctx, t.client, status.Options{})
 	if err != nil {
 		return nil, fmt.Errorf("without -a, the controllers are looked up, but %w", err)
 	}

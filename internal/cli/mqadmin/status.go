@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -19,7 +19,7 @@ func statusCommands() []command {
 	return []command{{
 		name: "status", brief: "Checks that every broker group can take sends and fail over. Castor only.",
 		example: "-i 5",
-		run:     repeating(status), json: true,
+		run:     repeating(showStatus), json: true,
 		options: []option{
 			opt("c", "clusterName", kindText, "only this cluster"),
 			opt("a", "controllerAddress", kindName, "controllers to ask besides those that the brokers name"),
@@ -53,16 +53,16 @@ func forgetProxy(t *tool) error {
 }
 
 func finishUpgrade(t *tool) error {
-	scope := adminclient.StatusOptions{Cluster: t.opts.text("c"), Controllers: t.controllers()}
-	groups, err := t.client.FinishUpgrade(t.ctx, scope)
+	scope := status.Options{Cluster: t.opts.text("c"), Controllers: t.controllers()}
+	groups, err := status.FinishUpgrade(t.ctx, t.client, scope)
 	for _, name := range groups {
 		t.printf("%s is at format level %d\n", oneLine(name), format.Current)
 	}
 	return t.confirm(err, "the upgrade is finished\n")
 }
 
-func status(t *tool) error {
-	s, err := t.client.Status(t.ctx, adminclient.StatusOptions{
+func showStatus(t *tool) error {
+	s, err := status.Read(t.ctx, t.client, status.Options{
 		Cluster: t.opts.text("c"), Controllers: t.controllers(), CompareSettings: true,
 	})
 	if err != nil {
@@ -79,13 +79,13 @@ func status(t *tool) error {
 }
 
 // WriteStatus prints the text form of a status.
-func WriteStatus(w io.Writer, s *adminclient.Status) {
+func WriteStatus(w io.Writer, s *status.Status) {
 	t := &tool{out: bufio.NewWriter(w), terminal: true}
 	t.printStatus(s)
 	_ = t.out.Flush()
 }
 
-func (t *tool) printStatus(s *adminclient.Status) {
+func (t *tool) printStatus(s *status.Status) {
 	t.printf("name servers\n")
 	for _, n := range s.NameServers {
 		state := "up"
@@ -147,7 +147,7 @@ func (t *tool) printStatus(s *adminclient.Status) {
 	t.printf("%s\n", statusVerdict(s))
 }
 
-func (t *tool) printProxies(proxies []adminclient.ProxyStatus) {
+func (t *tool) printProxies(proxies []status.ProxyStatus) {
 	if len(proxies) > 0 {
 		t.printf("proxies\n")
 	}
@@ -172,16 +172,16 @@ func (t *tool) printProxies(proxies []adminclient.ProxyStatus) {
 }
 
 // printCertificates names only the one that ends first. Those with a fault have alerts.
-func (t *tool) printCertificates(all []adminclient.CertificateStatus) {
+func (t *tool) printCertificates(all []status.CertificateStatus) {
 	if len(all) > 0 {
-		first := slices.MinFunc(all, func(a, b adminclient.CertificateStatus) int { return a.End.Compare(b.End) })
+		first := slices.MinFunc(all, func(a, b status.CertificateStatus) int { return a.End.Compare(b.End) })
 		t.printf("certificates that clients see: %d checked, the first ends on %s\n",
 			len(all), first.End.Format(time.DateOnly))
 	}
 }
 
 // statusVerdict sums a status up in one line.
-func statusVerdict(s *adminclient.Status) string {
+func statusVerdict(s *status.Status) string {
 	alerts := len(s.Alerts)
 	for _, n := range s.MoreAlerts {
 		alerts += n
@@ -211,7 +211,7 @@ func statusVerdict(s *adminclient.Status) string {
 	return verdict
 }
 
-func (t *tool) printAlerts(s *adminclient.Status) {
+func (t *tool) printAlerts(s *status.Status) {
 	if len(s.Alerts) > 0 {
 		t.printf("alerts\n")
 	}
@@ -242,15 +242,15 @@ func (t *tool) printDifferences(lines []string) {
 	}
 }
 
-// figure formats a number that may be adminclient.Unknown.
+// figure formats a number that may be status.Unknown.
 func figure(n int64, format, unknown string) string {
-	if n == adminclient.Unknown {
+	if n == status.Unknown {
 		return unknown
 	}
 	return fmt.Sprintf(format, n)
 }
 
-func (t *tool) printReplicaStatus(r adminclient.ReplicaStatus, controlled bool) {
+func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 	role, state := "replica", figure(r.LogEnd, "log end %d, ", "log end unknown, ")
 	if r.Master {
 		role, state = "master", state+figure(r.UnconfirmedBytes, "%d bytes not confirmed", "confirmed part unknown")

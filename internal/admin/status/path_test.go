@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry/servercert"
@@ -62,7 +63,7 @@ func (s *split) expect(t *testing.T, want string, nameServers ...string) {
 	synctest.Test(t, func(t *testing.T) {
 		findings := func(times int32) string {
 			s.times.Store(times)
-			st := check.Must(New(Config{NameServers: nameServers, Transport: s}).Status(t.Context(), StatusOptions{}))
+			st := check.Must(Read(t.Context(), newClient(s, nameServers...), Options{}))
 			return strings.Trim(fmt.Sprint(append(st.Problems, st.Unchecked...)), "[]")
 		}
 		if got := findings(100); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
@@ -209,8 +210,8 @@ func (k keptOut) Call(
 }
 
 func TestLeaderThatKeepsTheToolOutIsNotReportedAsMissing(t *testing.T) {
-	c := New(Config{NameServers: []string{"ns"}, Transport: keptOut{newWatched(), "c1"}})
-	s := check.Must(c.Status(t.Context(), StatusOptions{}))
+	c := adminclient.New(adminclient.Config{NameServers: []string{"ns"}, Transport: keptOut{newWatched(), "c1"}})
+	s := check.Must(Read(t.Context(), c, Options{}))
 	check.Equal(t, "the first problem", s.Problems[0].Text, "c1 refuses this tool: renew it")
 	check.Equal(t, "the alerts", len(s.Alerts), 0)
 	check.Equal(t, "the quorum", s.Quorums[0].Error, leaderUnknown)

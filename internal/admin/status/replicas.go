@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -28,7 +29,9 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 					s.brokers[i].replica = &r
 					continue
 				}
-				b := &brokerReport{Broker: Broker{Name: name, ID: r.BrokerID, Addr: r.BrokerAddress}, replica: &r}
+				b := &brokerReport{
+					Broker: adminclient.Broker{Name: name, ID: r.BrokerID, Addr: r.BrokerAddress}, replica: &r,
+				}
 				switch {
 				case i >= 0:
 					b.stale, b.err = true, fmt.Errorf("replica %d has taken its address", s.brokers[i].replica.BrokerID)
@@ -69,7 +72,7 @@ func (b *brokerReport) leads(set *body.ReplicasInfo) bool {
 
 // refuses reports whether the broker runs, but does not show its state to this user.
 func (b *brokerReport) refuses() bool {
-	return Code(b.err) == code.NoPermission || cluster.Advice(b.err) != ""
+	return adminclient.Code(b.err) == code.NoPermission || cluster.Advice(b.err) != ""
 }
 
 // figure returns a number of the broker's status, or Unknown.
@@ -148,27 +151,4 @@ func shellWord(s string) string {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
-// Version names the software of the broker, or returns "" if it has not answered.
-func (s *BrokerState) Version() string {
-	switch {
-	case len(s.Table) == 0:
-		return ""
-	case s.CastorVersion != "":
-		return serverVersion(s.CastorVersion)
-	case s.IsCastor:
-		return VersionOlder
-	case s.ApacheVersion != "":
-		return "Apache RocketMQ " + s.ApacheVersion
-	}
-	return VersionUnknown
-}
-
-// serverVersion describes a server that has answered with a Castor version, or without one.
-func serverVersion(castor string) string {
-	if castor == "" {
-		return VersionUnknown
-	}
-	return "Castor " + castor
 }

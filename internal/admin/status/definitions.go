@@ -1,16 +1,17 @@
-package adminclient
+package status
 
 import (
 	"context"
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // dropRetiredGroups leaves out the retired groups that only controllers and other groups still name.
-func (c *Client) dropRetiredGroups(ctx context.Context, s *survey) {
+func dropRetiredGroups(ctx context.Context, c *adminclient.Client, s *survey) {
 	retired, _ := c.KVTable(ctx, routeext.RetiredNamespace) // Without an answer, none counts as retired.
 	maps.DeleteFunc(retired, func(name, _ string) bool { return s.hasGroup(name) })
 	s.retired = retired

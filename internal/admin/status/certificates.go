@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry/servercert"
@@ -27,7 +28,7 @@ type certificateReport struct {
 
 // fetchCertificates makes an ordinary TLS handshake with each server in service that clients use and that
 // has answered. The tool's own connections show nothing if they are plain, or prove its membership.
-func (c *Client) fetchCertificates(ctx context.Context, s *survey) {
+func fetchCertificates(ctx context.Context, c *adminclient.Client, s *survey) {
 	var addrs []string
 	for _, n := range s.nameServers {
 		if (n.Error == "" || n.Refused) && !s.isDrained(n.Addr) {

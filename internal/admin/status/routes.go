@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -46,11 +47,11 @@ func (s *survey) otherNameServers() (tables []*routeTable) {
 	return tables
 }
 
-func isLoopback(addr string) bool { return netw.IsLoopback(hostOf(addr)) }
+func isLoopback(addr string) bool { return netw.IsLoopback(adminclient.HostOf(addr)) }
 
 // readRoutes asks a name server again, or for the first time. One that the caller has not given gets little
 // time and raises nothing by its silence: it may be out of reach from here, or belong to a replaced host.
-func (c *Client) readRoutes(ctx context.Context, t *routeTable) {
+func readRoutes(ctx context.Context, c *adminclient.Client, t *routeTable) {
 	const patience = 500 * time.Millisecond
 	if t.groups != nil {
 		var cancel context.CancelFunc
@@ -110,11 +111,11 @@ func (s *survey) findGaps() (found bool) {
 }
 
 // confirmGaps keeps the gaps that a name server still has, of brokers that still have their role.
-func (c *Client) confirmGaps(ctx context.Context, t *routeTable) {
+func confirmGaps(ctx context.Context, c *adminclient.Client, t *routeTable) {
 	if len(t.gaps) == 0 {
 		return
 	}
-	c.readRoutes(ctx, t)
+	readRoutes(ctx, c, t)
 	t.gaps = slices.DeleteFunc(t.gaps, func(b *brokerReport) bool {
 		if !t.lacks(b) {
 			return true

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"cmp"
@@ -6,12 +6,17 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // lateAfter is the time without an announcement after which a proxy that does not answer either is down.
 const lateAfter = 3 * adminext.ProxyInterval
+
+// proxyTimeout bounds the question whether a proxy answers.
+const proxyTimeout = 2 * time.Second
 
 // ProxyStatus describes a proxy that has announced itself and has not stopped in order.
 type ProxyStatus struct {
@@ -60,7 +65,7 @@ func (s *survey) knownProxies() (list []*ProxyStatus) {
 		}
 		p := &ProxyStatus{Name: r.Instance, SilentMs: r.AgeMs, Drained: s.isDrained(r.Instance)}
 		if p.Down = r.AgeMs > maxSilence.Milliseconds(); r.Proxy != nil {
-			p.Version, p.NotReady = serverVersion(r.Proxy.Version), r.Proxy.NotReady
+			p.Version, p.NotReady = adminclient.ServerVersion(r.Proxy.Version), r.Proxy.NotReady
 		}
 		if r.Proxy != nil && s.listener() == "" {
 			p.Addr = proxyAddr(r.Proxy, r.broker)
@@ -77,17 +82,17 @@ func proxyAddr(p *adminext.Proxy, broker string) string {
 	case err != nil, host != "" && isLoopback(host) && !isLoopback(broker):
 		return ""
 	case host == "" && isLoopback(p.IP): // It runs beside the broker.
-		host = hostOf(broker)
+		host = adminclient.HostOf(broker)
 	}
 	return net.JoinHostPort(cmp.Or(host, p.IP), port)
 }
 
-func (c *Client) visitProxy(ctx context.Context, p *ProxyStatus) {
+func visitProxy(ctx context.Context, c *adminclient.Client, p *ProxyStatus) {
 	// The address of a proxy that is long gone may belong to another, and each status would wait for it.
 	if p.Addr == "" || p.Down || p.Drained {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
+	ctx, cancel := context.WithTimeout(ctx, proxyTimeout)
 	defer cancel()
 	err := c.Answers(ctx, p.Addr)
 	p.Answers, p.Error = err == nil, errorText(err)

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"fmt"
@@ -24,8 +24,8 @@ func (w *watched) stopsB3() {
 }
 
 func (w *watched) statusOfTwo(t *testing.T) *Status {
-	c := New(Config{NameServers: []string{"ns", "b3:9876"}, Transport: w})
-	return check.Must(c.Status(t.Context(), StatusOptions{}))
+	c := newClient(w, "ns", "b3:9876")
+	return check.Must(Read(t.Context(), c, Options{}))
 }
 
 func TestDrainedHostIsNoAlarm(t *testing.T) {

@@ -1,32 +1,34 @@
-package adminclient
+package status
 
 import (
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // DifferingSettings describes, one in a line, the settings that differ between the groups of a
 // cluster, and what could not be compared. It reads all topics of every master that s shows, and
 // adds the unfinished remappings of static topics that it finds to the problems of s.
-func (c *Client) DifferingSettings(ctx context.Context, s *Status) []string {
-	clusters, lines := map[string][]Broker{}, []string{}
+func DifferingSettings(ctx context.Context, c *adminclient.Client, s *Status) []string {
+	clusters, lines := map[string][]adminclient.Broker{}, []string{}
 	for _, g := range s.Groups {
 		lines = append(lines, g.differingReplicas()...)
 		if r := g.master(); r != nil && g.Cluster != "" {
-			master := Broker{Cluster: g.Cluster, Name: g.Name, Addr: r.Addr}
+			master := adminclient.Broker{Cluster: g.Cluster, Name: g.Name, Addr: r.Addr}
 			clusters[g.Cluster] = append(clusters[g.Cluster], master)
 		} else if len(s.Groups) > 1 {
 			lines = append(lines, g.Name+" is not compared: no registered master answers")
 		}
 	}
-	var all []*Settings
+	var all []*adminclient.Settings
 	for _, name := range slices.Sorted(maps.Keys(clusters)) {
 		if masters := clusters[name]; len(masters) > 1 || len(clusters) > 1 {
-			groups := c.readSettings(ctx, masters)
+			groups := c.ReadDefinitions(ctx, masters)
 			if all = append(all, groups...); len(masters) > 1 {
 				lines = append(lines, describeDifferences(groups)...)
 			}
@@ -37,19 +39,19 @@ func (c *Client) DifferingSettings(ctx context.Context, s *Status) []string {
 	return lines
 }
 
-func describeDifferences(groups []*Settings) (lines []string) {
-	inUse := slices.ContainsFunc(groups, (*Settings).HasTopics)
+func describeDifferences(groups []*adminclient.Settings) (lines []string) {
+	inUse := slices.ContainsFunc(groups, (*adminclient.Settings).HasTopics)
 	for _, g := range groups {
-		for _, kind := range Kinds {
+		for _, kind := range adminclient.Kinds {
 			if err := g.Unread[kind]; err != nil {
 				lines = append(lines, fmt.Sprintf("%s: %s is not compared: %s", kind, g.Name, errorText(err)))
 			}
 		}
-		if inUse && !g.HasTopics() && g.Unread[KindTopic] == nil {
+		if inUse && !g.HasTopics() && g.Unread[adminclient.KindTopic] == nil {
 			lines = append(lines, g.Name+" has no topics; see castor group add")
 		}
 	}
-	for _, d := range Compare(groups) {
+	for _, d := range adminclient.Compare(groups) {
 		if !isExpected(d, groups) {
 			lines = append(lines, d.String())
 		}
@@ -60,18 +62,36 @@ func describeDifferences(groups []*Settings) (lines []string) {
 // isExpected reports whether a difference is no fault. A topic may live on some of the groups, the
 // queues of a static one follow its mapping, and a broker creates a consumer group with the default
 // values when it first meets it.
-func isExpected(d Difference, groups []*Settings) bool {
+func isExpected(d adminclient.Difference, groups []*adminclient.Settings) bool {
 	switch d.Kind {
-	case KindTopic:
-		return len(d.Fields) == 0 || slices.ContainsFunc(groups, func(g *Settings) bool { return g.Static[d.Name] })
-	case KindGroup:
+	case adminclient.KindTopic:
+		isStatic := func(g *adminclient.Settings) bool { return g.Static[d.Name] }
+		return len(d.Fields) == 0 || slices.ContainsFunc(groups, isStatic)
+	case adminclient.KindGroup:
 		var defaults body.SubscriptionGroupConfig
 		defaults.SetDefaults()
 		defaults.GroupName = d.Name
-		return !slices.ContainsFunc(groups, func(g *Settings) bool {
+		return !slices.ContainsFunc(groups, func(g *adminclient.Settings) bool {
 			value, ok := g.Values[d.Key]
-			return ok && len(DifferingFields([]string{"", ""}, []any{value, defaults})) > 0
+			return ok && len(adminclient.DifferingFields([]string{"", ""}, []any{value, defaults})) > 0
 		})
 	}
 	return false
+}
+
+// staticProblems names the static topics that a tool has left half changed.
+func staticProblems(groups []*adminclient.Settings) (problems []Reason) {
+	topics, err := adminclient.StaticTopicsIn(groups)
+	if err != nil {
+		for line := range strings.SplitSeq(err.Error(), "\n") {
+			problems = append(problems, Reason{Text: line})
+		}
+	}
+	for _, t := range topics {
+		if t.Unfinished {
+			problems = append(problems, reasonf("the static topic %q has an unfinished remapping, which "+
+				"remappingStaticTopic finishes: %v", t.Name, Reason{Text: t.Layout.Unfinished()}))
+		}
+	}
+	return problems
 }

@@ -1,10 +1,11 @@
-package adminclient
+package status
 
 import (
 	"context"
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw/named"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -24,23 +25,23 @@ type groupAddress struct {
 }
 
 // takeClientsPath goes where clients go: to each name server, group address and proxy, and through TLS.
-func (c *Client) takeClientsPath(ctx context.Context, s *survey) {
+func takeClientsPath(ctx context.Context, c *adminclient.Client, s *survey) {
 	others := s.otherNameServers()
 	s.routes, s.addresses, s.proxies = append(s.routes, others...), s.groupAddresses(), s.knownProxies()
 	all := func(steps ...func()) { cluster.Parallel(steps, func(_ int, step func()) { step() }) }
 	all(
-		func() { cluster.Parallel(others, func(_ int, t *routeTable) { c.readRoutes(ctx, t) }) },
-		func() { cluster.Parallel(s.addresses, func(_ int, a *groupAddress) { c.visit(ctx, a) }) },
-		func() { cluster.Parallel(s.proxies, func(_ int, p *ProxyStatus) { c.visitProxy(ctx, p) }) },
+		func() { cluster.Parallel(others, func(_ int, t *routeTable) { readRoutes(ctx, c, t) }) },
+		func() { cluster.Parallel(s.addresses, func(_ int, a *groupAddress) { visit(ctx, c, a) }) },
+		func() { cluster.Parallel(s.proxies, func(_ int, p *ProxyStatus) { visitProxy(ctx, c, p) }) },
 	)
 	failed := slices.DeleteFunc(slices.Clone(s.addresses), func(a *groupAddress) bool { return a.problem.Text == "" })
 	if hasGaps := s.findGaps(); (hasGaps || len(failed) > 0) && clock.Pause(ctx, secondLookPause) {
 		all(
-			func() { cluster.Parallel(s.routes, func(_ int, t *routeTable) { c.confirmGaps(ctx, t) }) },
-			func() { cluster.Parallel(failed, func(_ int, a *groupAddress) { c.visit(ctx, a) }) },
+			func() { cluster.Parallel(s.routes, func(_ int, t *routeTable) { confirmGaps(ctx, c, t) }) },
+			func() { cluster.Parallel(failed, func(_ int, a *groupAddress) { visit(ctx, c, a) }) },
 		)
 	}
-	c.fetchCertificates(ctx, s)
+	fetchCertificates(ctx, c, s)
 }
 
 // groupAddresses returns those of the survey's network. A broker that answers proves that the tool is in it.
@@ -63,14 +64,14 @@ func (s *survey) groupAddresses() (list []*groupAddress) {
 }
 
 // visit asks the server at a group's address for its name.
-func (c *Client) visit(ctx context.Context, a *groupAddress) {
+func visit(ctx context.Context, c *adminclient.Client, a *groupAddress) {
 	config, err := c.BrokerConfig(ctx, a.addr)
 	a.problem, a.unchecked = Reason{}, Reason{}
 	name := a.group.Name
 	switch {
-	case Code(err) == code.RequestCodeNotSupported:
+	case adminclient.Code(err) == code.RequestCodeNotSupported:
 		a.problem = reasonf("the address %s of %s leads to a server that is no broker", a.addr, name)
-	case Code(err) != 0 || cluster.Advice(err) != "":
+	case adminclient.Code(err) != 0 || cluster.Advice(err) != "":
 		a.unchecked = reasonf("the address %s of %s: %v", a.addr, name, reasonOf(err))
 	case err != nil:
 		a.problem = reasonf("nothing answers at the address %s of %s, to which clients are sent: %v",

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
@@ -50,7 +51,7 @@ func (s *survey) listenerProblems() (problems []Reason) {
 
 // askGivenControllers is SurveyControllers for addresses that lead to controllers from another
 // network. The views list these addresses as the members. Only a leader tells its own id.
-func (c *Client) askGivenControllers(ctx context.Context, addrs []string) []cluster.Controller {
+func askGivenControllers(ctx context.Context, c *adminclient.Client, addrs []string) []cluster.Controller {
 	views := make([]cluster.Controller, len(addrs))
 	cluster.Parallel(addrs, func(i int, addr string) { views[i] = c.AskController(ctx, addr) })
 	renamed := slices.Clone(views)

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"context"
@@ -63,8 +63,8 @@ func TestFinishUpgrade(t *testing.T) {
 			}
 			check.Equal(t, "all is well", u.status(t).AllWell(), false)
 			c.change(u)
-			client := New(Config{NameServers: []string{"ns"}, Transport: u})
-			got := fmt.Sprint(client.FinishUpgrade(t.Context(), StatusOptions{}))
+			client := newClient(u, "ns")
+			got := fmt.Sprint(FinishUpgrade(t.Context(), client, Options{}))
 			if !strings.Contains(got, c.want) || u.raised != c.raised {
 				t.Errorf("got %q after asking %q, want %q after asking %q", got, u.raised, c.want, c.raised)
 			}

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"context"
@@ -94,7 +94,7 @@ func (w *watched) Call(
 }
 
 func (w *watched) status(t *testing.T) *Status {
-	return check.Must(New(Config{NameServers: []string{"ns"}, Transport: w}).Status(t.Context(), StatusOptions{}))
+	return check.Must(Read(t.Context(), newClient(w, "ns"), Options{}))
 }
 
 func (w *watched) says(addr, name, subject, detail string, value float64) {

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -25,6 +26,10 @@ type fakeCluster struct {
 	info       map[string]map[string]string
 	config     string
 	drained    map[string]string
+}
+
+func newClient(t adminclient.Transport, nameServers ...string) *adminclient.Client {
+	return adminclient.New(adminclient.Config{NameServers: nameServers, Transport: t})
 }
 
 func newFakeCluster() *fakeCluster {
@@ -55,7 +60,7 @@ func (f *fakeCluster) Call(
 			BrokerAddrTable:  map[string]body.BrokerData{"g": {BrokerAddrs: f.registered}},
 		})
 	case code.GetKVListByNamespace:
-		if asked.(*header.GetKVListByNamespaceRequest).Namespace == DrainNamespace {
+		if asked.(*header.GetKVListByNamespaceRequest).Namespace == adminclient.DrainNamespace {
 			data = fastjson.Marshal(body.KVTable{Table: f.drained})
 		}
 	case code.GetBrokerRuntimeInfo:
@@ -107,7 +112,7 @@ func TestStatus(t *testing.T) {
 		if f.down = strings.Fields(c.down); c.change != nil {
 			c.change(f)
 		}
-		s, err := New(Config{NameServers: []string{"ns"}, Transport: f}).Status(t.Context(), StatusOptions{})
+		s, err := Read(t.Context(), newClient(f, "ns"), Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,7 +132,7 @@ func TestStatus(t *testing.T) {
 func TestConcurrentCallsTryNameServersInTurn(t *testing.T) {
 	f := newFakeCluster()
 	f.down = []string{"dead"}
-	c := New(Config{NameServers: []string{"dead", "ns"}, Transport: f})
+	c := newClient(f, "dead", "ns")
 	cluster.Parallel(make([]int, 8), func(int, int) {
 		if brokers, err := c.Brokers(t.Context(), "C"); err != nil || len(brokers) != 3 {
 			t.Errorf("brokers %v, %v", brokers, err)
@@ -135,7 +140,7 @@ func TestConcurrentCallsTryNameServersInTurn(t *testing.T) {
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := c.Status(ctx, StatusOptions{}); !errors.Is(err, context.Canceled) {
+	if _, err := Read(ctx, c, Options{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("error after cancellation: %v", err)
 	}
 }
@@ -143,7 +148,7 @@ func TestConcurrentCallsTryNameServersInTurn(t *testing.T) {
 func TestStatusShowsWhatTheMasterSaysOfAReplica(t *testing.T) {
 	f := newFakeCluster()
 	f.info["b1"]["replicaNote.3"] = "catches up in about 2m0s"
-	s, err := New(Config{NameServers: []string{"ns"}, Transport: f}).Status(t.Context(), StatusOptions{})
+	s, err := Read(t.Context(), newClient(f, "ns"), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,17 +158,17 @@ func TestStatusShowsWhatTheMasterSaysOfAReplica(t *testing.T) {
 }
 
 func TestUnknownSettingsAreNotShownAsEqual(t *testing.T) {
-	static := func(name string, queues int32) *Settings {
-		return &Settings{
-			Broker: Broker{Name: name}, Static: map[string]bool{"T": true},
-			Values: map[Key]any{TopicKey("T"): body.TopicConfig{ReadQueueNums: queues}},
+	static := func(name string, queues int32) *adminclient.Settings {
+		return &adminclient.Settings{
+			Broker: adminclient.Broker{Name: name}, Static: map[string]bool{"T": true},
+			Values: map[adminclient.Key]any{adminclient.TopicKey("T"): body.TopicConfig{ReadQueueNums: queues}},
 		}
 	}
 	a, b := static("a", 1), static("b", 2)
-	b.Unread = map[Kind]error{KindUser: errors.New("denied")}
-	check.Equal(t, "an unread kind", strings.Join(describeDifferences([]*Settings{a, b}), "|"),
+	b.Unread = map[adminclient.Kind]error{adminclient.KindUser: errors.New("denied")}
+	check.Equal(t, "an unread kind", strings.Join(describeDifferences([]*adminclient.Settings{a, b}), "|"),
 		"user: b is not compared: denied")
-	lines := New(Config{}).DifferingSettings(t.Context(), &Status{Groups: []GroupStatus{
+	lines := DifferingSettings(t.Context(), adminclient.New(adminclient.Config{}), &Status{Groups: []GroupStatus{
 		{Name: "a", Cluster: "C", Replicas: []ReplicaStatus{{Master: true}}}, {Name: "b", Cluster: "C"},
 	}})
 	check.Equal(t, "no master", strings.Join(lines, "|"), "b is not compared: no registered master answers")

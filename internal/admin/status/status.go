@@ -1,4 +1,9 @@
-package adminclient
+// Package status examines a cluster and reports its health: the state of each server, the problems
+// and the alerts. It also finishes an upgrade, which depends on that report.
+//
+// Read in survey.go collects the servers' responses, and assess in status.go derives the report from
+// them without I/O.
+package status
 
 import (
 	"cmp"
@@ -6,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -30,7 +36,7 @@ type Status struct {
 	// Unchecked names the servers that answer but whose alerts are unknown, with the reasons.
 	Unchecked []Reason `json:"unchecked,omitempty"`
 	// Differences has the settings that differ between the replicas of a group. Those that differ between
-	// groups are added only with StatusOptions.CompareSettings, or by DifferingSettings.
+	// groups are added only with Options.CompareSettings, or by DifferingSettings.
 	Differences []string `json:"differences,omitempty"`
 	// UnfinishedUpgrades names the broker groups whose master supports a higher format level.
 	UnfinishedUpgrades []string `json:"unfinishedUpgrades,omitempty"`
@@ -50,13 +56,6 @@ func (s *Status) AllWell() bool {
 
 // Unknown stands in for a figure of a replica that could not be read.
 const Unknown = -1
-
-// A server's Version is "Castor " or "Apache RocketMQ " and a number, or one of these. It is empty
-// if the server does not answer.
-const (
-	VersionOlder   = "an older Castor"
-	VersionUnknown = "Apache RocketMQ or an older Castor"
-)
 
 // NameServerStatus describes a name server.
 type NameServerStatus struct {
@@ -156,7 +155,7 @@ type ReplicaStatus struct {
 	// UpgradeUnfinished means that the broker may not write that level yet.
 	UpgradeUnfinished bool `json:"upgradeUnfinished,omitempty"`
 
-	State BrokerState `json:"-"` // It is the zero value if Error is set.
+	State adminclient.BrokerState `json:"-"` // It is the zero value if Error is set.
 }
 
 // TopicSize estimates the space that a topic takes in the log of a replica.

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -36,12 +37,13 @@ func (f *findings) add(name, subject, detail string, value float64) {
 }
 
 // askConditions completes the report of a broker that has answered.
-func (c *Client) askConditions(ctx context.Context, b *brokerReport) {
+func askConditions(ctx context.Context, c *adminclient.Client, b *brokerReport) {
 	if b.CastorVersion == "" {
 		b.unchecked = fmt.Errorf("%s reports no alerts; only its disk is checked", b.Version())
 		return
 	}
-	answer, err := cluster.Body[adminext.Conditions](c.Call(ctx, b.Addr, request{Code: code.GetAlertConditions}))
+	req := cluster.Request{Code: code.GetAlertConditions}
+	answer, err := cluster.Body[adminext.Conditions](c.Call(ctx, b.Addr, req))
 	if b.unchecked = err; err == nil {
 		b.alerts = *answer
 	}
@@ -53,7 +55,7 @@ func (c *Client) askConditions(ctx context.Context, b *brokerReport) {
 
 // askElections reads the histories of the controllers that have answered. A follower on a drained
 // host may stop at any moment, so it is left out.
-func (c *Client) askElections(ctx context.Context, q *quorumReport, isDrained func(addr string) bool) {
+func askElections(ctx context.Context, c *adminclient.Client, q *quorumReport, isDrained func(addr string) bool) {
 	var addrs []string
 	for _, m := range q.Members {
 		if m.Error == "" && (m.Leader || !isDrained(m.Addr)) {
@@ -61,7 +63,7 @@ func (c *Client) askElections(ctx context.Context, q *quorumReport, isDrained fu
 		}
 	}
 	var err error
-	if q.elections, err = c.RecentElections(ctx, addrs); Code(err) != code.RequestCodeNotSupported {
+	if q.elections, err = c.RecentElections(ctx, addrs); adminclient.Code(err) != code.RequestCodeNotSupported {
 		q.unchecked = err // A controller without the request has none of the rule's metrics either.
 	}
 }

@@ -1,13 +1,16 @@
-package adminclient
+package status
 
 import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
@@ -19,8 +22,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// StatusOptions selects the servers that Status examines.
-type StatusOptions struct {
+// Options selects the servers that Read examines.
+type Options struct {
 	// Cluster restricts the report to one cluster. Empty means all.
 	Cluster string
 	// Controllers are addresses of a quorum to examine besides those that the brokers name.
@@ -44,7 +47,7 @@ type survey struct {
 	quorums     []*quorumReport
 	retired     map[string]string // By name, the retired groups that are not registered.
 
-	drainedHosts []string // As hostOf returns them.
+	drainedHosts []string // As adminclient.HostOf returns them.
 
 	routes       []*routeTable // Those of nameServers come first.
 	addresses    []*groupAddress
@@ -56,8 +59,8 @@ type survey struct {
 }
 
 type brokerReport struct {
-	Broker
-	BrokerState
+	adminclient.Broker
+	adminclient.BrokerState
 	registered  bool // A name server lists the broker.
 	err         error
 	controllers []string // Empty unless the broker runs in controller mode.
@@ -84,15 +87,15 @@ type quorumReport struct {
 	unchecked error // Why elections is incomplete.
 }
 
-// Status examines name servers, brokers and controllers. Unreachable servers are part of the
+// Read examines name servers, brokers and controllers. Unreachable servers are part of the
 // report; it fails only if no name server is configured or ctx ends.
-func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
+func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error) {
 	if len(c.NameServers) == 0 {
 		return nil, cluster.ErrNoNameServer
 	}
-	s := c.surveyNameServers(ctx, o.Cluster)
-	s.holds = c.describeHolds(ctx, s)
-	c.surveyBrokers(ctx, s.brokers, !o.WithoutAlerts)
+	s := surveyNameServers(ctx, c, o.Cluster)
+	s.holds = describeHolds(ctx, c, s)
+	surveyBrokers(ctx, c, s.brokers, !o.WithoutAlerts)
 	s.findDrainedHosts()
 	seeds, names := slices.Clone(o.Controllers), []string{}
 	for _, b := range s.brokers {
@@ -101,14 +104,14 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 	if s.listener() == "" {
 		s.controllers = c.SurveyControllers(ctx, seeds)
 	} else {
-		s.controllers = c.askGivenControllers(ctx, o.Controllers)
+		s.controllers = askGivenControllers(ctx, c, o.Controllers)
 	}
 	s.quorums = groupQuorums(s.controllers)
 	s.addSilentQuorums()
 	// Name servers forget a group when its last broker stops. With this field, a Castor controller adds
 	// every group of the cluster to those named in the body.
 	all := rocketmq.WithFields(nil, "allGroupsOf", cmp.Or(o.Cluster, "*"))
-	req := request{Code: code.ControllerGetSyncStateData, Header: all, Body: fastjson.Marshal(names)}
+	req := cluster.Request{Code: code.ControllerGetSyncStateData, Header: all, Body: fastjson.Marshal(names)}
 	cluster.Parallel(s.quorums, func(_ int, q *quorumReport) {
 		if q.Leader == "" && s.mayHaveLeader(q) {
 			q.Error = leaderUnknown
@@ -117,22 +120,22 @@ func (c *Client) Status(ctx context.Context, o StatusOptions) (*Status, error) {
 		} else if err := q.readGroups(c.Call(ctx, q.Leader, req)); err != nil {
 			q.Error = err.Error()
 		} else {
-			c.askElections(ctx, q, s.isDrained)
+			askElections(ctx, c, q, s.isDrained)
 		}
 	})
-	c.dropRetiredGroups(ctx, s)
+	dropRetiredGroups(ctx, c, s)
 	s.translateGroups()
-	c.surveyBrokers(ctx, s.matchReplicas(), !o.WithoutAlerts)
+	surveyBrokers(ctx, c, s.matchReplicas(), !o.WithoutAlerts)
 	s.findDrainedHosts() // A master that no name server lists has only just been asked.
 	if !o.WithoutAlerts {
-		c.takeClientsPath(ctx, s)
+		takeClientsPath(ctx, c, s)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	status := s.assess()
 	if o.CompareSettings {
-		status.Differences = c.DifferingSettings(ctx, status)
+		status.Differences = DifferingSettings(ctx, c, status)
 	}
 	return status, nil
 }
@@ -172,21 +175,21 @@ func (q *quorumReport) readGroups(r *remoting.Reply, err error) error {
 }
 
 // surveyNameServers starts a survey with the brokers that any name server lists.
-func (c *Client) surveyNameServers(ctx context.Context, clusterName string) *survey {
+func surveyNameServers(ctx context.Context, c *adminclient.Client, clusterName string) *survey {
 	s := &survey{
 		cluster: clusterName, now: c.Clock.Now(), namedAddrs: map[string]string{},
 		nameServers: make([]NameServerStatus, len(c.NameServers)), health: make([]routeext.Health, len(c.NameServers)),
 		routes: make([]*routeTable, len(c.NameServers)),
 	}
-	listed, reports := make([][]Broker, len(c.NameServers)), make([]routeext.Listeners, len(c.NameServers))
+	listed, reports := make([][]adminclient.Broker, len(c.NameServers)), make([]routeext.Listeners, len(c.NameServers))
 	cluster.Parallel(c.NameServers, func(i int, addr string) {
 		n := &s.nameServers[i]
 		info, err := c.At(addr).ClusterInfoWith(ctx,
 			map[string]any{routeext.ListenersField: &reports[i], routeext.HealthField: &s.health[i]})
 		s.routes[i] = &routeTable{addr: addr, health: s.health[i], info: info}
 		if err == nil {
-			listed[i], n.Listener = BrokersIn(info, clusterName), reports[i].Asked
-			n.Version = serverVersion(s.health[i].Version)
+			listed[i], n.Listener = adminclient.BrokersIn(info, clusterName), reports[i].Asked
+			n.Version = adminclient.ServerVersion(s.health[i].Version)
 			n.Drained, err = c.DrainedBrokers(ctx, addr)
 		}
 		n.Addr, n.Error, n.Refused, n.err = addr, errorText(err), cluster.Advice(err) != "", err
@@ -203,11 +206,11 @@ func (c *Client) surveyNameServers(ctx context.Context, clusterName string) *sur
 	return s
 }
 
-func (c *Client) surveyBrokers(ctx context.Context, brokers []*brokerReport, alerts bool) {
+func surveyBrokers(ctx context.Context, c *adminclient.Client, brokers []*brokerReport, alerts bool) {
 	cluster.Parallel(brokers, func(_ int, b *brokerReport) {
 		b.BrokerState, b.err = c.ReadBroker(ctx, b.Addr)
 		if b.err == nil && alerts {
-			c.askConditions(ctx, b)
+			askConditions(ctx, c, b)
 		}
 		if b.err == nil && b.registered && b.ID == 0 {
 			b.reconciliation, b.reconciliationErr = c.Reconciliation(ctx, b.Addr)
@@ -243,7 +246,7 @@ func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 	failures, versions, troubles := map[string]string{}, map[string]string{}, map[string]string{}
 	for _, v := range views {
 		if v.Err == nil {
-			versions[v.Addr], troubles[v.Addr] = serverVersion(v.Version), v.Health.Trouble
+			versions[v.Addr], troubles[v.Addr] = adminclient.ServerVersion(v.Version), v.Health.Trouble
 		}
 		switch {
 		case v.Err != nil:
@@ -292,4 +295,29 @@ func errorText(err error) string {
 		return "the settings of this tool keep it out"
 	}
 	return firstLine(err.Error())
+}
+
+// describeHolds names the holds for a status. It does not wait again for a silent name server.
+func describeHolds(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
+	cfg := c.Config
+	cfg.NameServers = nil
+	for _, n := range s.nameServers {
+		if n.Error == "" {
+			cfg.NameServers = append(cfg.NameServers, n.Addr)
+		}
+	}
+	holds, err := adminclient.New(cfg).Holds(ctx)
+	if err != nil && len(cfg.NameServers) > 0 {
+		return []Reason{reasonf("whether sends are held is unknown: %v", reasonOf(err))}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(holds)) {
+		lines = append(lines, reasonf("the sends of %q are held until castor group %v ends or is run again",
+			topic, holds[topic]))
+	}
+	return lines
+}
+
+func firstLine(s string) string {
+	s, _, _ = strings.Cut(strings.TrimSpace(s), "\n")
+	return s
 }

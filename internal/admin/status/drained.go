@@ -1,32 +1,20 @@
-package adminclient
+package status
 
 import (
-	"net"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // A drained host is out of service on purpose. Its servers raise nothing, whether they run or not,
 // unless its replica is the master. What their absence does to other servers is still reported.
 
-// hostOf returns the host of an address, or the text itself if it has no port, in the form for comparisons.
-func hostOf(addr string) string {
-	if host, _, err := net.SplitHostPort(addr); err == nil {
-		addr = host
-	}
-	return strings.ToLower(strings.Trim(addr, "[]"))
-}
-
 // IsDrained reports whether an address, or the name and port of a proxy, is on a drained host.
-func (s *Status) IsDrained(addr string) bool { return slices.Contains(s.DrainedHosts, hostOf(addr)) }
-
-// IsDrained reports whether an address is on the host that the broker knows as drained.
-func (s BrokerState) IsDrained(addr string) bool {
-	host := s.Config["drainedHost"]
-	return host != "" && hostOf(host) == hostOf(addr)
+func (s *Status) IsDrained(addr string) bool {
+	return slices.Contains(s.DrainedHosts, adminclient.HostOf(addr))
 }
 
 // isDrained also knows a broker by the address of the survey's listener.
@@ -37,7 +25,7 @@ func (s *survey) isDrained(addr string) bool {
 			break
 		}
 	}
-	return slices.Contains(s.drainedHosts, hostOf(addr))
+	return slices.Contains(s.drainedHosts, adminclient.HostOf(addr))
 }
 
 // findDrainedHosts takes each group's drainedHost from its master. Other replicas may have an old
@@ -50,7 +38,7 @@ func (s *survey) findDrainedHosts() {
 	s.drainedHosts = nil
 	for _, b := range s.brokers {
 		if host := b.Config["drainedHost"]; host != "" && b.err == nil && (b.Active || !led[b.Name]) {
-			s.drainedHosts = append(s.drainedHosts, hostOf(host))
+			s.drainedHosts = append(s.drainedHosts, adminclient.HostOf(host))
 		}
 	}
 	slices.Sort(s.drainedHosts)
@@ -103,7 +91,7 @@ func (s *Status) DrainNotes() (notes []Reason) {
 		var waiting []string
 		for _, g := range s.Groups {
 			if g.FailoverAwaitsDrainedHost && slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool {
-				return r.Drained && (hostOf(r.Addr) == host || !s.IsDrained(r.Addr))
+				return r.Drained && (adminclient.HostOf(r.Addr) == host || !s.IsDrained(r.Addr))
 			}) {
 				waiting = append(waiting, g.Name)
 			}

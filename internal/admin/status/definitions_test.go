@@ -1,10 +1,11 @@
-package adminclient
+package status
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -26,7 +27,9 @@ func TestStatusOfDefinitions(t *testing.T) {
 		{report: peer("masterless")}, {report: peer("departed")}, {report: peer("retired")},
 	} {
 		broker := func(name string, id int64) *brokerReport {
-			return &brokerReport{Broker: Broker{Cluster: "C", Name: name, ID: id, Addr: name}, registered: true}
+			return &brokerReport{
+				Broker: adminclient.Broker{Cluster: "C", Name: name, ID: id, Addr: name}, registered: true,
+			}
 		}
 		s := &survey{
 			nameServers: []NameServerStatus{{}}, retired: map[string]string{"retired": "C"},
@@ -45,6 +48,6 @@ func TestStatusOfDefinitions(t *testing.T) {
 }
 
 func TestATopicThatCannotBeReadIsNotWidened(t *testing.T) {
-	_, err := (&Placements{Hidden: "b"}).Prepare("a", &body.TopicConfig{TopicName: "T"})
+	_, err := (&adminclient.Placements{Hidden: "b"}).Prepare("a", &body.TopicConfig{TopicName: "T"})
 	check.Equal(t, "refused", strings.Contains(fmt.Sprint(err), "attributes are unknown while b"), true)
 }

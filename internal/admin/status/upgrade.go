@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"context"
@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -23,20 +25,20 @@ const (
 // FinishUpgrade raises every quorum and broker group to format.Current, and returns the groups that
 // are at that level. It changes nothing unless every registered process supports the level. Its
 // error names the groups that it did not reach. It can be repeated.
-func (c *Client) FinishUpgrade(ctx context.Context, o StatusOptions) (finished []string, err error) {
+func FinishUpgrade(ctx context.Context, c *adminclient.Client, o Options) (finished []string, err error) {
 	o.WithoutAlerts = true
-	s, err := c.Status(ctx, o)
+	s, err := Read(ctx, c, o)
 	if err != nil {
 		return nil, err
 	}
 	if len(s.Groups)+len(s.Quorums) == 0 {
 		return nil, s.Err()
 	}
-	if refusals := append(s.outdatedBrokers(), c.requestUpgrade(ctx, s, true)...); len(refusals) > 0 {
+	if refusals := append(s.outdatedBrokers(), requestUpgrade(ctx, c, s, true)...); len(refusals) > 0 {
 		return nil, fmt.Errorf("nothing was changed: %s", strings.Join(refusals, "; "))
 	}
-	failures := c.requestUpgrade(ctx, s, false)
-	after, err := c.awaitLevel(ctx, o)
+	failures := requestUpgrade(ctx, c, s, false)
+	after, err := awaitLevel(ctx, c, o)
 	if err != nil {
 		return nil, err
 	}
@@ -98,11 +100,11 @@ func lacksLevel(who, addr string) string {
 
 // requestUpgrade asks the leader of each quorum and each master without controllers, and describes
 // the failures.
-func (c *Client) requestUpgrade(ctx context.Context, s *Status, checkOnly bool) (failures []string) {
+func requestUpgrade(ctx context.Context, c *adminclient.Client, s *Status, checkOnly bool) (failures []string) {
 	body := fastjson.Marshal(&adminext.Upgrade{Level: int32(format.Current), CheckOnly: checkOnly})
 	ask := func(who, addr string) {
-		err := c.Do(ctx, addr, request{Code: code.FinishUpgrade, Body: body})
-		if Code(err) == code.RequestCodeNotSupported {
+		err := c.Do(ctx, addr, cluster.Request{Code: code.FinishUpgrade, Body: body})
+		if adminclient.Code(err) == code.RequestCodeNotSupported {
 			failures = append(failures, lacksLevel(who, addr))
 		} else if err != nil {
 			failures = append(failures, who+": "+errorText(err))
@@ -126,10 +128,10 @@ func (c *Client) requestUpgrade(ctx context.Context, s *Status, checkOnly bool) 
 }
 
 // awaitLevel returns the status once the running brokers have recorded the level, or after levelWait.
-func (c *Client) awaitLevel(ctx context.Context, o StatusOptions) (*Status, error) {
+func awaitLevel(ctx context.Context, c *adminclient.Client, o Options) (*Status, error) {
 	deadline := c.Clock.Now().Add(levelWait)
 	for {
-		s, err := c.Status(ctx, o)
+		s, err := Read(ctx, c, o)
 		if err != nil || !slices.ContainsFunc(s.Groups, GroupStatus.rising) || c.Clock.Now().After(deadline) {
 			return s, err
 		}

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"fmt"
@@ -6,12 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 func TestDescribeColdStorage(t *testing.T) {
 	master := &brokerReport{BrokerState: stateOf(fields{"coldStoreSegments": "2", "coldStoreBytes": "2097152"})}
-	replica := &brokerReport{Broker: Broker{Addr: "b2"}, BrokerState: stateOf(fields{"coldStoreFailing": "true"})}
+	replica := &brokerReport{
+		Broker: adminclient.Broker{Addr: "b2"}, BrokerState: stateOf(fields{"coldStoreFailing": "true"}),
+	}
 	const want = "2 segments, 2 MiB; 0 MiB to upload; failing on b2"
 	if got := describeColdStorage(master, []*brokerReport{master, replica}); got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -27,7 +30,9 @@ func TestDescribeColdStorage(t *testing.T) {
 
 func TestColdStorageProblems(t *testing.T) {
 	replica := func(addr, hours string, pairs ...string) *brokerReport {
-		b := &brokerReport{Broker: Broker{Addr: addr}, BrokerState: stateOf(fields{"coldStoreSegments": "2"})}
+		b := &brokerReport{
+			Broker: adminclient.Broker{Addr: addr}, BrokerState: stateOf(fields{"coldStoreSegments": "2"}),
+		}
 		b.Config = map[string]string{"coldStoreReservedTime": hours}
 		for pair := range slices.Chunk(pairs, 2) {
 			b.Table[pair[0]] = pair[1]
@@ -54,6 +59,6 @@ func TestColdStorageProblems(t *testing.T) {
 	}
 }
 
-func stateOf(table map[string]string) BrokerState {
-	return BrokerState{BrokerStatus: adminext.DecodeBrokerStatus(table)}
+func stateOf(table map[string]string) adminclient.BrokerState {
+	return adminclient.BrokerState{BrokerStatus: adminext.DecodeBrokerStatus(table)}
 }

@@ -1,4 +1,4 @@
-package adminclient
+package status
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
@@ -51,26 +52,26 @@ func (p *published) Call(
 	return extended, extended.Parse(remoting.AppendCommand(nil, &remoting.Command{Flag: 1}, p, r.Body)[4:])
 }
 
-func (p *published) status(o StatusOptions, nameServers ...string) *Status {
-	return check.Must(New(Config{Transport: p, NameServers: nameServers}).Status(p.t.Context(), o))
+func (p *published) status(o Options, nameServers ...string) *Status {
+	return check.Must(Read(p.t.Context(), newClient(p, nameServers...), o))
 }
 
 func TestStatusThroughANamedListener(t *testing.T) {
 	p := newPublished(t)
 	problems := func(s *Status) string { return errorText(s.Err()) }
-	s := p.status(StatusOptions{}, "out-ns")
+	s := p.status(Options{}, "out-ns")
 	if s.Healthy || !s.Groups[0].AcceptsSends || !strings.Contains(problems(s), "listener outside gives no addresses") {
 		t.Errorf("without controllers: %+v", s)
 	}
 
-	given := StatusOptions{Cluster: "C", Controllers: []string{"out-c1", "out-c2", "out-c3"}}
+	given := Options{Cluster: "C", Controllers: []string{"out-c1", "out-c2", "out-c3"}}
 	p.down = []string{"c3"}
 	s = p.status(given, "out-ns")
 	check.Equal(t, "problems", problems(s), "")
 	check.Equal(t, "replicas", len(s.Groups[0].Replicas), 3)
 	check.Equal(t, "master", s.Groups[0].Replicas[0].Addr, "out-b1")
 	check.Equal(t, "controllers", fmt.Sprint(s.Quorums),
-		"[{out-c1 [{n1 out-c1 true   "+VersionUnknown+"} { out-c2 false   "+VersionUnknown+
+		"[{out-c1 [{n1 out-c1 true   "+adminclient.VersionUnknown+"} { out-c2 false   "+adminclient.VersionUnknown+
 			"} { out-c3 false  connection refused }] }]")
 
 	s = p.status(given, "ns", "out-ns")
@@ -92,8 +93,8 @@ func TestStatusThroughANamedListener(t *testing.T) {
 
 func TestRequireInside(t *testing.T) {
 	p := newPublished(t)
-	check.NoError(t, New(Config{Transport: p, NameServers: []string{"ns"}}).RequireInside(t.Context()))
-	err := New(Config{Transport: p, NameServers: []string{"ns", "out-ns"}}).RequireInside(t.Context())
+	check.NoError(t, newClient(p, "ns").RequireInside(t.Context()))
+	err := newClient(p, "ns", "out-ns").RequireInside(t.Context())
 	if err == nil || !strings.Contains(err.Error(), `out-ns is the named listener "outside"`) {
 		t.Error(err)
 	}
