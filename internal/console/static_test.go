@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
@@ -17,12 +18,12 @@ func TestStaticTopic(t *testing.T) {
 		check.Succeeds(t, func() error { _, err := client.Route(t.Context(), name); return err })
 	}
 	groups := []string{"a"}
-	plan := func(l *adminclient.StaticLayout, _ int64) ([]adminclient.StaticQueue, error) {
+	plan := func(l *static.Layout, _ int64) ([]static.Queue, error) {
 		return l.Grow(1, groups)
 	}
-	check.Must(client.ChangeStatic(t.Context(), adminclient.StaticChange{Topic: "S", Groups: groups, Plan: plan}))
+	check.Must(static.Apply(t.Context(), client, static.Change{Topic: "S", Groups: groups, Plan: plan}))
 	v.expect("POST /topic/send?topic=S", "body=before-the-move", "before-the-move")
-	check.Must(client.RemapStatic(t.Context(), "S", []string{"b"}))
+	check.Must(static.Remap(t.Context(), client, "S", []string{"b"}))
 	v.expect("POST /topic/send?topic=S", "body=after-the-move", "after-the-move")
 	v.expect("GET /messages?topic=S", "", "before-the-move")
 	v.expect("GET /messages?topic=S", "", "after-the-move")

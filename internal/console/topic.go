@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
@@ -176,7 +177,7 @@ func (r *request) addTopicQueues(parts []topicPart) {
 
 // addStaticLayout shows where the logical queues of a static topic are.
 func (r *request) addStaticLayout(brokers []adminclient.Broker) {
-	layout, err := r.admin.StaticLayoutOn(r.ctx, brokers, r.text("topic"))
+	layout, err := static.LayoutOn(r.ctx, r.admin, brokers, r.text("topic"))
 	if r.warn(err); layout == nil {
 		return
 	}

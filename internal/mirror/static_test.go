@@ -8,16 +8,16 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestStaticTopicIsRefused(t *testing.T) {
 	s, groups := startSite(t, nil, "a"), []string{"a"}
-	plan := func(l *adminclient.StaticLayout, _ int64) ([]adminclient.StaticQueue, error) {
+	plan := func(l *static.Layout, _ int64) ([]static.Queue, error) {
 		return l.Grow(2, groups)
 	}
-	check.Must(s.admin.ChangeStatic(t.Context(), adminclient.StaticChange{Topic: "T", Groups: groups, Plan: plan}))
+	check.Must(static.Apply(t.Context(), s.admin, static.Change{Topic: "T", Groups: groups, Plan: plan}))
 	_, err := s.routeShape(t.Context(), "T")
 	contains(t, fmt.Sprint(err), "T is a static topic")
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
@@ -62,7 +63,7 @@ func TestStaticTopics(t *testing.T) {
 	defer die()
 	transport := dying{servers.Transport, die}
 	tool := adminclient.New(adminclient.Config{NameServers: []string{c.names}, Transport: transport})
-	_, err := tool.RemapStatic(ctx, "S", []string{"b"})
+	_, err := static.Remap(ctx, tool, "S", []string{"b"})
 	check.Equal(t, "the tool has died", errors.Is(err, context.Canceled), true)
 	c.refused("status", `the static topic "S" has an unfinished remapping.*on its way to b`)
 	send("m3")
@@ -98,9 +99,9 @@ func TestStaticTopics(t *testing.T) {
 
 	c.must("exportMetadata -c DefaultCluster -f $DIR", "success")
 	c.must("deleteTopic -c DefaultCluster -t S", "success")
-	topics := func() []adminclient.StaticTopic {
+	topics := func() []static.Topic {
 		brokers := check.Must(tool.Brokers(t.Context(), ""))
-		return check.Must(adminclient.StaticTopicsIn(tool.ReadSettings(t.Context(), brokers)))
+		return check.Must(static.TopicsIn(tool.ReadSettings(t.Context(), brokers)))
 	}
 	check.Equal(t, "static topics", len(topics()), 0)
 	c.refused("updateTopicList -b $A -f $DIR/metadata.json", "only with -c")

@@ -1,7 +1,6 @@
 package adminclient
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -38,19 +37,4 @@ func OrderList(queues map[string]int32) string {
 		items = append(items, fmt.Sprintf("%s:%d", name, queues[name]))
 	}
 	return strings.Join(items, ";")
-}
-
-// CreateStatic spreads the WriteQueueNums queues of a new static topic over some groups. Of an existing
-// one it only finishes an interrupted change. It returns the number of queues that the topic had.
-func (c *Client) CreateStatic(ctx context.Context, t body.TopicConfig, groups []string) (had int, err error) {
-	_, err = c.ChangeStatic(ctx, StaticChange{
-		Topic: t.TopicName, Groups: groups, Initial: &t,
-		Plan: func(l *StaticLayout, _ int64) ([]StaticQueue, error) {
-			if had = len(l.Queues); had == 0 {
-				return l.Grow(int(t.WriteQueueNums), groups)
-			}
-			return l.Queues, nil
-		},
-	})
-	return had, err
 }

@@ -3,6 +3,7 @@ package adminclient
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -63,7 +64,7 @@ type Settings struct {
 	Mirrors []string
 	Unread  map[Kind]error // The kinds that the broker did not tell.
 
-	mappings map[string]body.TopicQueueMappingDetail // By topic.
+	Mappings map[string]body.TopicQueueMappingDetail // Those of the static topics, by topic.
 }
 
 // Topic returns the configuration of a topic.
@@ -119,6 +120,12 @@ func (c *Client) ReadDefinitions(ctx context.Context, brokers []Broker) []*Setti
 	return all
 }
 
+// ReadConsumerSettings asks a broker for its values of KindGroup, KindBan and KindMode.
+func (c *Client) ReadConsumerSettings(ctx context.Context, b Broker) (*Settings, error) {
+	s := &Settings{Broker: b, Values: map[Key]any{}}
+	return s, errors.Join(c.readGroups(ctx, s), c.readModes(ctx, s))
+}
+
 func (c *Client) readTopics(ctx context.Context, s *Settings) error {
 	all, err := c.UserTopics(ctx, s.Addr, false)
 	if err != nil {
@@ -129,8 +136,8 @@ func (c *Client) readTopics(ctx context.Context, s *Settings) error {
 			s.Values[TopicKey(name)] = t
 		}
 	}
-	s.mappings = all.TopicQueueMappingDetailMap
-	for name := range s.mappings {
+	s.Mappings = all.TopicQueueMappingDetailMap
+	for name := range s.Mappings {
 		s.Static[name] = true
 	}
 	return nil

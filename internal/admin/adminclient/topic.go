@@ -212,3 +212,19 @@ func (c *Client) TopicGroups(ctx context.Context, brokers []Broker, topic string
 	slices.Sort(groups)
 	return slices.Compact(groups), nil
 }
+
+// TopicMapping is TopicConfig with the mapping, if the topic is static.
+func (c *Client) TopicMapping(ctx context.Context, addr, topic string) (*body.TopicConfigAndQueueMapping, error) {
+	h := &header.GetTopicConfigRequest{Topic: topic, TopicRequest: header.TopicRequest{Lo: header.Some(true)}}
+	req := request{Code: code.GetTopicConfig, Header: h}
+	return cluster.Body[body.TopicConfigAndQueueMapping](c.Call(ctx, addr, req))
+}
+
+// PutStaticTopic gives a broker the configuration and the mapping of a static topic.
+func (c *Client) PutStaticTopic(
+	ctx context.Context, addr string, t *body.TopicConfig, mapping *body.TopicQueueMappingDetail, force bool,
+) error {
+	h := createTopicRequest(t)
+	h.Force = header.Some(force)
+	return c.Do(ctx, addr, request{Code: code.UpdateAndCreateStaticTopic, Header: h, Body: fastjson.Marshal(mapping)})
+}

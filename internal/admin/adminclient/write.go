@@ -177,3 +177,19 @@ func UntilFailure[T any](ctx context.Context, items []T, f func(context.Context,
 	})
 	return context.Cause(ctx)
 }
+
+// PutConsumerSetting gives a broker a value of KindGroup, KindBan or KindMode that it lacks.
+func (c *Client) PutConsumerSetting(ctx context.Context, addr string, value any) (err error) {
+	switch value := value.(type) {
+	case body.SubscriptionGroupConfig:
+		value.Attributes = AttributeChanges(nil, value.Attributes)
+		err = c.PutGroup(ctx, addr, &value)
+	case body.GroupForbidden:
+		err = c.putBan(ctx, addr, value)
+	case body.SetMessageRequestModeRequestBody:
+		err = c.SetRequestMode(ctx, addr, &value)
+	default:
+		err = fmt.Errorf("internal error: %T needs a batch request", value)
+	}
+	return err
+}

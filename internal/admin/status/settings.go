@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -81,7 +82,7 @@ func isExpected(d adminclient.Difference, groups []*adminclient.Settings) bool {
 
 // staticProblems names the static topics that a tool has left half changed.
 func staticProblems(groups []*adminclient.Settings) (problems []Reason) {
-	topics, err := adminclient.StaticTopicsIn(groups)
+	topics, err := static.TopicsIn(groups)
 	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			problems = append(problems, Reason{Text: line})

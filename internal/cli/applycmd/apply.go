@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 )
@@ -89,7 +90,7 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 		}
 	}
 	for _, config := range p.newStatic {
-		if _, err := t.client.CreateStatic(ctx, config, serving); err != nil {
+		if _, err := static.Create(ctx, t.client, config, serving); err != nil {
 			return fmt.Errorf("write the static topic %q: %w", config.TopicName, err)
 		}
 	}

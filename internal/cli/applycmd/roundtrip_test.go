@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -55,9 +56,9 @@ func populate(f *fixture, r *rand.Rand) {
 	for _, s := range f.client.ReadSettings(f.t.Context(), check.Must(f.client.Brokers(f.t.Context(), ""))) {
 		check.NoError(f.t, f.client.WriteSettings(f.t.Context(), adminclient.Update{Have: s, Want: want[s.Name]}))
 	}
-	static := newTopic("Static")
-	static.WriteQueueNums, static.Attributes = 1+r.Int32N(4), map[string]string{"message.type": "NORMAL"}
-	check.Must(f.client.CreateStatic(f.t.Context(), static, []string{"a", "b"}))
+	config := newTopic("Static")
+	config.WriteQueueNums, config.Attributes = 1+r.Int32N(4), map[string]string{"message.type": "NORMAL"}
+	check.Must(static.Create(f.t.Context(), f.client, config, []string{"a", "b"}))
 }
 
 func populateGroup(r *rand.Rand, want map[string]map[adminclient.Key]any, name string, topics []string) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -25,7 +26,7 @@ type survey struct {
 	cluster string
 	caller  auth.Credentials // They sign the requests of the tool.
 	groups  []*brokerGroup   // Sorted by name.
-	static  map[string]adminclient.StaticTopic
+	static  map[string]static.Topic
 	holds   map[string]string // The command that holds the sends of each topic.
 	notes   []string
 
@@ -63,7 +64,7 @@ func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, e
 	}
 	s := &survey{
 		roster: roster, cluster: roster.Brokers[0].Cluster, caller: t.client.Credentials,
-		static: map[string]adminclient.StaticTopic{},
+		static: map[string]static.Topic{},
 		written: func(g *brokerGroup, topic string, first int32) (bool, error) {
 			return t.written(ctx, g, topic, first)
 		},
@@ -76,11 +77,11 @@ func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, e
 		}
 		s.groups = append(s.groups, g)
 	}
-	static, err := adminclient.StaticTopicsIn(all)
+	topics, err := static.TopicsIn(all)
 	if err != nil {
 		return nil, err
 	}
-	for _, topic := range static {
+	for _, topic := range topics {
 		s.static[topic.Name] = topic
 	}
 	if s.holds, err = t.client.Holds(ctx); err != nil {

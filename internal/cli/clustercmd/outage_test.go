@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -137,13 +138,13 @@ func TestCommandsNameAStoppedGroup(t *testing.T) {
 
 func TestKeysOfAStaticTopicKeepTheirQueues(t *testing.T) {
 	s, _, _ := startTwoGroups(t)
-	_, err := adminclient.New(adminclient.Config{NameServers: []string{s.Names}, Transport: s.Transport}).ChangeStatic(
-		t.Context(), adminclient.StaticChange{
-			Topic: "S", Groups: []string{"a", "b"},
-			Plan: func(l *adminclient.StaticLayout, _ int64) ([]adminclient.StaticQueue, error) {
-				return l.Grow(2, []string{"a", "b"})
-			},
-		})
+	client := adminclient.New(adminclient.Config{NameServers: []string{s.Names}, Transport: s.Transport})
+	_, err := static.Apply(t.Context(), client, static.Change{
+		Topic: "S", Groups: []string{"a", "b"},
+		Plan: func(l *static.Layout, _ int64) ([]static.Queue, error) {
+			return l.Grow(2, []string{"a", "b"})
+		},
+	})
 	check.NoError(t, err)
 	s.adminShows("topicRoute -t S", `(?s)"a".*"b"`)
 	s.Crash(s.Brokers[1])

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -27,7 +28,7 @@ type retireSurvey struct {
 	report     *adminext.RetirementReport
 	ordered    map[string]string
 	orderLists map[string]string
-	static     []adminclient.StaticTopic
+	static     []static.Topic
 	fitness    fitness
 	// light holds the group's LMQs and lite topics that have messages. The offsets of lite groups in
 	// these are added to those of the group and of its heirs.
@@ -101,7 +102,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 		}
 	}
 	s.ordered = r.orderedTopics(all, r.holdOptions)
-	if s.static, err = adminclient.StaticTopicsIn(all); err != nil {
+	if s.static, err = static.TopicsIn(all); err != nil {
 		return nil, err
 	}
 	if s.orderLists, err = r.client.KVTable(ctx, adminclient.OrderNamespace); err != nil {
@@ -363,7 +364,7 @@ func summarize(debts []adminext.Debt) string {
 
 func (r *retirement) dropStaticItems(ctx context.Context) (err error) {
 	for _, topic := range r.plan.static {
-		err = errors.Join(err, r.await(ctx, func() error { return r.client.DropStaticItems(ctx, topic, r.name) }))
+		err = errors.Join(err, r.await(ctx, func() error { return static.DropItems(ctx, r.client, topic, r.name) }))
 	}
 	return err
 }

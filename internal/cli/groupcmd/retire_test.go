@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -154,16 +155,16 @@ func TestRetireRefusesToStrandATopicAndCanBeCancelled(t *testing.T) {
 
 func TestRetireKeepsTheQueuesOfAStaticTopic(t *testing.T) {
 	g := startGrowing(t, nil, "a", "b", "c")
-	_, err := g.client.ChangeStatic(t.Context(), adminclient.StaticChange{
+	_, err := static.Apply(t.Context(), g.client, static.Change{
 		Topic: "s", Groups: []string{"a", "b", "c"},
-		Plan: func(l *adminclient.StaticLayout, _ int64) ([]adminclient.StaticQueue, error) {
+		Plan: func(l *static.Layout, _ int64) ([]static.Queue, error) {
 			return l.Grow(6, []string{"a", "b", "c"})
 		},
 	})
 	check.NoError(t, err)
 	g.setUp("updateSubGroup -c DefaultCluster -g g")
-	queues := func() []adminclient.StaticQueue {
-		return check.Must(adminclient.StaticTopicsIn(g.settings()))[0].Layout.Queues
+	queues := func() []static.Queue {
+		return check.Must(static.TopicsIn(g.settings()))[0].Layout.Queues
 	}
 	var own []int32
 	for id, q := range queues() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 )
 
 // staticMove is the remapping of one static topic. Its keys keep their queues, so it needs no hold.
@@ -22,7 +23,7 @@ func (m staticMove) String() string {
 // planStatic gives the target a share of each static topic, by the rules for other topics: one that
 // only some of the sources lead needs -spread.
 func (p *addPlan) planStatic(sources []*adminclient.Settings, o addOptions) {
-	topics, err := adminclient.StaticTopicsIn(append(slices.Clone(p.others), p.target))
+	topics, err := static.TopicsIn(append(slices.Clone(p.others), p.target))
 	if err != nil {
 		p.impossible = append(p.impossible, err.Error())
 	}
@@ -56,7 +57,7 @@ func (p *addPlan) staticLines() (lines []string) {
 
 func (t *tool) remapStatic(ctx context.Context, moves []staticMove) error {
 	for _, m := range moves {
-		moved, err := t.client.RemapStatic(ctx, m.topic, m.groups)
+		moved, err := static.Remap(ctx, t.client, m.topic, m.groups)
 		if err != nil {
 			return fmt.Errorf("remap %q: %w", m.topic, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -14,7 +15,7 @@ func TestAddRemapsStaticTopics(t *testing.T) {
 	g.setUp("updateStaticTopic -c DefaultCluster -t S -qn 6", "updateStaticTopic -b a -t Local -qn 2")
 	g.start("c")
 	leaders := func() (text string) {
-		for _, topic := range check.Must(adminclient.StaticTopicsIn(g.settings())) {
+		for _, topic := range check.Must(static.TopicsIn(g.settings())) {
 			text += fmt.Sprint(topic.Name, topic.Leaders)
 		}
 		return text

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/cli"
@@ -34,21 +35,21 @@ func staticCommands() []command {
 }
 
 // staticPlanner plans a change for the groups of -b or -c.
-type staticPlanner func(l *adminclient.StaticLayout, groups []string) ([]adminclient.StaticQueue, error)
+type staticPlanner func(l *static.Layout, groups []string) ([]static.Queue, error)
 
 func updateStaticTopic(t *tool) error {
-	return t.changeStatic("new", func(l *adminclient.StaticLayout, groups []string) ([]adminclient.StaticQueue, error) {
+	return t.changeStatic("new", func(l *static.Layout, groups []string) ([]static.Queue, error) {
 		return l.Grow(int(t.opts.int32("qn", 0)), groups)
 	})
 }
 
 // Apache's remappingStaticTopic calls both of its files old.
 func remappingStaticTopic(t *tool) error {
-	return t.changeStatic("old", (*adminclient.StaticLayout).Spread)
+	return t.changeStatic("old", (*static.Layout).Spread)
 }
 
 func (t *tool) changeStatic(afterWord string, plan staticPlanner) (err error) {
-	change := adminclient.StaticChange{Topic: t.opts.text("t"), Force: t.opts.bool("fr", false)}
+	change := static.Change{Topic: t.opts.text("t"), Force: t.opts.bool("fr", false)}
 	if err := t.requireRunningGroups(change.Force); err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func (t *tool) changeStatic(afterWord string, plan staticPlanner) (err error) {
 		return err
 	}
 	saved := false
-	change.Plan = func(l *adminclient.StaticLayout, epoch int64) ([]adminclient.StaticQueue, error) {
+	change.Plan = func(l *static.Layout, epoch int64) ([]static.Queue, error) {
 		want, err := plan(l, change.Groups)
 		if err != nil || saved {
 			return want, err
@@ -71,7 +72,7 @@ func (t *tool) changeStatic(afterWord string, plan staticPlanner) (err error) {
 		saved = true
 		return want, t.saveStaticFile(after, afterWord, ".after")
 	}
-	_, err = t.client.ChangeStatic(t.ctx, change)
+	_, err = static.Apply(t.ctx, t.client, change)
 	return err
 }
 
@@ -103,7 +104,7 @@ func (t *tool) staticGroups() (groups []string, _ error) {
 }
 
 // saveStaticFile shows the path at once, because it is needed most if the command is killed.
-func (t *tool) saveStaticFile(f *adminclient.StaticFile, word, suffix string) error {
+func (t *tool) saveStaticFile(f *static.File, word, suffix string) error {
 	path := filepath.Join(filepath.Dir(t.tempDir), fmt.Sprint(safeFileName(f.Topic), "-", f.Epoch, suffix))
 	if err := cli.WriteFile(path, fastjson.Marshal(f)); err != nil {
 		return err
@@ -112,13 +113,13 @@ func (t *tool) saveStaticFile(f *adminclient.StaticFile, word, suffix string) er
 	return t.out.Flush()
 }
 
-func (t *tool) followStaticFile(change adminclient.StaticChange) error {
+func (t *tool) followStaticFile(change static.Change) error {
 	path := t.opts.text("mf")
 	data, err := textfile.Read(path)
 	if err != nil {
 		return err
 	}
-	var file adminclient.StaticFile
+	var file static.File
 	if err := t.decodeFile(path, data, &file); err != nil {
 		return err
 	}
@@ -134,20 +135,20 @@ func (t *tool) followStaticFile(change adminclient.StaticChange) error {
 			change.Groups = append(change.Groups, q.Leader())
 		}
 	}
-	change.Plan = func(l *adminclient.StaticLayout, _ int64) ([]adminclient.StaticQueue, error) {
+	change.Plan = func(l *static.Layout, _ int64) ([]static.Queue, error) {
 		return l.Follow(saved, change.Force)
 	}
-	_, err = t.client.ChangeStatic(t.ctx, change)
+	_, err = static.Apply(t.ctx, t.client, change)
 	return err
 }
 
-// takeStaticTopics moves the static topics of a broker's table to static, with their numbers of
+// takeStaticTopics moves the static topics of a broker's table into another, with their numbers of
 // logical queues. An import must not create them as ordinary topics.
-func takeStaticTopics(all *body.TopicConfigAndMappingSerializeWrapper, static map[string]body.TopicConfig) {
+func takeStaticTopics(all *body.TopicConfigAndMappingSerializeWrapper, into map[string]body.TopicConfig) {
 	for name, mapping := range all.TopicQueueMappingDetailMap {
-		if c, ok := all.TopicConfigTable[name]; ok && (c.WriteQueueNums > 0 || static[name].TopicName == "") {
+		if c, ok := all.TopicConfigTable[name]; ok && (c.WriteQueueNums > 0 || into[name].TopicName == "") {
 			c.ReadQueueNums, c.WriteQueueNums = mapping.TotalQueues, mapping.TotalQueues
-			static[name] = c
+			into[name] = c
 		}
 		delete(all.TopicConfigTable, name)
 	}
@@ -172,7 +173,7 @@ func (t *tool) importStaticTopics(topics map[string]body.TopicConfig) error {
 	for _, name := range names {
 		config := topics[name]
 		config.TopicName = name
-		had, err := t.client.CreateStatic(t.ctx, config, groups)
+		had, err := static.Create(t.ctx, t.client, config, groups)
 		if err != nil {
 			return err
 		}

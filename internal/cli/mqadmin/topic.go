@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -129,7 +130,7 @@ func topicStatus(t *tool) error {
 	if err != nil {
 		return err
 	}
-	if layout, err := t.client.StaticLayoutOn(t.ctx, brokers, t.opts.text("t")); err != nil {
+	if layout, err := static.LayoutOn(t.ctx, t.client, brokers, t.opts.text("t")); err != nil {
 		return err
 	} else if layout != nil {
 		layout.AddLogicalRanges(stats.OffsetTable)

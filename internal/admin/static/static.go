@@ -1,4 +1,9 @@
-package adminclient
+// Package static plans and makes the changes of static topics, whose logical queues keep their
+// offsets when they move between broker groups.
+//
+// layout.go merges the groups' mappings, plan.go decides on the new ones without I/O, and apply.go
+// stores them in an order that can be resumed after an interruption.
+package static
 
 import (
 	"context"
@@ -8,11 +13,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 // A change of a static topic starts again from the brokers' state for long enough to outlast a
@@ -33,7 +37,7 @@ func onGroup(group string, err error) error {
 		return nil
 	}
 	err = fmt.Errorf("%s: %w", group, err)
-	switch Code(err) {
+	switch adminclient.Code(err) {
 	case 0, code.ServiceNotAvailable, code.SystemBusy, code.SlaveNotAvailable, code.FlushSlaveTimeout:
 		return unavailableError{err}
 	}
@@ -41,7 +45,7 @@ func onGroup(group string, err error) error {
 }
 
 // outlastFailover repeats attempt while it fails with an unavailableError.
-func (c *Client) outlastFailover(ctx context.Context, attempt func() error) error {
+func outlastFailover(ctx context.Context, c *adminclient.Client, attempt func() error) error {
 	var began time.Time
 	for {
 		err := attempt()
@@ -57,12 +61,12 @@ func (c *Client) outlastFailover(ctx context.Context, attempt func() error) erro
 	}
 }
 
-// StaticTopicsIn returns the static topics of some groups by name. The error names those whose
+// TopicsIn returns the static topics of some groups by name. The error names those whose
 // mappings contradict each other, which the list lacks.
-func StaticTopicsIn(groups []*Settings) (topics []StaticTopic, err error) {
+func TopicsIn(groups []*adminclient.Settings) (topics []Topic, err error) {
 	stored := map[string]map[string]body.TopicConfigAndQueueMapping{}
 	for _, g := range groups {
-		for name, detail := range g.mappings {
+		for name, detail := range g.Mappings {
 			if stored[name] == nil {
 				stored[name] = map[string]body.TopicConfigAndQueueMapping{}
 			}
@@ -71,7 +75,7 @@ func StaticTopicsIn(groups []*Settings) (topics []StaticTopic, err error) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(stored)) {
-		if l, bad := NewStaticLayout(name, stored[name]); bad != nil {
+		if l, bad := NewLayout(name, stored[name]); bad != nil {
 			err = errors.Join(err, bad)
 		} else {
 			topics = append(topics, l.summary())
@@ -84,20 +88,20 @@ var errNoMaster = errors.New("the name server knows no master of this group")
 
 // staticRun is one attempt to change a static topic.
 type staticRun struct {
-	*Client
-	*StaticLayout
-	masters map[string]Broker // By name, all groups of the clusters that are concerned.
+	*adminclient.Client
+	*Layout
+	masters map[string]adminclient.Broker // By name, all groups of the clusters that are concerned.
 }
 
 // readStatic reads a topic's mappings from the clusters that have the topic or one of the groups.
-func (c *Client) readStatic(ctx context.Context, topic string, groups []string) (*staticRun, error) {
+func readStatic(ctx context.Context, c *adminclient.Client, topic string, groups []string) (*staticRun, error) {
 	brokers, err := c.OneBrokerPerGroup(ctx)
 	if err != nil {
 		return nil, err
 	}
 	clusters := map[string]bool{}
 	for _, name := range groups {
-		i := IndexOf(brokers, name)
+		i := adminclient.IndexOf(brokers, name)
 		if i < 0 {
 			return nil, fmt.Errorf("the name server knows no group %q", name)
 		}
@@ -107,10 +111,10 @@ func (c *Client) readStatic(ctx context.Context, topic string, groups []string) 
 		for _, b := range route.BrokerDatas {
 			clusters[b.Cluster] = true
 		}
-	} else if Code(err) != code.TopicNotExist {
+	} else if adminclient.Code(err) != code.TopicNotExist {
 		return nil, err
 	}
-	r := &staticRun{Client: c, masters: map[string]Broker{}}
+	r := &staticRun{Client: c, masters: map[string]adminclient.Broker{}}
 	stored := map[string]body.TopicConfigAndQueueMapping{}
 	for _, b := range brokers {
 		if !clusters[b.Cluster] {
@@ -122,53 +126,46 @@ func (c *Client) readStatic(ctx context.Context, topic string, groups []string) 
 		r.masters[b.Name] = b
 		if config, err := c.TopicMapping(ctx, b.Addr, topic); err == nil {
 			stored[b.Name] = *config
-		} else if Code(err) != code.TopicNotExist {
+		} else if adminclient.Code(err) != code.TopicNotExist {
 			return nil, onGroup(b.Name, err)
 		}
 	}
-	r.StaticLayout, err = NewStaticLayout(topic, stored)
+	r.Layout, err = NewLayout(topic, stored)
 	return r, err
 }
 
-// TopicMapping is TopicConfig with the mapping, if the topic is static.
-func (c *Client) TopicMapping(ctx context.Context, addr, topic string) (*body.TopicConfigAndQueueMapping, error) {
-	h := &header.GetTopicConfigRequest{Topic: topic, TopicRequest: header.TopicRequest{Lo: header.Some(true)}}
-	req := request{Code: code.GetTopicConfig, Header: h}
-	return cluster.Body[body.TopicConfigAndQueueMapping](c.Call(ctx, addr, req))
-}
-
-// StaticChange describes a change of a static topic.
-type StaticChange struct {
+// Change describes a change of a static topic.
+type Change struct {
 	Topic  string
 	Groups []string // The groups that Plan may add to the topic.
 	// Initial is the configuration of a topic that does not exist yet. It may be nil.
 	Initial *body.TopicConfig
 	// Plan returns the queues as they are to be. It gets a layout without an unfinished remapping and
 	// the epoch of the change, and runs again after a failover.
-	Plan func(l *StaticLayout, epoch int64) ([]StaticQueue, error)
+	Plan func(l *Layout, epoch int64) ([]Queue, error)
 	// Force accepts the loss of what two mappings that contradict each other disagree on, and lets
 	// Plan see queues without a leader, although a group that is down may have them.
 	Force bool
 }
 
-// ChangeStatic finishes an interrupted change of a static topic and then makes the given one. It
+// Apply finishes an interrupted change of a static topic and then makes the given one. It
 // returns the number of queues that moved. All that it needs to continue is stored on the brokers.
-func (c *Client) ChangeStatic(ctx context.Context, change StaticChange) (moved int, _ error) {
-	var first *StaticLayout
-	err := c.outlastFailover(ctx, func() error {
-		r, err := c.readStatic(ctx, change.Topic, change.Groups)
+func Apply(ctx context.Context, c *adminclient.Client, change Change) (moved int, _ error) {
+	var first *Layout
+	err := outlastFailover(ctx, c, func() error {
+		r, err := readStatic(ctx, c, change.Topic, change.Groups)
 		if err != nil {
 			return err
 		}
 		if first == nil {
-			first = r.StaticLayout
+			first = r.Layout
 		}
 		if err := r.finish(ctx, change.Force); err != nil {
 			return err
 		}
 		epoch := r.NextEpoch(c.Clock.NowMs())
 		r.initial = change.Initial
-		want, err := change.Plan(r.StaticLayout, epoch)
+		want, err := change.Plan(r.Layout, epoch)
 		if err != nil {
 			return err
 		}
@@ -178,20 +175,20 @@ func (c *Client) ChangeStatic(ctx context.Context, change StaticChange) (moved i
 	return moved, err
 }
 
-// RemapStatic spreads the queues of a static topic evenly over the groups, as ChangeStatic does.
-func (c *Client) RemapStatic(ctx context.Context, topic string, groups []string) (moved int, err error) {
-	return c.ChangeStatic(ctx, StaticChange{
+// Remap spreads the queues of a static topic evenly over the groups, as Apply does.
+func Remap(ctx context.Context, c *adminclient.Client, topic string, groups []string) (moved int, err error) {
+	return Apply(ctx, c, Change{
 		Topic: topic, Groups: groups,
-		Plan: func(l *StaticLayout, _ int64) ([]StaticQueue, error) { return l.Spread(groups) },
+		Plan: func(l *Layout, _ int64) ([]Queue, error) { return l.Spread(groups) },
 	})
 }
 
-// DropStaticItems removes the items of a group that leads no queue, and all items before them, from
+// DropItems removes the items of a group that leads no queue, and all items before them, from
 // every mapping of a topic. It refuses if such an earlier item on another group has unconsumed
 // messages. Whether the group's own messages may go is for the caller to decide.
-func (c *Client) DropStaticItems(ctx context.Context, topic, group string) error {
-	return c.outlastFailover(ctx, func() error {
-		r, err := c.readStatic(ctx, topic, nil)
+func DropItems(ctx context.Context, c *adminclient.Client, topic, group string) error {
+	return outlastFailover(ctx, c, func() error {
+		r, err := readStatic(ctx, c, topic, nil)
 		if err != nil {
 			return err
 		}
@@ -220,4 +217,38 @@ func (c *Client) DropStaticItems(ctx context.Context, topic, group string) error
 		}
 		return r.apply(ctx, want, r.NextEpoch(c.Clock.NowMs()), false)
 	})
+}
+
+// Create spreads the WriteQueueNums queues of a new static topic over some groups. Of an existing
+// one it only finishes an interrupted change. It returns the number of queues that the topic had.
+func Create(ctx context.Context, c *adminclient.Client, t body.TopicConfig, groups []string) (had int, err error) {
+	_, err = Apply(ctx, c, Change{
+		Topic: t.TopicName, Groups: groups, Initial: &t,
+		Plan: func(l *Layout, _ int64) ([]Queue, error) {
+			if had = len(l.Queues); had == 0 {
+				return l.Grow(int(t.WriteQueueNums), groups)
+			}
+			return l.Queues, nil
+		},
+	})
+	return had, err
+}
+
+// LayoutOn returns the layout of a topic on brokers of its route, or nil for an ordinary topic.
+func LayoutOn(ctx context.Context, c *adminclient.Client, brokers []adminclient.Broker, topic string) (*Layout, error) {
+	stored := map[string]body.TopicConfigAndQueueMapping{}
+	for _, b := range brokers {
+		if !b.Static {
+			continue
+		}
+		config, err := c.TopicMapping(ctx, b.Addr, topic)
+		if err != nil {
+			return nil, err
+		}
+		stored[b.Name] = *config
+	}
+	if len(stored) == 0 {
+		return nil, nil
+	}
+	return NewLayout(topic, stored)
 }

@@ -1,4 +1,4 @@
-package adminclient
+package static
 
 import (
 	"context"
@@ -26,7 +26,7 @@ func wantError(t *testing.T, err error, part string) {
 }
 
 // settled returns the layout in which all groups store the queues.
-func settled(l *StaticLayout, want []StaticQueue, groups []string) *StaticLayout {
+func settled(l *Layout, want []Queue, groups []string) *Layout {
 	ends := map[body.MessageQueue]body.TopicOffset{}
 	for _, item := range slices.Concat(want...) {
 		ends[physicalQueue("T", item)] = body.TopicOffset{}
@@ -36,7 +36,7 @@ func settled(l *StaticLayout, want []StaticQueue, groups []string) *StaticLayout
 	for _, group := range groups {
 		stored[group] = l.Mapping(group, want, l.Epoch+1)
 	}
-	return check.Must(NewStaticLayout("T", stored))
+	return check.Must(NewLayout("T", stored))
 }
 
 // fewestMoves tries every choice of the groups that get the larger share.
@@ -64,7 +64,7 @@ func TestSpreadIsEvenAndMinimalAndReusesNoQueue(t *testing.T) {
 			rng.Shuffle(len(groups), func(i, j int) { groups[i], groups[j] = groups[j], groups[i] })
 			return groups[:1+rng.IntN(len(groups))]
 		}
-		l := check.Must(NewStaticLayout("T", nil))
+		l := check.Must(NewLayout("T", nil))
 		owners := map[body.MessageQueue]string{}
 		for step := range 12 {
 			what, groups := fmt.Sprintf("seed %d, step %d: ", seed, step), some()
@@ -106,7 +106,7 @@ func TestSpreadIsEvenAndMinimalAndReusesNoQueue(t *testing.T) {
 
 func TestNextLogicOffset(t *testing.T) {
 	for end, want := range map[int64]int64{0: 20000, 4999: 20000, 5000: 30000, 10000: 30000} {
-		check.Equal(t, fmt.Sprint("after ", end), nextLogicOffset(StaticItem{LogicOffset: 10000}, end), want)
+		check.Equal(t, fmt.Sprint("after ", end), nextLogicOffset(Item{LogicOffset: 10000}, end), want)
 	}
 }
 
@@ -131,7 +131,7 @@ func watchOrder(t *testing.T, f *staticFake) {
 			check.Equal(t, "a route goes back", item.Gen < newest[id], false)
 			newest[id] = item.Gen
 			for group, c := range f.stored {
-				q := StaticQueue(c.MappingDetail.HostedQueues[id])
+				q := Queue(c.MappingDetail.HostedQueues[id])
 				check.Equal(t, group+" stores behind the route", q.Leader() == group && q.last().Gen < item.Gen, false)
 			}
 		}
@@ -147,7 +147,7 @@ func checkRemapped(t *testing.T, f *staticFake, leaders string) {
 		check.Equal(t, "the second item lies behind the first", len(q) == 1 || q[1].LogicOffset == 20000, true)
 	}
 	writes := f.writes
-	check.Equal(t, "moved again", check.Must(f.client().RemapStatic(t.Context(), "T", strings.Fields(leaders))), 0)
+	check.Equal(t, "moved again", check.Must(Remap(t.Context(), f.client(), "T", strings.Fields(leaders))), 0)
 	check.Equal(t, "writes of a repetition", f.writes, writes)
 }
 
@@ -164,18 +164,18 @@ func TestRemappingIsFinishedWhereverItStopped(t *testing.T) {
 				}
 				return ctx.Err()
 			}
-			_, err := f.client().RemapStatic(ctx, "T", []string{"c", "d"})
+			_, err := Remap(ctx, f.client(), "T", []string{"c", "d"})
 			killed, f.before = err != nil, nil
 			kill()
 			check.Equal(t, "unfinished", f.layout().summary().Unfinished, killed && limit > 0)
-			check.Must(f.client().RemapStatic(t.Context(), "T", strings.Fields(next)))
+			check.Must(Remap(t.Context(), f.client(), "T", strings.Fields(next)))
 			checkRemapped(t, f, next)
 		}
 	}
 }
 
 // apacheWrites returns the requests with which Apache's tool moves the queues to c and d.
-func apacheWrites(l *StaticLayout) (writes []body.TopicConfigAndQueueMapping) {
+func apacheWrites(l *Layout) (writes []body.TopicConfigAndQueueMapping) {
 	want := check.Must(l.Spread([]string{"c", "d"}))
 	for i, group := range strings.Fields("c d a b c d e") {
 		c := l.Mapping(group, want, l.Epoch+1000)
@@ -208,7 +208,7 @@ func TestRemappingOfApachesToolIsFinished(t *testing.T) {
 				check.Equal(t, "a route goes back", f.routed(id).Gen < gen, false)
 			}
 		}
-		check.Must(f.client().RemapStatic(t.Context(), "T", []string{"c", "d"}))
+		check.Must(Remap(t.Context(), f.client(), "T", []string{"c", "d"}))
 		checkRemapped(t, f, "c d")
 	}
 }
@@ -229,13 +229,13 @@ func TestRemappingOutlastsAFailover(t *testing.T) {
 				}
 				return nil
 			}
-			check.Equal(t, "moved", check.Must(f.client().RemapStatic(t.Context(), "T", []string{"c", "d"})), 6)
+			check.Equal(t, "moved", check.Must(Remap(t.Context(), f.client(), "T", []string{"c", "d"})), 6)
 			reached, f.before = requests > at, nil
 			checkRemapped(t, f, "c d")
 		}
 		f := sixQueues(t)
 		f.names = f.names[1:]
-		_, err := f.client().RemapStatic(t.Context(), "T", []string{"c"})
+		_, err := Remap(t.Context(), f.client(), "T", []string{"c"})
 		wantError(t, err, "a: it leads the queue 0")
 		check.Equal(t, "unfinished after a refusal", f.layout().Unfinished(), "")
 	})
@@ -250,14 +250,14 @@ func TestGroupThatRefusesStaticTopics(t *testing.T) {
 		return nil
 	}
 	check.NoError(t, f.grow(t.Context(), 2, "a"))
-	_, err := f.client().RemapStatic(t.Context(), "T", []string{"old"})
+	_, err := Remap(t.Context(), f.client(), "T", []string{"old"})
 	wantError(t, err, "old: CODE: 3")
 	check.Equal(t, "unfinished", f.layout().Unfinished(), "")
 }
 
 func TestStaticRefusals(t *testing.T) {
 	remap := func(f *staticFake, groups ...string) error {
-		_, err := f.client().RemapStatic(t.Context(), "T", groups)
+		_, err := Remap(t.Context(), f.client(), "T", groups)
 		return err
 	}
 	wantError(t, remap(newStaticFake("a"), "a"), `there is no static topic "T"`)
@@ -282,7 +282,7 @@ func TestStaticRefusals(t *testing.T) {
 		damage(f.stored["a"].MappingDetail)
 		wantError(t, remap(f, "c"), want)
 	}
-	_, err := NewStaticLayout("T", map[string]body.TopicConfigAndQueueMapping{"a": {}})
+	_, err := NewLayout("T", map[string]body.TopicConfigAndQueueMapping{"a": {}})
 	wantError(t, err, "an ordinary topic on a")
 }
 
@@ -290,14 +290,14 @@ func TestStaticRefusals(t *testing.T) {
 func TestContradictingRemappings(t *testing.T) {
 	f := sixQueues(t)
 	lost := apacheWrites(f.layout())[0]
-	check.Must(f.client().RemapStatic(t.Context(), "T", []string{"e"}))
+	check.Must(Remap(t.Context(), f.client(), "T", []string{"e"}))
 	f.stored["c"] = lost
 	written := body.MessageQueue{Topic: "T", BrokerName: "c"}
 	f.ends[written] = 2
-	_, err := f.client().RemapStatic(t.Context(), "T", []string{"e"})
+	_, err := Remap(t.Context(), f.client(), "T", []string{"e"})
 	wantError(t, err, "has 2 messages in the physical queue 0 on c")
 	f.ends[written] = 0
-	check.Must(f.client().RemapStatic(t.Context(), "T", []string{"e"}))
+	check.Must(Remap(t.Context(), f.client(), "T", []string{"e"}))
 	checkRemapped(t, f, "e")
 }
 
@@ -310,7 +310,7 @@ func TestGiverChoosesBetweenTwoRemappings(t *testing.T) {
 	check.NoError(t, errors.Join(f.put(l.Mapping("b", toB, l.Epoch+1), false),
 		f.put(l.Mapping("a", toB, l.Epoch+2), false), f.put(l.Mapping("c", toC, l.Epoch+3), false)))
 	f.ends[body.MessageQueue{Topic: "T", BrokerName: "b"}] = 2
-	check.Must(f.client().RemapStatic(t.Context(), "T", []string{"b"}))
+	check.Must(Remap(t.Context(), f.client(), "T", []string{"b"}))
 	check.Equal(t, "items", len(f.layout().Queues[0]), 2)
 	check.Equal(t, "unfinished", f.layout().Unfinished(), "")
 }
@@ -318,7 +318,7 @@ func TestGiverChoosesBetweenTwoRemappings(t *testing.T) {
 func TestFollowMovesBackOnlyToUndo(t *testing.T) {
 	f := sixQueues(t)
 	saved := f.layout()
-	check.Must(f.client().RemapStatic(t.Context(), "T", []string{"c"}))
+	check.Must(Remap(t.Context(), f.client(), "T", []string{"c"}))
 	_, err := f.layout().Follow(saved, false)
 	wantError(t, err, "has moved to c since the file was written")
 	back := check.Must(f.layout().Follow(saved, true))[0]
@@ -329,10 +329,10 @@ func TestDropStaticItemsFromTheMiddle(t *testing.T) {
 	ctx, f := t.Context(), newStaticFake("a", "b", "c")
 	check.NoError(t, f.grow(ctx, 1, "a"))
 	f.ends[body.MessageQueue{Topic: "T", BrokerName: "a"}] = 5
-	drop := func(group string) error { return f.client().DropStaticItems(ctx, "T", group) }
-	check.Must(f.client().RemapStatic(ctx, "T", []string{"b"}))
+	drop := func(group string) error { return DropItems(ctx, f.client(), "T", group) }
+	check.Must(Remap(ctx, f.client(), "T", []string{"b"}))
 	wantError(t, drop("b"), "b still leads the queue 0")
-	check.Must(f.client().RemapStatic(ctx, "T", []string{"c"}))
+	check.Must(Remap(ctx, f.client(), "T", []string{"c"}))
 	check.Equal(t, "holders", fmt.Sprint(f.layout().summary().Holders), "[a b]")
 	wantError(t, drop("b"), "has messages on a that precede those on b, and no consumer group has read them")
 	f.commit("a", "slow", 0, 4)
@@ -353,12 +353,12 @@ func TestDropStaticItemsFromTheMiddle(t *testing.T) {
 }
 
 func FuzzStaticFile(f *testing.F) {
-	empty := check.Must(NewStaticLayout("T", nil))
+	empty := check.Must(NewLayout("T", nil))
 	l := settled(empty, check.Must(empty.Grow(2, []string{"a"})), []string{"a"})
 	_, after := l.Files(check.Must(l.Spread([]string{"b"})), 7)
 	f.Add(fastjson.Marshal(after))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var file StaticFile
+		var file File
 		if fastjson.Unmarshal(data, &file) != nil {
 			return
 		}

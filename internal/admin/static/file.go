@@ -1,4 +1,4 @@
-package adminclient
+package static
 
 import (
 	"fmt"
@@ -6,8 +6,8 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// StaticFile is the text of a .before or .after file (Java: TopicRemappingDetailWrapper).
-type StaticFile struct {
+// File is the text of a .before or .after file (Java: TopicRemappingDetailWrapper).
+type File struct {
 	Groups    map[string]body.TopicConfigAndQueueMapping `json:"brokerConfigMap,nonnil"`
 	Receivers []string                                   `json:"brokerToMapIn,nonnil"`
 	Givers    []string                                   `json:"brokerToMapOut,nonnil"`
@@ -17,12 +17,12 @@ type StaticFile struct {
 }
 
 // Files describes the layout before and after a change.
-func (l *StaticLayout) Files(want []StaticQueue, epoch int64) (before, after *StaticFile) {
-	before = &StaticFile{Groups: l.Stored, Epoch: l.Epoch, Topic: l.Topic, Type: "CREATE_OR_UPDATE"}
+func (l *Layout) Files(want []Queue, epoch int64) (before, after *File) {
+	before = &File{Groups: l.Stored, Epoch: l.Epoch, Topic: l.Topic, Type: "CREATE_OR_UPDATE"}
 	if len(l.Stored) == 0 {
 		before.Epoch = epoch - 1
 	}
-	after = &StaticFile{
+	after = &File{
 		Groups: map[string]body.TopicConfigAndQueueMapping{}, Epoch: epoch, Topic: l.Topic, Type: before.Type,
 	}
 	for group := range l.physicalCounts(want) {
@@ -35,9 +35,9 @@ func (l *StaticLayout) Files(want []StaticQueue, epoch int64) (before, after *St
 }
 
 // Layout returns the layout of a topic in a file of either tool.
-func (f *StaticFile) Layout(topic string) (*StaticLayout, error) {
+func (f *File) Layout(topic string) (*Layout, error) {
 	if f.Topic != topic {
 		return nil, fmt.Errorf("it describes the topic %q, not %q", f.Topic, topic)
 	}
-	return NewStaticLayout(topic, f.Groups)
+	return NewLayout(topic, f.Groups)
 }

@@ -1,4 +1,4 @@
-package adminclient
+package static
 
 import (
 	"context"
@@ -8,14 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 // A name server that lacks a group's new epoch is asked again for this long.
@@ -26,7 +25,7 @@ const (
 
 // finish completes the change that an interrupted tool has begun.
 func (r *staticRun) finish(ctx context.Context, force bool) error {
-	id := slices.IndexFunc(r.Queues, func(q StaticQueue) bool { return len(q) == 0 })
+	id := slices.IndexFunc(r.Queues, func(q Queue) bool { return len(q) == 0 })
 	switch {
 	case id >= 0 && force:
 		return nil
@@ -38,7 +37,7 @@ func (r *staticRun) finish(ctx context.Context, force bool) error {
 }
 
 // apply makes the queues as in want, and updates the layout.
-func (r *staticRun) apply(ctx context.Context, want []StaticQueue, epoch int64, force bool) error {
+func (r *staticRun) apply(ctx context.Context, want []Queue, epoch int64, force bool) error {
 	if r.Unfinished() == "" && slices.EqualFunc(want, r.Queues, slices.Equal) {
 		return nil
 	}
@@ -84,7 +83,7 @@ func (r *staticRun) apply(ctx context.Context, want []StaticQueue, epoch int64, 
 }
 
 // publish stores the final lists on all groups, beginning with those whose consumers are waiting.
-func (r *staticRun) publish(ctx context.Context, want []StaticQueue, epoch int64, waiting map[string]bool) error {
+func (r *staticRun) publish(ctx context.Context, want []Queue, epoch int64, waiting map[string]bool) error {
 	var first, others []string
 	for _, group := range slices.Sorted(maps.Keys(r.masters)) {
 		if waiting[group] {
@@ -108,18 +107,15 @@ func (r *staticRun) publish(ctx context.Context, want []StaticQueue, epoch int64
 		done, stored[group] = append(done, w), w.TopicConfigAndQueueMapping
 	}
 	r.awaitRoutes(ctx, done)
-	r.StaticLayout = &StaticLayout{Topic: r.Topic, Stored: stored, Epoch: epoch, Scope: r.Scope, Queues: want}
+	r.Layout = &Layout{Topic: r.Topic, Stored: stored, Epoch: epoch, Scope: r.Scope, Queues: want}
 	return nil
 }
 
 func (r *staticRun) store(ctx context.Context, writes []staticWrite) error {
 	for _, w := range writes {
 		group, config := w.MappingDetail.BrokerName, w.TopicConfig
-		config.Attributes = AttributeChanges(r.Stored[group].Attributes, config.Attributes)
-		h := createTopicRequest(&config)
-		h.Force = header.Some(w.force)
-		req := request{Code: code.UpdateAndCreateStaticTopic, Header: h, Body: fastjson.Marshal(w.MappingDetail)}
-		if err := r.Do(ctx, r.masters[group].Addr, req); err != nil {
+		config.Attributes = adminclient.AttributeChanges(r.Stored[group].Attributes, config.Attributes)
+		if err := r.PutStaticTopic(ctx, r.masters[group].Addr, &config, w.MappingDetail, w.force); err != nil {
 			return onGroup(group, err)
 		}
 	}
@@ -137,7 +133,7 @@ func (r *staticRun) awaitRoutes(ctx context.Context, writes []staticWrite) {
 	cluster.Parallel(r.NameServers, func(_ int, addr string) {
 		for again := true; again; again = clock.Sleep(ctx, r.Clock, routeRetryDelay) {
 			route, err := r.At(addr).Route(ctx, r.Topic)
-			if err != nil && Code(err) != code.TopicNotExist {
+			if err != nil && adminclient.Code(err) != code.TopicNotExist {
 				return
 			}
 			if err == nil && !slices.ContainsFunc(writes, func(w staticWrite) bool {
@@ -157,7 +153,7 @@ func (r *staticRun) ranges(ctx context.Context, groups []string) (map[body.Messa
 		if !ok {
 			return nil, onGroup(group, errNoMaster)
 		}
-		stats, err := r.TopicStats(ctx, []Broker{b}, r.Topic)
+		stats, err := r.TopicStats(ctx, []adminclient.Broker{b}, r.Topic)
 		if err != nil {
 			return nil, onGroup(group, err)
 		}
@@ -167,7 +163,7 @@ func (r *staticRun) ranges(ctx context.Context, groups []string) (map[body.Messa
 }
 
 // checkContradictions refuses to overwrite an item that has messages.
-func (r *staticRun) checkContradictions(ctx context.Context, want []StaticQueue) error {
+func (r *staticRun) checkContradictions(ctx context.Context, want []Queue) error {
 	for _, group := range r.groups() {
 		for _, item := range r.contradicted(group, want) {
 			ranges, err := r.ranges(ctx, []string{item.BrokerName})
@@ -215,7 +211,7 @@ func (r *staticRun) carry(ctx context.Context, o carriedOffset) error {
 		return err
 	}
 	err := r.CommitOffset(ctx, b.Queue(r.Topic, o.item.QueueID), o.consumers, o.item.StartOffset)
-	if Code(err) == code.SubscriptionGroupNotExist { // It was deleted, and its offsets were kept.
+	if adminclient.Code(err) == code.SubscriptionGroupNotExist { // It was deleted, and its offsets were kept.
 		return nil
 	}
 	return onGroup(b.Name, err)
@@ -228,18 +224,18 @@ func (r *staticRun) copyConsumers(ctx context.Context, receivers []string) error
 		return nil
 	}
 	receivers = slices.Compact(slices.Sorted(slices.Values(receivers)))
-	wanted, have := map[Key]any{}, map[string]map[Key]any{}
+	wanted, have := map[adminclient.Key]any{}, map[string]map[adminclient.Key]any{}
 	users := map[string]bool{} // The consumer groups of the topic.
 	for _, group := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.groups(), receivers)))) {
-		s := &Settings{Broker: r.masters[group], Values: map[Key]any{}}
-		if err := errors.Join(r.readGroups(ctx, s), r.readModes(ctx, s)); err != nil {
+		s, err := r.ReadConsumerSettings(ctx, r.masters[group])
+		if err != nil {
 			return onGroup(group, err)
 		}
 		have[group] = s.Values
 		if r.physicalCounts(nil)[group] == 0 {
 			continue
 		}
-		names, err := r.TopicGroups(ctx, []Broker{s.Broker}, r.Topic)
+		names, err := r.TopicGroups(ctx, []adminclient.Broker{s.Broker}, r.Topic)
 		if err != nil {
 			return onGroup(group, err)
 		}
@@ -248,21 +244,22 @@ func (r *staticRun) copyConsumers(ctx context.Context, receivers []string) error
 		}
 		for key, value := range s.Values {
 			users[key.Name] = users[key.Name] || key.Topic == r.Topic
-			if wanted[key] == nil && (key.Kind == KindGroup || key.Topic == r.Topic) {
+			if wanted[key] == nil && (key.Kind == adminclient.KindGroup || key.Topic == r.Topic) {
 				wanted[key] = value
 			}
 		}
 	}
-	for _, key := range SortedKeys(wanted) {
+	for _, key := range adminclient.SortedKeys(wanted) {
 		for _, group := range receivers {
-			if !users[key.Name] || have[group][key] != nil || wanted[Key{Kind: KindGroup, Name: key.Name}] == nil {
+			consumers := adminclient.Key{Kind: adminclient.KindGroup, Name: key.Name}
+			if !users[key.Name] || have[group][key] != nil || wanted[consumers] == nil {
 				continue
 			}
 			if err := r.PutConsumerSetting(ctx, r.masters[group].Addr, wanted[key]); err != nil {
 				return onGroup(group, fmt.Errorf("copy the %s: %w", key, err))
 			}
 		}
-		if key.Kind == KindGroup && users[key.Name] {
+		if key.Kind == adminclient.KindGroup && users[key.Name] {
 			if err := r.copyRetryTopic(ctx, message.RetryPrefix+key.Name, receivers); err != nil {
 				return err
 			}
@@ -275,7 +272,7 @@ func (r *staticRun) copyConsumers(ctx context.Context, receivers []string) error
 // group's lag on the route of that topic, also while no consumer is online to create it.
 func (r *staticRun) copyRetryTopic(ctx context.Context, topic string, receivers []string) error {
 	route, err := r.Route(ctx, topic)
-	if Code(err) == code.TopicNotExist || err == nil && len(route.QueueDatas) == 0 {
+	if adminclient.Code(err) == code.TopicNotExist || err == nil && len(route.QueueDatas) == 0 {
 		return nil
 	}
 	if err != nil {
@@ -295,20 +292,4 @@ func (r *staticRun) copyRetryTopic(ctx context.Context, topic string, receivers 
 		}
 	}
 	return nil
-}
-
-// PutConsumerSetting gives a broker a value of KindGroup, KindBan or KindMode that it lacks.
-func (c *Client) PutConsumerSetting(ctx context.Context, addr string, value any) (err error) {
-	switch value := value.(type) {
-	case body.SubscriptionGroupConfig:
-		value.Attributes = AttributeChanges(nil, value.Attributes)
-		err = c.PutGroup(ctx, addr, &value)
-	case body.GroupForbidden:
-		err = c.putBan(ctx, addr, value)
-	case body.SetMessageRequestModeRequestBody:
-		err = c.SetRequestMode(ctx, addr, &value)
-	default:
-		err = fmt.Errorf("internal error: %T needs a batch request", value)
-	}
-	return err
 }

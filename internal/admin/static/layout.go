@@ -1,4 +1,4 @@
-package adminclient
+package static
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/queuemap"
 	"github.com/castor-mq/castor/remoting/body"
@@ -18,45 +19,45 @@ const (
 	globalScope = "__global__"
 )
 
-// StaticItem is the part of a logical queue that one physical queue holds.
-type StaticItem = body.LogicQueueMappingItem
+// Item is the part of a logical queue that one physical queue holds.
+type Item = body.LogicQueueMappingItem
 
-// StaticQueue lists the items of a logical queue, oldest first. The group of the last item leads the
+// Queue lists the items of a logical queue, oldest first. The group of the last item leads the
 // queue: it stores the new messages. A list is never changed in place.
-type StaticQueue []StaticItem
+type Queue []Item
 
 // Leader returns the group that leads the queue, or "" for an empty list.
-func (q StaticQueue) Leader() string { return q.last().BrokerName }
+func (q Queue) Leader() string { return q.last().BrokerName }
 
-func (q StaticQueue) last() StaticItem {
+func (q Queue) last() Item {
 	if len(q) == 0 {
-		return StaticItem{Gen: -1}
+		return Item{Gen: -1}
 	}
 	return q[len(q)-1]
 }
 
-func (q StaticQueue) has(item StaticItem) bool {
-	return slices.ContainsFunc(q, func(own StaticItem) bool { return sameItem(own, item) })
+func (q Queue) has(item Item) bool {
+	return slices.ContainsFunc(q, func(own Item) bool { return sameItem(own, item) })
 }
 
-func sameItem(a, b StaticItem) bool {
+func sameItem(a, b Item) bool {
 	return a.Gen == b.Gen && a.BrokerName == b.BrokerName && a.QueueID == b.QueueID
 }
 
-// StaticLayout is what the groups store about one static topic, and what follows from that.
-type StaticLayout struct {
+// Layout is what the groups store about one static topic, and what follows from that.
+type Layout struct {
 	Topic  string
 	Stored map[string]body.TopicConfigAndQueueMapping // By group. Each has a MappingDetail.
 	Epoch  int64                                      // The highest of any group.
 	Scope  string
-	Queues []StaticQueue // By logical id, the newest list of any group. It is nil if none has one.
+	Queues []Queue // By logical id, the newest list of any group. It is nil if none has one.
 
-	initial *body.TopicConfig // See StaticChange.
+	initial *body.TopicConfig // See Change.
 }
 
-// NewStaticLayout merges the groups' mappings. Without any, it describes a topic yet to be created.
-func NewStaticLayout(topic string, stored map[string]body.TopicConfigAndQueueMapping) (*StaticLayout, error) {
-	l := &StaticLayout{Topic: topic, Stored: stored, Scope: globalScope}
+// NewLayout merges the groups' mappings. Without any, it describes a topic yet to be created.
+func NewLayout(topic string, stored map[string]body.TopicConfigAndQueueMapping) (*Layout, error) {
+	l := &Layout{Topic: topic, Stored: stored, Scope: globalScope}
 	total := int32(0)
 	for i, group := range l.groups() {
 		d := stored[group].MappingDetail
@@ -73,7 +74,7 @@ func NewStaticLayout(topic string, stored map[string]body.TopicConfigAndQueueMap
 		}
 		l.Epoch, l.Scope, total = max(l.Epoch, d.Epoch), d.Scope, max(total, d.TotalQueues)
 	}
-	l.Queues = make([]StaticQueue, total)
+	l.Queues = make([]Queue, total)
 	// Of two lists that are equally new, the one with the later epoch is met first and stays.
 	byEpoch := slices.SortedStableFunc(slices.Values(l.groups()), func(a, b string) int {
 		return cmp.Compare(stored[b].MappingDetail.Epoch, stored[a].MappingDetail.Epoch)
@@ -87,7 +88,7 @@ func NewStaticLayout(topic string, stored map[string]body.TopicConfigAndQueueMap
 }
 
 // newerList chooses between the best list so far and that of a further group.
-func newerList(best, list StaticQueue, group string) StaticQueue {
+func newerList(best, list Queue, group string) Queue {
 	a, b := best.last(), list.last()
 	switch {
 	case !sameItem(a, b):
@@ -106,7 +107,7 @@ func newerList(best, list StaticQueue, group string) StaticQueue {
 	return best
 }
 
-func checkDistinct(topic string, queues []StaticQueue) error {
+func checkDistinct(topic string, queues []Queue) error {
 	owners := map[body.MessageQueue]int{}
 	for id, q := range queues {
 		for _, item := range q {
@@ -121,14 +122,14 @@ func checkDistinct(topic string, queues []StaticQueue) error {
 	return nil
 }
 
-func physicalQueue(topic string, item StaticItem) body.MessageQueue {
+func physicalQueue(topic string, item Item) body.MessageQueue {
 	return body.MessageQueue{Topic: topic, BrokerName: item.BrokerName, QueueID: item.QueueID}
 }
 
-func (l *StaticLayout) groups() []string { return slices.Sorted(maps.Keys(l.Stored)) }
+func (l *Layout) groups() []string { return slices.Sorted(maps.Keys(l.Stored)) }
 
 // listOn returns the list that a group stores for a queue.
-func (l *StaticLayout) listOn(group string, id int) StaticQueue {
+func (l *Layout) listOn(group string, id int) Queue {
 	if c, ok := l.Stored[group]; ok {
 		return c.MappingDetail.HostedQueues[int32(id)]
 	}
@@ -136,7 +137,7 @@ func (l *StaticLayout) listOn(group string, id int) StaticQueue {
 }
 
 // Unfinished tells what a tool that was interrupted has left undone, or returns "".
-func (l *StaticLayout) Unfinished() string {
+func (l *Layout) Unfinished() string {
 	for id, q := range l.Queues {
 		switch own := l.listOn(q.Leader(), id); {
 		case len(q) == 0:
@@ -159,7 +160,7 @@ func (l *StaticLayout) Unfinished() string {
 }
 
 // givers returns the groups that lead a queue which another group leads in want.
-func (l *StaticLayout) givers(want []StaticQueue) []string {
+func (l *Layout) givers(want []Queue) []string {
 	return slices.DeleteFunc(l.groups(), func(group string) bool {
 		for id, q := range want {
 			if l.listOn(group, id).Leader() == group && q.Leader() != group {
@@ -171,7 +172,7 @@ func (l *StaticLayout) givers(want []StaticQueue) []string {
 }
 
 // receivers returns the groups that lead a queue in want and do not know that yet.
-func (l *StaticLayout) receivers(want []StaticQueue) []string {
+func (l *Layout) receivers(want []Queue) []string {
 	set := map[string]bool{}
 	for id, q := range want {
 		if !sameItem(l.listOn(q.Leader(), id).last(), q.last()) {
@@ -183,7 +184,7 @@ func (l *StaticLayout) receivers(want []StaticQueue) []string {
 
 // contradicted returns the items that a group stores and that want has replaced with others. Only
 // two tools that did not see each other's work leave such items.
-func (l *StaticLayout) contradicted(group string, want []StaticQueue) (items []StaticItem) {
+func (l *Layout) contradicted(group string, want []Queue) (items []Item) {
 	for id, q := range want {
 		for _, item := range l.listOn(group, id) {
 			if item.Gen >= q[0].Gen && !q.has(item) {
@@ -195,7 +196,7 @@ func (l *StaticLayout) contradicted(group string, want []StaticQueue) (items []S
 }
 
 // physicalCounts returns, by group, the lowest physical queue id that was never in use.
-func (l *StaticLayout) physicalCounts(want []StaticQueue) map[string]int32 {
+func (l *Layout) physicalCounts(want []Queue) map[string]int32 {
 	counts := map[string]int32{}
 	for group, c := range l.Stored {
 		counts[group] = max(c.ReadQueueNums, c.WriteQueueNums)
@@ -209,7 +210,7 @@ func (l *StaticLayout) physicalCounts(want []StaticQueue) map[string]int32 {
 }
 
 // template returns the configuration that a group gets with the topic: that of a leader.
-func (l *StaticLayout) template() body.TopicConfig {
+func (l *Layout) template() body.TopicConfig {
 	for _, q := range l.Queues {
 		if c, ok := l.Stored[q.Leader()]; ok {
 			return c.TopicConfig
@@ -224,7 +225,7 @@ func (l *StaticLayout) template() body.TopicConfig {
 //
 // It has the lists of all queues, where Apache's tool sends those that concern the group. Any one
 // group then knows which others exist, and can pass on a request for any queue.
-func (l *StaticLayout) Mapping(group string, want []StaticQueue, epoch int64) body.TopicConfigAndQueueMapping {
+func (l *Layout) Mapping(group string, want []Queue, epoch int64) body.TopicConfigAndQueueMapping {
 	c, ok := l.Stored[group]
 	if !ok {
 		c.TopicConfig = l.template()
@@ -235,7 +236,7 @@ func (l *StaticLayout) Mapping(group string, want []StaticQueue, epoch int64) bo
 		TopicQueueMappingInfo: body.TopicQueueMappingInfo{
 			BrokerName: group, Topic: l.Topic, Scope: l.Scope, Epoch: epoch, TotalQueues: int32(len(want)),
 		},
-		HostedQueues: map[int32][]StaticItem{},
+		HostedQueues: map[int32][]Item{},
 	}
 	for id, q := range want {
 		if len(q) > 0 {
@@ -245,16 +246,16 @@ func (l *StaticLayout) Mapping(group string, want []StaticQueue, epoch int64) bo
 	return c
 }
 
-// StaticTopic sums up a static topic.
-type StaticTopic struct {
+// Topic sums up a static topic.
+type Topic struct {
 	Name       string
 	Leaders    []string // The groups that lead queues, sorted.
 	Holders    []string // The groups that hold older items, sorted. They may lead queues too.
 	Unfinished bool     // A remapping was interrupted, or is running.
-	Layout     *StaticLayout
+	Layout     *Layout
 }
 
-func (l *StaticLayout) summary() StaticTopic {
+func (l *Layout) summary() Topic {
 	leaders, holders := map[string]bool{}, map[string]bool{}
 	for _, q := range l.Queues {
 		for i, item := range q {
@@ -265,8 +266,31 @@ func (l *StaticLayout) summary() StaticTopic {
 			}
 		}
 	}
-	return StaticTopic{
+	return Topic{
 		Name: l.Topic, Leaders: slices.Sorted(maps.Keys(leaders)), Holders: slices.Sorted(maps.Keys(holders)),
 		Unfinished: l.Unfinished() != "", Layout: l,
+	}
+}
+
+// AddLogicalRanges adds the logical queues to a table of the physical ones, as Apache's tool does.
+func (l *Layout) AddLogicalRanges(table map[body.MessageQueue]body.TopicOffset) {
+	for id, q := range l.Queues {
+		var sum body.TopicOffset
+		known, empty := len(q) > 0, true
+		for _, item := range q {
+			held, ok := table[physicalQueue(l.Topic, item)]
+			if known = known && ok; item.LogicOffset == undecided {
+				break
+			}
+			if delta := item.LogicOffset - item.StartOffset; empty {
+				sum.MinOffset, empty = held.MinOffset+delta, held.MinOffset >= held.MaxOffset
+			}
+			sum.MaxOffset = held.MaxOffset + item.LogicOffset - item.StartOffset
+			sum.LastUpdateTimestamp = max(sum.LastUpdateTimestamp, held.LastUpdateTimestamp)
+		}
+		if known {
+			name := cluster.StaticBrokerName(l.Scope)
+			table[body.MessageQueue{Topic: l.Topic, BrokerName: name, QueueID: int32(id)}] = sum
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package adminclient
+package static
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
@@ -37,15 +38,17 @@ func newStaticFake(names ...string) *staticFake {
 	}
 }
 
-func (f *staticFake) client() *Client { return New(Config{NameServers: []string{"ns"}, Transport: f}) }
+func (f *staticFake) client() *adminclient.Client {
+	return adminclient.New(adminclient.Config{NameServers: []string{"ns"}, Transport: f})
+}
 
-func (f *staticFake) layout() *StaticLayout {
-	return check.Must(NewStaticLayout("T", maps.Clone(f.stored)))
+func (f *staticFake) layout() *Layout {
+	return check.Must(NewLayout("T", maps.Clone(f.stored)))
 }
 
 func (f *staticFake) grow(ctx context.Context, total int, groups ...string) error {
-	plan := func(l *StaticLayout, _ int64) ([]StaticQueue, error) { return l.Grow(total, groups) }
-	_, err := f.client().ChangeStatic(ctx, StaticChange{Topic: "T", Groups: groups, Plan: plan})
+	plan := func(l *Layout, _ int64) ([]Queue, error) { return l.Grow(total, groups) }
+	_, err := Apply(ctx, f.client(), Change{Topic: "T", Groups: groups, Plan: plan})
 	return err
 }
 
@@ -60,10 +63,10 @@ func (f *staticFake) commit(group, consumers string, id int32, offset int64) {
 }
 
 // routed returns the item in which a Java client with a fresh route has a queue's messages stored.
-func (f *staticFake) routed(id int32) (item StaticItem) {
+func (f *staticFake) routed(id int32) (item Item) {
 	epoch := int64(-1)
 	for group, c := range f.stored {
-		if q := StaticQueue(c.MappingDetail.HostedQueues[id]); q.Leader() == group && c.MappingDetail.Epoch >= epoch {
+		if q := Queue(c.MappingDetail.HostedQueues[id]); q.Leader() == group && c.MappingDetail.Epoch >= epoch {
 			item, epoch = q.last(), c.MappingDetail.Epoch
 		}
 	}
@@ -79,7 +82,7 @@ func (f *staticFake) put(c body.TopicConfigAndQueueMapping, force bool) error {
 		}
 		for id, was := range old.MappingDetail.HostedQueues {
 			now, listed := d.HostedQueues[id]
-			moved := !sameItem(StaticQueue(was).last(), StaticQueue(now).last())
+			moved := !sameItem(Queue(was).last(), Queue(now).last())
 			if !force && d.Epoch == old.MappingDetail.Epoch && moved {
 				return errors.New("another leader in the same epoch")
 			}
@@ -87,7 +90,7 @@ func (f *staticFake) put(c body.TopicConfigAndQueueMapping, force bool) error {
 				d.HostedQueues[id] = was
 			}
 			for _, a := range was {
-				if !force && slices.ContainsFunc(now, func(b StaticItem) bool {
+				if !force && slices.ContainsFunc(now, func(b Item) bool {
 					return a.Gen == b.Gen && (!sameItem(a, b) || a.LogicOffset != undecided && a != b)
 				}) {
 					return errors.New("a changed item")

@@ -1,4 +1,4 @@
-package adminclient
+package static
 
 import (
 	"cmp"
@@ -17,26 +17,26 @@ const (
 )
 
 // NextEpoch returns the epoch of the next change. It rises also if the tool's clock is behind.
-func (l *StaticLayout) NextEpoch(nowMs int64) int64 { return max(l.Epoch+epochStepMs, nowMs) }
+func (l *Layout) NextEpoch(nowMs int64) int64 { return max(l.Epoch+epochStepMs, nowMs) }
 
 // nextLogicOffset returns where an item begins whose predecessor ends at a physical offset. The gap
 // has room for messages that the predecessor's group had accepted and not yet stored.
-func nextLogicOffset(previous StaticItem, end int64) int64 {
+func nextLogicOffset(previous Item, end int64) int64 {
 	end = previous.LogicOffset + max(end-previous.StartOffset, 0)
 	return ((end+offsetBlock/2)/offsetBlock + 1) * offsetBlock
 }
 
 // assign returns the queues with the given leaders. Each change takes a physical queue that was
 // never in use, because consumers' offsets in an old one would hide the new messages.
-func (l *StaticLayout) assign(leaders []string) []StaticQueue {
+func (l *Layout) assign(leaders []string) []Queue {
 	next := l.physicalCounts(nil)
-	want := make([]StaticQueue, len(leaders))
+	want := make([]Queue, len(leaders))
 	copy(want, l.Queues)
 	for id, group := range leaders {
 		if want[id].Leader() == group {
 			continue
 		}
-		item := StaticItem{
+		item := Item{
 			BrokerName: group, QueueID: next[group], Gen: want[id].last().Gen + 1,
 			EndOffset: -1, TimeOfStart: -1, TimeOfEnd: -1,
 		}
@@ -50,7 +50,7 @@ func (l *StaticLayout) assign(leaders []string) []StaticQueue {
 }
 
 // leaders returns the leader of each of n queues, or "" if it has none, and the groups' counts.
-func (l *StaticLayout) leaders(n int) ([]string, map[string]int) {
+func (l *Layout) leaders(n int) ([]string, map[string]int) {
 	leaders, counts := make([]string, n), map[string]int{}
 	for id, q := range l.Queues {
 		leaders[id] = q.Leader()
@@ -72,7 +72,7 @@ func fill(leaders []string, counts map[string]int, groups []string) {
 }
 
 // Spread plans to give the groups equal shares of the queues, with as few moves as possible.
-func (l *StaticLayout) Spread(groups []string) ([]StaticQueue, error) {
+func (l *Layout) Spread(groups []string) ([]Queue, error) {
 	if len(l.Queues) == 0 {
 		return nil, fmt.Errorf("there is no static topic %q", l.Topic)
 	}
@@ -100,7 +100,7 @@ func (l *StaticLayout) Spread(groups []string) ([]StaticQueue, error) {
 
 // Grow plans to raise the number of queues. The new ones go to the groups that lead the fewest,
 // among the given ones and the present leaders.
-func (l *StaticLayout) Grow(total int, groups []string) ([]StaticQueue, error) {
+func (l *Layout) Grow(total int, groups []string) ([]Queue, error) {
 	switch {
 	case total < 1 || total > rocketmq.MaxStaticQueues:
 		return nil, fmt.Errorf("a static topic has from 1 to %d queues, not %d", rocketmq.MaxStaticQueues, total)
@@ -117,12 +117,12 @@ func (l *StaticLayout) Grow(total int, groups []string) ([]StaticQueue, error) {
 // Follow plans to give the queues the leaders that they have in a saved layout. A queue that has
 // moved since then goes back only if undo is set. It does so with a further item, because the one
 // that the saved list lacks may have messages.
-func (l *StaticLayout) Follow(saved *StaticLayout, undo bool) ([]StaticQueue, error) {
+func (l *Layout) Follow(saved *Layout, undo bool) ([]Queue, error) {
 	if len(saved.Queues) == 0 {
 		return nil, fmt.Errorf("the file maps no queue of %q", l.Topic)
 	}
 	known := *l
-	known.Queues = make([]StaticQueue, max(len(l.Queues), len(saved.Queues)))
+	known.Queues = make([]Queue, max(len(l.Queues), len(saved.Queues)))
 	copy(known.Queues, l.Queues)
 	leaders, _ := known.leaders(len(known.Queues))
 	for id, q := range saved.Queues {
@@ -143,7 +143,7 @@ func (l *StaticLayout) Follow(saved *StaticLayout, undo bool) ([]StaticQueue, er
 }
 
 // Moves counts the queues to which want gives another leader, or whose move it finishes.
-func (l *StaticLayout) Moves(want []StaticQueue) (n int) {
+func (l *Layout) Moves(want []Queue) (n int) {
 	for id, q := range l.Queues {
 		if len(q) > 0 && (q.Leader() != want[id].Leader() || q.last().LogicOffset == undecided) {
 			n++
@@ -158,7 +158,7 @@ type staticWrite struct {
 	force bool
 }
 
-func (l *StaticLayout) write(group string, queues []StaticQueue, epoch int64) staticWrite {
+func (l *Layout) write(group string, queues []Queue, epoch int64) staticWrite {
 	return staticWrite{l.Mapping(group, queues, epoch), len(l.contradicted(group, queues)) > 0}
 }
 
@@ -174,9 +174,9 @@ type handover struct {
 	fence  []staticWrite // The givers stop storing, and pass sends on.
 }
 
-func (l *StaticLayout) handover(want []StaticQueue, epoch int64) (h handover) {
+func (l *Layout) handover(want []Queue, epoch int64) (h handover) {
 	givers, receivers := l.givers(want), l.receivers(want)
-	staged := func(receiver string) []StaticQueue {
+	staged := func(receiver string) []Queue {
 		queues := slices.Clone(want)
 		for id, q := range l.Queues {
 			if len(q) > 0 && want[id].Leader() != receiver {
@@ -201,7 +201,7 @@ func (l *StaticLayout) handover(want []StaticQueue, epoch int64) (h handover) {
 }
 
 // decide gives each undecided item its logical offset, from the ends of the physical queues.
-func decide(topic string, want []StaticQueue, ends map[body.MessageQueue]body.TopicOffset) ([]StaticQueue, error) {
+func decide(topic string, want []Queue, ends map[body.MessageQueue]body.TopicOffset) ([]Queue, error) {
 	want = slices.Clone(want)
 	for id, q := range want {
 		if q.last().LogicOffset != undecided {
@@ -223,8 +223,8 @@ func decide(topic string, want []StaticQueue, ends map[body.MessageQueue]body.To
 type committed map[string]map[body.MessageQueue]int64
 
 // hasOffset reports whether a consumer group has an offset in one of the items.
-func hasOffset(topic string, items StaticQueue, offsets map[body.MessageQueue]int64) bool {
-	return slices.ContainsFunc(items, func(item StaticItem) bool {
+func hasOffset(topic string, items Queue, offsets map[body.MessageQueue]int64) bool {
+	return slices.ContainsFunc(items, func(item Item) bool {
 		_, ok := offsets[physicalQueue(topic, item)]
 		return ok
 	})
@@ -233,14 +233,14 @@ func hasOffset(topic string, items StaticQueue, offsets map[body.MessageQueue]in
 // carriedOffset is the beginning of an item, where a consumer group continues after a drop.
 type carriedOffset struct {
 	consumers string
-	item      StaticItem
+	item      Item
 }
 
 // drop plans to remove the items of a group, and those before them. A consumer group whose only
 // offset is in these would start anew, usually at the end, so it gets one in the next item.
-func (l *StaticLayout) drop(
+func (l *Layout) drop(
 	group string, ranges map[body.MessageQueue]body.TopicOffset, offsets committed,
-) (want []StaticQueue, carried []carriedOffset, _ error) {
+) (want []Queue, carried []carriedOffset, _ error) {
 	want = slices.Clone(l.Queues)
 	for id, q := range l.Queues {
 		if q.Leader() == group {
