@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli/devcmd"
 	"github.com/castor-mq/castor/internal/server/daemon"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -210,7 +211,7 @@ func TestDevNamesTheOptionForATakenPort(t *testing.T) {
 
 func TestDevTakesTheLargestMessageWithLittleDisk(t *testing.T) {
 	c := install(t, 182)
-	servers, err := startDev(t.Context(), c.dir, 0, 0)
+	servers, err := devcmd.Start(t.Context(), c.dir, 0, 0)
 	check.NoError(t, err)
 	defer func() { check.NoError(t, servers.Stop()) }()
 	check.NoError(t, servers.Demonstrate(t.Context(), t.Output()))

@@ -88,7 +88,7 @@ func Run(ctx context.Context, args []string) (err error) {
 
 // runDevFailover takes a producer and a consumer through a failover, and then goes on serving.
 func runDevFailover(ctx context.Context, f *devFlags) error {
-	c, err := startDev(ctx, f.Dir, f.NamesPort, f.BrokerPort)
+	c, err := Start(ctx, f.Dir, f.NamesPort, f.BrokerPort)
 	if c == nil {
 		return err
 	}
@@ -118,8 +118,8 @@ func removeDevFiles(dir string, failed bool) {
 	_ = os.Remove(dir)
 }
 
-// startDev starts the cluster and tells where everything is.
-func startDev(ctx context.Context, dir string, namePort, port int) (*dev.Cluster, error) {
+// Start starts the cluster and tells where everything is.
+func Start(ctx context.Context, dir string, namePort, port int) (*dev.Cluster, error) {
 	start := time.Now()
 	zc := zap.NewProductionConfig()
 	zc.OutputPaths = []string{filepath.Join(dir, sandbox.LogFile)}
