@@ -1,13 +1,123 @@
-# scripts/lint applies these linters to the code that is new since the first release.
+# scripts/lint applies the enabled linters to the code that is new since the first release. It applies depguard, which
+# holds the layers of docs/internals/architecture.md, to all code.
 version: "2"
 linters:
   default: standard
+  enable: [forbidigo, godox, lll, revive]
   settings:
     staticcheck:
       # SA5008: the struct tags of internal/base/fastjson have options that encoding/json lacks.
       checks: [all, -SA5008, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]
+    lll:
+      line-length: 120
+      tab-width: 4
+    revive:
+      rules:
+        - name: package-comments
+        - name: exported
+          arguments: [disable-stuttering-check, disable-checks-on-constants, disable-checks-on-variables]
+    depguard:
+      rules:
+        base:
+          files: ["${config-path}/internal/base/**", "!$test"]
+          list-mode: lax
+          allow: [github.com/castor-mq/castor/internal/base/]
+          deny:
+            - {pkg: github.com/castor-mq/castor/, desc: internal/base knows nothing of the rest}
+        formats:
+          files:
+            - "${config-path}/{conf,message,internal/{format,rocketmq},remoting/{body,code,header}}/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/castor-mq/castor/store, desc: formats lie below the store}
+            - {pkg: github.com/castor-mq/castor/internal/storage/, desc: formats lie below the store}
+            - {pkg: github.com/castor-mq/castor/remoting$, desc: formats lie below the transport}
+        store:
+          files: ["${config-path}/store/**", "!$test"]
+          deny:
+            - {pkg: github.com/castor-mq/castor/remoting$, desc: the store works without a network}
+        parts-of-the-store:
+          files: ["${config-path}/store/internal/**"]
+          deny:
+            - {pkg: github.com/castor-mq/castor/store$, desc: name the lower parts that this part needs}
+        remoting:
+          files: ["${config-path}/remoting/**", "!$test"]
+          deny:
+            - {pkg: github.com/castor-mq/castor/store, desc: the transport works without a store}
+        ground:
+          files:
+            - "!${config-path}/{broker,controller,namesrv,proxy}/**"
+            - "!${config-path}/{cmd,castortest,scripts,tests}/**"
+            - "!${config-path}/internal/{admin,chaos,cli,console,mirror,server,testkit}/**"
+            - "!$test"
+          deny: &servers
+            - {pkg: github.com/castor-mq/castor/broker, desc: only programs import a server}
+            - {pkg: github.com/castor-mq/castor/controller, desc: only programs import a server}
+            - {pkg: github.com/castor-mq/castor/namesrv, desc: only programs import a server}
+            - {pkg: github.com/castor-mq/castor/proxy, desc: only programs import a server}
+        broker:
+          files: ["${config-path}/broker/**", "!$test"]
+          list-mode: lax
+          allow: [github.com/castor-mq/castor/broker/]
+          deny: *servers
+        controller:
+          files: ["${config-path}/controller/**", "!$test"]
+          deny: *servers
+        namesrv:
+          files: ["${config-path}/namesrv/**", "!$test"]
+          deny: *servers
+        proxy:
+          files: ["${config-path}/proxy/**", "!$test"]
+          list-mode: lax
+          allow: [github.com/castor-mq/castor/proxy/]
+          deny: *servers
+        below-the-programs:
+          files:
+            - "!${config-path}/{cmd,castortest,scripts,tests}/**"
+            - "!${config-path}/internal/{admin,chaos,cli,console,mirror,server,testkit}/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/castor-mq/castor/internal/admin/, desc: programs lie above the servers}
+            - {pkg: github.com/castor-mq/castor/internal/chaos, desc: programs lie above the servers}
+            - {pkg: github.com/castor-mq/castor/internal/cli, desc: programs lie above the servers}
+            - {pkg: github.com/castor-mq/castor/internal/console, desc: programs lie above the servers}
+            - {pkg: github.com/castor-mq/castor/internal/mirror, desc: programs lie above the servers}
+            - {pkg: github.com/castor-mq/castor/internal/server/, desc: programs lie above the servers}
+        services:
+          files: ["${config-path}/broker/internal/**", "!$test"]
+          deny:
+            - {pkg: github.com/castor-mq/castor/broker/internal/rpc, desc: services do not know the transport}
+        lmq:
+          files: ["${config-path}/broker/internal/**", "!${config-path}/broker/internal/kinds/lite/**", "!$test"]
+          deny:
+            - {pkg: github.com/castor-mq/castor/broker/internal/kinds/lmq, desc: ask package kind}
+        bbolt:
+          files: ["!${config-path}/internal/storage/tablefile/**", "!$test"]
+          deny:
+            - {pkg: go.etcd.io/bbolt, desc: internal/storage/tablefile adds the checks of opening and of failed writes}
+        testkit:
+          files: ["!${config-path}/{tests,internal/testkit}/**", "!${config-path}/**/*test/*.go", "!$test"]
+          deny:
+            - {pkg: github.com/castor-mq/castor/internal/testkit/, desc: it is for tests}
+            - {pkg: github.com/castor-mq/castor/broker/internal/brokertest, desc: it is for tests}
+            - {pkg: github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest, desc: it is for tests}
+            - {pkg: github.com/castor-mq/castor/proxy/internal/proxytest, desc: it is for tests}
+            - {pkg: github.com/castor-mq/castor/store/internal/parttest, desc: it is for tests}
+    forbidigo:
+      forbid:
+        - {pattern: '^remoting\.(Request|Ticket|Conn|Lane)$', msg: only package rpc serves remoting}
+        - {pattern: '^(remoting\.New(Client|TLS)|net\.Dial\w*)$', msg: tools connect through cluster.OpenTool}
   exclusions:
     presets: [std-error-handling]
+    rules:
+      - {linters: [forbidigo, revive], path: '_test\.go$'}
+      - {linters: [forbidigo], text: only package rpc, path-except: '^broker/(internal/|[^/]+$)'}
+      - {linters: [forbidigo], text: only package rpc, path: '^broker/internal/rpc/'}
+      - {linters: [forbidigo], text: tools connect, path-except: '^(cmd|internal/(admin|cli|console|mirror|server/host))/'}
+      # A comment must exist, but need not begin with the name.
+      - {linters: [revive], text: should be of the form}
+      # The field of a configuration key must be named like the key, and cannot be wrapped.
+      - {linters: [lll], source: '^\t\w+ \w+ `conf:"'}
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

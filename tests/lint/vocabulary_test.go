@@ -83,27 +83,3 @@ func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 		}
 	})
 }
-
-func TestStoreGainsNoMethods(t *testing.T) {
-	const exportedLimit, limit = 94, 155
-	exported, methods := 0, 0
-	eachSourceNode(t, func(path string, n ast.Node) {
-		if f, ok := n.(*ast.FuncDecl); ok && f.Recv != nil && strings.HasPrefix(path, "store/") {
-			if receiver, ok := f.Recv.List[0].Type.(*ast.StarExpr); ok {
-				if name, ok := receiver.X.(*ast.Ident); ok && name.Name == "Store" {
-					methods++
-					if f.Name.IsExported() {
-						exported++
-					}
-				}
-			}
-		}
-	})
-	if methods > limit {
-		t.Errorf("store.Store has %d methods, the limit is %d; extend a part under store/internal", methods, limit)
-	}
-	if exported > exportedLimit {
-		t.Errorf("store.Store has %d exported methods, the limit is %d; give the caller a small interface", exported,
-			exportedLimit)
-	}
-}
