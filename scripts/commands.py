@@ -9,7 +9,7 @@ import re
 import subprocess
 import sys
 
-PARENTS = {"", "admin", "bench", "cold", "group", "mirror", "store"}
+PARENTS = {"", "admin", "bench", "cold", "group", "host", "mirror", "store"}
 
 
 def flags_in(command: str, text: str) -> set[str]:

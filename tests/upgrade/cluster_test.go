@@ -26,6 +26,7 @@ const (
 	firstRelease  = "95bb8e5"
 	secondRelease = "31f05da"
 	thirdRelease  = "8eafd67"
+	fourthRelease = "38b974a"
 	repository    = "../.."
 	clusterName   = "DefaultCluster"
 	groupName     = "broker-a"

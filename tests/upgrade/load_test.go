@@ -2,9 +2,9 @@ package upgrade
 
 import (
 	"crypto/tls"
-	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -72,10 +72,11 @@ func startLoad(c *cluster) *load {
 		Name: topic, Consumers: []workload.Consumer{workload.Prompt}, Queues: 4, Repeat: true,
 		Pause: 4 * time.Millisecond,
 	})
+	var requests atomic.Uint64
 	l.clients = workload.New(c.T.Context(), workload.Config{
 		Client: l.newClient(), BrokerName: groupName, Replicas: l.replicas, Flows: flows, Settings: settings,
-		Target: func() string { return targets[rand.IntN(len(targets))] },
-		Seed:   rand.Uint64(), RetryPause: 20 * time.Millisecond, Excuse: l.excuse, Sent: l.noteSend,
+		Target: func() string { return targets[requests.Add(1)%uint64(len(targets))] },
+		Seed:   1, RetryPause: 20 * time.Millisecond, Excuse: l.excuse, Sent: l.noteSend,
 	})
 	c.T.Cleanup(l.clients.Close)
 	check.NoError(c.T, l.clients.Create(c.awaitInSync().Addr))

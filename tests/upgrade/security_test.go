@@ -30,13 +30,19 @@ func (l *load) roll(binary string, changes keys) {
 	l.T.Helper()
 	for _, p := range l.processes() {
 		maps.Copy(p.Conf, changes)
-		p.End(syscall.SIGTERM)
-		p.Launch(binary)
-		p.AwaitLog("boot success", 1)
-		l.leader()
-		l.awaitInSync()
-		l.awaitProgress()
+		l.restart(p, binary)
 	}
+}
+
+// restart stops a process in order, starts it with a binary, and waits until the cluster serves.
+func (l *load) restart(p *process, binary string) {
+	l.T.Helper()
+	p.End(syscall.SIGTERM)
+	p.Launch(binary)
+	p.AwaitLog("boot success", 1)
+	l.leader()
+	l.awaitInSync()
+	l.awaitProgress()
 }
 
 // expectPlainReplicationRefused connects to the replication port without TLS.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -26,7 +25,7 @@ import (
 
 const segmentBytes = 256 << 10
 
-// startFullCluster starts a cluster of format level 2 with access control and cold storage.
+// startFullCluster starts a cluster with access control and cold storage.
 func startFullCluster(t *testing.T, binary string) (*cluster, *objstoretest.Bucket) {
 	cold := objstoretest.NewBucket(t)
 	c := &cluster{Client: testcluster.Client{T: t}}
@@ -42,9 +41,7 @@ func startFullCluster(t *testing.T, binary string) (*cluster, *objstoretest.Buck
 		"mappedFileSizeCommitLog": fmt.Sprint(segmentBytes), "cleanResourceInterval": "100",
 		"deleteWhen": "0;1;2;3;4;5;6;7;8;9;10;11;12;13;14;15;16;17;18;19;20;21;22;23",
 	}
-	c = c.as("root", "root-pw").start(binary)
-	c.awaitLevel(format.Level2)
-	return c, cold
+	return c.as("root", "root-pw").start(binary), cold
 }
 
 // as returns the cluster with a client that signs as a user.

@@ -47,7 +47,27 @@ func TestRollingUpgradeFromFirstRelease(t *testing.T) {
 func TestRollingUpgradeFromSecondRelease(t *testing.T) {
 	t.Parallel()
 	old, current := build(t, secondRelease), build(t, "")
+	keepsAllState(t, old, format.Level2, func(l *load) { l.upgrade(old, current, format.Level2) })
+}
+
+// The fourth release has the current level, so every process can return to it at any time.
+func TestRollingUpgradeFromFourthReleaseAndBack(t *testing.T) {
+	t.Parallel()
+	old, current := build(t, fourthRelease), build(t, "")
+	keepsAllState(t, old, format.Level4, func(l *load) {
+		l.roll(current, nil)
+		for _, p := range []*process{l.leader(), l.awaitInSync()} {
+			l.restart(p, old)
+			l.restart(p, current)
+		}
+	})
+}
+
+// keepsAllState gives a cluster of an old release state of every kind, changes the cluster under
+// load, and requires that all of that state is still there.
+func keepsAllState(t *testing.T, old string, level format.Level, change func(*load)) {
 	c, bucket := startFullCluster(t, old)
+	c.awaitLevel(level)
 	checks := map[string]func(*cluster){
 		"cold segments": c.holdColdSegments(bucket), // It comes first, because it shortens the retention.
 		"transactions":  c.holdTransactions(),
@@ -56,7 +76,7 @@ func TestRollingUpgradeFromSecondRelease(t *testing.T) {
 		"users":         c.holdUsers(),
 	}
 	l := startLoad(c)
-	l.upgrade(old, current, format.Level2)
+	change(l)
 	l.verify() // It comes first, because the checks count all open transactions and leases.
 	for name, verify := range checks {
 		t.Run(name, func(t *testing.T) {
