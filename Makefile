@@ -7,12 +7,17 @@ BUILD := version=$$(scripts/version) && CGO_ENABLED=0 go build -trimpath -buildv
 # These tests wait in real time for elections, timeouts and processes.
 SLOW  := ./tests/group ./tests/masterslave ./tests/robust ./broker/internal/kinds/static ./broker/member ./cmd/castor \
   ./internal/server/watchdog ./proxy ./internal/server/container ./internal/cli/bench ./internal/cli/groupcmd
-QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(EXCEPT))")
+QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW))")
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
-# Tests share compiled packages with the build, and leave go vet to make verify.
+# Tests share compiled packages with the build, and leave go vet to make lint.
 TEST  := $(DRAWS) CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath" go test -short -vet=off -timeout 9m
-RACE  := $(DRAWS) GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -timeout 15m
+RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 30m
+# The gate runs these under the race detector: the paths of a send and a pull, and whole broker groups.
+RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
+  ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./tests/group
+# .ci/install puts the linters here.
+export PATH := $(or $(CASTOR_TOOLS),$(HOME)/.cache/castor-tools)/bin:$(PATH)
 
 .DEFAULT_GOAL := build
 # No target is a file.
@@ -30,7 +35,7 @@ dev: build ## run a cluster in one process and watch a producer and a consumer g
 	$(BIN)/castor dev
 
 generate: ## write generated files anew
-	go generate ./... && for tool in confdocs headers metricsdocs; do go run ./scripts/gen/$$tool || exit; done
+	go generate ./... && for tool in alerts confdocs headers metricsdocs; do go run ./scripts/gen/$$tool || exit; done
 
 release: ## archives, Debian packages and checksums in dist/ (VERSION=1.2.3, TARGETS=linux_amd64); needs goreleaser
 	scripts/release
@@ -46,7 +51,12 @@ help: ## this list
 
 ##@ Tests and checks of the code
 
-test: ## the quick tests, which need Go alone (PKGS selects packages, EXCEPT leaves some out)
+check: build test verify ## what to run before a commit; `.ci/install linters` installs its tools
+
+search: ## look for faults with fresh seeds and long runs (PARTS=stages of .ci/search; SEED=n repeats a run)
+	.ci/search $(PARTS)
+
+test: ## the quick tests, which need Go alone (PKGS selects packages)
 	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter ./...,$(PKGS)),$(QUICK),$(PKGS))
 
 slow-test: ## clusters and processes in real time, and the recipes of the manual; needs Go alone
@@ -55,8 +65,8 @@ slow-test: ## clusters and processes in real time, and the recipes of the manual
 race: ## the tests of both under the race detector
 	$(RACE) $(PKGS)
 
-race-short: ## a quarter of those, chosen by SEED=1
-	sample=$$(scripts/sample $(or $(SEED),1) -race $(PKGS)) && $(RACE) $$sample
+race-short: ## a fixed part of those
+	$(RACE) -p 1 $(RACY)
 
 robust: ## bad input at its full size, and each default limit of a broker with 512 MiB
 	go test -count=1 -timeout 30m ./tests/robust
@@ -64,21 +74,30 @@ robust: ## bad input at its full size, and each default limit of a broker with 5
 fuzz: ## every fuzz target for a few seconds
 	scripts/fuzz
 
-verify: ## formatting, vet, lint, generated files, layers
-	scripts/verify
+verify: lint api ## both of the following
 
-lint: ## golangci-lint on new code; ruff and mypy; the exported API against the releases
-	scripts/lint && scripts/apidiff
+lint: ## formatting, layers, and the linters of Go, Python and the workflows
+	scripts/lint
+
+api: ## the exported Go API against the releases
+	scripts/apidiff
+
+harness-test: ## the unit tests of the benchmark's and the failover table's scripts
+	python3 -m unittest discover -s tests/bench && python3 -m unittest discover -s tests/failover
 
 bugs: ## plant each fault of tests/planted, or FAULTS=a,b, and see its test fail (SEEDS=n tries the cluster simulation instead)
 	go run ./tests/planted -faults '$(FAULTS)' -seed $(or $(SEED),1) -seeds $(or $(SEEDS),0)
 
-mutate: ## how many of MUTANTS=150 random faults in PKGS the tests catch (SEED=n; SURVIVORS=file tries a run's survivors again)
-	go run ./tests/mutate -mutants $(or $(MUTANTS),150) -seed $(or $(SEED),0) -survivors '$(SURVIVORS)' $(filter-out ./...,$(PKGS))
+mutate: ## change the operators of the package PKGS one at a time, and list the changes that its own tests miss
+	$(DRAWS) GOFLAGS="$$(go env GOFLAGS) -trimpath -short" go run github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0 \
+	  unleash --timeout-coefficient 50 --output-statuses lc $(or $(filter-out ./...,$(PKGS)),./internal/election)
 
 ##@ Simulations and models
 
 sim: sim-cluster
+
+sim-short: ## the scripted scenarios and the fixed seeds of the gate
+	tests/clustersim/run
 
 sim-cluster: ## the real servers in virtual time, under overlapping faults: SEEDS=500 from SEED=1 on
 	GOGC=400 SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),500) tests/clustersim/run -count=1 -timeout 120m
@@ -93,6 +112,9 @@ model: ## model-check the election rule, and the rule with each part removed; ne
 
 interop: build ## official clients and tools against a real cluster; JOBS=2 suites at a time; PEER=1 runs the same against the Java broker
 	tests/interop/run
+
+interop-short: build ## the suites of the gate, one at a time: each official client, also through a failover
+	tests/interop/run java goclient grpc mqadmin
 
 lite-test: build ## lite topics with the Java, Python and Node clients, through a failover and a new group
 	LONG=1 tests/interop/run lite
@@ -125,6 +147,11 @@ chaos: build checked ## the failover table with official clients (FAILOVER=--sho
 	for mode in async-master sync-master acting-master dledger container; do $(CHECKED) chaos -delay 1ms -mode $$mode -down 2s || exit; done
 	for mode in three-sites two-sites two-sites-alone; do $(CHECKED) chaos -mode $$mode -rounds 4 || exit; done
 
+faults-short: build ## kill a master and a single broker under load, and take castor dev through its failover
+	$(BIN)/castor chaos -rounds 2 -faults kill-master,switch
+	tests/crash/run --kills 2 --seed 1
+	$(BIN)/castor dev -once
+
 chaos-short: failover-short rounds-short ## both of the following
 
 failover-short: build ## a part of the failover table
@@ -147,6 +174,10 @@ upgrade-test: ## upgrade clusters of earlier releases under load, and replace co
 
 deploy-test: release ## run the packages, the container files and the manual's tasks; needs root
 	tests/deploy/run
+
+packages-test: release ## the part of deploy-test in the gate: the archive, the Debian package, the chart and the README
+	tests/deploy/run test_packages.PackageTest.test_archives test_packages.PackageTest.test_debian_package_on_three_machines \
+	  test_containers.ChartTest test_readme
 
 hosts-test: release ## drain, partition, lose and replace a host under official clients, and print their gaps; needs root
 	tests/deploy/run hosts_under_load
