@@ -13,9 +13,9 @@ DRAWS := RAPID_SEED=$(or $(SEED),1)
 # Tests share compiled packages with the build, and leave go vet to make lint.
 TEST  := $(DRAWS) CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath" go test -short -vet=off -timeout 9m
 RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 30m
-# The gate runs these under the race detector: the paths of a send and a pull, and whole broker groups.
+# The gate runs these under the race detector: the paths of a send, of a pull and of replication.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
-  ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./tests/group
+  ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/replica
 # .ci/install puts the linters here.
 export PATH := $(or $(CASTOR_TOOLS),$(HOME)/.cache/castor-tools)/bin:$(PATH)
 
@@ -66,7 +66,7 @@ race: ## the tests of both under the race detector
 	$(RACE) $(PKGS)
 
 race-short: ## a fixed part of those
-	$(RACE) -p 1 $(RACY)
+	$(RACE) $(RACY)
 
 robust: ## bad input at its full size, and each default limit of a broker with 512 MiB
 	go test -count=1 -timeout 30m ./tests/robust
