@@ -49,11 +49,9 @@ func (p *peer) whereIs(q adminext.FindRequest) string {
 // awaitState waits until a search for a key has the wanted summary.
 func (p *peer) awaitState(key, want string) {
 	p.b.t.Helper()
-	check.Succeeds(p.b.t, func() error {
-		if got := p.whereIs(adminext.FindRequest{Key: key}); got != want {
-			return fmt.Errorf("%s is %q, want %q", key, got, want)
-		}
-		return nil
+	check.Until(p.b.t, fmt.Sprintf("%s is %q", key, want), func() (any, bool) {
+		got := p.whereIs(adminext.FindRequest{Key: key})
+		return got, got == want
 	})
 }
 

@@ -153,26 +153,26 @@ func (f fieldList) AppendFields(w *header.Writer) {
 }
 
 func TestOnlyAReplicaMayAskForADetour(t *testing.T) {
-	t.Parallel()
-	g := startGroup(t, nil)
-	g.replica.until("the replica knows its peer", func() bool { return g.replica.readiness.KnownPeers() == 1 })
-	ask := func(from string, extra ...string) error {
-		client := remoting.NewClient(nil, nil)
-		defer client.Close()
-		client.Represent(remoting.Origin{Addr: netip.MustParseAddrPort(from + ":1")})
-		fields := append(fieldList{"topic", "TBW102", "queueId", "0", rocketmq.HopField, "192.0.2.7:1"}, extra...)
-		reply, err := client.Call(t.Context(), g.replica.Addr(), code.GetMaxOffset, fields, nil)
-		check.NoError(t, err)
-		return reply.Err()
-	}
-	// On a busy machine the master can refuse a forwarded request, because its deadline has passed.
-	check.Succeeds(t, func() error { return ask("127.0.0.1", "castorHopDetour", "true") })
-	if ask("127.0.0.1") == nil {
-		t.Error("a request without the mark was forwarded twice")
-	}
-	if ask("127.0.0.2", "castorHopDetour", "true") == nil {
-		t.Error("a stranger's detour was forwarded")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, nil)
+		g.replica.until("the replica knows its peer", func() bool { return g.replica.readiness.KnownPeers() == 1 })
+		ask := func(from netip.Addr, extra ...string) error {
+			fields := append(fieldList{"topic", "TBW102", "queueId", "0", rocketmq.HopField, "192.0.2.7:1"}, extra...)
+			reply, err := newClientAt(t, from, nil).Call(t.Context(), g.replica.Addr(), code.GetMaxOffset, fields, nil)
+			check.NoError(t, err)
+			return reply.Err()
+		}
+		peer := netip.MustParseAddrPort(g.master.Addr()).Addr()
+		if err := ask(peer, "castorHopDetour", "true"); err != nil {
+			t.Errorf("the detour of a replica: %v", err)
+		}
+		if ask(peer) == nil {
+			t.Error("a request without the mark was forwarded twice")
+		}
+		if ask(networkOf(t).NewHost(), "castorHopDetour", "true") == nil {
+			t.Error("a stranger's detour was forwarded")
+		}
+	})
 }
 
 func TestClientPortAnswersHealthChecks(t *testing.T) {

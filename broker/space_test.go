@@ -248,7 +248,13 @@ func TestSendsDoNotFillTheFollowersThatMustConfirmTheCopies(t *testing.T) {
 	}
 }
 
-// trySegment sends a segment of messages, and repeats those that are refused.
+// isUnavailable matches the refusal of a broker that lacks room until retention has made some.
+func isUnavailable(err error) bool {
+	refusal, ok := errors.AsType[*code.Error](err)
+	return ok && refusal.Code == code.ServiceNotAvailable
+}
+
+// trySegment sends a segment of messages, and repeats those that are refused for lack of room.
 func (b *smallBroker) trySegment() {
 	b.t.Helper()
 	for range 16 {
@@ -257,7 +263,7 @@ func (b *smallBroker) trySegment() {
 				return fmt.Errorf("%w; the log ends at %d, with %+v", err, b.store.Log.End(), b.store.Pins.Local())
 			}
 			return nil
-		})
+		}, isUnavailable)
 	}
 }
 

@@ -29,14 +29,17 @@ func newHost(t testing.TB) (string, netw.Network) {
 }
 
 // newClient returns a client on the test's network. It is closed when the test ends.
-func newClient(t testing.TB, h remoting.Handler) (client *remoting.Client) {
+func newClient(t testing.TB, h remoting.Handler) *remoting.Client { return newClientAt(t, loopback, h) }
+
+// newClientAt is newClient on another host, which only a test in virtual time has.
+func newClientAt(t testing.TB, host netip.Addr, h remoting.Handler) (client *remoting.Client) {
 	t.Cleanup(func() { client.Close() })
 	n := networkOf(t)
 	if n == nil {
 		return remoting.NewClient(h, nil)
 	}
 	tls := check.Must(remoting.NewTLS(conf.TLS{TLSServerMode: "disabled"}, vfs.OS{}, clock.Real{}, zap.NewNop()))
-	tls.UseNetwork(n.Endpoint(loopback))
+	tls.UseNetwork(n.Endpoint(host))
 	return tls.NewClient(h)
 }
 

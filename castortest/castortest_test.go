@@ -84,14 +84,10 @@ func TestAClientKeepsItsRouteThroughKilledMasters(t *testing.T) {
 		if i > 0 {
 			mq.KillMaster()
 		}
+		// A machine that stalls can outlast the proxy's hold.
+		reply := c.Served(broker, code.SendMessage, testcluster.Send("Orders", 0), []byte(text))
 		var stored header.SendMessageResponse
-		check.Succeeds(t, func() error { // A machine that stalls can outlast the proxy's hold.
-			reply, err := c.Call(broker, code.SendMessage, testcluster.Send("Orders", 0), []byte(text))
-			if err != nil {
-				return err
-			}
-			return reply.Decode(&stored)
-		})
+		check.NoError(t, reply.Decode(&stored))
 		hosts = append(hosts, stored.MsgID[:16]) // An id begins with the address of the master.
 	}
 	check.Equal(t, "masters in turn", len(slices.Compact(hosts)), len(sent))
@@ -176,7 +172,7 @@ func TestTheProcessIsLeftAsItWas(t *testing.T) {
 				return err
 			}
 			return l.Close()
-		})
+		}, check.Is(syscall.EADDRINUSE)) // A connection of another process may have drawn the free port.
 	}
 }
 

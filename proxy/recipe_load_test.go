@@ -115,14 +115,12 @@ func (l *load) awaitProgress() {
 		before[a] = a.rounds.Load()
 	}
 	for _, a := range l.apps {
-		check.Succeeds(l.t, func() (err error) {
+		check.Until(l.t, a.name+" makes progress", func() (lastErr any, ok bool) {
 			if l.refused.Load() {
 				l.t.FailNow()
 			}
-			if a.rounds.Load() < before[a]+2 {
-				a.locked(func() { err = fmt.Errorf("%s stands still, after %w", a.name, a.lastErr) })
-			}
-			return err
+			a.locked(func() { lastErr = a.lastErr })
+			return lastErr, a.rounds.Load() >= before[a]+2
 		})
 	}
 }
@@ -133,15 +131,15 @@ func (l *load) finish() {
 	l.drain.Store(true)
 	l.awaitProgress()
 	for _, a := range l.apps {
-		check.Succeeds(l.t, func() (err error) {
+		check.Until(l.t, a.name+" has received what was acknowledged", func() (missing any, ok bool) {
 			a.locked(func() {
 				for text := range a.acked {
 					if !a.received[text] {
-						err = fmt.Errorf("%s has not received message %s of %d", a.name, text, a.sent)
+						missing = fmt.Sprintf("message %s of %d is missing", text, a.sent)
 					}
 				}
 			})
-			return err
+			return missing, missing == nil
 		})
 	}
 	l.stop()

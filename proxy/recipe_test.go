@@ -137,16 +137,11 @@ func startSite(t *testing.T, local bool) *site {
 		for _, b := range s.brokers[1:] {
 			check.Succeeds(t, func() error {
 				_, err := s.cluster.Call(b.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(app.topic, 1), nil)
-				if err == nil { // A gRPC consumer would otherwise begin near the end.
-					_, err = s.cluster.Call(b.Addr, code.UpdateAndCreateSubscriptionGroup, nil,
-						[]byte(`{"groupName":"shop"}`))
-				}
-				if err == nil {
-					_, err = s.cluster.Call(b.Addr, code.UpdateConsumerOffset,
-						testcluster.Commit(shop, app.topic, 0, 0), nil)
-				}
 				return err
-			})
+			}, testcluster.NotListening, testcluster.NoMaster)
+			// A gRPC consumer would otherwise begin near the end.
+			s.cluster.Served(b.Addr, code.UpdateAndCreateSubscriptionGroup, nil, []byte(`{"groupName":"shop"}`))
+			s.cluster.Served(b.Addr, code.UpdateConsumerOffset, testcluster.Commit(shop, app.topic, 0, 0), nil)
 		}
 	}
 	s.load.start()

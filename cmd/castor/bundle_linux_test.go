@@ -17,7 +17,7 @@ func TestBundleHasTheLogBeforeARestartButNotThatOfAContainer(t *testing.T) {
 	keys = strings.NewReplacer(" ", "\n", "HOST", c.host).Replace(keys)
 	check.NoError(t, os.WriteFile(filepath.Join(c.dir, "a.conf"), []byte(keys), 0o600))
 	c.boot("container", "./castor container -n HOST:9876 -b a.conf", "")
-	check.Succeeds(t, func() error { return c.shell("./mqadmin clusterList -n HOST:9876 | grep 10911").Run() })
+	c.awaitBroker()
 	c.run("./castor bundle -n HOST:9876 -cpu 0 -o b.tgz", 0, "log.txt: CODE: 16 DESC: the log of a container")
 	c.run("tar xzf b.tgz && head -n 2 castor-bundle-*/namesrv*/log.txt", 0, "the previous start\n20")
 	c.run("./mqadmin electMaster -n HOST:9876 -bn a -b 1", 1, "no running broker names its controllers; give -a")
@@ -36,9 +36,18 @@ func TestBundleHasNoSecretOfAFailedStart(t *testing.T) {
 	}
 	const environment = "env TZ=PLANTED JAVA_OPT='-Dpwd=PLANTED -Dsecret:PLANTED' ROCKETMQ_TRACE_ON=PLANTED "
 	c.boot("broker", environment+broker+" PLANTED== -c PLANTED", smallBroker+" PLANTED:1 objectStoreSecrtKey=PLANTED")
-	check.Succeeds(t, func() error { return c.shell("./mqadmin clusterList -n HOST:9876 | grep 10911").Run() })
+	c.awaitBroker()
 	c.run("./castor bundle -n HOST:9876 -cpu 0 -o - | tar xz && ! grep -r PLANTED castor-bundle-*", 0, "")
 	for _, cause := range []string{"authKeyPath: ******: no such file", "did you mean objectStoreSecretKey?"} {
 		c.run("cat castor-bundle-*/broker*/log.txt", 0, cause)
 	}
+}
+
+// awaitBroker waits until the name server lists the broker.
+func (c *cluster) awaitBroker() {
+	c.t.Helper()
+	check.Until(c.t, "the cluster has the broker", func() (any, bool) {
+		out, _ := c.shell("./mqadmin clusterList -n HOST:9876").CombinedOutput() // It fails while a server starts.
+		return string(out), strings.Contains(string(out), "10911")
+	})
 }

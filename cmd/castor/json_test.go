@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
@@ -49,8 +50,10 @@ func TestReadingCommandsPrintJSON(t *testing.T) {
 	t.Setenv("NAMESRV_ADDR", servers.Names)
 	t.Chdir(t.TempDir())
 	broker := servers.Brokers[0]
-	check.Succeeds(t, func() error { return runMqadmin(t, "updateTopic -c DefaultCluster -t T -r 1 -w 1") })
-	check.Succeeds(t, func() error { return runMqadmin(t, "sendMessage -t T -p text -k key") })
+	servers.AwaitRoute(dev.Group)
+	check.NoError(t, runMqadmin(t, "updateTopic -c DefaultCluster -t T -r 1 -w 1"))
+	servers.AwaitRoute("T")
+	check.NoError(t, runMqadmin(t, "sendMessage -t T -p text -k key"))
 	check.NoError(t, castor(t, "backup -o saved -b "+broker.Addr))
 	expect := func(line string, wantExit int, parts ...string) {
 		t.Helper()

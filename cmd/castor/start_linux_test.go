@@ -252,7 +252,7 @@ func TestLocalProxyFollowsThePasswordOfTheFirstUser(t *testing.T) {
 		check.Succeeds(t, func() error {
 			_, err := client.Call(c.host+":8080", code.GetRouteInfoByTopic, route, nil)
 			return err
-		})
+		}, testcluster.Refused(code.NoPermission), testcluster.NoMaster, testcluster.NoRoute)
 		if user == "before" {
 			c.run("sh mqshutdown broker", 0, "OK")
 			check.NoError(t, server.Wait())

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
@@ -53,12 +54,10 @@ func (term *terminal) expect(keys, text string) (before string) {
 
 func TestTerminal(t *testing.T) {
 	servers := testcluster.Start(t, testcluster.Options{Brokers: 1})
-	for _, line := range []string{
-		"updateTopic -c DefaultCluster -t Orders", "updateSubGroup -c DefaultCluster -g billing",
-		"topicRoute -t Orders",
-	} {
-		check.Succeeds(t, func() error { return runMqadmin(t, line+" -n "+servers.Names) })
-	}
+	servers.AwaitRoute(dev.Group)
+	check.NoError(t, runMqadmin(t, "updateTopic -c DefaultCluster -t Orders -n "+servers.Names))
+	check.NoError(t, runMqadmin(t, "updateSubGroup -c DefaultCluster -g billing -n "+servers.Names))
+	servers.AwaitRoute("Orders")
 	c := install(t, 97)
 	check.NoError(t, os.WriteFile(filepath.Join(c.dir, "topics.json"), nil, 0o600))
 	open := func(t *testing.T, shell string) *terminal {

@@ -52,7 +52,7 @@ func startShop(t *testing.T) shop {
 	c.OK(c.Brokers[0].Addr, code.UpdateAndCreateSubscriptionGroup, nil, []byte(`{"groupName":"g1"}`))
 	for topic, queues := range map[string]int32{"t1": 3, "%DLQ%g1": 1, "%RETRY%g1": 1} {
 		c.OK(c.Brokers[0].Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, queues), nil)
-		check.Succeeds(t, func() error { _, err := s.admin.Route(t.Context(), topic); return err })
+		c.AwaitRoute(topic)
 	}
 	c.OK(c.Brokers[0].Addr, code.UpdateConsumerOffset, testcluster.Commit("g1", "t1", 0, 0), nil)
 	return s

@@ -28,13 +28,13 @@ func startCluster(t *testing.T, keys map[string]string, c auth.Credentials) (*de
 	cluster := testcluster.Start(t, testcluster.Options{
 		Controllers: 3, Brokers: 3, Keys: testcluster.Merge(keys, testcluster.Keys{"traceTopicEnable": "true"}),
 	})
-	cfg := adminclient.Config{NameServers: []string{cluster.Names}, Transport: cluster.Transport, Credentials: c}
-	check.Succeeds(t, func() error {
+	cfg := adminclient.Config{
+		NameServers: []string{cluster.Names}, Transport: cluster.Transport, Credentials: c, Timeout: check.Timeout,
+	}
+	check.Until(t, "the cluster is healthy", func() (any, bool) {
 		report, err := status.Read(t.Context(), adminclient.New(cfg), status.Options{})
-		if err == nil && !report.Healthy {
-			err = fmt.Errorf("unhealthy: %v", report.Problems)
-		}
-		return err
+		check.NoError(t, err)
+		return report.Problems, report.Healthy
 	})
 	return cluster.Cluster, cfg
 }
@@ -81,9 +81,18 @@ func (v *visitor) expect(line, form, want string) {
 	check.NoError(v.t, v.try(line, form, want))
 }
 
+// await repeats a request until its response has a text.
+func (v *visitor) await(line, form, want string) {
+	v.t.Helper()
+	check.Until(v.t, "the response has "+want, func() (any, bool) {
+		mismatch := v.try(line, form, want)
+		return mismatch, mismatch == nil
+	})
+}
+
 func (v *visitor) createTopic(name string) {
 	v.expect("POST "+href("/topic/edit", "topic", name), "read=1&write=1&perm=6", "Done")
-	check.Succeeds(v.t, func() error { return v.try("GET "+href("/topic", "topic", name), "", "Next offset") })
+	v.await("GET "+href("/topic", "topic", name), "", "Next offset")
 }
 
 func TestGuards(t *testing.T) {
@@ -137,17 +146,14 @@ func TestResendFollowsFailover(t *testing.T) {
 		cluster.Kill(cluster.Broker(queues[0].Addr))
 		cluster.Ended(cluster.Broker(queues[0].Addr))
 	})))
-	check.Succeeds(t, func() error {
+	check.Until(t, fmt.Sprint(total, " messages have arrived"), func() (any, bool) {
 		spans, err := admin.Spans(ctx, "invoices", 0, adminclient.Latest)
 		bodies := map[string]bool{}
 		check.NoError(t, admin.ScanSpans(ctx, spans, func(m *adminclient.Message) error {
 			bodies[string(m.Record.Body())] = true
 			return nil
 		}))
-		if len(bodies) != total {
-			return fmt.Errorf("%d of %d arrived (%v)", len(bodies), total, err)
-		}
-		return nil
+		return fmt.Sprintf("%d (%v)", len(bodies), err), len(bodies) == total
 	})
 	v.expect("GET /", "", ">Down<")
 	v.expect("POST /dead/resend?group=billing", "broker=broker-a&queue=0&offset=7&show=all", "Resend 1 dead")
@@ -168,7 +174,7 @@ func TestClusterPageNamesSettingsThatDiffer(t *testing.T) {
 	for i, name := range []string{"a", "b"} {
 		addr := c.AddBroker(testcluster.Keys{"brokerName": name}).Addr
 		c.OK(addr, code.UpdateAndCreateTopic, testcluster.NewTopic("T", int32(i+1)), nil)
-		check.Succeeds(t, func() error { _, err := adminclient.New(cfg).Route(t.Context(), name); return err })
+		c.AwaitRoute(name)
 	}
 	visit(t, Config{Admin: cfg}).expect("GET /", "", "readQueueNums is 1 on a, 2 on b")
 }

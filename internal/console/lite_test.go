@@ -34,6 +34,6 @@ func TestALiteGroupShowsItsLagAndTheStateOfAMessage(t *testing.T) {
 		"/group?group=G": ">37<", "/groups": ">37<",
 		fmt.Sprint("/message?topic=Chats&broker=broker-a&position=", position): ">Not consumed yet<",
 	} {
-		check.Succeeds(t, func() error { return v.try("GET "+page, "", want) })
+		v.await("GET "+page, "", want)
 	}
 }

@@ -3,7 +3,6 @@ package console
 import (
 	"fmt"
 	"html"
-	"io"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,15 +26,10 @@ var anyTag = regexp.MustCompile(`<[^>]*>`)
 // shows waits until the text of a page's content matches. It returns the content with its markup.
 func (v *visitor) shows(path, pattern string) (content string) {
 	v.t.Helper()
-	check.Succeeds(v.t, func() error {
-		response := check.Must(v.client.Get(v.base + path))
-		_, content, _ = strings.Cut(string(check.Must(io.ReadAll(response.Body))), "<main")
-		check.NoError(v.t, response.Body.Close())
+	check.Until(v.t, path+" shows "+pattern, func() (any, bool) {
+		_, content, _ = strings.Cut(v.get(path), "<main")
 		text := html.UnescapeString(strings.Join(strings.Fields(anyTag.ReplaceAllString("<"+content, " ")), " "))
-		if !regexp.MustCompile(pattern).MatchString(text) {
-			return fmt.Errorf("%s: no %q in %s", path, pattern, text)
-		}
-		return nil
+		return text, regexp.MustCompile(pattern).MatchString(text)
 	})
 	return content
 }

@@ -31,7 +31,7 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	root.expect("POST /switch?broker=broker-a&id=2", "confirmed=yes", "The request failed")
 	root.expect("POST /login", "user=root&password=root-secret", "accepts sends")
 	root.createTopic("orders")
-	check.Succeeds(t, func() error { return root.try("POST /users", "user=reader&password=reader-secret", "Done") })
+	root.expect("POST /users", "user=reader&password=reader-secret", "Done")
 
 	for _, form := range []string{"user=reader&password=x", "user=reader", "user=unknown&password=x", ""} {
 		reader.expect("POST /login", form, "Wrong user name or password")
@@ -51,7 +51,5 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	root.expect("POST /user/delete?user=reader", "confirmed=yes", "Done")
 	root.expect("POST /logout", "", "Log in as a user")
 
-	check.Succeeds(t, func() error {
-		return reader.try("POST /login", "user=root&password=x", "Too many failed logins")
-	})
+	reader.await("POST /login", "user=root&password=x", "Too many failed logins")
 }

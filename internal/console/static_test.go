@@ -15,7 +15,7 @@ func TestStaticTopic(t *testing.T) {
 	client, v := adminclient.New(cfg), visit(t, Config{Admin: cfg})
 	for _, name := range []string{"a", "b"} {
 		servers.AddBroker(testcluster.Keys{"brokerName": name})
-		check.Succeeds(t, func() error { _, err := client.Route(t.Context(), name); return err })
+		servers.AwaitRoute(name)
 	}
 	groups := []string{"a"}
 	plan := func(l *static.Layout, _ int64) ([]static.Queue, error) {

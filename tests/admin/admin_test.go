@@ -112,12 +112,10 @@ func (c *cluster) refused(line, pattern string) {
 // until repeats a command until its output is as wanted: routes follow a moment after the change.
 func (c *cluster) until(what, line, pattern string) {
 	c.t.Helper()
-	check.Succeeds(c.t, func() error {
+	check.Until(c.t, what, func() (any, bool) {
 		exit, out, errs := c.run(line)
-		if exit != 0 || !regexp.MustCompile(c.words.Replace(pattern)).MatchString(out) {
-			return fmt.Errorf("waited for %s: %s: exit %d, %s\n%s", what, line, exit, errs, out)
-		}
-		return nil
+		seen := fmt.Sprintf("%s: exit %d, %s\n%s", line, exit, errs, out)
+		return seen, exit == 0 && regexp.MustCompile(c.words.Replace(pattern)).MatchString(out)
 	})
 }
 

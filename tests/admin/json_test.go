@@ -192,11 +192,13 @@ func TestEveryCommandWithJSONPrintsIt(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Chdir(t.TempDir())
 	c := startWithData(t)
-	check.Succeeds(t, func() (err error) { // Routes, indexes and the replica follow a moment after a change.
+	// Routes, indexes and the replica follow a moment after a change.
+	check.Until(t, "all commands print their data", func() (any, bool) {
+		var mismatches error
 		for _, row := range readingCases {
-			err = errors.Join(err, c.printsJSON(row[0], row[1]))
+			mismatches = errors.Join(mismatches, c.printsJSON(row[0], row[1]))
 		}
-		return err
+		return mismatches, mismatches == nil
 	})
 	for _, row := range readingCases {
 		if exit, _, errs := c.run(row[0]); exit != 0 {

@@ -24,12 +24,10 @@ func toolOf(t *testing.T, servers *testcluster.Cluster) *cluster {
 // awaitFailure repeats a command until it fails, and says a text exactly once. It returns all that it printed.
 func (c *cluster) awaitFailure(line, text string) (printed string) {
 	c.t.Helper()
-	check.Succeeds(c.t, func() error {
+	check.Until(c.t, fmt.Sprintf("%s fails and says %q once", line, text), func() (any, bool) {
 		exit, out, errs := c.run(line)
-		if printed = out + errs; exit != 1 || strings.Count(errs, text) != 1 {
-			return fmt.Errorf("%s: exit %d, want %q once in\n%s", line, exit, text, printed)
-		}
-		return nil
+		printed = out + errs
+		return fmt.Sprintf("exit %d\n%s", exit, printed), exit == 1 && strings.Count(errs, text) == 1
 	})
 	return printed
 }

@@ -19,12 +19,11 @@ import (
 // awaitStatus repeats the status command until it has the given exit code and matching output.
 func (c *cluster) awaitStatus(options string, wantExit int, pattern string) (out string) {
 	c.t.Helper()
-	check.Succeeds(c.t, func() error {
+	what := fmt.Sprintf("status%s exits with %d and prints %s", options, wantExit, pattern)
+	check.Until(c.t, what, func() (any, bool) {
 		var exit int
-		if exit, out, _ = c.run("status" + options); exit != wantExit || !regexp.MustCompile(pattern).MatchString(out) {
-			return fmt.Errorf("status%s: exit %d, want %d and %s in\n%s", options, exit, wantExit, pattern, out)
-		}
-		return nil
+		exit, out, _ = c.run("status" + options)
+		return fmt.Sprintf("exit %d\n%s", exit, out), exit == wantExit && regexp.MustCompile(pattern).MatchString(out)
 	})
 	return out
 }

@@ -53,7 +53,8 @@ func TestDrainLastsOverRestartsAndCostsNoFailover(t *testing.T) {
 		})
 	}
 	drained, others := f.roles()
-	check.Succeeds(t, func() error { return host("drain", drained) })
+	f.healthy(3)
+	check.NoError(t, host("drain", drained))
 	f.AwaitMaster(drained.Addr)
 	awaitReadiness(drained, http.StatusServiceUnavailable)
 	check.Equal(t, "a second drain", strings.Contains(fmt.Sprint(host("drain", others[0])), "drained already"), true)
@@ -70,7 +71,7 @@ func TestDrainLastsOverRestartsAndCostsNoFailover(t *testing.T) {
 	f.put(drained, "forwarded")
 	f.AwaitMaster(drained.Addr)
 
-	check.Succeeds(t, func() error { return host("resume", drained) })
+	check.NoError(t, host("resume", drained))
 	awaitReadiness(drained, http.StatusOK)
 	check.Equal(t, "notes on the file", f.Status(drained.Addr)["settingsOfFile"], "")
 }

@@ -32,12 +32,10 @@ func (f *fixture) mustAdmin(line string) {
 // awaitOutput repeats a command until its output matches, and returns the match.
 func (f *fixture) awaitOutput(line, pattern string) (match string) {
 	f.T.Helper()
-	check.Succeeds(f.T, func() error {
+	check.Until(f.T, "mqadmin "+line+" prints "+pattern, func() (any, bool) {
 		out, _ := f.mqadmin(line)
-		if match = regexp.MustCompile(pattern).FindString(out); match == "" {
-			return fmt.Errorf("mqadmin %s does not print %s:\n%s", line, pattern, out)
-		}
-		return nil
+		match = regexp.MustCompile(pattern).FindString(out)
+		return out, match != ""
 	})
 	return match
 }

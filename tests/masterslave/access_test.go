@@ -46,7 +46,8 @@ func testAccessControl(t *testing.T, secret string) {
 	check.NoError(t, master.call(code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:app"},
 		[]byte(`{"policies":[{"entries":[{"actions":["Pub","Sub"],"decision":"Allow","resource":"*"}]}]}`)).Err())
 	app := slave.as("app")
-	check.Succeeds(t, func() error { return app.pull(topic, 0).Err() })
+	// The slave refuses the user until it has applied the rule.
+	check.Succeeds(t, func() error { return app.pull(topic, 0).Err() }, testcluster.Refused(code.NoPermission))
 	if got := code.Response(app.call(code.FetchLogTail, nil, []byte("{}")).Code); got != code.NoPermission {
 		t.Errorf("a user's request for the slave's log: %v", got)
 	}

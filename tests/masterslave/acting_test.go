@@ -1,7 +1,6 @@
 package masterslave
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -62,11 +61,9 @@ func (n *node) locks(client string) bool {
 
 func (n *node) awaitHandBack() {
 	n.T.Helper()
-	check.Succeeds(n.T, func() error {
-		if _, err := os.Stat(n.StorePath("castor.acting")); err == nil {
-			return errors.New("the slave still has its side log")
-		}
-		return nil
+	check.Eventually(n.T, "the slave has deleted its side log", func() bool {
+		_, err := os.Stat(n.StorePath("castor.acting"))
+		return err != nil
 	})
 }
 

@@ -2,7 +2,6 @@
 package masterslave
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -66,11 +65,9 @@ func (n *node) call(rc code.Request, h header.Appender, data []byte) *remoting.R
 // awaitStatus waits until a value of the broker's status contains a text.
 func (n *node) awaitStatus(key, want string) {
 	n.T.Helper()
-	check.Succeeds(n.T, func() error {
-		if got := n.Status(n.Addr)[key]; !strings.Contains(got, want) {
-			return fmt.Errorf("%s is %q, want %q", key, got, want)
-		}
-		return nil
+	check.Until(n.T, fmt.Sprintf("%s has %q", key, want), func() (any, bool) {
+		got := n.Status(n.Addr)[key]
+		return got, strings.Contains(got, want)
 	})
 }
 
@@ -78,7 +75,7 @@ func (n *node) awaitStatus(key, want string) {
 func (n *node) create() {
 	n.T.Helper()
 	h := testcluster.NewTopic(topic, 1)
-	check.Succeeds(n.T, func() error { return n.call(code.UpdateAndCreateTopic, h, nil).Err() })
+	n.Served(n.Addr, code.UpdateAndCreateTopic, h, nil)
 	config := fmt.Appendf(nil, `{"groupName":%q}`, group)
 	check.NoError(n.T, n.call(code.UpdateAndCreateSubscriptionGroup, nil, config).Err())
 }
@@ -101,19 +98,17 @@ func (n *node) pull(topic string, offset int64) *remoting.Reply {
 func (n *node) holds(topic string, want ...string) {
 	n.T.Helper()
 	slices.Sort(want)
-	check.Succeeds(n.T, func() error {
+	check.Until(n.T, fmt.Sprintf("%s holds %q", topic, want), func() (any, bool) {
 		got := testcluster.Texts(n.T, n.pull(topic, 0))
-		if slices.Sort(got); !slices.Equal(got, want) {
-			return fmt.Errorf("%s holds %q, want %q", topic, got, want)
-		}
-		return nil
+		slices.Sort(got)
+		return fmt.Sprintf("%q", got), slices.Equal(got, want)
 	})
 }
 
 func (n *node) commit(offset int64) {
 	n.T.Helper()
 	h := testcluster.Commit(group, topic, 0, offset)
-	check.Succeeds(n.T, func() error { return n.call(code.UpdateConsumerOffset, h, nil).Err() })
+	n.Served(n.Addr, code.UpdateConsumerOffset, h, nil)
 }
 
 // wantOffset checks the first answer to a query of the group's offset.
@@ -121,10 +116,7 @@ func (n *node) wantOffset(want int64) {
 	n.T.Helper()
 	var got header.QueryConsumerOffsetResponse
 	h := header.QueryConsumerOffsetRequest{ConsumerGroup: group, Topic: topic}
-	check.Succeeds(n.T, func() error {
-		reply := n.call(code.QueryConsumerOffset, &h, nil)
-		return errors.Join(reply.Err(), reply.Decode(&got))
-	})
+	check.NoError(n.T, n.Served(n.Addr, code.QueryConsumerOffset, &h, nil).Decode(&got))
 	if got.Offset != want {
 		n.T.Fatalf("the offset is %d, want %d", got.Offset, want)
 	}

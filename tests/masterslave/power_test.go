@@ -34,9 +34,7 @@ func (n *node) losePower(f func()) {
 	n.T.Helper()
 	root := n.StorePath()
 	saved := check.Must(os.MkdirTemp(n.StorePath(".."), "saved")) // A rename cannot leave the file system.
-	check.Succeeds(n.T, func() error {                            // The store may rename a file meanwhile.
-		return errors.Join(os.RemoveAll(saved), os.CopyFS(saved, os.DirFS(root)))
-	})
+	testcluster.CopyStore(n.T, n.Server, saved)
 	f()
 	n.kill()
 	check.NoError(n.T, errors.Join(os.RemoveAll(root), os.Rename(saved, root)))
@@ -58,12 +56,10 @@ func syncPair(t *testing.T) (master, slave *node) {
 
 func (n *node) awaitCopies(count int) {
 	n.T.Helper()
-	check.Succeeds(n.T, func() error {
+	check.Until(n.T, fmt.Sprint(count, " replicas are in sync"), func() (any, bool) {
 		info := testcluster.Body[body.HARuntimeInfo](n.T, n.call(code.GetBrokerHAStatus, nil, nil))
-		if got := int(info.InSyncSlaveNums) + 1; got != count {
-			return fmt.Errorf("%d replicas are in sync, want %d", got, count)
-		}
-		return nil
+		got := int(info.InSyncSlaveNums) + 1
+		return got, got == count
 	})
 }
 
@@ -197,7 +193,7 @@ func TestMasterWaitsForASlaveThatItsKeysDoNotMention(t *testing.T) {
 	master, slave := c.broker("a", "ASYNC_MASTER", 0, keys{"haListenPort": "0"}), c.broker("a", "SLAVE", 1, nil)
 	master.create()
 	count := master.StorePath("castor.slaves")
-	check.Succeeds(t, func() error { _, err := os.Stat(count); return err })
+	master.awaitSavedSlaves("1")
 	master.losePower(func() {
 		master.send(code.Success, "one")
 		slave.holds(topic, "one")
@@ -215,12 +211,9 @@ func TestMasterWaitsForASlaveThatItsKeysDoNotMention(t *testing.T) {
 
 func (n *node) awaitSavedSlaves(want string) {
 	n.T.Helper()
-	check.Succeeds(n.T, func() error {
+	check.Until(n.T, fmt.Sprintf("castor.slaves holds %q", want), func() (any, bool) {
 		text, err := os.ReadFile(n.StorePath("castor.slaves"))
-		if got := strings.TrimSpace(string(text)); err == nil && got != want {
-			err = fmt.Errorf("castor.slaves holds %s, want %s", got, want)
-		}
-		return err
+		return fmt.Sprintf("%q (%v)", text, err), err == nil && strings.TrimSpace(string(text)) == want
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -261,9 +260,7 @@ func until(t testing.TB, what string, ok func() bool) {
 func (c *cluster) kill() {
 	c.T.Helper()
 	copied := filepath.Join(c.T.TempDir(), "store")
-	check.Succeeds(c.T, func() error { // The store may rename a file meanwhile.
-		return errors.Join(os.RemoveAll(copied), os.CopyFS(copied, os.DirFS(c.broker.StorePath())))
-	})
+	testcluster.CopyStore(c.T, c.broker, copied)
 	c.broker.Conf["storePathRootDir"] = copied
 	c.restart()
 }

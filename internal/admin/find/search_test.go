@@ -28,15 +28,13 @@ type shop struct {
 func startShop(t *testing.T, o testcluster.Options) shop {
 	t.Parallel()
 	c := testcluster.Start(t, o)
-	return shop{c, adminclient.New(adminclient.Config{NameServers: []string{c.Names}, Transport: c.Transport})}
+	cfg := adminclient.Config{NameServers: []string{c.Names}, Transport: c.Transport, Timeout: check.Timeout}
+	return shop{c, adminclient.New(cfg)}
 }
 
 func (s shop) createTopics(addr string, topics ...string) {
 	for _, topic := range topics {
-		check.Succeeds(s.T, func() error {
-			_, err := s.Call(addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), nil)
-			return err
-		})
+		s.Served(addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), nil)
 		check.Eventually(s.T, "the route", func() bool {
 			brokers, _ := s.admin.TopicBrokers(s.T.Context(), topic)
 			return strings.Contains(fmt.Sprint(brokers), addr)
@@ -64,23 +62,20 @@ func (s shop) letters() (spans []adminclient.Span) {
 	check.Succeeds(s.T, func() (err error) {
 		spans, err = s.admin.Spans(s.T.Context(), "%DLQ%G", 0, adminclient.Latest)
 		return err
-	})
+	}, testcluster.NoRoute)
 	return spans
 }
 
 func (s shop) await(q Query, pattern string) {
 	s.T.Helper()
-	check.Succeeds(s.T, func() error {
+	check.Until(s.T, fmt.Sprintf("%+v gives %s", q, pattern), func() (any, bool) {
 		report, err := Search(s.T.Context(), s.admin, q)
-		if err != nil {
-			return err
+		if err != nil { // The route may still name a master that has crashed.
+			return err, false
 		}
 		var text strings.Builder
 		check.NoError(s.T, report.WriteText(&text, time.UTC))
-		if !regexp.MustCompile(pattern).MatchString(text.String()) {
-			return fmt.Errorf("%+v gives\n%s\nwant %s", q, &text, pattern)
-		}
-		return nil
+		return &text, regexp.MustCompile(pattern).MatchString(text.String())
 	})
 }
 
@@ -111,17 +106,16 @@ func TestStatesSurviveAFailoverToAWipedReplica(t *testing.T) {
 		s.AwaitInSync(3)
 	}
 	s.Crash(first)
+	s.AwaitMaster(master)
 	s.await(Query{Key: "timer"}, `^ID-timer in T, keys timer\n  waiting until 20\S+Z \(stored at \S+ on broker-a\)\n$`)
 	s.await(Query{Key: oldID}, `\n    G  resent  it was a dead letter, and was sent again; no consumer .* online\n$`)
 	s.await(Query{Key: " ID-dismissed\n"}, `\n    G  dismissed  .*\n$`)
 	s.await(Query{Key: "dead", Topic: "T"}, `\n    G  dead  it is a dead letter since \S+, after 1 failed attempt\n$`)
-	check.Succeeds(t, func() error {
-		open, err := s.admin.OpenDeadLetters(ctx, "G", s.letters())
-		if err == nil && (len(open) != 1 || open[0].Begin != 2 || open[0].End != 3) {
-			t.Fatalf("the open letters are %v", open)
-		}
-		return err
-	})
+	open, err := s.admin.OpenDeadLetters(ctx, "G", s.letters())
+	check.NoError(t, err)
+	if len(open) != 1 || open[0].Begin != 2 || open[0].End != 3 {
+		t.Fatalf("the open letters are %v", open)
+	}
 }
 
 func TestCopiesOnOtherGroupsAreJoined(t *testing.T) {

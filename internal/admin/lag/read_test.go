@@ -114,11 +114,9 @@ func (f *fixture) pass() {
 
 func (f *fixture) expect(want string) {
 	f.t.Helper()
-	check.Succeeds(f.t, func() error {
-		if got := describe(f.group()); !strings.HasPrefix(got, want) {
-			return fmt.Errorf("the diagnosis is %q instead of %q", got, want)
-		}
-		return nil
+	check.Until(f.t, fmt.Sprintf("the diagnosis is %q", want), func() (any, bool) {
+		got := describe(f.group())
+		return got, strings.HasPrefix(got, want)
 	})
 }
 

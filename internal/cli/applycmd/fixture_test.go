@@ -46,7 +46,7 @@ func start(t *testing.T, keys testcluster.Keys) *fixture {
 	})
 	for _, name := range []string{"a", "b"} {
 		f.brokers[name] = c.AddBroker(testcluster.Keys{"brokerName": name})
-		check.Succeeds(t, func() error { _, err := f.client.Route(t.Context(), name); return err })
+		c.AwaitRoute(name)
 	}
 	return f
 }

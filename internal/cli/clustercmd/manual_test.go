@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
@@ -83,8 +82,5 @@ func (s *shell) loseOrders() {
 	}
 	s.OK(addr, code.ConsumerSendMsgBack,
 		&header.ConsumerSendMsgBackRequest{Group: "billing", Offset: first, DelayLevel: -1}, nil)
-	client := adminclient.New(adminclient.Config{NameServers: []string{s.Names}, Transport: s.Transport})
-	for _, topic := range []string{"Orders", "%DLQ%billing", "%RETRY%billing", "%RETRY%shipping"} {
-		check.Succeeds(s.t, func() error { _, err := client.Route(s.t.Context(), topic); return err })
-	}
+	s.AwaitRoute("Orders", "%DLQ%billing", "%RETRY%billing", "%RETRY%shipping")
 }

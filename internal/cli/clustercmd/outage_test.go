@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
@@ -28,7 +29,7 @@ func startTwoGroups(t *testing.T) (s *shell, a, b string) {
 	s.OK(b, code.UpdateAndCreateTopic, testcluster.NewTopic("Both", 1), nil)
 	s.OK(b, code.UpdateAndCreateTopic, testcluster.NewTopic("OnB", 1), nil)
 	s.adminShows("topicRoute -t Both", `(?s)"a".*"b"`)
-	s.mqadmin("topicRoute -t OnB")
+	s.AwaitRoute("OnB")
 	s.ok("produce OnB -key k", "1\n2\n3\n")
 	s.ok("consume OnB -g billing -count 1", "")
 	return s, a, b
@@ -37,13 +38,11 @@ func startTwoGroups(t *testing.T) (s *shell, a, b string) {
 // adminShows waits until the outputs of an mqadmin command match a pattern, whatever its exit code.
 func (s *shell) adminShows(line, pattern string) (text string) {
 	s.t.Helper()
-	check.Succeeds(s.t, func() error {
+	check.Until(s.t, line+" prints "+pattern, func() (any, bool) {
 		var out strings.Builder
 		mqadmin.Main(s.t.Context(), strings.Fields(line+" -n "+s.Names), &out, &out)
-		if text = out.String(); !regexp.MustCompile(pattern).MatchString(text) {
-			return fmt.Errorf("%s printed %s", line, text)
-		}
-		return nil
+		text = out.String()
+		return text, regexp.MustCompile(pattern).MatchString(text)
 	})
 	return text
 }
@@ -60,7 +59,7 @@ func TestProgressDoesNotDependOnRetryTopics(t *testing.T) {
 	s.adminShows("consumerProgress", `(?m)^billing .* 2$`)
 	for _, name := range []string{"billing", "billing_OnB"} {
 		s.OK(a, code.UpdateAndCreateTopic, testcluster.NewTopic(message.RetryPrefix+name, 1), nil)
-		s.mqadmin("topicRoute -t " + message.RetryPrefix + name)
+		s.AwaitRoute(message.RetryPrefix + name)
 	}
 	s.adminShows("consumerProgress -g billing", "Diff Total: 2")
 	s.adminShows("consumerProgress -g billing -t OnB", "Diff Total: 2")
@@ -74,7 +73,7 @@ func TestProgressOutlastsAnUnrelatedBroker(t *testing.T) {
 	s.ok("consume OnB -g audit -count 2", "")
 	for _, group := range []string{"audit", "billing"} {
 		s.OK(b, code.UpdateAndCreateTopic, testcluster.NewTopic(message.RetryPrefix+group, 1), nil)
-		s.mqadmin("topicRoute -t " + message.RetryPrefix + group)
+		s.AwaitRoute(message.RetryPrefix + group)
 	}
 	mute := httptest.NewUnstartedServer(nil)
 	mute.Config.ReadTimeout = time.Nanosecond // It ends every connection at once.
@@ -99,7 +98,7 @@ func TestProgressOutlastsAnUnrelatedBroker(t *testing.T) {
 func TestProgressWarnsOfARefusalByAnUnrelatedBroker(t *testing.T) {
 	s, _, b := startTwoGroups(t)
 	s.OK(b, code.UpdateAndCreateTopic, testcluster.NewTopic(message.RetryPrefix+"billing", 1), nil)
-	s.mqadmin("topicRoute -t " + message.RetryPrefix + "billing")
+	s.AwaitRoute(message.RetryPrefix + "billing")
 	// The name server stands for the broker c, because it refuses the request for offsets.
 	s.OK(s.Names, code.RegisterBroker, &header.RegisterBrokerRequest{
 		ClusterName: "DefaultCluster", BrokerName: "c", BrokerAddr: s.Names, HAServerAddr: s.Names,
@@ -206,6 +205,7 @@ func TestANameServerWithoutBrokersDeniesNoTopic(t *testing.T) {
 		s.fails(line, "x\n", "the name server knows no broker")
 	}
 	s.AddBroker(nil)
+	s.AwaitRoute(dev.Group)
 	s.topics("Orders") // As if the broker had registered just after the first lookup.
 	client := adminclient.New(adminclient.Config{NameServers: []string{s.Names}, Transport: s.Transport})
 	check.Equal(t, "the error", (&tool{client: client}).missingTopic(t.Context(), "Orders", "; advice").Error(),

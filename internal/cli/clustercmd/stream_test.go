@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -20,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
@@ -35,6 +37,9 @@ type shell struct {
 
 func start(t *testing.T, o testcluster.Options) *shell {
 	c := testcluster.Start(t, o)
+	if o.Brokers > 0 {
+		c.AwaitRoute(cmp.Or(o.Keys["brokerName"], dev.Group))
+	}
 	return &shell{c, t, map[string]string{"NAMESRV_ADDR": c.Names, "TZ": "UTC", "ROCKETMQ_HOME": t.TempDir()}}
 }
 
@@ -85,19 +90,16 @@ func (s *shell) fails(line, input, want string) {
 func (s *shell) mqadmin(line string) string {
 	s.t.Helper()
 	var out strings.Builder
-	check.Succeeds(s.t, func() error {
-		if out.Reset(); mqadmin.Main(s.t.Context(), strings.Fields(line+" -n "+s.Names), &out, &out) != 0 {
-			return fmt.Errorf("%s: %s", line, &out)
-		}
-		return nil
-	})
+	if mqadmin.Main(s.t.Context(), strings.Fields(line+" -n "+s.Names), &out, &out) != 0 {
+		s.t.Fatalf("%s: %s", line, &out)
+	}
 	return out.String()
 }
 
 func (s *shell) topics(names ...string) {
 	for _, name := range names {
 		s.mqadmin("updateTopic -c DefaultCluster -r 4 -w 4 -t " + name)
-		s.mqadmin("topicRoute -t " + name)
+		s.AwaitRoute(name)
 	}
 }
 
@@ -140,7 +142,7 @@ func TestPipes(t *testing.T) {
 
 func testCompactedTopic(t *testing.T, s *shell) {
 	s.mqadmin("updateTopic -c DefaultCluster -t State -a +cleanup.policy=COMPACTION")
-	s.mqadmin("topicRoute -t State")
+	s.AwaitRoute("State")
 	s.ok("produce State -key k -ordering-key k", "as over gRPC")
 	for range 6 {
 		s.ok("produce State -key k", "newer")
@@ -276,7 +278,7 @@ func testDeadLetters(t *testing.T, s *shell) {
 	s.mqadmin("updateSubGroup -c DefaultCluster -g D")
 	s.ok("consume Plain -g D", "")
 	s.mqadmin("updateTopic -c DefaultCluster -r 1 -w 1 -t %DLQ%D")
-	s.mqadmin("topicRoute -t %DLQ%D")
+	s.AwaitRoute("%DLQ%D")
 	die := func() {
 		s.OK(s.Brokers[0].Addr, code.SendMessage, testcluster.Send("%DLQ%D", 0, "RETRY_TOPIC", "Plain"), []byte("dead"))
 	}

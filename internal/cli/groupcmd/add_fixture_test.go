@@ -59,7 +59,7 @@ func startGrowingWith(t *testing.T, o testcluster.Options, groups ...string) *gr
 // start runs the broker of a new group, and waits until it has registered its system topics.
 func (g *growing) start(name string) {
 	g.addr[name] = g.AddBroker(testcluster.Keys{"brokerName": name}).Addr
-	check.Succeeds(g.t, func() error { _, err := g.client.Route(g.t.Context(), name); return err })
+	g.AwaitRoute(name)
 }
 
 // mqadmin runs a command, in which @NAME stands for the address of a group.

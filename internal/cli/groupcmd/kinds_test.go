@@ -108,7 +108,7 @@ func TestAGroupMustBeFitForTheClientsOfTheOthers(t *testing.T) {
 	g.addr["b"] = g.AddBroker(testcluster.Keys{
 		"brokerName": "b", "authenticationEnabled": "false", "authorizationEnabled": "false",
 	}).Addr
-	check.Succeeds(t, func() error { _, err := g.client.Route(t.Context(), "b"); return err })
+	g.AwaitRoute("b")
 	g.add("b -yes -incomplete", "failed: b would let in clients that a keeps out: set authenticationEnabled")
 	g.retire("a -dry-run -abandon t", "b would let in clients that a keeps out: set authorizationEnabled")
 

@@ -240,7 +240,7 @@ func TestRetireResumesAfterEveryChangeAndThroughAFailover(t *testing.T) {
 	master := g.AwaitMaster("")
 	name := dev.Group
 	g.addr[name] = master
-	check.Succeeds(t, func() error { _, err := g.client.Route(t.Context(), name); return err })
+	g.AwaitRoute(name)
 	g.setUp("updateTopic -c DefaultCluster -t fifo -a +message.type=FIFO")
 	g.owe(name, "fifo")
 

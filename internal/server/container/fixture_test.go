@@ -51,11 +51,9 @@ func (f *fixture) contains(got any, want ...string) {
 
 func (f *fixture) await(want string, get func() any) {
 	f.Helper()
-	check.Succeeds(f, func() error {
-		if got := fmt.Sprint(get()); !strings.Contains(got, want) {
-			return fmt.Errorf("got %s, want %q", got, want)
-		}
-		return nil
+	check.Until(f, fmt.Sprintf("%q appears", want), func() (any, bool) {
+		got := fmt.Sprint(get())
+		return got, strings.Contains(got, want)
 	})
 }
 

@@ -57,10 +57,10 @@ func (c *protectedCluster) call(user, addr string, rc code.Request, h header.App
 	return c.Reply(addr, rc, signed, []byte(text)).Err()
 }
 
-// await repeats a request of root until it succeeds.
+// await repeats a request of root while the servers start.
 func (c *protectedCluster) await(addr string, rc code.Request, h header.Appender, text string) {
 	c.T.Helper()
-	check.Succeeds(c.T, func() error { return c.call("root", addr, rc, h, text) })
+	check.Succeeds(c.T, func() error { return c.call("root", addr, rc, h, text) }, testcluster.NoMaster)
 }
 
 var protectedSend = &header.SendMessageRequest{

@@ -2,8 +2,10 @@
 package check
 
 import (
+	"errors"
 	"flag"
 	"runtime"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -64,14 +66,42 @@ func Within(t testing.TB, limit time.Duration, what string, condition func() boo
 	}
 }
 
-// Succeeds calls attempt until it returns nil, and ends the test with its last error after twice
-// Timeout. Attempts are usually requests to a cluster, which may first have to elect a master.
-func Succeeds(t testing.TB, attempt func() error) {
+// Until waits for a state. look returns what it has seen, and whether that is the state. After twice
+// Timeout, which leaves a cluster the time for an election, the test ends with the last observation.
+func Until(t testing.TB, what string, look func() (seen any, ok bool)) {
 	t.Helper()
+	var last any
+	reached := poll(2*Timeout, func() (ok bool) {
+		last, ok = look()
+		return ok
+	})
+	if !reached {
+		t.Fatalf("timed out waiting until %s; last seen: %v", what, last)
+	}
+}
+
+// Transient reports whether an error is one that passes by itself in a test's situation.
+type Transient func(error) bool
+
+// Is returns the Transient of the errors that match target, as in errors.Is.
+func Is(target error) Transient {
+	return func(err error) bool { return errors.Is(err, target) }
+}
+
+// Succeeds calls attempt until it returns nil. It repeats only after the errors that the caller
+// names, for as long as Until waits. Any other error ends the test at once.
+func Succeeds(t testing.TB, attempt func() error, transient Transient, more ...Transient) {
+	t.Helper()
+	named := append([]Transient{transient}, more...)
 	var err error
-	if !poll(2*Timeout, func() bool { err = attempt(); return err == nil }) {
+	ended := poll(2*Timeout, func() bool {
+		err = attempt()
+		return err == nil || !slices.ContainsFunc(named, func(matches Transient) bool { return matches(err) })
+	})
+	if !ended {
 		t.Fatalf("timed out: %v", err)
 	}
+	NoError(t, err)
 }
 
 // poll reports whether condition came to hold. Its pauses are a tenth of the time that has passed,

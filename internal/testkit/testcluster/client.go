@@ -78,6 +78,16 @@ func (c Client) OK(addr string, rc code.Request, h header.Appender, data []byte)
 	return r
 }
 
+// Served is OK for a broker whose group may still be waiting for its master.
+func (c Client) Served(addr string, rc code.Request, h header.Appender, data []byte) (r *remoting.Reply) {
+	c.T.Helper()
+	check.Succeeds(c.T, func() (err error) {
+		r, err = c.Call(addr, rc, h, data)
+		return err
+	}, NoMaster)
+	return r
+}
+
 // Status returns what mqadmin brokerStatus prints.
 func (c Client) Status(addr string) map[string]string {
 	c.T.Helper()

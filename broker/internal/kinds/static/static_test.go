@@ -58,7 +58,7 @@ func TestMappingIsMetadata(t *testing.T) {
 	check.Succeeds(t, func() error {
 		_, err := w.Call(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 8), nil)
 		return err
-	})
+	}, testcluster.Refused(code.InvalidParameter))
 	check.Equal(t, "mapping after a deletion", detail(true), nil)
 }
 
@@ -474,7 +474,7 @@ func TestPopSkipsNothingInTheNewItem(t *testing.T) {
 func TestAssignmentIsLogicalForPullsAndPhysicalForPops(t *testing.T) {
 	w := start(t, testcluster.Options{})
 	w.move("b")
-	check.Succeeds(t, func() error { return w.lists("b") })
+	w.awaitListed("b")
 	w.OK(w.addrs["a"], code.SetMessageRequestMode, nil, fastjson.Marshal(
 		&body.SetMessageRequestModeRequestBody{Topic: topic, ConsumerGroup: "pops", Mode: body.ModePop}))
 	for group, want := range map[string]string{"pulls": "__syslo__global__0 __syslo__global__1 ", "pops": "a0 b0 "} {

@@ -58,17 +58,19 @@ func (w *world) create() {
 	w.addItem("a", 0)
 	for name := range w.addrs {
 		w.tell(name)
-		check.Succeeds(w.T, func() error { return w.lists(name) })
+		w.awaitListed(name)
 	}
 }
 
-// lists returns nil if the route has the group's current mapping.
-func (w *world) lists(name string) error {
-	r, err := w.Call(w.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}, nil)
-	if err == nil && testcluster.Body[body.TopicRouteData](w.T, r).TopicQueueMappingByBroker[name].Epoch != w.epoch {
-		err = fmt.Errorf("the route lacks the mapping of %s", name)
-	}
-	return err
+// awaitListed waits until the route has the group's current mapping.
+func (w *world) awaitListed(name string) {
+	w.T.Helper()
+	w.AwaitRoute(topic)
+	check.Until(w.T, fmt.Sprint("the route has epoch ", w.epoch, " for ", name), func() (any, bool) {
+		r := w.OK(w.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}, nil)
+		epoch := testcluster.Body[body.TopicRouteData](w.T, r).TopicQueueMappingByBroker[name].Epoch
+		return epoch, epoch == w.epoch
+	})
 }
 
 func (w *world) addItem(name string, logicOffset int64) {
@@ -95,7 +97,7 @@ func (w *world) update(name string, force bool) error {
 
 func (w *world) tell(name string) {
 	w.T.Helper()
-	check.Succeeds(w.T, func() error { return w.update(name, false) })
+	check.Succeeds(w.T, func() error { return w.update(name, false) }, testcluster.NoMaster)
 }
 
 // begin, give and decide are the steps of move.
