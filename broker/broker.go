@@ -130,7 +130,7 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 	if err != nil {
 		return err
 	}
-	if b.metrics, err = metrics.Open(cfg, b.log); err != nil { // The broker is live during recovery.
+	if b.metrics, err = metrics.Open(cfg, b.net, b.log); err != nil { // The broker is live during recovery.
 		return err
 	}
 	if b.tls, err = remoting.NewTLS(cfg.TLS, b.fs, b.clk, b.log.Named("tls")); err != nil {

@@ -98,6 +98,7 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 	if err != nil {
 		return nil, nil, err
 	}
+	tool.UseNetwork(e.Net)
 	for _, warning := range auth.ToolWarnings(e.Getenv) {
 		e.Notef("warning: %s", warning)
 	}

@@ -10,6 +10,8 @@ import (
 	"unicode"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/castor-mq/castor/internal/base/netw"
 )
 
 // Env is the environment of a command.
@@ -17,10 +19,11 @@ type Env struct {
 	Getenv         func(string) string
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
+	Net            netw.Network // Nil is the machine's.
 }
 
 // OS returns the environment of this process.
-func OS() Env { return Env{os.Getenv, os.Stdin, os.Stdout, os.Stderr} }
+func OS() Env { return Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr} }
 
 // Notef writes a line to standard error.
 func (e Env) Notef(format string, args ...any) {

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -60,6 +61,16 @@ func OpenTool(getenv func(string) string, broker *conf.Broker, nameServers ...st
 		t.Credentials, t.NameServers = credentials, nameServers
 	}
 	return t, err
+}
+
+// UseNetwork makes the tool use n in place of the machine's TCP. It serves simulations; nil changes
+// nothing. Call it before the first request.
+func (t *Tool) UseNetwork(n netw.Network) {
+	if n == nil {
+		return
+	}
+	t.tls.UseNetwork(n)
+	t.Transport = t.Conns // Such a network has no TLS, so there are no handshakes to examine.
 }
 
 // Dial opens a connection with the tool's settings, for a caller that writes its own frames.

@@ -31,6 +31,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/telemetry/servercert"
 )
 
@@ -60,6 +61,8 @@ type Options struct {
 	Log    *zap.Logger
 	// Guest, if not nil, is exported too, and its readiness replaces that of the daemon.
 	Guest *Guest
+	// Net replaces TCP in a simulation.
+	Net netw.Network
 }
 
 // Source reports on a daemon. Its functions must be safe for concurrent use.

@@ -51,8 +51,15 @@ func (e *Endpoint) listen() (err error) {
 	return nil
 }
 
+func (e *Endpoint) bind(addr string) (net.Listener, error) {
+	if e.opts.Net != nil {
+		return e.opts.Net.Listen(addr)
+	}
+	return net.Listen("tcp", addr)
+}
+
 func (e *Endpoint) serve(host string, port int32, handler http.Handler) (net.Addr, error) {
-	listener, err := net.Listen("tcp", net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(int(port))))
+	listener, err := e.bind(net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(int(port))))
 	if err != nil {
 		return nil, err
 	}

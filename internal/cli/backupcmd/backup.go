@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/storage/backup"
 )
@@ -28,6 +29,11 @@ const (
 
 // Backup runs `castor backup`. Messages go to stderr, because stdout may carry the backup.
 func Backup(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	return BackupIn(ctx, nil, args, stdout, stderr)
+}
+
+// BackupIn is Backup in a network that replaces the machine's.
+func BackupIn(ctx context.Context, n netw.Network, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor backup", flag.ContinueOnError)
 	file := flags.String("c", "", "a broker's properties `file`, for namesrvAddr, brokerName and the TLS settings")
 	nameServers := flags.String("n", "", "name server `addresses`, separated by semicolons")
@@ -49,6 +55,7 @@ func Backup(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 		return err
 	}
 	defer src.Close()
+	src.UseNetwork(n)
 	for attempt := 1; ; attempt++ {
 		m, err := download(ctx, src, *path, stdout, reportProgress(ctx, stderr))
 		if err == nil {

@@ -51,21 +51,26 @@ type tool struct {
 // Main runs mqadmin with the arguments after the program name and returns the exit code. After a
 // failure, the code is 1 and one line on stderr gives the cause.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	return MainIn(ctx, cli.Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}, args)
+}
+
+// MainIn is Main with the variables, the streams and the network of env.
+func MainIn(ctx context.Context, env cli.Env, args []string) int {
 	var transport *cluster.Tool
-	keys, err := cluster.ToolKeys(os.Getenv, nil)
+	keys, err := cluster.ToolKeys(env.Getenv, nil)
 	if err == nil {
 		transport, err = cluster.Connect(keys)
 	}
 	if err != nil {
-		_, _ = fmt.Fprintln(stderr, "mqadmin:", err)
+		_, _ = fmt.Fprintln(env.Stderr, "mqadmin:", err)
 		return 1
 	}
 	defer transport.Close()
+	transport.UseNetwork(env.Net)
 	t := &tool{
-		ctx: ctx, clock: clock.Real{}, out: bufio.NewWriter(stdout), stderr: stderr, getenv: os.Getenv,
-		transport: transport.Transport, tempDir: filepath.Join(os.TempDir(), "rocketmq"),
-		stdin: os.Stdin, terminal: cli.IsTerminal(stdout),
-		ask: cli.Env{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm,
+		ctx: ctx, clock: clock.Real{}, out: bufio.NewWriter(env.Stdout), stderr: env.Stderr, getenv: env.Getenv,
+		transport: transport.Transport, tempDir: filepath.Join(cmp.Or(env.Getenv("TMPDIR"), os.TempDir()), "rocketmq"),
+		stdin: env.Stdin, terminal: cli.IsTerminal(env.Stdout), ask: env.Confirm,
 	}
 	err = cmp.Or(t.start(args), t.out.Flush())
 	t.warnOfMissingMasters()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/observe/alerts"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -40,9 +41,10 @@ type Exporter struct {
 }
 
 // Open starts to answer probes on the configured ports. The caller must call Close.
-func Open(c *conf.Broker, log *zap.Logger) (*Exporter, error) {
+// A nil network is the machine's.
+func Open(c *conf.Broker, network netw.Network, log *zap.Logger) (*Exporter, error) {
 	endpoint, err := telemetry.Open(telemetry.Options{
-		Keys: c.Metrics, BindAddress: c.BindAddress, Log: log,
+		Keys: c.Metrics, BindAddress: c.BindAddress, Net: network, Log: log,
 		Service: "broker", Instance: strconv.Itoa(int(c.ListenPort)),
 		Labels: map[string]string{"cluster": c.BrokerClusterName, "node_type": "broker", "node_id": c.BrokerName},
 	})
