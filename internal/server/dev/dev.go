@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/controller"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/namesrv"
@@ -47,6 +48,8 @@ type Options struct {
 	NamesKeys   map[string]string // Additional configuration of the name server.
 	// SecretFile is the clusterSecretFile of all servers. It may be empty.
 	SecretFile string
+	// Net returns the network of a server that starts on a host. Nil means the machine's.
+	Net func(host string) netw.Network
 }
 
 // Cluster is a running cluster.
@@ -69,6 +72,7 @@ type Server struct {
 	Clock clock.Clock
 
 	name   string
+	net    netw.Network // That of the latest start; nil for the machine's.
 	open   opener
 	broker *broker.Broker // Nil for other servers.
 	cancel context.CancelCauseFunc
@@ -133,6 +137,9 @@ func (c *Cluster) Ended(s *Server) {
 // StartAgain starts a server that is new or was stopped.
 func (c *Cluster) StartAgain(s *Server) error {
 	c.Ended(s)
+	if c.options.Net != nil {
+		s.net = c.options.Net(s.Conf["bindAddress"])
+	}
 	run, err := s.open(s, c.options.Log.Named(s.name))
 	if err != nil {
 		return err
@@ -178,8 +185,28 @@ func (c *Cluster) startNameServer() error {
 	return err
 }
 
+// FreeAddrs returns n addresses on loopback that a server of the cluster can bind later.
+func (c *Cluster) FreeAddrs(n int) ([]string, error) {
+	if c.options.Net == nil {
+		return freeport.Addrs(n)
+	}
+	var addrs []string
+	for range n {
+		// A simulated network takes its ports in turn, so it does not choose this one again.
+		l, err := c.options.Net(loopback).Listen(loopback + ":0")
+		if err != nil {
+			return nil, err
+		}
+		addrs = append(addrs, l.Addr().String())
+		if err := l.Close(); err != nil {
+			return nil, err
+		}
+	}
+	return addrs, nil
+}
+
 func (c *Cluster) startControllers(n int) error {
-	addrs, err := freeport.Addrs(n)
+	addrs, err := c.FreeAddrs(n)
 	if err != nil {
 		return err
 	}
@@ -244,7 +271,7 @@ func openNameServer(s *Server, log *zap.Logger) (serve, error) {
 	if err != nil {
 		return nil, err
 	}
-	server, err := namesrv.New(cfg, namesrv.Options{Log: log, Clock: s.Clock, FS: s.FS})
+	server, err := namesrv.New(cfg, namesrv.Options{Log: log, Clock: s.Clock, FS: s.FS, Net: s.net})
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +284,7 @@ func openController(s *Server, log *zap.Logger) (serve, error) {
 	if err != nil {
 		return nil, err
 	}
-	server, err := controller.New(cfg, controller.Options{Log: log, Clock: s.Clock, FS: s.FS})
+	server, err := controller.New(cfg, controller.Options{Log: log, Clock: s.Clock, FS: s.FS, Net: s.net})
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +296,7 @@ func openBroker(s *Server, log *zap.Logger) (serve, error) {
 	if err != nil {
 		return nil, err
 	}
-	server, err := broker.New(cfg, broker.Options{Log: log, Clock: s.Clock, FS: s.FS})
+	server, err := broker.New(cfg, broker.Options{Log: log, Clock: s.Clock, FS: s.FS, Net: s.net})
 	if err != nil {
 		return nil, err
 	}

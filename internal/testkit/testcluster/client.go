@@ -4,14 +4,23 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -24,11 +33,26 @@ import (
 type Client struct {
 	T         testing.TB
 	Transport *remoting.Client
+	Net       netw.Network // For the test's other clients and tools. It is nil in real time.
 }
 
 // NewClient returns a client that is closed with the test. config is nil for plain connections.
-func NewClient(t testing.TB, config *tls.Config) Client {
-	c := Client{T: t, Transport: remoting.NewClient(nil, config)}
+func NewClient(t testing.TB, config *tls.Config) Client { return newClient(t, nil, config) }
+
+// NewServingClient is NewClient for a plain client whose handler answers the requests of servers.
+func NewServingClient(t testing.TB, h remoting.Handler) Client { return newClient(t, h, nil) }
+
+func newClient(t testing.TB, h remoting.Handler, config *tls.Config) Client {
+	c := Client{T: t}
+	if hosts := hostsOf(t); hosts == nil {
+		c.Transport = remoting.NewClient(h, config)
+	} else {
+		check.Equal(t, "TLS in virtual time", config, nil)
+		c.Net = hosts(loopback)
+		plain := check.Must(remoting.NewTLS(conf.TLS{TLSServerMode: "disabled"}, vfs.OS{}, clock.Real{}, zap.NewNop()))
+		plain.UseNetwork(c.Net)
+		c.Transport = plain.NewClient(h)
+	}
 	t.Cleanup(c.Transport.Close)
 	return c
 }
@@ -94,14 +118,41 @@ func (c Client) Status(addr string) map[string]string {
 	return Body[body.KVTable](c.T, c.OK(addr, code.GetBrokerRuntimeInfo, nil, nil)).Table
 }
 
+// AwaitStatus waits until a value of a broker's Status contains a text.
+func (c Client) AwaitStatus(addr, key, want string) {
+	c.T.Helper()
+	check.Until(c.T, fmt.Sprintf("%s of %s has %q", key, addr, want), func() (any, bool) {
+		got := c.Status(addr)[key]
+		return got, strings.Contains(got, want)
+	})
+}
+
+// Dial opens a connection for a test that writes its own bytes. It is closed with the test.
+func (c Client) Dial(addr string) net.Conn {
+	c.T.Helper()
+	conn, err := netw.Dial(c.T.Context(), c.Net, addr)
+	check.NoError(c.T, err)
+	c.T.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
 // Get returns an HTTP page, whatever its status. It leaves no connection open.
 func (c Client) Get(addr, path string) string {
 	c.T.Helper()
-	r, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get("http://" + addr + path)
+	_, page := c.GetWithStatus(addr, path)
+	return page
+}
+
+// GetWithStatus is Get with the status code of the response.
+func (c Client) GetWithStatus(addr, path string) (status int, page string) {
+	c.T.Helper()
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return netw.Dial(ctx, c.Net, addr) }
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	r, err := client.Get("http://" + addr + path)
 	check.NoError(c.T, err)
-	page, err := io.ReadAll(r.Body)
+	text, err := io.ReadAll(r.Body)
 	check.NoError(c.T, errors.Join(err, r.Body.Close()))
-	return string(page)
+	return r.StatusCode, string(text)
 }
 
 // Body decodes the JSON of a reply.

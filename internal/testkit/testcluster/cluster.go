@@ -1,5 +1,6 @@
 // Package testcluster runs servers for a test: in its own process as a Cluster, or as a Process
 // each. They listen on loopback, keep small files in temporary folders, and end with the test.
+// Inside simnet.InVirtualTime, a Cluster and its clients use that test's network.
 package testcluster
 
 import (
@@ -8,8 +9,10 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -18,10 +21,11 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/castor-mq/castor/broker"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/server/dev"
-	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 )
 
 // Keys are the configuration keys of a server.
@@ -85,6 +89,7 @@ func Start(t testing.TB, o Options) *Cluster {
 	servers, err := dev.Start(context.Background(), dev.Options{
 		Dir: check.MemoryDir(t), Log: zap.New(core), Brokers: -1, Controllers: cmp.Or(o.Controllers, -1),
 		Keys: Merge(brokerKeys, o.Keys), NamesKeys: o.NamesKeys, SecretFile: o.SecretFile, FS: vfs.Unsynced{},
+		Net: hostsOf(t),
 	})
 	t.Cleanup(func() {
 		if err := servers.Stop(); err != nil {
@@ -101,6 +106,15 @@ func Start(t testing.TB, o Options) *Cluster {
 		c.AwaitInSync(o.Brokers)
 	}
 	return c
+}
+
+// hostsOf returns the networks of the hosts of a test in virtual time, and nil in real time.
+func hostsOf(t testing.TB) func(host string) netw.Network {
+	n := simnet.Of(t)
+	if n == nil {
+		return nil
+	}
+	return func(host string) netw.Network { return n.Endpoint(netip.MustParseAddr(host)) }
 }
 
 // report fails the test if a handler panicked or did not answer, and explains a failed test.
@@ -123,12 +137,17 @@ func report(t testing.TB, lines []observer.LoggedEntry) {
 func (c *Cluster) AddBroker(keys Keys) *Server {
 	c.T.Helper()
 	if c.fixedPorts {
-		ports := check.Must(freeport.Find(loopback, 2))
-		keys = Merge(Keys{"listenPort": ports[0], "haListenPort": ports[1]}, keys)
+		keys = Merge(Keys{"listenPort": c.FreePort(), "haListenPort": c.FreePort()}, keys)
 	}
 	b := c.NewBroker(keys)
 	c.Restart(b)
 	return b
+}
+
+// FreePort returns a port that a server can bind later.
+func (c *Cluster) FreePort() string {
+	_, port, _ := strings.Cut(check.Must(c.FreeAddrs(1))[0], ":")
+	return port
 }
 
 // Crash kills servers at the same moment, and waits until they have ended.
