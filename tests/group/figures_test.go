@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -32,8 +33,7 @@ func (f *fixture) connect(id string, addrs ...string) {
 	for _, rc := range []code.Request{code.GetConsumerRunningInfo, code.ConsumeMessageDirectly} {
 		routes = append(routes, remoting.Route{Code: rc, Serve: echo(id).serve})
 	}
-	client := testcluster.Client{T: f.T, Transport: remoting.NewClient(remoting.NewRouter(zap.NewNop(), routes), nil)}
-	f.T.Cleanup(client.Transport.Close)
+	client := testcluster.NewServingClient(f.T, remoting.NewRouter(zap.NewNop(), routes))
 	client.Transport.SignWith(auth.Credentials{AccessKey: "root", SecretKey: "pw"}.Sign)
 	beat := fastjson.Marshal(&body.HeartbeatData{
 		ClientID: id, ProducerDataSet: []body.ProducerData{{GroupName: "p"}},
@@ -66,22 +66,26 @@ func idsOf(list []body.Connection) string {
 }
 
 func TestEveryReplicaAnswersWithTheFiguresOfItsGroup(t *testing.T) {
+	t.Parallel()
 	keys := testcluster.Keys{
 		"authenticationEnabled": "true", "authorizationEnabled": "true",
 		"initAuthenticationUser": `{"username":"root","password":"pw"}`, "metricsExporterCompat": "true",
 		"metricsExporterType": "PROM", "metricsPromExporterPort": "0", "metricsPromExporterHost": "127.0.0.1",
 	}
 	t.Run("controller mode", func(t *testing.T) {
-		f := start(t, keys)
-		f.checkFigures(f.AwaitMaster(""))
+		simnet.InVirtualTime(t, func(t *testing.T) {
+			f := start(t, keys)
+			f.checkFigures(f.AwaitMaster(""))
+		})
 	})
 	t.Run("fixed roles", func(t *testing.T) {
-		t.Parallel()
-		f := &fixture{testcluster.Start(t, testcluster.Options{Keys: keys})}
-		for id, role := range []string{"ASYNC_MASTER", "SLAVE", "SLAVE"} {
-			f.AddBroker(testcluster.Keys{"brokerId": fmt.Sprint(id), "brokerRole": role})
-		}
-		f.checkFigures(f.Brokers[0].Addr)
+		simnet.InVirtualTime(t, func(t *testing.T) {
+			f := &fixture{testcluster.Start(t, testcluster.Options{Keys: keys})}
+			for id, role := range []string{"ASYNC_MASTER", "SLAVE", "SLAVE"} {
+				f.AddBroker(testcluster.Keys{"brokerId": fmt.Sprint(id), "brokerRole": role})
+			}
+			f.checkFigures(f.Brokers[0].Addr)
+		})
 	})
 }
 
@@ -172,11 +176,13 @@ func (f *fixture) checkClients(addr, messageID string) {
 
 // Tools add up the rates of all broker names in a route.
 func TestStandbyNameAddsNoRates(t *testing.T) {
-	f := start(t, withStandby)
-	master := f.AwaitMaster("")
-	f.makeTopic(master, "T")
-	standby := f.awaitStandby("T", "")
-	check.NoError(t, f.send(standby, "T", 0, "text"))
-	check.Equal(t, "the broker name", f.counted(master, "TOPIC_PUT_NUMS", "T"), 1)
-	check.Equal(t, "its standby name", f.counted(standby, "TOPIC_PUT_NUMS", "T"), -1)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, withStandby)
+		master := f.AwaitMaster("")
+		f.makeTopic(master, "T")
+		standby := f.awaitStandby("T", "")
+		check.NoError(t, f.send(standby, "T", 0, "text"))
+		check.Equal(t, "the broker name", f.counted(master, "TOPIC_PUT_NUMS", "T"), 1)
+		check.Equal(t, "its standby name", f.counted(standby, "TOPIC_PUT_NUMS", "T"), -1)
+	})
 }

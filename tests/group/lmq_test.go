@@ -1,19 +1,16 @@
 package group
 
 import (
-	"bytes"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/cli/backupcmd"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
-	"github.com/castor-mq/castor/internal/server/child"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -105,33 +102,32 @@ func (f *fixture) useLMQs(master string) (verify func(master string)) {
 }
 
 func TestWipedReplicaLeadsWithLMQsAndLiteTopics(t *testing.T) {
-	f := start(t, expiringKeys)
-	master := f.AwaitMaster("")
-	verify := f.useLMQs(master)
-	lost := f.Brokers[slices.IndexFunc(f.Brokers, func(b *dev.Server) bool { return b.Addr != master })]
-	f.Crash(lost)
-	f.Wipe(lost)
-	f.Restart(lost)
-	f.whole()
-	f.elect(lost)
-	verify(lost.Addr)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, expiringKeys)
+		master := f.AwaitMaster("")
+		verify := f.useLMQs(master)
+		lost := f.Brokers[slices.IndexFunc(f.Brokers, func(b *dev.Server) bool { return b.Addr != master })]
+		f.Crash(lost)
+		f.Wipe(lost)
+		f.Restart(lost)
+		f.whole()
+		f.elect(lost)
+		verify(lost.Addr)
+	})
 }
 
 func TestBackupKeepsLMQsAndLiteTopics(t *testing.T) {
-	t.Parallel()
-	f := startFixed(t, 3, expiringKeys)
-	verify := f.useLMQs(f.AwaitMaster(""))
-	var out bytes.Buffer
-	file := filepath.Join(t.TempDir(), "backup")
-	check.NoError(t, backupcmd.Backup(t.Context(), []string{"-n", f.Names, "-g", dev.Group, "-o", file}, &out, &out))
-	f.Crash(f.Brokers...)
-	f.Wipe(f.Brokers...)
-	check.NoError(t, child.WriteConfig(file+".conf", f.Brokers[0].Conf))
-	check.NoError(t, backupcmd.Restore(t.Context(), []string{"-i", file, "-c", file + ".conf"}, nil, nil, &out))
-	f.Restart(f.Brokers[0])
-	f.mustAdmin(f.wayOut())
-	f.Restart(f.Brokers[1:]...)
-	f.awaitOutput("status", "all 3 replicas")
-	f.Crash(f.Brokers[0])
-	verify(f.AwaitMaster(f.Brokers[0].Addr))
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := startFixed(t, 3, expiringKeys)
+		verify := f.useLMQs(f.AwaitMaster(""))
+		file := f.backUp()
+		f.Crash(f.Brokers...)
+		f.Wipe(f.Brokers...)
+		f.restore(f.Brokers[0], file)
+		f.mustAdmin(f.wayOut())
+		f.Restart(f.Brokers[1:]...)
+		f.awaitOutput("status", "all 3 replicas")
+		f.Crash(f.Brokers[0])
+		verify(f.AwaitMaster(f.Brokers[0].Addr))
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -67,8 +68,11 @@ func (f *fixture) tryLock(addr, client string) bool {
 
 func forEachSurvivor(t *testing.T, test func(t *testing.T, masterSurvives bool)) {
 	t.Parallel()
-	t.Run("master", func(t *testing.T) { test(t, true) })
-	t.Run("replica", func(t *testing.T) { test(t, false) })
+	for _, survivor := range []string{"master", "replica"} {
+		t.Run(survivor, func(t *testing.T) {
+			simnet.InVirtualTime(t, func(t *testing.T) { test(t, survivor == "master") })
+		})
+	}
 }
 
 func TestPairContinuesWithOneCopy(t *testing.T) {
@@ -129,16 +133,18 @@ func TestBelowMinimumServesOnlyConsumers(t *testing.T) {
 
 // The restart moves the lock into the part of the log that the master cannot confirm.
 func TestLockInTheUnconfirmedLogIsKept(t *testing.T) {
-	f := startBrokers(t, 2, map[string]string{"minInSyncReplicas": "2"})
-	master, _, _ := f.outage(true)
-	f.until("a consumer gets the lock", func() bool { return f.tryLock(master.Addr, "one") })
-	f.Kill(master)
-	f.Restart(master)
-	f.until("the master takes offsets again", func() bool {
-		_, err := f.Call(master.Addr, code.UpdateConsumerOffset, testcluster.Commit("c", "T", 0, 3), nil)
-		return err == nil
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := startBrokers(t, 2, map[string]string{"minInSyncReplicas": "2"})
+		master, _, _ := f.outage(true)
+		f.until("a consumer gets the lock", func() bool { return f.tryLock(master.Addr, "one") })
+		f.Kill(master)
+		f.Restart(master)
+		f.until("the master takes offsets again", func() bool {
+			_, err := f.Call(master.Addr, code.UpdateConsumerOffset, testcluster.Commit("c", "T", 0, 3), nil)
+			return err == nil
+		})
+		if f.tryLock(master.Addr, "two") || !f.tryLock(master.Addr, "one") {
+			t.Error("the lock changed its owner")
+		}
 	})
-	if f.tryLock(master.Addr, "two") || !f.tryLock(master.Addr, "one") {
-		t.Error("the lock changed its owner")
-	}
 }

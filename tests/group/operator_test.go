@@ -2,12 +2,17 @@ package group
 
 import (
 	"fmt"
+	"io"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cli/backupcmd"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/server/child"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -15,10 +20,33 @@ import (
 
 // This file holds what an operator does to a cluster.
 
+// env is the environment of a tool that reaches the cluster.
+func (f *fixture) env(out io.Writer) cli.Env {
+	return cli.Env{Getenv: func(string) string { return "" }, Stdout: out, Stderr: out, Net: f.Net}
+}
+
+// backUp saves the group in a file, and returns its path.
+func (f *fixture) backUp() string {
+	f.T.Helper()
+	file := filepath.Join(f.T.TempDir(), "backup")
+	args := []string{"-n", f.Names, "-g", dev.Group, "-o", file}
+	check.NoError(f.T, backupcmd.BackupIn(f.T.Context(), f.Net, args, io.Discard, io.Discard))
+	return file
+}
+
+// restore fills the empty store of a broker from a backup, and starts the broker.
+func (f *fixture) restore(b *dev.Server, file string) {
+	f.T.Helper()
+	check.NoError(f.T, child.WriteConfig(file+".conf", b.Conf))
+	args := []string{"-i", file, "-c", file + ".conf"}
+	check.NoError(f.T, backupcmd.Restore(f.T.Context(), args, nil, nil, io.Discard))
+	f.Restart(b)
+}
+
 // mqadmin runs a command line, and returns its output and whether it has succeeded.
 func (f *fixture) mqadmin(line string) (string, bool) {
 	var out strings.Builder
-	exit := mqadmin.Main(f.T.Context(), append(strings.Fields(line), "-n", f.Names), &out, &out)
+	exit := mqadmin.MainIn(f.T.Context(), f.env(&out), append(strings.Fields(line), "-n", f.Names))
 	return out.String(), exit == 0
 }
 

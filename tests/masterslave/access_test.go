@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -17,10 +18,13 @@ func (n *node) as(name string) *node {
 }
 
 func TestAccessControlWithFixedRoles(t *testing.T) {
-	t.Parallel()
-	secret := testcluster.SecretFile(t)
-	t.Run("users", func(t *testing.T) { testAccessControl(t, "") })
-	t.Run("users and secret", func(t *testing.T) { testAccessControl(t, secret) })
+	t.Run("users", func(t *testing.T) {
+		simnet.InVirtualTime(t, func(t *testing.T) { testAccessControl(t, "") })
+	})
+	t.Run("users and secret", func(t *testing.T) {
+		// The secret needs TLS, and so real time. Parallel tests would starve the servers.
+		testAccessControl(t, testcluster.SecretFile(t))
+	})
 }
 
 func testAccessControl(t *testing.T, secret string) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,7 +20,7 @@ const popRetryTopic = "%RETRY%poppers_" + topic
 // actingPair returns a killed master, and a slave on which one message of each kind has become due.
 func actingPair(c *cluster) (master, slave *node) {
 	c.T.Helper()
-	// Nothing becomes due on the master, however slow the machine is.
+	// Nothing becomes due on the master.
 	master = c.broker("a", "SYNC_MASTER", 0,
 		keys{"inSyncReplicas": "2", "messageDelayLevel": "1h", "timerStopDequeue": "true"})
 	// This raises the format level.
@@ -41,9 +42,10 @@ func actingPair(c *cluster) (master, slave *node) {
 	slave.awaitStatus("brokerActive", "true")
 	_, offset, err := message.ParseID(half.MsgID)
 	check.NoError(c.T, err)
-	check.NoError(c.T, slave.call(code.EndTransaction, &header.EndTransactionRequest{
+	// After its start, the slave may still wait for the definitions of other groups.
+	slave.Served(slave.Addr, code.EndTransaction, &header.EndTransactionRequest{
 		ProducerGroup: "p", CommitLogOffset: offset, CommitOrRollback: message.FlagCommit, MsgID: "X",
-	}, nil).Err())
+	}, nil)
 	check.NoError(c.T, slave.call(code.PopMessage, &header.PopMessageRequest{
 		ConsumerGroup: "poppers", Topic: topic, QueueID: -1, MaxMsgNums: 1, InvisibleTime: 500,
 	}, nil).Err())
@@ -68,99 +70,109 @@ func (n *node) awaitHandBack() {
 }
 
 func TestDueMessagesEscapeAndTheMasterTakesOver(t *testing.T) {
-	c := newCluster(t, keys{"enableSlaveActingMaster": "true", "enableRemoteEscape": "true"})
-	other := c.broker("b", "ASYNC_MASTER", 0, nil)
-	other.create()
-	master, slave := actingPair(c)
-	slave.send(code.ServiceNotAvailable, "refused")
-	if slave.call(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil).Err() == nil {
-		t.Fatal("an acting master deleted a topic")
-	}
-	if !slave.locks("one") || slave.locks("two") {
-		t.Fatal("the acting master does not keep the lock")
-	}
-	other.holds(topic, "delay", "timer", "commit")
-	other.holds(popRetryTopic, "plain")
-	other.holds("%LMQ%a", "timer")
-	other.holds("%LMQ%$"+topic+"$x", "delay")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, keys{"enableSlaveActingMaster": "true", "enableRemoteEscape": "true"})
+		other := c.broker("b", "ASYNC_MASTER", 0, nil)
+		other.create()
+		master, slave := actingPair(c)
+		slave.send(code.ServiceNotAvailable, "refused")
+		if slave.call(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil).Err() == nil {
+			t.Fatal("an acting master deleted a topic")
+		}
+		if !slave.locks("one") || slave.locks("two") {
+			t.Fatal("the acting master does not keep the lock")
+		}
+		other.holds(topic, "delay", "timer", "commit")
+		other.holds(popRetryTopic, "plain")
+		other.holds("%LMQ%a", "timer")
+		other.holds("%LMQ%$"+topic+"$x", "delay")
 
-	master.start(nil)
-	master.wantOffset(1)
-	if master.locks("two") || !master.locks("one") {
-		t.Error("the lock has changed its owner")
-	}
-	if got := string(master.call(code.GetAllDelayOffset, nil, nil).Body); !strings.Contains(got, ":1}") {
-		t.Errorf("delay offsets %s", got)
-	}
-	master.awaitStatus("acknowledged", oneSlaveInSync)
-	master.send(code.Success, "later", "TIMER_DELAY_MS", "100", "UNIQ_KEY", "L")
-	slave.holds(topic, "plain", "later")
-	slave.holds(popRetryTopic)
-	slave.awaitHandBack()
+		master.start(nil)
+		master.wantOffset(1)
+		if master.locks("two") || !master.locks("one") {
+			t.Error("the lock has changed its owner")
+		}
+		if got := string(master.call(code.GetAllDelayOffset, nil, nil).Body); !strings.Contains(got, ":1}") {
+			t.Errorf("delay offsets %s", got)
+		}
+		master.awaitStatus("acknowledged", oneSlaveInSync)
+		master.send(code.Success, "later", "TIMER_DELAY_MS", "100", "UNIQ_KEY", "L")
+		slave.holds(topic, "plain", "later")
+		slave.holds(popRetryTopic)
+		slave.awaitHandBack()
 
-	master.send(code.Success, "again", "DELAY", "1")
-	master.kill()
-	other.holds(topic, "delay", "timer", "commit", "again")
+		master.send(code.Success, "again", "DELAY", "1")
+		master.kill()
+		other.holds(topic, "delay", "timer", "commit", "again")
+	})
 }
 
 func TestMessagesThatCannotEscapeReachTheNextMaster(t *testing.T) {
 	t.Parallel()
 	for _, promote := range []bool{false, true} {
 		t.Run(fmt.Sprint("promote=", promote), func(t *testing.T) {
-			master, slave := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
-			slave.awaitStatus("escapeWaitingMessages", "4")
-			slave.kill()
-			slave.start(nil)
-			slave.awaitStatus("escapeWaitingMessages", "4")
-			slave.wantOffset(1)
-			if promote {
+			simnet.InVirtualTime(t, func(t *testing.T) {
+				master, slave := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
+				slave.awaitStatus("escapeWaitingMessages", "4")
 				slave.kill()
-				master = slave
-			}
-			master.start(keys{"brokerRole": "ASYNC_MASTER", "brokerId": "0"})
-			master.send(code.Success, "later", "TIMER_DELAY_MS", "100", "UNIQ_KEY", "L")
-			slave.holds(topic, "plain", "delay", "timer", "commit", "later")
-			slave.holds(popRetryTopic, "plain")
-			slave.holds("%LMQ%a", "timer")
-			slave.holds("%LMQ%$"+topic+"$x", "delay")
+				slave.start(nil)
+				slave.awaitStatus("escapeWaitingMessages", "4")
+				slave.wantOffset(1)
+				if promote {
+					slave.kill()
+					master = slave
+				}
+				master.start(keys{"brokerRole": "ASYNC_MASTER", "brokerId": "0"})
+				master.send(code.Success, "later", "TIMER_DELAY_MS", "100", "UNIQ_KEY", "L")
+				slave.holds(topic, "plain", "delay", "timer", "commit", "later")
+				slave.holds(popRetryTopic, "plain")
+				slave.holds("%LMQ%a", "timer")
+				slave.holds("%LMQ%$"+topic+"$x", "delay")
+			})
 		})
 	}
 }
 
 func TestLateProgressDoesNotUndoTheMasters(t *testing.T) {
-	master, slave := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
-	slave.awaitStatus("escapeWaitingMessages", "4")
-	slave.locks("one")
-	slave.kill()
-	master.start(nil)
-	master.holds(topic, "plain", "timer")
-	master.commit(2)
-	master.locks("two")
-	slave.start(nil)
-	slave.awaitHandBack()
-	master.wantOffset(2)
-	if master.locks("one") {
-		t.Error("the slave's older lock has replaced the master's")
-	}
-	slave.holds(topic, "plain", "timer", "delay", "timer", "commit")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		master, slave := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
+		slave.awaitStatus("escapeWaitingMessages", "4")
+		slave.locks("one")
+		slave.kill()
+		master.start(nil)
+		master.holds(topic, "plain", "timer")
+		master.commit(2)
+		master.locks("two")
+		slave.start(nil)
+		slave.awaitHandBack()
+		master.wantOffset(2)
+		if master.locks("one") {
+			t.Error("the slave's older lock has replaced the master's")
+		}
+		slave.holds(topic, "plain", "timer", "delay", "timer", "commit")
+	})
 }
 
 func TestSkipPreOnlineServesWithoutTheProgress(t *testing.T) {
-	master, _ := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
-	master.start(keys{"skipPreOnline": "true", "syncBrokerMemberGroupPeriod": "3600000"})
-	master.wantOffset(0)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		master, _ := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
+		master.start(keys{"skipPreOnline": "true", "syncBrokerMemberGroupPeriod": "3600000"})
+		master.wantOffset(0)
+	})
 }
 
 func TestOnlyTheLowestSlaveActs(t *testing.T) {
-	c := newCluster(t, keys{"enableSlaveActingMaster": "true"})
-	master, first := c.pair()
-	second := c.broker("a", "SLAVE", 2, nil)
-	master.send(code.Success, "one")
-	second.holds(topic, "one")
-	first.kill()
-	master.kill()
-	second.awaitStatus("brokerActive", "true")
-	first.start(nil)
-	first.awaitStatus("brokerActive", "true")
-	second.awaitStatus("brokerActive", "false")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, keys{"enableSlaveActingMaster": "true"})
+		master, first := c.pair()
+		second := c.broker("a", "SLAVE", 2, nil)
+		master.send(code.Success, "one")
+		second.holds(topic, "one")
+		first.kill()
+		master.kill()
+		second.awaitStatus("brokerActive", "true")
+		first.start(nil)
+		first.awaitStatus("brokerActive", "true")
+		second.awaitStatus("brokerActive", "false")
+	})
 }

@@ -1,11 +1,11 @@
-// Package masterslave tests groups with fixed roles as clients see them, in one process.
+// Package masterslave tests groups with fixed roles as clients see them, in one process
+// and in virtual time unless a test says why not.
 package masterslave
 
 import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -19,15 +19,9 @@ const topic, group = "Orders", "readers"
 
 type keys = map[string]string
 
-func TestMain(m *testing.M) {
-	check.Overlap(6)
-	m.Run()
-}
-
 type cluster struct{ *testcluster.Cluster }
 
 func newCluster(t *testing.T, common keys) *cluster {
-	t.Parallel()
 	small := keys{"syncBrokerMemberGroupPeriod": "50", "mappedFileSizeCommitLog": "1048576", "maxHashSlotNum": "100"}
 	return &cluster{testcluster.Start(t, testcluster.Options{
 		Keys: testcluster.Merge(small, common), NamesKeys: keys{"supportActingMaster": "true"},
@@ -65,10 +59,7 @@ func (n *node) call(rc code.Request, h header.Appender, data []byte) *remoting.R
 // awaitStatus waits until a value of the broker's status contains a text.
 func (n *node) awaitStatus(key, want string) {
 	n.T.Helper()
-	check.Until(n.T, fmt.Sprintf("%s has %q", key, want), func() (any, bool) {
-		got := n.Status(n.Addr)[key]
-		return got, strings.Contains(got, want)
-	})
+	n.AwaitStatus(n.Addr, key, want)
 }
 
 // create creates the topic and the consumer group.

@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/oldstore"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -24,29 +25,33 @@ func (c *cluster) unfinishedPair() (master, slave *node) {
 }
 
 func TestOnlyTheMasterFinishesAnUpgrade(t *testing.T) {
-	master, slave := newCluster(t, nil).unfinishedPair()
-	slave.kill()
-	slave.Wipe(slave.Server)
-	slave.start(nil)
-	for _, step := range []struct {
-		to          *node
-		body, level string
-		want        code.Response
-	}{
-		{slave, `{"level":4}`, "2", code.SystemError},
-		{master, `{"level":200}`, "2", code.InvalidParameter},
-		{master, `{"level":4,"checkOnly":true}`, "2", code.Success},
-		{master, `{"level":4}`, "4", code.Success},
-	} {
-		master.awaitStatus("acknowledged", oneSlaveInSync)
-		got := step.to.call(code.FinishUpgrade, nil, []byte(step.body))
-		check.Equal(t, step.body, code.Response(got.Code), step.want)
-		master.awaitStatus("formatLevel", step.level)
-		slave.awaitStatus("formatLevel", step.level)
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		master, slave := newCluster(t, nil).unfinishedPair()
+		slave.kill()
+		slave.Wipe(slave.Server)
+		slave.start(nil)
+		for _, step := range []struct {
+			to          *node
+			body, level string
+			want        code.Response
+		}{
+			{slave, `{"level":4}`, "2", code.SystemError},
+			{master, `{"level":200}`, "2", code.InvalidParameter},
+			{master, `{"level":4,"checkOnly":true}`, "2", code.Success},
+			{master, `{"level":4}`, "4", code.Success},
+		} {
+			master.awaitStatus("acknowledged", oneSlaveInSync)
+			got := step.to.call(code.FinishUpgrade, nil, []byte(step.body))
+			check.Equal(t, step.body, code.Response(got.Code), step.want)
+			master.awaitStatus("formatLevel", step.level)
+			slave.awaitStatus("formatLevel", step.level)
+		}
+	})
 }
 
 func TestNewMasterOfJavaSlavesKeepsItsLevel(t *testing.T) {
-	master := newCluster(t, nil).broker("a", "ASYNC_MASTER", 0, keys{"enableJavaReplication": "true"})
-	master.awaitStatus("upgradeUnfinished", "true")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		master := newCluster(t, nil).broker("a", "ASYNC_MASTER", 0, keys{"enableJavaReplication": "true"})
+		master.awaitStatus("upgradeUnfinished", "true")
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -16,30 +17,32 @@ func (n *node) awaitKey(line string) {
 }
 
 func TestReplicasThatDifferAtTheUpgradeKeepTheirValues(t *testing.T) {
-	c := newCluster(t, keys{"inSyncReplicas": "2", "fileReservedTime": "100"})
-	master := c.broker("a", "SYNC_MASTER", 0, keys{"enableJavaReplication": "true", "flushDiskType": "SYNC_FLUSH"})
-	master.create()
-	master.stop()
-	master.start(keys{"enableJavaReplication": "false"})
-	slave := c.broker("a", "SLAVE", 1, keys{"flushDiskType": "ASYNC_FLUSH"})
-	master.awaitStatus("acknowledged", oneSlaveInSync)
-	check.NoError(t, master.call(code.FinishUpgrade, nil, []byte(`{"level":4}`)).Err())
-	rows := ""
-	check.Eventually(t, "the equal values are logged", func() bool {
-		rows = string(master.call(code.SyncGroupSettings, nil, []byte(`{"group":"a"}`)).Body)
-		return strings.Contains(rows, `"fileReservedTime":"100"`)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, keys{"inSyncReplicas": "2", "fileReservedTime": "100"})
+		master := c.broker("a", "SYNC_MASTER", 0, keys{"enableJavaReplication": "true", "flushDiskType": "SYNC_FLUSH"})
+		master.create()
+		master.stop()
+		master.start(keys{"enableJavaReplication": "false"})
+		slave := c.broker("a", "SLAVE", 1, keys{"flushDiskType": "ASYNC_FLUSH"})
+		master.awaitStatus("acknowledged", oneSlaveInSync)
+		check.NoError(t, master.call(code.FinishUpgrade, nil, []byte(`{"level":4}`)).Err())
+		rows := ""
+		check.Eventually(t, "the equal values are logged", func() bool {
+			rows = string(master.call(code.SyncGroupSettings, nil, []byte(`{"group":"a"}`)).Body)
+			return strings.Contains(rows, `"fileReservedTime":"100"`)
+		})
+		check.Equal(t, "a row for the key that differs", strings.Contains(rows, "flushDiskType"), false)
+
+		slave.kill()
+		slave.Wipe(slave.Server)
+		slave.start(keys{"fileReservedTime": "1"})
+		slave.awaitKey("fileReservedTime=100")
+		slave.awaitKey("flushDiskType=ASYNC_FLUSH")
+		check.NoError(t, slave.call(code.UpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH")).Err())
+		master.awaitKey("flushDiskType=ASYNC_FLUSH")
+
+		master.kill()
+		reply := slave.call(code.UpdateBrokerConfig, nil, []byte("fileReservedTime=5"))
+		check.Equal(t, "without a master", code.Response(reply.Code), code.ServiceNotAvailable)
 	})
-	check.Equal(t, "a row for the key that differs", strings.Contains(rows, "flushDiskType"), false)
-
-	slave.kill()
-	slave.Wipe(slave.Server)
-	slave.start(keys{"fileReservedTime": "1"})
-	slave.awaitKey("fileReservedTime=100")
-	slave.awaitKey("flushDiskType=ASYNC_FLUSH")
-	check.NoError(t, slave.call(code.UpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH")).Err())
-	master.awaitKey("flushDiskType=ASYNC_FLUSH")
-
-	master.kill()
-	reply := slave.call(code.UpdateBrokerConfig, nil, []byte("fileReservedTime=5"))
-	check.Equal(t, "without a master", code.Response(reply.Code), code.ServiceNotAvailable)
 }
