@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
 
@@ -16,25 +17,29 @@ func (w *world) rival() *world {
 }
 
 func TestToolWithAnOldViewCannotTakeAQueueBack(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	late := w.rival()
-	w.move("b")
-	w.send("a", "0")
-	late.epoch += 10
-	check.Equal(t, "the old list is refused", late.update("a", false) != nil, true)
-	w.send("a", "1")
-	w.expect("b", "g", 0, "0", "1")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		late := w.rival()
+		w.move("b")
+		w.send("a", "0")
+		late.epoch += 10
+		check.Equal(t, "the old list is refused", late.update("a", false) != nil, true)
+		w.send("a", "1")
+		w.expect("b", "g", 0, "0", "1")
+	})
 }
 
 func TestOnlyTheReceiverThatTheOldGroupNamesStores(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	loser := w.rival()
-	w.begin("b")
-	loser.begin("c")
-	w.send("c", "0")
-	w.give()
-	w.send("c", "1")
-	w.decide()
-	w.send("c", "2")
-	w.expect("b", "g", 0, "0", "1", "2")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		loser := w.rival()
+		w.begin("b")
+		loser.begin("c")
+		w.send("c", "0")
+		w.give()
+		w.send("c", "1")
+		w.decide()
+		w.send("c", "2")
+		w.expect("b", "g", 0, "0", "1", "2")
+	})
 }

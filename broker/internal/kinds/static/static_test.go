@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -28,38 +29,40 @@ import (
 const second = 1_000_000 // The logic offset of the second item.
 
 func TestMappingIsMetadata(t *testing.T) {
-	w := start(t, testcluster.Options{FixedPorts: true})
-	a := w.Broker(w.addrs["a"])
-	detail := func(lo bool) *body.TopicQueueMappingDetail {
-		h := &header.GetTopicConfigRequest{Topic: topic}
-		h.Lo = header.Some(lo)
-		r := w.OK(a.Addr, code.GetTopicConfig, h, nil)
-		return testcluster.Body[body.TopicConfigAndQueueMapping](t, r).MappingDetail
-	}
-	w.Crash(a)
-	w.Restart(a)
-	check.Equal(t, "items after a restart", slices.Equal(detail(true).HostedQueues[queue], w.items), true)
-	check.Equal(t, "mapping without lo", detail(false), nil)
-	listed := w.OK(a.Addr, code.GetAllTopicConfig, nil, nil)
-	all := testcluster.Body[body.TopicConfigAndMappingSerializeWrapper](t, listed)
-	check.Equal(t, "epoch among all topics", all.TopicQueueMappingDetailMap[topic].Epoch, w.epoch)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{FixedPorts: true})
+		a := w.Broker(w.addrs["a"])
+		detail := func(lo bool) *body.TopicQueueMappingDetail {
+			h := &header.GetTopicConfigRequest{Topic: topic}
+			h.Lo = header.Some(lo)
+			r := w.OK(a.Addr, code.GetTopicConfig, h, nil)
+			return testcluster.Body[body.TopicConfigAndQueueMapping](t, r).MappingDetail
+		}
+		w.Crash(a)
+		w.Restart(a)
+		check.Equal(t, "items after a restart", slices.Equal(detail(true).HostedQueues[queue], w.items), true)
+		check.Equal(t, "mapping without lo", detail(false), nil)
+		listed := w.OK(a.Addr, code.GetAllTopicConfig, nil, nil)
+		all := testcluster.Body[body.TopicConfigAndMappingSerializeWrapper](t, listed)
+		check.Equal(t, "epoch among all topics", all.TopicQueueMappingDetailMap[topic].Epoch, w.epoch)
 
-	w.refused("a", code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 0), code.InvalidParameter)
-	w.OK(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), nil)
-	check.Equal(t, "offset after updateTopic", w.send("a", "m"), 0)
+		w.refused("a", code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 0), code.InvalidParameter)
+		w.OK(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), nil)
+		check.Equal(t, "offset after updateTopic", w.send("a", "m"), 0)
 
-	w.OK(a.Addr, code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil)
-	// The topic is still static on the other groups.
-	w.refused("a", code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), code.InvalidParameter)
-	for _, at := range []string{"b", "c"} {
-		w.OK(w.addrs[at], code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil)
-	}
-	// A change waits only 0.3 s for the news of other groups, so it may not have seen these deletions.
-	check.Succeeds(t, func() error {
-		_, err := w.Call(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 8), nil)
-		return err
-	}, testcluster.Refused(code.InvalidParameter))
-	check.Equal(t, "mapping after a deletion", detail(true), nil)
+		w.OK(a.Addr, code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil)
+		// The topic is still static on the other groups.
+		w.refused("a", code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 1), code.InvalidParameter)
+		for _, at := range []string{"b", "c"} {
+			w.OK(w.addrs[at], code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: topic}, nil)
+		}
+		// A change waits only 0.3 s for the news of other groups, so it may not have seen these deletions.
+		check.Succeeds(t, func() error {
+			_, err := w.Call(a.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic(topic, 8), nil)
+			return err
+		}, testcluster.Refused(code.InvalidParameter))
+		check.Equal(t, "mapping after a deletion", detail(true), nil)
+	})
 }
 
 // Access control and the cluster secret are on, so that the brokers have to prove themselves.
@@ -124,7 +127,8 @@ func produce(w *world, addrs []string, tolerant bool) (progress func(), stop fun
 				} else if !tolerant {
 					w.T.Errorf("send %s: %v", text, err)
 					return
-				} else {
+				}
+				if tolerant { // Without a pause, each second of virtual time would cost thousands of sends.
 					time.Sleep(5 * time.Millisecond)
 				}
 			}
@@ -165,6 +169,7 @@ func checkOrder(t *testing.T, texts []string, sent map[string]int, mayRepeat boo
 	}
 }
 
+// This test runs in real time, because sends must be under way while a fence is raised.
 func TestNoSendFailsOrOvertakesDuringMoves(t *testing.T) {
 	w := start(t, testcluster.Options{})
 	progress, stop := produce(w, []string{w.addrs["a"], w.addrs["b"], w.addrs["c"]}, false)
@@ -186,213 +191,230 @@ func TestNoSendFailsOrOvertakesDuringMoves(t *testing.T) {
 }
 
 func TestMoveSurvivesTheFailoverOfBothGroups(t *testing.T) {
-	t.Parallel()
-	w := newWorld(testcluster.Start(t, testcluster.Options{Controllers: 1, Keys: testcluster.Keys{
-		"allAckInSyncStateSet": "true", "minInSyncReplicas": "1",
-	}}))
-	var addrs []string
-	for _, name := range []string{"a", "b", "a", "b"} {
-		addrs = append(addrs, w.AddBroker(testcluster.Keys{"brokerName": name}).Addr)
-	}
-	awaitMaster := func(name string, members int) {
-		old := w.addrs[name]
-		check.Eventually(t, "a master of "+name, func() bool {
-			r, err := w.Call(w.Controllers[0], code.ControllerGetSyncStateData, nil, fastjson.Marshal([]string{name}))
-			if err != nil {
-				return false
-			}
-			info := testcluster.Body[body.BrokerReplicasInfo](t, r).ReplicasInfoTable[name]
-			w.addrs[name] = info.MasterAddress
-			return info.MasterAddress != "" && info.MasterAddress != old && len(info.InSyncReplicas) >= members
-		})
-	}
-	failOver := func(name string) {
-		w.Crash(w.Broker(w.addrs[name]))
-		awaitMaster(name, 1)
-	}
-	awaitMaster("a", 2)
-	awaitMaster("b", 2)
-	w.create()
-	progress, stop := produce(w, addrs, true)
-	w.begin("b")
-	progress()
-	end := w.give()
-	failOver("a")
-	progress()
-	failOver("b")
-	progress()
-	w.decide()
-	progress()
-	sent := stop()
-	check.Equal(t, "old end after the failover", w.physicalEnd(w.items[0]), end)
-	texts, _ := w.read("a", "g", 0)
-	checkOrder(t, texts, sent, true)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := newWorld(testcluster.Start(t, testcluster.Options{Controllers: 1, Keys: testcluster.Keys{
+			"allAckInSyncStateSet": "true", "minInSyncReplicas": "1",
+		}}))
+		var addrs []string
+		for _, name := range []string{"a", "b", "a", "b"} {
+			addrs = append(addrs, w.AddBroker(testcluster.Keys{"brokerName": name}).Addr)
+		}
+		awaitMaster := func(name string, members int) {
+			old := w.addrs[name]
+			check.Eventually(t, "a master of "+name, func() bool {
+				r, err := w.Call(w.Controllers[0], code.ControllerGetSyncStateData, nil,
+					fastjson.Marshal([]string{name}))
+				if err != nil {
+					return false
+				}
+				info := testcluster.Body[body.BrokerReplicasInfo](t, r).ReplicasInfoTable[name]
+				w.addrs[name] = info.MasterAddress
+				return info.MasterAddress != "" && info.MasterAddress != old && len(info.InSyncReplicas) >= members
+			})
+		}
+		failOver := func(name string) {
+			w.Crash(w.Broker(w.addrs[name]))
+			awaitMaster(name, 1)
+		}
+		awaitMaster("a", 2)
+		awaitMaster("b", 2)
+		w.create()
+		progress, stop := produce(w, addrs, true)
+		w.begin("b")
+		progress()
+		end := w.give()
+		failOver("a")
+		progress()
+		failOver("b")
+		progress()
+		w.decide()
+		progress()
+		sent := stop()
+		check.Equal(t, "old end after the failover", w.physicalEnd(w.items[0]), end)
+		texts, _ := w.read("a", "g", 0)
+		checkOrder(t, texts, sent, true)
+	})
 }
 
 func TestHeldPullFollowsTheQueue(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	got := make(chan []string, 1)
-	go func() {
-		defer close(got)
-		for offset := int64(0); ; {
-			h := testcluster.Pull("g", topic, queue, offset)
-			h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|rocketmq.PullSuspend, time.Hour.Milliseconds()
-			r, err := w.Call(w.addrs["a"], code.PullMessage, h, nil)
-			if err == nil {
-				got <- testcluster.Texts(t, r)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		got := make(chan []string, 1)
+		go func() {
+			defer close(got)
+			for offset := int64(0); ; {
+				h := testcluster.Pull("g", topic, queue, offset)
+				h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|rocketmq.PullSuspend, time.Hour.Milliseconds()
+				r, err := w.Call(w.addrs["a"], code.PullMessage, h, nil)
+				if err == nil {
+					got <- testcluster.Texts(t, r)
+				}
+				if r == nil || err == nil {
+					return
+				}
+				offset = field(r, "nextBeginOffset")
 			}
-			if r == nil || err == nil {
-				return
-			}
-			offset = field(r, "nextBeginOffset")
-		}
-	}()
-	check.Eventually(t, "the pull has created its group", func() bool {
-		return strings.Contains(string(w.OK(w.addrs["a"], code.GetAllSubscriptionGroupConfig, nil, nil).Body), `"g"`)
+		}()
+		check.Eventually(t, "the pull has created its group", func() bool {
+			return strings.Contains(string(w.OK(w.addrs["a"], code.GetAllSubscriptionGroupConfig, nil, nil).Body),
+				`"g"`)
+		})
+		w.move("b")
+		w.send("b", "m")
+		check.Equal(t, "messages", fmt.Sprint(<-got), "[m]")
 	})
-	w.move("b")
-	w.send("b", "m")
-	check.Equal(t, "messages", fmt.Sprint(<-got), "[m]")
 }
 
 func TestProgressHasNoGap(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	w.join("g")
-	for _, text := range []string{"0", "1", "2"} {
-		w.send("a", text)
-	}
-	w.commit("a", "g", 1)
-	w.move("b")
-	w.send("b", "3")
-	w.send("b", "4")
-	check.Eventually(t, "the new group shows its lag", func() bool { return w.lag("b", "g") == 2 })
-	check.Equal(t, "position", w.position("a", "g"), 1)
-	check.Equal(t, "old lag", w.lag("a", "g"), 2)
-	w.refused("b", code.QueryConsumerOffset, offsetQuery("new"), code.QueryNotFound)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		w.join("g")
+		for _, text := range []string{"0", "1", "2"} {
+			w.send("a", text)
+		}
+		w.commit("a", "g", 1)
+		w.move("b")
+		w.send("b", "3")
+		w.send("b", "4")
+		check.Eventually(t, "the new group shows its lag", func() bool { return w.lag("b", "g") == 2 })
+		check.Equal(t, "position", w.position("a", "g"), 1)
+		check.Equal(t, "old lag", w.lag("a", "g"), 2)
+		w.refused("b", code.QueryConsumerOffset, offsetQuery("new"), code.QueryNotFound)
 
-	for _, step := range []struct{ offset, onA, onB int64 }{{second + 1, 0, 1}, {second + 2, 0, 0}, {2, 1, 2}} {
-		w.commit("a", "g", step.offset)
-		check.Equal(t, "position", w.position("b", "g"), step.offset)
-		check.Equal(t, "lags", [2]int64{w.lag("a", "g"), w.lag("b", "g")}, [2]int64{step.onA, step.onB})
-	}
+		for _, step := range []struct{ offset, onA, onB int64 }{{second + 1, 0, 1}, {second + 2, 0, 0}, {2, 1, 2}} {
+			w.commit("a", "g", step.offset)
+			check.Equal(t, "position", w.position("b", "g"), step.offset)
+			check.Equal(t, "lags", [2]int64{w.lag("a", "g"), w.lag("b", "g")}, [2]int64{step.onA, step.onB})
+		}
 
-	w.commit("b", "g", second+2)
-	w.OK(w.addrs["b"], code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{Group: "g", Topic: topic}, nil)
-	w.expect("b", "g", second+2, "0", "1", "2", "3", "4")
+		w.commit("b", "g", second+2)
+		w.OK(w.addrs["b"], code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{Group: "g", Topic: topic}, nil)
+		w.expect("b", "g", second+2, "0", "1", "2", "3", "4")
+	})
 }
 
 func TestConsumersGoOnAfterADroppedItem(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	w.join("late")
-	w.send("a", "0")
-	w.move("b")
-	w.send("b", "1")
-	w.move("c")
-	w.send("c", "2")
-	// Only the group that is dropped knows this consumer.
-	h := testcluster.Commit("late", topic, 0, 1)
-	h.Lo = header.Some(false)
-	w.OK(w.addrs["a"], code.UpdateConsumerOffset, h, nil)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		w.join("late")
+		w.send("a", "0")
+		w.move("b")
+		w.send("b", "1")
+		w.move("c")
+		w.send("c", "2")
+		// Only the group that is dropped knows this consumer.
+		h := testcluster.Commit("late", topic, 0, 1)
+		h.Lo = header.Some(false)
+		w.OK(w.addrs["a"], code.UpdateConsumerOffset, h, nil)
 
-	w.items = w.items[1:]
-	check.NoError(t, w.update("c", true))
-	w.Crash(w.Broker(w.addrs["a"]))
-	check.Equal(t, "position", w.position("c", "late"), second)
-	r := w.Reply(w.addrs["c"], code.PullMessage, testcluster.Pull("late", topic, queue, 1), nil)
-	check.Equal(t, "answer in the dropped item", code.Response(r.Code), code.PullRetryImmediately)
-	w.expect("c", "late", 1, "1", "2")
-	w.refused("c", code.QueryConsumerOffset, offsetQuery("new"), code.QueryNotFound)
+		w.items = w.items[1:]
+		check.NoError(t, w.update("c", true))
+		w.Crash(w.Broker(w.addrs["a"]))
+		check.Equal(t, "position", w.position("c", "late"), second)
+		r := w.Reply(w.addrs["c"], code.PullMessage, testcluster.Pull("late", topic, queue, 1), nil)
+		check.Equal(t, "answer in the dropped item", code.Response(r.Code), code.PullRetryImmediately)
+		w.expect("c", "late", 1, "1", "2")
+		w.refused("c", code.QueryConsumerOffset, offsetQuery("new"), code.QueryNotFound)
 
-	// A client that takes the physical queues for the topic's would miss messages.
-	w.Client = testcluster.NewClient(t, nil)
-	w.Transport.Represent(remoting.Origin{Language: code.Java, Version: code.V5_0_0 - 1})
-	w.refused("c", code.PullMessage, testcluster.Pull("late", topic, 0, 0), code.VersionNotSupported)
+		// A client that takes the physical queues for the topic's would miss messages.
+		w.Client = testcluster.NewClient(t, nil)
+		w.Transport.Represent(remoting.Origin{Language: code.Java, Version: code.V5_0_0 - 1})
+		w.refused("c", code.PullMessage, testcluster.Pull("late", topic, 0, 0), code.VersionNotSupported)
+	})
 }
 
 func TestLockExcludesAcrossAMove(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	holds := func(at, client string) bool { return w.lock(code.LockBatchMQ, at, client) }
-	check.Equal(t, "first lock", holds("a", "x"), true)
-	w.begin("b")
-	check.Equal(t, "rival while both groups claim the queue", holds("b", "y"), false)
-	w.give()
-	w.decide()
-	check.Equal(t, "rival at the new group", holds("b", "y"), false)
-	check.Eventually(t, "x renews through the old group", func() bool { return holds("a", "x") })
-	check.Equal(t, "rival at the old group", holds("a", "y"), false)
-	check.Eventually(t, "y gets the released lock", func() bool {
-		w.lock(code.UnlockBatchMQ, "a", "x")
-		return holds("b", "y")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		holds := func(at, client string) bool { return w.lock(code.LockBatchMQ, at, client) }
+		check.Equal(t, "first lock", holds("a", "x"), true)
+		w.begin("b")
+		check.Equal(t, "rival while both groups claim the queue", holds("b", "y"), false)
+		w.give()
+		w.decide()
+		check.Equal(t, "rival at the new group", holds("b", "y"), false)
+		check.Eventually(t, "x renews through the old group", func() bool { return holds("a", "x") })
+		check.Equal(t, "rival at the old group", holds("a", "y"), false)
+		check.Eventually(t, "y gets the released lock", func() bool {
+			w.lock(code.UnlockBatchMQ, "a", "x")
+			return holds("b", "y")
+		})
+		check.Equal(t, "former holder", holds("a", "x"), false)
 	})
-	check.Equal(t, "former holder", holds("a", "x"), false)
 }
 
 func TestHolderKeepsItsLockWhenTheOldGroupStops(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	check.Equal(t, "first lock", w.lock(code.LockBatchMQ, "a", "x"), true)
-	w.move("b")
-	w.items = w.items[1:]
-	check.NoError(t, w.update("b", true))
-	w.Crash(w.Broker(w.addrs["a"]))
-	check.Equal(t, "rival", w.lock(code.LockBatchMQ, "b", "y"), false)
-	check.Equal(t, "renewal", w.lock(code.LockBatchMQ, "b", "x"), true)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		check.Equal(t, "first lock", w.lock(code.LockBatchMQ, "a", "x"), true)
+		w.move("b")
+		w.items = w.items[1:]
+		check.NoError(t, w.update("b", true))
+		w.Crash(w.Broker(w.addrs["a"]))
+		check.Equal(t, "rival", w.lock(code.LockBatchMQ, "b", "y"), false)
+		check.Equal(t, "renewal", w.lock(code.LockBatchMQ, "b", "x"), true)
+	})
 }
 
 func TestDueMessagesReachTheMovedQueue(t *testing.T) {
-	w := start(t, testcluster.Options{FixedPorts: true, Keys: testcluster.Keys{"messageDelayLevel": "1s"}})
-	w.join("g")
-	w.commit("a", "g", 0)
-	w.move("b")
-	w.send("a", "level", message.PropDelay, "1")
-	w.send("a", "timer", message.PropTimerDelayMs, "50")
-	half := testcluster.Send(topic, queue, message.PropTransaction, "true", message.PropProducerGroup, "p",
-		message.PropUniqueKey, "K")
-	half.SysFlag = message.FlagPrepared
-	var sent header.SendMessageResponse
-	check.NoError(t, w.OK(w.addrs["a"], code.SendMessage, half, []byte("transaction")).Decode(&sent))
-	_, logOffset, err := message.ParseID(sent.MsgID)
-	check.NoError(t, err)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{FixedPorts: true, Keys: testcluster.Keys{"messageDelayLevel": "1s"}})
+		w.join("g")
+		w.commit("a", "g", 0)
+		w.move("b")
+		w.send("a", "level", message.PropDelay, "1")
+		w.send("a", "timer", message.PropTimerDelayMs, "50")
+		half := testcluster.Send(topic, queue, message.PropTransaction, "true", message.PropProducerGroup, "p",
+			message.PropUniqueKey, "K")
+		half.SysFlag = message.FlagPrepared
+		var sent header.SendMessageResponse
+		check.NoError(t, w.OK(w.addrs["a"], code.SendMessage, half, []byte("transaction")).Decode(&sent))
+		_, logOffset, err := message.ParseID(sent.MsgID)
+		check.NoError(t, err)
 
-	b := w.Broker(w.addrs["b"])
-	w.Crash(b)
-	w.OK(w.addrs["a"], code.EndTransaction, &header.EndTransactionRequest{
-		Topic: topic, ProducerGroup: "p", MsgID: "K", TransactionID: "K", CommitLogOffset: logOffset,
-		TranStateTableOffset: sent.QueueOffset, CommitOrRollback: message.FlagCommit,
-	}, nil)
-	check.Eventually(t, "the old group owes the messages", func() bool { return w.lag("a", "g") == 3 })
-	w.Restart(b)
-	check.Eventually(t, "the old group owes nothing", func() bool { return w.lag("a", "g") == 0 })
-	texts, _ := w.read("b", "g", second)
-	slices.Sort(texts)
-	check.Equal(t, "messages", fmt.Sprint(texts), "[level timer transaction]")
-	check.Equal(t, "end of the old queue", w.physicalEnd(w.items[0]), 0)
+		b := w.Broker(w.addrs["b"])
+		w.Crash(b)
+		w.OK(w.addrs["a"], code.EndTransaction, &header.EndTransactionRequest{
+			Topic: topic, ProducerGroup: "p", MsgID: "K", TransactionID: "K", CommitLogOffset: logOffset,
+			TranStateTableOffset: sent.QueueOffset, CommitOrRollback: message.FlagCommit,
+		}, nil)
+		check.Eventually(t, "the old group owes the messages", func() bool { return w.lag("a", "g") == 3 })
+		w.Restart(b)
+		check.Eventually(t, "the old group owes nothing", func() bool { return w.lag("a", "g") == 0 })
+		texts, _ := w.read("b", "g", second)
+		slices.Sort(texts)
+		check.Equal(t, "messages", fmt.Sprint(texts), "[level timer transaction]")
+		check.Equal(t, "end of the old queue", w.physicalEnd(w.items[0]), 0)
+	})
 }
 
 func TestDueMessagesFollowTheQueueThroughFurtherMoves(t *testing.T) {
-	w := start(t, testcluster.Options{Keys: testcluster.Keys{
-		"authenticationEnabled": "true", "authorizationEnabled": "true",
-		"initAuthenticationUser": `{"username":"root","password":"secret-of-root"}`,
-	}})
-	arrives := func(at, want string) {
-		t.Helper()
-		check.Eventually(t, want+" at "+at, func() bool {
-			texts, _ := w.read(at, "g", 0)
-			return fmt.Sprint(texts) == want
-		})
-	}
-	w.move("b")
-	w.move("c")
-	w.send("a", "first", message.PropTimerDelayMs, "1")
-	arrives("c", "[first]")
-	w.send("a", "second", message.PropTimerDelayMs, "300")
-	w.move("a")
-	arrives("a", "[first second]")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{Keys: testcluster.Keys{
+			"authenticationEnabled": "true", "authorizationEnabled": "true",
+			"initAuthenticationUser": `{"username":"root","password":"secret-of-root"}`,
+		}})
+		arrives := func(at, want string) {
+			t.Helper()
+			check.Eventually(t, want+" at "+at, func() bool {
+				texts, _ := w.read(at, "g", 0)
+				return fmt.Sprint(texts) == want
+			})
+		}
+		w.move("b")
+		w.move("c")
+		w.send("a", "first", message.PropTimerDelayMs, "1")
+		arrives("c", "[first]")
+		w.send("a", "second", message.PropTimerDelayMs, "300")
+		w.move("a")
+		arrives("a", "[first second]")
 
-	user := fastjson.Marshal(&body.UserInfo{Username: "app", Password: "secret-of-app", UserType: "Normal"})
-	w.OK(w.addrs["c"], code.AuthCreateUser, &header.CreateUserRequest{Username: "app"}, user)
-	r := w.As("app", "secret-of-app").Reply(w.addrs["c"], code.TakeHandover, nil, []byte("0123456789abcdef0000"))
-	check.Equal(t, "a user's handover: "+string(r.Remark), code.Response(r.Code), code.NoPermission)
-	w.OK(w.addrs["c"], code.TakeHandover, nil, []byte("0123456789abcdef0000"))
+		user := fastjson.Marshal(&body.UserInfo{Username: "app", Password: "secret-of-app", UserType: "Normal"})
+		w.OK(w.addrs["c"], code.AuthCreateUser, &header.CreateUserRequest{Username: "app"}, user)
+		r := w.As("app", "secret-of-app").Reply(w.addrs["c"], code.TakeHandover, nil, []byte("0123456789abcdef0000"))
+		check.Equal(t, "a user's handover: "+string(r.Remark), code.Response(r.Code), code.NoPermission)
+		w.OK(w.addrs["c"], code.TakeHandover, nil, []byte("0123456789abcdef0000"))
+	})
 }
 
 func (w *world) pop(at, group string, ordered bool, wait time.Duration) *remoting.Reply {
@@ -403,47 +425,52 @@ func (w *world) pop(at, group string, ordered bool, wait time.Duration) *remotin
 }
 
 func TestOrderedPopFinishesTheOlderItemFirst(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	lease := func(at, want string) (ack func()) {
-		leased := w.pop(at, "fifo", true, check.Timeout)
-		check.Equal(t, "pop at "+at, fmt.Sprint(testcluster.Texts(t, leased)), want)
-		handle := receipt.Handle{
-			PopTimeMs: field(leased, "popTime"), InvisibleMs: 60_000, ReviveQueue: receipt.OrderedQueue, BrokerName: at,
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		lease := func(at, want string) (ack func()) {
+			leased := w.pop(at, "fifo", true, check.Timeout)
+			check.Equal(t, "pop at "+at, fmt.Sprint(testcluster.Texts(t, leased)), want)
+			handle := receipt.Handle{
+				PopTimeMs: field(leased, "popTime"), InvisibleMs: 60_000, ReviveQueue: receipt.OrderedQueue,
+				BrokerName: at,
+			}
+			h := &header.AckMessageRequest{ConsumerGroup: "fifo", Topic: topic, ExtraInfo: handle.String()}
+			return func() { w.OK(w.addrs[at], code.AckMessage, h, nil) }
 		}
-		h := &header.AckMessageRequest{ConsumerGroup: "fifo", Topic: topic, ExtraInfo: handle.String()}
-		return func() { w.OK(w.addrs[at], code.AckMessage, h, nil) }
-	}
-	w.send("a", "old")
-	ack := lease("a", "[old]")
-	w.move("b")
-	w.send("b", "new")
-	for _, when := range []string{"after the move", "after a reset"} {
-		check.Equal(t, "early pop "+when, len(testcluster.Texts(t, w.pop("b", "fifo", true, 400*time.Millisecond))), 0)
-		ack()
-		lease("b", "[new]")()
-		reset := &header.ResetOffsetRequest{Group: "fifo", Topic: topic}
-		w.OK(w.addrs["b"], code.InvokeBrokerToResetOffset, reset, nil)
-		ack = lease("a", "[old]")
-	}
+		w.send("a", "old")
+		ack := lease("a", "[old]")
+		w.move("b")
+		w.send("b", "new")
+		for _, when := range []string{"after the move", "after a reset"} {
+			check.Equal(t, "early pop "+when,
+				len(testcluster.Texts(t, w.pop("b", "fifo", true, 400*time.Millisecond))), 0)
+			ack()
+			lease("b", "[new]")()
+			reset := &header.ResetOffsetRequest{Group: "fifo", Topic: topic}
+			w.OK(w.addrs["b"], code.InvokeBrokerToResetOffset, reset, nil)
+			ack = lease("a", "[old]")
+		}
+	})
 }
 
 // A Java consumer that pops learns of new physical queues only when it rebalances.
 func TestConsumersAreToldOfAMove(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	var notices atomic.Int32
-	consumer := remoting.NewClient(noticeCounter{&notices}, nil)
-	defer consumer.Close()
-	_, err := consumer.Call(t.Context(), w.addrs["a"], code.HeartBeat, nil, fastjson.Marshal(&body.HeartbeatData{
-		ClientID: "x", ConsumerDataSet: []body.ConsumerData{{
-			GroupName: "g", ConsumeType: body.ConsumePassively, MessageModel: body.Clustering,
-			SubscriptionDataSet: []body.SubscriptionData{{Topic: topic, SubString: "*", SubVersion: 1}},
-		}},
-	}))
-	check.NoError(t, err)
-	check.Eventually(t, "the notice of the new member", func() bool { return notices.Load() > 0 })
-	before := notices.Load()
-	w.move("b")
-	check.Eventually(t, "a further notice", func() bool { return notices.Load() > before })
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		var notices atomic.Int32
+		consumer := testcluster.NewServingClient(t, noticeCounter{&notices}).Transport
+		_, err := consumer.Call(t.Context(), w.addrs["a"], code.HeartBeat, nil, fastjson.Marshal(&body.HeartbeatData{
+			ClientID: "x", ConsumerDataSet: []body.ConsumerData{{
+				GroupName: "g", ConsumeType: body.ConsumePassively, MessageModel: body.Clustering,
+				SubscriptionDataSet: []body.SubscriptionData{{Topic: topic, SubString: "*", SubVersion: 1}},
+			}},
+		}))
+		check.NoError(t, err)
+		check.Eventually(t, "the notice of the new member", func() bool { return notices.Load() > 0 })
+		before := notices.Load()
+		w.move("b")
+		check.Eventually(t, "a further notice", func() bool { return notices.Load() > before })
+	})
 }
 
 type noticeCounter struct {
@@ -462,53 +489,68 @@ func (c noticeCounter) Serve(r *remoting.Request) {
 }
 
 func TestPopSkipsNothingInTheNewItem(t *testing.T) {
-	w := start(t, testcluster.Options{Keys: testcluster.Keys{"initPopOffsetByCheckMsgInMem": "false"}})
-	w.send("a", "0")
-	w.move("b")
-	w.send("b", "1")
-	w.send("b", "2")
-	check.Equal(t, "old item", fmt.Sprint(testcluster.Texts(t, w.pop("a", "g", false, check.Timeout))), "[0]")
-	check.Equal(t, "new item", fmt.Sprint(testcluster.Texts(t, w.pop("b", "g", false, check.Timeout))), "[1 2]")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{Keys: testcluster.Keys{"initPopOffsetByCheckMsgInMem": "false"}})
+		w.send("a", "0")
+		w.move("b")
+		w.send("b", "1")
+		w.send("b", "2")
+		check.Equal(t, "old item", fmt.Sprint(testcluster.Texts(t, w.pop("a", "g", false, check.Timeout))), "[0]")
+		// The group's offset follows its pop with a delay, and only that offset tells b that the group is not new.
+		check.Eventually(t, "the group has an offset on a", func() bool {
+			h := offsetQuery("g")
+			h.QueueID = w.items[0].QueueID
+			h.Lo = header.Some(false)
+			return w.Reply(w.addrs["a"], code.QueryConsumerOffset, h, nil).Err() == nil
+		})
+		check.Equal(t, "new item", fmt.Sprint(testcluster.Texts(t, w.pop("b", "g", false, check.Timeout))), "[1 2]")
+	})
 }
 
 func TestAssignmentIsLogicalForPullsAndPhysicalForPops(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	w.move("b")
-	w.awaitListed("b")
-	w.OK(w.addrs["a"], code.SetMessageRequestMode, nil, fastjson.Marshal(
-		&body.SetMessageRequestModeRequestBody{Topic: topic, ConsumerGroup: "pops", Mode: body.ModePop}))
-	for group, want := range map[string]string{"pulls": "__syslo__global__0 __syslo__global__1 ", "pops": "a0 b0 "} {
-		r := w.OK(w.addrs["a"], code.QueryAssignment, nil, fastjson.Marshal(
-			&body.QueryAssignmentRequestBody{Topic: topic, ConsumerGroup: group, MessageModel: body.Broadcasting}))
-		var got strings.Builder
-		for _, a := range testcluster.Body[body.QueryAssignmentResponseBody](t, r).MessageQueueAssignments {
-			fmt.Fprint(&got, a.MessageQueue.BrokerName, a.MessageQueue.QueueID, " ")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		w.move("b")
+		w.awaitListed("b")
+		w.OK(w.addrs["a"], code.SetMessageRequestMode, nil, fastjson.Marshal(
+			&body.SetMessageRequestModeRequestBody{Topic: topic, ConsumerGroup: "pops", Mode: body.ModePop}))
+		for group, want := range map[string]string{
+			"pulls": "__syslo__global__0 __syslo__global__1 ", "pops": "a0 b0 ",
+		} {
+			r := w.OK(w.addrs["a"], code.QueryAssignment, nil, fastjson.Marshal(
+				&body.QueryAssignmentRequestBody{Topic: topic, ConsumerGroup: group, MessageModel: body.Broadcasting}))
+			var got strings.Builder
+			for _, a := range testcluster.Body[body.QueryAssignmentResponseBody](t, r).MessageQueueAssignments {
+				fmt.Fprint(&got, a.MessageQueue.BrokerName, a.MessageQueue.QueueID, " ")
+			}
+			check.Equal(t, group, got.String(), want)
 		}
-		check.Equal(t, group, got.String(), want)
-	}
+	})
 }
 
 func TestEmptyItemsAreDropped(t *testing.T) {
-	t.Parallel()
-	w, now := newWorld(testcluster.Start(t, testcluster.Options{})), clock.NewManual(time.Now())
-	w.addrs["a"] = w.AddBroker(testcluster.Keys{"brokerName": "a"}).Addr
-	w.addrs["b"] = w.AddBroker(testcluster.Keys{"brokerName": "b"}).Addr
-	c := w.NewBroker(testcluster.Keys{"brokerName": "c"})
-	c.Clock = now
-	w.Restart(c)
-	w.addrs["c"] = c.Addr
-	w.create()
-	w.move("b")
-	w.send("b", "kept")
-	w.move("c")
-	h := &header.GetTopicConfigRequest{Topic: topic}
-	h.Lo = header.Some(true)
-	check.Eventually(t, "only the empty item is dropped", func() bool {
-		now.Advance(31 * time.Minute)
-		m := testcluster.Body[body.TopicConfigAndQueueMapping](t, w.OK(c.Addr, code.GetTopicConfig, h, nil))
-		return slices.Equal(m.MappingDetail.HostedQueues[queue], w.items[1:])
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w, now := newWorld(testcluster.Start(t, testcluster.Options{})), clock.NewManual(time.Now())
+		w.addrs["a"] = w.AddBroker(testcluster.Keys{"brokerName": "a"}).Addr
+		w.addrs["b"] = w.AddBroker(testcluster.Keys{"brokerName": "b"}).Addr
+		c := w.NewBroker(testcluster.Keys{"brokerName": "c"})
+		c.Clock = now
+		w.Restart(c)
+		w.addrs["c"] = c.Addr
+		w.create()
+		w.move("b")
+		w.send("b", "kept")
+		w.move("c")
+		h := &header.GetTopicConfigRequest{Topic: topic}
+		h.Lo = header.Some(true)
+		check.Eventually(t, "only the empty item is dropped", func() bool {
+			now.Advance(31 * time.Minute)
+			time.Sleep(time.Second) // Each advance runs all of the broker's timers, so there must be few.
+			m := testcluster.Body[body.TopicConfigAndQueueMapping](t, w.OK(c.Addr, code.GetTopicConfig, h, nil))
+			return slices.Equal(m.MappingDetail.HostedQueues[queue], w.items[1:])
+		})
+		w.expect("c", "g", 0, "kept")
 	})
-	w.expect("c", "g", 0, "kept")
 }
 
 var guarded = testcluster.Keys{
@@ -539,69 +581,74 @@ func TestPassedSendKeepsItsUser(t *testing.T) {
 }
 
 func TestBatchIsPassedOnWhole(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	w.move("b")
-	var batch []byte
-	for _, text := range []string{"0", "1"} { // Size, magic, CRC, flag, body and properties.
-		batch = append(batch, "\x00\x00\x00\x17"+strings.Repeat("\x00", 15)+"\x01"+text+"\x00\x00"...)
-	}
-	h := testcluster.Send(topic, queue)
-	h.Batch = header.Some(true)
-	check.Equal(t, "offset", field(w.OK(w.addrs["a"], code.SendBatchMessage, h, batch), "queueOffset"), second)
-	w.expect("c", "g", 0, "0", "1")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		w.move("b")
+		var batch []byte
+		for _, text := range []string{"0", "1"} { // Size, magic, CRC, flag, body and properties.
+			batch = append(batch, "\x00\x00\x00\x17"+strings.Repeat("\x00", 15)+"\x01"+text+"\x00\x00"...)
+		}
+		h := testcluster.Send(topic, queue)
+		h.Batch = header.Some(true)
+		check.Equal(t, "offset", field(w.OK(w.addrs["a"], code.SendBatchMessage, h, batch), "queueOffset"), second)
+		w.expect("c", "g", 0, "0", "1")
+	})
 }
 
 // The receiver has a message from the sender's log as it was before a restore, at a later offset and time.
 func TestDueMessageOfARestoredGroupWhoseClockIsBehindArrives(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	sent := w.OK(w.addrs["a"], code.SendMessage,
-		testcluster.Send(topic, queue, "TRAN_MSG", "true", "PGROUP", "P", "UNIQ_KEY", "k"), []byte("after"))
-	w.move("b")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		sent := w.OK(w.addrs["a"], code.SendMessage,
+			testcluster.Send(topic, queue, "TRAN_MSG", "true", "PGROUP", "P", "UNIQ_KEY", "k"), []byte("after"))
+		w.move("b")
 
-	d := message.Draft{Topic: topic, Body: []byte("before")}
-	check.NoError(t, d.Prepare())
-	record, outbox := d.Encode(nil, 0, 1<<40, time.Now().UnixMilli()+59_000), int32(rocketmq.MaxStaticQueues+queue)
-	m := shipment.Message{QueueID: outbox}
-	check.NoError(t, m.Record.Parse(record))
-	stream := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", "a", topic, outbox))
-	w.OK(w.addrs["b"], code.TakeHandover, nil, m.Append(fmt.Appendf(nil, "%x", stream[:shipment.StreamSize/2])))
+		d := message.Draft{Topic: topic, Body: []byte("before")}
+		check.NoError(t, d.Prepare())
+		record, outbox := d.Encode(nil, 0, 1<<40, time.Now().UnixMilli()+59_000), int32(rocketmq.MaxStaticQueues+queue)
+		m := shipment.Message{QueueID: outbox}
+		check.NoError(t, m.Record.Parse(record))
+		stream := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", "a", topic, outbox))
+		w.OK(w.addrs["b"], code.TakeHandover, nil, m.Append(fmt.Appendf(nil, "%x", stream[:shipment.StreamSize/2])))
 
-	id, _ := sent.Ext("msgId")
-	_, at, err := message.ParseID(id)
-	check.NoError(t, err)
-	w.OK(w.addrs["a"], code.EndTransaction, &header.EndTransactionRequest{
-		ProducerGroup: "P", CommitLogOffset: at, CommitOrRollback: message.FlagCommit, MsgID: "k",
-	}, nil)
-	check.Eventually(t, "both arrive", func() bool {
-		texts, _ := w.read("b", "g", 0)
-		return fmt.Sprint(texts) == "[before after]"
+		id, _ := sent.Ext("msgId")
+		_, at, err := message.ParseID(id)
+		check.NoError(t, err)
+		w.OK(w.addrs["a"], code.EndTransaction, &header.EndTransactionRequest{
+			ProducerGroup: "P", CommitLogOffset: at, CommitOrRollback: message.FlagCommit, MsgID: "k",
+		}, nil)
+		check.Eventually(t, "both arrive", func() bool {
+			texts, _ := w.read("b", "g", 0)
+			return fmt.Sprint(texts) == "[before after]"
+		})
 	})
 }
 
 // Apache's admin library shows the offset of the newest item that has one.
 func TestJavaSeesNoOffsetInAnItemThatTheGroupHasNotReached(t *testing.T) {
-	w := start(t, testcluster.Options{})
-	w.join("g")
-	w.send("a", "0")
-	w.send("a", "1")
-	java := remoting.NewClient(nil, nil)
-	defer java.Close()
-	java.Represent(remoting.Origin{Language: code.Java, Version: code.Current})
-	offsets := func() (list []int64) {
-		for _, name := range []string{"a", "b"} {
-			h := &header.GetConsumeStatsRequest{ConsumerGroup: "g", Topic: topic}
-			r := check.Must(java.Call(t.Context(), w.addrs[name], code.GetConsumeStats, h, nil))
-			for _, row := range testcluster.Body[body.ConsumeStats](t, r).OffsetTable {
-				list = append(list, row.ConsumerOffset)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		w.join("g")
+		w.send("a", "0")
+		w.send("a", "1")
+		java := testcluster.NewClient(t, nil).Transport
+		java.Represent(remoting.Origin{Language: code.Java, Version: code.Current})
+		offsets := func() (list []int64) {
+			for _, name := range []string{"a", "b"} {
+				h := &header.GetConsumeStatsRequest{ConsumerGroup: "g", Topic: topic}
+				r := check.Must(java.Call(t.Context(), w.addrs[name], code.GetConsumeStats, h, nil))
+				for _, row := range testcluster.Body[body.ConsumeStats](t, r).OffsetTable {
+					list = append(list, row.ConsumerOffset)
+				}
 			}
+			return list
 		}
-		return list
-	}
-	w.move("b")
-	next := w.send("b", "2") + 1
-	check.Equal(t, "at the start", fmt.Sprint(offsets()), "[0 -1]")
-	w.commit("b", "g", 1)
-	check.Equal(t, "in the older item", fmt.Sprint(offsets(), w.lag("b", "g")), "[1 -1] 1")
-	w.commit("b", "g", next)
-	check.Equal(t, "in the newer item", offsets()[1], 1)
+		w.move("b")
+		next := w.send("b", "2") + 1
+		check.Equal(t, "at the start", fmt.Sprint(offsets()), "[0 -1]")
+		w.commit("b", "g", 1)
+		check.Equal(t, "in the older item", fmt.Sprint(offsets(), w.lag("b", "g")), "[1 -1] 1")
+		w.commit("b", "g", next)
+		check.Equal(t, "in the newer item", offsets()[1], 1)
+	})
 }

@@ -15,11 +15,6 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-func TestMain(m *testing.M) {
-	check.Overlap(16)
-	m.Run()
-}
-
 // queue is the logical queue that the tests move. Queue 0 has no owner, so that the logical and the
 // physical id differ.
 const (
@@ -36,9 +31,9 @@ type world struct {
 	epoch  int64
 }
 
-// start creates the topic with its queue on a.
+// start creates the topic with its queue on a. A test with a cluster secret needs TLS, and so runs
+// in real time. Such tests are not parallel, because those in virtual time would starve their servers.
 func start(t *testing.T, o testcluster.Options) *world {
-	t.Parallel()
 	w := newWorld(testcluster.Start(t, o))
 	for _, name := range []string{"a", "b", "c"} {
 		w.addrs[name] = w.AddBroker(testcluster.Keys{"brokerName": name}).Addr
