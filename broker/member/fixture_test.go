@@ -20,8 +20,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -29,17 +29,35 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	check.Overlap(8)
 	// they serve the process
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/cloudwego/netpoll.(*defaultPoll).Wait"))
 }
 
-// silence is the heartbeat timeout. A busy machine must not hold up a live broker for so long.
+// silence is the heartbeat timeout.
 const silence = 3 * time.Second
 
-func freeAddrs(t *testing.T, n int) []string {
-	addrs, err := freeport.Addrs(n)
-	check.NoError(t, err)
+// networkOf returns the network of a new process. The test must run in virtual time.
+func networkOf(t *testing.T) *simnet.Endpoint { return simnet.Of(t).Endpoint(simnet.Loopback) }
+
+// transportOf returns the settings of a client or a server on the test's network.
+func transportOf(t *testing.T) *remoting.TLS {
+	plain := check.Must(remoting.NewTLS(conf.TLS{TLSServerMode: "disabled"}, vfs.OS{}, clock.Real{}, zap.NewNop()))
+	plain.UseNetwork(networkOf(t))
+	return plain
+}
+
+// newServer returns a server on a free port of the test's network.
+func newServer(t *testing.T, routes []remoting.Route) *remoting.Server {
+	cfg := remoting.ServerConfig{Addr: "127.0.0.1:0", Cluster: transportOf(t)}
+	return check.Must(remoting.NewServer(cfg, remoting.NewRouter(zap.NewNop(), routes), zap.NewNop()))
+}
+
+func freeAddrs(t *testing.T, n int) (addrs []string) {
+	for range n {
+		ln := check.Must(networkOf(t).Listen("127.0.0.1:0"))
+		addrs = append(addrs, ln.Addr().String())
+		check.NoError(t, ln.Close())
+	}
 	return addrs
 }
 
@@ -80,7 +98,9 @@ func (c *controllers) start(i int) {
 	cfg.BindAddress, cfg.ControllerDLegerGroup = "127.0.0.1", "group1"
 	cfg.ControllerDLegerPeers, cfg.ControllerDLegerSelfId = strings.Join(peers, ";"), fmt.Sprintf("n%d", i)
 	cfg.ControllerStorePath, cfg.ConfigStorePath = filepath.Join(c.dirs[i], "DLedgerController"), "/controller.properties"
-	s, err := controller.New(cfg, controller.Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{})})
+	s, err := controller.New(cfg, controller.Options{
+		Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{}), Net: networkOf(c.t),
+	})
 	check.NoError(c.t, err)
 	c.nodes[i], c.runs[i] = s, lifecycle.New(context.Background())
 	c.runs[i].Go("controller", s.Run)
@@ -148,8 +168,10 @@ func startPeer(t *testing.T, addrs []string, fs vfs.FS, options ...func(*Member)
 	if fs == nil {
 		fs = vfs.NewMem(clock.Real{})
 	}
-	p := &peer{t: t, fs: fs, client: remoting.NewClient(nil, nil), served: lifecycle.New(context.Background()), run: lifecycle.New(context.Background()),
-		vitals: Vitals{Epoch: -1, Healthy: true}}
+	p := &peer{
+		t: t, fs: fs, client: transportOf(t).NewClient(nil), vitals: Vitals{Epoch: -1, Healthy: true},
+		served: lifecycle.New(context.Background()), run: lifecycle.New(context.Background()),
+	}
 	p.least.Store(2)
 	routes := []remoting.Route{{Code: code.NotifyBrokerRoleChanged, Serve: remoting.On(func(r *remoting.Request, h *header.NotifyBrokerRoleChangedRequest) error {
 		var set body.SyncStateSet
@@ -159,8 +181,7 @@ func startPeer(t *testing.T, addrs []string, fs vfs.FS, options ...func(*Member)
 		p.Notified(h.MasterEpoch.Or(0), h.SyncStateSetEpoch.Or(0), h.MasterBrokerID.Or(0), strings.Clone(h.MasterAddress), set.SyncStateSet)
 		return r.OK(nil, nil)
 	})}}
-	srv, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(zap.NewNop(), routes), zap.NewNop())
-	check.NoError(t, err)
+	srv := newServer(t, routes)
 	p.cfg = Config{
 		Cluster: "C", Name: "broker-a", Addr: srv.Addr().String(), IdentityFile: path, Controllers: func() []string { return addrs },
 		MinInSync: p.least.Load, Priority: func() int32 { return 1 },

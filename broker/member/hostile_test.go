@@ -2,16 +2,14 @@ package member
 
 import (
 	"context"
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -20,8 +18,7 @@ import (
 // mute is a controller that takes connections and never answers.
 func mute(t *testing.T) string {
 	t.Helper()
-	var lc net.ListenConfig
-	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	ln, err := networkOf(t).Listen("127.0.0.1:0")
 	check.NoError(t, err)
 	t.Cleanup(func() { _ = ln.Close() })
 	return ln.Addr().String()
@@ -55,8 +52,7 @@ func liar(t *testing.T, answers map[code.Request]script) (addr string, asked *at
 			return nil
 		}})
 	}
-	srv, err := remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(zap.NewNop(), routes), zap.NewNop())
-	check.NoError(t, err)
+	srv := newServer(t, routes)
 	g := lifecycle.New(context.Background())
 	g.Go("liar", srv.Run)
 	t.Cleanup(func() {
@@ -109,30 +105,31 @@ func TestFalseControllers(t *testing.T) {
 		"altered without word": {code.ControllerAlterSyncStateSet, script{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			answers := map[code.Request]script{lie.about: lie.script}
-			for rc, s := range good {
-				if _, ok := answers[rc]; !ok {
-					answers[rc] = s
+			simnet.InVirtualTime(t, func(t *testing.T) {
+				answers := map[code.Request]script{lie.about: lie.script}
+				for rc, s := range good {
+					if _, ok := answers[rc]; !ok {
+						answers[rc] = s
+					}
 				}
-			}
-			addr, asked := liar(t, answers)
-			p := startPeer(t, []string{addr}, nil)
-			check.Eventually(t, "it was asked", func() bool { return asked.Load() > 2 })
-			ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
-			defer cancel()
-			role, err := p.AlterSyncStateSet(ctx, 1, 1, []int64{1}, map[int64]int64{1: 5})
-			if lie.about == code.ControllerAlterSyncStateSet && err == nil {
-				t.Errorf("altered: %+v", role)
-			}
-			<-ctx.Done()
-			p.hang()
-			if lie.about != code.ControllerAlterSyncStateSet && p.told().Master != 0 && err != nil {
-				t.Errorf("role %+v", p.told())
-			}
-			if n := asked.Load(); n > 150 {
-				t.Errorf("asked %d times in half a second", n)
-			}
+				addr, asked := liar(t, answers)
+				p := startPeer(t, []string{addr}, nil)
+				check.Eventually(t, "it was asked", func() bool { return asked.Load() > 2 })
+				ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
+				defer cancel()
+				role, err := p.AlterSyncStateSet(ctx, 1, 1, []int64{1}, map[int64]int64{1: 5})
+				if lie.about == code.ControllerAlterSyncStateSet && err == nil {
+					t.Errorf("altered: %+v", role)
+				}
+				<-ctx.Done()
+				p.hang()
+				if lie.about != code.ControllerAlterSyncStateSet && p.told().Master != 0 && err != nil {
+					t.Errorf("role %+v", p.told())
+				}
+				if n := asked.Load(); n > 150 {
+					t.Errorf("asked %d times in half a second", n)
+				}
+			})
 		})
 	}
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
 // idleMember returns broker 2, which does not run.
 func idleMember(t *testing.T, disk vfs.FS) *Member {
-	client := remoting.NewClient(nil, nil)
+	client := transportOf(t).NewClient(nil)
 	t.Cleanup(client.Close)
 	write(t, disk, path, "C#broker-a#2")
 	m := New(Config{Addr: "b:2", IdentityFile: path}, client, &peer{}, disk, clock.Real{}, zap.NewNop())
@@ -31,77 +31,84 @@ func idleMember(t *testing.T, disk vfs.FS) *Member {
 }
 
 func TestReattachOnlyWhenSafe(t *testing.T) {
-	const master = `{"brokerId":0,"epochList":[{"epoch":5}]}`
-	for name, tc := range map[string]struct {
-		answer  string
-		later   Role // Learned before the restart.
-		restart func(*Member)
-		want    int32
-	}{
-		"same master":      {answer: master, want: 5},
-		"master restarted": {answer: `{"brokerId":1,"epochList":[{"epoch":5}]}`},
-		"later epoch":      {answer: `{"brokerId":0,"epochList":[{"epoch":5},{"epoch":7}]}`},
-		"was elected":      {answer: master, later: Role{Epoch: 6, Master: 2, SyncStateSet: []int64{2}}},
-		"left the set":     {answer: master, later: Role{Epoch: 5, SetEpoch: 2, Master: 1, SyncStateSet: []int64{1}}},
-		"power loss":       {answer: master, restart: func(m *Member) { m.cfg.Torn = func() bool { return true } }},
-		"copied store":     {answer: master, restart: func(m *Member) { m.cfg.Addr = "other:2" }},
-		"later log":        {answer: master, restart: func(m *Member) { m.replica = &peer{vitals: Vitals{Epoch: 6}} }},
-		"damaged file":     {answer: master, restart: func(m *Member) { write(t, m.files.fs, path+"-role", "{") }},
-	} {
-		addr, _ := liar(t, map[code.Request]script{code.GetBrokerEpochCache: {body: tc.answer}})
-		disk := vfs.NewMem(clock.Real{})
-		m := idleMember(t, disk)
-		for _, r := range []Role{{Epoch: 5, SetEpoch: 1, Master: 1, SyncStateSet: []int64{1, 2}}, tc.later} {
-			r.MasterAddr = addr
-			m.offer(r)
-			check.NoError(t, m.saveRole())
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		const master = `{"brokerId":0,"epochList":[{"epoch":5}]}`
+		for name, tc := range map[string]struct {
+			answer  string
+			later   Role // Learned before the restart.
+			restart func(*Member)
+			want    int32
+		}{
+			"same master":      {answer: master, want: 5},
+			"master restarted": {answer: `{"brokerId":1,"epochList":[{"epoch":5}]}`},
+			"later epoch":      {answer: `{"brokerId":0,"epochList":[{"epoch":5},{"epoch":7}]}`},
+			"was elected":      {answer: master, later: Role{Epoch: 6, Master: 2, SyncStateSet: []int64{2}}},
+			"left the set": {answer: master,
+				later: Role{Epoch: 5, SetEpoch: 2, Master: 1, SyncStateSet: []int64{1}}},
+			"power loss":   {answer: master, restart: func(m *Member) { m.cfg.Torn = func() bool { return true } }},
+			"copied store": {answer: master, restart: func(m *Member) { m.cfg.Addr = "other:2" }},
+			"later log": {answer: master,
+				restart: func(m *Member) { m.replica = &peer{vitals: Vitals{Epoch: 6}} }},
+			"damaged file": {answer: master, restart: func(m *Member) { write(t, m.files.fs, path+"-role", "{") }},
+		} {
+			addr, _ := liar(t, map[code.Request]script{code.GetBrokerEpochCache: {body: tc.answer}})
+			disk := vfs.NewMem(clock.Real{})
+			m := idleMember(t, disk)
+			for _, r := range []Role{{Epoch: 5, SetEpoch: 1, Master: 1, SyncStateSet: []int64{1, 2}}, tc.later} {
+				r.MasterAddr = addr
+				m.offer(r)
+				check.NoError(t, m.saveRole())
+			}
+			if m = idleMember(t, disk); tc.restart != nil {
+				tc.restart(m)
+			}
+			m.resumable = m.loadRole()
+			if m.reattach(t.Context()); m.known().Epoch != tc.want {
+				t.Errorf("%s: role %+v, want epoch %d", name, m.known(), tc.want)
+			}
 		}
-		if m = idleMember(t, disk); tc.restart != nil {
-			tc.restart(m)
-		}
-		m.resumable = m.loadRole()
-		if m.reattach(t.Context()); m.known().Epoch != tc.want {
-			t.Errorf("%s: role %+v, want epoch %d", name, m.known(), tc.want)
-		}
-	}
+	})
 }
 
 func TestPromotionWaitsForTheRemovalOfTheSavedRole(t *testing.T) {
-	disk := vfs.NewMem(clock.Real{})
-	m := idleMember(t, disk)
-	write(t, disk, path+"-role", "{}")
-	elected := Role{Epoch: 6, Master: 2}
-	m.offer(elected)
-	disk.Inject(func(op vfs.Op, _ string, _, _ int64) error {
-		if op == vfs.OpSyncDir {
-			return errors.New("injected")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		disk := vfs.NewMem(clock.Real{})
+		m := idleMember(t, disk)
+		write(t, disk, path+"-role", "{}")
+		elected := Role{Epoch: 6, Master: 2}
+		m.offer(elected)
+		disk.Inject(func(op vfs.Op, _ string, _, _ int64) error {
+			if op == vfs.OpSyncDir {
+				return errors.New("injected")
+			}
+			return nil
+		})
+		if m.saveRole() == nil || m.mayAssume(elected) || !m.promotionBlocked.Load() {
+			t.Error("the promotion went ahead although the removal is not durable")
 		}
-		return nil
+		disk.Inject(nil)
+		if err := m.saveRole(); err != nil || !m.mayAssume(elected) || m.promotionBlocked.Load() {
+			t.Errorf("the promotion is still blocked: %v", err)
+		}
+		if _, err := disk.Stat(path + "-role"); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the saved role remains: %v", err)
+		}
 	})
-	if m.saveRole() == nil || m.mayAssume(elected) || !m.promotionBlocked.Load() {
-		t.Error("the promotion went ahead although the removal is not durable")
-	}
-	disk.Inject(nil)
-	if err := m.saveRole(); err != nil || !m.mayAssume(elected) || m.promotionBlocked.Load() {
-		t.Errorf("the promotion is still blocked: %v", err)
-	}
-	if _, err := disk.Stat(path + "-role"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the saved role remains: %v", err)
-	}
 }
 
 func TestLearnedControllersSurviveARestart(t *testing.T) {
-	t.Parallel()
-	c := startControllers(t, 3)
-	p := startPeer(t, c.addrs[:1], nil)
-	r := agree(t, 0, p)
-	check.Eventually(t, "the members are saved", func() bool {
-		text, _ := p.fs.ReadFile(path + "-controllers")
-		return strings.Contains(string(text), c.addrs[2])
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := startControllers(t, 3)
+		p := startPeer(t, c.addrs[:1], nil)
+		r := agree(t, 0, p)
+		check.Eventually(t, "the members are saved", func() bool {
+			text, _ := p.fs.ReadFile(path + "-controllers")
+			return strings.Contains(string(text), c.addrs[2])
+		})
+		p.kill()
+		c.stop(0)
+		agree(t, r.Epoch, startPeer(t, c.addrs[:1], p.fs))
 	})
-	p.kill()
-	c.stop(0)
-	agree(t, r.Epoch, startPeer(t, c.addrs[:1], p.fs))
 }
 
 func TestDirectory(t *testing.T) {
@@ -145,54 +152,56 @@ func FuzzControllerList(f *testing.F) {
 }
 
 func TestLevelWaitsForEveryReplicaAndTheStore(t *testing.T) {
-	t.Parallel()
-	c := startControllers(t, 1)
-	client := remoting.NewClient(nil, nil)
-	defer client.Close()
-	call := func(rc code.Request, h header.Appender) {
-		t.Helper()
-		if r, err := client.Call(t.Context(), c.addrs[0], rc, h, nil); err != nil || r.Err() != nil {
-			t.Fatalf("%s: %v, %v", rc, r, err)
-		}
-	}
-	old := freeAddrs(t, 1)[0]
-	call(code.ControllerApplyBrokerID, &header.ApplyBrokerIdRequest{
-		ClusterName: "C", BrokerName: "broker-a", AppliedBrokerID: 1, RegisterCheckCode: old + ";1",
-	})
-	var writable atomic.Bool
-	p := startPeer(t, c.addrs, nil, func(m *Member) {
-		m.cfg.RaiseLevel = func(level format.Level) error {
-			if level > format.Level1 && !writable.Load() {
-				return vfs.ErrNoSpace
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := startControllers(t, 1)
+		client := transportOf(t).NewClient(nil)
+		defer client.Close()
+		call := func(rc code.Request, h header.Appender) {
+			t.Helper()
+			if r, err := client.Call(t.Context(), c.addrs[0], rc, h, nil); err != nil || r.Err() != nil {
+				t.Fatalf("%s: %v, %v", rc, r, err)
 			}
-			return nil
+		}
+		old := freeAddrs(t, 1)[0]
+		call(code.ControllerApplyBrokerID, &header.ApplyBrokerIdRequest{
+			ClusterName: "C", BrokerName: "broker-a", AppliedBrokerID: 1, RegisterCheckCode: old + ";1",
+		})
+		var writable atomic.Bool
+		p := startPeer(t, c.addrs, nil, func(m *Member) {
+			m.cfg.RaiseLevel = func(level format.Level) error {
+				if level > format.Level1 && !writable.Load() {
+					return vfs.ErrNoSpace
+				}
+				return nil
+			}
+		})
+		refusedFor := func(reason string) {
+			t.Helper()
+			check.Eventually(t, reason, func() bool {
+				err := p.RequireLevel(format.Level2)
+				return errors.Is(err, format.ErrTooLow) && strings.Contains(err.Error(), reason)
+			})
+		}
+		refusedFor("replica 1 at " + old)
+		call(code.CleanBrokerData, &header.CleanControllerBrokerDataRequest{
+			BrokerName: "broker-a", BrokerControllerIdsToClean: "1", IsCleanLivingBroker: true,
+		})
+		refusedFor("on its disk")
+		writable.Store(true)
+		check.Eventually(t, "the level rises", func() bool { return p.RequireLevel(format.Level2) == nil })
+		if p.FoundedLevel() != format.Level1 {
+			t.Errorf("founded at level %d", p.FoundedLevel())
 		}
 	})
-	refusedFor := func(reason string) {
-		t.Helper()
-		check.Eventually(t, reason, func() bool {
-			err := p.RequireLevel(format.Level2)
-			return errors.Is(err, format.ErrTooLow) && strings.Contains(err.Error(), reason)
-		})
-	}
-	refusedFor("replica 1 at " + old)
-	call(code.CleanBrokerData, &header.CleanControllerBrokerDataRequest{
-		BrokerName: "broker-a", BrokerControllerIdsToClean: "1", IsCleanLivingBroker: true,
-	})
-	refusedFor("on its disk")
-	writable.Store(true)
-	check.Eventually(t, "the level rises", func() bool { return p.RequireLevel(format.Level2) == nil })
-	if p.FoundedLevel() != format.Level1 {
-		t.Errorf("founded at level %d", p.FoundedLevel())
-	}
 }
 
 // A Member without Config.Election supports level 2.
 func TestNewGroupIsFoundedAtTheLevelOfItsFounder(t *testing.T) {
-	t.Parallel()
-	p := startPeer(t, startControllers(t, 3).addrs, nil)
-	if agree(t, 0, p); p.FoundedLevel() != format.Level2 {
-		t.Errorf("founded at level %d", p.FoundedLevel())
-	}
-	check.Eventually(t, "the level rises", func() bool { return p.Level() == format.Level2 })
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		p := startPeer(t, startControllers(t, 3).addrs, nil)
+		if agree(t, 0, p); p.FoundedLevel() != format.Level2 {
+			t.Errorf("founded at level %d", p.FoundedLevel())
+		}
+		check.Eventually(t, "the level rises", func() bool { return p.Level() == format.Level2 })
+	})
 }
