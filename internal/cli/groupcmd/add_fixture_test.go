@@ -3,7 +3,6 @@ package groupcmd
 import (
 	"context"
 	"io"
-	"os"
 	"strings"
 	"testing"
 
@@ -23,6 +22,7 @@ type growing struct {
 	t      *testing.T
 	client *adminclient.Client
 	addr   map[string]string // By group.
+	vars   map[string]string // The environment of the tools.
 }
 
 // rootKeys switch access control on. The tools of every test sign as this user.
@@ -46,10 +46,10 @@ func startGrowingWith(t *testing.T, o testcluster.Options, groups ...string) *gr
 	g.client = adminclient.New(adminclient.Config{
 		NameServers: []string{c.Names}, Transport: c.Transport, Credentials: root, Timeout: check.Timeout,
 	})
-	t.Setenv("ROCKETMQ_HOME", t.TempDir())
-	t.Setenv("NAMESRV_ADDR", c.Names)
-	t.Setenv("ROCKETMQ_ACCESS_KEY", root.AccessKey)
-	t.Setenv("ROCKETMQ_SECRET_KEY", root.SecretKey)
+	g.vars = map[string]string{
+		"ROCKETMQ_HOME": t.TempDir(), "TMPDIR": t.TempDir(), "NAMESRV_ADDR": c.Names,
+		"ROCKETMQ_ACCESS_KEY": root.AccessKey, "ROCKETMQ_SECRET_KEY": root.SecretKey,
+	}
 	for _, name := range groups {
 		g.start(name)
 	}
@@ -62,6 +62,14 @@ func (g *growing) start(name string) {
 	g.AwaitRoute(name)
 }
 
+// env is the environment of a tool that reaches the cluster.
+func (g *growing) env(answers string, stdout, stderr io.Writer) cli.Env {
+	return cli.Env{
+		Getenv: func(name string) string { return g.vars[name] }, Net: g.Net,
+		Stdin: strings.NewReader(answers), Stdout: stdout, Stderr: stderr,
+	}
+}
+
 // mqadmin runs a command, in which @NAME stands for the address of a group.
 func (g *growing) mqadmin(line string) (output string, exit int) {
 	args := strings.Fields(line)
@@ -71,7 +79,7 @@ func (g *growing) mqadmin(line string) (output string, exit int) {
 		}
 	}
 	var out strings.Builder
-	exit = mqadmin.Main(g.t.Context(), args, &out, &out)
+	exit = mqadmin.MainIn(g.t.Context(), g.env("", &out, &out), args)
 	return out.String(), exit
 }
 
@@ -104,7 +112,7 @@ func (w *watcher) Write(p []byte) (int, error) {
 func (g *growing) watch(ctx context.Context, line, answers string, on map[string]func()) string {
 	out := &watcher{on: on}
 	args := strings.Fields("add -route-wait 1ms " + line)
-	if err := runGroup(ctx, args, strings.NewReader(answers), out, io.Discard); err != nil {
+	if err := runGroup(ctx, g.env(answers, out, io.Discard), args); err != nil {
 		return out.String() + "failed: " + err.Error()
 	}
 	return out.String()
@@ -171,8 +179,8 @@ func (g *growing) commit(broker, group, topic string, offset int64) {
 }
 
 // runGroup runs a command line of castor group.
-func runGroup(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
-	group := cli.Command{Sub: Commands(cli.Env{Getenv: os.Getenv, Stdin: stdin, Stdout: stdout, Stderr: stderr})}
+func runGroup(ctx context.Context, env cli.Env, args []string) error {
+	group := cli.Command{Sub: Commands(env)}
 	in := group.Resolve(args)
 	return in.Run(ctx, in.Args)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -38,73 +39,79 @@ func (g *growing) furnish() {
 }
 
 func TestAddCopiesEveryKind(t *testing.T) {
-	g := startGrowing(t, rootKeys, "a", "b")
-	g.furnish()
-	// These have appeared on the new group with other values.
-	g.setUp(
-		"updateSubGroup -b @b -g billing",
-		"updateTopic -b @b -t Plain -r 2 -w 2 -a +message.type=NORMAL",
-		"createUser -b @b -u shop -p other-secret",
-		"createAcl -b @b -s User:shop -r Topic:* -a Pub -d Allow",
-	)
-	quota := adminext.Quota{Subject: "Topic:Plain", Limits: map[string]int64{"bytesIn": 9000}}
-	check.NoError(t, g.client.UpdateQuotas(t.Context(), g.addr["b"], quota))
-	g.commit("b", "billing", "Plain", 7)
-	before := g.differences()
-	out := g.add("b -dry-run", "dry run", "the passwords differ", "retryMaxTimes is 16 on b, 2000 on the others",
-		`"Keys": it has the order flag`)
-	check.Equal(t, "a password is shown", strings.Contains(out+before, "-secret"), false)
-	g.add("b", "nothing was changed", "give -yes")
-	g.expect(g.watch(t.Context(), "b", "n\n", nil), "nothing was changed")
-	check.Equal(t, "differences", g.differences(), before)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, rootKeys, "a", "b")
+		g.furnish()
+		// These have appeared on the new group with other values.
+		g.setUp(
+			"updateSubGroup -b @b -g billing",
+			"updateTopic -b @b -t Plain -r 2 -w 2 -a +message.type=NORMAL",
+			"createUser -b @b -u shop -p other-secret",
+			"createAcl -b @b -s User:shop -r Topic:* -a Pub -d Allow",
+		)
+		quota := adminext.Quota{Subject: "Topic:Plain", Limits: map[string]int64{"bytesIn": 9000}}
+		check.NoError(t, g.client.UpdateQuotas(t.Context(), g.addr["b"], quota))
+		g.commit("b", "billing", "Plain", 7)
+		before := g.differences()
+		out := g.add("b -dry-run", "dry run", "the passwords differ", "retryMaxTimes is 16 on b, 2000 on the others",
+			`"Keys": it has the order flag`)
+		check.Equal(t, "a password is shown", strings.Contains(out+before, "-secret"), false)
+		g.add("b", "nothing was changed", "give -yes")
+		g.expect(g.watch(t.Context(), "b", "n\n", nil), "nothing was changed")
+		check.Equal(t, "differences", g.differences(), before)
 
-	g.expect(g.watch(t.Context(), "b", "y\ny\n", nil), "Sends are held", "b is added")
-	check.Equal(t, "differences", g.differences(), "")
-	check.Equal(t, "settings", len(g.settings()[1].Values), 9)
-	check.Equal(t, "password", check.Must(g.client.User(t.Context(), g.addr["b"], "shop")).Password, "shop-secret")
-	check.Equal(t, "offsets", fmt.Sprint(check.Must(g.client.CommittedOffsets(t.Context(), g.addr["b"]))),
-		"map[{billing Plain}:map[0:7 1:0]]")
-	check.Equal(t, "fixed list", check.Must(g.client.Route(t.Context(), "Keys")).OrderTopicConf, "a:1;b:1")
-	g.add("b", "b needs no change")
+		g.expect(g.watch(t.Context(), "b", "y\ny\n", nil), "Sends are held", "b is added")
+		check.Equal(t, "differences", g.differences(), "")
+		check.Equal(t, "settings", len(g.settings()[1].Values), 9)
+		check.Equal(t, "password", check.Must(g.client.User(t.Context(), g.addr["b"], "shop")).Password, "shop-secret")
+		check.Equal(t, "offsets", fmt.Sprint(check.Must(g.client.CommittedOffsets(t.Context(), g.addr["b"]))),
+			"map[{billing Plain}:map[0:7 1:0]]")
+		check.Equal(t, "fixed list", check.Must(g.client.Route(t.Context(), "Keys")).OrderTopicConf, "a:1;b:1")
+		g.add("b", "b needs no change")
+	})
 }
 
 func TestAddSaysWhatItCannotCopy(t *testing.T) {
-	g := startGrowing(t, rootKeys, "a", "b")
-	g.furnish()
-	g.setUp("createUser -c DefaultCluster -u ops -p ops-secret",
-		"createAcl -c DefaultCluster -s User:ops -r Cluster:*,Topic:*,Group:* -a All -d Allow")
-	t.Setenv("ROCKETMQ_ACCESS_KEY", "ops")
-	t.Setenv("ROCKETMQ_SECRET_KEY", "ops-secret")
-	g.add("b -yes", `user "shop": only a super user`, `rules "User:shop": the user is not`, "failed: some settings")
-	check.Equal(t, "topic", g.topic("b", "Plain").TopicName, "")
-	g.add("b -yes -incomplete", "b is added")
-	check.Equal(t, "differences", g.differences(), "user \"shop\": not on b\nrules \"User:shop\": not on b\n")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, rootKeys, "a", "b")
+		g.furnish()
+		g.setUp("createUser -c DefaultCluster -u ops -p ops-secret",
+			"createAcl -c DefaultCluster -s User:ops -r Cluster:*,Topic:*,Group:* -a All -d Allow")
+		g.vars["ROCKETMQ_ACCESS_KEY"] = "ops"
+		g.vars["ROCKETMQ_SECRET_KEY"] = "ops-secret"
+		g.add("b -yes", `user "shop": only a super user`, `rules "User:shop": the user is not`, "failed: some settings")
+		check.Equal(t, "topic", g.topic("b", "Plain").TopicName, "")
+		g.add("b -yes -incomplete", "b is added")
+		check.Equal(t, "differences", g.differences(), "user \"shop\": not on b\nrules \"User:shop\": not on b\n")
+	})
 }
 
 func TestAddDoesNotGuess(t *testing.T) {
-	// Groups that check access and cannot prove their membership do not reconcile, so they can disagree.
-	g := startGrowing(t, rootKeys, "a", "b", "c")
-	g.setUp(
-		"updateTopic -b @a -t T -a +dedup.window.seconds=60", "updateTopic -b @b -t T",
-		"updateTopic -b @a -t OnlyA", "updateTopic -b @b -t OnlyB", "updateSubGroup -b @a -g some",
-	)
-	g.add("c -yes", `topic "T": attributes.dedup.window.seconds is "60" on a, unset on b`, "failed: the existing")
-	check.Equal(t, "settings besides the super user", len(g.settings()[2].Values)-1, 0)
-	g.add("d", `no group "d"`)
-	g.add("c -like c", "-like")
-	g.add("c -spread Typo", `no other group has a topic "Typo"`)
-	g.add("c -timeout 0", "-timeout must")
-	g.setUp("wipeWritePerm -b c")
-	g.add("c", "c is drained")
-	g.setUp("addWritePerm -b c")
-	g.add("c -yes -skip T", "c is added")
-	check.Equal(t, "skipped topic", g.topic("c", "T").TopicName, "")
-	g.add("c -yes -like a -spread OnlyB", "without -spread:\n  topic \"OnlyA\": not on b\n", "c is added")
-	check.Equal(t, "differences", g.differences(), `consumer group "some": not on b
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		// Groups that check access and cannot prove their membership do not reconcile, so they can disagree.
+		g := startGrowing(t, rootKeys, "a", "b", "c")
+		g.setUp(
+			"updateTopic -b @a -t T -a +dedup.window.seconds=60", "updateTopic -b @b -t T",
+			"updateTopic -b @a -t OnlyA", "updateTopic -b @b -t OnlyB", "updateSubGroup -b @a -g some",
+		)
+		g.add("c -yes", `topic "T": attributes.dedup.window.seconds is "60" on a, unset on b`, "failed: the existing")
+		check.Equal(t, "settings besides the super user", len(g.settings()[2].Values)-1, 0)
+		g.add("d", `no group "d"`)
+		g.add("c -like c", "-like")
+		g.add("c -spread Typo", `no other group has a topic "Typo"`)
+		g.add("c -timeout 0", "-timeout must")
+		g.setUp("wipeWritePerm -b c")
+		g.add("c", "c is drained")
+		g.setUp("addWritePerm -b c")
+		g.add("c -yes -skip T", "c is added")
+		check.Equal(t, "skipped topic", g.topic("c", "T").TopicName, "")
+		g.add("c -yes -like a -spread OnlyB", "without -spread:\n  topic \"OnlyA\": not on b\n", "c is added")
+		check.Equal(t, "differences", g.differences(), `consumer group "some": not on b
 topic "OnlyA": not on b, c
 topic "OnlyB": not on a
 topic "T": attributes.dedup.window.seconds is "60" on a, unset on b, "60" on c
 `)
+	})
 }
 
 // startBehind returns a cluster in which an orderly group is one message behind in the topic Keys.
@@ -121,33 +128,39 @@ func startBehind(t *testing.T) *growing {
 func (g *growing) holds() int { return len(check.Must(g.client.Holds(g.t.Context()))) }
 
 func TestHoldLastsUntilConsumersHaveCaughtUp(t *testing.T) {
-	g := startBehind(t)
-	g.add("c -yes -timeout 1ms", `the orderly consumer group "ledger" reads it`, "gave up after 1ms",
-		"the hold is undone")
-	g.awaitSenders("Keys", "a b")
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	g.expect(g.watch(ctx, "c -yes", "", map[string]func(){"Sends are held": interrupt}), "the hold is undone")
-	g.awaitSenders("Keys", "a b")
-	check.Equal(t, "holds", g.holds(), 0)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startBehind(t)
+		g.add("c -yes -timeout 1ms", `the orderly consumer group "ledger" reads it`, "gave up after 1ms",
+			"the hold is undone")
+		g.awaitSenders("Keys", "a b")
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		g.expect(g.watch(ctx, "c -yes", "", map[string]func(){"Sends are held": interrupt}), "the hold is undone")
+		g.awaitSenders("Keys", "a b")
+		check.Equal(t, "holds", g.holds(), 0)
 
-	g.expect(g.watch(t.Context(), "c -yes", "", map[string]func(){`"ledger" is 1 behind in "Keys"`: func() {
-		g.awaitSenders("Keys", "")
-		g.awaitSenders("Plain", "a b c")
-		g.commit("a", "ledger", "Keys", 1)
-	}}), "is 1 behind", "c is added")
-	g.awaitSenders("Keys", "a b c")
-	check.Equal(t, "holds", g.holds(), 0)
-	check.Equal(t, "differences", g.differences(), "")
+		g.expect(g.watch(t.Context(), "c -yes", "", map[string]func(){`"ledger" is 1 behind in "Keys"`: func() {
+			g.awaitSenders("Keys", "")
+			g.awaitSenders("Plain", "a b c")
+			g.commit("a", "ledger", "Keys", 1)
+		}}), "is 1 behind", "c is added")
+		g.awaitSenders("Keys", "a b c")
+		check.Equal(t, "holds", g.holds(), 0)
+		check.Equal(t, "differences", g.differences(), "")
+	})
 }
 
 func TestHoldCanBeDeclined(t *testing.T) {
-	for line, answers := range map[string]string{"c -yes -no-hold": "", "c": "y\nn\n", "c -yes -ignore ledger": ""} {
-		g := startBehind(t)
-		out := g.expect(g.watch(t.Context(), line, answers, nil), "c is added")
-		check.Equal(t, line+" holds", strings.Contains(out, "Sends are held"), strings.Contains(line, "-ignore"))
-		g.awaitSenders("Keys", "a b c")
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		for line, answers := range map[string]string{
+			"c -yes -no-hold": "", "c": "y\nn\n", "c -yes -ignore ledger": "",
+		} {
+			g := startBehind(t)
+			out := g.expect(g.watch(t.Context(), line, answers, nil), "c is added")
+			check.Equal(t, line+" holds", strings.Contains(out, "Sends are held"), strings.Contains(line, "-ignore"))
+			g.awaitSenders("Keys", "a b c")
+		}
+	})
 }
 
 // dying passes on a number of changes and then no request at all, like a process that is killed.
@@ -189,29 +202,38 @@ func (g *growing) addUntilKilled(name string, changes int32) bool {
 }
 
 func TestAddResumesAfterEveryChange(t *testing.T) {
+	t.Parallel()
 	for changes, ended := int32(1), false; !ended; changes++ {
+		ended = true // Also if this round fails.
+		// The outer subtest waits for the inner one, which is parallel.
 		t.Run(fmt.Sprint(changes), func(t *testing.T) {
-			ended = true // Also if this round fails.
-			g := startGrowing(t, rootKeys, "a", "b")
-			g.furnish()
-			finished := g.addUntilKilled("b", changes)
-			if g.topic("b", "Plain").Perm != 0 { // Clients come, so all that they need must be there.
-				for line := range strings.Lines(g.differences()) {
-					g.expect(line, `topic "Keys"`)
-				}
-				offsets := check.Must(g.client.CommittedOffsets(t.Context(), g.addr["b"]))
-				check.Equal(t, "offsets", fmt.Sprint(offsets), "map[{billing Plain}:map[0:0 1:0]]")
-			}
-			if g.topic("b", "Keys").Perm != 0 && !finished {
-				check.Equal(t, "holds", g.holds(), 1)
-			}
-			g.add("b -yes")
-			check.Equal(t, "differences", g.differences(), "")
-			check.Equal(t, "fixed list", check.Must(g.client.Route(t.Context(), "Keys")).OrderTopicConf, "a:1;b:1")
-			check.Equal(t, "holds", g.holds(), 0)
-			ended = finished
+			t.Run("round", func(t *testing.T) {
+				simnet.InVirtualTime(t, func(t *testing.T) { ended = testAddResumes(t, changes) })
+			})
 		})
 	}
+}
+
+// testAddResumes kills the command after a number of changes, and reports whether it had finished by then.
+func testAddResumes(t *testing.T, changes int32) bool {
+	g := startGrowing(t, rootKeys, "a", "b")
+	g.furnish()
+	finished := g.addUntilKilled("b", changes)
+	if g.topic("b", "Plain").Perm != 0 { // Clients come, so all that they need must be there.
+		for line := range strings.Lines(g.differences()) {
+			g.expect(line, `topic "Keys"`)
+		}
+		offsets := check.Must(g.client.CommittedOffsets(t.Context(), g.addr["b"]))
+		check.Equal(t, "offsets", fmt.Sprint(offsets), "map[{billing Plain}:map[0:0 1:0]]")
+	}
+	if g.topic("b", "Keys").Perm != 0 && !finished {
+		check.Equal(t, "holds", g.holds(), 1)
+	}
+	g.add("b -yes")
+	check.Equal(t, "differences", g.differences(), "")
+	check.Equal(t, "fixed list", check.Must(g.client.Route(t.Context(), "Keys")).OrderTopicConf, "a:1;b:1")
+	check.Equal(t, "holds", g.holds(), 0)
+	return finished
 }
 
 // leaveHold does to the topic Keys what a run that is killed while it waits has done.
@@ -220,36 +242,40 @@ func (g *growing) leaveHold() {
 }
 
 func TestReleaseNeedsNoNewGroup(t *testing.T) {
-	g := startBehind(t)
-	g.leaveHold()
-	out, exit := g.mqadmin("status")
-	g.expect(out, `the sends of "Keys" are held until castor group add c`)
-	check.Equal(t, "exit code of status", exit, 1)
-	g.add("b -yes", "held by castor group add c")
-	g.Crash(g.Brokers[2])
-	g.add("c -release -dry-run", `["Keys"]`)
-	g.add("b -release", "[]")
-	g.awaitSenders("Keys", "")
-	g.add("c -release", `["Keys"]`)
-	g.awaitSenders("Keys", "a b")
-	check.Equal(t, "holds", g.holds(), 0)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startBehind(t)
+		g.leaveHold()
+		out, exit := g.mqadmin("status")
+		g.expect(out, `the sends of "Keys" are held until castor group add c`)
+		check.Equal(t, "exit code of status", exit, 1)
+		g.add("b -yes", "held by castor group add c")
+		g.Crash(g.Brokers[2])
+		g.add("c -release -dry-run", `["Keys"]`)
+		g.add("b -release", "[]")
+		g.awaitSenders("Keys", "")
+		g.add("c -release", `["Keys"]`)
+		g.awaitSenders("Keys", "a b")
+		check.Equal(t, "holds", g.holds(), 0)
+	})
 }
 
 func TestManualAddsAGroup(t *testing.T) {
-	g := startGrowing(t, nil, "a", "broker-b")
-	g.setUp("updateTopic -b @a -t Orders -a +message.type=FIFO")
-	const name = "docs/operate/groups.md"
-	page := manual.Pages(t, "../../..")[name]
-	var out string
-	for _, c := range manual.Commands(map[string]string{name: "```\n" + manual.Blocks(page)[0] + "```"}) {
-		if c.Program == "mqadmin" || c.Args[0] == "status" {
-			g.setUp(strings.Join(c.Args, " "))
-		} else {
-			out += g.watch(t.Context(), strings.Join(c.Args[2:], " "), "y\ny\n", nil)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "broker-b")
+		g.setUp("updateTopic -b @a -t Orders -a +message.type=FIFO")
+		const name = "docs/operate/groups.md"
+		page := manual.Pages(t, "../../..")[name]
+		var out string
+		for _, c := range manual.Commands(map[string]string{name: "```\n" + manual.Blocks(page)[0] + "```"}) {
+			if c.Program == "mqadmin" || c.Args[0] == "status" {
+				g.setUp(strings.Join(c.Args, " "))
+			} else {
+				out += g.watch(t.Context(), strings.Join(c.Args[2:], " "), "y\ny\n", nil)
+			}
 		}
-	}
-	g.expect(out, "dry run", "Sends are held", "broker-b is added")
-	check.Equal(t, "differences", g.differences(), "")
+		g.expect(out, "dry run", "Sends are held", "broker-b is added")
+		check.Equal(t, "differences", g.differences(), "")
+	})
 }
 
 func TestPlanAdd(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -61,73 +62,79 @@ func (g *growing) withSecondNames(answer func(code.Request) (*remoting.Reply, er
 }
 
 func TestHoldNeedsEveryNameServer(t *testing.T) {
-	g := startIdle(t)
-	away := g.withSecondNames(func(code.Request) (*remoting.Reply, error) { return nil, errors.New("away") })
-	g.expect(g.holdKeys(away, nil, nil), "error: a hold needs every name server")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startIdle(t)
+		away := g.withSecondNames(func(code.Request) (*remoting.Reply, error) { return nil, errors.New("away") })
+		g.expect(g.holdKeys(away, nil, nil), "error: a hold needs every name server")
 
-	route, lagging := check.Must(g.client.Route(t.Context(), "Keys")), true
-	second := g.withSecondNames(func(rc code.Request) (*remoting.Reply, error) {
-		if rc != code.GetRouteInfoByTopic || !lagging {
-			return nil, nil
-		}
-		r := &remoting.Reply{}
-		r.Body = body.EncodeRoute(route, false)
-		return r, nil
+		route, lagging := check.Must(g.client.Route(t.Context(), "Keys")), true
+		second := g.withSecondNames(func(rc code.Request) (*remoting.Reply, error) {
+			if rc != code.GetRouteInfoByTopic || !lagging {
+				return nil, nil
+			}
+			r := &remoting.Reply{}
+			r.Body = body.EncodeRoute(route, false)
+			return r, nil
+		})
+		g.expect(g.holdKeys(second, nil, nil), "error: the hold is not in effect: the name server second", "is undone")
+		check.Equal(t, "holds", g.holds(), 0)
+
+		route.QueueDatas[0].Perm = 0
+		g.expect(g.holdKeys(second, map[string]func(){"name servers differ": func() {
+			check.Equal(t, "holds", g.holds(), 1)
+			lagging = false
+		}}, nil), "changed\nWaiting: the name servers differ", "error: <nil>")
+
+		g.expect(g.holdKeys(g.client, map[string]func(){"Sends are held": func() {
+			check.NoError(t, g.client.DeleteKV(t.Context(), routeext.HoldNamespace, "Keys"))
+		}}, nil), "that.\nerror: the hold is not in effect")
+
+		other := testcluster.Start(t, testcluster.Options{})
+		check.Must(g.client.UpdateBrokerConfig(t.Context(), g.addr["a"], "namesrvAddr", g.Names+";"+other.Names))
+		g.expect(g.holdKeys(g.client, nil, nil), "give all of them in -n")
 	})
-	g.expect(g.holdKeys(second, nil, nil), "error: the hold is not in effect: the name server second", "is undone")
-	check.Equal(t, "holds", g.holds(), 0)
-
-	route.QueueDatas[0].Perm = 0
-	g.expect(g.holdKeys(second, map[string]func(){"name servers differ": func() {
-		check.Equal(t, "holds", g.holds(), 1)
-		lagging = false
-	}}, nil), "changed\nWaiting: the name servers differ", "error: <nil>")
-
-	g.expect(g.holdKeys(g.client, map[string]func(){"Sends are held": func() {
-		check.NoError(t, g.client.DeleteKV(t.Context(), routeext.HoldNamespace, "Keys"))
-	}}, nil), "that.\nerror: the hold is not in effect")
-
-	other := testcluster.Start(t, testcluster.Options{})
-	check.Must(g.client.UpdateBrokerConfig(t.Context(), g.addr["a"], "namesrvAddr", g.Names+";"+other.Names))
-	g.expect(g.holdKeys(g.client, nil, nil), "give all of them in -n")
 }
 
 func TestHoldOutlastsAFailedChange(t *testing.T) {
-	g := startIdle(t)
-	g.expect(g.holdKeys(g.client, nil, errors.New("half done")), "error: half done; sends stay held")
-	again, o := &tool{client: g.client, stdout: &watcher{}}, holdOptions{timeout: check.Timeout}
-	unchanged := func() error { return nil }
-	err := again.whileHeld(t.Context(), "add c", []string{"Keys"}, o, unchanged)
-	g.expect(fmt.Sprint(err), "by castor group retire a")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startIdle(t)
+		g.expect(g.holdKeys(g.client, nil, errors.New("half done")), "error: half done; sends stay held")
+		again, o := &tool{client: g.client, stdout: &watcher{}}, holdOptions{timeout: check.Timeout}
+		unchanged := func() error { return nil }
+		err := again.whileHeld(t.Context(), "add c", []string{"Keys"}, o, unchanged)
+		g.expect(fmt.Sprint(err), "by castor group retire a")
 
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	again.stdout = &watcher{on: map[string]func(){"Sends are held": interrupt}}
-	g.expect(fmt.Sprint(again.whileHeld(ctx, "retire a", nil, o, unchanged)), "sends stay held")
-	g.awaitSenders("Keys", "")
-	check.NoError(t, again.whileHeld(t.Context(), "retire a", nil, o, unchanged))
-	g.awaitSenders("Keys", "a")
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		again.stdout = &watcher{on: map[string]func(){"Sends are held": interrupt}}
+		g.expect(fmt.Sprint(again.whileHeld(ctx, "retire a", nil, o, unchanged)), "sends stay held")
+		g.awaitSenders("Keys", "")
+		check.NoError(t, again.whileHeld(t.Context(), "retire a", nil, o, unchanged))
+		g.awaitSenders("Keys", "a")
+	})
 }
 
 func TestHoldWaitsForPopsAndAbsentMasters(t *testing.T) {
-	g := startIdle(t)
-	g.OK(g.addr["a"], code.SendMessage, testcluster.Send("Keys", 0), []byte("first"))
-	for group, ordered := range map[string]bool{"fifo": true, "plain": false} {
-		g.setUp("updateSubGroup -b @a -g " + group)
-		g.OK(g.addr["a"], code.PopMessage, &header.PopMessageRequest{
-			ConsumerGroup: group, Topic: "Keys", MaxMsgNums: 1, InvisibleTime: 600_000, Order: ordered,
-		}, nil)
-	}
-	check.Eventually(t, "the offsets of both groups", func() bool { // A pop does not wait for its commit.
-		return len(check.Must(g.client.CommittedOffsets(t.Context(), g.addr["a"]))) == 2
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startIdle(t)
+		g.OK(g.addr["a"], code.SendMessage, testcluster.Send("Keys", 0), []byte("first"))
+		for group, ordered := range map[string]bool{"fifo": true, "plain": false} {
+			g.setUp("updateSubGroup -b @a -g " + group)
+			g.OK(g.addr["a"], code.PopMessage, &header.PopMessageRequest{
+				ConsumerGroup: group, Topic: "Keys", MaxMsgNums: 1, InvisibleTime: 600_000, Order: ordered,
+			}, nil)
+		}
+		check.Eventually(t, "the offsets of both groups", func() bool { // A pop does not wait for its commit.
+			return len(check.Must(g.client.CommittedOffsets(t.Context(), g.addr["a"]))) == 2
+		})
+		g.expect(g.holdKeys(g.client, map[string]func(){
+			`"fifo" is 1 behind in "Keys", "plain" is 1 behind`: func() {
+				g.setUp("deleteSubGroup -b @a -g fifo -r true", "deleteSubGroup -b @a -g plain -r true")
+				g.Crash(g.Brokers[0])
+			},
+			"a has no master": func() { g.Restart(g.Brokers[0]) },
+		}, nil), "a has no master", "changed", "error: <nil>")
 	})
-	g.expect(g.holdKeys(g.client, map[string]func(){
-		`"fifo" is 1 behind in "Keys", "plain" is 1 behind`: func() {
-			g.setUp("deleteSubGroup -b @a -g fifo -r true", "deleteSubGroup -b @a -g plain -r true")
-			g.Crash(g.Brokers[0])
-		},
-		"a has no master": func() { g.Restart(g.Brokers[0]) },
-	}, nil), "a has no master", "changed", "error: <nil>")
 }
 
 // broadcasting answers as a broker does that has recorded the position of a broadcasting group.
@@ -144,16 +151,18 @@ func (b broadcasting) Call(
 }
 
 func TestHoldIgnoresTheBroadcastOffsetsOfAnIgnoredGroup(t *testing.T) {
-	g := startIdle(t)
-	g.OK(g.addr["a"], code.SendMessage, testcluster.Send("Keys", 0), []byte("first"))
-	cfg := g.client.Config
-	cfg.Transport = broadcasting{g.Transport}
-	tool, hosts := &tool{client: adminclient.New(cfg)}, map[string][]string{"Keys": {"a"}}
-	check.Eventually(t, "the group is behind", func() bool {
-		_, err := tool.consumedEnds(t.Context(), hosts, nil)
-		return err != nil
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startIdle(t)
+		g.OK(g.addr["a"], code.SendMessage, testcluster.Send("Keys", 0), []byte("first"))
+		cfg := g.client.Config
+		cfg.Transport = broadcasting{g.Transport}
+		tool, hosts := &tool{client: adminclient.New(cfg)}, map[string][]string{"Keys": {"a"}}
+		check.Eventually(t, "the group is behind", func() bool {
+			_, err := tool.consumedEnds(t.Context(), hosts, nil)
+			return err != nil
+		})
+		check.Must(tool.consumedEnds(t.Context(), hosts, []string{"g"}))
 	})
-	check.Must(tool.consumedEnds(t.Context(), hosts, []string{"g"}))
 }
 
 func TestAwaitSteadyNeedsTwoEqualLooks(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -41,85 +42,93 @@ func (g *growing) openLetters(broker string) int64 {
 }
 
 func TestDryRunMeetsTheRefusalsOfTheGroup(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b")
-	g.setUp("updateTopic -c DefaultCluster -t fifo -a +message.type=FIFO")
-	g.expect(g.watchRetire("a -yes", "", map[string]func(){
-		"Sends are held": func() { g.setUp(compactedState) },
-	}), "abandon them: state", "the hold is undone")
-	g.awaitSenders("fifo", "a b")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b")
+		g.setUp("updateTopic -c DefaultCluster -t fifo -a +message.type=FIFO")
+		g.expect(g.watchRetire("a -yes", "", map[string]func(){
+			"Sends are held": func() { g.setUp(compactedState) },
+		}), "abandon them: state", "the hold is undone")
+		g.awaitSenders("fifo", "a b")
 
-	g.retire("a -dry-run", "failed: a refuses: no other broker group would get the keys")
-	out := g.expect(g.watchRetire("a -yes", "", nil), "failed: a refuses")
-	check.Equal(t, "sends were held", strings.Contains(out, "Sends are held"), false)
-	g.retire("a -dry-run -abandon state", "This was a dry run")
-	g.retire("a -dry-run -abandon state -ignore "+strings.Repeat("g", 40000), "the lists of names exceed")
-	check.NoError(t, g.client.PutKV(t.Context(), routeext.HoldNamespace, "fifo", "add c"))
-	g.retire("a -dry-run -abandon state", "failed: the sends of \"fifo\" are held by castor group add c")
+		g.retire("a -dry-run", "failed: a refuses: no other broker group would get the keys")
+		out := g.expect(g.watchRetire("a -yes", "", nil), "failed: a refuses")
+		check.Equal(t, "sends were held", strings.Contains(out, "Sends are held"), false)
+		g.retire("a -dry-run -abandon state", "This was a dry run")
+		g.retire("a -dry-run -abandon state -ignore "+strings.Repeat("g", 40000), "the lists of names exceed")
+		check.NoError(t, g.client.PutKV(t.Context(), routeext.HoldNamespace, "fifo", "add c"))
+		g.retire("a -dry-run -abandon state", "failed: the sends of \"fifo\" are held by castor group add c")
+	})
 }
 
 func TestCompactedTopicKeepsItsQueues(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b")
-	g.setUp(compactedState, "updateSubGroup -c DefaultCluster -g g", "updateTopic -b @a -t %DLQ%g -r 1 -w 1")
-	g.awaitSenders("state", "a b")
-	queueOf := func() string {
-		out, _ := g.mqadmin("sendMessage -t state -k key -p value")
-		return fmt.Sprint(strings.Fields(strings.Split(g.expect(out, "SEND_OK"), "\n")[1])[:2])
-	}
-	for first, i := queueOf(), 0; i < 8; i++ {
-		check.Equal(t, "the queue of a key", queueOf(), first)
-	}
-	check.NoError(t, g.trySend("a", "state", message.PropKeys, "k"))
-	g.refuses("updateTopic -b @a -t state -r 5 -w 5", "must stay in their queues")
-	g.refuses("updateTopic -b @a -t state -r 3 -w 4", "must stay in their queues")
-	g.refuses("updateTopic -c DefaultCluster -t state -r 5 -w 5", "must stay in their queues")
-	for _, name := range []string{"a", "b"} { // One of them has no key.
-		check.Equal(t, "the queues on "+name, g.topic(name, "state").WriteQueueNums, 4)
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b")
+		g.setUp(compactedState, "updateSubGroup -c DefaultCluster -g g", "updateTopic -b @a -t %DLQ%g -r 1 -w 1")
+		g.awaitSenders("state", "a b")
+		queueOf := func() string {
+			out, _ := g.mqadmin("sendMessage -t state -k key -p value")
+			return fmt.Sprint(strings.Fields(strings.Split(g.expect(out, "SEND_OK"), "\n")[1])[:2])
+		}
+		for first, i := queueOf(), 0; i < 8; i++ {
+			check.Equal(t, "the queue of a key", queueOf(), first)
+		}
+		check.NoError(t, g.trySend("a", "state", message.PropKeys, "k"))
+		g.refuses("updateTopic -b @a -t state -r 5 -w 5", "must stay in their queues")
+		g.refuses("updateTopic -b @a -t state -r 3 -w 4", "must stay in their queues")
+		g.refuses("updateTopic -c DefaultCluster -t state -r 5 -w 5", "must stay in their queues")
+		for _, name := range []string{"a", "b"} { // One of them has no key.
+			check.Equal(t, "the queues on "+name, g.topic(name, "state").WriteQueueNums, 4)
+		}
 
-	g.setUp("updateTopic -b @a -t state -r 4 -w 4")
+		g.setUp("updateTopic -b @a -t state -r 4 -w 4")
 
-	g.commit("a", "g", "state", 1)
-	check.NoError(t, g.trySend("a", "%DLQ%g", message.PropRetryTopic, "state", message.PropKeys, "k"))
-	g.refuses("resendDeadLetters -g g -o true", "its topic state is compacted")
+		g.commit("a", "g", "state", 1)
+		check.NoError(t, g.trySend("a", "%DLQ%g", message.PropRetryTopic, "state", message.PropKeys, "k"))
+		g.refuses("resendDeadLetters -g g -o true", "its topic state is compacted")
 
-	g.start("c")
-	g.add("c -yes -spread *", "keys must stay in their queues:\n  \"state\"")
-	check.Equal(t, "the topic on c", g.topic("c", "state").TopicName, "")
+		g.start("c")
+		g.add("c -yes -spread *", "keys must stay in their queues:\n  \"state\"")
+		check.Equal(t, "the topic on c", g.topic("c", "state").TopicName, "")
 
-	g.stop("b")
-	g.refuses("sendMessage -t state -k key -p value", "no broker takes messages")
-	g.setUp("deleteKvConfig -s " + routeext.DepartedNamespace + " -k b")
-	g.awaitSenders("state", "a")
+		g.stop("b")
+		g.refuses("sendMessage -t state -k key -p value", "no broker takes messages")
+		g.setUp("deleteKvConfig -s " + routeext.DepartedNamespace + " -k b")
+		g.awaitSenders("state", "a")
+	})
 }
 
 func TestAddAndRetireNameAGroupThatIsDown(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b", "c")
-	g.setUp("updateTopic -c DefaultCluster -t t")
-	const refusal = "failed: no broker of c is running"
-	g.expect(g.watchRetire("a", "y\n", map[string]func(){"for good?": func() { g.stop("c") }}), refusal)
-	g.add("b -yes", refusal)
-	g.retire("a -dry-run", refusal)
-	g.retire("a -cancel -yes", "a takes sends again")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b", "c")
+		g.setUp("updateTopic -c DefaultCluster -t t")
+		const refusal = "failed: no broker of c is running"
+		g.expect(g.watchRetire("a", "y\n", map[string]func(){"for good?": func() { g.stop("c") }}), refusal)
+		g.add("b -yes", refusal)
+		g.retire("a -dry-run", refusal)
+		g.retire("a -cancel -yes", "a takes sends again")
+	})
 }
 
 func TestAGroupMustBeFitForTheClientsOfTheOthers(t *testing.T) {
-	g := startGrowing(t, rootKeys, "a")
-	g.setUp("updateTopic -b @a -t t")
-	g.addr["b"] = g.AddBroker(testcluster.Keys{
-		"brokerName": "b", "authenticationEnabled": "false", "authorizationEnabled": "false",
-	}).Addr
-	g.AwaitRoute("b")
-	g.add("b -yes -incomplete", "failed: b would let in clients that a keeps out: set authenticationEnabled")
-	g.retire("a -dry-run -abandon t", "b would let in clients that a keeps out: set authorizationEnabled")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, rootKeys, "a")
+		g.setUp("updateTopic -b @a -t t")
+		g.addr["b"] = g.AddBroker(testcluster.Keys{
+			"brokerName": "b", "authenticationEnabled": "false", "authorizationEnabled": "false",
+		}).Addr
+		g.AwaitRoute("b")
+		g.add("b -yes -incomplete", "failed: b would let in clients that a keeps out: set authenticationEnabled")
+		g.retire("a -dry-run -abandon t", "b would let in clients that a keeps out: set authorizationEnabled")
 
-	f := fitness{
-		configs:  map[string]map[string]string{"tls": {"tls.server.mode": "enforcing"}},
-		problems: []routeext.AddressProblem{{Listener: "out", Broker: "b"}, {Listener: "out", Broker: "c"}},
-	}
-	g.expect(fmt.Sprint(f.check("b", "a")), "the listener out cannot reach b", "namedAddresses")
-	g.expect(fmt.Sprint(f.check("a", "tls")), "tls.server.mode")
-	check.NoError(t, f.check("b", "c"))
-	check.NoError(t, f.check("tls", "a"))
+		f := fitness{
+			configs:  map[string]map[string]string{"tls": {"tls.server.mode": "enforcing"}},
+			problems: []routeext.AddressProblem{{Listener: "out", Broker: "b"}, {Listener: "out", Broker: "c"}},
+		}
+		g.expect(fmt.Sprint(f.check("b", "a")), "the listener out cannot reach b", "namedAddresses")
+		g.expect(fmt.Sprint(f.check("a", "tls")), "tls.server.mode")
+		check.NoError(t, f.check("b", "c"))
+		check.NoError(t, f.check("tls", "a"))
+	})
 }
 
 func TestRetireKeepsDefinitions(t *testing.T) {
@@ -153,87 +162,95 @@ func TestRetireKeepsDefinitions(t *testing.T) {
 }
 
 func TestRetireWaitsForReadersOfLightQueues(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b")
-	g.setUp("updateTopic -c DefaultCluster -t home", "updateTopic -c DefaultCluster -t P -a +message.type=LITE",
-		"updateSubGroup -c DefaultCluster -g phone --attributes +lite.bind.topic=P",
-		"updateSubGroup -c DefaultCluster -g desktop --attributes +lite.bind.topic=P")
-	for _, group := range []string{"a", "b"} {
-		check.NoError(t, g.trySend(group, "P", rocketmq.PropLiteTopic, "room"))
-		check.NoError(t, g.trySend(group, "home", message.PropMultiDispatch, "%LMQ%lamp,%LMQ%nobody"))
-		g.commit(group, "phone", "%LMQ%$P$room", 1)
-	}
-	g.commit("b", "desktop", "%LMQ%$P$room", 1)
-	g.commit("b", "%LMQ%lamp-1", "%LMQ%lamp", 1)
-	check.NoError(t, g.trySend("a", "%LMQ%inbox"))
-	check.NoError(t, g.trySend("a", "%LMQ%alarm", message.PropTimerDelaySec, "3600"))
-	g.expect(g.watchRetire("a -yes -no-hold -abandon home", "", map[string]func(){`Waiting: lag`: func() {
-		g.retire("a -dry-run -abandon home", `lag: 1 of "desktop" in "P"`, `lag: 1 of "%LMQ%" in "%LMQ%"`)
-		g.commit("a", "desktop", "%LMQ%$P$room", 1)
-		g.commit("a", "%LMQ%lamp-1", "%LMQ%lamp", 1)
-		g.commit("a", "%LMQ%reader", "%LMQ%inbox", 1)
-	}}), `unread: 1 in "%LMQ%"`, `timers: 1 in "%LMQ%"`, `"desktop" has offsets in "P" only`, "a is retired")
-	check.Equal(t, "timers and dead letters on b", g.inherited("b"), "1 0")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b")
+		g.setUp("updateTopic -c DefaultCluster -t home", "updateTopic -c DefaultCluster -t P -a +message.type=LITE",
+			"updateSubGroup -c DefaultCluster -g phone --attributes +lite.bind.topic=P",
+			"updateSubGroup -c DefaultCluster -g desktop --attributes +lite.bind.topic=P")
+		for _, group := range []string{"a", "b"} {
+			check.NoError(t, g.trySend(group, "P", rocketmq.PropLiteTopic, "room"))
+			check.NoError(t, g.trySend(group, "home", message.PropMultiDispatch, "%LMQ%lamp,%LMQ%nobody"))
+			g.commit(group, "phone", "%LMQ%$P$room", 1)
+		}
+		g.commit("b", "desktop", "%LMQ%$P$room", 1)
+		g.commit("b", "%LMQ%lamp-1", "%LMQ%lamp", 1)
+		check.NoError(t, g.trySend("a", "%LMQ%inbox"))
+		check.NoError(t, g.trySend("a", "%LMQ%alarm", message.PropTimerDelaySec, "3600"))
+		g.expect(g.watchRetire("a -yes -no-hold -abandon home", "", map[string]func(){`Waiting: lag`: func() {
+			g.retire("a -dry-run -abandon home", `lag: 1 of "desktop" in "P"`, `lag: 1 of "%LMQ%" in "%LMQ%"`)
+			g.commit("a", "desktop", "%LMQ%$P$room", 1)
+			g.commit("a", "%LMQ%lamp-1", "%LMQ%lamp", 1)
+			g.commit("a", "%LMQ%reader", "%LMQ%inbox", 1)
+		}}), `unread: 1 in "%LMQ%"`, `timers: 1 in "%LMQ%"`, `"desktop" has offsets in "P" only`, "a is retired")
+		check.Equal(t, "timers and dead letters on b", g.inherited("b"), "1 0")
+	})
 }
 
 func TestStateStaysWithItsMessages(t *testing.T) {
-	g := startGrowing(t, testcluster.Keys{"recallMessageEnable": "true"}, "a", "b")
-	g.setUp("updateTopic -c DefaultCluster -t t", "updateTopic -b @a -t %DLQ%g -r 1 -w 1")
-	for range 4 {
-		check.NoError(t, g.trySend("a", "%DLQ%g"))
-	}
-	letters := adminclient.Broker{Addr: g.addr["a"]}.Queue("%DLQ%g", 0)
-	check.NoError(t, g.client.DismissDeadLetters(t.Context(), "g",
-		[]adminclient.Span{{Queue: letters, Begin: 1, End: 2}, {Queue: letters, Begin: 3, End: 4}}))
-	timer := testcluster.Send("t", 0, message.PropTimerDelaySec, "3600", message.PropUniqueKey, "K")
-	handle, _ := g.OK(g.addr["a"], code.SendMessage, timer, []byte("text")).Ext("recallHandle")
-	g.expect(g.watchRetire("a -yes", "", map[string]func(){
-		"nothing left to deliver": func() { check.Equal(t, "open letters on a", g.openLetters("a"), 0) },
-	}), `dead letters: 2 in "%DLQ%g"`, `resent or dismissed: 2 of "g"`, "a is retired")
-	check.Equal(t, "open letters on b", g.openLetters("b"), 2)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, testcluster.Keys{"recallMessageEnable": "true"}, "a", "b")
+		g.setUp("updateTopic -c DefaultCluster -t t", "updateTopic -b @a -t %DLQ%g -r 1 -w 1")
+		for range 4 {
+			check.NoError(t, g.trySend("a", "%DLQ%g"))
+		}
+		letters := adminclient.Broker{Addr: g.addr["a"]}.Queue("%DLQ%g", 0)
+		check.NoError(t, g.client.DismissDeadLetters(t.Context(), "g",
+			[]adminclient.Span{{Queue: letters, Begin: 1, End: 2}, {Queue: letters, Begin: 3, End: 4}}))
+		timer := testcluster.Send("t", 0, message.PropTimerDelaySec, "3600", message.PropUniqueKey, "K")
+		handle, _ := g.OK(g.addr["a"], code.SendMessage, timer, []byte("text")).Ext("recallHandle")
+		g.expect(g.watchRetire("a -yes", "", map[string]func(){
+			"nothing left to deliver": func() { check.Equal(t, "open letters on a", g.openLetters("a"), 0) },
+		}), `dead letters: 2 in "%DLQ%g"`, `resent or dismissed: 2 of "g"`, "a is retired")
+		check.Equal(t, "open letters on b", g.openLetters("b"), 2)
 
-	g.start("a")
-	g.add("a -yes", "a is added")
-	recall := &header.RecallMessageRequest{ProducerGroup: "p", Topic: "t", RecallHandle: handle}
-	check.Equal(t, "the recall", code.Response(g.Reply(g.addr["a"], code.RecallMessage, recall, nil).Code),
-		code.IllegalOperation)
+		g.start("a")
+		g.add("a -yes", "a is added")
+		recall := &header.RecallMessageRequest{ProducerGroup: "p", Topic: "t", RecallHandle: handle}
+		check.Equal(t, "the recall", code.Response(g.Reply(g.addr["a"], code.RecallMessage, recall, nil).Code),
+			code.IllegalOperation)
+	})
 }
 
 func TestRetireNamesColdHistory(t *testing.T) {
-	g := startGrowing(t, testcluster.Keys{
-		"coldStorePath": t.TempDir(), "cleanResourceInterval": "100", "mappedFileSizeCommitLog": "65536",
-		"maxMessageSize": "50000",
-	}, "a", "b")
-	g.setUp("updateTopic -c DefaultCluster -t t")
-	for range 3 {
-		g.OK(g.addr["a"], code.SendMessage, testcluster.Send("t", 0), make([]byte, 40000))
-	}
-	check.Eventually(t, "the plan names the objects", func() bool {
-		return strings.Contains(g.watchRetire("a -dry-run", "", nil), "objects in cold storage")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, testcluster.Keys{
+			"coldStorePath": t.TempDir(), "cleanResourceInterval": "100", "mappedFileSizeCommitLog": "65536",
+			"maxMessageSize": "50000",
+		}, "a", "b")
+		g.setUp("updateTopic -c DefaultCluster -t t")
+		for range 3 {
+			g.OK(g.addr["a"], code.SendMessage, testcluster.Send("t", 0), make([]byte, 40000))
+		}
+		check.Eventually(t, "the plan names the objects", func() bool {
+			return strings.Contains(g.watchRetire("a -dry-run", "", nil), "objects in cold storage")
+		})
 	})
 }
 
 func TestAMirrorsCheckpointsAreNoSettings(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b")
-	const mirror = adminext.MirrorStatePrefix + "id-t"
-	g.setUp("updateTopic -c DefaultCluster -t t", "updateSubGroup -b @a -r 1 -g "+mirror,
-		"updateSubGroup -b @b -r 2 -g "+mirror)
-	g.commit("b", mirror, "t", 0)
-	check.Equal(t, "differences", g.differences(), "")
-	for _, options := range []string{"-c DefaultCluster", "-c DefaultCluster -g", "-b @a", "-b @a -g"} {
-		dir := t.TempDir()
-		g.setUp("exportMetadata -f " + dir + " " + options)
-		text := check.Must(os.ReadFile(check.Must(filepath.Glob(dir + "/*.json"))[0]))
-		check.Equal(t, "checkpoints in the export of "+options, strings.Contains(string(text), mirror), false)
-	}
-	g.add("a -like b", "a needs no change")
-	g.start("c")
-	g.add("c -yes", "c is added")
-	check.Equal(t, "mirrors on c", len(g.settings()[2].Mirrors), 0)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b")
+		const mirror = adminext.MirrorStatePrefix + "id-t"
+		g.setUp("updateTopic -c DefaultCluster -t t", "updateSubGroup -b @a -r 1 -g "+mirror,
+			"updateSubGroup -b @b -r 2 -g "+mirror)
+		g.commit("b", mirror, "t", 0)
+		check.Equal(t, "differences", g.differences(), "")
+		for _, options := range []string{"-c DefaultCluster", "-c DefaultCluster -g", "-b @a", "-b @a -g"} {
+			dir := t.TempDir()
+			g.setUp("exportMetadata -f " + dir + " " + options)
+			text := check.Must(os.ReadFile(check.Must(filepath.Glob(dir + "/*.json"))[0]))
+			check.Equal(t, "checkpoints in the export of "+options, strings.Contains(string(text), mirror), false)
+		}
+		g.add("a -like b", "a needs no change")
+		g.start("c")
+		g.add("c -yes", "c is added")
+		check.Equal(t, "mirrors on c", len(g.settings()[2].Mirrors), 0)
 
-	check.NoError(t, g.trySend("c", "t"))
-	g.expect(g.watchRetire("c -yes", "", map[string]func(){
-		`Waiting: lag: 1 of "` + mirror: func() { g.commit("c", mirror, "t", 1) },
-	}), "only on other groups", "c is retired")
+		check.NoError(t, g.trySend("c", "t"))
+		g.expect(g.watchRetire("c -yes", "", map[string]func(){
+			`Waiting: lag: 1 of "` + mirror: func() { g.commit("c", mirror, "t", 1) },
+		}), "only on other groups", "c is retired")
+	})
 }
 
 func TestAGroupThatOnlyLogsOrExemptsRequestsIsUnfit(t *testing.T) {
@@ -256,37 +273,43 @@ func TestAGroupThatOnlyLogsOrExemptsRequestsIsUnfit(t *testing.T) {
 }
 
 func TestTheOtherGroupsForgetARetiredOne(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b")
-	isMember := func() bool {
-		return slices.ContainsFunc(check.Must(g.client.Reconciliation(t.Context(), g.addr["b"])).Peers,
-			func(p adminext.Peer) bool { return p.Name == "a" && p.Member })
-	}
-	check.Eventually(t, "a is a member", isMember)
-	g.retire("a -yes", "a is retired")
-	check.Equal(t, "a is a member", isMember(), false)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b")
+		isMember := func() bool {
+			return slices.ContainsFunc(check.Must(g.client.Reconciliation(t.Context(), g.addr["b"])).Peers,
+				func(p adminext.Peer) bool { return p.Name == "a" && p.Member })
+		}
+		check.Eventually(t, "a is a member", isMember)
+		g.retire("a -yes", "a is retired")
+		check.Equal(t, "a is a member", isMember(), false)
+	})
 }
 
 func TestAResentMessageStaysInTheQueueOfItsKey(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b")
-	g.setUp(compactedState)
-	g.awaitSenders("state", "a b")
-	send := testcluster.Send("state", 2, message.PropKeys, "k", message.PropUniqueKey, "K")
-	id, _ := g.OK(g.addr["b"], code.SendMessage, send, []byte("text")).Ext("msgId")
-	for range 4 {
-		out, _ := g.mqadmin("queryMsgById -t state -s true -i " + id)
-		g.expect(out, "brokerName=b, queueId=2")
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b")
+		g.setUp(compactedState)
+		g.awaitSenders("state", "a b")
+		send := testcluster.Send("state", 2, message.PropKeys, "k", message.PropUniqueKey, "K")
+		id, _ := g.OK(g.addr["b"], code.SendMessage, send, []byte("text")).Ext("msgId")
+		for range 4 {
+			out, _ := g.mqadmin("queryMsgById -t state -s true -i " + id)
+			g.expect(out, "brokerName=b, queueId=2")
+		}
+	})
 }
 
 func TestABrokerPermissionMovesNoKeys(t *testing.T) {
-	g := startGrowing(t, nil, "a", "b")
-	g.setUp(compactedState, "updateTopic -c DefaultCluster -t plain")
-	g.awaitSenders("state", "a b")
-	g.setUp("updateBrokerConfig -b @b -k brokerPermission -v 4")
-	g.awaitSenders("plain", "a")
-	g.awaitSenders("state", "")
-	g.setUp("updateBrokerConfig -b @b -k brokerPermission -v 6")
-	g.awaitSenders("state", "a b")
-	g.retire("b -yes -abandon state", "b is retired")
-	g.awaitSenders("state", "a")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startGrowing(t, nil, "a", "b")
+		g.setUp(compactedState, "updateTopic -c DefaultCluster -t plain")
+		g.awaitSenders("state", "a b")
+		g.setUp("updateBrokerConfig -b @b -k brokerPermission -v 4")
+		g.awaitSenders("plain", "a")
+		g.awaitSenders("state", "")
+		g.setUp("updateBrokerConfig -b @b -k brokerPermission -v 6")
+		g.awaitSenders("state", "a b")
+		g.retire("b -yes -abandon state", "b is retired")
+		g.awaitSenders("state", "a")
+	})
 }

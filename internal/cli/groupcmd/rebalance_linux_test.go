@@ -5,13 +5,17 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -53,7 +57,8 @@ func startCrowded(t *testing.T, keysOfFirst testcluster.Keys) *crowded {
 
 func (c *crowded) rebalance(args ...string) string {
 	var out bytes.Buffer
-	check.NoError(c.T, runGroup(c.T.Context(), append([]string{"rebalance", "-n", c.Names}, args...), nil, &out, &out))
+	env := cli.Env{Getenv: os.Getenv, Stdout: &out, Stderr: &out, Net: c.Net}
+	check.NoError(c.T, runGroup(c.T.Context(), env, append([]string{"rebalance", "-n", c.Names}, args...)))
 	return out.String()
 }
 
@@ -72,6 +77,8 @@ func (c *crowded) produce() (finish func()) {
 					c.T.Errorf("send %d to %s: %v, %v", sent[i], addr, err, r)
 					return
 				}
+				// Without a pause, each second of virtual time would cost thousands of sends.
+				time.Sleep(5 * time.Millisecond)
 			}
 		})
 	}
@@ -99,49 +106,53 @@ func (c *crowded) produce() (finish func()) {
 const even = "masters on 127.0.0.1: 1\nmasters on 127.0.0.2: 1\nmasters on 127.0.0.3: 1\n"
 
 func TestRebalanceSpreadsMastersAndHeedsAPriority(t *testing.T) {
-	t.Parallel()
-	c := startCrowded(t, testcluster.Keys{"brokerElectionPriority": "1"})
-	finish := c.produce()
-	const moves = "$ the master of g1 from 127.0.0.1 to 127.0.0.2\n$ the master of g2 from 127.0.0.1 to 127.0.0.3\n"
-	want := "masters on 127.0.0.1: 3\nmasters on 127.0.0.2: 0\nmasters on 127.0.0.3: 0\n" +
-		"g0 cannot move: brokerElectionPriority chooses its master\n" + strings.ReplaceAll(moves, "$", "would move")
-	check.Eventually(t, "the dry run prints\n"+want, func() bool { return c.rebalance("-dry-run") == want })
-	check.Equal(t, "output", c.rebalance("-pause", "0"), strings.ReplaceAll(moves, "$", "moved")+even)
-	check.Equal(t, "a second run", c.rebalance(), even)
-	finish()
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := startCrowded(t, testcluster.Keys{"brokerElectionPriority": "1"})
+		finish := c.produce()
+		const moves = "$ the master of g1 from 127.0.0.1 to 127.0.0.2\n$ the master of g2 from 127.0.0.1 to 127.0.0.3\n"
+		want := "masters on 127.0.0.1: 3\nmasters on 127.0.0.2: 0\nmasters on 127.0.0.3: 0\n" +
+			"g0 cannot move: brokerElectionPriority chooses its master\n" + strings.ReplaceAll(moves, "$", "would move")
+		check.Eventually(t, "the dry run prints\n"+want, func() bool { return c.rebalance("-dry-run") == want })
+		check.Equal(t, "output", c.rebalance("-pause", "0"), strings.ReplaceAll(moves, "$", "moved")+even)
+		check.Equal(t, "a second run", c.rebalance(), even)
+		finish()
 
-	// The second host loses its master, and so gets the one that stops next.
-	c.Shutdown(c.Brokers[4])
-	c.Shutdown(c.Brokers[8])
-	check.Eventually(t, "g2 has moved to the second host", func() bool {
-		return strings.Contains(c.rebalance("-dry-run"), "masters on 127.0.0.2: 1\n")
+		// The second host loses its master, and so gets the one that stops next.
+		c.Shutdown(c.Brokers[4])
+		c.Shutdown(c.Brokers[8])
+		check.Eventually(t, "g2 has moved to the second host", func() bool {
+			return strings.Contains(c.rebalance("-dry-run"), "masters on 127.0.0.2: 1\n")
+		})
 	})
 }
 
 func TestControllersSpreadMastersOnceTheyAreToldTo(t *testing.T) {
-	t.Parallel()
-	c := startCrowded(t, nil)
-	finish := c.produce()
-	c.OK(c.Controllers[0], code.UpdateControllerConfig, nil,
-		[]byte("enableMasterRebalance=true\nmasterRebalanceInterval=250"))
-	check.Eventually(t, "the masters are even", func() bool { return c.rebalance("-dry-run") == even })
-	finish()
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := startCrowded(t, nil)
+		finish := c.produce()
+		c.OK(c.Controllers[0], code.UpdateControllerConfig, nil,
+			[]byte("enableMasterRebalance=true\nmasterRebalanceInterval=250"))
+		check.Eventually(t, "the masters are even", func() bool { return c.rebalance("-dry-run") == even })
+		finish()
 
-	// A replica that has lost the role, for whatever reason, does not get it back at once.
-	c.OK(c.Controllers[0], code.UpdateControllerConfig, nil, []byte("enableMasterRebalance=false"))
-	c.OK(c.Controllers[0], code.ControllerElectMaster, &header.ElectMasterRequest{
-		ClusterName: "DefaultCluster", BrokerName: "g0", BrokerID: 1, DesignateElect: true,
-	}, nil)
-	check.Eventually(t, "another group would fill the second host", func() bool {
-		return strings.Contains(c.rebalance("-dry-run"), "would move the master of g2 from 127.0.0.1 to 127.0.0.2")
+		// A replica that has lost the role, for whatever reason, does not get it back at once.
+		c.OK(c.Controllers[0], code.UpdateControllerConfig, nil, []byte("enableMasterRebalance=false"))
+		c.OK(c.Controllers[0], code.ControllerElectMaster, &header.ElectMasterRequest{
+			ClusterName: "DefaultCluster", BrokerName: "g0", BrokerID: 1, DesignateElect: true,
+		}, nil)
+		check.Eventually(t, "another group would fill the second host", func() bool {
+			return strings.Contains(c.rebalance("-dry-run"), "would move the master of g2 from 127.0.0.1 to 127.0.0.2")
+		})
 	})
 }
 
 func TestRebalanceNeedsControllers(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, testcluster.Options{Brokers: 1})
-	for flag, want := range map[string]string{"-dry-run": "no broker with controllers", "-pause=-1s": "negative"} {
-		err := runGroup(t.Context(), []string{"rebalance", "-n", c.Names, flag}, nil, nil, nil)
-		check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), want), true)
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := testcluster.Start(t, testcluster.Options{Brokers: 1})
+		for flag, want := range map[string]string{"-dry-run": "no broker with controllers", "-pause=-1s": "negative"} {
+			env := cli.Env{Getenv: os.Getenv, Net: c.Net}
+			err := runGroup(t.Context(), env, []string{"rebalance", "-n", c.Names, flag})
+			check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), want), true)
+		}
+	})
 }
