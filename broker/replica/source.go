@@ -154,6 +154,9 @@ func (s *source) greet(ctx context.Context, r *bufio.Reader) (*hello, error) {
 			s.needs.Store(h.End)
 			return &h, nil
 		case refused:
+			if w.cause != nil {
+				return nil, fmt.Errorf("replica %d: %w", h.ID, w.cause)
+			}
 			return nil, fmt.Errorf("replica %d: %s", h.ID, w.Reason)
 		}
 		fetchable, patience = true, preparing // The replica may have to search and copy its log first.
@@ -189,6 +192,7 @@ func (n *Node) welcome(h *hello) *welcome {
 		if w.Verdict == outOfRange {
 			if err := n.checkCopy(h); err != nil {
 				w.Verdict, w.Reason = refused, err.Error()
+				w.cause = err
 			}
 		}
 	}

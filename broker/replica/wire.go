@@ -121,6 +121,7 @@ type welcome struct {
 	Min, End  int64 // of the master's log
 	Reason    string
 	Levels    format.Range // Of the master; zero if either side is of level 1.
+	cause     error        // It is the error behind Reason, if there is one. It is not sent.
 }
 
 // data is a piece of the log: whole records, in one segment and one epoch.
