@@ -9,14 +9,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/testkit/simsync"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -25,13 +23,6 @@ type diskTrouble struct {
 	ops   []vfs.Op
 	hangs bool // Otherwise the operations fail.
 	until time.Time
-}
-
-// disksCanHang reports whether the script run has built this test. A store holds mutexes while it
-// waits for its disk, so virtual time would stand still with those of package sync.
-func disksCanHang() bool {
-	_, replaced := any(new(sync.Mutex)).(*simsync.Mutex)
-	return replaced
 }
 
 // beforeIO is called before each operation of a process on its disk.
@@ -57,7 +48,7 @@ func (s *sim) beforeIO(p *process, op vfs.Op, path string) error {
 
 func (s *sim) diskErrorFault() { s.troubleDisk(false) }
 
-func (s *sim) diskHangFault() { s.troubleDisk(disksCanHang()) }
+func (s *sim) diskHangFault() { s.troubleDisk(true) }
 
 // troubleDisk makes some operations of a replica's disk fail or hang for a while.
 func (s *sim) troubleDisk(hangs bool) {

@@ -5,12 +5,24 @@
 // services. They run in one testing/synctest bubble on a simnet network and on vfs.Mem disks. The
 // clients and their checker are those of package workload.
 //
-//	make sim-cluster SEED=1 SEEDS=200
-//	SEEDS=400 tests/clustersim/run -v -run TestSeeds/retention
+//	tests/clustersim/run
+//	SEED=1 SEEDS=400 tests/clustersim/run -v -run TestSeeds/retention
+//	tests/clustersim/search
 //
-// A seed fixes the topology and the draws of the faults, but not the order in which Go runs goroutines,
-// so a failure may not show again. A run that fails, panics or stalls therefore leaves a trace in the
-// folder TRACES, which the script run sets to out/clustersim.
+// The first command is the gate: the scripted scenarios and the fixed seeds. The last one runs fresh
+// seeds. Under a plain go test, all simulated runs are skipped.
+//
+// # Repeating a run
+//
+// A seed fixes the whole run. The script run builds the tests with the overlay of the folder overlay, under
+// which Go's runtime takes the order of goroutines, select, maps and timers from the seed. Each run has a
+// process of its own with one P. The tests read these variables:
+//
+//	SEED, SEEDS   the first seed, and the number of seeds
+//	SCHEDULE      another order of goroutines for the same topology and faults
+//	REPEAT        make each run so many times, and require equal traces
+//	TRACES        the folder for the traces of runs that fail; the script run sets out/clustersim
+//	KEEP          if it is set, keep the traces of runs that pass too
 //
 // # Profiles
 //
@@ -31,14 +43,21 @@
 //	workload, linear          the clients, and the check of linearizability
 //	observer, oracle, excuse  what the faults so far allow
 //	recovery, report, trace   the end of a run
+//	child                     the process of a run
+//	events, exemptions        what the checker reads in the logs, and scripts that need it
+//	found                     cases that seeds have found; seeds.md lists them all
 //	retention, load, damage, bucket, space   small disks
 //
 // The test's goroutine injects all faults. Each server, each client and the observer have their own.
 // Virtual time passes only while all of them are blocked, and waiting for a sync.Mutex does not count.
-// A lock that is held during a wait for the network or a timer must be a longlock.Mutex. Disks hang only
-// under the script run, which replaces the mutexes; under a plain go test they fail instead.
+// A lock that is held during a wait for the network or a timer must be a longlock.Mutex. The overlay
+// replaces the mutexes of the broker and the store with those of simsync, so that disks can hang.
 //
 // # Limits
+//
+// A run repeats on Linux, with the same source, Go release and architecture. Any change to the servers
+// can change the run of every seed. Goroutines switch only where they block or take a lock of simsync, so
+// the simulation finds no data race.
 //
 // The bbolt files are real ones, in /dev/shm where that exists. They can be lost, outdated or damaged
 // between two runs of a server, but their writes neither fail, hang nor tear. A paused process neither

@@ -71,7 +71,7 @@ func (s *sim) checkLinearizable() {
 	ok := isLinearizable(operations)
 	s.expectLocked(linearizable, ok, "the trace has the operations")
 	for i := 0; !ok && i < len(operations); i++ {
-		s.trace.add("op", fmt.Sprint(operations[i].Request, " kind ", operations[i].kind, ": ", operations[i].value))
+		fmt.Println("operation", operations[i].Request, "of kind", operations[i].kind, "with", operations[i].value)
 	}
 }
 

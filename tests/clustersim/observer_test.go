@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -46,11 +45,10 @@ func (s *sim) allInSync() bool {
 	return v.master != nil && len(v.set) == s.replicas && len(v.ids) == s.replicas
 }
 
-// observe asks the controllers about the group until ctx ends, and informs the oracle. It counts
-// its rounds in ticks.
-func (s *sim) observe(ctx context.Context, ticks *atomic.Int64) {
+// observe asks the controllers about the group until ctx ends, and informs the oracle.
+func (s *sim) observe(ctx context.Context) {
 	addrs, request := s.controllerAddrs(), fastjson.Marshal([]string{groupName})
-	for i := 0; clock.Sleep(ctx, clock.Real{}, observeInterval); ticks.Add(1) {
+	for i := 0; clock.Sleep(ctx, clock.Real{}, observeInterval); {
 		if s.retention != nil {
 			s.locked(s.watchDisksLocked)
 		}

@@ -49,7 +49,7 @@ type server struct {
 	// unidentified is set while a file of its identity is harmed, until it follows a master again.
 	unidentified bool
 	copying      bool            // It is replacing its store by a copy of its master's.
-	lastCopy     bool            // It has been refused a copy, because only it has some unexpired segments.
+	lastCopy     bool            // It is refused a copy, because only it has some unexpired segments.
 	level        format.Level    // If it is not 0, a process supports no higher level.
 	terms        []workload.Span // It holds the instants at which the broker has begun to serve as master.
 	asides       []workload.Span // The broker has kept the consumers' progress out of its log in these periods.

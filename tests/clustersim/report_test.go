@@ -81,6 +81,10 @@ const (
 	noWayOut       symptom = "accepting the loss does not help"
 	wrongRoute     symptom = "wrong route"
 	unexpectedExit symptom = "a server exits"
+	eventMissing   symptom = "an event is missing"
+	scriptMisses   symptom = "the script does not reach its case"
+	noProgress     symptom = "a client makes no progress"
+	processEnds    symptom = "the run panics, hangs or spins"
 )
 
 func violation(g guarantee) symptom { return symptom("violated: " + g) }
@@ -106,7 +110,7 @@ func (s *sim) event(format string, args ...any) { s.locked(func() { s.eventLocke
 func (s *sim) eventLocked(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	s.events = append(s.events, fmt.Sprintf("%8s %s", stamp(time.Now()), text))
-	s.trace.add("---", text)
+	trace("---", text)
 }
 
 func (s *sim) fail(what symptom, format string, args ...any) {
@@ -150,16 +154,17 @@ func (s *sim) accept(r *workload.Report) {
 }
 
 // report fails the test if the run has failed.
-func (s *sim) report(t *testing.T) {
-	if len(s.failures) == 0 {
+func (r *result) report(t *testing.T) {
+	if len(r.Failures) == 0 {
 		return
 	}
-	out := t.Output()
-	fmt.Fprintf(out, "seed %d: %v\n%s\n", s.seed, s.topology, strings.Join(s.events, "\n"))
-	for _, what := range slices.Sorted(maps.Keys(s.failures)) {
-		t.Errorf("%s (%d times): %s", what, len(s.failures[what]), s.failures[what][0])
+	fmt.Fprintf(t.Output(), "seed %d: %s\n%s\n", r.seed, r.Topology, strings.Join(r.Events, "\n"))
+	for _, what := range slices.Sorted(maps.Keys(r.Failures)) {
+		t.Errorf("%s (%d times): %s", what, len(r.Failures[what]), r.Failures[what][0])
 	}
-	t.Logf("%s has the logs of the servers and the history of the clients", s.trace.Name())
+	t.Logf("%s has the logs of the servers and the history of the clients", r.trace)
+	t.Logf("repeat it with: SEED=%d SEEDS=1 SCHEDULE=%d tests/clustersim/run -count=1 -run '%s'",
+		r.seed, r.schedule, runPattern(t))
 }
 
 // tally sums up the runs of a test.
@@ -171,48 +176,63 @@ type tally struct {
 	runs      int
 	void      []uint64
 	virtual   time.Duration
+	processor time.Duration
+	// voidPercent is the greatest share of void runs that passes.
+	voidPercent int
 }
 
-func newTally() *tally {
-	return &tally{seeds: map[symptom][]uint64{}, exercised: map[guarantee]int{}, exempted: map[workload.Exemption]int{}}
+func newTally(voidPercent int) *tally {
+	return &tally{
+		seeds: map[symptom][]uint64{}, exercised: map[guarantee]int{}, exempted: map[workload.Exemption]int{},
+		voidPercent: voidPercent,
+	}
 }
 
-func (y *tally) add(s *sim) {
+func (y *tally) add(r *result) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	y.runs++
-	for e := range s.exempted {
+	for e := range r.Exempted {
 		y.exempted[e]++
 	}
-	y.virtual += s.took
-	for what := range s.failures {
-		y.seeds[what] = append(y.seeds[what], s.seed)
+	y.virtual += r.Virtual
+	y.processor += r.processor
+	for what := range r.Failures {
+		y.seeds[what] = append(y.seeds[what], r.seed)
 	}
-	if s.void {
-		y.void = append(y.void, s.seed)
-	} else if s.checked {
-		for g := range s.exercised {
+	if r.Void {
+		y.void = append(y.void, r.seed)
+	} else if r.Checked {
+		for g := range r.Exercised {
 			y.exercised[g]++
 		}
 	}
 }
 
-// tooManyVoid reports whether the runs prove too little. A few runs are too small a sample for that.
-func (y *tally) tooManyVoid() bool { return len(y.void) > 1 && 100*len(y.void) > maxVoidPercent*y.runs }
+// tooManyVoid reports whether the runs prove too little. Where some may be void, one always may.
+func (y *tally) tooManyVoid() bool {
+	return len(y.void) > min(1, y.voidPercent) && 100*len(y.void) > y.voidPercent*y.runs
+}
 
 func TestTooManyVoidRunsFail(t *testing.T) {
-	for void, want := range map[int]bool{5: false, 6: true} {
-		if y := (&tally{runs: 100, void: make([]uint64, void)}); y.tooManyVoid() != want {
-			t.Errorf("%d void runs of 100: want %t", void, want)
+	f := func(void, runs, percent int, want bool) {
+		y := tally{runs: runs, void: make([]uint64, void), voidPercent: percent}
+		if y.tooManyVoid() != want {
+			t.Errorf("%d void runs of %d, where %d %% may be: want %t", void, runs, percent, want)
 		}
 	}
+	f(5, 100, 5, false)
+	f(6, 100, 5, true)
+	f(1, 10, 5, false)
+	f(0, 10, 0, false)
+	f(1, 10, 0, true)
 }
 
 func (y *tally) report(t *testing.T) {
-	t.Logf("%d seeds ran for %v of virtual time; the faults left no promise in %v",
-		y.runs, y.virtual.Round(time.Second), y.void)
+	t.Logf("%d seeds ran for %v of virtual time and %v of processor time; the faults left no promise in %v",
+		y.runs, y.virtual.Round(time.Second), y.processor.Round(time.Second), y.void)
 	if y.tooManyVoid() {
-		t.Errorf("%d of %d runs are void, which is more than %d %%", len(y.void), y.runs, maxVoidPercent)
+		t.Errorf("%d of %d runs are void, which is more than %d %%", len(y.void), y.runs, y.voidPercent)
 	}
 	var all []guarantee
 	for _, row := range tableRows {

@@ -65,15 +65,15 @@ func scenarios() map[string]scenario {
 // TestScenarios runs each scenario with the workload, the recovery and the checks of TestSeeds. A planted
 // fault may need several ATTEMPTS to show.
 func TestScenarios(t *testing.T) {
+	needOverlay(t)
 	for name, scenario := range scenarios() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			first := envInt(t, "SEED", 1)
 			for seed := first; seed < first+envInt(t, "ATTEMPTS", 1) && !t.Failed(); seed++ {
-				s := simulate(t, seed, scenario.topology, scenario.script)
-				s.report(t)
-				if s.void || s.mayStrand && s.exercised[operatorAcceptsLoss] == 0 {
-					t.Errorf("the oracle has excused what the scenario is to check:\n%s", strings.Join(s.events, "\n"))
+				r := simulate(t, seed, scenario.topology, scenario.script)
+				if r.Void || (r.MayStrand && r.Exercised[operatorAcceptsLoss] == 0) {
+					t.Errorf("the oracle has excused what the scenario is to check:\n%s", strings.Join(r.Events, "\n"))
 				}
 			}
 		})

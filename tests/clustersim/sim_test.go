@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
@@ -16,44 +15,74 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
-	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"
 )
 
-// stallLimit is the real time for which virtual time may stand still.
-const stallLimit = 15 * time.Second
+// firstDay is when each run begins. Package remoting counts time from the start of the process, for which
+// the overlay gives an earlier day.
+var firstDay = time.Date(2026, time.January, 2, 1, 0, 0, 0, time.UTC)
 
-// TestSeeds runs random topologies under random faults. The name of a seed ends in its profile.
+// fixedSeeds are run for every commit. They cover all profiles, and none may be void: if a change of
+// the draws voids one, replace it with another of its profile.
+var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
+
+// TestSeeds runs SEEDS seeds from SEED on.
 func TestSeeds(t *testing.T) {
-	first, count := envInt(t, "SEED", 1), envInt(t, "SEEDS", uint64(len(profiles)))
-	total := newTally()
+	count := envInt(t, "SEEDS", 0)
+	if count == 0 {
+		t.Skip("set SEEDS, or use tests/clustersim/search")
+	}
+	first := envInt(t, "SEED", 1)
+	var seeds []uint64
+	for i := range count {
+		seeds = append(seeds, first+i)
+	}
+	runSeeds(t, seeds, maxVoidPercent)
+}
+
+func TestFixedSeeds(t *testing.T) {
+	t.Parallel()
+	runSeeds(t, fixedSeeds, 0)
+}
+
+func TestFixedSeedsCoverAllProfiles(t *testing.T) {
+	for _, profile := range profiles {
+		if !slices.ContainsFunc(fixedSeeds, func(seed uint64) bool { return profileOf(seed) == profile }) {
+			t.Errorf("no fixed seed has the profile %s", profile)
+		}
+	}
+}
+
+func profileOf(seed uint64) string { return profiles[seed%uint64(len(profiles))] }
+
+// runSeeds runs random topologies under random faults. The name of a seed ends in its profile.
+func runSeeds(t *testing.T, seeds []uint64, voidPercent int) {
+	needOverlay(t)
+	total := newTally(voidPercent)
 	t.Cleanup(func() { total.report(t) })
-	for seed := first; seed < first+count; seed++ {
-		rng, profile := rand.New(rand.NewPCG(seed, 1)), profiles[seed%uint64(len(profiles))]
-		name, top := fmt.Sprint(seed, "-", profile), drawTopology(rng, profile)
-		t.Run(name, func(t *testing.T) {
+	for _, seed := range seeds {
+		t.Run(fmt.Sprint(seed, "-", profileOf(seed)), func(t *testing.T) {
 			t.Parallel()
-			s := simulate(t, seed, top, func(s *sim) { s.injectFaults(rng) })
-			total.add(s)
-			s.report(t)
+			rng := rand.New(rand.NewPCG(seed, 1))
+			top := drawTopology(rng, profileOf(seed))
+			total.add(simulate(t, seed, top, func(s *sim) { s.injectFaults(rng) }))
 		})
 	}
 }
 
 // TestWithoutFaults shows that each workload makes progress, and that the checks see all of them.
 func TestWithoutFaults(t *testing.T) {
-	s := simulate(t, 1, topology{replicas: 3, controllers: 3}, func(*sim) { time.Sleep(8 * time.Second) })
-	s.report(t)
-	s.work.Inspect(func(h *workload.History) { check.NoError(t, h.Unserved()) })
-	if len(s.exempted) > 0 {
-		t.Errorf("a run without faults needs the exemptions %v", s.exempted)
+	t.Parallel()
+	top := topology{replicas: 3, controllers: 3, allServed: true}
+	r := simulate(t, 1, top, func(*sim) { time.Sleep(8 * time.Second) })
+	if len(r.Exempted) > 0 {
+		t.Errorf("a run without faults needs the exemptions %v", r.Exempted)
 	}
 	for _, g := range workload.Promises {
-		if s.exercised[guarantee(g)] == 0 {
+		if r.Exercised[guarantee(g)] == 0 {
 			t.Errorf("nothing has exercised %q", g)
 		}
 	}
@@ -66,7 +95,7 @@ func TestOnSmallDisks(t *testing.T) {
 		disks: []int64{130 * segmentSize, 130 * segmentSize, 100 * segmentSize}, maxUsedRatio: 75, cold: true,
 		timerPercent: 10, dueWithin: time.Second, deleteTopic: true, bucketFaults: 5,
 	}}
-	s := simulate(t, 1, top, func(s *sim) {
+	r := simulate(t, 1, top, func(s *sim) {
 		s.awaitFilled()
 		s.flipOne(s.master(), longTransactions)
 		for range s.retention.bucketFaults {
@@ -74,9 +103,8 @@ func TestOnSmallDisks(t *testing.T) {
 		}
 		s.awaitDue()
 	})
-	s.report(t)
 	for _, g := range retentionGuarantees {
-		if s.exercised[g] == 0 {
+		if r.Exercised[g] == 0 {
 			t.Errorf("nothing has exercised %q", g)
 		}
 	}
@@ -100,7 +128,6 @@ type sim struct {
 	seed    uint64
 	began   time.Time
 	net     *simnet.Network
-	trace   trace
 	brokers []*server
 	quorum  []*server // It is empty with DLedger files.
 	namesrv *server
@@ -143,23 +170,15 @@ type sim struct {
 	outcome
 }
 
-// simulate starts a cluster and its clients, runs faults, requires recovery and checks the history.
-func simulate(t *testing.T, seed uint64, top topology, faults func(*sim)) (s *sim) {
-	dir, err := os.MkdirTemp("/dev/shm", "clustersim")
-	if err != nil {
-		dir = t.TempDir()
-	}
-	defer os.RemoveAll(dir)
-	var ticks atomic.Int64
-	defer watchForStall(seed, &ticks)()
-	today := time.Now()
+// run starts a cluster and its clients, runs faults, requires recovery and checks the history.
+func run(t *testing.T, seed uint64, top topology, dir string, faults func(*sim)) (s *sim) {
 	synctest.Test(t, func(*testing.T) {
-		// Package remoting counts time from the start of the process, which must be in the past.
-		time.Sleep(time.Until(today.Truncate(24 * time.Hour).Add(25 * time.Hour)))
+		time.Sleep(time.Until(firstDay))
+		fmt.Printf("seed %d: %v\n", seed, top)
 		s = newSim(seed, top, dir)
 		ctx, cancel := context.WithCancel(context.Background())
 		defer s.shutDown(cancel)
-		s.helpers.Go(func() { s.observe(ctx, &ticks) })
+		s.helpers.Go(func() { s.observe(ctx) })
 		if !s.found(ctx) {
 			return
 		}
@@ -176,22 +195,8 @@ func simulate(t *testing.T, seed uint64, top topology, faults func(*sim)) (s *si
 		}
 	})
 	s.checkLinearizable()
-	s.closeTrace()
+	s.finishTrace()
 	return s
-}
-
-// watchForStall ends the process with all stacks if ticks stops growing. It runs outside the bubble.
-func watchForStall(seed uint64, ticks *atomic.Int64) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		for last := int64(-1); clock.Sleep(ctx, clock.Real{}, stallLimit); last = ticks.Load() {
-			if ticks.Load() == last {
-				debug.SetTraceback("all")
-				panic(fmt.Sprintf("seed %d hangs; see its trace, and look for a wait for a sync.Mutex or a spin", seed))
-			}
-		}
-	}()
-	return cancel
 }
 
 func newSim(seed uint64, top topology, dir string) *sim {
@@ -199,7 +204,7 @@ func newSim(seed uint64, top topology, dir string) *sim {
 	s := &sim{
 		topology: top, seed: seed, began: time.Now(), rng: rand.New(rand.NewPCG(seed, 2)),
 		net: simnet.New(seed, delay/2, delay), oracle: newOracle(top), outcome: newOutcome(),
-		trace: newTrace(seed, top), flips: map[string]*flip{},
+		flips: map[string]*flip{},
 	}
 	s.clientRand = s.forkRand()
 	s.bucket = bucket{Mem: objstoretest.NewMem(), lost: map[int64]bool{}}

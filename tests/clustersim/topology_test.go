@@ -52,6 +52,7 @@ type topology struct {
 	diskFaults bool // Most faults are those of storeFault.
 	lossless   bool // The faults are such that every promise holds, whatever the oracle would allow.
 	someKinds  bool // The workload has only some kinds of message.
+	allServed  bool // Each flow and each setting of the workload must make progress.
 }
 
 // profiles says what each seed is about, by its remainder.
@@ -102,7 +103,9 @@ func drawGroup(rng *rand.Rand) topology {
 
 func (t topology) String() string {
 	type fields topology
-	return fmt.Sprintf("%+v %+v", fields(t), t.retention)
+	r := t.retention
+	t.retention = nil // Its address differs between two runs.
+	return fmt.Sprintf("%+v %+v", fields(t), r)
 }
 
 func (t topology) controllerHost(i int) netip.Addr {

@@ -186,6 +186,13 @@ func (s *sim) check() {
 	if s.retention != nil {
 		s.checkRetained(replicas)
 	}
+	if s.allServed {
+		var err error
+		s.work.Inspect(func(h *workload.History) { err = h.Unserved() })
+		if err != nil {
+			s.fail(noProgress, "%v", err)
+		}
+	}
 	s.checked = true
 }
 

@@ -16,12 +16,24 @@ type binaries struct {
 	built        map[string]bool
 }
 
+// simulation is the package whose tests need a further overlay, which its script run adds.
+const simulation = "tests/clustersim"
+
+func (b *binaries) buildCommand(pkg, binary string) *exec.Cmd {
+	if pkg == simulation {
+		build := exec.Command(simulation+"/run", "-c", "-o", binary)
+		build.Env = append(build.Environ(), "BASE_OVERLAY="+b.overlay)
+		return build
+	}
+	return exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags=invariants",
+		"-overlay", b.overlay, "-o", binary, "./"+pkg)
+}
+
 // run runs a test with the named fault, or with none. A fault's last output stays in NAME.log.
 func (b *binaries) run(t test, fault string) (outcome, error) {
 	binary := flatPath(b.dir, t.pkg+".test")
 	if !b.built[t.pkg] {
-		build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags=invariants",
-			"-overlay", b.overlay, "-o", binary, "./"+t.pkg)
+		build := b.buildCommand(t.pkg, binary)
 		if output, err := build.CombinedOutput(); err != nil {
 			return outcome{}, fmt.Errorf("%w: %w\n%s", errBuild, err, output)
 		}
@@ -35,7 +47,7 @@ func (b *binaries) run(t test, fault string) (outcome, error) {
 	cmd := exec.Command(binary, "-test.v", "-test.short", "-test.failfast", "-test.timeout=2m",
 		"-test.run=^"+strings.ReplaceAll(t.name, "/", "$/^")+"$")
 	cmd.Dir = t.pkg
-	cmd.Env = append(cmd.Environ(), "TMPDIR="+tmp, "SEED=", "SEEDS=", switchVariable+"="+fault)
+	cmd.Env = append(cmd.Environ(), "TMPDIR="+tmp, "TRACES="+tmp, "SEED=", "SEEDS=", switchVariable+"="+fault)
 	cmd.Env = append(cmd.Env, strings.Fields(t.env)...)
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil || !cmd.ProcessState.Exited() {

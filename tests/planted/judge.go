@@ -64,7 +64,7 @@ func (j *judge) check(f *fault) error {
 // search returns the first seed with which the named test of the cluster simulation catches f.
 func (j *judge) search(f *fault, name string, first, count uint64) ([]test, error) {
 	for i := range count {
-		t := test{"tests/clustersim", name, fmt.Sprintf("SEED=%d SEEDS=1", first+i)}
+		t := test{simulation, name, fmt.Sprintf("SEED=%d SEEDS=1", first+i)}
 		err := j.try(t, f.name, "")
 		if errors.Is(err, errFailsAnyway) {
 			log.Printf("%v %v", t, errFailsAnyway)

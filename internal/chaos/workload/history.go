@@ -2,8 +2,10 @@ package workload
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -310,8 +312,9 @@ func (h *History) Print(w io.Writer) {
 			_, _ = fmt.Fprintln(w, m)
 		}
 	}
-	for slot, accesses := range h.Accesses {
-		for _, a := range accesses {
+	byName := func(a, b Slot) int { return cmp.Or(cmp.Compare(a.Setting, b.Setting), cmp.Compare(a.Index, b.Index)) }
+	for _, slot := range slices.SortedFunc(maps.Keys(h.Accesses), byName) {
+		for _, a := range h.Accesses[slot] {
 			_, _ = fmt.Fprintf(w, "%v: version %d, written: %t, %v\n", slot, a.Version, a.Write, a.Request)
 		}
 	}

@@ -3,9 +3,25 @@
 // Time in a testing/synctest bubble passes only while every goroutine is durably blocked. A wait for a
 // sync.Mutex does not count as that, and a wait for a sync.Cond does. The mutexes here wait on the
 // latter, so time goes on while their holder waits for a simulated disk. Bubbles cannot share one.
+//
+// The simulation never preempts a goroutine. The mutexes therefore sometimes yield before they lock, so
+// that other goroutines also run between two critical sections.
 package simsync
 
-import "sync"
+import (
+	"math/rand/v2"
+	"runtime"
+	"sync"
+)
+
+// yieldPeriod is the mean number of locks for each yield.
+const yieldPeriod = 16
+
+func maybeYield() {
+	if rand.Uint32()%yieldPeriod == 0 {
+		runtime.Gosched()
+	}
+}
 
 // These types are unchanged.
 type (
@@ -38,6 +54,7 @@ func (m *RWMutex) waitLocked() {
 
 // Lock takes the lock for writing.
 func (m *RWMutex) Lock() {
+	maybeYield()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for m.writer {
@@ -71,6 +88,7 @@ func (m *RWMutex) Unlock() {
 
 // RLock takes the lock for reading.
 func (m *RWMutex) RLock() {
+	maybeYield()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for m.writer {
