@@ -41,9 +41,12 @@ func (s *sim) bucketOutage() {
 	if time.Now().Before(s.bucket.outageEnds) {
 		return
 	}
-	ops, d := pick(s.rng, objstoretest.All, objstoretest.Put, objstoretest.Get), s.duration()
+	s.failBucket(pick(s.rng, objstoretest.All, objstoretest.Put, objstoretest.Get), s.duration(), s.rng.IntN(2) == 1)
+}
+
+func (s *sim) failBucket(ops objstoretest.Op, d time.Duration, hangs bool) {
 	s.locked(func() { s.bucket.outageEnds, s.bucket.drained = time.Now().Add(d), time.Now().Add(d+drainTime) })
-	if s.rng.IntN(2) == 0 {
+	if !hangs {
 		s.event("the bucket refuses the operations %05b", ops)
 		s.bucket.Fail(ops, errors.New("the bucket refuses"))
 	} else {
@@ -66,13 +69,23 @@ func (s *sim) loseObjects() {
 	if len(keys) < 2 || !time.Now().After(s.bucket.outageEnds) {
 		return
 	}
-	local := int64(0)
-	for _, b := range s.brokers {
-		local = max(local, b.disk.start())
-	}
+	local := s.highestStartLocked()
 	soon := slices.IndexFunc(keys, func(key string) bool { return segmentOf(key) > local }) + s.rng.IntN(10)
 	first := min(max(1, pick(s.rng, soon, soon, s.rng.IntN(len(keys)))), len(keys)-1)
-	for _, key := range keys[first:min(first+1+s.rng.IntN(3), len(keys))] {
+	s.loseObjectsLocked(keys[first:min(first+1+s.rng.IntN(3), len(keys))])
+}
+
+// highestStartLocked returns the offset from which every replica has the log.
+func (s *sim) highestStartLocked() (start int64) {
+	for _, b := range s.brokers {
+		start = max(start, b.disk.start())
+	}
+	return start
+}
+
+func (s *sim) loseObjectsLocked(keys []string) {
+	local := s.highestStartLocked()
+	for _, key := range keys {
 		base := segmentOf(key)
 		everywhere := base > local && !slices.ContainsFunc(s.brokers, func(b *server) bool {
 			return !slices.Contains(b.disk.segments(), base+segmentSize)

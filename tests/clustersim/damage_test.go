@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker"
@@ -48,9 +47,14 @@ func (s *sim) flipOne(b *server, flow string) {
 	if len(all) == 0 {
 		return
 	}
+	s.flipMessage(b, pick(s.rng, all[0], pick(s.rng, all...)))
+}
+
+// flipMessage damages the newest record of a message.
+func (s *sim) flipMessage(b *server, target *workload.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := *s.describe(pick(s.rng, all[0], pick(s.rng, all...)), workload.Send{})
+	m := *s.describe(target, workload.Send{})
 	// A record that is not on every disk yet is no replica's to repair.
 	if m.Position = b.disk.lastRecordOf(m.name); m.Position < 0 ||
 		slices.ContainsFunc(s.brokers, func(v *server) bool { return !v.disk.stores(&m) }) {
@@ -82,7 +86,7 @@ func (s *sim) judgeFlipsLocked() {
 // record that a fault has damaged.
 func (s *sim) stopsAtFlip(err error) (stops bool) {
 	damage, ok := errors.AsType[*commitlog.DamageError](err)
-	if !ok || s.replicas > 1 || !strings.Contains(err.Error(), "castor store accept-loss") {
+	if !ok || s.replicas > 1 {
 		return false
 	}
 	s.locked(func() {

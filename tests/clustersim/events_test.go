@@ -54,11 +54,6 @@ func (s *sim) noteEventLocked(p *process, id event.ID, fields map[string]any) {
 	switch id {
 	case event.MessageGivenUp:
 		s.givenUp[fields["phyOffset"].(int64)] = p
-	case event.StoreSuspended:
-		if s.replicas == 1 && len(s.flips) > 0 {
-			s.eventLocked("oracle: the file must be restored, so no promise holds")
-			s.void = true
-		}
 	case event.ReplicasDiffer: // Every fault of a file must be noticed before it shows in a digest.
 		s.failLocked(storesDiffer, "%s: %v", p.server, fields["parts"])
 	case event.ReplicaHasLastCopy:
@@ -69,6 +64,13 @@ func (s *sim) noteEventLocked(p *process, id event.ID, fields map[string]any) {
 	case event.ReplicaCopying, event.ReplicaFollowing:
 		p.copying = id == event.ReplicaCopying
 		p.unidentified = false
+		if p.lastCopy { // It now gets the usual time to rejoin.
+			p.lastCopy = false
+			s.disturb(0)
+		}
+		if !s.fixed { // A deposed master that had no progress to discard has logged nothing else.
+			p.endAside()
+		}
 	case event.MasterServing:
 		p.terms = append(p.terms, since(time.Now()))
 		p.endAside()
@@ -80,8 +82,25 @@ func (s *sim) noteEventLocked(p *process, id event.ID, fields map[string]any) {
 	}
 }
 
+// checkEventsLocked requires that the events agree with a group that has recovered. An exemption whose
+// end is not logged would otherwise excuse the rest of the run.
+func (s *sim) checkEventsLocked(replicas []*server) {
+	for _, b := range replicas {
+		if b.keepsAside() {
+			s.failLocked(eventMissing, "%s has not logged that its consumers' progress is replicated again", b)
+		}
+		if b.copying {
+			s.failLocked(eventMissing, "%s has not logged the end of its copy", b)
+		}
+	}
+}
+
+func (v *server) keepsAside() bool {
+	return len(v.asides) > 0 && v.asides[len(v.asides)-1].End.After(time.Now())
+}
+
 func (v *server) endAside() {
-	if n := len(v.asides) - 1; n >= 0 && v.asides[n].End.After(time.Now()) {
-		v.asides[n].End = time.Now()
+	if v.keepsAside() {
+		v.asides[len(v.asides)-1].End = time.Now()
 	}
 }

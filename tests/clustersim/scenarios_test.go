@@ -25,6 +25,8 @@ func scenarios() map[string]scenario {
 		return top
 	}
 	twoCopies := with(func(t *topology) { t.copies = 2 })
+	lossless := with(func(t *topology) { t.lossless = true })
+	fixedPair := topology{replicas: 2, fixed: true, copies: 2, lossless: true}
 	return map[string]scenario{
 		"DeposedMasterConfirmsNothing":     {three, func(s *sim) { s.deposeLoneMaster(false) }},
 		"DeposedMasterAcknowledgesNothing": {three, func(s *sim) { s.deposeLoneMaster(true) }},
@@ -59,6 +61,18 @@ func scenarios() map[string]scenario {
 			with(func(t *topology) { t.replicas = 5 }), (*sim).giveAwayIDOfPausedMaster,
 		},
 		"EmptiedStoresAreNewReplicas": {with(func(t *topology) { t.separateID = true }), (*sim).emptyAllStores},
+
+		"ReplicasDeriveTheSameContent": {three, (*sim).awaitComparison},
+		"LostMessageIsReported":        {smallDisks(false, 80), (*sim).damageOnlyCopy},
+		"SlavesReportAnAbsentMaster":   {fixedPair, (*sim).stopFixedMaster},
+		"CopyMayDeleteUnsavedSegments": {smallDisks(true, 80, 80), (*sim).copyStoreWithoutObject},
+		"LastCopyIsNotReplaced":        {smallDisks(false, 80, 100), (*sim).spoilLongestLog},
+
+		"OperatorRepeatsARefusedChange": {twoCopies, (*sim).changeKeyWithoutMaster},
+		"FullDiskDrainsAfterAStart":     {smallDisks(true, 80), (*sim).restartOnFullDisk},
+		"OperatorGivesUpADamagedTail":   {smallDisks(false, 80), (*sim).damageTailAndCrash},
+		"HungFolderStopsNoClock":        {lossless, (*sim).hangFolderSyncs},
+		"ScrubFindsUnreadDamage":        {lossless, (*sim).damageUnreadRecord},
 	}
 }
 

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/commitlog"
 )
 
 // This file holds the checks of a run on small disks.
@@ -43,7 +46,6 @@ func (s *sim) watchDisksLocked() {
 		s.expectLocked(retentionGoesOn, time.Since(b.hadRoom) < overflowTime,
 			"the disk of %s is %d %% full at %s", b, used, stamp(time.Now()))
 		inSync := slices.Contains(s.view.set, b)
-		b.lastCopy = b.lastCopy && !inSync
 		if !b.lastCopy && (!inSync || b.disk.size < slices.Max(s.retention.disks)) {
 			s.expectLocked(smallReplicaFollows, inSync,
 				"%s is out of sync at %s with a disk that is %d %% full", b, stamp(time.Now()), used)
@@ -54,10 +56,13 @@ func (s *sim) watchDisksLocked() {
 // checkRoomLocked checks the answer to a send. Only an outage of the bucket may fill the disks. Sends
 // also leave the last room to copies that wait for a repair, or for followers that are out of reach.
 func (s *sim) checkRoomLocked(m *sent) {
-	// Every answer with the code of a full disk says that the disk may be full, and ends with the cause.
+	// A full disk shares its response code with other causes, so only the end of the remark tells them
+	// apart. It is the text of the store's error, to which the store adds a reason if it keeps the last room.
 	remark := fmt.Sprint(m.Err)
-	full := strings.Contains(remark, "disk full") || strings.Contains(remark, "no space left")
-	held := strings.Contains(remark, "last room") && (len(s.flips) > 0 || !s.calm(0))
+	names := func(cause error) bool { return strings.Contains(remark, cause.Error()) }
+	full := slices.ContainsFunc([]error{store.ErrDiskFull, commitlog.ErrFull, syscall.ENOSPC}, names)
+	keepsRoom := strings.Contains(remark, store.ErrDiskFull.Error()+": ")
+	held := keepsRoom && (len(s.flips) > 0 || !s.calm(0))
 	for _, f := range s.flips { // The oldest segment stays for a while if nobody can repair its record.
 		start := f.replica.disk.start()
 		held = held || f.mayBeLost && f.replica == s.view.lastMaster && f.position-f.position%segmentSize == start

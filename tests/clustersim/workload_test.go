@@ -149,6 +149,9 @@ func (s *sim) noteSend(message *workload.Message, attempt workload.Send) {
 	if !m.Succeeded() || older || flow.Kind == workload.Batch {
 		return
 	}
+	if len(s.controllerAddrs()) > 0 && len(m.master.terms) == 0 {
+		s.failLocked(eventMissing, "%s acknowledges %s, and has not logged that it is master", m.master, m.name)
+	}
 	s.acknowledgedLocked(m)
 	s.acks = append(s.acks, m)
 	if flow.Name == mainFlow {
@@ -172,6 +175,7 @@ func (s *sim) check() {
 	})
 	s.locked(func() {
 		s.settled = time.Now()
+		s.checkEventsLocked(replicas)
 		if len(s.losses) > 0 {
 			s.work.Rewind()
 		}

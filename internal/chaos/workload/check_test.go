@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -153,5 +154,18 @@ func TestUnserved(t *testing.T) {
 	h.Accesses[Slot{"s", 0}] = slices.Repeat([]Access{{refused, true, 1}}, 6)
 	if got := fmt.Sprint(h.Unserved()); !strings.Contains(got, "flow t") || !strings.Contains(got, "setting s") {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestGivenUpTimerLeavesTheAccountToAnExpiredOne(t *testing.T) {
+	h, givenUp, expired := sound()
+	h.Ledgers[0].Kind = Timer
+	h.Ledgers[0].Consumers = []Consumer{Prompt}
+	givenUp.Deliveries = nil
+	expired.Deliveries = nil
+	h.Account = []Miss{{Miss: adminext.Miss{Group: string(Prompt), Topic: "t", Count: 1}}}
+	excuse := func(b Breach) Exemption { return map[*Message]Exemption{givenUp: Reported}[b.Message] }
+	if err := h.Check(at(100).Begin, excuse).Err(); err != nil {
+		t.Error(err)
 	}
 }

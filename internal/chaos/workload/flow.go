@@ -46,6 +46,9 @@ const (
 // auditOf separates the two parts in the name of a consumer that audits a replica.
 const auditOf = " audit of "
 
+// Auditing returns the consumer that reads the replica at addr in place of c.
+func (c Consumer) Auditing(addr string) Consumer { return c + auditOf + Consumer(addr) }
+
 // Audits returns the address of the replica that the consumer reads for Finish, or "".
 func (c Consumer) Audits() string {
 	_, addr, _ := strings.Cut(string(c), auditOf)

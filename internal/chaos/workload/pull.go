@@ -233,7 +233,7 @@ func (w *Workload) audit(addr string) {
 }
 
 func (w *Workload) auditAs(addr string, l *Ledger, c Consumer) {
-	auditor := c + auditOf + Consumer(addr)
+	auditor := c.Auditing(addr)
 	w.Inspect(func(*History) {
 		if !slices.Contains(l.auditors, auditor) {
 			l.auditors = append(l.auditors, auditor)

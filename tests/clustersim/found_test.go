@@ -1,0 +1,142 @@
+package clustersim
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/chaos/workload"
+	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// This file holds the cases in which a seed has found a fault of the simulation. seeds.md lists them.
+
+// changeKeyWithoutMaster leaves a rule that two replicas cannot meet, and loses the master, so that the
+// operator's request to take the rule back meets an election.
+func (s *sim) changeKeyWithoutMaster() {
+	s.locked(func() { s.strictest = s.replicas })
+	s.setKeys(map[string]string{"inSyncReplicas": "3"}, s.master())
+	time.Sleep(2 * time.Second)
+	s.kill(s.quorum...)
+	s.lose(s.master())
+	s.helpers.Go(func() {
+		time.Sleep(6 * time.Second)
+		s.release(s.quorum...)
+	})
+}
+
+// restartOnFullDisk fills the disk during an outage of the bucket, and starts the broker long after it.
+func (s *sim) restartOnFullDisk() {
+	const outage = 40 * time.Second
+	b := s.master()
+	s.failBucket(objstoretest.All, outage, false)
+	s.pass(outage - time.Second)
+	s.require(b.disk.percentUsed() >= fullPercent, "the disk is full")
+	s.kill(b)
+	s.disturb(drainTime + 2*time.Second)
+	s.pass(drainTime + 2*time.Second)
+	// The first retention pass takes no virtual time unless the disk makes it wait.
+	slow := &diskTrouble{ops: []vfs.Op{vfs.OpRemove}, hangs: true, until: time.Now().Add(500 * time.Millisecond)}
+	b.trouble.Store(slow)
+	s.release(b)
+	time.Sleep(100 * time.Millisecond)
+	s.operator.Drop(b.addr)
+	s.require(!s.send(b).Succeeded(), "the broker refuses a send after its start")
+	time.Sleep(3 * time.Second)
+}
+
+// damageTailAndCrash damages adjacent timers that no checkpoint covers, and kills the broker. It
+// could start behind one damaged body, but not behind several.
+func (s *sim) damageTailAndCrash() {
+	b := s.master()
+	s.awaitFilled()
+	var timers []*workload.Message
+	var sends sync.WaitGroup
+	for range 3 {
+		sends.Go(func() { s.work.Produce(longTimers, 16, time.Until(s.load.due).Truncate(time.Millisecond)) })
+	}
+	sends.Wait()
+	s.sendNow() // Damage at the very end of the log would count as a torn write.
+	s.kill(b)
+	s.disturb(0)
+	s.work.Inspect(func(h *workload.History) {
+		i := slices.IndexFunc(h.Ledgers, func(l *workload.Ledger) bool { return l.Name == longTimers })
+		timers = h.Ledgers[i].Messages[len(h.Ledgers[i].Messages)-3:]
+	})
+	for _, m := range timers {
+		s.flipMessage(b, m)
+	}
+	s.release(b)
+	s.awaitDue()
+}
+
+// hangFolderSyncs makes the syncs of folders hang on the master while its log gets new segments.
+func (s *sim) hangFolderSyncs() {
+	const hang = 8 * time.Second
+	s.master().trouble.Store(&diskTrouble{ops: []vfs.Op{vfs.OpSyncDir}, hangs: true, until: time.Now().Add(hang)})
+	time.Sleep(hang)
+}
+
+// damageUnreadRecord damages the first record of a follower's log, which only the scrub reads again.
+func (s *sim) damageUnreadRecord() {
+	const inFirstBody = 100
+	b := s.followers()[0]
+	time.Sleep(2 * time.Second)
+	s.locked(func() {
+		s.eventLocked("damage the first record of %s", b)
+		b.disk.overwrite(b.disk.segment(0), inFirstBody, []byte{^b.disk.log()[inFirstBody]})
+		s.lastDamage = time.Now()
+	})
+}
+
+// newPair returns a pair that has not started, whose controllers have named both replicas as in sync.
+func newPair(t *testing.T) *sim {
+	s := newSim(1, topology{replicas: 2, controllers: 1}, t.TempDir())
+	t.Cleanup(s.client.Close)
+	t.Cleanup(s.operator.Close)
+	s.updateViewLocked(replicasInfo(s.brokers[0], 1, 1, s.brokers...))
+	return s
+}
+
+func replicasInfo(master *server, epoch, setEpoch int32, set ...*server) body.ReplicasInfo {
+	info := body.ReplicasInfo{MasterAddress: master.addr, MasterEpoch: epoch, SyncStateSetEpoch: setEpoch}
+	for _, b := range set {
+		info.InSyncReplicas = append(info.InSyncReplicas, body.ReplicaIdentity{BrokerAddress: b.addr})
+	}
+	return info
+}
+
+func TestObserverNoticesAReturnBetweenTwoLooks(t *testing.T) {
+	s := newPair(t)
+	s.grown = time.Time{}
+	s.updateViewLocked(replicasInfo(s.brokers[0], 1, 1, s.brokers...))
+	check.Equal(t, "an unchanged set has grown", !s.grown.IsZero(), false)
+	s.updateViewLocked(replicasInfo(s.brokers[0], 1, 3, s.brokers...))
+	check.Equal(t, "a set has grown after two changes", !s.grown.IsZero(), true)
+}
+
+func TestOracleJudgesAPowerLossBeforeItSawTheElection(t *testing.T) {
+	s := newPair(t)
+	winner := s.brokers[1]
+	winner.halted = s.view.time.Add(time.Millisecond)
+	s.damagedLocked(torn, winner)
+	check.Equal(t, "losses while the other replica is a member", len(s.losses), 0)
+	s.updateViewLocked(replicasInfo(winner, 2, 2, winner))
+	check.Equal(t, "losses once it was the only member", len(s.losses), 1)
+}
+
+func TestDamagedRecordIsExcusedOnceTheOtherReplicasHaveDeletedIt(t *testing.T) {
+	s := newPair(t)
+	s.retention = &retention{}
+	damaged, other := s.brokers[0], s.brokers[1]
+	m := &workload.Message{Flow: &workload.Flow{Name: bulk}}
+	s.flips[m.Name()] = &flip{replica: damaged}
+	breach := workload.Breach{Promise: workload.Delivered, Message: m, Consumer: workload.Prompt.Auditing(damaged.addr)}
+	check.Equal(t, "the exemption while a copy exists", s.excuse(breach), "")
+	other.disk.put(other.disk.segment(segmentSize), nil)
+	check.Equal(t, "the exemption without a copy", s.excuse(breach), workload.Expired)
+}
