@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -26,7 +27,6 @@ type shop struct {
 }
 
 func startShop(t *testing.T, o testcluster.Options) shop {
-	t.Parallel()
 	c := testcluster.Start(t, o)
 	cfg := adminclient.Config{NameServers: []string{c.Names}, Transport: c.Transport, Timeout: check.Timeout}
 	return shop{c, adminclient.New(cfg)}
@@ -80,83 +80,91 @@ func (s shop) await(q Query, pattern string) {
 }
 
 func TestStatesSurviveAFailoverToAWipedReplica(t *testing.T) {
-	s := startShop(t, testcluster.Options{Controllers: 1, Brokers: 3})
-	ctx, master := t.Context(), s.AwaitMaster("")
-	s.createTopics(master, "T", "%RETRY%G")
-	s.order(master, "timer", message.PropTimerDelaySec, "3600")
-	oldID := s.fail(master, "resent")
-	s.fail(master, "dismissed")
-	s.fail(master, "dead")
-	all := s.letters()[0]
-	one := func(at int64) []adminclient.Span {
-		return []adminclient.Span{{Queue: all.Queue, Begin: at, End: at + 1}}
-	}
-	check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: one(0)}, func() {}))
-	check.NoError(t, s.admin.DismissDeadLetters(ctx, "G", one(1)))
-
-	var first *testcluster.Server
-	for _, b := range s.Brokers {
-		if b.Addr == master {
-			first = b
-			continue
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Controllers: 1, Brokers: 3})
+		ctx, master := t.Context(), s.AwaitMaster("")
+		s.createTopics(master, "T", "%RETRY%G")
+		s.order(master, "timer", message.PropTimerDelaySec, "3600")
+		oldID := s.fail(master, "resent")
+		s.fail(master, "dismissed")
+		s.fail(master, "dead")
+		all := s.letters()[0]
+		one := func(at int64) []adminclient.Span {
+			return []adminclient.Span{{Queue: all.Queue, Begin: at, End: at + 1}}
 		}
-		s.Crash(b)
-		s.Wipe(b)
-		s.Restart(b)
-		s.AwaitInSync(3)
-	}
-	s.Crash(first)
-	s.AwaitMaster(master)
-	s.await(Query{Key: "timer"}, `^ID-timer in T, keys timer\n  waiting until 20\S+Z \(stored at \S+ on broker-a\)\n$`)
-	s.await(Query{Key: oldID}, `\n    G  resent  it was a dead letter, and was sent again; no consumer .* online\n$`)
-	s.await(Query{Key: " ID-dismissed\n"}, `\n    G  dismissed  .*\n$`)
-	s.await(Query{Key: "dead", Topic: "T"}, `\n    G  dead  it is a dead letter since \S+, after 1 failed attempt\n$`)
-	open, err := s.admin.OpenDeadLetters(ctx, "G", s.letters())
-	check.NoError(t, err)
-	if len(open) != 1 || open[0].Begin != 2 || open[0].End != 3 {
-		t.Fatalf("the open letters are %v", open)
-	}
+		check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: one(0)}, func() {}))
+		check.NoError(t, s.admin.DismissDeadLetters(ctx, "G", one(1)))
+
+		var first *testcluster.Server
+		for _, b := range s.Brokers {
+			if b.Addr == master {
+				first = b
+				continue
+			}
+			s.Crash(b)
+			s.Wipe(b)
+			s.Restart(b)
+			s.AwaitInSync(3)
+		}
+		s.Crash(first)
+		s.AwaitMaster(master)
+		s.await(Query{Key: "timer"},
+			`^ID-timer in T, keys timer\n  waiting until 20\S+Z \(stored at \S+ on broker-a\)\n$`)
+		s.await(Query{Key: oldID},
+			`\n    G  resent  it was a dead letter, and was sent again; no consumer .* online\n$`)
+		s.await(Query{Key: " ID-dismissed\n"}, `\n    G  dismissed  .*\n$`)
+		s.await(Query{Key: "dead", Topic: "T"},
+			`\n    G  dead  it is a dead letter since \S+, after 1 failed attempt\n$`)
+		open, err := s.admin.OpenDeadLetters(ctx, "G", s.letters())
+		check.NoError(t, err)
+		if len(open) != 1 || open[0].Begin != 2 || open[0].End != 3 {
+			t.Fatalf("the open letters are %v", open)
+		}
+	})
 }
 
 func TestCopiesOnOtherGroupsAreJoined(t *testing.T) {
-	s := startShop(t, testcluster.Options{Controllers: 1, Brokers: 1})
-	ctx, a := t.Context(), s.AwaitMaster("")
-	other := s.AddBroker(testcluster.Keys{"brokerName": "broker-b"})
-	s.createTopics(a, "T")
-	s.createTopics(other.Addr, "T", "%RETRY%G")
-	id := s.fail(a, "k")
-	s.OK(a, code.UpdateConsumerOffset, testcluster.Commit("G", "T", 0, 1), nil)
-	check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: s.letters()}, func() {}))
-	s.OK(other.Addr, code.UpdateConsumerOffset, testcluster.Commit("G", "%RETRY%G", 0, 1), nil)
-	const consumed = `^ID-k in T, keys k\n  stored at \S+ on broker-a, queue 0, offset 0\n` +
-		`    G  consumed  .*; it was resent from the dead letters\n$`
-	s.await(Query{Key: "k"}, consumed)
-	s.await(Query{Key: id}, consumed)
-	letter := check.Must(s.admin.Pull(ctx, s.letters()[0].Queue, adminclient.PullOptions{Limit: 1})).Messages[0]
-	m := check.Must(Explain(ctx, s.admin, letter))
-	check.Equal(t, "the letter's message", fmt.Sprint(m.StoredIn, " ", m.Groups[0].Copy.Broker), "T broker-b")
-	s.await(Query{Key: "k", EndMs: m.StoredMs}, consumed)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Controllers: 1, Brokers: 1})
+		ctx, a := t.Context(), s.AwaitMaster("")
+		other := s.AddBroker(testcluster.Keys{"brokerName": "broker-b"})
+		s.createTopics(a, "T")
+		s.createTopics(other.Addr, "T", "%RETRY%G")
+		id := s.fail(a, "k")
+		s.OK(a, code.UpdateConsumerOffset, testcluster.Commit("G", "T", 0, 1), nil)
+		time.Sleep(time.Millisecond) // The store times of the copies order them, and have milliseconds.
+		check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: s.letters()}, func() {}))
+		s.OK(other.Addr, code.UpdateConsumerOffset, testcluster.Commit("G", "%RETRY%G", 0, 1), nil)
+		const consumed = `^ID-k in T, keys k\n  stored at \S+ on broker-a, queue 0, offset 0\n` +
+			`    G  consumed  .*; it was resent from the dead letters\n$`
+		s.await(Query{Key: "k"}, consumed)
+		s.await(Query{Key: id}, consumed)
+		letter := check.Must(s.admin.Pull(ctx, s.letters()[0].Queue, adminclient.PullOptions{Limit: 1})).Messages[0]
+		m := check.Must(Explain(ctx, s.admin, letter))
+		check.Equal(t, "the letter's message", fmt.Sprint(m.StoredIn, " ", m.Groups[0].Copy.Broker), "T broker-b")
+		s.await(Query{Key: "k", EndMs: m.StoredMs}, consumed)
 
-	_, err := Search(ctx, s.admin, Query{Key: "k", Topic: "Misspelt"})
-	check.Equal(t, "a topic that does not exist", adminclient.Code(err), code.TopicNotExist)
-	_, err = Search(ctx, s.admin, Query{Key: "k", BeginMs: 2, EndMs: 1})
-	check.Equal(t, "a query that all refuse", adminclient.Code(err), code.InvalidParameter)
-	s.await(Query{Key: "absent"}, `^$`)
+		_, err := Search(ctx, s.admin, Query{Key: "k", Topic: "Misspelt"})
+		check.Equal(t, "a topic that does not exist", adminclient.Code(err), code.TopicNotExist)
+		_, err = Search(ctx, s.admin, Query{Key: "k", BeginMs: 2, EndMs: 1})
+		check.Equal(t, "a query that all refuse", adminclient.Code(err), code.InvalidParameter)
+		s.await(Query{Key: "absent"}, `^$`)
 
-	// The other group has so many later copies with the key that it does not list this one.
-	for i := range adminext.MaxMatches + 1 {
-		props := []string{message.PropKeys, "k", message.PropUniqueKey, fmt.Sprint(i), message.PropRetryTopic, "T"}
-		s.OK(other.Addr, code.SendMessage, testcluster.Send("%RETRY%G", 0, props...), []byte("x"))
-	}
-	s.await(Query{Key: "k"}, `\n    G  consumed  .*; it was resent .*\n\nIncomplete: broker-b has more`)
+		// The other group has so many later copies with the key that it does not list this one.
+		for i := range adminext.MaxMatches + 1 {
+			props := []string{message.PropKeys, "k", message.PropUniqueKey, fmt.Sprint(i), message.PropRetryTopic, "T"}
+			s.OK(other.Addr, code.SendMessage, testcluster.Send("%RETRY%G", 0, props...), []byte("x"))
+		}
+		s.await(Query{Key: "k"}, `\n    G  consumed  .*; it was resent .*\n\nIncomplete: broker-b has more`)
 
-	// Name servers forget a group when its last broker stops.
-	s.Crash(other)
-	check.Eventually(t, "the name server forgets", func() bool {
-		return len(check.Must(brokerGroups(ctx, s.admin))) == 1
+		// Name servers forget a group when its last broker stops.
+		s.Crash(other)
+		check.Eventually(t, "the name server forgets", func() bool {
+			return len(check.Must(brokerGroups(ctx, s.admin))) == 1
+		})
+		s.await(Query{Key: "absent"}, `^Incomplete: broker-b was not searched`)
+		s.await(Query{Key: "k"}, `(?s)^ID-k in T.*\nIncomplete: broker-b was not searched`)
 	})
-	s.await(Query{Key: "absent"}, `^Incomplete: broker-b was not searched`)
-	s.await(Query{Key: "k"}, `(?s)^ID-k in T.*\nIncomplete: broker-b was not searched`)
 }
 
 // lacking answers Castor's own requests as Apache RocketMQ does.
@@ -172,46 +180,52 @@ func (l lacking) Call(
 }
 
 func TestABrokerWithoutStatesSaysSo(t *testing.T) {
-	s := startShop(t, testcluster.Options{Brokers: 1})
-	ctx, addr := t.Context(), s.Brokers[0].Addr
-	s.admin.Transport = lacking{s.Transport}
-	s.createTopics(addr, "T", "%RETRY%G")
-	id := s.fail(addr, "k")
-	s.await(Query{Key: "k"}, `^Incomplete: broker-a runs a release that finds only stored messages of a named topic`)
-	s.OK(addr, code.UpdateConsumerOffset, testcluster.Commit("G", "T", 0, 1), nil)
-	for _, key := range []string{"k", "ID-k", id} {
-		s.await(Query{Key: key, Topic: "T"},
-			`offset 0: this broker does not tell .*\n    G  unknown  the group's offset is past it.*\n\nIncomplete`)
-	}
-	s.order(addr, "unread")
-	brokers := check.Must(s.admin.TopicBrokers(ctx, "T"))
-	unread := check.Must(Explain(ctx, s.admin, check.Must(s.admin.MessageByID(ctx, brokers, "T", "ID-unread"))))
-	check.Equal(t, "a message after the offset", unread.Groups[0].State, adminext.Stored)
-	check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: s.letters()}, func() {}))
-	_, err := s.admin.OpenDeadLetters(ctx, "G", s.letters())
-	for _, err := range []error{err, s.admin.DismissDeadLetters(ctx, "G", s.letters())} {
-		check.Equal(t, "the refusal", strings.Contains(fmt.Sprint(err), "broker-a does not remember"), true)
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Brokers: 1})
+		ctx, addr := t.Context(), s.Brokers[0].Addr
+		s.admin.Transport = lacking{s.Transport}
+		s.createTopics(addr, "T", "%RETRY%G")
+		id := s.fail(addr, "k")
+		s.await(Query{Key: "k"},
+			`^Incomplete: broker-a runs a release that finds only stored messages of a named topic`)
+		s.OK(addr, code.UpdateConsumerOffset, testcluster.Commit("G", "T", 0, 1), nil)
+		for _, key := range []string{"k", "ID-k", id} {
+			s.await(Query{Key: key, Topic: "T"},
+				`offset 0: this broker does not tell .*\n    G  unknown  the group's offset is past it.*\n\nIncomplete`)
+		}
+		s.order(addr, "unread")
+		brokers := check.Must(s.admin.TopicBrokers(ctx, "T"))
+		unread := check.Must(Explain(ctx, s.admin, check.Must(s.admin.MessageByID(ctx, brokers, "T", "ID-unread"))))
+		check.Equal(t, "a message after the offset", unread.Groups[0].State, adminext.Stored)
+		check.NoError(t, s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: s.letters()}, func() {}))
+		_, err := s.admin.OpenDeadLetters(ctx, "G", s.letters())
+		for _, err := range []error{err, s.admin.DismissDeadLetters(ctx, "G", s.letters())} {
+			check.Equal(t, "the refusal", strings.Contains(fmt.Sprint(err), "broker-a does not remember"), true)
+		}
+	})
 }
 
 func TestAStoppedResendMarksWhatItHasSent(t *testing.T) {
-	s := startShop(t, testcluster.Options{Brokers: 1})
-	addr := s.Brokers[0].Addr
-	s.createTopics(addr, "T", "%RETRY%G")
-	for i := range 100 {
-		s.fail(addr, fmt.Sprint(i))
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	sent := 0
-	err := s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: s.letters()}, func() {
-		if sent++; sent == 70 {
-			check.Equal(t, "open during the resend", check.Must(s.admin.DeadLetterCounts(ctx, addr, ""))["G"].Open, 36)
-			stop()
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Brokers: 1})
+		addr := s.Brokers[0].Addr
+		s.createTopics(addr, "T", "%RETRY%G")
+		for i := range 100 {
+			s.fail(addr, fmt.Sprint(i))
 		}
+		ctx, stop := context.WithCancel(t.Context())
+		sent := 0
+		err := s.admin.ResendDeadLetters(ctx, adminclient.Resend{Group: "G", Spans: s.letters()}, func() {
+			if sent++; sent == 70 {
+				check.Equal(t, "open during the resend", check.Must(s.admin.DeadLetterCounts(ctx, addr, ""))["G"].Open,
+					36)
+				stop()
+			}
+		})
+		check.Equal(t, "the resend was stopped", errors.Is(err, context.Canceled), true)
+		counts := check.Must(s.admin.DeadLetterCounts(t.Context(), addr, ""))["G"]
+		check.Equal(t, "the letters", fmt.Sprint(counts.Open, " of ", counts.Total), "30 of 100")
 	})
-	check.Equal(t, "the resend was stopped", errors.Is(err, context.Canceled), true)
-	counts := check.Must(s.admin.DeadLetterCounts(t.Context(), addr, ""))["G"]
-	check.Equal(t, "the letters", fmt.Sprint(counts.Open, " of ", counts.Total), "30 of 100")
 }
 
 func TestAMovedMessageIsShownWhereItIsNow(t *testing.T) {
@@ -250,17 +264,20 @@ func TestTextIsSafeForATerminal(t *testing.T) {
 }
 
 func TestAStoppedGroupWithoutControllersIsAGap(t *testing.T) {
-	s := startShop(t, testcluster.Options{Brokers: 1})
-	other := s.AddBroker(testcluster.Keys{"brokerName": "broker-b"})
-	s.createTopics(s.Brokers[0].Addr, "T")
-	s.createTopics(other.Addr, "U")
-	s.order(s.Brokers[0].Addr, "k")
-	s.Crash(other)
-	check.Eventually(t, "the group is in no route", func() bool {
-		return len(check.Must(brokerGroups(t.Context(), s.admin))) == 1
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Brokers: 1})
+		other := s.AddBroker(testcluster.Keys{"brokerName": "broker-b"})
+		s.createTopics(s.Brokers[0].Addr, "T")
+		s.createTopics(other.Addr, "U")
+		s.order(s.Brokers[0].Addr, "k")
+		s.Crash(other)
+		check.Eventually(t, "the group is in no route", func() bool {
+			return len(check.Must(brokerGroups(t.Context(), s.admin))) == 1
+		})
+		for _, key := range []string{"k", "absent"} {
+			report := check.Must(Search(t.Context(), s.admin, Query{Key: key}))
+			check.Equal(t, "the gaps", fmt.Sprint(report.Gaps),
+				"[{broker-b unreachable no broker of broker-b is running}]")
+		}
 	})
-	for _, key := range []string{"k", "absent"} {
-		report := check.Must(Search(t.Context(), s.admin, Query{Key: key}))
-		check.Equal(t, "the gaps", fmt.Sprint(report.Gaps), "[{broker-b unreachable no broker of broker-b is running}]")
-	}
 }
