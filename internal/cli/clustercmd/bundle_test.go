@@ -65,6 +65,8 @@ func TestBundle(t *testing.T) {
 			"tls.server.keyPassword": "PLANTED-tls", "metricsGrpcExporterHeader": "token:PLANTED",
 			"metricsLabel": "token:PLANTED", "objectStoreRoleTokenFile": planted, "objectStoreRegion": "a # PLANTED",
 			"objectStoreRoleArn": `a initAuthenticationUser={"password": "PLANTED"}`,
+			// A busy machine must not cause an election.
+			"controllerHeartBeatTimeoutMills": "60000",
 		},
 	})
 	t.Cleanup(func() { check.NoError(t, servers.Stop()) })

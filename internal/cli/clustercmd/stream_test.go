@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -61,8 +62,17 @@ func (o *output) String() string {
 	return o.b.String()
 }
 
+func (s *shell) toolEnv(stdin io.Reader, stdout, stderr io.Writer) cli.Env {
+	getenv := func(key string) string { return s.env[key] }
+	return cli.Env{Getenv: getenv, Stdin: stdin, Stdout: stdout, Stderr: stderr, Net: s.Net}
+}
+
+func (s *shell) runMqadmin(line string, stdout, stderr io.Writer) int {
+	return mqadmin.MainIn(s.t.Context(), s.toolEnv(nil, stdout, stderr), strings.Fields(line))
+}
+
 func (s *shell) main(ctx context.Context, line string, stdin io.Reader, stdout, stderr io.Writer) int {
-	env := cli.Env{Getenv: func(key string) string { return s.env[key] }, Stdin: stdin, Stdout: stdout, Stderr: stderr}
+	env := s.toolEnv(stdin, stdout, stderr)
 	return (&cli.Command{Name: "castor", Sub: Commands(env)}).Main(ctx, strings.Fields(line), stdout, stderr)
 }
 
@@ -90,7 +100,7 @@ func (s *shell) fails(line, input, want string) {
 func (s *shell) mqadmin(line string) string {
 	s.t.Helper()
 	var out strings.Builder
-	if mqadmin.Main(s.t.Context(), strings.Fields(line+" -n "+s.Names), &out, &out) != 0 {
+	if s.runMqadmin(line, &out, &out) != 0 {
 		s.t.Fatalf("%s: %s", line, &out)
 	}
 	return out.String()
@@ -120,8 +130,8 @@ func numbers(from, to int) string {
 	return b.String()
 }
 
+// This test runs in real time, because its commands share a cluster and write to real pipes.
 func TestPipes(t *testing.T) {
-	t.Parallel()
 	s := start(t, testcluster.Options{Brokers: 1, Keys: testcluster.Keys{"autoCreateTopicEnable": "false"}})
 	s.topics("Plain", "Rich", "Copy", "Keyed", "Bad", "Later")
 	step := func(name string, f func(t *testing.T, s *shell)) {
@@ -301,53 +311,55 @@ func testDeadLetters(t *testing.T, s *shell) {
 }
 
 func TestFailover(t *testing.T) {
-	t.Parallel()
-	s := start(t, testcluster.Options{Controllers: 1, Brokers: 3})
-	s.topics("T")
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	var received, notes output
-	consumed, produced := make(chan int, 1), make(chan int, 1)
-	input, feed := io.Pipe()
-	go func() { consumed <- s.main(ctx, "consume T -follow -group G", nil, &received, &notes) }()
-	go func() { produced <- s.main(ctx, "produce T", input, &notes, &notes) }()
-	go func() { _, _ = io.WriteString(feed, numbers(0, 300)) }()
-	check.Eventually(t, "the first message", func() bool { return received.String() != "" })
-	master := s.AwaitMaster("")
-	s.Crash(s.Broker(master))
-	check.Eventually(t, "the first part", func() bool { return strings.HasSuffix(received.String(), "299\n") })
-	_, _ = io.WriteString(feed, numbers(300, 400))
-	check.NoError(t, feed.Close())
-	check.Equal(t, "the exit code of produce", <-produced, 0)
-	check.Eventually(t, "the second part", func() bool { return strings.HasSuffix(received.String(), "399\n") })
-	interrupt()
-	check.Equal(t, "the exit code of consume", <-consumed, 0)
-	// The message that was under way may be stored twice.
-	bodies := slices.Compact(strings.SplitAfter(received.String(), "\n"))
-	check.Equal(t, "bodies", strings.Join(bodies, ""), numbers(0, 400))
-	check.Equal(t, "a second reader", s.ok("consume T", ""), received.String())
-	check.Equal(t, "the group's rest", s.ok("consume T -group G", ""), "")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := start(t, testcluster.Options{Controllers: 1, Brokers: 3})
+		s.topics("T")
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		var received, notes output
+		consumed, produced := make(chan int, 1), make(chan int, 1)
+		input, feed := io.Pipe()
+		go func() { consumed <- s.main(ctx, "consume T -follow -group G", nil, &received, &notes) }()
+		go func() { produced <- s.main(ctx, "produce T", input, &notes, &notes) }()
+		go func() { _, _ = io.WriteString(feed, numbers(0, 300)) }()
+		check.Eventually(t, "the first message", func() bool { return received.String() != "" })
+		master := s.AwaitMaster("")
+		s.Crash(s.Broker(master))
+		check.Eventually(t, "the first part", func() bool { return strings.HasSuffix(received.String(), "299\n") })
+		_, _ = io.WriteString(feed, numbers(300, 400))
+		check.NoError(t, feed.Close())
+		check.Equal(t, "the exit code of produce", <-produced, 0)
+		check.Eventually(t, "the second part", func() bool { return strings.HasSuffix(received.String(), "399\n") })
+		interrupt()
+		check.Equal(t, "the exit code of consume", <-consumed, 0)
+		// The message that was under way may be stored twice.
+		bodies := slices.Compact(strings.SplitAfter(received.String(), "\n"))
+		check.Equal(t, "bodies", strings.Join(bodies, ""), numbers(0, 400))
+		check.Equal(t, "a second reader", s.ok("consume T", ""), received.String())
+		check.Equal(t, "the group's rest", s.ok("consume T -group G", ""), "")
 
-	var report status.Status
-	_, text, _ := s.run("status -json", "")
-	check.NoError(t, json.Unmarshal([]byte(text), &report))
-	replicas := report.Groups[0].Replicas
-	dead := replicas[slices.IndexFunc(replicas, func(r status.ReplicaStatus) bool { return r.Addr == master })]
-	check.Equal(t, "the dead replica is absent", dead.Error != "", true)
-	s.mqadmin(fmt.Sprint("cleanBrokerMetadata -bn broker-a -b ", dead.ID)) // It looks up -a and -c.
-	check.Equal(t, "the replica is gone", strings.Contains(s.mqadmin("getSyncStateSet"), master), false)
-	check.Eventually(t, "a healthy cluster", func() bool { exit, _, _ := s.run("status", ""); return exit == 0 })
+		var report status.Status
+		_, text, _ := s.run("status -json", "")
+		check.NoError(t, json.Unmarshal([]byte(text), &report))
+		replicas := report.Groups[0].Replicas
+		dead := replicas[slices.IndexFunc(replicas, func(r status.ReplicaStatus) bool { return r.Addr == master })]
+		check.Equal(t, "the dead replica is absent", dead.Error != "", true)
+		s.mqadmin(fmt.Sprint("cleanBrokerMetadata -bn broker-a -b ", dead.ID)) // It looks up -a and -c.
+		check.Equal(t, "the replica is gone", strings.Contains(s.mqadmin("getSyncStateSet"), master), false)
+		check.Eventually(t, "a healthy cluster", func() bool { exit, _, _ := s.run("status", ""); return exit == 0 })
 
-	r := &reader{topic: "T", patience: time.Millisecond, notef: func(string, ...any) {}}
-	client, closeAll, err := cli.Env{Getenv: func(key string) string { return s.env[key] }}.Connect("")
-	check.NoError(t, err)
-	defer closeAll()
-	r.client = client
-	check.NoError(t, r.open(t.Context()))
-	s.Crash(slices.DeleteFunc(slices.Clone(s.Brokers), func(b *testcluster.Server) bool { return b.Addr == master })...)
-	check.Eventually(t, "a read gives up", func() bool {
-		_, err := r.round(t.Context(), nil)
-		return strings.Contains(fmt.Sprint(err), "the output is incomplete") && !r.done()
+		r := &reader{topic: "T", patience: time.Millisecond, notef: func(string, ...any) {}}
+		client, closeAll, err := s.toolEnv(nil, nil, nil).Connect("")
+		check.NoError(t, err)
+		defer closeAll()
+		r.client = client
+		check.NoError(t, r.open(t.Context()))
+		s.Crash(slices.DeleteFunc(slices.Clone(s.Brokers),
+			func(b *testcluster.Server) bool { return b.Addr == master })...)
+		check.Eventually(t, "a read gives up", func() bool {
+			_, err := r.round(t.Context(), nil)
+			return strings.Contains(fmt.Sprint(err), "the output is incomplete") && !r.done()
+		})
+		s.fails("status", "", "castor status: ")
 	})
-	s.fails("status", "", "castor status: ")
 }
