@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,8 +16,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -58,6 +61,14 @@ func attach(t *testing.T, servers *testcluster.Cluster) *cluster {
 // patience bounds every wait of these tests.
 const patience = 30 * time.Second
 
+// getenv keeps the files of a test in virtual time, which cannot set variables, in its own folder.
+func (c *cluster) getenv(name string) string {
+	if name == "TMPDIR" && simnet.Of(c.t) != nil {
+		return c.t.TempDir()
+	}
+	return os.Getenv(name)
+}
+
 // run runs a command line and returns what it printed.
 func (c *cluster) run(line string) (exit int, stdout, stderr string) {
 	var out, errs bytes.Buffer
@@ -65,7 +76,11 @@ func (c *cluster) run(line string) (exit int, stdout, stderr string) {
 	defer cancel()
 	words := strings.Split(c.words.Replace(line), " ")
 	c.ran[words[0]] = true
-	exit = mqadmin.Main(ctx, append(words, "-n", c.names), &out, &errs)
+	env := cli.Env{Getenv: c.getenv, Stdin: os.Stdin, Stdout: &out, Stderr: &errs}
+	if n := simnet.Of(c.t); n != nil {
+		env.Net = n.Endpoint(simnet.Loopback)
+	}
+	exit = mqadmin.MainIn(ctx, env, append(words, "-n", c.names))
 	return exit, out.String(), errs.String()
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -29,53 +30,56 @@ func (c *cluster) awaitStatus(options string, wantExit int, pattern string) (out
 }
 
 func TestStatusFollowsFailures(t *testing.T) {
-	servers := testcluster.Start(t, testcluster.Options{Controllers: 3, Brokers: 3})
-	c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
-	var s status.Status
-	check.NoError(t, json.Unmarshal([]byte(c.awaitStatus(" --json", 0, "all 3 replicas")), &s))
-	if len(s.Quorums) != 1 || len(s.Quorums[0].Members) != 3 || len(s.Groups[0].Replicas) != 3 {
-		t.Fatalf("status %+v", s)
-	}
-	c.createTopic("T")
-	c.until("a send", "sendMessage -t T -p x", "SEND_OK")
-	c.until("the message", "printMsg -t T", "BODY: x")
-	id := c.must("printMsg -t T", `msgId=(\w+)`)[0]
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		servers := testcluster.Start(t, testcluster.Options{Controllers: 3, Brokers: 3})
+		c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
+		var s status.Status
+		check.NoError(t, json.Unmarshal([]byte(c.awaitStatus(" --json", 0, "all 3 replicas")), &s))
+		if len(s.Quorums) != 1 || len(s.Quorums[0].Members) != 3 || len(s.Groups[0].Replicas) != 3 {
+			t.Fatalf("status %+v", s)
+		}
+		c.createTopic("T")
+		c.until("a send", "sendMessage -t T -p x", "SEND_OK")
+		c.until("the message", "printMsg -t T", "BODY: x")
+		id := c.must("printMsg -t T", `msgId=(\w+)`)[0]
 
-	replicas := s.Groups[0].Replicas
-	first := slices.IndexFunc(replicas, func(r status.ReplicaStatus) bool { return r.Master })
-	kill := func(i int) string {
-		b := servers.Broker(replicas[(first+i)%3].Addr)
-		servers.Crash(b)
-		return b.Addr
-	}
-	c.awaitStatus("", 1, `(?s)leader.*`+kill(0)+` +absent.*cannot fail over.*all 2 replicas`)
-	t.Setenv("TMPDIR", t.TempDir())
-	c.until("the dead master's message", "queryMsgById -t T -i "+id, "OffsetID: +"+id)
-	kill(1)
-	c.awaitStatus("", 1, "cannot take sends: .*too few replicas")
-	kill(2)
-	c.awaitStatus(" -a "+servers.Controllers[0], 1, `broker-a \(not registered\)\n(.*absent.*\n){3}`)
+		replicas := s.Groups[0].Replicas
+		first := slices.IndexFunc(replicas, func(r status.ReplicaStatus) bool { return r.Master })
+		kill := func(i int) string {
+			b := servers.Broker(replicas[(first+i)%3].Addr)
+			servers.Crash(b)
+			return b.Addr
+		}
+		c.awaitStatus("", 1, `(?s)leader.*`+kill(0)+` +absent.*cannot fail over.*all 2 replicas`)
+		c.until("the dead master's message", "queryMsgById -t T -i "+id, "OffsetID: +"+id)
+		kill(1)
+		c.awaitStatus("", 1, "cannot take sends: .*too few replicas")
+		kill(2)
+		c.awaitStatus(" -a "+servers.Controllers[0], 1, `broker-a \(not registered\)\n(.*absent.*\n){3}`)
+	})
 }
 
 func TestForgottenProxyCountsAsStopped(t *testing.T) {
-	servers := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 2})
-	c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
-	c.awaitStatus("", 0, "all 2 replicas")
-	tool, first := testcluster.NewClient(t, nil), servers.Brokers[0].Addr
-	for _, name := range []string{"mq1", "mq11", "mq2"} {
-		tool.OK(first, code.AnnounceProxy, nil, fmt.Appendf(nil, `{"host":%q,"port":8081}`, name))
-	}
-	c.must("forgetProxy -p MQ1", "proxies forgotten: 1")
-	c.warns("forgetProxy -p mq2:8080", "no broker knows")
-	for i, want := range []string{"mq11:8081 false, mq2:8081 false, mq1:8081 true", "mq1:8081 true"} {
-		var got []string
-		reply := tool.OK(servers.Brokers[i].Addr, code.GetAlertConditions, nil, nil)
-		for _, p := range testcluster.Body[adminext.Conditions](t, reply).Processes {
-			got = append(got, fmt.Sprint(p.Instance, " ", p.Stopped))
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		servers := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 2})
+		c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
+		c.awaitStatus("", 0, "all 2 replicas")
+		tool, first := testcluster.NewClient(t, nil), servers.Brokers[0].Addr
+		for _, name := range []string{"mq1", "mq11", "mq2"} {
+			tool.OK(first, code.AnnounceProxy, nil, fmt.Appendf(nil, `{"host":%q,"port":8081}`, name))
 		}
-		check.Equal(t, "the proxies", strings.Join(got, ", "), want)
-	}
-	c.must("forgetProxy -p 127.0.0.1", "proxies forgotten: 2")
+		c.must("forgetProxy -p MQ1", "proxies forgotten: 1")
+		c.warns("forgetProxy -p mq2:8080", "no broker knows")
+		for i, want := range []string{"mq11:8081 false, mq2:8081 false, mq1:8081 true", "mq1:8081 true"} {
+			var got []string
+			reply := tool.OK(servers.Brokers[i].Addr, code.GetAlertConditions, nil, nil)
+			for _, p := range testcluster.Body[adminext.Conditions](t, reply).Processes {
+				got = append(got, fmt.Sprint(p.Instance, " ", p.Stopped))
+			}
+			check.Equal(t, "the proxies", strings.Join(got, ", "), want)
+		}
+		c.must("forgetProxy -p 127.0.0.1", "proxies forgotten: 2")
+	})
 }
 
 func TestStatusMissesAGroupWithoutControllers(t *testing.T) {
@@ -141,20 +145,23 @@ needs attention: 7 alerts, 1 check without a result
 }
 
 func TestStatusPrintsTheCommandThatRemovesAReplica(t *testing.T) {
-	servers := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 3})
-	c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
-	learner := servers.AddBroker(testcluster.Keys{"asyncLearner": "true"})
-	c.awaitStatus("", 0, `(?s)up \(Castor embedded\).*leader \(Castor embedded\).*`+learner.Addr+
-		` +log end [^\n]*not in sync \(Castor embedded\)`)
-	servers.Crash(learner)
-	out := c.awaitStatus("", 0, "remove it with: mqadmin")
-	if strings.Contains(out, "CastorReplicaOutOfSync") || !strings.Contains(out, "CastorProcessDown: "+learner.Addr) {
-		t.Errorf("with a dead learner:\n%s", out)
-	}
-	c.must(regexp.MustCompile("remove it with: mqadmin (.*)").FindStringSubmatch(out)[1], "success")
-	if out := c.awaitStatus("", 0, ""); strings.Contains(out, learner.Addr) {
-		t.Errorf("after the removal:\n%s", out)
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		servers := testcluster.Start(t, testcluster.Options{Controllers: 1, Brokers: 3})
+		c := &cluster{t: t, names: servers.Names, words: strings.NewReplacer(), ran: map[string]bool{}}
+		learner := servers.AddBroker(testcluster.Keys{"asyncLearner": "true"})
+		c.awaitStatus("", 0, `(?s)up \(Castor embedded\).*leader \(Castor embedded\).*`+learner.Addr+
+			` +log end [^\n]*not in sync \(Castor embedded\)`)
+		servers.Crash(learner)
+		out := c.awaitStatus("", 0, "remove it with: mqadmin")
+		if strings.Contains(out, "CastorReplicaOutOfSync") ||
+			!strings.Contains(out, "CastorProcessDown: "+learner.Addr) {
+			t.Errorf("with a dead learner:\n%s", out)
+		}
+		c.must(regexp.MustCompile("remove it with: mqadmin (.*)").FindStringSubmatch(out)[1], "success")
+		if out := c.awaitStatus("", 0, ""); strings.Contains(out, learner.Addr) {
+			t.Errorf("after the removal:\n%s", out)
+		}
+	})
 }
 
 func TestStatusNamesTheTopicsThatFillADisk(t *testing.T) {
