@@ -40,13 +40,16 @@ const (
 	patience = time.Minute
 )
 
-// brokerKeys give a broker small files, and keep a busy machine from causing an election. The
-// controllers notice a killed broker by its closed port. Retention is the same at every hour.
+// brokerKeys give a broker small files. Retention is the same at every hour.
 var brokerKeys = Keys{
 	"enablePropertyFilter": "true", "deleteWhen": "",
 	"mappedFileSizeCommitLog": "16777216", "mappedFileSizeConsumeQueue": "20000",
 	"maxHashSlotNum": "1000", "maxIndexNum": "4000", "controllerHeartBeatTimeoutMills": "3000",
 }
+
+// realTimeKeys keep a busy machine from causing an election in a Cluster. The controllers notice a
+// killed broker by its closed port.
+var realTimeKeys = Keys{"controllerHeartBeatTimeoutMills": "60000"}
 
 // Merge returns the keys of all maps. Later maps take precedence.
 func Merge(all ...Keys) Keys {
@@ -86,9 +89,13 @@ func Start(t testing.TB, o Options) *Cluster {
 		level = zap.ErrorLevel
 	}
 	core, logged := observer.New(level)
+	keys := brokerKeys
+	if simnet.Of(t) == nil {
+		keys = Merge(keys, realTimeKeys)
+	}
 	servers, err := dev.Start(context.Background(), dev.Options{
 		Dir: check.MemoryDir(t), Log: zap.New(core), Brokers: -1, Controllers: cmp.Or(o.Controllers, -1),
-		Keys: Merge(brokerKeys, o.Keys), NamesKeys: o.NamesKeys, SecretFile: o.SecretFile, FS: vfs.Unsynced{},
+		Keys: Merge(keys, o.Keys), NamesKeys: o.NamesKeys, SecretFile: o.SecretFile, FS: vfs.Unsynced{},
 		Net: hostsOf(t),
 	})
 	t.Cleanup(func() {
