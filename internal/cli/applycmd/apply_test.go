@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -76,57 +77,63 @@ quotas:
 `
 
 func TestApplyAsksAndCanBeRepeated(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	empty, path := f.export(), f.save("c.yaml", sample)
-	f.apply(sample, "-dry-run", `+ topic "Audit": readQueueNums 1, writeQueueNums 1 (on b)`, `+ user "shop"`, "dry run")
-	expect(t, f.run(ApplyCommand, "no\n", "-f", path), "Changes in", "failed: nothing was changed")
-	expect(t, f.run(ApplyCommand, "", "-f", path), "failed: nothing was changed")
-	check.Equal(t, "the cluster", f.export(), empty)
-	expect(t, f.run(ApplyCommand, "yes\n", "-f", path), applied)
-	f.apply(sample, "-prune", unchanged)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		empty, path := f.export(), f.save("c.yaml", sample)
+		f.apply(sample, "-dry-run", `+ topic "Audit": readQueueNums 1, writeQueueNums 1 (on b)`, `+ user "shop"`,
+			"dry run")
+		expect(t, f.run(ApplyCommand, "no\n", "-f", path), "Changes in", "failed: nothing was changed")
+		expect(t, f.run(ApplyCommand, "", "-f", path), "failed: nothing was changed")
+		check.Equal(t, "the cluster", f.export(), empty)
+		expect(t, f.run(ApplyCommand, "yes\n", "-f", path), applied)
+		f.apply(sample, "-prune", unchanged)
 
-	check.NoError(t, f.client.PutGroup(t.Context(), f.brokers["a"].Addr, new(defaultGroup("castor-mirror-X-T"))))
-	check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["a"].Addr, new(newTopic("%DLQ%billing"))))
-	check.Equal(t, "the export", f.export(), sampleExport)
-	check.Equal(t, "the output with -o", f.export("-o", path), "")
-	check.Equal(t, "the file", string(check.Must(os.ReadFile(path))), sampleExport)
-	expect(t, f.export("-o", f.dir), "no regular file")
-	f.apply(sampleExport, "-prune", unchanged)
-	f.apply("topics: {Audit: {perm: 4}}", "", `~ topic "Audit": perm 6 -> 4 (on b)`, "!+ topic", applied)
+		check.NoError(t, f.client.PutGroup(t.Context(), f.brokers["a"].Addr, new(defaultGroup("castor-mirror-X-T"))))
+		check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["a"].Addr, new(newTopic("%DLQ%billing"))))
+		check.Equal(t, "the export", f.export(), sampleExport)
+		check.Equal(t, "the output with -o", f.export("-o", path), "")
+		check.Equal(t, "the file", string(check.Must(os.ReadFile(path))), sampleExport)
+		expect(t, f.export("-o", f.dir), "no regular file")
+		f.apply(sampleExport, "-prune", unchanged)
+		f.apply("topics: {Audit: {perm: 4}}", "", `~ topic "Audit": perm 6 -> 4 (on b)`, "!+ topic", applied)
+	})
 }
 
 func TestOnlyPruneRemoves(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	f.apply(sample, "", applied)
-	const bare = "topics: {Orders: , Audit: }\nconsumerGroups: {billing: {retryMaxTimes: 5}}\nusers: {shop: }\nquotas:"
-	f.apply(bare, "", `"message.type"`, `"Topic:Orders"`, "read ban", "request mode", `"messagesIn"`, unchanged)
-	f.apply("topics: {Audit: {attributes: {deletion.protection: true}}}", "", applied)
-	f.apply(nothing, "", `topic "Orders"`, unchanged)
-	f.apply(nothing, "-prune", "failed: nothing was changed", "c.yaml:1: the topic Audit is protected")
-	f.apply(bare, "-prune", applied)
-	expect(t, f.export(), "!FIFO", "!rules", "!readBans", "!requestModes", "!messagesIn", "shop", "Audit")
-	f.apply("topics: {Orders: }", "-prune", `- topic "Audit", which loses all its messages`,
-		"!billing", "!shop", applied)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.apply(sample, "", applied)
+		const bare = "topics: {Orders: , Audit: }\nconsumerGroups: {billing: {retryMaxTimes: 5}}\n" +
+			"users: {shop: }\nquotas:"
+		f.apply(bare, "", `"message.type"`, `"Topic:Orders"`, "read ban", "request mode", `"messagesIn"`, unchanged)
+		f.apply("topics: {Audit: {attributes: {deletion.protection: true}}}", "", applied)
+		f.apply(nothing, "", `topic "Orders"`, unchanged)
+		f.apply(nothing, "-prune", "failed: nothing was changed", "c.yaml:1: the topic Audit is protected")
+		f.apply(bare, "-prune", applied)
+		expect(t, f.export(), "!FIFO", "!rules", "!readBans", "!requestModes", "!messagesIn", "shop", "Audit")
+		f.apply("topics: {Orders: }", "-prune", `- topic "Audit", which loses all its messages`,
+			"!billing", "!shop", applied)
 
-	mirror := defaultGroup("castor-mirror-X-T")
-	check.NoError(t, f.client.PutGroup(t.Context(), f.brokers["a"].Addr, &mirror))
-	f.apply(nothing, "-prune", `"root" stays, because this command`, `"inner" stays, because the servers`, applied)
-	expect(t, f.export(), "topics: {}\nconsumerGroups: {}\n", "!shop", "root:", "inner:")
-	groups := check.Must(f.client.UserGroups(t.Context(), f.brokers["a"].Addr)).SubscriptionGroupTable
-	check.Equal(t, "the mirror's state", groups[mirror.GroupName].GroupName, mirror.GroupName)
+		mirror := defaultGroup("castor-mirror-X-T")
+		check.NoError(t, f.client.PutGroup(t.Context(), f.brokers["a"].Addr, &mirror))
+		f.apply(nothing, "-prune", `"root" stays, because this command`, `"inner" stays, because the servers`, applied)
+		expect(t, f.export(), "topics: {}\nconsumerGroups: {}\n", "!shop", "root:", "inner:")
+		groups := check.Must(f.client.UserGroups(t.Context(), f.brokers["a"].Addr)).SubscriptionGroupTable
+		check.Equal(t, "the mirror's state", groups[mirror.GroupName].GroupName, mirror.GroupName)
+	})
 }
 
 func TestUsersOfACLFilesAreLeftAlone(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "plain_acl.yml")
-	check.NoError(t, os.WriteFile(path, []byte("accounts:\n- {accessKey: legacy, secretKey: legacy-secret}\n"), 0o600))
-	f := start(t, testcluster.Keys{"aclEnable": "true", "aclFilePath": path})
-	check.Equal(t, "the users", len(check.Must(f.client.Users(t.Context(), f.brokers["a"].Addr, "legacy"))), 1)
-	expect(t, f.export(), "root:", "!legacy")
-	f.apply(nothing, "-prune", unchanged)
-	f.apply("users:\n  legacy: {passwordEnv: PW}", "", "c.yaml:2: ", "ACL file")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "plain_acl.yml")
+		check.NoError(t, os.WriteFile(path, []byte("accounts:\n- {accessKey: legacy, secretKey: legacy-secret}\n"),
+			0o600))
+		f := start(t, testcluster.Keys{"aclEnable": "true", "aclFilePath": path})
+		check.Equal(t, "the users", len(check.Must(f.client.Users(t.Context(), f.brokers["a"].Addr, "legacy"))), 1)
+		expect(t, f.export(), "root:", "!legacy")
+		f.apply(nothing, "-prune", unchanged)
+		f.apply("users:\n  legacy: {passwordEnv: PW}", "", "c.yaml:2: ", "ACL file")
+	})
 }
 
 func TestSuperUsersStayIfABrokerDoesNotTellItsOwn(t *testing.T) {
@@ -138,150 +145,163 @@ func TestSuperUsersStayIfABrokerDoesNotTellItsOwn(t *testing.T) {
 }
 
 func TestPasswords(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	password := func() string { return check.Must(f.client.User(t.Context(), f.brokers["b"].Addr, "shop")).Password }
-	shop := body.UserInfo{Username: "shop", Password: "old-secret"}
-	check.NoError(t, f.client.CreateUser(t.Context(), f.brokers["a"].Addr, shop))
-	f.apply("users: {shop: {passwordEnv: UNSET, disabled: true}}", "", applied)
-	check.Equal(t, "after an unset variable", password(), "old-secret")
-	f.save("pw", "\xef\xbb\xbfnew-secret\r\n")
-	f.apply("users: {shop: {passwordFile: pw}}", "", "a new password", applied)
-	check.Equal(t, "from a file", password(), "new-secret")
-	f.apply("users: {shop: {passwordFile: pw}}", "", unchanged)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		password := func() string {
+			return check.Must(f.client.User(t.Context(), f.brokers["b"].Addr, "shop")).Password
+		}
+		shop := body.UserInfo{Username: "shop", Password: "old-secret"}
+		check.NoError(t, f.client.CreateUser(t.Context(), f.brokers["a"].Addr, shop))
+		f.apply("users: {shop: {passwordEnv: UNSET, disabled: true}}", "", applied)
+		check.Equal(t, "after an unset variable", password(), "old-secret")
+		f.save("pw", "\xef\xbb\xbfnew-secret\r\n")
+		f.apply("users: {shop: {passwordFile: pw}}", "", "a new password", applied)
+		check.Equal(t, "from a file", password(), "new-secret")
+		f.apply("users: {shop: {passwordFile: pw}}", "", unchanged)
 
-	// A user that is not super cannot compare passwords.
-	const ops = `users: {ops: {passwordEnv: PW, rules: [{resource: "*", actions: [All], decision: Allow}]}`
-	f.apply(ops+"}", "", applied)
-	f.env["ROCKETMQ_ACCESS_KEY"], f.env["ROCKETMQ_SECRET_KEY"] = "ops", f.env["PW"]
-	f.apply(ops+", shop: {passwordEnv: PW}}", "", "set again", `!  user "ops"`, applied)
-	check.Equal(t, "from a variable", password(), f.env["PW"])
-	f.apply(ops+", shop: {super: true}}", "", "c.yaml:1: ", "only a super user")
-	f.apply("users: {ops: }", "-prune", "c.yaml:1: ", "this command needs them")
-	f.apply("users: {ops: {passwordFile: pw}}", "", "c.yaml:1: ", "must not change")
+		// A user that is not super cannot compare passwords.
+		const ops = `users: {ops: {passwordEnv: PW, rules: [{resource: "*", actions: [All], decision: Allow}]}`
+		f.apply(ops+"}", "", applied)
+		f.env["ROCKETMQ_ACCESS_KEY"], f.env["ROCKETMQ_SECRET_KEY"] = "ops", f.env["PW"]
+		f.apply(ops+", shop: {passwordEnv: PW}}", "", "set again", `!  user "ops"`, applied)
+		check.Equal(t, "from a variable", password(), f.env["PW"])
+		f.apply(ops+", shop: {super: true}}", "", "c.yaml:1: ", "only a super user")
+		f.apply("users: {ops: }", "-prune", "c.yaml:1: ", "this command needs them")
+		f.apply("users: {ops: {passwordFile: pw}}", "", "c.yaml:1: ", "must not change")
+	})
 }
 
 func TestBadFileChangesNothing(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	f.apply(`topics: {Fifo: {queues: 2, attributes: {message.type: FIFO}}, Plain: {queues: 2}, S: {staticQueues: 2},
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.apply(`topics: {Fifo: {queues: 2, attributes: {message.type: FIFO}}, Plain: {queues: 2}, S: {staticQueues: 2},
   Table: {placement: {a: {queues: 1}}, attributes: {cleanup.policy: COMPACTION}}, Listed: {orderList: "a:8"}}`, "",
-		applied)
-	for _, topic := range []string{"Fifo", "Table", "Listed"} {
-		f.send("a", topic, 0)
-	}
-	f.send("b", "Plain", 1)
-	f.save("mask", "******")
-	before := f.export()
-	for _, c := range []struct{ section, entry, want string }{
-		{"topics", "a b: {}", "illegal characters"},
-		{"topics", "TBW102: {}", "belongs to the brokers"},
-		{"topics", `"%RETRY%g": {}`, "belongs to the brokers"},
-		{"topics", "T: {attributes: {message.typ: FIFO}}", "message.type"},
-		{"topics", "T: {attributes: {message.type: fifo}}", "not in set"},
-		{"topics", "T: {attributes: {message.type: MIXED}}", "enableMixedMessageType"},
-		{"topics", "T: {attributes: {reserve.time: 99999}}", "fileReservedTime"},
-		{"topics", "T: {attributes: {reserve.time: 1, cleanup.policy: COMPACTION}}", "a compacted topic has no"},
-		{"topics", "T: {placement: {c: {}}}", `no broker group "c"`},
-		{"topics", "T: {placement: {}}", "names no broker group"},
-		{"topics", "T: {queues: -1}", "from 0 to"},
-		{"topics", "T: {queues: 1, readQueueNums: 1}", "give queues, or"},
-		{"topics", "T: {perm: 8}", "perm is"},
-		{"topics", "T: {topicFilterType: X}", "SINGLE_TAG"},
-		{"topics", "T: {writeQueueNums: 9}", "stranded"},
-		{"topics", `T: {orderList: "a:1,b:1"}`, "not broker:queues"},
-		{"topics", `T: {orderList: "a:9"}`, "only 8 write queues"},
-		{"topics", "T: {staticQueues: 0}", "from 1 to"},
-		{"topics", "T: {staticQueues: 1, attributes: {cleanup.policy: COMPACTION}}", "both"},
-		{"topics", "S: {staticQueues: 3}", "updateStaticTopic"},
-		{"topics", "S: {queues: 3}", "is static"},
-		{"topics", "Plain: {staticQueues: 2}", "ordinary topic"},
-		{"topics", "Plain: {attributes: {cleanup.policy: COMPACTION}}", "after the creation"},
-		{"topics", "Plain: {queues: 1}", "fewer read queues on b would strand"},
-		{"topics", "Plain: {placement: {a: }}", "also on b"},
-		{"topics", "Fifo: {queues: 3}", "would move sharding keys"},
-		{"topics", "Fifo: {placement: {a: , b: {perm: 4}}}", "would move sharding keys"},
-		{"topics", "Table: {placement: {a: , b: }, attributes: {cleanup.policy: COMPACTION}}", "castor group add"},
-		{"topics", `Listed: {orderList: "a:8;b:8"}`, "would move sharding keys"},
-		{"consumerGroups", "a.b: {}", "illegal characters"},
-		{"consumerGroups", "castor-mirror-x: {}", "belongs to a server or a tool"},
-		{"consumerGroups", "g: {attributes: {priority.factor: 101}}", "not in range"},
-		{"consumerGroups", "g: {retryQueueNums: -1}", "from 0 to"},
-		{"consumerGroups", "g: {groupRetryPolicy: {type: LINEAR}}", "EXPONENTIAL"},
-		{"consumerGroups", "g: {subscriptionDataSet: [{topic: " + strings.Repeat("x", 1<<16) + "}]}", "the limit is"},
-		{"consumerGroups", "g: {brokerGroups: {c: }}", "no broker group"},
-		{"consumerGroups", "g: {readBans: [a b]}", "illegal characters"},
-		{"consumerGroups", "g: {readBans: [T, T]}", "twice"},
-		{"consumerGroups", "g: {requestModes: {T: {mode: POP}}}", "no such topic"},
-		{"consumerGroups", "g: {requestModes: {Plain: {mode: PUSH}}}", "PULL or POP"},
-		{"consumerGroups", "g: {brokerGroups: {b: {requestModes: {Table: {mode: POP}}}}}", "b does not have"},
-		{"users", `" u": {passwordEnv: PW}`, "outer spaces"},
-		{"users", "u: {passwordEnv: UNSET}", "set UNSET"},
-		{"users", "u: {passwordEnv: my-secret}", "name of a variable"},
-		{"users", "u: {passwordFile: missing}", "no such file"},
-		{"users", "u: {passwordFile: mask}", "is the mask"},
-		{"users", "u: {passwordFile: mask, passwordEnv: PW}", "not both"},
-		{"users", "root: {}", "this command signs as it"},
-		{"users", "inner: {super: true, passwordEnv: PW}", "the servers sign as it"},
-		{"users", `u: {passwordEnv: PW, rules: [{resource: "Topic:A", actions: [Send], decision: Deny}]}`, `"Send"`},
-		{"users", `u: {passwordEnv: PW, rules: [{resource: "Topic:A;B", actions: [Pub], decision: Deny}]}`, "nothing"},
-		{"users", `u: {passwordEnv: PW, rules: [&r {resource: "*", actions: [Pub], decision: Deny}, *r]}`, "already"},
-		{"quotas", "shop: {messagesIn: 1}", "not User:name"},
-		{"quotas", "Topic:A,B: {messagesIn: 1}", "can match nothing"},
-		{"quotas", "Topic:T: {messageIn: 1}", "messagesIn"},
-		{"quotas", "Topic:T: {timers: 1}", "cannot have"},
-		{"quotas", "{Topic:T: {}, topic:T: {}}", "twice"},
-	} {
-		good := "quotas: {Topic:Good: {bytesIn: 1}}"
-		if c.section == "quotas" {
-			good = "consumerGroups: {good: }"
+			applied)
+		for _, topic := range []string{"Fifo", "Table", "Listed"} {
+			f.send("a", topic, 0)
 		}
-		f.apply(good+"\n"+c.section+":\n  "+c.entry, "-prune", "failed: nothing was changed", "c.yaml:3: ", c.want)
-	}
-	check.Equal(t, "the cluster", f.export(), before)
-	// These changes move no key and strand nothing.
-	f.apply("topics: {Fifo: {perm: 4}, Plain: {placement: {a: {queues: 1}, b: {queues: 3}}}}", "", applied)
-	f.apply("topics: {Fifo: {perm: 6}, S: {attributes: {message.type: NORMAL}}}", "", applied)
+		f.send("b", "Plain", 1)
+		f.save("mask", "******")
+		before := f.export()
+		for _, c := range []struct{ section, entry, want string }{
+			{"topics", "a b: {}", "illegal characters"},
+			{"topics", "TBW102: {}", "belongs to the brokers"},
+			{"topics", `"%RETRY%g": {}`, "belongs to the brokers"},
+			{"topics", "T: {attributes: {message.typ: FIFO}}", "message.type"},
+			{"topics", "T: {attributes: {message.type: fifo}}", "not in set"},
+			{"topics", "T: {attributes: {message.type: MIXED}}", "enableMixedMessageType"},
+			{"topics", "T: {attributes: {reserve.time: 99999}}", "fileReservedTime"},
+			{"topics", "T: {attributes: {reserve.time: 1, cleanup.policy: COMPACTION}}", "a compacted topic has no"},
+			{"topics", "T: {placement: {c: {}}}", `no broker group "c"`},
+			{"topics", "T: {placement: {}}", "names no broker group"},
+			{"topics", "T: {queues: -1}", "from 0 to"},
+			{"topics", "T: {queues: 1, readQueueNums: 1}", "give queues, or"},
+			{"topics", "T: {perm: 8}", "perm is"},
+			{"topics", "T: {topicFilterType: X}", "SINGLE_TAG"},
+			{"topics", "T: {writeQueueNums: 9}", "stranded"},
+			{"topics", `T: {orderList: "a:1,b:1"}`, "not broker:queues"},
+			{"topics", `T: {orderList: "a:9"}`, "only 8 write queues"},
+			{"topics", "T: {staticQueues: 0}", "from 1 to"},
+			{"topics", "T: {staticQueues: 1, attributes: {cleanup.policy: COMPACTION}}", "both"},
+			{"topics", "S: {staticQueues: 3}", "updateStaticTopic"},
+			{"topics", "S: {queues: 3}", "is static"},
+			{"topics", "Plain: {staticQueues: 2}", "ordinary topic"},
+			{"topics", "Plain: {attributes: {cleanup.policy: COMPACTION}}", "after the creation"},
+			{"topics", "Plain: {queues: 1}", "fewer read queues on b would strand"},
+			{"topics", "Plain: {placement: {a: }}", "also on b"},
+			{"topics", "Fifo: {queues: 3}", "would move sharding keys"},
+			{"topics", "Fifo: {placement: {a: , b: {perm: 4}}}", "would move sharding keys"},
+			{"topics", "Table: {placement: {a: , b: }, attributes: {cleanup.policy: COMPACTION}}", "castor group add"},
+			{"topics", `Listed: {orderList: "a:8;b:8"}`, "would move sharding keys"},
+			{"consumerGroups", "a.b: {}", "illegal characters"},
+			{"consumerGroups", "castor-mirror-x: {}", "belongs to a server or a tool"},
+			{"consumerGroups", "g: {attributes: {priority.factor: 101}}", "not in range"},
+			{"consumerGroups", "g: {retryQueueNums: -1}", "from 0 to"},
+			{"consumerGroups", "g: {groupRetryPolicy: {type: LINEAR}}", "EXPONENTIAL"},
+			{"consumerGroups", "g: {subscriptionDataSet: [{topic: " + strings.Repeat("x", 1<<16) + "}]}",
+				"the limit is"},
+			{"consumerGroups", "g: {brokerGroups: {c: }}", "no broker group"},
+			{"consumerGroups", "g: {readBans: [a b]}", "illegal characters"},
+			{"consumerGroups", "g: {readBans: [T, T]}", "twice"},
+			{"consumerGroups", "g: {requestModes: {T: {mode: POP}}}", "no such topic"},
+			{"consumerGroups", "g: {requestModes: {Plain: {mode: PUSH}}}", "PULL or POP"},
+			{"consumerGroups", "g: {brokerGroups: {b: {requestModes: {Table: {mode: POP}}}}}", "b does not have"},
+			{"users", `" u": {passwordEnv: PW}`, "outer spaces"},
+			{"users", "u: {passwordEnv: UNSET}", "set UNSET"},
+			{"users", "u: {passwordEnv: my-secret}", "name of a variable"},
+			{"users", "u: {passwordFile: missing}", "no such file"},
+			{"users", "u: {passwordFile: mask}", "is the mask"},
+			{"users", "u: {passwordFile: mask, passwordEnv: PW}", "not both"},
+			{"users", "root: {}", "this command signs as it"},
+			{"users", "inner: {super: true, passwordEnv: PW}", "the servers sign as it"},
+			{"users", `u: {passwordEnv: PW, rules: [{resource: "Topic:A", actions: [Send], decision: Deny}]}`,
+				`"Send"`},
+			{"users", `u: {passwordEnv: PW, rules: [{resource: "Topic:A;B", actions: [Pub], decision: Deny}]}`,
+				"nothing"},
+			{"users", `u: {passwordEnv: PW, rules: [&r {resource: "*", actions: [Pub], decision: Deny}, *r]}`,
+				"already"},
+			{"quotas", "shop: {messagesIn: 1}", "not User:name"},
+			{"quotas", "Topic:A,B: {messagesIn: 1}", "can match nothing"},
+			{"quotas", "Topic:T: {messageIn: 1}", "messagesIn"},
+			{"quotas", "Topic:T: {timers: 1}", "cannot have"},
+			{"quotas", "{Topic:T: {}, topic:T: {}}", "twice"},
+		} {
+			good := "quotas: {Topic:Good: {bytesIn: 1}}"
+			if c.section == "quotas" {
+				good = "consumerGroups: {good: }"
+			}
+			f.apply(good+"\n"+c.section+":\n  "+c.entry, "-prune", "failed: nothing was changed", "c.yaml:3: ", c.want)
+		}
+		check.Equal(t, "the cluster", f.export(), before)
+		// These changes move no key and strand nothing.
+		f.apply("topics: {Fifo: {perm: 4}, Plain: {placement: {a: {queues: 1}, b: {queues: 3}}}}", "", applied)
+		f.apply("topics: {Fifo: {perm: 6}, S: {attributes: {message.type: NORMAL}}}", "", applied)
+	})
 }
 
 func TestConsumersReadNewQueuesFromTheBeginning(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	f.apply("{topics: {T: {placement: {a: {queues: 1}}}}, consumerGroups: {g: }}", "", applied)
-	f.send("a", "T", 0)
-	q := adminclient.Broker{Addr: f.brokers["a"].Addr}.Queue("T", 0)
-	check.NoError(t, f.client.CommitOffset(t.Context(), q, "g", 1))
-	f.apply("topics: {T: {queues: 2, placement: {a: , b: }}}", "", applied)
-	for group, want := range map[string]string{"a": "map[0:1 1:0]", "b": "map[0:0 1:0]"} {
-		offsets := check.Must(f.client.CommittedOffsets(t.Context(), f.brokers[group].Addr))
-		check.Equal(t, group, fmt.Sprint(offsets[adminclient.Subscription{Group: "g", Topic: "T"}]), want)
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.apply("{topics: {T: {placement: {a: {queues: 1}}}}, consumerGroups: {g: }}", "", applied)
+		f.send("a", "T", 0)
+		q := adminclient.Broker{Addr: f.brokers["a"].Addr}.Queue("T", 0)
+		check.NoError(t, f.client.CommitOffset(t.Context(), q, "g", 1))
+		f.apply("topics: {T: {queues: 2, placement: {a: , b: }}}", "", applied)
+		for group, want := range map[string]string{"a": "map[0:1 1:0]", "b": "map[0:0 1:0]"} {
+			offsets := check.Must(f.client.CommittedOffsets(t.Context(), f.brokers[group].Addr))
+			check.Equal(t, group, fmt.Sprint(offsets[adminclient.Subscription{Group: "g", Topic: "T"}]), want)
+		}
+	})
 }
 
 func TestApplyFinishesAfterAnyInterruption(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	step := int32(1)
-	if testing.Short() {
-		step = 3
-	}
-	for requests, more := int32(1), true; more; requests += step {
-		more = f.interrupt(sample, requests)
-		f.apply(sample, "", "!failed")
-		check.Equal(t, fmt.Sprint("after ", requests), f.export(), sampleExport)
-		f.interrupt(nothing, 2*requests)
-		f.apply(nothing, "-prune", "!failed")
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		step := int32(1)
+		if testing.Short() {
+			step = 3
+		}
+		for requests, more := int32(1), true; more; requests += step {
+			more = f.interrupt(sample, requests)
+			f.apply(sample, "", "!failed")
+			check.Equal(t, fmt.Sprint("after ", requests), f.export(), sampleExport)
+			f.interrupt(nothing, 2*requests)
+			f.apply(nothing, "-prune", "!failed")
+		}
+	})
 }
 
 func TestMissingGroupFailsBothCommands(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	f.Crash(f.brokers["b"])
-	check.Eventually(t, "b has left", func() bool { return len(check.Must(f.client.Brokers(t.Context(), ""))) == 1 })
-	expect(t, f.export(), "failed: ", "no broker of b", "!topics")
-	f.apply(sample, "", "failed: ", "no broker of b")
-	check.Equal(t, "users", len(check.Must(f.client.Users(t.Context(), f.brokers["a"].Addr, "shop"))), 0)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		f.Crash(f.brokers["b"])
+		check.Eventually(t, "b has left", func() bool {
+			return len(check.Must(f.client.Brokers(t.Context(), ""))) == 1
+		})
+		expect(t, f.export(), "failed: ", "no broker of b", "!topics")
+		f.apply(sample, "", "failed: ", "no broker of b")
+		check.Equal(t, "users", len(check.Must(f.client.Users(t.Context(), f.brokers["a"].Addr, "shop"))), 0)
+	})
 }
 
 func TestExportNamesDisagreements(t *testing.T) {
@@ -342,34 +362,36 @@ func (meanwhile asking) Write(p []byte) (int, error) {
 }
 
 func TestApplyLooksAgainAfterItsQuestionAndAtTheEnd(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	path := f.save("asked.yaml", "topics: {T: }")
-	env := cli.Env{Getenv: f.getenv, Stdin: strings.NewReader("yes\n"), Stderr: io.Discard}
-	env.Stdout = asking(func() { f.apply("topics: {Late: }", "", applied) })
-	err := ApplyCommand(env).Run(t.Context(), []string{"-prune", "-f", path})
-	expect(t, fmt.Sprint(err), "no longer those shown")
-	expect(t, f.export(), "Late:", "!  T:")
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		path := f.save("asked.yaml", "topics: {T: }")
+		env := cli.Env{Getenv: f.getenv, Net: f.Net, Stdin: strings.NewReader("yes\n"), Stderr: io.Discard}
+		env.Stdout = asking(func() { f.apply("topics: {Late: }", "", applied) })
+		err := ApplyCommand(env).Run(t.Context(), []string{"-prune", "-f", path})
+		expect(t, fmt.Sprint(err), "no longer those shown")
+		expect(t, f.export(), "Late:", "!  T:")
 
-	cfg := f.client.Config
-	cfg.Transport = forgetting{cfg.Transport, f.brokers["b"].Addr}
-	lossy := &tool{Env: env, client: adminclient.New(cfg)}
-	err = lossy.apply(t.Context(), decode("c.yaml", []byte("topics: {Late: {perm: 4}}")), applyOptions{yes: true})
-	expect(t, fmt.Sprint(err), "these differences remain", "perm 6 -> 4 (on b)", "run the command again")
+		cfg := f.client.Config
+		cfg.Transport = forgetting{cfg.Transport, f.brokers["b"].Addr}
+		lossy := &tool{Env: env, client: adminclient.New(cfg)}
+		err = lossy.apply(t.Context(), decode("c.yaml", []byte("topics: {Late: {perm: 4}}")), applyOptions{yes: true})
+		expect(t, fmt.Sprint(err), "these differences remain", "perm 6 -> 4 (on b)", "run the command again")
+	})
 }
 
 // The POP retries of the group a in the topic b are in the topic that is named like the retry topic of a_b.
 func TestRetriesOfAnotherGroupAreNeitherTakenNorPruned(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	const retries, owner = "%RETRY%shop_Orders", "topics: {Orders: }\nconsumerGroups:\n  shop:\n"
-	f.apply(owner+"  shop_Orders:", "", applied)
-	check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["b"].Addr, new(newTopic(retries))))
-	f.send("b", retries, 0)
-	f.apply(owner, "-prune", `- consumer group "shop_Orders"`, applied)
-	q := adminclient.Broker{Addr: f.brokers["b"].Addr}.Queue(retries, 0)
-	check.Equal(t, "retries", check.Must(f.client.MaxOffset(t.Context(), q)), 1)
-	f.apply(owner+"  shop_Orders:", "", "failed: nothing was changed", "c.yaml:4: ", `retries of "shop"`)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		const retries, owner = "%RETRY%shop_Orders", "topics: {Orders: }\nconsumerGroups:\n  shop:\n"
+		f.apply(owner+"  shop_Orders:", "", applied)
+		check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["b"].Addr, new(newTopic(retries))))
+		f.send("b", retries, 0)
+		f.apply(owner, "-prune", `- consumer group "shop_Orders"`, applied)
+		q := adminclient.Broker{Addr: f.brokers["b"].Addr}.Queue(retries, 0)
+		check.Equal(t, "retries", check.Must(f.client.MaxOffset(t.Context(), q)), 1)
+		f.apply(owner+"  shop_Orders:", "", "failed: nothing was changed", "c.yaml:4: ", `retries of "shop"`)
+	})
 }
 
 func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {

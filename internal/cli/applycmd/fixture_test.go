@@ -64,7 +64,7 @@ func (f *fixture) getenv(name string) string {
 func (f *fixture) run(command func(cli.Env) cli.Command, answer string, args ...string) string {
 	f.t.Helper()
 	var out strings.Builder
-	env := cli.Env{Getenv: f.getenv, Stdin: strings.NewReader(answer), Stdout: &out, Stderr: &out}
+	env := cli.Env{Getenv: f.getenv, Net: f.Net, Stdin: strings.NewReader(answer), Stdout: &out, Stderr: &out}
 	if err := command(env).Run(f.t.Context(), args); err != nil {
 		out.WriteString("failed: " + err.Error())
 	}
@@ -139,7 +139,7 @@ func (f forgetting) Call(
 
 // interrupt makes the first requests of a plan, and reports whether there were more.
 func (f *fixture) interrupt(text string, requests int32) bool {
-	t := &tool{Env: cli.Env{Getenv: f.getenv, Stderr: os.Stderr}, client: f.client}
+	t := &tool{Env: cli.Env{Getenv: f.getenv, Net: f.Net, Stderr: os.Stderr}, client: f.client}
 	file := decode("c.yaml", []byte(text))
 	file.readPasswords(t.Env)
 	p := check.Must(t.plan(f.t.Context(), file, applyOptions{prune: true}))

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -118,25 +119,26 @@ func populateUser(r *rand.Rand, want map[string]map[adminclient.Key]any, name st
 }
 
 func TestExportSurvivesARoundTrip(t *testing.T) {
-	t.Parallel()
-	f := start(t, nil)
-	empty := f.export()
-	seeds := uint64(5)
-	if testing.Short() {
-		seeds = 2
-	}
-	for seed := range seeds {
-		t.Log("seed", seed)
-		populate(f, rand.New(rand.NewPCG(seed, 0)))
-		text := expect(t, f.export(), "!failed")
-		f.apply(text, "-prune", unchanged, "!Not in the file")
-		f.apply(expect(t, f.export("-json"), `{"`), "-prune", unchanged, "!Not in the file")
-		f.apply(nothing, "-prune", applied)
-		check.Equal(t, "the emptied cluster", f.export(), empty)
-		f.apply(text, "", applied)
-		check.Equal(t, "the second export", f.export(), text)
-		f.apply(nothing, "-prune", applied)
-	}
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		empty := f.export()
+		seeds := uint64(5)
+		if testing.Short() {
+			seeds = 2
+		}
+		for seed := range seeds {
+			t.Log("seed", seed)
+			populate(f, rand.New(rand.NewPCG(seed, 0)))
+			text := expect(t, f.export(), "!failed")
+			f.apply(text, "-prune", unchanged, "!Not in the file")
+			f.apply(expect(t, f.export("-json"), `{"`), "-prune", unchanged, "!Not in the file")
+			f.apply(nothing, "-prune", applied)
+			check.Equal(t, "the emptied cluster", f.export(), empty)
+			f.apply(text, "", applied)
+			check.Equal(t, "the second export", f.export(), text)
+			f.apply(nothing, "-prune", applied)
+		}
+	})
 }
 
 func TestEachUserGetsItsOwnVariable(t *testing.T) {
