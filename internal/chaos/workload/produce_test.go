@@ -17,7 +17,7 @@ import (
 type refusingBroker struct{}
 
 func (refusingBroker) Call(context.Context, string, code.Request, header.Appender, []byte) (*remoting.Reply, error) {
-	return nil, code.New(code.IllegalOperation, "no such timer")
+	return &remoting.Reply{Command: remoting.Command{Code: int32(code.IllegalOperation)}}, nil
 }
 
 // A timer's delay counts from when it is stored. Until it has passed, a refusal may mean that an earlier
