@@ -12,7 +12,8 @@ QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW))")
 DRAWS := RAPID_SEED=$(or $(SEED),1)
 # Tests share compiled packages with the build, and leave go vet to make lint.
 TEST  := $(DRAWS) CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath" go test -short -vet=off -timeout 9m
-RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 30m
+RACE  := $(DRAWS) CGO_ENABLED=1 GOFLAGS="$$(go env GOFLAGS) -trimpath" GORACE="atexit_sleep_ms=0 $$GORACE" \
+  go test -short -race -vet=off -timeout 30m
 # The gate runs these under the race detector: the paths of a send, of a pull and of replication.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
   ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/replica
@@ -100,7 +101,7 @@ sim-short: ## the scripted scenarios and the fixed seeds of the gate
 	tests/clustersim/run
 
 sim-cluster: ## the real servers in virtual time, under overlapping faults: SEEDS=500 from SEED=1 on
-	GOGC=400 SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),500) tests/clustersim/run -count=1 -timeout 120m
+	SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),500) tests/clustersim/search
 
 sim-quorum: ## a controller quorum that grows and shrinks under faults: SEEDS=100 from SEED=1 on
 	SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),100) go test -count=1 -timeout 60m -run TestMembershipSimulation ./controller
