@@ -26,24 +26,41 @@ linters:
             - {pkg: github.com/castor-mq/castor/, desc: internal/base knows nothing of the rest}
         formats:
           files:
-            - "${config-path}/{conf,message,internal/{format,rocketmq},remoting/{body,code,header}}/**"
+            - "${config-path}/{conf,message,internal/{election,format,rocketmq,version},remoting/{body,code,header}}/**"
+            - "!$test"
+          list-mode: lax
+          allow:
+            - github.com/castor-mq/castor/conf
+            - github.com/castor-mq/castor/internal/base/
+            - github.com/castor-mq/castor/internal/format
+            - github.com/castor-mq/castor/internal/rocketmq
+            - github.com/castor-mq/castor/internal/version
+            - github.com/castor-mq/castor/message
+            - github.com/castor-mq/castor/remoting/
+          deny:
+            - {pkg: github.com/castor-mq/castor/, desc: formats and pure rules import only each other and the base}
+        below-the-store:
+          files:
+            - "${config-path}/internal/storage/**"
+            - "!${config-path}/internal/storage/{backup,dledger}/**"
             - "!$test"
           deny:
-            - {pkg: github.com/castor-mq/castor/store, desc: formats lie below the store}
-            - {pkg: github.com/castor-mq/castor/internal/storage/, desc: formats lie below the store}
-            - {pkg: github.com/castor-mq/castor/remoting$, desc: formats lie below the transport}
+            - {pkg: github.com/castor-mq/castor/store, desc: the store imports this package}
         store:
-          files: ["${config-path}/store/**", "!$test"]
+          files: ["${config-path}/{store,internal/storage}/**", "!$test"]
           deny:
-            - {pkg: github.com/castor-mq/castor/remoting$, desc: the store works without a network}
+            - {pkg: github.com/castor-mq/castor/remoting$, desc: storage works without a network}
+            - {pkg: github.com/castor-mq/castor/internal/auth, desc: storage works without a network}
+            - {pkg: github.com/castor-mq/castor/internal/cluster, desc: storage works without a network}
         parts-of-the-store:
           files: ["${config-path}/store/internal/**"]
           deny:
             - {pkg: github.com/castor-mq/castor/store$, desc: name the lower parts that this part needs}
         remoting:
-          files: ["${config-path}/remoting/**", "!$test"]
+          files: ["${config-path}/{remoting,internal/{auth,cluster,telemetry}}/**", "!$test"]
           deny:
             - {pkg: github.com/castor-mq/castor/store, desc: the transport works without a store}
+            - {pkg: github.com/castor-mq/castor/internal/storage/, desc: the transport works without a store}
         ground:
           files:
             - "!${config-path}/{broker,controller,namesrv,proxy}/**"
@@ -87,6 +104,22 @@ linters:
           files: ["${config-path}/broker/internal/**", "!$test"]
           deny:
             - {pkg: github.com/castor-mq/castor/broker/internal/rpc, desc: services do not know the transport}
+        kinds:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{kinds,observe,produce,rpc}/**"
+            - "!$test"
+          list-mode: lax
+          allow: [github.com/castor-mq/castor/broker/internal/kinds/kind]
+          deny: &kinds
+            - {pkg: github.com/castor-mq/castor/broker/internal/kinds/, desc: ask package kind}
+        produce:
+          files: ["${config-path}/broker/internal/produce/**", "!$test"]
+          list-mode: lax
+          allow:
+            - github.com/castor-mq/castor/broker/internal/kinds/kind
+            - github.com/castor-mq/castor/broker/internal/kinds/timer$
+          deny: *kinds
         lmq:
           files: ["${config-path}/broker/internal/**", "!${config-path}/broker/internal/kinds/lite/**", "!$test"]
           deny:
@@ -98,6 +131,7 @@ linters:
         testkit:
           files: ["!${config-path}/{tests,internal/testkit}/**", "!${config-path}/**/*test/*.go", "!$test"]
           deny:
+            - {pkg: github.com/castor-mq/castor/castortest, desc: it is for tests}
             - {pkg: github.com/castor-mq/castor/internal/testkit/, desc: it is for tests}
             - {pkg: github.com/castor-mq/castor/broker/internal/brokertest, desc: it is for tests}
             - {pkg: github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest, desc: it is for tests}
