@@ -4,9 +4,10 @@ PKGS  := ./...
 # The binary of the fault runs asserts its invariants.
 CHECKED := $(BIN)/checked/castor
 BUILD := version=$$(scripts/version) && CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-X main.version=$$version"
-# These tests wait in real time for elections, timeouts and processes.
-SLOW  := ./tests/group ./tests/masterslave ./tests/robust ./broker/internal/kinds/static ./broker/member ./cmd/castor \
-  ./internal/server/watchdog ./proxy ./internal/server/container ./internal/cli/bench ./internal/cli/groupcmd
+# These packages run clusters or processes with real timeouts, so their tests run one package at a time.
+SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./internal/cli/clustercmd \
+  ./internal/cli/doctorcmd ./internal/console ./internal/mirror ./internal/server/container ./internal/server/daemon \
+  ./internal/server/watchdog ./proxy ./tests/admin ./tests/robust
 QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW))")
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
@@ -14,9 +15,10 @@ DRAWS := RAPID_SEED=$(or $(SEED),1)
 TEST  := $(DRAWS) CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath" go test -short -vet=off -timeout 9m
 RACE  := $(DRAWS) CGO_ENABLED=1 GOFLAGS="$$(go env GOFLAGS) -trimpath" GORACE="atexit_sleep_ms=0 $$GORACE" \
   go test -short -race -vet=off -timeout 30m
-# The gate runs these under the race detector: the paths of a send, of a pull and of replication.
+# The gate runs these under the race detector: the paths of a send, of a pull, of replication and of pins.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
-  ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/replica
+  ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/replica \
+  ./broker/internal/replication/acting ./internal/storage/projection/pins
 # .ci/install puts the linters here.
 export PATH := $(or $(CASTOR_TOOLS),$(HOME)/.cache/castor-tools)/bin:$(PATH)
 
@@ -61,7 +63,7 @@ test: ## the quick tests, which need Go alone (PKGS selects packages)
 	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter ./...,$(PKGS)),$(QUICK),$(PKGS))
 
 slow-test: ## clusters and processes in real time, and the recipes of the manual; needs Go alone
-	$(TEST) $(SLOW)
+	$(TEST) -p 1 $(SLOW)
 
 race: ## the tests of both under the race detector
 	$(RACE) $(PKGS)
@@ -114,7 +116,7 @@ model: ## model-check the election rule, and the rule with each part removed; ne
 interop: build ## official clients and tools against a real cluster; JOBS=2 suites at a time; PEER=1 runs the same against the Java broker
 	tests/interop/run
 
-interop-short: build ## the suites of the gate, one at a time: each official client, also through a failover
+interop-short: build ## the suites of the gate, one at a time: each official client, and those of gRPC through a failover
 	tests/interop/run java goclient grpc mqadmin
 
 lite-test: build ## lite topics with the Java, Python and Node clients, through a failover and a new group
@@ -148,8 +150,8 @@ chaos: build checked ## the failover table with official clients (FAILOVER=--sho
 	for mode in async-master sync-master acting-master dledger container; do $(CHECKED) chaos -delay 1ms -mode $$mode -down 2s || exit; done
 	for mode in three-sites two-sites two-sites-alone; do $(CHECKED) chaos -mode $$mode -rounds 4 || exit; done
 
-faults-short: build ## kill a master and a single broker under load, and take castor dev through its failover
-	$(BIN)/castor chaos -rounds 2 -faults kill-master,switch
+faults-short: build ## kill a master under the Java and Go clients, a single broker under load, and the master of castor dev
+	tests/failover/run.py kill:3
 	tests/crash/run --kills 2 --seed 1
 	$(BIN)/castor dev -once
 

@@ -2,7 +2,8 @@
 # The folder out/ci or out/search keeps the output of each stage, and times.tsv with its result and its seconds.
 # shellcheck shell=bash
 for name; do
-  grep -qE "^(offline_)?stage +${name}[. ]" "$script" || { echo "$script has no stage $name" >&2; exit 2; }
+  awk '$1 ~ /^(offline_)?stage$/ { print $2; sub(/\..*/, "", $2); print $2 }' "$script" | grep -Fx -- "$name" >/dev/null ||
+    { echo "$script has no stage $name" >&2; exit 2; }
 done
 selected=" $* "
 rm -rf "$out"
@@ -11,7 +12,10 @@ printf 'stage\tresult\twall\tcpu\n' >"$out/times.tsv"
 
 export CASTOR_TOOLS=${CASTOR_TOOLS:-$HOME/.cache/castor-tools}
 export PATH="$CASTOR_TOOLS/bin:$PATH:/usr/sbin"
-export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath" # Tests and builds then share compiled packages.
+export CGO_ENABLED=0 GOFLAGS="-buildvcs=false -trimpath" # Tests and builds then share compiled packages.
+# The caller's variables must not select other tests. make passes those of its command line on in MAKEFLAGS.
+unset MAKEFLAGS MFLAGS MAKEOVERRIDES GNUMAKEFLAGS
+unset SEED SEEDS SCHEDULE REPEAT ATTEMPTS BASE_OVERLAY FAULTS PKGS LONG PEER JOBS VERSION
 export CASTOR_BIN=$PWD/bin
 
 # Each stage has a session of its own, which a signal to this script does not reach.

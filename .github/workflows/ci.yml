@@ -10,7 +10,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90 # The first run fills the caches.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.26.8-bookworm # A simulated run repeats only on one release of Go.
       options: --init --privileged --shm-size 8g # The tests create namespaces and mount file systems.
     steps:
       - uses: actions/checkout@v4

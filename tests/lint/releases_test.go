@@ -50,6 +50,9 @@ func TestTagGivesEachReleaseItsTagOrChangesNothing(t *testing.T) {
 }
 
 func TestVulncheckSaysWhenItsDatabaseIsOutOfReach(t *testing.T) {
+	if _, err := exec.LookPath("curl"); err != nil {
+		t.Skip(err)
+	}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(root, "scripts/vulncheck"))
 	cmd.Env = append(os.Environ(), "GOVULNDB=file://"+t.TempDir())
 	out, _ := cmd.CombinedOutput() // The exit code is checked below.

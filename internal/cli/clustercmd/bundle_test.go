@@ -50,7 +50,6 @@ func (s *shell) bundle(flags string) map[string]string {
 }
 
 func TestBundle(t *testing.T) {
-	t.Parallel()
 	const planted = "PLANTED"
 	secretFile := filepath.Join(t.TempDir(), "secret")
 	check.NoError(t, os.WriteFile(secretFile, []byte(strings.Repeat(planted, 5)), 0o600))

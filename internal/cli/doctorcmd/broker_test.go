@@ -96,11 +96,10 @@ func TestDoctorExcusesTheServersOfADrainedHost(t *testing.T) {
 	})
 	broker := servers.Brokers[0].Addr
 	stopped := fmt.Sprint("localhost:", check.Must(freeport.Range("127.0.0.1", 1)))
+	servers.AwaitRoute("broker-a")
 	set := func(key, value string) {
 		args := []string{"updateBrokerConfig", "-b", broker, "-k", key, "-v", value}
-		check.Eventually(t, key+" is set", func() bool {
-			return mqadmin.Main(t.Context(), args, io.Discard, t.Output()) == 0
-		})
+		check.Equal(t, "the exit code for "+key, mqadmin.Main(t.Context(), args, io.Discard, t.Output()), 0)
 	}
 	examine := func() string {
 		var out strings.Builder
