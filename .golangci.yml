@@ -1,9 +1,9 @@
 # scripts/lint applies the enabled linters to the code that is new since the first release. It applies depguard, which
-# holds the layers of docs/internals/architecture.md, to all code.
+# holds the layers of docs/internals/architecture.md, to all code. It runs lll on its own.
 version: "2"
 linters:
   default: standard
-  enable: [forbidigo, godox, lll, revive]
+  enable: [forbidigo, godox, revive]
   settings:
     staticcheck:
       # SA5008: the struct tags of internal/base/fastjson have options that encoding/json lacks.

@@ -12,7 +12,8 @@
 //	apply:"..."         what a change at run time does, see Apply
 //	scope:"..."         whose value a broker's key is, see Scope; on an embedded struct it covers all its keys
 //
-// The field's doc comment is the key's documentation: docs/reference/configuration.md is generated from it (scripts/gen/confdocs).
+// The field's doc comment is the key's documentation: docs/reference/configuration.md is generated from it
+// (scripts/gen/confdocs).
 // A field is called like its key with a capital first letter; types are string, bool, int32 (Java's int) and int64 (long).
 //
 // Files are java.util.Properties (properties.go). One flat key space feeds a component, as in Java's

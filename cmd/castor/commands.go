@@ -26,7 +26,8 @@ import (
 func serverCommands() []cli.Command {
 	return []cli.Command{{
 		Name: "dev", Brief: "run a whole cluster in this process, or one broker for an application's tests",
-		Run: devcmd.Run, Example: "castor dev -dir /tmp/castor\ncastor dev -single -topic Orders -topic Payments:FIFO:4",
+		Run:     devcmd.Run,
+		Example: "castor dev -dir /tmp/castor\ncastor dev -single -topic Orders -topic Payments:FIFO:4",
 	}, {
 		Name: "server", Brief: "run all parts of one host as one service", Run: daemon.RunHost,
 		Details: "Without a file it is a single server on loopback, which keeps its data in ~/.castor/server.",

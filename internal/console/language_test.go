@@ -88,12 +88,15 @@ var sentenceSources = []string{
 	"internal/cluster/controller.go ErrNoLeader", "namesrv/named.go Reason",
 	"internal/cluster/access.go", "proxy/internal/upstream/cluster.go Trouble Ready",
 	"proxy/internal/guard/*.go errNoUsers",
-	"broker/internal/replication/ha/guarantee.go", "broker/internal/replication/ha/tail.go reason", "broker/replica/catchup.go String",
-	"broker/internal/replication/ha/*.go CheckSend CheckHealth errUnconfirmed errTooFewInSync zoneRefusal describeShortfall suffix",
+	"broker/internal/replication/ha/guarantee.go", "broker/internal/replication/ha/tail.go reason",
+	"broker/replica/catchup.go String",
+	"broker/internal/replication/ha/*.go CheckSend CheckHealth errUnconfirmed errTooFewInSync",
+	"broker/internal/replication/ha/*.go zoneRefusal describeShortfall suffix",
 	"broker/internal/observe/metrics/*.go replicaNotes pinStatus",
 	"store/store.go ErrDiskFull errRoomKept errIncomplete errStalled errDamaged errJoining",
 	"broker/internal/replication/readiness/joined.go", "broker/internal/replication/readiness/judge.go",
-	"broker/internal/retention/archive/settings.go Conflict", "broker/internal/metadata/settings/status.go reportLocked",
+	"broker/internal/retention/archive/settings.go Conflict",
+	"broker/internal/metadata/settings/status.go reportLocked",
 	"controller/*.go Reason Why explain describe describeAddrs",
 }
 
