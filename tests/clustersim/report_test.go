@@ -209,9 +209,9 @@ func (y *tally) add(r *result) {
 	}
 }
 
-// tooManyVoid reports whether the runs prove too little. Where some may be void, one always may.
+// tooManyVoid reports whether the runs prove too little. One run may always be void.
 func (y *tally) tooManyVoid() bool {
-	return len(y.void) > min(1, y.voidPercent) && 100*len(y.void) > y.voidPercent*y.runs
+	return len(y.void) > 1 && 100*len(y.void) > y.voidPercent*y.runs
 }
 
 func TestTooManyVoidRunsFail(t *testing.T) {
@@ -224,8 +224,8 @@ func TestTooManyVoidRunsFail(t *testing.T) {
 	f(5, 100, 5, false)
 	f(6, 100, 5, true)
 	f(1, 10, 5, false)
-	f(0, 10, 0, false)
-	f(1, 10, 0, true)
+	f(3, 10, 30, false)
+	f(4, 10, 30, true)
 }
 
 func (y *tally) report(t *testing.T) {
