@@ -12,7 +12,9 @@ QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW))")
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
 # Tests share compiled packages with the build, and leave go vet to make lint.
-TEST  := $(DRAWS) CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath" go test -short -vet=off -timeout 9m
+# The compiler and the linker collect garbage only near 1 GiB, which saves them a tenth. The tests keep Go's defaults.
+TEST  := $(DRAWS) CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath" GOGC=off GOMEMLIMIT=1GiB \
+  go test -exec 'env -u GOGC -u GOMEMLIMIT' -short -vet=off -timeout 9m
 RACE  := $(DRAWS) CGO_ENABLED=1 GOFLAGS="$$(go env GOFLAGS) -trimpath" GORACE="atexit_sleep_ms=0 $$GORACE" \
   go test -short -race -vet=off -timeout 30m
 # The gate runs these under the race detector: the paths of a send, of a pull, of replication and of pins.
