@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -51,7 +51,7 @@ type Service struct {
 	// FirstKept returns the offset of the first letter in a queue that no retirement has handed over.
 	FirstKept func(*queue.Queue) (int64, error)
 
-	marking sync.Mutex // A change reads the note and writes all of it.
+	marking longlock.Mutex // A change reads the note and writes all of it.
 }
 
 func (s *Service) queues(group string) []*queue.Queue {

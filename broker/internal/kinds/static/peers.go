@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
@@ -53,7 +53,7 @@ func (s *Service) forOwner(req cluster.Request) header.Appender {
 
 // route caches the route of one topic.
 type route struct {
-	mu     sync.Mutex // Held during a lookup, so that concurrent callers share it.
+	mu     longlock.Mutex // Held during a lookup, so that concurrent callers share it.
 	data   *body.TopicRouteData
 	loaded time.Time
 }

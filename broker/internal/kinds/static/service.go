@@ -33,6 +33,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -100,8 +101,8 @@ type Service struct {
 	views     sync.Map // *Mapping to *view
 	routes    sync.Map // topic to *route
 	forwarded atomic.Int64
-	waiting   limits.Budget // The bytes of the tasks.
-	adopting  sync.Mutex    // Serializes the first offsets that adopt writes.
+	waiting   limits.Budget  // The bytes of the tasks.
+	adopting  longlock.Mutex // Serializes the first offsets that adopt writes.
 
 	ctx    context.Context // Ends when the service stops.
 	cancel context.CancelFunc
@@ -151,7 +152,7 @@ type view struct {
 	handedOn  atomic.Bool // The new owners have the locks of the queues that have left.
 
 	windows  sync.Map                 // Logical id to the term in which inheritWindow has run.
-	fetching sync.Mutex               // It is held by inheritWindow, and guards silent.
+	fetching longlock.Mutex           // It is held by inheritWindow, and guards silent.
 	silent   map[string]*journal.Term // The term in which a group has not told its window.
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -34,7 +35,7 @@ type Master struct {
 
 	followers followers // After the start, only watchSlaves uses it.
 
-	termMu  sync.Mutex // Orders the replacement of the term with Leave.
+	termMu  longlock.Mutex // Orders the replacement of the term with Leave.
 	leaving bool
 
 	mu      sync.Mutex

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -14,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/event"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -31,7 +31,7 @@ type Slave struct {
 	masterAddr string           // The master's last known address.
 	follower   *lifecycle.Group // Nil unless the log is being followed.
 
-	mu          sync.Mutex       // Guards changes of role and the fields below.
+	mu          longlock.Mutex   // Guards changes of role and the fields below.
 	escape      *lifecycle.Group // Runs while this slave acts.
 	pausedUntil time.Time        // It does not act before.
 	handedBack  int64            // The bytes of progress that the master was sent.

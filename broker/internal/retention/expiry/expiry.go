@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -22,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
@@ -61,7 +61,7 @@ type Service struct {
 	Meta        *meta.Catalog
 	Replication Replication
 
-	emptying sync.Mutex // Keeps an earlier call of Empty from lowering the offsets of a later one.
+	emptying longlock.Mutex // Keeps an earlier call of Empty from lowering the offsets of a later one.
 }
 
 // Admit returns the reason why a topic cannot have a retention of this many hours, if there is one.
