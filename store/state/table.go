@@ -3,7 +3,7 @@ package state
 import (
 	"cmp"
 	"hash/maphash"
-	"slices"
+	"sort"
 	"strings"
 	"sync"
 )
@@ -113,7 +113,9 @@ func (t *table[V]) entries(first, second string) []entry[V] {
 		}
 		s.RUnlock()
 	}
-	slices.SortFunc(out, func(a, b entry[V]) int { return a.key.compare(b.key) })
+	// Go compiles the methods of a generic type again in each package that can reach the type, and
+	// most packages reach the tables. slices.SortFunc would add a copy of the sort for each V.
+	sort.Slice(out, func(i, j int) bool { return out[i].key.compare(out[j].key) < 0 })
 	return out
 }
 
