@@ -1,22 +1,28 @@
 # Castor's commands. Each target is one line; the work is done by Go and by the scripts it calls.
 BIN   := bin
 PKGS  := ./...
+# All targets build alike, so they share compiled packages. Debugging information would cost a sixth of the compiler's time.
+export CGO_ENABLED := 0
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath -gcflags=github.com/castor-mq/castor/...=-dwarf=false
 # The binary of the fault runs asserts its invariants.
 CHECKED := $(BIN)/checked/castor
-BUILD := version=$$(scripts/version) && CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-X main.version=$$version"
+BUILD := version=$$(scripts/version) && go build -buildvcs=false -ldflags "-X main.version=$$version"
 # These packages run clusters or processes with real timeouts, so their tests run one package at a time.
 SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./internal/cli/clustercmd \
   ./internal/cli/doctorcmd ./internal/console ./internal/mirror ./internal/server/container ./internal/server/daemon \
-  ./internal/server/watchdog ./proxy ./tests/admin ./tests/robust
-QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW))")
+  ./internal/server/dev/sandbox ./internal/server/watchdog ./internal/testkit/testcluster ./proxy ./tests/admin ./tests/robust
+# These each link all servers and tools, and run them in virtual time or on a stopped store.
+LARGE := ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
+  ./internal/cli/storecmd ./tests/clustersim/... ./tests/group ./tests/masterslave
+# These check the source and the manual.
+RULES := ./scripts/gen/... ./tests/lint
+QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/upgrade)")
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
-# Tests share compiled packages with the build, and leave go vet to make lint.
 # The compiler and the linker collect garbage only near 1 GiB, which saves them a tenth. The tests keep Go's defaults.
-TEST  := $(DRAWS) CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath" GOGC=off GOMEMLIMIT=1GiB \
-  go test -exec 'env -u GOGC -u GOMEMLIMIT' -short -vet=off -timeout 9m
-RACE  := $(DRAWS) CGO_ENABLED=1 GOFLAGS="$$(go env GOFLAGS) -trimpath" GORACE="atexit_sleep_ms=0 $$GORACE" \
-  go test -short -race -vet=off -timeout 30m
+# make lint runs go vet.
+TEST  := $(DRAWS) GOGC=off GOMEMLIMIT=1GiB go test -exec 'env -u GOGC -u GOMEMLIMIT' -short -vet=off -timeout 9m
+RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 30m
 # The gate runs these under the race detector: the paths of a send, of a pull, of replication and of pins.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
   ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/replica \
@@ -64,7 +70,8 @@ search: ## look for faults with fresh seeds and long runs (PARTS=stages of .ci/s
 test: ## the quick tests, which need Go alone (PKGS selects packages)
 	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter ./...,$(PKGS)),$(QUICK),$(PKGS))
 
-slow-test: ## clusters and processes in real time, and the recipes of the manual; needs Go alone
+slow-test: ## whole clusters with their tools, and the recipes of the manual; needs Go alone
+	$(TEST) $(LARGE)
 	$(TEST) -p 1 $(SLOW)
 
 race: ## the tests of both under the race detector
@@ -79,7 +86,8 @@ robust: ## bad input at its full size, and each default limit of a broker with 5
 fuzz: ## every fuzz target for a few seconds
 	scripts/fuzz
 
-verify: lint api ## both of the following
+verify: lint api ## both of the following, the generated files, and the rules of the code and the manual
+	$(TEST) $(RULES)
 
 lint: ## formatting, layers, and the linters of Go, Python and the workflows
 	scripts/lint
@@ -94,7 +102,7 @@ bugs: ## plant each fault of tests/planted, or FAULTS=a,b, and see its test fail
 	go run ./tests/planted -faults '$(FAULTS)' -seed $(or $(SEED),1) -seeds $(or $(SEEDS),0)
 
 mutate: ## change the operators of the package PKGS one at a time, and list the changes that its own tests miss
-	$(DRAWS) GOFLAGS="$$(go env GOFLAGS) -trimpath -short" go run github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0 \
+	$(DRAWS) GOFLAGS="$$GOFLAGS -short" go run github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0 \
 	  unleash --timeout-coefficient 50 --output-statuses lc $(or $(filter-out ./...,$(PKGS)),./internal/election)
 
 ##@ Simulations and models
@@ -102,7 +110,7 @@ mutate: ## change the operators of the package PKGS one at a time, and list the 
 sim: sim-cluster
 
 sim-short: ## the scripted scenarios and the fixed seeds of the gate
-	tests/clustersim/run
+	tests/clustersim/run -count=1
 
 sim-cluster: ## the real servers in virtual time, under overlapping faults: SEEDS=500 from SEED=1 on
 	SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),500) tests/clustersim/search

@@ -12,7 +12,7 @@ printf 'stage\tresult\twall\tcpu\n' >"$out/times.tsv"
 
 export CASTOR_TOOLS=${CASTOR_TOOLS:-$HOME/.cache/castor-tools}
 export PATH="$CASTOR_TOOLS/bin:$PATH:/usr/sbin"
-export CGO_ENABLED=0 GOFLAGS="-buildvcs=false -trimpath" # Tests and builds then share compiled packages.
+export CGO_ENABLED=0 GOFLAGS="-buildvcs=false -trimpath"
 # The caller's variables must not select other tests. make passes those of its command line on in MAKEFLAGS.
 unset MAKEFLAGS MFLAGS MAKEOVERRIDES GNUMAKEFLAGS
 unset SEED SEEDS SCHEDULE REPEAT ATTEMPTS BASE_OVERLAY FAULTS PKGS LONG PEER JOBS VERSION
