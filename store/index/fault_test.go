@@ -114,11 +114,36 @@ func TestNoSpace(t *testing.T) {
 	must(t, x.Close())
 }
 
+// A replica that catches up puts keys faster than its saves write them.
+func TestHealthyDiskDropsNoEntry(t *testing.T) {
+	const keys = 5 * chunkEntries
+	for name, entries := range map[string]int32{"one file": 2 * keys, "files smaller than a chunk": 1000} {
+		t.Run(name, func(t *testing.T) {
+			cfg, fsys := Config{Dir: "/index", Slots: 100, Entries: entries}, vfs.NewMem(newClock())
+			x := open(t, cfg, fsys)
+			x.maxChunks = 2
+			for i := range int64(keys) {
+				x.Put(HashTopic("topic"), []byte("key"), i, startMs)
+				if x.chunks > x.maxChunks {
+					t.Fatalf("%d chunks are in use", x.chunks)
+				}
+			}
+			must(t, x.Close()) // It adds the last batch.
+			x = open(t, cfg, fsys)
+			if got := ask(t, x, "topic", "key", keys, 0, math.MaxInt64); len(got) != keys {
+				t.Fatalf("found %d of %d entries", len(got), keys)
+			}
+			must(t, x.Close())
+		})
+	}
+}
+
 // TestMemoryIsBounded puts more than memory takes while the disk refuses everything.
 func TestMemoryIsBounded(t *testing.T) {
 	fsys := vfs.NewMem(newClock())
 	x := open(t, Config{Dir: "/index", Slots: 1000}, fsys)
 	x.maxChunks = 8
+	fsys.SetFree(0)
 	const room = 8*chunkEntries - 1
 	topic, key := HashTopic("topic"), []byte("key")
 	put := func(i int64) { x.Put(topic, key, i, startMs) }
@@ -129,6 +154,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	if x.Dropped() != 5 {
 		t.Fatalf("dropped %d", x.Dropped())
 	}
+	fsys.SetFree(1 << 30)
 	if durable, err := x.Flush(true); err != nil || durable != room {
 		t.Fatalf("durable %d of %d: %v", durable, room, err)
 	}

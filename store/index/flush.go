@@ -24,7 +24,8 @@ func (x *Index) Flush(sync bool) (durable int64, err error) {
 	return x.durable, err
 }
 
-func (x *Index) flush(sync bool) error {
+func (x *Index) flush(sync bool) (err error) {
+	defer func() { x.failing = err != nil }()
 	if x.poison != nil {
 		return x.poison
 	}
@@ -40,7 +41,8 @@ func (x *Index) flush(sync bool) error {
 	dropped, lost := x.dropped, x.lost
 	x.mu.Unlock()
 	if dropped > x.reported {
-		x.log.Error("the key index drops entries because its disk is too slow or refuses writes: queries by key miss messages until the broker is started again",
+		x.log.Error("the key index drops entries because its disk refuses writes: "+
+			"queries by key miss messages until the broker is started again",
 			zap.Int64("entries", dropped-x.reported), zap.Int64("firstPhyOffset", lost))
 		x.reported = dropped
 	}

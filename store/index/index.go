@@ -13,8 +13,9 @@
 //	I2 an entry's predecessor has a smaller number, so a walk ends.
 //	I3 the header on disk counts only entries that are durable together with their slots. A slot at or above that count was
 //	   caught by a crash and makes Open build the table again from the entries.
-//	I4 Put and SetIndexed never wait for the disk, and allocate nothing but the table of a new file and a chunk for 4096 entries
-//	   when none is free; what finds no memory is dropped, counted, and keeps Flush from claiming it.
+//	I4 Put and SetIndexed wait for the disk only when the unwritten entries fill memoryLimit, and allocate
+//	   nothing but the table of a new file and a chunk for 4096 entries when none is free. Entries are dropped
+//	   only while the disk refuses writes. They are counted, and keep Flush from claiming them.
 //
 // # Goroutines and locks
 //
@@ -85,9 +86,10 @@ type Index struct {
 	batched int
 	touched int32 // no meaning; keeps link's first reads
 
-	io       sync.Mutex // serializes all that writes files; never taken by Put or Query
+	io       sync.Mutex // serializes all that writes files; never taken by Query
 	durable  int64      // log offset up to which a Flush has made everything durable
 	poison   error      // a sync has failed: what is on disk is unknown, so nothing more is written
+	failing  bool       // The last flush has failed, so link does not try again for every batch.
 	reported int64      // drops that are in the logger's output
 	buf      []byte     // of the I/O under way
 	listed   []byte     // the rows that saveList wrote last
@@ -125,19 +127,42 @@ func (x *Index) SetIndexed(end int64) {
 	x.indexed.Store(end)
 }
 
-// link adds the batch to the newest file; a full one is followed by a new one.
+// link adds the batch to the index. If the waiting entries fill their memory, it writes them first, which slows
+// the caller to the rate of the disk.
 func (x *Index) link() {
+	rest := x.add(x.batch[:x.batched])
+	x.batched = 0
+	for synced := false; len(rest) > 0; {
+		x.io.Lock()
+		written := !x.failing && x.flush(synced) == nil
+		x.io.Unlock()
+		before := len(rest)
+		rest = x.add(rest)
+		switch {
+		case len(rest) < before:
+			synced = false
+		case written && !synced: // A full file keeps its last chunk until it is synced.
+			synced = true
+		default:
+			x.drop(rest)
+			return
+		}
+	}
+}
+
+// add puts entries into the newest file; a full one is followed by a new one. It returns those that found no memory.
+func (x *Index) add(puts []put) (rest []put) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	f := x.active
 	if f != nil && f.hdr.Count < x.cfg.Entries {
 		// The slots are anywhere in a table larger than the caches. Reading them first lets the processor wait for many of them
 		// at a time, which makes a Put several times as fast.
-		for _, p := range x.batch[:x.batched] {
+		for _, p := range puts {
 			x.touched ^= f.slots[p.hash%f.slotCount]
 		}
 	}
-	for _, p := range x.batch[:x.batched] {
+	for i, p := range puts {
 		if f == nil || f.hdr.Count >= x.cfg.Entries {
 			f = x.rollLocked()
 		}
@@ -146,11 +171,18 @@ func (x *Index) link() {
 		case x.roomLocked(f):
 			f.putLocked(p)
 		default:
-			x.dropped++
-			x.lost = min(x.lost, p.phy)
+			return puts[i:]
 		}
 	}
-	x.batched = 0
+	return nil
+}
+
+// drop counts entries that have no memory while the disk refuses writes.
+func (x *Index) drop(puts []put) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.dropped += int64(len(puts))
+	x.lost = min(x.lost, puts[0].phy)
 }
 
 // rollLocked starts a file in memory. Like Java's it takes over the end of the last one until its first entry.
@@ -231,9 +263,9 @@ func (x *Index) Dropped() int64 {
 
 // Close flushes and closes all files. Nobody may call Put any more; a Query that still runs finds no more.
 func (x *Index) Close() error {
+	x.link()
 	x.io.Lock()
 	defer x.io.Unlock()
-	x.link()
 	err := x.flush(true)
 	x.mu.Lock()
 	files := x.files

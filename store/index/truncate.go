@@ -9,9 +9,9 @@ import (
 // Truncate drops the entries of records at or above logEnd, so that putting may start again there. Nobody may call Put or
 // SetIndexed meanwhile. After it Indexed is at most logEnd; it is less when damage was found, and then putting starts there.
 func (x *Index) Truncate(logEnd int64) error {
+	x.link()
 	x.io.Lock()
 	defer x.io.Unlock()
-	x.link()
 	if x.poison != nil {
 		return x.poison
 	}
