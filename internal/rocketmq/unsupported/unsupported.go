@@ -38,8 +38,9 @@ var Features = []Feature{{
 	Name: "tiered store", Loss: "messages that have left the CommitLog are lost",
 	TopicFile: "config/tieredStoreMetadata.json", MasterKeys: []string{"messageStorePlugIn=TieredMessageStore"},
 }, {
-	Name:      "consume queues in RocksDB",
-	Loss:      "a queue or an LMQ whose messages have all expired starts again at offset 0",
+	Name: "consume queues in RocksDB",
+	Loss: "a queue whose messages have all expired continues at its consumers' highest offset, and such an LMQ at 0",
+
 	Databases: []string{"consumequeue", "consumequeue_rocksdb"},
 }, {
 	Name: "metadata in RocksDB", Loss: "topics, groups and offsets are lost unless they were just exported to JSON",

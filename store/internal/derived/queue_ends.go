@@ -50,11 +50,8 @@ func (d *Files) CheckQueueEnds() error {
 		return nil
 	}
 	for _, w := range d.witnesses() {
-		var low, end int64
-		if q := d.Queues.Get(w.Topic, w.QueueID); q != nil {
-			low, end = q.Min(), q.Max()
-		}
-		if low < end || w.Offset <= end {
+		end, short := d.EndsBefore(w)
+		if !short {
 			continue
 		}
 		cause := fmt.Errorf("this queue ends at offset %d, but the state shows that it had reached %d, "+
@@ -63,14 +60,38 @@ func (d *Files) CheckQueueEnds() error {
 		if err != nil || !d.AcceptLoss {
 			return err
 		}
-		if d.Queues.Preset(w.Topic, w.QueueID, w.Offset, units.Unknown) != nil {
-			continue // A client has committed an offset that no queue can have.
-		}
-		if _, err := d.Queues.Flush(true, d.Log.Flushed()); err != nil {
-			return err
-		}
+	}
+	if err := d.ContinueQueues(); err != nil {
+		return err
 	}
 	return d.TrustQueueEnds()
+}
+
+// EndsBefore returns the end of a row's queue, and whether the queue is empty and ends before the row's offset.
+// Its next messages would then get offsets that the row has passed.
+func (d *Files) EndsBefore(row state.Change) (end int64, short bool) {
+	var low int64
+	if q := d.Queues.Get(row.Topic, row.QueueID); q != nil {
+		low, end = q.Min(), q.Max()
+	}
+	return end, low >= end && end < row.Offset
+}
+
+// ContinueQueues durably makes each empty queue continue at the highest offset that the state has for it.
+// Nothing may append meanwhile.
+func (d *Files) ContinueQueues() error {
+	changed := false
+	for _, w := range d.witnesses() {
+		if _, short := d.EndsBefore(w); short {
+			// Preset fails if a client has committed an offset that no queue can have.
+			changed = d.Queues.Preset(w.Topic, w.QueueID, w.Offset, units.Unknown) == nil || changed
+		}
+	}
+	if !changed {
+		return nil
+	}
+	_, err := d.Queues.Flush(true, d.Log.Flushed())
+	return err
 }
 
 // witnesses returns the rows of the state that hold an offset which a queue has reached. It leaves out

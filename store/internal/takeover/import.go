@@ -212,8 +212,38 @@ func (m *Migration) importState(changes []state.Change, run ImportFunc) error {
 		m.State.ApplyUnlogged(m.Clock.NowMs(), changes...)
 		return m.Defer()
 	}
+	// A consumer's offset can lie beyond the end of an empty queue, and the consumer would then skip the next
+	// messages. If the log is complete, that offset is of another queue with the same name. Otherwise the
+	// queue has expired, and Java kept its end where Castor cannot read it, as in RocksDB.
+	complete := m.Log.Min() == 0
+	if complete {
+		m.rewindOffsets(changes)
+	}
 	if err := run(changes); err != nil {
 		return err
 	}
+	if !complete {
+		if err := m.ContinueQueues(); err != nil {
+			return err
+		}
+	}
 	return m.Cancel()
+}
+
+// rewindOffsets lowers the offsets that lie beyond the end of an empty queue.
+func (m *Migration) rewindOffsets(changes []state.Change) {
+	rewound := 0
+	for i, c := range changes {
+		if c.Kind != state.KindOffsetPut || rocketmq.IsLMQ(c.Topic) {
+			continue
+		}
+		if end, short := m.EndsBefore(c); short {
+			changes[i].Offset = end
+			rewound++
+		}
+	}
+	if rewound > 0 {
+		m.Logger.Warn("consumer offsets were set to the start of queues of which the log has no message",
+			zap.Int("offsets", rewound))
+	}
 }
