@@ -82,7 +82,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 			r.placement = preferMaster
 		}
 		if isGuarded(c) || r.permission.role != nil {
-			table = append(table, s.closeIfExposed(r, s.behindGate(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder))))
+			table = append(table, s.closeIfUnfit(r, s.behindGate(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder))))
 			continue
 		}
 		if r.permission.audited {
@@ -98,7 +98,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 			}
 		}
 		open := remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve}
-		table = append(table, s.closeIfExposed(r, s.behindGate(r, open)))
+		table = append(table, s.closeIfUnfit(r, s.behindGate(r, open)))
 	}
 	return table
 }

@@ -69,9 +69,10 @@ func (x *SettingsHandlers) Values(r *remoting.Request) error {
 	return r.OK(nil, text)
 }
 
-// closeIfExposed makes a route refuse its requests while this replica has weaker protection than its
-// group. The replica still follows its master, and tells tools what is wrong.
-func (s *Server) closeIfExposed(row route, open remoting.Route) remoting.Route {
+// closeIfUnfit makes a route refuse its requests while this replica has weaker protection than its
+// group, or the store of another group. The replica still talks to other servers, and tells tools
+// what is wrong.
+func (s *Server) closeIfUnfit(row route, open remoting.Route) remoting.Route {
 	switch row.code {
 	case code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetAlertConditions, code.GetBrokerHAStatus,
 		code.GetBrokerEpochCache, code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.HandOver,
@@ -81,10 +82,18 @@ func (s *Server) closeIfExposed(row route, open remoting.Route) remoting.Route {
 	serve, p := open.Serve, row.permission
 	betweenServers := p.role != nil && p.peer != nil
 	open.Serve = func(r *remoting.Request) error {
-		if err := s.Handlers.Settings.Settings.Exposed(); err != nil && (!betweenServers || !p.peer(&s.Guard, r)) {
+		if err := s.checkFit(); err != nil && (!betweenServers || !p.peer(&s.Guard, r)) {
 			return err
 		}
 		return serve(r)
 	}
 	return open
+}
+
+// checkFit returns the refusal of a replica that must serve no client. It does not allocate otherwise.
+func (s *Server) checkFit() error {
+	if err := s.Forwarder.HA.CheckGroup(); err != nil {
+		return code.New(code.ServiceNotAvailable, "this replica serves no clients: %v", err)
+	}
+	return s.Handlers.Settings.Settings.Exposed()
 }

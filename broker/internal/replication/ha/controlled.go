@@ -168,6 +168,9 @@ func (c *Controlled) CheckHealth() error {
 	return errUnconfirmed
 }
 
+// CheckGroup implements Mode.
+func (c *Controlled) CheckGroup() error { return c.member.CheckGroup() }
+
 // RequireLevel implements Mode.
 func (c *Controlled) RequireLevel(level format.Level) error {
 	if level <= format.Level2 && c.cfg.Conf().EnableJavaReplication {

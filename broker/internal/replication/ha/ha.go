@@ -79,6 +79,9 @@ type Mode interface {
 	CheckAck() error
 	// CheckHealth returns the reason why another replica should be master, or nil.
 	CheckHealth() error
+	// CheckGroup returns an error if the store holds the log of another broker group. Such a replica
+	// must serve no client. It does not allocate.
+	CheckGroup() error
 	// RequireLevel returns an error unless every replica can read records of the format level.
 	RequireLevel(level format.Level) error
 

@@ -52,6 +52,9 @@ func (*Standalone) CheckAck() error { return nil }
 // CheckHealth reports the health of the store.
 func (s *Standalone) CheckHealth() error { return s.cfg.Store.Ill() }
 
+// CheckGroup always succeeds, because only controllers know the id of a group.
+func (*Standalone) CheckGroup() error { return nil }
+
 // Replicated returns false.
 func (*Standalone) Replicated() bool { return false }
 
