@@ -60,3 +60,12 @@ func TestTakeOverLetsNoConsumerSkipTheNextMessage(t *testing.T) {
 		})
 	}
 }
+
+// A follower with other ends than its master would be reported as different, and would skip after a failover.
+func TestFollowerContinuesItsExpiredQueuesToo(t *testing.T) {
+	cfg := javaStoreWithoutQueues(t, true)
+	cfg.Follower = true
+	s := openStore(t, cfg, vfs.OS{})
+	defer s.stop()
+	check.Equal(t, "the end of the expired queue", s.Queues.GetOrCreate("Quiet", 0).Max(), 1000)
+}

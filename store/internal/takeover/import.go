@@ -208,30 +208,33 @@ func (m *Migration) Finish(run ImportFunc) error {
 
 // importState makes the metadata of a Java store take effect.
 func (m *Migration) importState(changes []state.Change, run ImportFunc) error {
+	// A consumer's offset can lie beyond the end of an empty queue, and the consumer would then skip the next
+	// messages. If the log is complete, that offset is of another queue with the same name, so it goes back.
+	var err error
 	if m.Follower {
 		m.State.ApplyUnlogged(m.Clock.NowMs(), changes...)
-		return m.Defer()
-	}
-	// A consumer's offset can lie beyond the end of an empty queue, and the consumer would then skip the next
-	// messages. If the log is complete, that offset is of another queue with the same name. Otherwise the
-	// queue has expired, and Java kept its end where Castor cannot read it, as in RocksDB.
-	complete := m.Log.Min() == 0
-	if complete {
+		err = m.Defer()
+	} else {
 		m.rewindOffsets(changes)
-	}
-	if err := run(changes); err != nil {
-		return err
-	}
-	if !complete {
-		if err := m.ContinueQueues(); err != nil {
-			return err
+		err = run(changes)
+		if err == nil {
+			err = m.Cancel()
 		}
 	}
-	return m.Cancel()
+	if err != nil || m.Log.Min() == 0 {
+		return err
+	}
+	// Otherwise the queue has expired, and Java kept its end where Castor cannot read it, as in RocksDB. The
+	// ends of queues are not in the log, so each replica that takes over a store continues its own queues.
+	// Replicas compare those ends.
+	return m.ContinueQueues()
 }
 
-// rewindOffsets lowers the offsets that lie beyond the end of an empty queue.
+// rewindOffsets lowers the offsets that lie beyond the end of an empty queue, if the log is complete.
 func (m *Migration) rewindOffsets(changes []state.Change) {
+	if m.Log.Min() > 0 {
+		return
+	}
 	rewound := 0
 	for i, c := range changes {
 		if c.Kind != state.KindOffsetPut || rocketmq.IsLMQ(c.Topic) {
