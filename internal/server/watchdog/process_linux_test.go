@@ -97,12 +97,14 @@ func (w *watched) childIsGone() bool {
 	return err != nil || strings.Contains(string(text), ") Z ")
 }
 
-func (w *watched) listens() bool { // it has come to ignore SIGTERM (bit 14)
+// listens reports whether the child ignores the signals that the tests send. It ignores one after the other.
+func (w *watched) listens() bool {
+	const signals = 1<<(unix.SIGHUP-1) | 1<<(unix.SIGINT-1) | 1<<(unix.SIGTERM-1)
 	text, _ := os.ReadFile("/proc/" + strconv.Itoa(w.child) + "/status")
 	_, rest, _ := strings.Cut(string(text), "SigIgn:\t")
 	mask, _, _ := strings.Cut(rest, "\n")
 	bits, _ := strconv.ParseUint(mask, 16, 64)
-	return bits&(1<<14) != 0
+	return bits&signals == signals
 }
 
 func TestProcessThatHangsIsKilled(t *testing.T) {
