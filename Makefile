@@ -83,6 +83,9 @@ race-short: ## a fixed part of those
 robust: ## bad input at its full size, and each default limit of a broker with 512 MiB
 	go test -count=1 -timeout 30m ./tests/robust
 
+sizes-test: ## the sizes of stores that depend on the machine's speed; needs an idle machine
+	go test -count=1 -vet=off -run 'TestSizingPredictsTheDisk|TestDevTakesTheLargestMessageWithLittleDisk' ./cmd/castor
+
 fuzz: ## every fuzz target for a few seconds
 	scripts/fuzz
 

@@ -221,7 +221,9 @@ func TestDevTakesTheLargestMessageWithLittleDisk(t *testing.T) {
 	}
 	// Delivery is at least once.
 	c.run("./castor consume Large -n "+servers.Names+" | LC_ALL=C sort -u | wc -c", 0, fmt.Sprint(3*(4<<20+1)))
-	c.run("du -sm . && test $(du -sm . | cut -f1) -le 200", 0, "")
+	if !testing.Short() { // The stores grow larger on a busy machine, so only the search checks their size.
+		c.run("du -sm . && test $(du -sm . | cut -f1) -le 200", 0, "")
+	}
 }
 
 func TestDevEndsQuietlyDuringItsDemonstration(t *testing.T) {
