@@ -28,8 +28,10 @@ const (
 	// Level4 covers the seals of records, the logged offset of expiry, marks with their digests, and the
 	// definitions that broker groups share.
 	Level4 Level = 4
+	// Level5 covers what is kept of deletions and its restoration, and the identity of a cluster.
+	Level5 Level = 5
 	// Current is the highest level that this binary supports.
-	Current = Level4
+	Current = Level5
 	// Automatic is the highest level to which existing data rises without the operator.
 	Automatic = Level3
 )

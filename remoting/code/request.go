@@ -218,6 +218,18 @@ const (
 	ForgetBrokerGroup   Request = 1932
 )
 
+// JoinCluster is Castor's own request, by which an operator makes a broker group give up its cluster's identity.
+const JoinCluster Request = 1937
+
+// GetReplicaTime is Castor's own request, by which the replicas of a broker group compare their clocks.
+const GetReplicaTime Request = 1938
+
+// Castor's own requests for `castor topic restore` and `castor consumer restore`.
+const (
+	ListDeletions Request = 1946
+	UndoDeletion  Request = 1947
+)
+
 // Castor's own requests between the replicas of a broker group, about its settings.
 const (
 	SyncGroupSettings  Request = 1933
@@ -438,6 +450,10 @@ var requestNames = map[Request]string{
 	GetHistory:                           "GET_HISTORY",
 	GetLastReset:                         "GET_LAST_RESET",
 	UndoReset:                            "UNDO_RESET",
+	ListDeletions:                        "LIST_DELETIONS",
+	UndoDeletion:                         "UNDO_DELETION",
+	JoinCluster:                          "JOIN_CLUSTER",
+	GetReplicaTime:                       "GET_REPLICA_TIME",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	GetBacklogs:                          "GET_BACKLOGS",
 	AnnounceProxy:                        "ANNOUNCE_PROXY",

@@ -87,6 +87,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.GetAlertConditions, code.ReportMirror, code.FindMessages, code.GetDeadLetters, code.MarkDeadLetters,
 	code.ExchangeDefinitions, code.GetReconciliation, code.ForgetBrokerGroup,
 	code.SyncGroupSettings, code.GetReplicaSettings,
+	code.ListDeletions, code.UndoDeletion, code.JoinCluster, code.GetReplicaTime,
 	code.GetMissed, code.DismissMissed, code.GetHistory, code.GetLastReset, code.UndoReset,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 
