@@ -90,12 +90,12 @@ func (s *Store) dispatch(at int64, v *message.View) error {
 	if topic := v.Topic(); string(topic) == state.Topic {
 		return s.applyState(at, v)
 	}
-	t := s.queued(at, v)
+	t := s.queued(v)
 	if t == nil {
 		return nil
 	}
 	props := units.PropsOf(v.Properties())
-	if at >= s.dispatcher.queuesFrom && !t.light {
+	if at >= max(s.dispatcher.queuesFrom, t.deleted) && !t.light {
 		if err := s.enqueue(at, v, t, &props); err != nil {
 			return err
 		}
@@ -120,12 +120,13 @@ func (t *topicEntry) putKeys(keys *index.Index, at int64, v *message.View, props
 	}
 }
 
-// queued returns the topic of a message that belongs into a queue, nil if it does not.
-func (s *Store) queued(at int64, v *message.View) *topicEntry {
+// queued returns the topic of a message that has a queue offset, and otherwise nil. The topic may
+// have been deleted since. The index takes its keys all the same, because it may be restored.
+func (s *Store) queued(v *message.View) *topicEntry {
 	if !units.IsQueued(v) {
 		return nil
 	}
-	if t := s.topicEntry(v.Topic()); at >= t.deleted {
+	if t := s.topicEntry(v.Topic()); t.deleted != math.MaxInt64 {
 		return t
 	}
 	return nil
@@ -220,6 +221,11 @@ func (s *Store) applyState(at int64, v *message.View) error {
 		}
 	}); err != nil {
 		return fmt.Errorf("state record at %d: %w", at, err)
+	}
+	if at >= s.dispatcher.queuesFrom {
+		if err := s.eachUnitList(v.Body(), at, s.putUnits); err != nil {
+			return fmt.Errorf("state record at %d: %w", at, err)
+		}
 	}
 	if err := s.State.Apply(v.Body(), end, v.StoreTimestamp()); err != nil {
 		return fmt.Errorf("state record at %d: %w", at, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
@@ -73,9 +74,10 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 func newStore(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store, error) {
 	dir := &layout.Dir{
 		Root: cfg.Root, FS: fsys, Clock: clk, Logger: log, ReserveBytes: cfg.ReserveBytes,
-		Replicated: cfg.Replicated, AcceptLoss: cfg.AcceptLoss,
+		Replicated: cfg.Replicated, AcceptLoss: cfg.AcceptLoss, Removals: removal.NewLedger(log),
 	}
 	s := &Store{cfg: cfg, dir: dir, clk: clk, log: log, bootTime: clk.Now(), Pins: pins.NewBoard(clk)}
+	s.Removals = dir.Removals
 	s.tracked = tracked.Log{Logger: log, Master: true}
 	s.tracked.Suspended.Store(true)
 	logDirs, _ := cfg.LogDirs()
@@ -91,6 +93,7 @@ func newStore(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store
 	s.repairs = repair.Repairer{Dir: dir, Log: &s.tracked, Mark: &s.checkpoint.Damaged, Found: lifecycle.NewSignal()}
 	s.Integrity, s.repairs.Archive = &s.repairs, s.cold.UploadedRecords
 	s.mender = repair.QueueMender{Repairer: &s.repairs, DelayLevels: cfg.DelayLevels, Mended: &s.stats.Rebuilds}
+	s.mender.Displaced = func(topic string, phy int64) bool { return s.State.Displaced(topic, phy) }
 	s.cold.Deps = coldtier.Deps{
 		Files: &s.derived, Pins: s.Pins, Repairs: &s.repairs,
 		Keys: cfg.index(), Indexing: cfg.Index, DelayLevels: cfg.DelayLevels,

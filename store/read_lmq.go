@@ -34,7 +34,6 @@ func (s *Store) isHidden(v *message.View) bool {
 	if _, exists := s.State.Topic(topic); !exists {
 		return !units.IsLight(s.State, topic)
 	}
-	deletedBefore, _ := s.State.DeletedBefore(topic)
 	expired, emptied := s.State.Hidden(topic, v.QueueID())
-	return v.PhyOffset() < deletedBefore || v.QueueOffset() < max(expired, emptied)
+	return !s.State.Belongs(topic, v.PhyOffset()) || v.QueueOffset() < max(expired, emptied)
 }

@@ -115,7 +115,7 @@ func (r *reindexer) putPiece(records []byte, from, to int64) (caughtUp bool) {
 		if string(v.Topic()) == state.Topic {
 			return nil
 		}
-		if t := s.queued(at, v); t != nil {
+		if t := s.queued(v); t != nil {
 			props := units.PropsOf(v.Properties())
 			t.putKeys(s.Index, at, v, &props)
 		}

@@ -81,9 +81,9 @@ func (s *Store) count(at int64, v *message.View) error {
 		for _, next := range restart {
 			*next = 0
 		}
-		return err
+		return errors.Join(err, s.countUnits(v.Body()))
 	}
-	if t := s.queued(at, v); t != nil && !t.light {
+	if t := s.queued(v); t != nil && at >= t.deleted && !t.light {
 		if q := s.Queues.GetOrCreate(t.name, v.QueueID()); q != nil {
 			props := units.PropsOf(v.Properties())
 			q.Next = v.QueueOffset() + units.Count(v, &props)

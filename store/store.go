@@ -72,6 +72,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/index"
@@ -186,6 +187,8 @@ type Store struct {
 	Integrity *repair.Repairer
 	// Digests holds the comparison with the other replicas.
 	Digests *digest.Board
+	// Removals is told of all confirmed data that is deleted or hidden.
+	Removals *removal.Ledger
 
 	// The parts, from the lowest up. They are values, so the path of a message follows no pointer
 	// to them.
@@ -466,6 +469,9 @@ func (s *Store) AppendChanges(fence *commitlog.Fence, body []byte, w Waiter) err
 		return errRoomKept
 	}
 	restart, err := s.restarts(body)
+	if err == nil && (fence == nil || s.Log.Valid(fence)) {
+		err = s.countUnits(body)
+	}
 	if err != nil {
 		return err
 	}

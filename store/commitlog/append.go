@@ -105,6 +105,13 @@ func (l *Log) Append(entries []Entry) (end int64, err error) {
 	return l.end, nil
 }
 
+// SetNext sets the counter that entries name as Next, under the append lock.
+func (l *Log) SetNext(next *int64, offset int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	*next = offset
+}
+
 // pieceLocked notes that n bytes have been added to the batch at the end of the log.
 func (l *Log) pieceLocked(n int) {
 	at := l.end - l.tail.base

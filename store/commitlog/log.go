@@ -143,7 +143,7 @@ type Log struct {
 	end       int64 // of what has been appended; >= written
 	out       batch // appended and not yet written
 	idle      batch // empty, for when out is being written
-	lastStore int64 // store time of the last record; never goes back
+	lastStore int64 // store time of the last record; see clock.StampMs
 	mode      Mode
 	refusal   error // for records that mode does not allow
 	cutting   bool  // Truncate or Reset is under way
@@ -376,9 +376,9 @@ func (l *Log) Segments() []SegmentInfo {
 // SegmentSize is the size of every segment in bytes.
 func (l *Log) SegmentSize() int64 { return l.cfg.SegmentSize }
 
-// now returns the store time for a record appended under mu: the clock, but never less than the record before.
+// nowLocked returns the store time for a record that is appended under mu.
 func (l *Log) nowLocked() int64 {
-	l.lastStore = max(l.lastStore, l.clk.NowMs())
+	l.lastStore = clock.StampMs(l.clk, l.lastStore)
 	return l.lastStore
 }
 

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -50,7 +51,7 @@ func (l *Log) AppendRaw(offset int64, b []byte) error {
 	if c.blank { // the file holds the zeros already
 		l.end, l.out.end = segmentEnd, segmentEnd
 	}
-	l.lastStore = max(l.lastStore, c.storeTime)
+	l.lastStore = cmp.Or(c.storeTime, l.lastStore)
 	l.lookAheadLocked()
 	return nil
 }

@@ -155,7 +155,7 @@ func (l *Log) findEnd(r Recovery, from, limit int64) (end int64, why error, err 
 			bad = message.ErrHoled
 			return bad
 		}
-		l.lastStore = max(l.lastStore, v.StoreTimestamp())
+		l.lastStore = v.StoreTimestamp()
 		if r.Progress != nil && at-report > 256<<20 {
 			report = at
 			r.Progress(at, limit)

@@ -41,8 +41,11 @@ const (
 	KindDefinitionOp     Kind = 36
 	KindSettingPut       Kind = 37
 	KindHistoryPut       Kind = 38
+	KindKeptPut          Kind = 39
+	KindRestoredPut      Kind = 40
+	KindQueueUnits       Kind = 41
 
-	kindEnd Kind = 39
+	kindEnd Kind = 42
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -122,12 +125,18 @@ var kinds = [kindEnd]kind{
 	KindDefinitionOp:     {"DefinitionOp", []field{fieldData}, nil, 0},
 	KindSettingPut:       {"SettingPut", []field{fieldGroup, fieldData}, []field{fieldGroup}, 0},
 	KindHistoryPut:       {"HistoryPut", []field{fieldTopic, fieldGroup, fieldData}, historyKey, 0},
+	KindKeptPut:          {"KeptPut", []field{fieldTopic, fieldGroup, fieldQueueID, fieldData}, keptKey, 0},
+	KindRestoredPut:      {"RestoredPut", []field{fieldTopic, fieldData}, []field{fieldTopic}, 0},
+	KindQueueUnits:       {"QueueUnits", []field{fieldTopic, fieldQueueID, fieldOffset, fieldData}, nil, 0},
 }
 
 var topicQueueKey = []field{fieldTopic, fieldQueueID}
 
 // historyKey holds the id of an entry and its caller.
 var historyKey = []field{fieldTopic, fieldGroup}
+
+// keptKey holds the subject of a deletion, its id, and the number of a part.
+var keptKey = []field{fieldTopic, fieldGroup, fieldQueueID}
 
 var queueKey = []field{fieldGroup, fieldTopic, fieldQueueID}
 

@@ -1,6 +1,10 @@
 package state
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+	"unsafe"
+)
 
 // A note is a text that the broker keeps about a group in a topic, for tools alone. It is stored as
 // the filter of "group@subject", which is not the name of a group, because every format level can hold
@@ -17,6 +21,20 @@ func NotePut(topic, group, subject, text string) Change {
 // Note returns the text of a note, or "".
 func (t *Tables) Note(topic, group, subject string) string {
 	if f, ok := t.filters.get(key{first: topic, second: group + "@" + subject}); ok {
+		return f.Expression
+	}
+	return ""
+}
+
+// QueueNote returns the text of the note whose subject is a prefix and the id of a queue, or "". It
+// does not allocate for the name of a valid group and a short prefix.
+func (t *Tables) QueueNote(topic, group, prefix string, queueID int32) string {
+	var buf [320]byte
+	name := append(buf[:0], group...)
+	name = append(name, '@')
+	name = append(name, prefix...)
+	name = strconv.AppendInt(name, int64(queueID), 10)
+	if f, ok := t.filters.get(key{first: topic, second: unsafe.String(&name[0], len(name))}); ok {
 		return f.Expression
 	}
 	return ""

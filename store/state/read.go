@@ -218,6 +218,10 @@ func (t *Tables) Changes() []Change {
 		out = append(out, SettingPut(e.key.first, e.value))
 	}
 	out = append(out, t.History()...)
+	out = append(out, t.Kept("")...)
+	for _, e := range t.restored.entries("", "") {
+		out = append(out, Change{Kind: KindRestoredPut, Topic: e.key.first, Data: e.value})
+	}
 	return out
 }
 

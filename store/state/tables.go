@@ -29,6 +29,8 @@ type Tables struct {
 	logExpiry table[int64]
 	settings  settingTable
 	history   table[string]
+	kept      table[string]
+	restored  table[string]
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -48,7 +50,7 @@ func NewTables() *Tables {
 		KindQueueMappingPut: &t.mappings, KindCarriedPut: &t.carried,
 		KindExpiredPut: &t.expired, KindEmptiedPut: &t.emptied, KindLogExpiredPut: &t.logExpiry,
 		KindSettingPut: &t.settings,
-		KindHistoryPut: &t.history,
+		KindHistoryPut: &t.history, KindKeptPut: &t.kept, KindRestoredPut: &t.restored,
 	}
 	return t
 }
@@ -140,6 +142,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 	case KindTopicDelete:
 		t.remove(KindTopicPut, key{first: c.Topic}, timeMs)
 		t.remove(KindQueueMappingPut, key{first: c.Topic}, timeMs)
+		t.remove(KindRestoredPut, key{first: c.Topic}, timeMs)
 		for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut} {
 			t.removeAll(k, "", c.Topic, timeMs)
 		}
@@ -158,7 +161,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 			t.removeNotes("", c.Group, timeMs)
 		}
 	case KindUserOp, KindColdOp, KindPopOp, KindCompactionStart, KindCompactionOp, KindLiteOp, KindMark,
-		KindDefinitionOp:
+		KindDefinitionOp, KindQueueUnits:
 	case KindPopOffset:
 		t.applyPopOffset(c, timeMs)
 	case KindLogExpiredPut:
@@ -203,7 +206,7 @@ func (c *Change) isNothing() bool {
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
-	case KindHistoryPut:
+	case KindHistoryPut, KindKeptPut:
 		return c.Data == ""
 	}
 	return false
@@ -251,6 +254,10 @@ func (t *Tables) set(c *Change) {
 		t.settings.set(k, strings.Clone(c.Data))
 	case KindHistoryPut:
 		t.history.set(k, strings.Clone(c.Data))
+	case KindKeptPut:
+		t.kept.set(k, strings.Clone(c.Data))
+	case KindRestoredPut:
+		t.restored.set(k, strings.Clone(c.Data))
 	}
 }
 

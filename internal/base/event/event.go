@@ -45,6 +45,9 @@ const (
 
 	// StoreSuspended is logged by a store that serves nothing until a peer has repaired it.
 	StoreSuspended ID = "store.suspended"
+	// DataRemoved is logged when confirmed data is deleted or hidden. The fields "what" and "reason"
+	// are those of package removal.
+	DataRemoved ID = "data.removed"
 	// MessageGivenUp is logged for a damaged record that was not repaired in time. The field
 	// "phyOffset" has its log offset.
 	MessageGivenUp ID = "message.given_up"

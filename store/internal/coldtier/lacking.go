@@ -147,8 +147,11 @@ func (l *archivedLog) collectUnits(runs map[cold.QueueName]*queue.Run, records [
 		if err := v.Parse(rest); err != nil {
 			return err
 		}
-		if units.IsQueued(&v) {
-			l.addUnits(runs, l.describe(&v))
+		if !units.IsQueued(&v) {
+			continue
+		}
+		if e := l.describe(&v); !l.State.Displaced(e.Queue.Topic, e.Phy) {
+			l.addUnits(runs, e)
 		}
 	}
 	return nil

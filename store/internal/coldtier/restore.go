@@ -107,7 +107,11 @@ func (t *Tier) loadRuns(
 	}
 	runs := map[cold.QueueName]*queue.Run{}
 	return runs, segment.EachEntry(summary, func(e *cold.Entry) error {
-		if e.Phy >= deletedAt[e.Queue.Topic] {
+		current := e.Phy >= deletedAt[e.Queue.Topic]
+		if ranges, restored := t.State.Restored(e.Queue.Topic); restored {
+			current = ranges.Contains(e.Phy)
+		}
+		if current {
 			t.addUnits(runs, e)
 		}
 		return nil

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/codec"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/storage/tablefile"
 )
 
@@ -44,6 +45,8 @@ type Dir struct {
 	FS     vfs.FS
 	Clock  clock.Clock
 	Logger *zap.Logger
+	// Removals is told of confirmed data that is deleted.
+	Removals *removal.Ledger
 	// ReserveBytes is the disk space that is kept for ReserveFS.
 	ReserveBytes int64
 	// Replicated and AcceptLoss are the settings of store.Config. They decide what Distrust does.

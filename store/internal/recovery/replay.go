@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/event"
 	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/layout"
@@ -120,7 +121,7 @@ func (r *Recovery) skip(damage *commitlog.RecordError) int64 {
 	if next < 0 || next > r.end {
 		next = r.end
 	}
-	r.Logger.Error("damaged records are given up",
+	r.Removals.Record("records", removal.Damage, "damaged records are given up",
 		zap.Int64("from", damage.Offset), zap.Int64("to", next), zap.Error(damage))
 	r.Repairs.Unreadable(damage.Offset, damage)
 	r.Reached(next)

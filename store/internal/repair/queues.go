@@ -23,6 +23,8 @@ type QueueMender struct {
 	DelayLevels []time.Duration
 	// Mended counts the blocks in which a unit was wrong.
 	Mended *atomic.Int64
+	// Displaced is state.Tables.Displaced. It may be nil.
+	Displaced func(topic string, phy int64) bool
 
 	readBytes atomic.Int64 // Of the log. The scrub keeps to its rate by it.
 }
@@ -192,6 +194,9 @@ func (m *QueueMender) scan(q *queue.Queue, first int64, s *search) error {
 		m.readBytes.Add(int64(len(records)))
 		for rest := records; v.Parse(rest) == nil; rest = rest[v.Size():] { // A blank ends them too.
 			if string(v.Topic()) != q.Topic || v.QueueID() != q.ID || !units.IsQueued(&v) {
+				continue
+			}
+			if m.Displaced != nil && m.Displaced(q.Topic, v.PhyOffset()) {
 				continue
 			}
 			if s.add(&v, first, m.DelayLevels) && s.anchored {

@@ -62,6 +62,6 @@ func (c *Cleaner) cramped(r *Policy) bool {
 // segment on takes nine tenths of it.
 func (c *Cleaner) FillsDisk(base int64) bool {
 	r := c.Policy.Load()
-	d := r.decide(max(c.DiskUsed()), c.Clock.Now().Hour(), false)
+	d := r.decide(max(c.DiskUsed()), c.hour(), false)
 	return (d.Force || d.full) && base == c.Log.Min() && c.due(d, r) > base || !c.Pins.Fits((c.Log.End()-base)/9*10)
 }

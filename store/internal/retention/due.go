@@ -1,6 +1,11 @@
 package retention
 
-import "math"
+import (
+	"math"
+	"time"
+
+	"github.com/castor-mq/castor/internal/base/clock"
+)
 
 // due returns the offset below which a decision deletes the log, unless it is pinned. It is at most
 // a batch behind the start.
@@ -31,14 +36,31 @@ func (c *Cleaner) groupExpired() (offset int64, grouped bool) {
 }
 
 // aged returns the end of the segments that this replica's own policy finds old enough now, or 0.
-// It looks at a batch, or at all that a request covers. A segment's age is that of the next
-// segment's first message, which is no older than its own last.
-func (c *Cleaner) aged(d Decision, r *Policy) (to int64) {
-	start, size, bound := c.Log.Min(), c.Log.SegmentSize(), d.requested
-	if d.Remove || d.Force {
-		bound = max(bound, c.batchesEnd(r, 1))
+// It looks at a batch, or at all that a request covers.
+//
+// The time of expiry trails the present after a step of the clock that no other replica confirms.
+// An operator's request does not wait for it. Neither does the oldest segment of a disk that is
+// short of space.
+func (c *Cleaner) aged(d Decision, r *Policy) int64 {
+	presentMs := c.Clock.NowMs() - r.Keep.Milliseconds()
+	to := c.storedBefore(presentMs, d.requested)
+	if !d.Remove && !d.Force {
+		return to
 	}
-	limit := c.Clock.NowMs() - r.Keep.Milliseconds()
+	batchEnd := c.batchesEnd(r, 1)
+	if d.short {
+		to = max(to, c.storedBefore(presentMs, min(batchEnd, c.Log.Min()+c.Log.SegmentSize())))
+	}
+	return max(to, c.storedBefore(clock.ExpiryMs(c.Clock)-r.Keep.Milliseconds(), batchEnd))
+}
+
+// storedBefore returns the end of the segments below a bound that were stored before a time, or 0.
+// A segment's age is that of the next segment's first message, which is no older than its own last.
+func (c *Cleaner) storedBefore(limit, bound int64) (to int64) {
+	if bound == 0 {
+		return 0
+	}
+	start, size := c.Log.Min(), c.Log.SegmentSize()
 	if times := c.lackingTimes.Load(); times != nil {
 		for base, t := range *times {
 			if t <= limit && base <= min(bound, start) {
@@ -46,14 +68,32 @@ func (c *Cleaner) aged(d Decision, r *Policy) (to int64) {
 			}
 		}
 	}
+	nowMs := c.Clock.NowMs()
 	for base := start + size; base <= bound; base += size {
-		t := c.Log.FirstStoreTime(base)
+		t := c.firstPastTime(base, nowMs)
 		if t == 0 || t > limit {
 			break
 		}
 		to = base
 	}
 	return to
+}
+
+// firstPastTime returns the store time at the start of a segment, or 0. A time in the future comes
+// from a clock that was wrong, and would keep the whole log until then. A later segment's stands in
+// for it, which is no earlier than the true one.
+func (c *Cleaner) firstPastTime(base, nowMs int64) int64 {
+	for ; base < c.Log.Dispatched.Load(); base += c.Log.SegmentSize() {
+		if t := c.Log.FirstStoreTime(base); t <= nowMs {
+			return t
+		}
+	}
+	return 0
+}
+
+// hour returns the local hour of the day. It comes from NowMs, which is the time of the broker group.
+func (c *Cleaner) hour() int {
+	return time.UnixMilli(c.Clock.NowMs()).In(c.Clock.Now().Location()).Hour()
 }
 
 // batchesEnd returns the end of the first n batches of the dispatched segments.

@@ -30,6 +30,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/derived"
@@ -221,7 +222,7 @@ func (c *Cleaner) decideNow(r *Policy, requested int64) Decision {
 	used := max(c.DiskUsed())
 	folders, _ := c.DiskUsage()
 	anyAbove := slices.ContainsFunc(folders, func(u logdir.Usage) bool { return u.Percent() > r.MaxUsed })
-	d := r.decide(used, c.Clock.Now().Hour(), anyAbove)
+	d := r.decide(used, c.hour(), anyAbove)
 	d.Force = d.Force || r.Force && c.cramped(r)
 	switch {
 	case d.full && c.FullSince.CompareAndSwap(0, c.Clock.NowMs()):
@@ -240,6 +241,8 @@ func (c *Cleaner) decideNow(r *Policy, requested int64) Decision {
 // of any age. What goes has been saved (S4). It tells whether anything went.
 func (c *Cleaner) DeleteOld(d Decision, r *Policy) (deleted bool, err error) {
 	before := c.Log.Min()
+	expired, _ := c.groupExpired()
+	expired = max(expired, c.aged(d, r))
 	to, err := c.releasePinned(c.due(d, r), d.Force)
 	if to <= before {
 		return false, err
@@ -268,13 +271,16 @@ func (c *Cleaner) DeleteOld(d Decision, r *Policy) (deleted bool, err error) {
 	switch {
 	case low <= before:
 	case lacking:
-		c.Logger.Warn("segments that have not expired were deleted for lack of space; "+
+		c.Removals.Record("segments", removal.Space, "segments that have not expired were deleted for lack of space; "+
 			"this replica fetches them again when it has room, if another one still has them",
 			zap.Int64("logMin", low), zap.Int64("lackingBytes", c.Pins.Lacking.Load()))
 	case c.Cold.MinPhyOffset() <= before:
 		c.Logger.Info("local copies of cold segments deleted", zap.Int64("logMin", low))
+	case low > expired:
+		c.Removals.Record("segments", removal.Space, "messages that have not expired were deleted for lack of space",
+			zap.Int64("logMin", low))
 	default:
-		c.Logger.Info("old messages deleted", zap.Int64("logMin", low), zap.Bool("forced", d.Force))
+		c.Removals.Record("segments", removal.Expiry, "old messages deleted", zap.Int64("logMin", low))
 	}
 	return low > before, err
 }
