@@ -15,7 +15,8 @@ import (
 // Unrestricted reports whether Authorize grants the caller every resource.
 func (c *Checker) Unrestricted(caller *Caller) bool {
 	u := caller.User
-	return !c.authorization.covers(caller.operation) || caller.Whitelisted || u != nil && u.Super && !u.Disabled
+	checked := c.needs.Load().authorization.covers(caller.operation)
+	return !checked || caller.Whitelisted || u != nil && u.Super && !u.Disabled
 }
 
 // Allows is Authorize without an error or an audit record.
@@ -140,9 +141,9 @@ func (c *Checker) Explain(q Question) (e Explanation, err error) {
 
 func (c *Checker) reason(caller *Caller, res Resource, actions Action) string {
 	switch rule := caller.decide(res, actions); {
-	case !c.authorization.enabled && rule != nil:
+	case !c.needs.Load().authorization.enabled && rule != nil:
 		return "authorization is off; otherwise " + rule.String()
-	case !c.authorization.enabled:
+	case !c.needs.Load().authorization.enabled:
 		return "authorization is off"
 	case caller.Whitelisted:
 		return "the address is in globalWhiteRemoteAddresses"

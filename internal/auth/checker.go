@@ -41,8 +41,14 @@ type Checker struct {
 	Audit *Audit
 	Files *Files // It is nil unless aclEnable is in effect.
 
-	opts                          Options
+	opts  Options
+	needs atomic.Pointer[needs]
+}
+
+// needs says what a Checker asks of requests.
+type needs struct {
 	authentication, authorization requirement
+	logsOnly                      bool
 }
 
 // requirement says which requests must pass a check.
@@ -97,15 +103,24 @@ func NewChecker(o Options) (*Checker, error) {
 			c.warnOfFiles()
 		}
 	}
-	c.authentication = newRequirement(cfg.AuthenticationEnabled || c.Files != nil, cfg.AuthenticationWhitelist)
-	c.authorization = newRequirement(cfg.AuthorizationEnabled || c.Files != nil, cfg.AuthorizationWhitelist)
-	if c.authorization.enabled && !c.authentication.enabled {
+	c.SetExemptions(cfg)
+	if n := c.needs.Load(); n.authorization.enabled && !n.authentication.enabled {
 		o.Log.Warn("authorizationEnabled is set without authenticationEnabled: a client can claim to be any user")
 	}
 	if c.Enabled() && cfg.AuthLogOnly {
 		o.Log.Warn("authLogOnly is set: requests that fail the checks are logged, and served")
 	}
 	return c, nil
+}
+
+// SetExemptions takes authLogOnly and the whitelists from cfg. It switches no check on or off.
+func (c *Checker) SetExemptions(cfg *conf.Auth) {
+	first := &c.opts.Config
+	c.needs.Store(&needs{
+		authentication: newRequirement(first.AuthenticationEnabled || c.Files != nil, cfg.AuthenticationWhitelist),
+		authorization:  newRequirement(first.AuthorizationEnabled || c.Files != nil, cfg.AuthorizationWhitelist),
+		logsOnly:       cfg.AuthLogOnly,
+	})
 }
 
 func (c *Checker) warnOfFiles() {
@@ -117,13 +132,16 @@ func (c *Checker) warnOfFiles() {
 }
 
 // LogsOnly reports whether requests that fail the checks are served.
-func (c *Checker) LogsOnly() bool { return c.opts.Config.AuthLogOnly }
+func (c *Checker) LogsOnly() bool { return c.needs.Load().logsOnly }
 
 // Enabled reports whether any check is switched on.
-func (c *Checker) Enabled() bool { return c.authentication.enabled || c.authorization.enabled }
+func (c *Checker) Enabled() bool {
+	n := c.needs.Load()
+	return n.authentication.enabled || n.authorization.enabled
+}
 
 // Authenticates reports whether signatures are required.
-func (c *Checker) Authenticates() bool { return c.authentication.enabled && !c.LogsOnly() }
+func (c *Checker) Authenticates() bool { return c.needs.Load().authentication.enabled && !c.LogsOnly() }
 
 // WatchFiles reloads the RocketMQ 4 files until ctx ends, and calls changed after each change.
 func (c *Checker) WatchFiles(ctx context.Context, changed func()) {
@@ -277,7 +295,7 @@ func LacksCredentials(remark string) bool {
 // rejection returns why the caller fails authentication, or "".
 func (c *Checker) rejection(caller *Caller, name string) string {
 	switch u := caller.User; {
-	case caller.Verified || caller.Whitelisted || !c.authentication.covers(caller.operation):
+	case caller.Verified || caller.Whitelisted || !c.needs.Load().authentication.covers(caller.operation):
 		return ""
 	case name == "":
 		return noUserName
