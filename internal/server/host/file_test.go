@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -125,6 +126,24 @@ func TestChangeAtRunTimeLastsUntilTheFileChangesItsKey(t *testing.T) {
 		}
 	}
 	check.Equal(t, "mode", check.Must(os.Stat(path)).Mode().Perm(), 0o600)
+}
+
+func TestMarkOfTheBrokerLastsUntilTheFileChangesItsKey(t *testing.T) {
+	dir := t.TempDir()
+	check.NoError(t, os.Mkdir(filepath.Join(dir, partsFolder), 0o700))
+	path := filepath.Join(dir, partsFolder, "broker.conf")
+	start := func(text string) []byte {
+		f := parse(t, "dataDir="+dir+"\n"+text)
+		check.Must(f.writeConfig(Broker, f.Hosts))
+		return check.Must(os.ReadFile(path))
+	}
+	changes := keys{"fileReservedTime": "2", "deleteWhen": "02"}
+	written := check.Must(conf.EditProperties(start("fileReservedTime=1"), changes))
+	check.NoError(t, WritePrivate(path, confmark.Mend(written, changes, 7)))
+	for range 2 {
+		_, marks := confmark.Cut(start("fileReservedTime=1\ndeleteWhen=02"))
+		check.Equal(t, "only the mark of the other key", len(marks) == 1 && marks["fileReservedTime"].Fits("2"), true)
+	}
 }
 
 func TestHostsOfTheQuorum(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 )
 
 const (
@@ -56,7 +57,11 @@ func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error)
 		live = nil
 	}
 	merged, kept := keepChanges(base, live, next)
-	if err := writeKeys(path, merged); err != nil {
+	text, _ := os.ReadFile(path) // readKeys has reported any error.
+	_, marks := confmark.Cut(text)
+	// A value that the broker has written keeps its mark, or the broker would take it for an edit.
+	maps.DeleteFunc(marks, func(key string, _ confmark.Mark) bool { return base == nil || base[key] != next[key] })
+	if err := WritePrivate(path, confmark.Append(keysText(merged), marks)); err != nil {
 		return nil, err
 	}
 	return kept, writeKeys(basePath, next)
@@ -82,12 +87,14 @@ func readKeys(path string) (keys, error) {
 	return all, nil
 }
 
-func writeKeys(path string, all keys) error {
+func writeKeys(path string, all keys) error { return WritePrivate(path, keysText(all)) }
+
+func keysText(all keys) []byte {
 	text := []byte(derivedNote)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		text = conf.AppendProperty(text, key, all[key])
 	}
-	return WritePrivate(path, text)
+	return text
 }
 
 // WritePrivate replaces a file that only its owner can read. It leaves one alone that has the text already, so that
