@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -91,7 +92,8 @@ func TestUpdateConfigEditsTheFile(t *testing.T) {
 	b.conf.Store(&c)
 	b.client.ok(code.UpdateBrokerConfig, nil, "fileReservedTime=24\n")
 	got, err := os.ReadFile(path)
-	if want := strings.Replace(text, "48", "24", 1); err != nil || string(got) != want {
+	rest, marks := confmark.Cut(got)
+	if want := strings.Replace(text, "48", "24", 1); err != nil || string(rest) != want || len(marks) != 1 {
 		t.Errorf("%v: the file is now\n%s", err, got)
 	}
 }

@@ -3,20 +3,27 @@ package broker
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/history"
 	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
 	"github.com/castor-mq/castor/broker/internal/metadata/settings"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
+
+// fileEdit stands in the history for the request and the caller of a change that comes from files.
+const fileEdit = "FILE_EDIT"
 
 // routeKeys are the hot keys that change what the name servers must know.
 var routeKeys = []string{
@@ -54,6 +61,7 @@ func (b *Broker) connectSettings() error {
 		Config: b.conf.Load, Store: b.store, Tables: b.store.State, Journal: b.journal, HA: b.ha, FS: b.fs,
 		Client: b.client, Read: b.changes.editor.Text,
 		Check: b.changes.editor.Check, Write: b.archive.UpdateConfig, Impose: b.imposeConfig,
+		Exempt: b.exempt, Record: b.recordEdits, Addr: b.names.Addr,
 		Replicas: func(ctx context.Context) ([]string, error) { return ha.OtherReplicas(ctx, b.ha) },
 		CaughtUp: func() bool { return b.ha.HearsMaster() && b.readiness.Trouble() == nil },
 	})
@@ -71,6 +79,33 @@ func (b *Broker) imposeConfig(values map[string]string) error {
 		b.noteChangeLocked(changed)
 	}
 	return err
+}
+
+// exempt changes which requests pass the checks of access.
+func (b *Broker) exempt(values map[string]string) error {
+	b.changes.mu.Lock()
+	defer b.changes.mu.Unlock()
+	next, err := b.conf.Load().With(values)
+	if err != nil {
+		return err
+	}
+	b.access.SetExemptions(&next.Auth)
+	b.conf.Store(next)
+	b.noteChangeLocked(slices.Sorted(maps.Keys(values)))
+	return nil
+}
+
+// recordEdits adds to the history that the files of some replicas have changed settings of the group.
+func (b *Broker) recordEdits(replicas []string, before, after map[string]string) {
+	event := adminext.Event{
+		TimeMs: b.clk.NowMs(), Address: strings.Join(replicas, ","), Replica: b.names.Addr(),
+		Request: fileEdit, Action: adminext.Changed,
+	}
+	for _, key := range slices.Sorted(maps.Keys(after)) {
+		event.Changes = append(event.Changes, adminext.ValueChange{Key: key, Old: before[key], New: after[key]})
+	}
+	subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
+	b.history.Write(fileEdit, []*history.Entry{{Event: event, Subjects: subjects}}, 0)
 }
 
 func (b *Broker) readConfig() ([]byte, body.DataVersion) {

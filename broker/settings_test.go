@@ -162,23 +162,17 @@ func TestReplicaWithoutItsMemoryTakesTheShorterRetentionOfItsGroup(t *testing.T)
 	})
 }
 
-// The broker writes a change into the file. Neither that value nor the original one is an edit.
+// The broker writes a change into the file. Neither that value nor a new copy of the original is an edit.
 func TestSettingThatTheBrokerWroteIsNoEdit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		for _, atRestart := range []string{"100", "72"} {
-			path := filepath.Join(t.TempDir(), "broker.conf")
-			writePrivateFile(t, path, "")
-			g := startGroup(t, nil)
-			g.replica.edit("brokerConfigPath=" + path)
-			g.awaitWhole()
-			g.replica.setKeys("fileReservedTime=100")
-			check.Equal(t, "the file", string(check.Must(os.ReadFile(path))), "fileReservedTime=100\n")
-			g.master.setKeys("fileReservedTime=200")
-			for _, hours := range []string{atRestart, "72"} { // The original may return after any number of starts.
-				g.replica.edit("fileReservedTime=" + hours)
-				g.awaitWhole()
-				check.Equal(t, "hours", g.master.conf.Load().FileReservedTime, 200)
-			}
+		g := startWithFiles(t, 2)
+		original := g[0].fileText()
+		g[0].setKeys("fileReservedTime=100")
+		check.Equal(t, "the file", strings.HasPrefix(g[0].fileText(), "fileReservedTime=100\n# The broker wrote"), true)
+		g[1].setKeys("fileReservedTime=50")
+		for _, text := range []string{g[0].fileText(), original} { // It may return after any number of starts.
+			g[0].restartWithFile(text)
+			wantHours(g, 50, 0)
 		}
 	})
 }
@@ -264,6 +258,7 @@ func TestSettingsLetProtectionChangeOneReplicaAtATime(t *testing.T) {
 				g.master.login("root").send("T", 0, "x")
 				g.replica.login("root").send("T", 0, "x")
 			}
+			time.Sleep(settleTime)
 			check.Equal(t, "the row", g.master.store.State.Settings()["authLogOnly"], value)
 			status := g.replica.settings.Status()
 			check.Equal(t, "differences", len(status.Unapplied)+len(status.Unlogged), 0)
@@ -271,7 +266,7 @@ func TestSettingsLetProtectionChangeOneReplicaAtATime(t *testing.T) {
 	})
 }
 
-func TestSettingsDropACheckOnlyWhenAllFilesDo(t *testing.T) {
+func TestSettingsDropACheckOnlyWhenMostFilesDo(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startGroup(t, securedReplicas())
 		g.master.login("root").send("T", 0, "private")

@@ -3,6 +3,7 @@ package masterslave
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
@@ -44,5 +45,24 @@ func TestReplicasThatDifferAtTheUpgradeKeepTheirValues(t *testing.T) {
 		master.kill()
 		reply := slave.call(code.UpdateBrokerConfig, nil, []byte("fileReservedTime=5"))
 		check.Equal(t, "without a master", code.Response(reply.Code), code.ServiceNotAvailable)
+	})
+}
+
+func TestShorterRetentionNeedsTheFilesOfMasterAndSlave(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, keys{"inSyncReplicas": "2", "fileReservedTime": "100"})
+		master, slave := c.broker("a", "SYNC_MASTER", 0, nil), c.broker("a", "SLAVE", 1, nil)
+		master.awaitStatus("acknowledged", oneSlaveInSync)
+		time.Sleep(10 * time.Second)
+		for _, step := range []struct {
+			edited      *node
+			hours, want string
+		}{{master, "48", "100"}, {slave, "48", "48"}, {slave, "24", "48"}, {master, "24", "24"}} {
+			step.edited.stop()
+			step.edited.start(keys{"fileReservedTime": step.hours})
+			time.Sleep(20 * time.Second)
+			master.awaitKey("fileReservedTime=" + step.want)
+			slave.awaitKey("fileReservedTime=" + step.want)
+		}
 	})
 }

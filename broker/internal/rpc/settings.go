@@ -65,7 +65,7 @@ func (x *SettingsHandlers) Sync(r *remoting.Request) error {
 
 // Values serves GET_REPLICA_SETTINGS.
 func (x *SettingsHandlers) Values(r *remoting.Request) error {
-	text, _ := json.Marshal(x.Settings.Values()) // It holds only texts.
+	text, _ := json.Marshal(x.Settings.Report()) // It holds only texts.
 	return r.OK(nil, text)
 }
 

@@ -32,6 +32,10 @@ type Proposal struct {
 	// Group is the name of the sender's broker group. Another group may have taken its master's address.
 	Group  string            `json:"group"`
 	Values map[string]string `json:"values,omitempty"`
+	// FileOf is the sender's address if the values are edits of its file, and empty if they are a command.
+	FileOf string `json:"fileOf,omitempty"`
+	// Waits means that the sender has an edit that needs most replicas. The master then asks them all.
+	Waits bool `json:"waits,omitempty"`
 }
 
 // Answer is the body of the response to SYNC_GROUP_SETTINGS.
@@ -85,19 +89,26 @@ func (s *Service) exchange(ctx context.Context) {
 		return
 	}
 	s.mu.Lock()
-	proposal, behind := s.proposalLocked(), s.behindLocked()
+	waiting, behind, urgent := s.waitingLocked(), s.behindLocked(), s.urgent
+	pending := len(s.memory.Pending) > 0
 	s.mu.Unlock()
-	var failure error
-	if len(proposal) > 0 {
-		_, failure = s.propose(ctx, proposal)
+	asks := !s.informed.Load() || behind || len(waiting) > 0
+	if !asks && !pending && len(urgent) == 0 {
+		return
 	}
-	if !s.informed.Load() || behind {
+	if asks {
 		// A master can refuse a replica that lacks credentials, and still send it the log.
-		if _, err := s.propose(ctx, nil); cluster.Code(err) == code.NoPermission && s.deps.CaughtUp() {
+		_, err := s.propose(ctx, Proposal{Waits: len(waiting) > 0})
+		if cluster.Code(err) == code.NoPermission && s.deps.CaughtUp() {
 			s.informed.Store(true)
 		}
-	} else if len(proposal) == 0 {
-		return
+	}
+	var failure error
+	if len(urgent) > 0 {
+		_, failure = s.propose(ctx, Proposal{Values: urgent})
+	}
+	if own := s.ownEdits(); len(own) > 0 {
+		_, failure = s.propose(ctx, Proposal{Values: own, FileOf: s.deps.Addr()})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,21 +116,20 @@ func (s *Service) exchange(ctx context.Context) {
 	_ = s.refreshLocked() // Run repeats it after a failure.
 }
 
-// proposalLocked returns the changes that this replica may propose now. Only a master raises the
-// protection, because every replica without it then refuses clients, and a master would be one of them.
-func (s *Service) proposalLocked() values {
-	proposal := s.editsLocked().with(s.urgent)
-	group := s.memory.File.without(proposal.has).with(s.memory.Rows)
-	if !s.deps.HA.Role().IsMaster && (!s.informed.Load() || len(group.lacks(group.with(proposal))) > 0) {
-		return proposal.without(isProtection)
+// ownEdits returns the edits that need no other replica, once they have been compared with the current rows.
+func (s *Service) ownEdits() values {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Stale() {
+		return nil
 	}
-	return proposal
+	return s.memory.Pending.values().without(s.waitingLocked().has)
 }
 
 // submit is propose for an operator, who can wait for an election.
 func (s *Service) submit(ctx context.Context, command values) (unlogged []string, err error) {
 	for deadline := time.Now().Add(electionWait); len(command) > 0; time.Sleep(electionPause) {
-		unlogged, err = s.propose(ctx, command)
+		unlogged, err = s.propose(ctx, Proposal{Values: command})
 		refusal, refused := errors.AsType[*code.Error](err)
 		if err == nil || refused && refusal.Code != code.ServiceNotAvailable || time.Now().After(deadline) {
 			break
@@ -139,11 +149,12 @@ func (s *Service) unavailable(cause error) error {
 }
 
 // propose sends values to the master, which may be this broker, and puts its answer into force.
-func (s *Service) propose(ctx context.Context, proposal values) (unlogged []string, err error) {
-	p, answer := Proposal{Group: s.deps.Config().BrokerName, Values: proposal}, Answer{}
+func (s *Service) propose(ctx context.Context, p Proposal) (unlogged []string, err error) {
+	var answer Answer
+	p.Group = s.deps.Config().BrokerName
 	switch role := s.deps.HA.Role(); {
 	case role.IsMaster:
-		answer, err = s.accept(proposal.without(isInCatalog))
+		answer, err = s.accept(p)
 	case role.MasterAddr == "":
 		err = errNoMaster
 	default:
@@ -155,8 +166,8 @@ func (s *Service) propose(ctx context.Context, proposal values) (unlogged []stri
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(answer.Unlogged) == 0 {
-		s.memory.Edits = s.memory.Edits.without(proposal.has)
+	if p.FileOf == "" && len(answer.Unlogged) == 0 { // A command ends an edit even if it leaves the row as it is.
+		s.memory.Pending.drop(values(p.Values).has)
 	}
 	s.memory.learn(answer.Rows, answer.Offset)
 	s.memory.Offset = answer.Offset // The state may still pass through other values on its way there.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -21,7 +22,7 @@ import (
 const (
 	// maxRowsInRecord lets a record fit the smallest segment.
 	maxRowsInRecord = 64
-	// agreementInterval is the time between two comparisons of the replicas, while a key has no row.
+	// agreementInterval is the time between two comparisons of the replicas, while a key has no row or an edit waits.
 	agreementInterval = 5 * time.Second
 	foundingWait      = 3 * time.Second
 	foundingPause     = 5 * time.Millisecond
@@ -74,23 +75,20 @@ func (s *Service) Accept(p Proposal) (Answer, error) {
 	if !s.shared() || !s.deps.HA.Role().IsMaster || p.Group != s.deps.Config().BrokerName {
 		return Answer{}, s.unavailable(errNotMaster)
 	}
-	proposal := values(p.Values)
-	answer, err := s.accept(proposal.without(isInCatalog))
-	if catalog := proposal.only(isInCatalog); err == nil && len(catalog) > 0 {
+	answer, err := s.accept(p)
+	if catalog := values(p.Values).only(isInCatalog); err == nil && len(catalog) > 0 {
 		_, err = s.deps.Write(catalog.properties())
 	}
 	return answer, err
 }
 
 // accept logs values on the master, and returns the rows.
-func (s *Service) accept(proposal values) (answer Answer, _ error) {
-	if len(proposal) > 0 {
-		next, err := s.deps.Config().With(proposal)
-		if err != nil {
-			return answer, code.New(code.InvalidParameter, "the master refuses: %v", err)
-		}
-		proposal = valuesOf(next).only(proposal.has)
-		if answer.Unlogged, err = s.commit(proposal); err != nil {
+func (s *Service) accept(p Proposal) (answer Answer, err error) {
+	if p.Waits {
+		s.called.Store(true)
+	}
+	if proposal := values(p.Values).without(isInCatalog); len(proposal) > 0 {
+		if answer.Unlogged, err = s.take(proposal, p.FileOf); err != nil {
 			return answer, err
 		}
 	}
@@ -101,16 +99,48 @@ func (s *Service) accept(proposal values) (answer Answer, _ error) {
 	return answer, nil
 }
 
-// commit logs values and puts them into force. If the log cannot be confirmed, it only applies the keys
-// of the acknowledgement rule, and returns them. Run logs those later.
-func (s *Service) commit(proposal values) (unlogged []string, _ error) {
+// take logs a command, or those edits of one replica's file that are harmless by the current rows.
+func (s *Service) take(proposal values, fileOf string) (unlogged []string, _ error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	if fileOf == "" {
+		return s.commitLocked(proposal)
+	}
+	if s.replicated || fileOf != s.deps.Addr() { // A master can get its first slave while it runs.
+		proposal = proposal.harmless(s.deps.Tables.Settings())
+	}
+	return nil, s.commitEditsLocked(proposal, []string{fileOf})
+}
+
+// commitEditsLocked logs values from the files of some replicas, and adds the change to the history. The caller
+// holds writing.
+func (s *Service) commitEditsLocked(edited values, replicas []string) error {
+	s.mu.Lock()
+	before := values(s.deps.Tables.Settings()).with(s.urgent)
+	s.mu.Unlock()
+	edited = edited.unlike(before)
+	if len(edited) == 0 {
+		return nil
+	}
+	_, err := s.commitLocked(edited)
+	if err == nil {
+		s.deps.Record(replicas, before, edited)
+	}
+	return err
+}
+
+// commitLocked logs values and puts them into force. If the log cannot be confirmed, it only applies the keys
+// of the acknowledgement rule, and returns them. Run logs those later. The caller holds writing.
+func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
+	next, err := s.deps.Config().With(proposal)
+	if err != nil {
+		return nil, code.New(code.InvalidParameter, "the master refuses: %v", err)
+	}
+	proposal = valuesOf(next).only(proposal.has)
 	if err := checkOneDrain(s.deps.Tables.Settings()[drainedKey], proposal[drainedKey]); err != nil {
 		return nil, err
 	}
 	t, controlled := s.deps.Journal.Writable(), s.deps.Config().EnableControllerMode
-	var err error
 	if controlled {
 		err = s.deps.HA.CheckSend()
 	}
@@ -124,7 +154,8 @@ func (s *Service) commit(proposal values) (unlogged []string, _ error) {
 	defer s.mu.Unlock()
 	switch {
 	case err == nil:
-		s.memory.Edits, s.urgent = s.memory.Edits.without(proposal.has), s.urgent.without(proposal.has)
+		s.memory.Pending.drop(proposal.has)
+		s.urgent = s.urgent.without(proposal.has)
 		s.log.Info("settings of the broker group are logged", zap.Any("values", proposal))
 	case controlled && len(proposal.without(isRule)) == 0 && !s.handsOver():
 		s.urgent, unlogged = s.urgent.with(proposal), proposal.keys()
@@ -148,7 +179,8 @@ func (s *Service) handsOver() bool {
 	return !s.deps.HA.Role().IsMaster || s.deps.Journal.Active() != nil && s.deps.Journal.Accepting() == nil
 }
 
-// RunMaster implements journal.MasterService. It logs the values on which all replicas agree.
+// RunMaster implements journal.MasterService. It logs the edits of most replicas, and the values on
+// which all agree.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	began := time.Now()
 	step := func(ctx context.Context) (time.Duration, error) {
@@ -161,11 +193,61 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		if !s.shared() {
 			return tickInterval, nil
 		}
-		return agreementInterval, s.agree(ctx, t)
+		return agreementInterval, errors.Join(s.count(ctx), s.agree(ctx, t))
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Clock: clock.Real{}, Log: s.log.Warn, Failure: "the settings of the broker group cannot be logged",
 	})
+}
+
+// count logs the edits that wait on most replicas.
+func (s *Service) count(ctx context.Context) error {
+	own := s.votes()
+	if !s.called.Swap(false) && len(own) == 0 {
+		return nil
+	}
+	rows := s.deps.Tables.Settings()
+	others, err := s.deps.Replicas(ctx)
+	if err != nil {
+		return nil // The size of the group is unknown, and the next step asks again.
+	}
+	replicas := append([]string{s.deps.Addr()}, slices.Compact(slices.Sorted(slices.Values(others)))...)
+	votes := []values{own}
+	for _, addr := range replicas[1:] {
+		votes = append(votes, s.votesOf(ctx, addr))
+	}
+	won := majority(votes)
+	// Every replica that lacks a protection of the group refuses clients, and the master must not be one of them.
+	if mine := values(s.Values()).with(own); len(mine.lacks(mine.with(rows).with(won))) > 0 {
+		won = won.without(isProtection)
+	}
+	var voters []string
+	for i, addr := range replicas {
+		if len(votes[i].like(won)) > 0 {
+			voters = append(voters, addr)
+		}
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if !maps.Equal(rows, s.deps.Tables.Settings()) {
+		return nil // The change may have ended the edits.
+	}
+	return s.commitEditsLocked(won, voters)
+}
+
+// votesOf returns the edits that wait on another replica. One that is away has none.
+func (s *Service) votesOf(ctx context.Context, addr string) values {
+	var report values
+	if s.call(ctx, addr, cluster.Request{Code: code.GetReplicaSettings}, &report) != nil {
+		return nil
+	}
+	votes := values{}
+	for name, value := range report {
+		if key, ok := strings.CutPrefix(name, s.votePrefix()); ok {
+			votes[key] = value
+		}
+	}
+	return votes
 }
 
 // agree gives a row to each key that has none, and has one value on all replicas. It also corrects the
@@ -196,6 +278,9 @@ func (s *Service) agree(ctx context.Context, t *journal.Term) error {
 		if err := t.Commit(record...); err != nil {
 			return err
 		}
+	}
+	if corrected := agreed.only(rows.has); len(corrected) > 0 {
+		s.deps.Record(append([]string{s.deps.Addr()}, replicas...), rows, corrected)
 	}
 	return nil
 }

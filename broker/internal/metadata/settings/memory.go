@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
-	"strconv"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -26,25 +25,57 @@ type memory struct {
 	// Written has the values that the broker itself has written over those. The file may have
 	// either at any later start, because a container can get a new copy of the original.
 	Written values `json:"written,omitempty"`
-	// Replaced has the former Written while the broker rewrites the file, which a crash may leave as it was.
+	// Marked has the values whose marks were in the file at the last start, or were written since.
+	Marked values `json:"marked,omitempty"`
+	// Started has those of Written with which the last start began.
+	Started values `json:"started,omitempty"`
+	// Pending has the edits that were found at a start, and that the group has not logged yet.
+	Pending edits `json:"pending,omitempty"`
+	// Replaced and Edits are only read. Release 0.4.0 keeps the former Written in the first while it rewrites the
+	// file, and its edits in the second. It proposes all of those at once, so it must not find Pending there.
 	Replaced values `json:"replaced,omitempty"`
-	// Edits has the values that were found changed at a start, and that the group has not logged yet.
-	Edits values `json:"edits,omitempty"`
+	Edits    values `json:"edits,omitempty"`
 	// Rows has the newest known rows, which the group had at the log offset Offset.
 	Rows   values `json:"rows,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
 }
 
 // next returns the memory of a start with the given file.
-func (m memory) next(file values) memory {
-	m.Written = m.Written.with(m.Replaced.without(m.Replaced.unlike(file).has))
-	edited := file.only(m.File.has).unlike(m.File).unlike(m.Written)
-	unlogged := m.Edits.without(m.Edits.unlike(file).has)
-	written := m.Written.without(m.Written.unlike(file).has)
-	return memory{
-		File: file.with(m.File.only(written.has)), Written: written, Edits: unlogged.with(edited),
-		Rows: m.Rows, Offset: m.Offset,
+func (m memory) next(f file) memory {
+	unmarked := m.Written.with(m.Replaced.like(f.values)).without(m.Marked.has)
+	written := unmarked.with(f.marked()).like(f.values)
+	pending := edits{}
+	for key, value := range f.values.only(m.File.has) {
+		last, waited := m.Pending[key]
+		switch {
+		case waited && value == last.Value:
+			pending[key] = last
+		case written.has(key), waited && value == last.Before:
+		case waited:
+			pending[key] = edit{Value: value, Before: last.Before}
+		case m.isEdited(f, key) || m.Edits.has(key):
+			pending[key] = edit{Value: value, Before: m.File[key]}
+		}
 	}
+	return memory{
+		File: f.values.with(m.File.only(written.has)), Written: written, Marked: f.marked(), Started: written,
+		Pending: pending, Rows: m.Rows, Offset: m.Offset,
+	}
+}
+
+// isEdited reports whether an operator has given a key its value since the last start. No broker has written it.
+func (m memory) isEdited(f file, key string) bool {
+	value := f.values[key]
+	mark, ok := f.marks[key]
+	if !ok { // The file may be a new copy of the original. It may also name the value that the broker had written.
+		return value != m.File[key] || m.Marked.has(key) && value == m.Marked[key]
+	}
+	last, started := m.Started[key]
+	if !started {
+		last = m.File[key]
+	}
+	overwritten := m.Marked.has(key) && f.lines[key] == value && !mark.Fits(value)
+	return value != last || overwritten
 }
 
 // restoredEdits returns the values of a file that outrank the rows of a restored store. One is a longer
@@ -52,9 +83,7 @@ func (m memory) next(file values) memory {
 // protection of a single broker, which has no other replica that could be right about that.
 func restoredEdits(file, rows values, single bool) values {
 	return file.only(rows.has).unlike(rows).only(func(key string) bool {
-		own, _ := strconv.Atoi(file[key])
-		logged, _ := strconv.Atoi(rows[key])
-		return key == "fileReservedTime" && own > logged || single && isProtection(key)
+		return key == "fileReservedTime" && isHarmless(key, rows[key], file[key]) || single && isProtection(key)
 	})
 }
 

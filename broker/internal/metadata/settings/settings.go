@@ -6,14 +6,18 @@
 //
 //   - The first master of a new group logs its file.
 //   - An operator sends UPDATE_BROKER_CONFIG to any replica.
-//   - A replica finds that its file was edited since its last start.
+//   - A replica finds a harmless edit in its file at a start, or most replicas have found the same other edit.
 //   - The master finds that all replicas agree on a key without a row, as after an upgrade.
+//
+// A value that a broker has written into a file is no edit. Its mark in the file says so, whatever the store knows.
 //
 // A replica that catches up would pass through old values, so it asks the master for the rows, and
 // keeps to the answer until its own state has reached the offset of that answer.
 //
 //	settings.go    the values in force
 //	values.go      the kinds of key, and the comparison of protections (pure)
+//	edits.go       which edits are harmless, when an edit ends, and the count of the others (pure)
+//	file.go        reading and writing the file with its marks
 //	memory.go      what a replica remembers between starts
 //	update.go      an operator's request
 //	exchange.go    what a replica asks of its master
@@ -22,6 +26,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync/atomic"
@@ -59,6 +64,12 @@ type Deps struct {
 	Check  func(properties []byte) error
 	Write  func(properties []byte) (conf.Outcome, error)
 	Impose func(map[string]string) error
+	// Exempt puts values of authLogOnly and the whitelists into force.
+	Exempt func(map[string]string) error
+	// Record adds to the history that the files of the given replicas have changed values.
+	Record func(replicas []string, before, after map[string]string)
+	// Addr returns the address of this replica.
+	Addr func() string
 	// Replicas returns the addresses of all other replicas.
 	Replicas func(context.Context) ([]string, error)
 	// CaughtUp reports whether this replica has caught up with a master.
@@ -71,6 +82,7 @@ type Service struct {
 	log  *zap.Logger
 	path string // Of the memory.
 	wake lifecycle.Signal
+	file file // At the start.
 	// given has the values of the start that were not mere defaults.
 	given values
 	// restored means that this is the first start after the restore of a backup of level 4. A single broker
@@ -78,13 +90,14 @@ type Service struct {
 	restored bool
 	// forgot means that the start has found no memory.
 	forgot bool
-	// replicated means that the group can have other replicas.
+	// replicated means that the group can have other replicas. It is assumed until Connect.
 	replicated bool
 
 	version  atomic.Int64 // The SettingsVersion that was last read.
 	informed atomic.Bool  // Since its start, this replica has learned the group's current rows.
 	stale    atomic.Bool
 	founding atomic.Bool // The term began with an empty state, and has not logged the first values.
+	called   atomic.Bool // Since the last count, a replica has told this master of an edit that waits.
 	status   atomic.Pointer[Status]
 
 	writing longlock.Mutex // Orders the rows that a master writes. It is taken before mu.
@@ -101,25 +114,20 @@ type Service struct {
 
 // Load reads what the replica remembers, and returns the configuration with which it starts. That has
 // the last known values of the group, including those that only a start can put into force.
-func Load(file *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker) {
-	s := &Service{log: log, path: memoryPath(file), wake: lifecycle.NewSignal(), given: givenValues(file, fsys)}
+func Load(c *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker) {
+	text, _ := fsys.ReadFile(c.BrokerConfigPath) // A broker needs no file.
+	f := fileOf(valuesOf(c), text)
+	s := &Service{log: log, path: memoryPath(c), wake: lifecycle.NewSignal(), file: f, replicated: true}
+	s.given = f.values.unlike(valuesOf(conf.Default[conf.Broker]())).with(f.values.only(f.lines.has))
 	s.status.Store(&Status{})
 	last, err := readMemory(fsys, s.path)
 	if err != nil {
 		log.Warn("edits of the configuration file since the last start are not proposed to the broker group",
 			zap.Error(err))
 	}
-	s.restored, s.forgot, s.memory = last.restored, last.File == nil, last.next(valuesOf(file))
-	start, _ := overlay(file, s.wantedLocked().without(isProtection))
+	s.restored, s.forgot, s.memory = last.restored, last.File == nil, last.next(f)
+	start, _ := overlay(c, s.wantedLocked().without(isProtection).with(s.exemptionsLocked()))
 	return s, start
-}
-
-// givenValues returns the values that the file names, and those that differ from their defaults, as
-// the environment can make them.
-func givenValues(c *conf.Broker, fsys vfs.FS) values {
-	all := valuesOf(c)
-	text, _ := fsys.ReadFile(c.BrokerConfigPath) // A broker needs no file.
-	return all.unlike(valuesOf(conf.Default[conf.Broker]())).with(all.only(parse(text).has))
 }
 
 // Connect puts the rows of the store into force.
@@ -127,10 +135,20 @@ func (s *Service) Connect(d Deps) error {
 	s.deps, s.replicated = d, d.HA.Replicated()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.restored = (s.restored || s.forgot && !s.replicated) && s.position() > 0 && s.shared(); s.restored {
-		s.memory.Edits = restoredEdits(s.memory.File, d.Tables.Settings(), !s.replicated)
+	s.restored = (s.restored || s.forgot && !s.replicated) && s.position() > 0 && s.shared()
+	var kept values
+	rows := values(d.Tables.Settings())
+	if s.restored {
+		kept = restoredEdits(s.file.values, rows, !s.replicated)
+	} else if !s.replicated { // No other replica has the commands that a store from a snapshot lacks.
+		kept = restoredEdits(s.file.newerThan(s.position()), rows, true)
 	}
-	return s.refreshLocked()
+	for key, value := range kept {
+		s.memory.Pending[key] = edit{Value: value, Before: rows[key]}
+	}
+	err := s.refreshLocked()
+	s.mendMarksLocked()
+	return err
 }
 
 // shared reports whether the group keeps its settings in its log.
@@ -153,16 +171,64 @@ func (s *Service) Applied() {
 // Values returns the values that are in force on this replica.
 func (s *Service) Values() map[string]string { return valuesOf(s.deps.Config()) }
 
-// wantedLocked returns the values that override the file.
-func (s *Service) wantedLocked() values { return s.memory.Rows.with(s.editsLocked()).with(s.urgent) }
-
-// editsLocked returns the edits of the file that count. One that drops a check does not, because an old
-// copy of one replica's file would open the group. The master logs it once all replicas have it.
-func (s *Service) editsLocked() values {
-	if s.replicated && s.memory.Rows.with(s.memory.Edits).dropsCheck(s.memory.Rows) {
-		return s.memory.Edits.without(isProtection)
+// Report returns the values in force, and the edits that wait for other replicas. The keys of those have a prefix,
+// for which release 0.4.0 does not look.
+func (s *Service) Report() map[string]string {
+	report := s.Values()
+	for key, value := range s.votes() {
+		report[s.votePrefix()+key] = value
 	}
-	return s.memory.Edits
+	return report
+}
+
+// votePrefix has the name of the group, because a replica of another one may have taken an address.
+func (s *Service) votePrefix() string { return "edit of " + s.deps.Config().BrokerName + ": " }
+
+// votes returns the edits that wait, once they have been compared with the group's current rows.
+func (s *Service) votes() values {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Stale() {
+		return nil
+	}
+	return s.waitingLocked()
+}
+
+// waitingLocked returns the edits that need most replicas. A single broker has none.
+func (s *Service) waitingLocked() values {
+	if !s.replicated {
+		return nil
+	}
+	pending := s.memory.Pending.values()
+	return pending.without(pending.harmless(s.memory.Rows).has)
+}
+
+// wantedLocked returns the values that override the file. An edit that waits is not among them, unless only a start
+// can apply it. Such a key deletes nothing, and its replica would otherwise need a second restart.
+func (s *Service) wantedLocked() values {
+	wanted, waiting := s.memory.Rows.with(s.urgent), s.waitingLocked()
+	for key, e := range s.memory.Pending {
+		switch {
+		case s.urgent.has(key):
+		case !waiting.has(key) || needsRestart(key) && !isProtection(key):
+			wanted[key] = e.Value
+		case !wanted.has(key) && !isProtection(key):
+			wanted[key] = e.Before
+		}
+	}
+	return wanted
+}
+
+// exemptionsLocked returns the exemptions of the file, but the group's in place of a weaker edit that waits. The
+// replica thus goes on serving, and a restart of one replica after the other reaches the next one.
+func (s *Service) exemptionsLocked() values {
+	exemptions, rows := s.file.values.only(isExemption), s.memory.Rows
+	for key, value := range s.waitingLocked().only(isExemption).only(rows.has) {
+		if len(rows.with(values{key: value}).lacks(rows)) > 0 {
+			exemptions[key] = rows[key]
+		}
+	}
+	return exemptions
 }
 
 // position returns the log offset up to which the state is complete.
@@ -187,7 +253,11 @@ func (s *Service) refreshLocked() error {
 		rows := s.deps.Tables.Settings()
 		s.memory.learn(rows, s.position())
 	}
-	wanted, stale := s.wantedLocked().without(isProtection), !s.informed.Load()
+	stale := !s.informed.Load()
+	if !stale {
+		s.memory.Pending.settle(s.memory.Rows)
+	}
+	wanted := s.wantedLocked().without(isProtection)
 	if s.stale.Swap(stale) != stale {
 		s.imposed = nil
 	}
@@ -197,6 +267,9 @@ func (s *Service) refreshLocked() error {
 		if s.imposed, err = nil, s.deps.Impose(accepted); err == nil {
 			s.imposed = accepted
 		}
+	}
+	if changed := s.exemptionsLocked().unlike(s.Values()); len(changed) > 0 {
+		err = cmp.Or(err, s.deps.Exempt(changed))
 	}
 	s.reportLocked(wanted.unlike(accepted))
 	saveErr := s.saveLocked()

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -17,12 +18,12 @@ type Status struct {
 	File []string
 	// Unapplied has the keys whose value in force is not the group's.
 	Unapplied []string
-	// Unlogged has the changes of this replica that the group does not have yet.
+	// Unlogged has the changes of this replica that the group does not have yet, and why.
 	Unlogged []string
 	// Exposed is set while the replica has weaker protection than its group.
 	Exposed *code.Error
 
-	dropsCheck bool // An edit of the file waits for the other replicas.
+	protectionWaits bool // An edit of the protection waits for the other replicas.
 }
 
 // Status returns the differences at the last change.
@@ -40,22 +41,23 @@ func (s *Service) Exposed() error {
 // Barred reports whether this replica must not be elected for its weak protection. A restored or edited one
 // may be if no other can, because only a master can find that all replicas have been given other files.
 func (s *Service) Barred() bool {
-	return s.Exposed() != nil && !s.restored && !s.status.Load().dropsCheck
+	return s.Exposed() != nil && !s.restored && !s.status.Load().protectionWaits
 }
 
 // reportLocked updates the status, and logs what is new. refused has the rows that this process cannot take.
 func (s *Service) reportLocked(refused values) {
 	own, wanted, rows := values(s.Values()), s.wantedLocked(), s.memory.Rows
-	next := Status{dropsCheck: len(s.editsLocked()) < len(s.memory.Edits)}
+	waiting := s.waitingLocked()
+	next := Status{protectionWaits: len(waiting.only(isProtection)) > 0}
 	describe := func(key, remark string) string {
 		return fmt.Sprintf("%s is %.80q here and %.80q in the broker group%s", key, own[key], wanted[key], remark)
 	}
-	file := s.memory.File.only(s.given.has).with(s.memory.Written)
+	file := s.memory.File.only(s.given.has).with(s.memory.Written).without(waiting.has)
 	for _, key := range file.only(wanted.has).unlike(wanted).without(isProtection).without(isTemporary).keys() {
 		next.File = append(next.File,
 			fmt.Sprintf("%s is %.80q in the broker group and %.80q in the file", key, wanted[key], file[key]))
 	}
-	for _, key := range own.only(wanted.has).unlike(wanted).keys() {
+	for _, key := range own.only(wanted.has).unlike(wanted).without(waiting.has).keys() {
 		switch {
 		case refused.has(key):
 			next.Unapplied = append(next.Unapplied,
@@ -66,10 +68,12 @@ func (s *Service) reportLocked(refused values) {
 			next.Unapplied = append(next.Unapplied, describe(key, ", until this replica is restarted"))
 		}
 	}
-	unlogged := s.memory.Edits.with(s.urgent).unlike(rows)
+	unlogged := s.memory.Pending.values().with(s.urgent).unlike(rows)
 	for _, key := range unlogged.keys() {
 		line := fmt.Sprintf("%s=%.80q", key, unlogged[key])
-		if s.failure != nil {
+		if waiting.has(key) && !s.urgent.has(key) {
+			line += " " + advice(key)
+		} else if s.failure != nil {
 			line += fmt.Sprintf(" (%v)", s.failure)
 		}
 		next.Unlogged = append(next.Unlogged, line)
@@ -80,6 +84,19 @@ func (s *Service) reportLocked(refused values) {
 				"give %s the group's values in its file, and restart it", strings.Join(lacking, ", "))
 	}
 	s.logChanges(s.status.Swap(&next), &next)
+}
+
+// advice says what ends the wait of an edit.
+func advice(key string) string {
+	const wait = "waits until most replicas have the same edit of their files"
+	if isProtection(key) {
+		return wait + ", the master among them if it is stricter: edit and restart the others, or undo the edit"
+	}
+	if k, _ := conf.GroupKey(key); k.Apply == conf.Startup {
+		return wait + ": edit and restart the others, or undo the edit"
+	}
+	return wait + ": edit and restart the others, undo the edit, " +
+		"or send the value that you want to this replica with mqadmin updateBrokerConfig"
 }
 
 func (s *Service) logChanges(last, next *Status) {

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"slices"
 	"strings"
 
-	"go.uber.org/zap"
-
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 )
 
 // maxCommandKeys is the size above which an update is taken for a whole configuration that a tool has
@@ -60,14 +59,8 @@ func (s *Service) isNewcomer() bool {
 		!s.deps.Config().EnableJavaReplication
 }
 
-func parse(text []byte) values {
-	properties, _ := conf.ParseProperties(text) // The editor reports the error.
-	given := values{}
-	for _, p := range properties {
-		given[p.Key] = p.Value
-	}
-	return given
-}
+// parse returns nothing for a malformed text. The editor reports that error.
+func parse(text []byte) values { return confmark.Values(text) }
 
 func needsRestart(key string) bool {
 	k, ok := conf.GroupKey(key)
@@ -93,33 +86,13 @@ func (s *Service) command(given values) (values, error) {
 // updateAlone is Update below format level 4.
 func (s *Service) updateAlone(text []byte, command values) (conf.Outcome, error) {
 	outcome, err := s.deps.Write(text)
-	if err == nil && !outcome.NoFile && !outcome.ReadOnly {
+	written := command.without(isInCatalog).only(func(key string) bool {
+		return slices.Contains(outcome.Applied, key) || slices.Contains(outcome.AfterRestart, key)
+	})
+	if err == nil && !outcome.ReadOnly && len(written) > 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.memory.Written = s.memory.Written.with(command.without(isInCatalog))
+		s.writeLocked(written)
 	}
 	return outcome, err
-}
-
-// copyToFile writes the values that an operator has sent to this replica into its file, if it can. The
-// memory comes first, because the next start must not take them for edits, and propose them again.
-func (s *Service) copyToFile(rows values) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	path, before := s.deps.Config().BrokerConfigPath, s.memory.Written
-	changed := rows.unlike(s.memory.File.with(before))
-	if _, err := s.deps.FS.Stat(path); len(changed) == 0 || errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	s.memory.Written, s.memory.Replaced = before.with(changed), before.only(changed.has)
-	err := s.saveLocked()
-	if err == nil {
-		err = conf.EditFile(s.deps.FS, path, changed)
-	}
-	s.memory.Replaced = nil
-	if err != nil {
-		s.memory.Written = before
-		s.log.Info("the broker group keeps the change, but this replica's file does not show it", zap.Error(err))
-	}
-	_ = s.refreshLocked() // Run repeats it after a failure.
 }

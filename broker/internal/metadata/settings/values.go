@@ -44,6 +44,9 @@ func (v values) unlike(other values) values {
 	return v.without(func(key string) bool { return other.has(key) && other[key] == v[key] })
 }
 
+// like returns the entries that other has too.
+func (v values) like(other values) values { return v.without(v.unlike(other).has) }
+
 func (v values) properties() (text []byte) {
 	for _, key := range v.keys() {
 		text = conf.AppendProperty(text, key, v[key])
@@ -79,18 +82,18 @@ func isProtection(key string) bool {
 	return ok && k.Group == "Auth"
 }
 
+// isExemption reports whether a key lets requests pass a check that is switched on. It needs no secret, so a
+// replica can keep the group's value in place of its file's.
+func isExemption(key string) bool {
+	return key == "authLogOnly" || key == "authenticationWhitelist" || key == "authorizationWhitelist"
+}
+
 // lacks returns the keys by which the protection of v is weaker than that of other.
 func (v values) lacks(other values) (keys []string) {
 	for _, gap := range auth.Protection(v).Gaps(auth.Protection(other)) {
 		keys = append(keys, gap.Key)
 	}
 	return slices.Compact(keys)
-}
-
-// dropsCheck reports whether v lacks a check that other has.
-func (v values) dropsCheck(other values) bool {
-	return slices.ContainsFunc(auth.Protection(v).Gaps(auth.Protection(other)),
-		func(g auth.Gap) bool { return g.Missing })
 }
 
 // overlay returns c with the wanted values, apart from those that it cannot take: keys of a later

@@ -37,13 +37,6 @@ func TestOverlayLeavesOutWhatTheProcessCannotTake(t *testing.T) {
 	check.Equal(t, "hours", [2]int32{file.FileReservedTime, c.FileReservedTime}, [2]int32{72, 720})
 }
 
-func TestMemoryFindsEdits(t *testing.T) {
-	last := memory{File: of("a=1 b=1 c=1 d=1 e=2 f=2"), Written: of("c=2 d=2"), Edits: of("e=2 f=2")}
-	next := last.next(of("a=1 b=2 c=2 d=1 e=2 f=3 new=1"))
-	check.Equal(t, "edits", text(next.Edits), "b=2 e=2 f=3")
-	check.Equal(t, "edits without a memory", text(memory{}.next(of("a=1")).Edits), "")
-}
-
 func FuzzMemory(f *testing.F) {
 	f.Add(memory{File: of("a=1"), Rows: of("a=2"), Offset: 7}.encode(), 12)
 	f.Fuzz(func(t *testing.T, text []byte, at int) {
@@ -59,13 +52,4 @@ func FuzzMemory(f *testing.F) {
 			t.Fatalf("the damage of %q is not noticed", text)
 		}
 	})
-}
-
-// The memory is saved before the file, which then still has the value that the broker wrote last time.
-func TestInterruptedWriteOfTheFileIsNoEdit(t *testing.T) {
-	last := memory{File: of("a=1 b=1 c=1"), Written: of("a=3 b=3 c=3"), Replaced: of("a=2 b=2 c=2")}
-	file := of("a=2 b=3 c=4")
-	next := last.next(file)
-	check.Equal(t, "edits", text(next.Edits), "c=4")
-	check.Equal(t, "edits at the start after that", text(next.next(file).Edits), "c=4")
 }

@@ -1,0 +1,93 @@
+package settings
+
+import (
+	"maps"
+	"strconv"
+)
+
+// edit is a value that an operator has changed in this replica's file, and that the group does not have yet.
+type edit struct {
+	Value string `json:"value"`
+	// Before is the operator's former value. A return to it withdraws the edit.
+	Before string `json:"before"`
+	// Row is the group's value when the edit was first compared with it. A later value ends the edit.
+	Row *string `json:"row,omitempty"`
+}
+
+// edits holds edits by key.
+type edits map[string]edit
+
+func (e edits) values() values {
+	all := values{}
+	for key, one := range e {
+		all[key] = one.Value
+	}
+	return all
+}
+
+func (e edits) drop(ends func(key string) bool) {
+	maps.DeleteFunc(e, func(key string, _ edit) bool { return ends(key) })
+}
+
+// settle ends the edits that the group's current rows have taken or superseded.
+func (e edits) settle(rows values) {
+	for key, one := range e {
+		switch row, ok := rows[key]; {
+		case !ok:
+		case row == one.Value || one.Row != nil && *one.Row != row:
+			delete(e, key)
+		default:
+			one.Row = &row
+			e[key] = one
+		}
+	}
+}
+
+// harmless returns the values that one file may put in place of the rows. Every other change may destroy data,
+// refuse clients or weaken protection. So may a first row, because the replicas then have values of their own.
+func (v values) harmless(rows values) values {
+	return v.only(func(key string) bool { return rows.has(key) && isHarmless(key, rows[key], v[key]) })
+}
+
+// isHarmless lists the changes that are known to be harmless. A key that it does not name has none.
+func isHarmless(key, from, to string) bool {
+	old, _ := strconv.ParseInt(from, 10, 64)
+	next, _ := strconv.ParseInt(to, 10, 64)
+	switch key {
+	case "traceOn", "enableLmqStats", "shortPollingTimeMills", "slaveReadEnable":
+		return true
+	case "fileReservedTime", "compactionDeleteRetentionMs", "compactionScheduleInternal", "coldStoreMaxReserveTime",
+		"minLiteTTl", "broadcastOffsetExpireSecond", "broadcastOffsetExpireMaxSecond", "transactionCheckMax",
+		"timerMaxDelaySec", "channelExpiredTimeout", "slaveTimeout", "syncFlushTimeout":
+		return next > old
+	case "maxMessageSize", "transactionMaxOpen", "timerCongestNumEachSlot", "popPollingSize", "maxPopPollingSize",
+		"popInflightMessageThreshold", "maxLmqConsumeQueueNum", "maxLiteSubscriptionCount", "cgColdReadThreshold",
+		"globalColdReadThreshold", "maxTransferBytesOnMessageInMemory", "maxTransferCountOnMessageInMemory",
+		"maxMsgsNumBatch", "defaultQueryMaxNum", "defaultTopicQueueNums":
+		return next > old && old > 0 // A limit of 0 or less may stand for none.
+	case "traceTopicEnable", "enablePropertyFilter", "litePullMessageEnable", "longPollingEnable", "timerWheelEnable",
+		"messageIndexEnable", "storeReplyMessageEnable", "enableRegisterProducer", "serverLoadBalancerEnable",
+		"notifyConsumerIdsChangedEnable", "enableBroadcastOffsetStore":
+		return to == "true"
+	case "rejectTransactionMessage", "rejectPullConsumerEnable", "clearRetryTopicWhenDeleteTopic":
+		return to == "false"
+	case "flushDiskType":
+		return to == "SYNC_FLUSH"
+	}
+	return false
+}
+
+// majority returns the values that more than half of the replicas have as edits. votes has one entry for each
+// replica, which is empty if that one does not answer.
+func majority(votes []values) values {
+	won, counts := values{}, map[[2]string]int{}
+	for _, vote := range votes {
+		for key, value := range vote {
+			counts[[2]string{key, value}]++
+			if 2*counts[[2]string{key, value}] > len(votes) {
+				won[key] = value
+			}
+		}
+	}
+	return won
+}

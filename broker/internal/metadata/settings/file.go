@@ -1,0 +1,85 @@
+package settings
+
+import (
+	"errors"
+	"io/fs"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq/confmark"
+)
+
+// file is the configuration with which a replica starts.
+type file struct {
+	// values has all keys of the group. The environment and the command line outrank lines.
+	values values
+	lines  values
+	marks  map[string]confmark.Mark
+}
+
+func fileOf(all values, text []byte) file {
+	rest, marks := confmark.Cut(text)
+	return file{values: all, lines: parse(rest), marks: marks}
+}
+
+// marked returns the lines that a broker has written, and that nobody has changed since.
+func (f file) marked() values {
+	return f.lines.only(func(key string) bool {
+		mark, ok := f.marks[key]
+		return ok && mark.Fits(f.lines[key])
+	})
+}
+
+// newerThan returns the values in force that a broker wrote when its log went beyond an offset.
+func (f file) newerThan(offset int64) values {
+	return f.marked().like(f.values).only(func(key string) bool { return f.marks[key].Offset > offset })
+}
+
+// markingFS adds marks to the text that conf.EditFile reads, so that one write stores them with their values.
+type markingFS struct {
+	vfs.FS
+	written values
+	offset  int64
+}
+
+func (m markingFS) ReadFile(path string) ([]byte, error) {
+	text, err := m.FS.ReadFile(path)
+	return confmark.Mend(text, m.written, m.offset), err
+}
+
+// writeLocked puts values into the file, with their marks. It makes no file.
+func (s *Service) writeLocked(written values) {
+	path := s.deps.Config().BrokerConfigPath
+	if _, err := s.deps.FS.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err := conf.EditFile(markingFS{s.deps.FS, written, s.position()}, path, written); err != nil {
+		s.log.Info("this replica's file cannot show what the broker has changed", zap.Error(err))
+		return
+	}
+	s.memory.Written = s.memory.Written.with(written)
+	s.memory.Marked = s.memory.Marked.with(written)
+	_ = s.refreshLocked() // Run repeats it after a failure.
+}
+
+// copyToFile writes the values that an operator has sent to this replica into its file, if it can.
+func (s *Service) copyToFile(rows values) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	text, _ := s.deps.FS.ReadFile(s.deps.Config().BrokerConfigPath) // A broker needs no file.
+	if changed := rows.unlike(s.memory.File.with(parse(text))); len(changed) > 0 {
+		s.writeLocked(changed)
+	}
+}
+
+// mendMarksLocked marks what release 0.4.0 has written, and removes the marks of edited lines, which a later
+// edit could make fit again. The memory must have those edits first.
+func (s *Service) mendMarksLocked() {
+	unmarked := s.memory.Written.without(s.memory.Marked.has).like(s.file.lines)
+	intact := len(s.file.marked()) == len(s.file.marks)
+	if !s.unsaved && (len(unmarked) > 0 || !intact) {
+		s.writeLocked(unmarked)
+	}
+}
