@@ -69,7 +69,7 @@ func isHarmless(key, from, to string) bool {
 		"messageIndexEnable", "storeReplyMessageEnable", "enableRegisterProducer", "serverLoadBalancerEnable",
 		"notifyConsumerIdsChangedEnable", "enableBroadcastOffsetStore":
 		return to == "true"
-	case "rejectTransactionMessage", "rejectPullConsumerEnable", "clearRetryTopicWhenDeleteTopic":
+	case "rejectTransactionMessage", "rejectPullConsumerEnable", "clearRetryTopicWhenDeleteTopic", "timerStopDequeue":
 		return to == "false"
 	case "flushDiskType":
 		return to == "SYNC_FLUSH"
