@@ -109,7 +109,7 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 	open := []code.Request{
 		code.GetBrokerRuntimeInfo, code.GetAllSubscriptionGroupConfig, code.FindMessages, code.GetDeadLetters,
 		code.GetBacklogs, code.ListOwnTopics, code.GetMissed, code.DismissMissed, code.GetReconciliation,
-		code.GetHistory,
+		code.GetHistory, code.ListDeletions,
 	}
 	// No signature admits this request. See TestOnlyMembersReconcile.
 	codes := slices.DeleteFunc(rpc.Codes(), func(rc code.Request) bool { return rc == code.ExchangeDefinitions })
@@ -132,6 +132,8 @@ func TestAccessIsDeniedByDefaultOnEveryRoute(t *testing.T) {
 			text = "T"
 		case code.GetDeadLetters:
 			text = "G"
+		case code.UndoDeletion:
+			text = `{"subject":"Topic:T"}`
 		}
 		if r := owner.call(rc, h, text); code.Response(r.Code) == code.NoPermission && !beyondTenant.Match(r.Remark) {
 			t.Errorf("%s is refused to the owner: %s", rc, r.Remark)

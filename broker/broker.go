@@ -59,7 +59,7 @@ type Broker struct {
 	conf    atomic.Pointer[conf.Broker]
 	changes configChanges
 	log     *zap.Logger
-	clk     clock.Clock
+	clk     clock.Clock // It tells the time of the broker group.
 	fs      vfs.FS
 	net     netw.Network
 	store   *store.Store
@@ -90,7 +90,8 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 	if o.Log == nil {
 		o.Log = zap.NewNop()
 	}
-	b := &Broker{log: o.Log, clk: o.Clock, fs: o.FS, net: o.Net}
+	b := &Broker{log: o.Log, fs: o.FS, net: o.Net}
+	b.guardClock(o.Clock)
 	b.settings, cfg = settings.Load(cfg, b.fs, b.log)
 	b.conf.Store(cfg)
 	if err := b.open(cfg, o.Ports, o.Objects); err != nil {
@@ -147,6 +148,7 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 		return err
 	}
 	b.fs = b.store.ReserveFS()
+	b.watchTime()
 	if b.server, err = rpc.Listen(cfg, b.tls, ports, b.log.Named("remoting")); err != nil {
 		return err
 	}

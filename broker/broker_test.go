@@ -45,14 +45,16 @@ func TestMain(m *testing.M) {
 type testBroker struct {
 	prepare func(*Broker) // It runs before Run, if it is set.
 	*Broker
-	t       testing.TB
-	keys    map[string]string // of its configuration
-	clk     clock.Clock
-	disk    vfs.FS       // nil for the real one
-	network netw.Network // nil for the real one
-	client  *peer
-	logs    *observer.ObservedLogs // warnings and errors
-	verbose zapcore.Level          // -1 adds the informational records to logs.
+	t    testing.TB
+	keys map[string]string // of its configuration
+	clk  clock.Clock
+	// clkIsOwn makes a step of clk one of this machine alone. Otherwise it is one of the group's time.
+	clkIsOwn bool
+	disk     vfs.FS       // nil for the real one
+	network  netw.Network // nil for the real one
+	client   *peer
+	logs     *observer.ObservedLogs // warnings and errors
+	verbose  zapcore.Level          // -1 adds the informational records to logs.
 
 	group     *lifecycle.Group
 	stopCause error // Run sees it as the cause of stop.
@@ -106,7 +108,11 @@ func (b *testBroker) tryStart() error {
 	check.NoError(b.t, err)
 	core, logs := observer.New(zap.WarnLevel + b.verbose)
 	b.logs = logs
-	if b.Broker, err = New(cfg, Options{Log: zap.New(core), Clock: b.clk, FS: b.disk, Net: b.network}); err != nil {
+	clk := b.clk
+	if _, isReal := clk.(clock.Real); !isReal && !b.clkIsOwn {
+		clk = agreedClock{clk}
+	}
+	if b.Broker, err = New(cfg, Options{Log: zap.New(core), Clock: clk, FS: b.disk, Net: b.network}); err != nil {
 		return err
 	}
 	if b.prepare != nil {

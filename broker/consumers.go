@@ -32,6 +32,7 @@ func (b *Broker) createConsumerServices() {
 		b.offsets.SetMasterAway(role.MasterAway && !role.Acting)
 	})
 	b.meta.Subscribe(meta.Listener{
+		Deleting:     b.offsets.NoteReaders,
 		TopicDeleted: b.offsets.ForgetTopic,
 		GroupDeleted: func(name string, withOffsets bool) {
 			if withOffsets {
@@ -43,6 +44,7 @@ func (b *Broker) createConsumerServices() {
 		_, online := b.sessions.Consumer(group, clientID)
 		return online
 	})
+	b.meta.Subscribe(meta.Listener{TopicDeleted: b.broadcasts.Outdate})
 
 	b.locks = orderlock.New(orderlock.Config{
 		Journal: b.journal, State: b.store.State, Log: b.log, Members: b.sessions, CheckGrant: b.checkLockGrant,

@@ -70,6 +70,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 		Meta:   b.meta, Visible: b.server.Guard.VisibleGroups,
 	}
 	h.Deletions = rpc.DeletionHandlers{Meta: b.meta, Config: config, Clock: b.clk}
+	h.Undelete = rpc.UndeleteHandlers{Service: b.undelete, Guard: &b.server.Guard}
 	h.Definitions = rpc.DefinitionHandlers{Reconciler: b.reconciler, Guard: &b.server.Guard}
 	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement, LMQs: b.derived.lmqs, Dedup: b.dedup}
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
@@ -79,7 +80,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 
 	h.Replication = rpc.ReplicationHandlers{
 		CommitLog: b.store.Log,
-		HA:        b.ha, Readiness: b.readiness, Conf: config, Addr: b.addr,
+		HA:        b.ha, Readiness: b.readiness, Conf: config, Addr: b.addr, Time: b.time,
 	}
 	h.Config = b.configHandlers()
 	h.Settings = rpc.SettingsHandlers{Settings: b.settings, Guard: &b.server.Guard}

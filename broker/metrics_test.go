@@ -134,6 +134,8 @@ func TestMetricTable(t *testing.T) {
 	b.client.markLetters("G", 0, 1, "dismissed")
 	b.expectSeries("rocketmq_go_open_dead_letters", `consumer_group="G"`, "2")
 	check.NoError(t, b.store.Clean(false))
+	b.putTopic("Gone", "")
+	b.client.dropTopic("Gone")
 	got := b.scraped()
 	name := regexp.MustCompile(`^rocketmq_[a-z_]+$`)
 	// These have series only for a group in trouble. The tests of their alerts read them.

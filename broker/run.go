@@ -109,6 +109,8 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	if controlled, ok := b.ha.(*ha.Controlled); ok {
 		g.Go("disk", controlled.WatchDisk)
 	}
+	g.Go("time", b.time.Run)
+	g.Go("saved time", b.time.RunSave)
 	g.Go("settings", b.settings.Run)
 	g.Go("history", b.history.Run)
 	g.Go("readiness", b.readiness.Run)

@@ -30,6 +30,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/reconcile"
 	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
 	"github.com/castor-mq/castor/broker/internal/metadata/settings"
+	"github.com/castor-mq/castor/broker/internal/metadata/undelete"
 	"github.com/castor-mq/castor/broker/internal/observe/alerts"
 	"github.com/castor-mq/castor/broker/internal/observe/backlog"
 	"github.com/castor-mq/castor/broker/internal/observe/gather"
@@ -40,6 +41,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/produce"
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
 	"github.com/castor-mq/castor/broker/internal/replication/acting"
+	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/marks"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
@@ -70,10 +72,12 @@ type services struct {
 	definitions *definition.Book
 	reconciler  *reconcile.Service
 
-	ha        ha.Mode
-	readiness *readiness.Monitor
-	names     *registrar.Registrar
-	group     *gather.Group
+	groupClock *grouptime.Clock
+	time       *grouptime.Watch
+	ha         ha.Mode
+	readiness  *readiness.Monitor
+	names      *registrar.Registrar
+	group      *gather.Group
 
 	offsets    *offset.Service
 	broadcasts *offset.Broadcasts
@@ -87,6 +91,7 @@ type services struct {
 	assigner   *assignment.Service
 	static     *static.Service
 	expiry     *expiry.Service
+	undelete   *undelete.Service
 
 	producer     *produce.Service
 	waiting      *waiting.Service
@@ -123,10 +128,11 @@ func (b *Broker) createServices() error {
 	b.access.Connect(b.journal, b.definitions, b.ha.RequireLevel)
 	b.createConsumerServices()
 	b.createKinds()
+	b.createUndelete()
 	b.expiry = &expiry.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
-		Replication: b.ha,
+		Replication: b.ha, Removals: b.store.Removals, KeepEmptied: b.undelete.KeepEmptied,
 	}
 	b.journal.Register("retention by topic", b.expiry)
 	b.journal.Register("retention of the group", &expiry.Group{
@@ -179,7 +185,7 @@ func (b *Broker) createFoundation() {
 		Level: b.store.Level, Forked: b.store.Forked,
 	}
 	b.meta = meta.New(meta.Deps{
-		Book: b.definitions, Waiting: b.waitingTopics,
+		Book: b.definitions, Waiting: b.waitingTopics, Removals: b.store.Removals,
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
 		AdmitReserve:    func(hours int64) error { return b.expiry.Admit(hours) },
@@ -208,6 +214,7 @@ func (b *Broker) createClusterServices() (err error) {
 		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes,
 		Conf: b.conf.Load, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,
+		Time: ha.Time{Outvoted: b.groupClock.Outvoted, Await: b.time.Await},
 		Progress: acting.New(acting.Deps{
 			Queues: b.store.Queues, Store: b.store, Tables: b.store.State, CommitLog: b.store.Log,
 			Config: b.conf.Load, Journal: b.journal, Client: b.client, FS: b.fs, Log: b.log,
@@ -266,6 +273,18 @@ func (b *Broker) createKinds() {
 		OpenTransactions: b.transactions.OpenOf, Quotas: b.access.Quotas(), Refusals: b.refusals,
 		AdmitWaiting: b.waiting.Admit, InTransit: b.static.InTransit, Account: b.offsets.Account,
 	})
+}
+
+// createUndelete creates the service that keeps deletions aside.
+func (b *Broker) createUndelete() {
+	b.undelete = undelete.New(undelete.Deps{
+		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
+		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Offsets: b.offsets,
+		Removals: b.store.Removals, RequireLevel: b.ha.RequireLevel, CompactAnew: compact.StartAnew,
+		Retiring: func() bool { return b.derived.retirement.Stage() != adminext.Serving },
+	})
+	b.meta.Subscribe(meta.Listener{Deleting: b.undelete.Keep})
+	b.journal.Register("deletions", b.undelete)
 }
 
 // replicasAway counts the replicas of the group that do not report to this master.

@@ -92,6 +92,13 @@ groups:
           summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is much slower than the others."
           description: "Check its disk, its processors and its link to the master."
 
+      - alert: CastorClockSkew
+        expr: rocketmq_go_clock_skew_seconds > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value }} s away from the time of its broker group."
+          description: "Check that host's clock, and correct it if it is wrong."
+
       - alert: CastorFrequentElections
         expr: max by (cluster, broker_set) (changes(rocketmq_controller_master_epoch[15m])) > 5
         labels: {severity: warning}

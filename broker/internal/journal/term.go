@@ -147,6 +147,18 @@ func (t *Term) Commit(changes ...state.Change) error {
 	return t.Await(func(w store.Waiter) error { return t.Propose(w, changes...) })
 }
 
+// CommitAll is Commit for changes of any size, which need not stay together.
+func (t *Term) CommitAll(changes []state.Change) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	var records Records
+	for _, c := range changes {
+		records.Add(c)
+	}
+	return t.Await(func(w store.Waiter) error { return records.Propose(t.ProposeBody, w) })
+}
+
 // Confirm blocks until all that was appended is confirmed and applied. This also proves that no
 // other master has accepted anything since. After an error the records may still take effect.
 func (t *Term) Confirm() error {

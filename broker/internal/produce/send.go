@@ -86,7 +86,7 @@ func (s *Service) resolveTopic(call *brokerapi.Call, req *brokerapi.SendRequest)
 		return nil, code.New(code.SystemError, "broker unable to service, until %s",
 			time.UnixMilli(from).Format(time.DateTime))
 	}
-	topic := s.deps.Meta.Topic(req.Topic)
+	topic := s.deps.Meta.TopicForSend(req.Topic)
 	if topic == nil {
 		if err := meta.ValidateTopic(req.Topic); err != nil {
 			return nil, err

@@ -49,7 +49,7 @@ func (x *DefinitionHandlers) Forget(r *remoting.Request) error {
 func defines(c code.Request) bool {
 	return slices.Contains([]code.Request{
 		code.UpdateAndCreateTopic, code.UpdateAndCreateTopicList, code.UpdateAndCreateStaticTopic,
-		code.DeleteTopicInBroker, code.DeleteTopicInBrokerList,
+		code.DeleteTopicInBroker, code.DeleteTopicInBrokerList, code.UndoDeletion,
 		code.UpdateAndCreateSubscriptionGroup, code.UpdateAndCreateSubscriptionGroupList,
 		code.DeleteSubscriptionGroup, code.DeleteSubscriptionGroupList,
 		code.AuthCreateUser, code.AuthUpdateUser, code.AuthDeleteUser,

@@ -27,6 +27,7 @@ type Handlers struct {
 	Topics      TopicHandlers
 	Groups      GroupHandlers
 	Deletions   DeletionHandlers
+	Undelete    UndeleteHandlers
 	Users       UserHandlers
 	Retirement  RetirementHandlers
 	Quotas      QuotaHandlers

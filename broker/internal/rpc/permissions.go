@@ -83,6 +83,7 @@ var (
 	createGroups  = binding(auth.InBody(listedGroups), auth.InBody(listedParents))
 	deleteGroup   = audited(auth.OnGroups(auth.Delete, "groupName"))
 	deleteGroups  = audited(auth.Needs{Actions: auth.Delete, More: auth.InBody(deletedGroups)})
+	undoDeletion  = audited(auth.Needs{Actions: auth.Delete, More: auth.InBody(restoredResources)})
 	updateGroup   = audited(auth.OnTopic(auth.Update, "group"))
 	wakeGroup     = audited(auth.OnGroups(auth.Update, "group"))
 	updateGroups  = audited(auth.OnGroups(auth.Update, "srcGroup", "destGroup"))
@@ -201,7 +202,7 @@ func isForUsers(c code.Request) bool {
 	switch c {
 	case code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange,
 		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover, code.ExchangeDefinitions,
-		code.FetchDedupWindow, code.SyncGroupSettings, code.GetReplicaSettings:
+		code.FetchDedupWindow, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime:
 		return false
 	}
 	return true

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/conf"
@@ -25,6 +26,12 @@ type ReplicationHandlers struct {
 	CommitLog *commitlog.Log
 	Conf      func() *conf.Broker
 	Addr      string // The broker's own remoting address.
+	Time      *grouptime.Watch
+}
+
+// ReplicaTime serves GET_REPLICA_TIME.
+func (x *ReplicationHandlers) ReplicaTime(r *remoting.Request) error {
+	return replyJSON(r, new(x.Time.Report()))
 }
 
 // ExchangeHAInfo serves EXCHANGE_BROKER_HA_INFO, by which a replica finds the replication port. The

@@ -94,6 +94,10 @@ func (h *Handlers) adminRoutes() []route {
 		{code.GetSubscriptionGroupConfig, admin, preferMaster, readGroup, remoting.On(h.Groups.Get)},
 		{code.UpdateAndGetGroupForbidden, admin, masterOnly, updateGroup, remoting.On(h.Groups.Forbidden)},
 
+		// Undoing deletions.
+		{code.ListDeletions, admin, masterOnly, anyUser, h.Undelete.List},
+		{code.UndoDeletion, admin, masterOnly, undoDeletion, h.Undelete.Undo},
+
 		// The progress of groups.
 		{code.GetAllConsumerOffset, admin, preferMaster, getCluster, h.Store.ConsumerOffsets},
 		{code.GetAllDelayOffset, admin, local, getCluster, h.Store.DelayOffsets},
@@ -214,6 +218,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.FetchLogTail, control, local, memberOrSuper, h.Replication.LogTail},
 		{code.SyncGroupSettings, control, local, settingsPeer, h.Settings.Sync},
 		{code.GetReplicaSettings, control, local, settingsPeer, h.Settings.Values},
+		{code.GetReplicaTime, inline, local, settingsPeer, h.Replication.ReplicaTime},
 		{code.FinishUpgrade, admin, local, updateCluster, h.Replication.FinishUpgrade},
 		{code.GetBrokerHAStatus, admin, local, getReplica, h.Replication.Status},
 		{code.GetBrokerEpochCache, admin, local, getReplica, h.Replication.EpochCache},

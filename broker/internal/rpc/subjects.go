@@ -46,6 +46,7 @@ var descriptions = map[code.Request]description{
 	code.DeleteTopicInBroker:        inField("topic", (*Subjects).deletedTopic),
 	code.DeleteTopicInBrokerList:    inBody((*Subjects).deletedTopics),
 	code.EmptyTopic:                 inField("topic", (*Subjects).emptiedTopic),
+	code.UndoDeletion:               inBody((*Subjects).restoration),
 
 	code.UpdateAndCreateSubscriptionGroup:     inBody((*Subjects).configuredGroup),
 	code.UpdateAndCreateSubscriptionGroupList: inBody((*Subjects).listedGroups),

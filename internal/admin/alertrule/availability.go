@@ -116,6 +116,15 @@ var availability = []Rule{
 		Args:        []Arg{Detail},
 	},
 	{
+		Name:        adminext.ClockSkew,
+		Severity:    Warning,
+		Expr:        `rocketmq_go_clock_skew_seconds > 10`,
+		Summary:     "The clock of {{ $labels.instance }} is {{ $value }} s away from the time of its broker group.",
+		Description: "Check that host's clock, and correct it if it is wrong.",
+		Format:      "The clock of %s is %s away from the time of its broker group. Correct it if it is wrong.",
+		Args:        []Arg{Seconds},
+	},
+	{
 		Name:     adminext.FrequentElections,
 		Severity: Warning,
 		Expr:     `max by (cluster, broker_set) (changes(rocketmq_controller_master_epoch[15m])) > 5`,

@@ -13,6 +13,7 @@ const (
 	ReplicaOutOfSync        = "CastorReplicaOutOfSync"
 	SingleCopy              = "CastorSingleCopy"
 	ReplicaSlow             = "CastorReplicaSlow"
+	ClockSkew               = "CastorClockSkew"
 	FrequentElections       = "CastorFrequentElections"
 	UncleanElection         = "CastorUncleanElection"
 	DiskAlmostFull          = "CastorDiskAlmostFull"

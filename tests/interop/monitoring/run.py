@@ -175,6 +175,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorSubscriptionsDiffer": {"rocketmq_go_consumer_subscriptions": "2+0x20"},
         "CastorClientIDShared": {"rocketmq_go_consumer_twins": "1+0x20"},
         "CastorOrderIgnored": {"rocketmq_go_consumer_ignores_order": "_ 1+0x19"},
+        "CastorClockSkew": {"rocketmq_go_clock_skew_seconds": "60+0x20"},
         "CastorStoreUnusable": {"rocketmq_go_store_unusable": "1+0x20"},
         "CastorReplicasDiffer": {"rocketmq_go_store_differing_parts": "1+0x20"},
         "CastorLogDamaged": {"rocketmq_go_log_damaged": "1+0x20"},

@@ -40,6 +40,7 @@ type position struct {
 	offset     int64
 	viaProxy   bool
 	lastPullMs int64
+	outdated   bool // The topic has been deleted since the last pull.
 }
 
 // NewBroadcasts returns an empty tracker. online reports whether a consumer is connected.
@@ -57,6 +58,11 @@ func (b *Broadcasts) Redirect(clientID string, req *brokerapi.PullRequest, mayBl
 	}
 	b.mu.Unlock()
 	lacksOffset := req.ProxyBroadcast && req.Offset < 0
+	if known && last.outdated {
+		if _, restored := b.offsets.Tables.Restored(req.Topic); !restored {
+			return 0, req.Offset != 0, nil
+		}
+	}
 	if known {
 		return last.offset, lacksOffset || last.viaProxy != req.ProxyBroadcast, nil
 	}
@@ -85,7 +91,18 @@ func (b *Broadcasts) Record(clientID string, req *brokerapi.PullRequest, offset 
 		p = new(position)
 		b.positions[reader{strings.Clone(clientID), req.Clone()}] = p
 	}
-	*p = position{offset, req.ProxyBroadcast, b.offsets.Clock.NowMs()}
+	*p = position{offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs()}
+}
+
+// Outdate sends the readers of a deleted topic to the start of the next topic of that name.
+func (b *Broadcasts) Outdate(topic string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for r, p := range b.positions {
+		if r.key.Topic == topic {
+			p.outdated = true
+		}
+	}
 }
 
 // Len returns the number of tracked positions.
@@ -125,7 +142,7 @@ func (b *Broadcasts) expire(nowMs int64) map[Key]int64 {
 		if idleMs > 1000*c.BroadcastOffsetExpireMaxSecond ||
 			idleMs > 1000*c.BroadcastOffsetExpireSecond && !b.online(r.key.Group, r.clientID) {
 			delete(b.positions, r)
-		} else if low, ok := lowest[r.key]; !ok || p.offset < low {
+		} else if low, ok := lowest[r.key]; !p.outdated && (!ok || p.offset < low) {
 			lowest[r.key] = p.offset
 		}
 	}

@@ -117,6 +117,9 @@ func (s *Service) enqueue(
 
 // BeginTerm implements journal.Beginner.
 func (s *Service) BeginTerm(t *journal.Term) {
+	s.readingsMu.Lock()
+	clear(s.placed) // Another master may have deleted their topics.
+	s.readingsMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.term, s.inFlight = t, nil

@@ -119,11 +119,15 @@ type Service struct {
 
 	readingsMu sync.RWMutex
 	readings   map[Key]*reading
+	// placed has the queues whose former note is void, and is not emptied in the applied state yet.
+	placed map[Key]bool
 }
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0), readings: map[Key]*reading{}}
+	return &Service{
+		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0), readings: map[Key]*reading{}, placed: map[Key]bool{},
+	}
 }
 
 // ForgetGroup drops the pull offsets and unwritten commits of a deleted group.
@@ -142,6 +146,7 @@ func (s *Service) forget(match func(Key) bool) {
 	s.mu.Unlock()
 	s.readingsMu.Lock()
 	maps.DeleteFunc(s.readings, func(k Key, _ *reading) bool { return match(k) })
+	maps.DeleteFunc(s.placed, func(k Key, _ bool) bool { return match(k) })
 	s.readingsMu.Unlock()
 }
 

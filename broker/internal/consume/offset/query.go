@@ -42,6 +42,7 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 	}
 	if !found {
 		s.expectStart(q.GroupQueue)
+		s.place(q.GroupQueue) // The consumer chooses an offset in the present queue.
 		return errNotFound
 	}
 	done.Done(&offset, nil)

@@ -50,6 +50,9 @@ func (s *Service) move(e *account.Entry, k Key, offset int64) {
 	if !s.kept(k) {
 		e.Add(state.ResetPut(k.Group, k.Topic, k.QueueID, offset))
 	}
+	if s.former(k) != "" {
+		e.Add(formerNote(k, ""))
+	}
 	e.Add(s.put(k, offset))
 }
 

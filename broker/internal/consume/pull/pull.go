@@ -107,6 +107,12 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	buf := scratchPool.Get().(*scratch)
 	defer scratchPool.Put(buf)
 	target, moved := s.Offsets.TakeReset(r.key)
+	if !moved {
+		target, moved, err = s.Offsets.Outdated(r.key, r.offset)
+		if err != nil && s.HearsMaster() {
+			return nil, err
+		}
+	}
 	broadcaster := s.broadcaster(call.Session, req)
 	if broadcaster != "" && !moved {
 		if target, moved, err = s.Broadcasts.Redirect(broadcaster, req, call.MayBlock); err != nil {

@@ -29,10 +29,14 @@ type adoption struct {
 	seen    map[keyHash]int64 // The highest offset that was appended for a key of the present queue.
 }
 
+// StartAnew returns the change that drops the survivors of a topic. The master then adopts the messages
+// that its queues show.
+func StartAnew(topic string) state.Change { return decision{verb: verbBegin}.change(topic) }
+
 // begin starts the topic anew, or goes on with an adoption that another term has begun.
 func (a *adoption) begin(anew bool) error {
 	if anew {
-		if err := a.commit(decision{verb: verbBegin}.change(a.name)); err != nil {
+		if err := a.commit(StartAnew(a.name)); err != nil {
 			return err
 		}
 	}

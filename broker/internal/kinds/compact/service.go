@@ -168,7 +168,8 @@ func (s *Service) decide(topicID int64, q *queue.Queue, stats QueueStats, expire
 	c := s.Config()
 	d = decision{verb: verbCompact, topicID: topicID, queueID: q.ID, horizon: stats.Horizon}
 	if d.horizon < q.Max() {
-		old, err := s.Store.OffsetByTime(q, s.Clock.NowMs()-int64(c.CompactionScheduleInternal), store.Lower)
+		beforeMs := clock.ExpiryMs(s.Clock) - int64(c.CompactionScheduleInternal)
+		old, err := s.Store.OffsetByTime(q, beforeMs, store.Lower)
 		if d.horizon = max(d.horizon, old); err != nil {
 			return d, err
 		}

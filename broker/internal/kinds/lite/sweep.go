@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/clock"
 )
 
 const (
@@ -72,7 +73,7 @@ func (m *master) expire(ctx context.Context) error {
 			rows = m.watchPulled()
 		}
 		ageMs := max(meta.LiteMinutes(topic)*60_000, m.Config().MinLiteTTl)
-		before := m.Clock.NowMs() - ageMs
+		before := clock.ExpiryMs(m.Env.Clock) - ageMs
 		for more := true; more; {
 			pulled := m.lowestOffsets(rows[parent], milliseconds(ageMs))
 			var plain, withOffsets []lmq.Item

@@ -73,17 +73,19 @@ func (c *Catalog) heads(n definition.News) (before, after definition.Entry) {
 }
 
 func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent *recency) error {
-	var doomed []string
+	var doomed []Deletion
 	for _, n := range news {
 		before, after := c.heads(n)
 		own := c.deps.Book.Family(n.Kind, n.Name).Get(c.deps.Book.Self)
 		if after.Purges(before) && c.sharesTopic(n.Name) && c.IsStored(n.Name) && !recent.created(n.Name, own, after) &&
 			!recent.has(after.PurgedMs, c.WithPopRetries(n.Name)...) &&
 			c.CheckUnprotected(c.goingWith(n.Name)...) == nil {
-			doomed = append(doomed, c.goingWith(n.Name)...)
+			d := c.deletionOf(n.Name)
+			d.AdoptedMs = after.PurgedMs
+			doomed = append(doomed, d)
 		}
 	}
-	if err := c.deleteTopics(term, doomed, nil); err != nil {
+	if err := c.delete(term, doomed, nil); err != nil {
 		return err
 	}
 	c.topicMu.Lock()
@@ -172,6 +174,17 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	return &next, nil
 }
 
+// orderTime returns when the deletion was ordered that lies between two heads, as far as they tell.
+func (c *Catalog) orderTime(before, after definition.Entry) int64 {
+	switch {
+	case after.Purges(before):
+		return after.PurgedMs
+	case after.Deleted():
+		return after.Ms
+	}
+	return c.deps.Clock.NowMs()
+}
+
 func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent *recency) error {
 	spared := map[string]bool{} // It has the consumer groups whose offsets are ordered to be deleted.
 	for _, n := range news {
@@ -186,7 +199,8 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		}
 		hasData := len(c.deps.Tables.OffsetsOfGroup(n.Name)) > 0 || c.IsStored(message.RetryPrefix+n.Name)
 		if purges && hasData || ends && c.Exists(Entry{n.Name, true}) {
-			if err := c.deleteGroup(term, n.Name, purges, nil); err != nil {
+			d := Deletion{Entry: Entry{n.Name, true}, WithOffsets: purges, AdoptedMs: c.orderTime(before, after)}
+			if err := c.deleteGroup(term, d, nil); err != nil {
 				return err
 			}
 		}

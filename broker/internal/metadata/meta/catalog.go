@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
@@ -43,6 +44,7 @@ type Deps struct {
 	Book     *definition.Book
 	Stats    *stats.Recorder
 	Refusals *limits.Refusals
+	Removals *removal.Ledger
 	// RequireLevel returns nil if records of a format level may be written. It may block.
 	RequireLevel func(format.Level) error
 	// AdmitReserve refuses a retention that a topic cannot have.
@@ -58,8 +60,11 @@ type Deps struct {
 type Listener struct {
 	// TopicsChanged follows the creation, update or deletion of topics, or an unconfirmed attempt.
 	TopicsChanged func(names ...string)
-	TopicDeleted  func(name string)
-	GroupDeleted  func(name string, withOffsets bool)
+	// Deleting precedes deletions, while no topic or group can change. An error prevents them. The
+	// changes that it returns are logged after them, before a name can be used again.
+	Deleting     func(*journal.Term, []Deletion) (after []state.Change, _ error)
+	TopicDeleted func(name string)
+	GroupDeleted func(name string, withOffsets bool)
 }
 
 // Catalog holds a broker's topics and groups. It is safe for concurrent use.
@@ -81,6 +86,9 @@ type Catalog struct {
 
 	topicMu longlock.Mutex // serializes changes of topics
 	groupMu longlock.Mutex // serializes changes of groups; it is taken after topicMu
+
+	// closing has the topics that are being deleted, or is nil. It changes under topicMu.
+	closing atomic.Pointer[map[string]bool]
 
 	conflicts sync.Map // Has the definition.ID of every conflict, and of some that have ended.
 }

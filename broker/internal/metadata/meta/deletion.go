@@ -5,11 +5,15 @@ import (
 	"slices"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -27,6 +31,18 @@ const (
 	Cluster Reach = true
 )
 
+// Deletion describes what one order removes from this broker group.
+type Deletion struct {
+	// Entry is the topic or the consumer group that the order names.
+	Entry
+	// Topics are the topics that go, with the named one. They need not exist.
+	Topics []string
+	// WithOffsets says that a consumer group loses its offsets.
+	WithOffsets bool
+	// AdoptedMs is the time of an order that was given to another broker group, and otherwise 0.
+	AdoptedMs int64
+}
+
 // DeleteTopic deletes a topic with its queues and consumer offsets. A missing topic is no error.
 func (c *Catalog) DeleteTopic(name string, reach Reach) error {
 	term := c.deps.Journal.Active()
@@ -35,12 +51,16 @@ func (c *Catalog) DeleteTopic(name string, reach Reach) error {
 	}
 	c.deletionMu.Lock()
 	defer c.deletionMu.Unlock()
-	return c.deleteTopics(term, c.goingWith(name), func(b *definition.Batch) error {
+	return c.delete(term, []Deletion{c.deletionOf(name)}, func(b *definition.Batch) error {
 		if reach == ThisGroup || !c.sharesTopic(name) {
 			return nil
 		}
 		return c.end(b, definition.Topic, name, true)
 	})
+}
+
+func (c *Catalog) deletionOf(topic string) Deletion {
+	return Deletion{Entry: Entry{Name: strings.Clone(topic)}, Topics: c.goingWith(topic)}
 }
 
 // goingWith returns a topic and the others that its deletion removes.
@@ -68,11 +88,15 @@ func (c *Catalog) DeleteUnusedQueues() error {
 	term := c.deps.Journal.Active()
 	var unused []string
 	for _, q := range c.deps.Queues.All() { // sorted by topic
-		if c.Topic(q.Topic) == nil && !c.IsSystemTopic(q.Topic) {
+		if c.Topic(q.Topic) == nil && !c.IsSystemTopic(q.Topic) && !c.isRestoring(q.Topic) {
 			unused = append(unused, q.Topic)
 		}
 	}
-	return c.deleteTopics(term, slices.Compact(unused), nil)
+	var list []Deletion
+	for _, name := range slices.Compact(unused) {
+		list = append(list, Deletion{Entry: Entry{Name: name}, Topics: []string{name}})
+	}
+	return c.delete(term, list, nil)
 }
 
 // popRetryTopics lists the retry topics of a topic's POP consumers, in both naming schemes.
@@ -131,13 +155,14 @@ func (c *Catalog) isShared(retryTopic, group string) bool {
 	return false
 }
 
-// deleteTopics deletes topics. further, which may be nil, adds other changes to the same batch.
-func (c *Catalog) deleteTopics(term *journal.Term, names []string, further func(*definition.Batch) error) error {
-	configured, err := c.commitDeletions(term, names, further)
+// delete carries out deletions. It is the only place that removes a topic, a consumer group or their
+// offsets on an order. further, which may be nil, adds other changes to the same batch.
+func (c *Catalog) delete(term *journal.Term, list []Deletion, further func(*definition.Batch) error) error {
+	configured, err := c.commitDeletions(term, list, further)
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
+	for _, name := range topicsOf(list) {
 		c.Settle(Entry{Name: name})
 		c.deps.Stats.ForgetTopic(name)
 		for _, l := range c.listeners {
@@ -150,14 +175,22 @@ func (c *Catalog) deleteTopics(term *journal.Term, names []string, further func(
 	return nil
 }
 
-// commitDeletions returns those of the names that had a configuration.
+func topicsOf(list []Deletion) (names []string) {
+	for _, d := range list {
+		names = append(names, d.Topics...)
+	}
+	return names
+}
+
+// commitDeletions returns those of the topics that had a configuration.
 func (c *Catalog) commitDeletions(
-	term *journal.Term, names []string, further func(*definition.Batch) error,
+	term *journal.Term, list []Deletion, further func(*definition.Batch) error,
 ) (configured []string, _ error) {
 	c.topicMu.Lock()
 	defer c.topicMu.Unlock()
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
+	names := topicsOf(list)
 	if err := c.CheckUnprotected(names...); err != nil {
 		return nil, err
 	}
@@ -166,11 +199,19 @@ func (c *Catalog) commitDeletions(
 		return nil, err
 	}
 	for _, name := range names {
-		if b.Put(nil, state.TopicDelete(name)); c.IsStored(name) {
+		if !c.isGone(name) {
+			b.Put(nil, state.TopicDelete(name))
+		}
+		if c.IsStored(name) {
 			configured = append(configured, name)
 		}
 	}
 	b.Put(nil, c.boundaries(configured)...)
+	for _, d := range list {
+		if d.IsGroup {
+			b.Put(nil, state.GroupDelete(d.Name, d.WithOffsets))
+		}
+	}
 	if further != nil {
 		if err := further(b); err != nil {
 			return nil, err
@@ -179,12 +220,89 @@ func (c *Catalog) commitDeletions(
 	for _, name := range names {
 		b.Put(c.describeRemoval(b, name))
 	}
-	err = b.Commit()
-	if exact := c.boundaries(configured); err == nil && len(exact) > 0 {
-		// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
-		_ = term.Commit(append(exact, c.surplusBoundaries()...)...)
+	effective := slices.DeleteFunc(slices.Clone(list), func(d Deletion) bool { return !c.removesAnything(d) })
+	defer c.closeToSends(configured)()
+	after, err := c.announce(term, effective)
+	if err == nil {
+		err = b.Commit()
 	}
-	return configured, err
+	if err != nil {
+		return configured, err
+	}
+	c.logDeletions(effective)
+	// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
+	if exact := c.boundaries(configured); len(exact) > 0 {
+		after = slices.Concat(exact, after, c.surplusBoundaries())
+	}
+	_ = term.CommitAll(after)
+	return configured, nil
+}
+
+// isGone reports whether a deletion has removed all of a topic already. Another one would remove the notes
+// about its former readers.
+func (c *Catalog) isGone(name string) bool {
+	_, deleted := c.deps.Tables.DeletedBefore(name)
+	return (deleted || message.IsRetryTopic(name)) && c.Topic(name) == nil && c.deps.Queues.Topic(name) == nil &&
+		!c.isRestoring(name) && len(c.deps.Tables.OffsetsOfTopic(name)) == 0
+}
+
+func (c *Catalog) removesAnything(d Deletion) bool {
+	if d.IsGroup && (c.Exists(d.Entry) || d.WithOffsets && len(c.deps.Tables.OffsetsOfGroup(d.Name)) > 0) {
+		return true
+	}
+	return slices.ContainsFunc(d.Topics, func(name string) bool {
+		return c.Topic(name) != nil || c.deps.Queues.Topic(name) != nil
+	})
+}
+
+// closeToSends makes sends to topics wait until the returned function is called. A message that arrived
+// during its topic's deletion would be acknowledged, and would be missing from what is kept aside.
+func (c *Catalog) closeToSends(topics []string) (open func()) {
+	closing := map[string]bool{}
+	for _, name := range topics {
+		closing[name] = true
+	}
+	c.closing.Store(&closing)
+	return func() { c.closing.Store(nil) }
+}
+
+// TopicForSend is like Topic, but returns nil while the topic is being deleted. CreateOnSend then waits
+// for the outcome.
+func (c *Catalog) TopicForSend(name string) *body.TopicConfig {
+	if closing := c.closing.Load(); closing != nil && (*closing)[name] {
+		return nil
+	}
+	return c.Topic(name)
+}
+
+// announce tells the listeners of deletions that are about to be logged.
+func (c *Catalog) announce(term *journal.Term, list []Deletion) (after []state.Change, _ error) {
+	if len(list) == 0 {
+		return nil, nil
+	}
+	for _, l := range c.listeners {
+		if l.Deleting == nil {
+			continue
+		}
+		changes, err := l.Deleting(term, list)
+		if err != nil {
+			return nil, err
+		}
+		after = append(after, changes...)
+	}
+	return after, nil
+}
+
+func (c *Catalog) logDeletions(list []Deletion) {
+	for _, d := range list {
+		fields := []zap.Field{zap.String("name", d.Name), zap.Bool("orderedOnAnotherBrokerGroup", d.AdoptedMs != 0)}
+		if d.IsGroup {
+			fields = append(fields, zap.Bool("withOffsets", d.WithOffsets), zap.Strings("retryTopics", d.Topics))
+			c.deps.Removals.Record("consumer group", removal.Order, "consumer group deleted", fields...)
+		} else {
+			c.deps.Removals.Record("topic", removal.Order, "topic deleted", fields...)
+		}
+	}
 }
 
 // boundaries returns the changes that tell the present records of topics from those of later topics
@@ -199,19 +317,18 @@ func (c *Catalog) boundaries(topics []string) (changes []state.Change) {
 	return changes
 }
 
-// surplusBoundaries returns the changes that forget the oldest deletions beyond maxDeletions. They
-// drop the queues of their topics, so the caller holds topicMu and has no unconfirmed creation.
-func (c *Catalog) surplusBoundaries() []state.Change {
+// surplusBoundaries returns the changes that forget the oldest deletions beyond maxDeletions, with their
+// notes. They drop the queues of their topics, so the caller holds topicMu and has no unconfirmed creation.
+func (c *Catalog) surplusBoundaries() (changes []state.Change) {
 	unused := slices.DeleteFunc(c.deps.Tables.Deletions(), func(d state.Change) bool {
-		return c.Topic(d.Topic) != nil || c.IsSystemTopic(d.Topic)
+		return c.Topic(d.Topic) != nil || c.IsSystemTopic(d.Topic) || c.isRestoring(d.Topic)
 	})
 	if len(unused) <= maxDeletions {
 		return nil
 	}
 	slices.SortFunc(unused, func(a, b state.Change) int { return cmp.Compare(b.Offset, a.Offset) })
-	surplus := unused[maxDeletions:]
-	for i := range surplus {
-		surplus[i].Offset = 0
+	for _, d := range unused[maxDeletions:] {
+		changes = append(changes, state.TopicDelete(d.Topic), state.DeletedBefore(d.Topic, 0))
 	}
-	return surplus
+	return changes
 }

@@ -153,7 +153,8 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 	}
 	c.deletionMu.Lock()
 	defer c.deletionMu.Unlock()
-	return c.deleteGroup(c.deps.Journal.Active(), name, withOffsets, func(b *definition.Batch) error {
+	d := Deletion{Entry: Entry{strings.Clone(name), true}, WithOffsets: withOffsets}
+	return c.deleteGroup(c.deps.Journal.Active(), d, func(b *definition.Batch) error {
 		if !sharesGroup(name) {
 			return nil
 		}
@@ -168,19 +169,12 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 }
 
 // deleteGroup deletes a consumer group here. describe, which may be nil, adds the entries.
-func (c *Catalog) deleteGroup(
-	term *journal.Term, name string, withOffsets bool, describe func(*definition.Batch) error,
-) error {
-	var retryTopics []string
+func (c *Catalog) deleteGroup(term *journal.Term, d Deletion, describe func(*definition.Batch) error) error {
+	name, withOffsets := d.Name, d.WithOffsets
 	if withOffsets && name != "" {
-		retryTopics = c.retryTopicsOf(name)
+		d.Topics = c.retryTopicsOf(name)
 	}
-	if err := c.deleteTopics(term, retryTopics, func(b *definition.Batch) error {
-		if b.Put(nil, state.GroupDelete(name, withOffsets)); describe == nil {
-			return nil
-		}
-		return describe(b)
-	}); err != nil {
+	if err := c.delete(term, []Deletion{d}, describe); err != nil {
 		return err
 	}
 	c.Settle(withRetryTopic(name)...)

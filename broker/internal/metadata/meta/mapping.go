@@ -32,6 +32,9 @@ func (c *Catalog) UpdateStaticTopic(
 		update.WriteQueueNums = max(update.WriteQueueNums, old.WriteQueueNums)
 	}
 	t, err := c.mergeTopic(old, update)
+	if err == nil {
+		err = c.checkNotRestoring(update.TopicName)
+	}
 	if err == nil && rocketmq.IsCompacted(t.Attributes) {
 		err = code.New(code.InvalidParameter, "%s cannot be both a compacted and a static topic", t.TopicName)
 	} else if err == nil {

@@ -181,6 +181,9 @@ func (c *Catalog) commitTopics(
 		var changes []state.Change
 		var since int64
 		old := c.Topic(t.TopicName)
+		if err := c.checkNotRestoring(t.TopicName); err != nil {
+			return nil, err
+		}
 		if old == nil {
 			if since = b.Ms; rocketmq.IsCompacted(t.Attributes) {
 				changes = append(changes, state.CompactionStart(t.TopicName))

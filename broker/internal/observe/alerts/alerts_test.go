@@ -91,6 +91,7 @@ var cases = []struct {
 		quiet:  values{"retention_held_seconds timers": 301, "retention_held_seconds pop": 300},
 		firing: values{"disk_used_ratio /": .9}, want: "DiskAlmostFull / 0.9; RetentionHeld timers 301",
 	},
+	{quiet: values{"clock_skew_seconds": 10}, firing: values{"clock_skew_seconds": 11}, want: "ClockSkew 11"},
 	{quiet: values{"store_unusable": 0}, firing: values{"store_unusable": 1}, want: "StoreUnusable 1"},
 	{
 		quiet:  values{"store_differing_parts": 0},

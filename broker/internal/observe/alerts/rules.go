@@ -26,6 +26,9 @@ var rulesOfNow = []rule{
 	}},
 	{name: adminext.SingleCopy, find: positive("rocketmq_go_single_copy")},
 	{name: adminext.ReplicaSlow, find: positive("rocketmq_go_replica_slow")},
+	{name: adminext.ClockSkew, find: func(v *view) []condition {
+		return above(v.series("rocketmq_go_clock_skew_seconds"), 10)
+	}},
 	{name: adminext.DiskAlmostFull, find: fullDisks},
 	{name: adminext.ReplicaLacksSegments, find: func(v *view) []condition {
 		// Disks that are equally full do not delete at the same moment.

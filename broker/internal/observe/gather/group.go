@@ -84,7 +84,7 @@ type part[T any] struct {
 
 // ask returns the parts of the other replicas that have one, in the order of their addresses.
 func ask[T any](g *Group, rc code.Request, h header.Appender) (parts []part[T], missing Missing) {
-	addrs := g.others()
+	addrs := g.Others()
 	values, answered := make([]*T, len(addrs)), make([]bool, len(addrs))
 	cluster.Parallel(addrs, func(i int, addr string) {
 		if g.isPaused(addr) {
@@ -108,8 +108,8 @@ func ask[T any](g *Group, rc code.Request, h header.Appender) (parts []part[T], 
 	return parts, missing
 }
 
-// others returns the sorted addresses of the other replicas. While no name server answers, the last list holds.
-func (g *Group) others() []string {
+// Others returns the sorted addresses of the other replicas. While no name server answers, the last list holds.
+func (g *Group) Others() []string {
 	if g == nil || !g.Replicated() {
 		return nil
 	}

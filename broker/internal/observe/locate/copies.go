@@ -165,6 +165,5 @@ func (x *search) checkQueue(r *record) error {
 // precedesItsTopic reports whether a record was held back for a deleted topic whose name is in use
 // again.
 func (x *search) precedesItsTopic(r *record) bool {
-	deletedBefore, _ := x.Tables.DeletedBefore(r.destination)
-	return r.Position < deletedBefore && !r.outbound && x.Meta.Topic(r.destination) != nil
+	return !x.Tables.Belongs(r.destination, r.Position) && !r.outbound && x.Meta.Topic(r.destination) != nil
 }

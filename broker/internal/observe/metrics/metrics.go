@@ -31,6 +31,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/gather"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
+	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
@@ -41,6 +42,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -102,6 +104,9 @@ type Sources struct {
 	CompactedUse func(topic string) (size, limit int64)
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.
 	HiddenMessages func(topic string) int64
+	Time           *grouptime.Clock
+	Removals       *removal.Ledger
+	KeptDeletions  func() int64
 	Retirement     *retire.State
 	ColdReads      *coldread.Service
 	Readiness      *readiness.Monitor

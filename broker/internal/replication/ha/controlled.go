@@ -139,6 +139,7 @@ func (c *Controlled) Run(ctx context.Context) error {
 	g.Go("minimum", c.watchMinimum)
 	g.Go("redundancy", c.watchRedundancy)
 	g.Go("preferred master", c.returnToPreferred)
+	g.Go("wrong clock", c.leaveWrongClock)
 	<-g.Context().Done()
 	return g.Stop()
 }

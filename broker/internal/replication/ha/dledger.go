@@ -25,7 +25,8 @@ func (c *Controlled) reclaimMastership(ctx context.Context) error {
 	ineligible, asked := c.cfg.Clock.Now(), time.Time{}
 	for now := range lifecycle.Ticks(ctx, c.cfg.Clock, reclaimAfter/6, nil) {
 		id, r := c.member.ID(), c.Assigned()
-		if r.Master == id || !slices.Contains(r.SyncStateSet, id) || !c.HearsMaster() || c.CheckHealth() != nil {
+		unfit := c.CheckHealth() != nil || c.cfg.Time.outvoted()
+		if r.Master == id || !slices.Contains(r.SyncStateSet, id) || !c.HearsMaster() || unfit {
 			ineligible = now
 		}
 		if now.Sub(ineligible) >= reclaimAfter && now.Sub(asked) >= reclaimInterval && !c.leaving.Load() {

@@ -21,6 +21,7 @@
 //	aside.go       consumers below the minimum
 //	zones.go       minInSyncZones and the return to the preferred master
 //	handover.go    planned switches
+//	clock.go       a master whose clock is wrong
 //	drained.go     drainedHost
 //	dledger.go     preferredLeaderId
 //	disk.go        stopping a replica whose disk fails or hangs
@@ -119,6 +120,7 @@ type Config struct {
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.
 	Bootstrap func() error
 	Progress  Progress
+	Time      Time
 	// Protection says whether this replica has weaker protection than its group. See package settings.
 	Protection interface {
 		Exposed() error

@@ -96,7 +96,7 @@ func (c *Controlled) returnToPreferred(ctx context.Context) error {
 		relieves := isDrained(keys, masterHost)
 		switch {
 		case !keys.ReturnToPreferredMaster && !relieves, c.leaving.Load(), !c.node.Hears(),
-			c.member.Layout().Preferred != id, c.cfg.Store.Pins.Lacking.Load() > 0:
+			c.member.Layout().Preferred != id, c.cfg.Store.Pins.Lacking.Load() > 0, c.cfg.Time.outvoted():
 			since = time.Time{}
 		case since.IsZero() && !relieves:
 			since = now

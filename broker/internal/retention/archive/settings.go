@@ -67,7 +67,7 @@ func (s *Service) policy(t *journal.Term) (cold.Policy, error) {
 	c, hours := s.catalog(), s.ReservedHours()
 	p := cold.Policy{Now: s.Clock.Now(), Retire: s.retires(c), BytesPerSecond: s.Config().ColdStoreUploadBytesPerSecond}
 	if hours > 0 {
-		p.ExpiredBeforeMs = s.Clock.NowMs() - max(hours, s.LongestReserve())*time.Hour.Milliseconds()
+		p.ExpiredBeforeMs = clock.ExpiryMs(s.Clock) - max(hours, s.LongestReserve())*time.Hour.Milliseconds()
 	}
 	if s.Replicated() {
 		p.RepairWait = repairWait

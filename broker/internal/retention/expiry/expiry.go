@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -60,6 +61,9 @@ type Service struct {
 	Journal     *journal.Journal
 	Meta        *meta.Catalog
 	Replication Replication
+	Removals    *removal.Ledger
+	// KeepEmptied keeps aside what brings back topics that are about to be emptied. It may be nil.
+	KeepEmptied func(term *journal.Term, name string, topics []string) error
 
 	emptying longlock.Mutex // Keeps an earlier call of Empty from lowering the offsets of a later one.
 }
@@ -87,7 +91,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 
 // pass moves the offsets of all topics that have a retention of their own, or had one.
 func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) {
-	hidden, nowMs := s.Tables.HiddenTopics(), s.Clock.NowMs()
+	hidden, nowMs := s.Tables.HiddenTopics(), clock.ExpiryMs(s.Clock)
 	if len(hidden) == 0 && s.Meta.LongestReserveHours() == 0 {
 		return nil
 	}
@@ -160,6 +164,11 @@ func (s *Service) Empty(topic string) (count int64, _ error) {
 	if err := s.Replication.RequireLevel(format.Level3); err != nil {
 		return 0, code.New(code.SystemError, "topics cannot be emptied yet: %v", err)
 	}
+	if s.KeepEmptied != nil {
+		if err := s.KeepEmptied(term, topic, s.Meta.WithPopRetries(topic)); err != nil {
+			return 0, err
+		}
+	}
 	changes := map[*body.TopicConfig][]state.Change{}
 	for _, name := range s.Meta.WithPopRetries(topic) {
 		t := s.Meta.Topic(name)
@@ -179,7 +188,8 @@ func (s *Service) Empty(topic string) (count int64, _ error) {
 	} else if skipped > 0 {
 		return 0, code.New(code.SystemBusy, "the topic %s has changed meanwhile; try again", topic)
 	}
-	s.Log.Info("topic emptied", zap.String("topic", topic), zap.Int64("messages", count))
+	s.Removals.Record("messages", removal.Order, "topic emptied",
+		zap.String("topic", topic), zap.Int64("messages", count))
 	return count, s.Replication.CheckAck()
 }
 

@@ -1,0 +1,124 @@
+package offset
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// An offset belongs to one incarnation of a queue. A consumer keeps its offsets in memory, and nothing
+// tells it that its topic was deleted and created again. Its next pull would skip as many messages of the
+// new topic as it had read of the old one.
+//
+// So a deletion leaves a note for each group and queue, with the range in which its consumers can be: from
+// the group's offset to the end of the queue. A pull in that range is sent to the start of the new queue.
+// The first pull outside of it shows that the group is in the new queue, and empties the note. A consumer
+// that starts afresh pulls from the start, and so never notices the note.
+
+// formerSubject and the queue id form the subject of that note. Its text is the two ends of the range.
+const formerSubject = "former"
+
+func formerNote(k Key, text string) state.Change {
+	return state.NotePut(k.Topic, k.Group, formerSubject+strconv.Itoa(int(k.QueueID)), text)
+}
+
+func (s *Service) former(k Key) string {
+	return s.Tables.QueueNote(k.Topic, k.Group, formerSubject, k.QueueID)
+}
+
+// NoteReaders implements meta.Listener.Deleting.
+func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []state.Change, _ error) {
+	lowest, deleted := map[Key]int64{}, map[string]bool{}
+	lower := func(k Key, offset int64) {
+		if old, ok := lowest[k]; !ok || offset < old {
+			lowest[k] = offset
+		}
+	}
+	for _, d := range list {
+		for _, topic := range d.Topics {
+			deleted[topic] = s.Meta.IsStored(topic)
+			for _, row := range s.Tables.RowsOfTopic(topic) {
+				switch {
+				case row.Kind == state.KindOffsetPut && !strings.HasSuffix(row.Group, broadcastSuffix):
+					lower(Key{Group: row.Group, Topic: topic, QueueID: row.QueueID}, row.Offset)
+				case isFormerNote(row): // The group has not pulled since an earlier deletion.
+					notes = append(notes, row)
+				}
+			}
+		}
+	}
+	s.readingsMu.RLock()
+	for k, r := range s.readings {
+		if deleted[k.Topic] && r.next != starting && !rocketmq.IsSystemGroup(k.Group) {
+			lower(k, r.next)
+		}
+	}
+	s.readingsMu.RUnlock()
+	for k, low := range lowest {
+		if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && s.former(k) == "" {
+			notes = append(notes, formerNote(k, fmt.Sprint(min(low, end), end)))
+		}
+	}
+	return notes, nil
+}
+
+func isFormerNote(row state.Change) bool {
+	return row.Kind == state.KindFilterPut && row.Filter.Expression != "" &&
+		strings.Contains(row.Group, "@"+formerSubject)
+}
+
+// Outdated reports whether the offset of a pull may be one of a deleted topic of the same name, and then
+// returns the start of the queue. Only a master can tell, so any other replica returns
+// brokerapi.ErrNotMaster if there is a doubt. Without one it does not allocate.
+func (s *Service) Outdated(k Key, offset int64) (start int64, outdated bool, _ error) {
+	text := s.former(k)
+	if text == "" {
+		return 0, false, nil
+	}
+	if s.Journal.Active() == nil {
+		return 0, false, brokerapi.ErrNotMaster
+	}
+	s.readingsMu.RLock()
+	placed := s.placed[k]
+	s.readingsMu.RUnlock()
+	var low, high int64
+	_, _ = fmt.Sscan(text, &low, &high) // A range that cannot be read is empty.
+	start, _ = s.Bounds(k.Topic, k.QueueID)
+	if !placed && offset > start && low <= offset && offset <= high {
+		s.CommitAsync(k, start) // The consumer may have committed its outdated offset.
+		return start, true, nil
+	}
+	s.place(k)
+	return 0, false, nil
+}
+
+// place notes that a group is in the present incarnation of a queue.
+func (s *Service) place(k Key) {
+	term := s.Journal.Active()
+	if term == nil || s.former(k) == "" {
+		return
+	}
+	k = k.Clone()
+	s.readingsMu.Lock()
+	placed := s.placed[k]
+	s.placed[k] = true
+	s.readingsMu.Unlock()
+	if placed {
+		return
+	}
+	applied := func(err error) {
+		if err == nil && !s.Journal.Forked() {
+			s.readingsMu.Lock()
+			defer s.readingsMu.Unlock()
+			delete(s.placed, k)
+		}
+	}
+	// After a failure, this master still knows the place. The next one may send the group back once.
+	_ = term.Propose(journal.WaiterFunc(applied), formerNote(k, ""))
+}

@@ -1,0 +1,179 @@
+package undelete
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// maxPieceBytes bounds one part of an entry, and so the record that holds it.
+const maxPieceBytes = 64 << 10
+
+// keeps reports whether deletions get entries now.
+func (s *Service) keeps() bool { return s.Store.Level() >= format.Level5 && !s.Journal.Forked() }
+
+// settle waits until the messages that are appended have reached their queues.
+func (s *Service) settle(term *journal.Term) error {
+	if term == nil {
+		return brokerapi.ErrNotMaster
+	}
+	if s.CommitLog.Appended() == s.Store.Dispatched() {
+		return nil
+	}
+	return term.Confirm()
+}
+
+// Keep implements meta.Listener.Deleting. The entries precede the deletions in the log.
+func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change, error) {
+	if !s.keeps() {
+		return nil, nil
+	}
+	if err := s.settle(term); err != nil {
+		return nil, err
+	}
+	for _, d := range list {
+		e := &entry{subject: adminext.TopicSubject + d.Name}
+		e.TimeMs = cmp.Or(d.AdoptedMs, s.Clock.NowMs())
+		var c content
+		for _, name := range d.Topics {
+			if rows := s.Tables.RowsOfTopic(name); rows != nil {
+				c.topics = append(c.topics, s.describeTopic(e, name))
+				c.rows = append(c.rows, rows...)
+			}
+		}
+		if d.IsGroup {
+			e.subject = adminext.GroupSubject + d.Name
+			c.rows = append(c.rows, s.Tables.RowsOfGroup(d.Name)...)
+		}
+		c.rows = s.Offsets.WithPositions(c.rows)
+		var replaced []state.Change
+		if d.IsGroup && !s.Meta.Exists(d.Entry) {
+			var earlier []state.Change
+			earlier, replaced = s.firstStep(d.Name)
+			c.rows = append(c.rows, earlier...)
+		}
+		if len(c.rows) == 0 { // A light message queue has no rows, and cannot be restored.
+			continue
+		}
+		if err := s.write(term, e, c, replaced); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// firstStep returns the rows for a consumer group that has lost its configuration already.
+//
+// A group often goes in two steps: its configuration when the order of another broker group arrives, and
+// its offsets when the tool gets here. The second entry then takes over the rows of the first, which alone
+// knows of the popped messages. replaced has the changes that remove the first.
+func (s *Service) firstStep(group string) (rows, replaced []state.Change) {
+	if earlier := entriesOf(s.Tables.Kept(adminext.GroupSubject + group)); len(earlier) > 0 {
+		last := earlier[len(earlier)-1]
+		if c, err := last.decode(); err == nil && len(c.topics) == 0 {
+			outdated := func(row state.Change) bool { return isProgress(row) && !s.isCurrent(row.Topic, last) }
+			return slices.DeleteFunc(c.rows, outdated), last.removal(0)
+		}
+	}
+	return []state.Change{state.GroupPut(new(meta.DefaultGroup(group)))}, nil
+}
+
+// isProgress reports whether a row is an offset of a consumer group, or a note about one.
+func isProgress(row state.Change) bool {
+	return row.Kind == state.KindOffsetPut || row.Kind == state.KindFilterPut
+}
+
+// KeepEmptied writes the entry for topics that are about to be emptied by an order that names one of them.
+func (s *Service) KeepEmptied(term *journal.Term, name string, topics []string) error {
+	if !s.keeps() {
+		return nil
+	}
+	e := &entry{subject: adminext.TopicSubject + name, summary: summary{TimeMs: s.Clock.NowMs(), Emptied: true}}
+	var c content
+	for _, topic := range topics {
+		t := s.describeTopic(e, topic)
+		c.topics = append(c.topics, keptTopic{Name: topic})
+		for _, q := range t.Queues {
+			_, emptied := s.Tables.Hidden(topic, q.ID)
+			c.rows = append(c.rows, state.EmptiedPut(topic, q.ID, emptied))
+		}
+		for _, row := range s.Tables.RowsOfTopic(topic) {
+			if isProgress(row) {
+				c.rows = append(c.rows, row)
+			}
+		}
+	}
+	if e.Messages == 0 {
+		return nil
+	}
+	c.rows = s.Offsets.WithPositions(c.rows)
+	return s.write(term, e, c, nil)
+}
+
+// describeTopic says where the messages of a topic are, and counts them in e. write closes the last range.
+func (s *Service) describeTopic(e *entry, name string) keptTopic {
+	t := keptTopic{Name: name, Ranges: s.Tables.Incarnation(name)}
+	var queues []*queue.Queue
+	if all := s.Queues.Topic(name); all != nil {
+		queues = all.Queues()
+	}
+	var oldest *queue.Queue
+	for _, q := range queues {
+		kept := store.DeletedQueue{ID: q.ID, End: q.Max()}
+		if kept.End == 0 {
+			continue
+		}
+		low, incomplete := s.Store.MinOffset(q)
+		e.Messages += kept.End - low
+		first, err := q.At(q.Min())
+		switch {
+		case incomplete != nil: // Earlier messages can be anywhere.
+		case q.Min() == kept.End:
+			kept.From = s.Store.Dispatched()
+		case err == nil && !first.Filler() && first.Phy >= s.CommitLog.Min():
+			kept.From = first.Phy
+		}
+		if err == nil && low < kept.End && (e.OldestMs == 0 && oldest == nil || first.Phy < e.OldestAt) {
+			oldest, e.OldestAt = q, first.Phy
+		}
+		t.Queues = append(t.Queues, kept)
+	}
+	if oldest != nil {
+		e.OldestMs = max(s.Store.EstimateTimeAt(oldest, oldest.Min()), 0)
+	}
+	return t
+}
+
+// write appends an entry, and then further changes. It does not wait for their confirmation.
+func (s *Service) write(term *journal.Term, e *entry, c content, further []state.Change) error {
+	e.At = s.Store.Dispatched() // It is read last, so the ranges hold every message below the ends of the queues.
+	e.id = idAt(e.At)
+	for _, t := range c.topics {
+		if n := len(t.Ranges); n > 0 {
+			t.Ranges[n-1].To = e.At
+		}
+	}
+	offsets := map[brokerapi.GroupQueue]bool{} // The rows of a group repeat those of its retry topics.
+	for _, row := range c.rows {
+		if row.Kind == state.KindOffsetPut {
+			offsets[brokerapi.GroupQueue{Group: row.Group, Topic: row.Topic, QueueID: row.QueueID}] = true
+		}
+	}
+	e.Offsets = int64(len(offsets))
+	defer s.changed.Store(true)
+	changes := append(e.encode(c, int(min(maxPieceBytes, s.CommitLog.SegmentSize()/8))), further...)
+	for pair := range slices.Chunk(changes, 2) {
+		if err := term.Propose(nil, pair...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package undelete
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/store/state"
+)
+
+const sweepInterval = time.Second
+
+// limit bounds the entries of a broker group.
+type limit struct {
+	entries, bytes int
+	// largest is how many of the entries with the most messages go last. A test suite that deletes
+	// thousands of small topics must not push out the deletion of one that matters.
+	largest int
+}
+
+var defaultLimit = limit{entries: 10_000, bytes: 32 << 20, largest: 100}
+
+// divide returns the entries whose deletions have left a log with this start, those that exceed the limit,
+// and the others.
+func (l limit) divide(all []*entry, logStart int64) (expired, surplus, kept []*entry) {
+	for _, e := range all {
+		if e.TimeMs == 0 || e.At < logStart {
+			expired = append(expired, e)
+		} else {
+			kept = append(kept, e)
+		}
+	}
+	weight := func(e *entry) int64 {
+		if e.Restored {
+			return 0
+		}
+		return e.Messages
+	}
+	newestFirst := func(a, b *entry) int { return cmp.Compare(b.At, a.At) }
+	slices.SortFunc(kept, func(a, b *entry) int { return cmp.Or(cmp.Compare(weight(b), weight(a)), newestFirst(a, b)) })
+	slices.SortFunc(kept[min(l.largest, len(kept)):], newestFirst)
+	bytes := 0
+	for i, e := range kept {
+		bytes += e.size()
+		if i == l.entries || bytes > l.bytes {
+			return expired, kept[i:], kept[:i]
+		}
+	}
+	return expired, nil, kept
+}
+
+// runSweep removes entries until ctx ends. It looks at them only when some were added, or the log has expired.
+func (s *Service) runSweep(ctx context.Context, t *journal.Term) error {
+	sweptAt := int64(-1)
+	step := func(context.Context) (time.Duration, error) {
+		start := s.Store.MinPhyOffset()
+		changed := s.changed.Swap(false)
+		if !changed && start == sweptAt {
+			return sweepInterval, nil
+		}
+		sweptAt = -1
+		var err error
+		if changed { // The new entries may not be applied yet.
+			err = s.settle(t)
+		}
+		if err == nil {
+			err = s.sweep(t, start)
+		}
+		if err == nil {
+			sweptAt = start
+		}
+		return sweepInterval, err
+	}
+	return t.Run(ctx, journal.Job{Step: step, Log: s.Log.Warn, Failure: "old deletions cannot be forgotten now"})
+}
+
+func (s *Service) sweep(t *journal.Term, logStart int64) error {
+	expired, surplus, kept := defaultLimit.divide(entriesOf(s.Tables.Kept("")), logStart)
+	isRestored := func(e *entry) bool { return e.Restored }
+	s.kept.Store(int64(len(slices.DeleteFunc(kept, isRestored))))
+	var changes []state.Change
+	for _, e := range slices.Concat(expired, surplus) {
+		changes = append(changes, e.removal(0)...)
+	}
+	if err := t.CommitAll(changes); err != nil {
+		return err
+	}
+	if n := len(slices.DeleteFunc(expired, isRestored)); n > 0 {
+		s.Removals.Record("kept deletions", removal.Expiry,
+			"deletions can no longer be undone, because their messages have expired", zap.Int("deletions", n))
+	}
+	if n := len(slices.DeleteFunc(surplus, isRestored)); n > 0 {
+		s.Removals.Record("kept deletions", removal.Space,
+			"the oldest deletions can no longer be undone, because too many are kept", zap.Int("deletions", n))
+	}
+	return nil
+}

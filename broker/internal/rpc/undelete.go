@@ -1,0 +1,60 @@
+package rpc
+
+import (
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/metadata/history"
+	"github.com/castor-mq/castor/broker/internal/metadata/undelete"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting"
+)
+
+// UndeleteHandlers serves the restoration of deleted topics and consumer groups.
+type UndeleteHandlers struct {
+	Service *undelete.Service
+	Guard   *Guard
+}
+
+// List serves LIST_DELETIONS. It leaves out what the caller may neither get nor delete.
+func (x *UndeleteHandlers) List(r *remoting.Request) error {
+	var q adminext.DeletionQuery
+	if err := decodeBody(r, &q); err != nil {
+		return err
+	}
+	caller, err := x.Guard.Authenticate(r)
+	if err != nil {
+		return err
+	}
+	list, err := x.Service.List(q, func(subject string) bool {
+		return x.Guard.Access.Allows(&caller, resourceOf(subject), auth.Get|auth.Delete)
+	})
+	return replyJSONUnless(r, &list, err)
+}
+
+// Undo serves UNDO_DELETION.
+func (x *UndeleteHandlers) Undo(r *remoting.Request) error {
+	var u adminext.Restoration
+	if err := decodeBody(r, &u); err != nil {
+		return err
+	}
+	d, err := x.Service.Undo(u)
+	return replyJSONUnless(r, &d, err)
+}
+
+// resourceOf returns the topic or the consumer group that the subject of a deletion names.
+func resourceOf(subject string) auth.Resource {
+	if group, ok := strings.CutPrefix(subject, adminext.GroupSubject); ok {
+		return auth.Group(group)
+	}
+	return auth.Topic(strings.TrimPrefix(subject, adminext.TopicSubject))
+}
+
+func restoredResources(u *adminext.Restoration) []auth.Resource {
+	return []auth.Resource{resourceOf(u.Subject)}
+}
+
+// restoration states the request, because a large topic comes back after its answer.
+func (*Subjects) restoration(u *adminext.Restoration) []history.Subject {
+	return []history.Subject{{Name: u.Subject, Watch: stating(history.Values{"restored": "true"})}}
+}

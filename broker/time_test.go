@@ -1,0 +1,83 @@
+package broker
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+// agreedClock is a clock whose steps all replicas make together.
+type agreedClock struct{ clock.Clock }
+
+func (c agreedClock) StampMs(lastMs int64) int64 { return max(lastMs, c.NowMs()) }
+func (c agreedClock) ExpiryMs() int64            { return c.NowMs() }
+
+func (b *testBroker) alertsOfItsClock() bool {
+	return strings.Contains(b.client.conditions(), "CastorClockSkew")
+}
+
+// startClocks returns three replicas in sync whose clocks can be set, the master first.
+func startClocks(t *testing.T) (g *coldGroup, master *testBroker) {
+	g = &coldGroup{t: t}
+	keys := map[string]string{
+		"enableControllerMode": "true", "controllerAddr": startController(t), "haListenPort": "0",
+		"metricsExporterType": "PROM", "metricsPromExporterPort": "0",
+	}
+	for range 3 {
+		b := newTestBroker(t, new(shiftedClock), keys)
+		b.clkIsOwn = true
+		b.start()
+		g.live = append(g.live, b)
+	}
+	master = g.awaitMaster()
+	master.putTopic("T", "")
+	time.Sleep(3 * time.Second)
+	return g, master
+}
+
+func (b *testBroker) setClock(ahead time.Duration) {
+	b.clk.(*shiftedClock).stepMs.Store(ahead.Milliseconds())
+}
+
+// storesAhead returns by how much the time of a new message is ahead, to the second.
+func (b *testBroker) storesAhead() time.Duration {
+	b.client.send("T", 0, "text")
+	last := b.last("T", 0)
+	return time.Until(time.UnixMilli(last.StoreTimestamp())).Round(time.Second)
+}
+
+func TestMasterWithAWrongClockAlertsAndHandsOver(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g, wrong := startClocks(t)
+		check.Equal(t, "alerts of a healthy master", len(wrong.alerts.Conditions()), 0)
+		wrong.setClock(96 * time.Hour)
+		time.Sleep(time.Second)
+		check.Equal(t, "the store time", wrong.storesAhead(), 0)
+		time.Sleep(5 * time.Second)
+		next := g.awaitMaster()
+		check.Equal(t, "the master has changed", next != wrong, true)
+		check.Equal(t, "the store time of the next master", next.storesAhead(), 0)
+		check.Equal(t, "the alert", wrong.alertsOfItsClock(), true)
+		wrong.setClock(0)
+		time.Sleep(time.Second)
+		check.Equal(t, "alerts after the correction", wrong.alertsOfItsClock(), false)
+	})
+}
+
+func TestStepOfAllClocksIsFollowedWithoutASwitch(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g, master := startClocks(t)
+		for _, ahead := range []time.Duration{8 * time.Hour, 0} {
+			for _, b := range g.live {
+				b.setClock(ahead)
+			}
+			time.Sleep(time.Second)
+			check.Equal(t, "the store time", master.storesAhead(), ahead)
+		}
+		time.Sleep(5 * time.Second)
+		check.Equal(t, "the master stays", g.awaitMaster(), master)
+	})
+}
