@@ -154,7 +154,9 @@ func ColdReadLimitPut(group string, limit int64) Change {
 }
 
 // ColdReadLimit returns a group's own limit on cold reads.
-func (t *Tables) ColdReadLimit(group string) (int64, bool) { return t.coldReads.get(key{first: group}) }
+func (t *Tables) ColdReadLimit(group string) (int64, bool) {
+	return getRow(&t.coldReads, key{first: group})
+}
 
 // ColdReadLimits returns a ColdReadLimitPut for each group that has its own limit.
 func (t *Tables) ColdReadLimits() []Change {

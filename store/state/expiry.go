@@ -7,7 +7,7 @@ func LogExpiredPut(logOffset int64) Change { return Change{Kind: KindLogExpiredP
 
 // LogExpired returns the offset of LogExpiredPut. Without one, each broker decides alone what has
 // expired. It does not allocate.
-func (t *Tables) LogExpired() (logOffset int64, found bool) { return t.logExpiry.get(key{}) }
+func (t *Tables) LogExpired() (logOffset int64, found bool) { return getRow(&t.logExpiry, key{}) }
 
 func (t *Tables) applyLogExpired(c *Change, timeMs int64) {
 	old, _ := t.LogExpired()

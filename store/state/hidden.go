@@ -16,14 +16,14 @@ func EmptiedPut(topic string, queueID int32, offset int64) Change {
 
 // Hidden returns the offsets of a queue's last ExpiredPut and EmptiedPut, or 0. It does not allocate.
 func (t *Tables) Hidden(topic string, queueID int32) (expired, emptied int64) {
-	expired, _ = t.expired.get(key{first: topic, queueID: queueID})
-	emptied, _ = t.emptied.get(key{first: topic, queueID: queueID})
+	expired, _ = getRow(&t.expired, key{first: topic, queueID: queueID})
+	emptied, _ = getRow(&t.emptied, key{first: topic, queueID: queueID})
 	return expired, emptied
 }
 
 // HiddenTopics returns the sorted names of the topics for which Hidden has an offset.
 func (t *Tables) HiddenTopics() (names []string) {
-	for _, k := range slices.Concat(t.expired.keys("", ""), t.emptied.keys("", "")) {
+	for _, k := range slices.Concat(t.expired.rows.keys("", ""), t.emptied.rows.keys("", "")) {
 		names = append(names, k.first)
 	}
 	slices.Sort(names)

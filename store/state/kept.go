@@ -52,7 +52,7 @@ func RestoredPut(topic string, ranges LogRanges) Change {
 
 // Restored returns the ranges of a topic's RestoredPut. It allocates only if there is one.
 func (t *Tables) Restored(topic string) (ranges LogRanges, restored bool) {
-	data, restored := t.restored.get(key{first: topic})
+	data, restored := getRow(&t.restored, key{first: topic})
 	if !restored {
 		return nil, false
 	}
@@ -98,21 +98,21 @@ func (t *Tables) RowsOfTopic(topic string) (rows []Change) {
 	for _, o := range t.OffsetsOfTopic(topic) {
 		rows = append(rows, OffsetPut(o.Group, o.Topic, o.QueueID, o.Offset))
 	}
-	for _, e := range t.modes.entries(topic, "") {
+	for _, e := range entriesOf(&t.modes, topic, "") {
 		rows = append(rows, RequestModePut(e.value))
 	}
-	for _, e := range t.filters.entries(topic, "") {
+	for _, e := range entriesOf(&t.filters, topic, "") {
 		if isNote(e.value) {
 			rows = append(rows, FilterPut(e.value))
 		}
 	}
-	for _, e := range t.carried.entries(topic, "") {
+	for _, e := range entriesOf(&t.carried, topic, "") {
 		rows = append(rows, CarriedPut(topic, e.key.queueID, e.value.offset, e.value.receiver))
 	}
-	for _, e := range t.expired.entries(topic, "") {
+	for _, e := range entriesOf(&t.expired, topic, "") {
 		rows = append(rows, ExpiredPut(topic, e.key.queueID, e.value))
 	}
-	for _, e := range t.emptied.entries(topic, "") {
+	for _, e := range entriesOf(&t.emptied, topic, "") {
 		rows = append(rows, EmptiedPut(topic, e.key.queueID, e.value))
 	}
 	if mapping, static := t.QueueMapping(topic); static {
@@ -133,13 +133,13 @@ func (t *Tables) RowsOfGroup(group string) (rows []Change) {
 		topics = append(topics, o.Topic)
 	}
 	for _, topic := range slices.Compact(topics) {
-		for _, e := range t.filters.entries(topic, "") {
+		for _, e := range entriesOf(&t.filters, topic, "") {
 			if strings.HasPrefix(e.key.second, group+"@") {
 				rows = append(rows, FilterPut(e.value))
 			}
 		}
 	}
-	for _, e := range t.forbidden.entries(group, "") {
+	for _, e := range entriesOf(&t.forbidden, group, "") {
 		rows = append(rows, ForbiddenPut(group, e.key.second, e.value))
 	}
 	if limit, limited := t.ColdReadLimit(group); limited {

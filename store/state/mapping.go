@@ -41,7 +41,7 @@ type carried struct {
 
 // Carried returns the values of the last CarriedPut, or zero values.
 func (t *Tables) Carried(topic string, queueID int32) (offset int64, receiver string) {
-	c, _ := t.carried.get(key{first: topic, queueID: queueID})
+	c, _ := getRow(&t.carried, key{first: topic, queueID: queueID})
 	return c.offset, c.receiver
 }
 

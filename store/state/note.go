@@ -20,7 +20,7 @@ func NotePut(topic, group, subject, text string) Change {
 
 // Note returns the text of a note, or "".
 func (t *Tables) Note(topic, group, subject string) string {
-	if f, ok := t.filters.get(key{first: topic, second: group + "@" + subject}); ok {
+	if f, ok := getRow(&t.filters, key{first: topic, second: group + "@" + subject}); ok {
 		return f.Expression
 	}
 	return ""
@@ -34,7 +34,7 @@ func (t *Tables) QueueNote(topic, group, prefix string, queueID int32) string {
 	name = append(name, '@')
 	name = append(name, prefix...)
 	name = strconv.AppendInt(name, int64(queueID), 10)
-	if f, ok := t.filters.get(key{first: topic, second: unsafe.String(&name[0], len(name))}); ok {
+	if f, ok := getRow(&t.filters, key{first: topic, second: unsafe.String(&name[0], len(name))}); ok {
 		return f.Expression
 	}
 	return ""
@@ -42,7 +42,7 @@ func (t *Tables) QueueNote(topic, group, prefix string, queueID int32) string {
 
 // EachNote calls f with the names of every note, in no particular order.
 func (t *Tables) EachNote(f func(topic, group, subject string)) {
-	for _, k := range t.filters.keys("", "") {
+	for _, k := range t.filters.rows.keys("", "") {
 		if group, subject, ok := strings.Cut(k.second, "@"); ok {
 			f(k.first, group, subject)
 		}
@@ -54,9 +54,9 @@ func isNote(f *Filter) bool { return strings.Contains(f.ConsumerGroup, "@") }
 // removeNotes removes the notes of a topic or of a group. The other name is empty. The caller holds mu.
 func (t *Tables) removeNotes(topic, group string, timeMs int64) {
 	var notes []key
-	for i := range t.filters.shards {
-		s := &t.filters.shards[i]
-		if topic != "" && s != t.filters.shardOf(topic) {
+	for i := range t.filters.rows.shards {
+		s := &t.filters.rows.shards[i]
+		if topic != "" && s != t.filters.rows.shardOf(topic) {
 			continue
 		}
 		s.RLock()

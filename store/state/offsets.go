@@ -9,12 +9,12 @@ import (
 func (t *Tables) Offsets() iter.Seq[QueueOffset] {
 	return func(yield func(QueueOffset) bool) {
 		var cells []*offsetCell
-		for i := range t.offsets.shards {
-			s := &t.offsets.shards[i]
+		for i := range t.offsets.rows.shards {
+			s := &t.offsets.rows.shards[i]
 			s.RLock()
 			cells = slices.Grow(cells, len(s.rows))
 			for _, cell := range s.rows {
-				cells = append(cells, cell)
+				cells = append(cells, cell.(*offsetCell))
 			}
 			s.RUnlock()
 		}
@@ -40,8 +40,8 @@ func (t *Tables) OffsetTopics(groups []string) map[string][]string {
 		}
 		return topics
 	}
-	for i := range t.offsets.shards {
-		s := &t.offsets.shards[i]
+	for i := range t.offsets.rows.shards {
+		s := &t.offsets.rows.shards[i]
 		s.RLock()
 		for k := range s.rows {
 			if list := topics[k.first]; len(list) == 0 || list[len(list)-1] != k.second {

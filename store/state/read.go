@@ -31,25 +31,27 @@ type ForbiddenBits struct {
 }
 
 // Topic returns the configuration of a topic, which must not be modified.
-func (t *Tables) Topic(name string) (*body.TopicConfig, bool) { return t.topics.get(key{first: name}) }
+func (t *Tables) Topic(name string) (*body.TopicConfig, bool) {
+	return getRow(&t.topics, key{first: name})
+}
 
 // Topics returns all topics by name.
 func (t *Tables) Topics() []*body.TopicConfig { return list(&t.topics, "", "", valueOf) }
 
 // Group returns the configuration of a consumer group, which must not be modified.
 func (t *Tables) Group(name string) (*body.SubscriptionGroupConfig, bool) {
-	return t.groups.get(key{first: name})
+	return getRow(&t.groups, key{first: name})
 }
 
 // Groups returns all groups by name.
 func (t *Tables) Groups() []*body.SubscriptionGroupConfig { return list(&t.groups, "", "", valueOf) }
 
 // TopicsAndGroups returns the number of topics and consumer groups together.
-func (t *Tables) TopicsAndGroups() int { return t.topics.count() + t.groups.count() }
+func (t *Tables) TopicsAndGroups() int { return t.topics.rows.count() + t.groups.rows.count() }
 
 // Offset returns the consumer offset of a group in a queue.
 func (t *Tables) Offset(group, topic string, queueID int32) (int64, bool) {
-	cell, ok := t.offsets.get(key{group, topic, queueID})
+	cell, ok := getRow(&t.offsets, key{group, topic, queueID})
 	if !ok {
 		return 0, false
 	}
@@ -77,7 +79,7 @@ func (t *Tables) AllOffsets() []QueueOffset { return list(&t.offsets, "", "", co
 
 // Reset returns the pending offset reset of a group in a queue.
 func (t *Tables) Reset(group, topic string, queueID int32) (int64, bool) {
-	return t.resets.get(key{group, topic, queueID})
+	return getRow(&t.resets, key{group, topic, queueID})
 }
 
 // Resets returns all pending resets by group, topic and queue.
@@ -89,7 +91,7 @@ func (t *Tables) Resets() []QueueOffset {
 
 // Lock returns the lock of a queue, expired or not.
 func (t *Tables) Lock(group, topic string, queueID int32) (Lock, bool) {
-	return t.locks.get(key{group, topic, queueID})
+	return getRow(&t.locks, key{group, topic, queueID})
 }
 
 // Locks returns all locks by group, topic and queue.
@@ -104,12 +106,14 @@ func (t *Tables) LocksOfGroup(group string) []Lock {
 }
 
 // DelayOffset returns how far the messages of a delay level are delivered.
-func (t *Tables) DelayOffset(level int32) (int64, bool) { return t.delays.get(key{queueID: level}) }
+func (t *Tables) DelayOffset(level int32) (int64, bool) {
+	return getRow(&t.delays, key{queueID: level})
+}
 
 // DelayOffsets returns the delay offsets by level.
 func (t *Tables) DelayOffsets() map[int32]int64 {
 	offsets := make(map[int32]int64)
-	for _, e := range t.delays.entries("", "") {
+	for _, e := range entriesOf(&t.delays, "", "") {
 		offsets[e.key.queueID] = e.value
 	}
 	return offsets
@@ -117,7 +121,7 @@ func (t *Tables) DelayOffsets() map[int32]int64 {
 
 // RequestMode tells how a group gets the messages of a topic. The answer must not be modified.
 func (t *Tables) RequestMode(topic, group string) (*body.SetMessageRequestModeRequestBody, bool) {
-	return t.modes.get(key{first: topic, second: group})
+	return getRow(&t.modes, key{first: topic, second: group})
 }
 
 // RequestModes returns all request modes by topic and group.
@@ -127,7 +131,7 @@ func (t *Tables) RequestModes() []*body.SetMessageRequestModeRequestBody {
 
 // Filter returns the filter of a group for a topic. It must not be modified.
 func (t *Tables) Filter(topic, group string) (*Filter, bool) {
-	return t.filters.get(key{first: topic, second: group})
+	return getRow(&t.filters, key{first: topic, second: group})
 }
 
 // FiltersOfTopic returns the filters for a topic by group.
@@ -153,7 +157,7 @@ func (t *Tables) Filters() []*Filter {
 
 // Forbidden returns the bits of what a group must not do with a topic.
 func (t *Tables) Forbidden(group, topic string) int32 {
-	bits, _ := t.forbidden.get(key{first: group, second: topic})
+	bits, _ := getRow(&t.forbidden, key{first: group, second: topic})
 	return bits
 }
 
@@ -165,7 +169,9 @@ func (t *Tables) AllForbidden() []ForbiddenBits {
 }
 
 // DeletedBefore returns the log offset before which the topic's records belong to a deleted topic of that name.
-func (t *Tables) DeletedBefore(topic string) (int64, bool) { return t.deleted.get(key{first: topic}) }
+func (t *Tables) DeletedBefore(topic string) (int64, bool) {
+	return getRow(&t.deleted, key{first: topic})
+}
 
 // Deletions returns the rows of DeletedBefore.
 func (t *Tables) Deletions() []Change {
@@ -202,24 +208,24 @@ func (t *Tables) Changes() []Change {
 	for _, m := range t.QueueMappings() {
 		out = append(out, QueueMappingPut(m))
 	}
-	for _, e := range t.carried.entries("", "") {
+	for _, e := range entriesOf(&t.carried, "", "") {
 		out = append(out, CarriedPut(e.key.first, e.key.queueID, e.value.offset, e.value.receiver))
 	}
-	for _, e := range t.expired.entries("", "") {
+	for _, e := range entriesOf(&t.expired, "", "") {
 		out = append(out, ExpiredPut(e.key.first, e.key.queueID, e.value))
 	}
-	for _, e := range t.emptied.entries("", "") {
+	for _, e := range entriesOf(&t.emptied, "", "") {
 		out = append(out, EmptiedPut(e.key.first, e.key.queueID, e.value))
 	}
 	if offset, found := t.LogExpired(); found {
 		out = append(out, LogExpiredPut(offset))
 	}
-	for _, e := range t.settings.entries("", "") {
+	for _, e := range entriesOf(&t.settings.values, "", "") {
 		out = append(out, SettingPut(e.key.first, e.value))
 	}
 	out = append(out, t.History()...)
 	out = append(out, t.Kept("")...)
-	for _, e := range t.restored.entries("", "") {
+	for _, e := range entriesOf(&t.restored, "", "") {
 		out = append(out, Change{Kind: KindRestoredPut, Topic: e.key.first, Data: e.value})
 	}
 	return out
@@ -227,7 +233,7 @@ func (t *Tables) Changes() []Change {
 
 // list returns what of makes of the rows with these names, in the order of their keys. An empty name stands for all.
 func list[V, R any](t *table[V], first, second string, of func(entry[V]) R) []R {
-	entries := t.entries(first, second)
+	entries := entriesOf(t, first, second)
 	out := make([]R, len(entries))
 	for i := range entries {
 		out[i] = of(entries[i])

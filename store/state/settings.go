@@ -10,7 +10,7 @@ func SettingPut(name, value string) Change {
 // Settings returns the values of SettingPut by key.
 func (t *Tables) Settings() map[string]string {
 	values := map[string]string{}
-	for _, e := range t.settings.entries("", "") {
+	for _, e := range entriesOf(&t.settings.values, "", "") {
 		values[e.key.first] = e.value
 	}
 	return values
@@ -21,16 +21,20 @@ func (t *Tables) SettingsVersion() int64 { return t.settings.version.Load() }
 
 // settingTable counts its changes.
 type settingTable struct {
-	table[string]
+	values  table[string]
 	version atomic.Int64
 }
 
 func (t *settingTable) set(k key, value string) {
-	t.table.set(k, value)
+	setRow(&t.values, k, value)
 	t.version.Add(1)
 }
 
 func (t *settingTable) take(o rows) {
-	t.table.take(&o.(*settingTable).table)
+	t.values.rows.take(&o.(*settingTable).values.rows)
 	t.version.Add(1)
 }
+
+func (t *settingTable) remove(k key) bool { return t.values.rows.remove(k) }
+
+func (t *settingTable) keys(first, second string) []key { return t.values.rows.keys(first, second) }

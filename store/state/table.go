@@ -3,7 +3,7 @@ package state
 import (
 	"cmp"
 	"hash/maphash"
-	"sort"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -28,18 +28,11 @@ func (k key) clone() key {
 	return key{first: strings.Clone(k.first), second: strings.Clone(k.second), queueID: k.queueID}
 }
 
-// table is a map that many goroutines read while others write. Rows with the same first name share a shard, so that
-// listing the rows of a group does not visit those of the other groups.
-type table[V any] struct {
-	shards [shardCount]shard[V]
-}
-
-type shard[V any] struct {
-	sync.RWMutex
-	rows map[key]V
-
-	_ [32]byte // keeps the locks of neighbours on different cache lines
-}
+// table holds rows whose values have one type.
+//
+// It has no methods. Go compiles the methods of a generic type again in each package that can reach the
+// type, and most packages reach the tables.
+type table[V any] struct{ rows rowMap }
 
 // entry is a row of a table.
 type entry[V any] struct {
@@ -47,32 +40,63 @@ type entry[V any] struct {
 	value V
 }
 
-func (t *table[V]) shardOf(first string) *shard[V] {
-	return &t.shards[maphash.String(shardSeed, first)%shardCount]
-}
-
-// get may be called with strings that die later; it does not allocate.
-func (t *table[V]) get(k key) (V, bool) {
-	s := t.shardOf(k.first)
-	s.RLock()
-	v, ok := s.rows[k]
-	s.RUnlock()
+// getRow may be called with strings that die later. It does not allocate.
+func getRow[V any](t *table[V], k key) (V, bool) {
+	v, ok := t.rows.get(k).(V)
 	return v, ok
 }
 
-// set keeps the strings of k.
-func (t *table[V]) set(k key, v V) {
+// setRow keeps the strings of k.
+func setRow[V any](t *table[V], k key, v V) { t.rows.set(k, v) }
+
+// entriesOf returns the rows with these names in the order of their keys. An empty name stands for all.
+func entriesOf[V any](t *table[V], first, second string) []entry[V] {
+	all := t.rows.entries(first, second)
+	typed := make([]entry[V], len(all))
+	for i, e := range all {
+		typed[i] = entry[V]{e.key, e.value.(V)}
+	}
+	return typed
+}
+
+// rowMap is a map that many goroutines read while others write. Rows with the same first name share a shard, so that
+// listing the rows of a group does not visit those of the other groups.
+type rowMap struct {
+	shards [shardCount]shard
+}
+
+type shard struct {
+	sync.RWMutex
+	rows map[key]any
+
+	_ [32]byte // keeps the locks of neighbours on different cache lines
+}
+
+func (t *rowMap) shardOf(first string) *shard {
+	return &t.shards[maphash.String(shardSeed, first)%shardCount]
+}
+
+// get returns nil if there is no such row.
+func (t *rowMap) get(k key) any {
+	s := t.shardOf(k.first)
+	s.RLock()
+	v := s.rows[k]
+	s.RUnlock()
+	return v
+}
+
+func (t *rowMap) set(k key, v any) {
 	s := t.shardOf(k.first)
 	s.Lock()
 	if s.rows == nil {
-		s.rows = make(map[key]V)
+		s.rows = make(map[key]any)
 	}
 	s.rows[k] = v
 	s.Unlock()
 }
 
 // remove tells whether the row was there.
-func (t *table[V]) remove(k key) bool {
+func (t *rowMap) remove(k key) bool {
 	s := t.shardOf(k.first)
 	s.Lock()
 	_, ok := s.rows[k]
@@ -82,8 +106,8 @@ func (t *table[V]) remove(k key) bool {
 }
 
 // take replaces all rows by those of a table that is not used any more.
-func (t *table[V]) take(o rows) {
-	from := o.(*table[V])
+func (t *rowMap) take(o rows) {
+	from := o.(*rowMap)
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.Lock()
@@ -93,34 +117,32 @@ func (t *table[V]) take(o rows) {
 }
 
 // entries returns the rows with these names in the order of their keys. An empty name stands for all.
-func (t *table[V]) entries(first, second string) []entry[V] {
+func (t *rowMap) entries(first, second string) []entry[any] {
 	shards := t.shards[:]
 	if first != "" {
 		i := maphash.String(shardSeed, first) % shardCount
 		shards = t.shards[i : i+1]
 	}
-	var out []entry[V]
+	var out []entry[any]
 	if first == "" && second == "" {
-		out = make([]entry[V], 0, t.count())
+		out = make([]entry[any], 0, t.count())
 	}
 	for i := range shards {
 		s := &shards[i]
 		s.RLock()
 		for k, v := range s.rows {
 			if (first == "" || k.first == first) && (second == "" || k.second == second) {
-				out = append(out, entry[V]{k, v})
+				out = append(out, entry[any]{k, v})
 			}
 		}
 		s.RUnlock()
 	}
-	// Go compiles the methods of a generic type again in each package that can reach the type, and
-	// most packages reach the tables. slices.SortFunc would add a copy of the sort for each V.
-	sort.Slice(out, func(i, j int) bool { return out[i].key.compare(out[j].key) < 0 })
+	slices.SortFunc(out, func(a, b entry[any]) int { return a.key.compare(b.key) })
 	return out
 }
 
 // count returns the number of rows.
-func (t *table[V]) count() (n int) {
+func (t *rowMap) count() (n int) {
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.RLock()
@@ -131,7 +153,7 @@ func (t *table[V]) count() (n int) {
 }
 
 // keys returns the keys of entries.
-func (t *table[V]) keys(first, second string) []key {
+func (t *rowMap) keys(first, second string) []key {
 	entries := t.entries(first, second)
 	keys := make([]key, len(entries))
 	for i := range entries {

@@ -44,13 +44,26 @@ type Tables struct {
 func NewTables() *Tables {
 	t := &Tables{dirty: newDirty()}
 	t.byKind = [kindEnd]rows{
-		KindTopicPut: &t.topics, KindGroupPut: &t.groups, KindOffsetPut: &t.offsets, KindResetPut: &t.resets,
-		KindLockPut: &t.locks, KindDelayOffsetPut: &t.delays, KindRequestModePut: &t.modes, KindFilterPut: &t.filters,
-		KindForbiddenPut: &t.forbidden, KindDeletedBefore: &t.deleted, KindColdReadLimitPut: &t.coldReads,
-		KindQueueMappingPut: &t.mappings, KindCarriedPut: &t.carried,
-		KindExpiredPut: &t.expired, KindEmptiedPut: &t.emptied, KindLogExpiredPut: &t.logExpiry,
-		KindSettingPut: &t.settings,
-		KindHistoryPut: &t.history, KindKeptPut: &t.kept, KindRestoredPut: &t.restored,
+		KindTopicPut:         &t.topics.rows,
+		KindGroupPut:         &t.groups.rows,
+		KindOffsetPut:        &t.offsets.rows,
+		KindResetPut:         &t.resets.rows,
+		KindLockPut:          &t.locks.rows,
+		KindDelayOffsetPut:   &t.delays.rows,
+		KindRequestModePut:   &t.modes.rows,
+		KindFilterPut:        &t.filters.rows,
+		KindForbiddenPut:     &t.forbidden.rows,
+		KindDeletedBefore:    &t.deleted.rows,
+		KindColdReadLimitPut: &t.coldReads.rows,
+		KindQueueMappingPut:  &t.mappings,
+		KindCarriedPut:       &t.carried.rows,
+		KindExpiredPut:       &t.expired.rows,
+		KindEmptiedPut:       &t.emptied.rows,
+		KindLogExpiredPut:    &t.logExpiry.rows,
+		KindSettingPut:       &t.settings,
+		KindHistoryPut:       &t.history.rows,
+		KindKeptPut:          &t.kept.rows,
+		KindRestoredPut:      &t.restored.rows,
 	}
 	return t
 }
@@ -171,7 +184,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 	case KindLockDelete:
 		t.remove(KindLockPut, key{c.Group, c.Topic, c.QueueID}, timeMs)
 	case KindFilterDead:
-		if old, ok := t.filters.get(key{first: c.Topic, second: c.Group}); ok {
+		if old, ok := getRow(&t.filters, key{first: c.Topic, second: c.Group}); ok {
 			filter := *old
 			filter.DeadTime = c.TimeMs
 			put := FilterPut(&filter)
@@ -221,54 +234,54 @@ func (t *Tables) set(c *Change) {
 	k := c.rowKey().clone()
 	switch c.Kind {
 	case KindTopicPut:
-		t.topics.set(k, c.TopicConfig)
+		setRow(&t.topics, k, c.TopicConfig)
 	case KindGroupPut:
-		t.groups.set(k, c.GroupConfig)
+		setRow(&t.groups, k, c.GroupConfig)
 	case KindResetPut:
-		t.resets.set(k, c.Offset)
+		setRow(&t.resets, k, c.Offset)
 	case KindLockPut:
-		t.locks.set(k, Lock{k.first, k.second, k.queueID, strings.Clone(c.ClientID), c.TimeMs})
+		setRow(&t.locks, k, Lock{k.first, k.second, k.queueID, strings.Clone(c.ClientID), c.TimeMs})
 	case KindDelayOffsetPut:
-		t.delays.set(k, c.Offset)
+		setRow(&t.delays, k, c.Offset)
 	case KindRequestModePut:
-		t.modes.set(k, c.RequestMode)
+		setRow(&t.modes, k, c.RequestMode)
 	case KindFilterPut:
-		t.filters.set(k, c.Filter)
+		setRow(&t.filters, k, c.Filter)
 	case KindForbiddenPut:
-		t.forbidden.set(k, c.Bits)
+		setRow(&t.forbidden, k, c.Bits)
 	case KindDeletedBefore:
-		t.deleted.set(k, c.Offset)
+		setRow(&t.deleted, k, c.Offset)
 	case KindColdReadLimitPut:
-		t.coldReads.set(k, c.Offset)
+		setRow(&t.coldReads, k, c.Offset)
 	case KindQueueMappingPut:
 		t.mappings.set(k, c.QueueMapping)
 	case KindCarriedPut:
-		t.carried.set(k, carried{c.Offset, strings.Clone(c.Group)})
+		setRow(&t.carried, k, carried{c.Offset, strings.Clone(c.Group)})
 	case KindExpiredPut:
-		t.expired.set(k, c.Offset)
+		setRow(&t.expired, k, c.Offset)
 	case KindEmptiedPut:
-		t.emptied.set(k, c.Offset)
+		setRow(&t.emptied, k, c.Offset)
 	case KindLogExpiredPut:
-		t.logExpiry.set(k, c.Offset)
+		setRow(&t.logExpiry, k, c.Offset)
 	case KindSettingPut:
 		t.settings.set(k, strings.Clone(c.Data))
 	case KindHistoryPut:
-		t.history.set(k, strings.Clone(c.Data))
+		setRow(&t.history, k, strings.Clone(c.Data))
 	case KindKeptPut:
-		t.kept.set(k, strings.Clone(c.Data))
+		setRow(&t.kept, k, strings.Clone(c.Data))
 	case KindRestoredPut:
-		t.restored.set(k, strings.Clone(c.Data))
+		setRow(&t.restored, k, strings.Clone(c.Data))
 	}
 }
 
 func (t *Tables) setOffset(c *Change) *offsetCell {
 	k := key{c.Group, c.Topic, c.QueueID}
-	cell, ok := t.offsets.get(k)
+	cell, ok := getRow(&t.offsets, k)
 	if !ok {
 		k = k.clone()
 		cell = &offsetCell{key: k}
 		cell.value.Store(c.Offset)
-		t.offsets.set(k, cell)
+		setRow(&t.offsets, k, cell)
 		return cell
 	}
 	cell.value.Store(c.Offset)
@@ -278,7 +291,7 @@ func (t *Tables) setOffset(c *Change) *offsetCell {
 // remove removes the row of kind with this key, if it is there.
 func (t *Tables) remove(kind Kind, k key, timeMs int64) {
 	if kind == KindOffsetPut {
-		if cell, ok := t.offsets.get(k); ok {
+		if cell, ok := getRow(&t.offsets, k); ok {
 			t.dirty.removeOffset(cell)
 		}
 	}

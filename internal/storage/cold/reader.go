@@ -39,7 +39,7 @@ type Reader struct {
 	log      *zap.Logger
 	ctx      context.Context
 	cancel   context.CancelFunc
-	cache    *blockcache.Cache[blockID]
+	cache    blockCache
 	loads    chan struct{}
 	breaker  breaker
 	health   health
@@ -207,4 +207,12 @@ func (r *Reader) reportFailure(err error) {
 	if due {
 		r.log.Error("cold storage cannot be read; clients are told to retry", zap.Error(err))
 	}
+}
+
+// blockCache is a blockcache.Cache. A field of that generic type would have Go compile its methods again in
+// every package that can reach a store.
+type blockCache interface {
+	Peek(blockID) ([]byte, bool)
+	Get(context.Context, blockID, func(context.Context) ([]byte, error)) ([]byte, error)
+	Stats() blockcache.Stats
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/store/index"
@@ -24,6 +25,34 @@ const (
 	skippedKey     = "skipped"
 )
 
+// queueOffsets holds a log offset for each of some queues. It is safe for concurrent use.
+type queueOffsets struct {
+	mu      sync.Mutex
+	offsets map[*queue.Queue]int64
+}
+
+func (o *queueOffsets) get(q *queue.Queue) (int64, bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	offset, ok := o.offsets[q]
+	return offset, ok
+}
+
+func (o *queueOffsets) set(q *queue.Queue, offset int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.offsets == nil {
+		o.offsets = map[*queue.Queue]int64{}
+	}
+	o.offsets[q] = offset
+}
+
+func (o *queueOffsets) clear() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.offsets = nil
+}
+
 // skippedQueues returns the objects whose units the queues lack, newest first.
 func (t *Tier) skippedQueues() []*cold.Segment {
 	if skipped := t.skipped.Load(); skipped != nil {
@@ -34,7 +63,7 @@ func (t *Tier) skippedQueues() []*cold.Segment {
 
 func (t *Tier) skipQueuesLocked(segment *cold.Segment) error {
 	if len(t.skippedQueues()) == 0 {
-		t.reached.Clear()
+		t.reached.clear()
 	}
 	skipped := append(slices.Clip(t.skippedQueues()), segment)
 	t.skipped.Store(&skipped)
@@ -49,8 +78,7 @@ func (t *Tier) SkippedBelow(q *queue.Queue) *cold.Segment {
 		return nil
 	}
 	i := 0
-	if reached, ok := t.reached.Load(q); ok {
-		from, _ := reached.(int64)
+	if from, ok := t.reached.get(q); ok {
 		i = sort.Search(len(skipped), func(i int) bool { return skipped[i].Base < from })
 	}
 	if i == len(skipped) {
@@ -71,7 +99,7 @@ func (t *Tier) prependRun(q *queue.Queue, run *queue.Run, segment *cold.Segment)
 	}
 	err := q.Prepend(run)
 	if err == nil && len(t.skippedQueues()) > 0 {
-		t.reached.Store(q, segment.Base)
+		t.reached.set(q, segment.Base)
 	}
 	return err
 }
@@ -115,7 +143,7 @@ func (t *Tier) reviewSkippedQueues(ctx context.Context, c *cold.Catalog, resets 
 
 func (t *Tier) forgetSkippedLocked() {
 	t.skipped.Store(nil)
-	t.reached.Clear()
+	t.reached.clear()
 }
 
 // skippedKeys returns the listed objects whose keys the cold index lacks.

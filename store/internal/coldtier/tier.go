@@ -71,7 +71,7 @@ type Tier struct {
 	// reached maps a *queue.Queue that has units below one of them to the base of their oldest
 	// segment. skipMarks holds the LastKeyed of the objects that index lacks. All change under mu.
 	skipped   atomic.Pointer[[]*cold.Segment]
-	reached   sync.Map
+	reached   queueOffsets
 	skipMarks atomic.Pointer[[]int64]
 	// replacing is set while the store starts over, and the catalog may not match the queues.
 	replacing atomic.Bool

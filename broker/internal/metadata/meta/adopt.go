@@ -140,7 +140,7 @@ func (c *Catalog) mergeTopicNews(
 	}
 	next, conflict := c.conform(f, t)
 	if conflict != nil {
-		c.conflicts.Store(f.ID, true)
+		c.suspectConflict(f.ID)
 	}
 	return next
 }
@@ -214,7 +214,7 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		keeps, ordered := spared[f.Name]
 		if f.Merge(news[i].Entries...); (keeps || wasKept && !ordered) && !f.Get(b.Writer).Exists() {
 			f.Write(b.Writer, kept, b.Stamp)
-			c.conflicts.Store(f.ID, true)
+			c.suspectConflict(f.ID)
 		}
 		g, _ := decodeGroup(f.Name, f.Get(definition.Head))
 		old, stored := c.deps.Tables.Group(f.Name)

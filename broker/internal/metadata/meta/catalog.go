@@ -90,12 +90,13 @@ type Catalog struct {
 	// closing has the topics that are being deleted, or is nil. It changes under topicMu.
 	closing atomic.Pointer[map[string]bool]
 
-	conflicts sync.Map // Has the definition.ID of every conflict, and of some that have ended.
+	conflictsMu sync.Mutex
+	conflicts   map[definition.ID]bool // It has every conflict, and some that have ended.
 }
 
 // New returns a catalog over the store's state.
 func New(deps Deps) *Catalog {
-	c := &Catalog{MaxEntries: maxEntries(), deps: deps, system: map[string]bool{}}
+	c := &Catalog{MaxEntries: maxEntries(), deps: deps, system: map[string]bool{}, conflicts: map[definition.ID]bool{}}
 	for _, t := range c.builtinTopics() {
 		c.system[t.TopicName] = true
 	}

@@ -3,6 +3,7 @@ package meta
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
@@ -10,8 +11,14 @@ import (
 
 func (c *Catalog) noteConflict(f *definition.Family) {
 	if c.conflict(f) != "" {
-		c.conflicts.Store(f.ID, true)
+		c.suspectConflict(f.ID)
 	}
+}
+
+func (c *Catalog) suspectConflict(id definition.ID) {
+	c.conflictsMu.Lock()
+	defer c.conflictsMu.Unlock()
+	c.conflicts[id] = true
 }
 
 // conflict describes why a definition is not applied here, or returns "".
@@ -40,8 +47,10 @@ func (c *Catalog) conflict(f *definition.Family) string {
 
 // Conflicts describes the definitions that this group has not applied, in sorted order.
 func (c *Catalog) Conflicts() (lines []string) {
-	for key := range c.conflicts.Range {
-		id := key.(definition.ID)
+	c.conflictsMu.Lock()
+	suspects := maps.Clone(c.conflicts)
+	c.conflictsMu.Unlock()
+	for id := range suspects {
 		if line := c.conflict(c.deps.Book.Family(id.Kind, id.Name)); line != "" {
 			lines = append(lines, line)
 		}
