@@ -62,6 +62,8 @@ help: ## this list
 
 ##@ Tests and checks of the code
 
+# A change to the store would otherwise have nearly every package analyzed again. The gate lints them all.
+check: export LINT_SINCE ?= HEAD~1
 check: build test verify ## what to run before a commit; `.ci/install linters` installs its tools
 
 search: ## look for faults with fresh seeds and long runs (PARTS=stages of .ci/search; SEED=n repeats a run)
