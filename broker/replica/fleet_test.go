@@ -23,6 +23,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -95,6 +96,7 @@ func (f *fleet) start(id int64) *member {
 	check.NoError(f.t, err)
 	core, logs := observer.New(zap.ErrorLevel)
 	m.logs = logs
+	st.Removals = removal.NewLedger(zap.New(core))
 	peers := m.peers
 	node, err := New(Config{
 		Cluster: "c", Group: "g", ID: func() int64 { return id }, EpochFile: "/store/epochs", Listener: l,

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/event"
+	"github.com/castor-mq/castor/internal/storage/removal"
 )
 
 // A replica that cannot go on from its own store copies the master's, which removes every record
@@ -145,7 +146,8 @@ func (k *sink) startOver(ctx context.Context, nc net.Conn, r *bufio.Reader, l *l
 		}
 	}
 	if abandon {
-		k.n.log.Error("this replica drops acknowledged records that the master lacks, because their loss was accepted",
+		k.n.store.Removals.Record("records", removal.Damage,
+			"this replica drops acknowledged records that the master lacks, because their loss was accepted",
 			zap.Int32("lossEpoch", k.role.LossEpoch), zap.Int64("confirmed", l.Confirmed))
 	} else if l.Void || shared > 0 {
 		if err := k.n.disown(k.role.Epoch); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store"
@@ -95,6 +96,7 @@ type Node struct {
 	cfg      Config
 	fs       vfs.FS
 	store    *store.Store
+	clock    clock.Clock // It has the time of the broker group.
 	warnings warnings
 	log      *zap.Logger
 	pause    time.Duration // retryOdd, except in tests.
@@ -170,6 +172,7 @@ func New(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, erro
 		changed: lifecycle.NewSignal(), checkNow: lifecycle.NewSignal(),
 		leaving: make(chan struct{}), left: make(chan struct{})}
 	n.started, n.cutter = time.Now(), cutter{n: n, fresh: true}
+	n.clock = st.Integrity.Clock
 	n.sources.Store(&[]*source{})
 	n.watermark.Store(Unknown)
 	n.epochStart.Store(Unknown)
@@ -219,8 +222,8 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go("roles", n.runRoles)
 	g.Go("repair", n.repair)
 	g.Go("truncated records", func(ctx context.Context) error {
-		for n.expireTruncated(time.Now()); sleep(ctx, expiryInterval) == nil; {
-			n.expireTruncated(time.Now())
+		for n.expireTruncated(); sleep(ctx, expiryInterval) == nil; {
+			n.expireTruncated()
 		}
 		return nil
 	})

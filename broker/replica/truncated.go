@@ -11,7 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/removal"
 )
 
 // The bytes that a replica removes from its log are kept in the folder "truncated" of its store. A
@@ -38,7 +40,7 @@ func (n *Node) keepAside(from int64) {
 	if from = max(from, log.Min()); from >= log.End() {
 		return
 	}
-	path := n.store.Dir(truncatedDir, fmt.Sprintf("%013d-%020d", time.Now().UnixMilli(), from))
+	path := n.store.Dir(truncatedDir, fmt.Sprintf("%013d-%020d", n.clock.NowMs(), from))
 	size := min(log.End()-from, maxTruncatedBytes)
 	if _, free, err := n.fs.Usage(n.store.Dir()); err == nil {
 		size = min(size, free/freeShare)
@@ -51,7 +53,7 @@ func (n *Node) keepAside(from int64) {
 	} else {
 		n.log.Info("the records that leave the log are kept for a while", append(fields, zap.Int64("to", to))...)
 	}
-	n.expireTruncated(time.Now())
+	n.expireTruncated()
 }
 
 // surplus returns an offset from which the log may hold records that the master lacks.
@@ -91,18 +93,34 @@ func (n *Node) copyLog(path string, from, to int64) (at int64, err error) {
 	return at, errors.Join(file.SyncData(), n.fs.SyncDir(filepath.Dir(path)), n.fs.SyncDir(n.store.Dir()))
 }
 
-// expireTruncated deletes the files that are too old or too many.
-func (n *Node) expireTruncated(now time.Time) {
+// expireTruncated deletes the files that are too old or too many. A file may be the last copy of
+// acknowledged messages, so its age does not depend on this machine's clock alone.
+func (n *Node) expireTruncated() {
+	oldestMs := clock.ExpiryMs(n.clock) - keepTruncated.Milliseconds()
 	entries, err := n.fs.ReadDir(n.store.Dir(truncatedDir))
 	for i, entry := range entries {
 		name := entry.Name()
 		text, _, _ := strings.Cut(name, "-")
 		ms, notOurs := strconv.ParseInt(text, 10, 64)
-		if notOurs == nil && (len(entries)-i > maxTruncatedFiles || now.Sub(time.UnixMilli(ms)) > keepTruncated) {
-			err = errors.Join(err, n.fs.Remove(n.store.Dir(truncatedDir, name)))
+		switch {
+		case notOurs != nil:
+		case ms < oldestMs:
+			err = errors.Join(err, n.removeTruncated(name, removal.Expiry))
+		case len(entries)-i > maxTruncatedFiles:
+			err = errors.Join(err, n.removeTruncated(name, removal.Space))
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		n.log.Warn("old truncated records could not be deleted", zap.Error(err))
 	}
+}
+
+func (n *Node) removeTruncated(name string, why removal.Reason) error {
+	path := n.store.Dir(truncatedDir, name)
+	if err := n.fs.Remove(path); err != nil {
+		return err
+	}
+	n.store.Removals.Record("truncated records", why, "records that had left the log are no longer kept",
+		zap.String("file", path))
+	return nil
 }

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -26,7 +29,7 @@ func TestTruncatedFilesExpire(t *testing.T) {
 		for _, file := range c.files {
 			check.NoError(t, m.fs.WriteFileAtomic(m.store.Dir(truncatedDir, file), []byte("x")))
 		}
-		m.node.expireTruncated(now)
+		m.node.expireTruncated()
 		entries, err := m.fs.ReadDir(m.store.Dir(truncatedDir))
 		var got []string
 		for _, e := range entries {
@@ -36,6 +39,25 @@ func TestTruncatedFilesExpire(t *testing.T) {
 			t.Errorf("by %s: %q remain, want %q; %v", name, got, c.want, err)
 		}
 	}
+}
+
+func TestTruncatedFilesOutliveAWrongClock(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.start(1)
+	m := f.elect(1)
+	m.put("T", 100)
+	groupTime := clock.NewManual(time.Now().Add(-2 * keepTruncated)) // The machine's clock is ahead of it.
+	n := &Node{fs: m.fs, store: m.store, log: zap.NewNop(), clock: groupTime}
+	files := func() int { return len(check.Must(m.fs.ReadDir(m.store.Dir(truncatedDir)))) }
+	n.keepAside(0)
+	groupTime.Advance(keepTruncated - time.Minute)
+	n.expireTruncated()
+	check.Equal(t, "the files before their time", files(), 1)
+	groupTime.Advance(2 * time.Minute)
+	n.expireTruncated()
+	check.Equal(t, "the files after their time", files(), 0)
+	check.Equal(t, "the removals", fmt.Sprint(m.store.Removals.Counts()), "[{truncated records expiry 1}]")
 }
 
 func TestTruncatedRecordsLeaveRoomForTheLog(t *testing.T) {
