@@ -22,7 +22,7 @@ func (b *Broker) createConsumerServices() {
 	b.offsets = offset.New(offset.Deps{
 		Account: book, Members: b.sessions, Config: b.conf.Load, Alone: func() bool { return !b.ha.Replicated() },
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
-		Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
+		Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Removals: b.store.Removals,
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
 		Used: func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
 	})
@@ -68,7 +68,7 @@ func (b *Broker) createConsumerServices() {
 	b.leasing = &delivery.Env{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Stats: b.stats,
-		Refusals: b.refusals,
+		Refusals: b.refusals, Removals: b.store.Removals,
 	}
 	b.assigner = assignment.New(assignment.Deps{
 		Tables: b.store.State,

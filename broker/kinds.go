@@ -114,7 +114,7 @@ func newDerivedState(c *conf.Broker) *derivedState {
 func startWaiting(b *Broker) kind.Service {
 	b.waiting = waiting.New(waiting.Deps{
 		Table: &b.derived.waiting, Store: b.store, Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
-		Journal: b.journal, Refusals: b.refusals, Clock: b.clk, Log: b.log,
+		Journal: b.journal, Refusals: b.refusals, Clock: b.clk, Log: b.log, Removals: b.store.Removals,
 	})
 	return kind.Service{Master: b.waiting, Mover: b.waiting}
 }
@@ -125,7 +125,7 @@ func startStaticTopics(b *Broker) kind.Service {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals, RequireLevel: b.ha.RequireLevel,
 		Client: b.client, Sign: b.access.Sign, NameServers: b.names.NameServers, Addr: b.names.Addr,
-		IsHeld: produce.IsHeld, Kept: b.waiting,
+		IsHeld: produce.IsHeld, Kept: b.waiting, Removals: b.store.Removals,
 		InheritKeys: func(keys []adminext.DedupKey) { b.dedup.Inherit(keys) }, // Its row comes later.
 	})
 	return kind.Service{
@@ -157,7 +157,7 @@ func startDelayLevels(b *Broker) kind.Service {
 	b.delays = delay.New(delay.Deps{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Topic: b.meta.Topic,
-		Progress: &b.derived.delays, Delivered: b.countDelayed, Kept: b.waiting,
+		Progress: &b.derived.delays, Delivered: b.countDelayed, Kept: b.waiting, Removals: b.store.Removals,
 	})
 	return kind.Service{
 		Master: b.delays, Progress: b.delays.AddRetries, Owes: b.delays.Owes, HandOver: b.delays.HandOver,
@@ -171,6 +171,7 @@ func startTimers(b *Broker) kind.Service {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Topic: b.meta.Topic,
 		State: b.derived.timers, Replication: b.ha, Delivered: b.countDelayed, Refusals: b.refusals,
 		ForeignUntilMs: (&retire.Namesake{Config: b.conf.Load, Transport: b.client}).TimersUntilMs,
+		Removals:       b.store.Removals,
 	})
 	return kind.Service{
 		Master: b.timers, Mover: b.timers, Owes: b.timers.Owes, HandOver: b.timers.HandOver,
@@ -185,6 +186,7 @@ func startTransactions(b *Broker) kind.Service {
 		Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Stats: b.stats, HA: b.ha, Table: b.derived.transactions, Refusals: b.refusals,
+		Removals: b.store.Removals,
 	})
 	b.transactions = s
 	return kind.Service{
@@ -213,7 +215,7 @@ func startRetirement(b *Broker) kind.Service {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, FS: b.fs, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, State: b.derived.retirement, Transport: b.client, StageChanged: b.names.RegisterAll,
 		Kinds: &b.kinds, Progress: b.progress, Subscribers: b.sessions.Subscribers,
-		AdmitsTimers: b.timers.HasRoom, Static: b.static,
+		AdmitsTimers: b.timers.HasRoom, Static: b.static, Removals: b.store.Removals,
 		Handled: func(group string) []deadletter.Range { return b.deadLetters.Marked(group).Handled },
 	})
 	return kind.Service{Master: b.retirement, Mover: b.retirement, Owes: b.derived.retirement.Owes}
@@ -223,7 +225,7 @@ func startCompaction(b *Broker) kind.Service {
 	b.derived.compaction.GivesUp = b.journal.GivesUpAlone
 	s := &compact.Service{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Meta: b.meta, State: b.derived.compaction,
-		Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
+		Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log, Removals: b.store.Removals,
 	}
 	usage := func() (total, free int64, _ error) { return b.fs.Usage(b.store.Dir()) }
 	b.compactionLimits = compact.NewLimiter(b.conf.Load, b.derived.compaction, usage)

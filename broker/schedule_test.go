@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -99,7 +101,8 @@ func TestDelayedMessagesWithoutATarget(t *testing.T) {
 		clk.Advance(time.Millisecond)
 		return len(b.all("t", 3)) == 1 && len(b.all("shrunk", 1)) == 1
 	})
-	if b.store.Queues.Get("gone", 3) != nil || b.logs.FilterMessageSnippet("no topic any more").Len() != 1 {
+	dropped := removal.Count{What: "delayed messages", Reason: removal.Order, N: 1}
+	if b.store.Queues.Get("gone", 3) != nil || !slices.Contains(b.store.Removals.Counts(), dropped) {
 		t.Error("the message of a deleted topic")
 	}
 }

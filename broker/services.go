@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"net/netip"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/consume/assignment"
@@ -125,6 +126,7 @@ func (b *Broker) createServices() error {
 	if err := b.createClusterServices(); err != nil {
 		return err
 	}
+	b.access.Removals = b.store.Removals
 	b.access.Connect(b.journal, b.definitions, b.ha.RequireLevel)
 	b.createConsumerServices()
 	b.createKinds()
@@ -138,6 +140,7 @@ func (b *Broker) createServices() error {
 	b.journal.Register("retention of the group", &expiry.Group{
 		Clock: b.clk, Log: b.log, Tables: b.store.State, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Level: b.store.Level, Replicated: b.ha.Replicated, Replicas: func() int { return b.ha.Status().Role.Replicas },
+		Cold: func() bool { return b.store.ColdStatus().Catalog.Active }, Removals: b.store.Removals,
 	})
 	b.journal.Register("marks", &marks.Service{
 		Log: b.log, Digests: b.store.Digests, Level: b.store.Level, LogEnd: b.store.Log.Appended,
@@ -146,7 +149,7 @@ func (b *Broker) createServices() error {
 	b.archive = archive.New(&archive.Service{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal,
 		RequireLevel: b.ha.RequireLevel, Replicated: b.ha.Replicated, WriteConfig: b.updateConfig,
-		LongestReserve: b.meta.LongestReserveHours, Away: b.replicasAway,
+		LongestReserve: b.meta.LongestReserveHours, Away: b.replicasAway, Removals: b.store.Removals,
 	})
 	b.journal.Register("cold storage", b.archive)
 	b.coldCheck = &archive.Checker{
@@ -195,6 +198,7 @@ func (b *Broker) createFoundation() {
 	b.stats.Name = b.meta.StatsName
 	b.history = &history.Book{
 		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level, Wake: lifecycle.NewSignal(),
+		Removals: journal.SampledRemovals{Ledger: b.store.Removals, Burst: 1, Period: time.Hour},
 	}
 	b.sessions = session.New(session.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,

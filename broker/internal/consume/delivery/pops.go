@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/queue"
@@ -47,6 +48,7 @@ type Env struct {
 	Journal   *journal.Journal
 	Clock     clock.Clock
 	Log       *zap.Logger
+	Removals  *removal.Ledger
 	Config    func() *conf.Broker
 	Meta      *meta.Catalog
 	Stats     *stats.Recorder

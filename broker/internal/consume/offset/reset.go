@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
@@ -34,7 +35,7 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	return targets, s.Account.Commit(term, func(e *account.Entry) {
+	err = s.Account.Commit(term, func(e *account.Entry) {
 		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
 		s.noteReset(e, &req, targets)
 		for id, offset := range targets {
@@ -43,6 +44,15 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 			s.move(e, k, offset)
 		}
 	})
+	if err == nil && len(targets) > 0 {
+		s.recordReset("offsets reset", req.Group, req.Topic)
+	}
+	return targets, err
+}
+
+// recordReset records that an order has replaced the offsets of a group in a topic.
+func (s *Service) recordReset(text, group, topic string) {
+	s.Removals.Record("offsets", removal.Order, text, zap.String("group", group), zap.String("topic", topic))
 }
 
 // move adds the changes that set an offset, and that send a running consumer there.
@@ -58,10 +68,14 @@ func (s *Service) move(e *account.Entry, k Key, offset int64) {
 
 // NoteClientReset makes a reset to the targets of PlanClientReset one that can be undone.
 func (s *Service) NoteClientReset(req ResetRequest, targets map[int32]int64) error {
-	if s.keepsResets(req.Group, req.Topic) != nil {
-		return nil
+	if s.keepsResets(req.Group, req.Topic) == nil {
+		err := s.Account.Commit(s.Journal.Active(), func(e *account.Entry) { s.noteReset(e, &req, targets) })
+		if err != nil {
+			return err
+		}
 	}
-	return s.Account.Commit(s.Journal.Active(), func(e *account.Entry) { s.noteReset(e, &req, targets) })
+	s.recordReset("offsets are to be reset by the clients", req.Group, req.Topic)
+	return nil
 }
 
 // PlanClientReset returns, by queue id, the offsets for a reset that the consumers carry out

@@ -167,7 +167,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 	}
 	n := s.resetNote(u.Group, u.Topic)
 	n.Undone = true
-	return last, s.Account.Commit(term, func(e *account.Entry) {
+	err = s.Account.Commit(term, func(e *account.Entry) {
 		for _, q := range last.Queues {
 			k, target := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}, max(q.Old, q.Min)
 			if q.Current < q.Old {
@@ -180,6 +180,10 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		}
 		e.Add(n.put(u.Group, u.Topic))
 	})
+	if err == nil {
+		s.recordReset("a reset of offsets is undone", u.Group, u.Topic)
+	}
+	return last, err
 }
 
 // WatchReset is called before a reset or its undoing. Afterwards, its result returns the offsets by queue id

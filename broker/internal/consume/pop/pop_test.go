@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -64,6 +65,7 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 			})
 			core, logs := observer.New(zap.WarnLevel)
 			f.Env.Log = zap.New(core)
+			f.Env.Removals = removal.NewLedger(f.Env.Log)
 			f.logs, f.service = logs, pop.New(pop.Deps{
 				Env: f.Env, State: f.state, Sessions: f.sessions, Offsets: f.Offsets, RequireLevel: f.RequireLevel,
 				Kept: f.Waiting,

@@ -158,7 +158,8 @@ func (m *master) drop(l lease.Lease, cause error) {
 	n := counts.Dropped
 	m.mu.Unlock()
 	if n&(n-1) == 0 { // The first, and then whenever the number has doubled.
-		m.Log.Warn("popped messages were deleted from the log or damaged before they were acknowledged",
+		m.Removals.Record("waiting messages", journal.LossReason(cause),
+			"popped messages were deleted from the log or damaged before they were acknowledged",
 			zap.String("group", l.Group), zap.String("topic", l.Topic), zap.Int64("messages", n), zap.Error(cause))
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -45,6 +46,7 @@ type Service struct {
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Log       *zap.Logger
+	Removals  *removal.Ledger
 	Store     Store
 	Tables    *state.Tables
 	Queues    *queue.Set
@@ -137,7 +139,7 @@ func (s *Service) adopt(term *journal.Term, config *body.TopicConfig) error {
 
 // pass moves the horizons, and drops the markers that lie below a log offset.
 func (s *Service) pass(ctx context.Context, term *journal.Term, expired int64) (failure error) {
-	changed := false
+	queues := 0
 	for _, name := range s.State.Topics() {
 		t, _ := s.State.lookup(name) // It precedes the queues, so that a decision never names a later topic.
 		if !t.complete || ctx.Err() != nil {
@@ -156,9 +158,12 @@ func (s *Service) pass(ctx context.Context, term *journal.Term, expired int64) (
 		if err := term.Commit(changes...); err != nil {
 			return err
 		}
-		changed = changed || len(changes) > 0
+		queues += len(changes)
 	}
-	if changed { // Readers and the next pass see a decision once it is in a checkpoint.
+	if queues > 0 {
+		s.Removals.Record("compacted messages", removal.Expiry,
+			"compaction drops the replaced messages and the old markers of deleted keys", zap.Int("queues", queues))
+		// Readers and the next pass see a decision once it is in a checkpoint.
 		failure = errors.Join(failure, s.Store.Sync())
 	}
 	return failure

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -26,11 +27,11 @@ const (
 // batch copies due messages to the queues that their REAL_TOPIC and REAL_QID properties name. Its
 // buffers are reused after Reset. It is not safe for concurrent use.
 type batch struct {
-	journal *journal.Journal
-	kept    *waiting.Service
-	log     *zap.Logger
-	topic   func(name string) *body.TopicConfig
-	tables  *state.Tables
+	journal  *journal.Journal
+	kept     *waiting.Service
+	removals *removal.Ledger
+	topic    func(name string) *body.TopicConfig
+	tables   *state.Tables
 
 	entries     []commitlog.Entry
 	bytes       int
@@ -84,7 +85,8 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 		}
 	}
 	if err := rocketmq.Fit(d, b.journal.SegmentSize()); err != nil {
-		b.log.Error("a message cannot be stored in its topic and stays undelivered",
+		b.removals.Record("delayed messages", removal.Space,
+			"a message cannot be stored in its topic and stays undelivered",
 			zap.String("topic", name), zap.Int64("phyOffset", phy), zap.Error(err))
 		return nil
 	}
@@ -102,7 +104,7 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 // The caller must call Journal.Flush afterwards.
 func (b *batch) Append(write func([]commitlog.Entry) error, progress ...state.Change) error {
 	if b.orphans > 0 {
-		b.log.Warn("messages have no topic any more and are not delivered",
+		b.removals.Record("delayed messages", removal.Order, "messages have no topic any more and are not delivered",
 			zap.Int("messages", b.orphans), zap.String("topic", b.orphanTopic))
 	}
 	record, err := b.journal.StateEntry(progress...)
@@ -115,7 +117,8 @@ func (b *batch) Append(write func([]commitlog.Entry) error, progress ...state.Ch
 	// The batch does not fit into one segment.
 	for i, e := range b.entries {
 		if err := write(b.entries[i : i+1]); errors.Is(err, commitlog.ErrTooLarge) {
-			b.log.Error("a message does not fit into a CommitLog segment and stays undelivered",
+			b.removals.Record("delayed messages", removal.Space,
+				"a message does not fit into a CommitLog segment and stays undelivered",
 				zap.String("topic", e.Draft.Topic), zap.Int("bytes", e.Draft.Size()))
 		} else if err != nil {
 			return err

@@ -28,6 +28,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -60,6 +61,7 @@ type Deps struct {
 	Kept      *waiting.Service
 	Clock     clock.Clock
 	Log       *zap.Logger
+	Removals  *removal.Ledger
 	Config    func() *conf.Broker
 	// Progress must be a projection of Store.
 	Progress *Progress
@@ -92,7 +94,7 @@ type head struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	b := &batch{journal: d.Journal, kept: d.Kept, log: d.Log, topic: d.Topic, tables: d.Tables}
+	b := &batch{journal: d.Journal, kept: d.Kept, removals: d.Removals, topic: d.Topic, tables: d.Tables}
 	return &Service{Deps: d, batch: b}
 }
 
@@ -187,8 +189,8 @@ func (s *Service) cursor(q *queue.Queue) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		s.Log.Warn("delayed messages were deleted before they were delivered: "+
-			"they were damaged, or retention passed them below format level 4",
+		s.Removals.Record("delayed messages", removal.Space, "delayed messages were deleted before they were "+
+			"delivered: they were damaged, or retention passed them below format level 4",
 			zap.Int32("level", level), zap.Int64("from", next), zap.Int64("to", first))
 		s.cursors[level] = first
 		return first, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/storage/removal"
 )
 
 const (
@@ -63,6 +64,7 @@ func (m *master) dropSilent(ctx context.Context, since time.Time) error {
 
 // expire deletes the lite topics that are old and have been read.
 func (m *master) expire(ctx context.Context) error {
+	defer m.recordExpired(m.expired.Load())
 	var rows map[string]pulledRows
 	for _, parent := range slices.Sorted(maps.Keys(m.Table.Parents())) {
 		topic := m.Meta.Topic(parent)
@@ -97,6 +99,14 @@ func (m *master) expire(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// recordExpired records the lite topics that have expired since their count was before.
+func (m *master) recordExpired(before int64) {
+	n := m.expired.Load() - before
+	if n > 0 {
+		m.Removals.Record("lite topics", removal.Expiry, "lite topics expired", zap.Int64("liteTopics", n))
+	}
 }
 
 func expiry(parent string, items []lmq.Item) lmq.Op {

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -212,7 +213,8 @@ func (s *Service) ship(
 		return offset, err
 	}
 	if offset < low {
-		s.deps.Log.Error("due messages of a static topic have expired before their queue's owner took them",
+		s.deps.Removals.Record("waiting messages", removal.Space,
+			"due messages of a static topic have expired before their queue's owner took them",
 			zap.String("topic", q.Topic), zap.Int32("queue", q.ID-firstOutbox), zap.Int64("messages", low-offset))
 		offset = low
 	}

@@ -37,6 +37,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -71,6 +72,7 @@ type Deps struct {
 	Config   func() *conf.Broker
 	Clock    clock.Clock
 	Log      *zap.Logger
+	Removals *removal.Ledger
 	Tables   *state.Tables
 	Queues   *queue.Set
 	Store    Store

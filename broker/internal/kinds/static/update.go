@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -237,6 +238,9 @@ func (s *Service) dropExpired(ctx context.Context, topic string) error {
 	}
 	if err != nil {
 		s.deps.Log.Info("expired items of a static topic stay for now", zap.String("topic", topic), zap.Error(err))
+		return nil
 	}
+	s.deps.Removals.Record("queues", removal.Expiry, "a static topic forgets former queues that have no message left",
+		zap.String("topic", topic), zap.Int("logicalQueues", len(update.HostedQueues)))
 	return nil
 }

@@ -1,11 +1,14 @@
 package timer
 
 import (
+	"errors"
+
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -84,6 +87,10 @@ func (e *termEnvironment) topic(name []byte) *body.TopicConfig {
 }
 
 func (e *termEnvironment) dropped(topic string, phy int64, reason error) {
-	e.service.deps.Log.Warn("a timer message is not delivered", zap.String("topic", topic),
+	why := removal.Order // Its topic is deleted, or takes no messages.
+	if errors.Is(reason, journal.ErrLost) || unstorable(reason) {
+		why = journal.LossReason(reason)
+	}
+	e.service.removals.Record("timer messages", why, "a timer message is not delivered", zap.String("topic", topic),
 		zap.Int64("phyOffset", phy), zap.Int64("suchMessages", e.service.dropped.Add(1)), zap.Error(reason))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -59,6 +60,7 @@ func scenario(t *testing.T, name string, test func(*testing.T, *master)) {
 				Store: m.Store, Queues: m.Store.Queues, CommitLog: m.Store.Log, Pins: m.Store.Pins,
 				State: m.state, Journal: m.Journal, Replication: m, Clock: m.JumpingClock,
 				Log: zap.New(core), Config: m.Config, Topic: m.Meta.Topic, Delivered: func(string, int) { m.counted++ },
+				Removals: removal.NewLedger(zap.New(core)),
 			})
 			m.Journal.Register("timers", m.service)
 			m.Start()

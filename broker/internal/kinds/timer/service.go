@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/queue"
@@ -56,6 +57,7 @@ type Deps struct {
 	Replication Replication
 	Clock       clock.Clock
 	Log         *zap.Logger
+	Removals    *removal.Ledger
 	Config      func() *conf.Broker
 	// Topic returns a topic's configuration, or nil.
 	Topic func(name string) *body.TopicConfig
@@ -68,8 +70,9 @@ type Deps struct {
 
 // Service implements journal.MasterService and brokerapi.Recaller. It is safe for concurrent use.
 type Service struct {
-	deps  Deps
-	rates rates
+	deps     Deps
+	rates    rates
+	removals journal.SampledRemovals
 
 	recalled, rolled, dropped atomic.Int64
 
@@ -90,6 +93,7 @@ func New(d Deps) *Service {
 		return zapcore.NewSamplerWithOptions(c, logInterval, 1, 0)
 	}))
 	s := &Service{deps: d, rates: rates{clock: clock.NewSteady(d.Clock, 0)}}
+	s.removals = journal.SampledRemovals{Ledger: d.Removals, Burst: 1, Period: logInterval}
 	s.useClock(s.rates.clock)
 	return s
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 )
 
 // pollInterval bounds the delay before a new interval or a delegated check takes effect.
@@ -103,7 +104,8 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly 
 		}
 	}
 	if r.discarded > 0 {
-		s.deps.Log.Warn("undecided transactions were discarded; mqadmin resumeCheckHalfMessage restarts their checks",
+		s.deps.Removals.Record("transactions", removal.Space,
+			"undecided transactions were discarded; mqadmin resumeCheckHalfMessage restarts their checks",
 			zap.Int("transactions", r.discarded), zap.String("topic", rocketmq.CheckMaxTopic))
 	}
 	err = cmp.Or(err, s.appendOps(term, opCheck, r.checked), s.appendOps(term, opAsk, r.delegated))
@@ -167,21 +169,42 @@ func (s *Service) forget(term *journal.Term, x *transaction, cause error) error 
 	ended, err := s.appendIfUndecided(term, x.id, ending, &d, nil)
 	if ended && !x.discarded {
 		s.reportDropped(x, cause)
+	} else if ended {
+		s.reportForgotten(x, cause)
 	}
 	return err
 }
 
 func (s *Service) reportDropped(x *transaction, cause error) {
-	log := s.dropLog.With(zap.String("topic", x.topic), zap.String("uniqueKey", x.key), zap.Int64("phyOffset", x.at))
+	fields := x.logFields()
 	switch s.dropped.Add(1); {
 	case x.orphaned:
-		log.Warn("an open transaction is dropped because its topic was deleted")
+		s.removals.Record("transactions", removal.Order,
+			"an open transaction is dropped because its topic was deleted", fields...)
 	case x.repeat:
-		log.Warn("a transaction is dropped because the same message is already committed; " +
-			"unless this is a delayed attempt of that send, create a new message object for each transaction")
+		s.repeatLog.Warn("a transaction is dropped because the same message is already committed; "+
+			"unless this is a delayed attempt of that send, create a new message object for each transaction",
+			fields...)
 	default:
-		log.Error("an open transaction is dropped because its half message cannot be read", zap.Error(cause))
+		s.removals.Record("transactions", journal.LossReason(cause),
+			"an open transaction is dropped because its half message cannot be read",
+			append(fields, zap.Error(cause))...)
 	}
+}
+
+// reportForgotten records the end of a discarded transaction. cause is nil if there were too many of them.
+func (s *Service) reportForgotten(x *transaction, cause error) {
+	why := journal.LossReason(cause)
+	if x.orphaned {
+		why = removal.Order
+	} else if errors.Is(cause, journal.ErrExpired) { // A discarded transaction pins nothing.
+		why = removal.Expiry
+	}
+	s.removals.Record("transactions", why, "a discarded transaction cannot be resumed any more", x.logFields()...)
+}
+
+func (x *transaction) logFields() []zap.Field {
+	return []zap.Field{zap.String("topic", x.topic), zap.String("uniqueKey", x.key), zap.Int64("phyOffset", x.at)}
 }
 
 // countUnknown counts a delegated check. Only the answer tells the master that it was delivered.

@@ -11,7 +11,9 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/brokertest"
+	"github.com/castor-mq/castor/broker/internal/kinds/txn"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -62,6 +64,24 @@ func (f *fixture) ops() string {
 		tags = append(tags, string(v.Properties().Lookup("TAGS")))
 	}
 	return strings.Join(tags, " ")
+}
+
+// doubtedClock is days ahead, and knows that nobody has confirmed that.
+type doubtedClock struct{ clock.Clock }
+
+func (c doubtedClock) NowMs() int64        { return c.Clock.NowMs() + 100*time.Hour.Milliseconds() }
+func (c doubtedClock) StampMs(int64) int64 { return c.NowMs() }
+func (c doubtedClock) ExpiryMs() int64     { return c.Clock.NowMs() }
+
+func TestStartOnAWrongClockDiscardsNoTransaction(t *testing.T) {
+	scenario(t, "ahead", func(t *testing.T, f *fixture) {
+		p := f.connect()
+		f.begin("a")
+		txn.New(txn.Deps{Clock: doubtedClock{f.Clock}, Log: f.Log, Table: f.table}) // It gives the table its ages.
+		f.pass(3)
+		f.expect("", 1, 0)
+		check.Equal(t, "checks", p.keys(), "a")
+	})
 }
 
 func TestUndecidedTransactionIsCheckedAndDiscarded(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -42,6 +43,7 @@ type Deps struct {
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Log       *zap.Logger
+	Removals  *removal.Ledger
 	Queues    *queue.Set
 	CommitLog *commitlog.Log
 	Pins      *pins.Board
@@ -61,7 +63,9 @@ type Service struct {
 	// clock outlives the terms, because a follower measures the age of each transaction too.
 	clock   clock.Steady
 	dropped atomic.Int64
-	dropLog *zap.Logger // It is sampled, because a deleted topic can end many transactions.
+	// repeatLog and removals are sampled, because one cause can end many transactions.
+	repeatLog *zap.Logger
+	removals  journal.SampledRemovals
 	// moving is held from the decision to copy a half message until the copy is applied. A relocation
 	// that followed a discard would resume the transaction.
 	moving longlock.Mutex
@@ -81,10 +85,11 @@ var recordBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func New(deps Deps) *Service {
 	s := &Service{deps: deps, counters: counters{topics: map[string]*TopicStats{}}}
 	s.clock = clock.NewSteady(deps.Clock, 0)
-	s.dropLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
+	s.removals = journal.SampledRemovals{Ledger: deps.Removals, Burst: 10, Period: time.Second}
+	s.repeatLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, time.Second, 10, 0)
 	}))
-	deps.Table.start(func() (int64, int64) { return deps.Clock.NowMs(), s.clock.Ms() })
+	deps.Table.start(func() (int64, int64) { return clock.ExpiryMs(deps.Clock), s.clock.Ms() })
 	return s
 }
 

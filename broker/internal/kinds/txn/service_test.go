@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -68,11 +69,11 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 				Tables: f.Store.State, CommitLog: f.Store.Log,
 				Config: f.Config, Clock: f.Clock, Log: f.Log, Journal: f.Journal, Meta: f.Meta,
 			})
-			core, logs := observer.New(zap.WarnLevel)
+			core, logs := observer.New(zap.InfoLevel)
 			f.logs, f.service = logs, txn.New(txn.Deps{
 				Queues: f.Store.Queues, CommitLog: f.Store.Log, Pins: f.Store.Pins,
 				Config: f.Config, Clock: f.Clock, Log: zap.New(core), Journal: f.Journal, Meta: f.Meta,
-				Sessions: f.sessions, Stats: f.Stats, HA: f, Table: f.table,
+				Sessions: f.sessions, Stats: f.Stats, HA: f, Table: f.table, Removals: removal.NewLedger(zap.New(core)),
 			})
 			f.Journal.Register("transactions", f.service)
 			f.Start()

@@ -74,7 +74,7 @@ type Table struct {
 // holding counts open transactions and their size.
 type holding struct{ count, bytes int64 }
 
-// clocks returns the wall time and a monotonic time, in milliseconds.
+// clocks returns the wall time by which data may be judged old, and a monotonic time, in milliseconds.
 type clocks func() (wallMs, monotonicMs int64)
 
 // NewTable returns an empty table.

@@ -3,12 +3,16 @@ package access
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -59,6 +63,7 @@ func (s *Service) planReseal(name string) []change {
 func (s *Service) write(t *journal.Term, plan func(*definition.Batch) error) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	defer func() { s.planned = nil }()
 	b, err := s.book.Begin(t)
 	if err == nil {
 		err = plan(b)
@@ -69,7 +74,26 @@ func (s *Service) write(t *journal.Term, plan func(*definition.Batch) error) err
 	if err := s.requireLevel(format.Level2); err != nil {
 		return fmt.Errorf("users cannot be stored yet: %w", err)
 	}
-	return b.Commit()
+	if err := b.Commit(); err != nil {
+		return err
+	}
+	for i := range s.planned {
+		s.recordRemoval(&s.planned[i])
+	}
+	return nil
+}
+
+// recordRemoval records an applied change if it has deleted something.
+func (s *Service) recordRemoval(c *change) {
+	switch {
+	case c.Op == opDelete:
+		s.Removals.Record("user", removal.Order, "user deleted", zap.String("user", c.Username))
+	case c.Op == opRevoke:
+		s.Removals.Record("rules", removal.Order, "rules deleted",
+			zap.String("user", c.Username), zap.String("resource", c.Resource))
+	case c.Op == opQuota && slices.Contains(slices.Collect(maps.Values(c.Quota.Limits)), 0):
+		s.Removals.Record("quota", removal.Order, "quota deleted", zap.String("subject", c.Quota.Subject))
+	}
 }
 
 // put adds changes to a batch, with the entries that describe them, which may be nil.
@@ -80,4 +104,5 @@ func (s *Service) put(b *definition.Batch, f *definition.Family, changes ...chan
 		ops = append(ops, state.UserOp(string(c.encode())))
 	}
 	b.Put(f, ops...)
+	s.planned = append(s.planned, changes...)
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -43,6 +44,8 @@ type Deps struct {
 type Service struct {
 	*auth.Checker
 	Watches auth.Watches
+	// Removals is told of deleted users, rules and quotas. Set it before the first term starts.
+	Removals *removal.Ledger
 
 	deps           Deps
 	journal        *journal.Journal
@@ -56,6 +59,7 @@ type Service struct {
 	foreseen   atomic.Pointer[map[string]foreseen] // The map is never modified.
 
 	writing longlock.Mutex // Held from the validation of a change until it is applied.
+	planned []change       // The changes of the batch that is being written. It is guarded by writing.
 }
 
 // New reads the keys and the configured users. It must be called before the store is opened.

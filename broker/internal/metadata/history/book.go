@@ -35,6 +35,8 @@ type Book struct {
 
 	// ToMaster sends a record to the master, which passes it to Write.
 	ToMaster func(context.Context, Record) error
+	// Removals is told when old entries give way.
+	Removals journal.SampledRemovals
 	// Wake tells Run of a postponed record.
 	Wake lifecycle.Signal
 

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -69,6 +70,9 @@ func (b *Book) append(r Record) (<-chan struct{}, error) {
 		return nil, err
 	}
 	b.index.apply(changes)
+	if len(changes) > 1 {
+		b.Removals.Record("history", removal.Space, "the history is full, so old entries give way to new ones")
+	}
 	return done, nil
 }
 

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -177,6 +180,7 @@ func (c *Catalog) commitTopics(
 	if err != nil {
 		return nil, err
 	}
+	var shrunk []*body.TopicConfig
 	for _, t := range list {
 		var changes []state.Change
 		var since int64
@@ -189,10 +193,20 @@ func (c *Catalog) commitTopics(
 				changes = append(changes, state.CompactionStart(t.TopicName))
 			}
 		}
+		if old != nil && t.ReadQueueNums < old.ReadQueueNums {
+			shrunk = append(shrunk, t)
+		}
 		if old != t {
 			changes, names = append(changes, state.TopicPut(t)), append(names, t.TopicName)
 		}
 		b.Put(c.describeTopic(b, t, intents[t.TopicName], since), changes...)
 	}
-	return names, b.Commit()
+	if err := b.Commit(); err != nil {
+		return names, err
+	}
+	for _, t := range shrunk {
+		c.deps.Removals.Record("queues", removal.Order, "a topic has fewer queues for consumers",
+			zap.String("topic", t.TopicName), zap.Int32("readQueueNums", t.ReadQueueNums))
+	}
+	return names, nil
 }

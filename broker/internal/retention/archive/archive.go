@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -61,6 +62,7 @@ type Service struct {
 	Config       func() *conf.Broker
 	Clock        clock.Clock
 	Log          *zap.Logger
+	Removals     *removal.Ledger
 	Store        Store
 	Journal      *journal.Journal
 	RequireLevel func(format.Level) error
@@ -182,18 +184,21 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 		s.Log.Error("an object that cannot be read is replaced under a new key; check the disk and "+
 			"the bucket, and remove what is left of the old object", zap.String("object", op.Key))
 	case cold.OpGiveUp:
-		s.Log.Warn("an object in cold storage was given up by command", zap.String("object", op.Key))
+		s.Removals.Record("cold segments", removal.Damage, "an object in cold storage was given up by command",
+			zap.String("object", op.Key))
 	case cold.OpTakeOver:
 		s.Log.Warn("the inherited objects in cold storage were taken over by command")
 	case cold.OpSetHours, cold.OpRaiseHours:
 		s.Log.Info("the group's retention of cold storage is set", zap.Int64("hours", s.catalog().Retention.Hours))
 	case cold.OpExpire:
-		s.Log.Info("cold segments expired", zap.Int64("below", op.End))
+		s.Removals.Record("cold segments", removal.Expiry, "cold segments expired", zap.Int64("below", op.End))
 	case cold.OpRetire:
-		s.Log.Warn("cold storage is turned off and its segments are deleted, because coldStoreDeleteAll is set")
+		s.Removals.Record("cold segments", removal.Order,
+			"cold storage is turned off and its segments are deleted, because coldStoreDeleteAll is set")
 	}
 	for _, hole := range op.Holes[:min(len(op.Holes), maxLoggedHoles)] {
-		s.Log.Error("damaged records were not repaired, and are given up; their segment is uploaded without them",
+		s.Removals.Record("records", removal.Damage,
+			"damaged records were not repaired, and are given up; their segment is uploaded without them",
 			zap.Int64("from", hole.Base), zap.Int64("to", hole.End), zap.Int("places", len(op.Holes)))
 	}
 	return nil

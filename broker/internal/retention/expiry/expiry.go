@@ -96,6 +96,7 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 		return nil
 	}
 	changes := map[*body.TopicConfig][]state.Change{}
+	var count int64 // The visible messages that the changes hide.
 	for _, t := range s.Meta.Topics() {
 		hours := meta.ReserveHours(t)
 		if _, was := slices.BinarySearch(hidden, t.TopicName); hours == 0 && !was || !s.Meta.CanHide(t.TopicName) {
@@ -110,6 +111,8 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 				failure = fmt.Errorf("queue %d of %s: %w", q.ID, q.Topic, err)
 			} else if below != old {
 				changes[t] = append(changes[t], state.ExpiredPut(q.Topic, q.ID, below))
+				low, _ := s.Store.MinOffset(q) // Only the count depends on it.
+				count += max(below-low, 0)
 			}
 		}
 	}
@@ -119,7 +122,11 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 	case s.Store.Level() < format.Level3: // The attribute has come with a Java store.
 		return errLevel
 	}
-	_, err := s.Meta.CommitWhileCurrent(term, changes) // The next pass deals with the skipped topics.
+	skipped, err := s.Meta.CommitWhileCurrent(term, changes) // The next pass deals with the skipped topics.
+	if err == nil && skipped < len(changes) && count > 0 {
+		s.Removals.Record("messages", removal.Expiry, "messages are hidden after the reserve.time of their topic",
+			zap.Int("topics", len(changes)-skipped), zap.Int64("messages", count))
+	}
 	return errors.Join(err, failure)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -30,6 +31,7 @@ const unset = -1
 type Group struct {
 	Clock     clock.Clock
 	Log       *zap.Logger
+	Removals  *removal.Ledger
 	Tables    *state.Tables
 	CommitLog *commitlog.Log
 	Pins      *pins.Board
@@ -38,6 +40,8 @@ type Group struct {
 	Replicated func() bool
 	// Replicas returns their number with this broker, or 0 if it is unknown.
 	Replicas func() int
+	// Cold reports whether cold storage is in use. The offset then concerns only local copies.
+	Cold func() bool
 }
 
 // RunMaster implements journal.MasterService. It does not wait for confirmations, and logs no offset
@@ -56,6 +60,7 @@ func (g *Group) RunMaster(ctx context.Context, t *journal.Term) error {
 		}
 		err := t.Propose(nil, state.LogExpiredPut(next))
 		if err == nil {
+			g.record(logged, next)
 			logged = next
 		}
 		return time.Second, err
@@ -66,6 +71,19 @@ func (g *Group) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
+// record notes that the offset has been moved. The first one only states where the logs begin.
+func (g *Group) record(old, next int64) {
+	if old == unset || next == unset || g.Cold() {
+		return
+	}
+	if next <= g.Pins.Aged.Load() {
+		g.Removals.Record("log", removal.Expiry, "old messages expire on all replicas", zap.Int64("below", next))
+		return
+	}
+	g.Removals.Record("log", removal.Space, "segments that no replica in reach has any more count as expired",
+		zap.Int64("from", old), zap.Int64("below", next))
+}
+
 // next returns the offset that follows the logged one in a term that began at since.
 func (g *Group) next(logged int64, since time.Time) int64 {
 	if !g.Replicated() {
@@ -74,7 +92,14 @@ func (g *Group) next(logged int64, since time.Time) int64 {
 	if g.Level() < format.Level4 || g.CommitLog.End() < g.CommitLog.SegmentSize()/2 {
 		return logged
 	}
-	start, complete := g.Pins.LowestStart(since, g.Replicas())
+	replicas := g.Replicas()
+	start, complete := g.Pins.LowestStart(since, replicas)
+	// A follower may have segments that this master has deleted for lack of space, and the first offset
+	// would make it delete them. If the number of replicas is unknown, one report has to suffice.
+	awaitsReports := !complete && (replicas > 0 || start == pins.Unlimited)
+	if logged == unset && awaitsReports && g.CommitLog.Min() > 0 {
+		return unset
+	}
 	if complete || logged == unset {
 		start = min(start, g.CommitLog.Min())
 		logged = max(logged, start-start%g.CommitLog.SegmentSize())

@@ -15,22 +15,29 @@ func TestNextOffsetOfTheGroup(t *testing.T) {
 	const segment = brokertest.SegmentSize
 	b, level, replicated := brokertest.New(t, nil), format.Level4, true
 	b.Start()
+	replicas := 3
 	g := &Group{
 		CommitLog: b.Store.Log, Pins: b.Store.Pins, Level: func() format.Level { return level },
-		Replicated: func() bool { return replicated }, Replicas: func() int { return 3 },
+		Replicated: func() bool { return replicated }, Replicas: func() int { return replicas },
 	}
 	since := b.Clock.Now()
 	check.Equal(t, "for a short log", g.next(unset, since), unset)
 	for g.CommitLog.End() < 3*segment {
 		check.NoError(t, b.Term.Commit(state.UserOp(strings.Repeat("x", segment/8))))
 	}
+	check.Equal(t, "the first, for a whole log", g.next(unset, since), 0)
 	check.NoError(t, g.CommitLog.Flush())
 	check.Must(g.CommitLog.RemoveBefore(2*segment, 2))
-	check.Equal(t, "the first", g.next(unset, since), 2*segment)
+	check.Equal(t, "the first, before any report", g.next(unset, since), unset)
 	g.Pins.PostFollower(2, pins.Room{Start: segment}, true, 1)
 	check.Equal(t, "while a follower has not reported", g.next(0, since), 0)
+	check.Equal(t, "the first, while a follower has not reported", g.next(unset, since), unset)
+	replicas = 0
+	check.Equal(t, "the first, with fixed roles", g.next(unset, since), segment)
+	replicas = 3
 	g.Pins.PostFollower(3, pins.Room{Start: 3 * segment}, true, 1)
 	check.Equal(t, "when all have", g.next(0, since), segment)
+	check.Equal(t, "the first, when all have", g.next(unset, since), segment)
 	g.Pins.Aged.Store(3 * segment)
 	check.Equal(t, "by age", g.next(0, since), 3*segment)
 	level = format.Level3

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 )
@@ -47,8 +48,9 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 		return err
 	}
 	if m.left > 0 {
-		s.Log.Warn("popped messages exceed their share of the disk, or messages are too large to be copied; "+
-			"they are deleted with their segment", zap.Int("messages", m.left), zap.Int64("below", m.below))
+		s.Removals.Record("waiting messages", removal.Space, "popped messages exceed their share of the disk, "+
+			"or messages are too large to be copied; they are deleted with their segment",
+			zap.Int("messages", m.left), zap.Int64("below", m.below))
 	}
 	return m.append(&entry{offset: m.below})
 }

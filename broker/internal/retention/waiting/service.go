@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/queue"
@@ -64,6 +65,7 @@ type Deps struct {
 	Refusals  *limits.Refusals
 	Clock     clock.Clock
 	Log       *zap.Logger
+	Removals  *removal.Ledger
 }
 
 // Service implements journal.MasterService and kind.Mover. It is safe for concurrent use.

@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -61,6 +62,7 @@ type Deps struct {
 	Config      func() *conf.Broker
 	Clock       clock.Clock
 	Log         *zap.Logger
+	Removals    *removal.Ledger
 	FS          vfs.FS
 	Tables      *state.Tables
 	Queues      *queue.Set
@@ -90,6 +92,8 @@ type Service struct {
 	trouble atomic.Pointer[error]
 	left    chan struct{}
 	leaving sync.Once
+	// removals is sampled, because a deleted topic can have many messages in an outbox.
+	removals journal.SampledRemovals
 
 	// mu is held from reading the State until the records that rest on it are appended.
 	mu sync.Mutex
@@ -99,7 +103,9 @@ type Service struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{Deps: d, left: make(chan struct{})}
+	s := &Service{Deps: d, left: make(chan struct{})}
+	s.removals = journal.SampledRemovals{Ledger: d.Removals, Burst: 10, Period: time.Second}
+	return s
 }
 
 // BeginTerm implements journal.Beginner.
@@ -183,8 +189,13 @@ func (s *Service) Set(want adminext.Retirement) error {
 	if err != nil {
 		return err
 	}
-	s.Log.Info("the group's retirement has changed", zap.Stringer("stage", want.Stage),
-		zap.Strings("heirs", want.Heirs))
+	const text = "the group's retirement has changed"
+	fields := []zap.Field{zap.Stringer("stage", want.Stage), zap.Strings("heirs", want.Heirs)}
+	if want.Stage == adminext.Hidden { // Consumers no longer find the messages that are left.
+		s.Removals.Record("broker group", removal.Order, text, fields...)
+	} else {
+		s.Log.Info(text, fields...)
+	}
 	s.StageChanged()
 	return s.Replication.CheckAck()
 }

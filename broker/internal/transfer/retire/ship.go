@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -102,7 +103,8 @@ func (c *sender) readWaiting(m *shipment.Message, offset int64, heir string) err
 	}
 	topic, queueID := destination(&m.Record)
 	if c.Meta.Topic(topic) == nil {
-		c.Log.Warn("a message is not handed over, because its topic was deleted", zap.String("topic", topic))
+		c.removals.Record("waiting messages", removal.Order,
+			"a message is not handed over, because its topic was deleted", zap.String("topic", topic))
 		return journal.ErrLost
 	}
 	m.QueueID, _ = c.Static.Place(topic, queueID, heir)
