@@ -90,7 +90,7 @@ func (n *node) apply(e *pb.Entry) error {
 	res := n.state.Apply(c)
 	n.mu.Unlock()
 	if t.run != n.Seed {
-		n.founding = false
+		n.founding = n.founding && len(n.state.groups) == 0
 		return nil
 	}
 	if n.Applied != nil {

@@ -125,8 +125,9 @@ type node struct {
 	marked   bool  // The folder has its memberFile.
 	outdated error // Set when a message shows that the log is outdated. Raft must not go on then.
 
-	// founding means that this process has created the quorum's log, has applied no command of
-	// another process, and has heard no controller of an earlier release.
+	// founding means that the quorum may start at the current level. This process has applied its log
+	// from the beginning, no other process has recorded a broker group there, and no controller of an
+	// earlier release was heard. It follows from the log, so it outlasts a restart.
 	founding bool
 	// upgrades are the requests to finish an upgrade that wait for the whole log to be applied.
 	upgrades []upgradeRequest
@@ -216,7 +217,7 @@ func (n *node) startRaft(fresh bool) (err error) {
 	if n.rn, err = raft.NewRawNode(n.raftConfig()); err != nil {
 		return err
 	}
-	n.founding = fresh
+	n.founding = n.applied == 0
 	if fresh {
 		if err := n.rn.Bootstrap(n.firstMembers()); err != nil {
 			return err

@@ -73,6 +73,7 @@ func TestFirstMasterBringsItsLevel(t *testing.T) {
 		known                           uint64
 	}{
 		"a new group":                  {quorum: 4, supported: 4, want: 4},
+		"under a quorum of level 4":    {quorum: 4, supported: 5, want: 4},
 		"under an unfinished quorum":   {quorum: 3, supported: 4, want: 3},
 		"of an earlier release":        {quorum: 4, supported: 3, want: 3},
 		"a forgotten unfinished group": {quorum: 4, supported: 4, end: 9, want: 3},
@@ -127,7 +128,24 @@ func TestLateFounderDoesNotFinishAnUpgrade(t *testing.T) {
 	s.step()
 	check.NoError(t, s.hosts[0].node.rn.Campaign())
 	s.converge()
+	s.propose(applyAt(1, format.Current), nil)
+	s.converge()
 	check.Equal(t, "a follower would raise the level", s.hosts[1].node.founding, false)
+}
+
+func TestANewQuorumStartsAtTheCurrentLevelAfterARestart(t *testing.T) {
+	s := newSimulation(t, 1, 3)
+	for range 3 {
+		s.step()
+	}
+	for _, h := range s.hosts {
+		check.Equal(t, h.ID+" has a log", h.node.Store.empty(), false)
+		check.Equal(t, h.ID+" has a level", h.node.state.quorum.Level, 0)
+		s.crash(h)
+		s.start(h)
+	}
+	s.converge()
+	check.Equal(t, "the level", s.hosts[0].node.state.quorum.Level, format.Current)
 }
 
 func TestRefusedStorageIsNotChanged(t *testing.T) {
