@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/format"
 )
 
 // drainedKey is the setting of a broker group that names its drained host.
@@ -124,7 +125,7 @@ func checkGroupWithout(g status.GroupStatus, host string) error {
 		return errors.New("has no controllers, so no other replica can take over")
 	case master == nil:
 		return errors.New("has no master that answers; see castor status")
-	case master.UpgradeUnfinished || master.MaxFormatLevel == 0:
+	case master.UpgradeUnfinished && g.FormatLevel < int64(format.Level4), master.MaxFormatLevel == 0:
 		return errors.New("cannot keep a drain until all servers are upgraded and mqadmin finishUpgrade has run")
 	}
 	left, zones := int64(0), map[string]bool{}

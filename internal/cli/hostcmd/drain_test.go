@@ -47,6 +47,7 @@ func TestChecksOfAHost(t *testing.T) {
 		{func(_ view, r replicas) { r[2].InSync = nil }, spare, "would have 1 healthy"},
 		{func(_ view, r replicas) { r[0].Master = false }, spare, "no master"},
 		{func(_ view, r replicas) { r[0].UpgradeUnfinished = true }, spare, "finishUpgrade"},
+		{func(v view, r replicas) { r[0].UpgradeUnfinished, v.Groups[0].FormatLevel = true, 4 }, spare, "<nil>"},
 		{func(_ view, r replicas) { r[0].State.Config["minInSyncZones"], r[1].Zone = "2", "x" }, spare, "fewer zones"},
 		{func(v view, _ replicas) { v.Groups[0].ControllerMode = false }, spare, "no controllers"},
 		{func(v view, _ replicas) { v.Quorums[0].Members[2].Error = "down" }, spare, "no majority"},
