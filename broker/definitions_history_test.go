@@ -104,7 +104,8 @@ func TestARepeatedDeletionReachesTheGroupThatHasKeptTheData(t *testing.T) {
 	})
 }
 
-// A tool deletes and creates names on both groups, while only one of them is at level 4.
+// A tool deletes and creates names on both groups, while only one of them is at level 4. No deletion
+// from before a group has joined applies to it.
 func TestALateUpgradeKeepsWhatWasCreatedAgain(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSharing(t, nil)
@@ -130,7 +131,7 @@ func TestALateUpgradeKeepsWhatWasCreatedAgain(t *testing.T) {
 		check.NoError(t, ha.FinishUpgrade(b.ha, format.Level4, false))
 		time.Sleep(3 * time.Second)
 		check.Equal(t, "peers", fmt.Sprint(b.reconciliation().Peers), "[{a true true }]")
-		check.Equal(t, "topics", fmt.Sprint(b.meta.Topic("Missed") != nil, b.meta.Topic("Empty") != nil), "false true")
+		check.Equal(t, "topics", fmt.Sprint(b.meta.Topic("Missed") != nil, b.meta.Topic("Empty") != nil), "true true")
 		check.Equal(t, "the read ban", b.meta.Readable("G", "Used"), false)
 		check.Equal(t, "conflicts", b.conflicts(), "")
 	})

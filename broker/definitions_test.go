@@ -544,7 +544,7 @@ func TestNamesOfDeletedTopicsAreLimited(t *testing.T) {
 		b.prepare = func(b *Broker) { b.meta.MaxEntries = 25 }
 		b.start()
 		b.putTopic("T", "")
-		for i := range 99 {
+		for i := range 98 { // The cluster's id has a name too.
 			b.purgeTopic(fmt.Sprint("T", i))
 		}
 		b.client.refused(code.DeleteTopicInBroker, forCluster(&header.DeleteTopicRequest{Topic: "Further"}), nil,

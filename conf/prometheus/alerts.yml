@@ -216,6 +216,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not applied {{ $value }} definitions. See castor status."
 
+      - alert: CastorForeignBrokerGroup
+        expr: rocketmq_go_foreign_broker_groups == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} and {{ $labels.other_group }} have the histories of two clusters."
+          description: "Stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it."
+
       - alert: CastorColdRetentionDiffers
         expr: rocketmq_go_cold_store_settings_conflict == 1
         for: 15m

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -43,6 +44,11 @@ func (x *DefinitionHandlers) Report(r *remoting.Request) error {
 // Forget serves FORGET_BROKER_GROUP.
 func (x *DefinitionHandlers) Forget(r *remoting.Request) error {
 	return replyEmpty(r, x.Reconciler.Forget(string(r.Body)))
+}
+
+// Join serves JOIN_CLUSTER, whose body names a broker group of the cluster to join. It blocks.
+func (x *DefinitionHandlers) Join(r *remoting.Request) error {
+	return replyEmpty(r, x.Reconciler.Join(context.Background(), string(r.Body)))
 }
 
 // defines reports whether a request changes what broker groups share.

@@ -196,6 +196,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.ExchangeDefinitions, inline, local, ownProof, h.Definitions.Exchange},
 		{code.GetReconciliation, admin, preferMaster, anyUser, h.Definitions.Report},
 		{code.ForgetBrokerGroup, admin, masterOnly, updateCluster, h.Definitions.Forget},
+		{code.JoinCluster, admin, masterOnly, superAudited, h.Definitions.Join},
 
 		// The retirement of a group.
 		{code.SetRetirement, admin, masterOnly, updateCluster, h.Retirement.Set},

@@ -2,6 +2,7 @@ package adminclient
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -25,4 +26,17 @@ func (c *Client) ForgetBrokerGroup(ctx context.Context, addr, name string) error
 		return nil
 	}
 	return err
+}
+
+// JoinCluster makes the broker group with the name yielding give up its history, and join the cluster of
+// the group with the name staying.
+func (c *Client) JoinCluster(ctx context.Context, yielding, staying string) error {
+	masters, err := c.Masters(ctx)
+	if err != nil {
+		return err
+	}
+	if masters[yielding] == "" {
+		return fmt.Errorf("the name server knows no master of a broker group %q", yielding)
+	}
+	return c.Do(ctx, masters[yielding], request{Code: code.JoinCluster, Body: []byte(staying), Timeout: statsTimeout})
 }

@@ -136,6 +136,16 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 	},
 	{
+		Name:        adminext.ForeignBrokerGroup,
+		Severity:    Critical,
+		Expr:        `rocketmq_go_foreign_broker_groups == 1`,
+		Summary:     "{{ $labels.instance }} and {{ $labels.other_group }} have the histories of two clusters.",
+		Description: "Stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it.",
+		Format:      "%s and %s have the histories of two clusters. Stop the stray one, or run mqadmin joinCluster.",
+		Args:        []Arg{Detail},
+		Problem:     true,
+	},
+	{
 		Name:        adminext.ColdRetentionDiffers,
 		Severity:    Warning,
 		Expr:        `rocketmq_go_cold_store_settings_conflict == 1`,

@@ -71,6 +71,7 @@ func (s *survey) assessPeers(st *Status, b *brokerReport) {
 			st.Problems = append(st.Problems, reasonf("%s belongs to the cluster, but no name server knows it; "+
 				"if it is gone for good, run mqadmin deleteKvConfig -s %s -k %s",
 				peer.Name, routeext.DepartedNamespace, peer.Name))
+		case slices.Contains(b.reconciliation.Foreign, peer.Name): // An alert reports it.
 		case peer.Problem != "":
 			st.Problems = append(st.Problems,
 				reasonf("%s cannot share definitions with %s: %v", b.Name, peer.Name, Reason{Text: peer.Problem}))

@@ -24,6 +24,7 @@ func TestStatusOfDefinitions(t *testing.T) {
 		{report: adminext.Reconciliation{Off: "no secret"}, note: "no secret"},
 		{report: peer("up"), problem: "a cannot share definitions with up: refused"},
 		{report: peer("unknown"), problem: "unknown belongs to the cluster, but no name server knows it"},
+		{report: adminext.Reconciliation{Peers: peer("up").Peers, Foreign: []string{"up"}}},
 		{report: peer("masterless")}, {report: peer("departed")}, {report: peer("retired")},
 	} {
 		broker := func(name string, id int64) *brokerReport {

@@ -69,6 +69,7 @@ func TestDestructiveCommandsAskFirst(t *testing.T) {
 		"deleteExpiredCommitLog":                     "not consumed",
 		"dismissDeadLetters -g G":                    "unknown number of dead letters of G",
 		"finishUpgrade":                              "earlier release",
+		"joinCluster -b B -t A":                      "of A replace those with the same names on B",
 		"cleanUnusedTopic":                           "are deleted",
 		"deleteKvConfig -s N -k K --yes":             "not asked",
 		"updateKvConfig -s N -k K -v V":              "not asked",

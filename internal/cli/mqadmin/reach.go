@@ -53,7 +53,8 @@ var reaches = map[reach]string{
 		brokerConsumeStats queryMsgById queryMsgByOffset queryCq`,
 	changesOne: `updateNamesrvConfig updateKvConfig deleteKvConfig wipeWritePerm addWritePerm updateOrderConf
 		updateControllerConfig electMaster cleanBrokerMetadata reviveSite reviveQuorum addBroker removeBroker copyUser
-		copyAcl giveUpColdObject takeOverColdObjects sendMessage sendMsgStatus checkMsgSendRT resumeCheckHalfMessage`,
+		copyAcl giveUpColdObject takeOverColdObjects sendMessage sendMsgStatus checkMsgSendRT resumeCheckHalfMessage
+		joinCluster`,
 }
 
 // reach returns 0 for a command that is in no row.

@@ -35,6 +35,15 @@ func statusCommands() []command {
 			opt("a", "controllerAddress", kindName, "controllers to ask besides those that the brokers name"),
 		},
 	}, {
+		name: "joinCluster", brief: "Makes a broker group with another history join this cluster. Castor only.",
+		example: "-b broker-c -t broker-a",
+		loss:    loses("The users, quotas and settings of %s replace those with the same names on %s.", "t", "b"),
+		run:     joinCluster,
+		options: []option{
+			required("b", "brokerName", kindName, "the broker group that gives up its history"),
+			required("t", "to", kindName, "a broker group of the cluster that it joins"),
+		},
+	}, {
 		name: "forgetProxy", brief: "Ends the alert about a proxy that is gone for good. Castor only.",
 		example: "-p mq3",
 		run:     forgetProxy,
@@ -42,6 +51,12 @@ func statusCommands() []command {
 			required("p", "proxy", kindName, "its proxyName or IP address, or NAME:PORT as the status shows it"),
 		},
 	}}
+}
+
+func joinCluster(t *tool) error {
+	yielding, staying := t.opts.text("b"), t.opts.text("t")
+	err := t.client.JoinCluster(t.ctx, yielding, staying)
+	return t.confirm(err, "%s belongs to the cluster of %s\n", oneLine(yielding), oneLine(staying))
 }
 
 func forgetProxy(t *tool) error {

@@ -22,6 +22,7 @@ const (
 	ReplicaLacksSegments    = "CastorReplicaLacksSegments"
 	DefinitionsUnchecked    = "CastorDefinitionsUnchecked"
 	DefinitionConflict      = "CastorDefinitionConflict"
+	ForeignBrokerGroup      = "CastorForeignBrokerGroup"
 	RetentionHeld           = "CastorRetentionHeld"
 	MessageGivenUp          = "CastorMessageGivenUp"
 	LogDamaged              = "CastorLogDamaged"

@@ -32,6 +32,8 @@ type Reconciliation struct {
 	Off string `json:"off,omitempty"`
 	// Peers lists the other broker groups, sorted by name.
 	Peers []Peer `json:"peers"`
+	// Foreign lists those of them that have the history of another cluster.
+	Foreign []string `json:"foreign,omitempty"`
 	// Conflicts describes the definitions that this group has not applied, and why.
 	Conflicts []string `json:"conflicts,omitempty"`
 }

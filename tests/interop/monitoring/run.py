@@ -186,6 +186,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorColdStorageDamage": {"rocketmq_go_cold_store_reuploads_total": "0+1x20"},
         "CastorDefinitionsUnchecked": {"rocketmq_go_definitions_unchecked": "1+0x20"},
         "CastorDefinitionConflict": {"rocketmq_go_definition_conflicts": "1+0x20"},
+        "CastorForeignBrokerGroup": {'rocketmq_go_foreign_broker_groups{other_group="test"}': "1+0x20"},
         "CastorColdRetentionDiffers": {"rocketmq_go_cold_store_settings_conflict": "1+0x20"},
         "CastorColdStorageBehind": {"rocketmq_go_cold_store_backlog_bytes": "1+0x20"},
         "CastorSlowSends": {f'rocketmq_go_put_latency_seconds_bucket{{le="{le}"}}': "0+9x20" for le in (2, "+Inf")},

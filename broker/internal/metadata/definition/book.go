@@ -2,6 +2,7 @@ package definition
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -54,6 +55,7 @@ type Batch struct {
 	book     *Book
 	term     *journal.Term
 	keeps    bool
+	hasID    bool // Identify has added an id.
 	families map[ID]*Family
 	units    [][]state.Change // Each holds the changes of one call of Put, and then its entries.
 	entries  int
@@ -98,16 +100,20 @@ func (b *Batch) Put(f *Family, changes ...state.Change) {
 func (b *Batch) IsEmpty() bool { return len(b.units) == 0 }
 
 // Commit blocks until the batch is applied. After an error some of it may still take effect.
-func (b *Batch) Commit() (err error) {
-	if b.entries > 0 {
-		err = b.commitRecords()
-	} else {
-		var changes []state.Change
-		for _, unit := range b.units {
-			changes = append(changes, unit...)
-		}
-		err = b.term.Commit(changes...)
+//
+// The first entries of a group without members begin a history, so an id is stored with them.
+func (b *Batch) Commit() error {
+	if b.entries == 0 {
+		return b.noteFailure(b.term.Commit(slices.Concat(b.units...)...))
 	}
+	if len(b.book.Members()) == 0 {
+		b.Identify()
+	}
+	return b.noteFailure(b.commitRecords())
+}
+
+// noteFailure returns the outcome of a commit, and makes the next batch wait if that is in doubt.
+func (b *Batch) noteFailure(err error) error {
 	if err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
 		b.book.failures.Add(1)
 	}

@@ -25,8 +25,13 @@ const (
 	Quota  Kind = 2 // Each limit. A quota has no head.
 	Group  Kind = 3 // None, unless a broker group has kept its offsets against a deletion.
 	Topic  Kind = 4 // The broker groups that have the topic.
-	Member Kind = 5 // None. The name is that of a broker group.
+	Member Kind = 5 // None. The name is that of a broker group, or an id of the cluster (identity.go).
 )
+
+// String returns the name of the kind in the log.
+func (k Kind) String() string {
+	return map[Kind]string{User: "user", Quota: "quota", Group: "consumer group", Topic: "topic", Member: "member"}[k]
+}
 
 // Head is the part that holds the definition of the name itself.
 const Head = ""

@@ -32,6 +32,7 @@ type contents struct {
 	names    int
 	hasUsers bool
 	members  map[string]bool // Invariant: the names of the kind Member whose head exists.
+	identity string          // Invariant: the least id of the cluster, or "".
 }
 
 type bucket struct {
@@ -59,6 +60,9 @@ func (c *contents) merge(id ID, e Entry) {
 	f.Merge(e)
 	b.sum, c.root, b.encoded = b.sum+f.sum-before, c.root+f.sum-before, nil
 	c.hasUsers = c.hasUsers || id.Kind == User
+	if id.IsClusterID() && (c.identity == "" || id.Name < c.identity) {
+		c.identity = id.Name
+	}
 	if id.Kind == Member {
 		if c.members == nil {
 			c.members = map[string]bool{}
@@ -93,6 +97,10 @@ func (t *Table) Apply(_ int64, v *message.View) (changed bool, err error) {
 	defer t.mu.Unlock()
 	return true, state.Each(v.Body(), func(c state.Change) error {
 		if c.Kind != state.KindDefinitionOp {
+			return nil
+		}
+		if c.Data == forgetAll {
+			t.contents = contents{}
 			return nil
 		}
 		return t.mergeEncoded([]byte(c.Data))
@@ -149,6 +157,18 @@ func (t *Table) Family(id ID) *Family {
 		return f.clone()
 	}
 	return (&Family{ID: id}).clone()
+}
+
+// All returns a copy of all entries, without passwords.
+func (t *Table) All() (all []News) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for i := range t.buckets {
+		for id, f := range t.buckets[i].families {
+			all = append(all, News{ID: id, Entries: slices.Clone(f.entries)})
+		}
+	}
+	return all
 }
 
 // Has reports whether news would change nothing.

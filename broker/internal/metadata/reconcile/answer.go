@@ -63,6 +63,8 @@ func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope
 		return q, e, refuse("it has other access control than this broker group; compare their " + differing)
 	case q.Digests != nil && (len(q.Digests) != 8*definition.Buckets || min(q.From.Bucket, q.From.Skip) < 0):
 		return q, e, refuse("its digests are malformed")
+	case q.Digests != nil && !q.Compares && !s.mayRead(q.Group):
+		return q, e, code.New(code.ServiceNotAvailable, "%s has not found the caller to be of its cluster", s.self)
 	}
 	return q, e, nil
 }
@@ -87,6 +89,8 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 	} else {
 		a.Entries, a.Next = s.page(q.Digests, q.From, e.key != nil || fromMember)
 	}
+	// The identity is read after the page, so the asker notices if this group has joined another cluster.
+	a.Identity, a.Unlisted = s.deps.Book.Table.Identity(), !s.isMember(q.Group)
 	return e.wrap(a, request), nil
 }
 

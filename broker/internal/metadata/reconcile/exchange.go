@@ -19,6 +19,9 @@ import (
 // adoptionBatch bounds the names that are adopted under one lock and one wait for the replicas.
 const adoptionBatch = 5000
 
+// loggedNames bounds the names in one line of the log.
+const loggedNames = 50
+
 // errHolds puts off the exchange with a returning group until that serves, which it announces.
 var errHolds = errors.New("it is taking over what it has missed")
 
@@ -29,45 +32,123 @@ var errRefusal = errors.New("its answer is refused")
 // Any other replica applies it to its users in memory. seen is a root of that group whose entries
 // this broker already has. level says that it now has those of the root in the answer.
 func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) (_ answer, level bool, _ error) {
-	c, table, term := s.deps.Config(), s.deps.Book.Table, s.deps.Journal.Writable()
+	hadID := s.deps.Book.Table.Identity() != ""
+	a, level, err := s.exchangeOnce(ctx, name, addr, seen)
+	if level && !hadID && a.Identity == "" && s.deps.Book.Table.Identity() != "" {
+		// Both groups may just have drawn an id. Each asks after it has stored its own, so at least one of
+		// them has both before an operator's change makes it a group with a history.
+		return s.exchangeOnce(ctx, name, addr, 0)
+	}
+	return a, level, err
+}
+
+// contact describes an exchange in progress.
+type contact struct {
+	addr     string
+	term     *journal.Term // It is nil unless this broker is the master.
+	question question
+	first    answer
+	known    bool  // See Service.recognizes.
+	rejoined int64 // The value of Service.rejoined before the question.
+}
+
+func (s *Service) exchangeOnce(ctx context.Context, name, addr string, seen uint64) (_ answer, level bool, err error) {
+	c := contact{addr: addr, term: s.deps.Journal.Writable(), rejoined: s.rejoined.Load()}
+	c.question = s.question(c.term)
+	c.first, _, err = s.ask(ctx, name, addr, c.question)
+	if err != nil {
+		return c.first, false, err
+	}
+	c.known = s.recognizes(c.first)
+	switch {
+	case c.first.Root == s.deps.Book.Table.Root(), c.known && c.first.Root == seen:
+	case c.known && c.first.Holds && c.term != nil && s.deps.Gate.IsOpen():
+		return answer{}, false, errHolds // Most of what differs is what it has missed.
+	case !c.known && s.isStillForeign(c.first):
+		return c.first, false, errForeign
+	default:
+		level, err = s.catchUp(ctx, c)
+		if !level {
+			return c.first, false, err
+		}
+	}
+	if c.term != nil && name != s.self && !c.first.Leaving && !s.isMember(name) {
+		err = s.addMember(c)
+	}
+	return c.first, err == nil, err
+}
+
+// question returns this broker's announcement.
+func (s *Service) question(term *journal.Term) question {
+	c := s.deps.Config()
 	q := question{
-		Cluster: c.BrokerClusterName, Group: s.self, Protection: auth.ProtectionOf(&c.Auth), Root: table.Root(),
+		Cluster: c.BrokerClusterName, Group: s.self, Protection: auth.ProtectionOf(&c.Auth),
+		Root: s.deps.Book.Table.Root(), Compares: true,
 	}
 	if term != nil {
 		q.Master = s.deps.Addr
 	}
-	first, _, err := s.ask(ctx, name, addr, q)
+	return q
+}
+
+// catchUp fetches the entries of a group, and applies them if it belongs to this cluster. It reports
+// whether this broker then lacks none of them.
+func (s *Service) catchUp(ctx context.Context, c contact) (level bool, _ error) {
+	if c.term != nil && c.known { // The gate does not wait for a group that may be foreign.
+		s.adopting.Add(1)
+		defer s.adopting.Add(-1)
+	}
+	news, err := s.fetch(ctx, c.addr, c.question, c.first, !c.known)
 	if err != nil {
-		return first, false, err
+		return false, err
 	}
-	if first.Root != seen && first.Root != table.Root() {
-		if first.Holds && term != nil && s.deps.Gate.IsOpen() { // Most of what differs is what it has missed.
-			return answer{}, false, errHolds
-		}
-		if term != nil {
-			s.adopting.Add(1)
-			defer s.adopting.Add(-1)
-		}
-		news, err := s.fetch(ctx, name, addr, q)
-		if err != nil {
-			return first, false, err
-		}
-		if len(news) > 0 && term == nil {
+	s.adoption.Lock()
+	defer s.adoption.Unlock()
+	if s.rejoined.Load() != c.rejoined {
+		return false, errRejoined
+	}
+	r := related
+	if !c.known {
+		r = s.compare(c.first, news)
+		news = slices.DeleteFunc(news, s.deps.Book.Table.Has)
+	}
+	switch {
+	case r == foreign:
+		return false, errForeign
+	case r == awaits:
+		return false, errNewcomer
+	case len(news) == 0:
+		return true, nil
+	case c.term == nil:
+		if r == related { // Only the master decides which cluster the group joins.
 			s.deps.Access.Foresee(news)
-			return first, false, nil
 		}
-		if err := s.adopt(term, name, news); err != nil {
-			return first, false, err
-		}
+		return false, nil
 	}
-	if term != nil && name != s.self && !first.Leaving && !slices.Contains(s.deps.Book.Members(), name) {
-		err = s.changeMembers(term, func(b *definition.Batch) {
-			f := b.Family(definition.Member, name)
-			f.Suggest(definition.Head, "")
-			b.Put(f)
-		})
+	s.adopting.Add(1)
+	defer s.adopting.Add(-1)
+	if r == joins {
+		s.deps.Log.Info("this broker group has no history of its own, and takes that of another",
+			zap.String("group", c.first.Group), zap.String("identity", c.first.Identity))
+		err = s.spare(c.term, news)
 	}
-	return first, err == nil, err
+	if err == nil {
+		err = s.adopt(c.term, c.first.Group, news)
+	}
+	return err == nil, err
+}
+
+func (s *Service) addMember(c contact) error {
+	s.adoption.Lock()
+	defer s.adoption.Unlock()
+	if s.rejoined.Load() != c.rejoined {
+		return errRejoined
+	}
+	return s.changeMembers(c.term, func(b *definition.Batch) {
+		f := b.Family(definition.Member, c.first.Group)
+		f.Suggest(definition.Head, "")
+		b.Put(f)
+	})
 }
 
 // ask sends one request. It returns the amount by which this broker's clock is at least ahead of the other.
@@ -97,13 +178,23 @@ func (s *Service) envelope() envelope {
 	return s.inner
 }
 
-// fetch returns the families in which a group has entries that this one lacks.
-func (s *Service) fetch(ctx context.Context, name, addr string, q question) (news []definition.News, _ error) {
+// fetch returns the families in which the group that has given the first answer has entries that this one
+// lacks, or all of its families.
+func (s *Service) fetch(
+	ctx context.Context, addr string, q question, first answer, all bool,
+) (news []definition.News, _ error) {
 	table, proven := s.deps.Book.Table, s.deps.Enforced() || s.inner.key != nil
-	for q.Digests = table.Digests(); q.From.Bucket < definition.Buckets; {
-		a, offsetMs, err := s.ask(ctx, name, addr, q)
+	lacking := table
+	if all {
+		lacking = definition.NewTable()
+	}
+	for q.Digests = lacking.Digests(); q.From.Bucket < definition.Buckets; {
+		a, offsetMs, err := s.ask(ctx, first.Group, addr, q)
 		if err != nil {
 			return nil, err
+		}
+		if first.Identity != "" && a.Identity != first.Identity && !table.HasIdentity(a.Identity) {
+			return nil, errRejoined
 		}
 		checked := len(news)
 		if news, err = readEntries(news, a.Entries, offsetMs); err != nil {
@@ -112,7 +203,7 @@ func (s *Service) fetch(ctx context.Context, name, addr string, q question) (new
 		if a.Next.Bucket < q.From.Bucket || a.Next.Bucket == q.From.Bucket && a.Next.Skip <= q.From.Skip {
 			return nil, fmt.Errorf("%w: its pages do not advance", errRefusal)
 		}
-		fresh := slices.DeleteFunc(news[checked:], table.Has)
+		fresh := slices.DeleteFunc(news[checked:], lacking.Has)
 		news, q.From = news[:checked+len(fresh)], a.Next
 	}
 	if !proven && slices.ContainsFunc(news, func(n definition.News) bool { return n.Kind == definition.User }) {
@@ -126,6 +217,7 @@ func (s *Service) adopt(term *journal.Term, from string, news []definition.News)
 	for kind := definition.User; kind <= definition.Member; kind++ {
 		own := slices.DeleteFunc(slices.Clone(news), func(n definition.News) bool { return n.Kind != kind })
 		for batch := range slices.Chunk(own, adoptionBatch) {
+			about := summarize(batch) // Adopting may change the batch.
 			var err error
 			switch kind {
 			case definition.User, definition.Quota:
@@ -139,13 +231,25 @@ func (s *Service) adopt(term *journal.Term, from string, news []definition.News)
 				return err
 			}
 			failure = errors.Join(failure, err)
+			s.deps.Log.Info("definitions were adopted from another broker group",
+				append(about, zap.String("from", from), zap.Error(err))...)
 		}
 	}
-	if len(news) > 0 {
-		s.adopted.Add(int64(len(news)))
-		s.deps.Log.Debug("definitions were adopted", zap.String("from", from), zap.Int("names", len(news)))
-	}
+	s.adopted.Add(int64(len(news)))
 	return failure
+}
+
+// summarize describes news of one kind for the log.
+func summarize(news []definition.News) []zap.Field {
+	var names []string
+	for _, n := range news[:min(len(news), loggedNames)] {
+		name := fmt.Sprintf("%.255s", n.Name)
+		if head := n.Entries[0]; head.Part == definition.Head && head.Deleted() && !n.IsClusterID() {
+			name += " (deleted)"
+		}
+		names = append(names, name)
+	}
+	return []zap.Field{zap.Stringer("kind", news[0].Kind), zap.Int("count", len(news)), zap.Strings("names", names)}
 }
 
 func (s *Service) adoptMembers(term *journal.Term, news []definition.News) error {

@@ -26,11 +26,13 @@ type peer struct {
 	stop context.CancelFunc
 
 	// Service.mu guards the rest.
-	addr string
-	next chan struct{} // It is closed at the end of an exchange that has not begun yet.
-	last sighting
-	seen uint64 // A root of the group whose entries this broker has.
-	err  error  // Of the last exchange.
+	addr  string
+	next  chan struct{} // It is closed at the end of an exchange that has not begun yet.
+	last  sighting
+	seen  uint64 // A root of the group whose entries this broker has.
+	err   error  // Of the last exchange.
+	root  uint64 // Of the last answer.
+	apart estrangement
 }
 
 func (p *peer) sighting(self string, members []string) sighting {
@@ -59,6 +61,10 @@ func addresses(info *body.ClusterInfo, clusterName, self, ownAddr string) map[st
 // a new master tells the other groups its address itself.
 func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
 	for pause, turn := hurry, 0; ctx.Err() == nil; turn++ {
+		s.mu.Lock()
+		ended := s.nextLookUp
+		s.nextLookUp = make(chan struct{})
+		s.mu.Unlock()
 		if servers := s.deps.NameServers(); s.isActive() {
 			first := turn % max(len(servers), 1) // One that has just restarted may not know all groups.
 			client := cluster.Via(s.deps.Transport, interval, slices.Concat(servers[first:], servers[:first])...)
@@ -70,6 +76,7 @@ func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
 			s.mu.Unlock()
 			s.judged.Send()
 		}
+		close(ended)
 		if pause = min(2*pause, maxPause); !s.deps.Gate.IsOpen() {
 			pause = hurry
 		}
@@ -122,6 +129,9 @@ func (s *Service) heard(q question, root uint64) {
 		return
 	}
 	news, stuck := p.err != nil || q.Root != root && q.Root != p.seen, p.last.ahead || isMismatch(p.err)
+	if errors.Is(p.err, errNewcomer) {
+		news = q.Root != p.root
+	}
 	if p.addr != q.Master || news && !stuck {
 		p.addr = q.Master
 		p.wake.Send()
@@ -165,7 +175,8 @@ func (s *Service) record(p *peer, a answer, level bool, err error) {
 	if isMismatch(err) && !isMismatch(p.err) {
 		s.deps.Log.Warn("definitions cannot be shared with a broker group", zap.String("group", p.name), zap.Error(err))
 	}
-	if err != nil && !refusal {
+	waits := errors.Is(err, errNewcomer) // Such a group has nothing that this one needs.
+	if err != nil && !refusal && !waits {
 		s.lookUp.Send()
 	}
 	if a.Group == p.name || refusal {
@@ -174,13 +185,14 @@ func (s *Service) record(p *peer, a answer, level bool, err error) {
 	if p.seen, p.err = 0, err; level {
 		p.seen = a.Root
 	}
+	p.root = a.Root
 	p.last = sighting{
-		refuses: refusal, ahead: a.Group == p.name && !level && !refusal, level: level,
+		refuses: refusal || waits, ahead: a.Group == p.name && !level && !refusal && !waits, level: level,
 		serving: a.Serving, checked: a.Checked,
 	}
 }
 
 // isMismatch reports whether an error says that two groups, which both could reconcile, do not accept each other.
 func isMismatch(err error) bool {
-	return cluster.Code(err) == code.NoPermission || errors.Is(err, errRefusal)
+	return cluster.Code(err) == code.NoPermission || errors.Is(err, errRefusal) || errors.Is(err, errForeign)
 }

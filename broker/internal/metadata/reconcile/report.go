@@ -14,6 +14,7 @@ func (s *Service) Report() *adminext.Reconciliation {
 	if r.Off == "" && s.deps.Book.Forked() {
 		r.Off = "its master is away"
 	}
+	r.Foreign = s.Foreign()
 	members := s.deps.Book.Members()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -28,7 +29,7 @@ func (s *Service) Report() *adminext.Reconciliation {
 		case r.Off != "":
 		case p == nil:
 			about.Problem = "no name server lists it"
-		case errors.Is(p.err, errHolds):
+		case errors.Is(p.err, errHolds), errors.Is(p.err, errNewcomer):
 		case p.err != nil && (about.Member || isMismatch(p.err)):
 			about.Problem = p.err.Error()
 		}

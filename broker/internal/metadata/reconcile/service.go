@@ -2,7 +2,8 @@
 //
 // Each master fetches from every other group the entries of package definition that it lacks, and applies
 // them through its own log. Groups that agree exchange one digest a second. A broker that has been away
-// holds its clients at a Gate until it has seen that it lacks nothing.
+// holds its clients at a Gate until it has seen that it lacks nothing. Groups with the histories of two
+// clusters share nothing; history.go tells them apart.
 //
 // docs/internals/definitions.md explains the rules.
 package reconcile
@@ -94,17 +95,23 @@ type Service struct {
 
 	lookUp, judged  lifecycle.Signal
 	changingMembers longlock.Mutex
-	adopting        atomic.Int32 // The exchanges that are fetching or applying entries.
-	adopted         atomic.Int64
-	checked         atomic.Bool // See judge. It never becomes false again.
+	// adoption is held from the comparison of two histories until the entries are applied, so that a new
+	// group cannot join two clusters. It is taken before changingMembers and mu.
+	adoption  longlock.Mutex
+	rejoined  atomic.Int64 // It counts the calls of Join that gave up a history. Earlier answers are void.
+	refreshed atomic.Bool  // Refresh has been called.
+	adopting  atomic.Int32 // The exchanges that are fetching or applying entries.
+	adopted   atomic.Int64
+	checked   atomic.Bool // See judge. It never becomes false again.
 	// idleSinceMs is the wall time of the start while the gate has never been open, and then math.MaxInt64.
 	idleSinceMs atomic.Int64
 
-	mu       sync.Mutex
-	peers    map[string]*peer
-	refusing map[string]bool // The groups whose last answer was that they do not reconcile with this one.
-	lookedUp bool            // The name servers have been asked for the other groups, with or without success.
-	deadline time.Time       // At which a closed gate opens.
+	mu         sync.Mutex
+	peers      map[string]*peer
+	refusing   map[string]bool // The groups whose last answer was that they do not reconcile with this one.
+	lookedUp   bool            // The name servers have been asked for the other groups, with or without success.
+	nextLookUp chan struct{}   // It is closed at the end of a lookup that has not begun yet.
+	deadline   time.Time       // At which a closed gate opens.
 	// running is set once this process has been part of a group that serves. If it becomes master then,
 	// that is a failover, which does not wait.
 	running bool
@@ -115,7 +122,7 @@ type Service struct {
 func New(d Deps) (_ *Service, err error) {
 	s := &Service{
 		deps: d, self: d.Book.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
-		lookUp: lifecycle.NewSignal(), judged: lifecycle.NewSignal(),
+		lookUp: lifecycle.NewSignal(), judged: lifecycle.NewSignal(), nextLookUp: make(chan struct{}),
 	}
 	if s.inner, err = newEnvelope(d.Inner); err != nil {
 		return nil, fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
@@ -154,10 +161,11 @@ func (s *Service) BeginTerm(*journal.Term) {
 	s.running = s.running || s.deps.Gate.IsOpen()
 }
 
-// RunMaster implements journal.MasterService. It describes what the store has without entries, as soon as
-// the format level allows that.
+// RunMaster implements journal.MasterService. It describes what the store has without entries, and gives
+// it an identity, as soon as the format level allows each.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	s.hasten()
+	described := false
 	return t.Run(ctx, journal.Job{
 		Clock: clock.Real{}, Log: s.deps.Log.Warn,
 		Failure: "other broker groups do not know the topics and consumer groups of this one yet",
@@ -165,10 +173,16 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 			if !s.deps.Book.Keeps() {
 				return interval, nil
 			}
-			if err := errors.Join(s.deps.Access.Describe(t), s.deps.Meta.Describe(t)); err != nil {
+			if !described {
+				if err := errors.Join(s.deps.Access.Describe(t), s.deps.Meta.Describe(t)); err != nil {
+					return interval, err
+				}
+				described = true
+				s.hasten()
+			}
+			if done, err := s.identify(t); !done {
 				return interval, err
 			}
-			s.hasten()
 			return journal.Idle, nil
 		},
 	})
@@ -252,7 +266,17 @@ func (s *Service) decide() (closed bool) {
 
 // Refresh takes over the news of the groups that answer. An operator's change calls it first, so that it
 // outranks a change which was just made on another group.
+//
+// Before its first change, a group without members looks for others. The change would otherwise begin a
+// history of its own.
 func (s *Service) Refresh() {
+	if !s.refreshed.Swap(true) && len(s.deps.Book.Members()) == 0 && len(s.deps.NameServers()) > 0 && s.isActive() {
+		s.mu.Lock()
+		ended := s.nextLookUp
+		s.mu.Unlock()
+		s.lookUp.Send()
+		awaitRounds(ended)
+	}
 	var rounds []chan struct{}
 	s.mu.Lock()
 	for _, p := range s.peers {
@@ -262,6 +286,11 @@ func (s *Service) Refresh() {
 		}
 	}
 	s.mu.Unlock()
+	awaitRounds(rounds...)
+}
+
+// awaitRounds waits until all channels are closed, for at most refreshWait.
+func awaitRounds(rounds ...chan struct{}) {
 	if len(rounds) == 0 {
 		return
 	}

@@ -27,6 +27,8 @@ type question struct {
 	Root       uint64          `json:"root"`
 	Digests    []byte          `json:"digests,omitempty"`
 	From       cursor          `json:"from"`
+	// Compares says that the sender adopts nothing from another cluster. Release 0.4.0 does not set it.
+	Compares bool `json:"compares,omitempty"`
 }
 
 // cursor is a place among the entries of a table.
@@ -44,6 +46,9 @@ type answer struct {
 	Holds   bool   `json:"holds"` // Its gate is closed.
 	Checked bool   `json:"checked"`
 	Leaving bool   `json:"leaving"`
+	// Identity is the oldest id of its cluster. Unlisted says that it does not list the asker as a member.
+	Identity string `json:"identity,omitempty"`
+	Unlisted bool   `json:"unlisted,omitempty"`
 	// Entries holds a page of the buckets that differ. A password follows each entry, and may be empty.
 	Entries []byte `json:"-"`
 	Next    cursor `json:"next"` // Its bucket is definition.Buckets after the last page.

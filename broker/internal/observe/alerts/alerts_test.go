@@ -130,6 +130,7 @@ var cases = []struct {
 	},
 	{firing: values{"definitions_unchecked": 1}, want: "DefinitionsUnchecked 1"},
 	{firing: values{"definition_conflicts": 2}, want: "DefinitionConflict 2"},
+	{firing: values{"foreign_broker_groups test": 1}, want: "ForeignBrokerGroup test 1"},
 	{firing: values{"given_up_messages": 2}, want: "MessageGivenUp 2"},
 	{firing: values{"cold_store_failing": 1}, want: "ColdStorageFailing 0"},
 	{firing: values{"cold_store_read_failures_total": 1}, window: 2 * time.Minute, want: "ColdStorageFailing 0"},

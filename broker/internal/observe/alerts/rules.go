@@ -45,6 +45,7 @@ var rulesOfNow = []rule{
 	{name: adminext.ReplicasDiffer, find: positive("rocketmq_go_store_differing_parts")},
 	{name: adminext.DefinitionsUnchecked, find: positive("rocketmq_go_definitions_unchecked")},
 	{name: adminext.DefinitionConflict, find: positive("rocketmq_go_definition_conflicts")},
+	{name: adminext.ForeignBrokerGroup, find: positive("rocketmq_go_foreign_broker_groups")},
 	{name: adminext.ColdObjectLost, find: badObjects(false)},
 	{name: adminext.ColdObjectArchived, find: badObjects(true)},
 	{name: adminext.ColdRetentionDiffers, find: positive("rocketmq_go_cold_store_settings_conflict")},

@@ -12,6 +12,15 @@ var definitionSection = section{metrics: []Metric{
 		Collect: onMaster(func(s *scrape) { s.add(float64(len(s.Meta.Conflicts()))) }),
 	},
 	{
+		Name: "rocketmq_go_foreign_broker_groups", Type: gauge, Labels: []string{"other_group"},
+		Help: "1 for each running broker group that has this cluster's name, but the history of another cluster.",
+		Collect: onMaster(func(s *scrape) {
+			for _, name := range s.Reconciler.Foreign() {
+				s.add(1, name)
+			}
+		}),
+	},
+	{
 		Name: "rocketmq_go_definitions_adopted_total", Type: counter,
 		Help:    "Changed definitions that this broker has taken over from other broker groups.",
 		Collect: func(s *scrape) { s.add(float64(s.Reconciler.Adopted())) },

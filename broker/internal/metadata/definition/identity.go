@@ -1,0 +1,65 @@
+package definition
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// The identity of a cluster is a set of random ids, one from each group that has begun a history alone.
+// An id is the tombstone of a Member whose name begins with idPrefix. Nothing supersedes it, so all groups
+// and backups of a cluster keep one in common. Groups at format level 4 pass it on like any other entry.
+
+const (
+	// idPrefix begins no name of a broker group.
+	idPrefix = "#"
+	// idLetters is the number of random letters in an id. Each holds five bits.
+	idLetters = 16
+	// forgetAll is the data of the change that empties a table. No entry begins with this byte.
+	forgetAll = "\x00"
+)
+
+// IsClusterID reports whether a family is an id of the cluster.
+func (a ID) IsClusterID() bool { return a.Kind == Member && strings.HasPrefix(a.Name, idPrefix) }
+
+// Identity returns the oldest id of the cluster, or "" if the table has none.
+func (t *Table) Identity() string {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.identity
+}
+
+// HasIdentity reports whether an id is one of this cluster's.
+func (t *Table) HasIdentity(name string) bool {
+	id := ID{Member, name}
+	return id.IsClusterID() && t.Family(id).Get(Head).Generation > 0
+}
+
+// Identify adds a new id, unless the group has one or is below format level 5.
+func (b *Batch) Identify() {
+	if b.hasID || b.book.Level() < format.Level5 || b.book.Table.Identity() != "" {
+		return
+	}
+	f := b.Family(Member, fmt.Sprintf("%s%011x%s", idPrefix, b.Ms, rand.Text()[:idLetters]))
+	f.Delete(Head, b.Stamp)
+	b.Put(f)
+	b.hasID = true
+}
+
+// ForgetAll removes all entries, and with them the group's identity, members and deletions. Its topics,
+// consumer groups, users and quotas stay, as if they were from before format level 4.
+func (b *Book) ForgetAll(t *journal.Term) error {
+	if b.Level() < format.Level5 {
+		return fmt.Errorf("%w: level 5 is needed: %w", format.ErrTooLow, format.ErrUnfinished)
+	}
+	batch, err := b.Begin(t)
+	if err != nil {
+		return err
+	}
+	batch.Put(nil, state.DefinitionOp(forgetAll))
+	return batch.noteFailure(batch.commitRecords())
+}

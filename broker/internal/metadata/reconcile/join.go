@@ -1,0 +1,185 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+var (
+	errForeign = errors.New("it has the history of another cluster; " +
+		"stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it")
+	errNewcomer = errors.New("it has not taken over the history of this cluster yet")
+	errRejoined = errors.New("one of the two broker groups has just joined another cluster")
+)
+
+// estrangement records when a group was found to be foreign, and the roots of that time.
+type estrangement struct {
+	own, theirs uint64
+	at          time.Time
+}
+
+// recognizes reports whether an answer shows, without a comparison of histories, that it comes from this
+// cluster. Groups without ids, which are below format level 5, go by their lists of members.
+func (s *Service) recognizes(a answer) bool {
+	if table := s.deps.Book.Table; a.Identity != "" || table.Identity() != "" {
+		return table.HasIdentity(a.Identity)
+	}
+	return !a.Unlisted && s.isMember(a.Group)
+}
+
+func (s *Service) isMember(name string) bool { return slices.Contains(s.deps.Book.Members(), name) }
+
+// isStillForeign reports whether a comparison with a foreign group is too recent to be repeated.
+func (s *Service) isStillForeign(a answer) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.peers[a.Group]
+	if p == nil || !errors.Is(p.err, errForeign) {
+		return false
+	}
+	age := time.Since(p.apart.at)
+	return age < interval || age < maxPause && p.apart.theirs == a.Root && p.apart.own == s.deps.Book.Table.Root()
+}
+
+// compare relates this group to the one that has given an answer. all holds all entries of that group.
+// The caller holds s.adoption.
+func (s *Service) compare(a answer, all []definition.News) relation {
+	root, own := s.deps.Book.Table.Root(), s.deps.Book.Table.All()
+	for i, n := range own {
+		if n.Kind == definition.User {
+			own[i].Password = s.deps.Password(n.Name)
+		}
+	}
+	r := relate(newHistory(s.self, s.deps.Book.Clock.NowMs(), own), newHistory(a.Group, a.NowMs, all))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.peers[a.Group]; p != nil && r == foreign {
+		p.apart = estrangement{root, a.Root, time.Now()}
+	}
+	return r
+}
+
+// spare keeps the deletions in a history that this group joins from its topics and consumer groups, which
+// no operator has meant. It records each deletion as done, and then describes again what the group has.
+//
+// These entries have no stamps, so after a crash the two groups are still unrelated and this is repeated.
+func (s *Service) spare(term *journal.Term, news []definition.News) error {
+	b, err := s.deps.Book.Begin(term)
+	if err != nil {
+		return err
+	}
+	for _, n := range news {
+		for _, e := range n.Entries {
+			if wasDeleted(n, e) {
+				f := b.Family(n.Kind, n.Name)
+				ended := e.Generation - e.Generation%2
+				f.Merge(definition.Entry{Generation: ended, Purged: min(e.Purged, ended), PurgedMs: e.PurgedMs})
+				b.Put(f)
+			}
+		}
+	}
+	if !b.IsEmpty() {
+		err = b.Commit()
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.deps.Access.Describe(term), s.deps.Meta.Describe(term))
+}
+
+// Join makes this group give up its own history, and join the cluster of another group. Neither loses
+// a topic, a message or an offset. It does nothing unless the two are foreign to each other. It blocks.
+func (s *Service) Join(ctx context.Context, name string) error {
+	term, addr := s.deps.Journal.Writable(), s.addressOf(name)
+	switch {
+	case term == nil:
+		return brokerapi.ErrNotMaster
+	case s.deps.Book.Level() < format.Level5:
+		return code.New(code.RequestCodeNotSupported, "%s is below format level 5; see mqadmin finishUpgrade", s.self)
+	case addr == "":
+		return code.New(code.InvalidParameter, "%s knows no other broker group %.255q", s.self, name)
+	}
+	q := s.question(term)
+	first, _, err := s.ask(ctx, name, addr, q)
+	if err != nil {
+		return code.New(code.SystemError, "%s does not answer: %v", name, err)
+	}
+	all, err := s.fetch(ctx, addr, q, first, true)
+	if err != nil {
+		return code.New(code.SystemError, "the definitions of %s cannot be read: %v", name, err)
+	}
+	defer s.hasten()
+	s.adoption.Lock()
+	defer s.adoption.Unlock()
+	if s.compare(first, all) != foreign {
+		return nil
+	}
+	s.deps.Log.Warn("this broker group gives up its history, and joins the cluster of another",
+		zap.String("group", name), zap.String("formerIdentity", s.deps.Book.Table.Identity()))
+	s.rejoined.Add(1)
+	if err := s.deps.Book.ForgetAll(term); err != nil {
+		return err
+	}
+	if err := s.spare(term, all); err != nil {
+		return err
+	}
+	return s.adopt(term, name, all)
+}
+
+// addressOf returns the address of another group, or "".
+func (s *Service) addressOf(name string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.peers[name]; p != nil && name != s.self {
+		return p.addr
+	}
+	return ""
+}
+
+// identify gives an id to a group that has entries from before format level 5. It first hears its members,
+// which may have one. It reports whether nothing is left to do.
+func (s *Service) identify(term *journal.Term) (done bool, _ error) {
+	book := s.deps.Book
+	switch {
+	case book.Table.Identity() != "":
+		return true, nil
+	case book.Level() < format.Level5, len(book.Members()) > 0 && !s.checked.Load():
+		return false, nil
+	case book.Table.Names() == 0: // Its first entries will bring one.
+		return true, nil
+	}
+	err := s.changeMembers(term, (*definition.Batch).Identify)
+	return err == nil, err
+}
+
+// mayRead reports whether a group of a release that compares no histories may fetch entries. It would adopt
+// whatever it gets, so this group compares for it.
+func (s *Service) mayRead(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var last error
+	if p := s.peers[name]; p != nil {
+		last = p.err
+	}
+	return name == s.self || errors.Is(last, errNewcomer) || s.isMember(name) && !errors.Is(last, errForeign)
+}
+
+// Foreign returns the sorted names of the running groups that have the history of another cluster.
+func (s *Service) Foreign() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.peers)), func(name string) bool {
+		return name == s.self || !errors.Is(s.peers[name].err, errForeign)
+	})
+}
