@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -42,5 +45,114 @@ func TestReplicaOnAnotherGroupsStoreServesNoClient(t *testing.T) {
 			_, messages := b.client.pull("G", "T", 0, 0)
 			return len(messages) == 1 && string(messages[0].Body()) == "of production"
 		})
+	})
+}
+
+// servesOnly pulls from a replica's start on, and fails if it gets any other message than body.
+func (b *testBroker) servesOnly(body string, lasts time.Duration) {
+	b.t.Helper()
+	for began := time.Now(); time.Since(began) < lasts; time.Sleep(50 * time.Millisecond) {
+		if _, messages := b.client.pull("G", "T", 0, 0); len(messages) > 0 {
+			check.Equal(b.t, "the first message", string(messages[0].Body()), body)
+		}
+	}
+}
+
+func TestReplicaHoldsClientsUntilTheControllersAnswer(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		keys := map[string]string{"autoCreateTopicEnable": "true"}
+		test, production := startGroup(t, keys), startGroup(t, keys)
+		test.master.client.send("T", 0, "of the test cluster")
+		production.master.client.send("T", 0, "of production")
+		time.Sleep(time.Second)
+		test.replica.stop()
+		test.master.stop()
+
+		b := production.replica
+		own, controllers := b.keys["storePathRootDir"], strings.Split(b.keys["controllerAddr"], ";")
+		b.keys["storePathRootDir"] = test.master.keys["storePathRootDir"]
+		time.AfterFunc(ha.ProbationTime/4, b.cutOff(controllers...))
+		b.restart()
+		b.servesOnly("", 2*ha.ProbationTime)
+
+		b.keys["storePathRootDir"] = own
+		b.restart()
+		began := time.Now()
+		b.client.pull("G", "T", 0, 0)
+		check.Equal(t, "a healthy replica holds briefly", time.Since(began) < ha.ProbationTime/4, true)
+
+		b.cutOff(append(controllers, production.master.Addr())...)
+		b.restart()
+		time.Sleep(ha.ProbationTime)
+		check.NoError(t, b.ha.CheckGroup())
+	})
+}
+
+// startFixedPair returns a master and its slave, which have one message.
+func startFixedPair(t *testing.T, body string) (master, slave *testBroker) {
+	c := newSharing(t, map[string]string{"haListenPort": "10912"})
+	master, slave = c.add("a"), c.add("a", "brokerRole", "SLAVE", "brokerId", "1")
+	master.putTopic("T", "")
+	master.putGroupAt("G", "T", 0)
+	master.client.send("T", 0, body)
+	slave.until("the copy", func() bool { return len(slave.all("T", 0)) == 1 })
+	time.Sleep(time.Second)
+	return master, slave
+}
+
+// foreignStore returns the store of a stopped master of another cluster.
+func foreignStore(t *testing.T) string {
+	master, slave := startFixedPair(t, "of the test cluster")
+	slave.stop()
+	master.stop()
+	return master.keys["storePathRootDir"]
+}
+
+func TestSlaveOnAnotherGroupsStoreServesNoClientAndStopsNoMaster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		foreign := foreignStore(t)
+		master, slave := startFixedPair(t, "of production")
+		own := slave.keys["storePathRootDir"]
+		slave.keys["storePathRootDir"] = foreign
+		slave.restart()
+		slave.servesOnly("", 2*ha.ProbationTime)
+		check.Equal(t, "the cause", strings.Contains(fmt.Sprint(slave.ha.CheckHealth()), "another group"), true)
+		master.stop()
+		slave.servesOnly("", time.Second)
+		master.start()
+		master.client.send("T", 0, "the master still serves")
+		check.Equal(t, "the foreign log", bodies(slave.all("T", 0))[0], "of the test cluster")
+
+		slave.keys["storePathRootDir"] = own
+		slave.restart()
+		began := time.Now()
+		_, messages := slave.client.pull("G", "T", 0, 0)
+		check.Equal(t, "its own store is served soon", len(messages) > 0 && time.Since(began) < time.Second, true)
+
+		master.stop()
+		slave.restart()
+		_, messages = slave.client.pull("G", "T", 0, 0)
+		check.Equal(t, "it serves without a master", len(messages) > 0, true)
+	})
+}
+
+func TestMasterOnAnotherGroupsStoreServesNoClient(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		foreign := foreignStore(t)
+		master, slave := startFixedPair(t, "of production")
+		own := master.keys["storePathRootDir"]
+		master.keys["storePathRootDir"] = foreign
+		master.restart()
+		master.servesOnly("", 2*ha.ProbationTime)
+		master.client.refused(code.SendMessageV2, &header.SendMessageRequestV2{Topic: "T"}, "x",
+			code.ServiceNotAvailable, "another group")
+		check.Equal(t, "the slave's master is away", slave.ha.Role().MasterAway, true)
+		_, messages := slave.client.pull("G", "T", 0, 0)
+		check.Equal(t, "the slave serves", fmt.Sprint(bodies(messages)), "[of production]")
+
+		master.keys["storePathRootDir"] = own
+		master.restart()
+		master.client.send("T", 0, "again")
+		slave.until("the slave follows", func() bool { return len(slave.all("T", 0)) == 2 })
 	})
 }

@@ -79,8 +79,8 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Quotas = rpc.QuotaHandlers{Access: b.access, Report: b.reportQuotas}
 
 	h.Replication = rpc.ReplicationHandlers{
-		CommitLog: b.store.Log,
-		HA:        b.ha, Readiness: b.readiness, Conf: config, Addr: b.addr, Time: b.time,
+		CommitLog: b.store.Log, Guard: &b.server.Guard,
+		HA: b.ha, Readiness: b.readiness, Conf: config, Addr: b.addr, Time: b.time,
 	}
 	h.Config = b.configHandlers()
 	h.Settings = rpc.SettingsHandlers{Settings: b.settings, Guard: &b.server.Guard}

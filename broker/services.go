@@ -218,7 +218,8 @@ func (b *Broker) createClusterServices() (err error) {
 		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes,
 		Conf: b.conf.Load, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,
-		Time: ha.Time{Outvoted: b.groupClock.Outvoted, Await: b.time.Await},
+		Time:    ha.Time{Outvoted: b.groupClock.Outvoted, Await: b.time.Await},
+		Cluster: b.derived.definitions,
 		Progress: acting.New(acting.Deps{
 			Queues: b.store.Queues, Store: b.store, Tables: b.store.State, CommitLog: b.store.Log,
 			Config: b.conf.Load, Journal: b.journal, Client: b.client, FS: b.fs, Log: b.log,

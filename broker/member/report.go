@@ -45,6 +45,9 @@ func (m *Member) CheckGroup() error {
 	return nil
 }
 
+// Compared reports whether the controllers have answered since the start, so that CheckGroup is up to date.
+func (m *Member) Compared() bool { return m.asked.Load() }
+
 // GroupID returns the id of the group whose log the store holds, or 0 if it is not known.
 func (m *Member) GroupID() uint64 { return m.store.get().Known.Group }
 

@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -224,4 +226,16 @@ func TestJavaMasterWithControllersIsFollowed(t *testing.T) {
 		check.Equal(t, "handshake", bytes.HasPrefix(sent, java(int32(1), int16(0), int16(1), int64(2))), true)
 		check.Equal(t, name+": acknowledged", c.want != io.EOF || bytes.HasSuffix(sent, java(int32(2), r.end())), true)
 	}
+}
+
+// The master's log begins after the slave's ends, so the two have no record to compare.
+func TestFixedSlaveCopiesNoLogOfAnotherOrigin(t *testing.T) {
+	s := newStill(t, 2)
+	s.cfg.OtherOrigin = func() bool { return true }
+	slave := check.Must(NewFixedSlave(s.cfg, s.store, s.disk, s.log))
+	k := &sink{n: slave.Node, role: Role{Epoch: fixedEpoch}, kept: Unknown}
+	own, master := net.Pipe()
+	check.NoError(t, master.Close())
+	err := k.startOver(t.Context(), own, bufio.NewReader(own), &logs{MasterMin: 1 << 30}, &welcome{}, false)
+	check.Equal(t, fmt.Sprint(err), errors.Is(err, errStay), true)
 }

@@ -134,6 +134,9 @@ func (n *Node) acknowledged(r Role) int64 {
 // startOver replaces the store with the master's, if the guard allows that. abandon says that the
 // master is known to lack confirmed records, and that their loss was accepted.
 func (k *sink) startOver(ctx context.Context, nc net.Conn, r *bufio.Reader, l *logs, w *welcome, abandon bool) error {
+	if k.n.cfg.OtherOrigin != nil && k.n.cfg.OtherOrigin() { // The logs may not overlap, so no record shows it.
+		return fmt.Errorf("%w: the master has the log of another broker group", errStay)
+	}
 	var shared int64
 	if !abandon {
 		var err error

@@ -54,6 +54,8 @@ type Config struct {
 	// OfGroup reports whether the store is known to hold this group's log, and not that of another
 	// group of the same name. It may be nil, which means that this is never known.
 	OfGroup func() bool
+	// OtherOrigin reports whether the master is known to have the log of another group. It may be nil.
+	OtherOrigin func() bool
 	// AlterSyncStateSet proposes a set to the controllers. An error that wraps ErrRefused means
 	// that the set will never be committed; after any other error the outcome is unknown. For
 	// lives, see Leader.Lives.

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -24,6 +25,7 @@ type ReplicationHandlers struct {
 	HA        ha.Mode
 	Readiness *readiness.Monitor
 	CommitLog *commitlog.Log
+	Guard     *Guard
 	Conf      func() *conf.Broker
 	Addr      string // The broker's own remoting address.
 	Time      *grouptime.Watch
@@ -35,10 +37,14 @@ func (x *ReplicationHandlers) ReplicaTime(r *remoting.Request) error {
 }
 
 // ExchangeHAInfo serves EXCHANGE_BROKER_HA_INFO, by which a replica finds the replication port. The
-// body of the answer tells other replicas whether this one has a working master.
+// body of the answer tells other replicas whether this one has a working master. A request with a body
+// compares the origins of two logs instead.
 func (x *ReplicationHandlers) ExchangeHAInfo(r *remoting.Request, h *header.ExchangeHAInfoRequest) error {
 	if h.MasterHAAddress != "" {
 		return code.New(code.SystemError, "the master is named by the controllers or the name servers")
+	}
+	if len(r.Body) > 0 {
+		return x.compareOrigin(r)
 	}
 	if master, ok := x.HA.(*ha.Master); ok {
 		if err := master.OpenPort(); err != nil {
@@ -49,6 +55,18 @@ func (x *ReplicationHandlers) ExchangeHAInfo(r *remoting.Request, h *header.Exch
 	return r.OK(&header.ExchangeHAInfoResponse{
 		MasterHAAddress: x.HA.HAAddr(), MasterFlushOffset: header.Some(x.CommitLog.Flushed()), MasterAddress: x.Addr,
 	}, fastjson.Marshal(&report))
+}
+
+func (x *ReplicationHandlers) compareOrigin(r *remoting.Request) error {
+	if !r.OnLane() {
+		return x.Guard.Lanes.Control.Redo()
+	}
+	var other ha.Origin
+	if err := json.Unmarshal(r.Body, &other); err != nil {
+		return code.New(code.InvalidParameter, "the body describes no log: %v", err)
+	}
+	text, _ := json.Marshal(ha.AnswerOrigin(x.HA, other)) // Numbers and strings always encode.
+	return r.OK(nil, text)
 }
 
 // RoleChanged serves NOTIFY_BROKER_ROLE_CHANGED. The role in the notice is ignored, because

@@ -3,6 +3,8 @@ package rpc
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/history"
@@ -71,7 +73,7 @@ func (x *SettingsHandlers) Values(r *remoting.Request) error {
 
 // closeIfUnfit makes a route refuse its requests while this replica has weaker protection than its
 // group, or the store of another group. The replica still talks to other servers, and tells tools
-// what is wrong.
+// what is wrong. Requests wait while it does not know whose store it has.
 func (s *Server) closeIfUnfit(row route, open remoting.Route) remoting.Route {
 	switch row.code {
 	case code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetAlertConditions, code.GetBrokerHAStatus,
@@ -82,13 +84,35 @@ func (s *Server) closeIfUnfit(row route, open remoting.Route) remoting.Route {
 	serve, p := open.Serve, row.permission
 	betweenServers := p.role != nil && p.peer != nil
 	open.Serve = func(r *remoting.Request) error {
-		if err := s.checkFit(); err != nil && (!betweenServers || !p.peer(&s.Guard, r)) {
+		err := s.checkFit()
+		if err == nil || betweenServers && p.peer(&s.Guard, r) {
+			return serve(r)
+		}
+		if s.isOnProbation() {
+			// Servers check what they get, and a starting master needs its slaves first.
+			if betweenServers && s.Handlers.Settings.Settings.Exposed() == nil {
+				return serve(r)
+			}
+			if !r.In(s.Forwarder.Lane) {
+				return s.Forwarder.Lane.Redo()
+			}
+			for s.isOnProbation() {
+				time.Sleep(probationPoll)
+			}
+			r.AwaitTurn(forwardTimeout - r.Age())
+		}
+		if err := s.checkFit(); err != nil {
 			return err
 		}
 		return serve(r)
 	}
 	return open
 }
+
+// probationPoll is the pause between the checks of a request that waits for the end of ha.ProbationTime.
+const probationPoll = 5 * time.Millisecond
+
+func (s *Server) isOnProbation() bool { return errors.Is(s.Forwarder.HA.CheckGroup(), ha.ErrProbation) }
 
 // checkFit returns the refusal of a replica that must serve no client. It does not allocate otherwise.
 func (s *Server) checkFit() error {

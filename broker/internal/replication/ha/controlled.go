@@ -123,6 +123,9 @@ func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 // Start takes no role: the first comes from the controllers. Java's brokers and controllers state no
 // format level, so a migrating replica raises its own. Its handshake then refuses older replicas.
 func (c *Controlled) Start() error {
+	if c.cfg.Store.Log.End() > 0 {
+		c.probation.begin()
+	}
 	if c.cfg.Conf().EnableJavaReplication {
 		return c.cfg.Store.RaiseLevel(format.Level2)
 	}
@@ -170,7 +173,10 @@ func (c *Controlled) CheckHealth() error {
 }
 
 // CheckGroup implements Mode.
-func (c *Controlled) CheckGroup() error { return c.member.CheckGroup() }
+func (c *Controlled) CheckGroup() error {
+	onProbation := c.probation.check(func() bool { return c.member.Compared() || c.node.Hears() })
+	return cmp.Or(c.member.CheckGroup(), onProbation)
+}
 
 // RequireLevel implements Mode.
 func (c *Controlled) RequireLevel(level format.Level) error {

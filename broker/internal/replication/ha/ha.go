@@ -15,6 +15,8 @@
 //	acting.go      a slave that acts for its master
 //	preonline.go   the master takes over that slave's progress
 //	tail.go        the master fetches what a power loss took from its log; tail_slave.go serves it
+//	origin.go      which of a master and a slave has another group's store
+//	probation.go   holding clients at the start until that is known
 //	repair.go      the master repairs its log from a slave
 //	controlled.go  controller mode
 //	minimum.go     minInSyncReplicas in controller mode
@@ -81,7 +83,7 @@ type Mode interface {
 	// CheckHealth returns the reason why another replica should be master, or nil.
 	CheckHealth() error
 	// CheckGroup returns an error if the store holds the log of another broker group. Such a replica
-	// must serve no client. It does not allocate.
+	// must serve no client. While that is not known yet, the error is ErrProbation. It does not allocate.
 	CheckGroup() error
 	// RequireLevel returns an error unless every replica can read records of the format level.
 	RequireLevel(level format.Level) error
@@ -121,6 +123,11 @@ type Config struct {
 	Bootstrap func() error
 	Progress  Progress
 	Time      Time
+	// Cluster has the ids of the cluster that the log holds. See package definition.
+	Cluster interface {
+		Identity() string
+		HasIdentity(id string) bool
+	}
 	// Protection says whether this replica has weaker protection than its group. See package settings.
 	Protection interface {
 		Exposed() error

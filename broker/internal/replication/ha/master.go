@@ -31,7 +31,8 @@ type Master struct {
 	node *replica.FixedMaster
 	port atomic.Int32 // The replication port; 0 until it is bound.
 
-	doubt atomic.Pointer[tailDoubt] // See CheckTail.
+	doubt   atomic.Pointer[tailDoubt] // See CheckTail.
+	foreign atomic.Pointer[error]     // See checkOrigin.
 
 	followers followers // After the start, only watchSlaves uses it.
 
@@ -95,6 +96,9 @@ func refusesEarly(c *conf.Broker) bool {
 
 // OpenPort binds the replication port, unless it is bound already.
 func (m *Master) OpenPort() error {
+	if err := m.CheckGroup(); err != nil { // Its slaves then regard it as away.
+		return err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.Replicated() || m.stopped {
@@ -113,6 +117,11 @@ func (m *Master) OpenPort() error {
 
 // Run implements Mode.
 func (m *Master) Run(ctx context.Context) error {
+	if m.CheckGroup() != nil {
+		err := m.Close()
+		<-ctx.Done()
+		return err
+	}
 	g := lifecycle.New(ctx)
 	if m.cfg.Conf().EnableSlaveActingMaster {
 		g.Go("acting masters", m.watchActing)

@@ -21,8 +21,12 @@ import (
 // fetchTimeout leaves a slave time to finish the send of a message that is escaping.
 const fetchTimeout = 5 * time.Second
 
-// Start takes over the progress of acting masters, and then begins the term.
+// Start takes over the progress of acting masters, and then begins the term. A master on another group's
+// store does neither.
 func (m *Master) Start() error {
+	if m.CheckGroup() != nil {
+		return nil
+	}
 	if keys := m.cfg.Conf(); keys.EnableSlaveActingMaster {
 		err := m.takeOver(context.Background(), localProgress{m.cfg.Progress}.read) // It may have been a slave.
 		if !keys.SkipPreOnline {

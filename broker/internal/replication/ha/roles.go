@@ -40,6 +40,7 @@ type roles struct {
 	current     atomic.Pointer[Role]
 	subscribers []func()
 	java        *javasync.Syncer
+	probation   probation
 }
 
 func newRoles(cfg Config) *roles {

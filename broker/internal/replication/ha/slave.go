@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -26,6 +27,9 @@ type Slave struct {
 	Standalone
 	node *replica.FixedSlave
 
+	followed atomic.Bool // A master has accepted this log since the start.
+	differs  atomic.Bool // The master that has last answered has a log of another origin.
+
 	// These fields belong to Run.
 	group      map[int64]string // The last answer of the name servers; nil if there was none.
 	masterAddr string           // The master's last known address.
@@ -41,9 +45,7 @@ type Slave struct {
 func newSlave(cfg Config) (_ Mode, err error) {
 	s := &Slave{Standalone: Standalone{newRoles(cfg)}}
 	node := s.fixedNodeConfig()
-	if addr := cfg.Conf().HaMasterAddress; addr != "" {
-		node.HAAddr = func(context.Context, string) (string, error) { return addr, nil }
-	}
+	node.HAAddr, node.OtherOrigin = s.findPort, s.differs.Load
 	if s.node, err = replica.NewFixedSlave(node, cfg.Store, cfg.FS, cfg.Log.Named("replica")); err != nil {
 		return nil, err
 	}
@@ -51,8 +53,23 @@ func newSlave(cfg Config) (_ Mode, err error) {
 	return s, cfg.Store.RaiseLevel(format.Level2)
 }
 
+// findPort returns the replication port of the master at addr, after it has compared the two logs.
+func (s *Slave) findPort(ctx context.Context, addr string) (port string, err error) {
+	port = s.cfg.Conf().HaMasterAddress
+	if port == "" {
+		port, err = s.fetchHAAddr(ctx, addr)
+	}
+	if err == nil {
+		s.checkOrigin(ctx, addr)
+	}
+	return port, err
+}
+
 // Start dispatches the whole local log.
 func (s *Slave) Start() error {
+	if s.cfg.Store.Log.End() > 0 {
+		s.probation.begin()
+	}
 	s.cfg.Store.Advance()
 	return nil
 }
@@ -99,7 +116,7 @@ func (s *Slave) step(ctx context.Context) error {
 	defer s.mu.Unlock()
 	if present {
 		s.pausedUntil = time.Time{}
-	} else if s.failure == nil && s.shouldAct() {
+	} else if s.failure == nil && !s.isForeign() && s.shouldAct() {
 		s.actLocked(ctx)
 		return nil
 	}
@@ -126,6 +143,7 @@ func (s *Slave) masterAnswers(ctx context.Context) bool {
 		return false
 	}
 	if s.node.Hears() {
+		s.followed.Store(true)
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -155,7 +173,12 @@ func (s *Slave) unfollow() {
 func (s *Slave) Assigned() replica.Role { return s.Role().Role }
 
 // CheckHealth implements Mode.
-func (s *Slave) CheckHealth() error { return cmp.Or(s.node.Diverged(), s.cfg.Store.Ill()) }
+func (s *Slave) CheckHealth() error {
+	if s.isForeign() {
+		return errForeignSlave
+	}
+	return cmp.Or(s.node.Diverged(), s.cfg.Store.Ill())
+}
 
 // Replicated returns true.
 func (*Slave) Replicated() bool { return true }

@@ -52,7 +52,7 @@ func (*Standalone) CheckAck() error { return nil }
 // CheckHealth reports the health of the store.
 func (s *Standalone) CheckHealth() error { return s.cfg.Store.Ill() }
 
-// CheckGroup always succeeds, because only controllers know the id of a group.
+// CheckGroup always succeeds, because no other replica could contradict the store.
 func (*Standalone) CheckGroup() error { return nil }
 
 // Replicated returns false.

@@ -72,13 +72,15 @@ func (s *tailSearch) failure() error {
 // RecoverTail fetches the records that a power loss took from this log and left in a slave's. They
 // may have been acknowledged, and a slave never drops them. It waits for all slaves, up to
 // slaveTailWaitMillis, unless the store has evidence that it has lost no write. Even then it asks those
-// that run, because a store cannot know that it is an old copy.
+// that run, because a store cannot know that it is an old copy. It fetches nothing into the store of
+// another group.
 //
 // Call it before Start, with the store running. If it fails or ctx ends, the next start repeats it.
 func (m *Master) RecoverTail(ctx context.Context) error {
+	m.checkOrigin(ctx)
 	st := m.cfg.Store
 	_, powerLoss := st.Sound()
-	if !powerLoss && len(m.followers) == 0 {
+	if m.CheckGroup() != nil || !powerLoss && len(m.followers) == 0 {
 		return nil
 	}
 	m.doubt.Store(&tailDoubt{reason: errFetchingTail})
