@@ -230,7 +230,8 @@ func TestEveryCommand(t *testing.T) {
 	compaction(c)
 	liteTopics(c, m)
 	c.warns("forgetProxy -p nobody", "no broker knows")
-	c.must("finishUpgrade", "is at format level 4")
+	c.refused("joinCluster -b broker-a -t nobody", "knows no other broker group")
+	c.must("finishUpgrade", "is at format level 5")
 	c.covered()
 }
 

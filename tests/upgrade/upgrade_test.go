@@ -50,7 +50,7 @@ func TestRollingUpgradeFromSecondRelease(t *testing.T) {
 	keepsAllState(t, old, format.Level2, func(l *load) { l.upgrade(old, current, format.Level2) })
 }
 
-// The fourth release has the current level, so every process can return to it at any time.
+// Every process can return to the fourth release until the upgrade is finished.
 func TestRollingUpgradeFromFourthReleaseAndBack(t *testing.T) {
 	t.Parallel()
 	old, current := build(t, fourthRelease), build(t, "")
@@ -60,6 +60,8 @@ func TestRollingUpgradeFromFourthReleaseAndBack(t *testing.T) {
 			l.restart(p, old)
 			l.restart(p, current)
 		}
+		l.awaitLevel(format.Level4)
+		l.finish(current)
 	})
 }
 
