@@ -57,7 +57,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 		var replaced []state.Change
 		if d.IsGroup && !s.Meta.Exists(d.Entry) {
 			var earlier []state.Change
-			earlier, replaced = s.firstStep(d.Name)
+			earlier, replaced = s.firstStep(e, d.Name)
 			c.rows = append(c.rows, earlier...)
 		}
 		if len(c.rows) == 0 { // A light message queue has no rows, and cannot be restored.
@@ -74,11 +74,13 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 //
 // A group often goes in two steps: its configuration when the order of another broker group arrives, and
 // its offsets when the tool gets here. The second entry then takes over the rows of the first, which alone
-// knows of the popped messages. replaced has the changes that remove the first.
-func (s *Service) firstStep(group string) (rows, replaced []state.Change) {
+// knows of the popped messages. replaced has the changes that remove the first. The second, e, also takes
+// its time, by which the tools find the other parts of that deletion.
+func (s *Service) firstStep(e *entry, group string) (rows, replaced []state.Change) {
 	if earlier := entriesOf(s.Tables.Kept(adminext.GroupSubject + group)); len(earlier) > 0 {
 		last := earlier[len(earlier)-1]
 		if c, err := last.decode(); err == nil && len(c.topics) == 0 {
+			e.TimeMs = last.TimeMs
 			outdated := func(row state.Change) bool { return isProgress(row) && !s.isCurrent(row.Topic, last) }
 			return slices.DeleteFunc(c.rows, outdated), last.removal(0)
 		}
