@@ -106,14 +106,10 @@ func mergeHistories(brokers []Broker, parts []adminext.History, limit int) *Hist
 
 // Incomplete returns an error that names each broker group with a gap, or nil.
 func (h *History) Incomplete() error {
-	var gaps []string
-	for _, g := range h.Gaps {
-		gaps = append(gaps, fmt.Sprintf("%s (%s)", g.Broker, g.Reason))
-	}
-	if len(gaps) == 0 {
+	if len(h.Gaps) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the history may lack the changes of %s", strings.Join(gaps, ", "))
+	return fmt.Errorf("the history may lack the changes of %s", DescribeGaps(h.Gaps))
 }
 
 // Text returns one line for each event, and below it one for each value.
