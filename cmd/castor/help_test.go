@@ -84,7 +84,7 @@ func TestCompletion(t *testing.T) {
 		return []string{string(kind) + "." + nameServers}
 	}
 	for line, want := range map[string]string{
-		"con": "controller container console consume", "chaos": "chaos", "help sta": "status",
+		"con": "controller container console consume consumer", "chaos": "chaos", "help sta": "status",
 		"group re": "retire rebalance", "mirror ": "status offsets", "mirror -to": "-to -to-cluster -topics",
 		"mirror offsets -re": "-rewind", "consume --f": "--f --follow --from", "consume -json ": "topic.",
 		"consume -n 'h1' T -group ": "group.h1", "group retire ": "brokername.", "shutdown na": "namesrv",

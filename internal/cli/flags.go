@@ -30,7 +30,7 @@ func Parse(fs *flag.FlagSet, args []string) error {
 
 // ParseOperands is Parse for a command that also takes the operands in names. They may stand
 // before, between and after the flags. After "--", every word is an operand. A last name
-// that ends in "..." stands for one operand or more.
+// that ends in "..." stands for one operand or more, and one in brackets may be left out.
 func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []string, _ error) {
 	fs.SetOutput(io.Discard)
 	fs.Usage = func() {}
@@ -54,7 +54,7 @@ func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []st
 	switch want := strings.Fields(names); {
 	case len(operands) > len(want) && !strings.HasSuffix(names, "..."):
 		return nil, fmt.Errorf("unexpected argument %q; %s -h lists the options", operands[len(want)], fs.Name())
-	case len(operands) < len(want) || slices.Contains(operands, ""):
+	case len(operands) < len(want)-strings.Count(names, "[") || slices.Contains(operands, ""):
 		return nil, fmt.Errorf("usage: %s %s [FLAGS]", fs.Name(), names)
 	}
 	return operands, nil

@@ -40,7 +40,8 @@ func (p *plan) planGroups() {
 	}
 	for _, key := range p.keys(adminclient.KindGroup, adminclient.KindBan, adminclient.KindMode) {
 		if _, ok := p.Groups[key.Name]; !ok && p.Groups != nil && key.Kind == adminclient.KindGroup {
-			p.deleteUnlisted(key, "which loses its offsets, retries and dead letters")
+			p.deleteUnlisted(key,
+				"which loses its offsets, retries and dead letters; castor consumer restore can undo that")
 		} else if ok && key.Kind != adminclient.KindGroup {
 			for _, g := range p.groups {
 				if g.Values[key] != nil && listed[g][key] == nil {

@@ -51,7 +51,7 @@ func (p *plan) planTopics() {
 	}
 	for _, key := range p.keys(adminclient.KindTopic) {
 		if _, listed := p.Topics[key.Name]; !listed && p.Topics != nil {
-			p.deleteUnlisted(key, "which loses all its messages")
+			p.deleteUnlisted(key, "which loses all its messages; castor topic restore can undo that")
 			for _, g := range p.groups {
 				if c, _ := g.Topic(key.Name); p.prune && rocketmq.IsProtected(c.Attributes) {
 					p.refuse(top.in(topicsSection), "%s", rocketmq.ProtectionRemark(key.Name))

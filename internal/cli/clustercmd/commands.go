@@ -1,5 +1,5 @@
 // Package clustercmd implements the everyday commands of castor for a running cluster: status,
-// find, history, produce, consume and bundle.
+// find, history, produce, consume, bundle, and the restoration of topics and consumer groups.
 package clustercmd
 
 import (
@@ -25,7 +25,7 @@ type definition func(*flag.FlagSet) func(context.Context, *tool) error
 
 // Commands returns the commands, which run in env.
 func Commands(env cli.Env) []cli.Command {
-	return []cli.Command{bind(env, defineStatus, cli.Command{
+	return append([]cli.Command{bind(env, defineStatus, cli.Command{
 		Name: "status", Brief: "show whether the cluster is healthy, and what needs attention",
 		Details: "The exit code is 1 if the cluster is not healthy.",
 		Example: "castor status -n 127.0.0.1:9876\ncastor status -json | jq .alerts",
@@ -53,7 +53,7 @@ flag. These take precedence over the flags. The command stops at the first line 
 		Name: "bundle", Brief: "collect the status, configuration, logs and profiles of all servers in one archive",
 		Details: "The archive has no secrets and no message bodies. Its file missing.txt lists what it lacks.",
 		Example: "castor bundle -o support.tar.gz",
-	})}
+	})}, restoreCommands(env)...)
 }
 
 // bind gives a command its Run.

@@ -45,13 +45,13 @@ func (t *tool) storedMessages(topic string) string {
 func deleteTopicLoss(t *tool) string {
 	topic := t.opts.text("t")
 	return fmt.Sprintf("The topic %s has %s messages. Those in the cluster %s are deleted with its settings.",
-		topic, t.storedMessages(topic), t.opts.text("c"))
+		topic, t.storedMessages(topic), t.opts.text("c")) + restoreHint("topic")
 }
 
 func emptyTopicLoss(t *tool) string {
 	topic := t.opts.text("t")
 	return fmt.Sprintf("The topic %s has %s messages. No consumer can read those in the cluster %s any more.",
-		topic, t.storedMessages(topic), t.opts.text("c"))
+		topic, t.storedMessages(topic), t.opts.text("c")) + restoreHint("topic")
 }
 
 // updateTopicLoss warns of fewer read queues.
@@ -81,7 +81,12 @@ func deleteSubGroupLoss(t *tool) string {
 		return text + " on " + t.opts.text("b") + "."
 	}
 	return fmt.Sprintf("%s. Its retries and %s dead letters are deleted.",
-		text, t.storedMessages(message.DLQPrefix+group))
+		text, t.storedMessages(message.DLQPrefix+group)) + restoreHint("consumer")
+}
+
+// restoreHint names the command that undoes a deletion. The brokers may be Apache's, which keep nothing.
+func restoreHint(noun string) string {
+	return " On Castor at format level 5, castor " + noun + " restore undoes this until the messages expire."
 }
 
 func resetLoss(t *tool) string {

@@ -53,7 +53,7 @@ func topicUpdateCommands() []command {
 		loss:    deleteTopicLoss,
 		run:     deleteTopic, options: []option{topicOption, required("c", "clusterName", kindName, "cluster")},
 	}, {
-		name: "emptyTopic", brief: "Hides all messages that a topic has now, for good. Castor only.",
+		name: "emptyTopic", brief: "Hides all messages that a topic has now. Castor only.",
 		example: "-c DefaultCluster -t Orders",
 		loss:    emptyTopicLoss,
 		run:     emptyTopic, options: []option{topicOption, required("c", "clusterName", kindName, "cluster")},
