@@ -39,7 +39,7 @@ func showChanges(r *request) error {
 		r.notify(neutral, "Older changes are left out. Narrow the filter to see them.", "")
 	}
 	slices.Reverse(h.Events)
-	t := newTable("Time", "Subject", "Topic", "Change", "Values", "User", "Address", "Broker")
+	t := newTable("Time", "Subject", "Topic", "Change", "Values", "User", "Address", "Broker", "")
 	for _, e := range paged(r, t, "page", h.Events) {
 		what := toCell(string(e.Action)) // A later release may have more actions.
 		if text := actionLabels[e.Action]; text != "" {
@@ -56,7 +56,8 @@ func showChanges(r *request) error {
 			values = []string{e.Request}
 		}
 		t.add(timeCell(e.TimeMs), link(e.Subject, href("/history", "subject", e.Subject)), e.Topic, what,
-			cell{Text: strings.Join(values, "; "), Style: "prose wide"}, e.User, e.Address, e.Broker)
+			cell{Text: strings.Join(values, "; "), Style: "prose wide"}, e.User, e.Address, e.Broker,
+			restoreLink(&e.Event))
 	}
 	r.add(block{Table: t})
 	return nil

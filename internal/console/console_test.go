@@ -113,7 +113,7 @@ func TestGuards(t *testing.T) {
 	open.expect("GET /quotas", "", "987")
 	open.expect("POST /quotas", "subject=Topic:a+Topic:b&quota=bytesIn&limit=5&confirmed=yes", "can match nothing")
 	open.expect("POST /rule?user=u", "resource=Topic:a+Topic:b&actions=Pub&confirmed=yes", "can match nothing")
-	open.expect("POST /topic/delete?topic=kept&confirmed=yes", "", "cannot be undone")
+	open.expect("POST /topic/delete?topic=kept&confirmed=yes", "", "can restore them")
 	open.expect("GET /topic/delete?topic=kept&confirmed=yes", "", "Method Not Allowed")
 	for _, open.origin = range []string{"null", "http://other.example", "http://127.0.0.1:1", ""} {
 		open.expect("POST /topic/delete?topic=kept", "confirmed=yes", "does not come from")

@@ -133,7 +133,7 @@ func (r *request) beginDownload(fileName string) {
 
 func (r *request) audit(err error) {
 	fields := []zap.Field{zap.String("by", r.User), zap.String("from", r.http.RemoteAddr), zap.Error(err)}
-	for _, name := range []string{"broker", "topic", "group", "user", "resource"} {
+	for _, name := range []string{"broker", "topic", "group", "user", "resource", "subject"} {
 		if value := r.text(name); value != "" {
 			fields = append(fields, zap.String(name, abbreviate(value)))
 		}

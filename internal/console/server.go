@@ -84,6 +84,7 @@ func routes() map[string]func(*request) error {
 		"GET /brokers": showBrokerGroups, "GET /disks": showDisks, "GET /config": showConfiguration,
 
 		"GET /quotas": showQuotas, "POST /quotas": saveQuota, "GET /history": showChanges,
+		"GET /restore": previewRestore, "POST /restore": restoreDeletion,
 	}
 }
 

@@ -97,7 +97,8 @@ func saveTopic(r *request) error {
 func deleteTopic(r *request) error {
 	topic := r.text("topic")
 	brokers, err := r.topicBrokers()
-	if err != nil || !r.confirmed("Delete", "Delete the topic %s and all its messages? This cannot be undone.", topic) {
+	const question = "Delete the topic %s and all its messages? The history can restore them until they expire."
+	if err != nil || !r.confirmed("Delete", question, topic) {
 		return err
 	}
 	roster, err := r.admin.Roster(r.ctx, adminclient.Clusters(brokers)...)

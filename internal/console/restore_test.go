@@ -1,0 +1,34 @@
+package console
+
+import (
+	"html"
+	"regexp"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+func TestHistoryRestoresADeletedTopic(t *testing.T) {
+	c, a, cfg := twoGroups(t, nil)
+	v := visit(t, Config{Admin: cfg})
+	target := func(content string) string {
+		return html.UnescapeString(regexp.MustCompile(`/restore\?(at|id)=[^"]*`).FindString(content))
+	}
+	v.createTopic("kept")
+	c.OK(a, code.SendMessage, testcluster.Send("kept", 0), []byte("text"))
+	v.hides(v.shows("/history?subject=kept", "Created"), "/restore")
+	v.expect("POST /topic/delete?topic=kept", "confirmed=yes", "Done")
+	page := target(v.shows("/history?subject=kept", "Topic:kept Deleted .* Restore"))
+	form := target(v.shows(page, "Topic:kept a Not restored 1 0 .*Timer messages"))
+
+	v.createTopic("kept")
+	v.expect("POST "+form, "", "the topic kept exists again")
+	v.hides(v.shows(page, "mqadmin deleteTopic -c DefaultCluster -t kept castor topic restore kept -id"), form)
+	v.shows(page+"&lang=zh", "未做任何更改；.*a：主题 kept 已再次存在.*未决事务无法恢复")
+	v.expect("POST /topic/delete?topic=kept&lang=en", "confirmed=yes", "Done")
+	v.expect("POST "+form, "", "It is restored.")
+	v.shows(page, "Topic:kept a Restored 1 1 .*Other deletions of this name")
+	v.expect("GET /restore?subject=Topic:<b>", "", "no deletion of Topic:&lt;b&gt;")
+	v.expect("GET /restore?subject=Topic:", "", "names neither")
+}
