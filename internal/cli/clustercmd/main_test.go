@@ -1,0 +1,16 @@
+package clustercmd
+
+import (
+	"os"
+	"os/signal"
+	"testing"
+)
+
+// TestMain starts the runtime's goroutine for signals. If a command in virtual time were the first to
+// need it, its channels would belong to that test, and the runtime would end the process.
+func TestMain(m *testing.M) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt)
+	signal.Stop(signals)
+	m.Run()
+}
