@@ -112,8 +112,7 @@ func TestTopicThatAGroupHasLeftIsNoLag(t *testing.T) {
 	check.Equal(t, "with another subscription", b.client.conditions(), "")
 	b.connect().beat(consumerBeat("d", "G", "T"))
 	b.client.beat(consumerBeat("c", "G", "Other"))
-	check.Equal(t, "while the members disagree", b.client.conditions(),
-		"CastorConsumerLagging G T; CastorSubscriptionsDiffer G")
+	check.Equal(t, "while another member subscribes", b.client.conditions(), "CastorConsumerLagging G T")
 }
 
 func TestReaderOfTheClusterCannotSpeakForAProxy(t *testing.T) {

@@ -92,7 +92,7 @@ func TestNarrowerMemberLeavesItsQueuesToAWiderOne(t *testing.T) {
 				check.Equal(t, "the wider member", wide.pullAsMember("T", 0), "[paid refunded paid] 3")
 				check.Equal(t, "the narrower member", old.pullAsMember("T", 0), "[paid] 1")
 				check.Equal(t, "at the refund", old.pullAsMember("T", 1), "waits")
-				check.Equal(t, "alerts", b.client.conditions(), "CastorSubscriptionsDiffer G")
+				check.Equal(t, "alerts", b.client.conditions(), "CastorSubscriptionsDiffer G T\n\"old\"")
 
 				wide.leaveG("wide")
 				check.Equal(t, "the list without the wider member", fmt.Sprint(old.list("G")), "[old]")
@@ -119,6 +119,7 @@ func TestWiderMemberIsAwaitedAfterItsConnectionIsLost(t *testing.T) {
 				}
 				time.Sleep(34 * time.Second)
 				old.beat(pushBeat("old", "T", "paid"))
+				check.Equal(t, "the list meanwhile", fmt.Sprint(old.list("G")), "[old]")
 				check.Equal(t, "while its heartbeat may come", old.pullAsMember("T", 0), "waits")
 				time.Sleep(2 * time.Second)
 				check.Equal(t, "later", fmt.Sprint(old.list("G"), old.pullAsMember("T", 0)), "[old][paid] 2")
@@ -182,31 +183,6 @@ func TestVIPConnectionStandsForTheOnlyMemberOnItsHost(t *testing.T) {
 		check.Equal(t, "lists", fmt.Sprint(vip.list("G"), b.client.list("G")), "[a] [a b]")
 		connectFrom("10.0.0.1").beat(pushBeat("c", "C", "*"))
 		check.Equal(t, "with two on its host", fmt.Sprint(vip.list("G")), "[a b c]")
-	})
-}
-
-func TestNarrowerMemberPopsNothingWhileAWiderOneLives(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		b := startPopBroker(t, 1)
-		old := b.member("old", "T", "paid")
-		waiting := make(chan []string, 2)
-		await := func(p *peer, tags string) {
-			reply, _ := p.conn().Call(t.Context(), code.PopMessage, popHeader(popWhere("TAG", tags), popWaiting), nil)
-			waiting <- append([]string{tags}, bodies(p.records(reply.Body))...)
-		}
-		go await(old, "paid") // It waits from before the wider member's arrival.
-		time.Sleep(time.Second)
-		wide := b.member("wide", "T", "paid||refunded")
-		go await(wide, "paid||refunded")
-		time.Sleep(time.Second)
-		b.client.sendTagged("paid")
-		check.Equal(t, "first pop", fmt.Sprint(<-waiting), "[paid||refunded paid]")
-		b.client.sendTagged("refunded paid")
-		time.Sleep(5 * time.Second)
-		reply := wide.call(code.PopMessage, popHeader(popWhere("TAG", "paid||refunded"), popAtMost(1)), nil)
-		b.expectPopped("refunded", reply)
-		wide.leaveG("wide")
-		check.Equal(t, "after the wider member", fmt.Sprint(<-waiting), "[paid paid]")
 	})
 }
 

@@ -277,11 +277,11 @@ groups:
           summary: "{{ $labels.consumer_group }} has unread messages beyond the read queues of {{ $labels.topic }}."
 
       - alert: CastorSubscriptionsDiffer
-        expr: max by (cluster, consumer_group) (rocketmq_go_consumer_subscriptions) > 1
+        expr: max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The members of {{ $labels.consumer_group }} have different subscriptions."
+          summary: "Members of {{ $labels.consumer_group }} filter {{ $labels.topic }} differently, so these get nothing or skip messages: {{ $labels.client_ids }}."
 
       - alert: CastorClientIDShared
         expr: rocketmq_go_consumer_twins > 0

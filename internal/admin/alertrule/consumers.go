@@ -48,11 +48,14 @@ var consumers = []Rule{
 	{
 		Name:     adminext.SubscriptionsDiffer,
 		Severity: Warning,
-		Expr:     `max by (cluster, consumer_group) (rocketmq_go_consumer_subscriptions) > 1`,
+		Expr:     `max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0`,
 		For:      5 * time.Minute,
-		Summary:  "The members of {{ $labels.consumer_group }} have different subscriptions.",
-		Format:   "The members of %s have %s different subscriptions.",
-		Args:     []Arg{Count},
+		Summary: "Members of {{ $labels.consumer_group }} filter {{ $labels.topic }} differently, so these get " +
+			"nothing or skip messages: {{ $labels.client_ids }}.",
+		Format: "Members of %s filter %s differently, so these get nothing or skip messages that the others " +
+			"want: %s. Give all members one filter, or each application its own group. The group's attribute " +
+			"member.protection=false gives every member queues, as on Apache RocketMQ.",
+		Args: []Arg{DetailHead, DetailTail},
 	},
 	{
 		Name:     adminext.ClientIDShared,

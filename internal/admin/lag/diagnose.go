@@ -57,7 +57,7 @@ var (
 	growing     = reason(Critical, "Too slow", "The lag has grown by %s in the last %s.")
 	deadLetters = reason(Critical, "Dead letters", "Dead letters to resend or dismiss: %s.")
 	missed      = reason(Critical, "Missed", "Missed messages to look into and dismiss: %s.")
-	disagree    = reason(Critical, "Mismatch", "The clients have different subscriptions. "+
+	disagree    = reason(Critical, "Mismatch", "The clients have different filters for a topic. "+
 		"One gets no queues while another takes all its messages. Otherwise messages can be missed.")
 
 	throttled  = reason(Warning, "Throttled", "The quota of %s limits its reads.")

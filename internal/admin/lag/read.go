@@ -265,7 +265,8 @@ func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerR
 	for q := range holders {
 		static[q.Topic] = static[q.Topic] || strings.HasPrefix(q.BrokerName, cluster.StaticBrokerPrefix)
 	}
-	g.Disagree = g.Disagree || len(subscriptions) > 1
+	// A broker that reports more than offsets has judged the subscriptions itself.
+	g.Disagree = g.Disagree || g.Coarse && len(subscriptions) > 1
 	g.Assigned = !slices.Contains(infos, nil) &&
 		(len(infos) == 0 || len(holders) > 0 || members.ConsumeType == body.ConsumePassively)
 	for i := range g.Queues {

@@ -237,7 +237,7 @@ var scenarios = []scenario{
 	fromMaster(adminext.MessagesMissed, "G", "T\nreset", 3, "G|3|T|reset", false),
 	fromMaster(adminext.MessagesExpiring, "G", "T", .809, "G|T|80%", false),
 	fromMaster(adminext.QueuesUnreadable, "G", "T", 3, "G|3|T", false),
-	fromMaster(adminext.SubscriptionsDiffer, "G", "", 2, "G|2", false),
+	fromMaster(adminext.SubscriptionsDiffer, "G", "T\nc1, c2", 2, "G|T|c1, c2", false),
 	fromMaster(adminext.ClientIDShared, "G", "a\nb\nh:1, h:2", 1, `G|"a\nb"|h:1, h:2`, false),
 	fromMaster(adminext.OrderIgnored, "G", "T", 1, "G|T", false),
 	fromMaster(adminext.DeadLetters, "G", "", 3, "G|0|3", false),

@@ -172,7 +172,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorMessagesMissed": {'rocketmq_go_consumer_missed_messages{reason="reset"}': "_ 3+0x19"},
         "CastorMessagesExpiring": {"rocketmq_go_consumer_retention_used_ratio": "0.75+0.01x20"},
         "CastorQueuesUnreadable": {"rocketmq_go_consumer_unreadable_messages": "_ 3+0x19"},
-        "CastorSubscriptionsDiffer": {"rocketmq_go_consumer_subscriptions": "2+0x20"},
+        "CastorSubscriptionsDiffer": {"rocketmq_go_consumer_narrower_members": "2+0x20"},
         "CastorClientIDShared": {"rocketmq_go_consumer_twins": "1+0x20"},
         "CastorOrderIgnored": {"rocketmq_go_consumer_ignores_order": "_ 1+0x19"},
         "CastorClockSkew": {"rocketmq_go_clock_skew_seconds": "60+0x20"},

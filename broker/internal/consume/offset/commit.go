@@ -54,7 +54,20 @@ func (s *Service) CommitOffset(
 	if !configured && s.Queues.Get(k.Topic, k.QueueID) == nil {
 		return errIllegalQueue(topic, k.QueueID)
 	}
+	s.noteProgress(call.Consumer(), k, offset)
 	return s.enqueue(k, offset, call.Session, done)
+}
+
+// noteProgress tells Members of a commit that moves an offset forward or that is at the end of its queue.
+func (s *Service) noteProgress(from brokerapi.Session, k Key, offset int64) {
+	if s.Members == nil {
+		return
+	}
+	stored, known := s.Stored(k)
+	advanced := known && offset > stored
+	if q := s.Queues.Get(k.Topic, k.QueueID); advanced || q == nil || offset >= q.Max() {
+		s.Members.NoteCommit(k.Group, from, k.Topic, advanced)
+	}
 }
 
 // CommitAsync commits the offset of a queue that the caller has validated. It does nothing unless

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
@@ -116,10 +117,14 @@ func (r *request) Admit() error {
 			m.notePop(r.Group, r.Topic)
 		}
 	}
-	if r.share = nil; r.mode != peeking {
-		r.share = m.Sessions.PopShare(r.Group, r.Call.Consumer(), r.Topic, r.subscription)
+	if r.mode == popping {
+		m.Sessions.NoteRead(m.Sessions.Group(r.Group), r.Call.Consumer(), r.Topic, r.subscription, session.Popped)
 	}
-	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Covered}
+	if r.share = nil; r.mode != peeking {
+		r.share = m.Sessions.PopShare(r.Group, r.Call.Consumer(), r.Topic, r.subscription, r.QueueID < 0)
+	}
+	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Yields}
+	clear(r.yieldsAt)
 	r.listSources(topic, group)
 	return nil
 }

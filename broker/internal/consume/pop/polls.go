@@ -20,8 +20,8 @@ type pollKey struct {
 	brokerapi.GroupQueue
 	mode    mode
 	ordered bool
-	// covered marks the requests that leave all messages to members with a wider subscription.
-	covered bool
+	// yields marks the requests that leave some messages to members with a wider filter.
+	yields bool
 }
 
 // watches reports whether the requests read a queue, given that they read its topic.
@@ -91,6 +91,9 @@ func (r *request) OfferAndUnlock(parked *request) {
 func (m *master) tryWakeLocked(r *request, k lease.Key) bool {
 	pos, q := r.positionLocked(k), m.Queues.Get(k.Topic, k.QueueID)
 	held := pos.Held && r.mode == popping || pos.Open
+	if offset, ok := r.yieldsAt[k]; ok && !held && offset == max(pos.Next, r.scanned[k]) {
+		pos.BlockedUntil = max(pos.BlockedUntil, m.now()+yieldWaitMs)
+	}
 	switch {
 	case r.repeating && !pos.Repeated, !held && (q == nil || q.Max() <= max(pos.Next, r.scanned[k])):
 		return false

@@ -36,6 +36,8 @@ type request struct {
 	master       *master
 	subscription *session.Subscription
 	share        *session.Share // nil unless the group's members differ
+	// yieldsAt holds the offsets of the messages for a wider member before which the last try has stopped.
+	yieldsAt map[lease.Key]int64
 	// topics holds the topic and its retry topics of versions 1 and 2.
 	topics     []string
 	topicArray [3]string // saves an allocation

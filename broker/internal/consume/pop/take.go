@@ -27,8 +27,8 @@ const (
 	repeatWaitMs = 1000
 	// olderItemWaitMs is the pause of a pop that waits for the older items of a static topic's queue.
 	olderItemWaitMs = 100
-	// coveredWaitMs is how often a pop checks whether the members with a wider subscription have left.
-	coveredWaitMs = 1000
+	// yieldWaitMs is how often a pop checks whether a wider member has taken the next message, or has left.
+	yieldWaitMs = 1000
 )
 
 // errContended means that another pop claimed the messages during the read.
@@ -89,9 +89,6 @@ func (r *request) positionLocked(k lease.Key) lease.Position {
 	}
 	if mayPop := r.master.MayPop; mayPop != nil && !mayPop(k.Group, k.Topic, k.QueueID, r.Ordered) {
 		pos.BlockedUntil = max(pos.BlockedUntil, r.master.now()+olderItemWaitMs)
-	}
-	if r.Key.covered {
-		pos.BlockedUntil = max(pos.BlockedUntil, r.master.now()+coveredWaitMs)
 	}
 	if r.master.aheadLocked(k) > 0 {
 		pos.BlockedUntil = lease.Never // A read would move the cursor back to the end of the queue.
@@ -295,13 +292,27 @@ func (r *request) read(src *source, from int64) (int64, error) {
 		mayBeForeign := shared || retry && isRetryCopy(&v)
 		switch {
 		case mayBeForeign && !rocketmq.IsPopRetryOf(&v, r.Group):
-		case r.share != nil && r.share.Judge(src.key.Topic, c, v.Properties()) != session.Own:
-			r.passed = append(r.passed, passed{offset, offset + 1, adminext.MemberFilter})
-		default:
+		case r.share == nil || r.share.Judge(src.key.Topic, c, v.Properties()) == session.Own:
 			r.picks = append(r.picks, pick{key: src.key, offset: offset, record: v.Bytes()})
+		case r.share.Yields:
+			r.records = r.records[:len(r.records)-len(rest)-v.Size()]
+			r.yieldAt(src.key, offset)
+			return offset, nil
+		default:
+			r.passed = append(r.passed, passed{offset, offset + 1, adminext.MemberFilter})
 		}
 	}
 	return r.plan.Next, nil
+}
+
+// yieldAt ends the read of a queue before a message for a wider member.
+func (r *request) yieldAt(k lease.Key, offset int64) {
+	r.passed = slices.DeleteFunc(r.passed, func(p passed) bool { return p.begin > offset })
+	if r.yieldsAt == nil {
+		r.yieldsAt = map[lease.Key]int64{}
+	}
+	r.yieldsAt[k] = offset
+	r.master.Sessions.NoteWait(r.share, session.Popped)
 }
 
 // firstOffset returns the offset at which a group starts to pop a queue. It can lie below the queue's

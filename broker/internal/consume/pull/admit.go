@@ -58,6 +58,7 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	}
 	filter := sub.Filter(topic.TopicName, c)
 	filter.MaxWork = call.FilterWork(sub.Cost(message.MaxProperties))
+	s.Sessions.NoteRead(online, call.Consumer(), topic.TopicName, sub, session.Pulled)
 	share := s.Sessions.Share(online, call.Consumer(), topic.TopicName, sub)
 	if share != nil {
 		filter = share.Filter(topic.TopicName, c)

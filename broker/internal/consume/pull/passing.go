@@ -22,13 +22,17 @@ var errOthersFirst = code.New(code.SubscriptionNotLatest,
 func (s *Service) divide(r *read, plan *store.Plan) (rivals []int64, _ error) {
 	c := s.Config()
 	committed, _ := s.Offsets.Committed(r.key)
+	yielded := false
 	plan.Sift(func(v *message.View) (keep bool, stopAt int64) {
 		offset := v.QueueOffset()
 		if r.queue.IsView() {
 			offset = rocketmq.OffsetInLMQ(v, r.key.Topic)
 		}
 		switch claim := r.share.Judge(r.key.Topic, c, v.Properties()); {
-		case claim == session.Rival && r.share.Covered, claim == session.Foreign && offset >= committed:
+		case claim == session.Rival && r.share.Yields:
+			yielded = true
+			return false, offset
+		case claim == session.Foreign && offset >= committed:
 			return false, offset
 		case claim == session.Rival && offset >= committed:
 			rivals = append(rivals, offset)
@@ -37,10 +41,15 @@ func (s *Service) divide(r *read, plan *store.Plan) (rivals []int64, _ error) {
 			return claim == session.Own, -1
 		}
 	})
-	if plan.Next == r.offset {
-		return nil, errOthersFirst
+	switch {
+	case plan.Next != r.offset:
+		return rivals, nil
+	case yielded && s.Journal.Active() == nil: // The master decides how long the wider member is awaited.
+		return nil, brokerapi.ErrNotMaster
+	case yielded:
+		s.Sessions.NoteWait(r.share, session.Pulled)
 	}
-	return rivals, nil
+	return nil, errOthersFirst
 }
 
 // accountFor records the messages that a plan passes without delivering them. It returns

@@ -10,17 +10,20 @@ import (
 )
 
 // A member that has lost its connection is unknown to the broker until its next heartbeat. If a narrower
-// member took the queues meanwhile, it would pass messages that the group still wants. So the class of
-// the wider member is kept for a while, unless that member has unregistered.
+// member read freely meanwhile, it would pass messages that the group still wants. So the class of the
+// wider member is kept for a while, unless that member has unregistered. The narrower members get the
+// queues, and stop only before a message that the absent member wants.
 
 // awaitTime is a little longer than the interval of a client's heartbeats.
 const awaitTime = 35 * time.Second
 
-// awaitLocked keeps the class of a member for awaitTime, if it covers another.
+// awaitLocked keeps the class of a member for awaitTime, if it reads with a wider filter than another.
 func (r *Registry) awaitLocked(g *Group, m *Member) {
-	wide := &class{subscriptions: m.subscriptions}
-	narrower := func(c *class) bool { return wide.covers(c) && !c.covers(wide) }
-	if !g.Broadcasting() && r.protects(g.name) && slices.ContainsFunc(g.classes.compared(), narrower) {
+	c := g.classes.of(m)
+	if c == nil || c.idle() || g.Broadcasting() || !r.protects(g.name) {
+		return
+	}
+	if slices.ContainsFunc(g.classes.compared(), c.widerThan) {
 		r.keepClassLocked(g, &Member{subscriptions: m.subscriptions, subscribed: m.subscribed})
 	}
 }
@@ -32,9 +35,7 @@ func (r *Registry) keepClassLocked(g *Group, absent *Member) {
 		c.keptUntil = until
 		return
 	}
-	if g.classes.add(absent) {
-		g.classes.arrange()
-	}
+	g.classes.add(absent)
 	c := g.classes[absent.subscribed]
 	c.keptUntil = until
 	var release func()
@@ -47,7 +48,7 @@ func (r *Registry) keepClassLocked(g *Group, absent *Member) {
 		}
 		c.keptUntil = time.Time{}
 		if g.classes.remove(absent) && r.consumers[g.name] == g {
-			g.classes.arrange()
+			r.arrangeLocked(g)
 			g.publishLocked(*g.Settings())
 			r.markChangedLocked(g)
 		}
@@ -72,7 +73,7 @@ func (r *Registry) widerPeer(group string, own map[string]*Subscription) *Member
 			if p.SQL {
 				data.ExpressionType = TypeSQL
 			}
-			if other := r.compile(data); other.covers(widest[topic]) && !widest[topic].covers(other) {
+			if other := r.compile(data); other.widerThan(widest[topic]) {
 				widest[topic] = other
 			}
 		}
@@ -95,10 +96,16 @@ func (r *Registry) widerAtStart(group, topic string, own *Subscription) *Subscri
 	return nil
 }
 
-// PopShare is Share for a pop, which needs no heartbeat.
-func (r *Registry) PopShare(group string, s brokerapi.Session, topic string, own *Subscription) *Share {
+// PopShare is Share for a pop, which needs no heartbeat. anyQueue means that the pop names no queue.
+func (r *Registry) PopShare(
+	group string, s brokerapi.Session, topic string, own *Subscription, anyQueue bool,
+) *Share {
 	if wider := r.widerAtStart(group, topic, own); wider != nil && r.MemberID(group, s) == "" {
-		return &Share{Covered: true, own: own, others: []*Subscription{wider}}
+		return &Share{Yields: true, own: own, others: []*Subscription{wider}}
 	}
-	return r.Share(r.Group(group), s, topic, own)
+	share := r.share(r.Group(group), s, topic, own, anyQueue)
+	if share != nil && share.untried {
+		r.tryUnheardOf(share)
+	}
+	return share
 }

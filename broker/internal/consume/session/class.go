@@ -6,20 +6,21 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // The members of a group divide each topic's queues by their position in one list, and each passes the
-// messages that its own filter rejects. If their subscriptions differ, as they do during a rolling
-// release, a message is lost whenever its queue belongs to a member that does not want it.
+// messages that its own filter rejects. If their filters differ, as they do during a rolling release, a
+// message is lost whenever its queue belongs to a member that does not want it.
 //
 // The broker therefore sorts the members into classes with equal subscriptions. A class is covered if
-// another takes all of its messages. Its members are left out of the list, so they get no queues until
-// the wider members have left. The other classes form parties: two classes that share a topic are in
-// one party, and each member is told only of its own party. Classes of one party can still pass each
-// other's messages, which share.go counts.
+// another has a wider filter for one of its topics, takes all of its other messages, and reads (see
+// reading.go). Covered members are left out of the list, so the wider ones get their queues. A class
+// that only has more topics covers nobody, because a topic whose queues have no reader loses nothing.
 //
-// All of this depends only on the heartbeats, which a client sends to every replica of every broker
-// group. So all brokers give a member the same list.
+// The classes also form parties: two classes that share a topic are in one party, and each member is
+// told only of its own party. Classes of one party can still pass each other's messages, which share.go
+// counts.
 
 // maxClasses bounds the classes that are compared. A group with more is one party.
 const maxClasses = 16
@@ -32,22 +33,37 @@ const noTopics = 0
 type class struct {
 	subscriptions map[string]*Subscription // By topic. The map is immutable.
 	members       int                      // Invariant: members > 0.
-	covered       bool
 	party         int
+	// coveredAt is the time since which the class is covered, or zero.
+	coveredAt time.Time
 	// keptUntil is set while members counts an absent member. See await.go.
 	keptUntil time.Time
+	// pushes is set if a member's client library pulls without a call from the application. pops is set
+	// if a member pops.
+	pushes, pops bool
+	// ownStrategy is set if a member divides the queues by a rule of the application. A shorter list
+	// could then leave a queue with no reader or with two. strategyAsked is set once a member was asked.
+	ownStrategy, strategyAsked bool
+	evidence                   evidence
 }
+
+func (c *class) covered() bool { return !c.coveredAt.IsZero() }
+
+func (c *class) awaited() bool { return !c.keptUntil.IsZero() }
+
+// present reports whether a member of the class is connected.
+func (c *class) present() bool { return c.members > 1 || !c.awaited() }
 
 // classes holds the classes of a group by the digest of their subscriptions.
 type classes map[uint64]*class
 
-// add counts a member whose subscriptions are known, and reports whether its class is new.
-func (all classes) add(m *Member) (isNew bool) {
+// add counts a member whose subscriptions are known.
+func (all classes) add(m *Member) {
 	if m.subscriptions == nil {
-		return false
+		return
 	}
 	c := all[m.subscribed]
-	if isNew = c == nil; isNew {
+	if c == nil {
 		c = &class{}
 		all[m.subscribed] = c
 	}
@@ -58,7 +74,8 @@ func (all classes) add(m *Member) (isNew bool) {
 		}
 	}
 	c.subscriptions, c.members = newest, c.members+1
-	return isNew
+	c.pushes = c.pushes || m.consumeType == body.ConsumePassively
+	c.pops = c.pops || m.consumeType == body.ConsumePop
 }
 
 // remove undoes add, and reports whether the class has ended. m may be nil.
@@ -91,18 +108,26 @@ func (all classes) compared() (list []*class) {
 	return list
 }
 
-// arrange sets covered and party.
-func (all classes) arrange() {
+// arrange sets coveredAt and party, and reports whether a class has become covered or has ceased to be.
+func (all classes) arrange(now time.Time) (changed bool) {
 	list := all.compared()
-	for _, c := range list {
-		c.covered, c.party = false, 0
-	}
-	if len(list) > maxClasses {
-		return
-	}
 	for i, c := range list {
 		c.party = i
-		c.covered = slices.ContainsFunc(list, func(o *class) bool { return o.covers(c) && !c.covers(o) })
+		takesOver := func(o *class) bool { return o.evidence.reading && o.present() && o.canReplace(c) }
+		covered := len(list) <= maxClasses && slices.ContainsFunc(list, takesOver)
+		if covered == c.covered() {
+			continue
+		}
+		changed, c.coveredAt = true, time.Time{}
+		if covered {
+			c.coveredAt = now
+		}
+	}
+	if len(list) > maxClasses {
+		for _, c := range list {
+			c.party = 0
+		}
+		return changed
 	}
 	for _, a := range list {
 		for _, b := range list {
@@ -111,6 +136,7 @@ func (all classes) arrange() {
 			}
 		}
 	}
+	return changed
 }
 
 func joinParties(list []*class, kept, dissolved int) {
@@ -119,6 +145,21 @@ func joinParties(list []*class, kept, dissolved int) {
 			c.party = kept
 		}
 	}
+}
+
+// widerThan reports whether c has a wider filter than o for one of o's topics.
+func (c *class) widerThan(o *class) bool {
+	for topic, s := range o.subscriptions {
+		if !message.IsRetryTopic(topic) && c.subscriptions[topic].widerThan(s) {
+			return true
+		}
+	}
+	return false
+}
+
+// canReplace reports whether o's queues can go to c, and whether that would save a message.
+func (c *class) canReplace(o *class) bool {
+	return !c.ownStrategy && !o.ownStrategy && c.widerThan(o) && c.covers(o)
 }
 
 // covers reports whether c takes every message that o takes.
@@ -151,7 +192,7 @@ func (all classes) union() (union map[string]*Subscription) {
 		}
 		for topic, s := range all[key].subscriptions {
 			old := union[topic]
-			if old == nil || s.covers(old) && !old.covers(s) ||
+			if old == nil || s.widerThan(old) ||
 				s.covers(old) == old.covers(s) && s.Data.SubVersion > old.Data.SubVersion {
 				union[topic] = s
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/message"
 )
 
 // protects reports whether the members of a group get lists and locks of their own.
@@ -59,7 +60,7 @@ func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string,
 	}
 	own, listed := g.classes.of(caller), map[string][]*Member{}
 	for _, m := range g.members {
-		if c := g.classes.of(m); !protected || c == nil || !c.covered && (own == nil || own.party == c.party) {
+		if c := g.classes.of(m); !protected || c == nil || !c.covered() && (own == nil || own.party == c.party) {
 			listed[m.ClientID] = append(listed[m.ClientID], m)
 		}
 	}
@@ -68,7 +69,7 @@ func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string,
 			return nil, errUnidentified
 		}
 		entries := entriesFor(caller, same)
-		if own != nil && own.covered && id == caller.ClientID { // Its wider successor has the same id.
+		if own != nil && own.covered() && id == caller.ClientID { // Its wider successor has the same id.
 			entries = slices.Repeat([]string{id + "~"}, len(entries))
 		}
 		ids = append(ids, entries...)
@@ -81,6 +82,9 @@ func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string,
 type Conflicts struct {
 	// Clients counts the consumers, and Subscriptions their different sets of subscriptions.
 	Clients, Subscriptions int
+	// Narrower holds, for each topic whose filters differ, the sorted ids of the members that get no
+	// queues or that pass messages which another member wants.
+	Narrower map[string][]string
 	// Twins holds, for each client id that several consumers have, their addresses.
 	Twins map[string]string
 }
@@ -107,7 +111,44 @@ func (r *Registry) Conflicts(group string) (c Conflicts) {
 	if !g.Broadcasting() {
 		c.Subscriptions = len(g.classes.compared())
 	}
+	if g.Mixed() && !g.Broadcasting() && r.protects(group) {
+		c.Narrower = g.narrowerLocked()
+	}
 	return c
+}
+
+func (g *Group) narrowerLocked() map[string][]string {
+	list := g.classes.compared()
+	byTopic := map[string][]string{}
+	for _, m := range g.members {
+		c := g.classes.of(m)
+		for topic := range m.subscriptions {
+			if c != nil && slices.ContainsFunc(list, func(o *class) bool { return c.suffersFrom(o, topic) }) {
+				byTopic[topic] = append(byTopic[topic], m.ClientID)
+			}
+		}
+	}
+	for topic, ids := range byTopic {
+		slices.Sort(ids)
+		byTopic[topic] = slices.Compact(ids)
+	}
+	return byTopic
+}
+
+// suffersFrom reports whether o's filter for a topic costs c its queues, or makes c lose o's messages.
+// Neither happens among members that pop, if o's filter is the wider one.
+func (c *class) suffersFrom(o *class, topic string) bool {
+	own, other := c.subscriptions[topic], o.subscriptions[topic]
+	if c == o || own == nil || other == nil || other.Err != nil || message.IsRetryTopic(topic) {
+		return false
+	}
+	if !other.widerThan(own) {
+		return own.mayPass(other) && !own.widerThan(other)
+	}
+	if !o.evidence.reading && !o.evidence.fetched {
+		return false
+	}
+	return !c.pops || !o.willTakeFrom(c, true)
 }
 
 // ReadsRetries reports whether a member that subscribes to a topic pulls the retry topic of its group, as

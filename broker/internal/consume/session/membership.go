@@ -53,14 +53,14 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	}
 	previous := g.members[m.Session]
 	m.inherit(previous, stated)
-	begun := g.classes.add(&m)
-	if ended := g.classes.remove(previous); begun || ended {
-		g.classes.arrange()
-	}
+	m.consumeType = d.ConsumeType
+	g.classes.add(&m)
+	g.classes.remove(previous)
 	if awaited != nil && d.MessageModel != body.Broadcasting && r.protects(g.name) {
 		r.keepClassLocked(g, awaited)
 	}
 	if previous == nil || previous.subscribed != m.subscribed {
+		r.arrangeLocked(g)
 		r.markChangedLocked(g)
 	}
 	next := g.publishLocked(Settings{ConsumeType: d.ConsumeType, Model: d.MessageModel, From: d.ConsumeFromWhere})
@@ -77,9 +77,13 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		c.rename(g.name, &m)
 	}
 	unidentified := g.unidentifiedLocked(&m, isNew)
+	unasked := r.unknownStrategiesLocked(g)
 	r.removeIfClosedLocked(m.Session)
 	r.mu.Unlock()
 
+	for _, other := range unasked {
+		r.askStrategy(g, other)
+	}
 	for _, s := range unidentified {
 		r.identify(g, s, m.ClientID)
 	}
@@ -110,7 +114,10 @@ func (m *Member) inherit(previous *Member, stated map[string]*Subscription) {
 
 // publishLocked completes the settings from the classes, and makes them the group's.
 func (g *Group) publishLocked(s Settings) *Settings {
-	s.Subscriptions, s.mixed = g.classes.union(), len(g.classes.compared()) > 1
+	list := g.classes.compared()
+	s.Subscriptions, s.mixed = g.classes.union(), len(list) > 1
+	isWider := func(c *class) bool { return c.evidence.needed }
+	s.contested = s.Model != body.Broadcasting && slices.ContainsFunc(list, isWider)
 	g.settings.Store(&s)
 	return &s
 }
@@ -295,8 +302,8 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	if delete(g.members, s); len(g.members) == 0 {
 		delete(r.consumers, group)
 		r.departed[g.name] = g.Settings().topicsOnly()
-	} else if ended {
-		g.classes.arrange()
+	} else if ended || g.Mixed() {
+		r.arrangeLocked(g)
 		g.publishLocked(*g.Settings())
 	}
 	r.markChangedLocked(g)

@@ -86,7 +86,8 @@ type Member struct {
 	bytes         int                      // estimated memory, with the subscriptions
 	subscriptions map[string]*Subscription // by topic; immutable, and nil while they are unknown
 	subscribed    uint64                   // the digest of subscriptions
-	fingerprint   int32                    // of the last heartbeat; 0 for version 1 heartbeats
+	consumeType   body.ConsumeType
+	fingerprint   int32 // of the last heartbeat; 0 for version 1 heartbeats
 	identity
 }
 
@@ -129,7 +130,8 @@ type Settings struct {
 	Model         body.MessageModel
 	From          body.ConsumeFromWhere
 	Subscriptions map[string]*Subscription // by topic
-	mixed         bool
+	mixed         bool                     // The members have different subscriptions.
+	contested     bool                     // One member has a wider filter for a topic than another.
 }
 
 // Settings returns the group's current settings, or nil for an offline group.

@@ -11,8 +11,15 @@ import (
 
 // Share says which messages of a topic are for one reader, in a group whose members differ. It is immutable.
 type Share struct {
-	// Covered means that wider members take the reader's queues over.
-	Covered bool
+	// Yields means that the reader stops before a Rival message, because a wider member will take it.
+	Yields bool
+
+	group *Group
+	// class is the reader's class, and wider holds those to which it yields. Their fields are guarded by
+	// Registry.mu. untried is set if one of the wider classes has neither fetched nor had its trial.
+	class   *class
+	wider   []*class
+	untried bool
 
 	own *Subscription
 	// others holds the subscriptions of other members that take messages which own rejects.
@@ -52,13 +59,17 @@ func (r *Registry) Subscription(g *Group, s brokerapi.Session, topic string) *Su
 // Share returns the share of a session that reads a topic with a subscription. It returns nil, and
 // does not allocate, if the group's members agree. g and s may be nil.
 func (r *Registry) Share(g *Group, s brokerapi.Session, topic string, own *Subscription) *Share {
+	return r.share(g, s, topic, own, false)
+}
+
+func (r *Registry) share(g *Group, s brokerapi.Session, topic string, own *Subscription, anyQueue bool) *Share {
 	if !g.Mixed() || g.Broadcasting() {
 		return nil
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	share, mine, protected := &Share{own: own}, g.classes.of(g.members[s]), r.protects(g.name)
-	share.Covered = protected && mine != nil && mine.covered
+	mine, protected := g.classes.of(g.members[s]), r.protects(g.name)
+	share := &Share{own: own, group: g, class: mine}
 	for _, c := range g.classes.compared() {
 		switch other := c.subscriptions[topic]; {
 		case c == mine:
@@ -66,14 +77,28 @@ func (r *Registry) Share(g *Group, s brokerapi.Session, topic string, own *Subsc
 			if protected && mine != nil && c.party != mine.party {
 				share.foreign = append(share.foreign, c.subscriptions)
 			}
-		case other != nil && other.Err == nil && own.mayPass(other):
+		case other != nil && other.Err == nil && own.mayPass(other) && !c.neverReads():
 			share.others = append(share.others, other)
+			if protected && mine != nil && other.widerThan(own) && c.willTakeFrom(mine, anyQueue) {
+				share.wider = append(share.wider, c)
+				share.untried = share.untried || c.evidence.unheardOf()
+			}
 		}
 	}
-	if !share.Covered && len(share.others)+len(share.foreign) == 0 {
+	if len(share.others)+len(share.foreign) == 0 {
 		return nil
 	}
+	share.Yields = len(share.wider) > 0
 	return share
+}
+
+// willTakeFrom reports whether c can be expected to take a message before which a narrower class stops.
+// That needs the queue: either c gets it by the list, or both pop from all queues.
+func (c *class) willTakeFrom(narrower *class, anyQueue bool) bool {
+	if !c.evidence.needed || c.idle() {
+		return false
+	}
+	return anyQueue && c.pops || c.canReplace(narrower)
 }
 
 // Filter returns a filter that takes the messages of all members, for Judge to tell apart.

@@ -126,6 +126,11 @@ func (s *Subscription) covers(o *Subscription) bool {
 	})
 }
 
+// widerThan reports whether s takes every message that o takes, and more. s may be nil.
+func (s *Subscription) widerThan(o *Subscription) bool {
+	return s != nil && s.covers(o) && !o.covers(s)
+}
+
 func (s *Subscription) sameText(o *Subscription) bool {
 	return strings.TrimSpace(s.Data.SubString) == strings.TrimSpace(o.Data.SubString)
 }

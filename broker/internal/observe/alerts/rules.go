@@ -54,7 +54,7 @@ var rulesOfNow = []rule{
 	{name: adminext.MessagesMissed, find: aboutGroups("rocketmq_go_consumer_missed_messages", 0)},
 	{name: adminext.MessagesExpiring, find: aboutGroups("rocketmq_go_consumer_retention_used_ratio", 0.75)},
 	{name: adminext.QueuesUnreadable, find: aboutGroups("rocketmq_go_consumer_unreadable_messages", 0)},
-	{name: adminext.SubscriptionsDiffer, find: aboutGroups("rocketmq_go_consumer_subscriptions", 1)},
+	{name: adminext.SubscriptionsDiffer, find: aboutGroups("rocketmq_go_consumer_narrower_members", 0)},
 	{name: adminext.ClientIDShared, find: aboutGroups("rocketmq_go_consumer_twins", 0)},
 	{name: adminext.OrderIgnored, find: aboutGroups("rocketmq_go_consumer_ignores_order", 0)},
 	{name: adminext.CompactedTopicFull, find: func(v *view) []condition {

@@ -72,7 +72,8 @@ func (r *report) describe(config *body.SubscriptionGroupConfig, positions []posi
 		return b
 	}
 	members := sessions.Consumers(name)
-	b.Clients, b.Disagree = sessions.Conflicts(name).Clients, sessions.Group(name).Mixed()
+	conflicts := sessions.Conflicts(name)
+	b.Clients, b.Disagree = conflicts.Clients, len(conflicts.Narrower) > 0
 	subjects := []string{"Group:" + name}
 	for _, topic := range b.Topics {
 		subjects = append(subjects, "Topic:"+topic)

@@ -1,8 +1,11 @@
 package metrics
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
@@ -39,6 +42,13 @@ var missedSection = section{metrics: []Metric{
 		Name: "rocketmq_go_consumer_subscriptions", Type: gauge, Labels: []string{"consumer_group"},
 		Help:    "Different subscriptions among the members of a consumer group, if there are several.",
 		Collect: onMaster(collectSubscriptions),
+	},
+	{
+		Name: "rocketmq_go_consumer_narrower_members", Type: gauge,
+		Labels: []string{"consumer_group", "topic", "client_ids"},
+		Help: "Members of a consumer group that get no queues, or pass messages that another member wants, " +
+			"because their filters for a topic differ.",
+		Collect: onMaster(collectNarrower),
 	},
 	{
 		Name: "rocketmq_go_consumer_twins", Type: gauge, Labels: []string{"consumer_group", "client_id", "addresses"},
@@ -119,6 +129,30 @@ func collectSubscriptions(s *scrape) {
 		}
 		if n := s.Sessions.Conflicts(group).Subscriptions; n > 1 {
 			s.add(float64(n), group)
+		}
+	}
+}
+
+// namedMembers bounds the client ids in a label.
+const namedMembers = 5
+
+func collectNarrower(s *scrape) {
+	for _, group := range s.Sessions.ConsumerGroups() {
+		if !s.Sessions.Group(group).Mixed() || rocketmq.IsSystemGroup(group) {
+			continue
+		}
+		narrower := s.Sessions.Conflicts(group).Narrower
+		for _, topic := range slices.Sorted(maps.Keys(narrower)) {
+			ids := narrower[topic]
+			var quoted []string
+			for _, id := range ids[:min(len(ids), namedMembers)] {
+				quoted = append(quoted, strconv.Quote(id))
+			}
+			names := strings.Join(quoted, ", ")
+			if len(ids) > namedMembers {
+				names += fmt.Sprintf(" and %d more", len(ids)-namedMembers)
+			}
+			s.add(float64(len(ids)), group, topic, names)
 		}
 	}
 }
