@@ -34,7 +34,8 @@
 //	retention   disks of about a hundred segments, with timers and transactions that retention passes,
 //	            consumers just ahead of it, flipped bits, and sometimes a faulty bucket
 //
-// Only the first profile has faults that may lose what was answered.
+// Only the first profile has faults that may lose what was answered. TestMistakes and TestMistakeSeeds make
+// one mistake of an operator in each run, and no other fault.
 //
 // # Files
 //
@@ -46,6 +47,7 @@
 //	child                     the process of a run
 //	events, exemptions        what the checker reads in the logs, and scripts that need it
 //	found                     cases that seeds have found; seeds.md lists them all
+//	mistakes, wrongclock, restore, foreign   an operator's mistakes
 //	retention, load, damage, bucket, space   small disks
 //
 // The test's goroutine injects all faults. Each server, each client and the observer have their own.
@@ -61,7 +63,7 @@
 //
 // The bbolt files are real ones, in /dev/shm where that exists. They can be lost, outdated or damaged
 // between two runs of a server, but their writes neither fail, hang nor tear. A paused process neither
-// sends nor receives, but its timers run. A clock step moves only Clock.NowMs. Segments go for lack of
-// space and never for their age. There is no static topic, acting master, TLS, netpoll, port keeper,
+// sends nor receives, but its timers run. A clock step moves only Clock.NowMs. No run lasts long
+// enough for a segment to reach its age. There is no static topic, acting master, TLS, netpoll, port keeper,
 // watchdog, proxy or backup, and the bucket is objstoretest.Mem.
 package clustersim

@@ -314,14 +314,23 @@ func (s *sim) leaveFree(free int64, replicas ...*server) {
 
 func (s *sim) clockFault() {
 	v, step := pick(s.rng, s.someServers()...), s.rng.Int64N(10_000)-5_000
+	s.stepClock(v, step, s.duration())
+}
+
+// stepClock makes the clock of a server wrong for d. That can shorten a delay only if the clocks of most
+// replicas are wrong, or if the group is too small for a majority to outvote one clock.
+func (s *sim) stepClock(v *server, stepMs int64, d time.Duration) {
 	move := func(ms int64) {
 		s.event("step the clock of %s by %d ms", v, ms)
 		v.clock.offsetMs.Add(ms)
 	}
-	d := s.duration()
-	s.locked(func() { s.clockSteps = append(s.clockSteps, workload.Span{Begin: time.Now(), End: time.Now().Add(d)}) })
-	move(step)
-	s.after(d, func() { move(-step) })
+	move(stepMs)
+	s.after(d, func() { move(-stepMs) })
+	wrong := filter(s.brokers, func(b *server) bool { return b.clock.offsetMs.Load() != 0 })
+	if !s.outvotesOneClock() || len(wrong) >= majority(s.replicas) {
+		span := workload.Span{Begin: time.Now(), End: time.Now().Add(d + followTime)}
+		s.locked(func() { s.clockSteps = append(s.clockSteps, span) })
+	}
 }
 
 // keyFault changes the rule for acknowledging on the master or on all replicas.

@@ -51,7 +51,7 @@ type oracle struct {
 	forgotten       time.Time
 	forgottenMaster *server
 	lastDamage      time.Time
-	clockSteps      []workload.Span // Some clock was wrong in these periods.
+	clockSteps      []workload.Span // The group's time may have jumped in these periods.
 	// settled is when the faults and the producers had ended, and every replica knew all answers.
 	settled time.Time
 	deleted map[int64]time.Time // It holds the time at which each segment was first deleted.

@@ -85,6 +85,9 @@ func (v *server) String() string { return v.name }
 
 func (v *server) running() bool { return v.process != nil && !v.process.dead.Load() }
 
+// confFile returns the path of the configuration file that lies beside a store.
+func confFile(root string) string { return root + ".conf" }
+
 // brokerConf reads the configuration of a broker. In a lossless run it has a file, in which changes at
 // run time outlast the process. In the others, each start takes back the changes of keyFault.
 func (s *sim) brokerConf(p *process) *conf.Broker {
@@ -94,7 +97,7 @@ func (s *sim) brokerConf(p *process) *conf.Broker {
 	}
 	var file string
 	if s.lossless {
-		file = p.root + ".conf"
+		file = confFile(p.root)
 		s.locked(func() {
 			saved, _ := p.disk.mem.ReadFile(file) // It is missing on a new disk.
 			p.disk.put(file, saved)

@@ -261,6 +261,13 @@ func (s *sim) found(ctx context.Context) bool {
 }
 
 func (s *sim) shutDown(cancel context.CancelFunc) {
+	s.stopAll(cancel)
+	s.took = time.Since(s.began)
+	time.Sleep(time.Minute) // Requests that were under way reach their timeouts.
+}
+
+// stopAll kills the servers, ends the clients, and waits for both.
+func (s *sim) stopAll(cancel context.CancelFunc) {
 	s.locked(func() { s.ended = true })
 	cancel()
 	s.halt(slices.Concat([]*server{s.namesrv}, s.quorum, s.brokers, s.neighbours)...)
@@ -272,8 +279,6 @@ func (s *sim) shutDown(cancel context.CancelFunc) {
 	s.client.Close()
 	s.operator.Close()
 	s.servers.Wait()
-	s.took = time.Since(s.began)
-	time.Sleep(time.Minute) // Requests that were under way reach their timeouts.
 }
 
 func (s *sim) locked(f func()) {

@@ -1,6 +1,7 @@
 package clustersim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -48,11 +49,14 @@ type topology struct {
 	level             format.Level // If it is not 0, the replicas begin at this level and are upgraded.
 	neighbourReplicas int          // It is the size of the second broker group.
 	aged              bool         // Retention has deleted the start of the log before the clients begin.
+	brokerName        string       // If it is empty, the first broker group is called groupName.
 
 	diskFaults bool // Most faults are those of storeFault.
 	lossless   bool // The faults are such that every promise holds, whatever the oracle would allow.
 	someKinds  bool // The workload has only some kinds of message.
 	allServed  bool // Each flow and each setting of the workload must make progress.
+	// kinds is set in a run with an operator's mistake. It names the flows and settings of the workload.
+	kinds []string
 }
 
 // profiles says what each seed is about, by its remainder.
@@ -160,7 +164,8 @@ func (t topology) brokerKeys(p *process) map[string]string {
 		key, value, _ := strings.Cut(line, "=")
 		keys[key] = value
 	}
-	keys["brokerClusterName"], keys["brokerName"], keys["namesrvAddr"] = clusterName, groupName, namesrvAddr
+	keys["brokerClusterName"], keys["namesrvAddr"] = clusterName, namesrvAddr
+	keys["brokerName"] = cmp.Or(t.brokerName, groupName)
 	keys["brokerIP1"], keys["brokerIP2"] = p.host.String(), p.host.String()
 	keys["listenPort"], keys["storePathRootDir"] = fmt.Sprint(brokerPort), p.root
 	keys["mappedFileSizeCommitLog"] = fmt.Sprint(segmentSize)

@@ -30,6 +30,9 @@ type sent struct {
 // cheaper, and lets a fault meet a broker that is not busy with the others.
 func (s *sim) flows() ([]workload.Flow, []workload.Setting) {
 	wanted := func(name string) bool {
+		if s.kinds != nil {
+			return name == mainFlow || slices.Contains(s.kinds, name)
+		}
 		needsLevel3 := strings.HasPrefix(name, "lmq") || slices.Contains([]string{"lite", "compacted", "emptied"}, name)
 		return name == mainFlow || (s.level != format.Level2 || !needsLevel3) && (!s.someKinds || s.rng.IntN(2) == 0)
 	}
@@ -40,6 +43,9 @@ func (s *sim) flows() ([]workload.Flow, []workload.Setting) {
 	}
 	for i := range settings {
 		settings[i].Pause *= s.pace()
+	}
+	if s.kinds != nil { // The mistakes change fileReservedTime by themselves.
+		return append(flows, backlogFlow()), settings
 	}
 	if s.retention != nil {
 		flows = append(flows, s.retentionFlows()...)
