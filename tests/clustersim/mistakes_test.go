@@ -79,6 +79,9 @@ func mistakes() map[string]mistake {
 		"ForeignBroker":          foreignBroker(),
 		"FollowerOnForeignStore": foreignStore(asFollower),
 		"MasterOnForeignStore":   foreignStore(asMaster),
+
+		"UndoneDeletion":             undoneDeletion(false),
+		"UndoneDeletionAfterRestart": undoneDeletion(true),
 	}
 }
 
@@ -92,6 +95,7 @@ func drawMistake(rng *rand.Rand) (string, mistake) {
 		"file":           restoredFile(r),
 		"foreign-broker": foreignBroker(),
 		"foreign-store":  foreignStore(r),
+		"deletion":       undoneDeletion(r == asMaster),
 	}
 	name := pick(rng, slices.Sorted(maps.Keys(kinds))...)
 	return name, kinds[name]
