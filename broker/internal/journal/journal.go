@@ -86,6 +86,7 @@ type Journal struct {
 // New returns a journal without a term. host returns the broker's current advertised address.
 func New(s *store.Store, clk clock.Clock, host func() netip.AddrPort) *Journal {
 	j := &Journal{store: s, clock: clk, host: host, failed: make(chan error, 1)}
+	j.damage.removals = s.Removals
 	j.ReportDamage(zap.NewNop(), func() bool { return false })
 	s.Integrity.SetGiveUp(j.GivesUp)
 	return j

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/event"
 	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 )
@@ -42,6 +43,7 @@ var (
 // damage tracks the records that services could not read.
 type damage struct {
 	log        *zap.Logger
+	removals   *removal.Ledger
 	replicated func() bool
 	lost       atomic.Int64
 	onGiveUp   func(phy int64)
@@ -59,7 +61,7 @@ type unreadable struct {
 	lost        bool
 }
 
-// ReportDamage names the log for records that are given up. replicated reports whether the broker
+// ReportDamage names the log for the failures of jobs. replicated reports whether the broker
 // has replicas, from which a record could be repaired. Call it before the first term starts.
 func (j *Journal) ReportDamage(log *zap.Logger, replicated func() bool) {
 	j.damage.log, j.damage.replicated, j.damage.records = log, replicated, map[int64]*unreadable{}
@@ -168,7 +170,8 @@ func (d *damage) giveUp(phy, segment int64, now time.Time, wait time.Duration, c
 	follows := segment == d.lastSegment && now.Sub(d.lastLost) < overdueRepairWait
 	if !r.lost && (now.Sub(r.first) >= wait || follows) {
 		r.lost, d.lastSegment, d.lastLost = true, segment, now
-		d.log.Error("a message is given up, because its record is damaged and was not repaired; check the disk",
+		d.removals.Record("damaged message", removal.Damage,
+			"a message is given up, because its record is damaged and was not repaired; check the disk",
 			event.MessageGivenUp.Field(),
 			zap.Int64("phyOffset", phy), zap.Int64("suchMessages", d.lost.Add(1)), zap.Error(cause))
 		if d.onGiveUp != nil {

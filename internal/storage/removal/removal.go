@@ -50,7 +50,8 @@ type Ledger struct {
 func NewLedger(log *zap.Logger) *Ledger { return &Ledger{log: log, counts: map[Count]int64{}} }
 
 // Record notes a removal that has taken effect. what names the kind of data, and is one of a fixed
-// set of texts, because it becomes the label of a metric. text is the sentence for the log.
+// set of texts, because it becomes the label of a metric. text is the sentence for the log. The entry
+// has the event data.removed, unless one of the fields names another.
 func (l *Ledger) Record(what string, why Reason, text string, fields ...zap.Field) {
 	if l == nil {
 		return
@@ -58,7 +59,11 @@ func (l *Ledger) Record(what string, why Reason, text string, fields ...zap.Fiel
 	l.mu.Lock()
 	l.counts[Count{What: what, Reason: why}]++
 	l.mu.Unlock()
-	cause := []zap.Field{event.DataRemoved.Field(), zap.String("what", what), zap.String("reason", string(why))}
+	var cause []zap.Field
+	if !slices.ContainsFunc(fields, func(f zap.Field) bool { return f.Key == event.Key }) {
+		cause = append(cause, event.DataRemoved.Field())
+	}
+	cause = append(cause, zap.String("what", what), zap.String("reason", string(why)))
 	l.log.Log(why.level(), text, append(cause, fields...)...)
 }
 

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/castor-mq/castor/internal/base/event"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -20,4 +21,8 @@ func TestRemovalsAreLoggedAndCountedByReason(t *testing.T) {
 	check.Equal(t, "the fields", fmt.Sprint(logs.All()[0].ContextMap()),
 		"map[event:data.removed reason:order topic:T what:topic]")
 	check.Equal(t, "the level for lack of space", logs.All()[1].Level, zap.WarnLevel)
+
+	l.Record("message", Damage, "given up", event.MessageGivenUp.Field())
+	check.Equal(t, "the fields with another event", len(logs.All()[3].Context), 3)
+	check.Equal(t, "that event", logs.All()[3].ContextMap()[event.Key], any("message.given_up"))
 }
