@@ -2,6 +2,7 @@ package filter
 
 import (
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 )
@@ -79,8 +80,18 @@ func (n *compare) coversRange(o *compare) bool {
 	if !isConstant || !alsoConstant || n.accepts[0] != o.accepts[0] || !reflect.DeepEqual(n.left, o.left) {
 		return false
 	}
+	if wide.value != narrow.value && !ordersAlike(wide.value, narrow.value) {
+		return false
+	}
 	order := compareNumbers(narrow.value, wide.value)
 	return n.accepts[1+order] || order == 0 && !o.accepts[1]
+}
+
+// ordersAlike reports whether the order of two different bounds carries over to the properties that are compared with
+// them. A double rounds large whole numbers, and only a double tells the two zeros apart.
+func ordersAlike(a, b value) bool {
+	largest := max(math.Abs(a.asDouble()), math.Abs(b.asDouble()))
+	return 0 < largest && largest < 1<<53
 }
 
 func all(terms []node, test func(node) bool) bool {

@@ -36,3 +36,25 @@ func TestCovers(t *testing.T) {
 		}
 	}
 }
+
+func TestCoversHoldsForEveryNumber(t *testing.T) {
+	bounds := strings.Fields("-1 0 0.0 4 4.5 5 5.0 9007199254740992 9007199254740993 9007199254740992.0")
+	numbers := append(strings.Fields("-0 -0.0 0.5 4.25 4.75 5.5 1e30 -1e30 NaN"), bounds...)
+	var texts []string
+	for _, bound := range bounds {
+		for _, operator := range strings.Fields("< <= > >=") {
+			texts = append(texts, "n "+operator+" "+bound)
+		}
+	}
+	for _, wideText := range texts {
+		for _, narrowText := range texts {
+			wide, narrow := mustCompile(t, wideText), mustCompile(t, narrowText)
+			for _, n := range numbers {
+				p := props{"n": n}
+				if wide.Covers(narrow) && narrow.Match(p) && answer(wide, p) == 'F' {
+					t.Errorf("%s covers %s, but rejects %s", wideText, narrowText, n)
+				}
+			}
+		}
+	}
+}

@@ -6,9 +6,10 @@
 // A selector ("region = 'eu' AND price BETWEEN 10 AND 20.5") becomes an [Expr]. The text is scanned (scan.go), parsed and
 // checked (parse.go) into a tree of small nodes (node.go), which compute typed values (value.go) from a message's
 // properties. The language and its results are those of the rocketmq-filter module of Apache RocketMQ 5.5.0, whose
-// answers to several hundred expressions are in testdata; there are three deliberate differences:
+// answers to several hundred expressions are in testdata; there are four deliberate differences:
 //
 //   - Text after the longest prefix that parses is an error. Java ignores it, so a typo silently widens the filter.
+//   - A whole number is compared with any number, so price > 3 is true for 4.5. Java fails, and drops the message.
 //   - The literal 0.0 is accepted. Java refuses every float below 4.9E-324.
 //   - A boolean on the left of a property (TRUE = p) means the same as on the right. Java throws ClassCastException.
 //

@@ -50,12 +50,18 @@ func (e *Expr) Match(p Properties) bool {
 	return e.root.eval(p).is(true)
 }
 
+// Try is Match that also reports whether the expression could be evaluated. A missing property does not prevent that.
+func (e *Expr) Try(p Properties) (match, ok bool) {
+	v := e.root.eval(p)
+	return v.is(true), v.kind != kindFailed
+}
+
 // Eval is Match that also tells why an evaluation had to be given up, such as a property that is compared with a number
 // and is not one. The error repeats for every such message, so a caller logs it once per expression.
 func (e *Expr) Eval(p Properties) (match bool, err error) {
 	v := e.root.eval(p)
 	if v.kind == kindFailed {
-		return false, fmt.Errorf("filter: property value %.64q is not %s", v.str, kind(v.num).article())
+		return false, fmt.Errorf("filter: property value %.64q is not a number", v.str)
 	}
 	return v.is(true), nil
 }

@@ -30,11 +30,11 @@ func TestEvaluation(t *testing.T) {
 		{"p = 5", props{"p": "5"}, 'T'},
 		{"p = 5", props{"p": "+05"}, 'T'},
 		{"p = 5", props{"p": "6"}, 'F'},
-		{"p = 5", props{"p": "5.0"}, 'E'},
+		{"p = 5", props{"p": "5.0"}, 'T'},
 		{"p = 5.0", props{"p": "5"}, 'T'},
 		{"p = 5", props{"p": "abc"}, 'E'},
 		{"p = 5", props{"p": ""}, 'E'},
-		{"p = 5", props{"p": " 5"}, 'E'},
+		{"p = 5", props{"p": " 5"}, 'T'},
 		{"p = 5.0", props{"p": " 5 "}, 'T'},
 		{"p <> 'x'", nil, 'N'},
 		{"p <> 'x'", props{"p": "y"}, 'T'},
@@ -82,13 +82,20 @@ func TestEvaluation(t *testing.T) {
 		{"p <= 5", props{"p": "5"}, 'T'},
 		{"5 < p", props{"p": "6"}, 'T'},
 		{"5 < p", nil, 'N'},
-		{"p > 5", props{"p": "5.5"}, 'E'},
-		{"p > 5", props{"p": "3000000000"}, 'E'},
+		{"p > 5", props{"p": "5.5"}, 'T'},
+		{"p > 5", props{"p": "4.5"}, 'F'},
+		{"p > 5", props{"p": "3000000000"}, 'T'},
+		{"p = 5", props{"p": "5.00"}, 'T'},
+		{"p >= 0", props{"p": "-0.0"}, 'T'},
+		{"p BETWEEN 3 AND 20", props{"p": "19.99"}, 'T'},
+		{"p = 9007199254740993", props{"p": "9007199254740992"}, 'F'},
+		{"p > 5", props{"p": "NaN"}, 'E'},
+		{"p = 5", props{"p": "5F"}, 'E'},
 		{"p > 5.0", props{"p": "5.5"}, 'T'},
 		{"p > 5.0", props{"p": "3000000000"}, 'T'},
-		{"p > 5L", props{"p": "3000000000"}, 'E'}, // The suffix does not make it a Long.
+		{"p > 5L", props{"p": "3000000000"}, 'T'},
 		{"p > 2147483648", props{"p": "3000000000"}, 'T'},
-		{"p > 2147483648", props{"p": "9223372036854775808"}, 'E'},
+		{"p > 2147483648", props{"p": "9223372036854775808"}, 'T'},
 		{"p = -2147483648", props{"p": "-2147483648"}, 'T'},
 		{"p > q", props{"p": "10", "q": "9"}, 'T'},
 		{"p > q", props{"p": "10", "q": "x"}, 'E'},
@@ -168,7 +175,7 @@ func TestEvaluation(t *testing.T) {
 		// An error aborts all of the expression, but AND and OR look no further than they must.
 		{"p = 5 OR q = 'x'", props{"p": "abc", "q": "x"}, 'E'},
 		{"q = 'x' OR p = 5", props{"p": "abc", "q": "x"}, 'T'},
-		{"q = 'y' OR p > 5", props{"p": "5.5", "q": "x"}, 'E'},
+		{"q = 'y' OR p > 5", props{"p": "x", "q": "x"}, 'E'},
 		{"q = 'y' AND p = 5", props{"p": "abc", "q": "x"}, 'F'},
 		{"q = 'x' AND p = 5", props{"p": "abc", "q": "x"}, 'E'},
 		{"NOT (p = 5)", props{"p": "abc"}, 'E'},
@@ -202,6 +209,9 @@ func TestEvaluation(t *testing.T) {
 		if got := answer(e, c.message); got != c.want {
 			t.Errorf("%q of %v = %c, want %c", c.text, c.message, got, c.want)
 		}
+		if match, ok := e.Try(c.message); match != (c.want == 'T') || ok != (c.want != 'E') {
+			t.Errorf("%q of %v: Try = %v, %v", c.text, c.message, match, ok)
+		}
 		match, err := e.Eval(c.message)
 		if match != (c.want == 'T') || (err != nil) != (c.want == 'E') || e.Match(c.message) != match {
 			t.Errorf("%q of %v: Eval = %v, %v and Match = %v", c.text, c.message, match, err, e.Match(c.message))
@@ -211,10 +221,10 @@ func TestEvaluation(t *testing.T) {
 
 func TestEvalNamesTheValue(t *testing.T) {
 	for text, want := range map[string]string{
-		"p > 5":          `filter: property value "abc" is not an Integer`,
-		"p > 3000000000": `filter: property value "abc" is not a Long`,
-		"p > 5.5":        `filter: property value "abc" is not a Double`,
-		"q > p":          `filter: property value "abc" is not a Double`,
+		"p > 5":          `filter: property value "abc" is not a number`,
+		"p > 3000000000": `filter: property value "abc" is not a number`,
+		"p > 5.5":        `filter: property value "abc" is not a number`,
+		"q > p":          `filter: property value "abc" is not a number`,
 	} {
 		_, err := mustCompile(t, text).Eval(props{"p": "abc", "q": "1"})
 		if err == nil || err.Error() != want {

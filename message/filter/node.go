@@ -28,7 +28,7 @@ type negate struct{ of node }
 func (n *negate) eval(p Properties) value {
 	v := n.of.eval(p)
 	switch v.kind {
-	case kindInt, kindLong:
+	case kindLong:
 		return value{kind: v.kind, num: -v.num}
 	case kindDouble:
 		return doubleValue(-v.asDouble())

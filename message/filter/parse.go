@@ -2,7 +2,6 @@ package filter
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 )
@@ -291,16 +290,13 @@ func (p *parser) primary() node {
 	return p.unexpected("an operand")
 }
 
-// decimal makes an Integer if the literal fits and a Long otherwise; the suffix L does not make it a Long.
+// decimal makes a whole number. The suffix L has no effect.
 func (p *parser) decimal(t token) node {
 	n, ok := parseLong(strings.TrimRight(t.text, "lL"))
 	if !ok {
 		return p.fail(t.pos, "integer outside 64 bits")
 	}
-	if n > math.MaxInt32 {
-		return &constant{value{kind: kindLong, num: n}}
-	}
-	return &constant{value{kind: kindInt, num: n}}
+	return &constant{value{kind: kindLong, num: n}}
 }
 
 func (p *parser) float(t token) node {

@@ -7,38 +7,24 @@ import (
 	"strings"
 )
 
-// kind is the type of a value. Numbers keep their Java type, because it decides which texts of a property can be compared
-// with them: 5 reads the property as an Integer and 5.0 as a Double.
+// kind is the type of a value.
 type kind uint8
 
 const (
 	kindNull kind = iota
 	kindFailed
 	kindBool
-	kindInt
 	kindLong
 	kindDouble
 	kindText
 )
 
-// value is what a node evaluates to. A failed value aborts the whole evaluation: str is the text that could not be
-// converted and num the kind that was wanted. Four words are what the compiler still keeps in registers.
+// value is what a node evaluates to. A failed value aborts the whole evaluation: str is the text that is not a
+// number. Four words are what the compiler still keeps in registers.
 type value struct {
 	kind kind
-	num  int64 // A boolean (0 or 1), an integer, a long, or the bits of a double.
+	num  int64 // A boolean (0 or 1), a long, or the bits of a double.
 	str  string
-}
-
-// article names a kind for an error message.
-func (k kind) article() string {
-	switch k {
-	case kindInt:
-		return "an Integer"
-	case kindLong:
-		return "a Long"
-	default:
-		return "a Double"
-	}
 }
 
 func truthValue(b bool) value {
@@ -55,7 +41,7 @@ func doubleValue(f float64) value {
 func (v value) is(b bool) bool { return v.kind == kindBool && (v.num == 1) == b }
 
 func (v value) isNumber() bool {
-	return v.kind == kindInt || v.kind == kindLong || v.kind == kindDouble
+	return v.kind == kindLong || v.kind == kindDouble
 }
 
 // void reports that nothing can be computed from v, so that it is the result.
@@ -140,22 +126,28 @@ func orderKey(f float64) int {
 	}
 }
 
-// convert reads a property's text as a value of kind k, or fails.
+// convert reads a property's text for the comparison with a value of kind k, or fails.
 func convert(s string, k kind) value {
 	switch k {
 	case kindBool:
 		return truthValue(strings.EqualFold(s, "true"))
-	case kindInt, kindLong:
-		n, ok := parseLong(s)
-		if ok && (k == kindLong || n == int64(int32(n))) {
-			return value{kind: k, num: n}
+	case kindLong:
+		if n, ok := parseLong(s); ok {
+			return value{kind: kindLong, num: n}
+		}
+		// Java fails here. A number must end with a digit, so that "5F" and "NaN" stay texts.
+		if f, ok := parseDouble(s); ok && isDigit(s[len(s)-1]) {
+			if f == 0 {
+				return value{kind: kindLong} // Whole numbers have no negative zero.
+			}
+			return doubleValue(f)
 		}
 	default:
 		if f, ok := parseDouble(s); ok {
 			return doubleValue(f)
 		}
 	}
-	return value{kind: kindFailed, num: int64(k), str: s}
+	return value{kind: kindFailed, str: s}
 }
 
 // parseLong accepts what Java's Long.parseLong does: an optional sign and digits. It is not strconv.ParseInt because that

@@ -41,6 +41,7 @@ const (
 	SubscriptionsDiffer     = "CastorSubscriptionsDiffer"
 	ClientIDShared          = "CastorClientIDShared"
 	OrderIgnored            = "CastorOrderIgnored"
+	FilterFails             = "CastorFilterFails"
 	DeadLetters             = "CastorDeadLetters"
 	TransactionUndecided    = "CastorTransactionUndecided"
 	TransactionsDiscarded   = "CastorTransactionsDiscarded"
@@ -67,6 +68,8 @@ type Condition struct {
 	Subject string  `json:"subject,omitempty"`
 	Detail  string  `json:"detail,omitempty"` // Tells the cases of one subject apart.
 	Value   float64 `json:"value,omitempty"`
+	// Offline means that the subject is a consumer group without members.
+	Offline bool `json:"offline,omitempty"`
 }
 
 // Conditions is the response to GET_ALERT_CONDITIONS.

@@ -41,9 +41,15 @@ type Backlog struct {
 	// Quota is the subject of a quota on reads that is used up.
 	Quota     string `json:"quota,omitempty"`
 	ColdReads bool   `json:"coldReads,omitempty"` // The limit on cold reads delays the group.
+	// Excused is set if the group's lag raises no alert.
+	Excused bool `json:"excused,omitempty"`
 
 	// Lag counts the messages of Topics that are not committed or acknowledged.
 	Lag int64 `json:"lag,omitempty"`
+	// Uncommitted is the part of Lag that connected pull consumers have read. Untaken is the part in queues
+	// that the group has left out from the start. Neither makes a queue late.
+	Uncommitted int64 `json:"uncommitted,omitempty"`
+	Untaken     int64 `json:"untaken,omitempty"`
 	// Retries counts the failed messages that wait for their delay or in a retry topic.
 	Retries int64 `json:"retries,omitempty"`
 	// MoreRetries is set if the broker has not examined all delayed messages yet.

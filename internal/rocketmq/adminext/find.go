@@ -130,6 +130,8 @@ type GroupState struct {
 	UntilMs int64 `json:"untilMs,omitempty"`
 	// Filter is the expression that excludes the message.
 	Filter string `json:"filter,omitempty"`
+	// FilterError says why Filter cannot be evaluated for the message, if that is what excludes it.
+	FilterError string `json:"filterError,omitempty"`
 	// WasDead is set if the state is that of a dead letter that was sent again.
 	WasDead bool `json:"wasDead,omitempty"`
 	// Copy is the group's newest retry or dead letter of the message, or nil.

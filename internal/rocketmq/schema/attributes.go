@@ -17,6 +17,7 @@ const (
 	DedupWindow      = "dedup.window.seconds"
 	Reserve          = "reserve.time"
 	MemberProtection = "member.protection"
+	LagAlerts        = "lag.alerts"
 	PriorityFactor   = "priority.factor"
 )
 
@@ -61,6 +62,7 @@ var TopicAttributes = map[string]Attribute{
 // GroupAttributes lists the attributes of consumer groups.
 var GroupAttributes = map[string]Attribute{
 	MemberProtection: {text: checkBoolean},
+	LagAlerts:        {text: checkBoolean},
 
 	PriorityFactor:    {maximum: 100},
 	LiteParent:        {text: ValidateTopic},
