@@ -203,3 +203,30 @@ func TestWaitAtAFollowerBeginsTheTrialOnTheMaster(t *testing.T) {
 		check.Equal(t, "list", fmt.Sprint(old.list("G")), "[lite]")
 	})
 }
+
+// A follower sees no pop of the wider member, and must not conclude from this that it never reads.
+func TestNewMasterAwaitsAWiderMemberThatItHasNotSeenReading(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.client.sendTagged("refunded") // The topic has one message already.
+		old := map[*testBroker]*peer{}
+		for _, b := range []*testBroker{g.follower, g.other} {
+			b.member("wide", "T", "*")
+			old[b] = b.member("old", "T", "paid")
+		}
+		time.Sleep(time.Minute)
+		g.master.stop()
+		var next *testBroker
+		g.follower.until("a new master", func() bool {
+			for b := range old {
+				if b.journal.Active() != nil {
+					next = b
+				}
+			}
+			return next != nil
+		})
+		time.Sleep(time.Second)
+		check.Equal(t, "list", fmt.Sprint(old[next].list("G")), "[wide]")
+		check.Equal(t, "pull", old[next].pullAsMember("T", 1), "waits")
+	})
+}

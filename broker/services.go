@@ -136,6 +136,7 @@ func (b *Broker) createServices() error {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, Removals: b.store.Removals, KeepEmptied: b.undelete.KeepEmptied,
 	}
+	b.journal.Register("members", b.sessions)
 	b.journal.Register("retention by topic", b.expiry)
 	b.journal.Register("retention of the group", &expiry.Group{
 		Clock: b.clk, Log: b.log, Tables: b.store.State, CommitLog: b.store.Log, Pins: b.store.Pins,

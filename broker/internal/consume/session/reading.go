@@ -1,11 +1,13 @@
 package session
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -19,6 +21,8 @@ import (
 // trial, during which it counts as reading. A class that gives no evidence in its trial is idle until it
 // gives some. The trial begins at once for push consumers, so that all broker groups give the same list.
 // For other consumers it begins when a narrower member has to wait.
+//
+// Only the master holds trials, because only it sees the pops and commits. Each term has its own.
 
 const (
 	// trialTime covers a rebalance and the first two commits of a client.
@@ -109,7 +113,7 @@ func (c *class) hasFilter(topic string, s *Subscription) bool {
 }
 
 // NoteWait records that a reader has stopped before a message for a wider member. It begins the trials
-// that are due. Only the master may call it, because the lists come from the master.
+// that are due.
 func (r *Registry) NoteWait(share *Share, read Read) {
 	if share.group == nil {
 		return
@@ -144,9 +148,32 @@ func (r *Registry) tryUnheardOf(share *Share) {
 	}
 }
 
+// RunMaster implements journal.MasterService. It allows trials for the length of a term.
+func (r *Registry) RunMaster(ctx context.Context, _ *journal.Term) error {
+	r.setMaster(true)
+	<-ctx.Done()
+	r.setMaster(false)
+	return nil
+}
+
+func (r *Registry) setMaster(isMaster bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isMaster = isMaster
+	for _, g := range r.consumers {
+		if !g.Mixed() {
+			continue
+		}
+		for _, c := range g.classes {
+			c.evidence.tried = false
+		}
+		r.arrangeLocked(g)
+	}
+}
+
 // tryLocked begins the trial of a class, if it is due.
 func (r *Registry) tryLocked(g *Group, c *class, length time.Duration) {
-	if e := &c.evidence; e.needed && !e.reading && !e.tried && c.present() {
+	if e := &c.evidence; r.isMaster && e.needed && !e.reading && !e.tried && c.present() {
 		e.tried = true
 		r.trustLocked(g, c, length)
 	}

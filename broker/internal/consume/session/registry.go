@@ -67,6 +67,7 @@ type Registry struct {
 	producersByID map[string][]producerRef // the newest session of a client id is last
 	lastSeq       int64
 	changed       map[string]struct{} // consumer groups whose members must be notified
+	isMaster      bool
 }
 
 var _ brokerapi.Sessions = (*Registry)(nil)
