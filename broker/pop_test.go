@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -341,7 +340,7 @@ func TestPopDropsOnlyDeletedMessages(t *testing.T) {
 func TestPopRetriesAMessageWithFullProperties(t *testing.T) {
 	t.Parallel()
 	b := startPopBroker(t, 1)
-	b.fill(0, "a", "p", strings.Repeat("x", rocketmq.MaxSentProperties-100))
+	b.fill(0, "a", "p", strings.Repeat("x", message.MaxProperties-50))
 	for retries := range 3 {
 		b.equal("retries", b.pop("a")[0].ReconsumeTimes(), retries)
 		b.skip(popInvisible)

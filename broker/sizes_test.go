@@ -53,17 +53,26 @@ func TestTheFrameFollowsMaxMessageSize(t *testing.T) {
 		&header.ConsumerSendMsgBackRequest{Group: "H", Offset: pulled[0].PhyOffset(), DelayLevel: -1}, nil)
 }
 
-func TestTheLargestPropertiesBecomeAWholeDeadLetterThatCanBeResent(t *testing.T) {
+func TestLargePropertiesBecomeADeadLetterThatCanBeResent(t *testing.T) {
 	t.Parallel()
+	for _, room := range []int{1000, 300, 150, 100, 70, 50} {
+		t.Run(fmt.Sprint("room for ", room), func(t *testing.T) { testDeadLetterWithRoom(t, room) })
+	}
+}
+
+func testDeadLetterWithRoom(t *testing.T, room int) {
 	b := startPopBroker(t, 1)
-	b.fill(0, "a", "p", strings.Repeat("x", rocketmq.MaxSentProperties-3))
+	b.fill(0, "a", "p", strings.Repeat("x", message.MaxProperties-room))
 	b.pop("a")
 	b.skip(popInvisible)
 	b.client.ok(code.ConsumerSendMsgBack,
 		&header.ConsumerSendMsgBackRequest{Group: "G", Offset: b.pop("a")[0].PhyOffset(), DelayLevel: -1}, nil)
 	dead := b.last("%DLQ%G", 0)
+	check.Equal(t, "the producer's property", len(dead.Properties().Lookup("p")), message.MaxProperties-room)
 	for _, name := range []string{message.PropMsgRegion, message.PropDLQOriginID, rocketmq.PropOriginGroup} {
-		check.Equal(t, name, dead.Properties().Lookup(name) != nil, true)
+		if room >= 1000 && dead.Properties().Lookup(name) == nil {
+			t.Errorf("%s is missing although there is room", name)
+		}
 	}
 	b.client.ok(code.SendMessage, &header.SendMessageRequest{
 		ProducerGroup: "P", Topic: "T", Properties: string(rocketmq.Resend.Props(nil, dead.Properties())),

@@ -87,7 +87,7 @@ func (u *rules) properties(r *record, bornMs int64, from hop) message.Props {
 	if bornMs != r.bornMs && r.props.Lookup(propBornTime) == nil {
 		props = message.AppendProp(props, propBornTime, strconv.FormatInt(r.bornMs, 10))
 	}
-	return message.AppendProp(props, propOrigin, path)
+	return rocketmq.Shorten(message.AppendProp(props, propOrigin, path), message.MaxProperties)
 }
 
 // withDispatchedLMQs reduces a message's list to the LMQs that it has entered at the source. Java

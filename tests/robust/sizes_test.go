@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/message"
@@ -47,11 +46,11 @@ func TestBodySizes(t *testing.T) {
 	c.checkAll()
 }
 
-// TestPropertySizes: a producer may set 31,800 bytes beside the id, which leaves room for the broker's additions.
+// TestPropertySizes: a producer may fill the properties, and the broker then leaves out its notes.
 func TestPropertySizes(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
-	const limit = rocketmq.MaxSentProperties + len("UNIQ_KEY\x01u\x02")
+	const limit = message.MaxProperties
 	stored := -1
 	for n := limit - 400; n <= limit+2; n++ {
 		props := "k\x01" + strings.Repeat("v", n-len("UNIQ_KEY\x01u\x02k\x01\x02")) + "\x02UNIQ_KEY\x01u\x02"

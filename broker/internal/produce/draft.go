@@ -71,9 +71,11 @@ func (s *Service) draftSingle(
 	if n := len(props.text); n == 0 || props.text[n-1] == message.PropSeparator {
 		d.MoreProperties = p.props[1:]
 	}
-	if tight != nil {
+	nearLimit := len(props.text) > message.MaxProperties-kind.AddedBytes
+	if tight != nil || nearLimit && rocketmq.IsGroupTopic(req.Topic) {
 		return s.fitRetry(d)
 	}
+	rocketmq.MakeRoom(d)
 	return nil
 }
 

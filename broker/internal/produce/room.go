@@ -18,11 +18,10 @@ func (s *Service) maxBytes() int64 {
 	return size - min(segmentReserve, size/8)
 }
 
-// checkRoom refuses a new message that could not be retried or become a dead letter.
+// checkRoom refuses a new message that is too large to be stored, or to be copied within a segment.
 func (s *Service) checkRoom(content []byte, props message.Props) error {
-	if !rocketmq.LeavesRoom(props) {
-		return code.New(code.MessageIllegal, "the properties have %d bytes, and a producer may set %d: "+
-			"the rest of the limit 32KB is kept for retries", len(props), rocketmq.MaxSentProperties)
+	if len(props) > message.MaxProperties {
+		return code.New(code.MessageIllegal, "%s", sizeLimits(s.deps.Config()))
 	}
 	if n, limit := int64(len(content)+len(props)), s.maxBytes(); n > limit {
 		return code.New(code.MessageIllegal,
@@ -41,7 +40,9 @@ func (s *Service) fitRetry(d *message.Draft) error {
 		}
 		rocketmq.Undelay(d)
 	}
-	if err := rocketmq.Fit(d, size, message.PropRetryTopic); err != nil {
+	err := rocketmq.Fit(d, size,
+		message.PropDelay, rocketmq.PropFirstPopTime, rocketmq.PropOriginGroup, message.PropRetryTopic)
+	if err != nil {
 		return code.New(code.MessageIllegal, "%v", err)
 	}
 	return nil

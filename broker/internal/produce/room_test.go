@@ -7,7 +7,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -18,15 +17,18 @@ import (
 // padding returns a property that takes n bytes with its separators.
 func padding(n int) string { return "a=" + strings.Repeat("x", n-3) }
 
-func TestASendLeavesRoomForItsCopies(t *testing.T) {
+func TestASendMayFillThePropertiesButNotASegment(t *testing.T) {
 	f := newFixture(t)
-	f.send(single(padding(rocketmq.MaxSentProperties)))
-	over := padding(rocketmq.MaxSentProperties + 1)
+	const key = " UNIQ_KEY=k"
+	largestText := padding(message.MaxProperties - len(key))
+	f.send(single(largestText + key))
+	f.send(single("", batchOf("", padding(message.MaxProperties))))
+	over := padding(message.MaxProperties + 2)
 	for _, req := range []*request{
-		single(over), single("", batchOf("", over)),
-		single(padding(100) + " WAIT=" + strings.Repeat("x", 32_400)),
+		single(over), single(largestText + key + " DELAY=1"), single(padding(message.MaxProperties)),
+		single(padding(100) + " WAIT=" + strings.Repeat("x", message.MaxProperties)),
 	} {
-		refused(t, f.refuse(req), code.MessageIllegal, "is kept for retries")
+		refused(t, f.refuse(req), code.MessageIllegal, "msg properties length limit 32KB.")
 	}
 
 	f.Configure(func(c *conf.Broker) { c.MaxMessageSize = brokertest.SegmentSize })
@@ -77,4 +79,8 @@ func TestAConsumersOwnCopyIsFittedAndCountedWhenStored(t *testing.T) {
 	prints(t, "%DLQ%G/0 true", place(dead), strings.Contains(f.counted(), "T@G/dead=2"))
 	_, retry := f.send(single(padding(message.MaxProperties-80)+own, to("%RETRY%G", 0)))
 	check.Equal(t, "retry", string(retry.Topic()), store.ScheduleTopic)
+	full := padding(message.MaxProperties-len(" UNIQ_KEY=k")) + own + " 1ST_POP_TIME=1 ORIGIN_GROUP=G"
+	_, retry = f.send(single(full, to("%RETRY%G", 0)))
+	_, dead = f.send(single(full, exhausted))
+	prints(t, "%RETRY%G/0 %DLQ%G/0", place(retry), place(dead))
 }

@@ -35,9 +35,9 @@ func ToBroker(m *mqv2.Message, limits *conf.ProxyMessaging, from netip.AddrPort,
 		born = sys.BornTimestamp.AsTime().UnixMilli()
 	}
 	props := encodeProperties(m, from, born)
-	if len(props) > rocketmq.MaxSentProperties {
+	if len(props) > message.MaxProperties {
 		return nil, mqv2.Code_MESSAGE_PROPERTIES_TOO_LARGE.Errorf(
-			"user and system properties have %d bytes, the limit is %d", len(props), rocketmq.MaxSentProperties)
+			"user and system properties have %d bytes, the limit is %d", len(props), message.MaxProperties)
 	}
 	topic := m.GetTopic().GetName()
 	out := &Outgoing{Body: m.Body, Type: typeOf(props), Header: header.SendMessageRequestV2{

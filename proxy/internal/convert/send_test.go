@@ -16,7 +16,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -130,7 +129,7 @@ func TestPropertiesFitARecord(t *testing.T) {
 	traced := func(n int) (*Outgoing, error) {
 		return toBroker(system(`trace_context:"`+strings.Repeat("x", n)+`"`), tight)
 	}
-	room := rocketmq.MaxSentProperties - len(check.Must(traced(1)).Header.Properties) + 1
+	room := message.MaxProperties - len(check.Must(traced(1)).Header.Properties) + 1
 	check.Must(traced(room))
 	_, err := traced(room + 1)
 	check.Equal(t, "status", codeOf(err), mqv2.Code_MESSAGE_PROPERTIES_TOO_LARGE)

@@ -144,6 +144,7 @@ func (c *conversion) adopt(scan *javaScan, phy int64) error {
 	}
 	copyTimer(&c.draft, v, rocketmq.TimerAdoption, rocketmq.NoOrigin)
 	c.draft.Properties = appendNumber(c.draft.Properties, rocketmq.PropTimerDueMs, javaDueMs(v.Properties(), f.outMs))
+	rocketmq.MakeRoom(&c.draft)
 	return c.appendDraft()
 }
 

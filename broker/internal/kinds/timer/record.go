@@ -145,12 +145,14 @@ func draftDelivery(d *message.Draft, v *message.View, topic string, queueID int3
 	d.Topic, d.QueueID = topic, queueID
 	annotate(d, rocketmq.PropTimerEnqueueMs, v.StoreTimestamp())
 	annotate(d, rocketmq.PropTimerDequeueMs, nowMs)
+	rocketmq.MakeRoom(d)
 }
 
 // draftRoll makes d a copy that waits in place of v.
 func draftRoll(d *message.Draft, v *message.View) {
 	copyTimer(d, v, rocketmq.TimerRoll, v.PhyOffset())
 	annotate(d, rocketmq.PropTimerRollTimes, parseNumber(v.Properties().Lookup(rocketmq.PropTimerRollTimes))+1)
+	rocketmq.MakeRoom(d)
 }
 
 // draftCancellation makes d a state record without changes, whose properties name a timer.

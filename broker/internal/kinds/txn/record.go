@@ -90,6 +90,7 @@ func copyHalf(v *message.View, host netip.AddrPort, checks int64) message.Draft 
 	if checks > 0 && len(v.Properties())+countSize <= message.MaxProperties {
 		d.MoreProperties = message.AppendProp(nil, rocketmq.PropTransactionChecks, strconv.FormatInt(checks, 10))
 	}
+	rocketmq.MakeRoom(&d)
 	return d
 }
 
@@ -117,6 +118,7 @@ func moveDraft(x *transaction, v *message.View, host netip.AddrPort, topic strin
 	d := copyHalf(v, host, x.checks)
 	d.Topic = topic
 	d.Properties = message.AppendProp(d.Properties, rocketmq.PropOwner, v.Properties().Lookup(rocketmq.PropOwner))
+	rocketmq.MakeRoom(&d)
 	rocketmq.MarkTransaction.Set(&d, x.id+1) // 0 stands for a new transaction.
 	return d
 }

@@ -87,6 +87,7 @@ func (f *filler) divert(d *message.Draft, dueMs int64) bool {
 
 // address moves a draft to an outbox, and reports whether it has found one.
 func (f *filler) address(d *message.Draft) bool {
+	d.Properties = rocketmq.Shorten(d.Properties, message.MaxProperties-propertyRoom)
 	if len(d.Properties) > message.MaxProperties-propertyRoom {
 		f.stuck = fmt.Errorf("the properties of a message of %q are too long for a handover", d.Topic)
 		return false
