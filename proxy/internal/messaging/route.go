@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,8 +17,9 @@ import (
 )
 
 const (
-	mixedTopic = "MIXED"
-	liteParent = "LITE"
+	mixedTopic    = "MIXED"
+	liteParent    = "LITE"
+	priorityTopic = "PRIORITY"
 	// maxEndpointBytes bounds the endpoints, which a route repeats for every queue.
 	maxEndpointBytes = 2048
 	allQueues        = -1
@@ -107,7 +109,18 @@ func (s *Service) route(c *call, name *mqv2.Resource, e *mqv2.Endpoints) (*upstr
 			"the endpoints are missing or longer than %d bytes", maxEndpointBytes)
 	}
 	topic, err := s.Cluster.Topic(c.ctx, name.Name, false)
+	if err == nil && topic.Type == priorityTopic && c.rejectsPriority() {
+		topic = new(*topic)
+		topic.Type = mqv2.MessageType_NORMAL.String()
+	}
 	return topic, e, err
+}
+
+// rejectsPriority reports whether the client is a Java client before 5.2. It fails on a route or an
+// assignment that lists the type PRIORITY (MessageType.fromProtobuf), although it can consume such messages.
+func (c *call) rejectsPriority() bool {
+	version := c.metadata("x-mq-client-version")
+	return c.language() == code.Java && (strings.HasPrefix(version, "5.0.") || strings.HasPrefix(version, "5.1."))
 }
 
 func queueOf(

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
@@ -66,5 +68,24 @@ func TestQueryAssignment(t *testing.T) {
 		c.B.On(code.GetSubscriptionGroupConfig, fake.Refuse(code.SystemBusy), fake.Answer(nil, "{}"))
 		c.expect(mqv2.Code_TOO_MANY_REQUESTS, "QueryAssignment", "$T $G")
 		c.expect(mqv2.Code_FORBIDDEN, "QueryAssignment", "$T $G")
+	})
+}
+
+func TestAnEarlyJavaClientIsNotToldOfTheTypePriority(t *testing.T) {
+	run(t, nil, func(c *client) {
+		c.SetTopic("t", "PRIORITY", fake.Queues("a", 1, 1))
+		c.A.On(code.GetSubscriptionGroupConfig, fake.Answer(nil, "{}"))
+		for _, k := range []struct{ language, version, want string }{
+			{"JAVA", "5.0.8", "[NORMAL]"}, {"JAVA", "5.1.0", "[NORMAL]"},
+			{"JAVA", "5.2.0", "[PRIORITY]"}, {"PYTHON", "5.1.0", "[PRIORITY]"},
+		} {
+			other := *c
+			other.ctx = metadata.NewOutgoingContext(c.ctx,
+				metadata.Pairs("x-mq-client-id", "me", "x-mq-language", k.language, "x-mq-client-version", k.version))
+			route := other.open("QueryRoute", "$T").next().(*mqv2.QueryRouteResponse)
+			check.Equal(c, "route of "+k.version, fmt.Sprint(route.MessageQueues[0].AcceptMessageTypes), k.want)
+			assigned := other.open("QueryAssignment", "$T $G").next().(*mqv2.QueryAssignmentResponse).Assignments
+			check.Equal(c, "assignment", fmt.Sprint(assigned[0].MessageQueue.AcceptMessageTypes), k.want)
+		}
 	})
 }
