@@ -16,7 +16,8 @@ import (
 type Pusher interface {
 	// Write takes a batch whose counts cover the time from start to end. It must not keep the batch.
 	Write(ctx context.Context, batch *dto.MetricFamily, start, end time.Time) error
-	// Flush sends the batches that Write has buffered.
+	// Flush sends the batches that Write has buffered. It may keep those of a failed request, and then
+	// sends them at its next call.
 	Flush(ctx context.Context) error
 	Close()
 }
@@ -61,10 +62,14 @@ func (e *Endpoint) pushPeriodically(ctx context.Context) {
 	start, failing := time.Now(), false
 	for range lifecycle.Ticks(ctx, clock.Real{}, e.pushInterval(), nil) {
 		end := time.Now()
-		err := e.push(ctx, &increases, start, end)
-		if e.opts.Keys.MetricsInDelta {
-			increases.endRound(err == nil)
-			start = end
+		// Nothing is collected until an earlier request has been repeated, so the next increases cover the outage.
+		err := e.pusher.Flush(ctx)
+		if err == nil {
+			err = e.push(ctx, &increases, start, end)
+			if e.opts.Keys.MetricsInDelta {
+				increases.endRound(err == nil)
+				start = end
+			}
 		}
 		switch {
 		case err != nil && !failing && ctx.Err() == nil:

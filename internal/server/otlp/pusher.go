@@ -20,9 +20,11 @@ import (
 	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
 	resourcepb "go.opentelemetry.io/proto/slim/otlp/resource/v1"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/castor-mq/castor/internal/telemetry"
@@ -136,11 +138,15 @@ func (p *pusher) send(ctx context.Context) error {
 	request := &collectorpb.ExportMetricsServiceRequest{ResourceMetrics: []*metricspb.ResourceMetrics{
 		{Resource: p.resource, ScopeMetrics: []*metricspb.ScopeMetrics{scope}},
 	}}
-	p.pending, p.pendingBytes = nil, 0
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, p.headers), p.timeout)
 	defer cancel()
 	var response collectorpb.ExportMetricsServiceResponse
-	if err := p.conn.Invoke(ctx, exportMethod, request, &response); err != nil {
+	err := p.conn.Invoke(ctx, exportMethod, request, &response)
+	if !p.repeats(err) {
+		p.pending = nil
+		p.pendingBytes = 0
+	}
+	if err != nil {
 		return fmt.Errorf("metricsGrpcExporterTarget: %w", err)
 	}
 	if partial := response.GetPartialSuccess(); partial.GetRejectedDataPoints() > 0 {
@@ -148,6 +154,16 @@ func (p *pusher) send(ctx context.Context) error {
 			partial.RejectedDataPoints, partial.ErrorMessage)
 	}
 	return nil
+}
+
+// repeats reports whether a request stays for the next Flush. Only increases need that, because the next
+// totals include what has failed. The codes are those that OTLP allows a client to retry.
+func (p *pusher) repeats(err error) bool {
+	switch status.Code(err) {
+	case codes.Canceled, codes.DeadlineExceeded, codes.Aborted, codes.OutOfRange, codes.Unavailable, codes.DataLoss:
+		return p.temporality == metricspb.AggregationTemporality_AGGREGATION_TEMPORALITY_DELTA
+	}
+	return false
 }
 
 func (p *pusher) Close() { _ = p.conn.Close() }

@@ -13,7 +13,9 @@ import (
 	metricspb "go.opentelemetry.io/proto/slim/otlp/metrics/v1"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -113,15 +115,24 @@ func TestEverySeriesArrives(t *testing.T) {
 	}
 }
 
-func TestDeltasContinueAfterATimeout(t *testing.T) {
-	target, received := startCollector(t, 1)
+func TestDeltasOutlastFailedPushes(t *testing.T) {
+	target, received := startCollector(t, 2)
 	startPushing(t, 1, conf.Metrics{
 		MetricsGrpcExporterTarget: target, MetricGrpcExporterTimeOutInMills: 500, MetricsInDelta: true,
 	})
-	h := await(t, received, "size").GetHistogram()
 	const delta = metricspb.AggregationTemporality_AGGREGATION_TEMPORALITY_DELTA
-	if h.AggregationTemporality != delta || h.DataPoints[0].Count != 0 {
-		t.Errorf("got %v", h)
+	for _, want := range []uint64{6, 0} {
+		h := await(t, received, "size").GetHistogram()
+		if h.AggregationTemporality != delta || len(h.DataPoints) != 1 || h.DataPoints[0].Count != want {
+			t.Errorf("got %v, want the count %d", h, want)
+		}
+	}
+}
+
+func TestARequestThatTheCollectorRefusesIsNotRepeated(t *testing.T) {
+	p := pusher{temporality: metricspb.AggregationTemporality_AGGREGATION_TEMPORALITY_DELTA}
+	if p.repeats(status.Error(codes.InvalidArgument, "")) {
+		t.Error("it would block all later pushes")
 	}
 }
 
