@@ -75,6 +75,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement, LMQs: b.derived.lmqs, Dedup: b.dedup}
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
 	processes := alerts.NewProcesses(b.clk)
+	h.Clients.Proxies = &h.Proxies
 	h.Proxies.Clock, h.Proxies.Heard = b.clk, processes.PutProxy
 	h.Quotas = rpc.QuotaHandlers{Access: b.access, Report: b.reportQuotas}
 

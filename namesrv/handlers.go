@@ -15,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/remoting"
@@ -88,6 +89,10 @@ func checkName(field, name string) error {
 	return nil
 }
 
+// proxyRetryTopic is the topic whose route tells Apache's tools where to ask for the members of
+// adminext.ProxyGroup. Castor's proxies create no such topic, but every broker can answer.
+const proxyRetryTopic = "%RETRY%" + adminext.ProxyGroup
+
 func (l *listener) getRoute(r *remoting.Request, h *header.GetRouteInfoRequest) error {
 	s := l.Server
 	cfg := s.cfg.Load()
@@ -106,6 +111,9 @@ func (l *listener) getRoute(r *remoting.Request, h *header.GetRouteInfoRequest) 
 		}
 		<-s.warmup.done
 		text = s.view.routeAt(l.index, h.Topic, legacy, zone)
+	}
+	if text == nil && h.Topic == proxyRetryTopic {
+		text = s.view.routeAt(l.index, rocketmq.SelfTestTopic, legacy, zone)
 	}
 	if text == nil {
 		s.metrics.unknownRoutes.Inc()

@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +10,9 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/internal/version"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 func TestABrokerListsTheProxy(t *testing.T) {
@@ -44,4 +47,19 @@ func TestEveryReplicaLearnsOfTheProxyAndItsStop(t *testing.T) {
 		check.Eventually(t, "the announcements", func() bool { return heard(false) == 2 })
 	})
 	check.Equal(t, "replicas that know of the stop", heard(true), 2)
+}
+
+// The test takes the steps of Java's examineConsumerConnectionInfo, which RocketMQ Studio calls.
+func TestStudioFindsTheProxy(t *testing.T) {
+	t.Parallel()
+	c := start(t, shared, nil)
+	tool := testcluster.NewClient(t, nil)
+	const group = "CID_DefaultHeartBeatSyncerTopic"
+	reply := tool.OK(shared.Names, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "%RETRY%" + group}, nil)
+	broker := testcluster.Body[body.TopicRouteData](t, reply).BrokerDatas[0].BrokerAddrs[0]
+	check.Eventually(t, "the proxy is a member", func() bool {
+		h := &header.GetConsumerConnectionListRequest{ConsumerGroup: group}
+		reply, err := tool.Call(broker, code.GetConsumerConnectionList, h, nil)
+		return err == nil && strings.Contains(string(reply.Body), fmt.Sprintf(`"127.0.0.1:%d"`, c.server.Addr().Port))
+	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -12,7 +13,10 @@ import (
 )
 
 // ClientHandlers serves heartbeats and the queries for connected clients.
-type ClientHandlers struct{ *Adapter }
+type ClientHandlers struct {
+	*Adapter
+	Proxies *ProxyHandlers
+}
 
 // Heartbeat serves HEART_BEAT.
 func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatRequest) error {
@@ -70,6 +74,9 @@ func (x *ClientHandlers) Consumers(r *remoting.Request, h *header.GetConsumerCon
 		}
 	}
 	list, missing := x.othersFor(r).Consumers(h.ConsumerGroup, list)
+	if h.ConsumerGroup == adminext.ProxyGroup {
+		list = x.Proxies.addMembers(list, peerAddr(r).Addr())
+	}
 	if list == nil {
 		return notFound(code.ConsumerNotOnline, "the consumer group["+h.ConsumerGroup+"] not online", missing)
 	}

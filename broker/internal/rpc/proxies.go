@@ -2,12 +2,16 @@ package rpc
 
 import (
 	"maps"
+	"net"
+	"net/netip"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -58,6 +62,30 @@ func (x *ProxyHandlers) List(r *remoting.Request) error {
 	defer x.mu.Unlock()
 	x.expireLocked()
 	return replyJSON(r, slices.AppendSeq([]adminext.Proxy{}, maps.Values(x.proxies)))
+}
+
+// addMembers adds the proxies to the members of adminext.ProxyGroup, which may be nil. It leaves out
+// those at a loopback address if the asker is elsewhere, and so would reach its own host there.
+func (x *ProxyHandlers) addMembers(list *body.ConsumerConnection, asker netip.Addr) *body.ConsumerConnection {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.expireLocked()
+	for _, p := range x.proxies {
+		if ip, _ := netip.ParseAddr(p.IP); ip.IsLoopback() && !asker.IsLoopback() {
+			continue
+		}
+		if list == nil {
+			list = &body.ConsumerConnection{ConsumeType: "CONSUME_PASSIVELY", MessageModel: "BROADCASTING"}
+		}
+		addr := net.JoinHostPort(p.IP, strconv.Itoa(p.Port))
+		member := body.Connection{
+			ClientAddr: addr, ClientID: addr + "@" + p.Host, Language: code.Go.String(), Version: int32(code.Current),
+		}
+		if !slices.Contains(list.ConnectionSet, member) { // Another replica may have listed it.
+			list.ConnectionSet = append(list.ConnectionSet, member)
+		}
+	}
+	return list
 }
 
 func (x *ProxyHandlers) expireLocked() {

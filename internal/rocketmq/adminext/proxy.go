@@ -26,3 +26,6 @@ type Proxy struct {
 	IP     string `json:"ip"`
 	SeenMs int64  `json:"seenMs"`
 }
+
+// ProxyGroup is the consumer group that Apache's proxies join. RocketMQ Studio takes its members for the proxies.
+const ProxyGroup = "CID_DefaultHeartBeatSyncerTopic"
