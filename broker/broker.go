@@ -21,6 +21,7 @@ package broker
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"sync/atomic"
 
@@ -36,6 +37,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/storage/backup"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/dledger"
@@ -73,6 +75,9 @@ type Broker struct {
 	server  *rpc.Server
 	metrics *metrics.Exporter
 
+	// discovery has the configuration for the services that call name servers or controllers.
+	discovery *discovery.Broker
+
 	serving atomic.Bool // Run has started the services and is not stopping them.
 
 	services
@@ -94,6 +99,7 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 	b.guardClock(o.Clock)
 	b.settings, cfg = settings.Load(cfg, b.fs, b.log)
 	b.conf.Store(cfg)
+	b.discovery = &discovery.Broker{Configured: b.conf.Load, Resolver: net.DefaultResolver, Log: b.log}
 	if err := b.open(cfg, o.Ports, o.Objects); err != nil {
 		return nil, errors.Join(err, b.abandon())
 	}
@@ -126,7 +132,7 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 		return err
 	}
 	b.access, err = access.New(access.Deps{
-		Config: b.conf.Load, Clock: b.clk, FS: b.fs, Log: b.log, State: b.derived.users,
+		Config: b.discovery.Config, Clock: b.clk, FS: b.fs, Log: b.log, State: b.derived.users,
 	})
 	if err != nil {
 		return err

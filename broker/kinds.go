@@ -170,7 +170,7 @@ func startTimers(b *Broker) kind.Service {
 		Store: b.store, Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Topic: b.meta.Topic,
 		State: b.derived.timers, Replication: b.ha, Delivered: b.countDelayed, Refusals: b.refusals,
-		ForeignUntilMs: (&retire.Namesake{Config: b.conf.Load, Transport: b.client}).TimersUntilMs,
+		ForeignUntilMs: (&retire.Namesake{Config: b.discovery.Config, Transport: b.client}).TimersUntilMs,
 		Removals:       b.store.Removals,
 	})
 	return kind.Service{
@@ -212,7 +212,7 @@ func startPop(b *Broker) kind.Service {
 func startRetirement(b *Broker) kind.Service {
 	b.retirement = retire.New(retire.Deps{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
-		Config: b.conf.Load, Clock: b.clk, Log: b.log, FS: b.fs, Journal: b.journal, Meta: b.meta,
+		Config: b.discovery.Config, Clock: b.clk, Log: b.log, FS: b.fs, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, State: b.derived.retirement, Transport: b.client, StageChanged: b.names.RegisterAll,
 		Kinds: &b.kinds, Progress: b.progress, Subscribers: b.sessions.Subscribers,
 		AdmitsTimers: b.timers.HasRoom, Static: b.static, Removals: b.store.Removals,

@@ -30,6 +30,8 @@ func (b *Broker) Run(ctx context.Context) error {
 	auth.OfferUsers(ctx, func(name string) *auth.User { u, _ := b.access.User(name); return u })
 	storage := lifecycle.New(context.WithoutCancel(ctx)) // The store must outlive the services.
 	storage.Go("store", b.store.Run)
+	b.discovery.Refresh(ctx)
+	storage.Go("discovery", b.discovery.Run) // A master may wait for its slaves before the services start.
 	if started, err := b.takeRole(ctx); !started {
 		b.journal.Close()
 		return errors.Join(err, storage.Stop(), b.abandon())

@@ -217,13 +217,13 @@ func (b *Broker) createClusterServices() (err error) {
 	}
 	b.ha, err = ha.New(ha.Config{
 		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes,
-		Conf: b.conf.Load, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
+		Conf: b.discovery.Config, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,
 		Time:    ha.Time{Outvoted: b.groupClock.Outvoted, Await: b.time.Await},
 		Cluster: b.derived.definitions,
 		Progress: acting.New(acting.Deps{
 			Queues: b.store.Queues, Store: b.store, Tables: b.store.State, CommitLog: b.store.Log,
-			Config: b.conf.Load, Journal: b.journal, Client: b.client, FS: b.fs, Log: b.log,
+			Config: b.discovery.Config, Journal: b.journal, Client: b.client, FS: b.fs, Log: b.log,
 			Settlers: settlers,
 		}),
 	})
@@ -237,13 +237,13 @@ func (b *Broker) createClusterServices() (err error) {
 		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
 	})
 	b.names = registrar.New(registrar.Options{
-		Config: b.conf.Load, Client: b.client, Clock: b.clk, Log: b.log,
+		Config: b.discovery.Config, Client: b.client, Clock: b.clk, Log: b.log,
 		Topics: b.store.State, TopicsVersion: b.meta.TopicsVersion, IsSystemTopic: b.meta.IsSystemTopic,
 		Role: b.registeredRole, HAAddr: b.ha.HAAddr, BoundPort: int(b.storeHost.Port()),
 		QueueMapping: b.meta.QueueMapping,
 	})
 	b.group = &gather.Group{
-		Config: b.conf.Load, Transport: b.client, Log: b.log, Addr: b.names.Addr, Replicated: b.ha.Replicated,
+		Config: b.discovery.Config, Transport: b.client, Log: b.log, Addr: b.names.Addr, Replicated: b.ha.Replicated,
 	}
 	b.ha.OnChange(b.names.RoleChanged)
 	b.meta.Subscribe(meta.Listener{TopicsChanged: b.names.TopicsChanged})

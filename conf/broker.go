@@ -18,6 +18,7 @@ type Broker struct {
 	Transactions
 	Timers
 	Registration
+	Discovery `scope:"process"`
 	Replication
 	MasterSlave
 	Sites

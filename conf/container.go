@@ -3,6 +3,7 @@ package conf
 // Container is the configuration of mqbrokercontainer. Java: BrokerContainerConfig.
 type Container struct {
 	Hosting
+	Discovery
 	Server
 	TLS
 	Metrics

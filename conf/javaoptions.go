@@ -19,6 +19,8 @@ var propertyKeys = map[string]struct {
 	"rocketmq.acl.plain.file":                     {"aclFilePath", false},
 	"rocketmq.home.dir":                           {"rocketmqHome", false},
 	"rocketmq.namesrv.addr":                       {"namesrvAddr", false},
+	"rocketmq.namesrv.domain":                     {"rmqAddressServerDomain", false},
+	"rocketmq.namesrv.domain.subgroup":            {"rmqAddressServerSubGroup", false},
 	"rocketmq.broker.multiPathSplitter":           {"rocketmq.broker.multiPathSplitter", true},
 	"rocketmq.broker.rebalance.lockMaxLiveTime":   {"lockMaxLiveTime", false},
 	"rocketmq.zone":                               {"brokerZone", false},

@@ -39,6 +39,10 @@ type ProxyServer struct {
 	SignWithToolsFile bool `conf:"enableAclRpcHookForClusterMode" default:"false" apply:"deny"`
 	// Name servers, separated by semicolons.
 	NamesrvAddr string `conf:"namesrvAddr" form:"addrs" apply:"restart"`
+	// Host or host:port of an address server, whose list replaces namesrvAddr. The port is 8080 by default.
+	NamesrvDomain string `conf:"namesrvDomain" apply:"restart"`
+	// The address server has the list at /rocketmq/ followed by this name. Empty: nsaddr.
+	NamesrvDomainSubgroup string `conf:"namesrvDomainSubgroup" apply:"restart"`
 	// Controllers to watch for elections. Empty: those that each broker is configured with.
 	ControllerAddr string `conf:"controllerAddr" form:"addrs" apply:"restart"`
 	// The cluster that serves requests which name neither a broker nor a topic.
@@ -130,6 +134,10 @@ func (p *Proxy) complete(_ string, r *Report) {
 	if p.EnableACL {
 		p.AclEnable = p.AclEnable || !p.AuthenticationEnabled
 		r.adjusted("enableACL", "true", "read as aclEnable, unless the proxy or its broker has authenticationEnabled")
+	}
+	if p.MetricCollectorMode == "proxy" {
+		r.add(Finding{Kind: NotSupported, Key: "metricCollectorMode", Value: "proxy",
+			Detail: "the proxy collects no metrics, so the clients' exports fail; use on with metricCollectorAddress"})
 	}
 	if p.ProxyName == "" {
 		p.ProxyName, _ = os.Hostname() // The label may stay empty.

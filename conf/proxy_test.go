@@ -14,6 +14,8 @@ func TestProxyKeysOfEarlierVersions(t *testing.T) {
 		`{"enableACL": true}`:                                "true  [enableACL]",
 		`{"enableACL": false}`:                               "false  []",
 		`{"enableACL": true, "authenticationEnabled": true}`: "false  [enableACL]",
+		`{"metricCollectorMode": "proxy"}`:                   "false  [metricCollectorMode]",
+		`{"metricCollectorMode": "off"}`:                     "false  []",
 		`{"nameSrvAddr": "a:1"}`:                             "false a:1 [nameSrvAddr]",
 		`{"nameSrvAddr": "a:1", "namesrvAddr": "b:1"}`:       "false b:1 [nameSrvAddr]",
 	} {

@@ -131,6 +131,8 @@ type Replication struct {
 	EnableControllerMode bool `conf:"enableControllerMode" default:"false" apply:"startup" scope:"process"`
 	// Controllers, host:port separated by semicolons.
 	ControllerAddr string `conf:"controllerAddr" form:"addrs" apply:"hot" scope:"process"`
+	// Use every IP address of each name in controllerAddr as a controller.
+	FetchControllerAddrByDnsLookup bool `conf:"fetchControllerAddrByDnsLookup" default:"false" apply:"restart" scope:"process"`
 	// Controllers consider the broker dead after this time without a heartbeat.
 	ControllerHeartBeatTimeoutMills int64 `conf:"controllerHeartBeatTimeoutMills" default:"800" min:"100" unit:"ms" apply:"restart" scope:"process"`
 	// Among equally suitable replicas, the one with the lowest value is elected.

@@ -29,6 +29,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/internal/version"
@@ -48,6 +49,8 @@ const relayDrainTimeout = 3 * time.Second
 type Options struct {
 	// Log may be nil.
 	Log *zap.Logger
+	// Redirect returns the address to dial for one that a route names. It may be nil.
+	Redirect func(addr string) string
 }
 
 // Server is a proxy.
@@ -77,6 +80,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	if s.certs, err = remoting.NewTLS(cfg.TLS, vfs.OS{}, clock.Real{}, log); err != nil {
 		return nil, err
 	}
+	s.certs.Redirect(o.Redirect)
 	if s.guard, err = guard.New(cfg, log); err != nil {
 		return nil, err
 	}
@@ -88,8 +92,8 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	}
 	s.cluster = upstream.New(upstream.Config{
 		NameServers: nameServers, Controllers: controllers, ClusterName: cfg.RocketMQClusterName,
-		Credentials: s.guard.Own,
-		TLS:         s.certs, Log: log,
+		AddressServer: addressServer(cfg), Credentials: s.guard.Own,
+		TLS: s.certs, Log: log,
 	})
 	requests := &limits.Budget{Name: limits.RequestBytes, Limit: cfg.BufferBytes, Refusals: s.refusals}
 	s.messaging = messaging.New(messaging.Options{
@@ -113,6 +117,14 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// addressServer returns the URL of the list of name servers, or "".
+func addressServer(cfg *conf.Proxy) string {
+	if cfg.NamesrvDomain == "" {
+		return ""
+	}
+	return discovery.URL(cfg.NamesrvDomain, cfg.NamesrvDomainSubgroup)
 }
 
 func listenAddrs(cfg *conf.Proxy) (addrs []string) {

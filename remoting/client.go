@@ -138,11 +138,12 @@ func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, err error) {
 		nc, err = n.Dial(ctx, addr)
 		return nc, nil, err
 	}
-	if nc, err = cl.cluster.dialMember(ctx, addr, cl.origin); nc != nil || err != nil {
+	target := cl.cluster.target(addr)
+	if nc, err = cl.cluster.dialMember(ctx, target, cl.origin); nc != nil || err != nil {
 		return nc, nil, err
 	}
 	d := net.Dialer{KeepAliveConfig: keepAlive}
-	if nc, err = d.DialContext(ctx, "tcp", addr); err != nil {
+	if nc, err = d.DialContext(ctx, "tcp", target); err != nil {
 		return nil, nil, err
 	}
 	tcp = nc.(*net.TCPConn)

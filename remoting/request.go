@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -87,6 +88,7 @@ type Ticket struct {
 	held        bool
 	failed      bool
 	ignoresCode bool // The peer takes any answer for a success.
+	givesUp     bool // The request is a send that the peer does not repeat after SYSTEM_BUSY.
 }
 
 // Park tells that the request will be answered later through the ticket.
@@ -113,6 +115,7 @@ func (r *Request) ticket() Ticket {
 	// It also reads a refused list of members as empty, and drops its queues.
 	t.ignoresCode = (t.code == code.ConsumerSendMsgBack || t.code == code.GetConsumerListByGroup) &&
 		r.Language == code.Go && r.Version < code.V5_0_0
+	t.givesUp = rocketmq.GivesUpWhenBusy(t.code, r.Version)
 	return t
 }
 
@@ -173,6 +176,10 @@ func (t Ticket) Fail(err error) {
 }
 
 func (t Ticket) put(rc code.Response, remark string, h header.Appender, b []byte, more Body) {
+	if t.givesUp && rc == code.SystemBusy {
+		rc = code.ServiceNotAvailable
+		remark = rocketmq.MarkBusy(remark)
+	}
 	outcome := Oneway
 	withheld := t.ignoresCode && (rc == code.SystemBusy ||
 		t.code == code.ConsumerSendMsgBack && (rc == code.ServiceNotAvailable || rc == code.SystemError))

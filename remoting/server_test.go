@@ -589,3 +589,25 @@ func TestConnectionsClosedFromEverySide(t *testing.T) {
 		}
 	})
 }
+
+func TestABusySendGetsACodeThatItsClientRetries(t *testing.T) {
+	busy := func(*Request) error { return code.New(code.SystemBusy, "wait") }
+	srv, _ := startServer(t, ServerConfig{},
+		table(Route{Code: code.SendMessageV2, Serve: busy}, Route{Code: code.PullMessage, Serve: busy}))
+	for _, c := range []struct {
+		request code.Request
+		version code.Version
+		want    code.Response
+		remark  string
+	}{
+		{code.SendMessageV2, code.V4_9_4, code.ServiceNotAvailable, "[OVERLOAD]wait"},
+		{code.SendMessageV2, code.V5_3_1, code.SystemBusy, "wait"},
+		{code.PullMessage, code.V4_9_4, code.SystemBusy, "wait"},
+	} {
+		cl := newClient(t, nil)
+		cl.Represent(Origin{Language: code.Java, Version: c.version})
+		r := check.Must(cl.Call(t.Context(), srv.at(), c.request, nil, nil))
+		check.Equal(t, "code", code.Response(r.Code), c.want)
+		check.Equal(t, "remark", string(r.Remark), c.remark)
+	}
+}

@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/auth/membership"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/pemfile"
 	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/telemetry/servercert"
 )
@@ -74,7 +75,8 @@ type TLS struct {
 	server atomic.Pointer[tls.Config] // nil: no TLS connection is taken
 	client atomic.Pointer[identity]   // what outgoing connections show and believe
 
-	cluster cluster
+	cluster  cluster
+	redirect func(addr string) string // See Redirect.
 
 	seen map[string]stamp // NewTLS and Run only: the files as they were looked at last
 }
@@ -321,10 +323,10 @@ func (t *TLS) pair(certPath, keyPath, password string) (tls.Certificate, error) 
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	if key, err = decryptKey(key, password); err != nil {
+	if key, err = decryptKey(pemfile.Clean(key), password); err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s: %w", keyPath, err)
 	}
-	pair, err := tls.X509KeyPair(cert, key)
+	pair, err := tls.X509KeyPair(pemfile.Clean(cert), key)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s and %s: %w", certPath, keyPath, err)
 	}

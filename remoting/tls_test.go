@@ -460,3 +460,60 @@ func TestPermissiveModeServesTLSWithoutCertificate(t *testing.T) {
 		}
 	}
 }
+
+func TestPEMFilesOfAnyEditorAreRead(t *testing.T) {
+	for name, change := range map[string]func(string) string{
+		"CRLF":             func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
+		"byte order mark":  func(s string) string { return "\uFEFF" + s },
+		"no last line end": strings.TrimSpace,
+		"UTF-16": func(s string) string {
+			return "\xFF\xFE" + strings.Join(strings.Split(s, ""), "\x00") + "\x00"
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPKI(t)
+			p.install("server")
+			for _, file := range []string{"ca.pem", "server.pem", "server.key"} {
+				p.put(file, []byte(change(string(check.Must(os.ReadFile(p.path(file)))))))
+			}
+			keys := p.serverKeys()
+			keys.TLSServerTrustCertPath = p.path("ca.pem")
+			p.load(keys)
+		})
+	}
+}
+
+func TestABundleMayHoldAnAuthorityWithANegativeSerialNumber(t *testing.T) {
+	p := newPKI(t)
+	good, _ := p.issue("good", p.newKey())
+	block, _ := pem.Decode(good)
+	serial := []byte{2, 1, byte(100 + p.last)}
+	block.Bytes = bytes.Replace(block.Bytes, serial, []byte{2, 1, 0x80}, 1)
+	negative := pem.EncodeToMemory(block)
+	_, err := parseAuthorities(negative)
+	check.Equal(t, "refused alone", err != nil, true)
+	check.Must(parseAuthorities(append(negative, good...)))
+}
+
+func TestARedirectedClientChecksTheNameThatItWasGiven(t *testing.T) {
+	p := newPKI(t)
+	key := p.newKey()
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(7), DNSNames: []string{"localhost"}, NotAfter: time.Now().Add(time.Hour),
+	}
+	der := check.Must(x509.CreateCertificate(rand.Reader, template, p.ca, key.Public(), p.key))
+	p.write("server.pem", "CERTIFICATE", der)
+	p.write("server.key", "PRIVATE KEY", check.Must(x509.MarshalPKCS8PrivateKey(key)))
+	verifying := conf.TLS{TLSEnable: true, TLSClientAuthServer: true, TLSClientTrustCertPath: p.path("ca.pem")}
+	for name, keys := range map[string][2]conf.TLS{
+		"TLS":    {p.serverKeys(), verifying},
+		"secret": {p.secretKeys("one", "a"), p.secretKeys("two", "a")},
+	} {
+		addr := startMember(t, p.load(keys[0]))
+		own := p.load(keys[1])
+		own.Redirect(func(string) string { return addr })
+		if got := registerWith(t, own, "localhost:0"); got == "no connection" {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}

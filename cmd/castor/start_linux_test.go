@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -261,4 +263,22 @@ func TestLocalProxyFollowsThePasswordOfTheFirstUser(t *testing.T) {
 			c.boot("again", "sh mqbroker --enable-proxy", keys)
 		}
 	}
+}
+
+func TestLocalModeWithAnAddressServerAndAnUnreachableBrokerIP1(t *testing.T) {
+	c := install(t, 197)
+	c.boot("names", "sh mqnamesrv", "")
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintln(w, c.host+":9876")
+	}))
+	defer web.Close()
+	// Nothing listens on brokerIP1.
+	c.boot("local", "sh mqbroker --enable-proxy", smallBroker+"brokerIP1=127.0.198.1 "+
+		"fetchNamesrvAddrByAddressServer=true rmqAddressServerDomain="+web.Listener.Addr().String())
+	tool := testcluster.NewClient(t, nil)
+	send := &header.SendMessageRequestV2{ProducerGroup: "P", Topic: "a", BName: "a"}
+	check.Succeeds(t, func() error {
+		_, err := tool.Call(c.host+":8080", code.SendMessageV2, send, []byte("a"))
+		return err
+	}, testcluster.NoMaster, testcluster.NoRoute)
 }

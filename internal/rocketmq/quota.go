@@ -23,3 +23,32 @@ func QuotaCode(version code.Version) code.Response {
 	}
 	return code.SystemBusy
 }
+
+// overloadMarker begins Apache RocketMQ's remark for a full queue of requests.
+const overloadMarker = "[OVERLOAD]"
+
+// GivesUpWhenBusy reports whether a request is a send that a client of this version repeats after
+// SERVICE_NOT_AVAILABLE, but not after SYSTEM_BUSY. Version 0 means that the request names none.
+func GivesUpWhenBusy(request code.Request, version code.Version) bool {
+	isSend := request == code.SendMessage || request == code.SendMessageV2 || request == code.SendBatchMessage
+	return isSend && version > 0 && version < firstToRetryBusy
+}
+
+// IsBusyRefusal reports whether a SERVICE_NOT_AVAILABLE with this remark stands for SYSTEM_BUSY, and
+// so comes from a master that serves.
+func IsBusyRefusal(remark []byte) bool {
+	for _, marker := range [...]string{QuotaMarker, overloadMarker, "[PC_SYNCHRONIZED]", "[TIMEOUT_CLEAN_QUEUE]"} {
+		if bytes.HasPrefix(remark, []byte(marker)) {
+			return true
+		}
+	}
+	return false
+}
+
+// MarkBusy returns the remark of a SYSTEM_BUSY in a form that IsBusyRefusal recognizes.
+func MarkBusy(remark string) string {
+	if IsBusyRefusal([]byte(remark)) {
+		return remark
+	}
+	return overloadMarker + remark
+}

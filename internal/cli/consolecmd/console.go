@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/pemfile"
 	"github.com/castor-mq/castor/internal/cli"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/console"
@@ -41,7 +42,7 @@ func Run(ctx context.Context, args []string) (err error) {
 		return errors.New("give -n HOST:PORT or set NAMESRV_ADDR")
 	}
 	if *certFile != "" || *keyFile != "" {
-		pair, err := tls.LoadX509KeyPair(*certFile, *keyFile)
+		pair, err := pemfile.ReadPair(*certFile, *keyFile)
 		if err != nil {
 			return fmt.Errorf("-cert and -key: %w", err)
 		}

@@ -11,10 +11,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/castor-mq/castor/internal/base/pemfile"
 )
 
 const (
@@ -46,7 +47,7 @@ func (c *clusterFiles) planAuthority(now time.Time) (err error) {
 
 // readCertificates returns the certificates of a PEM file, without any private key beside them.
 func readCertificates(path string) (certs []byte, _ error) {
-	text, err := os.ReadFile(path)
+	text, err := pemfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -61,9 +62,14 @@ func readCertificates(path string) (certs []byte, _ error) {
 	return certs, nil
 }
 
+// keyPair parses files of the folder, which an operator may have edited.
+func keyPair(cert, key []byte) (tls.Certificate, error) {
+	return tls.X509KeyPair(pemfile.Clean(cert), pemfile.Clean(key))
+}
+
 // issuer returns the cluster's own authority, or nil if it has the operator's certificates.
 func (c *clusterFiles) issuer() *tls.Certificate {
-	pair, err := tls.X509KeyPair(c.shared[authorityFile], c.shared[authorityKeyFile])
+	pair, err := keyPair(c.shared[authorityFile], c.shared[authorityKeyFile])
 	if err != nil {
 		return nil
 	}
@@ -74,9 +80,9 @@ func (c *clusterFiles) issuer() *tls.Certificate {
 func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (cert, key []byte, err error) {
 	o, issuer := c.options, c.issuer()
 	if o.cert != "" {
-		cert, err = os.ReadFile(strings.ReplaceAll(o.cert, hostMark, name))
+		cert, err = pemfile.Read(strings.ReplaceAll(o.cert, hostMark, name))
 		if err == nil {
-			key, err = os.ReadFile(strings.ReplaceAll(o.key, hostMark, name))
+			key, err = pemfile.Read(strings.ReplaceAll(o.key, hostMark, name))
 		}
 		if err == nil {
 			err = c.verify(cert, key, now)
@@ -110,7 +116,7 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 // uncovered returns the names of a host that its certificate lacks. That is no error, because
 // clients may use another name, and a public authority signs no private address.
 func (c *clusterFiles) uncovered(name string) []string {
-	pair, err := tls.X509KeyPair(c.hosts[name][certFile], c.hosts[name][keyFile])
+	pair, err := keyPair(c.hosts[name][certFile], c.hosts[name][keyFile])
 	return slices.DeleteFunc(c.file.ClientNames(name), func(n string) bool {
 		return err == nil && pair.Leaf.VerifyHostname(n) == nil
 	})
@@ -121,14 +127,14 @@ func (c *clusterFiles) verify(cert, key []byte, now time.Time, names ...string) 
 	if strings.Contains(string(key), "ENCRYPTED") {
 		return errors.New("the private key has a password; remove it with openssl pkey")
 	}
-	pair, err := tls.X509KeyPair(cert, key)
+	pair, err := keyPair(cert, key)
 	if err != nil {
 		return err
 	}
 	check := x509.VerifyOptions{CurrentTime: now, Intermediates: x509.NewCertPool()}
-	check.Intermediates.AppendCertsFromPEM(cert)
+	check.Intermediates.AppendCertsFromPEM(pemfile.Clean(cert))
 	if text := c.shared[authorityFile]; text != nil {
-		if check.Roots = x509.NewCertPool(); !check.Roots.AppendCertsFromPEM(text) {
+		if check.Roots = x509.NewCertPool(); !check.Roots.AppendCertsFromPEM(pemfile.Clean(text)) {
 			return errors.New("the file of the authority holds no PEM certificate")
 		}
 	}

@@ -102,7 +102,7 @@ func inheritedKeys(c *conf.Container, file string) (map[string]string, error) {
 	}
 	keys, known := map[string]string{"listenPort": "6888"}, conf.Keys(&conf.Broker{})
 	for _, k := range known {
-		if k.Group != "Server" && k.Group != "TLS" {
+		if k.Group != "Server" && k.Group != "TLS" && k.Group != "Discovery" {
 			continue
 		}
 		if value := conf.Values(c, []string{k.Name})[k.Name]; value != k.Default {

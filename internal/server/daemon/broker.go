@@ -97,6 +97,7 @@ func serveBroker(ctx context.Context, d *daemon, cfg *conf.Broker, started func(
 	if err != nil {
 		return err
 	}
+	d.local.set(b.Addr, cfg.BindAddress)
 	member.AvoidLeading(b.Replaceable)
 	companions := lifecycle.New(context.WithoutCancel(ctx)) // They also run while the broker stops.
 	companions.Go("boot line", func(running context.Context) error {

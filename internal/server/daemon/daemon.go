@@ -57,6 +57,8 @@ type daemon struct {
 	proxy    *conf.Proxy // Set if a proxy runs with the broker.
 	// signsAsFirstUser is set if that proxy has no inner user.
 	signsAsFirstUser bool
+	// local tells the proxy of local mode where the broker listens.
+	local localBroker
 }
 
 // serveFunc loads the configuration, calls accept and startLog, and serves until its context ends.

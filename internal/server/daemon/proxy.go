@@ -53,7 +53,7 @@ func serveProxy(ctx context.Context, d *daemon) error {
 	if err := d.accept(findings, cfg); err != nil {
 		return err
 	}
-	if cfg.NamesrvAddr == "" {
+	if cfg.NamesrvAddr == "" && cfg.NamesrvDomain == "" {
 		return errors.New("a proxy needs name servers: use -n, NAMESRV_ADDR or the setting namesrvAddr")
 	}
 	p, err := proxy.New(cfg, proxy.Options{Log: d.startLog()})
@@ -99,7 +99,12 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if b.NamesrvAddr == "" {
+	if b.NamesrvAddr != "" {
+		p.NamesrvDomain = "" // The proxy must ask the name servers at which its broker registers.
+	} else if b.FetchNamesrvAddrByAddressServer {
+		p.NamesrvDomain = b.RmqAddressServerDomain
+		p.NamesrvDomainSubgroup = b.RmqAddressServerSubGroup
+	} else {
 		f.warnings = append(f.warnings, "the proxy cannot serve clients without namesrvAddr")
 	}
 	p.ProxyMode, p.NamesrvAddr, p.RocketMQClusterName = "LOCAL", b.NamesrvAddr, b.BrokerClusterName
@@ -172,7 +177,7 @@ func withProxy(ctx context.Context, d *daemon, serve func(ctx context.Context, s
 	if d.proxy == nil {
 		return serve(ctx, func() {})
 	}
-	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy")})
+	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy"), Redirect: d.local.redirect})
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (c *Cluster) announce(ctx context.Context, p adminext.Proxy, refused map[st
 	maps.DeleteFunc(refused, func(_ string, at time.Time) bool { return time.Since(at) > refusedPause })
 	addrs := slices.DeleteFunc(c.replicas(), func(addr string) bool { return !refused[addr].IsZero() })
 	req, errs := cluster.Request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}, make([]error, len(addrs))
-	cluster.Parallel(addrs, func(i int, addr string) { errs[i] = c.names.Do(ctx, addr, req) })
+	cluster.Parallel(addrs, func(i int, addr string) { errs[i] = c.names.Load().Do(ctx, addr, req) })
 	for i, err := range errs {
 		if rc := cluster.Code(err); rc == code.NoPermission || rc == code.RequestCodeNotSupported {
 			c.cfg.Log.Info("a broker does not list this proxy", zap.String("broker", addrs[i]), zap.Error(err))

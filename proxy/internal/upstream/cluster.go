@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -46,6 +47,8 @@ var ErrUnknownBroker = errors.New("cannot find broker")
 // Config locates a cluster.
 type Config struct {
 	NameServers []string
+	// AddressServer is empty, or the URL of a list that replaces NameServers once it has been read.
+	AddressServer string
 	// Controllers overrides the controllers that brokers are configured with.
 	Controllers []string
 	// Credentials returns the signer of the proxy's own requests.
@@ -66,7 +69,7 @@ type Cluster struct {
 	tasks        *lifecycle.Group
 	ctx          context.Context  // That of tasks.
 	client       *remoting.Client // For name servers and controllers.
-	names        *cluster.Client
+	names        atomic.Pointer[cluster.Client]
 	refreshes    singleflight.Group
 	refreshFails atomic.Bool
 	topics       cache[string, *Topic]
@@ -80,7 +83,7 @@ type Cluster struct {
 func New(cfg Config) *Cluster {
 	c := &Cluster{cfg: cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{}}
 	c.client.SignWith(func(h header.Appender, data []byte) header.Appender { return cfg.Credentials().Sign(h, data) })
-	c.names = cluster.Via(c.client, nameServerTimeout, cfg.NameServers...)
+	c.names.Store(cluster.Via(c.client, nameServerTimeout, cfg.NameServers...))
 	c.tasks = lifecycle.New(context.Background())
 	c.ctx = c.tasks.Context()
 	c.Shared = c.NewLink(remoting.Origin{Language: code.Go, Version: code.Current}, nil)
@@ -94,6 +97,9 @@ func New(cfg Config) *Cluster {
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.client.Close()
 	defer c.Shared.Close()
+	if c.cfg.AddressServer != "" {
+		c.followAddressServer(ctx)
+	}
 	for ; ctx.Err() == nil; clock.Pause(ctx, refreshInterval) {
 		err := c.refresh(ctx)
 		if err != nil && !c.refreshFails.Load() && ctx.Err() == nil {
@@ -104,6 +110,23 @@ func (c *Cluster) Run(ctx context.Context) error {
 		c.consumers.expire()
 	}
 	return c.tasks.Stop()
+}
+
+// followAddressServer reads the list of name servers now, and then at intervals in the background.
+func (c *Cluster) followAddressServer(ctx context.Context) {
+	list := &discovery.List{Source: c.cfg.AddressServer, Lookup: discovery.Fetch, Log: c.cfg.Log}
+	refresh := func(ctx context.Context) {
+		list.Refresh(ctx)
+		if addrs := list.Addrs(); addrs != nil && !slices.Equal(addrs, c.names.Load().NameServers) {
+			c.names.Store(cluster.Via(c.client, nameServerTimeout, addrs...))
+		}
+	}
+	refresh(ctx)
+	c.Go("address server", func(ctx context.Context) {
+		for clock.Pause(ctx, list.Pause(discovery.Interval)) {
+			refresh(ctx)
+		}
+	})
 }
 
 // Go runs f in the background. The end of Run ends its context, and after that nothing starts.
@@ -194,7 +217,7 @@ func (c *Cluster) group(ctx context.Context, broker string) (*group, error) {
 // refresh reads the table of brokers. Concurrent callers share one request.
 func (c *Cluster) refresh(ctx context.Context) error {
 	done := c.refreshes.DoChan("", func() (any, error) {
-		info, err := c.names.ClusterInfo(c.ctx)
+		info, err := c.names.Load().ClusterInfo(c.ctx)
 		if err == nil {
 			c.update(info)
 		}

@@ -2,6 +2,8 @@ package upstream
 
 import (
 	"context"
+	"errors"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -187,7 +190,20 @@ func (g *group) controllers() ([]string, error) {
 	if keys["enableControllerMode"] != "true" {
 		return nil, nil
 	}
-	return conf.Addrs(keys["controllerAddr"])
+	names, err := conf.Addrs(keys["controllerAddr"])
+	if err != nil || keys["fetchControllerAddrByDnsLookup"] != "true" {
+		return names, err
+	}
+	var all []string
+	for _, name := range names {
+		addrs, lookupErr := discovery.Resolve(ctx, net.DefaultResolver, name)
+		all = append(all, addrs...)
+		err = errors.Join(err, lookupErr)
+	}
+	if len(all) == 0 {
+		return nil, err // The caller keeps the controllers that it knows.
+	}
+	return all, nil
 }
 
 func (g *group) poll(ctx context.Context, controller string) {

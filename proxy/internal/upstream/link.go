@@ -167,7 +167,7 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 
 // Unavailable reports whether a reply asks for the request to be repeated.
 func Unavailable(reply *remoting.Reply) bool {
-	return code.Response(reply.Code) == code.ServiceNotAvailable && !rocketmq.IsQuotaRefusal(reply.Remark)
+	return code.Response(reply.Code) == code.ServiceNotAvailable && !rocketmq.IsBusyRefusal(reply.Remark)
 }
 
 // TryGo sends a request once, without blocking, if the link is connected to the group's master. If

@@ -270,3 +270,14 @@ func TestAWriteStatesItsDeadlineAndEpoch(t *testing.T) {
 		w.A.Count(ping, 2)[1].Expect(w, rocketmq.DeadlineField+"=")
 	})
 }
+
+func TestABusyMasterIsNotUnavailable(t *testing.T) {
+	for remark, want := range map[string]bool{
+		"[OVERLOAD]": false, "[PC_SYNCHRONIZED]": false, "[TIMEOUT_CLEAN_QUEUE]": false, "not the master": true,
+	} {
+		var reply remoting.Reply
+		reply.Code = int32(code.ServiceNotAvailable)
+		reply.Remark = []byte(remark)
+		check.Equal(t, remark, upstream.Unavailable(&reply), want)
+	}
+}

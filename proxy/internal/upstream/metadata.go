@@ -83,7 +83,7 @@ func (c *Cluster) FirstHealthy(brokers []string) string {
 }
 
 func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
-	route, err := c.names.Route(ctx, name)
+	route, err := c.names.Load().Route(ctx, name)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/base/textfile"
+	"github.com/castor-mq/castor/internal/base/pemfile"
 )
 
 const (
@@ -37,7 +37,7 @@ func newTransport(c Config, host, bucket string) (*transport, error) {
 	}
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
-		pem, err := textfile.Read(c.CAFile)
+		pem, err := pemfile.Read(c.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("read CA file: %w", err)
 		}
