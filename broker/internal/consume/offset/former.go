@@ -73,6 +73,10 @@ func isFormerNote(row state.Change) bool {
 		strings.Contains(row.Group, "@"+formerSubject)
 }
 
+// MayBeOutdated reports whether a group has read a deleted topic of the same name, and is not yet known to
+// be in the present queue. It does not allocate.
+func (s *Service) MayBeOutdated(k Key) bool { return s.former(k) != "" }
+
 // Outdated reports whether the offset of a pull may be one of a deleted topic of the same name, and then
 // returns the start of the queue. Only a master can tell, so any other replica returns
 // brokerapi.ErrNotMaster if there is a doubt. Without one it does not allocate.

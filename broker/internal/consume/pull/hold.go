@@ -15,8 +15,9 @@ type heldPull struct {
 	read
 	service   *Service
 	done      completion
-	wasMember bool // the session was in the group when the pull arrived
-	wasMixed  bool // the members of the group differed then
+	boundary  int64 // where the last deletion of the topic's name lay when the pull arrived
+	wasMember bool  // the session was in the group when the pull arrived
+	wasMixed  bool  // the members of the group differed then
 	poll      delivery.Pull
 }
 
@@ -36,6 +37,7 @@ func (s *Service) hold(sess brokerapi.Session, req *brokerapi.PullRequest, r rea
 		Request: h, Owner: r.owner, Key: r.queue, Session: sess, FilterBytes: len(req.Expression),
 		Deadline: s.Clock.Now().Add(timeout),
 	}
+	h.boundary, _ = s.Tables.DeletedBefore(r.key.Topic)
 	h.wasMember, h.wasMixed = h.isMember(), s.Sessions.Group(r.key.Group).Mixed()
 	if r.queue == nil || !s.Polls.Park(&h.poll) {
 		return nil
@@ -67,7 +69,8 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 	} else if err != nil {
 		h.done.Done(nil, err)
 		return true
-	} else if buf.plan.Next != h.offset && h.outdated() || s.accountFor(&h.read, &buf.plan, false) != nil {
+	} else if buf.plan.Next != h.offset && (h.outdated() || h.outlivedTopic()) ||
+		s.accountFor(&h.read, &buf.plan, false) != nil {
 		h.completeEmpty(code.PullRetryImmediately, "the pull must be repeated")
 		return true
 	}
@@ -90,6 +93,13 @@ func (h *heldPull) completeEmpty(rc code.Response, remark string) {
 // outdated reports whether the pull's share of the messages may have changed since it arrived.
 func (h *heldPull) outdated() bool {
 	return h.share != nil || h.service.Sessions.Group(h.key.Group).Mixed() != h.wasMixed
+}
+
+// outlivedTopic reports whether the pull's topic may have been deleted since it arrived. The next topic
+// of that name has the same queue, in which the offset means another message.
+func (h *heldPull) outlivedTopic() bool {
+	boundary, _ := h.service.Tables.DeletedBefore(h.key.Topic) // Retry topics have none.
+	return boundary != h.boundary || h.service.Offsets.MayBeOutdated(h.key)
 }
 
 func (h *heldPull) abandoned() bool { return h.poll.Disconnected() || h.wasMember && !h.isMember() }

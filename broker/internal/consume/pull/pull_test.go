@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -313,6 +314,28 @@ func TestHeldPull(t *testing.T) {
 	f.service.Polls.Close()
 	check.Equal(t, "answer at the shutdown", short.text, "PULL_RETRY_IMMEDIATELY [] 3")
 	f.expect(from(4, holding), "PULL_NOT_FOUND [] 4")
+}
+
+func TestHeldPullDoesNotOutliveItsTopic(t *testing.T) {
+	for _, topic := range []string{"T", message.RetryPrefix + "G"} {
+		f := newFixture(t)
+		f.Meta.Subscribe(meta.Listener{Deleting: f.Offsets.NoteReaders})
+		if topic != "T" { // No boundary marks the deletion of a retry topic.
+			f.PutTopic(topic, 1)
+			f.Put(topic, 0, "A")
+			f.Commit(state.OffsetPut("G", topic, 0, 1))
+		}
+		end := f.Store.Queues.Get(topic, 0).Max()
+		req := from(end, holding, func(r *request) { r.Topic = topic })
+		a := f.pull(req)
+		check.NoError(t, f.Meta.DeleteTopic(topic, meta.ThisGroup))
+		f.PutTopic(topic, 1)
+		for range end + 1 {
+			f.Put(topic, 0, "new")
+		}
+		check.Equal(t, topic, f.wake(a), fmt.Sprint("PULL_RETRY_IMMEDIATELY [] ", end))
+		f.expect(req, "PULL_OFFSET_MOVED [] 0")
+	}
 }
 
 func TestBroadcastPositionFollowsTheClientToAProxy(t *testing.T) {
