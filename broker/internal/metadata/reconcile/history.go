@@ -11,7 +11,7 @@ import (
 const (
 	// youth is how long a store counts as new. After that, all that it has is its own history.
 	youth = time.Hour
-	// founding is how long new groups may create topics before they meet, as the first sends do.
+	// founding is how long a new group may create topics before it meets others, as the first sends do.
 	founding = time.Minute
 	// inherited is the value of a group's part of a topic that it had before it kept entries.
 	inherited = "0"
@@ -131,6 +131,7 @@ func (h *history) isFounding() bool {
 
 // standsAgainst reports whether this history has something of its own beside another one.
 func (h *history) standsAgainst(other *history) bool {
+	isFounding := h.isFounding()
 	return h.has(func(n definition.News, e definition.Entry) bool {
 		switch {
 		case !e.Decided(): // A default is no change, but it may have replaced a deletion.
@@ -140,7 +141,7 @@ func (h *history) standsAgainst(other *history) bool {
 			return true
 		case isPlacement(n, e) && e.Part != h.group && len(other.ended) > 0:
 			return true // A group that joins can spare only its own data.
-		case isPlacement(n, e) && e.Value == inherited:
+		case isPlacement(n, e) && (e.Value == inherited || isFounding):
 			return false
 		}
 		return !other.contents[contentOf(n, e)]
