@@ -89,6 +89,8 @@ type Catalog struct {
 
 	// closing has the topics that are being deleted, or is nil. It changes under topicMu.
 	closing atomic.Pointer[map[string]bool]
+	// untilTrim counts the deleted topics down to the next call of surplusBoundaries. topicMu guards it.
+	untilTrim int
 
 	conflictsMu sync.Mutex
 	conflicts   map[definition.ID]bool // It has every conflict, and some that have ended.

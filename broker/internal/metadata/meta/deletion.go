@@ -18,8 +18,12 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// maxDeletions bounds the names that are remembered for topics which no longer exist.
-const maxDeletions = 10_000
+const (
+	// maxDeletions bounds the names that are remembered for topics which no longer exist.
+	maxDeletions = 10_000
+	// trimEvery is the number of deleted topics between two checks of that bound. A check sorts all names.
+	trimEvery = 100
+)
 
 // Reach says whose data a deletion removes.
 type Reach bool
@@ -232,7 +236,10 @@ func (c *Catalog) commitDeletions(
 	c.logDeletions(effective)
 	// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
 	if exact := c.boundaries(configured); len(exact) > 0 {
-		after = slices.Concat(exact, after, c.surplusBoundaries())
+		after = slices.Concat(exact, after)
+		if c.untilTrim -= len(exact); c.untilTrim <= 0 {
+			after, c.untilTrim = append(after, c.surplusBoundaries()...), trimEvery
+		}
 	}
 	_ = term.CommitAll(after)
 	return configured, nil
