@@ -2,6 +2,8 @@ package proxy_test
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -61,5 +63,22 @@ func TestStudioFindsTheProxy(t *testing.T) {
 		h := &header.GetConsumerConnectionListRequest{ConsumerGroup: group}
 		reply, err := tool.Call(broker, code.GetConsumerConnectionList, h, nil)
 		return err == nil && strings.Contains(string(reply.Body), fmt.Sprintf(`"127.0.0.1:%d"`, c.server.Addr().Port))
+	})
+}
+
+func TestAProxyFindsItsNameServerAtAnAddressServer(t *testing.T) {
+	t.Parallel()
+	mux := http.NewServeMux()
+	mux.HandleFunc("/rocketmq/shop", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintln(w, shared.Names)
+	})
+	web := httptest.NewServer(mux)
+	t.Cleanup(web.Close)
+	c := start(t, shared, keys{
+		"namesrvAddr": "", "namesrvDomain": web.Listener.Addr().String(), "namesrvDomainSubgroup": "shop",
+	})
+	check.Eventually(t, "a route", func() bool {
+		_, err := c.remote(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "SELF_TEST_TOPIC"}, nil)
+		return err == nil
 	})
 }

@@ -55,6 +55,8 @@ func TestDNSYieldsEveryAddressAndKeepsTheLastGoodOnes(t *testing.T) {
 	expect("failed and empty", "127.0.0.2:1;127.0.0.3:1 127.0.0.4:2;[::1]:2", Interval)
 	z["names"] = "127.0.0.5"
 	expect("changed", "127.0.0.5:1 127.0.0.4:2;[::1]:2", Interval)
+	c.FetchNamesrvAddrInterval = 30_000
+	expect("fetchNamesrvAddrInterval", "127.0.0.5:1 127.0.0.4:2;[::1]:2", 30*time.Second)
 	check.Equal(t, "the configured key", c.NamesrvAddr, "names:1")
 
 	c = new(*c)
