@@ -3,13 +3,14 @@ package console
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
 // comparison has the costly findings: how the broker groups' settings differ, and which consumer groups
@@ -40,7 +41,7 @@ func (r *request) troubledGroups(report *status.Status) (list []troubledGroup, _
 	groups, err := lag.Read(r.ctx, r.admin, masters, adminext.BacklogQuery{})
 	lag.SortWorstFirst(groups)
 	for _, g := range groups {
-		if worst := g.Diagnose()[0]; worst.Severity == lag.Critical {
+		if worst := g.Diagnose()[0]; worst.Severity == lag.Critical && !g.Excused {
 			list = append(list, troubledGroup{g.Group, worst})
 		}
 	}
@@ -96,7 +97,7 @@ func (p *page) findings(report *status.Status) *table {
 		if a.Severity == alertrule.Critical {
 			severity = badge(bad, "Critical")
 		}
-		t.add(severity, prose(p.explain(a.Summary)), a.Name, alertAction(a))
+		t.add(severity, prose(p.describeAlert(a)), a.Name, alertAction(a))
 	}
 	for _, name := range slices.Sorted(maps.Keys(report.MoreAlerts)) {
 		text := p.T("Further alerts of this kind: %d", report.MoreAlerts[name])
@@ -114,11 +115,23 @@ func (p *page) findings(report *status.Status) *table {
 	return t
 }
 
+// describeAlert returns an alert with its effects and its remedy.
+func (p *page) describeAlert(a status.Alert) string {
+	parts := []string{p.explain(a.Summary)}
+	for _, e := range a.Effects {
+		parts = append(parts, p.explain(e.Summary))
+	}
+	if a.MoreEffects > 0 {
+		parts = append(parts, p.T("Further findings with this cause: %d.", a.MoreEffects))
+	}
+	return strings.TrimSpace(strings.Join(append(parts, p.explain(a.Remedy)), " "))
+}
+
 // alertAction leads to the page on which an alert is dealt with.
 func alertAction(a status.Alert) cell {
 	switch a.Name {
 	case adminext.ConsumerLagging, adminext.MessagesMissed, adminext.MessagesExpiring, adminext.QueuesUnreadable,
-		adminext.SubscriptionsDiffer, adminext.ClientIDShared, adminext.OrderIgnored:
+		adminext.SubscriptionsDiffer, adminext.ClientIDShared, adminext.OrderIgnored, adminext.FilterFails:
 		return action("Details", href("/group", "group", a.Subject))
 	case adminext.DeadLetters:
 		return action("Details", href("/dead/group", "group", a.Subject))

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

@@ -200,6 +200,9 @@ func (p *page) explainGroup(g find.GroupState) string {
 	switch {
 	case g.State == adminext.Stored:
 		parts[0] = p.T("The consumer group has not received it yet.")
+	case g.State == adminext.Filtered && g.FilterError != "":
+		cause := p.sentence(g.FilterError)
+		parts[0] = p.T("The filter %s cannot be evaluated: %s.", "“"+abbreviate(g.Filter)+"”", cause)
 	case g.State == adminext.Filtered:
 		parts[0] = p.T("The filter %s excludes it.", "“"+abbreviate(g.Filter)+"”")
 	case g.State == adminext.Retried && g.UntilMs != 0:

@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -34,8 +34,10 @@ func TestChineseIsComplete(t *testing.T) {
 		}
 	}
 	for _, r := range alertrule.All() {
-		if chinese()[label(r.Format)] == "" {
-			t.Errorf("%s: no translation of %q", r.Name, r.Format)
+		for _, text := range []string{r.Format, r.Remedy, r.OfflineFormat, r.OfflineRemedy} {
+			if text != "" && chinese()[label(text)] == "" {
+				t.Errorf("%s: no translation of %q", r.Name, text)
+			}
 		}
 	}
 }
@@ -181,7 +183,8 @@ func TestEveryStateReasonAndCauseIsExplained(t *testing.T) {
 
 // englishWords returns the words of a text that are neither names nor terms that Chinese keeps.
 func englishWords(text string) []string {
-	const terms = "apache|embedded|broker|mqadmin|castor|key|id|ms|add|group|retire|status|mirror"
+	const terms = "apache|embedded|broker|mqadmin|castor|key|id|ms|add|group|retire|status|mirror|" +
+		"host|replace|lag|find|true"
 	name := regexp.MustCompile(`(?i)^(` + terms + `|.|.*[\d_%=].*|.*[./:-]\w.*|\W+)$|(?-i:^[A-Z]+$|.[A-Z])`)
 	return slices.DeleteFunc(regexp.MustCompile(`[\w%./=:-]+`).FindAllString(text, -1), name.MatchString)
 }

@@ -111,7 +111,10 @@ func TestStatusText(t *testing.T) {
 		Healthy: true, MoreAlerts: map[string]int{"A": 5}, Unchecked: []status.Reason{{Text: "why"}},
 		Alerts: []status.Alert{
 			{Name: "A", Severity: "warning", Summary: status.Reason{Text: "a\x1b[2J"}},
-			{Name: "B", Severity: "warning", Summary: status.Reason{Text: "b"}},
+			{
+				Name: "B", Severity: "warning", Summary: status.Reason{Text: "b"}, Remedy: status.Reason{Text: "act"},
+				Effects: []status.Alert{{Summary: status.Reason{Text: "effect"}}}, MoreEffects: 2,
+			},
 		},
 		Groups: []status.GroupStatus{{Name: "g", Cluster: "C", ControllerMode: true, Replicas: replicas}},
 	})
@@ -127,6 +130,9 @@ alerts
  warning A: a [2J
  warning A: and 5 more
  warning B: b
+ - effect
+ - and 2 more
+ act
 alerts that are unknown
  why
 needs attention: 7 alerts, 1 check without a result

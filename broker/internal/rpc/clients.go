@@ -33,6 +33,9 @@ func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatReque
 
 // Unregister serves UNREGISTER_CLIENT.
 func (x *ClientHandlers) Unregister(r *remoting.Request, h *header.UnregisterClientRequest) error {
+	if _, lost := r.Ext(adminext.LostClientField); !lost {
+		x.Sessions.NoteGoodbye(SessionOf(r.Conn), h.ConsumerGroup)
+	}
 	x.Sessions.Unregister(SessionOf(r.Conn), h.ProducerGroup, h.ConsumerGroup)
 	return r.OK(nil, nil)
 }

@@ -161,6 +161,9 @@ func (p printer) group(g GroupState) string {
 		text = "the group has not received it yet"
 	case adminext.Filtered:
 		text = "the filter " + strconv.Quote(g.Filter) + " excludes it"
+		if g.FilterError != "" {
+			text += ", because it cannot be evaluated: " + printable(g.FilterError)
+		}
 	case adminext.Retried:
 		if text = "its next attempt is due"; g.UntilMs != 0 {
 			text += " at " + p.time(g.UntilMs)

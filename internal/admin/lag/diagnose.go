@@ -79,6 +79,9 @@ var (
 	noMissCount = reason(Uncertain, "Unknown", "The missed messages could not be counted.")
 	noAge       = reason(Uncertain, "Unknown", "The age of the oldest message could not be read.")
 
+	uncommitted = reason(Well, "Keeping up", "Messages that are read but not committed: %s.")
+	untaken     = reason(Well, "Keeping up", "Messages in queues that the consumer group has never read: %s.")
+
 	well = reason(Well, "Keeping up", "")
 	idle = reason(Idle, "Idle", "")
 )
@@ -150,6 +153,8 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.MoreMisses && !g.Coarse && len(g.Silent) == 0, noMissCount)
 	list.addIf(g.AgeMs == adminext.UnknownAge && !g.Coarse, noAge)
 
+	list.addIf(g.Uncommitted > 0, uncommitted, g.Uncommitted)
+	list.addIf(g.Untaken > 0, untaken, g.Untaken)
 	list.addIf(len(list) == 0 && (g.Clients > 0 || moving), well)
 	list.addIf(len(list) == 0, idle)
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })

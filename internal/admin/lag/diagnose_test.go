@@ -161,3 +161,10 @@ func TestDuration(t *testing.T) {
 		check.Equal(t, "text", Duration(seconds*time.Second).String(), want)
 	}
 }
+
+func TestReadButNotCommittedIsKeepingUp(t *testing.T) {
+	g := late()
+	g.Lag, g.Uncommitted, g.Untaken = 9, 4, 5
+	check.Equal(t, "findings", describe(g), "Keeping up: Messages that are read but not committed: 4. "+
+		"Messages in queues that the consumer group has never read: 5.")
+}

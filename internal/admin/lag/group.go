@@ -84,6 +84,8 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	}
 	g.Trend = sumTrends(g.Trend, g.Lag, b.Trend, b.Lag)
 	g.Lag, g.Retries, g.Postponed = g.Lag+b.Lag, g.Retries+b.Retries, g.Postponed+b.Postponed
+	g.Uncommitted, g.Untaken = g.Uncommitted+b.Uncommitted, g.Untaken+b.Untaken
+	g.Excused = b.Excused && (g.Excused || len(g.Brokers) == 1)
 	g.AgeMs = older(g.AgeMs, b.AgeMs)
 	g.QueueCount += b.QueueCount
 	g.LateQueues += b.LateQueues

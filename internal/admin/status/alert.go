@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
-// maxAlertsOfOneName bounds the alerts in a Status.
+// maxAlertsOfOneName bounds the alerts in a Status, and the effects of each.
 const maxAlertsOfOneName = 20
 
 // Alert is a condition for which a rule of conf/prometheus/alerts.yml fires.
@@ -23,8 +23,17 @@ type Alert struct {
 	Severity string `json:"severity"`
 	// Subject is the address of a server, or the name of a broker group, consumer group or topic.
 	Subject string   `json:"subject"`
-	Args    []string `json:"args"`    // The values for the format. The first is the subject.
-	Summary Reason   `json:"summary"` // The rule's Format with Args.
+	Args    []string `json:"args"`            // The values for the format. The first is the subject.
+	Summary Reason   `json:"summary"`         // The rule's Format with Args.
+	Remedy  Reason   `json:"remedy,omitzero"` // What a person must do. It is empty for an effect.
+	// Effects holds further alerts that have the same cause, and MoreEffects counts those that are left out.
+	Effects     []Alert `json:"effects,omitempty"`
+	MoreEffects int     `json:"moreEffects,omitempty"`
+}
+
+// Concerns reports whether the alert or one of its effects has a subject.
+func (a *Alert) Concerns(subject string) bool {
+	return a.Subject == subject || slices.ContainsFunc(a.Effects, func(e Alert) bool { return e.Subject == subject })
 }
 
 // report adds the findings to a status.
@@ -32,10 +41,18 @@ func (f *findings) report(st *Status) {
 	st.Alerts, st.Unchecked = []Alert{}, f.unchecked
 	slices.SortFunc(st.Unchecked, func(a, b Reason) int { return cmp.Compare(a.Text, b.Text) })
 	counts := map[string]int{}
-	for _, c := range f.merged() {
-		if counts[c.Name]++; counts[c.Name] <= maxAlertsOfOneName {
-			st.Alerts = append(st.Alerts, f.newAlert(c))
+	for _, c := range f.byCause(f.merged()) {
+		if counts[c.Name]++; counts[c.Name] > maxAlertsOfOneName {
+			continue
 		}
+		a := f.newAlert(c.Condition)
+		for _, effect := range c.effects[:min(len(c.effects), maxAlertsOfOneName)] {
+			e := f.newAlert(effect)
+			e.Remedy = Reason{}
+			a.Effects = append(a.Effects, e)
+		}
+		a.MoreEffects = len(c.effects) - len(a.Effects)
+		st.Alerts = append(st.Alerts, a)
 	}
 	slices.SortStableFunc(st.Alerts, func(a, b Alert) int { return cmp.Compare(a.Severity, b.Severity) })
 	for _, a := range st.Alerts {
@@ -53,7 +70,11 @@ func (f *findings) report(st *Status) {
 // merged combines what several servers say of one case. The worst cases of a name come first.
 func (f *findings) merged() (list []adminext.Condition) {
 	values := map[adminext.Condition]float64{}
+	online := map[string]bool{} // By consumer group. One broker that has a member is enough.
 	for _, c := range f.conditions {
+		if c.Name == adminext.ConsumerLagging && !c.Offline {
+			online[c.Subject] = true
+		}
 		key := adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}
 		if alertrule.Named(c.Name).Summed {
 			values[key] += c.Value
@@ -62,12 +83,15 @@ func (f *findings) merged() (list []adminext.Condition) {
 		}
 	}
 	for group, open := range f.openDeadLetters {
+		key := adminext.Condition{Name: adminext.DeadLetters, Subject: group}
 		if open > 0 {
-			values[adminext.Condition{Name: adminext.DeadLetters, Subject: group}] += 0
+			values[key] += 0
+		} else if f.deadLettersComplete { // The newest ones are dealt with too.
+			delete(values, key)
 		}
 	}
 	for c, value := range values {
-		c.Value = value
+		c.Value, c.Offline = value, c.Name == adminext.ConsumerLagging && !online[c.Subject]
 		list = append(list, c)
 	}
 	slices.SortFunc(list, func(a, b adminext.Condition) int {
@@ -93,7 +117,11 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 			values = append(values, text)
 		}
 	}
+	if c.Offline {
+		rule.Format, rule.Remedy = rule.OfflineFormat, rule.OfflineRemedy
+	}
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
+	a.Remedy = Reason{Text: rule.Remedy, ID: rule.Remedy}
 	return a
 }
 

@@ -12,13 +12,13 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 const (
 	electionWindow = 15 * time.Minute
-	maxElections   = 5
 	// maxSilence is the time without a report after which a mirror or proxy counts as down.
 	maxSilence = time.Minute
 )
@@ -26,6 +26,7 @@ const (
 // findings collects the cases of the shipped rules. Here every condition has a subject.
 type findings struct {
 	conditions []adminext.Condition
+	causes     map[caseID][]caseID // By effect, beyond those of the rules.
 	unchecked  []Reason
 	// openDeadLetters has the sums by consumer group, which lack a master if it is not complete.
 	openDeadLetters     map[string]int64
@@ -117,6 +118,10 @@ func (s *survey) findInControllers(f *findings) {
 			f.unchecked = append(f.unchecked, reasonf("the elections: %v", Reason{Text: leaderUnknown}))
 		} else if q.Leader == "" {
 			f.add(adminext.ControllersHaveNoLeader, strings.Join(addrs, ", "), "", 0)
+			for _, addr := range addrs {
+				f.explain(caseID{adminext.ProcessNotReady, addr},
+					caseID{adminext.ControllersHaveNoLeader, strings.Join(addrs, ", ")})
+			}
 		} else if q.Error != "" {
 			f.unchecked = append(f.unchecked,
 				reasonf("the replicas that %s knows: %v", q.Leader, Reason{Text: firstLine(q.Error)}))
@@ -125,7 +130,7 @@ func (s *survey) findInControllers(f *findings) {
 			f.unchecked = append(f.unchecked, reasonf("the elections: %v", reasonOf(q.unchecked)))
 		}
 		for name, g := range q.groups {
-			if n := q.countElections(name, g, s.now); n > maxElections {
+			if n := q.countElections(name, g, s.now); float64(n) > alertrule.Named(adminext.FrequentElections).Limit {
 				f.add(adminext.FrequentElections, name, "", float64(n))
 			}
 			if adminext.CountUnclean(q.elections, name, s.now.UnixMilli()) > 0 {
@@ -158,15 +163,18 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 		}
 	}
 	var outOfSync []string
+	var absent []*brokerReport
 	for _, b := range inService(brokers) {
 		f.findInBroker(b, brokers)
 		if q != nil && b.replica != nil && !slices.Contains(q.groups[name].InSyncReplicas, *b.replica) &&
 			!slices.Contains(q.learners[name], b.replica.BrokerID) && b.Config["asyncLearner"] != "true" {
 			outOfSync = append(outOfSync, strconv.FormatInt(b.replica.BrokerID, 10))
+			absent = append(absent, b)
 		}
 	}
 	if slices.Sort(outOfSync); len(outOfSync) > 0 {
 		f.add(adminext.ReplicaOutOfSync, name, strings.Join(outOfSync, ", "), 0)
+		f.explainByReplicas(caseID{adminext.ReplicaOutOfSync, name}, absent)
 	}
 }
 
@@ -201,7 +209,8 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport) {
 				f.add(c.Name, b.Name, c.Detail, c.Value)
 			}
 		default:
-			f.add(c.Name, cmp.Or(c.Subject, b.Addr), c.Detail, c.Value)
+			c.Subject = cmp.Or(c.Subject, b.Addr)
+			f.conditions = append(f.conditions, c)
 		}
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/alertrule"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/rules"
@@ -175,8 +175,7 @@ var scenarios = []scenario{
 	{func(w *watched) { w.down = []string{"b1"} }, "GroupRefusesSends g; ProcessDown b1", true},
 	{
 		func(w *watched) { w.down = []string{"c1", "c2"} },
-		"ControllersHaveNoLeader c1, c2, c3; ProcessDown c1; ProcessDown c2; " +
-			"ProcessNotReady c3|no leader of the quorum is known", true,
+		"ControllersHaveNoLeader c1, c2, c3; ProcessDown c1; ProcessDown c2", true,
 	},
 	{departs(routeext.Departure{Name: "h", Addr: "h1"}), "GroupRefusesSends h; ProcessDown h1", false},
 	{departs(routeext.Departure{Name: "g", ID: 9, Addr: "removed"}), "", false}, // The controllers know better.
@@ -240,6 +239,7 @@ var scenarios = []scenario{
 	fromMaster(adminext.SubscriptionsDiffer, "G", "T\nc1, c2", 2, "G|T|c1, c2", false),
 	fromMaster(adminext.ClientIDShared, "G", "a\nb\nh:1, h:2", 1, `G|"a\nb"|h:1, h:2`, false),
 	fromMaster(adminext.OrderIgnored, "G", "T", 1, "G|T", false),
+	fromMaster(adminext.FilterFails, "G", "T", 2, "G|2|T", false),
 	fromMaster(adminext.DeadLetters, "G", "", 3, "G|0|3", false),
 	{func(w *watched) {
 		w.dead = map[string]adminext.DeadLetterCount{"open": {Total: 5, Open: 4}, "handled": {Total: 5}}
@@ -276,7 +276,8 @@ func TestEveryShippedRuleShowsInTheStatus(t *testing.T) {
 			t.Errorf("want %q, got %q, problems %q, unchecked %q", c.want, brief(s), s.Problems, s.Unchecked)
 		}
 		for _, a := range s.Alerts {
-			if seen[a.Name] = a; strings.Count(alertrule.Named(a.Name).Format, "%s") != len(a.Args) {
+			if seen[a.Name] = a; strings.Count(alertrule.Named(a.Name).Format, "%s") != len(a.Args) ||
+				a.Remedy.Text == "" {
 				t.Errorf("%s: %s", a.Name, a.Summary)
 			}
 		}

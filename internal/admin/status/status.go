@@ -29,7 +29,7 @@ type Status struct {
 	Groups       []GroupStatus       `json:"groups"`
 	Proxies      []ProxyStatus       `json:"proxies,omitempty"`
 	Certificates []CertificateStatus `json:"certificates,omitempty"`
-	// Alerts has the critical alerts first, and a limited number of each name.
+	// Alerts has one alert for each cause. It has the critical ones first, and a limited number of each name.
 	Alerts []Alert `json:"alerts"`
 	// MoreAlerts counts by name the alerts that are left out.
 	MoreAlerts map[string]int `json:"moreAlerts,omitempty"`
@@ -168,7 +168,7 @@ type TopicSize struct {
 func (s *survey) assess() *Status {
 	st := &Status{Problems: []Reason{}, NameServers: s.nameServers, Quorums: []QuorumStatus{}, Groups: []GroupStatus{}}
 	st.DrainedHosts = s.drainedHosts
-	f := &findings{openDeadLetters: map[string]int64{}, deadLettersComplete: true}
+	f := &findings{causes: map[caseID][]caseID{}, openDeadLetters: map[string]int64{}, deadLettersComplete: true}
 	for _, q := range s.quorums {
 		st.Quorums = append(st.Quorums, q.QuorumStatus)
 	}
@@ -211,6 +211,7 @@ func (s *survey) assess() *Status {
 	s.findInControllers(f)
 	s.findInMirrors(f)
 	s.assessPath(st, f)
+	s.findLostHosts(f)
 	f.report(st)
 	st.Healthy = len(st.Problems) == 0
 	return st

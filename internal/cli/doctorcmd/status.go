@@ -86,7 +86,7 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 		if i >= 0 {
 			others = slices.Delete(others, i, i+1)
 		}
-		if line := a.Name + ": " + a.Summary.Text; i >= 0 && a.Subject == addr {
+		if line := a.Name + ": " + a.Summary.Text; i >= 0 && a.Concerns(addr) {
 			problems = append(problems, printable(line))
 		} else {
 			warnings = append(warnings, line)

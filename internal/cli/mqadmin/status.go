@@ -232,6 +232,15 @@ func (t *tool) printAlerts(s *status.Status) {
 	}
 	for i, a := range s.Alerts {
 		t.printf("  %-8s  %s: %s\n", a.Severity, oneLine(a.Name), oneLine(a.Summary.Text))
+		for _, e := range a.Effects {
+			t.printf("%12s- %s\n", "", oneLine(e.Summary.Text))
+		}
+		if a.MoreEffects > 0 {
+			t.printf("%12s- and %d more\n", "", a.MoreEffects)
+		}
+		if a.Remedy.Text != "" {
+			t.printf("%12s%s\n", "", oneLine(a.Remedy.Text))
+		}
 		if n := s.MoreAlerts[a.Name]; n > 0 && (i == len(s.Alerts)-1 || s.Alerts[i+1].Name != a.Name) {
 			t.printf("  %-8s  %s: and %d more\n", a.Severity, oneLine(a.Name), n)
 		}

@@ -108,3 +108,6 @@ const (
 // LearnersField in the response to CONTROLLER_GET_SYNC_STATE_DATA is a JSON object. It lists by
 // broker name the ids that never join the SyncStateSet.
 const LearnersField = "castorLearners"
+
+// LostClientField in UNREGISTER_CLIENT means that a proxy has lost the client, which has not asked to leave.
+const LostClientField = "castorLost"

@@ -201,7 +201,7 @@ func TestTerminationEndsPollsAndShortensLeases(t *testing.T) {
 		c.expect(mqv2.Code_OK, "NotifyClientTermination", "")
 		c.Takes(0, func() { poll.has(mqv2.Code_MESSAGE_NOT_FOUND) })
 		c.A.One(change, "offset=1", "invisibleTime=1000", "suspend=true")
-		c.A.One(code.UnregisterClient, "clientID=me", "consumerGroup=g")
+		c.A.One(code.UnregisterClient, "clientID=me", "consumerGroup=g", "castorLost=")
 		c.expect(mqv2.Code_UNRECOGNIZED_CLIENT_TYPE, "Heartbeat", "")
 		c.Pass(time.Minute)
 		c.A.Count(code.HeartBeat, 0)

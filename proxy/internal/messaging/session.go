@@ -134,6 +134,7 @@ func (s *Service) terminate(c *call, _ *mqv2.NotifyClientTerminationRequest) (re
 	if client != nil {
 		leases := client.end()
 		if ch := client.channel.Swap(nil); ch != nil {
+			ch.goodbye.Store(true)
 			ch.leave()
 		}
 		// Clients close the connection without waiting for the response.

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -49,6 +50,8 @@ type channel struct {
 
 	sending sync.Mutex // Serializes writes to the stream.
 	ended   atomic.Bool
+	// goodbye is set if the client has announced its end, or has closed its stream in order.
+	goodbye atomic.Bool
 
 	mu        sync.Mutex
 	timer     *time.Timer // Runs register.
@@ -188,6 +191,9 @@ func (ch *channel) serve() error {
 		s.Requests.Release(c.owner, c.charged-retained) // Only the newest settings stay in memory.
 		c.charged, command = retained, new(mqv2.TelemetryCommand)
 	}
+	if errors.Is(err, io.EOF) {
+		ch.goodbye.Store(true)
+	}
 	return err
 }
 
@@ -325,12 +331,27 @@ func (ch *channel) unregister() {
 	ch.mu.Unlock()
 	ch.link.SetHeartbeat(nil)
 	if caller := ch.service.currentCaller(ch.call); p != nil && p.consumer != nil {
-		h := &header.UnregisterClientRequest{ClientID: caller.ClientID, ConsumerGroup: p.consumer.GroupName}
+		h := &departure{lost: !ch.goodbye.Load()}
+		h.ClientID, h.ConsumerGroup = caller.ClientID, p.consumer.GroupName
 		_ = ch.link.Broadcast(nil, upstream.Request{
 			Caller: caller, Code: code.UnregisterClient, Header: h,
 		}, leaveTimeout)
 	}
 	ch.link.Close()
+}
+
+// departure tells a broker that a consumer has gone, and whether it has stopped in order.
+type departure struct {
+	header.UnregisterClientRequest
+	lost bool
+}
+
+// AppendFields implements header.Appender.
+func (d *departure) AppendFields(w *header.Writer) {
+	d.UnregisterClientRequest.AppendFields(w)
+	if d.lost {
+		w.String(adminext.LostClientField, "true")
+	}
 }
 
 // send writes a command. It closes the connection of a client that does not read.

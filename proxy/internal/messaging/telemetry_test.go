@@ -87,10 +87,20 @@ func TestAConsumerIsRegisteredWhileItsStreamIsOpen(t *testing.T) {
 
 			check.NoError(c, s.CloseSend())
 			check.NoError(c, s.end())
-			c.A.One(code.UnregisterClient, "clientID=me", "consumerGroup=g")
+			c.A.One(code.UnregisterClient, "clientID=me", "consumerGroup=g", "castorLost=")
 			check.Equal(c, "connected", beat.Conn.Alive(), false)
 		})
 	}
+}
+
+func TestBrokersLearnThatAConsumerWasLost(t *testing.T) {
+	run(t, nil, func(c *client) {
+		mortal, kill := c.within(time.Hour)
+		mortal.join(consumer)
+		kill()
+		c.Pass(time.Second)
+		c.A.One(code.UnregisterClient, "consumerGroup=g", "castorLost=true")
+	})
 }
 
 func TestANewStreamReplacesTheOld(t *testing.T) {

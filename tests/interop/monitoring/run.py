@@ -41,7 +41,8 @@ def expect_in_status(g: Monitored, *names: str) -> None:
     """Waits until the alerts fire in Prometheus, and the status shows them too."""
     def shown() -> set[str]:
         done = execute(CASTOR, "admin", "status", "--json", "-n", g.group.namesrv.address)
-        return {alert["name"] for alert in json.loads(done.stdout)["alerts"]}
+        causes = json.loads(done.stdout)["alerts"]
+        return {alert["name"] for cause in causes for alert in [cause, *cause.get("effects", [])]}
 
     for name in names:
         g.expect(firing(name), 1)
@@ -175,7 +176,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorSubscriptionsDiffer": {"rocketmq_go_consumer_narrower_members": "2+0x20"},
         "CastorClientIDShared": {"rocketmq_go_consumer_twins": "1+0x20"},
         "CastorOrderIgnored": {"rocketmq_go_consumer_ignores_order": "_ 1+0x19"},
-        "CastorClockSkew": {"rocketmq_go_clock_skew_seconds": "60+0x20"},
+        "CastorClockSkew": {"rocketmq_go_clock_skew_seconds": "0 60+0x19"},
         "CastorStoreUnusable": {"rocketmq_go_store_unusable": "1+0x20"},
         "CastorReplicasDiffer": {"rocketmq_go_store_differing_parts": "1+0x20"},
         "CastorLogDamaged": {"rocketmq_go_log_damaged": "1+0x20"},
@@ -186,11 +187,12 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorColdStorageDamage": {"rocketmq_go_cold_store_reuploads_total": "0+1x20"},
         "CastorDefinitionsUnchecked": {"rocketmq_go_definitions_unchecked": "1+0x20"},
         "CastorDefinitionConflict": {"rocketmq_go_definition_conflicts": "1+0x20"},
-        "CastorForeignBrokerGroup": {'rocketmq_go_foreign_broker_groups{other_group="test"}': "1+0x20"},
+        "CastorForeignBrokerGroup": {'rocketmq_go_foreign_broker_groups{other_group="test"}': "_ 1+0x19"},
         "CastorColdRetentionDiffers": {"rocketmq_go_cold_store_settings_conflict": "1+0x20"},
         "CastorColdStorageBehind": {"rocketmq_go_cold_store_backlog_bytes": "1+0x20"},
         "CastorSlowSends": {f'rocketmq_go_put_latency_seconds_bucket{{le="{le}"}}': "0+9x20" for le in (2, "+Inf")},
-        "CastorConsumerLagging": {'rocketmq_consumer_lag_latency_milliseconds{is_system="false"}': "0+60000x20"},
+        "CastorConsumerLagging": {'rocketmq_go_consumer_overdue_seconds{offline="true"}': "0+60x20"},
+        "CastorFilterFails": {"rocketmq_go_consumer_filter_failures_total": "_ 1+1x19"},
         "CastorCompactedTopicFull": {'rocketmq_go_compacted_used_ratio{topic="state"}': "0.9+0x20"},
         "CastorTransactionUndecided": {'rocketmq_go_oldest_transaction_seconds{topic="orders"}': "0+60x20"},
         "CastorTransactionsDiscarded": {'rocketmq_go_discarded_transactions{topic="orders"}': "0+0x10 2+0x10"},
@@ -206,6 +208,25 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
             {"expr": firing(alert), "eval_time": "0m", "exp_samples": []},
             {"expr": firing(alert), "eval_time": "20m", "exp_samples": [{"labels": "{}", "value": 1}]}],
     } for alert, inputs in series.items()]}))
+    output("promtool", "test", "rules", path)
+
+
+def an_exempt_group_raises_no_alert(g: Monitored) -> None:
+    inputs = {'rocketmq_go_consumer_exempt{cluster="c", consumer_group="exempt", reason="attribute"}': "1+0x20",
+              'rocketmq_go_consumer_overdue_seconds{consumer_group="dead", topic="t", offline="true"}': "660+0x20"}
+    for name in ("exempt", "other"):
+        for metric in ("missed_messages", "retention_used_ratio", "unreadable_messages", "filter_failures_total"):
+            inputs[f'rocketmq_go_consumer_{metric}{{cluster="c", consumer_group="{name}"}}'] = "1+1x20"
+    remedy = re.search(r'(?s)alert: CastorConsumerLagging.*?description: "(.*?)"', RULES.read_text())[1]
+    path = g.group.directory / "exempt_test.yml"
+    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
+        "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in inputs.items()],
+        "promql_expr_test": [{"expr": "count by (consumer_group) (ALERTS)", "eval_time": "20m", "exp_samples": [
+            {"labels": '{consumer_group="other"}', "value": 4}, {"labels": '{consumer_group="dead"}', "value": 1}]}],
+        "alert_rule_test": [{"alertname": "CastorConsumerLagging", "eval_time": "20m", "exp_alerts": [{
+            "exp_labels": {"severity": "warning", "consumer_group": "dead", "topic": "t"},
+            "exp_annotations": {"summary": "dead is 11m 0s behind in t. It is offline.", "description": remedy}}]}],
+    }]}))
     output("promtool", "test", "rules", path)
 
 
@@ -257,7 +278,7 @@ def a_drained_host_raises_no_alert(g: Monitored) -> None:
 
 CASES = [
     other_alerts_fire_on_recorded_series, a_retired_group_raises_no_alert, a_drained_host_raises_no_alert,
-    daemons_are_live_before_they_are_ready, figures_match_what_was_sent,
+    an_exempt_group_raises_no_alert, daemons_are_live_before_they_are_ready, figures_match_what_was_sent,
     every_query_has_data, exporter_names_are_served_once, alerts_fire_when_the_master_dies,
     alerts_end_when_the_replica_returns, doctor_and_alerts_notice_dead_controllers, embedded_controller_shares_the_port,
 ]

@@ -2,6 +2,7 @@ package offset
 
 import (
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
@@ -57,6 +58,22 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 				rows = k.Progress(group, topic, rows)
 			}
 		}
+		if !message.IsRetryTopic(topic) {
+			markUntaken(rows)
+		}
 		return rows
+	}
+}
+
+// markUntaken sets Untaken in the positions of one topic.
+func markUntaken(rows []kind.Position) {
+	isPulled := func(p kind.Position) bool { return p.Pulled >= 0 && p.QueueID >= 0 && !p.InTransit }
+	if !slices.ContainsFunc(rows, isPulled) {
+		return
+	}
+	for i := range rows {
+		p := &rows[i]
+		wasRead := p.Started || p.Pulled >= 0 || p.Popped > 0
+		p.Untaken = !wasRead && p.Queue != nil && !p.Unlisted && !p.InTransit
 	}
 }

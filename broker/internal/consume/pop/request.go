@@ -65,6 +65,7 @@ type filterWork struct {
 // buffers is the pooled memory of an attempt.
 type buffers struct {
 	plan     store.Plan
+	tally    session.Tally // of the present source
 	records  []byte
 	picks    []pick
 	messages []brokerapi.PoppedMessage

@@ -116,6 +116,7 @@ func (r *request) collectFrom(src *source) (err error) {
 		}
 	}
 	op.To, r.passed = op.From, r.passed[:0]
+	r.tally.Failed = 0
 	full := r.full()
 	if err := r.reread(src, again); err != nil {
 		return err
@@ -141,6 +142,7 @@ func (r *request) collectFrom(src *source) (err error) {
 			return err
 		}
 		m.Offsets.TakeReset(brokerapi.GroupQueue(src.key))
+		m.Stats.FilterFailed(r.Group, r.Topic, r.tally.Failed)
 	}
 	r.Result.Backlog += max(0, end-op.To)
 	return nil
@@ -255,6 +257,7 @@ func (r *request) read(src *source, from int64) (int64, error) {
 	if r.share != nil {
 		filter = r.share.Filter(src.key.Topic, c)
 	}
+	filter = r.tally.Counting(filter, r.subscription, r.share)
 	filter.MaxWork = max(r.work.left, 1)
 	switch err := r.master.Store.Read(&r.plan, src.queue, max(from, low), limits, filter, !r.Call.MayBlock); {
 	case errors.Is(err, store.ErrArchived):
@@ -264,6 +267,7 @@ func (r *request) read(src *source, from int64) (int64, error) {
 	case err != nil:
 		return 0, unreadableError{err}
 	case !r.hasRoom(r.plan.Len()):
+		r.tally.Failed = 0
 		return from, nil
 	}
 	if end := min(r.plan.Min, r.plan.Next); from < end {

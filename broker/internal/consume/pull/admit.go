@@ -74,6 +74,7 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	}
 	return read{
 		unfinished:  unfinished,
+		own:         sub,
 		share:       share,
 		member:      member,
 		key:         offset.Key{Group: group.GroupName, Topic: topic.TopicName, QueueID: req.QueueID},

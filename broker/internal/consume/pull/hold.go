@@ -60,11 +60,11 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 		return true
 	}
 	s := h.service
-	buf := scratchPool.Get().(*scratch)
+	buf := getScratch()
 	defer scratchPool.Put(buf)
 	if target, ok := s.Offsets.TakeReset(h.key); ok {
 		buf.plan.Reset(target, h.queue)
-	} else if err := s.read(&h.read, &buf.plan, mayBlock); !mayBlock && errors.Is(err, brokerapi.ErrColdRead) {
+	} else if err := s.read(&h.read, buf, mayBlock); !mayBlock && errors.Is(err, brokerapi.ErrColdRead) {
 		return false
 	} else if err != nil {
 		h.done.Done(nil, err)

@@ -79,6 +79,7 @@ type read struct {
 	unfinished  int64 // the first offset that the consumer has not consumed, as far as the pull tells
 	maxMessages int32
 	filter      store.Filter
+	own         *session.Subscription
 	share       *session.Share    // nil unless the group's members differ
 	member      brokerapi.Session // see offset.Pulled
 	owner       limits.Owner
@@ -92,10 +93,17 @@ type read struct {
 // scratch is the pooled memory of one read.
 type scratch struct {
 	plan   store.Plan
+	tally  session.Tally
 	result brokerapi.PullResult
 }
 
 var scratchPool = sync.Pool{New: func() any { return new(scratch) }}
+
+func getScratch() *scratch {
+	buf := scratchPool.Get().(*scratch)
+	buf.tally.Failed = 0
+	return buf
+}
 
 // Pull implements brokerapi.Puller.
 func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done completion) (brokerapi.Poll, error) {
@@ -104,7 +112,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		return nil, err
 	}
 	r.yield = req.Yield
-	buf := scratchPool.Get().(*scratch)
+	buf := getScratch()
 	defer scratchPool.Put(buf)
 	target, moved := s.Offsets.TakeReset(r.key)
 	if !moved {
@@ -126,7 +134,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		buf.plan.Reset(target, r.queue)
 	} else if err := s.throttle(&r, call.MayBlock); err != nil {
 		return nil, err
-	} else if err := s.read(&r, &buf.plan, call.MayBlock); err != nil {
+	} else if err := s.read(&r, buf, call.MayBlock); err != nil {
 		return nil, err
 	} else if buf.plan.OutOfWork && call.NeedsCompute(buf.plan.Next > r.offset) {
 		return nil, brokerapi.ErrCostlyRead
@@ -168,8 +176,9 @@ func Limits(c *conf.Broker, maxMessages int32) store.Limits {
 	}
 }
 
-func (s *Service) read(r *read, plan *store.Plan, mayBlock bool) error {
-	err := s.Store.Read(plan, r.queue, r.offset, Limits(s.Config(), r.maxMessages), r.filter, !mayBlock)
+func (s *Service) read(r *read, buf *scratch, mayBlock bool) error {
+	plan, filter := &buf.plan, buf.tally.Counting(r.filter, r.own, r.share)
+	err := s.Store.Read(plan, r.queue, r.offset, Limits(s.Config(), r.maxMessages), filter, !mayBlock)
 	if errors.Is(err, store.ErrArchived) {
 		return brokerapi.ErrArchiveRead
 	}
@@ -186,8 +195,9 @@ func (s *Service) isOld(plan *store.Plan) bool {
 	return plan.Count > 0 && !s.ColdReads.CommitLog.Hot(plan.LastPhy)
 }
 
-// fillResult translates buf.plan into buf.result.
+// fillResult translates buf.plan into buf.result. The read is then final.
 func (s *Service) fillResult(r *read, buf *scratch) {
+	s.Stats.FilterFailed(r.key.Group, r.key.Topic, buf.tally.Failed)
 	plan := &buf.plan
 	buf.result = brokerapi.PullResult{
 		Code: responseCode(plan.Status, r.offset), Remark: plan.Status.String(),

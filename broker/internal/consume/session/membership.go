@@ -2,7 +2,6 @@ package session
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
 
@@ -43,13 +42,21 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	if known := r.Group(d.GroupName).Settings(); known == nil || len(known.Subscriptions) == 0 {
 		awaited = r.widerPeer(d.GroupName, stated)
 	}
+	fresh := r.Group(d.GroupName) == nil && len(r.deps.Tables.OffsetsOfGroup(d.GroupName)) == 0
 	r.mu.Lock()
 	g := r.consumers[d.GroupName]
 	old := g.Settings()
 	if g == nil {
 		g = &Group{name: d.GroupName, members: memberSet{}, classes: classes{}}
 		r.consumers[g.name] = g
+		g.visit = visit{only: m.ClientID, fresh: fresh}
+		if last, ok := r.departed[g.name]; ok && (last.only != m.ClientID || last.goodbye) {
+			g.visit.only = ""
+		}
 		delete(r.departed, g.name)
+	}
+	if g.visit.only != m.ClientID {
+		g.visit.only = ""
 	}
 	previous := g.members[m.Session]
 	m.inherit(previous, stated)
@@ -298,10 +305,11 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 			break
 		}
 	}
+	g.visit.goodbye = g.members[s].goodbye
 	ended := g.classes.remove(g.members[s])
 	if delete(g.members, s); len(g.members) == 0 {
 		delete(r.consumers, group)
-		r.departed[g.name] = g.Settings().topicsOnly()
+		r.departed[g.name] = sighting{visit: g.visit, settings: g.Settings().topicsOnly()}
 	} else if ended || g.Mixed() {
 		r.arrangeLocked(g)
 		g.publishLocked(*g.Settings())
@@ -315,24 +323,5 @@ func (s *Settings) topicsOnly() *Settings {
 	for topic := range s.Subscriptions {
 		topics[topic] = MatchAll
 	}
-	return &Settings{Subscriptions: topics}
-}
-
-// forgetDeparted drops the settings of offline groups that have left no topic.
-func (r *Registry) forgetDeparted() {
-	r.mu.RLock()
-	names := slices.Collect(maps.Keys(r.departed))
-	r.mu.RUnlock()
-	if len(names) == 0 {
-		return
-	}
-	topics := r.deps.Tables.OffsetTopics(names)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, name := range names {
-		s := r.departed[name]
-		if !slices.ContainsFunc(topics[name], func(topic string) bool { return s.lacks(name, topic) }) {
-			delete(r.departed, name)
-		}
-	}
+	return &Settings{Model: s.Model, Subscriptions: topics}
 }

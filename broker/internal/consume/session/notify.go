@@ -27,7 +27,7 @@ func (r *Registry) Run(ctx context.Context) error {
 		case <-tick.C:
 			r.Expire(r.deps.Clock.NowMs() - r.deps.Config().ChannelExpiredTimeout)
 			r.recent.clear()
-			r.forgetDeparted()
+			r.notePresence()
 		}
 	}
 }

@@ -1,8 +1,10 @@
 // Package session tracks connected clients: their producer and consumer groups, and the groups'
 // subscriptions. It also carries the broker's calls to clients.
 //
-// Membership is kept in memory on every replica and rebuilt from heartbeats. Only filters are
-// written to the state, for tools. Each member has its own subscriptions and gets its own list of
+// Membership is kept in memory on every replica and rebuilt from heartbeats. Only filters and the
+// last members of a group (presence.go) are written to the state.
+//
+// Each member has its own subscriptions and gets its own list of
 // members, so that members which differ (class.go) or share an id (twin.go) lose and double nothing.
 //
 // Java: ConsumerManager, ProducerManager, ClientManageProcessor, Broker2Client.
@@ -61,7 +63,7 @@ type Registry struct {
 
 	mu            sync.RWMutex
 	consumers     map[string]*Group
-	departed      map[string]*Settings // the last settings of the consumer groups that have gone offline
+	departed      map[string]sighting // the consumer groups that have gone offline since the last notePresence
 	producers     map[string]memberSet
 	clients       map[brokerapi.Session]*client
 	producersByID map[string][]producerRef // the newest session of a client id is last
@@ -89,6 +91,7 @@ type Member struct {
 	subscribed    uint64                   // the digest of subscriptions
 	consumeType   body.ConsumeType
 	fingerprint   int32 // of the last heartbeat; 0 for version 1 heartbeats
+	goodbye       bool  // It is about to unregister at its own request.
 	identity
 }
 
@@ -121,6 +124,7 @@ type Group struct {
 	strangers strangers
 	// These fields are guarded by Registry.mu.
 	members memberSet
+	visit   visit
 	classes classes // Invariant: it counts the members whose subscriptions are known, and the awaited.
 }
 
@@ -166,7 +170,7 @@ func New(deps Deps) *Registry {
 		calls:         callLimiter{pending: map[brokerapi.Session]int{}},
 		wake:          lifecycle.NewSignal(),
 		consumers:     map[string]*Group{},
-		departed:      map[string]*Settings{},
+		departed:      map[string]sighting{},
 		producers:     map[string]memberSet{},
 		clients:       map[brokerapi.Session]*client{},
 		producersByID: map[string][]producerRef{},
@@ -216,13 +220,6 @@ func (r *Registry) Subscribers(topic string) (groups []string) {
 // topic is in no heartbeat, and counts as its original topic. A group never leaves its own retry topic.
 func (r *Registry) Unsubscribed(group, topic string) bool {
 	return r.Group(group).Settings().lacks(group, topic)
-}
-
-// HasLeft is like Unsubscribed, but judges an offline group by its last members, if this broker saw them.
-func (r *Registry) HasLeft(group, topic string) bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return cmp.Or(r.consumers[group].Settings(), r.departed[group]).lacks(group, topic)
 }
 
 // lacks accepts a nil receiver.

@@ -32,6 +32,9 @@ type Position struct {
 	Unlisted bool
 	// InTransit is set for an outbox, whose messages are on their way to another broker group.
 	InTransit bool
+	// Untaken is set for a queue that the group has never read, while it pulls other queues of the topic.
+	// Such a group chooses its queues itself.
+	Untaken bool
 
 	// Consumers can get the messages in [Min, End). If Err is set, Min is unknown.
 	Min, End int64
@@ -67,6 +70,19 @@ func (p *Position) Unconsumed() (oldest, next, inFlight int64) {
 	return oldest, next, next - oldest
 }
 
+// Due returns the offset of the oldest message with which the group is behind, or End. readsAhead means
+// that its consumers are connected and commit when they choose, so that what they have pulled is not due.
+func (p *Position) Due(readsAhead bool) int64 {
+	oldest, next, _ := p.Unconsumed()
+	switch {
+	case p.Untaken:
+		return p.End
+	case readsAhead && p.Leased == 0:
+		return next
+	}
+	return oldest
+}
+
 // Remaining returns the lag, which is the number of messages that the group can still consume.
 func (p *Position) Remaining() int64 {
 	_, next, inFlight := p.Unconsumed()
@@ -75,7 +91,7 @@ func (p *Position) Remaining() int64 {
 
 // Expired returns the range of messages that have left the queue before the group has received them.
 func (p *Position) Expired() (begin, end int64) {
-	if p.Err != nil || p.InTransit {
+	if p.Err != nil || p.InTransit || p.Untaken {
 		return 0, 0
 	}
 	return max(p.Owed, p.Popped), p.Min

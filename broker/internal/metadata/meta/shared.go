@@ -268,3 +268,13 @@ func (c *Catalog) describeGroup(b *definition.Batch, g *body.SubscriptionGroupCo
 	}
 	return f
 }
+
+// IsDefinedGroup reports whether an operator has created or changed a consumer group. It is also true if
+// the broker keeps no definitions, and so cannot tell.
+func (c *Catalog) IsDefinedGroup(name string) bool {
+	if !c.deps.Book.Keeps() {
+		return true
+	}
+	head := c.deps.Book.Family(definition.Group, name).Get(definition.Head)
+	return head.Exists() && head.Decided()
+}

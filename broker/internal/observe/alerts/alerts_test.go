@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/rules"
 )
@@ -72,7 +73,7 @@ func (f *fixture) after(d time.Duration, each func()) string {
 	return strings.Join(texts, "; ")
 }
 
-const lag = "consumer_lag_latency_milliseconds "
+const lag = "consumer_overdue_seconds "
 
 // cases has values just short of each condition, and values that meet it.
 var cases = []struct {
@@ -109,8 +110,16 @@ var cases = []struct {
 	{firing: values{"cold_store_bad_objects archived": 4}, want: "ColdObjectArchived 4"},
 	{firing: values{"cold_store_settings_conflict": 1}, want: "ColdRetentionDiffers 1"},
 	{
-		quiet:  values{lag + "G T false false": 600_000, lag + "S T false true": 900_000},
-		firing: values{lag + "G T false false": 600_001}, want: "ConsumerLagging G T 600001",
+		quiet:  values{lag + "G T false": 600},
+		firing: values{lag + "G T false": 601}, want: "ConsumerLagging G T 601000",
+	},
+	{
+		quiet: values{
+			"consumer_exempt E attribute": 1, "consumer_missed_messages E T reset": 1,
+			"consumer_retention_used_ratio E T": 1, "consumer_unreadable_messages E T": 1,
+		},
+		firing: values{"consumer_filter_failures_total E T": 1, "consumer_filter_failures_total G T": 2},
+		window: 10 * time.Minute, want: "FilterFails G T 2",
 	},
 	{
 		quiet:  values{"oldest_transaction_seconds T": 120},
@@ -229,7 +238,7 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 				"_certificate_",
 			}, func(part string) bool { return strings.Contains(name, part) })
 		})
-		i := slices.IndexFunc(own, func(r rule) bool { return r.name == shipped.Alert })
+		i := slices.IndexFunc(own, func(r rule) bool { return r.Name == shipped.Alert })
 		if (i >= 0) != (len(metrics) > 0) {
 			t.Errorf("%s reads the broker's metrics %q; it has a counterpart here: %v", shipped.Alert, metrics, i >= 0)
 		}
@@ -238,14 +247,14 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 		}
 		f := newFixture(values{"disk_used_ratio /": 1})
 		f.evaluate(own[i : i+1])
+		if own[i].Exempts { // The metric is read only if there is a condition.
+			f.asked[alertrule.ExemptMetric] = true
+		}
 		for j := range metrics {
 			metrics[j] = strings.TrimSuffix(metrics[j], "_bucket")
 		}
 		check.Equal(t, "the metrics of "+shipped.Alert,
 			fmt.Sprint(slices.Sorted(maps.Keys(f.asked))), fmt.Sprint(metrics))
-		if own[i].wait > shipped.For {
-			t.Errorf("%s waits %v, longer than Prometheus", shipped.Alert, own[i].wait)
-		}
 	}
 }
 

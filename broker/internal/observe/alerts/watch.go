@@ -1,4 +1,4 @@
-// Package alerts evaluates on a broker the rules of conf/prometheus/alerts.yml that concern it, so
+// Package alerts evaluates on a broker the rules of package alertrule that concern it, so
 // that `castor status` needs no Prometheus. The rules in rules.go read the broker's own metrics.
 // The package also keeps the reports of mirrors and proxies, which the tools cannot reach.
 //
@@ -66,12 +66,15 @@ func (w *Watch) Conditions() []adminext.Condition {
 func (w *Watch) evaluate(rules []rule) (all []adminext.Condition) {
 	v := &view{Watch: w, now: w.clock.Now()}
 	for _, r := range rules {
-		found := r.find(v)
+		found := r.find(v, r.Rule)
+		if r.Exempts {
+			found = withoutExempt(v, found)
+		}
 		if !w.hasLasted(r, len(found) > 0, v.now) {
 			continue
 		}
 		for _, c := range found {
-			c.Name = r.name
+			c.Name = r.Name
 			all = append(all, c)
 		}
 	}
@@ -86,11 +89,11 @@ func (w *Watch) hasLasted(r rule, holds bool, now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !holds {
-		delete(w.since, r.name)
-	} else if w.since[r.name].IsZero() {
-		w.since[r.name] = now
+		delete(w.since, r.Name)
+	} else if w.since[r.Name].IsZero() {
+		w.since[r.Name] = now
 	}
-	return holds && (r.wait == 0 || now.Sub(w.since[r.name]) >= r.wait)
+	return holds && (!r.Waits || now.Sub(w.since[r.Name]) >= r.For)
 }
 
 // view is what the rules of one evaluation read.

@@ -55,16 +55,16 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 func (r *report) describe(config *body.SubscriptionGroupConfig, positions []position) adminext.Backlog {
 	name, sessions := config.GroupName, r.Inspect.Sessions
 	b := adminext.Backlog{
-		Group: name, Disabled: !config.ConsumeEnable, Broadcast: sessions.Group(name).Broadcasting(),
-		Retries: r.retries[message.RetryPrefix+name], MoreRetries: r.moreRetries,
+		Group: name, Disabled: !config.ConsumeEnable, Broadcast: sessions.Broadcasts(name),
+		Retries: r.retries[message.RetryPrefix+name], MoreRetries: r.moreRetries, Excused: sessions.MayLag(name),
 	}
 	for _, p := range positions {
 		if !p.Retry && (len(b.Topics) == 0 || b.Topics[len(b.Topics)-1] != p.Topic) {
 			b.Topics = append(b.Topics, p.Topic)
 		}
 	}
-	if b.Broadcast {
-		for topic := range sessions.Group(name).Settings().Subscriptions {
+	if online := sessions.Group(name); online.Broadcasting() {
+		for topic := range online.Settings().Subscriptions {
 			b.Topics = append(b.Topics, topic)
 		}
 	}
@@ -110,12 +110,7 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 	if at := pass.extendedMs[[2]string{b.Group, p.Topic}]; at > 0 && at >= p.head.storedMs {
 		b.Postponed += p.Leased
 	}
-	if p.StillMs >= adminext.StuckMs {
-		b.StuckQueues++
-	}
-	if p.AgeMs >= adminext.LateMs || p.StillMs >= adminext.LateMs {
-		b.LateQueues++
-	}
+	r.addLateness(b, p)
 	if topic := r.Inspect.Meta.Topic(p.Topic); topic != nil && topic.Perm&rocketmq.PermRead == 0 ||
 		!r.Inspect.Meta.Readable(b.Group, p.Topic) {
 		b.Unreadable = p.Topic
@@ -123,6 +118,32 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 	if b.Clients > 0 && !b.ColdReads {
 		b.ColdReads, _ = r.ColdReads.Throttled(b.Group, p.Queue, p.Offset+p.InFlight, true)
 	}
+}
+
+// addLateness judges a queue that has lag. If the group is not behind with its oldest message, the first
+// message that is due decides.
+func (r *report) addLateness(b *adminext.Backlog, p *position) {
+	due := p.Due(r.Inspect.Sessions.Group(b.Group).ReadsAhead())
+	switch {
+	case p.Untaken:
+		b.Untaken += p.Lag
+	case due > p.Offset:
+		b.Uncommitted += due - p.Offset
+		if due < p.End && r.mayBeLate(p, due) {
+			b.LateQueues++
+		}
+	case p.StillMs >= adminext.StuckMs:
+		b.StuckQueues++
+		b.LateQueues++
+	case p.AgeMs >= adminext.LateMs || p.StillMs >= adminext.LateMs:
+		b.LateQueues++
+	}
+}
+
+// mayBeLate is also true if there is no time to read the age of the message.
+func (r *report) mayBeLate(p *position, offset int64) bool {
+	clk := r.Inspect.Clock
+	return clk.Now().After(r.deadline) || clk.NowMs()-p.StoredMs(p.Queue, offset) >= adminext.LateMs
 }
 
 // storeTime returns the time of a position's head, or 0 if it is unknown.

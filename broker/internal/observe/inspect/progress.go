@@ -47,7 +47,7 @@ func (s *Service) ConsumedTopics(only []string) map[string][]string {
 	}
 	consumed := map[string][]string{}
 	for _, group := range only {
-		if config := s.Meta.Group(group); config != nil && !s.Sessions.Group(group).Broadcasting() {
+		if config := s.Meta.Group(group); config != nil && !s.Sessions.Broadcasts(group) {
 			consumed[group] = s.completeTopics(config, slices.Clone(all[group]))
 		}
 	}
@@ -79,8 +79,12 @@ func (s *Service) completeTopics(config *body.SubscriptionGroupConfig, topics []
 }
 
 // ActiveTopics returns topic, unless the group has unsubscribed from it. If topic is empty, it returns
-// the topics of ConsumedTopics, also for a group that broadcasts or has been deleted.
+// the topics of ConsumedTopics, also for a group that has been deleted. A broadcasting group has none, because
+// its offsets are those of an earlier time.
 func (s *Service) ActiveTopics(group, topic string) []string {
+	if s.Sessions.Broadcasts(group) {
+		return nil
+	}
 	config := cmp.Or(s.Meta.Group(group), &body.SubscriptionGroupConfig{GroupName: group})
 	if topic == "" {
 		return s.completeTopics(config, s.TopicsOfGroup(group))

@@ -2,6 +2,7 @@ package locate
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
@@ -9,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/message/filter"
 )
 
 type selector func(p message.Props, position int64) (session.Selection, string)
@@ -78,11 +80,25 @@ func (x *search) inTopic(group string, r *record) adminext.GroupState {
 	switch selection, expression := x.selector(group, r.topic)(r.props, r.Position); {
 	case s.Reason == adminext.MemberFilter:
 	case selection == session.Excluded:
-		return adminext.GroupState{State: adminext.Filtered, Filter: expression}
+		cause := filterError(expression, r.props)
+		return adminext.GroupState{State: adminext.Filtered, Filter: expression, FilterError: cause}
 	case selection == session.Uncertain && s.State == adminext.Consumed:
 		return adminext.GroupState{State: adminext.Unknown, Reason: adminext.FilterChanged, Filter: expression}
 	}
 	return s
+}
+
+// filterError says why an SQL92 expression cannot be evaluated for a message. It returns "" if it can, and
+// for a list of tags.
+func filterError(expression string, p message.Props) string {
+	expr, err := filter.Compile(expression)
+	if err != nil {
+		return ""
+	}
+	if _, err := expr.Eval(p); err != nil {
+		return strings.TrimPrefix(err.Error(), "filter: ")
+	}
+	return ""
 }
 
 // mayStartAfter reports whether startNewGroupsAtEnd can make an offline group skip a message. Only

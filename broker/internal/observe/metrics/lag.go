@@ -46,6 +46,13 @@ var lagSection = section{metrics: []Metric{
 		Help:    "Messages that a consumer group has not pulled.",
 		Collect: perLag(func(l lag) int64 { return l.ready }),
 	},
+	{
+		Name: "rocketmq_go_consumer_overdue_seconds", Type: gauge,
+		Labels: []string{"consumer_group", "topic", "offline"},
+		Help: "Age of the oldest message that a consumer group should have consumed. It leaves out what connected " +
+			"pull consumers have read, queues that the group has never read, and groups that are stopped or exempt.",
+		Collect: collectOverdue,
+	},
 }}
 
 // lag is the backlog of one group in one topic.
@@ -55,6 +62,7 @@ type lag struct {
 	ready                       int64 // Not pulled.
 	unreadable                  int64 // In queues beyond the read queues. They are no lag.
 	unconsumedAgeMs, readyAgeMs int64 // Either may be unknownAge.
+	dueAgeMs                    int64 // See kind.Position.Due. It may be unknownAge too.
 }
 
 type lagKey struct {
@@ -99,9 +107,14 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 			index[key] = len(lags)
 			lags = append(lags, lag{lagKey: key})
 		}
+		readsAhead, hasLeft := s.Sessions.Group(group).ReadsAhead(), s.Sessions.HasLeft(group, topic)
 		for _, p := range rows {
 			if !p.Unlisted {
-				lags[index[key]].add(s, &p, deadlineMs)
+				due := p.Due(readsAhead)
+				if hasLeft {
+					due = p.End
+				}
+				lags[index[key]].add(s, &p, due, deadlineMs)
 			} else if !p.InTransit && s.Meta.QueueMapping(topic) == nil {
 				if !p.Started {
 					p.Committed = p.Owed
@@ -125,16 +138,55 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 	return lags
 }
 
-func (l *lag) add(s *Sources, p *kind.Position, deadlineMs int64) {
+func (l *lag) add(s *Sources, p *kind.Position, due, deadlineMs int64) {
 	oldest, next, inFlight := p.Unconsumed()
 	l.inflight += inFlight
 	l.ready += p.End - next + p.Delayed
-	ageMs := messageAgeMs(s, p, oldest, deadlineMs)
-	l.unconsumedAgeMs = max(l.unconsumedAgeMs, ageMs)
+	oldestMs := messageAgeMs(s, p, oldest, deadlineMs)
+	nextMs := oldestMs
 	if next != oldest {
-		ageMs = messageAgeMs(s, p, next, deadlineMs)
+		nextMs = messageAgeMs(s, p, next, deadlineMs)
 	}
-	l.readyAgeMs = max(l.readyAgeMs, ageMs)
+	l.unconsumedAgeMs = max(l.unconsumedAgeMs, oldestMs)
+	l.readyAgeMs = max(l.readyAgeMs, nextMs)
+	switch due {
+	case oldest:
+		l.dueAgeMs = max(l.dueAgeMs, oldestMs)
+	case next:
+		l.dueAgeMs = max(l.dueAgeMs, nextMs)
+	}
+}
+
+// eachDue calls f with the age of the oldest due message of each group and topic that has one. The retries
+// of a topic count with it.
+func (s *scrape) eachDue(f func(group, topic string, ageMs int64)) {
+	oldest := map[[2]string]int64{}
+	var order [][2]string
+	for _, l := range s.lags() {
+		k := [2]string{l.group, l.topic}
+		if l.dueAgeMs == 0 {
+			continue
+		}
+		if oldest[k] == 0 {
+			order = append(order, k)
+		}
+		oldest[k] = max(oldest[k], l.dueAgeMs)
+	}
+	for _, k := range order {
+		f(k[0], k[1], oldest[k])
+	}
+}
+
+func collectOverdue(s *scrape) {
+	s.eachDue(func(group, topic string, ageMs int64) {
+		switch {
+		case s.isSystem(topic, group) == "true", s.Sessions.MayLag(group):
+		case ageMs == unknownAge:
+			s.unknown++
+		default:
+			s.add(float64(ageMs)/1000, group, topic, strconv.FormatBool(s.Sessions.Group(group) == nil))
+		}
+	})
 }
 
 // messageAgeMs returns 0 at the end of a queue, and unknownAge if the message cannot be read or the

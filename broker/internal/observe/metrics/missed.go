@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -23,14 +25,25 @@ var missedSection = section{metrics: []Metric{
 		Collect: onMaster(collectMissed),
 	},
 	{
+		Name: "rocketmq_go_consumer_filter_failures_total", Type: counter, Labels: []string{"consumer_group", "topic"},
+		Help:    "Messages that a consumer group has passed because its SQL92 filter could not be evaluated for them.",
+		Collect: collectFilterFailures,
+	},
+	{
+		Name: "rocketmq_go_consumer_exempt", Type: gauge, Labels: []string{"consumer_group", "reason"},
+		Help: "1 for each consumer group that raises no alerts about lag and missed messages. " +
+			"The reason is attribute or thrown-away.",
+		Collect: collectExempt,
+	},
+	{
 		Name: "rocketmq_go_given_up_messages", Type: gauge,
 		Help:    "Damaged records that were given up, until an operator dismisses them.",
 		Collect: func(s *scrape) { s.add(float64(s.Account.Book.GivenUp())) },
 	},
 	{
 		Name: "rocketmq_go_consumer_retention_used_ratio", Type: gauge, Labels: []string{"consumer_group", "topic"},
-		Help: "Age of the oldest message that a consumer group has not consumed, " +
-			"as a share of its topic's retention.",
+		Help: "Age of the oldest message that a consumer group has not consumed, as a share of its topic's " +
+			"retention. It leaves out what connected pull consumers have read, and queues that were never read.",
 		Collect: collectRetentionUsed,
 	},
 	{
@@ -89,19 +102,11 @@ func collectMissed(s *scrape) {
 
 func collectRetentionUsed(s *scrape) {
 	c := s.Config()
-	oldest := map[[2]string]int64{}
-	var order [][2]string
-	for _, l := range s.lags() {
-		k := [2]string{l.group, l.topic}
-		if l.unconsumedAgeMs == 0 || l.unconsumedAgeMs == unknownAge || rocketmq.IsSystemGroup(l.group) {
-			continue
-		} else if oldest[k] == 0 {
-			order = append(order, k)
+	s.eachDue(func(group, name string, ageMs int64) {
+		if ageMs == unknownAge || rocketmq.IsSystemGroup(group) {
+			return
 		}
-		oldest[k] = max(oldest[k], l.unconsumedAgeMs)
-	}
-	for _, k := range order {
-		topic := s.Meta.Topic(k[1])
+		topic := s.Meta.Topic(name)
 		hours := meta.ReserveHours(topic)
 		if hours == 0 {
 			if hours = int64(c.FileReservedTime); c.ColdStorePath != "" {
@@ -109,9 +114,29 @@ func collectRetentionUsed(s *scrape) {
 			}
 		}
 		if hours > 0 && (topic == nil || !rocketmq.IsCompacted(topic.Attributes)) {
-			s.add(float64(oldest[k])/float64(hours*time.Hour.Milliseconds()), k[:]...)
+			s.add(float64(ageMs)/float64(hours*time.Hour.Milliseconds()), group, name)
+		}
+	})
+}
+
+// collectExempt runs on every replica, because each counts the failures of filters in its own reads. Only a
+// master is sure to hear from all members.
+func collectExempt(s *scrape) {
+	isMaster := s.Journal.Active() != nil
+	for _, g := range s.Tables.Groups() {
+		reason := s.Sessions.Exemption(g.GroupName)
+		if reason == session.ExemptByAttribute || reason != "" && isMaster {
+			s.add(1, g.GroupName, reason)
 		}
 	}
+}
+
+func collectFilterFailures(s *scrape) {
+	s.Stats.EachGroup(func(c stats.Consumption) {
+		if c.FilterFailures > 0 {
+			s.add(float64(c.FilterFailures), c.Group, c.Topic)
+		}
+	})
 }
 
 func collectUnreadable(s *scrape) {

@@ -116,6 +116,7 @@ type groupStats struct {
 	sentBack        traffic
 	sentBackHistory history
 	deadLetters     atomic.Int64
+	filterFailures  atomic.Int64
 }
 
 // New returns a recorder with all counters at zero.
@@ -195,6 +196,13 @@ func (s *Recorder) SentBack(group, topic string, size int) {
 // DeadLettered counts a message moved to a group's dead-letter topic, under its original topic.
 func (s *Recorder) DeadLettered(group, topic string) {
 	s.consumption(group, topic).deadLetters.Add(1)
+}
+
+// FilterFailed counts messages that a group has passed because its filter could not be evaluated for them.
+func (s *Recorder) FilterFailed(group, topic string, messages int) {
+	if messages > 0 {
+		s.consumption(group, topic).filterFailures.Add(int64(messages))
+	}
 }
 
 // ForgetTopic drops the counters of a deleted topic.

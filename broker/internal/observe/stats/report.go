@@ -44,14 +44,17 @@ func (s *Recorder) EachTopic(f func(topic string, kind Kind, sizes Histogram)) {
 type Consumption struct {
 	Group, Topic                 string
 	Messages, Bytes, DeadLetters int64
-	SentBack                     int64
+	SentBack, FilterFailures     int64
 }
 
 // EachGroup calls f for each pair of group and topic that has been counted.
 func (s *Recorder) EachGroup(f func(Consumption)) {
 	for k, row := range s.groups.snapshot() {
 		c := row.pulled.count()
-		f(Consumption{k.group, k.topic, c.messages, c.bytes, row.deadLetters.Load(), row.sentBack.messages.Load()})
+		f(Consumption{
+			Group: k.group, Topic: k.topic, Messages: c.messages, Bytes: c.bytes, DeadLetters: row.deadLetters.Load(),
+			SentBack: row.sentBack.messages.Load(), FilterFailures: row.filterFailures.Load(),
+		})
 	}
 }
 

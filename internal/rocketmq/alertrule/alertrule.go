@@ -1,19 +1,26 @@
-// Package alertrule is the table of alerts. The Prometheus rules in conf/prometheus/alerts.yml are
-// generated from it, and castor status and the console describe their alerts by it.
+// Package alertrule is the table of alerts. Brokers evaluate their rules by it, and castor status and the
+// console describe their alerts by it. conf/prometheus/alerts.yml and the table in
+// docs/operate/monitoring.md are generated from it.
 //
-// To add an alert:
+// An alert means that a person must act, and it ends when its cause does. To add one:
 //
 //  1. Name it in package adminext, and add a Rule to one of the Groups.
-//  2. Detect it without Prometheus: in broker/internal/observe/alerts if it reads a broker's
-//     metrics, and otherwise in the survey of the status.
-//  3. Translate its Format in internal/console/assets/zh, and explain it in
-//     docs/operate/monitoring.md.
+//  2. Unless it has a Gauge, detect it without Prometheus: in broker/internal/observe/alerts if it reads a
+//     broker's metrics, and otherwise in the survey of the status.
+//  3. Translate its Format and its Remedy in internal/console/assets/zh.
 //  4. Run make generate.
 //
 // A test fails for each step that is left out.
 package alertrule
 
-import "time"
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+// ExemptMetric has a series for each consumer group that the rules with Exempts leave out.
+const ExemptMetric = "rocketmq_go_consumer_exempt"
 
 // The severities of alerts.
 const (
@@ -26,13 +33,23 @@ type Rule struct {
 	Name     string
 	Severity string
 
-	// Comment precedes the rule in alerts.yml. Expr is in PromQL. Both may have several lines, whose
-	// indentation is ignored.
+	// Comment precedes the rule in alerts.yml. Expr is in PromQL, with $gauge and $limit in place of those
+	// fields. Both may have several lines, whose indentation is ignored.
 	Comment, Expr string
-	// For is how long Expr must hold before Prometheus fires the alert.
-	For time.Duration
-	// Summary and Description are the templates of the annotations. Description is optional.
-	Summary, Description string
+	// Gauge is set if the rule holds for each series of that metric of a broker that is above Limit.
+	Gauge string
+	Limit float64
+	// Named means that the first label of Gauge is the subject, and that the others form the detail.
+	// Otherwise the broker is the subject, and the first label is the detail.
+	Named bool
+	// Exempts means that the subject is a consumer group, which raises nothing while it is exempt.
+	Exempts bool
+	// For is how long Expr must hold before Prometheus fires the alert. Waits means that a broker waits
+	// as long, because the condition also occurs on a sound one. Other rules show in the status at once.
+	For   time.Duration
+	Waits bool
+	// Summary is the template of Prometheus's annotation.
+	Summary string
 
 	// Format is the English sentence in the status. Its only verb is %s. The first one takes the
 	// subject of the condition, and the others take Args.
@@ -44,6 +61,27 @@ type Rule struct {
 	// Summed means that the values from several brokers are added, because they count messages of
 	// which each broker group has its own. Otherwise the status shows the highest value.
 	Summed bool
+	// Causes names the alerts of which this one is an effect, if they have its subject. With the rule's
+	// own name, the worst case of a subject stands for its others.
+	Causes []string
+	// Shared means that the cases with one detail have one cause, whichever servers report them.
+	Shared bool
+
+	// Meaning says in Markdown what has happened. Remedy says in plain text what a person must do, and See
+	// has the pages that say more, relative to docs/operate.
+	Meaning, Remedy string
+	See             []string
+	// These replace Format and Remedy for a consumer group that is offline, if they are set.
+	OfflineFormat, OfflineRemedy string
+}
+
+// PromQL returns the expression for Prometheus.
+func (r Rule) PromQL() string {
+	expr := strings.NewReplacer("$gauge", r.Gauge, "$limit", strconv.FormatFloat(r.Limit, 'f', -1, 64)).Replace(r.Expr)
+	if r.Exempts {
+		expr += "\nunless on (cluster, consumer_group) " + ExemptMetric
+	}
+	return expr
 }
 
 // Arg says which part of an adminext.Condition fills a verb of a Format, and in which form.

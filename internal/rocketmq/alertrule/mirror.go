@@ -13,16 +13,23 @@ var mirror = []Rule{
 		Expr:     `rocketmq_go_mirror_stalled_queues > 0 or rocketmq_go_mirror_missing_topics > 0`,
 		For:      5 * time.Minute,
 		Summary:  "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status.",
-		Format:   "The mirror %s cannot copy some queues. Run castor mirror status.",
+		Format:   "The mirror %s cannot copy some queues.",
+		Meaning:  "A mirror cannot copy a queue or a topic.",
+		Remedy:   "Run castor mirror status, and remove the cause that it names.",
+		See:      []string{"../migrate/mirror.md#failures"},
 	},
 	{
 		Name:     adminext.MirrorLagging,
 		Severity: Warning,
-		Expr:     `rocketmq_go_mirror_lag_seconds > 600`,
+		Expr:     `rocketmq_go_mirror_lag_seconds > $limit`,
+		Limit:    adminext.MaxLag.Seconds(),
 		For:      5 * time.Minute,
 		Summary:  "The mirror of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind.",
 		Format:   "The mirror of %s is %s behind.",
 		Args:     []Arg{Milliseconds},
+		Meaning:  "A mirror is over 10 minutes behind.",
+		Remedy:   "Run castor mirror status, and check the link between the clusters.",
+		See:      []string{"../migrate/mirror.md#lag"},
 	},
 	{
 		Name:     adminext.MirrorLostMessages,
@@ -33,6 +40,10 @@ var mirror = []Rule{
 			or (rocketmq_go_mirror_expired_messages_total > 0
 			unless last_over_time(rocketmq_go_mirror_expired_messages_total[10m] offset 1h))`,
 		Summary: "Messages of {{ $labels.topic }} expired before they were copied. Run castor mirror status.",
-		Format:  "Messages of %s expired before they were copied. Run castor mirror status.",
+		Format:  "Messages of %s expired before they were copied.",
+		Meaning: "In the last hour, messages expired before a mirror copied them.",
+		Remedy: "Run castor mirror status, which counts them. Send them again, and raise the retention of the " +
+			"source.",
+		See: []string{"../migrate/mirror.md#losses"},
 	},
 }

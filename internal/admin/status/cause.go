@@ -1,0 +1,121 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
+)
+
+// This file makes one finding of all alerts that have one cause.
+
+// maxCauseDepth bounds a chain of causes. A condition with a longer one is a finding of its own.
+const maxCauseDepth = 4
+
+// caseID names the cases of a rule for one subject.
+type caseID struct{ name, subject string }
+
+// cause is a condition that no other explains.
+type cause struct {
+	adminext.Condition
+	effects []adminext.Condition
+}
+
+// explain notes that a case is an effect of another, if that one is found too.
+func (f *findings) explain(effect, by caseID) {
+	f.causes[effect] = append(f.causes[effect], by)
+}
+
+// explainByReplicas notes that a case is an effect if all these replicas are down or not ready.
+func (f *findings) explainByReplicas(effect caseID, replicas []*brokerReport) {
+	if slices.ContainsFunc(replicas, func(b *brokerReport) bool { return b.stale || b.err == nil && b.NotReady == "" }) {
+		return
+	}
+	f.explain(effect, caseID{adminext.ProcessDown, replicas[0].Addr})
+	f.explain(effect, caseID{adminext.ProcessNotReady, replicas[0].Addr})
+}
+
+// findLostHosts adds a case for each host on which several servers are down and none answers. It must
+// follow the search for those servers.
+func (s *survey) findLostHosts(f *findings) {
+	hostOf := map[string]string{} // By the subject of a server's cases.
+	answers := map[string]bool{}  // By host.
+	add := func(subject, addr string, isUp bool) {
+		host := adminclient.HostOf(addr)
+		hostOf[subject], answers[host] = host, answers[host] || isUp
+	}
+	for _, n := range s.nameServers {
+		add(n.Addr, n.Addr, n.Error == "" || n.Refused)
+	}
+	for _, b := range s.brokers {
+		add(b.Addr, b.Addr, !b.stale && (b.err == nil || b.refuses()))
+	}
+	for _, v := range s.controllers {
+		add(v.Addr, v.Addr, v.Err == nil)
+	}
+	for _, p := range s.proxies {
+		add("proxy "+p.Name, cmp.Or(p.Addr, p.Name), p.Answers)
+	}
+	down := map[string][]string{}
+	for _, c := range f.conditions {
+		host := cmp.Or(hostOf[c.Subject], adminclient.HostOf(c.Subject))
+		if c.Name == adminext.ProcessDown && !answers[host] && !slices.Contains(down[host], c.Subject) {
+			down[host] = append(down[host], c.Subject)
+		}
+	}
+	for host, servers := range down {
+		if len(servers) < 2 {
+			continue
+		}
+		f.add(adminext.ProcessDown, "host "+host, "", 0)
+		for _, server := range servers {
+			f.explain(caseID{adminext.ProcessDown, server}, caseID{adminext.ProcessDown, "host " + host})
+		}
+	}
+}
+
+// byCause returns the conditions that no other explains, with their effects. Both keep their order.
+func (f *findings) byCause(list []adminext.Condition) (causes []cause) {
+	first := map[caseID]int{}
+	firstWithDetail := map[[2]string]int{}
+	for i, c := range slices.Backward(list) {
+		first[caseID{c.Name, c.Subject}] = i
+		firstWithDetail[[2]string{c.Name, c.Detail}] = i
+	}
+	// parent returns the index of a condition's cause, or its own.
+	parent := func(i int) int {
+		c, rule := list[i], alertrule.Named(list[i].Name)
+		candidates := slices.Clone(f.causes[caseID{c.Name, c.Subject}])
+		for _, name := range rule.Causes {
+			candidates = append(candidates, caseID{name, c.Subject})
+		}
+		for _, id := range candidates {
+			if j, found := first[id]; found && j != i {
+				return j
+			}
+		}
+		if rule.Shared {
+			return firstWithDetail[[2]string{c.Name, c.Detail}]
+		}
+		return i
+	}
+	effects := map[int][]adminext.Condition{}
+	var roots []int
+	for i, c := range list {
+		root := i
+		for range maxCauseDepth {
+			root = parent(root)
+		}
+		if root == i || parent(root) != root {
+			roots = append(roots, i)
+		} else {
+			effects[root] = append(effects[root], c)
+		}
+	}
+	for _, i := range roots {
+		causes = append(causes, cause{list[i], effects[i]})
+	}
+	return causes
+}

@@ -1,0 +1,210 @@
+package alertrule
+
+import (
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+var consumers = []Rule{
+	{
+		Name:     adminext.ConsumerLagging,
+		Severity: Warning,
+		Expr:     `max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > $limit`,
+		Limit:    adminext.MaxLag.Seconds(),
+		For:      5 * time.Minute,
+		Summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}." +
+			"{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` " +
+			"$labels.consumer_group | query }} It is offline.{{ end }}",
+		OfflineFormat: "%s is offline, and is %s behind in %s.",
+		OfflineRemedy: "Start its consumers. If it is no longer used, run mqadmin deleteSubGroup. " +
+			"If the lag is intended, give the consumer group the attribute lag.alerts=false.",
+		Format: "%s is %s behind in %s.",
+		Args:   []Arg{Milliseconds, Detail},
+		Causes: []string{adminext.ConsumerLagging},
+		Meaning: "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert), or its consumers have " +
+			"died.",
+		Remedy: "Run castor lag, which says why. Then repair the slow consumer, or add consumers. If the lag is " +
+			"intended, give the consumer group the attribute lag.alerts=false.",
+		See: []string{"console.md#find-the-slow-consumer"},
+	},
+	{
+		Name:     adminext.MessagesMissed,
+		Severity: Warning,
+		Expr:     `sum by (cluster, consumer_group, topic, reason) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_consumer_missed_messages",
+		Named:    true,
+		Summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. " +
+			"Run mqadmin missedMessages.",
+		Format:  "%s has missed %s messages of %s (%s).",
+		Args:    []Arg{Count, DetailHead, DetailTail},
+		Summed:  true,
+		Exempts: true,
+		Causes:  []string{adminext.MessagesMissed},
+		Meaning: "A consumer group has missed messages.",
+		Remedy: "List them with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a " +
+			"consumer group that is no longer used with mqadmin deleteSubGroup.",
+		See: []string{"find.md#missed-messages"},
+	},
+	{
+		Name:     adminext.MessagesExpiring,
+		Severity: Warning,
+		Expr:     `max by (cluster, consumer_group, topic) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_consumer_retention_used_ratio",
+		Limit:    0.75,
+		Named:    true,
+		Summary:  "Messages of {{ $labels.topic }} that {{ $labels.consumer_group }} has not read will expire soon.",
+		Format:   "%s has unread messages in %s that have reached %s of their retention.",
+		Args:     []Arg{Detail, PercentRoundedDown},
+		Exempts:  true,
+		Causes:   []string{adminext.ConsumerLagging, adminext.MessagesExpiring},
+		Meaning:  "Unconsumed messages have used over 75% of their retention.",
+		Remedy: "Start or add consumers, or raise the retention. Delete a consumer group that is no longer used " +
+			"with mqadmin deleteSubGroup.",
+	},
+	{
+		Name:     adminext.QueuesUnreadable,
+		Severity: Warning,
+		Expr:     `sum by (cluster, consumer_group, topic) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_consumer_unreadable_messages",
+		Named:    true,
+		Summary:  "{{ $labels.consumer_group }} has unread messages beyond the read queues of {{ $labels.topic }}.",
+		Format:   "%s cannot read %s messages of %s, which lie beyond its read queues.",
+		Args:     []Arg{Count, Detail},
+		Summed:   true,
+		Exempts:  true,
+		Meaning:  "Queues that were removed still have unread messages.",
+		Remedy:   "Raise the topic's read queues with mqadmin updateTopic -r until they are consumed.",
+	},
+	{
+		Name:     adminext.SubscriptionsDiffer,
+		Severity: Warning,
+		Expr:     `max by (cluster, consumer_group, topic, client_ids) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_consumer_narrower_members",
+		Named:    true,
+		For:      5 * time.Minute,
+		Summary: "Members of {{ $labels.consumer_group }} filter {{ $labels.topic }} differently, so these get " +
+			"nothing or skip messages: {{ $labels.client_ids }}.",
+		Format: "Members of %s filter %s differently, so these get nothing or skip messages that the others want: %s.",
+		Args:   []Arg{DetailHead, DetailTail},
+		Meaning: "The [members](../develop/consumer-groups.md#members) of a consumer group filter one topic " +
+			"differently, so those named get nothing or skip messages.",
+		Remedy: "Give all members one filter, or each application its own group. The group's attribute " +
+			"member.protection=false gives every member queues, as on Apache RocketMQ.",
+	},
+	{
+		Name:     adminext.ClientIDShared,
+		Severity: Warning,
+		Expr:     `$gauge > $limit`,
+		Gauge:    "rocketmq_go_consumer_twins",
+		Named:    true,
+		For:      time.Minute,
+		Summary:  "Consumers of {{ $labels.consumer_group }} at {{ $labels.addresses }} share a client id.",
+		Format:   "Consumers of %s share the client id %s: %s.",
+		Args:     []Arg{QuotedDetailHead, DetailTail},
+		Meaning:  "Several consumers have the same client id.",
+		Remedy:   "Give each its own instance name.",
+	},
+	{
+		Name:     adminext.OrderIgnored,
+		Severity: Warning,
+		Expr:     `max by (cluster, consumer_group, topic) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_consumer_ignores_order",
+		Named:    true,
+		Summary:  "{{ $labels.consumer_group }} reads the FIFO topic {{ $labels.topic }} without order.",
+		Format:   "%s reads the FIFO topic %s without order.",
+		Args:     []Arg{Detail},
+		Meaning:  "A consumer group pops a FIFO topic without order.",
+		Remedy:   "Run mqadmin updateSubGroup with --keep -o true.",
+	},
+	{
+		Name:     adminext.FilterFails,
+		Severity: Warning,
+		Comment:  "A series begins with the first failure, which increase() alone would miss.",
+		Expr: `
+			sum by (cluster, consumer_group, topic) (
+			increase(rocketmq_go_consumer_filter_failures_total[10m]) > 0
+			or (rocketmq_go_consumer_filter_failures_total
+			unless last_over_time(rocketmq_go_consumer_filter_failures_total[1h] offset 10m)))`,
+		Summary: "The filter of {{ $labels.consumer_group }} cannot be evaluated for messages of {{ $labels.topic }}.",
+		Format:  "%s has dropped %s messages of %s in the last 10 minutes, for which its filter cannot be evaluated.",
+		Args:    []Arg{Count, Detail},
+		Summed:  true,
+		Exempts: true,
+		Meaning: "In the last 10 minutes, an SQL92 filter has dropped messages for which it could not be " +
+			"evaluated.",
+		Remedy: "Run castor find for such a message, which shows the value that is no number. Correct the " +
+			"producer or the filter.",
+		See: []string{"find.md#its-state-in-a-consumer-group"},
+	},
+	{
+		Name:     adminext.DeadLetters,
+		Severity: Warning,
+		Comment:  "A series begins with the first dead letter, which increase() alone would miss.",
+		Expr: `
+			sum by (cluster, consumer_group, topic) (
+			increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
+			or (rocketmq_send_to_dlq_messages_total
+			unless last_over_time(rocketmq_send_to_dlq_messages_total[1h] offset 10m)))`,
+		Summary: "{{ $labels.consumer_group }} has new dead letters from {{ $labels.topic }}.",
+		Format:  "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
+		Args:    []Arg{OpenDeadLetters, Count},
+		Summed:  true,
+		Meaning: "A consumer group has dead letters that were neither resent nor dismissed.",
+		Remedy:  "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters.",
+		See:     []string{"find.md#dead-letters"},
+	},
+	{
+		Name:     adminext.CompactedTopicFull,
+		Severity: Warning,
+		Expr:     `max by (topic) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_compacted_used_ratio",
+		Limit:    0.8,
+		Named:    true,
+		For:      5 * time.Minute,
+		Summary:  "The compacted topic {{ $labels.topic }} is near its size limit, at which it refuses new keys.",
+		Format:   "The compacted topic %s has %s of its size limit, at which it refuses new keys.",
+		Args:     []Arg{PercentRoundedDown},
+		Meaning:  "A compacted topic uses over 80% of its [size limit](../develop/compaction.md#size-limit).",
+		Remedy:   "Delete keys, or raise compactionMaxTopicBytes.",
+	},
+	{
+		Name:     adminext.TransactionUndecided,
+		Severity: Warning,
+		Expr:     `max by (cluster, topic) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_oldest_transaction_seconds",
+		Limit:    120,
+		Named:    true,
+		Summary:  "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}.",
+		Format:   "%s has a transaction that is undecided after %s.",
+		Args:     []Arg{Seconds},
+		Meaning:  "A transaction has been open for over 2 minutes beyond its immunity time.",
+		Remedy:   "Start its producer, or repair the producer's check.",
+		See:      []string{"../develop/sending.md#checks"},
+	},
+	{
+		Name:     adminext.TransactionsDiscarded,
+		Severity: Warning,
+		Expr:     `sum by (cluster, topic) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_discarded_transactions",
+		Named:    true,
+		Summary:  "{{ $labels.topic }} has {{ $value }} transactions that were discarded after their last check.",
+		Format:   "%s has transactions that were discarded after their last check: %s.",
+		Args:     []Arg{Count},
+		Summed:   true,
+		Meaning:  "Transactions were still open after their last check.",
+		Remedy: "Repair the producer's check, and run mqadmin resumeCheckHalfMessage before the log's retention " +
+			"deletes them.",
+		See: []string{"../develop/sending.md#transactions"},
+	},
+	{
+		Name:     adminext.MetricsIncomplete,
+		Severity: Warning,
+		Expr:     `increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0`,
+		Summary:  "{{ $labels.instance }} has too many topics or consumer groups to report on all of them.",
+		Format:   "%s has too many topics or consumer groups to report on all of them.",
+		Shared:   true,
+		Meaning:  "There are too many series to report, so alerts may be missing.",
+		Remedy:   "Delete unused topics and consumer groups.",
+	},
+}
