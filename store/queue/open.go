@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 	"strconv"
+	"weak"
 
 	"go.uber.org/zap"
 
@@ -29,6 +30,7 @@ func OpenWithSummary(cfg Config, fsys vfs.FS, log *zap.Logger, file SummaryFile)
 	s := &Set{
 		cfg: cfg, fs: fsys, log: log,
 		topics: map[string]*Topic{}, touched: map[*Queue]struct{}{}, changed: map[string]struct{}{},
+		deleted: map[*Topic]int64{}, forgotten: map[string]weak.Pointer[Topic]{},
 	}
 	s.chunks.New = func() any { return new(chunk) }
 	changed, exact := s.restoreSummary(file)

@@ -81,6 +81,7 @@ type Queue struct {
 	Next int64
 
 	set    *Set
+	topic  *Topic // Whoever holds a queue keeps its topic in memory. See forget.go.
 	source Source // nil unless the queue is a view
 
 	min atomic.Int64 // changed under mu

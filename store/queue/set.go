@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"weak"
 
 	"go.uber.org/zap"
 
@@ -35,6 +36,9 @@ type Set struct {
 
 	mu     sync.RWMutex
 	topics map[string]*Topic
+	// deleted and forgotten hold the topics that have no queues. See forget.go.
+	deleted   map[*Topic]int64
+	forgotten map[string]weak.Pointer[Topic]
 
 	viewPrefix string // See SetViews.
 	view       func(topic string) *Queue
@@ -134,19 +138,21 @@ func (s *Set) GetOrCreate(topic string, id int32) *Queue {
 		return nil
 	}
 	s.mu.Lock()
-	t := s.topics[topic]
+	defer s.mu.Unlock()
+	t := s.knownLocked(topic)
 	if t == nil {
 		t = &Topic{Name: topic}
-		s.topics[topic] = t
 	}
-	s.mu.Unlock()
+	s.topics[t.Name] = t
+	delete(s.deleted, t)
+	delete(s.forgotten, topic)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for int(id) >= len(t.queues) {
 		t.queues = append(t.queues, nil)
 	}
 	if t.queues[id] == nil {
-		t.queues[id] = &Queue{Topic: t.Name, ID: id, set: s}
+		t.queues[id] = &Queue{Topic: t.Name, ID: id, set: s, topic: t}
 	}
 	t.queues[id].gone = false
 	t.live.Store(true)
@@ -201,7 +207,7 @@ func (s *Set) matching(match func(*Queue) bool) (queues []*Queue) {
 // Counters returns the Next of every queue that a topic has or had: somebody may still append through one of a deleted topic.
 func (s *Set) Counters(topic string) (next []*int64) {
 	s.mu.RLock()
-	t := s.topics[topic]
+	t := s.knownLocked(topic)
 	s.mu.RUnlock()
 	if t == nil {
 		return nil
@@ -220,7 +226,7 @@ func (s *Set) Counters(topic string) (next []*int64) {
 func (s *Set) Recount() {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, t := range s.topics {
+	for _, t := range s.allKnownLocked() {
 		t.mu.RLock()
 		for _, q := range t.queues {
 			if q != nil {
@@ -245,6 +251,9 @@ func (s *Set) Remove(topic string, logEnd int64) {
 	if t == nil {
 		return
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.deleted[t] = unseen
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.live.Store(false)

@@ -286,6 +286,7 @@ func (s *Set) restoreTopic(t topicSummary) *Topic {
 	topic.live.Store(true)
 	for _, e := range t.queues {
 		q := &Queue{Topic: t.name, ID: e.ID, set: s, firstPhy: e.FirstPhy, last: e.Last, sums: e.sums, listed: true}
+		q.topic = topic
 		q.setBounds(e.Min, e.Max)
 		topic.queues[e.ID] = q
 	}

@@ -45,6 +45,7 @@ func (d *Files) Save(sync bool) (err error) {
 	if err != nil || !complete { // A topic has been deleted meanwhile; the next save will do.
 		return err
 	}
+	d.Queues.ForgetDeleted(at, d.Log.Appended())
 	var indexErr error // It does not hold up the checkpoint, because the index keeps its own offset.
 	if d.Index != nil {
 		_, indexErr = d.Index.Flush(sync)
