@@ -228,6 +228,22 @@ func TestDeletedGroupComesBack(t *testing.T) {
 	})
 }
 
+func TestOffsetsComeBackIfTheGroupIsRestoredBeforeItsTopic(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("G"))
+		b.fill(0, "a b c")
+		b.commitOffset("G", "T", 0, 2)
+		b.client.dropGroup(true)
+		b.client.dropTopic("T")
+		b.client.restore(groupG, 0)
+		b.restart()
+		b.client.restore(adminext.TopicSubject+"T", 0)
+		offset, _ := b.store.State.Offset("G", "T", 0)
+		b.equal("the offset", offset, int64(2))
+	})
+}
+
 func TestAdoptedDeletionComesBackOnEachGroup(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSharing(t, nil)

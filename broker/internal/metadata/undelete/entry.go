@@ -34,7 +34,7 @@ type summary struct {
 	// At is the log offset up to which the state was applied when the entry was made.
 	At      int64 `json:"at"`
 	Emptied bool  `json:"emptied,omitempty"`
-	// Parts is the number of pieces. It is 0 once the deletion is undone.
+	// Parts is the number of pieces. It is 0 once nothing of the deletion is left to undo.
 	Parts    int   `json:"parts"`
 	Messages int64 `json:"messages"`
 	Offsets  int64 `json:"offsets"`
@@ -107,7 +107,7 @@ func (e *entry) encode(c content, size int) []state.Change {
 	return changes
 }
 
-// decode returns the content of an entry that is not restored.
+// decode returns the content of an entry that has pieces.
 func (e *entry) decode() (c content, _ error) {
 	if e.Parts == 0 || len(e.rows) != e.Parts+1 {
 		return c, errIncomplete

@@ -79,7 +79,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 func (s *Service) firstStep(e *entry, group string) (rows, replaced []state.Change) {
 	if earlier := entriesOf(s.Tables.Kept(adminext.GroupSubject + group)); len(earlier) > 0 {
 		last := earlier[len(earlier)-1]
-		if c, err := last.decode(); err == nil && len(c.topics) == 0 {
+		if c, err := last.decode(); err == nil && len(c.topics) == 0 && !last.Restored {
 			e.TimeMs = last.TimeMs
 			outdated := func(row state.Change) bool { return isProgress(row) && !s.isCurrent(row.Topic, last) }
 			return slices.DeleteFunc(c.rows, outdated), last.removal(0)

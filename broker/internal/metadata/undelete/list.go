@@ -96,7 +96,7 @@ func (s *Service) losses(p *plan) (list []string) {
 	}
 	for _, name := range p.otherTopics {
 		list = append(list, fmt.Sprintf("The offsets in %s do not come back, because that topic has been deleted since. "+
-			"To keep them, restore that topic first.", name))
+			"They return if you restore that topic.", name))
 	}
 	name, isTopic := strings.CutPrefix(p.subject, adminext.TopicSubject)
 	if !isTopic {

@@ -188,8 +188,28 @@ func (s *Service) plan(e *entry) (*plan, error) {
 		}
 		t.Ranges = append(slices.Clone(c.topics[i].Ranges), state.LogRange{From: s.Store.Dispatched(), To: math.MaxInt64})
 		p.restoration.Topics = append(p.restoration.Topics, t)
+		p.content.rows = append(p.content.rows, s.offsetsLeftFor(c.topics[i], c.rows)...)
 	}
 	return p, s.obstacle(p)
+}
+
+// offsetsLeftFor returns the offsets in a topic of the consumer groups that were deleted before it, and
+// were restored without it. own has the rows that were deleted with the topic, which are newer.
+func (s *Service) offsetsLeftFor(t keptTopic, own []state.Change) (rows []state.Change) {
+	for _, e := range entriesOf(s.Tables.Kept("")) {
+		if !e.Restored || e.Parts == 0 || !t.Ranges.Contains(e.At) {
+			continue
+		}
+		c, _ := e.decode() // An incomplete entry has no rows.
+		for _, row := range c.rows {
+			sameGroup := func(other state.Change) bool { return isProgress(other) && other.Group == row.Group }
+			if isProgress(row) && row.Topic == t.Name && s.Meta.Group(row.Group) != nil &&
+				!slices.ContainsFunc(own, sameGroup) {
+				rows = append(rows, row)
+			}
+		}
+	}
+	return rows
 }
 
 // applies reports whether a row still means what it did. An offset in a topic that has been deleted since
@@ -248,16 +268,20 @@ func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *en
 	} else {
 		err = s.bringBack(ctx, j, p)
 	}
-	if err == nil {
+	if err == nil && e.Parts == 0 {
 		_ = term.CommitAll(e.removal(1)) // Otherwise the pieces go with the summary.
 	}
 	return err
 }
 
-// done returns the change that marks an entry as restored.
-func (e *entry) done(messages int64) state.Change {
-	e.Restored, e.RestoredMessages, e.Parts = true, messages, 0
-	return e.head()
+// done returns the change that marks an entry as restored. A consumer group's entry keeps its content if
+// that has offsets in deleted topics, because those topics can still be restored.
+func (p *plan) done(messages int64) state.Change {
+	p.Restored, p.RestoredMessages = true, messages
+	if p.restoration.Group == nil || len(p.otherTopics) == 0 {
+		p.Parts = 0
+	}
+	return p.head()
 }
 
 // bringBack undoes the deletion of a topic or of a consumer group.
