@@ -165,12 +165,19 @@ func (m *Master) BrokerID() (int64, bool) { return m.cfg.Conf().BrokerId, m.Chec
 
 // checkOrigin compares this log with that of the master at addr. It precedes each connection to the master.
 func (s *Slave) checkOrigin(ctx context.Context, addr string) {
-	if addr == "" || s.cfg.Store.Log.End() == 0 {
+	if s.cfg.Store.Log.End() == 0 { // Whatever this log gets will be the master's.
+		s.followed.Store(true)
+		return
+	}
+	if addr == "" {
 		return
 	}
 	k, _, err := s.compareOrigin(ctx, addr)
 	if err != nil {
 		return
+	}
+	if k == sameOrigin { // The master may fail before masterAnswers has seen the connection.
+		s.followed.Store(true)
 	}
 	s.differs.Store(k == otherOrigin)
 	s.probation.end()

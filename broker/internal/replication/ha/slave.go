@@ -27,7 +27,7 @@ type Slave struct {
 	Standalone
 	node *replica.FixedSlave
 
-	followed atomic.Bool // A master has accepted this log since the start.
+	followed atomic.Bool // This log has agreed with a master's since the start.
 	differs  atomic.Bool // The master that has last answered has a log of another origin.
 
 	// These fields belong to Run.
