@@ -39,7 +39,10 @@ const (
 	// maxPause bounds the pause between lookups, and between requests to a group that does not reconcile.
 	maxPause = 30 * time.Second
 	// refreshWait bounds how long an operator's change waits for news from a group that hangs.
-	refreshWait    = 300 * time.Millisecond
+	refreshWait = 300 * time.Millisecond
+	// joinWait replaces refreshWait for a group's first change, which needs new connections. A missed answer
+	// makes the group foreign. The change waits twice, and tools wait for three seconds.
+	joinWait       = time.Second
 	requestTimeout = 3 * time.Second
 	pageBytes      = 1 << 20
 )
@@ -270,12 +273,14 @@ func (s *Service) decide() (closed bool) {
 // Before its first change, a group without members looks for others. The change would otherwise begin a
 // history of its own.
 func (s *Service) Refresh() {
+	wait := refreshWait
 	if !s.refreshed.Swap(true) && len(s.deps.Book.Members()) == 0 && len(s.deps.NameServers()) > 0 && s.isActive() {
 		s.mu.Lock()
 		ended := s.nextLookUp
 		s.mu.Unlock()
 		s.lookUp.Send()
-		awaitRounds(ended)
+		wait = joinWait
+		awaitRounds(wait, ended)
 	}
 	var rounds []chan struct{}
 	s.mu.Lock()
@@ -286,15 +291,15 @@ func (s *Service) Refresh() {
 		}
 	}
 	s.mu.Unlock()
-	awaitRounds(rounds...)
+	awaitRounds(wait, rounds...)
 }
 
-// awaitRounds waits until all channels are closed, for at most refreshWait.
-func awaitRounds(rounds ...chan struct{}) {
+// awaitRounds waits until all channels are closed, for at most a time.
+func awaitRounds(wait time.Duration, rounds ...chan struct{}) {
 	if len(rounds) == 0 {
 		return
 	}
-	timer := time.NewTimer(refreshWait)
+	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for _, ended := range rounds {
 		select {
