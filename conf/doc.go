@@ -6,7 +6,7 @@
 //	conf:"key"          the key, spelled as Apache RocketMQ spells it
 //	default:"text"      its default; a leading ~ stands for the home directory of the process's user
 //	min:"n" max:"n"     the range of a number, ends included
-//	unit:"ms"           ms, s, h, B (sizes also accept k, m, g), % ...
+//	unit:"ms"           ms, s, h, B or %; times and sizes also accept a suffix, see typed.Number
 //	enum:"A,B|1"        the words allowed, in any case; after a bar stands another spelling of the same word
 //	form:"name"         a textual form, see forms in values.go
 //	apply:"..."         what a change at run time does, see Apply

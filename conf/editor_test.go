@@ -29,6 +29,8 @@ func TestEditorAccepts(t *testing.T) {
 		inForce             bool
 	}{
 		{"fileReservedTime=1", "fileReservedTime=1\n", "", true},
+		{"fileReservedTime=7d", "fileReservedTime=168\n", "", true},
+		{"timerMaxDelaySec=2h", "timerMaxDelaySec=7200\n", "", true},
 		{"brokerIP1=[fd00::1]", "brokerIP1=fd00::1\n", "", true},
 		{"groupAddress=[::1]:1", "groupAddress=[::1]:1\n", "", true},
 		{"standbyRoute=TRUE", "standbyRoute=true\n", "standbyRoute: saved, takes effect after a restart", false},

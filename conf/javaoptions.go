@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // javaOptionSource is the source of findings about -D options.
@@ -40,10 +42,10 @@ func JavaProperties(env func(string) (string, bool)) map[string]string {
 	properties := map[string]string{}
 	for _, variable := range []string{"JAVA_TOOL_OPTIONS", "JAVA_OPT", "JAVA_OPT_EXT"} {
 		text, _ := env(variable)
-		for word := range strings.FieldsSeq(unquote(text)) {
-			if option, ok := strings.CutPrefix(unquote(word), "-D"); ok {
+		for word := range strings.FieldsSeq(typed.Unquote(text)) {
+			if option, ok := strings.CutPrefix(typed.Unquote(word), "-D"); ok {
 				name, value, _ := strings.Cut(option, "=")
-				properties[name] = unquote(value)
+				properties[name] = typed.Unquote(value)
 			}
 		}
 	}

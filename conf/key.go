@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // Component is one of the structs that stand for a process: *Broker, *Namesrv, *Controller.
@@ -102,17 +104,13 @@ func (k Key) Want() string {
 	case k.Type == "string":
 		return "text"
 	}
-	want := "a whole number"
-	if k.Unit == "B" {
-		want = "a number of bytes"
-	}
 	switch {
 	case k.Min != "" && k.Max != "":
-		return want + " from " + k.Min + " to " + k.Max
+		return typed.Want(k.Unit, " from "+k.Min+" to "+k.Max)
 	case k.Min != "":
-		return want + " not below " + k.Min
+		return typed.Want(k.Unit, " not below "+k.Min)
 	}
-	return want
+	return typed.Want(k.Unit, "")
 }
 
 // set puts the value of text into the key's field of component; it reports false when text is not what Want says.
@@ -152,14 +150,8 @@ func (k Key) set(component reflect.Value, text string) bool {
 }
 
 func (k Key) number(text string) (int64, bool) {
-	var n int64
-	var err error
-	if k.Unit == "B" {
-		n, err = Size(text)
-	} else {
-		n, err = strconv.ParseInt(text, 10, 64)
-	}
-	if err != nil {
+	n, ok := typed.Number(text, k.Unit)
+	if !ok {
 		return 0, false
 	}
 	if low, err := strconv.ParseInt(k.Min, 10, 64); err == nil && n < low {

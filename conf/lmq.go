@@ -13,11 +13,11 @@ type LightQueues struct {
 	// Number of subscriptions to lite topics, of all clients, from which further ones are refused.
 	MaxLiteSubscriptionCount int64 `conf:"maxLiteSubscriptionCount" default:"100000" apply:"hot" scope:"group"`
 	// Milliseconds after which a silent client loses its subscriptions to lite topics.
-	LiteSubscriptionCheckTimeoutMills int64 `conf:"liteSubscriptionCheckTimeoutMills" default:"180000" apply:"hot" scope:"group"`
+	LiteSubscriptionCheckTimeoutMills int64 `conf:"liteSubscriptionCheckTimeoutMills" default:"180000" unit:"ms" apply:"hot" scope:"group"`
 	// Milliseconds between two searches for expired lite topics.
-	LiteTtlCheckInterval int64 `conf:"liteTtlCheckInterval" default:"120000" min:"1" apply:"hot" scope:"group"`
+	LiteTtlCheckInterval int64 `conf:"liteTtlCheckInterval" default:"120000" min:"1" unit:"ms" apply:"hot" scope:"group"`
 	// Milliseconds for which a lite topic outlasts its last message, however short its expiration.
-	MinLiteTTl int64 `conf:"minLiteTTl" default:"900000" min:"0" apply:"hot" scope:"group"`
+	MinLiteTTl int64 `conf:"minLiteTTl" default:"900000" min:"0" unit:"ms" apply:"hot" scope:"group"`
 }
 
 // alwaysOn reports whether a key of Apache RocketMQ turns on a feature that needs no key here.

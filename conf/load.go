@@ -15,6 +15,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // javaEnvironment are the settings that Java takes from system properties and the environment; a file overrides them.
@@ -176,7 +178,7 @@ func (l *loader) set(source string, line int, key, text string) {
 func sameText(text string, java JavaKey) bool {
 	text = strings.TrimSpace(text)
 	if java.Type == "boolean" {
-		return intendedBool(cmp.Or(strings.ToLower(plainValue(text)), "false")) == java.Default
+		return intendedBool(cmp.Or(strings.ToLower(typed.Plain(text)), "false")) == java.Default
 	}
 	return text == java.Default
 }

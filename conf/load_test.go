@@ -199,11 +199,11 @@ func TestFilesOfEveryModeLoad(t *testing.T) {
 
 func TestLoadRefuses(t *testing.T) {
 	tests := []struct{ name, text, want string }{
-		{"words for numbers", "a=1\nfileReservedTime=48h", ":2: fileReservedTime=48h: want a whole number not below 0"},
+		{"words for numbers", "a=1\nfileReservedTime=90m", ":2: fileReservedTime=90m: want a whole number of hours"},
 		{"out of range", "listenPort=70000", ":1: listenPort=70000: want a whole number from 0 to 65535"},
 		{"too large for an int", "maxTransferCountOnMessageInMemory=2147483648", "want a whole number"},
 		{"too large for a long", "startAcceptSendRequestTimeStamp=9223372036854775808", "want a whole number"},
-		{"size overflow", "mappedFileSizeCommitLog=8388608t", "want a number of bytes not below 4096"},
+		{"size overflow", "mappedFileSizeCommitLog=8388608t", "want a whole number of bytes not below 4096"},
 		{"not a boolean", "enablePropertyFilter=yes", "want true or false"},
 		{"nothing for a boolean", "enablePropertyFilter=", `enablePropertyFilter="": want true or false`},
 		{"not an enum", "flushDiskType=SOMETIMES", "want one of ASYNC_FLUSH, SYNC_FLUSH"},

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // protectiveKey matches the keys without which a server trusts more peers, or does not encrypt.
@@ -24,7 +26,7 @@ func (l *loader) refuseNearMisses() {
 		if _, given := l.given[miss.meant]; given || !declared || !protectiveKey.MatchString(miss.meant) {
 			continue
 		}
-		if value := plainValue(miss.Value); value != "" && !strings.EqualFold(k.intended(value), k.Default) {
+		if value := typed.Plain(miss.Value); value != "" && !strings.EqualFold(k.intended(value), k.Default) {
 			l.errs = append(l.errs, fmt.Errorf(
 				"%s: the unknown key %s would leave the server open; write %s, or remove it",
 				place(miss.Source, miss.Line), quoteOdd(miss.Key), miss.meant))

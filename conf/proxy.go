@@ -105,9 +105,9 @@ type ProxyMessaging struct {
 	// Stop renewing a message after this time.
 	RenewMaxMs int64 `conf:"renewMaxTimeMillis" default:"10800000" min:"0" unit:"ms" apply:"restart"`
 	// Shortest long poll, in milliseconds.
-	MinPollMs int32 `conf:"grpcClientConsumerMinLongPollingTimeoutMillis" default:"5000" min:"0" apply:"restart"`
+	MinPollMs int32 `conf:"grpcClientConsumerMinLongPollingTimeoutMillis" default:"5000" min:"0" unit:"ms" apply:"restart"`
 	// Longest long poll, and that of push consumers, in milliseconds.
-	MaxPollMs int32 `conf:"grpcClientConsumerMaxLongPollingTimeoutMillis" default:"20000" min:"100" apply:"restart"`
+	MaxPollMs int32 `conf:"grpcClientConsumerMaxLongPollingTimeoutMillis" default:"20000" min:"100" unit:"ms" apply:"restart"`
 	// Number of messages that push consumers ask for.
 	PollBatchSize int32 `conf:"grpcClientConsumerLongPollingBatchSize" default:"32" min:"1" apply:"restart"`
 	// Longest name of a lite topic.

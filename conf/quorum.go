@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 const (
@@ -20,7 +22,7 @@ var jRaftKeys = []string{"controllerType", "jRaftGroupId", "jRaftServerId", "jRa
 // deriveQuorum fills the quorum from the jRaft keys. Members are named by their position, and use
 // their RPC address, which the brokers know, for raft as well.
 func (l *loader) deriveQuorum(c *Controller) error {
-	value := func(key string) string { return cmp.Or(plainValue(l.given[key]), l.java[key].Default) }
+	value := func(key string) string { return cmp.Or(typed.Plain(l.given[key]), l.java[key].Default) }
 	if c.ControllerDLegerSelfId != "" || !strings.EqualFold(value("controllerType"), "jRaft") {
 		return nil
 	}

@@ -10,34 +10,13 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 var (
-	trailingComment = regexp.MustCompile(`(?s)(#|\s(//|<!--|!)).*`)
-	thousands       = regexp.MustCompile(`^[1-9]\d{0,2}(,\d{3})+$`)
-	quantity        = regexp.MustCompile(`^(\d{1,20}(?:\.\d{1,2})?)([a-z%]*)$`)
+	thousands = regexp.MustCompile(`^[1-9]\d{0,2}(,\d{3})+$`)
+	quantity  = regexp.MustCompile(`^(\d{1,20}(?:\.\d{1,2})?)([A-Za-z%]*)$`)
 )
-
-// unitMillis holds the length of each unit of time.
-var unitMillis = map[string]int64{
-	"ms": 1, "s": 1000, "sec": 1000, "seconds": 1000, "min": 60_000, "minutes": 60_000,
-	"h": 3_600_000, "hour": 3_600_000, "hours": 3_600_000, "d": 86_400_000, "day": 86_400_000, "days": 86_400_000,
-}
-
-// plainValue removes a trailing comment, a final semicolon or comma, and quotes.
-func plainValue(text string) string {
-	text = strings.TrimSpace(trailingComment.ReplaceAllString(text, ""))
-	return strings.TrimSpace(unquote(strings.TrimRight(text, ";,\x1a\u200b")))
-}
-
-func unquote(text string) string {
-	for _, quotes := range [][2]string{{`"`, `"`}, {"'", "'"}, {"“", "”"}} {
-		if rest, ok := strings.CutPrefix(text, quotes[0]); ok && strings.HasSuffix(rest, quotes[1]) {
-			return strings.TrimSuffix(rest, quotes[1])
-		}
-	}
-	return text
-}
 
 // intended rewrites another spelling of a value for set. It returns text if it recognizes none.
 func (k Key) intended(text string) string {
@@ -49,7 +28,7 @@ func (k Key) intended(text string) string {
 	case k.Enum != nil:
 		return cmp.Or(similarWord(lower, k.Enum...), text)
 	case k.Type != "string":
-		return cmp.Or(k.intendedNumber(lower), text)
+		return cmp.Or(k.intendedNumber(text), text)
 	case k.form == "addrs", k.form == "peers", k.form == "hours":
 		return strings.NewReplacer(",", ";", "，", ";", "；", ";", "：", ":").Replace(text)
 	}
@@ -94,15 +73,13 @@ func (k Key) intendedNumber(text string) string {
 		n, _ := new(big.Rat).SetString(parts[1])
 		product.Mul(product, n)
 		unit := parts[2]
-		size, sizeErr := Size("1" + unit)
+		scale := typed.Scale(unit, k.Unit)
 		switch {
 		case k.Unit == "%" && unit == "" && strings.Contains(factor, ".") && n.Cmp(big.NewRat(1, 1)) <= 0:
 			product.Mul(product, big.NewRat(100, 1))
-		case unit == "" || unit == "l" || unit == k.Unit:
-		case k.Unit == "B" && sizeErr == nil:
-			product.Mul(product, big.NewRat(size, 1))
-		case unitMillis[unit] != 0 && unitMillis[k.Unit] != 0:
-			product.Mul(product, big.NewRat(unitMillis[unit], unitMillis[k.Unit]))
+		case unit == "" || strings.EqualFold(unit, "l") || unit == k.Unit:
+		case scale != nil:
+			product.Mul(product, scale)
 		default:
 			return ""
 		}

@@ -5,7 +5,7 @@ type Timers struct {
 	// Accept timer messages. Those that are already pending are delivered in any case.
 	TimerWheelEnable bool `conf:"timerWheelEnable" default:"true" apply:"hot" scope:"group"`
 	// Longest delay of a timer message, in seconds. It may exceed fileReservedTime.
-	TimerMaxDelaySec int32 `conf:"timerMaxDelaySec" default:"259200" min:"0" apply:"hot" scope:"group"`
+	TimerMaxDelaySec int32 `conf:"timerMaxDelaySec" default:"259200" min:"0" unit:"s" apply:"hot" scope:"group"`
 	// Suspend the delivery of timer messages. They stay pending.
 	TimerStopDequeue bool `conf:"timerStopDequeue" default:"false" apply:"hot" scope:"group"`
 	// Number of timer messages due in one second above which further ones are refused at random.

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // LoadTolerant is the variant of Load that the commands use. It accepts the files that Apache
@@ -26,7 +28,7 @@ func (l *loader) setTolerantly(k Key, source string, line int, text string) bool
 	note := func(kind Kind, detail string) { l.report.add(Finding{kind, source, line, k.Name, text, detail}) }
 	value := strings.TrimSpace(text)
 	switch {
-	case k.form == "host" && plainValue(value) != value: // set accepts any text as a host.
+	case k.form == "host" && typed.Plain(value) != value: // set accepts any text as a host.
 	case value == "" && k.Default != "" && k.set(l.value, value):
 		note(Suspicious, "an empty value does not select the default")
 		return true
@@ -44,12 +46,13 @@ func (l *loader) setTolerantly(k Key, source string, line int, text string) bool
 				value = path
 			}
 		}
-		if detail := suspicion(value); detail != "" {
+		// Such a text is kept, because an existing store or group may already have that name.
+		if detail := typed.Suspicion(value); detail != "" {
 			note(Suspicious, detail)
 		}
 		return true
 	}
-	value = plainValue(value)
+	value = typed.Plain(value)
 	if k.set(l.value, value) || k.set(l.value, k.intended(value)) {
 		note(Adjusted, "read as "+quoteOdd(masked(k.Name, k.text(l.value))))
 		return true
@@ -70,26 +73,6 @@ var securityKey = regexp.MustCompile(`(?i)^tls|^acl|auth`)
 func (k Key) mustBeValid() bool {
 	return securityKey.MatchString(k.Name) || strings.HasSuffix(k.Name, "Port") ||
 		!slices.Contains([]string{"", "hours", "labels"}, k.form)
-}
-
-var windowsPath = regexp.MustCompile(`^[A-Z]:`)
-
-// suspicion describes a text that its author probably did not intend. Such a text is kept, because
-// an existing store or group may already have that name.
-func suspicion(value string) string {
-	switch {
-	case trailingComment.MatchString(value):
-		return "the comment is part of the value; a comment needs its own line"
-	case unquote(value) != value:
-		return "the quotes are part of the value"
-	case strings.Contains(value, "$") || strings.Contains(value, "{{"):
-		return "the placeholder is not replaced"
-	case windowsPath.MatchString(value):
-		return "a Windows path is taken as relative to the working directory"
-	case strings.ContainsAny(value, "\t\n\r\f\u200b\ufeff\x1a"):
-		return "the value contains an invisible character"
-	}
-	return ""
 }
 
 var pathVariable = regexp.MustCompile(`^~(/|$)|\$\{[\w.]+\}|\$\w+`)

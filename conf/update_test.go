@@ -167,7 +167,7 @@ func (m *memFiles) WriteFileAtomic(path string, data []byte) error {
 func TestUpdateThenEditFile(t *testing.T) {
 	m := &memFiles{files: map[string]string{"/broker.conf": "# mine\nfileReservedTime = 48\nnobodysKey=1\n"}}
 	cur, _ := load[Broker](t, m.files["/broker.conf"])
-	next, changed, err := Update(cur, []byte("fileReservedTime=24\nbrokerPermission=4\nmaxMessageSize=8m"))
+	next, changed, err := Update(cur, []byte("fileReservedTime=1d\nbrokerPermission=4\nmaxMessageSize=8m"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/netw/named"
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // form is a textual form of string values, named by the tag form.
@@ -94,19 +95,11 @@ func Hours(text string) ([]int, error) {
 // Size reads a number of bytes: a number alone, or with one of the suffixes k, m, g, t (powers of 1024, any case, also
 // kb and kib).
 func Size(text string) (int64, error) {
-	digits := strings.TrimRight(text, "kmgtibKMGTIB")
-	shift, ok := map[string]uint{
-		"": 0, "b": 0, "k": 10, "kb": 10, "kib": 10, "m": 20, "mb": 20, "mib": 20,
-		"g": 30, "gb": 30, "gib": 30, "t": 40, "tb": 40, "tib": 40,
-	}[strings.ToLower(text[len(digits):])]
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if !ok || err != nil {
+	n, ok := typed.Number(text, typed.Bytes)
+	if !ok {
 		return 0, fmt.Errorf("%q is not a size", text)
 	}
-	if n > math.MaxInt64>>shift || n < math.MinInt64>>shift {
-		return 0, fmt.Errorf("%q is too large", text)
-	}
-	return n << shift, nil
+	return n, nil
 }
 
 // Addrs reads a list of host:port separated by semicolons, such as namesrvAddr. An IPv6 host stands in brackets.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"slices"
 
@@ -19,7 +20,10 @@ func applyProfile(castor *cli.Command, args []string) error {
 	if in := castor.Resolve(args); len(in.Path) < 2 || !slices.Contains(profileUsers, in.Path[1]) {
 		return nil
 	}
-	variables, err := cli.Profile(os.Getenv, args)
+	variables, doubts, err := cli.Profile(os.Getenv, args)
+	for _, doubt := range doubts {
+		fmt.Fprintln(os.Stderr, "warning:", doubt)
+	}
 	for name, value := range variables {
 		if err := os.Setenv(name, value); err != nil {
 			return err

@@ -46,28 +46,29 @@ func profileVariables() map[string]string {
 //
 // Without ProfileVariable, the profile is the user's own or that of a castor server on this host. Such a profile is
 // left out if args or the environment name another cluster, which must not get its credentials.
-func Profile(getenv func(string) string, args []string) (map[string]string, error) {
+// The doubts are about values that are used as they are written, but look unintended.
+func Profile(getenv func(string) string, args []string) (variables map[string]string, doubts []error, err error) {
 	path := getenv(ProfileVariable)
 	chosen := path != ""
 	if !chosen {
 		path = findProfile(getenv("HOME"))
 	}
 	if path == "" || path == "off" {
-		return nil, nil
+		return nil, nil, nil
 	}
-	variables, err := readProfile(path, getenv("HOME"))
+	variables, doubts, err = readProfile(path, getenv("HOME"))
 	if err != nil {
-		return nil, fmt.Errorf("the profile: %w", err)
+		return nil, nil, fmt.Errorf("the profile: %w", err)
 	}
 	if !chosen && leadsElsewhere(variables, getenv, args) {
-		return nil, nil
+		return nil, nil, nil
 	}
 	if getenv("ROCKETMQ_ACCESS_KEY")+getenv("ROCKETMQ_SECRET_KEY") != "" {
 		delete(variables, "ROCKETMQ_ACCESS_KEY")
 		delete(variables, "ROCKETMQ_SECRET_KEY")
 	}
 	maps.DeleteFunc(variables, func(name, _ string) bool { return getenv(name) != "" })
-	return variables, nil
+	return variables, doubts, nil
 }
 
 // findProfile returns the first of the usual files that this user can read, or "".
@@ -132,25 +133,31 @@ func flagValues(args []string, flags ...string) (values []string) {
 }
 
 // readProfile returns the variables of a file. Its relative paths refer to its own folder, not to that of a link.
-func readProfile(path, home string) (map[string]string, error) {
+func readProfile(path, home string) (_ map[string]string, doubts []error, _ error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	properties, err := conf.ParseProperties(text)
+	settings, err := ParseSettings(path, text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, nil, err
 	}
 	dir := filepath.Dir(path)
 	if target, err := filepath.EvalSymlinks(path); err == nil { // A pipe has no such path.
 		dir = filepath.Dir(target)
 	}
 	known, variables := profileVariables(), map[string]string{}
-	for _, p := range properties {
-		name, value := known[p.Key], strings.TrimSpace(p.Value)
+	for _, p := range settings {
+		name, value := known[p.Key], p.Value
 		if name == "" {
-			return nil, fmt.Errorf("%s:%d: unknown setting %.80q%s", path, p.Line, p.Key,
+			return nil, nil, fmt.Errorf("%s:%d: unknown setting %.80q%s", path, p.Line, p.Key,
 				nearest.Hint(p.Key, slices.Sorted(maps.Keys(known))))
+		}
+		isSwitch := p.Key == "tls.enable" || p.Key == "tls.client.authServer"
+		if err := p.Doubt(); err != nil {
+			doubts = append(doubts, err)
+		} else if isSwitch && !slices.Contains([]string{"", "true", "false"}, strings.ToLower(value)) {
+			doubts = append(doubts, p.Errorf("want true or false"))
 		}
 		isPath := strings.HasSuffix(p.Key, "Path") || strings.HasSuffix(p.Key, "File")
 		if isPath {
@@ -159,9 +166,9 @@ func readProfile(path, home string) (map[string]string, error) {
 		variables[name] = value
 	}
 	if variables["NAMESRV_ADDR"] == "" {
-		return nil, fmt.Errorf("%s has no namesrvAddr", path)
+		return nil, nil, fmt.Errorf("%s has no namesrvAddr", path)
 	}
-	return variables, nil
+	return variables, doubts, nil
 }
 
 // ResolvePath returns the file that a path means in a file of the folder dir. An empty path stays empty.

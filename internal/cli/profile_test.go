@@ -41,7 +41,8 @@ func TestProfile(t *testing.T) {
 	} {
 		name, value, _ := strings.Cut(c.env, "=")
 		env := map[string]string{"HOME": home, name: value}
-		got := check.Must(Profile(func(name string) string { return env[name] }, strings.Fields(c.args)))
+		got, _, err := Profile(func(name string) string { return env[name] }, strings.Fields(c.args))
+		check.NoError(t, err)
 		words := strings.Fields(got["NAMESRV_ADDR"] + " " + got["ROCKETMQ_SECRET_KEY"] + " " +
 			got["CASTOR_CLUSTER_SECRET_FILE"])
 		check.Equal(t, c.env+" "+c.args, strings.Join(words, " "), c.want)
@@ -52,12 +53,13 @@ func TestBadProfile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "profile")
 	for _, c := range [][2]string{
 		{"", "no such file"}, {"accessKey=u", "no namesrvAddr"}, {"\naccesKey=u", ":2: unknown"},
+		{"namesrvAddr=a:1\nnamesrvAddr=b:1", `:2: "namesrvAddr": the setting is also in line 1`},
 	} {
 		if c[0] != "" {
 			check.NoError(t, os.WriteFile(path, []byte(c[0]), 0o600))
 		}
 		env := map[string]string{ProfileVariable: path}
-		_, err := Profile(func(name string) string { return env[name] }, nil)
+		_, _, err := Profile(func(name string) string { return env[name] }, nil)
 		if err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%q: %v", c[0], err)
 		}
@@ -71,7 +73,8 @@ func TestAProfileThatVerifiesServersAppliesToAnyBroker(t *testing.T) {
 	text := "namesrvAddr=a:1\ntls.enable=true\ntls.client.authServer=true\ntls.client.trustCertPath=ca.pem"
 	check.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	env := map[string]string{"HOME": home}
-	got := check.Must(Profile(func(name string) string { return env[name] }, []string{"doctor", "-b", "127.0.0.1:2"}))
+	got, _, err := Profile(func(name string) string { return env[name] }, []string{"doctor", "-b", "127.0.0.1:2"})
+	check.NoError(t, err)
 	check.Equal(t, "name servers", got["NAMESRV_ADDR"], "a:1")
 }
 
@@ -82,7 +85,8 @@ func TestThePathsOfALinkedProfile(t *testing.T) {
 	check.NoError(t, os.Mkdir(filepath.Join(home, ".castor"), 0o700))
 	check.NoError(t, os.Symlink(filepath.Join(dir, "profile"), filepath.Join(home, ".castor", "profile")))
 	env := map[string]string{"HOME": home}
-	got := check.Must(Profile(func(name string) string { return env[name] }, nil))
+	got, _, err := Profile(func(name string) string { return env[name] }, nil)
+	check.NoError(t, err)
 	check.Equal(t, "secret", got["CASTOR_CLUSTER_SECRET_FILE"], filepath.Join(dir, "secret"))
 	check.Equal(t, "authority", got["ROCKETMQ_TLS_CLIENT_TRUST_CERT_PATH"], filepath.Join(home, "ca.pem"))
 }

@@ -185,6 +185,7 @@ func TestBadFileChangesNothing(t *testing.T) {
 		before := f.export()
 		for _, c := range []struct{ section, entry, want string }{
 			{"topics", "a b: {}", "illegal characters"},
+			{"topics", "T: {queues: 0}", "would take no message"},
 			{"topics", "TBW102: {}", "belongs to the brokers"},
 			{"topics", `"%RETRY%g": {}`, "belongs to the brokers"},
 			{"topics", "T: {attributes: {message.typ: FIFO}}", "message.type"},

@@ -13,11 +13,14 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/typed"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
 const (
@@ -49,8 +52,22 @@ func decode(path string, text []byte) *file {
 	default:
 		d := decoder{f, aliasBudget + 2*len(text)}
 		d.value(roots[0].Content[0], reflect.ValueOf(&f.document).Elem(), top, "the file")
+		for _, t := range f.Topics {
+			storeAttributes(t.Attributes, schema.TopicAttributes)
+		}
+		for _, g := range f.Groups {
+			storeAttributes(g.Attributes, schema.GroupAttributes)
+		}
 	}
 	return f
+}
+
+// storeAttributes rewrites values as a broker stores them, so that a plan can compare the two.
+func storeAttributes(values map[string]string, known map[string]schema.Attribute) {
+	for name, value := range values {
+		a := known[name]
+		values[name] = a.Stored(value)
+	}
 }
 
 // libraryNoise matches the library's line, which is often that of the enclosing block, and a quoted alias.
@@ -89,10 +106,21 @@ func failingLine(text []byte, whole error) int {
 func likelyCause(text []byte, failing int) string {
 	lines := bytes.Split(text, []byte("\n"))
 	for n := min(failing, len(lines)); n >= max(failing-1, 1); n-- {
-		for _, r := range string(lines[n-1]) {
-			if r == '\t' || r == '：' || r > unicode.MaxASCII && unicode.IsSpace(r) {
-				return fmt.Sprintf("; line %d has %+q, but YAML takes only plain blanks and colons", n, r)
-			}
+		if cause := oddCharacter(string(lines[n-1]), n); cause != "" {
+			return cause
+		}
+	}
+	return ""
+}
+
+// oddCharacter names a character in a part of a line that YAML does not take for what it looks like.
+func oddCharacter(text string, line int) string {
+	if !utf8.ValidString(text) {
+		return fmt.Sprintf("; line %d is not UTF-8, so save the file in that encoding", line)
+	}
+	for _, r := range text {
+		if r == '\t' || r == '：' || r > unicode.MaxASCII && unicode.IsSpace(r) {
+			return fmt.Sprintf("; line %d has %+q, but YAML takes only plain blanks and colons", line, r)
 		}
 	}
 	return ""
@@ -144,9 +172,9 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, at place, what string) {
 			v.Set(reflect.Append(v, item))
 		}
 	case kind != reflect.Map && kind != reflect.Struct:
-		wanted = scalar(n, v)
+		wanted = scalar(n, v, unitOf(what))
 	case n.Kind != yaml.MappingNode && !isNull(n):
-		wanted = "a mapping, with lines such as name: value"
+		wanted = "a mapping, with lines such as name: value" + oddCharacter(n.Value, n.Line)
 	case kind == reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
 		for _, e := range d.entries(n, at, 0) {
@@ -162,8 +190,21 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, at place, what string) {
 	}
 }
 
+// unitOf returns the unit of a number, by the words that errors have for it.
+func unitOf(what string) string {
+	switch what {
+	case `"bytesIn"`, `"bytesOut"`:
+		return typed.Bytes
+	case "initial", "max", "an item of next":
+		return typed.Millis
+	case "consumeTimeoutMinute":
+		return typed.Minutes
+	}
+	return ""
+}
+
 // scalar stores a node in v, or else says what v takes. A text is taken as it is written.
-func scalar(n *yaml.Node, v reflect.Value) (wanted string) {
+func scalar(n *yaml.Node, v reflect.Value, unit string) (wanted string) {
 	switch v.Kind() {
 	case reflect.String:
 		if v.SetString(n.Value); n.Kind != yaml.ScalarNode || isNull(n) && n.Value == "" {
@@ -174,12 +215,18 @@ func scalar(n *yaml.Node, v reflect.Value) (wanted string) {
 			return "true or false"
 		}
 	default:
-		number, err := strconv.ParseInt(n.Value, 10, v.Type().Bits())
-		if v.SetInt(number); errors.Is(err, strconv.ErrRange) {
+		number, ok := typed.Number(n.Value, unit)
+		_, err := strconv.ParseInt(n.Value, 10, 64)
+		digits := strings.TrimLeft(n.Value, "+-")
+		switch {
+		case errors.Is(err, strconv.ErrRange) || ok && v.OverflowInt(number):
 			return "a smaller number"
-		} else if digits := strings.TrimLeft(n.Value, "+-"); err != nil || len(digits) > 1 && digits[0] == '0' {
-			return "a whole number, without a unit or leading zeros" // YAML 1.1 reads 010 as 8.
+		case !ok:
+			return typed.Want(unit, "")
+		case err == nil && len(digits) > 1 && digits[0] == '0':
+			return "a whole number without leading zeros" // YAML 1.1 reads 010 as 8.
 		}
+		v.SetInt(number)
 	}
 	return ""
 }
@@ -190,11 +237,14 @@ func (d *decoder) structure(n *yaml.Node, v reflect.Value, at place, what string
 		switch i := slices.Index(names, e.key); {
 		case i >= 0:
 			d.value(e.value, v.FieldByIndex(indexes[i]), at.in(e.key), e.key)
+		case at == top && strings.HasPrefix(e.key, "x-"): // It holds anchors, as in Docker Compose.
 		case strings.EqualFold(e.key, "password"):
 			d.refuseLine(e.line, "the file holds no passwords; use passwordEnv or passwordFile")
 		default:
 			name, _, _ := strings.Cut(e.key, ":") // {name:value} is one key, whose value is not to be shown.
-			d.refuseLine(e.line, "%s has no field %q%s", what, clip(name), hint(name, names))
+			name, _, _ = strings.Cut(name, "：")
+			d.refuseLine(e.line, "%s has no field %q%s", what, clip(name),
+				cmp.Or(oddCharacter(e.key, e.line), attributeHint(name, v.Type()), hint(name, names)))
 		}
 	}
 }
@@ -270,6 +320,20 @@ func setDefaults(v reflect.Value) {
 	if d, ok := v.Addr().Interface().(fastjson.Defaulter); ok {
 		d.SetDefaults()
 	}
+}
+
+// attributeHint returns the advice for an attribute that was written as a field of t, or "".
+func attributeHint(name string, t reflect.Type) string {
+	_, ofTopic := schema.TopicAttributes[name]
+	_, ofGroup := schema.GroupAttributes[name]
+	isTopic := t == reflect.TypeFor[topic]()
+	switch {
+	case isTopic && (name == "type" || name == "messageType"):
+		return "; write attributes: {message.type: FIFO}, or another type"
+	case isTopic && ofTopic, t == reflect.TypeFor[consumerGroup]() && ofGroup:
+		return "; it belongs under attributes"
+	}
+	return ""
 }
 
 // hint suggests the nearest of some names, or else lists them.

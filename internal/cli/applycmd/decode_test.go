@@ -34,7 +34,12 @@ var badFiles = []struct{ text, want string }{
 	{"topics: {}\n---\nusers: {}\n", ":2: a second document"},
 	{"topics:\n  T:\n  U:\n\tqueues: 1\n", ":4: this is not valid YAML"},
 	{"topics:\n  T:\n    queues: 1\n    perm: 6\n   order: true\n  U:\n", ":5: this is not valid YAML"},
-	{"topics:\n  T:\n  # \xd6\xd0\xce\xc4\n  U:\n", ":3: this is not valid YAML"},
+	{"topics:\n  T:\n  # \xd6\xd0\xce\xc4\n  U:\n", "line 3 is not UTF-8"},
+	{"topics:\n  T:\n    queues：4\n", `line 3 has '\uff1a'`},
+	{"topics:\n  T:\n    type: FIFO\n", "attributes: {message.type: FIFO}"},
+	{"topics:\n  T:\n    reserve.time: 7d\n", "belongs under attributes"},
+	{"topics:\n  T:\n    x-queues: 1\n", `has no field "x-queues"`},
+	{"quotas:\n  Topic:T: {bytesIn: 10s}\n", "a whole number of bytes"},
 	{"topics:\n  T:\n    queues:\u00a01\n    perm: 6\n", `line 3 has '\u00a0'`},
 	{"topics:\n  T: &t\n    <<: *t\n", ":3: the aliases refer to themselves"},
 	{"topics:\n  T: &t\n    <<: [*t, *t, *t, *t, *t]\n", "too many values"},
@@ -59,6 +64,17 @@ func TestNamesAreTakenAsWrittenAndAliasesWork(t *testing.T) {
 	check.NoError(t, f.err())
 	check.Equal(t, "names", fmt.Sprint(sortedKeys(f.Topics)), "[0x10 null true]")
 	check.Equal(t, "merged", fmt.Sprint(*f.Topics["0x10"].Queues, *f.Topics["0x10"].Perm), "1 2")
+}
+
+func TestUnitsAndAnchors(t *testing.T) {
+	f := decode("c.yaml", []byte(`x-usual: &usual {queues: 4, attributes: {reserve.time: 7d}}
+topics: {T: *usual}
+consumerGroups: {g: {consumeTimeoutMinute: 2h, groupRetryPolicy: {customizedRetryPolicy: {next: [1s, 500]}}}}
+quotas: {"Topic:T": {bytesIn: 10MB}}`))
+	check.NoError(t, f.err())
+	g := f.Groups["g"]
+	check.Equal(t, "values", fmt.Sprint(f.Topics["T"].Attributes, f.Quotas, g.ConsumeTimeoutMinute),
+		"map[reserve.time:168] map[Topic:T:map[bytesIn:10485760]] 120")
 }
 
 func FuzzDecode(f *testing.F) {

@@ -99,6 +99,10 @@ func (p *plan) planTopic(at place, name string, t topic) {
 	if t.Placement != nil && len(t.Placement) == 0 {
 		p.refuse(at.in("placement"), "%s: the placement names no broker group", key)
 	}
+	if t.Queues != nil && *t.Queues == 0 && t.Placement == nil && p.isNew(name) {
+		p.refuse(at.in("queues"), "%s: with 0 queues, it would take no message; if that is meant, give "+
+			"readQueueNums and writeQueueNums", key)
+	}
 	everywhere := t.Placement == nil && p.isNew(name)
 	for _, g := range p.groups {
 		_, has := g.Topic(name)
@@ -201,7 +205,7 @@ func (p *plan) checkTopic(at place, g *brokerGroup, old *map[string]string, want
 	}
 	limit, err := strconv.ParseInt(g.config[setting], 10, 64)
 	if g.castor && err == nil && hours > limit && newReserve {
-		p.refuse(at.in(schema.Reserve), "%s: %s cannot exceed %s, which is %d on %s",
+		p.refuse(at.in(schema.Reserve), "%s: %s cannot exceed %s, which is %d hours on %s",
 			key, schema.Reserve, setting, limit, g.Name)
 	}
 }

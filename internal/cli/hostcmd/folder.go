@@ -66,6 +66,7 @@ type clusterFiles struct {
 	before     []string       // The hosts that the folder had.
 	priorities map[string]int // For keepalived, by the name of a host in lower case.
 
+	warnings    []string
 	changed     []changedHost
 	hostsDiffer bool // The folder had other hosts.
 }
@@ -75,7 +76,7 @@ type changedHost struct{ name, argument string }
 
 // planCluster reads the folder, if it exists, and completes its files.
 func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
-	c := &clusterFiles{options: o, hosts: map[string]files{}}
+	c := &clusterFiles{options: o, hosts: map[string]files{}, warnings: o.warnings}
 	if c.shared, err = readFiles(o.dir, sharedFiles()...); err != nil {
 		return nil, err
 	}
@@ -97,11 +98,15 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	return c, c.planProfile()
 }
 
-// readFiles leaves out the files that do not exist.
+// readFiles leaves out the files that do not exist. It decodes all but the secret, whose bytes must stay the same.
 func readFiles(dir string, names ...string) (files, error) {
 	found := files{}
 	for _, name := range names {
-		text, err := os.ReadFile(filepath.Join(dir, name))
+		read := textfile.Read
+		if name == secretFile {
+			read = os.ReadFile
+		}
+		text, err := read(filepath.Join(dir, name))
 		if err == nil {
 			found[name] = text
 		} else if !errors.Is(err, fs.ErrNotExist) {
@@ -137,10 +142,9 @@ func (c *clusterFiles) planSettings() (err error) {
 	if text == nil {
 		text, _ = templates.ReadFile("templates/" + settingsFile) // It is embedded.
 	}
-	text, decodeErr := textfile.Decode(text)
 	before, err := valuesOf(text)
 	c.before = host.SplitHosts(before["hosts"])
-	if err = cmp.Or(decodeErr, err, checkSuccession(c.before, o.hosts)); err != nil {
+	if err = cmp.Or(err, checkSuccession(c.before, o.hosts)); err != nil {
 		return fmt.Errorf("%s: %w", filepath.Join(o.dir, settingsFile), err)
 	}
 	changes := map[string]string{"hosts": strings.Join(o.hosts, ";"), "tls.client.authServer": "true"}
@@ -161,8 +165,16 @@ func (c *clusterFiles) planSettings() (err error) {
 	}
 	c.shared[settingsFile] = text
 	c.hostsDiffer = strings.Contains(before["hosts"], ";") && before["hosts"] != changes["hosts"]
-	c.file, err = host.Parse(filepath.Join(o.dir, settingsFile), "/etc/castor", c.settingsOf(o.hosts[0]), "")
-	return err
+	for _, name := range slices.Backward(o.hosts) { // A value may suit one host and not the others.
+		c.file, err = host.Parse(filepath.Join(o.dir, settingsFile), "/etc/castor", c.settingsOf(name), "")
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(c.file.Doubts...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addedHosts returns those of next that this or an earlier run has added to a cluster with a
@@ -200,7 +212,7 @@ func valuesOf(text []byte) (map[string]string, error) {
 // settingsOf returns the file of one host. Its own key comes last, so that errors name the lines of the shared file.
 func (c *clusterFiles) settingsOf(name string) []byte {
 	shared := bytes.Clone(c.shared[settingsFile])
-	return fmt.Appendf(shared, "\n# Only this setting differs between the hosts.\nhost=%s\n", name)
+	return withChecksum(fmt.Appendf(shared, "\n# Only this setting differs between the hosts.\nhost=%s\n", name))
 }
 
 var priorityLine = regexp.MustCompile(`(?m)^\s*priority (\d+)`)
@@ -232,6 +244,9 @@ func (c *clusterFiles) planHost(name string, now time.Time) error {
 		return err
 	}
 	next := files{settingsFile: c.settingsOf(name)}
+	if err := c.checkUnedited(name, old[settingsFile], next[settingsFile]); err != nil {
+		return err
+	}
 	if next[certFile], next[keyFile], err = c.planCertificate(name, old, now); err != nil {
 		return fmt.Errorf("the certificate of %s: %w", name, err)
 	}
@@ -318,8 +333,13 @@ func (c *clusterFiles) planProfile() error {
 		text = []byte("# The tools read this file if CASTOR_PROFILE names it, or if it is ~/.castor/profile.\n")
 		maps.Copy(changes, map[string]string{
 			"accessKey": user.AccessKey, "secretKey": user.SecretKey, "clusterSecretFile": secretFile,
-			"tls.enable": "true", "tls.client.authServer": "true",
+			"tls.enable": strconv.FormatBool(c.file.TLSMode() != "disabled"), "tls.client.authServer": "true",
 		})
+	}
+	if kept, _ := valuesOf(text); kept["accessKey"] == user.AccessKey && kept["secretKey"] != user.SecretKey {
+		c.warnings = append(c.warnings, fmt.Sprintf("%s and %s have different passwords for %s.\n"+
+			"The first start of a cluster takes the one of %[1]s, and the tools use the other.",
+			adminFile, profileFile, user.AccessKey))
 	}
 	c.shared[profileFile], err = conf.EditProperties(text, changes)
 	return err

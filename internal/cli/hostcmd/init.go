@@ -24,6 +24,7 @@ type initOptions struct {
 	address  netip.Addr // The zero value keeps the one that the folder has.
 	settings map[string]string
 	renew    bool
+	warnings []string
 	// These name the operator's own files, or are empty. In cert and key, hostMark stands for each host.
 	cert, key, authority string
 }
@@ -81,6 +82,11 @@ func parseInit(args []string) (o initOptions, err error) {
 		return o, err
 	}
 	o.hosts = host.SplitHosts(strings.Join(words, " "))
+	for _, h := range o.hosts {
+		if fs.Lookup(h) != nil {
+			o.warnings = append(o.warnings, fmt.Sprintf("%s is taken as a host; did you mean -%[1]s?", h))
+		}
+	}
 	return o, o.check()
 }
 
@@ -135,13 +141,18 @@ func (c *clusterFiles) instructions() string {
 	if c.shared[authorityFile] != nil {
 		trust = "trust " + filepath.Join(abs, authorityFile)
 	}
+	tls := map[string]string{"enforcing": "required; " + trust, "permissive": "optional; " + trust, "disabled": "off"}
 	fmt.Fprintf(&b, `
 For applications:
   name servers    %s
   gRPC endpoints  %s
-  TLS             required; %s
+  TLS             %s
   access key      %s, whose secret key is in %s; mqadmin createUser adds others
-`, c.file.NameServers(entries...), c.file.Endpoints(entries...), trust, adminUser, filepath.Join(abs, adminFile))
+`, c.file.NameServers(entries...), c.file.Endpoints(entries...), tls[c.file.TLSMode()], adminUser,
+		filepath.Join(abs, adminFile))
+	for _, warning := range c.warnings {
+		fmt.Fprintf(&b, "\nWarning: %s\n", warning)
+	}
 	for _, h := range c.options.hosts {
 		if names := c.uncovered(h); len(names) > 0 {
 			fmt.Fprintf(&b, "\nWarning: the certificate of %s does not cover %s.\n"+

@@ -253,3 +253,62 @@ func TestHostsKeepDifferentPriorities(t *testing.T) {
 		check.Equal(t, step[0], strings.Join(priorities(step[0]), " "), step[1])
 	}
 }
+
+func TestInitRefusesWhatWouldBeMisread(t *testing.T) {
+	f := newFolder(t)
+	f.refuses("a b c -set brokerIP1=a", "the server derives")
+	f.refuses("a -set namesrvAddr=old:9876", "the server derives")
+	f.refuses(`a -set brokerClusterName="Shop"`, "quotes are part")
+	f.refuses("a b c -set addedHosts=d", "not one of hosts")
+	f.init("a -set fileReservedTime=7d")
+}
+
+func (f folder) write(name, text string) {
+	check.NoError(f, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
+}
+
+func TestInitStopsAtAnEditedHostFile(t *testing.T) {
+	const line, name = "storePathCommitLog=/disk2\n", "b/castor.conf"
+	f := newFolder(t)
+	f.init("a b c")
+	written := f.read(name)
+	released, _, _ := strings.Cut(written, "# Checksum")
+	for _, edited := range []string{
+		written + line, released + line, strings.Replace(written, "/var/lib", "/ssd", 1),
+		strings.Replace(written, "authorizationEnabled", "#", 1),
+	} {
+		f.write(name, edited)
+		f.refuses("a b c", name+" was edited")
+		check.Equal(t, "the file", f.read(name), edited)
+	}
+	for _, same := range []string{released, strings.ReplaceAll(written, "\n", "\r\n") + "# A note.\n"} {
+		f.write(name, same)
+		f.init("a b c -set dataDir=/ssd")
+	}
+	f.write(name, f.read(name)+line)
+	f.write(settingsFile, f.read(settingsFile)+line)
+	f.init("a b c")
+	f.write(settingsFile, strings.Replace(f.read(settingsFile), line, "", 1))
+	f.init("a b c")
+}
+
+func TestInitDecodesAllFilesAlike(t *testing.T) {
+	f := newFolder(t)
+	f.init("a")
+	profile := f.read(profileFile)
+	for _, name := range []string{profileFile, adminFile, innerFile, "a/castor.conf"} {
+		f.write(name, "\xFF\xFE"+strings.Join(strings.Split(f.read(name), ""), "\x00")+"\x00")
+	}
+	f.has(f.init("a"), "up to date")
+	check.Equal(t, "profile", f.read(profileFile), profile)
+}
+
+func TestInitWarnsOfLikelyMistakes(t *testing.T) {
+	f := newFolder(t)
+	f.has(f.init("a b c address 10.0.0.9"), "did you mean -address?")
+	f = newFolder(t)
+	f.has(f.init("a -set tls.enable=false -set tls.server.mode=disabled"), "TLS             off")
+	f.has(f.read(profileFile), "tls.enable=false")
+	f.write(adminFile, `{"username":"admin","password":"example-9"}`)
+	f.has(f.init("a"), "have different passwords")
+}

@@ -19,7 +19,7 @@ func coldReadCommands() []command {
 		example: "-c DefaultCluster -g billing -v 52428800",
 		run:     setColdReadLimit, anyOf: brokerOrCluster,
 		options: []option{
-			brokerOption, mastersOption, group, required("v", "threshold", kindInt64, "bytes in five seconds"),
+			brokerOption, mastersOption, group, required("v", "threshold", kindBytes, "bytes in five seconds"),
 		},
 	}, {
 		name: "removeColdDataFlowCtrGroupConfig", brief: "Returns a consumer group to the default limit on cold reads.",

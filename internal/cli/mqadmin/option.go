@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // kind is the type of an option's value.
@@ -17,6 +19,7 @@ const (
 	kindName      // Text that must not be empty.
 	kindInt32
 	kindInt64
+	kindBytes // A number that may have a unit.
 	kindBool
 	kindTime // See parseTime.
 	kindTags // See cli.ParseTags. Apache's tool takes any, so a doubtful one is only warned of.
@@ -90,6 +93,9 @@ func (o option) check(value string) error {
 	case kindInt64:
 		_, err = strconv.ParseInt(value, 10, 64)
 		want = "a number"
+	case kindBytes:
+		_, valid = typed.Number(value, typed.Bytes)
+		want = typed.Want(typed.Bytes, "")
 	case kindBool:
 		valid, want = strings.EqualFold(value, "true") || strings.EqualFold(value, "false"), "true or false"
 	case kindTime:
@@ -128,7 +134,7 @@ func (v values) int64(key string, fallback int64) int64 {
 	if !v.has(key) {
 		return fallback
 	}
-	n, _ := strconv.ParseInt(v.given[key], 10, 64)
+	n, _ := typed.Number(v.given[key], typed.Bytes) // Only kindBytes lets a unit pass.
 	return n
 }
 

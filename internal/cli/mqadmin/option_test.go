@@ -168,6 +168,19 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestSizesTakeUnits(t *testing.T) {
+	args := strings.Fields("-c C -s Topic:T --bytesIn 10MB")
+	given, _, err := parse(findCommand("updateQuota"), args)
+	if got := (values{given, map[string]bool{}}).int64("bytesIn", 0); got != 10<<20 || err != nil {
+		t.Errorf("got %d, %v", got, err)
+	}
+	for _, bad := range []string{"--messagesIn=1k", "--bytesOut=1s"} {
+		if _, _, err := parse(findCommand("updateQuota"), append(args, bad)); err == nil {
+			t.Errorf("%s passes", bad)
+		}
+	}
+}
+
 func TestParseTime(t *testing.T) {
 	now := time.UnixMilli(1234)
 	for s, want := range map[string]int64{"now": 1234, "0": 0, "-1": -1, "1795968413044": 1795968413044,

@@ -21,7 +21,11 @@ func quotaCommands() []command {
 	}
 	var limits []option
 	for i, kind := range adminext.QuotaKinds {
-		limits = append(limits, opt("", kind, kindInt64, briefs[i]+"; 0 removes the quota"))
+		number := kindInt64
+		if strings.HasPrefix(kind, "bytes") {
+			number = kindBytes
+		}
+		limits = append(limits, opt("", kind, number, briefs[i]+"; 0 removes the quota"))
 	}
 	return []command{{
 		name: "updateQuota", brief: "Sets quotas of users, topics or consumer groups.", run: updateQuota,

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/typed"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -42,6 +43,7 @@ type Attribute struct {
 	values    []string // nil means any int64 of at least minimum
 	minimum   int64
 	maximum   int64              // 0 means no limit
+	unit      string             // of a number, as package typed names it
 	text      func(string) error // replaces values and the range
 }
 
@@ -49,12 +51,12 @@ type Attribute struct {
 var TopicAttributes = map[string]Attribute{
 	"queue.type":              {Immutable: true, values: []string{"BatchCQ", "SimpleCQ"}},
 	rocketmq.CleanupAttribute: {Immutable: true, values: []string{"DELETE", "COMPACTION"}},
-	DedupWindow:               {minimum: 0},
+	DedupWindow:               {minimum: 0, unit: typed.Seconds},
 	MessageType: {values: []string{
 		"UNSPECIFIED", "MIXED", "TRANSACTION", "FIFO", "DELAY", "NORMAL", "PRIORITY", "LITE",
 	}},
-	Reserve:        {minimum: -1},
-	LiteExpiration: {minimum: -1, maximum: maxLiteMinutes},
+	Reserve:        {minimum: -1, unit: typed.Hours},
+	LiteExpiration: {minimum: -1, maximum: maxLiteMinutes, unit: typed.Minutes},
 
 	rocketmq.ProtectionAttribute: {text: checkBoolean},
 }
@@ -74,7 +76,15 @@ var GroupAttributes = map[string]Attribute{
 	LiteWildcard:      {text: CheckWildcard},
 }
 
-// Check validates a value.
+// Stored returns a value as it is stored, which for a time such as 7d is the bare number. It leaves any other alone.
+func (a *Attribute) Stored(value string) string {
+	if n, ok := typed.Number(value, a.unit); ok && a.unit != "" {
+		return strconv.FormatInt(n, 10)
+	}
+	return value
+}
+
+// Check validates a value in its stored form.
 func (a *Attribute) Check(value string) error {
 	if a.text != nil {
 		return a.text(value)
@@ -85,7 +95,11 @@ func (a *Attribute) Check(value string) error {
 	if a.values == nil {
 		maximum := cmp.Or(a.maximum, math.MaxInt64)
 		if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < a.minimum || n > maximum {
-			return code.New(code.SystemError, "value is not in range(%d, %d)", a.minimum, maximum)
+			hint := ""
+			if a.unit != "" {
+				hint = "; want " + typed.Want(a.unit, "")
+			}
+			return code.New(code.SystemError, "value is not in range(%d, %d)%s", a.minimum, maximum, hint)
 		}
 	}
 	return nil

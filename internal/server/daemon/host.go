@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"os"
 	"os/signal"
@@ -39,7 +40,10 @@ func RunHost(ctx context.Context, args []string) error {
 		log.Warn(warning)
 	}
 	if *check {
-		return file.CheckCredentials()
+		return errors.Join(append(file.Doubts, file.CheckCredentials())...)
+	}
+	for _, doubt := range file.Doubts {
+		log.Warn(doubt.Error())
 	}
 	// An upgrade replaces the binary. A part that restarts afterwards must still be of this release.
 	program := "/proc/self/exe"

@@ -63,12 +63,15 @@ type File struct {
 	MetricsHost    string
 	MetricsPort    int
 	Warnings       []string
+	// Doubts are about settings that look unintended. A check refuses them, but a server only warns, because an
+	// earlier release has run with them.
+	Doubts []error
 
 	name string // For errors.
 	dir  string // Relative paths refer to it.
-	own  map[string]conf.Property
+	own  map[string]cli.Setting
 	// given has the keys of each part. One with the part's prefix has replaced the same key without it.
-	given map[string]map[string]conf.Property
+	given map[string]map[string]cli.Setting
 }
 
 // ReadFile reads a host's file. An empty path stands for an empty file. dataDir is the default of that key.
@@ -89,23 +92,17 @@ func ReadFile(path, dataDir string) (*File, error) {
 
 // Parse reads the text of a file in the absolute folder dir. It refuses unknown keys and bad values.
 func Parse(name, dir string, text []byte, dataDir string) (*File, error) {
-	properties, err := conf.ParseProperties(text)
+	settings, err := cli.ParseSettings(name, text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, err
 	}
-	f := &File{name: name, dir: dir, own: map[string]conf.Property{}, given: map[string]map[string]conf.Property{}}
+	f := &File{name: name, dir: dir, own: map[string]cli.Setting{}, given: map[string]map[string]cli.Setting{}}
 	for _, part := range []string{Namesrv, Controller, Broker, Proxy, Console} {
-		f.given[part] = map[string]conf.Property{}
+		f.given[part] = map[string]cli.Setting{}
 	}
 	var errs []error
-	known, lines := knownKeys(), map[string]int{}
-	for _, p := range properties {
-		p.Value = strings.TrimSpace(p.Value)
-		if first := lines[p.Key]; first != 0 {
-			errs = append(errs, f.errorf(p, "the setting is also in line %d; remove one", first))
-			continue
-		}
-		lines[p.Key] = p.Line
+	known := knownKeys()
+	for _, p := range settings {
 		errs = append(errs, f.add(p, known))
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -113,6 +110,11 @@ func Parse(name, dir string, text []byte, dataDir string) (*File, error) {
 	}
 	if err := f.readOwnKeys(dataDir); err != nil {
 		return nil, err
+	}
+	for _, s := range settings {
+		if err := f.doubt(s); err != nil {
+			f.Doubts = append(f.Doubts, err)
+		}
 	}
 	return f, f.checkValues()
 }
@@ -134,7 +136,7 @@ func knownKeys() keyTable {
 }
 
 // add gives a property to the server, to the part of its prefix, or else to all parts that have the key.
-func (f *File) add(p conf.Property, known keyTable) error {
+func (f *File) add(p cli.Setting, known keyTable) error {
 	part, key, _ := strings.Cut(p.Key, ".")
 	if f.given[part] == nil {
 		part, key = "", p.Key
@@ -146,22 +148,22 @@ func (f *File) add(p conf.Property, known keyTable) error {
 	case part == Console && slices.Contains(consoleFlags, key):
 		f.given[Console][key] = p
 	case part == Console:
-		return f.errorf(p, "the console has the settings console.%s", strings.Join(consoleFlags, ", console."))
+		return p.Errorf("the console has the settings console.%s", strings.Join(consoleFlags, ", console."))
 	case key == "healthPort" || slices.Contains(ownKeys, key) && isKnown:
-		return f.errorf(p, "the server reports on all parts at metricsPromExporterPort; set only that")
+		return p.Errorf("the server reports on all parts at metricsPromExporterPort; set only that")
 	case !isKnown:
 		names := slices.Clone(ownKeys)
 		for name := range known {
 			names = append(names, name)
 		}
 		slices.Sort(names)
-		return f.errorf(p, "unknown setting%s", nearest.Hint(key, names))
+		return p.Errorf("unknown setting%s", nearest.Hint(key, names))
 	case p.Key == "listenPort":
-		return f.errorf(p, "two parts have this setting; write namesrv.listenPort or broker.listenPort")
+		return p.Errorf("two parts have this setting; write namesrv.listenPort or broker.listenPort")
 	case len(parts) == 0:
-		f.Warnings = append(f.Warnings, f.errorf(p, "a setting of Apache RocketMQ that has no effect here").Error())
+		f.Warnings = append(f.Warnings, p.Errorf("a setting of Apache RocketMQ that has no effect here").Error())
 	case part != "" && !slices.Contains(parts, part):
-		return f.errorf(p, "the %s has no such setting", part)
+		return p.Errorf("the %s has no such setting", part)
 	case part != "":
 		f.given[part][key] = p
 	default:
@@ -174,37 +176,33 @@ func (f *File) add(p conf.Property, known keyTable) error {
 	return nil
 }
 
-func (f *File) errorf(p conf.Property, format string, args ...any) error {
-	return fmt.Errorf("%s:%d: %.80q: %w", f.name, p.Line, p.Key, fmt.Errorf(format, args...))
-}
-
 func (f *File) readOwnKeys(dataDir string) (err error) {
 	self, list := f.own["host"], f.own["hosts"]
 	if self.Value == "" && list.Value != "" {
-		return f.errorf(list, "the setting host must say which of them this is")
+		return list.Errorf("the setting host must say which of them this is")
 	}
 	f.Host = cmp.Or(self.Value, "127.0.0.1")
 	if err := CheckHosts([]string{f.Host}); err != nil {
-		return f.errorf(self, "%w", err)
+		return self.Errorf("%w", err)
 	}
 	f.Hosts = SplitHosts(cmp.Or(list.Value, f.Host))
 	if err := CheckHosts(f.Hosts); err != nil {
-		return f.errorf(list, "%w", err)
+		return list.Errorf("%w", err)
 	}
 	if !slices.Contains(f.Hosts, f.Host) {
-		return f.errorf(list, "the list lacks this host, %s", f.Host)
+		return list.Errorf("the list lacks this host, %s", f.Host)
 	}
 	f.Added = HasHost(SplitHosts(f.own["addedHosts"].Value), f.Host)
 	if p := f.own["floatingIP"]; p.Value != "" {
 		if f.FloatingIP, err = netip.ParseAddr(p.Value); err != nil || f.FloatingIP.Zone() != "" {
-			return f.errorf(p, "want an IP address without a port or a mask")
+			return p.Errorf("want an IP address without a port or a mask")
 		}
 		if !f.Replicated() || slices.Contains(f.Hosts, p.Value) {
-			return f.errorf(p, "a floating IP needs three hosts or more, and must not be one of them")
+			return p.Errorf("a floating IP needs three hosts or more, and must not be one of them")
 		}
 	}
 	if p := f.own["dataDir"]; strings.ContainsAny(p.Value, `"'#$`) {
-		return f.errorf(p, "want a plain path; quotes, comments and variables would become part of the folder's name")
+		return p.Errorf("want a plain path; quotes, comments and variables would become part of the folder's name")
 	}
 	f.DataDir = f.absolute(cmp.Or(f.own["dataDir"].Value, dataDir))
 	f.MetricsHost = cmp.Or(f.own["metricsPromExporterHost"].Value, f.bindAddress())
@@ -222,7 +220,7 @@ func (f *File) port(key string, usual int) (int, error) {
 	}
 	n, err := strconv.ParseUint(p.Value, 10, 16)
 	if err != nil || n == 0 {
-		return 0, f.errorf(p, "want a port from 1 to 65535")
+		return 0, p.Errorf("want a port from 1 to 65535")
 	}
 	return int(n), nil
 }
@@ -249,7 +247,7 @@ func isLoopback(host string) bool {
 
 // SplitHosts splits the value of the key hosts.
 func SplitHosts(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(";, \t", r) })
+	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(";, \t，；、\u3000\u00a0", r) })
 }
 
 // HasHost reports whether a list has a host, in any case.

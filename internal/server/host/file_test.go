@@ -1,6 +1,7 @@
 package host
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -67,6 +68,7 @@ func TestBadFileNamesItsLine(t *testing.T) {
 		"healthPort=1":                          "set only that",
 		"broker.metricsPromExporterPort=1":      "set only that",
 		"console.port=1":                        "console.listen",
+		"console.listen=8082":                   `:1: "console.listen": want host:port`,
 		"controllerPort=65536":                  "want a port",
 		"dataDir=a\ndataDir=b":                  "also in line 1",
 		`dataDir="/data"`:                       "want a plain path",
@@ -214,5 +216,27 @@ func TestAnAddedHostOnlyJoinsAQuorum(t *testing.T) {
 	for added, want := range map[string]bool{"": false, "mq-a": false, "mq-a;MQ-B": true} {
 		cfg := check.Must(load[conf.Controller](parse(t, three+"addedHosts="+added), Controller))
 		check.Equal(t, added, cfg.ControllerJoinOnly, want)
+	}
+}
+
+func TestAListMayHaveFullWidthSeparators(t *testing.T) {
+	check.Equal(t, "added", parse(t, three+"addedHosts=mq-a，mq-b").Added, true)
+}
+
+func TestDoubtfulSettingsStartButAreReported(t *testing.T) {
+	for line, want := range map[string]string{
+		"storePathRootDir=/ssd  # the fast disk": "comment is part", `broker.brokerName="a"`: "quotes are part",
+		"brokerName=${NAME}": "placeholder", `storePathRootDir=D:\mq`: "backslash", "console.login=yes": "true or false",
+		"addedHosts=mq-a;mq-d": `"mq-d" is not one of hosts`, "namesrvAddr=old:9876": "derives this setting from hosts",
+		"broker.brokerIP1=mq-a": "derives this setting from host,", "enableControllerMode=false": "derives",
+		"brokerIP1=mq-b": "", "namesrvAddr=mq-c:9876;mq-b:9876;mq-a:9876": "", "storePathRootDir=${user.home}/s": "",
+		"fileReservedTime=7d": "", `console.label=\u00231`: "", "host=mq-b": "",
+	} {
+		doubts := parse(t, three+line).Doubts
+		got := fmt.Sprint(doubts)
+		named := strings.HasPrefix(got, "[castor.conf:3: ") && strings.Contains(got, want)
+		if want == "" && len(doubts) > 0 || want != "" && !named {
+			t.Errorf("%s: got %s, want %q", line, got, want)
+		}
 	}
 }

@@ -65,6 +65,11 @@ func (f *File) ReadyURL() string {
 	return "http://" + net.JoinHostPort(reachable(f.MetricsHost), strconv.Itoa(f.MetricsPort)) + "/readyz"
 }
 
+// TLSMode returns the broker's tls.server.mode.
+func (f *File) TLSMode() string {
+	return strings.ToLower(f.value(Broker, "tls.server.mode", "permissive"))
+}
+
 // NameServers returns the namesrvAddr of some hosts.
 func (f *File) NameServers(hosts ...string) string {
 	return join(hosts, f.value(Namesrv, "listenPort", "9876"))
@@ -187,9 +192,14 @@ func (f *File) checkValues() error {
 	if err := cmp.Or(namesrvErr, controllerErr, brokerErr, proxyErr); err != nil {
 		return err
 	}
+	if p := f.given[Console]["listen"]; p.Value != "" && p.Value != off {
+		if _, _, err := net.SplitHostPort(p.Value); err != nil {
+			return p.Errorf("want host:port, such as 127.0.0.1:8082, or off")
+		}
+	}
 	for part, key := range map[string]string{Namesrv: "listenPort", Broker: "listenPort", Proxy: "grpcServerPort"} {
 		if p := f.given[part][key]; p.Value == "0" {
-			return f.errorf(p, "the other parts must know this port, so it cannot be 0")
+			return p.Errorf("the other parts must know this port, so it cannot be 0")
 		}
 	}
 	return nil
@@ -199,7 +209,7 @@ func (f *File) checkValues() error {
 func load[T any, P conf.Of[T]](f *File, part string) (*T, error) {
 	cfg, _, err := conf.Load[T, P]("", f.keys(part, f.Hosts), nil)
 	if bad, ok := errors.AsType[*conf.ValueError](err); ok && f.given[part][bad.Key].Line > 0 {
-		return nil, f.errorf(f.given[part][bad.Key], "want %s", bad.Want)
+		return nil, f.given[part][bad.Key].Errorf("want %s", bad.Want)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s, for the %s: %w", f.name, part, err)

@@ -126,6 +126,8 @@ func values(k conf.Key) string {
 		return "≥ " + k.Min
 	case k.Type == "bool":
 		return "true, false"
+	case k.Unit != "":
+		return "a whole number"
 	}
 	return cell(k.Want())
 }

@@ -77,13 +77,15 @@ func alterAttributes(
 			return nil, attributeError("alter duplication key. key: %s", key)
 		}
 		seen[key] = true
-		if err := checkAlter(known, create, current, key, changes[signed], remove); err != nil {
+		a := known[key]
+		value := a.Stored(changes[signed])
+		if err := checkAlter(known, create, current, key, value, remove); err != nil {
 			return nil, err
 		}
 		if remove {
 			delete(next, key)
 		} else {
-			next[key] = changes[signed]
+			next[key] = value
 		}
 	}
 	return next, nil

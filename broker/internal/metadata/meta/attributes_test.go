@@ -18,6 +18,9 @@ func remark(err error) string {
 	return text
 }
 
+const notHours = "value is not in range(-1, 9223372036854775807); " +
+	"want a whole number of hours, which may be written with a unit, such as 7d"
+
 func TestAttributes(t *testing.T) {
 	fifo := map[string]string{"message.type": "FIFO"}
 	for _, c := range []struct {
@@ -51,8 +54,11 @@ func TestAttributes(t *testing.T) {
 			remark: "attempt to update an unchangeable attribute. key: queue.type"},
 		{text: "+message.type=NOPE", create: true,
 			remark: "value is not in set: [UNSPECIFIED, MIXED, TRANSACTION, FIFO, DELAY, NORMAL, PRIORITY, LITE]"},
-		{text: "+reserve.time=-2", create: true, remark: "value is not in range(-1, 9223372036854775807)"},
-		{text: "+reserve.time=x", create: true, remark: "value is not in range(-1, 9223372036854775807)"},
+		{text: "+reserve.time=-2", create: true, remark: notHours},
+		{text: "+reserve.time=x", create: true, remark: notHours},
+		{text: "+reserve.time=90m", create: true, remark: notHours},
+		{text: "+reserve.time=7d", create: true, want: map[string]string{"reserve.time": "168"}},
+		{text: "+dedup.window.seconds=2m", create: true, want: map[string]string{"dedup.window.seconds": "120"}},
 		{text: "+reserve.time=1", create: true, want: map[string]string{"reserve.time": "1"}},
 		{text: "+cleanup.policy=COMPACTION", create: true, want: map[string]string{"cleanup.policy": "COMPACTION"}},
 		{text: "+=1", create: true, remark: "kv string format wrong."},

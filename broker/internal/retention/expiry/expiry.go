@@ -72,9 +72,10 @@ type Service struct {
 func (s *Service) Admit(hours int64) error {
 	switch c := s.Config(); {
 	case c.ColdStorePath == "" && hours > int64(c.FileReservedTime):
-		return fmt.Errorf("without cold storage it cannot exceed fileReservedTime, which is %d", c.FileReservedTime)
+		return fmt.Errorf("without cold storage it cannot exceed fileReservedTime, which is %d hours",
+			c.FileReservedTime)
 	case c.ColdStorePath != "" && hours > int64(c.ColdStoreMaxReserveTime):
-		return fmt.Errorf("it cannot exceed coldStoreMaxReserveTime, which is %d",
+		return fmt.Errorf("it cannot exceed coldStoreMaxReserveTime, which is %d hours",
 			c.ColdStoreMaxReserveTime)
 	}
 	return s.Replication.RequireLevel(format.Level3)

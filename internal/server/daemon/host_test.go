@@ -1,0 +1,19 @@
+package daemon
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestCheckRefusesAFileThatWouldBeMisread(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "castor.conf")
+	check.NoError(t, os.WriteFile(path, []byte("dataDir=data\nbrokerClusterName=Shop  # production\n"), 0o600))
+	if got := fmt.Sprint(RunHost(t.Context(), []string{"-check", "-c", path})); !strings.Contains(got, path+":2: ") {
+		t.Error(got)
+	}
+}
