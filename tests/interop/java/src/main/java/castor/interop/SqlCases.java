@@ -88,6 +88,14 @@ final class SqlCases {
         new Row("missing > 5 AND s = 'abd'"),
         new Row("TAGS = 't' AND a = 5", 0));
 
+    /** Castor compares numbers as numbers. Apache drops a message whose number does not have the constant's type. */
+    private static final Map<String, int[]> CASTOR = Map.of(
+        "a > 3", new int[] {0, 1, 5},
+        "a >= 5 AND a < 3000000001", new int[] {0, 1, 5},
+        "f > 5", new int[] {3, 5},
+        "a <> 5", new int[] {1, 4, 5},
+        "a NOT BETWEEN 5 AND 10", new int[] {4, 5});
+
     private static final List<String> BAD = List.of(
         "a >", "a > 5 AND", "(a > 5", "a = NULL", "NOT a > 5", "a > '5'", "a > TRUE", "a BETWEEN 5 AND 1",
         "5 IN ('a')", "a IN (1, 2)", "a = 9223372036854775808", "'x'", "5", "= 5", "a IN ()");
@@ -114,7 +122,7 @@ final class SqlCases {
         List<String> wrong = new ArrayList<>();
         for (Row row : MATRIX) {
             List<String> want = new ArrayList<>();
-            for (int i : row.selected) {
+            for (int i : kit.env.castor ? CASTOR.getOrDefault(row.expression, row.selected) : row.selected) {
                 want.add("" + i);
             }
             PullResult result = pull(kit, topic, row.expression);
