@@ -147,6 +147,21 @@ func (c *cluster) startBroker(name, binary string) *process {
 	return p.Launch(binary)
 }
 
+// awaitRefusal waits until a broker of an old release logs a refusal by the controllers. Such a broker logs
+// only the first of its failures, so it is restarted if that was a timeout.
+func awaitRefusal(p *process, binary, text string) {
+	const failure, timeout = "the controllers did not do what they were asked for", "none that can be reached"
+	for range 3 {
+		p.AwaitLog(failure, 1)
+		if log := p.LatestLog(); strings.Contains(log, text) || !strings.Contains(log, timeout) {
+			break
+		}
+		stopWithKeeper(p, syscall.SIGKILL)
+		p.Launch(binary)
+	}
+	p.AwaitLog(text, 1)
+}
+
 // call is Call with a short timeout, so that the load soon tries another replica.
 func (c *cluster) call(p *process, rc code.Request, h header.Appender, data []byte) (*remoting.Reply, error) {
 	return c.CallWithin(5*time.Second, p.Addr, rc, h, data)

@@ -128,7 +128,7 @@ func TestThirdReleaseReturnsUntilTheUpgradeIsFinished(t *testing.T) {
 	}
 	l.leader()
 	l.awaitAdmin(current, "status", ", in sync")
-	l.startBroker("late", old).AwaitLog(fmt.Sprint(groupName, " is at format level ", format.Current), 1)
+	awaitRefusal(l.startBroker("late", old), old, fmt.Sprint(groupName, " is at format level ", format.Current))
 	l.verify()
 }
 
