@@ -244,7 +244,7 @@ func TestFilterThatCannotBeEvaluatedIsVisible(t *testing.T) {
 
 		b.commitOffset("G", "T", 0, 4)
 		time.Sleep(time.Second)
-		for key, want := range map[string]string{"text": `property value "n/a" is not a number`, "absent": ""} {
+		for key, want := range map[string]string{"text": `filter: property value "n/a" is not a number`, "absent": ""} {
 			g := b.client.search(adminext.FindRequest{Key: key, Group: "G"}).Matches[0].Groups[0]
 			check.Equal(t, "the state of "+key, fmt.Sprint(g.State, " ", g.FilterError), "filtered "+want)
 		}

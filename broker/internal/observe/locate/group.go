@@ -2,7 +2,6 @@ package locate
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
@@ -96,7 +95,7 @@ func filterError(expression string, p message.Props) string {
 		return ""
 	}
 	if _, err := expr.Eval(p); err != nil {
-		return strings.TrimPrefix(err.Error(), "filter: ")
+		return err.Error()
 	}
 	return ""
 }
