@@ -305,7 +305,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has unread messages beyond the read queues of {{ $labels.topic }}."
-          description: "Raise the topic's read queues with mqadmin updateTopic -r until they are consumed."
+          description: "Raise the topic's read queues with mqadmin updateTopic until they are consumed."
 
       - alert: CastorSubscriptionsDiffer
         expr: max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0

@@ -74,7 +74,7 @@ var consumers = []Rule{
 		Summed:   true,
 		Exempts:  true,
 		Meaning:  "Queues that were removed still have unread messages.",
-		Remedy:   "Raise the topic's read queues with mqadmin updateTopic -r until they are consumed.",
+		Remedy:   "Raise the topic's read queues with mqadmin updateTopic until they are consumed.",
 	},
 	{
 		Name:     adminext.SubscriptionsDiffer,
