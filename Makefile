@@ -11,8 +11,8 @@ BUILD := version=$$(scripts/version) && go build -buildvcs=false -ldflags "-X ma
 SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./internal/cli/clustercmd \
   ./internal/cli/doctorcmd ./internal/console ./internal/mirror ./internal/server/container ./internal/server/daemon \
   ./internal/server/dev/sandbox ./internal/server/watchdog ./internal/testkit/testcluster ./proxy ./tests/admin ./tests/robust
-# These each link all servers and tools, and run them in virtual time or on a stopped store.
-LARGE := ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
+# These each link whole servers, and run them mostly in virtual time or on a stopped store.
+LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
   ./internal/cli/storecmd ./tests/clustersim/... ./tests/group ./tests/masterslave
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./tests/lint
@@ -72,7 +72,7 @@ search: ## look for faults with fresh seeds and long runs (PARTS=stages of .ci/s
 test: ## the quick tests, which need Go alone (PKGS selects packages)
 	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter ./...,$(PKGS)),$(QUICK),$(PKGS))
 
-slow-test: ## whole clusters with their tools, and the recipes of the manual; needs Go alone
+slow-test: ## whole brokers and clusters with their tools, and the recipes of the manual; needs Go alone
 	$(TEST) $(LARGE)
 	$(TEST) -p 1 $(SLOW)
 
