@@ -143,7 +143,8 @@ func TestEveryAcknowledgedSendOutlastsTheDeletion(t *testing.T) {
 		sender := b.connect()
 		senders.Go(func() {
 			for sender.call(code.SendMessage, rawHeader{"topic": "T", "queueId": "0", "producerGroup": "p",
-				"defaultTopic": "TBW102", "defaultTopicQueueNums": "1", "sysFlag": "0", "bornTimestamp": "1", "flag": "0",
+				"defaultTopic": "TBW102", "defaultTopicQueueNums": "1", "sysFlag": "0", "bornTimestamp": "1",
+				"flag": "0",
 			}, "text").Err() == nil {
 				acked[i]++
 			}
@@ -255,7 +256,8 @@ func TestAdoptedDeletionComesBackOnEachGroup(t *testing.T) {
 			b.commitOffset("G", "T", 0, 1)
 		}
 		time.Sleep(time.Second)
-		groups[0].client.ok(code.DeleteSubscriptionGroup, forCluster(rawHeader{"groupName": "G", "cleanOffset": "true"}), nil)
+		deletion := forCluster(rawHeader{"groupName": "G", "cleanOffset": "true"})
+		groups[0].client.ok(code.DeleteSubscriptionGroup, deletion, nil)
 		time.Sleep(time.Second)
 		groups[0].purgeTopic("T")
 		time.Sleep(time.Second)
@@ -314,8 +316,9 @@ func TestRestorationNeedsTheRightToDelete(t *testing.T) {
 		root.ok(code.AuthCreateUser, rawHeader{"username": "u"},
 			body.UserInfo{Username: "u", Password: "u-password", UserType: "Normal"})
 		allow := func(action string) {
-			root.ok(code.AuthUpdateACL, rawHeader{"subject": "User:u"}, `{"subject":"User:u","policies":[{"policyType":`+
-				`"Custom","entries":[{"resource":"Topic:T","actions":["`+action+`"],"decision":"Allow"}]}]}`)
+			root.ok(code.AuthUpdateACL, rawHeader{"subject": "User:u"}, `{"subject":"User:u","policies":[{`+
+				`"policyType":"Custom","entries":[{"resource":"Topic:T","actions":["`+action+`"],`+
+				`"decision":"Allow"}]}]}`)
 		}
 		allow("Get")
 		user := b.login("u")

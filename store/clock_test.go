@@ -57,7 +57,8 @@ func TestSegmentsExpireByTheTimeOfExpiry(t *testing.T) {
 	clk.expiryAhead = clk.ahead
 	noErrors(t, s.Clean(false))
 	check.Equal(t, "the start when expiry has caught up", s.Log.Min(), 3*s.Log.SegmentSize())
-	check.Equal(t, "the removals", s.Removals.Counts()[0], removal.Count{What: "segments", Reason: removal.Expiry, N: 3})
+	want := removal.Count{What: "segments", Reason: removal.Expiry, N: 3}
+	check.Equal(t, "the removals", s.Removals.Counts()[0], want)
 }
 
 func TestStoreTimeInTheFutureDoesNotKeepTheLog(t *testing.T) {

@@ -43,9 +43,9 @@ func hasWideNumber(p props) bool {
 	return false
 }
 
-// TestJavaAnswers compares every expression of answers.txt with what Java makes of it. The deliberate differences of the
-// package comment are left out: ClassCastException (C) and errors (E) for numbers here, and a literal zero, of which the
-// file has none.
+// TestJavaAnswers compares every expression of answers.txt with what Java makes of it. The deliberate differences of
+// the package comment are left out: ClassCastException (C) and errors (E) for numbers here, and a literal zero, of
+// which the file has none.
 func TestJavaAnswers(t *testing.T) {
 	const name = "testdata/answers.txt"
 	f, err := os.Open(name)

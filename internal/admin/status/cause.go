@@ -30,7 +30,8 @@ func (f *findings) explain(effect, by caseID) {
 
 // explainByReplicas notes that a case is an effect if all these replicas are down or not ready.
 func (f *findings) explainByReplicas(effect caseID, replicas []*brokerReport) {
-	if slices.ContainsFunc(replicas, func(b *brokerReport) bool { return b.stale || b.err == nil && b.NotReady == "" }) {
+	explainsNothing := func(b *brokerReport) bool { return b.stale || b.err == nil && b.NotReady == "" }
+	if slices.ContainsFunc(replicas, explainsNothing) {
 		return
 	}
 	f.explain(effect, caseID{adminext.ProcessDown, replicas[0].Addr})

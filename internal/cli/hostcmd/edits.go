@@ -46,5 +46,6 @@ func (c *clusterFiles) checkUnedited(name string, old, next []byte) error {
 		return nil
 	}
 	return fmt.Errorf("%s was edited, and this run would overwrite %.80q in it; make an edit for all hosts in %s, or "+
-		"move the file away and repeat its edits afterwards", path, changing, filepath.Join(c.options.dir, settingsFile))
+		"move the file away and repeat its edits afterwards",
+		path, changing, filepath.Join(c.options.dir, settingsFile))
 }

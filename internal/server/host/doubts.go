@@ -12,7 +12,8 @@ import (
 // derivedFrom has the keys by which the parts find each other, and the setting from which the server derives each.
 var derivedFrom = map[string]string{
 	"brokerIP1": "host", "brokerIP2": "host", "controllerDLegerSelfId": "host",
-	"namesrvAddr": "hosts", "enableControllerMode": "hosts", "controllerAddr": "hosts", "controllerDLegerPeers": "hosts",
+	"namesrvAddr": "hosts", "enableControllerMode": "hosts", "controllerAddr": "hosts",
+	"controllerDLegerPeers": "hosts",
 }
 
 // pathVariable matches the variables that the parts replace in a path.

@@ -226,7 +226,8 @@ func TestAListMayHaveFullWidthSeparators(t *testing.T) {
 func TestDoubtfulSettingsStartButAreReported(t *testing.T) {
 	for line, want := range map[string]string{
 		"storePathRootDir=/ssd  # the fast disk": "comment is part", `broker.brokerName="a"`: "quotes are part",
-		"brokerName=${NAME}": "placeholder", `storePathRootDir=D:\mq`: "backslash", "console.login=yes": "true or false",
+		"brokerName=${NAME}": "placeholder", `storePathRootDir=D:\mq`: "backslash",
+		"console.login=yes":    "true or false",
 		"addedHosts=mq-a;mq-d": `"mq-d" is not one of hosts`, "namesrvAddr=old:9876": "derives this setting from hosts",
 		"broker.brokerIP1=mq-a": "derives this setting from host,", "enableControllerMode=false": "derives",
 		"brokerIP1=mq-b": "", "namesrvAddr=mq-c:9876;mq-b:9876;mq-a:9876": "", "storePathRootDir=${user.home}/s": "",

@@ -110,8 +110,10 @@ func (s *Service) route(c *call, name *mqv2.Resource, e *mqv2.Endpoints) (*upstr
 	}
 	topic, err := s.Cluster.Topic(c.ctx, name.Name, false)
 	if err == nil && topic.Type == priorityTopic && c.rejectsPriority() {
-		topic = new(*topic)
-		topic.Type = mqv2.MessageType_NORMAL.String()
+		topic = &upstream.Topic{
+			Type:   mqv2.MessageType_NORMAL.String(),
+			Shards: topic.Shards, Permitted: topic.Permitted, Owners: topic.Owners, Route: topic.Route,
+		}
 	}
 	return topic, e, err
 }

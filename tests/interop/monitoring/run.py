@@ -217,7 +217,7 @@ def an_exempt_group_raises_no_alert(g: Monitored) -> None:
     for name in ("exempt", "other"):
         for metric in ("missed_messages", "retention_used_ratio", "unreadable_messages", "filter_failures_total"):
             inputs[f'rocketmq_go_consumer_{metric}{{cluster="c", consumer_group="{name}"}}'] = "1+1x20"
-    remedy = re.search(r'(?s)alert: CastorConsumerLagging.*?description: "(.*?)"', RULES.read_text())[1]
+    remedy = re.findall(r'(?s)alert: CastorConsumerLagging.*?description: "(.*?)"', RULES.read_text())[0]
     path = g.group.directory / "exempt_test.yml"
     path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
         "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in inputs.items()],

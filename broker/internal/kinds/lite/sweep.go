@@ -75,7 +75,7 @@ func (m *master) expire(ctx context.Context) error {
 			rows = m.watchPulled()
 		}
 		ageMs := max(meta.LiteMinutes(topic)*60_000, m.Config().MinLiteTTl)
-		before := clock.ExpiryMs(m.Env.Clock) - ageMs
+		before := clock.ExpiryMs(m.Clock) - ageMs
 		for more := true; more; {
 			pulled := m.lowestOffsets(rows[parent], milliseconds(ageMs))
 			var plain, withOffsets []lmq.Item

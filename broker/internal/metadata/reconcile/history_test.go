@@ -49,12 +49,14 @@ func TestRelate(t *testing.T) {
 		"the first sends":    {names{topic("T", "a", "5", 0)}, names{topic("U", "b", "7", 0)}, joins, joins},
 		"a new group's send": {names{topic("T", "a", "5", 0)}, names{deleted}, joins, awaits},
 		"a member's send":    {names{topic("T", "c", "5", 0)}, names{deleted}, foreign, foreign},
-		"later sends":        {names{topic("T", "a", "5", minute)}, names{topic("U", "b", "7", minute)}, foreign, foreign},
-		"the same user":      {names{user("a", "x")}, names{user("b", "x")}, joins, joins},
-		"another password":   {names{user("a", "x")}, names{user("b", "y")}, foreign, foreign},
-		"just taken over":    {names{topic("T", "a", inherited, minute)}, names{deleted}, joins, awaits},
-		"long taken over":    {names{topic("T", "a", inherited, day)}, names{deleted}, foreign, foreign},
-		"a member's topic":   {names{topic("T", "c", inherited, minute)}, names{deleted}, foreign, foreign},
+		"later sends": {
+			names{topic("T", "a", "5", minute)}, names{topic("U", "b", "7", minute)}, foreign, foreign,
+		},
+		"the same user":    {names{user("a", "x")}, names{user("b", "x")}, joins, joins},
+		"another password": {names{user("a", "x")}, names{user("b", "y")}, foreign, foreign},
+		"just taken over":  {names{topic("T", "a", inherited, minute)}, names{deleted}, joins, awaits},
+		"long taken over":  {names{topic("T", "a", inherited, day)}, names{deleted}, foreign, foreign},
+		"a member's topic": {names{topic("T", "c", inherited, minute)}, names{deleted}, foreign, foreign},
 	} {
 		a, b := newHistory("a", nowMs, c.a), newHistory("b", nowMs, c.b)
 		check.Equal(t, name, relate(a, b), c.want)

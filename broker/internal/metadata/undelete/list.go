@@ -95,8 +95,8 @@ func (s *Service) losses(p *plan) (list []string) {
 		list = append(list, "The oldest messages have expired.")
 	}
 	for _, name := range p.otherTopics {
-		list = append(list, fmt.Sprintf("The offsets in %s do not come back, because that topic has been deleted since. "+
-			"They return if you restore that topic.", name))
+		list = append(list, fmt.Sprintf("The offsets in %s do not come back, because that topic has been deleted "+
+			"since. They return if you restore that topic.", name))
 	}
 	name, isTopic := strings.CutPrefix(p.subject, adminext.TopicSubject)
 	if !isTopic {

@@ -110,7 +110,8 @@ func (s *Service) describeFound(e *entry, err error) (d adminext.Deletion, _ err
 
 // refusal returns the error for the caller of a restoration that has failed.
 func refusal(err error) error {
-	if errors.Is(err, brokerapi.ErrNotMaster) || errors.Is(err, context.Canceled) || errors.Is(err, store.ErrNotMaster) {
+	if errors.Is(err, brokerapi.ErrNotMaster) || errors.Is(err, context.Canceled) ||
+		errors.Is(err, store.ErrNotMaster) {
 		return brokerapi.ErrNotMaster
 	}
 	return code.New(code.SystemError, "the deletion cannot be undone: %v", err)
@@ -186,7 +187,8 @@ func (s *Service) plan(e *entry) (*plan, error) {
 		if t.Config == nil {
 			return nil, errIncomplete
 		}
-		t.Ranges = append(slices.Clone(c.topics[i].Ranges), state.LogRange{From: s.Store.Dispatched(), To: math.MaxInt64})
+		fromNow := state.LogRange{From: s.Store.Dispatched(), To: math.MaxInt64}
+		t.Ranges = append(slices.Clone(c.topics[i].Ranges), fromNow)
 		p.restoration.Topics = append(p.restoration.Topics, t)
 		p.content.rows = append(p.content.rows, s.offsetsLeftFor(c.topics[i], c.rows)...)
 	}

@@ -40,7 +40,7 @@ func (c *Clock) readMachine() (now, wall int64) {
 	return now, wall
 }
 
-func (c *Clock) monotonic() int64 { return c.Clock.Now().Sub(c.start).Milliseconds() }
+func (c *Clock) monotonic() int64 { return c.Now().Sub(c.start).Milliseconds() }
 
 // at returns the present on a line with an offset. That is the machine's wall time if they differ only
 // by rounding, so that on a healthy host no message is stored before it was sent.
@@ -53,13 +53,13 @@ func (c *Clock) at(now time.Time, offset int64) int64 {
 }
 
 // NowMs returns the time of the group in milliseconds since 1970.
-func (c *Clock) NowMs() int64 { return c.at(c.Clock.Now(), c.line.Load().offset) }
+func (c *Clock) NowMs() int64 { return c.at(c.Now(), c.line.Load().offset) }
 
 // StampMs implements clock.Guarded. Store times stand still during a small step back. They do go back
 // after a larger one, because they would otherwise stay wrong for as long as the clock was ahead.
 func (c *Clock) StampMs(lastMs int64) int64 {
 	t := c.line.Load()
-	ms := c.at(c.Clock.Now(), max(t.offset, t.former))
+	ms := c.at(c.Now(), max(t.offset, t.former))
 	if lastMs-ms <= tolerance || !c.resumed.Load() {
 		return max(ms, lastMs)
 	}
@@ -68,7 +68,7 @@ func (c *Clock) StampMs(lastMs int64) int64 {
 
 // ExpiryMs implements clock.Guarded.
 func (c *Clock) ExpiryMs() int64 {
-	t, now := c.line.Load(), c.Clock.Now()
+	t, now := c.line.Load(), c.Now()
 	return c.at(now, min(t.offset, t.expiryAt(now.Sub(c.start).Milliseconds())))
 }
 

@@ -81,7 +81,8 @@ func TestOneClockCannotMoveTheTimeOfAGroup(t *testing.T) {
 			}
 			g.pass(rapid.Int64Range(2*second, 3*minute).Draw(t, "lasts"))
 			for i, line := range g.lines {
-				if worst := max(distance(line.offset, 0), distance(g.expiry(i), 0), distance(g.stamps(i), 0)); worst > noise {
+				worst := max(distance(line.offset, 0), distance(g.expiry(i), 0), distance(g.stamps(i), 0))
+				if worst > noise {
 					t.Fatalf("replica %d is off by %d ms", i, worst)
 				}
 				if alerts := distance(line.skew(), 0) > tolerance; alerts != (i == wrong) || line.outvoted() != alerts {
