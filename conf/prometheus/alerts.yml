@@ -278,7 +278,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` $labels.consumer_group | query }} It is offline.{{ end }}"
-          description: "Run castor lag, which says why. Then repair the slow consumer, or add consumers. If the lag is intended, give the consumer group the attribute lag.alerts=false."
+          description: "The console says why. Repair the slow consumer, or add consumers. If the lag is intended, give the consumer group the attribute lag.alerts=false."
 
       - alert: CastorMessagesMissed
         expr: >-

@@ -24,7 +24,7 @@ var consumers = []Rule{
 		Causes: []string{adminext.ConsumerLagging},
 		Meaning: "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert), or its consumers have " +
 			"died.",
-		Remedy: "Run castor lag, which says why. Then repair the slow consumer, or add consumers. If the lag is " +
+		Remedy: "The console says why. Repair the slow consumer, or add consumers. If the lag is " +
 			"intended, give the consumer group the attribute lag.alerts=false.",
 		See: []string{"console.md#find-the-slow-consumer"},
 	},
