@@ -79,10 +79,10 @@ func (s *Service) completeTopics(config *body.SubscriptionGroupConfig, topics []
 }
 
 // ActiveTopics returns topic, unless the group has unsubscribed from it. If topic is empty, it returns
-// the topics of ConsumedTopics, also for a group that has been deleted. A broadcasting group has none, because
-// its offsets are those of an earlier time.
+// the topics of ConsumedTopics, also for a group that has been deleted. A broadcasting group then has none,
+// because its offsets are those of an earlier time.
 func (s *Service) ActiveTopics(group, topic string) []string {
-	if s.Sessions.Broadcasts(group) {
+	if topic == "" && s.Sessions.Broadcasts(group) {
 		return nil
 	}
 	config := cmp.Or(s.Meta.Group(group), &body.SubscriptionGroupConfig{GroupName: group})
