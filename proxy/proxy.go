@@ -49,8 +49,9 @@ const relayDrainTimeout = 3 * time.Second
 type Options struct {
 	// Log may be nil.
 	Log *zap.Logger
-	// Redirect returns the address to dial for one that a route names. It may be nil.
-	Redirect func(addr string) string
+	// Redirect points to a function that returns the address to dial for one that a route names. It may be
+	// nil. It is a pointer so that Options stays comparable.
+	Redirect *func(addr string) string
 }
 
 // Server is a proxy.
@@ -80,7 +81,9 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	if s.certs, err = remoting.NewTLS(cfg.TLS, vfs.OS{}, clock.Real{}, log); err != nil {
 		return nil, err
 	}
-	s.certs.Redirect(o.Redirect)
+	if o.Redirect != nil {
+		s.certs.Redirect(*o.Redirect)
+	}
 	if s.guard, err = guard.New(cfg, log); err != nil {
 		return nil, err
 	}

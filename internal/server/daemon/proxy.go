@@ -177,7 +177,7 @@ func withProxy(ctx context.Context, d *daemon, serve func(ctx context.Context, s
 	if d.proxy == nil {
 		return serve(ctx, func() {})
 	}
-	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy"), Redirect: d.local.redirect})
+	p, err := proxy.New(d.proxy, proxy.Options{Log: d.log.Named("proxy"), Redirect: new(d.local.redirect)})
 	if err != nil {
 		return err
 	}
