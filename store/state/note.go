@@ -29,6 +29,9 @@ func (t *Tables) Note(topic, group, subject string) string {
 // QueueNote returns the text of the note whose subject is a prefix and the id of a queue, or "". It
 // does not allocate for the name of a valid group and a short prefix.
 func (t *Tables) QueueNote(topic, group, prefix string, queueID int32) string {
+	if t.filters.rows.occupiedShard(topic) == nil {
+		return ""
+	}
 	var buf [320]byte
 	name := append(buf[:0], group...)
 	name = append(name, '@')

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
-// shardCount spreads the readers of one table over locks. A power of two.
+// shardCount spreads the readers of one table over locks. It is the number of bits in rowMap.occupied.
 const shardCount = 64
 
 // shardSeed is the same for all tables, so that one can take over the shards of another.
@@ -63,6 +64,10 @@ func entriesOf[V any](t *table[V], first, second string) []entry[V] {
 // listing the rows of a group does not visit those of the other groups.
 type rowMap struct {
 	shards [shardCount]shard
+	// occupied lets a lookup skip an empty shard. Each pull asks several tables that are usually empty.
+	//
+	// Invariant: bit i is set if and only if shard i has rows. It changes under the lock of that shard.
+	occupied atomic.Uint64
 }
 
 type shard struct {
@@ -72,13 +77,38 @@ type shard struct {
 	_ [32]byte // keeps the locks of neighbours on different cache lines
 }
 
-func (t *rowMap) shardOf(first string) *shard {
-	return &t.shards[maphash.String(shardSeed, first)%shardCount]
+func shardIndex(first string) uint64 { return maphash.String(shardSeed, first) % shardCount }
+
+func (t *rowMap) shardOf(first string) *shard { return &t.shards[shardIndex(first)] }
+
+// occupiedShard returns the shard of a first name, or nil if that shard is empty.
+func (t *rowMap) occupiedShard(first string) *shard {
+	occupied := t.occupied.Load()
+	if occupied == 0 {
+		return nil
+	}
+	i := shardIndex(first)
+	if occupied&(1<<i) == 0 {
+		return nil
+	}
+	return &t.shards[i]
+}
+
+// markLocked updates the bit of shard i after a change of its rows.
+func (t *rowMap) markLocked(i uint64) {
+	if len(t.shards[i].rows) > 0 {
+		t.occupied.Or(1 << i)
+	} else {
+		t.occupied.And(^(1 << i))
+	}
 }
 
 // get returns nil if there is no such row.
 func (t *rowMap) get(k key) any {
-	s := t.shardOf(k.first)
+	s := t.occupiedShard(k.first)
+	if s == nil {
+		return nil
+	}
 	s.RLock()
 	v := s.rows[k]
 	s.RUnlock()
@@ -86,21 +116,25 @@ func (t *rowMap) get(k key) any {
 }
 
 func (t *rowMap) set(k key, v any) {
-	s := t.shardOf(k.first)
+	i := shardIndex(k.first)
+	s := &t.shards[i]
 	s.Lock()
 	if s.rows == nil {
 		s.rows = make(map[key]any)
 	}
 	s.rows[k] = v
+	t.markLocked(i)
 	s.Unlock()
 }
 
 // remove tells whether the row was there.
 func (t *rowMap) remove(k key) bool {
-	s := t.shardOf(k.first)
+	i := shardIndex(k.first)
+	s := &t.shards[i]
 	s.Lock()
 	_, ok := s.rows[k]
 	delete(s.rows, k)
+	t.markLocked(i)
 	s.Unlock()
 	return ok
 }
@@ -108,10 +142,11 @@ func (t *rowMap) remove(k key) bool {
 // take replaces all rows by those of a table that is not used any more.
 func (t *rowMap) take(o rows) {
 	from := o.(*rowMap)
-	for i := range t.shards {
+	for i := range uint64(shardCount) {
 		s := &t.shards[i]
 		s.Lock()
 		s.rows = from.shards[i].rows
+		t.markLocked(i)
 		s.Unlock()
 	}
 }
@@ -120,7 +155,7 @@ func (t *rowMap) take(o rows) {
 func (t *rowMap) entries(first, second string) []entry[any] {
 	shards := t.shards[:]
 	if first != "" {
-		i := maphash.String(shardSeed, first) % shardCount
+		i := shardIndex(first)
 		shards = t.shards[i : i+1]
 	}
 	var out []entry[any]
