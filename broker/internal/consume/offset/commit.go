@@ -60,7 +60,7 @@ func (s *Service) CommitOffset(
 
 // noteProgress tells Members of a commit that moves an offset forward or that is at the end of its queue.
 func (s *Service) noteProgress(from brokerapi.Session, k Key, offset int64) {
-	if s.Members == nil {
+	if s.Members == nil || !s.Members.Contested(k.Group) {
 		return
 	}
 	stored, known := s.Stored(k)
@@ -88,26 +88,55 @@ func (s *Service) lagsBehind(k Key, offset int64) bool {
 	return offset < stored
 }
 
+// isUnchanged reports whether this master has confirmed an offset, and has no other on its way. Idle
+// clients repeat such commits every few seconds.
+func (s *Service) isUnchanged(k Key, offset int64) bool {
+	s.mu.Lock()
+	settled := s.term != nil && s.newestBatchLocked(k) == nil
+	s.mu.Unlock()
+	if !settled {
+		return false
+	}
+	stored, ok := s.Stored(k) // A batch is in flight until it is applied, so this lookup must come second.
+	return ok && stored == offset
+}
+
+// newestBatchLocked returns the batch with the last unconfirmed commit of an offset, or nil.
+func (s *Service) newestBatchLocked(k Key) *batch {
+	if s.open.offsets[k] != nil {
+		return s.open
+	}
+	for _, b := range slices.Backward(s.inFlight) {
+		if b.offsets[k] != nil {
+			return b
+		}
+	}
+	return nil
+}
+
+// answer completes a commit that needs no record. done may be nil.
+func answer(done brokerapi.Completion[brokerapi.CommitResult], ignored bool) error {
+	if done != nil {
+		done.Done(&brokerapi.CommitResult{Ignored: ignored}, nil)
+	}
+	return nil
+}
+
 func (s *Service) enqueue(
 	k Key, offset int64, from brokerapi.Session, done brokerapi.Completion[brokerapi.CommitResult],
 ) error {
 	if s.Used != nil {
 		s.Used(k)
 	}
-	if s.lagsBehind(k, offset) {
-		if done != nil {
-			done.Done(&brokerapi.CommitResult{}, nil)
-		}
+	switch {
+	case s.lagsBehind(k, offset):
+		return answer(done, false)
+	case s.resetPending(k):
+		return answer(done, true)
+	case s.commitLocally(k, offset, done):
 		return nil
-	}
-	if s.resetPending(k) {
-		if done != nil {
-			done.Done(&brokerapi.CommitResult{Ignored: true}, nil)
-		}
-		return nil
-	}
-	if s.commitLocally(k, offset, done) {
-		return nil
+	case s.isUnchanged(k, offset):
+		return answer(done, false)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,11 +198,11 @@ func (s *Service) Drain(t *journal.Term) { s.flush(t, false) }
 func (s *Service) flush(t *journal.Term, last bool) {
 	s.flushMu.Lock()
 	defer s.flushMu.Unlock()
-	b, overlaps := s.seal(t, last)
+	b := s.seal(t, last)
 	if b == nil {
 		return
 	}
-	err := s.propose(t, b, overlaps)
+	err := s.propose(t, b)
 	if err == nil {
 		return
 	}
@@ -185,38 +214,35 @@ func (s *Service) flush(t *journal.Term, last bool) {
 	s.complete(b, err)
 }
 
-// seal puts the open batch in flight and returns it, or nil if it is empty. It also reports whether
-// earlier batches are still in flight.
-func (s *Service) seal(t *journal.Term, last bool) (b *batch, overlaps bool) {
+// seal puts the open batch in flight and returns it, or nil if it is empty.
+func (s *Service) seal(t *journal.Term, last bool) *batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.term != t {
-		return nil, false
+		return nil
 	}
 	if last {
 		s.term = nil
 	}
-	if b = s.open; len(b.offsets) == 0 && !b.hasWaiters() {
-		return nil, false
+	b := s.open
+	if len(b.offsets) == 0 && !b.hasWaiters() {
+		return nil
 	}
 	s.open = newBatch(len(b.offsets))
 	s.inFlight = append(s.inFlight, b)
-	return b, len(s.inFlight) > 1
+	return b
 }
 
-// propose appends a batch. Offsets that equal the applied state are left out, unless the batch
-// overlaps an earlier one that may be about to change that state.
-func (s *Service) propose(t *journal.Term, b *batch, overlaps bool) error {
+// propose appends a batch.
+func (s *Service) propose(t *journal.Term, b *batch) error {
 	if err := s.accountFor(t, b); err != nil {
 		return err
 	}
 	var records journal.Records
 	for k, offset := range b.offsets {
-		applied, ok := s.Stored(k)
-		if ok && applied == *offset && !overlaps || s.resetPending(k) {
-			continue
+		if !s.resetPending(k) {
+			records.Add(s.put(k, *offset))
 		}
-		records.Add(s.put(k, *offset))
 	}
 	return records.Propose(t.ProposeBody, journal.WaiterFunc(func(err error) { s.complete(b, err) }))
 }

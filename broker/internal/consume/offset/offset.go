@@ -77,6 +77,7 @@ type Deps struct {
 type Members interface {
 	StartsFrom(group string) body.ConsumeFromWhere
 	Split(group string) bool
+	Contested(group string) bool
 	NoteCommit(group string, s brokerapi.Session, topic string, advanced bool)
 }
 

@@ -73,6 +73,23 @@ func TestCommitBackToTheAppliedOffset(t *testing.T) {
 	}
 }
 
+func TestUnchangedCommitAppendsNothing(t *testing.T) {
+	s, confirm := newService(t)
+	commit := func(offset int64) {
+		s.CommitAsync(testKey, offset)
+		s.Journal.Active().Drain()
+	}
+	commit(5)
+	confirm()
+	end := s.CommitLog.Appended()
+	commit(5)
+	check.Equal(t, "end of the log", s.CommitLog.Appended(), end)
+
+	s.Journal.Close()
+	err := s.CommitOffset(brokerapi.Call{}, testKey, 5, nil)
+	check.Equal(t, "a former master refuses it", errors.Is(err, brokerapi.ErrNotMaster), true)
+}
+
 func TestCommitsEndWithTheirTerm(t *testing.T) {
 	s, confirm := newService(t)
 	s.CommitAsync(testKey, 7)

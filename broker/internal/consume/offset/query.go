@@ -126,12 +126,9 @@ func (s *Service) StartsAtZero(q *queue.Queue, mayBlock bool) (bool, error) {
 func (s *Service) awaitCommit(q brokerapi.OffsetQuery, done brokerapi.Completion[int64]) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.open
-	for i := len(s.inFlight) - 1; b.offsets[q.GroupQueue] == nil; i-- {
-		if i < 0 {
-			return false
-		}
-		b = s.inFlight[i]
+	b := s.newestBatchLocked(q.GroupQueue)
+	if b == nil {
+		return false
 	}
 	b.queries = append(b.queries, waitingQuery{q.Clone(), q.AllowStale, done})
 	return true

@@ -197,6 +197,12 @@ func (r *Registry) StartsFrom(group string) body.ConsumeFromWhere {
 	return cmp.Or(r.Group(group).Settings(), &Settings{}).From
 }
 
+// Contested reports whether one member of a group has a wider filter for a topic than another.
+func (r *Registry) Contested(group string) bool {
+	g := r.Group(group)
+	return g != nil && g.Settings().contested
+}
+
 // ConsumerGroups returns the sorted names of the online consumer groups.
 func (r *Registry) ConsumerGroups() []string {
 	r.mu.RLock()
