@@ -81,7 +81,7 @@ func NewPops[K comparable, S Source[S]](env *Env, b *journal.Batcher, workers Wo
 			c := env.Config()
 			return limits.Fits(c.MaxPopPollingSize, total, own, 1) && listed < int64(c.PopPollingSize)
 		},
-		tick: TickInterval, liveness: time.Second,
+		tick: TickInterval,
 	})
 	return &Pops[K, S]{t, env, b, workers}
 }

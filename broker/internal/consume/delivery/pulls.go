@@ -22,9 +22,9 @@ const (
 	// inlineResumes is the number of pulls that BatchEnd resumes itself, and pullShare the number that
 	// a goroutine of Run takes at a time.
 	inlineResumes, pullShare = 4, 8
-	// sweepInterval is how often pulls are resumed for messages that their filters reject. This
-	// moves a consumer's offset past such messages.
-	sweepInterval = 5 * time.Second
+	// passDelay is how long after a message that its filter rejects a pull is resumed. This moves a
+	// consumer's offset past such messages.
+	passDelay = 5 * time.Second
 )
 
 // PullRequest is a pull that waits.
@@ -70,14 +70,7 @@ func (s *Pulls) Run(ctx context.Context) error {
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		workers.Go(func() { s.work(ctx, &s.ready, pullShare, true, func() {}) })
 	}
-	var swept time.Time
-	s.runTicker(ctx, func() bool {
-		if now := s.clock.Now(); now.Sub(swept) >= sweepInterval {
-			swept = now
-			s.wakeIf(hasMessages)
-		}
-		return false
-	})
+	s.runTicker(ctx, func() bool { return false })
 	return nil
 }
 
@@ -108,13 +101,28 @@ func (s *Pulls) Arrived(q *queue.Queue, offset, tags int64, v *message.View) {
 	work := brokerapi.FilterAllowance(brokerapi.QuickWork)
 	s.EachLocked(q, func(p *Pull) {
 		from, f := p.Request.Wants()
-		if offset < from || f.Tags != nil && !f.Tags(tags) {
-			return
-		}
-		if f.Props == nil || f.Cost != nil && !work.Spend(f.Cost(len(v.Properties()))) || f.Props(v.Properties()) {
+		switch {
+		case offset < from:
+		case matches(f, tags, v, &work):
 			s.unparkLocked(p)
+		case !p.passed:
+			p.passed = true
+			s.WakeWithinLocked(p, passDelay.Milliseconds())
 		}
 	})
+}
+
+// matches reports whether a filter takes a message, or would need more work to tell than is left.
+func matches(f *store.Filter, tags int64, v *message.View, work *brokerapi.FilterAllowance) bool {
+	switch {
+	case f.Tags != nil && !f.Tags(tags):
+		return false
+	case f.Props == nil:
+		return true
+	case f.Cost != nil && !work.Spend(f.Cost(len(v.Properties()))):
+		return true
+	}
+	return f.Props(v.Properties())
 }
 
 // BatchEnd resumes a few ready pulls on the caller's goroutine, which saves the latency of a

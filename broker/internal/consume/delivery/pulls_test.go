@@ -60,7 +60,9 @@ func TestPollCompletesOnce(t *testing.T) {
 		{"an earlier offset", func() { s.Arrived(q, 4, 7, nil) }, 0, 1},
 		{"before the deadline", func() { s.expire(deadline.Add(-1)) }, 0, 1},
 		{"the deadline", func() { s.expire(deadline) }, 1, 0},
-		{"a disconnect", func() { r.gone = true; s.expire(time.Time{}) }, 1, 0},
+		{"a disconnect", func() { r.gone = true; s.expire(time.Unix(1, 0)) }, 1, 0},
+		{"some time after another tag", func() { s.Arrived(q, 6, 8, nil); s.expire(time.Unix(5, 0)) }, 1, 0},
+		{"some time after an earlier offset", func() { s.Arrived(q, 4, 8, nil); s.expire(time.Unix(5, 0)) }, 0, 1},
 		{"its queue is woken", func() { s.WakeQueue(nil); s.WakeQueue(q) }, 1, 0},
 		{"an earlier time", func() { s.WakeWithinLocked(&r.Pull, 1000); s.expire(time.Unix(1, 0)) }, 1, 0},
 		{"a later time", func() { s.WakeWithinLocked(&r.Pull, math.MaxInt64); s.expire(time.Unix(1, 0)) }, 0, 1},
@@ -82,6 +84,44 @@ func TestPollCompletesOnce(t *testing.T) {
 			t.Errorf("%s: the closed service holds a poll", tt.name)
 		}
 	}
+}
+
+// connection counts how often the table asks for its state.
+type connection struct {
+	brokerapi.Session
+	gone  bool
+	asked int
+}
+
+func (c *connection) Alive() bool {
+	c.asked++
+	return !c.gone
+}
+
+func TestTickVisitsConnectionsAndNoPolls(t *testing.T) {
+	s, open, closing := NewPulls(clock.NewManual(time.Unix(0, 0)), nil), new(connection), new(connection)
+	var requests []*request
+	for i := range 200 {
+		r := newRequest(new(queue.Queue), 0)
+		r.Pull.Session = []*connection{open, closing}[i%2]
+		requests = append(requests, r)
+		s.Park(&r.Pull)
+	}
+	for i := range 20 {
+		s.expire(time.Unix(1, 0).Add(time.Duration(i) * s.tick))
+	}
+	check.Equal(t, "questions in a second", open.asked, 1)
+
+	s.Wake(&requests[1].Pull)
+	s.Wake(&requests[101].Pull)
+	closing.gone = true
+	s.expire(time.Unix(3, 0))
+	for i, r := range requests {
+		check.Equal(t, "parked", r.parked, i%2 == 0)
+	}
+	s.AbortAll()
+	s.expire(time.Unix(5, 0))
+	check.Equal(t, "connections that are remembered", len(s.sessions), 0)
 }
 
 func TestMessageBeforeParkIsNotMissed(t *testing.T) {

@@ -39,6 +39,8 @@ type Poll[K comparable, R Request] struct {
 	parked     bool
 	wakeAt     time.Time // Invariant: if parked, wakeAt <= Deadline.
 	index      int       // Invariant: if parked, Table.timers.Items[index] is this poll.
+	place      int       // Invariant: if parked with a session, its entry of Table.sessions has it here.
+	passed     bool      // A message that its filter rejects has arrived since it was parked.
 	prev, next *Poll[K, R]
 }
 
@@ -58,9 +60,12 @@ type policy struct {
 	fits     func(total, own, listed int64) bool
 	refusals *limits.Refusals
 	limit    limits.Name
-	// tick is the precision of deadlines, and liveness the least time between checks of connections.
-	tick, liveness time.Duration
+	// tick is the precision of deadlines.
+	tick time.Duration
 }
+
+// livenessInterval is the least time between two checks of the connections.
+const livenessInterval = time.Second
 
 // Table holds the requests that wait for a message, or for a goroutine to resume them.
 //
@@ -89,6 +94,8 @@ type Table[K comparable, R Request] struct {
 	// Invariant: lists, timers and weights each account for exactly the parked polls. No list is empty.
 	lists  map[K]list[K, R]
 	timers heap.Heap[*Poll[K, R]]
+	// sessions has the parked polls of each connection. An entry without any stays until the next check.
+	sessions map[brokerapi.Session]*[]*Poll[K, R]
 	// ready holds the woken polls, and cold those that have to read the disk on a goroutine for that.
 	ready, cold runQueue[K, R]
 	closed      bool // Invariant: no poll enters a closed table.
@@ -102,6 +109,7 @@ type runQueue[K comparable, R Request] struct {
 
 func newTable[K comparable, R Request](mu *sync.Mutex, clk clock.Clock, rules policy) *Table[K, R] {
 	t := &Table[K, R]{Active: lifecycle.NewSignal(), policy: rules, clock: clk, mu: mu, lists: map[K]list[K, R]{}}
+	t.sessions = map[brokerapi.Session]*[]*Poll[K, R]{}
 	t.ready.filled, t.cold.filled = lifecycle.NewSignal(), lifecycle.NewSignal()
 	t.timers = heap.New(
 		func(a, b *Poll[K, R]) bool { return a.wakeAt.Before(b.wakeAt) },
@@ -127,7 +135,8 @@ func (t *Table[K, R]) parkLocked(p *Poll[K, R]) bool {
 		t.refusals.Add(t.limit, p.Owner)
 		return false
 	}
-	p.parked, p.wakeAt = true, p.Deadline
+	p.parked, p.wakeAt, p.passed = true, p.Deadline, false
+	t.addToSession(p)
 	l.push(p)
 	t.lists[p.Key] = l
 	t.timers.Push(p)
@@ -147,8 +156,35 @@ func (t *Table[K, R]) unparkLocked(p *Poll[K, R]) {
 		t.lists[p.Key] = l
 	}
 	t.timers.Remove(p.index)
+	t.removeFromSession(p)
 	t.account(p, -1, l.len == 0)
 	t.ready.push(p)
+}
+
+func (t *Table[K, R]) addToSession(p *Poll[K, R]) {
+	if p.Session == nil {
+		return
+	}
+	polls := t.sessions[p.Session]
+	if polls == nil {
+		polls = new([]*Poll[K, R])
+		t.sessions[p.Session] = polls
+	}
+	p.place = len(*polls)
+	*polls = append(*polls, p)
+}
+
+func (t *Table[K, R]) removeFromSession(p *Poll[K, R]) {
+	if p.Session == nil {
+		return
+	}
+	entry := t.sessions[p.Session]
+	polls := *entry
+	last := len(polls) - 1
+	polls[last].place = p.place
+	polls[p.place] = polls[last]
+	polls[last] = nil
+	*entry = polls[:last]
 }
 
 // account counts a poll in or out, for a sign of 1 or -1. alone means that its key has no other.
@@ -189,19 +225,6 @@ func (t *Table[K, R]) EachLocked(k K, f func(*Poll[K, R])) {
 		next := p.next
 		f(p)
 		p = next
-	}
-}
-
-// wakeIf wakes the selected polls of all keys.
-func (t *Table[K, R]) wakeIf(selected func(*Poll[K, R]) bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for k := range t.lists {
-		t.EachLocked(k, func(p *Poll[K, R]) {
-			if selected(p) {
-				t.WakeLocked(p)
-			}
-		})
 	}
 }
 
@@ -265,16 +288,30 @@ func (t *Table[K, R]) runTicker(ctx context.Context, step func() (pending bool))
 	}
 }
 
-// expire wakes the polls whose connection has closed or whose time has come.
+// expire wakes the polls whose connection has closed or whose time has come. It visits no other poll.
 func (t *Table[K, R]) expire(now time.Time) {
-	if now.Sub(t.checked) >= t.liveness {
-		t.checked = now
-		t.wakeIf((*Poll[K, R]).Disconnected)
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for t.Len() > 0 && !now.Before(t.timers.Items[0].wakeAt) {
 		t.WakeLocked(t.timers.Items[0])
+	}
+	// The ticker pauses while the table is empty, and no connection may be kept that long.
+	if t.Len() == 0 || now.Sub(t.checked) >= livenessInterval {
+		t.checked = now
+		t.checkSessionsLocked()
+	}
+}
+
+// checkSessionsLocked wakes the polls of closed connections, and forgets the connections without polls.
+func (t *Table[K, R]) checkSessionsLocked() {
+	for session, polls := range t.sessions {
+		if len(*polls) > 0 && session.Alive() {
+			continue
+		}
+		for len(*polls) > 0 {
+			t.WakeLocked((*polls)[0])
+		}
+		delete(t.sessions, session)
 	}
 }
 
