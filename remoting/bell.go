@@ -12,6 +12,8 @@ import (
 type bell struct {
 	fd   int // of a pair of sockets; the poller reads the other one
 	rung atomic.Bool
+	// rungTurn and rungMs are owner.turns and nowMs of the ring that has set rung.
+	rungTurn, rungMs atomic.Int64
 }
 
 // newBell returns a bell that has f called. f must not block.
@@ -44,7 +46,12 @@ func newBell(f func()) (*bell, error) {
 }
 
 // ring has f called once, from now on.
-func (b *bell) ring() {
+func (b *bell) ring(turn, ms int64) {
+	if b.rung.Load() {
+		return
+	}
+	b.rungTurn.Store(turn)
+	b.rungMs.Store(ms)
 	if !b.rung.Swap(true) {
 		_, _ = unix.Write(b.fd, []byte{1}) // there is room: what it holds was read before the next ring
 	}

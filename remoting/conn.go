@@ -66,6 +66,8 @@ type owner struct {
 	ending      atomic.Bool      // a connection's own goroutine is about to call BurstEnd, also for the others
 	maxBurst    atomic.Int64     // bytes of requests after which replies are sent, whatever else was read; 0: no limit
 
+	// serving bounds the goroutines that serve clients. It may be nil.
+	serving *gate
 	// screen sees the requests of non-members and reports whether it has refused one. It may be nil.
 	screen func(*Request) bool
 	// maxFrame is ServerConfig.MaxFrame.
@@ -206,6 +208,10 @@ func (c *Conn) onData(p []byte) error {
 	}
 	c.touch()
 	c.mu.Lock()
+	if !c.held && !c.slow && !c.closed && c.inLongRound() {
+		c.held = true
+		c.startAsideLocked()
+	}
 	held := c.held
 	c.burst = !held
 	c.mu.Unlock()
@@ -248,12 +254,21 @@ func (c *Conn) resumeLocked() error {
 	return err
 }
 
+// startAsideLocked has the held requests served by a goroutine.
+func (c *Conn) startAsideLocked() {
+	if !c.aside {
+		c.aside = true
+		c.senders.Add(1)
+		go c.serveAside()
+	}
+}
+
 // serveAside serves the requests that a poller has left, until none is held or the peer is slow.
 func (c *Conn) serveAside() {
 	defer c.senders.Done()
 	for more := true; more; {
 		runtime.Gosched() // A poller that waits for a processor would otherwise get this one only after 10 ms.
-		err := c.resume()
+		err := c.resumeAside()
 		if err != nil {
 			c.tr.abort()
 		}
@@ -312,7 +327,7 @@ func (c *Conn) endBurst() {
 	case c.bell == nil || c.turn-last <= crowd:
 		c.handler.BurstEnd()
 	case onPoller:
-		c.bell.ring()
+		c.bell.ring(c.turn, c.active.Load())
 	case !c.ending.Swap(true):
 		runtime.Gosched() // The readers that are ready serve their requests first.
 		c.ending.Store(false)

@@ -200,10 +200,8 @@ func (c *Conn) pause() bool {
 	defer c.mu.Unlock()
 	_, onPoller := c.tr.(*polled)
 	c.held = c.slow && c.full.Load() || onPoller && !c.closed && c.active.Load() < c.sharedUntil
-	if c.held && !c.slow && !c.aside {
-		c.aside = true
-		c.senders.Add(1)
-		go c.serveAside()
+	if c.held && !c.slow {
+		c.startAsideLocked()
 	}
 	return c.held
 }

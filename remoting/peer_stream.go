@@ -109,10 +109,13 @@ func (s *Server) handshake(nc net.Conn, tcp *net.TCPConn) (stream net.Conn, memb
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
-	socket := newBacklogConn(nc, tcp)
+	shaking := &shakingConn{Conn: nc, gate: s.handshakes}
+	socket := newBacklogConn(shaking, tcp)
 	tc, member, err := s.cfg.Cluster.members().Accept(ctx, socket, ordinary)
+	shaking.finish()
 	if err != nil {
 		return nil, false, err
 	}
+	socket.Conn = nc
 	return socket.nonblocking(tc), member, nil
 }

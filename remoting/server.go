@@ -63,7 +63,7 @@ type ServerConfig struct {
 	// SendBuffer and ReceiveBuffer are sizes of the kernel's buffers in bytes; 0 leaves them to the kernel.
 	SendBuffer, ReceiveBuffer int
 	// ShareBursts ends the bursts of many connections that take turns together, once those that are ready have been
-	// read. It is for a handler whose BurstEnd costs much.
+	// read. It is for a handler whose BurstEnd costs much. It also bounds how many clients are served at once.
 	ShareBursts bool
 	// Loop reads plain connections with goroutines ("std") or netpoll ("netpoll", the default).
 	Loop string
@@ -108,6 +108,8 @@ type Server struct {
 
 	pollsReleased atomic.Int64 // nowMs of the last call of ReleasePolls
 
+	handshakes *gate // may be nil
+
 	shedding sync.Mutex // one shed at a time
 }
 
@@ -151,6 +153,9 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 	s.owner.shed, s.handlerIdentifies, s.maxFrame = s.shed, cfg.HandlerIdentifies, cfg.MaxFrame
 	if cfg.Cluster.members() != nil {
 		s.screen = s.refuseNonMember
+	}
+	if cfg.ShareBursts {
+		s.limitCrowds()
 	}
 	s.keeper, _ = ln.(handoff.Listener)
 	return s, nil
@@ -376,6 +381,9 @@ func (s *Server) open(nc *net.TCPConn) {
 	}
 	_ = nc.SetReadDeadline(time.Time{})
 	if stream == nc && s.cfg.Loop != "std" && netw.UsesNetpoll() {
+		if s.serving.enter() {
+			defer s.serving.leave()
+		}
 		s.servePolled(nc, nil)
 		return
 	}

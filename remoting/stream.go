@@ -95,7 +95,7 @@ func readStream(c *Conn, nc net.Conn) error {
 	for {
 		n, err := nc.Read(buf)
 		if n > 0 {
-			if err := c.onData(buf[:n]); err != nil {
+			if err := c.onStreamData(buf[:n]); err != nil {
 				return err
 			}
 			if n == len(buf) && n < readBufferMax {

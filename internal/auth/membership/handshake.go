@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -79,6 +80,12 @@ func (c *Credentials) Accept(ctx context.Context, nc net.Conn, ordinary *tls.Con
 	}
 	_, err = tc.Write([]byte{confirmation})
 	return tc, err == nil, err
+}
+
+// MayBeOffered reports whether the bytes of a client's hello name a protocol of members. It proves nothing,
+// and only tells which handshakes should go first.
+func MayBeOffered(hello []byte) bool {
+	return bytes.Contains(hello, []byte(secretProtocol)) || bytes.Contains(hello, []byte(certificateProtocol))
 }
 
 // ErrTLSDisabled is returned by Accept for an ordinary TLS client of a server without TLS.

@@ -1,0 +1,171 @@
+package remoting
+
+import (
+	"errors"
+	"net"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/castor-mq/castor/internal/auth/membership"
+)
+
+// After a failover, thousands of clients connect and rebalance at once. Go runs goroutines in the order in
+// which they became ready, and a poller serves all its ready connections before it looks for more. A
+// heartbeat or a replica's acknowledgement would then wait behind the whole crowd. The master would lose
+// its role, and the next master would get the same crowd.
+//
+// So a server with ServerConfig.ShareBursts bounds the work for clients that can be ahead of other work:
+//
+//   - Only a few goroutines serve clients or shake hands at once. The others wait at a gate, outside the
+//     scheduler's queues.
+//   - A poller whose round has become long leaves the further connections to such goroutines.
+//
+// Members of the cluster pass no gate.
+
+const (
+	// maxServing is the number of goroutines that may serve the connections of clients at once.
+	maxServing = 64
+	// stallTime is how long a gate may stand still before it lets its waiters pass. Its holders then wait
+	// for something other than a processor, such as a hanging disk, and tools must still get answers.
+	stallTime = time.Second
+	// maxHandshakeWait leaves a client enough of its patience to finish the handshake. Without this limit,
+	// a lasting overload would spend all its time on clients that have given up.
+	maxHandshakeWait = handshakeTimeout / 2
+	// A round of a poller is long when it has had both longRoundTurns bursts and longRoundMs.
+	longRoundTurns, longRoundMs = 64, 20
+)
+
+var errHandshakesBusy = errors.New("too many clients wait for a TLS handshake")
+
+// gate bounds the number of goroutines that do a kind of work. A nil gate bounds nothing.
+type gate struct {
+	places chan struct{}
+	exits  atomic.Int64
+}
+
+func newGate(places int) *gate { return &gate{places: make(chan struct{}, places)} }
+
+// limitCrowds creates the gates of a server.
+func (s *Server) limitCrowds() {
+	s.serving = newGate(maxServing)
+	s.handshakes = newGate(runtime.GOMAXPROCS(0))
+}
+
+// enterWithin reports whether it has taken a place, which the caller must then give up with leave.
+func (g *gate) enterWithin(patience time.Duration) bool {
+	select {
+	case g.places <- struct{}{}:
+		return true
+	default:
+	}
+	timer := time.NewTimer(patience)
+	defer timer.Stop()
+	select {
+	case g.places <- struct{}{}:
+		return true
+	case <-timer.C:
+		return false
+	}
+}
+
+// enter waits for a place, unless the gate stands still. It reports whether the caller must call leave.
+func (g *gate) enter() bool {
+	if g == nil {
+		return false
+	}
+	for {
+		exits := g.exits.Load()
+		if g.enterWithin(stallTime) {
+			return true
+		}
+		if g.exits.Load() == exits {
+			return false
+		}
+	}
+}
+
+func (g *gate) leave() {
+	g.exits.Add(1)
+	<-g.places
+}
+
+// enterGate is gate.enter for a goroutine that is going to serve the connection.
+func (c *Conn) enterGate() bool { return !c.member.Load() && c.serving.enter() }
+
+// onStreamData is onData for the goroutine that reads a connection.
+func (c *Conn) onStreamData(p []byte) error {
+	if c.enterGate() {
+		defer c.serving.leave()
+	}
+	return c.onData(p)
+}
+
+// resumeAside is resume for the goroutine to which a poller has left a connection.
+func (c *Conn) resumeAside() error {
+	if c.enterGate() {
+		defer c.serving.leave()
+	}
+	return c.resume()
+}
+
+// inLongRound reports whether a poller reads the connection, and has not looked for new events for long.
+// The bell shows that, because a poller answers it in the round after the one in which it was rung.
+func (c *Conn) inLongRound() bool {
+	b := c.bell
+	if b == nil || !b.rung.Load() {
+		return false
+	}
+	_, onPoller := c.tr.(*polled)
+	manyTurns := c.turns.Load()-b.rungTurn.Load() >= longRoundTurns
+	longAgo := c.active.Load()-b.rungMs.Load() >= longRoundMs
+	return onPoller && manyTurns && longAgo
+}
+
+// shakingConn is a connection whose TLS handshake holds a place at a gate while it computes the answer to
+// the client's hello. It holds none while it waits for the network.
+type shakingConn struct {
+	net.Conn
+	gate       *gate // nil after that answer, and for a member of the cluster
+	holdsPlace bool
+}
+
+func (c *shakingConn) Read(p []byte) (int, error) {
+	if c.gate == nil {
+		return c.Conn.Read(p)
+	}
+	c.release()
+	n, err := c.Conn.Read(p)
+	switch {
+	case err != nil:
+	case membership.MayBeOffered(p[:n]):
+		c.gate = nil
+	default:
+		c.holdsPlace = c.gate.enterWithin(maxHandshakeWait)
+		if !c.holdsPlace {
+			return 0, errHandshakesBusy
+		}
+	}
+	return n, err
+}
+
+// Write sends the server's answer to the hello. The costly step is then done.
+func (c *shakingConn) Write(p []byte) (int, error) {
+	if c.gate != nil {
+		c.finish()
+	}
+	return c.Conn.Write(p)
+}
+
+func (c *shakingConn) release() {
+	if c.holdsPlace {
+		c.holdsPlace = false
+		c.gate.leave()
+	}
+}
+
+// finish ends the use of the gate.
+func (c *shakingConn) finish() {
+	c.release()
+	c.gate = nil
+}

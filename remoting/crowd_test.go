@@ -1,0 +1,112 @@
+package remoting
+
+import (
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestACrowdWaitsAtTheGateAndAMemberDoesNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var serving atomic.Int64
+		release, g := make(chan struct{}), newGate(maxServing)
+		router := table(Route{Code: 1, Serve: func(*Request) error {
+			serving.Add(1)
+			<-release
+			return nil
+		}})
+		var readers sync.WaitGroup
+		read := func(member bool) {
+			c := connTo(router, newNarrow(1<<20))
+			c.serving = g
+			c.member.Store(member)
+			frame := AppendCommand(nil, &Command{Code: 1, Flag: flagOneway}, nil, nil)
+			readers.Go(func() { check.NoError(t, c.onStreamData(frame)) })
+		}
+		for range 3 * maxServing {
+			read(false)
+		}
+		synctest.Wait()
+		check.Equal(t, "clients that are served", serving.Load(), maxServing)
+		read(true)
+		synctest.Wait()
+		check.Equal(t, "with a member", serving.Load(), maxServing+1)
+
+		release <- struct{}{}
+		time.Sleep(stallTime + time.Millisecond)
+		check.Equal(t, "after one client is done", serving.Load(), maxServing+2)
+		time.Sleep(stallTime)
+		check.Equal(t, "after the gate has stood still", serving.Load(), 3*maxServing+1)
+		close(release)
+		readers.Wait()
+		check.Equal(t, "places that are taken", len(g.places), 0)
+	})
+}
+
+func TestAPollerLeavesTheEndOfALongRoundToGoroutines(t *testing.T) {
+	frame := AppendCommand(nil, &Command{Code: 2}, nil, nil)
+	for name, round := range map[string]struct {
+		turns, ms int64
+		rung      bool
+		inline    int
+	}{
+		"long":           {longRoundTurns, longRoundMs, true, 0},
+		"few bursts":     {longRoundTurns - 1, longRoundMs, true, 1},
+		"quick bursts":   {longRoundTurns, -time.Hour.Milliseconds(), true, 1},
+		"an ended round": {longRoundTurns, longRoundMs, false, 1},
+	} {
+		c, counted := busyPolled(t)
+		c.bell = &bell{fd: -1}
+		c.bell.ring(c.turns.Load()-round.turns, nowMs()-round.ms)
+		c.bell.rung.Store(round.rung)
+		check.NoError(t, c.onData(frame))
+		check.Equal(t, name+": served by the poller", *counted, round.inline)
+		check.NoError(t, c.resumeAside())
+		check.Equal(t, name+": served in all", *counted, 1)
+	}
+}
+
+func TestHandshakesOfClientsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate(1)
+		hello := func(text string) (*shakingConn, error) {
+			near, far := net.Pipe()
+			t.Cleanup(func() { _ = near.Close() })
+			go func() {
+				_, _ = far.Write([]byte(text))
+				_, _ = far.Read(make([]byte, 99))
+			}()
+			c := &shakingConn{Conn: near, gate: g}
+			_, err := c.Read(make([]byte, 99))
+			return c, err
+		}
+		first := check.Must(hello("a client"))
+		check.Must(hello("castor-secret/1"))
+		_, err := hello("another client")
+		check.Equal(t, "a client that has waited too long is refused", errors.Is(err, errHandshakesBusy), true)
+
+		check.Must(first.Write([]byte("the answer")))
+		silent := check.Must(hello("half of a hello"))
+		go func() { _, _ = silent.Read(make([]byte, 99)) }()
+		synctest.Wait()
+		check.Equal(t, "places of handshakes that wait for the network", len(g.places), 0)
+	})
+}
+
+func TestAServerWithSharedBurstsFreesItsGates(t *testing.T) {
+	pair := testTLS(t)
+	cfg := ServerConfig{Mode: TLSPermissive, TLS: pair.server, ShareBursts: true}
+	srv, stop := startServer(t, cfg, table(echoTable...))
+	check.NoError(t, callOnce(t, srv.at(), pair.client()))
+	check.NoError(t, callOnce(t, srv.at(), nil))
+	stop()
+	check.Equal(t, "handshakes that have passed", srv.handshakes.exits.Load() > 0, true)
+	check.Equal(t, "bursts that have passed", srv.serving.exits.Load() > 1, true)
+	check.Equal(t, "places that are taken", len(srv.handshakes.places)+len(srv.serving.places), 0)
+}
