@@ -114,7 +114,7 @@ func (t *toolTransport) findCause(ctx context.Context, addr string, err error) s
 		return refusesTLS
 	case !t.keys.TLSEnable:
 		return needsTLS
-	case shown.asksForCertificate:
+	case shown.AsksForCertificate:
 		return needsCertificate
 	}
 	return ""

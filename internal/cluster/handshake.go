@@ -17,8 +17,11 @@ type Handshake struct {
 	Chain []*x509.Certificate // Empty if the server offers no TLS.
 	// Untrusted is why the chain does not lead to the tool's authorities. It is nil if the tool has none.
 	Untrusted error
-
-	asksForCertificate bool
+	// AsksForCertificate means that the server may refuse a client without a certificate.
+	AsksForCertificate bool
+	// Client is the configuration for further connections of this kind. It is nil if neither the server nor the
+	// tool uses TLS.
+	Client *tls.Config
 }
 
 // Handshaker is implemented by the Transport of a Tool.
@@ -69,7 +72,7 @@ func (t *toolTransport) shakeHands(ctx context.Context, addr string) (h Handshak
 		return nil
 	}
 	cfg.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		h.asksForCertificate = true
+		h.AsksForCertificate = true
 		return ordinary.GetClientCertificate(request)
 	}
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -78,7 +81,11 @@ func (t *toolTransport) shakeHands(ctx context.Context, addr string) (h Handshak
 	}
 	tc := tls.Client(nc, cfg)
 	defer func() { _ = tc.Close() }()
-	if tc.HandshakeContext(ctx) != nil && len(h.Chain) == 0 {
+	err = tc.HandshakeContext(ctx)
+	if len(h.Chain) > 0 || t.keys.TLSEnable {
+		h.Client = ordinary
+	}
+	if err != nil && len(h.Chain) == 0 {
 		return h, ctx.Err()
 	}
 	return h, nil

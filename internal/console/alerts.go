@@ -92,15 +92,15 @@ func (p *page) findings(report *status.Status) *table {
 			t.add(badge(bad, "Critical"), prose(p.explain(problem)), "", "")
 		}
 	}
-	for _, a := range report.Alerts {
+	for _, a := range report.Findings {
 		severity := badge(caution, "Warning")
 		if a.Severity == alertrule.Critical {
 			severity = badge(bad, "Critical")
 		}
 		t.add(severity, prose(p.describeAlert(a)), a.Name, alertAction(a))
 	}
-	for _, name := range slices.Sorted(maps.Keys(report.MoreAlerts)) {
-		text := p.T("Further alerts of this kind: %d", report.MoreAlerts[name])
+	for _, name := range slices.Sorted(maps.Keys(report.MoreFindings)) {
+		text := p.T("Further alerts of this kind: %d", report.MoreFindings[name])
 		t.add(badge(caution, "Warning"), prose(text), name, "")
 	}
 	for _, line := range report.Unchecked {
@@ -119,7 +119,7 @@ func (p *page) findings(report *status.Status) *table {
 func (p *page) describeAlert(a status.Alert) string {
 	parts := []string{p.explain(a.Summary)}
 	for _, e := range a.Effects {
-		parts = append(parts, p.explain(e.Summary))
+		parts = append(parts, strings.TrimSpace(p.explain(e.Summary)+" "+p.explain(e.Remedy)))
 	}
 	if a.MoreEffects > 0 {
 		parts = append(parts, p.T("Further findings with this cause: %d.", a.MoreEffects))
@@ -151,10 +151,15 @@ func (r *request) addVerdict(report *status.Status, consumers ...troubledGroup) 
 	switch {
 	case critical:
 		r.notify(bad, "The cluster needs attention.", "")
-	case len(t.Rows) > 0 || len(r.Notices) > 0 || !report.AllWell():
+	case len(t.Rows) > 0 || len(r.Notices) > 0 || report.NeedsAttention():
 		r.notify(caution, "Every broker group accepts sends, but there are warnings.", "")
+	case !report.AllWell():
+		r.notify(neutral, "No fault was found, but not every path of clients was probed.", "")
 	default:
 		r.notify(good, "Every broker group accepts sends, and no alert fires.", "")
+	}
+	for _, line := range report.NotProbed {
+		r.notify(neutral, "A path of clients was not probed.", r.explain(line))
 	}
 	for _, note := range report.DrainNotes() {
 		r.notify(neutral, "A host is drained.", r.explain(note))

@@ -15,7 +15,7 @@ import (
 
 func showCluster(r *request) error {
 	r.Title, r.RefreshSeconds = r.T("Cluster"), 2
-	report, err := status.Read(r.ctx, r.admin, status.Options{})
+	report, err := status.Read(r.ctx, r.admin, status.Options{Prober: &r.session.prober})
 	if err != nil {
 		return err
 	}

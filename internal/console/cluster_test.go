@@ -17,8 +17,8 @@ func TestTheClusterIsGreenOnlyIfAllIsKnownToBeWell(t *testing.T) {
 	}{
 		{good, status.Status{Healthy: true}},
 		{bad, status.Status{Problems: []status.Reason{{Text: "no broker is registered"}}}},
-		{bad, status.Status{Healthy: true, Alerts: alert(alertrule.Critical)}},
-		{caution, status.Status{Healthy: true, Alerts: alert(alertrule.Warning)}},
+		{bad, status.Status{Healthy: true, Findings: alert(alertrule.Critical)}},
+		{caution, status.Status{Healthy: true, Findings: alert(alertrule.Warning)}},
 		{caution, status.Status{Healthy: true, Unchecked: []status.Reason{{Text: "h:1"}}}},
 		{caution, status.Status{Healthy: true, Differences: []string{"a has no topics"}}},
 	} {
@@ -27,6 +27,9 @@ func TestTheClusterIsGreenOnlyIfAllIsKnownToBeWell(t *testing.T) {
 		check.Equal(t, fmt.Sprint("case ", i), r.Notices[0].Tone, c.want)
 		check.Equal(t, "lists the findings", len(r.Blocks) == 1, c.want != good)
 	}
+	r := requestFor("/")
+	r.addVerdict(&status.Status{Healthy: true, NotProbed: []status.Reason{{Text: "why"}}})
+	check.Equal(t, "without a probe", r.Notices[0].Tone, neutral)
 }
 
 func TestStaleIdsAndUnknownDistancesAreShownAsSuch(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -36,6 +37,7 @@ type session struct {
 	topics, groups    nameCache
 	brokerGroups      nameCache
 	compared          atomic.Pointer[comparison]
+	prober            status.Prober
 }
 
 type sessionTable struct {

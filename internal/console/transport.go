@@ -75,7 +75,8 @@ func (t *failFastTransport) Call(
 		return nil, err.(error)
 	}
 	reply, err := t.next.Call(ctx, addr, rc, h, data)
-	if err != nil && rc != code.GetConsumerRunningInfo { // That request waits for a client.
+	// These requests wait for a client or for replicas.
+	if err != nil && rc != code.GetConsumerRunningInfo && rc != code.SendMessageV2 {
 		t.failed.Store(addr, err)
 	}
 	return reply, err

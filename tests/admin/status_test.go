@@ -88,8 +88,8 @@ func TestStatusMissesAGroupWithoutControllers(t *testing.T) {
 	second := servers.AddBroker(testcluster.Keys{"brokerName": "second"})
 	c.awaitStatus("", 0, "second")
 	servers.Crash(second)
-	c.awaitStatus("", 0, `(?s)critical +CastorGroupRefusesSends: second .*`+
-		`warning +CastorProcessDown: `+second.Addr+`.*\nneeds attention: `)
+	c.awaitStatus("", 0, `(?s)critical +CastorProcessDown: `+second.Addr+
+		`.*- second has no master.*\nneeds attention: 1 alert`)
 	if exit, _, warning := c.run("deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k second"); exit != 0 || warning != "" {
 		t.Errorf("deleteKvConfig: exit %d, %s", exit, warning)
 	}
@@ -108,8 +108,8 @@ func TestStatusText(t *testing.T) {
 	}
 	var out strings.Builder
 	mqadmin.WriteStatus(&out, &status.Status{
-		Healthy: true, MoreAlerts: map[string]int{"A": 5}, Unchecked: []status.Reason{{Text: "why"}},
-		Alerts: []status.Alert{
+		Healthy: true, MoreFindings: map[string]int{"A": 5}, Unchecked: []status.Reason{{Text: "why"}},
+		Findings: []status.Alert{
 			{Name: "A", Severity: "warning", Summary: status.Reason{Text: "a\x1b[2J"}},
 			{
 				Name: "B", Severity: "warning", Summary: status.Reason{Text: "b"}, Remedy: status.Reason{Text: "act"},

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -94,7 +95,7 @@ func (s *Service) resolveTopic(call *brokerapi.Call, req *brokerapi.SendRequest)
 	} else if topic.Order && cfg.BrokerPermission&rocketmq.PermWrite == 0 {
 		return nil, brokerReadOnly(cfg)
 	}
-	if rocketmq.TopicIs(req.Topic, rocketmq.NoSends) {
+	if rocketmq.TopicIs(req.Topic, rocketmq.NoSends) && !isProbe(req) {
 		return nil, code.New(code.NoPermission, "Sending message to topic[%s] is forbidden.", req.Topic)
 	}
 	if topic == nil {
@@ -109,6 +110,10 @@ func (s *Service) resolveTopic(call *brokerapi.Call, req *brokerapi.SendRequest)
 			req.QueueID, topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums, topic.Perm, call.Peer)
 	}
 	return topic, nil
+}
+
+func isProbe(req *brokerapi.SendRequest) bool {
+	return !req.Batch && req.SysFlag == 0 && probe.Is(req.Topic, req.Body, req.Properties)
 }
 
 func (s *Service) createTopic(call *brokerapi.Call, req *brokerapi.SendRequest) (*body.TopicConfig, error) {

@@ -44,10 +44,12 @@ type PullResult struct {
 
 // Pull reads messages from a queue. It does not wait for new ones and commits no offset.
 func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult, error) {
+	addressing := q.addressing()
+	addressing.BName = q.BrokerName // A proxy needs it.
 	r, err := c.Call(ctx, q.Addr, request{Code: code.PullMessage, Header: &header.PullMessageRequest{
 		ConsumerGroup: cmp.Or(o.Group, rocketmq.ToolsGroup), Topic: q.Topic, QueueID: q.QueueID, QueueOffset: o.Offset,
 		MaxMsgNums: o.Limit, SysFlag: rocketmq.PullSubscription, Subscription: cmp.Or(o.Tags, "*"),
-		ExpressionType: "TAG", TopicRequest: q.addressing(),
+		ExpressionType: "TAG", TopicRequest: addressing,
 	}})
 	if r == nil {
 		return nil, err

@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -25,46 +24,66 @@ type Alert struct {
 	Subject string   `json:"subject"`
 	Args    []string `json:"args"`            // The values for the format. The first is the subject.
 	Summary Reason   `json:"summary"`         // The rule's Format with Args.
-	Remedy  Reason   `json:"remedy,omitzero"` // What a person must do. It is empty for an effect.
+	Remedy  Reason   `json:"remedy,omitzero"` // What a person must do. Most effects have none.
 	// Effects holds further alerts that have the same cause, and MoreEffects counts those that are left out.
 	Effects     []Alert `json:"effects,omitempty"`
 	MoreEffects int     `json:"moreEffects,omitempty"`
 }
 
-// Concerns reports whether the alert or one of its effects has a subject.
-func (a *Alert) Concerns(subject string) bool {
-	return a.Subject == subject || slices.ContainsFunc(a.Effects, func(e Alert) bool { return e.Subject == subject })
-}
-
-// report adds the findings to a status.
+// report adds the alerts to a status, each by itself and by their causes.
 func (f *findings) report(st *Status) {
-	st.Alerts, st.Unchecked = []Alert{}, f.unchecked
+	st.Unchecked = f.unchecked
 	slices.SortFunc(st.Unchecked, func(a, b Reason) int { return cmp.Compare(a.Text, b.Text) })
-	counts := map[string]int{}
-	for _, c := range f.byCause(f.merged()) {
-		if counts[c.Name]++; counts[c.Name] > maxAlertsOfOneName {
-			continue
+	conditions := f.merged()
+	var single []cause
+	for _, c := range conditions {
+		if !isLostHost(c) {
+			single = append(single, cause{Condition: c})
 		}
-		a := f.newAlert(c.Condition)
-		for _, effect := range c.effects[:min(len(c.effects), maxAlertsOfOneName)] {
-			e := f.newAlert(effect)
-			e.Remedy = Reason{}
-			a.Effects = append(a.Effects, e)
-		}
-		a.MoreEffects = len(c.effects) - len(a.Effects)
-		st.Alerts = append(st.Alerts, a)
 	}
-	slices.SortStableFunc(st.Alerts, func(a, b Alert) int { return cmp.Compare(a.Severity, b.Severity) })
+	st.Alerts, st.MoreAlerts = f.describe(single)
+	st.Findings, st.MoreFindings = f.describe(f.byCause(conditions))
 	for _, a := range st.Alerts {
 		if alertrule.Named(a.Name).Problem {
 			st.Problems = append(st.Problems, a.Summary)
 		}
 	}
-	maps.DeleteFunc(counts, func(_ string, n int) bool { return n <= maxAlertsOfOneName })
-	for name := range counts {
-		counts[name] -= maxAlertsOfOneName
+}
+
+// describe returns the first alerts of each name, the critical ones first, and counts the others.
+func (f *findings) describe(causes []cause) (alerts []Alert, more map[string]int) {
+	alerts, more = []Alert{}, map[string]int{}
+	counts := map[string]int{}
+	for _, c := range causes {
+		if counts[c.Name]++; counts[c.Name] > maxAlertsOfOneName {
+			more[c.Name]++
+			continue
+		}
+		alerts = append(alerts, f.withEffects(c))
 	}
-	st.MoreAlerts = counts
+	slices.SortStableFunc(alerts, func(a, b Alert) int { return cmp.Compare(a.Severity, b.Severity) })
+	return alerts, more
+}
+
+// withEffects describes a cause. A critical effect of a warning comes first, keeps its own remedy, and makes the
+// whole finding critical.
+func (f *findings) withEffects(c cause) Alert {
+	a := f.newAlert(c.Condition)
+	isWarning := a.Severity != alertrule.Critical
+	slices.SortStableFunc(c.effects, func(x, y adminext.Condition) int {
+		return cmp.Compare(alertrule.Named(x.Name).Severity, alertrule.Named(y.Name).Severity)
+	})
+	for _, effect := range c.effects[:min(len(c.effects), maxAlertsOfOneName)] {
+		e := f.newAlert(effect)
+		if isWarning && e.Severity == alertrule.Critical {
+			a.Severity = alertrule.Critical
+		} else {
+			e.Remedy = Reason{}
+		}
+		a.Effects = append(a.Effects, e)
+	}
+	a.MoreEffects = len(c.effects) - len(a.Effects)
+	return a
 }
 
 // merged combines what several servers say of one case. The worst cases of a name come first.

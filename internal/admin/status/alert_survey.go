@@ -88,7 +88,9 @@ func (s *survey) findInNameServers(f *findings) {
 				continue
 			}
 			if !s.isDrained(d.Addr) {
-				f.add(adminext.ProcessDown, cmp.Or(d.Addr, fmt.Sprint(d.Name, "/", d.ID)), "", 0)
+				server := cmp.Or(d.Addr, fmt.Sprint(d.Name, "/", d.ID))
+				f.add(adminext.ProcessDown, server, "", 0)
+				f.explainByDownReplica(d.Name, server)
 			}
 			if !slices.ContainsFunc(s.brokers, func(b *brokerReport) bool { return b.Name == d.Name }) {
 				f.add(adminext.GroupRefusesSends, d.Name, "", 0)
@@ -117,10 +119,11 @@ func (s *survey) findInControllers(f *findings) {
 		if slices.Sort(addrs); q.Error == leaderUnknown {
 			f.unchecked = append(f.unchecked, reasonf("the elections: %v", Reason{Text: leaderUnknown}))
 		} else if q.Leader == "" {
-			f.add(adminext.ControllersHaveNoLeader, strings.Join(addrs, ", "), "", 0)
+			leaderless := caseID{adminext.ControllersHaveNoLeader, strings.Join(addrs, ", ")}
+			f.add(leaderless.name, leaderless.subject, "", 0)
 			for _, addr := range addrs {
-				f.explain(caseID{adminext.ProcessNotReady, addr},
-					caseID{adminext.ControllersHaveNoLeader, strings.Join(addrs, ", ")})
+				f.explain(caseID{adminext.ProcessNotReady, addr}, leaderless)
+				f.explain(leaderless, caseID{adminext.ProcessDown, addr})
 			}
 		} else if q.Error != "" {
 			f.unchecked = append(f.unchecked,
@@ -162,6 +165,7 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 			f.openDeadLetters[group] += count.Open
 		}
 	}
+	f.explainByDownReplicas(name, inService(brokers))
 	var outOfSync []string
 	var absent []*brokerReport
 	for _, b := range inService(brokers) {

@@ -175,7 +175,8 @@ var scenarios = []scenario{
 	{func(w *watched) { w.down = []string{"b1"} }, "GroupRefusesSends g; ProcessDown b1", true},
 	{
 		func(w *watched) { w.down = []string{"c1", "c2"} },
-		"ControllersHaveNoLeader c1, c2, c3; ProcessDown c1; ProcessDown c2", true,
+		"ControllersHaveNoLeader c1, c2, c3; ProcessDown c1; ProcessDown c2; " +
+			"ProcessNotReady c3|no leader of the quorum is known", true,
 	},
 	{departs(routeext.Departure{Name: "h", Addr: "h1"}), "GroupRefusesSends h; ProcessDown h1", false},
 	{departs(routeext.Departure{Name: "g", ID: 9, Addr: "removed"}), "", false}, // The controllers know better.

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -38,6 +39,28 @@ func (f *findings) explainByReplicas(effect caseID, replicas []*brokerReport) {
 	f.explain(effect, caseID{adminext.ProcessNotReady, replicas[0].Addr})
 }
 
+// explainByDownReplicas notes that what a group lacks is an effect of its replicas that are down, if it has any.
+func (f *findings) explainByDownReplicas(name string, replicas []*brokerReport) {
+	for _, b := range replicas {
+		if b.err != nil && !b.stale {
+			f.explainByDownReplica(name, b.Addr)
+		}
+	}
+}
+
+func (f *findings) explainByDownReplica(name, server string) {
+	f.explain(caseID{adminext.GroupRefusesSends, name}, caseID{adminext.ProcessDown, server})
+	f.explain(caseID{adminext.SingleCopy, name}, caseID{adminext.ProcessDown, server})
+}
+
+// hostPrefix begins the subject of a lost host.
+const hostPrefix = "host "
+
+// isLostHost reports whether a condition only sums up those of a host's servers.
+func isLostHost(c adminext.Condition) bool {
+	return c.Name == adminext.ProcessDown && strings.HasPrefix(c.Subject, hostPrefix)
+}
+
 // findLostHosts adds a case for each host on which several servers are down and none answers. It must
 // follow the search for those servers.
 func (s *survey) findLostHosts(f *findings) {
@@ -70,9 +93,9 @@ func (s *survey) findLostHosts(f *findings) {
 		if len(servers) < 2 {
 			continue
 		}
-		f.add(adminext.ProcessDown, "host "+host, "", 0)
+		f.add(adminext.ProcessDown, hostPrefix+host, "", 0)
 		for _, server := range servers {
-			f.explain(caseID{adminext.ProcessDown, server}, caseID{adminext.ProcessDown, "host " + host})
+			f.explain(caseID{adminext.ProcessDown, server}, caseID{adminext.ProcessDown, hostPrefix + host})
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // withEffects lists the findings, each with its effects in brackets.
 func withEffects(s *Status) string {
 	var texts []string
-	for _, a := range s.Alerts {
+	for _, a := range s.Findings {
 		text := brief(&Status{Alerts: []Alert{a}})
 		if len(a.Effects) > 0 {
 			text += " [" + brief(&Status{Alerts: a.Effects}) + "]"
@@ -44,6 +44,7 @@ func TestLostHostIsOneFinding(t *testing.T) {
 		s.findLostHosts(f)
 		var st Status
 		f.report(&st)
+		check.Equal(t, "the alerts name a host", strings.Contains(brief(&st), "host"), false)
 		return withEffects(&st)
 	}
 	check.Equal(t, "a lost host", alerts(false), "ProcessDown host 10.0.0.3 [ProcessDown 10.0.0.3:10911; "+
@@ -57,6 +58,16 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 		"ProcessDown b3 [ReplicaOutOfSync g|3]": func(w *watched) {
 			w.down = []string{"b3"}
 			w.leavesSet(false)
+		},
+		"ProcessDown b1 [GroupRefusesSends g]": func(w *watched) { w.down = []string{"b1"} },
+		"GroupRefusesSends g": func(w *watched) {
+			w.says("b1", adminext.GroupRefusesSends, "", "", 0)
+		},
+		"ProcessDown c1 [ControllersHaveNoLeader c1, c2, c3; ProcessNotReady c3|no leader of the quorum is known]; " +
+			"ProcessDown c2": func(w *watched) { w.down = []string{"c1", "c2"} },
+		"ProcessDown b3 [SingleCopy g]": func(w *watched) {
+			w.down = []string{"b3"}
+			w.says("b1", adminext.SingleCopy, "", "", 1)
 		},
 		"ProcessDown b2; ReplicaOutOfSync g|3": func(w *watched) {
 			w.down = []string{"b2"}
@@ -81,13 +92,23 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 	}
 }
 
+func TestCriticalEffectKeepsItsWeight(t *testing.T) {
+	w := newWatched()
+	w.down = []string{"b1"}
+	s := w.status(t)
+	check.Equal(t, "the severity of the finding", s.Findings[0].Severity, "critical")
+	check.Equal(t, "the effect has its remedy", s.Findings[0].Effects[0].Remedy.Text != "", true)
+	check.Equal(t, "the alerts that scripts read", brief(s), "GroupRefusesSends g; ProcessDown b1")
+}
+
 func TestEffectsAreBounded(t *testing.T) {
 	w := newWatched()
 	for i := range 100 {
 		w.says("b1", adminext.ConsumerLagging, "G", fmt.Sprint("T", i), 700_000)
 	}
 	s := w.status(t)
-	check.Equal(t, "findings", fmt.Sprint(len(s.Alerts), len(s.Alerts[0].Effects), s.Alerts[0].MoreEffects), "1 20 79")
+	check.Equal(t, "findings", fmt.Sprint(len(s.Findings), len(s.Findings[0].Effects), s.Findings[0].MoreEffects),
+		"1 20 79")
 }
 
 func TestLagSaysThatAGroupIsOffline(t *testing.T) {

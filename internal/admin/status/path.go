@@ -100,8 +100,10 @@ func (s *survey) assessPath(st *Status, f *findings) {
 		}
 	}
 	for _, p := range s.proxies {
-		st.Proxies = append(st.Proxies, *p)
-		f.findInProxy(p)
+		probed := *p
+		s.probes.applyToProxy(st, &probed)
+		st.Proxies = append(st.Proxies, probed)
+		f.findInProxy(&probed)
 	}
 	for _, c := range s.certificates {
 		st.Certificates = append(st.Certificates, f.findInCertificate(c, s.now)...)

@@ -32,6 +32,8 @@ type ProxyStatus struct {
 	// Error is why it does not answer. That is no fault while it announces itself, because only
 	// clients need to reach it.
 	Error string `json:"error,omitempty"`
+	// Probed means that probes have passed through it. If one has failed, NotReady says why.
+	Probed bool `json:"probed,omitempty"`
 }
 
 // ForgetCommand returns the command that ends the alert about the proxy.
@@ -73,6 +75,18 @@ func (s *survey) knownProxies() (list []*ProxyStatus) {
 		list = append(list, p)
 	}
 	return list
+}
+
+// groupsOfProxy returns the sorted names of the broker groups to which a proxy has announced itself.
+func (s *survey) groupsOfProxy(name string) (groups []string) {
+	isProxy := func(r adminext.ProcessReport) bool { return r.Kind == "proxy" && r.Instance == name }
+	for _, b := range s.brokers {
+		if slices.ContainsFunc(b.alerts.Processes, isProxy) {
+			groups = append(groups, b.Name)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }
 
 // proxyAddr returns the address at which a tool that reaches the broker may reach the proxy, or "".

@@ -29,10 +29,18 @@ type Status struct {
 	Groups       []GroupStatus       `json:"groups"`
 	Proxies      []ProxyStatus       `json:"proxies,omitempty"`
 	Certificates []CertificateStatus `json:"certificates,omitempty"`
-	// Alerts has one alert for each cause. It has the critical ones first, and a limited number of each name.
+	// Alerts has the critical alerts first, and a limited number of each name.
 	Alerts []Alert `json:"alerts"`
 	// MoreAlerts counts by name the alerts that are left out.
 	MoreAlerts map[string]int `json:"moreAlerts,omitempty"`
+	// Findings and MoreFindings have the same alerts, but those with one cause as one, with its effects.
+	Findings     []Alert        `json:"findings"`
+	MoreFindings map[string]int `json:"moreFindings,omitempty"`
+	// NotProbed names the paths of clients along which no probe could be passed, with the reasons. They are
+	// not among Unchecked, which scripts of users without the right to send expect to be empty.
+	NotProbed []Reason `json:"notProbed,omitempty"`
+	// ProbesOff means that the caller has asked for no probes.
+	ProbesOff bool `json:"probesOff,omitempty"`
 	// Unchecked names the servers that answer but whose alerts are unknown, with the reasons.
 	Unchecked []Reason `json:"unchecked,omitempty"`
 	// Differences has the settings that differ between the replicas of a group. Those that differ between
@@ -48,11 +56,14 @@ type Status struct {
 	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.
 }
 
-// AllWell reports whether there is no problem, alert, difference or unfinished upgrade, and nothing
+// NeedsAttention reports whether there is a problem, alert, difference or unfinished upgrade, or something
 // unchecked.
-func (s *Status) AllWell() bool {
-	return s.Healthy && len(s.Alerts)+len(s.Unchecked)+len(s.Differences)+len(s.UnfinishedUpgrades) == 0
+func (s *Status) NeedsAttention() bool {
+	return !s.Healthy || len(s.Alerts)+len(s.Unchecked)+len(s.Differences)+len(s.UnfinishedUpgrades) > 0
 }
+
+// AllWell reports whether nothing needs attention, and no probe was left out against the caller's wish.
+func (s *Status) AllWell() bool { return !s.NeedsAttention() && len(s.NotProbed) == 0 }
 
 // Unknown stands in for a figure of a replica that could not be read.
 const Unknown = -1
@@ -119,6 +130,9 @@ type GroupStatus struct {
 	// Address is the groupAddress in the tool's network, and AddressProblem is why it does not lead to the group.
 	Address        string `json:"address,omitempty"`
 	AddressProblem Reason `json:"addressProblem,omitzero"`
+	// Probed means that a probe was sent and read back. ReadProblem is why one could be sent but not read.
+	Probed      bool   `json:"probed,omitempty"`
+	ReadProblem Reason `json:"readProblem,omitzero"`
 }
 
 // ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the
@@ -187,8 +201,12 @@ func (s *survey) assess() *Status {
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		g := s.assessGroup(name, byName[name], f)
+		s.probes.applyToGroup(st, &g)
 		if g.SendProblem.Text != "" {
 			st.Problems = append(st.Problems, reasonf("%s cannot take sends: %v", name, g.SendProblem))
+		}
+		if g.ReadProblem.Text != "" {
+			st.Problems = append(st.Problems, reasonf("%s cannot deliver messages: %v", name, g.ReadProblem))
 		}
 		if g.FailoverProblem.Text != "" && !g.FailoverAwaitsDrainedHost {
 			st.Problems = append(st.Problems, reasonf("%s cannot fail over: %v", name, g.FailoverProblem))
@@ -278,7 +296,8 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 // adjusts a configured value states the result in its status.
 func (b *brokerReport) setting(key string) int64 { return b.Table.Int(key).Or(b.Config.Int(key).V) }
 
-// sendProblem returns the reason why producers cannot send to a group, if any.
+// sendProblem returns the reason why producers cannot send to a group, as far as the servers say. That is all
+// there is to know for a user who may not probe, and for a broker that takes no probes.
 func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reason {
 	switch {
 	case master == nil:

@@ -33,6 +33,8 @@ type Options struct {
 	WithoutAlerts bool
 	// CompareSettings adds the result of DifferingSettings, which costs more than the rest.
 	CompareSettings bool
+	// Prober sends a message along the clients' paths, unless it is nil or WithoutAlerts is set.
+	Prober *Prober
 }
 
 // survey holds the responses from which a Status is derived.
@@ -53,6 +55,7 @@ type survey struct {
 	addresses    []*groupAddress
 	proxies      []*ProxyStatus
 	certificates []certificateReport
+	probes       probeOutcomes
 
 	namedAddrs      map[string]string // From a broker's main address to that of the survey's listener.
 	addressProblems []routeext.AddressProblem
@@ -130,10 +133,15 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 	if !o.WithoutAlerts {
 		takeClientsPath(ctx, c, s)
 	}
+	probes := o.Prober != nil && !o.WithoutAlerts
+	if probes {
+		s.probes = o.Prober.run(ctx, c, s, s.planProbes(s.assess()))
+	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	status := s.assess()
+	status.ProbesOff = !probes
 	if o.CompareSettings {
 		status.Differences = DifferingSettings(ctx, c, status)
 	}
@@ -297,8 +305,8 @@ func errorText(err error) string {
 	return firstLine(err.Error())
 }
 
-// describeHolds names the holds for a status. It does not wait again for a silent name server.
-func describeHolds(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
+// throughAnsweringNameServers returns a client that does not wait again for a silent name server.
+func (s *survey) throughAnsweringNameServers(c *adminclient.Client) *adminclient.Client {
 	cfg := c.Config
 	cfg.NameServers = nil
 	for _, n := range s.nameServers {
@@ -306,8 +314,14 @@ func describeHolds(ctx context.Context, c *adminclient.Client, s *survey) (lines
 			cfg.NameServers = append(cfg.NameServers, n.Addr)
 		}
 	}
-	holds, err := adminclient.New(cfg).Holds(ctx)
-	if err != nil && len(cfg.NameServers) > 0 {
+	return adminclient.New(cfg)
+}
+
+// describeHolds names the holds for a status.
+func describeHolds(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
+	c = s.throughAnsweringNameServers(c)
+	holds, err := c.Holds(ctx)
+	if err != nil && len(c.NameServers) > 0 {
 		return []Reason{reasonf("whether sends are held is unknown: %v", reasonOf(err))}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(holds)) {

@@ -25,7 +25,11 @@ func statusFlags(flags *flag.FlagSet) *status.Options {
 
 func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 	o, asJSON := statusFlags(flags), flags.Bool("json", false, "print JSON")
+	noProbes := flags.Bool("no-probes", false, "send no messages to test the paths of clients")
 	return func(ctx context.Context, t *tool) error {
+		if !*noProbes {
+			o.Prober = new(status.Prober)
+		}
 		s, err := status.Read(ctx, t.client, *o)
 		if err != nil {
 			return err

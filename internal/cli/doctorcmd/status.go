@@ -61,7 +61,7 @@ func examineCluster(ctx context.Context, cfg remote.Config, addr string, config 
 	cfg.Timeout = controllerTimeout
 	admin := adminclient.New(cfg)
 	s, err := status.Read(ctx, admin, status.Options{
-		Cluster: config["brokerClusterName"], CompareSettings: true,
+		Cluster: config["brokerClusterName"], CompareSettings: true, Prober: new(status.Prober),
 	})
 	if err != nil {
 		return nil, []string{"the status of the cluster is unknown: " + err.Error()}
@@ -86,7 +86,7 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 		if i >= 0 {
 			others = slices.Delete(others, i, i+1)
 		}
-		if line := a.Name + ": " + a.Summary.Text; i >= 0 && a.Concerns(addr) {
+		if line := a.Name + ": " + a.Summary.Text; i >= 0 && a.Subject == addr {
 			problems = append(problems, printable(line))
 		} else {
 			warnings = append(warnings, line)
@@ -97,6 +97,9 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 	}
 	for _, line := range s.Unchecked {
 		warnings = append(warnings, "alerts are unknown: "+line.Text)
+	}
+	for _, line := range s.NotProbed {
+		warnings = append(warnings, line.Text)
 	}
 	if len(s.UnfinishedUpgrades) > 0 {
 		warnings = append(warnings, "an upgrade is not finished; see castor status")

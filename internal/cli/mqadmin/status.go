@@ -19,10 +19,11 @@ func statusCommands() []command {
 	return []command{{
 		name: "status", brief: "Checks that every broker group can take sends and fail over. Castor only.",
 		example: "-i 5",
-		run:     repeating(showStatus), json: true,
+		run:     watchStatus, json: true,
 		options: []option{
 			opt("c", "clusterName", kindText, "only this cluster"),
 			opt("a", "controllerAddress", kindName, "controllers to ask besides those that the brokers name"),
+			opt("", "noProbes", kindFlag, "send no messages to test the paths of clients"),
 			intervalOption,
 		},
 	}, {
@@ -76,10 +77,16 @@ func finishUpgrade(t *tool) error {
 	return t.confirm(err, "the upgrade is finished\n")
 }
 
-func showStatus(t *tool) error {
-	s, err := status.Read(t.ctx, t.client, status.Options{
-		Cluster: t.opts.text("c"), Controllers: t.controllers(), CompareSettings: true,
-	})
+func watchStatus(t *tool) error {
+	o := status.Options{Cluster: t.opts.text("c"), Controllers: t.controllers(), CompareSettings: true}
+	if !t.opts.has("noProbes") {
+		o.Prober = new(status.Prober)
+	}
+	return repeating(func(t *tool) error { return showStatus(t, o) })(t)
+}
+
+func showStatus(t *tool, o status.Options) error {
+	s, err := status.Read(t.ctx, t.client, o)
 	if err != nil {
 		return err
 	}
@@ -134,6 +141,7 @@ func (t *tool) printStatus(s *status.Status) {
 		}
 		t.printNote("address for clients", cmp.Or(g.AddressProblem.Text, g.Address))
 		t.printNote("cannot take sends", g.SendProblem.Text)
+		t.printNote("cannot deliver messages", g.ReadProblem.Text)
 		t.printNote("cannot fail over", g.FailoverProblem.Text)
 		if g.AcceptsSends {
 			t.printNote("acknowledged means", g.Guarantee)
@@ -159,6 +167,7 @@ func (t *tool) printStatus(s *status.Status) {
 	}
 	t.printDifferences(s.Differences)
 	t.printAlerts(s)
+	t.printProbes(s)
 	t.printf("%s\n", statusVerdict(s))
 }
 
@@ -197,8 +206,8 @@ func (t *tool) printCertificates(all []status.CertificateStatus) {
 
 // statusVerdict sums a status up in one line.
 func statusVerdict(s *status.Status) string {
-	alerts := len(s.Alerts)
-	for _, n := range s.MoreAlerts {
+	alerts := len(s.Findings)
+	for _, n := range s.MoreFindings {
 		alerts += n
 	}
 	var parts []string
@@ -214,11 +223,19 @@ func statusVerdict(s *status.Status) string {
 	count(len(s.Unchecked), "check without a result", "checks without a result")
 	count(len(s.Differences), "note on settings", "notes on settings")
 	count(len(s.UnfinishedUpgrades), "unfinished upgrade", "unfinished upgrades")
-	verdict := "not healthy: " + strings.Join(parts, ", ")
-	if s.AllWell() {
-		verdict = "all is well"
-	} else if s.Healthy {
+	count(len(s.NotProbed), "path not probed", "paths not probed")
+	var verdict string
+	switch {
+	case !s.Healthy:
+		verdict = "not healthy: " + strings.Join(parts, ", ")
+	case s.NeedsAttention():
 		verdict = "needs attention: " + strings.Join(parts, ", ")
+	case !s.AllWell():
+		verdict = "no fault found: " + strings.Join(parts, ", ")
+	case s.ProbesOff:
+		verdict = "all is well; no probes were sent"
+	default:
+		verdict = "all is well"
 	}
 	for _, host := range s.DrainedHosts {
 		verdict += "; " + oneLine(host) + " is drained"
@@ -226,14 +243,34 @@ func statusVerdict(s *status.Status) string {
 	return verdict
 }
 
+func (t *tool) printProbes(s *status.Status) {
+	var passed []string
+	for _, g := range s.Groups {
+		if g.Probed {
+			passed = append(passed, g.Name)
+		}
+	}
+	for _, p := range s.Proxies {
+		if p.Probed {
+			passed = append(passed, "proxy "+p.Name)
+		}
+	}
+	if len(passed) > 0 {
+		t.printf("a message was sent and read back: %s\n", oneLine(strings.Join(passed, ", ")))
+	}
+	for _, line := range s.NotProbed {
+		t.printf("%s\n", oneLine(line.Text))
+	}
+}
+
 func (t *tool) printAlerts(s *status.Status) {
-	if len(s.Alerts) > 0 {
+	if len(s.Findings) > 0 {
 		t.printf("alerts\n")
 	}
-	for i, a := range s.Alerts {
+	for i, a := range s.Findings {
 		t.printf("  %-8s  %s: %s\n", a.Severity, oneLine(a.Name), oneLine(a.Summary.Text))
 		for _, e := range a.Effects {
-			t.printf("%12s- %s\n", "", oneLine(e.Summary.Text))
+			t.printf("%12s- %s\n", "", oneLine(strings.TrimSpace(e.Summary.Text+" "+e.Remedy.Text)))
 		}
 		if a.MoreEffects > 0 {
 			t.printf("%12s- and %d more\n", "", a.MoreEffects)
@@ -241,7 +278,8 @@ func (t *tool) printAlerts(s *status.Status) {
 		if a.Remedy.Text != "" {
 			t.printf("%12s%s\n", "", oneLine(a.Remedy.Text))
 		}
-		if n := s.MoreAlerts[a.Name]; n > 0 && (i == len(s.Alerts)-1 || s.Alerts[i+1].Name != a.Name) {
+		isLastOfName := !slices.ContainsFunc(s.Findings[i+1:], func(b status.Alert) bool { return b.Name == a.Name })
+		if n := s.MoreFindings[a.Name]; n > 0 && isLastOfName {
 			t.printf("  %-8s  %s: and %d more\n", a.Severity, oneLine(a.Name), n)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -31,7 +32,7 @@ func (s *Service) pull(c *call, req *mqv2.PullMessageRequest) error {
 	queue := req.MessageQueue
 	selector, filterErr := convert.ParseFilter(req.FilterExpression)
 	wait, err := s.pollTime(c, req.LongPollingTimeout)
-	err = cmp.Or(convert.CheckNames(queue.GetTopic(), req.Group), checkOffset(req.Offset), filterErr, err)
+	err = cmp.Or(checkPulledNames(queue.GetTopic(), req.Group), checkOffset(req.Offset), filterErr, err)
 	if err != nil {
 		return err
 	}
@@ -59,6 +60,14 @@ func (s *Service) pull(c *call, req *mqv2.PullMessageRequest) error {
 	return s.deliver(c, list, queue.Topic, &mqv2.PullMessageResponse{
 		Content: &mqv2.PullMessageResponse_NextOffset{NextOffset: pulled.NextBeginOffset},
 	})
+}
+
+// checkPulledNames also admits the reader of the status's probes.
+func checkPulledNames(topic, group *mqv2.Resource) error {
+	if topic.GetName() == probe.Topic && topic.GetResourceNamespace() == "" && group.GetName() == probe.Group {
+		return nil
+	}
+	return convert.CheckNames(topic, group)
 }
 
 func (s *Service) updateOffset(c *call, req *mqv2.UpdateOffsetRequest) (response, error) {

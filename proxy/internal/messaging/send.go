@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -25,10 +26,10 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 		return nil, mqv2.Code_MESSAGE_CORRUPTED.Errorf("a request can have %d messages, not %d", maxEntries, n)
 	}
 	name := req.Messages[0].Topic
-	err := convert.CheckTopic(name)
-	if err != nil {
+	if err := convert.CheckTopic(name); err != nil && !isProbe(req) {
 		return nil, err
 	}
+	var err error
 	var topic *upstream.Topic
 	batch := make([]*convert.Outgoing, len(req.Messages))
 	for i, m := range req.Messages {
@@ -64,6 +65,12 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 		entries[i].Status = statusOf(err)
 	}
 	return &mqv2.SendMessageResponse{Status: commonStatus(entries), Entries: entries}, nil
+}
+
+// isProbe reports whether a request has the form of the status's probe. The broker checks its properties.
+func isProbe(req *mqv2.SendMessageRequest) bool {
+	first := req.Messages[0]
+	return len(req.Messages) == 1 && probe.Is(first.Topic.GetName(), first.Body, nil)
 }
 
 // topicFor returns a topic if it accepts a message type. It reloads the topic before it refuses.

@@ -41,8 +41,7 @@ def expect_in_status(g: Monitored, *names: str) -> None:
     """Waits until the alerts fire in Prometheus, and the status shows them too."""
     def shown() -> set[str]:
         done = execute(CASTOR, "admin", "status", "--json", "-n", g.group.namesrv.address)
-        causes = json.loads(done.stdout)["alerts"]
-        return {alert["name"] for cause in causes for alert in [cause, *cause.get("effects", [])]}
+        return {alert["name"] for alert in json.loads(done.stdout)["alerts"]}
 
     for name in names:
         g.expect(firing(name), 1)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -127,8 +128,9 @@ func topicOffsets(match func(topic string) bool) func(*scrape) {
 	}
 }
 
+// sumEndOffsets leaves out the probes of the status, because dashboards derive rates from it.
 func (s *scrape) sumEndOffsets(t *body.TopicConfig) (sum int64) {
-	if stored := s.Queues.Topic(t.TopicName); stored != nil {
+	if stored := s.Queues.Topic(t.TopicName); stored != nil && t.TopicName != probe.Topic {
 		for _, q := range stored.Queues() {
 			if q != nil && q.ID < max(t.ReadQueueNums, t.WriteQueueNums) {
 				sum += q.Max()

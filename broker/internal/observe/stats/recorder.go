@@ -1,6 +1,6 @@
 // Package stats counts the messages and requests that pass through a broker, by topic and group.
 // Recording updates atomic counters and does not allocate. One goroutine samples them for averages
-// over time. Java: BrokerStatsManager, StoreStatsService.
+// over time. Java: BrokerStatsManager, StoreStatsService. The probes of the status are not counted.
 package stats
 
 import (
@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -136,6 +137,9 @@ func New(clk clock.Clock) *Recorder {
 
 // Stored counts the confirmed messages of one request. It must be called from a store.Waiter.
 func (s *Recorder) Stored(drafts []message.Draft, kind Kind, storedMs int64) {
+	if drafts[0].Topic == probe.Topic {
+		return
+	}
 	row := s.topics.row(s.Name(drafts[0].Topic))
 	row.calls.Add(1)
 	k := &row.kinds[kind]
@@ -179,6 +183,9 @@ func (s *Recorder) consumption(group, topic string) *groupStats {
 
 // Pulled counts the result of a pull.
 func (s *Recorder) Pulled(group, topic string, messages, bytes int) {
+	if topic == probe.Topic {
+		return
+	}
 	if messages == 0 {
 		s.missed.Add(1)
 		return
