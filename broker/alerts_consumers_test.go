@@ -182,6 +182,41 @@ func TestConnectedPullConsumerIsJudgedByItsPulls(t *testing.T) {
 	}
 }
 
+func TestStoppedGroupThatNeverCommitsIsJudgedByItsPulls(t *testing.T) {
+	const expiring = "CastorMessagesExpiring G T"
+	for name, c := range map[string]struct {
+		live func(application, *peer)
+		want string
+	}{
+		"has read all": {live: func(_ application, p *peer) {
+			p.pull("G", "T", 0, 0)
+			p.leaveG("c")
+		}},
+		"has read nothing": {func(_ application, p *peer) { p.leaveG("c") }, expiring},
+		"has committed a part": {func(a application, p *peer) {
+			a.client.send("T", 0, "only fetched")
+			p.pull("G", "T", 0, 0)
+			a.commitOffset("G", "T", 0, 1)
+			p.leaveG("c")
+		}, expiring},
+		"was killed": {func(_ application, p *peer) {
+			p.pull("G", "T", 0, 0)
+			p.Close()
+		}, "CastorConsumerLagging G T; " + expiring + " (offline)"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				a := startApplication(t)
+				a.define(nil)
+				c.live(a, a.join("c", body.ConsumeActively))
+				time.Sleep(noted)
+				a.ages.offsetMs.Store((60 * time.Hour).Milliseconds())
+				check.Equal(t, "alerts", a.alerts(), c.want)
+			})
+		})
+	}
+}
+
 func TestQueueThatAGroupLeavesOutRaisesNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := startApplication(t)

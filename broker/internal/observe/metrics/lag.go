@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -108,9 +109,11 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 			lags = append(lags, lag{lagKey: key})
 		}
 		readsAhead, hasLeft := s.Sessions.Group(group).ReadsAhead(), s.Sessions.HasLeft(group, topic)
+		hasStopped := s.Sessions.Absence(group) == session.Stopped
 		for _, p := range rows {
 			if !p.Unlisted {
-				due := p.Due(readsAhead)
+				keepsOffsetElsewhere := hasStopped && p.Committed == 0
+				due := p.Due(readsAhead || keepsOffsetElsewhere)
 				if hasLeft {
 					due = p.End
 				}
