@@ -131,8 +131,8 @@ model: ## model-check the election rule, and the rule with each part removed; ne
 interop: build ## official clients and tools against a real cluster; JOBS=2 suites at a time; PEER=1 runs the same against the Java broker
 	tests/interop/run
 
-interop-short: build ## the suites of the gate, one at a time: each official client, and those of gRPC through a failover
-	tests/interop/run java goclient grpc mqadmin
+interop-short: build ## the suites of the gate, one at a time: each official client, those of gRPC through a failover, and ordinary applications
+	tests/interop/run java goclient grpc mqadmin catalogue
 
 lite-test: build ## lite topics with the Java, Python and Node clients, through a failover and a new group
 	LONG=1 tests/interop/run lite

@@ -38,7 +38,8 @@ from tests.lib.suites import LONG, exit_on_sigterm
 HERE = Path(__file__).resolve().parent
 SUITE_SECONDS = 600
 # With --jobs these start first, so that none of them is left to run alone at the end.
-SLOWEST = ["wayback", "controller", "java", "mirror", "pop", "console", "masterslave", "cold", "transactions"]
+SLOWEST = ["wayback", "controller", "java", "mirror", "pop", "catalogue", "console", "masterslave", "cold",
+           "transactions"]
 ALONE = {"ha"}  # It starts all its cases at once, and their clients time out if they share the processors.
 SUMMARY = re.compile(r"(\d+) passed, (\d+) failed$")
 
