@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/cluster/discovery"
 )
 
 // Help is the error of a command that was asked for its help text. Main prints that text.
@@ -92,6 +94,12 @@ func NameServerFlag(fs *flag.FlagSet) *string {
 func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func(), _ error) {
 	addrs := cluster.SplitAddrs(cmp.Or(nameServers, e.javaProperty("rocketmq.namesrv.addr"), e.Getenv("NAMESRV_ADDR")))
 	if len(addrs) == 0 {
+		var err error
+		if addrs, err = e.AskAddressServer(context.Background()); err != nil {
+			return nil, nil, err
+		}
+	}
+	if len(addrs) == 0 {
 		return nil, nil, fmt.Errorf("%w: give -n HOST:PORT or set NAMESRV_ADDR", cluster.ErrNoNameServer)
 	}
 	tool, err := cluster.OpenTool(e.Getenv, nil, addrs...)
@@ -103,6 +111,27 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 		e.Notef("warning: %s", warning)
 	}
 	return adminclient.New(tool.Config), tool.Close, nil
+}
+
+// The -D settings that name an address server, as for Java's tools (MixAll.getWSAddr).
+const (
+	DomainProperty   = "rocketmq.namesrv.domain"
+	SubgroupProperty = "rocketmq.namesrv.domain.subgroup"
+)
+
+// AskAddressServer returns the name servers that the server of DomainProperty lists. Without that setting it
+// returns none, whereas Java asks a default host.
+func (e Env) AskAddressServer(ctx context.Context) ([]string, error) {
+	domain := e.javaProperty(DomainProperty)
+	if domain == "" {
+		return nil, nil
+	}
+	url := discovery.URL(domain, e.javaProperty(SubgroupProperty))
+	addrs, err := discovery.Fetch(ctx, url)
+	if err != nil {
+		return nil, fmt.Errorf("the address server %s: %w", url, err)
+	}
+	return addrs, nil
 }
 
 // javaProperty returns a -D setting of JAVA_OPT or JAVA_OPT_EXT.

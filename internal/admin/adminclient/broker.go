@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -37,6 +38,11 @@ func (s *BrokerState) ControllerList() string {
 		return s.Config["controllerAddr"]
 	}
 	return s.Controllers
+}
+
+// NameServerList returns the addresses of the broker's name servers, whether it has discovered them or not.
+func (s *BrokerState) NameServerList() string {
+	return cmp.Or(s.Table[discovery.StatusKey], s.Config["namesrvAddr"])
 }
 
 // BrokerConfig returns the configuration of a broker.

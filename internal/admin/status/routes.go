@@ -34,7 +34,7 @@ func (s *survey) otherNameServers() (tables []*routeTable) {
 	}
 	groups := map[string][]string{}
 	for _, b := range s.brokers {
-		for _, addr := range cluster.SplitAddrs(b.Config["namesrvAddr"]) {
+		for _, addr := range cluster.SplitAddrs(b.NameServerList()) {
 			given := slices.ContainsFunc(s.nameServers, func(n NameServerStatus) bool { return n.Addr == addr })
 			if !given && !s.isDrained(addr) && (!isLoopback(addr) || isLoopback(b.Addr)) {
 				groups[addr] = append(groups[addr], b.Name)

@@ -35,10 +35,13 @@ func examineBroker(ctx context.Context, addr string, d *diagnosis) error {
 		return err
 	}
 	config := s.Config
+	config["namesrvAddr"] = s.NameServerList() // All checks concern the name servers that are in use.
 	d.addBroker(addr, s)
 	problems := append(ailments(s), examineQuorum(ctx, tool.Config, s)...)
 	nameServers, _ := conf.Addrs(config["namesrvAddr"])
-	if len(nameServers) == 0 {
+	if len(nameServers) == 0 && config["fetchNamesrvAddrByAddressServer"] == "true" {
+		problems = append(problems, "the address server has named no name server: clients cannot find this broker")
+	} else if len(nameServers) == 0 {
 		problems = append(problems, "namesrvAddr is not set: clients cannot find this broker")
 	}
 	for _, ns := range nameServers {

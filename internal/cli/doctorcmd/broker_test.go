@@ -3,6 +3,8 @@ package doctorcmd
 import (
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -125,5 +127,34 @@ func TestDoctorExcusesTheServersOfADrainedHost(t *testing.T) {
 		s.Config["drainedHost"] = host
 		problems := fmt.Sprint(examineQuorum(t.Context(), tool.Config, s))
 		check.Equal(t, problems, strings.Contains(problems, stopped+" does not answer"), want)
+	}
+}
+
+func TestDoctorAsksTheNameServersThatABrokerHasDiscovered(t *testing.T) {
+	servers := testcluster.Start(t, testcluster.Options{})
+	examine := func(name, list string) string {
+		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = fmt.Fprintln(w, list)
+		}))
+		t.Cleanup(web.Close)
+		b := servers.AddBroker(testcluster.Keys{
+			"brokerName": name, "namesrvAddr": "", "fetchNamesrvAddrByAddressServer": "true",
+			"rmqAddressServerDomain": web.Listener.Addr().String(),
+		})
+		if list != "" {
+			servers.AwaitRoute(name)
+		}
+		var out strings.Builder
+		d := newDiagnosis(false)
+		d.text = &out
+		_ = examineBroker(t.Context(), b.Addr, d) // The text has the problems.
+		return out.String()
+	}
+	if out := examine("a", servers.Names); strings.Contains(out, "clients cannot find") ||
+		!strings.Contains(out, "name server "+servers.Names) {
+		t.Errorf("with a list: %s", out)
+	}
+	if out := examine("b", ""); !strings.Contains(out, "the address server has named no name server") {
+		t.Errorf("without one: %s", out)
 	}
 }

@@ -202,8 +202,8 @@ func (t *tool) checkNameServers(ctx context.Context) error {
 		return fmt.Errorf("a hold needs every name server: %w", err)
 	}
 	for name, addr := range masters {
-		config, _ := t.client.BrokerConfig(ctx, addr) // A master may be changing; the others tell.
-		if list := config["namesrvAddr"]; len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
+		state, _ := t.client.ReadBroker(ctx, addr) // A master may be changing; the others tell.
+		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
 			return fmt.Errorf("a hold needs every name server, and %s uses %q; give all of them in -n", name, list)
 		}
 	}

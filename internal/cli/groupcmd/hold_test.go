@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -93,6 +95,21 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 		check.Must(g.client.UpdateBrokerConfig(t.Context(), g.addr["a"], "namesrvAddr", g.Names+";"+other.Names))
 		g.expect(g.holdKeys(g.client, nil, nil), "give all of them in -n")
 	})
+}
+
+func TestHoldNeedsEveryDiscoveredNameServer(t *testing.T) {
+	g := startIdle(t)
+	other := testcluster.Start(t, testcluster.Options{})
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintln(w, g.Names+";"+other.Names)
+	}))
+	t.Cleanup(web.Close)
+	g.AddBroker(testcluster.Keys{
+		"brokerName": "b", "namesrvAddr": "", "fetchNamesrvAddrByAddressServer": "true",
+		"rmqAddressServerDomain": web.Listener.Addr().String(),
+	})
+	g.AwaitRoute("b")
+	g.expect(g.holdKeys(g.client, nil, nil), other.Names, "give all of them in -n")
 }
 
 func TestHoldOutlastsAFailedChange(t *testing.T) {

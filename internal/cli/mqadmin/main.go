@@ -158,9 +158,16 @@ func (t *tool) askFirst(c *command) error {
 // configure sets the client and the time zone from the options and the environment.
 func (t *tool) configure(credentials auth.Credentials) {
 	props := conf.JavaProperties(func(name string) (string, bool) { return t.getenv(name), true })
-	servers := t.opts.textOr("n", cmp.Or(props["rocketmq.namesrv.addr"], t.getenv("NAMESRV_ADDR")))
+	servers := cluster.SplitAddrs(t.opts.textOr("n", cmp.Or(props["rocketmq.namesrv.addr"], t.getenv("NAMESRV_ADDR"))))
+	discovers := len(servers) == 0
+	if discovers {
+		var err error
+		if servers, err = (cli.Env{Getenv: t.getenv}).AskAddressServer(t.ctx); err != nil {
+			t.warnf("%v", err) // A command with -b may need no name server.
+		}
+	}
 	t.client = adminclient.New(adminclient.Config{
-		NameServers: cluster.SplitAddrs(servers), Transport: t.transport, Credentials: credentials,
+		NameServers: servers, Transport: t.transport, Credentials: credentials,
 	})
 	t.client.Clock = t.clock
 	if t.zone, t.zoneErr = localzone.Load(cmp.Or(props["user.timezone"], t.getenv("TZ"))); t.zoneErr != nil {
@@ -176,6 +183,10 @@ func (t *tool) configure(credentials auth.Credentials) {
 	})
 	delete(props, "rocketmq.namesrv.addr")
 	delete(props, "user.timezone")
+	if discovers {
+		delete(props, cli.DomainProperty)
+		delete(props, cli.SubgroupProperty)
+	}
 	maps.DeleteFunc(props, func(key, _ string) bool { return strings.HasPrefix(key, "tls.") }) // See cluster.ToolKeys.
 	if len(props) > 0 {
 		t.warnf("ignoring -D%s", strings.Join(slices.Sorted(maps.Keys(props)), ", -D"))

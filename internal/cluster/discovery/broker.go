@@ -14,6 +14,9 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 )
 
+// StatusKey has the name servers in a broker's status, if it has discovered others than its namesrvAddr says.
+const StatusKey = "discoveredNameServers"
+
 // Broker discovers the name servers and the controllers of a broker. Refresh and Run have one caller
 // at a time.
 type Broker struct {

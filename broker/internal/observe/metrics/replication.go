@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -179,6 +180,9 @@ func replicationStatus(s *Sources, t statusTable) {
 	}
 	if s.HA.Role().Acting {
 		t.setInt("escapeWaitingMessages", status.WaitingMessages)
+	}
+	if used := s.Group.Config().NamesrvAddr; used != s.Config().NamesrvAddr {
+		t[discovery.StatusKey] = used
 	}
 	t.setInt("formatLevel", int64(s.Store.Level()))
 	t.setInt(adminext.MaxLevelKey, int64(format.Current))
