@@ -17,7 +17,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer."
-          description: "Start it, and read its log. If it is gone for good, run castor host replace for a host, or mqadmin forgetProxy for a proxy."
+          description: "Start it, and read its log. If it runs, check that address and the network. If it is gone for good, run castor host replace for a host, or mqadmin forgetProxy for a proxy."
 
       - alert: CastorProcessNotReady
         expr: >-

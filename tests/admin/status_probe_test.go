@@ -100,6 +100,16 @@ func TestProbeFindsWhatNoRuleLists(t *testing.T) {
 	})
 }
 
+func TestDisabledReaderOfProbesIsNoFault(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		servers := testcluster.Start(t, testcluster.Options{Brokers: 1})
+		c := toolOf(t, servers)
+		c.awaitStatus("", 0, "all is well")
+		c.must("updateSubGroup -c DefaultCluster --keep -s false -g "+probe.Group, "success")
+		c.awaitStatus("", 0, "not probed: the consumer group SELF_TEST_C_GROUP is disabled.*\nno fault found")
+	})
+}
+
 func TestProbeJudgesTheAnswersOfABroker(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		servers := testcluster.Start(t, testcluster.Options{Brokers: 1})

@@ -43,8 +43,22 @@ func (t *trip) toGroup(ctx context.Context, name string) outcome {
 	if !slices.ContainsFunc(cluster.Shards(route), isWritable) {
 		return outcome{notSent: reasonf("its route has no writable queue; run mqadmin addWritePerm")}
 	}
-	_, o := t.sendAndRead(ctx, name, cluster.RouteMasters(route)[name])
+	master := cluster.RouteMasters(route)[name]
+	_, o := t.sendAndRead(ctx, name, master)
+	if o.notRead.Text != "" && t.isReaderDisabled(ctx, master) {
+		return outcome{notProbed: reasonf("the consumer group %s is disabled; run mqadmin updateSubGroup", probe.Group)}
+	}
 	return o
+}
+
+// isReaderDisabled reports whether an operator has stopped the group that reads probes, which no application notices.
+func (t *trip) isReaderDisabled(ctx context.Context, master string) bool {
+	all, err := t.client.Groups(ctx, master)
+	if err != nil {
+		return false
+	}
+	reader, exists := all.SubscriptionGroupTable[probe.Group]
+	return exists && !reader.ConsumeEnable
 }
 
 // sendAndRead passes a probe through the remoting server at addr, and returns the probe's offset.

@@ -29,8 +29,8 @@ var availability = []Rule{
 		Summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer.",
 		Format:  "%s is down or cannot be reached.",
 		Meaning: "A host, server or mirror is down.",
-		Remedy: "Start it, and read its log. If it is gone for good, run castor host replace for a host, or " +
-			"mqadmin forgetProxy for a proxy.",
+		Remedy: "Start it, and read its log. If it runs, check that address and the network. If it is gone for " +
+			"good, run castor host replace for a host, or mqadmin forgetProxy for a proxy.",
 		See: []string{"replicas.md"},
 	},
 	{
