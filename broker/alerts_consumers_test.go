@@ -232,6 +232,20 @@ func TestQueueThatAGroupLeavesOutRaisesNothing(t *testing.T) {
 	})
 }
 
+func TestAttributeMakesAGroupOweEveryQueue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := startApplication(t)
+		a.define(map[string]string{"+lag.alerts": "true"})
+		a.client.beat(consumerBeat("c", "G", "T"))
+		a.commitOffset("G", "T", 0, 1)
+		a.client.send("T", 1, "after its start")
+		a.client.pull("G", "T", 0, 1)
+		check.Equal(t, "alerts", a.alerts(), "CastorConsumerLagging G T")
+		a.expire(1, 2)
+		check.Equal(t, "after the expiry", a.alerts(), "CastorMessagesMissed G T\nretention")
+	})
+}
+
 func TestGroupThatChangesToBroadcastingHasNoLag(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := startApplication(t)

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -58,7 +59,7 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 				rows = k.Progress(group, topic, rows)
 			}
 		}
-		if !message.IsRetryTopic(topic) {
+		if owesAll, _ := meta.LagAlerts(s.Meta.Group(group)); !owesAll && !message.IsRetryTopic(topic) {
 			markUntaken(rows)
 		}
 		return rows
