@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -26,7 +28,7 @@ func TestArgumentsAreUsedOrNamed(t *testing.T) {
 	c.refused("topicRoute -t A", "CODE: 17")
 	c.must("topicRoute -lt B", "Total:")
 	c.warns("deleteTopic -c DefaultCluster -t Typo", `had no topic "Typo"`)
-	c.warns("deleteSubGroup -b $BROKER -g Typo", `has no consumer group "Typo"`)
+	c.warns("deleteSubGroup -b $BROKER -g Typo", `there is no consumer group "Typo" on`)
 	c.warns("deleteKvConfig -s S -k Typo", `has no key "Typo"`)
 	c.warns("updateSubGroup -b $BROKER -c DefaultCluster -g G", "-c had no effect")
 	c.warns("consumerProgress -t B", "-t had no effect")
@@ -101,4 +103,19 @@ func TestResendArrives(t *testing.T) {
 		c.must("queryMsgById -t R -s true -i "+id, "SEND_OK")
 		c.must("topicStatus -t R", fmt.Sprintf(`broker-a +0 +0 +%d `, 2*i+2))
 	}
+}
+
+func TestDeletingAGroupWarnsOnlyIfNoBrokerHadIt(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		servers := testcluster.Start(t, testcluster.Options{Brokers: 1})
+		c := attach(t, servers)
+		servers.AddBroker(testcluster.Keys{"brokerName": "second"})
+		servers.AwaitRoute("second")
+		// A group that a pull has created exists only on that broker.
+		pull := &header.PullMessageRequest{ConsumerGroup: "G", Topic: "broker-a"}
+		servers.Reply(c.broker, code.PullMessage, pull, nil)
+		exit, _, errs := c.run("deleteSubGroup -c DefaultCluster -g G")
+		check.Equal(t, "the exit code and the warnings", fmt.Sprint(exit, errs), "0")
+		c.warns("deleteSubGroup -c DefaultCluster -g Typo", `there is no consumer group "Typo" on`)
+	})
 }

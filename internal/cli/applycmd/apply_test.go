@@ -96,6 +96,8 @@ func TestApplyAsksAndCanBeRepeated(t *testing.T) {
 		expect(t, f.export("-o", f.dir), "no regular file")
 		f.apply(sampleExport, "-prune", unchanged)
 		f.apply("topics: {Audit: {perm: 4}}", "", `~ topic "Audit": perm 6 -> 4 (on b)`, "!+ topic", applied)
+		f.apply("topics: {Audit: {attributes: {reserve.time: 7}}}", "", `attributes.reserve.time (hours) "7"`, applied)
+		f.apply("topics: {Audit: {attributes: {reserve.time: 2d}}}", "", `reserve.time (hours) "7" -> "48"`, applied)
 	})
 }
 

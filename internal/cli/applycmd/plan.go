@@ -85,6 +85,11 @@ func newPlan(s *survey, f *file, prune bool) (*plan, error) {
 	return p, f.err()
 }
 
+// unitLabels has the units of the attributes whose names lack them.
+var unitLabels = map[string]string{
+	"attributes." + schema.Reserve: " (hours)", "attributes." + schema.LiteExpiration: " (minutes)",
+}
+
 // want plans to write a setting, unless the broker group has it. A new one is shown as it differs from
 // usual. It reports whether there is a change.
 func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool {
@@ -95,10 +100,11 @@ func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool 
 	before, after := adminclient.Fields(have), adminclient.Fields(value)
 	var parts []string
 	for _, field := range sortedKeys(after) {
+		label := field + unitLabels[field]
 		if old, had := before[field]; !had || sign == "+" && old != after[field] {
-			parts = append(parts, field+" "+after[field])
+			parts = append(parts, label+" "+after[field])
 		} else if old != after[field] {
-			parts = append(parts, field+" "+old+" -> "+after[field])
+			parts = append(parts, label+" "+old+" -> "+after[field])
 		}
 	}
 	for _, field := range sortedKeys(before) {

@@ -209,10 +209,14 @@ func deleteSubGroup(t *tool) error {
 	}
 	t.limitScope(adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{}))
 	var retryOwner string
+	var without []string // A broker may be here because it has adopted the deletion from an earlier one.
+	existed := false
 	err := t.changeMasters(func(b adminclient.Broker) error {
 		if all, err := t.client.Groups(t.ctx, b.Addr); err == nil {
 			if all.SubscriptionGroupTable[group].GroupName == "" {
-				t.warnf("%s has no consumer group %q", b.Addr, group)
+				without = append(without, b.Addr)
+			} else {
+				existed = true
 			}
 			retryOwner = cmp.Or(retryOwner, schema.RetryOwner(group, func(other, topic string) bool {
 				if all.SubscriptionGroupTable[other].GroupName == "" {
@@ -229,6 +233,9 @@ func deleteSubGroup(t *tool) error {
 		err := remove(t.ctx, b.Addr, group, t.opts.bool("r", false))
 		return t.confirm(err, "delete subscription group [%s] from broker [%s]%s success.\n", group, b.Addr, inCluster)
 	})
+	if !existed && len(without) > 0 {
+		t.warnf("there is no consumer group %q on %s", group, strings.Join(without, ", "))
+	}
 	if err != nil || t.change == nil {
 		return err
 	}
