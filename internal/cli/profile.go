@@ -138,7 +138,7 @@ func readProfile(path, home string) (_ map[string]string, doubts []error, _ erro
 	if err != nil {
 		return nil, nil, err
 	}
-	settings, err := ParseSettings(path, text)
+	settings, doubts, err := ParseSettings(path, text)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -53,7 +53,6 @@ func TestBadProfile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "profile")
 	for _, c := range [][2]string{
 		{"", "no such file"}, {"accessKey=u", "no namesrvAddr"}, {"\naccesKey=u", ":2: unknown"},
-		{"namesrvAddr=a:1\nnamesrvAddr=b:1", `:2: "namesrvAddr": the setting is also in line 1`},
 	} {
 		if c[0] != "" {
 			check.NoError(t, os.WriteFile(path, []byte(c[0]), 0o600))

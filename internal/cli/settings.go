@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -21,26 +20,26 @@ type Setting struct {
 
 var lineEnd = regexp.MustCompile(`\r\n|\r|\n`)
 
-// ParseSettings reads the text of the named file. It refuses a key that has two different values.
-func ParseSettings(name string, text []byte) ([]Setting, error) {
+// ParseSettings reads the text of the named file. The last line of a key counts, and conflicts has an error for
+// each line that changes the value of an earlier one.
+func ParseSettings(name string, text []byte) (settings []Setting, conflicts []error, _ error) {
 	properties, err := conf.ParseProperties(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
-	var settings []Setting
-	var errs []error
-	lines, seen := lineEnd.Split(string(text), -1), map[string]Setting{}
+	lines, indexes := lineEnd.Split(string(text), -1), map[string]int{}
 	for _, p := range properties {
 		p.Value = strings.TrimSpace(p.Value)
 		s := Setting{Property: p, File: name, written: lines[p.Line-1]}
-		if first, twice := seen[p.Key]; !twice {
-			seen[p.Key] = s
+		if i, twice := indexes[p.Key]; !twice {
+			indexes[p.Key] = len(settings)
 			settings = append(settings, s)
-		} else if first.Value != s.Value {
-			errs = append(errs, s.Errorf("the setting is also in line %d; remove one", first.Line))
+		} else if earlier := settings[i]; earlier.Value != s.Value {
+			conflicts = append(conflicts, s.Errorf("the setting is also in line %d; remove one", earlier.Line))
+			settings[i] = s
 		}
 	}
-	return settings, errors.Join(errs...)
+	return settings, conflicts, nil
 }
 
 // Errorf returns an error that names the file, the line and the key.

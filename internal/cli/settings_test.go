@@ -37,9 +37,21 @@ func FuzzParseSettings(f *testing.F) {
 		f.Add("a=\\\r\n b\r\r\n" + line)
 	}
 	f.Fuzz(func(_ *testing.T, text string) {
-		settings, _ := ParseSettings("f", []byte(text))
+		settings, _, _ := ParseSettings("f", []byte(text))
 		for _, s := range settings {
 			_ = s.Doubt()
 		}
 	})
+}
+
+func TestLastValueInAProfileCounts(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "profile")
+	check.NoError(t, os.WriteFile(path, []byte("namesrvAddr=a:1\nnamesrvAddr=b:1\nnamesrvAddr=a:1\n"+
+		"accessKey=u\naccessKey=v"), 0o600))
+	env := map[string]string{ProfileVariable: path}
+	got, doubts, err := Profile(func(name string) string { return env[name] }, nil)
+	check.NoError(t, err)
+	check.Equal(t, "the variables", fmt.Sprint(got), "map[NAMESRV_ADDR:a:1 ROCKETMQ_ACCESS_KEY:v]")
+	check.Equal(t, "the warnings", len(doubts), 3)
+	check.Equal(t, "the last one", doubts[2].Error(), path+`:5: "accessKey": the setting is also in line 4; remove one`)
 }

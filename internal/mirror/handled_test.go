@@ -1,8 +1,13 @@
 package mirror
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"strings"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestStatusCountsCopiedAndFilteredMessages(t *testing.T) {
@@ -24,9 +29,18 @@ func TestStatusCountsCopiedAndFilteredMessages(t *testing.T) {
 	contains(t, a.command(b, "status", "-wait", "1m"), "COPIED FILTERED T 3 4 TOPIC")
 }
 
-func TestMistypedTagsAreRefused(t *testing.T) {
-	for _, topics := range []string{"Events:Paid|Sent", "Events:Paid;Orders", "Events:Paid，Orders", "Events:|| ||"} {
-		_, err := parseOptions([]string{"-from", "a:1", "-to", "b:1", "-topics", topics})
-		contains(t, fmt.Sprint(err), "the tags of Events")
+func TestDoubtfulTagsAreUsedWithAWarning(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	for _, tag := range []string{"in stock", "Paid|Sent", "Paid;Orders", "Paid，Orders"} {
+		args := []string{"-from", "127.0.0.1:1", "-to", "127.0.0.1:2", "-topics", "Events:" + tag}
+		o, err := parseOptions(args)
+		check.NoError(t, err)
+		check.Equal(t, "the tags", fmt.Sprint(o.topics), "map[Events:["+tag+"]]")
+		var log strings.Builder
+		check.NoError(t, Main(stopped, args, environment(nil), io.Discard, &log))
+		contains(t, log.String(), "the tags of Events")
 	}
+	_, err := parseOptions([]string{"-from", "a:1", "-to", "b:1", "-topics", "Events:|| ||"})
+	contains(t, fmt.Sprint(err), "the tags of Events")
 }

@@ -59,6 +59,7 @@ type options struct {
 	from, to []string
 	topics   map[string][]string // The tags of each topic; none means all messages.
 	parallel int
+	warnings []string
 
 	targetCluster, metricsAddr string
 	nativeOnly, shareBornTime  bool
@@ -185,7 +186,9 @@ func (o *options) addTopics(text string) error {
 			return err
 		}
 		tags, err := cli.ParseTags(expression)
-		if err != nil {
+		if errors.Is(err, cli.ErrDoubtfulTag) {
+			o.warnings = append(o.warnings, fmt.Sprintf("the tags of %s: %v", topic, err))
+		} else if err != nil {
 			return fmt.Errorf("the tags of %s: %w", topic, err)
 		}
 		if previous, ok := o.topics[topic]; ok && !slices.Equal(previous, tags) {

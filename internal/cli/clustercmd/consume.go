@@ -45,7 +45,9 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if r.fromMs, r.untilMs, err = times.Millis(time.Now(), zone); err != nil {
 			return err
 		}
-		if _, err := cli.ParseTags(r.tags); err != nil {
+		if _, err := cli.ParseTags(r.tags); errors.Is(err, cli.ErrDoubtfulTag) {
+			t.Notef("warning: -tag: %v", err)
+		} else if err != nil {
 			return fmt.Errorf("-tag: %w", err)
 		}
 		c.tool, c.zone, c.remaining = t, cmp.Or(zone, time.UTC), -1

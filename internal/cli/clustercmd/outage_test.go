@@ -178,7 +178,10 @@ func TestConsumeAfterAResetHasNoWarning(t *testing.T) {
 		s.mqadmin("resetOffsetByTime -g billing -t OnB -s 0")
 		exit, stdout, stderr := s.run("consume OnB -g billing", "")
 		check.Equal(t, "the result", fmt.Sprint(exit, stdout, stderr), "01\n2\n3\n")
-		s.fails("consume OnB -g billing -tag Paid|Sent", "", "separate tags with ||")
+		s.ok("produce OnB -json", `{"body":"odd","tag":"a|b"}`)
+		s.warns("consume OnB -tag a|b", "", "separate tags with ||")
+		check.Equal(t, "a tag that looks like a list", s.ok("consume OnB -tag a|b", ""), "odd\n")
+		s.fails("consume OnB -tag ||", "", "no tag between")
 		s.warns("produce OnB -json", `{"body":"x","tag":"Paid "}`, `no filter can select the tag "Paid "`)
 	})
 }

@@ -92,8 +92,8 @@ func ReadFile(path, dataDir string) (*File, error) {
 
 // Parse reads the text of a file in the absolute folder dir. It refuses unknown keys and bad values.
 func Parse(name, dir string, text []byte, dataDir string) (*File, error) {
-	settings, err := cli.ParseSettings(name, text)
-	if err != nil {
+	settings, conflicts, err := cli.ParseSettings(name, text)
+	if err := cmp.Or(err, errors.Join(conflicts...)); err != nil {
 		return nil, err
 	}
 	f := &File{name: name, dir: dir, own: map[string]cli.Setting{}, given: map[string]map[string]cli.Setting{}}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,6 +58,11 @@ func (c *Checker) Run(ctx context.Context) error {
 		return nil
 	}
 	cfg := c.Config()
+	usesTLS := !strings.HasPrefix(cfg.ObjectStoreEndpoint, "http:") ||
+		strings.HasPrefix(cfg.ObjectStoreRoleEndpoint, "https:")
+	if cfg.ObjectStoreCAFile != "" && !usesTLS {
+		c.Log.Warn("objectStoreCAFile has no effect, and cold storage is reached without TLS; use an https:// endpoint")
+	}
 	archiver := &cold.Archiver{Objects: c.Objects, Cluster: cfg.BrokerClusterName, Group: cfg.BrokerName}
 	// The name survives a restart, so that a check removes the object of an interrupted one.
 	host, _ := os.Hostname()

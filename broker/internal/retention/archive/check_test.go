@@ -50,3 +50,29 @@ func TestChecker(t *testing.T) {
 		expect(checkInterval, "warning: ", 4)
 	})
 }
+
+func TestCheckerWarnsOfAuthoritiesWithoutTLS(t *testing.T) {
+	for _, c := range []struct {
+		endpoint, roleEndpoint, file string
+		warnings                     int
+	}{
+		{"http://s3", "", "ca.pem", 1}, {"http://s3", "", "", 0}, {"https://s3", "", "ca.pem", 0},
+		{"http://s3", "https://sts", "ca.pem", 0},
+	} {
+		cfg := conf.Default[conf.Broker]()
+		cfg.BrokerName, cfg.ObjectStoreCAFile = "b", c.file
+		cfg.ObjectStoreEndpoint, cfg.ObjectStoreRoleEndpoint = c.endpoint, c.roleEndpoint
+		synctest.Test(t, func(t *testing.T) {
+			core, logs := observer.New(zap.WarnLevel)
+			checker := &Checker{
+				Config: func() *conf.Broker { return cfg }, Clock: clock.Real{}, Log: zap.New(core),
+				Objects: objstoretest.NewMem(),
+			}
+			go func() { _ = checker.Run(t.Context()) }()
+			synctest.Wait()
+			if got := logs.FilterMessageSnippet("objectStoreCAFile").Len(); got != c.warnings {
+				t.Errorf("%v: got %d warnings", c, got)
+			}
+		})
+	}
+}

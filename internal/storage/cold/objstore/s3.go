@@ -63,9 +63,6 @@ func openS3(c Config, location string) (Store, error) {
 	if s.transport, err = newTransport(c, s.endpoint.url.Hostname(), bucket); err != nil {
 		return nil, err
 	}
-	if c.CAFile != "" && s.endpoint.url.Scheme != "https" && !strings.HasPrefix(c.RoleEndpoint, "https:") {
-		return nil, errors.New("objectStoreCAFile has no effect: use an https:// endpoint, or remove it")
-	}
 	if s.keys, err = s.newKeyring(c); err != nil {
 		return nil, err
 	}

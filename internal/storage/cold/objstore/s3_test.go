@@ -158,8 +158,7 @@ func TestS3VerifiesCertificates(t *testing.T) {
 	check.NoError(t, os.WriteFile(c.CAFile, certificate, 0o644))
 	plain := c
 	plain.Endpoint = strings.Replace(c.Endpoint, "https:", "http:", 1)
-	_, refusal := objstore.Open(plain)
-	wantError(t, refusal, "objectStoreCAFile has no effect")
+	open(t, plain) // The file has no effect there, and is no reason to refuse.
 	if got, err := objstoretest.Read(t.Context(), open(t, c), "a", 2, 3); string(got) != "234" {
 		t.Errorf("got %q, %v", got, err)
 	}
