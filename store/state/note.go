@@ -45,9 +45,9 @@ func (t *Tables) QueueNote(topic, group, prefix string, queueID int32) string {
 
 // EachNote calls f with the names of every note, in no particular order.
 func (t *Tables) EachNote(f func(topic, group, subject string)) {
-	for _, k := range t.filters.rows.keys("", "") {
-		if group, subject, ok := strings.Cut(k.second, "@"); ok {
-			f(k.first, group, subject)
+	for _, e := range t.filters.rows.scan("", "") {
+		if group, subject, ok := strings.Cut(e.key.second, "@"); ok {
+			f(e.key.first, group, subject)
 		}
 	}
 }
@@ -56,21 +56,9 @@ func isNote(f *Filter) bool { return strings.Contains(f.ConsumerGroup, "@") }
 
 // removeNotes removes the notes of a topic or of a group. The other name is empty. The caller holds mu.
 func (t *Tables) removeNotes(topic, group string, timeMs int64) {
-	var notes []key
-	for i := range t.filters.rows.shards {
-		s := &t.filters.rows.shards[i]
-		if topic != "" && s != t.filters.rows.shardOf(topic) {
-			continue
+	for _, k := range t.filters.rows.names.keys(topic, group) {
+		if owner, _, ok := strings.Cut(k.second, "@"); ok && (k.first == topic || owner == group) {
+			t.remove(KindFilterPut, k, timeMs)
 		}
-		s.RLock()
-		for k := range s.rows {
-			if owner, _, ok := strings.Cut(k.second, "@"); ok && (k.first == topic || owner == group) {
-				notes = append(notes, k)
-			}
-		}
-		s.RUnlock()
-	}
-	for _, k := range notes {
-		t.remove(KindFilterPut, k, timeMs)
 	}
 }

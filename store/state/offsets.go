@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"maps"
 	"slices"
 )
 
@@ -30,29 +31,32 @@ func (t *Tables) Offsets() iter.Seq[QueueOffset] {
 // OffsetTopics returns, by group, the sorted topics in which it has offsets. If groups is not empty,
 // others may be missing.
 func (t *Tables) OffsetTopics(groups []string) map[string][]string {
-	topics := map[string][]string{}
-	if len(groups) > 0 && len(groups) < shardCount { // Each costs a scan of its shard.
-		for _, group := range groups {
-			for _, o := range t.OffsetsOfGroup(group) {
-				topics[group] = append(topics[group], o.Topic)
-			}
-			topics[group] = slices.Compact(topics[group])
-		}
-		return topics
+	names := t.offsets.rows.names
+	if len(groups) == 0 {
+		names.mu.RLock()
+		groups = slices.Collect(maps.Keys(names.lists[0]))
+		names.mu.RUnlock()
 	}
-	for i := range t.offsets.rows.shards {
-		s := &t.offsets.rows.shards[i]
-		s.RLock()
-		for k := range s.rows {
-			if list := topics[k.first]; len(list) == 0 || list[len(list)-1] != k.second {
-				topics[k.first] = append(list, k.second)
-			}
+	topics := make(map[string][]string, len(groups))
+	for _, group := range groups {
+		names.mu.RLock()
+		for _, p := range names.lists[0][owner(group)] {
+			topics[p.names[0]] = append(topics[p.names[0]], p.names[1])
 		}
-		s.RUnlock()
+		names.mu.RUnlock()
 	}
 	for group, list := range topics {
 		slices.Sort(list)
 		topics[group] = slices.Compact(list)
 	}
 	return topics
+}
+
+// TopicsWithOffsets returns the sorted topics that begin with a prefix, and in which a group has an offset
+// or a pending reset.
+func (t *Tables) TopicsWithOffsets(prefix string) []string {
+	topics := t.offsets.rows.names.appendSeconds(nil, prefix)
+	topics = t.resets.rows.names.appendSeconds(topics, prefix)
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }

@@ -25,6 +25,11 @@ func (k key) compare(o key) int {
 	return cmp.Or(cmp.Compare(k.first, o.first), cmp.Compare(k.second, o.second), cmp.Compare(k.queueID, o.queueID))
 }
 
+// has reports whether k has these names. An empty name stands for all.
+func (k key) has(first, second string) bool {
+	return (first == "" || k.first == first) && (second == "" || k.second == second)
+}
+
 func (k key) clone() key {
 	return key{first: strings.Clone(k.first), second: strings.Clone(k.second), queueID: k.queueID}
 }
@@ -68,6 +73,8 @@ type rowMap struct {
 	//
 	// Invariant: bit i is set if and only if shard i has rows. It changes under the lock of that shard.
 	occupied atomic.Uint64
+	// names is nil unless the table is searched by its second names too. It is set before the first use.
+	names *nameIndex
 }
 
 type shard struct {
@@ -78,8 +85,6 @@ type shard struct {
 }
 
 func shardIndex(first string) uint64 { return maphash.String(shardSeed, first) % shardCount }
-
-func (t *rowMap) shardOf(first string) *shard { return &t.shards[shardIndex(first)] }
 
 // occupiedShard returns the shard of a first name, or nil if that shard is empty.
 func (t *rowMap) occupiedShard(first string) *shard {
@@ -116,6 +121,13 @@ func (t *rowMap) get(k key) any {
 }
 
 func (t *rowMap) set(k key, v any) {
+	if t.names != nil {
+		t.names.mu.Lock()
+		defer t.names.mu.Unlock()
+		if t.get(k) == nil {
+			t.names.addLocked(k)
+		}
+	}
 	i := shardIndex(k.first)
 	s := &t.shards[i]
 	s.Lock()
@@ -129,6 +141,13 @@ func (t *rowMap) set(k key, v any) {
 
 // remove tells whether the row was there.
 func (t *rowMap) remove(k key) bool {
+	if t.names != nil {
+		t.names.mu.Lock()
+		defer t.names.mu.Unlock()
+		if t.get(k) != nil {
+			t.names.removeLocked(k)
+		}
+	}
 	i := shardIndex(k.first)
 	s := &t.shards[i]
 	s.Lock()
@@ -142,6 +161,11 @@ func (t *rowMap) remove(k key) bool {
 // take replaces all rows by those of a table that is not used any more.
 func (t *rowMap) take(o rows) {
 	from := o.(*rowMap)
+	if t.names != nil {
+		t.names.mu.Lock()
+		defer t.names.mu.Unlock()
+		t.names.pairs, t.names.lists = from.names.pairs, from.names.lists
+	}
 	for i := range uint64(shardCount) {
 		s := &t.shards[i]
 		s.Lock()
@@ -152,7 +176,29 @@ func (t *rowMap) take(o rows) {
 }
 
 // entries returns the rows with these names in the order of their keys. An empty name stands for all.
-func (t *rowMap) entries(first, second string) []entry[any] {
+func (t *rowMap) entries(first, second string) (out []entry[any]) {
+	isNamed := first != "" || second != ""
+	if isNamed && t.names != nil {
+		out = t.lookUp(first, second)
+	} else {
+		out = t.scan(first, second)
+	}
+	slices.SortFunc(out, func(a, b entry[any]) int { return a.key.compare(b.key) })
+	return out
+}
+
+func (t *rowMap) lookUp(first, second string) (out []entry[any]) {
+	t.names.mu.RLock()
+	defer t.names.mu.RUnlock()
+	for _, k := range t.names.keysLocked(first, second) {
+		if k.has(first, second) {
+			out = append(out, entry[any]{k, t.get(k)})
+		}
+	}
+	return out
+}
+
+func (t *rowMap) scan(first, second string) []entry[any] {
 	shards := t.shards[:]
 	if first != "" {
 		i := shardIndex(first)
@@ -166,13 +212,12 @@ func (t *rowMap) entries(first, second string) []entry[any] {
 		s := &shards[i]
 		s.RLock()
 		for k, v := range s.rows {
-			if (first == "" || k.first == first) && (second == "" || k.second == second) {
+			if k.has(first, second) {
 				out = append(out, entry[any]{k, v})
 			}
 		}
 		s.RUnlock()
 	}
-	slices.SortFunc(out, func(a, b entry[any]) int { return a.key.compare(b.key) })
 	return out
 }
 

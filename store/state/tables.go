@@ -43,6 +43,9 @@ type Tables struct {
 // NewTables returns empty tables, to which nothing is applied yet. Open is the usual way to get tables.
 func NewTables() *Tables {
 	t := &Tables{dirty: newDirty()}
+	for _, rows := range []*rowMap{&t.offsets.rows, &t.resets.rows, &t.locks.rows, &t.filters.rows} {
+		rows.names = newNameIndex()
+	}
 	t.byKind = [kindEnd]rows{
 		KindTopicPut:         &t.topics.rows,
 		KindGroupPut:         &t.groups.rows,

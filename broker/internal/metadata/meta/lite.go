@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -10,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // IsLiteParent reports whether a topic has the message type of lite topics' parents.
@@ -26,17 +24,8 @@ func LiteMinutes(t *body.TopicConfig) int64 {
 
 // pulledLiteQueues lists the lite topics of a parent in which an ordinary group has an offset. Such an
 // offset must go with the parent, or it would hide the first messages of a new one.
-func (c *Catalog) pulledLiteQueues(parent string) (names []string) {
-	prefix, tables := rocketmq.LiteQueue(parent, ""), c.deps.Tables
-	for _, rows := range []iter.Seq[state.QueueOffset]{tables.Offsets(), slices.Values(tables.Resets())} {
-		for o := range rows {
-			if strings.HasPrefix(o.Topic, prefix) {
-				names = append(names, o.Topic)
-			}
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
+func (c *Catalog) pulledLiteQueues(parent string) []string {
+	return c.deps.Tables.TopicsWithOffsets(rocketmq.LiteQueue(parent, ""))
 }
 
 // LiteGroup says how a group consumes lite topics.

@@ -1,0 +1,111 @@
+package state
+
+import (
+	"slices"
+	"strings"
+	"sync"
+)
+
+// nameIndex finds the rows of a table by either of their names, so that a group or a topic costs only its
+// own rows.
+type nameIndex struct {
+	// mu is held while the table gains or loses a row, and is taken before the lock of a shard.
+	mu    sync.RWMutex
+	pairs map[[2]string]*pair
+	// lists has the pairs by the owner of their first name, and by that of their second.
+	lists [2]map[string][]*pair
+}
+
+// pair stands for the rows that have the same two names.
+type pair struct {
+	names    [2]string
+	places   [2]int32 // Its positions in the two lists.
+	queueIDs []int32  // It is never empty.
+}
+
+// owner returns a name without the subject of a note.
+func owner(name string) string {
+	name, _, _ = strings.Cut(name, "@")
+	return name
+}
+
+func newNameIndex() *nameIndex {
+	return &nameIndex{pairs: map[[2]string]*pair{}, lists: [2]map[string][]*pair{{}, {}}}
+}
+
+// addLocked notes a row that the table did not have. It keeps the strings of k.
+func (x *nameIndex) addLocked(k key) {
+	names := [2]string{k.first, k.second}
+	p := x.pairs[names]
+	if p == nil {
+		p = &pair{names: names}
+		x.pairs[names] = p
+		for side, lists := range x.lists {
+			name := owner(names[side])
+			p.places[side] = int32(len(lists[name]))
+			lists[name] = append(lists[name], p)
+		}
+	}
+	p.queueIDs = append(p.queueIDs, k.queueID)
+}
+
+// removeLocked forgets a row that the table had.
+func (x *nameIndex) removeLocked(k key) {
+	p := x.pairs[[2]string{k.first, k.second}]
+	i := slices.Index(p.queueIDs, k.queueID)
+	p.queueIDs = slices.Delete(p.queueIDs, i, i+1)
+	if len(p.queueIDs) > 0 {
+		return
+	}
+	delete(x.pairs, p.names)
+	for side, lists := range x.lists {
+		name := owner(p.names[side])
+		list := lists[name]
+		last := len(list) - 1
+		list[last].places[side] = p.places[side]
+		list[p.places[side]] = list[last]
+		list[last] = nil
+		lists[name] = list[:last]
+		if last == 0 {
+			delete(lists, name)
+		}
+	}
+}
+
+// keys returns the keys whose names have these owners, in no particular order. One name may be empty.
+func (x *nameIndex) keys(first, second string) []key {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.keysLocked(first, second)
+}
+
+func (x *nameIndex) keysLocked(first, second string) (keys []key) {
+	list := x.lists[0][owner(first)]
+	if first == "" {
+		list = x.lists[1][owner(second)]
+	}
+	for _, p := range list {
+		for _, id := range p.queueIDs {
+			keys = append(keys, key{p.names[0], p.names[1], id})
+		}
+	}
+	return keys
+}
+
+// appendSeconds appends the second names that begin with a prefix. It may repeat them.
+func (x *nameIndex) appendSeconds(names []string, prefix string) []string {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	ownerPrefix := owner(prefix)
+	for name, list := range x.lists[1] {
+		if !strings.HasPrefix(name, ownerPrefix) {
+			continue
+		}
+		for _, p := range list {
+			if strings.HasPrefix(p.names[1], prefix) {
+				names = append(names, p.names[1])
+			}
+		}
+	}
+	return names
+}
