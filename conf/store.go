@@ -36,8 +36,8 @@ type Store struct {
 	// Add a checksum over the properties to every message.
 	EnabledAppendPropCRC bool `conf:"enabledAppendPropCRC" default:"false" apply:"restart" scope:"group"`
 	// Bytes per second at which the commit log and compacted topics are checked for damage once a day. 0 disables the
-	// check.
-	ScrubBytesPerSecond int64 `conf:"scrubBytesPerSecond" default:"4194304" min:"0" unit:"B" apply:"hot" scope:"process"`
+	// check. -1 takes the rate that the size of the log needs, from 4 to 64 MiB/s.
+	ScrubBytesPerSecond int64 `conf:"scrubBytesPerSecond" default:"-1" min:"-1" unit:"B" apply:"hot" scope:"process"`
 
 	// Age at which a log segment expires.
 	FileReservedTime int32 `conf:"fileReservedTime" default:"72" min:"0" unit:"h" apply:"hot" scope:"group"`

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -216,4 +217,22 @@ func TestDamagedUnitsOfColdMessagesAreRestored(t *testing.T) {
 	}
 	noErrors(t, n.cold.FollowCatalog(t.Context()))
 	n.expectComplete()
+}
+
+func TestScrubOpensShortQueuesSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueueRig(t)
+		r.putInTopics(100, "k")
+		check.NoError(t, r.Sync())
+		var opens atomic.Int64
+		r.fs.(*vfs.Mem).Inject(func(op vfs.Op, _ string, _, _ int64) error {
+			if op == vfs.OpOpen {
+				opens.Add(1)
+			}
+			return nil
+		})
+		go func() { _ = r.mender.Scrub(t.Context(), r.Queues, func() int64 { return 4 << 20 }) }()
+		time.Sleep(time.Minute + time.Second)
+		check.Equal(t, "files opened in a second", opens.Load() > 0 && opens.Load() <= 20, true)
+	})
 }

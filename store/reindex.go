@@ -45,7 +45,7 @@ func (r *reindexer) run(ctx context.Context) error {
 	daily := s.clk.NewTicker(indexCheckPeriod)
 	defer daily.Stop()
 	pace := func(bytes int) bool {
-		rate := s.live.Load().scrubRate
+		rate := s.derivedScrubRate()
 		return rate > 0 && clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
 	}
 	for {

@@ -141,7 +141,7 @@ type Config struct {
 	ReserveBytes int64
 
 	Retention Retention
-	ScrubRate int64 // bytes per second at which the log is looked through for damage; 0: never
+	ScrubRate int64 // bytes per second at which the log is looked through for damage; 0: never; negative: automatic
 
 	// Projections are fed from the log in addition to the queues, the index and the state.
 	Projections []projection.Projection
@@ -514,7 +514,7 @@ func (s *Store) Run(ctx context.Context) error {
 		return s.repairs.Scrub(ctx, func() int64 { return s.live.Load().scrubRate }, survivors)
 	})
 	g.Go("queue scrub", func(ctx context.Context) error {
-		return s.mender.Scrub(ctx, s.Queues, func() int64 { return s.live.Load().scrubRate })
+		return s.mender.Scrub(ctx, s.Queues, s.derivedScrubRate)
 	})
 	if s.Index != nil {
 		g.Go("key index", s.reindexer.run)
@@ -528,6 +528,14 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 	<-g.Context().Done()
 	return g.Stop()
+}
+
+// derivedScrubRate is the rate at which queues and index are checked. They are much smaller than the log.
+func (s *Store) derivedScrubRate() int64 {
+	if rate := s.live.Load().scrubRate; rate >= 0 {
+		return rate
+	}
+	return repair.LeastScrubRate
 }
 
 // deadlines tells those who have waited too long.

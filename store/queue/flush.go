@@ -35,6 +35,7 @@ func (s *Set) Flush(sync bool, durable int64) (complete bool, err error) {
 	dirty := s.dirty
 	s.dirty = nil
 	s.dirtyMu.Unlock()
+	s.noteChanged(dirty...)
 	for _, q := range dirty {
 		s.touched[q] = struct{}{}
 	}
@@ -233,6 +234,7 @@ func (s *Set) CorrectMin(logMin int64) error {
 		}
 		return nil
 	})
+	s.noteChanged(queues...)
 	if frees.Load() {
 		if err := s.saveSummary(); err != nil {
 			return errors.Join(append(errs, err)...)

@@ -109,6 +109,7 @@ func (q *Queue) truncate(logEnd int64) error {
 // lies below it has expired and keeps its Max. Nothing else may use the set meanwhile.
 func (s *Set) Reset(logMin int64) error {
 	for _, q := range s.All() {
+		s.noteChanged(q)
 		top, last := q.end()
 		if top > 0 && last.Size <= 0 {
 			var err error

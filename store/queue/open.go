@@ -19,8 +19,8 @@ func Open(cfg Config, fsys vfs.FS, log *zap.Logger) (*Set, error) {
 	return OpenWithSummary(cfg, fsys, log, SummaryFile{})
 }
 
-// OpenWithSummary is like Open, but does not read the files that are unchanged since WriteSummary.
-// If files have lost messages since then, or since SaveSummary, the set is Odd.
+// OpenWithSummary is like Open, but does not read the files that are unchanged since WriteSummary, or
+// since a SaveSummary with the same SummaryFile.Cache. If files have lost messages since then, the set is Odd.
 // An unusable summary is ignored.
 func OpenWithSummary(cfg Config, fsys vfs.FS, log *zap.Logger, file SummaryFile) (*Set, error) {
 	if cfg.FileSize <= 0 || cfg.FileSize%UnitSize != 0 {
@@ -41,6 +41,11 @@ func OpenWithSummary(cfg Config, fsys vfs.FS, log *zap.Logger, file SummaryFile)
 	if err != nil {
 		s.Close()
 		return nil, err
+	}
+	for q := range s.unordered { // The first save writes the whole summary, so their names are not needed.
+		if exact || q.topic.stamp == noStamp { // After a crash, the token of a clean stop vouches for no stamp.
+			s.changes.count++
+		}
 	}
 	return s, nil
 }

@@ -49,6 +49,7 @@ type Set struct {
 
 	dirtyMu sync.Mutex
 	dirty   []*Queue // to be flushed
+	changes changeList
 
 	io      sync.Mutex          // held over I/O by whoever changes files
 	touched map[*Queue]struct{} // written since the last sync
@@ -67,7 +68,8 @@ type Set struct {
 type Topic struct {
 	Name string
 
-	live atomic.Bool // it has queues; changed under mu
+	live  atomic.Bool // it has queues; changed under mu
+	stamp uint64      // Set.io: as in the summary
 
 	mu     sync.RWMutex
 	queues []*Queue

@@ -1,13 +1,9 @@
 package queue
 
 import (
-	"encoding/binary"
 	"errors"
-	"hash/crc64"
 	"io/fs"
-	"math"
 	"slices"
-	"strconv"
 
 	"go.uber.org/zap"
 
@@ -27,6 +23,9 @@ type SummaryFile struct {
 	// Token identifies the state of a store that was stopped cleanly, and is zero otherwise. A summary
 	// with the same token is exact, so the token must change whenever a broker has used the queues.
 	Token [32]byte
+	// Cache identifies the page cache that holds unsynced writes, and is zero if that is unknown. SaveSummary
+	// writes it as the token.
+	Cache [32]byte
 	// Synced is the log offset up to which the queues are known to be durable. A summary without the
 	// token counts only if it reaches that far, and never if Synced is 0.
 	Synced int64
@@ -37,10 +36,13 @@ type SummaryFile struct {
 // summaryState is what a set knows of its summary. Set.io guards it.
 type summaryState struct {
 	path   string
+	cache  [32]byte
 	synced int64 // It lists the units of all records below this log offset.
 	stale  bool  // The file is missing, or was ignored.
 	lost   bool  // Open has found no intact file.
 	wrong  bool  // Open has found none that reaches SummaryFile.Synced.
+
+	parts summaryParts
 }
 
 // SummaryLost reports whether Open has found no intact summary.
@@ -92,32 +94,17 @@ func (s *Set) saveSummary() error {
 			break
 		}
 	}
-	var list summary
-	var err error
-	for _, name := range s.names() {
-		if t := s.Topic(name); t != nil && err == nil {
-			list.topics = append(list.topics, topicSummary{name: name})
-			list.topics[len(list.topics)-1].queues, _, err = t.summarize()
-		}
-	}
-	if err == nil {
-		list.synced = s.summary.synced
-		err = s.fs.WriteFileAtomic(s.summary.path, list.encode())
-	}
+	err := s.writeChanged(s.takeChanged())
 	s.summary.stale = false
 	if err == nil {
 		return nil
 	}
+	s.summary.parts.forgetWhole()
 	s.log.Debug("the summary of the consume queues cannot be written", zap.Error(err))
 	err = layout.IgnoreMissing(s.fs.Remove(s.summary.path))
 	s.summary.stale = err != nil
 	return err
 }
-
-// noStamp is the stamp of a topic whose files must be read.
-const noStamp = 0
-
-var stampTable = crc64.MakeTable(crc64.ECMA)
 
 // WriteSummary writes the summary for OpenWithSummary, provided that all queues are synced.
 // No unit may be added during or after the call.
@@ -131,19 +118,36 @@ func (s *Set) WriteSummary(file SummaryFile) error {
 		return nil
 	}
 	names := s.names()
-	tree := vfs.OpenTree(s.fs, s.cfg.Dir)
-	defer tree.Close()
-	topics := make([]topicSummary, len(names))
-	err := forEach(len(names), ioWorkers, func(i int) (err error) {
-		if t := s.Topic(names[i]); t != nil {
-			topics[i], err = s.summarizeWithStamp(tree, t)
-		}
-		return err
-	})
+	s.dropStamps(slices.Values(names))
+	topics, err := s.summarizeTopics(names)
 	if err != nil {
 		return err
 	}
-	return s.fs.WriteFileAtomic(file.Path, summary{file.Token, file.Synced, topics}.encode())
+	return s.writeWhole(file.Path, summary{token: file.Token, synced: file.Synced, topics: topics})
+}
+
+// summarizeTopics lists topics, and stamps those that have no stamp. A deleted topic has no queues.
+func (s *Set) summarizeTopics(names []string) ([]topicSummary, error) {
+	tree := vfs.OpenTree(s.fs, s.cfg.Dir)
+	defer tree.Close()
+	topics := make([]topicSummary, len(names))
+	return topics, forEach(len(names), ioWorkers, func(i int) error {
+		topics[i].name = names[i]
+		t := s.Topic(names[i])
+		if t == nil {
+			return nil
+		}
+		queues, unlisted, err := t.summarize()
+		if err != nil {
+			return err
+		}
+		topics[i].queues = queues
+		if t.stamp == noStamp {
+			t.stamp = s.newStamp(tree, t, topics[i], unlisted)
+		}
+		topics[i].stamp = t.stamp
+		return nil
+	})
 }
 
 // summarize lists the written units of the queues that have or had a message, and names the others.
@@ -186,55 +190,15 @@ func (q *Queue) summarize() queueSummary {
 	return e
 }
 
-// summarizeWithStamp gives a topic no stamp if it has files of a queue that is not listed.
-func (s *Set) summarizeWithStamp(tree *vfs.Tree, topic *Topic) (t topicSummary, err error) {
-	var unlisted []int32
-	t.name = topic.Name
-	t.queues, unlisted, err = topic.summarize()
-	hasFiles := func(id int32) bool {
-		_, _, err := tree.Stat(t.name + "/" + strconv.Itoa(int(id)))
-		return !errors.Is(err, fs.ErrNotExist)
-	}
-	if err == nil && !slices.ContainsFunc(unlisted, hasFiles) {
-		t.stamp = s.stamp(tree, t, math.MaxInt64)
-	}
-	return t, err
-}
-
-// stamp hashes the modification times of a topic's folder and files. It returns noStamp if a file
-// is missing, has a wrong size or is not older than beforeNs. The last rule covers a change within
-// the same tick of the file system's clock as the last write.
-func (s *Set) stamp(tree *vfs.Tree, t topicSummary, beforeNs int64) uint64 {
-	_, modified, err := tree.Stat(t.name)
-	if err != nil || modified >= beforeNs {
-		return noStamp
-	}
-	times := binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(modified))
-	per, name := s.perFile(), make([]byte, 0, 256)
-	for _, e := range t.queues {
-		for first := min(e.Min, e.Max-1) / per * per; first <= e.Max; first += per {
-			size, modified, err := tree.Stat(string(appendFileName(name, t.name, e.ID, first)))
-			if first == e.Max && errors.Is(err, fs.ErrNotExist) { // A full file has no successor yet.
-				break
-			}
-			if err != nil || size != s.cfg.FileSize || modified >= beforeNs {
-				return noStamp
-			}
-			times = binary.BigEndian.AppendUint64(times, uint64(modified))
-		}
-	}
-	return crc64.Checksum(times, stampTable)
-}
-
 // restoreSummary creates the topics whose files are unchanged, and returns the others. Unless the
-// summary is exact, the files may hold further units.
+// summary is exact, the files of those may hold further units.
 func (s *Set) restoreSummary(file SummaryFile) (changed []topicSummary, exact bool) {
 	if file.Path == "" {
 		return nil, false
 	}
 	list, writtenNs, err := readSummary(s.fs, file.Path)
 	exact = file.Token != [32]byte{} && list.token == file.Token
-	s.summary = summaryState{path: file.Path, synced: file.Synced, lost: err != nil}
+	s.summary = summaryState{path: file.Path, cache: file.Cache, synced: file.Synced, lost: err != nil}
 	if err == nil && !exact && (file.Synced <= 0 || list.synced < file.Synced) {
 		err = errSummaryStale
 	}
@@ -246,14 +210,17 @@ func (s *Set) restoreSummary(file SummaryFile) (changed []topicSummary, exact bo
 		return nil, false
 	}
 	topics := list.topics
-	if !exact {
+	sameCache := file.Cache != [32]byte{} && list.token == file.Cache
+	if !exact && !sameCache { // After a power loss, a file may have new units and its old time.
 		return topics, false
 	}
+	needsCut := func(e queueSummary) bool { return !exact && e.Min < e.Max && e.Last.Phy >= file.CutAt }
 	tree := vfs.OpenTree(s.fs, s.cfg.Dir)
 	defer tree.Close()
 	restored := make([]*Topic, len(topics))
 	_ = forEach(len(topics), ioWorkers, func(i int) error { // Loading a topic reports its errors.
-		if t := topics[i]; t.stamp != noStamp && t.stamp == s.stamp(tree, t, writtenNs) {
+		t := topics[i]
+		if t.stamp != noStamp && !slices.ContainsFunc(t.queues, needsCut) && t.stamp == s.stamp(tree, t, writtenNs) {
 			restored[i] = s.restoreTopic(t)
 		}
 		return nil
@@ -265,24 +232,11 @@ func (s *Set) restoreSummary(file SummaryFile) (changed []topicSummary, exact bo
 			changed = append(changed, t)
 		}
 	}
-	return changed, true
-}
-
-func readSummary(fsys vfs.FS, path string) (list summary, writtenNs int64, err error) {
-	info, err := fsys.Stat(path)
-	if err != nil {
-		return list, 0, err
-	}
-	data, err := fsys.ReadFile(path)
-	if err != nil {
-		return list, 0, err
-	}
-	list, err = decodeSummary(data)
-	return list, info.ModTime().UnixNano(), err
+	return changed, exact
 }
 
 func (s *Set) restoreTopic(t topicSummary) *Topic {
-	topic := &Topic{Name: t.name, queues: make([]*Queue, t.queues[len(t.queues)-1].ID+1)}
+	topic := &Topic{Name: t.name, stamp: t.stamp, queues: make([]*Queue, t.queues[len(t.queues)-1].ID+1)}
 	topic.live.Store(true)
 	for _, e := range t.queues {
 		q := &Queue{Topic: t.name, ID: e.ID, set: s, firstPhy: e.FirstPhy, last: e.Last, sums: e.sums, listed: true}

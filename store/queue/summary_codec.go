@@ -9,6 +9,8 @@ import (
 // The format is described in docs/internals/format/consumequeue.md.
 const (
 	summaryMagic = "CSQ2"
+	// partialSummaryMagic marks the second part of a summary.
+	partialSummaryMagic = "CSQR"
 	// oldSummaryMagic marks a summary without the synced offset and the checksums.
 	oldSummaryMagic   = "CSQ1"
 	summaryHeaderSize = len(summaryMagic) + len(SummaryFile{}.Token)
@@ -27,9 +29,11 @@ type summary struct {
 	token  [32]byte
 	synced int64
 	topics []topicSummary
+	// partial marks the second part, in which a topic without queues is one that is no longer listed.
+	partial bool
 }
 
-// topicSummary lists at least one queue of a topic, by ascending id.
+// topicSummary lists the queues of a topic, by ascending id.
 type topicSummary struct {
 	name   string
 	stamp  uint64 // See Set.stamp.
@@ -49,12 +53,15 @@ func (e queueSummary) valid() bool {
 		e.Last.Size > 0 && !e.Last.Filler()
 }
 
-// encode leaves out topics without queues.
+// encode leaves out topics without queues, unless the summary is partial.
 func (s summary) encode() []byte {
-	be := binary.BigEndian
-	b := be.AppendUint64(append([]byte(summaryMagic), s.token[:]...), uint64(s.synced))
+	be, magic := binary.BigEndian, summaryMagic
+	if s.partial {
+		magic = partialSummaryMagic
+	}
+	b := be.AppendUint64(append([]byte(magic), s.token[:]...), uint64(s.synced))
 	for _, t := range s.topics {
-		if len(t.queues) == 0 {
+		if len(t.queues) == 0 && !s.partial {
 			continue
 		}
 		b = append(append(b, byte(len(t.name))), t.name...)
@@ -78,13 +85,16 @@ func decodeSummary(b []byte) (s summary, err error) {
 	}
 	magic := string(b[:len(summaryMagic)])
 	s.token, b = [32]byte(b[len(summaryMagic):]), b[summaryHeaderSize:end]
-	if magic == summaryMagic && len(b) >= 8 {
+	s.partial = magic == partialSummaryMagic
+	hasSums := magic == summaryMagic || s.partial
+	if hasSums && len(b) >= 8 {
 		s.synced, b = int64(binary.BigEndian.Uint64(b)), b[8:]
 	} else if magic != oldSummaryMagic {
 		return summary{}, errSummaryDamaged
 	}
 	for len(b) > 0 {
-		t, rest, ok := decodeTopic(b, magic == summaryMagic)
+		t, rest, ok := decodeTopic(b, hasSums)
+		ok = ok && (len(t.queues) > 0 || s.partial)
 		if !ok || len(s.topics) > 0 && t.name <= s.topics[len(s.topics)-1].name {
 			return summary{}, errSummaryDamaged
 		}
@@ -101,7 +111,7 @@ func decodeTopic(b []byte, hasSums bool) (t topicSummary, rest []byte, ok bool) 
 	t.name, t.stamp = string(b[1:nameEnd]), be.Uint64(b[nameEnd:])
 	count := int64(be.Uint32(b[nameEnd+8:]))
 	b = b[nameEnd+topicFieldsSize:]
-	if !validName(t.name) || count == 0 || count*queueSummarySize > int64(len(b)) {
+	if !validName(t.name) || count*queueSummarySize > int64(len(b)) {
 		return t, nil, false
 	}
 	t.queues = make([]queueSummary, count)

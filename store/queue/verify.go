@@ -199,6 +199,7 @@ func (q *Queue) keep(b storedBlock, data []byte, changed, provisional bool) erro
 	if now := q.storedBlock(b.first); now.life != b.life || now.low != b.low || now.end < b.end {
 		return nil
 	}
+	defer q.set.noteChanged(q)
 	if changed {
 		per := q.set.perFile()
 		f, err := q.set.fs.Open(q.filePath(b.first / per * per))

@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import http.client
+import os
 import time
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,9 @@ from tests.lib.ports import free_ports
 
 TOPICS, QUEUES_PER_TOPIC, TOPICS_PER_BATCH, SCRAPES = 10_000, 8, 50, 3
 TIMEOUT_SECONDS, SETTLE_SECONDS = 300, 3
+IN_USE = 100
+SYNC_SECONDS = 45  # A broker syncs its queues within 30 s, and may rest for 10 s before that.
+MESSAGE = {"a": "castor-bench", "c": "TBW102", "d": QUEUES_PER_TOPIC, "f": 0, "g": 1, "h": 0}
 
 
 def with_metrics(impl: str, directory: str, scenario: Scenario) -> Broker:
@@ -23,16 +27,15 @@ def with_metrics(impl: str, directory: str, scenario: Scenario) -> Broker:
     return Broker(impl, directory, conf, scenario.heap)
 
 
-def use_queues(port: int) -> None:
+def use_queues(port: int, topic_count: int = TOPICS) -> None:
     """Gives each queue two small messages, and a consumer offset before them."""
-    message = {"a": "castor-bench", "c": "TBW102", "d": QUEUES_PER_TOPIC, "f": 0, "g": 1, "h": 0}
     pipeline = functools.partial(frames.pipeline, port, seconds=TIMEOUT_SECONDS)
     pipeline(frames.CREATE_GROUP, [{}], b'{"groupName":"G"}')
-    for first in range(0, TOPICS, TOPICS_PER_BATCH):
+    for first in range(0, topic_count, TOPICS_PER_BATCH):
         topics = [f"T{i}" for i in range(first, first + TOPICS_PER_BATCH)]
         queues = [(topic, queue) for topic in topics for queue in range(QUEUES_PER_TOPIC)]
         pipeline(frames.CREATE_TOPIC, [frames.topic_fields(topic, QUEUES_PER_TOPIC) for topic in topics])
-        pipeline(frames.SEND, 2 * [message | {"b": t, "e": q} for t, q in queues], b"x")
+        pipeline(frames.SEND, 2 * [MESSAGE | {"b": t, "e": q} for t, q in queues], b"x")
         pipeline(frames.COMMIT_OFFSET,
                  [{"consumerGroup": "G", "topic": t, "queueId": q, "commitOffset": 0} for t, q in queues])
 
@@ -96,13 +99,37 @@ def many_queues(steps: Any) -> dict[str, float]:
     return measure_release(broker)
 
 
-SCENARIOS = {"many-queues": Scenario(warm=False, once=True, start=with_metrics)}
-LOADS = {"many-queues": Load("many-queues", run=many_queues, quick=False)}
+def processor_seconds(pid: int) -> float:
+    """Returns the time that a process has spent in user mode and in the kernel."""
+    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+def few_in_use(steps: Any, topic_count: int = TOPICS) -> dict[str, float]:
+    """Measures a start after kill -9, with its first seconds of running. The broker has never been stopped cleanly,
+    and each queue in use belongs to another topic."""
+    broker = steps.broker
+    use_queues(broker.broker.port, topic_count)
+    time.sleep(SYNC_SECONDS)
+    sends = [MESSAGE | {"b": f"T{i}", "e": 0} for i in range(IN_USE)]
+    frames.pipeline(broker.broker.port, frames.SEND, sends, b"x", seconds=TIMEOUT_SECONDS)
+    time.sleep(SETTLE_SECONDS)
+    broker.restart()
+    time.sleep(SETTLE_SECONDS)
+    return {"processor_s": processor_seconds(broker.pid()), "start_s": broker.first_ack}
+
+
+SCENARIOS = {"many-queues": Scenario(warm=False, once=True, start=with_metrics),
+             "few-in-use": Scenario(warm=False, once=True)}
+LOADS = {"many-queues": Load("many-queues", run=many_queues, quick=False),
+         "few-in-use": Load("few-in-use", run=few_in_use, quick=False)}
 ROWS = [
     Row("many-queues-start", "80,000 used queues: start after a clean stop", "s",
         figure("many-queues", "start_s"), ("many-queues",), False, against=RELEASE, floor=5, aim=50),
     Row("many-queues-crash", "80,000 used queues: start after kill -9", "s",
         figure("many-queues", "crash_start_s"), ("many-queues",), False, against=None),
+    Row("many-queues-few-in-use", "80,000 queues, 100 in use: processor time of a start after kill -9", "s",
+        figure("few-in-use", "processor_s"), ("few-in-use",), False, against=None, floor=2, aim=0.7),
     Row("many-queues-memory", "80,000 used queues: resident memory after three scrapes", "MiB",
         figure("many-queues", "mib"), ("many-queues",), False, against=RELEASE, floor=250, aim=100, absolute=True),
 ]

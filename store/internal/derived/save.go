@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/format"
 )
 
 const (
@@ -40,6 +41,9 @@ func (d *Files) Save(sync bool) (err error) {
 	at := d.Log.Dispatched.Load()
 	if err := d.Log.Sync(at); err != nil {
 		return err
+	}
+	if d.Level() >= format.Level5 {
+		d.Queues.AllowSplitSummary()
 	}
 	complete, err := d.Queues.Flush(sync, d.Log.Flushed())
 	if err != nil || !complete { // A topic has been deleted meanwhile; the next save will do.
@@ -134,7 +138,7 @@ func (d *Files) raiseFloorLocked() error {
 // Run saves regularly until ctx ends. dispatched counts the dispatched records.
 func (d *Files) Run(ctx context.Context, dispatched *atomic.Int64) error {
 	last, records, failing := int64(-1), dispatched.Load(), false
-	rested, synced := time.Time{}, d.Clock.Now()
+	rested, synced, starting := time.Time{}, d.Clock.Now(), true
 	for range lifecycle.Ticks(ctx, d.Clock, saveInterval, nil) {
 		began := d.Clock.Now()
 		if began.Before(rested) {
@@ -144,6 +148,9 @@ func (d *Files) Run(ctx context.Context, dispatched *atomic.Int64) error {
 		sync := at != kept.Hard &&
 			(at-kept.Hard >= syncBytes || dispatched.Load()-records >= syncRecords || began.Sub(synced) >= syncAfter)
 		sync = sync || kept.Damaged != d.Checkpoint.Damaged.Load()
+		// A start and retention change queues although the log does not grow.
+		sync = sync || d.Queues.SummaryBehind() && (starting || began.Sub(synced) >= syncAfter)
+		starting = false
 		if at == last && !sync {
 			continue
 		}

@@ -50,6 +50,9 @@ func (d *Files) writeJavaCheckpoint() error {
 func (d *Files) QueueSummary() queue.SummaryFile {
 	c := &d.Checkpoint.Last
 	file := queue.SummaryFile{Path: d.Path(queueSummaryFile), Token: d.cleanToken(), CutAt: max(c.Hard, d.Log.Min())}
+	if id := d.Checkpoint.CacheID(); id != "" {
+		file.Cache = sha256.Sum256([]byte(id))
+	}
 	if c.SegmentSize > 0 && !c.Importing && !d.LastUsedByJava() {
 		file.Synced = c.Hard
 	}

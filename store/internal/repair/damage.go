@@ -44,6 +44,8 @@ type Repairer struct {
 	// Resume continues the replay of a suspended log. Repair calls it.
 	Resume func() error
 
+	scrubSeconds atomic.Int64
+
 	peers  atomic.Pointer[Fetch] // It is nil in a store without replicas.
 	giveUp atomic.Pointer[func(at int64, cause error) bool]
 

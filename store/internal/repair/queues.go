@@ -223,6 +223,10 @@ func (s *search) add(v *message.View, first int64, levels []time.Duration) (last
 	return s.found[len(s.found)-1].Size > 0
 }
 
+// scrubOpenBytes is what the scrub charges for opening a queue. Many short queues would otherwise be read as
+// fast as the processor and the disk allow.
+const scrubOpenBytes = 256 << 10
+
 // Scrub reads all queues once a day, at a rate in bytes per second, until ctx ends. So their damage
 // is mended while the log still has the records, and blocks without a checksum get one.
 func (m *QueueMender) Scrub(ctx context.Context, queues *queue.Set, rate func() int64) error {
@@ -234,8 +238,9 @@ func (m *QueueMender) Scrub(ctx context.Context, queues *queue.Set, rate func() 
 		}
 		pause = scrubPeriod
 		for _, q := range queues.All() {
-			for offset := q.Min(); offset < q.Max() && rate() > 0; {
-				began := m.readBytes.Load()
+			opening := int64(scrubOpenBytes)
+			for offset := q.Min(); offset < q.Max() && rate() > 0; opening = 0 {
+				began := m.readBytes.Load() - opening
 				n, err := q.Read(offset, buf)
 				if err != nil { // A reader of these units reports the error.
 					n = len(buf)

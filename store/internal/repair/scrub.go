@@ -3,6 +3,8 @@ package repair
 import (
 	"context"
 	"time"
+
+	"go.uber.org/zap"
 )
 
 const (
@@ -12,6 +14,25 @@ const (
 	scrubAgain  = time.Second    // The wait before a failed read is repeated. Its segment may be expiring.
 )
 
+const (
+	// LeastScrubRate and mostScrubRate bound the automatic rate, in bytes per second. The upper bound is a third
+	// of what a hard disk reads in sequence, and covers 5.2 TiB in a period.
+	LeastScrubRate = 4 << 20
+	mostScrubRate  = 64 << 20
+	// scrubAim is the time in which the automatic rate reads the log. The rest of the period is left for
+	// compacted topics and delays.
+	scrubAim = 20 * time.Hour
+)
+
+// automaticRate returns the rate that reads the rest of a pass in the time that is left.
+func automaticRate(bytes int64, left time.Duration) int64 {
+	return min(max(bytes/max(int64(left.Seconds()), 1), LeastScrubRate), mostScrubRate)
+}
+
+// ScrubSeconds returns how long the scrub of the log is expected to take, or has taken if no pass is running.
+// It is 0 before the first pass, and while the scrub is off.
+func (r *Repairer) ScrubSeconds() int64 { return r.scrubSeconds.Load() }
+
 // scrubber reads the confirmed log once a day, slowly. Damage is then known before this replica is
 // elected, and while others still have the records.
 type scrubber struct {
@@ -20,6 +41,8 @@ type scrubber struct {
 	next   time.Time // when another one begins
 	doubt  int64     // an offset where nothing could be read
 	buf    []byte
+	rate   int64 // the automatic rate of the last piece of the log
+	warned bool  // of the length of this pass
 
 	survivors    ScrubFunc // It may be nil.
 	survivorsDue bool      // They follow the log in each pass.
@@ -29,7 +52,8 @@ type scrubber struct {
 type ScrubFunc func(limit int) (read int, more bool)
 
 // Scrub looks for damage in records that nobody reads, at a rate in bytes per second, until ctx
-// ends. survivors does the same for the messages that compacted topics keep outside the log.
+// ends. A negative rate follows the size of the log. survivors does the same for the messages that
+// compacted topics keep outside the log.
 func (r *Repairer) Scrub(ctx context.Context, rate func() int64, survivors ScrubFunc) error {
 	timer := r.Clock.NewTimer(scrubLook)
 	defer timer.Stop()
@@ -51,9 +75,11 @@ func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 	end := min(log.Confirmed.Load(), log.Flushed()) // what is above may be cut off
 	switch {
 	case rate == 0:
+		c.scrubSeconds.Store(0)
 		return scrubLook
 	case c.at < min(c.to, end):
 	case c.survivorsDue:
+		rate = c.pace(now, rate)
 		read, more := c.survivors(int(min(rate, scrubPiece)))
 		c.to, c.survivorsDue = c.at, more
 		return time.Duration(float64(read) / float64(rate) * float64(time.Second))
@@ -62,9 +88,10 @@ func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 		return scrubLook
 	default:
 		c.at, c.to, c.next = log.Min(), end, now.Add(scrubPeriod)
-		c.survivorsDue = c.survivors != nil
+		c.survivorsDue, c.warned = c.survivors != nil, false
 	}
 	c.at = max(c.at, log.Min())
+	rate = c.pace(now, rate)
 	buf, to, err := c.verified(c.buf, c.at, int(min(c.to-c.at, rate, scrubPiece)))
 	if err != nil && c.doubt != c.at {
 		c.doubt = c.at
@@ -81,4 +108,25 @@ func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 	read := to - c.at
 	c.at = to
 	return time.Duration(float64(read) / float64(rate) * float64(time.Second))
+}
+
+// pace returns the rate of the next piece, and reports how long the pass takes at that rate. The automatic
+// rate rises if slow reads have put the pass behind.
+func (c *scrubber) pace(now time.Time, rate int64) int64 {
+	spent, rest := scrubPeriod-c.next.Sub(now), max(c.to-c.at, 0)
+	if rest > 0 {
+		c.rate = automaticRate(rest, scrubAim-spent)
+	}
+	if rate < 0 {
+		rate = max(c.rate, LeastScrubRate)
+	}
+	seconds := int64(spent.Seconds()) + rest/rate
+	c.scrubSeconds.Store(seconds)
+	if seconds > int64(scrubPeriod.Seconds()) && !c.warned {
+		c.warned = true
+		c.Logger.Warn("the check of the log for damage takes more than a day; "+
+			"raise scrubBytesPerSecond if the disk has time to spare",
+			zap.Int64("hours", seconds/3600), zap.Int64("bytesPerSecond", rate), zap.Int64("bytesLeft", rest))
+	}
+	return rate
 }

@@ -13,6 +13,12 @@ var integritySection = section{metrics: []Metric{
 		},
 	},
 	{
+		Name: "rocketmq_go_store_scrub_seconds", Type: gauge,
+		Help: "Expected length of the running check of the commit log for damage, or that of the last one. " +
+			"Above 86400, the log is not checked once a day.",
+		Collect: func(s *scrape) { s.add(float64(s.ScrubSeconds())) },
+	},
+	{
 		Name: "rocketmq_go_store_differing_parts", Type: gauge, Grouped: true,
 		Help:    "Parts of the store in which another replica differed when they last compared their digests.",
 		Collect: func(s *scrape) { s.add(float64(len(s.Digests.Verdict().Differs))) },

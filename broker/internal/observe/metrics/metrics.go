@@ -79,6 +79,8 @@ type Sources struct {
 	Digests   *digest.Board
 	// Distrusted names a file of the store that is unusable, if there is one.
 	Distrusted func() error
+	// ScrubSeconds is the length of the current or last check of the log.
+	ScrubSeconds func() int64
 
 	Config   func() *conf.Broker
 	Access   *access.Service
