@@ -68,6 +68,7 @@ type owner struct {
 
 	// serving bounds the goroutines that serve clients. It may be nil.
 	serving *gate
+	asides  asideQueue
 	// screen sees the requests of non-members and reports whether it has refused one. It may be nil.
 	screen func(*Request) bool
 	// maxFrame is ServerConfig.MaxFrame.
@@ -118,6 +119,7 @@ type Conn struct {
 	reading sync.Mutex // serializes onData and resume
 	in      []byte     // guarded by reading: an incomplete frame, or the requests that are held
 	turn    int64      // guarded by reading: the last of owner.turns that was this connection's
+	turnMs  int64      // guarded by reading: nowMs of that turn
 	// sharedUntil is guarded by reading. It is sharedMs after another connection last had a turn, in nowMs.
 	sharedUntil int64
 
@@ -135,7 +137,7 @@ type Conn struct {
 	sending bool            // somebody is in flush
 	slow    bool            // the peer did not take everything at once: drain is running
 	held    bool            // c.in holds requests that wait until drain has ended, or for serveAside
-	aside   bool            // serveAside is running
+	aside   bool            // the connection is in owner.asides, or with one of its workers
 	closed  bool
 	onRead  []func() // who waits until the peer has read
 	opaque  int32
@@ -254,29 +256,16 @@ func (c *Conn) resumeLocked() error {
 	return err
 }
 
-// startAsideLocked has the held requests served by a goroutine.
-func (c *Conn) startAsideLocked() {
-	if !c.aside {
-		c.aside = true
-		c.senders.Add(1)
-		go c.serveAside()
+// serveAside serves requests that a poller has left. It reports whether it must be called again.
+func (c *Conn) serveAside() (more bool) {
+	err := c.resume()
+	if err != nil {
+		c.tr.abort()
 	}
-}
-
-// serveAside serves the requests that a poller has left, until none is held or the peer is slow.
-func (c *Conn) serveAside() {
-	defer c.senders.Done()
-	for more := true; more; {
-		runtime.Gosched() // A poller that waits for a processor would otherwise get this one only after 10 ms.
-		err := c.resumeAside()
-		if err != nil {
-			c.tr.abort()
-		}
-		c.mu.Lock()
-		c.aside = c.held && !c.slow && !c.closed && err == nil
-		more = c.aside
-		c.mu.Unlock()
-	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.aside = c.held && !c.slow && !c.closed && err == nil
+	return c.aside
 }
 
 // hold keeps requests until the peer has read its replies.
@@ -319,12 +308,16 @@ func (o *owner) backlogHook(n int) func() {
 
 // endBurst calls BurstEnd, or has it called for this connection and others.
 func (c *Conn) endBurst() {
-	last := c.turn
+	last, lastMs := c.turn, c.turnMs
+	c.turnMs = c.active.Load()
 	if c.turn = c.turns.Add(1); c.turn-last > 1 {
 		c.sharedUntil = c.active.Load() + sharedMs
 	}
+	// Sharing costs more than it saves if clients are many and each is idle. A sample of their bursts
+	// still rings the bell, so that inLongRound notices when they all come at once.
+	idle := c.turnMs-lastMs > sharedMs && c.turn%idleSample != 0
 	switch _, onPoller := c.tr.(*polled); {
-	case c.bell == nil || c.turn-last <= crowd:
+	case c.bell == nil || c.turn-last <= crowd || idle:
 		c.handler.BurstEnd()
 	case onPoller:
 		c.bell.ring(c.turn, c.active.Load())
@@ -337,6 +330,9 @@ func (c *Conn) endBurst() {
 
 // crowd is how many bursts of others there must have been since a connection's last one for its next end to be shared with them.
 const crowd = 8
+
+// idleSample is the number of bursts of idle connections of which one is shared.
+const idleSample = 16
 
 // sharedMs is how long after a burst of another connection a poller expects more of them.
 const sharedMs = 100

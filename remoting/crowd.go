@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 //
 //   - Only a few goroutines serve clients or shake hands at once. The others wait at a gate, outside the
 //     scheduler's queues.
-//   - A poller whose round has become long leaves the further connections to such goroutines.
+//   - A poller whose round has become long leaves the further connections to a few workers.
 //
 // Members of the cluster pass no gate.
 
@@ -90,23 +91,66 @@ func (g *gate) leave() {
 	<-g.places
 }
 
-// enterGate is gate.enter for a goroutine that is going to serve the connection.
-func (c *Conn) enterGate() bool { return !c.member.Load() && c.serving.enter() }
-
 // onStreamData is onData for the goroutine that reads a connection.
 func (c *Conn) onStreamData(p []byte) error {
-	if c.enterGate() {
+	if !c.member.Load() && c.serving.enter() {
 		defer c.serving.leave()
 	}
 	return c.onData(p)
 }
 
-// resumeAside is resume for the goroutine to which a poller has left a connection.
-func (c *Conn) resumeAside() error {
-	if c.enterGate() {
-		defer c.serving.leave()
+// asideQueue holds the connections whose requests a poller has left. Its workers start on demand.
+type asideQueue struct {
+	mu sync.Mutex
+	// Invariant: if conns is not empty, there is a worker. There are at most GOMAXPROCS.
+	conns   []*Conn
+	workers int
+}
+
+// startAsideLocked has the held requests served by a worker. The caller holds c.mu.
+func (c *Conn) startAsideLocked() {
+	if c.aside {
+		return
 	}
-	return c.resume()
+	c.aside = true
+	q := &c.asides
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.conns = append(q.conns, c)
+	if q.workers < runtime.GOMAXPROCS(0) {
+		q.workers++
+		c.senders.Go(q.work)
+	}
+}
+
+// work serves one burst of each connection in turn, until the queue is empty.
+func (q *asideQueue) work() {
+	for c := q.next(nil); c != nil; {
+		runtime.Gosched() // A poller that waits for a processor would otherwise get this one only after 10 ms.
+		if c.serveAside() {
+			c = q.next(c)
+		} else {
+			c = q.next(nil)
+		}
+	}
+}
+
+// next appends unfinished, which may be nil, and takes the first connection. If there is none, it returns
+// nil and the calling worker must end.
+func (q *asideQueue) next(unfinished *Conn) *Conn {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if unfinished != nil {
+		q.conns = append(q.conns, unfinished)
+	}
+	if len(q.conns) == 0 {
+		q.workers--
+		return nil
+	}
+	c := q.conns[0]
+	q.conns[0] = nil
+	q.conns = q.conns[1:]
+	return c
 }
 
 // inLongRound reports whether a poller reads the connection, and has not looked for new events for long.

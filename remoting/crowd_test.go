@@ -3,6 +3,7 @@ package remoting
 import (
 	"errors"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -67,9 +68,48 @@ func TestAPollerLeavesTheEndOfALongRoundToGoroutines(t *testing.T) {
 		c.bell.rung.Store(round.rung)
 		check.NoError(t, c.onData(frame))
 		check.Equal(t, name+": served by the poller", *counted, round.inline)
-		check.NoError(t, c.resumeAside())
+		check.Equal(t, name+": more to serve", c.serveAside(), false)
 		check.Equal(t, name+": served in all", *counted, 1)
 	}
+}
+
+func TestFewWorkersServeWhatAPollerLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var served atomic.Int64
+		release := make(chan struct{})
+		o := newOwner(table(Route{Code: 1, Serve: func(*Request) error {
+			served.Add(1)
+			<-release
+			return nil
+		}}))
+		crowd := 3 * runtime.GOMAXPROCS(0)
+		for range crowd {
+			c := &Conn{owner: &o, tr: newNarrow(1 << 20), held: true}
+			c.in = AppendCommand(nil, &Command{Code: 1, Flag: flagOneway}, nil, nil)
+			c.mu.Lock()
+			c.startAsideLocked()
+			c.mu.Unlock()
+		}
+		synctest.Wait()
+		check.Equal(t, "served at once", int(served.Load()), runtime.GOMAXPROCS(0))
+		close(release)
+		o.senders.Wait()
+		check.Equal(t, "served in all", int(served.Load()), crowd)
+	})
+}
+
+func TestAFeedKnowsOfBytesThatItHasNotRead(t *testing.T) {
+	ln := check.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	far := check.Must(net.Dial("tcp", ln.Addr().String()))
+	defer far.Close()
+	f := check.Must(NewFeed(check.Must(ln.Accept())))
+	defer f.Close()
+	check.Equal(t, "before a write", f.HasUnread(), false)
+	check.Must(far.Write([]byte{1}))
+	eventually(t, "an unread byte", f.HasUnread)
+	check.NoError(t, f.Start(nil, func([]byte) error { return nil }, func(error) {}))
+	eventually(t, "the read", func() bool { return !f.HasUnread() })
 }
 
 func TestHandshakesOfClientsTakeTurns(t *testing.T) {

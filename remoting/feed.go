@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/castor-mq/castor/internal/base/netw"
 )
 
@@ -83,6 +85,38 @@ func (f *Feed) Write(b []byte, deadline time.Time) error { return f.tr.send(b, d
 
 // Close ends the connection. It does not wait: take may be running, or run again. Before Start it only has the connection end at Start.
 func (f *Feed) Close() { f.tr.close() }
+
+// HasUnread reports whether bytes have arrived that this process has not read yet. It is false if that
+// cannot be told.
+func (f *Feed) HasUnread() bool {
+	switch tr := f.tr.(type) {
+	case *polled:
+		tr.gate.RLock()
+		defer tr.gate.RUnlock()
+		return !tr.shut && hasUnread(tr.fd)
+	case trying:
+		switch w := tr.w.(type) {
+		case *nonblockingTLS:
+			return w.socket.socket.hasUnread()
+		case tryingTCP:
+			return w.socket.hasUnread()
+		}
+	}
+	return false
+}
+
+func (s *stream) hasUnread() (unread bool) {
+	if s.raw != nil {
+		_ = s.raw.Control(func(fd uintptr) { unread = hasUnread(int(fd)) }) // It fails after a close.
+	}
+	return unread
+}
+
+func hasUnread(fd int) bool {
+	var first [1]byte
+	n, _, _ := unix.Recvfrom(fd, first[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
+	return n > 0
+}
 
 func (f *Feed) onData(b []byte) error {
 	f.last.Store(nowMs())
