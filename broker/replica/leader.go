@@ -84,6 +84,7 @@ type peer struct {
 	learner bool
 	skipped int64     // See holdBack.
 	leaving bool      // it has said that it stops
+	unread  bool      // See excuse.
 	gone    time.Time // since when there is no connection
 	moved   time.Time // when acked grew last, or had nothing to grow to
 	caught  time.Time // the last time whose end of the log it is known to have reached

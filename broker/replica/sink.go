@@ -336,10 +336,11 @@ func (l *link) tend(ctx context.Context) error {
 			now := time.Now()
 			wasLate = !wasLate && now.Sub(looked) > silence/2+standstill
 			looked = now
+			quiet := time.Duration(now.UnixMilli()-l.read.Load()) * time.Millisecond
 			switch {
 			case wasLate: // This process has stood still, so what the master has sent is unread.
 				tick.Reset(silence / 2)
-			case now.UnixMilli()-l.read.Load() > silence.Milliseconds():
+			case quiet > silence && !isUnread(l.feed, quiet):
 				return errSilent
 			case l.life != l.n.cfg.Life():
 				return errLife

@@ -82,6 +82,7 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 	for id, p := range l.peers {
 		candidate := !p.learner && end-p.acked <= near && !slices.Contains(l.set, id)
 		watched := found && l.Copies == 0 && (p.slow || candidate || slices.Contains(present, id))
+		watched = watched && !p.unread
 		if waited := p.waited(now); watched && waited > 0 && p.delay(now) > slowMargin+slowFactor*needed {
 			p.debt += min(elapsed, waited)
 		} else {
@@ -137,6 +138,18 @@ func (l *Leader) slowReplicas() (ids []int64) {
 	return ids
 }
 
+// excuse precedes Tick. It takes the time since the last one out of the waits for some replicas, whose
+// acknowledgements have arrived and are unread. A master that its clients keep busy would otherwise
+// drop all its replicas, and then lose its role to a broker that gets the same clients.
+func (l *Leader) excuse(ids []int64, now time.Time) {
+	for id, p := range l.peers {
+		p.unread = slices.Contains(ids, id)
+		if p.unread {
+			postpone(now.Sub(l.ticked), now, &p.moved, &p.caught)
+		}
+	}
+}
+
 // discount takes a time for which the master itself has stood still out of every wait, so that no
 // replica is blamed for it.
 func (l *Leader) discount(pause time.Duration, now time.Time) {
@@ -145,6 +158,11 @@ func (l *Leader) discount(pause time.Duration, now time.Time) {
 		times = append(times, &p.gone, &p.moved, &p.caught, &p.marked)
 		p.latency = max(0, p.latency-pause)
 	}
+	postpone(pause, now, times...)
+}
+
+// postpone moves times that are set forward by a pause, but not beyond now.
+func postpone(pause time.Duration, now time.Time, times ...*time.Time) {
 	for _, t := range times {
 		if !t.IsZero() {
 			*t = t.Add(min(pause, max(0, now.Sub(*t))))

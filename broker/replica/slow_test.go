@@ -2,11 +2,14 @@ package replica
 
 import (
 	"fmt"
+	"net"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
 )
 
 // delays returns how long a follower takes for the record that is sent at a time.
@@ -196,6 +199,37 @@ func TestMasterDiscountsItsOwnPause(t *testing.T) {
 	l.mustAck(t, 2, 20, 200, 200, at(4030))
 	wants(t, l.Tick(200, at(4400)))
 	wants(t, l.Tick(200, at(4600)), 1, 2)
+}
+
+func TestMasterBlamesNoReplicaForWhatItHasNotRead(t *testing.T) {
+	l := three()
+	tick := func(ms int, unread ...int64) []int64 {
+		l.excuse(unread, at(ms))
+		return l.Tick(200, at(ms))
+	}
+	wants(t, tick(10))
+	for ms := 100; ms <= 4000; ms += 100 {
+		wants(t, tick(ms, 2, 3))
+	}
+	wants(t, tick(4400, 2))
+	wants(t, tick(4600, 2), 1, 2)
+}
+
+func TestUnreadBytesExcuseASilenceOnlyForSomeTime(t *testing.T) {
+	ln := check.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	far := check.Must(net.Dial("tcp", ln.Addr().String()))
+	defer far.Close()
+	feed := check.Must(remoting.NewFeed(check.Must(ln.Accept())))
+	check.Equal(t, "without bytes", isUnread(feed, time.Second), false)
+	check.Must(far.Write([]byte{1}))
+	for !feed.HasUnread() {
+		runtime.Gosched()
+	}
+	check.Equal(t, "with bytes", isUnread(feed, time.Second), true)
+	check.Equal(t, "when the reader is stuck", isUnread(feed, maxUnread), false)
+	feed.Close()
+	check.NoError(t, feed.Start(nil, func([]byte) error { return nil }, func(error) {}))
 }
 
 // away disconnects a follower for 2 s. It returns in the given life, and 1 s behind.

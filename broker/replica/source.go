@@ -359,7 +359,7 @@ func (s *source) run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		// After a pause of this process, what the replica has sent is still unread.
-		silent := s.n.uptime()-s.heard.Load() > int64(silence)
+		silent := s.n.uptime()-s.heard.Load() > int64(silence) && !s.isUnread()
 		if silent && wasSilent {
 			return errSilent
 		}
@@ -369,6 +369,18 @@ func (s *source) run(ctx context.Context) error {
 			tick.Reset(s.look(&own))
 		}
 	}
+}
+
+// isUnread reports whether the replica has sent something that this master has long left unread.
+func (s *source) isUnread() bool {
+	quiet := time.Duration(s.n.uptime() - s.heard.Load())
+	if quiet <= standstill { // The usual case takes no lock.
+		return false
+	}
+	s.mu.Lock()
+	feed := s.feed
+	s.mu.Unlock()
+	return isUnread(feed, quiet)
 }
 
 // look tells the replica that the confirm offset has moved, or that there is nothing to tell, and returns when to look again.

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/remoting"
 )
 
 // unableTimeout is how long requests wait for confirmation while the master is not Able.
@@ -18,6 +19,26 @@ const unableTimeout = time.Second
 // standstill is how late a check must be, or how long a sync must take, to count as a pause of the
 // master itself.
 const standstill = 100 * time.Millisecond
+
+// maxUnread is how long a broker that is too busy to read what a replica has sent takes the blame for
+// the silence. After that its reader counts as stuck, and the usual rules end the link or the role.
+const maxUnread = 5 * time.Second
+
+// isUnread reports whether a link that has been quiet for some time is so by the fault of this broker.
+// feed may be nil.
+func isUnread(feed *remoting.Feed, quiet time.Duration) bool {
+	return standstill < quiet && quiet < maxUnread && feed != nil && feed.HasUnread()
+}
+
+// unreadReplicas returns the replicas whose acknowledgements this master has left unread.
+func (n *Node) unreadReplicas() (ids []int64) {
+	for _, s := range *n.sources.Load() {
+		if s.isUnread() {
+			ids = append(ids, s.id)
+		}
+	}
+	return ids
+}
 
 // Intervals between checks of the SyncStateSet.
 const (
@@ -81,6 +102,7 @@ func (n *Node) requestCheck() {
 
 // checkSyncStateSet ticks the Leader and sends its proposal, if any, to the controllers.
 func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
+	unread := n.unreadReplicas()
 	n.mu.Lock()
 	leader := n.leader
 	if leader == nil {
@@ -90,6 +112,7 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	n.leader.MaxLag = n.cfg.MaxLag()
 	n.applyRuleLocked()
 	leader.releaseHeldBack(n.groupStart())
+	leader.excuse(unread, now)
 	wereSlow := leader.slowReplicas()
 	want := leader.Tick(n.store.Log.End(), now)
 	slow := leader.slowReplicas()
