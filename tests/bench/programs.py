@@ -94,6 +94,11 @@ def shapes() -> Path:
     return _build("tests/bench/shapes")
 
 
+def crowd() -> Path:
+    """Builds the program that connects many idle consumers, and returns its binary."""
+    return _build("tests/bench/crowd")
+
+
 @functools.cache
 def _build(package: str) -> Path:
     try:
