@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/state"
@@ -53,6 +55,31 @@ func (m *master) popping() map[groupTopic]int64 {
 	return maps.Clone(m.popped)
 }
 
+// retryOwners holds the groups that may have a retry topic of pops, as of a version of the topic table.
+type retryOwners struct {
+	version *body.DataVersion // It is nil before the first update.
+	groups  []string
+}
+
+// update returns the sorted groups. It lists the topics only if their version has changed. A name such as
+// %RETRY%a_b_c does not tell where its group ends, so it counts for both a and a_b.
+func (o *retryOwners) update(version body.DataVersion, topics func() []*body.TopicConfig) []string {
+	if o.version != nil && *o.version == version {
+		return o.groups
+	}
+	groups := map[string]struct{}{}
+	for _, config := range topics() {
+		name, isRetry := strings.CutPrefix(config.TopicName, message.RetryPrefix)
+		for i := 0; isRetry && i < len(name); i++ {
+			if name[i] == '_' || name[i] == '+' {
+				groups[name[:i]] = struct{}{}
+			}
+		}
+	}
+	o.version, o.groups = &version, slices.Sorted(maps.Keys(groups))
+	return o.groups
+}
+
 // adoptRetries moves a batch from each queue of retries that its group does not read.
 func (m *master) adoptRetries(context.Context) (pause time.Duration, failure error) {
 	pause = adoptInterval
@@ -75,9 +102,9 @@ func (m *master) adoptRetries(context.Context) (pause time.Duration, failure err
 	if m.now()-m.began <= poppingMs { // The pops may not have reached this master yet.
 		return pause, failure
 	}
-	for _, group := range m.Sessions.ConsumerGroups() {
+	for _, group := range m.retryOwners.update(m.Meta.TopicsVersion(), m.Meta.Topics) {
 		g, own := m.Sessions.Group(group), message.RetryPrefix+group
-		if g.Broadcasting() || g.Subscription(own) == nil {
+		if g == nil || g.Broadcasting() || g.Subscription(own) == nil {
 			continue
 		}
 		for topic := range g.Settings().Subscriptions {

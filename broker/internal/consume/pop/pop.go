@@ -80,6 +80,7 @@ type master struct {
 	levelReached atomic.Bool
 	expired      lifecycle.Signal // starts the reviver
 	sealed       batch            // belongs to the goroutine that flushes
+	retryOwners  retryOwners      // belongs to adoptRetries
 
 	mu      *sync.Mutex // State.mu, which guards the remaining fields
 	table   *lease.Table

@@ -58,6 +58,7 @@ type Service struct {
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	var passed time.Time
+	var compacted topicList
 	loggedMs := t.Clock().Ms()
 	seen := loadAges(s.Tables, loggedMs)
 	step := func(ctx context.Context) (time.Duration, error) {
@@ -65,7 +66,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		dispatched := s.Store.Dispatched() // It is read first, so that no record seems older than it is.
 		nowMs, keepMs := t.Clock().Ms(), s.Config().CompactionDeleteRetentionMs
 		seen = seen.with(sighting{Below: dispatched, Ms: nowMs}, keepMs)
-		err := s.settle(t)
+		err := s.settle(t, compacted.update(s.Meta.TopicsVersion(), s.Meta.Topics))
 		if now.Sub(passed) >= interval {
 			failure := s.pass(ctx, t, seen.olderThan(keepMs, nowMs))
 			if failure == nil && nowMs-loggedMs >= agesIntervalMs && s.State.hasMarkers() {
@@ -81,11 +82,32 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	return t.Run(ctx, journal.Job{Step: step, Log: s.Log.Warn, Failure: "a topic cannot be compacted now"})
 }
 
+// topicList holds the names of the topics that have the attribute, as of a version of the topic table.
+type topicList struct {
+	version *body.DataVersion // It is nil before the first update.
+	names   []string
+}
+
+// update returns the names. It lists the topics only if their version has changed.
+func (l *topicList) update(version body.DataVersion, topics func() []*body.TopicConfig) []string {
+	if l.version != nil && *l.version == version {
+		return l.names
+	}
+	l.version, l.names = &version, nil
+	for _, config := range topics() {
+		if rocketmq.IsCompacted(config.Attributes) {
+			l.names = append(l.names, config.TopicName)
+		}
+	}
+	return l.names
+}
+
 // settle makes every topic with the attribute ready. An earlier release has taken over such topics
 // as ordinary ones, and an export or an adoption may have been the last thing to happen to one.
-func (s *Service) settle(term *journal.Term) (failure error) {
-	for _, config := range s.Meta.Topics() {
-		if !rocketmq.IsCompacted(config.Attributes) {
+func (s *Service) settle(term *journal.Term, names []string) (failure error) {
+	for _, name := range names {
+		config := s.Meta.Topic(name)
+		if config == nil || !rocketmq.IsCompacted(config.Attributes) {
 			continue
 		}
 		var err error
