@@ -24,6 +24,7 @@ type batch struct {
 	queries []waitingQuery
 	// committers holds the sessions of the commits that did not come with a pull.
 	committers map[Key]brokerapi.Session
+	failures   int64 // It is Service.failures at the time of the seal.
 }
 
 func newBatch(size int) *batch { return &batch{offsets: make(table, size)} }
@@ -92,7 +93,7 @@ func (s *Service) lagsBehind(k Key, offset int64) bool {
 // clients repeat such commits every few seconds.
 func (s *Service) isUnchanged(k Key, offset int64) bool {
 	s.mu.Lock()
-	settled := s.term != nil && s.newestBatchLocked(k) == nil
+	settled := s.term != nil && s.failures == s.resolved && s.newestBatchLocked(k) == nil
 	s.mu.Unlock()
 	if !settled {
 		return false
@@ -228,6 +229,7 @@ func (s *Service) seal(t *journal.Term, last bool) *batch {
 	if len(b.offsets) == 0 && !b.hasWaiters() {
 		return nil
 	}
+	b.failures = s.failures
 	s.open = newBatch(len(b.offsets))
 	s.inFlight = append(s.inFlight, b)
 	return b
@@ -251,6 +253,11 @@ func (s *Service) propose(t *journal.Term, b *batch) error {
 func (s *Service) complete(b *batch, err error) {
 	s.mu.Lock()
 	s.inFlight = slices.DeleteFunc(s.inFlight, func(other *batch) bool { return other == b })
+	if err != nil {
+		s.failures++
+	} else {
+		s.resolved = max(s.resolved, b.failures)
+	}
 	s.mu.Unlock()
 	var result brokerapi.CommitResult
 	for _, done := range b.commits {

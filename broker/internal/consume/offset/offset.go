@@ -120,6 +120,9 @@ type Service struct {
 	open     *batch        // collects commits
 	inFlight []*batch      // proposed and not yet confirmed, oldest first
 	local    localOffsets
+	// The record of a batch that has timed out can still be applied, until a later batch is confirmed.
+	// failures counts the failed batches, and resolved those that such a batch has followed.
+	failures, resolved int64
 
 	readingsMu sync.RWMutex
 	readings   map[Key]*reading

@@ -153,3 +153,23 @@ func TestQueryBehindAFailedCommit(t *testing.T) {
 		t.Errorf("a deposed master answered with offset %d", strict.offset)
 	}
 }
+
+func TestCommitBackBehindACommitThatTimedOut(t *testing.T) {
+	s, confirm := newService(t)
+	commit := func(offset int64) {
+		s.CommitAsync(testKey, offset)
+		s.Journal.Active().Drain()
+	}
+	commit(5)
+	confirm()
+	commit(7)
+	s.complete(s.inFlight[0], errors.New("no replica has answered in time")) // Its record stays in the log.
+	commit(5)
+	confirm()
+	got, _ := s.Committed(testKey)
+	check.Equal(t, "offset", got, 5)
+
+	end := s.CommitLog.Appended()
+	commit(5)
+	check.Equal(t, "end of the log after a repeated commit", s.CommitLog.Appended(), end)
+}
