@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -153,10 +154,16 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerReq
 		return r.OK(rocketmq.WithFields(nil, routeext.Staged, "true"), nil)
 	}
 	var out Registered
+	lacksBasis := false
 	s.change(func(t *RouteTable) (fx Effects) {
-		out, fx, err = t.Register(reg, s.clock.Now())
+		if lacksBasis = t.lacksBasis(reg); !lacksBasis {
+			out, fx, err = t.Register(reg, s.clock.Now())
+		}
 		return fx
 	})
+	if lacksBasis {
+		return r.OK(nil, nil)
+	}
 	if !r.Conn.Alive() {
 		s.disconnected(r.Conn)
 	}
@@ -175,11 +182,16 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerReq
 	if table := s.kv.namespace(orderNamespace); table != nil && s.cfg.Load().ReturnOrderTopicConfigToBroker {
 		order = fastjson.Marshal(&body.KVTable{Table: table})
 	}
-	response := header.RegisterBrokerResponse{HAServerAddr: out.MasterHAAddr, MasterAddr: out.MasterAddr}
-	if reg.replica != (replicaInfo{}) {
-		return r.OK(s.withListenerNames(rocketmq.WithFields(&response, routeext.Supported, "true")), order)
+	var response header.Appender = &header.RegisterBrokerResponse{
+		HAServerAddr: out.MasterHAAddr, MasterAddr: out.MasterAddr,
 	}
-	return r.OK(s.withListenerNames(&response), order)
+	if reg.replica != (replicaInfo{}) {
+		response = rocketmq.WithFields(response, routeext.Supported, "true")
+	}
+	if reg.Full || reg.change.follows != "" {
+		response = rocketmq.WithFields(response, tablechange.Current, "true")
+	}
+	return r.OK(s.withListenerNames(response), order)
 }
 
 // registration reads and checks a request.
@@ -206,6 +218,9 @@ func (s *Server) registration(r *remoting.Request, h *header.RegisterBrokerReque
 		Topics: w.TopicConfigTable, Mappings: w.TopicQueueMappingInfoMap, Filters: text.FilterServerList, Link: r.Conn,
 		Full:        full == "true" || s.cfg.Load().DeleteTopicWithBrokerRegistration && len(w.TopicQueueMappingInfoMap) == 0,
 		WithStandby: withStandby == "true",
+	}
+	if reg.change = readTableChange(r); reg.change.follows != "" {
+		reg.Full = false
 	}
 	if reg.replica, err = readReplicaInfo(r); err != nil {
 		return nil, err

@@ -42,6 +42,7 @@ type Registration struct {
 
 	replica replicaInfo
 	named   namedAddrs
+	change  tableChange
 }
 
 // Registered is the answer to a slave: where its master is. Both are empty for a master, and while there is none.
@@ -224,6 +225,7 @@ func (t *RouteTable) Register(r *Registration, now time.Time) (Registered, Effec
 		g.topicsVersion = r.Version.Counter
 		t.takeTopics(g, r, &fx)
 		t.keyHolders.register(r, &fx)
+		t.takeDeletions(g, r, &fx)
 	}
 	t.refresh(r.Name, g, &fx)
 	if joinsBelow {
@@ -305,12 +307,8 @@ func (t *RouteTable) takeTopics(g *group, r *Registration, fx *Effects) {
 		return // a slave's table may lag behind what the master registered
 	}
 	for name := range g.topics {
-		if _, ok := r.Topics[name]; ok {
-			continue
-		}
-		t.dropQueue(name, r.Name, fx)
-		if standby != nil && standby.has(name) {
-			t.dropQueue(name, r.Name+standbySuffix, fx)
+		if _, ok := r.Topics[name]; !ok {
+			t.dropWithStandby(name, r.Name, fx)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -44,6 +45,8 @@ type nameServer struct {
 	topics      int              // The number of topics in the last registration of all.
 	sentVersion body.DataVersion // That of the last registration that succeeded.
 	renewed     basis            // That of the last periodic registration.
+
+	takesChanges bool // The name server reads the fields of package tablechange.
 }
 
 func newNameServer(r *Registrar, addr string) *nameServer {
@@ -139,6 +142,7 @@ func (s *nameServer) registerAllLocked() {
 	}
 	s.brokerAddr, s.topics = req.BrokerAddr, len(req.topics)
 	_, s.extended = reply.Ext(routeext.Supported)
+	_, s.takesChanges = reply.Ext(tablechange.Current)
 	listenerNames, _ := reply.Ext(routeext.ListenerNames)
 	s.warnOfNamesLocked(compareNames(req, listenerNames))
 	s.standby.current = false
@@ -149,30 +153,6 @@ func (s *nameServer) registerAllLocked() {
 	if req.groupAddr != "" && !s.extended {
 		s.log.Warn("this name server ignores groupAddress and routes clients to the master's own address; " +
 			"use a current Castor name server")
-	}
-}
-
-func (s *nameServer) registerTopics(names []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.accepted.Load() == nil {
-		return // All topics follow the next heartbeat.
-	}
-	req := s.r.newRequest(s.r.opts.Role(), func() (topics []*body.TopicConfig) {
-		for _, name := range names {
-			if t, ok := s.r.opts.Topics.Topic(name); ok {
-				topics = append(topics, t)
-			}
-		}
-		return topics
-	})
-	if len(req.topics) == 0 {
-		return
-	}
-	if _, err := s.sendLocked(req); err != nil && s.r.ctx.Err() == nil {
-		s.accepted.Store(nil)
-		s.log.Warn("changed topics could not be registered; they follow the next heartbeat",
-			zap.Strings("topics", names), zap.Error(err))
 	}
 }
 

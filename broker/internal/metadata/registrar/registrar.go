@@ -5,13 +5,12 @@
 // has a goroutine of its own, so one that hangs does not delay the heartbeats to the others.
 //
 // registrar.go schedules the work, nameserver.go talks to one name server, request.go builds the
-// requests, and pages.go sends large tables. standby.go holds the optional standby route,
-// address.go the advertised address, and learn.go the name servers of other replicas.
+// requests, pages.go sends large tables, and change.go single topics. standby.go holds the optional
+// standby route, address.go the advertised address, and learn.go the name servers of other replicas.
 package registrar
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -138,14 +137,6 @@ func (r *Registrar) RoleChanged() {
 // TopicsChanged registers topics that were created, changed or deleted. It returns when the name
 // servers have answered, or after announceWait.
 func (r *Registrar) TopicsChanged(names ...string) {
-	deleted := slices.ContainsFunc(names, func(name string) bool {
-		_, exists := r.opts.Topics.Topic(name)
-		return !exists
-	})
-	if deleted {
-		r.RegisterAll() // Only a complete table removes a topic.
-		return
-	}
 	r.announce(func(s *nameServer) { s.registerTopics(names) })
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strconv"
 
+	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -21,6 +22,8 @@ type request struct {
 	namedAddrs, namedGroupAddrs string
 
 	page, pages int // Both are 0 unless the table takes several requests.
+
+	follows, deleted string // See package tablechange.
 
 	topics   map[string]body.TopicConfig
 	mappings map[string]body.TopicQueueMappingInfo
@@ -104,6 +107,12 @@ func (q *request) AppendFields(w *header.Writer) {
 	}
 	if q.complete {
 		w.Bool(full, true)
+	}
+	if q.follows != "" {
+		w.String(tablechange.Follows, q.follows)
+	}
+	if q.deleted != "" {
+		w.String(tablechange.Deleted, q.deleted)
 	}
 	if q.renewal {
 		w.Bool(routeext.Renewal, true)

@@ -1,0 +1,61 @@
+package registrar
+
+import (
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/cluster/tablechange"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// registerTopics registers the present state of some topics, in the smallest form that the name server takes.
+func (s *nameServer) registerTopics(names []string) {
+	if !s.registerChange(names) {
+		s.registerAll()
+	}
+}
+
+// registerChange returns false if the name server needs the whole table.
+func (s *nameServer) registerChange(names []string) (done bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var deleted []string
+	role, accepted := s.r.opts.Role(), s.accepted.Load()
+	req := s.r.newRequest(role, func() (topics []*body.TopicConfig) {
+		for _, name := range names {
+			if t, ok := s.r.opts.Topics.Topic(name); ok {
+				topics = append(topics, t)
+			} else {
+				deleted = append(deleted, name)
+			}
+		}
+		return topics
+	})
+	if accepted == nil {
+		return len(deleted) == 0 // All topics follow the next heartbeat.
+	}
+	if len(req.topics)+len(deleted) == 0 {
+		return true
+	}
+	if s.takesChanges && *accepted == role {
+		req.follows = tablechange.Version(s.sentVersion)
+		req.deleted = strings.Join(deleted, tablechange.Separator)
+	}
+	isActiveMaster := role.ID == 0 && role.Active
+	canDelete := req.follows != "" && isActiveMaster && len(req.deleted) <= tablechange.MaxDeletedBytes
+	if len(deleted) > 0 && !canDelete {
+		return false
+	}
+	reply, err := s.sendLocked(req)
+	if err != nil {
+		if s.r.ctx.Err() == nil {
+			s.accepted.Store(nil)
+			s.log.Warn("changed topics could not be registered; they follow the next heartbeat",
+				zap.Strings("topics", names), zap.Error(err))
+		}
+		return true
+	}
+	_, applied := reply.Ext(tablechange.Current)
+	return applied || req.follows == ""
+}
