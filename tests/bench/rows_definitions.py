@@ -1,0 +1,167 @@
+"""The cost of many topics and consumer groups on three replicas, and its growth from a tenth of the size."""
+
+import contextlib
+import functools
+import http.client
+import json
+import statistics
+import time
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from tests.bench.broker import Group
+from tests.bench.model import Load, Row, Scenario, figure, only_directory
+from tests.lib import frames
+from tests.lib.checks import check, wait
+from tests.lib.clusters import BROKER_NAME, SMALL_SEGMENTS
+from tests.lib.ports import free_ports
+from tests.lib.processes import castor
+from tests.lib.servers import Server, start_all
+
+GROUPS, TOPICS_PER_GROUP, GROUPS_PER_TOPIC, QUEUES = 5000, 5, 50, 8
+TOPICS, DELETIONS = 5000, 1000
+GROWTH, REPEATS, BATCH, TIMEOUT_SECONDS = 10, 3, 250, 300
+DELETE_GROUP, DELETE_TOPIC = 207, 215
+MESSAGE = {"a": "castor-bench", "c": "TBW102", "d": QUEUES, "f": 0, "h": 0}
+PATIENT = {**SMALL_SEGMENTS, "controllerHeartBeatTimeoutMills": 10_000, "watchdogTimeoutMillis": 10_000}
+
+
+def batches(items: Sequence[Any], size: int = BATCH) -> Iterator[Sequence[Any]]:
+    return (items[first:first + size] for first in range(0, len(items), size))
+
+
+def pipeline(broker: Server, code: int, requests: Sequence[frames.Fields], body: bytes = b"") -> None:
+    for batch in batches(requests):
+        frames.pipeline(broker.port, code, batch, body, TIMEOUT_SECONDS)
+
+
+def fill(broker: Server, topics: Sequence[str], reads: dict[str, list[str]], offset: int) -> None:
+    """Creates the topics, and consumer groups with their retry topics and an offset in each queue that they read."""
+    queues = dict.fromkeys(topics, QUEUES) | {f"%RETRY%{group}": 1 for group in reads}
+    for names in batches(list(queues)):
+        configs = [{"topicName": t, "readQueueNums": queues[t], "writeQueueNums": queues[t], "perm": 6} for t in names]
+        frames.pipeline(broker.port, frames.CREATE_TOPICS, [{}], json.dumps({"topicConfigList": configs}).encode())
+    for names in batches(list(reads)):
+        configs = [{"groupName": group} for group in names]
+        frames.pipeline(broker.port, frames.CREATE_GROUPS, [{}], json.dumps({"groupConfigList": configs}).encode())
+    if offset:
+        message = MESSAGE | {"g": int(time.time() * 1000)}
+        sends = [message | {"b": topic, "e": queue} for topic in topics for queue in range(QUEUES)]
+        pipeline(broker, frames.SEND, (offset + 1) * sends, b"x")
+    pipeline(broker, frames.COMMIT_OFFSET, [
+        {"consumerGroup": group, "topic": topic, "queueId": queue, "commitOffset": offset}
+        for group, own in reads.items() for topic in own for queue in range(QUEUES)])
+
+
+def processor_seconds(servers: Sequence[Server]) -> float:
+    threads = [path for server in servers for path in Path(f"/proc/{server.process.pid}/task").glob("*/schedstat")]
+    return sum(int(path.read_text().split()[0]) for path in threads) / 1e9
+
+
+def measure(name: str, cluster: Group, step: Callable[[], object], prepare: Callable[[], object]) -> dict[str, float]:
+    """Returns the median duration of a step, and the median processor time of the brokers during it."""
+    seconds, used = [], []
+    for _ in range(REPEATS):
+        prepare()
+        before, began = processor_seconds(cluster.brokers), time.monotonic()
+        step()
+        seconds.append(time.monotonic() - began)
+        used.append(processor_seconds(cluster.brokers) - before)
+    return {f"{name}_s": statistics.median(seconds), f"{name}_cpu_s": statistics.median(used)}
+
+
+def scrape(broker: Server, lags: int) -> None:
+    port = int(str(broker.keys["metricsPromExporterPort"]))
+    with contextlib.closing(http.client.HTTPConnection(broker.ip, port, TIMEOUT_SECONDS)) as connection:
+        connection.request("GET", "/metrics")
+        found = connection.getresponse().read().count(b"\nrocketmq_consumer_lag_messages{")
+    check(found >= lags, f"a scrape has only {found} of {lags} lags")
+
+
+def many_groups(directory: Path, count: int) -> dict[str, float]:
+    """Each consumer group has a lag of one in each queue of five topics."""
+    topics = [f"t{i}" for i in range(count * TOPICS_PER_GROUP // GROUPS_PER_TOPIC)]
+    stride = len(topics) // TOPICS_PER_GROUP
+    reads = {f"g{g}": [topics[(g + stride * k) % len(topics)] for k in range(TOPICS_PER_GROUP)] for g in range(count)}
+    cluster = Group("castor", str(directory), PATIENT, "1g", 3)
+    for broker in cluster.brokers:
+        broker.keys |= {"metricsExporterType": "PROM", "metricsPromExporterPort": free_ports(1)[0]}
+    with cluster:
+        master = cluster.master()
+        cluster.create_topic("Probe", 1)
+        fill(master, topics, reads, offset=1)
+        status = functools.partial(castor, "status", "-n", cluster.namesrv.address)
+
+        def outdate_lags() -> None:
+            """A new topic makes the broker read all lags again, so that no step profits from the one before."""
+            master.create_topic(f"new{time.monotonic_ns()}", 1)
+            time.sleep(0.5)
+
+        return (measure("status", cluster, status, outdate_lags)
+                | measure("scrape", cluster, lambda: scrape(master, count * TOPICS_PER_GROUP), outdate_lags)
+                | measure("delete", cluster, lambda: master.must(DELETE_TOPIC, topic=topics.pop()), outdate_lags))
+
+
+def returning_group(directory: Path, topic_count: int, deletions: int) -> dict[str, float]:
+    """Three replicas start after another broker group has deleted some of their consumer groups."""
+    topics = [f"t{i}" for i in range(topic_count)]
+    with Group("castor", str(directory), PATIENT, "1g", 3) as cluster:
+        replicas = list(cluster.brokers)
+        cluster.create_topic("Probe", 1)
+        other = cluster.add_broker(keys={"brokerName": "other", "enableControllerMode": "false", "brokerId": 0})
+        other.start()
+        wait("the other group", lambda: cluster.routed("other"))
+        other.must(frames.CREATE_GROUP, {"groupName": "Last"})
+        fill(cluster.master(), topics, {f"g{g}": [topics[g]] for g in range(deletions)}, offset=0)
+        other.must(DELETE_GROUP, groupName="Last")  # A change first takes over the news of the other groups.
+        master = cluster.master()
+        for broker in sorted(replicas, key=lambda replica: replica is master):
+            broker.terminate()
+        wait("the end of the route", lambda: not cluster.routed(BROKER_NAME))
+        for batch in batches(range(deletions), 8):
+            pipeline(other, DELETE_GROUP,
+                     [{"groupName": f"g{g}", "cleanOffset": "true", "castorScope": "cluster"} for g in batch])
+        began = time.monotonic()
+        start_all(*replicas)
+
+        def accepts() -> bool:
+            return cluster.master().call(frames.SEND, b"x", **MESSAGE, b="Probe", e=0, g=1).ok
+
+        wait("an acknowledged send", accepts, TIMEOUT_SECONDS, 0.02)
+        result = {"return_s": time.monotonic() - began, "return_cpu_s": processor_seconds(replicas)}
+        kept = cluster.master().call(frames.GROUPS_OF_TOPIC, topic=topics[0]).json()
+        check(kept == {"groupList": []}, f"the group serves before it has adopted the deletions: {kept}")
+        return result
+
+
+def at_both_sizes(run: Callable[..., dict[str, float]], *sizes: int) -> Callable[[Any], dict[str, float]]:
+    """Returns a load that adds the largest growth of a processor time to the figures of the full size."""
+
+    def load(steps: Any) -> dict[str, float]:
+        small = run(Path(steps.broker, "small"), *(size // GROWTH for size in sizes))
+        large = run(Path(steps.broker, "large"), *sizes)
+        return large | {"growth": max(large[key] / small[key] for key in large if key.endswith("_cpu_s"))}
+
+    return load
+
+
+def _row(name: str, title: str, load: str, key: str, floor: float, aim: float | None) -> Row:
+    unit = "times" if key == "growth" else "s"
+    return Row(f"definitions-{name}", title, unit, figure(load, key), (load,), False, against=None, floor=floor,
+               aim=aim)
+
+
+SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in ("many-groups", "returning-group")}
+LOADS = {
+    "many-groups": Load("many-groups", run=at_both_sizes(many_groups, GROUPS), quick=False),
+    "returning-group": Load("returning-group", run=at_both_sizes(returning_group, TOPICS, DELETIONS), quick=False),
+}
+ROWS = [
+    _row("status", "5,000 consumer groups: castor status", "many-groups", "status_s", 0.7, 0.2),
+    _row("scrape", "5,000 consumer groups: a scrape", "many-groups", "scrape_s", 0.7, 0.2),
+    _row("delete", "5,000 consumer groups: the deletion of a topic", "many-groups", "delete_s", 0.2, 0.02),
+    _row("groups-growth", "500 to 5,000 consumer groups: largest growth of these", "many-groups", "growth", 12, None),
+    _row("return", "1,000 missed deletions among 5,000 topics: start to a send", "returning-group", "return_s", 5, 1),
+    _row("return-growth", "the same: growth from a tenth of both", "returning-group", "growth", 12, None),
+]
