@@ -267,7 +267,7 @@ func TestFilterThatCannotBeEvaluatedIsVisible(t *testing.T) {
 		const expression = "price > 3"
 		b := startPopBroker(t, 1, "enablePropertyFilter", "true")
 		failures := func() string {
-			series, _ := b.metrics.Read("rocketmq_go_consumer_filter_failures_total")
+			series, _ := b.metrics.Reader()("rocketmq_go_consumer_filter_failures_total")
 			counts := map[string]float64{}
 			for _, s := range series {
 				counts[s.Labels[0]+" "+s.Labels[1]] = s.Value

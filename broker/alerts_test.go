@@ -57,7 +57,7 @@ func TestAlertsNeedNoExporter(t *testing.T) {
 	check.Equal(t, "conditions", b.client.conditions(),
 		"CastorDeadLetters G; CastorConsumerLagging G T; CastorTransactionsDiscarded T")
 
-	buckets, _ := b.metrics.Read("rocketmq_go_put_latency_seconds")
+	buckets, _ := b.metrics.Reader()("rocketmq_go_put_latency_seconds")
 	var bounds []string
 	for _, s := range buckets {
 		bounds = append(bounds, s.Labels[0])
@@ -66,7 +66,7 @@ func TestAlertsNeedNoExporter(t *testing.T) {
 	for _, r := range rules.Shipped(t) {
 		if r.Alert == adminext.RetentionHeld { // Only a full disk leads to its first metric.
 			for _, name := range r.Metrics() {
-				series, _ := b.metrics.Read(name)
+				series, _ := b.metrics.Reader()(name)
 				check.Equal(t, "the labels of "+name, len(series[0].Labels), 1)
 			}
 		}
@@ -134,7 +134,7 @@ func TestLagInSurvivorsHasAnAge(t *testing.T) {
 	b.client.beat(consumerBeat("c", "G", "T"))
 	b.commitOffset("G", "T", 0, 0)
 	b.time.wall.Add(int64(time.Minute))
-	ages, _ := b.metrics.Read("rocketmq_consumer_lag_latency_milliseconds")
+	ages, _ := b.metrics.Reader()("rocketmq_consumer_lag_latency_milliseconds")
 	if len(ages) != 1 || ages[0].Value < 60_000 {
 		t.Errorf("the ages are %v", ages)
 	}

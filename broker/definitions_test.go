@@ -228,9 +228,14 @@ func TestReturningGroupWaitsOnlySoLong(t *testing.T) {
 		b.restart()
 		began := time.Now()
 		b.client.refused(code.SendMessageV2, &header.SendMessageRequestV2{Topic: "T"}, "x",
-			code.ServiceNotAvailable, "waits up to 5s")
+			code.ServiceNotAvailable, "for 5s if none answers")
+		check.Equal(t, "ready", b.readiness.Ready() == nil, false)
+		for _, key := range []string{"notReady", "sendRefusal"} {
+			check.Equal(t, key, strings.Contains(b.gauges.Status()[key], "holds its clients"), true)
+		}
 		time.Sleep(time.Until(began.Add(reconcile.ReturnWait - time.Second)))
 		b.client.send("T", 0, "is held until the wait ends")
+		check.NoError(t, b.readiness.Ready())
 		check.Equal(t, "alert", b.reconciler.Unchecked(), true)
 		check.Equal(t, "peers", fmt.Sprint(b.reconciliation().Peers), "[{a true false no name server lists it}]")
 		a.start()

@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/castor-mq/castor/broker/internal/observe/alerts"
 	"github.com/castor-mq/castor/broker/internal/observe/metrics"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // Metric describes one metric of a broker.
@@ -40,6 +41,15 @@ var (
 // MetricsAddr returns the address on which metrics are served, or "" if they are off.
 func (b *Broker) MetricsAddr() string { return b.metrics.Addr() }
 
+// surveyBasis changes with the role, and whenever a group, a queue or a message of a survey may be gone.
+func (b *Broker) surveyBasis() any {
+	tables := b.store.State
+	return [...]any{
+		b.journal.Active(), b.store.MinPhyOffset(),
+		tables.Version(state.VersionTopics), tables.Version(state.VersionGroups),
+	}
+}
+
 // connectMetrics gives the exporter and the status table their sources.
 func (b *Broker) connectMetrics() {
 	lanes := b.server.Adapter.Lanes
@@ -64,11 +74,12 @@ func (b *Broker) connectMetrics() {
 		DeadLetters:    b.deadLetters,
 		Group:          b.group,
 		Account:        b.account,
+		Surveys:        b.inspector.Surveys,
 		Reconciler:     b.reconciler,
 		Compaction:     b.derived.compaction,
 		CompactedUse:   b.compactionLimits.Use,
 		Retirement:     b.derived.retirement,
 		Settings:       b.settings.Status,
 	}
-	b.alerts = alerts.NewWatch(b.clk, b.metrics.Read)
+	b.alerts = alerts.NewWatch(b.clk, b.metrics.Reader)
 }

@@ -162,6 +162,9 @@ func (b *Broker) createServices() error {
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Positions: b.progress,
 		Meta: b.meta, Sessions: b.sessions, Stats: b.stats,
 	}
+	b.inspector.Surveys = &inspect.Surveyor{
+		Clock: b.clk, Topics: b.inspector.ConsumedTopics, Positions: b.progress, Basis: b.surveyBasis,
+	}
 	b.account = &account.Reporter{
 		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics, HasLeft: b.sessions.HasLeft,
 	}
@@ -235,6 +238,7 @@ func (b *Broker) createClusterServices() (err error) {
 		Config: b.conf.Load, HA: b.ha, Log: b.log, Active: func() bool { return b.journal.Active() != nil },
 		Peers: b.Peers, Ask: readiness.AskWith(b.client), Abort: b.client.Abort, Dismiss: b.dismissClients,
 		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
+		Holds: func() error { return b.server.Gate.Check() },
 	})
 	b.names = registrar.New(registrar.Options{
 		Config: b.discovery.Config, Client: b.client, Clock: b.clk, Log: b.log,

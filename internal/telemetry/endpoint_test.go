@@ -104,6 +104,7 @@ func TestBatchesFormOneFamily(t *testing.T) {
 		}
 	}})
 	expect(t, e.MetricsAddr(), "/metrics?compat=other", 400, "exporter")
+	expect(t, e.MetricsAddr(), "/metrics?idle=other", 400, "omit")
 	text := expect(t, e.MetricsAddr(), "/metrics", 200, `zone="a"`)
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(strings.NewReader(text))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -27,6 +28,8 @@ type Export struct {
 	Pushed bool
 	// ExporterNames means that the scrape asks for the metrics of rocketmq-exporter too.
 	ExporterNames bool
+	// OmitsIdle means that the scrape wants no series of idle topics and consumer groups.
+	OmitsIdle bool
 
 	write func(*dto.MetricFamily) error // May modify the values of a batch, but not keep it.
 	err   error
@@ -155,4 +158,9 @@ func withLabels(own []*dto.LabelPair, constant map[string]string) []*dto.LabelPa
 	return all
 }
 
-func validText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+func validText(s string) string {
+	if utf8.ValidString(s) { // This is several times faster.
+		return s
+	}
+	return strings.ToValidUTF8(s, "\uFFFD")
+}

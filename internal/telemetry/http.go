@@ -98,6 +98,11 @@ func (e *Endpoint) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the only value of compat is exporter", http.StatusBadRequest)
 		return
 	}
+	idle := r.URL.Query().Get("idle")
+	if idle != "" && idle != "omit" {
+		http.Error(w, "the only value of idle is omit", http.StatusBadRequest)
+		return
+	}
 	if e.attached.Err() != nil {
 		http.Error(w, errStopping.Error(), http.StatusServiceUnavailable)
 		return
@@ -112,13 +117,13 @@ func (e *Endpoint) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	// A client that does not read must not delay the daemon's stop.
 	control := http.NewResponseController(w)
 	defer context.AfterFunc(e.attached, func() { _ = control.SetWriteDeadline(time.Now()) })()
-	if err := e.writeMetrics(w, r.Header, compat != ""); err != nil {
+	if err := e.writeMetrics(w, r.Header, &Export{ExporterNames: compat != "", OmitsIdle: idle != ""}); err != nil {
 		e.opts.Log.Warn("a scrape was not completed", zap.Error(err))
 		panic(http.ErrAbortHandler) // The client must not take a part for the whole.
 	}
 }
 
-func (e *Endpoint) writeMetrics(w http.ResponseWriter, request http.Header, exporterNames bool) (err error) {
+func (e *Endpoint) writeMetrics(w http.ResponseWriter, request http.Header, x *Export) (err error) {
 	format := expfmt.NewFormat(expfmt.TypeTextPlain)
 	openMetrics := strings.Contains(request.Get("Accept"), expfmt.OpenMetricsType)
 	if openMetrics {
@@ -133,7 +138,8 @@ func (e *Endpoint) writeMetrics(w http.ResponseWriter, request http.Header, expo
 		out = compressor
 	}
 	text := textEncoder{out: bufio.NewWriterSize(out, writeBufferSize), openMetrics: openMetrics}
-	if err := e.export(&Export{ExporterNames: exporterNames, write: text.encode}); err != nil {
+	x.write = text.encode
+	if err := e.export(x); err != nil {
 		return err
 	}
 	if openMetrics {
@@ -157,9 +163,17 @@ type textEncoder struct {
 	openMetrics bool
 	family      string // The name of the previous batch.
 	buffer      bytes.Buffer
+	samples     []byte
 }
 
 func (t *textEncoder) encode(batch *dto.MetricFamily) (err error) {
+	if batch.GetName() == t.family {
+		var ok bool
+		if t.samples, ok = appendSamples(t.samples[:0], batch, t.openMetrics); ok {
+			_, err = t.out.Write(t.samples)
+			return err
+		}
+	}
 	t.buffer.Reset()
 	if t.openMetrics {
 		_, err = expfmt.MetricFamilyToOpenMetrics(&t.buffer, batch)

@@ -31,30 +31,42 @@ func selects(s Selection, k Key) bool {
 	return (s.Group == "" || s.Group == k.Group) && (s.Topic == "" || s.Topic == k.Topic)
 }
 
-// expired returns the ranges that have expired before their groups' offsets have reached them.
-func (r *Reporter) expired(s Selection) map[Key]Skip {
+// Positions calls a function with the positions of groups in their topics.
+type Positions func(func(group, topic string, positions []kind.Position))
+
+// current reads the selected positions when it is called.
+func (r *Reporter) current(s Selection) Positions {
 	var only []string
 	if s.Group != "" {
 		only = []string{s.Group}
 	}
-	skips := map[Key]Skip{}
-	for group, topics := range r.Topics(only) {
-		for _, topic := range topics {
-			if rocketmq.IsSystemGroup(group) || !selects(s, Key{Group: group, Topic: topic}) ||
-				r.HasLeft(group, topic) {
-				continue
-			}
-			for _, p := range r.Progress(group, topic) {
-				skip := Skip{Reason: adminext.Retention, Open: true}
-				if p.Unlisted {
-					skip.Reason = adminext.RemovedQueue
-				}
-				if skip.Begin, skip.End = p.Expired(); skip.Begin < skip.End {
-					skips[Key{Group: group, Topic: topic, QueueID: p.QueueID}] = skip
+	return func(visit func(group, topic string, positions []kind.Position)) {
+		for group, topics := range r.Topics(only) {
+			for _, topic := range topics {
+				if selects(s, Key{Group: group, Topic: topic}) {
+					visit(group, topic, r.Progress(group, topic))
 				}
 			}
 		}
 	}
+}
+
+// expired returns the ranges that have expired before their groups' offsets have reached them.
+func (r *Reporter) expired(each Positions) map[Key]Skip {
+	skips := map[Key]Skip{}
+	each(func(group, topic string, positions []kind.Position) {
+		for i := range positions {
+			p := &positions[i]
+			skip := Skip{Reason: adminext.Retention, Open: true}
+			if p.Unlisted {
+				skip.Reason = adminext.RemovedQueue
+			}
+			skip.Begin, skip.End = p.Expired()
+			if skip.Begin < skip.End && !rocketmq.IsSystemGroup(group) && !r.HasLeft(group, topic) {
+				skips[Key{Group: group, Topic: topic, QueueID: p.QueueID}] = skip
+			}
+		}
+	})
 	return skips
 }
 
@@ -75,9 +87,14 @@ func (r *Reporter) ledgers(s Selection) map[Key]ledger {
 }
 
 // Missed returns the selected misses that nobody has dismissed, by group, topic, queue and offset.
-func (r *Reporter) Missed(s Selection) (list []adminext.Miss) {
+func (r *Reporter) Missed(s Selection) []adminext.Miss { return r.missed(s, r.current(s)) }
+
+// MissedAmong is Missed for all groups, whose positions have been read already.
+func (r *Reporter) MissedAmong(all Positions) []adminext.Miss { return r.missed(Selection{}, all) }
+
+func (r *Reporter) missed(s Selection, each Positions) (list []adminext.Miss) {
 	all := r.ledgers(s)
-	for k, skip := range r.expired(s) {
+	for k, skip := range r.expired(each) {
 		all[k] = all[k].with(skip)
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(all), compareKeys) {
@@ -109,7 +126,7 @@ func missOf(k Key, s Skip) adminext.Miss {
 func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 	b := r.Book
 	term := b.Journal.Active()
-	keys, expired := r.ledgers(s), r.expired(s)
+	keys, expired := r.ledgers(s), r.expired(r.current(s))
 	for k := range expired {
 		keys[k] = nil
 	}

@@ -187,7 +187,14 @@ func (c *Catalog) orderTime(before, after definition.Entry) int64 {
 
 func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent *recency) error {
 	spared := map[string]bool{} // It has the consumer groups whose offsets are ordered to be deleted.
+	doomed := newGroupBatch()
 	for _, n := range news {
+		if doomed.mustPrecede(n.Name, c.deps.Tables.OffsetsOfGroup(n.Name)) {
+			if err := c.deleteGroups(term, doomed.list, nil); err != nil {
+				return err
+			}
+			doomed = newGroupBatch()
+		}
 		before, after := c.heads(n)
 		// A group that joins keeps its offsets, and all else of a name that was created again.
 		purges, ends := after.Purges(before) && !recent.joins, after.Ends(before) && (!recent.joins || !after.Exists())
@@ -199,11 +206,13 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		}
 		hasData := len(c.deps.Tables.OffsetsOfGroup(n.Name)) > 0 || c.IsStored(message.RetryPrefix+n.Name)
 		if purges && hasData || ends && c.Exists(Entry{n.Name, true}) {
-			d := Deletion{Entry: Entry{n.Name, true}, WithOffsets: purges, AdoptedMs: c.orderTime(before, after)}
-			if err := c.deleteGroup(term, d, nil); err != nil {
-				return err
-			}
+			d := c.deletionOfGroup(n.Name, purges)
+			d.AdoptedMs = c.orderTime(before, after)
+			doomed.add(d)
 		}
+	}
+	if err := c.deleteGroups(term, doomed.list, nil); err != nil {
+		return err
 	}
 	c.groupMu.Lock()
 	b, err := c.deps.Book.Begin(term)

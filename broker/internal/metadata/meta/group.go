@@ -153,8 +153,8 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 	}
 	c.deletionMu.Lock()
 	defer c.deletionMu.Unlock()
-	d := Deletion{Entry: Entry{strings.Clone(name), true}, WithOffsets: withOffsets}
-	return c.deleteGroup(c.deps.Journal.Active(), d, func(b *definition.Batch) error {
+	term := c.deps.Journal.Active()
+	return c.deleteGroups(term, []Deletion{c.deletionOfGroup(strings.Clone(name), withOffsets)}, func(b *definition.Batch) error {
 		if !sharesGroup(name) {
 			return nil
 		}
@@ -168,20 +168,29 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 	})
 }
 
-// deleteGroup deletes a consumer group here. describe, which may be nil, adds the entries.
-func (c *Catalog) deleteGroup(term *journal.Term, d Deletion, describe func(*definition.Batch) error) error {
-	name, withOffsets := d.Name, d.WithOffsets
+func (c *Catalog) deletionOfGroup(name string, withOffsets bool) Deletion {
+	d := Deletion{Entry: Entry{name, true}, WithOffsets: withOffsets}
 	if withOffsets && name != "" {
 		d.Topics = c.retryTopicsOf(name)
 	}
-	if err := c.delete(term, []Deletion{d}, describe); err != nil {
+	return d
+}
+
+// deleteGroups deletes consumer groups here. describe, which may be nil, adds the entries.
+func (c *Catalog) deleteGroups(term *journal.Term, list []Deletion, describe func(*definition.Batch) error) error {
+	if len(list) == 0 {
+		return nil
+	}
+	if err := c.delete(term, list, describe); err != nil {
 		return err
 	}
-	c.Settle(withRetryTopic(name)...)
-	c.deps.Stats.ForgetGroup(name)
-	for _, l := range c.listeners {
-		if l.GroupDeleted != nil {
-			l.GroupDeleted(name, withOffsets)
+	for _, d := range list {
+		c.Settle(withRetryTopic(d.Name)...)
+		c.deps.Stats.ForgetGroup(d.Name)
+		for _, l := range c.listeners {
+			if l.GroupDeleted != nil {
+				l.GroupDeleted(d.Name, d.WithOffsets)
+			}
 		}
 	}
 	return nil

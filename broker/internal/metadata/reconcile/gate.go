@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"errors"
 	"sync/atomic"
 	"time"
 )
@@ -12,6 +13,17 @@ type Gate struct {
 
 // IsOpen reports whether requests may be served. It does not block or allocate.
 func (g *Gate) IsOpen() bool { return g.opened.Load() == nil }
+
+var errHeld = errors.New("the broker has just started, and holds its clients until it has the users and topics " +
+	"of the other broker groups")
+
+// Check returns an error while the gate is closed.
+func (g *Gate) Check() error {
+	if g.IsOpen() {
+		return nil
+	}
+	return errHeld
+}
 
 // Wait reports whether the gate opens within a time.
 func (g *Gate) Wait(limit time.Duration) bool {

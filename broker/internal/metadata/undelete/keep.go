@@ -39,6 +39,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 	if err := s.settle(term); err != nil {
 		return nil, err
 	}
+	var changes [][]state.Change
 	for _, d := range list {
 		e := &entry{subject: adminext.TopicSubject + d.Name}
 		e.TimeMs = cmp.Or(d.AdoptedMs, s.Clock.NowMs())
@@ -63,11 +64,9 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 		if len(c.rows) == 0 { // A light message queue has no rows, and cannot be restored.
 			continue
 		}
-		if err := s.write(term, e, c, replaced); err != nil {
-			return nil, err
-		}
+		changes = append(changes, append(s.finish(e, c), replaced...))
 	}
-	return nil, nil
+	return nil, s.write(term, changes...)
 }
 
 // firstStep returns the rows for a consumer group that has lost its configuration already.
@@ -117,10 +116,10 @@ func (s *Service) KeepEmptied(term *journal.Term, name string, topics []string) 
 		return nil
 	}
 	c.rows = s.Offsets.WithPositions(c.rows)
-	return s.write(term, e, c, nil)
+	return s.write(term, s.finish(e, c))
 }
 
-// describeTopic says where the messages of a topic are, and counts them in e. write closes the last range.
+// describeTopic says where the messages of a topic are, and counts them in e. finish closes the last range.
 func (s *Service) describeTopic(e *entry, name string) keptTopic {
 	t := keptTopic{Name: name, Ranges: s.Tables.Incarnation(name)}
 	var queues []*queue.Queue
@@ -154,8 +153,8 @@ func (s *Service) describeTopic(e *entry, name string) keptTopic {
 	return t
 }
 
-// write appends an entry, and then further changes. It does not wait for their confirmation.
-func (s *Service) write(term *journal.Term, e *entry, c content, further []state.Change) error {
+// finish completes an entry, and returns the changes that store it.
+func (s *Service) finish(e *entry, c content) []state.Change {
 	e.At = s.Store.Dispatched() // It is read last, so the ranges hold every message below the ends of the queues.
 	e.id = idAt(e.At)
 	for _, t := range c.topics {
@@ -170,12 +169,29 @@ func (s *Service) write(term *journal.Term, e *entry, c content, further []state
 		}
 	}
 	e.Offsets = int64(len(offsets))
+	return e.encode(c, s.pieceBytes())
+}
+
+func (s *Service) pieceBytes() int { return int(min(maxPieceBytes, s.CommitLog.SegmentSize()/8)) }
+
+// write appends the changes of entries. Small ones share a record. It does not wait for their confirmation.
+func (s *Service) write(term *journal.Term, entries ...[]state.Change) error {
+	if len(entries) == 0 {
+		return nil
+	}
 	defer s.changed.Store(true)
-	changes := append(e.encode(c, int(min(maxPieceBytes, s.CommitLog.SegmentSize()/8))), further...)
-	for pair := range slices.Chunk(changes, 2) {
-		if err := term.Propose(nil, pair...); err != nil {
-			return err
+	var record []byte
+	for _, changes := range entries {
+		for pair := range slices.Chunk(changes, 2) {
+			next := state.Append(nil, pair...)
+			if len(record) > 0 && len(record)+len(next) > s.pieceBytes() {
+				if err := term.ProposeBody(record, nil); err != nil {
+					return err
+				}
+				record = nil
+			}
+			record = state.Append(record, pair...)
 		}
 	}
-	return nil
+	return term.ProposeBody(record, nil)
 }

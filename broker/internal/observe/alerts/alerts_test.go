@@ -34,7 +34,7 @@ type fixture struct {
 
 func newFixture(initial values) *fixture {
 	f := &fixture{clock: clock.NewManual(time.Unix(1_700_000_010, 0)), values: values{}, asked: map[string]bool{}}
-	f.Watch = NewWatch(f.clock, f.read)
+	f.Watch = NewWatch(f.clock, func() Reader { return f.read })
 	f.set(initial)
 	return f
 }

@@ -31,7 +31,7 @@ type Reader func(metric string) (series []Series, complete bool)
 // Watch evaluates the rules. It is safe for concurrent use.
 type Watch struct {
 	clock clock.Clock
-	read  Reader
+	begin func() Reader
 
 	mu    sync.Mutex
 	past  map[string]map[string][]point // By metric and labels. Each belongs to one window.
@@ -44,9 +44,9 @@ type point struct {
 	value float64
 }
 
-// NewWatch returns a Watch that remembers nothing yet.
-func NewWatch(clk clock.Clock, read Reader) *Watch {
-	return &Watch{clock: clk, read: read, past: map[string]map[string][]point{}, since: map[string]time.Time{}}
+// NewWatch returns a Watch that remembers nothing yet. It calls begin once for each evaluation.
+func NewWatch(clk clock.Clock, begin func() Reader) *Watch {
+	return &Watch{clock: clk, begin: begin, past: map[string]map[string][]point{}, since: map[string]time.Time{}}
 }
 
 // Run samples the rules that depend on the past, until ctx ends.
@@ -64,7 +64,7 @@ func (w *Watch) Conditions() []adminext.Condition {
 }
 
 func (w *Watch) evaluate(rules []rule) (all []adminext.Condition) {
-	v := &view{Watch: w, now: w.clock.Now()}
+	v := &view{Watch: w, read: w.begin(), now: w.clock.Now()}
 	for _, r := range rules {
 		found := r.find(v, r.Rule)
 		if r.Exempts {
@@ -99,6 +99,7 @@ func (w *Watch) hasLasted(r rule, holds bool, now time.Time) bool {
 // view is what the rules of one evaluation read.
 type view struct {
 	*Watch
+	read       Reader
 	now        time.Time
 	incomplete bool
 }

@@ -46,6 +46,8 @@ type Service struct {
 	mu     sync.Mutex
 	epoch  time.Time // Times are measured from here, so that a step of the clock changes no rate.
 	groups map[string]*group
+	// surveyed is when the last measurement has begun. An older one would move groups backwards.
+	surveyed time.Time
 }
 
 // group is what the service remembers of a consumer group.
@@ -87,7 +89,7 @@ type position struct {
 // pass holds what is read once for all groups.
 type pass struct {
 	nowMs      int64
-	topics     map[string][]string // By group.
+	survey     *inspect.Survey
 	failures   map[string]int64
 	extendedMs map[[2]string]int64 // By group and topic.
 }
@@ -112,6 +114,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 	defer s.mu.Unlock()
 	if s.groups == nil {
 		s.groups, s.epoch = map[string]*group{}, s.Inspect.Clock.Now()
+		s.surveyed = s.epoch
 	}
 	state := s.Inspect.Tables
 	maps.DeleteFunc(s.groups, func(name string, _ *group) bool {
@@ -140,8 +143,8 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 			s.groups[name] = g
 		}
 		positions = positions[:0]
-		for _, topic := range s.topicsOf(config, p.topics[name]) {
-			positions = s.appendPositions(positions, name, topic)
+		for _, consumed := range s.topicsOf(config, p.survey.Of(name)) {
+			positions = appendPositions(positions, name, consumed)
 		}
 		g.update(p.nowMs, positions, p.failures[name])
 		if visit != nil {
@@ -151,11 +154,14 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 }
 
 func (s *Service) newPass(only []string) *pass {
-	p := &pass{
-		nowMs:    s.Inspect.Clock.Now().Sub(s.epoch).Milliseconds(),
-		topics:   s.Inspect.ConsumedTopics(only),
-		failures: map[string]int64{}, extendedMs: map[[2]string]int64{},
+	p := &pass{failures: map[string]int64{}, extendedMs: map[[2]string]int64{}}
+	if len(only) == 0 {
+		p.survey = s.Inspect.Surveys.Recent(s.surveyed)
+	} else {
+		p.survey = s.Inspect.Surveys.Exact(only)
 	}
+	s.surveyed = p.survey.Began
+	p.nowMs = s.surveyed.Sub(s.epoch).Milliseconds()
 	s.Inspect.Stats.EachGroup(func(c stats.Consumption) {
 		p.failures[c.Group] += max(c.SentBack, c.DeadLetters) // Most dead letters are sent back.
 	})
@@ -167,20 +173,27 @@ func (s *Service) newPass(only []string) *pass {
 }
 
 // topicsOf returns the sorted topics of a group's lag, and those to which it has only subscribed.
-func (s *Service) topicsOf(config *body.SubscriptionGroupConfig, consumed []string) []string {
+func (s *Service) topicsOf(config *body.SubscriptionGroupConfig, consumed []inspect.Consumed) []inspect.Consumed {
 	online := s.Inspect.Sessions.Group(config.GroupName)
 	if online == nil || online.Broadcasting() || meta.LiteGroupOf(config).Parent != "" {
 		return consumed
 	}
-	topics := slices.AppendSeq(consumed, maps.Keys(online.Settings().Subscriptions))
-	slices.Sort(topics)
-	return slices.Compact(topics)
+	topics := slices.Clone(consumed)
+	for topic := range online.Settings().Subscriptions {
+		if !slices.ContainsFunc(consumed, func(c inspect.Consumed) bool { return c.Topic == topic }) {
+			positions := s.Inspect.Positions(config.GroupName, topic)
+			topics = append(topics, inspect.Consumed{Topic: topic, Positions: positions})
+		}
+	}
+	slices.SortFunc(topics, func(a, b inspect.Consumed) int { return cmp.Compare(a.Topic, b.Topic) })
+	return topics
 }
 
-func (s *Service) appendPositions(list []position, group, topic string) []position {
+func appendPositions(list []position, group string, consumed inspect.Consumed) []position {
+	topic := consumed.Topic
 	source, _ := receipt.SplitTopic(group, topic)
 	retry := source != receipt.Original || topic == message.RetryPrefix+group
-	for _, p := range s.Inspect.Positions(group, topic) {
+	for _, p := range consumed.Positions {
 		if !p.Unlisted {
 			oldest, next, inFlight := p.Unconsumed()
 			list = append(list, position{Position: p, QueueBacklog: adminext.QueueBacklog{

@@ -40,6 +40,7 @@ type Service struct {
 	Sessions  *session.Registry
 	Stats     *stats.Recorder
 	Positions kind.ProgressFunc
+	Surveys   *Surveyor
 }
 
 func (s *Service) messageQueue(topic string, id int32) body.MessageQueue {

@@ -91,7 +91,7 @@ func (x *Exporter) Addr() string {
 
 func (x *Exporter) collect(out *telemetry.Export) {
 	s := x.newScrape(out)
-	s.out = out
+	s.out, s.omitsIdle = out, out.OmitsIdle
 	if (out.ExporterNames || s.Config().MetricsExporterCompat) && s.Journal.Active() != nil {
 		s.compat = newCompatView(x.sources, &x.clients)
 		for _, m := range Compat() {
@@ -109,18 +109,22 @@ func (x *Exporter) collect(out *telemetry.Export) {
 	}
 }
 
-// Read implements alerts.Reader, whatever metricsExporterType is. It must follow Connect.
-func (x *Exporter) Read(name string) (series []alerts.Series, complete bool) {
-	m, ok := byName()[name]
-	if !ok {
-		panic("no metric is named " + name)
+// Reader returns a reader of the metrics, whatever metricsExporterType is. Its calls share what they compute,
+// as the metrics of one scrape do. It must follow Connect.
+func (x *Exporter) Reader() alerts.Reader {
+	s := x.newScrape(nil)
+	return func(name string) (series []alerts.Series, complete bool) {
+		m, ok := byName()[name]
+		if !ok {
+			panic("no metric is named " + name)
+		}
+		var list seriesList
+		s.sink, s.series, s.unknown = &list, 0, 0
+		if !m.Grouped || s.HA.Replicated() {
+			m.Collect(s)
+		}
+		return list, s.omitted() == 0
 	}
-	var list seriesList
-	s := x.newScrape(&list)
-	if !m.Grouped || s.HA.Replicated() {
-		m.Collect(s)
-	}
-	return list, s.omitted() == 0
 }
 
 var byName = sync.OnceValue(func() map[string]Metric {

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -9,8 +8,10 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // ageLookupMs bounds the time that one scrape spends reading store times, which may be on disk.
@@ -83,29 +84,34 @@ func perLag(value func(lag) int64) func(*scrape) {
 	}
 }
 
-// consumerLags returns at most limit lags. Only a master reports them, so that a sum over all
-// brokers counts each message once. Unlike in Java, offline groups are included, because their lag
-// matters most.
-func consumerLags(s *Sources, limit int) (lags []lag) {
+// consumerLags returns at most one lag more than a metric has room for. Only a master reports them, so that
+// a sum over all brokers counts each message once. Unlike in Java, offline groups are included, because their
+// lag matters most.
+func (s *scrape) consumerLags() (lags []lag) {
 	if s.Journal.Active() == nil {
 		return nil
 	}
-	deadlineMs := s.Clock.NowMs() + ageLookupMs
+	survey, limit := s.survey(), s.maxSeries+1
+	ages := &messageAges{clock: s.Clock, deadlineMs: s.Clock.NowMs() + ageLookupMs, known: map[messagePlace]int64{}}
 	index := map[lagKey]int{}
-	add := func(group, topic string) {
+	add := func(group, topic string, rows []kind.Position) {
 		source, original := receipt.SplitTopic(group, topic)
-		rows, own := s.Progress(group, topic), topic == message.RetryPrefix+group
+		own := topic == message.RetryPrefix+group
 		// Java has no series for the retry topic of a group, so it has one only while it has lag.
-		if len(rows) == 0 || message.IsRetryTopic(original) &&
-			(!own || !slices.ContainsFunc(rows, func(p kind.Position) bool { return p.Remaining() > 0 })) {
+		if len(rows) == 0 || message.IsRetryTopic(original) && (!own || !slices.ContainsFunc(rows, hasLag)) {
+			return
+		}
+		if s.omitsIdle && !slices.ContainsFunc(rows, hasLag) {
 			return
 		}
 		key := lagKey{s.Meta.StatsName(group), s.Meta.StatsName(original), own || source != receipt.Original}
-		if _, listed := index[key]; !listed {
+		i, listed := index[key]
+		if !listed {
 			if len(lags) == limit {
 				return
 			}
-			index[key] = len(lags)
+			i = len(lags)
+			index[key] = i
 			lags = append(lags, lag{lagKey: key})
 		}
 		readsAhead, hasLeft := s.Sessions.Group(group).ReadsAhead(), s.Sessions.HasLeft(group, topic)
@@ -117,12 +123,12 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 				if hasLeft {
 					due = p.End
 				}
-				lags[index[key]].add(s, &p, due, deadlineMs)
+				lags[i].add(ages, &p, due)
 			} else if !p.InTransit && s.Meta.QueueMapping(topic) == nil {
 				if !p.Started {
 					p.Committed = p.Owed
 				}
-				lags[index[key]].unreadable += p.Remaining()
+				lags[i].unreadable += p.Remaining()
 			}
 		}
 	}
@@ -130,25 +136,27 @@ func consumerLags(s *Sources, limit int) (lags []lag) {
 	for _, k := range s.Lite.Table.Groups() { // These have had a client or an offset.
 		parents[k.Group] = k.Parent
 	}
-	topics := s.Account.Topics(nil)
-	for _, group := range slices.Sorted(maps.Keys(topics)) {
-		for _, topic := range topics[group] {
-			if meta.LiteGroupOf(s.Meta.Group(group)).Parent != topic || parents[group] == topic {
-				add(group, topic)
+	for _, group := range survey.Groups {
+		parent := meta.LiteGroupOf(s.Meta.Group(group)).Parent
+		for _, c := range survey.Of(group) {
+			if parent != c.Topic || parents[group] == c.Topic {
+				add(group, c.Topic, c.Positions)
 			}
 		}
 	}
 	return lags
 }
 
-func (l *lag) add(s *Sources, p *kind.Position, due, deadlineMs int64) {
+func hasLag(p kind.Position) bool { return p.Remaining() > 0 }
+
+func (l *lag) add(ages *messageAges, p *kind.Position, due int64) {
 	oldest, next, inFlight := p.Unconsumed()
 	l.inflight += inFlight
 	l.ready += p.End - next + p.Delayed
-	oldestMs := messageAgeMs(s, p, oldest, deadlineMs)
+	oldestMs := ages.ms(p, oldest)
 	nextMs := oldestMs
 	if next != oldest {
-		nextMs = messageAgeMs(s, p, next, deadlineMs)
+		nextMs = ages.ms(p, next)
 	}
 	l.unconsumedAgeMs = max(l.unconsumedAgeMs, oldestMs)
 	l.readyAgeMs = max(l.readyAgeMs, nextMs)
@@ -192,18 +200,38 @@ func collectOverdue(s *scrape) {
 	})
 }
 
-// messageAgeMs returns 0 at the end of a queue, and unknownAge if the message cannot be read or the
-// deadline has passed.
-func messageAgeMs(s *Sources, p *kind.Position, offset, deadlineMs int64) int64 {
-	nowMs := s.Clock.NowMs()
+// messageAges reads the age of a message once for all groups that stand at it.
+type messageAges struct {
+	clock      clock.Clock
+	deadlineMs int64
+	known      map[messagePlace]int64
+}
+
+type messagePlace struct {
+	queue  *queue.Queue
+	offset int64
+}
+
+// ms returns 0 at the end of a queue, and unknownAge if the message cannot be read or the deadline has passed.
+func (a *messageAges) ms(p *kind.Position, offset int64) int64 {
 	if offset >= p.End {
 		return 0
 	}
-	if nowMs > deadlineMs {
+	place := messagePlace{p.Queue, offset}
+	if ageMs, ok := a.known[place]; ok {
+		return ageMs
+	}
+	nowMs := a.clock.NowMs()
+	if nowMs > a.deadlineMs {
 		return unknownAge
 	}
-	if storedMs := p.StoredMs(p.Queue, offset); storedMs > 0 {
-		return max(nowMs-storedMs, 0) // Store times stay ahead after the clock is set back.
+	storedMs := p.StoredMs(p.Queue, offset)
+	if storedMs <= 0 {
+		return unknownAge
 	}
-	return unknownAge
+	ageMs := max(nowMs-storedMs, 0) // Store times stay ahead after the clock is set back.
+	if p.Queue != nil {
+		a.known[place] = ageMs
+	}
+	return ageMs
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/reconcile"
 	"github.com/castor-mq/castor/broker/internal/metadata/settings"
 	"github.com/castor-mq/castor/broker/internal/observe/gather"
+	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
 	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
@@ -101,6 +102,7 @@ type Sources struct {
 	Compaction   *compact.State
 	DeadLetters  *deadletter.Service
 	Account      *account.Reporter
+	Surveys      *inspect.Surveyor
 	Reconciler   *reconcile.Service
 	// CompactedUse returns the size of a compacted topic and its limit.
 	CompactedUse func(topic string) (size, limit int64)

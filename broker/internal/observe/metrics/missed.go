@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
@@ -86,7 +85,7 @@ func onMaster(collect func(*scrape)) func(*scrape) {
 func collectMissed(s *scrape) {
 	var order [][3]string
 	counts := map[[3]string]int64{}
-	for _, m := range s.Account.Missed(account.Selection{}) {
+	for _, m := range s.Account.MissedAmong(s.survey().Each) {
 		labels := [3]string{s.Meta.StatsName(m.Group), s.Meta.StatsName(m.Topic), string(m.Reason)}
 		if m.Group == adminext.EveryGroup {
 			continue

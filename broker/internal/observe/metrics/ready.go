@@ -1,6 +1,10 @@
 package metrics
 
-import "github.com/castor-mq/castor/broker/internal/replication/ha"
+import (
+	"cmp"
+
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
+)
 
 var readySection = section{status: readyStatus, metrics: []Metric{
 	{
@@ -16,7 +20,7 @@ var readySection = section{status: readyStatus, metrics: []Metric{
 }}
 
 func readyStatus(s *Sources, t statusTable) {
-	if err := s.Readiness.Trouble(); err != nil {
+	if err := cmp.Or(s.Readiness.Trouble(), s.Readiness.Holds()); err != nil {
 		t["notReady"] = err.Error()
 	}
 	if err := s.checkTail(); err != nil {

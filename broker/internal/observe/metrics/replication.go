@@ -22,8 +22,10 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_acknowledging", Type: gauge, Grouped: true,
-		Help:    "Whether this broker is an active master with enough replicas in sync to acknowledge sends.",
-		Collect: func(s *scrape) { s.addBool(s.Journal.Accepting() != nil && s.HA.Status().Enough) },
+		Help: "Whether this broker is an active master with enough replicas in sync to acknowledge sends.",
+		Collect: func(s *scrape) {
+			s.addBool(s.Journal.Accepting() != nil && s.HA.Status().Enough && s.Readiness.Holds() == nil)
+		},
 	},
 	{
 		Name: "rocketmq_go_master_epoch", Type: gauge, Grouped: true,
@@ -200,7 +202,7 @@ func replicationStatus(s *Sources, t statusTable) {
 			t.setInt("minInSyncZones", 1)
 		}
 	}
-	if err := cmp.Or(s.Store.Writeable(), s.HA.CheckSend()); err != nil && status.Master {
+	if err := cmp.Or(s.Store.Writeable(), s.HA.CheckSend(), s.Readiness.Holds()); err != nil && status.Master {
 		t["sendRefusal"] = err.Error()
 	}
 	if err := s.HA.CheckHealth(); err != nil {

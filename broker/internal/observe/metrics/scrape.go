@@ -4,10 +4,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/lite"
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
+	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -23,6 +25,7 @@ type scrape struct {
 	sink     sink // Is out, unless the series are read within the process.
 
 	// Each of these is computed once per scrape.
+	survey func() *inspect.Survey
 	lags   func() []lag
 	quotas func() []adminext.QuotaUse
 	lite   func() lite.Totals
@@ -30,6 +33,7 @@ type scrape struct {
 	timers func() *timer.Report
 
 	compat    *compatView // Nil unless the metrics of rocketmq-exporter are served.
+	omitsIdle bool        // Idle topics and groups get no series.
 	maxSeries int         // Series allowed for one name.
 	series    int         // Series offered for the current name.
 	unknown   int         // Series of the current name whose value could not be found in time.
@@ -49,7 +53,8 @@ func (x *Exporter) newScrape(to sink) *scrape {
 		report, _ := s.Timers.Report() // The service logs an unreadable index when it delivers.
 		return &report
 	})
-	s.lags = sync.OnceValue(func() []lag { return consumerLags(x.sources, s.maxSeries+1) })
+	s.survey = sync.OnceValue(func() *inspect.Survey { return s.Surveys.Recent(time.Time{}) })
+	s.lags = sync.OnceValue(s.consumerLags)
 	return s
 }
 
@@ -103,6 +108,7 @@ func (s *scrape) admit() bool {
 
 // isSystem returns the label is_system. Either name may be empty.
 func (s *scrape) isSystem(topic, group string) string {
-	systemGroup := strings.HasPrefix(strings.ToUpper(group), rocketmq.SystemGroupPrefix)
+	prefix := group[:min(len(group), len(rocketmq.SystemGroupPrefix))]
+	systemGroup := strings.EqualFold(prefix, rocketmq.SystemGroupPrefix)
 	return strconv.FormatBool(s.Meta.IsSystemTopic(topic) || systemGroup)
 }

@@ -69,7 +69,8 @@ func isGroupTopic(topic string) bool {
 func perTopic(emit func(s *scrape, sizes stats.Histogram, labels ...string)) func(*scrape) {
 	return func(s *scrape) {
 		s.Stats.EachTopic(func(topic string, kind stats.Kind, sizes stats.Histogram) {
-			if !isGroupTopic(topic) && topic != store.ScheduleTopic {
+			isOmitted := s.omitsIdle && s.Stats.IsTopicIdle(topic)
+			if !isGroupTopic(topic) && topic != store.ScheduleTopic && !isOmitted {
 				emit(s, sizes, topic, kind.String(), s.isSystem(topic, ""))
 			}
 		})
@@ -80,7 +81,8 @@ func perTopic(emit func(s *scrape, sizes stats.Histogram, labels ...string)) fun
 func perGroup(value func(stats.Consumption) int64) func(*scrape) {
 	return func(s *scrape) {
 		s.Stats.EachGroup(func(c stats.Consumption) {
-			if c.Messages > 0 && !isGroupTopic(c.Topic) {
+			isOmitted := s.omitsIdle && s.Stats.IsGroupIdle(c.Group, c.Topic)
+			if c.Messages > 0 && !isGroupTopic(c.Topic) && !isOmitted {
 				s.add(float64(value(c)), c.Topic, c.Group, s.isSystem(c.Topic, c.Group))
 			}
 		})

@@ -70,6 +70,14 @@ func (h *history) growth(nowMs int64, c count, value func(count) int64) (out [3]
 	return out
 }
 
+// isIdle reports whether a count has not grown for about an hour.
+func (h *history) isIdle(c count) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	hour := h.spans[1]
+	return len(hour) > 0 && hour[0].messages == c.messages
+}
+
 func messagesOf(c count) int64 { return c.messages }
 func bytesOf(c count) int64    { return c.bytes }
 

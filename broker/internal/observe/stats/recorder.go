@@ -212,6 +212,18 @@ func (s *Recorder) FilterFailed(group, topic string, messages int) {
 	}
 }
 
+// IsTopicIdle reports whether a topic has stored messages, but none for about an hour.
+func (s *Recorder) IsTopicIdle(topic string) bool {
+	row := s.topics.get(topic)
+	return row != nil && row.history.isIdle(row.count())
+}
+
+// IsGroupIdle is IsTopicIdle for the deliveries of a topic to a group.
+func (s *Recorder) IsGroupIdle(group, topic string) bool {
+	row := s.groups.get(groupTopic{group, topic})
+	return row != nil && row.pulledHistory.isIdle(row.pulled.count())
+}
+
 // ForgetTopic drops the counters of a deleted topic.
 func (s *Recorder) ForgetTopic(topic string) {
 	s.topics.forget(func(t string) bool { return t == topic })

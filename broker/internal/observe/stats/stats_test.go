@@ -183,3 +183,23 @@ func BenchmarkCounting(b *testing.B) {
 		}
 	})
 }
+
+func TestATopicIsIdleAfterAnHour(t *testing.T) {
+	s, at := New(clock.Real{}), int64(1_000_000_000)
+	s.Name = func(name string) string { return name }
+	idleAfter := func(minutes int) [2]bool {
+		for range 6 * minutes {
+			at += 10_000
+			s.sampleHistory(at)
+		}
+		return [2]bool{s.IsTopicIdle("T"), s.IsGroupIdle("G", "T")}
+	}
+	for range 2 {
+		s.Delivered("T", Normal, 10)
+		s.Pulled("G", "T", 1, 10)
+		got := [...][2]bool{idleAfter(0), idleAfter(49), idleAfter(22)}
+		if got != [...][2]bool{{}, {}, {true, true}} {
+			t.Fatalf("idle at once, after 49 minutes and after 71: %v", got)
+		}
+	}
+}

@@ -61,6 +61,8 @@ type Deps struct {
 	WriteDisk func()
 	// Exposed returns an error while this replica refuses clients for its weak protection. It may be nil.
 	Exposed func() error
+	// Holds returns an error while this broker holds the requests of its clients. It may be nil.
+	Holds func() error
 }
 
 // Monitor tracks the readiness of one broker. Its methods are safe for concurrent use.
@@ -185,12 +187,13 @@ func (m *Monitor) lastVerdict() error {
 // Ready returns the reason why the broker should get no clients, or nil.
 func (m *Monitor) Ready() error {
 	if m.joined.Load() {
-		return cmp.Or(m.exposed(), m.drained(), m.lastVerdict())
+		return cmp.Or(m.exposed(), m.drained(), m.lastVerdict(), m.Holds())
 	}
-	return cmp.Or(m.Trouble(), m.drained())
+	return cmp.Or(m.Trouble(), m.drained(), m.Holds())
 }
 
-// Trouble is Ready without patience: it also returns an error during a failover. A drain is no trouble.
+// Trouble is Ready without patience: it also returns an error during a failover. Neither a drain nor
+// Holds is trouble.
 func (m *Monitor) Trouble() error {
 	joinErr := m.checkJoined()
 	m.mu.Lock()
@@ -213,6 +216,14 @@ func (m *Monitor) exposed() error {
 		return nil
 	}
 	return m.deps.Exposed()
+}
+
+// Holds returns an error while the broker holds the requests of its clients.
+func (m *Monitor) Holds() error {
+	if m.deps.Holds == nil {
+		return nil
+	}
+	return m.deps.Holds()
 }
 
 // Dismissed returns the number of connections that have been dismissed.
