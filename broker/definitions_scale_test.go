@@ -113,6 +113,7 @@ func TestAScrapeCanOmitGroupsWithoutLag(t *testing.T) {
 		text := string(check.Must(io.ReadAll(response.Body)))
 		check.NoError(t, response.Body.Close())
 		http.DefaultClient.CloseIdleConnections()
-		check.Equal(t, query, fmt.Sprint(strings.Contains(text, `"Idle"`), strings.Contains(text, `"Behind"`)), want)
+		hasLag := func(group string) bool { return strings.Contains(text, `"`+group+`",is_retry=`) }
+		check.Equal(t, query, fmt.Sprint(hasLag("Idle"), hasLag("Behind")), want)
 	}
 }

@@ -22,7 +22,7 @@ from tests.lib.servers import Server, start_all
 GROUPS, TOPICS_PER_GROUP, GROUPS_PER_TOPIC, QUEUES = 5000, 5, 50, 8
 TOPICS, DELETIONS = 5000, 1000
 GROWTH, REPEATS, BATCH, TIMEOUT_SECONDS = 10, 3, 250, 300
-DELETE_GROUP, DELETE_TOPIC = 207, 215
+HEARTBEAT, DELETE_GROUP, DELETE_TOPIC = 34, 207, 215
 MESSAGE = {"a": "castor-bench", "c": "TBW102", "d": QUEUES, "f": 0, "h": 0}
 PATIENT = {**SMALL_SEGMENTS, "controllerHeartBeatTimeoutMills": 10_000, "watchdogTimeoutMillis": 10_000}
 
@@ -36,6 +36,13 @@ def pipeline(broker: Server, code: int, requests: Sequence[frames.Fields], body:
         frames.pipeline(broker.port, code, batch, body, TIMEOUT_SECONDS)
 
 
+def heartbeat(reads: dict[str, list[str]]) -> bytes:
+    consumers = [{"groupName": group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING",
+                  "subscriptionDataSet": [{"topic": t, "subString": "*", "subVersion": 1} for t in topics]}
+                 for group, topics in reads.items()]
+    return json.dumps({"clientID": "setup", "consumerDataSet": consumers}).encode()
+
+
 def fill(broker: Server, topics: Sequence[str], reads: dict[str, list[str]], offset: int) -> None:
     """Creates the topics, and consumer groups with their retry topics and an offset in each queue that they read."""
     queues = dict.fromkeys(topics, QUEUES) | {f"%RETRY%{group}": 1 for group in reads}
@@ -45,6 +52,8 @@ def fill(broker: Server, topics: Sequence[str], reads: dict[str, list[str]], off
     for names in batches(list(reads)):
         configs = [{"groupName": group} for group in names]
         frames.pipeline(broker.port, frames.CREATE_GROUPS, [{}], json.dumps({"groupConfigList": configs}).encode())
+    for names in batches(list(reads), 100):
+        frames.pipeline(broker.port, HEARTBEAT, [{}], heartbeat({group: reads[group] for group in names}))
     if offset:
         message = MESSAGE | {"g": int(time.time() * 1000)}
         sends = [message | {"b": topic, "e": queue} for topic in topics for queue in range(QUEUES)]

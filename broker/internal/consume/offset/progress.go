@@ -3,7 +3,6 @@ package offset
 import (
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
@@ -19,8 +18,8 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 		if config == nil {
 			return nil
 		}
-		known := sync.OnceValue(func() bool { return message.IsRetryTopic(topic) || s.reads(group, topic) })
-		starts := sync.OnceValue(func() map[int32]int64 { return s.starts(group, topic) })
+		var starts map[int32]int64
+		var known, hasStarts bool
 		add := func(id int32) {
 			k := Key{Group: group, Topic: topic, QueueID: id}
 			r := s.readingOf(k)
@@ -30,7 +29,11 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 			}
 			p.Committed, p.Started = s.Stored(k)
 			if p.Owed = p.Committed; !p.Started {
-				if p.Owed = starts()[id]; !known() {
+				if !hasStarts {
+					known = message.IsRetryTopic(topic) || s.reads(group, topic)
+					starts, hasStarts = s.starts(group, topic), true
+				}
+				if p.Owed = starts[id]; !known {
 					p.Owed = math.MaxInt64
 				}
 			}

@@ -24,6 +24,8 @@ type Survey struct {
 	Began time.Time
 	// Groups is sorted.
 	Groups []string
+	// Pairs counts the topics of all groups.
+	Pairs int
 
 	topics  map[string][]Consumed
 	size    int
@@ -71,13 +73,15 @@ func (s *Surveyor) Exact(only []string) *Survey {
 	topics := s.Topics(only)
 	v.Groups = slices.Sorted(maps.Keys(topics))
 	v.topics = make(map[string][]Consumed, len(topics))
-	for group, names := range topics {
+	for _, group := range v.Groups {
+		names := topics[group]
 		list := make([]Consumed, len(names))
 		for i, topic := range names {
 			list[i] = Consumed{topic, s.Positions(group, topic)}
 			v.size += len(list[i].Positions)
 		}
 		v.topics[group] = list
+		v.Pairs += len(list)
 	}
 	return v
 }

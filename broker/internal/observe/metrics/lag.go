@@ -26,27 +26,27 @@ var lagSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_consumer_lag_messages", Type: gauge, Labels: lagLabels,
 		Help:    "Messages that a consumer group can still consume, filtered ones included.",
-		Collect: perLag(func(l lag) int64 { return l.inflight + l.ready }),
+		Collect: perLag(func(l *lag) int64 { return l.inflight + l.ready }),
 	},
 	{
 		Name: "rocketmq_consumer_lag_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
 		Help:    "Age of the oldest message that a consumer group has not consumed, 0 if there is none.",
-		Collect: perLag(func(l lag) int64 { return l.unconsumedAgeMs }),
+		Collect: perLag(func(l *lag) int64 { return l.unconsumedAgeMs }),
 	},
 	{
 		Name: "rocketmq_consumer_inflight_messages", Type: gauge, Labels: lagLabels,
 		Help:    "Messages that a consumer group has pulled or popped but not consumed.",
-		Collect: perLag(func(l lag) int64 { return l.inflight }),
+		Collect: perLag(func(l *lag) int64 { return l.inflight }),
 	},
 	{
 		Name: "rocketmq_consumer_queueing_latency", Type: gauge, Unit: "milliseconds", Labels: lagLabels,
 		Help:    "Age of the oldest message that a consumer group has not pulled, 0 if there is none.",
-		Collect: perLag(func(l lag) int64 { return l.readyAgeMs }),
+		Collect: perLag(func(l *lag) int64 { return l.readyAgeMs }),
 	},
 	{
 		Name: "rocketmq_consumer_ready_messages", Type: gauge, Labels: lagLabels,
 		Help:    "Messages that a consumer group has not pulled.",
-		Collect: perLag(func(l lag) int64 { return l.ready }),
+		Collect: perLag(func(l *lag) int64 { return l.ready }),
 	},
 	{
 		Name: "rocketmq_go_consumer_overdue_seconds", Type: gauge,
@@ -60,11 +60,12 @@ var lagSection = section{metrics: []Metric{
 // lag is the backlog of one group in one topic.
 type lag struct {
 	lagKey
-	inflight                    int64 // Pulled, but not consumed.
-	ready                       int64 // Not pulled.
-	unreadable                  int64 // In queues beyond the read queues. They are no lag.
-	unconsumedAgeMs, readyAgeMs int64 // Either may be unknownAge.
-	dueAgeMs                    int64 // See kind.Position.Due. It may be unknownAge too.
+	labels                      [4]string // The values of lagLabels.
+	inflight                    int64     // Pulled, but not consumed.
+	ready                       int64     // Not pulled.
+	unreadable                  int64     // In queues beyond the read queues. They are no lag.
+	unconsumedAgeMs, readyAgeMs int64     // Either may be unknownAge.
+	dueAgeMs                    int64     // See kind.Position.Due. It may be unknownAge too, and covers the topic's retries.
 }
 
 type lagKey struct {
@@ -72,14 +73,15 @@ type lagKey struct {
 	retry        bool // The messages are in the POP retry topics of the topic, or it is a retry topic.
 }
 
-func perLag(value func(lag) int64) func(*scrape) {
+func perLag(value func(*lag) int64) func(*scrape) {
 	return func(s *scrape) {
-		for _, l := range s.lags() {
-			if value(l) == unknownAge {
+		lags := s.lags()
+		for i := range lags {
+			if v := value(&lags[i]); v == unknownAge {
 				s.unknown++
-				continue
+			} else {
+				s.add(float64(v), lags[i].labels[:]...)
 			}
-			s.add(float64(value(l)), l.group, l.topic, strconv.FormatBool(l.retry), s.isSystem(l.topic, l.group))
 		}
 	}
 }
@@ -87,50 +89,15 @@ func perLag(value func(lag) int64) func(*scrape) {
 // consumerLags returns at most one lag more than a metric has room for. Only a master reports them, so that
 // a sum over all brokers counts each message once. Unlike in Java, offline groups are included, because their
 // lag matters most.
-func (s *scrape) consumerLags() (lags []lag) {
+func (s *scrape) consumerLags() []lag {
 	if s.Journal.Active() == nil {
 		return nil
 	}
-	survey, limit := s.survey(), s.maxSeries+1
-	ages := &messageAges{clock: s.Clock, deadlineMs: s.Clock.NowMs() + ageLookupMs, known: map[messagePlace]int64{}}
-	index := map[lagKey]int{}
-	add := func(group, topic string, rows []kind.Position) {
-		source, original := receipt.SplitTopic(group, topic)
-		own := topic == message.RetryPrefix+group
-		// Java has no series for the retry topic of a group, so it has one only while it has lag.
-		if len(rows) == 0 || message.IsRetryTopic(original) && (!own || !slices.ContainsFunc(rows, hasLag)) {
-			return
-		}
-		if s.omitsIdle && !slices.ContainsFunc(rows, hasLag) {
-			return
-		}
-		key := lagKey{s.Meta.StatsName(group), s.Meta.StatsName(original), own || source != receipt.Original}
-		i, listed := index[key]
-		if !listed {
-			if len(lags) == limit {
-				return
-			}
-			i = len(lags)
-			index[key] = i
-			lags = append(lags, lag{lagKey: key})
-		}
-		readsAhead, hasLeft := s.Sessions.Group(group).ReadsAhead(), s.Sessions.HasLeft(group, topic)
-		hasStopped := s.Sessions.Absence(group) == session.Stopped
-		for _, p := range rows {
-			if !p.Unlisted {
-				keepsOffsetElsewhere := hasStopped && p.Committed == 0
-				due := p.Due(readsAhead || keepsOffsetElsewhere)
-				if hasLeft {
-					due = p.End
-				}
-				lags[i].add(ages, &p, due)
-			} else if !p.InTransit && s.Meta.QueueMapping(topic) == nil {
-				if !p.Started {
-					p.Committed = p.Owed
-				}
-				lags[i].unreadable += p.Remaining()
-			}
-		}
+	survey := s.survey()
+	size := min(survey.Pairs, s.maxSeries+1)
+	t := &lagTable{
+		scrape: s, list: make([]lag, 0, size), index: make(map[lagKey]int, size),
+		ages: messageAges{s.Clock, s.Clock.NowMs() + ageLookupMs, map[messagePlace]int64{}},
 	}
 	parents := map[string]string{}
 	for _, k := range s.Lite.Table.Groups() { // These have had a client or an offset.
@@ -138,13 +105,82 @@ func (s *scrape) consumerLags() (lags []lag) {
 	}
 	for _, group := range survey.Groups {
 		parent := meta.LiteGroupOf(s.Meta.Group(group)).Parent
+		hasStopped := s.Sessions.Absence(group) == session.Stopped
 		for _, c := range survey.Of(group) {
 			if parent != c.Topic || parents[group] == c.Topic {
-				add(group, c.Topic, c.Positions)
+				t.addTopic(group, c.Topic, c.Positions, hasStopped)
 			}
 		}
 	}
-	return lags
+	t.joinRetries()
+	return t.list
+}
+
+// lagTable sums up positions.
+type lagTable struct {
+	*scrape
+	list  []lag
+	index map[lagKey]int
+	ages  messageAges
+}
+
+func (t *lagTable) addTopic(group, topic string, rows []kind.Position, hasStopped bool) {
+	source, original := receipt.SplitTopic(group, topic)
+	own, isBehind := topic == message.RetryPrefix+group, slices.ContainsFunc(rows, hasLag)
+	// Java has no series for the retry topic of a group, so it has one only while it has lag.
+	isHiddenRetry := message.IsRetryTopic(original) && (!own || !isBehind)
+	if len(rows) == 0 || isHiddenRetry || t.omitsIdle && !isBehind {
+		return
+	}
+	l := t.row(lagKey{t.Meta.StatsName(group), t.Meta.StatsName(original), own || source != receipt.Original})
+	if l == nil {
+		return
+	}
+	readsAhead := t.Sessions.Group(group).ReadsAhead()
+	hasLeft := isBehind && t.Sessions.HasLeft(group, topic)
+	for _, p := range rows {
+		if !p.Unlisted {
+			keepsOffsetElsewhere := hasStopped && p.Committed == 0
+			due := p.Due(readsAhead || keepsOffsetElsewhere)
+			if hasLeft {
+				due = p.End
+			}
+			l.add(&t.ages, &p, due)
+		} else if !p.InTransit && t.Meta.QueueMapping(topic) == nil {
+			if !p.Started {
+				p.Committed = p.Owed
+			}
+			l.unreadable += p.Remaining()
+		}
+	}
+}
+
+// row returns the lag of a key, or nil if the table is full.
+func (t *lagTable) row(k lagKey) *lag {
+	i, listed := t.index[k]
+	if !listed {
+		if i = len(t.list); i > t.maxSeries {
+			return nil
+		}
+		t.index[k] = i
+		labels := [...]string{k.group, k.topic, strconv.FormatBool(k.retry), t.isSystem(k.topic, k.group)}
+		t.list = append(t.list, lag{lagKey: k, labels: labels})
+	}
+	return &t.list[i]
+}
+
+// joinRetries leaves one due age for a topic and its retries.
+func (t *lagTable) joinRetries() {
+	for i := range t.list {
+		retries := &t.list[i]
+		if !retries.retry {
+			continue
+		}
+		if j, listed := t.index[lagKey{retries.group, retries.topic, false}]; listed {
+			t.list[j].dueAgeMs = max(t.list[j].dueAgeMs, retries.dueAgeMs)
+			retries.dueAgeMs = 0
+		}
+	}
 }
 
 func hasLag(p kind.Position) bool { return p.Remaining() > 0 }
@@ -171,27 +207,22 @@ func (l *lag) add(ages *messageAges, p *kind.Position, due int64) {
 // eachDue calls f with the age of the oldest due message of each group and topic that has one. The retries
 // of a topic count with it.
 func (s *scrape) eachDue(f func(group, topic string, ageMs int64)) {
-	oldest := map[[2]string]int64{}
-	var order [][2]string
 	for _, l := range s.lags() {
-		k := [2]string{l.group, l.topic}
-		if l.dueAgeMs == 0 {
-			continue
+		if l.dueAgeMs != 0 {
+			f(l.group, l.topic, l.dueAgeMs)
 		}
-		if oldest[k] == 0 {
-			order = append(order, k)
-		}
-		oldest[k] = max(oldest[k], l.dueAgeMs)
-	}
-	for _, k := range order {
-		f(k[0], k[1], oldest[k])
 	}
 }
 
 func collectOverdue(s *scrape) {
+	var judged string // The lags are sorted by group.
+	var mayLag bool
 	s.eachDue(func(group, topic string, ageMs int64) {
+		if group != judged {
+			judged, mayLag = group, s.Sessions.MayLag(group)
+		}
 		switch {
-		case s.isSystem(topic, group) == "true", s.Sessions.MayLag(group):
+		case mayLag, s.isSystem(topic, group) == "true":
 		case ageMs == unknownAge:
 			s.unknown++
 		default:
