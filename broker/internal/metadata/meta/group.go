@@ -154,7 +154,8 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 	c.deletionMu.Lock()
 	defer c.deletionMu.Unlock()
 	term := c.deps.Journal.Active()
-	return c.deleteGroups(term, []Deletion{c.deletionOfGroup(strings.Clone(name), withOffsets)}, func(b *definition.Batch) error {
+	d := c.deletionOfGroup(strings.Clone(name), withOffsets)
+	return c.deleteGroups(term, []Deletion{d}, func(b *definition.Batch) error {
 		if !sharesGroup(name) {
 			return nil
 		}

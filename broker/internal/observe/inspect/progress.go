@@ -61,8 +61,9 @@ func (s *Service) completeTopics(config *body.SubscriptionGroupConfig, topics []
 	retries := []string{message.RetryPrefix + group}
 	for _, topic := range topics {
 		// The first form is also the retry topic of the group with that name, if there is one.
-		if s.Meta.Group(group+"_"+topic) == nil {
-			retries = append(retries, receipt.RetryV1.Topic(group, topic))
+		first := receipt.RetryV1.Topic(group, topic)
+		if s.Meta.Topic(first) != nil && s.Meta.Group(group+"_"+topic) == nil {
+			retries = append(retries, first)
 		}
 		retries = append(retries, receipt.RetryV2.Topic(group, topic))
 	}

@@ -65,7 +65,7 @@ type lag struct {
 	ready                       int64     // Not pulled.
 	unreadable                  int64     // In queues beyond the read queues. They are no lag.
 	unconsumedAgeMs, readyAgeMs int64     // Either may be unknownAge.
-	dueAgeMs                    int64     // See kind.Position.Due. It may be unknownAge too, and covers the topic's retries.
+	dueAgeMs                    int64     // See kind.Position.Due. It may be unknownAge too.
 }
 
 type lagKey struct {
@@ -169,7 +169,7 @@ func (t *lagTable) row(k lagKey) *lag {
 	return &t.list[i]
 }
 
-// joinRetries leaves one due age for a topic and its retries.
+// joinRetries moves the due age of retries to the lag of their topic, if that has one.
 func (t *lagTable) joinRetries() {
 	for i := range t.list {
 		retries := &t.list[i]
