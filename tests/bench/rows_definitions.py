@@ -22,7 +22,7 @@ from tests.lib.servers import Server, start_all
 GROUPS, TOPICS_PER_GROUP, GROUPS_PER_TOPIC, QUEUES = 5000, 5, 50, 8
 TOPICS, DELETIONS = 5000, 1000
 GROWTH, REPEATS, BATCH, TIMEOUT_SECONDS = 10, 3, 250, 300
-HEARTBEAT, DELETE_GROUP, DELETE_TOPIC = 34, 207, 215
+HEARTBEAT, MEMBERS_CHANGED, DELETE_GROUP, DELETE_TOPIC = 34, 40, 207, 215
 MESSAGE = {"a": "castor-bench", "c": "TBW102", "d": QUEUES, "f": 0, "h": 0}
 PATIENT = {**SMALL_SEGMENTS, "controllerHeartBeatTimeoutMills": 10_000, "watchdogTimeoutMillis": 10_000}
 
@@ -53,7 +53,8 @@ def fill(broker: Server, topics: Sequence[str], reads: dict[str, list[str]], off
         configs = [{"groupName": group} for group in names]
         frames.pipeline(broker.port, frames.CREATE_GROUPS, [{}], json.dumps({"groupConfigList": configs}).encode())
     for names in batches(list(reads), 100):
-        frames.pipeline(broker.port, HEARTBEAT, [{}], heartbeat({group: reads[group] for group in names}))
+        reply = broker.call(HEARTBEAT, heartbeat({group: reads[group] for group in names}))
+        check(reply.ok or reply.code == MEMBERS_CHANGED, reply)  # The broker's notice can precede its answer.
     if offset:
         message = MESSAGE | {"g": int(time.time() * 1000)}
         sends = [message | {"b": topic, "e": queue} for topic in topics for queue in range(QUEUES)]
