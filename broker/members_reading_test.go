@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/cluster/heartbeat"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -72,6 +74,75 @@ func TestWiderMemberThatNeverPopsHoldsUpNobody(t *testing.T) {
 		b.client.sendTagged("refunded paid")
 		check.Equal(t, "behind another tag", listener.popTags("paid"), "[paid]")
 		check.Equal(t, "missed and alerts", b.client.missed()+b.client.conditions(), "")
+	})
+}
+
+// beatAsSimple is a proxy's heartbeat for a simple consumer of all tags.
+func (p *peer) beatAsSimple(uncalled bool) *peer {
+	d, h := pushBeat("simple", "T", "*"), rocketmq.WithFields(nil)
+	d.ConsumerDataSet[0].ConsumeType = body.ConsumePop
+	if uncalled {
+		h = rocketmq.WithFields(nil, heartbeat.UncalledField, "true")
+	}
+	p.ok(code.HeartBeat, h, d)
+	return p
+}
+
+func TestUncalledSimpleConsumerIsNeverAwaited(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.connect().beatAsSimple(true)
+		listener := b.memberOfType(body.ConsumePop, "listener", "T", "paid")
+		for _, when := range []string{"at first", "after a restart"} {
+			b.connect().beatAsSimple(true)
+			b.client.sendTagged("refunded paid")
+			check.Equal(t, when, listener.popTags("paid"), "[paid]")
+			check.Equal(t, "missed and alerts", b.client.missed()+b.client.conditions(), "")
+			time.Sleep(time.Second)
+			b.restart()
+			listener = b.memberOfType(body.ConsumePop, "listener", "T", "paid")
+		}
+	})
+}
+
+func TestSimpleConsumerIsAwaitedFromItsFirstReceive(t *testing.T) {
+	for name, receive := range map[string]func(simple *peer){
+		"from another broker group": func(p *peer) { p.beatAsSimple(false) },
+		"through another proxy":     func(p *peer) { p.b.connect().popTags("*") },
+		"and an older heartbeat":    func(p *peer) { p.beatAsSimple(false).beatAsSimple(true) },
+		"and a new proxy and master": func(p *peer) {
+			p.beatAsSimple(false)
+			time.Sleep(time.Second)
+			p.b.restart()
+			p.b.connect().beatAsSimple(true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startPopBroker(t, 1)
+				b.memberOfType(body.ConsumePop, "listener", "T", "paid")
+				receive(b.connect().beatAsSimple(true))
+				listener := b.memberOfType(body.ConsumePop, "listener", "T", "paid")
+				b.client.sendTagged("refunded paid")
+				check.Equal(t, "at the refund", listener.popTags("paid"), "[]")
+			})
+		})
+	}
+}
+
+func TestWiderMemberIsAwaitedAfterItsProxyHasLostIt(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		wide := b.memberOfType(body.ConsumePop, "wide", "T", "*")
+		listener := b.memberOfType(body.ConsumePop, "listener", "T", "paid")
+		wide.popTags("*")
+		lost := &lostClient{}
+		lost.ClientID, lost.ConsumerGroup = "wide", "G"
+		wide.ok(code.UnregisterClient, lost, nil)
+		b.client.sendTagged("refunded paid")
+		check.Equal(t, "at the refund", listener.popTags("paid"), "[]")
+		time.Sleep(36 * time.Second)
+		check.Equal(t, "later", listener.popTags("paid"), "[paid]")
 	})
 }
 

@@ -39,6 +39,8 @@ type Call struct {
 	// MayCompute allows the operation to apply a costly filter. Without it, such an operation returns
 	// ErrCostlyRead.
 	MayCompute bool
+	// Uncalled marks the heartbeat of a consumer that has never asked its proxy for messages.
+	Uncalled bool
 }
 
 // Owner returns to whom the call is accounted.

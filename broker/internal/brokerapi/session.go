@@ -52,8 +52,9 @@ type Sessions interface {
 	// Heartbeat joins or refreshes the groups in data, of which it takes ownership. It reports
 	// whether the client must include its subscriptions in the next heartbeat.
 	Heartbeat(call Call, data *body.HeartbeatData) (resend bool, err error)
-	// NoteGoodbye precedes Unregister if the consumer itself has asked to leave its group.
-	NoteGoodbye(s Session, consumerGroup string)
+	// NoteDeparture precedes Unregister. goodbye means that the consumer itself has asked to leave its
+	// group. Otherwise its proxy has lost it.
+	NoteDeparture(s Session, consumerGroup string, goodbye bool)
 	// Unregister removes a session from the named groups. Either name may be empty.
 	Unregister(s Session, producerGroup, consumerGroup string)
 	// Disconnect removes a closed session from all groups.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/cluster/heartbeat"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -24,7 +25,9 @@ func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatReque
 	if err := fastjson.Unmarshal(r.Body, &data); err != nil {
 		return fmt.Errorf("heartbeat: %w", err)
 	}
-	resend, err := x.Sessions.Heartbeat(x.Call(r), &data)
+	call := x.Call(r)
+	_, call.Uncalled = r.Ext(heartbeat.UncalledField)
+	resend, err := x.Sessions.Heartbeat(call, &data)
 	if err != nil {
 		return x.Finish(r, err, nil)
 	}
@@ -33,9 +36,8 @@ func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatReque
 
 // Unregister serves UNREGISTER_CLIENT.
 func (x *ClientHandlers) Unregister(r *remoting.Request, h *header.UnregisterClientRequest) error {
-	if _, lost := r.Ext(adminext.LostClientField); !lost {
-		x.Sessions.NoteGoodbye(SessionOf(r.Conn), h.ConsumerGroup)
-	}
+	_, lost := r.Ext(adminext.LostClientField)
+	x.Sessions.NoteDeparture(SessionOf(r.Conn), h.ConsumerGroup, !lost)
 	x.Sessions.Unregister(SessionOf(r.Conn), h.ProducerGroup, h.ConsumerGroup)
 	return r.OK(nil, nil)
 }

@@ -94,6 +94,7 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 	}
 	defer client.release()
 	defer context.AfterFunc(client.ctx, cancel)()
+	client.noteReceive()
 	list, err := s.popAny(c, client, p, req)
 	if err != nil {
 		return err

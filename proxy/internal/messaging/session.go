@@ -29,6 +29,7 @@ type session struct {
 	cancel  context.CancelFunc
 	channel atomic.Pointer[channel] // The newest registration, while it lasts.
 	lite    liteMember
+	called  atomic.Bool // The client has asked for messages.
 
 	mu       sync.Mutex
 	calls    int

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/cluster/heartbeat"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -57,6 +59,7 @@ type channel struct {
 	timer     *time.Timer // Runs register.
 	left      bool
 	profile   *profile
+	client    *session          // Set with the first profile of a stream.
 	sentTo    []string          // Topics of transactions, which the settings need not list.
 	answered  [md5.Size]byte    // The digest of the last settings sent.
 	questions map[string]answer // By nonce.
@@ -206,7 +209,7 @@ func (ch *channel) configure(client *session, settings *mqv2.Settings) error {
 	ch.mu.Lock()
 	first := ch.profile == nil
 	if ch.profile = p; first {
-		ch.timer = time.AfterFunc(registerInterval, ch.registerSoon)
+		ch.client, ch.timer = client, time.AfterFunc(registerInterval, ch.registerSoon)
 	}
 	ch.mu.Unlock()
 	if first {
@@ -286,6 +289,25 @@ func (ch *channel) addTopic(topic string) {
 	}
 }
 
+func (ch *channel) isSimpleLocked() bool {
+	return ch.client != nil && ch.profile.settings.GetClientType() == mqv2.ClientType_SIMPLE_CONSUMER
+}
+
+// noteReceive tells all brokers of a simple consumer when its application first asks for messages. From then
+// on, they keep the messages that only its filter takes from the other members of its group.
+func (s *session) noteReceive() {
+	if s.called.Swap(true) {
+		return
+	}
+	if ch := s.channel.Load(); ch != nil {
+		ch.mu.Lock()
+		defer ch.mu.Unlock()
+		if ch.isSimpleLocked() {
+			ch.timer.Reset(0)
+		}
+	}
+}
+
 // register sends the client's heartbeat to the brokers. The next round repairs a failure.
 func (ch *channel) register(context.Context) {
 	ch.mu.Lock()
@@ -305,6 +327,9 @@ func (ch *channel) register(context.Context) {
 	}
 	req := upstream.Request{Caller: ch.service.currentCaller(ch.call), Code: code.HeartBeat,
 		Body: fastjson.Marshal(&data)}
+	if ch.isSimpleLocked() && !ch.client.called.Load() {
+		req.Header = rocketmq.WithFields(nil, heartbeat.UncalledField, "true")
+	}
 	ch.link.SetHeartbeat(&req)
 	ch.mu.Unlock()
 

@@ -93,6 +93,26 @@ func TestAConsumerIsRegisteredWhileItsStreamIsOpen(t *testing.T) {
 	}
 }
 
+func TestBrokersLearnOfTheFirstReceiveOfASimpleConsumer(t *testing.T) {
+	run(t, nil, func(c *client) {
+		const simple = `settings{client_type:SIMPLE_CONSUMER subscription{$G subscriptions{$T}
+			subscriptions{topic{name:"wide"}}}}`
+		c.A.On(code.PopMessage, popped(record(1)))
+		c.join(simple)
+		c.B.Take(code.HeartBeat)
+		c.A.Take(code.HeartBeat)
+		c.Pass(registerInterval)
+		c.B.One(code.HeartBeat, "castorUncalled=true")
+		c.open(receive, `$G $Q`).delivers(1)
+		c.Pass(time.Millisecond)
+		c.B.One(code.HeartBeat, "castorUncalled=")
+		c.join(simple)
+		c.B.Take(code.HeartBeat)
+		c.Pass(registerInterval)
+		c.B.One(code.HeartBeat, "castorUncalled=")
+	})
+}
+
 func TestBrokersLearnThatAConsumerWasLost(t *testing.T) {
 	run(t, nil, func(c *client) {
 		mortal, kill := c.within(time.Hour)

@@ -11,7 +11,7 @@ import (
 
 // A member that has lost its connection is unknown to the broker until its next heartbeat. If a narrower
 // member read freely meanwhile, it would pass messages that the group still wants. So the class of the
-// wider member is kept for a while, unless that member has unregistered. The narrower members get the
+// wider member is kept for a while, unless that member has asked to leave. The narrower members get the
 // queues, and stop only before a message that the absent member wants.
 
 // awaitTime is a little longer than the interval of a client's heartbeats.

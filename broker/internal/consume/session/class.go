@@ -41,6 +41,8 @@ type class struct {
 	// pushes is set if a member's client library pulls without a call from the application. pops is set
 	// if a member pops.
 	pushes, pops bool
+	// called is set unless it is known that no member has ever asked for messages. See reading.go.
+	called bool
 	// ownStrategy is set if a member divides the queues by a rule of the application. A shorter list
 	// could then leave a queue with no reader or with two. strategyAsked is set once a member was asked.
 	ownStrategy, strategyAsked bool
@@ -76,6 +78,7 @@ func (all classes) add(m *Member) {
 	c.subscriptions, c.members = newest, c.members+1
 	c.pushes = c.pushes || m.consumeType == body.ConsumePassively
 	c.pops = c.pops || m.consumeType == body.ConsumePop
+	c.called = c.called || !m.uncalled
 }
 
 // remove undoes add, and reports whether the class has ended. m may be nil.
@@ -181,8 +184,10 @@ func (c *class) overlaps(o *class) bool {
 	return false
 }
 
-// union returns a subscription for each topic of any class: the widest, or else the newest.
+// union returns a subscription for each topic of any class: the widest, or else the newest. A class that was
+// never called adds only the topics that no other has.
 func (all classes) union() (union map[string]*Subscription) {
+	called := map[string]bool{} // By topic: whether the subscription in union is that of a called class.
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if len(all) == 1 {
 			return all[key].subscriptions
@@ -192,9 +197,12 @@ func (all classes) union() (union map[string]*Subscription) {
 		}
 		for topic, s := range all[key].subscriptions {
 			old := union[topic]
-			if old == nil || s.widerThan(old) ||
+			if called[topic] && !all[key].called {
+				continue
+			}
+			if old == nil || called[topic] != all[key].called || s.widerThan(old) ||
 				s.covers(old) == old.covers(s) && s.Data.SubVersion > old.Data.SubVersion {
-				union[topic] = s
+				union[topic], called[topic] = s, all[key].called
 			}
 		}
 	}

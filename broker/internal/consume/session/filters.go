@@ -6,18 +6,16 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // saveFilters writes a group's SQL92 expressions to the state, where tools read them (Java:
-// ConsumerFilterManager). Pulls use the compiled Subscription instead.
-func (r *Registry) saveFilters(group string, old, next *Settings, own []body.SubscriptionData) {
+// ConsumerFilterManager). Pulls use the compiled Subscription instead. It also writes the given changes.
+func (r *Registry) saveFilters(group string, old, next *Settings, changes []state.Change) {
 	term := r.deps.Journal.Accepting()
 	if term == nil {
 		return
 	}
-	changes := r.extendHistories(group, next, own)
 	if old != nil && maps.Equal(old.Subscriptions, next.Subscriptions) {
 		r.proposeFilters(term, group, changes)
 		return

@@ -87,6 +87,26 @@ func (r *Registry) history(group, topic string) (h history) {
 	return h
 }
 
+// hasUsedAll reports whether the histories of a group list each of these filters as in use.
+func (r *Registry) hasUsedAll(group string, subscriptions map[string]*Subscription) bool {
+	for topic, s := range subscriptions {
+		h := r.history(group, topic)
+		if len(h) == 0 && r.hasStarted(group, topic) {
+			h = history{matchAll}
+		}
+		if !message.IsRetryTopic(topic) && r.deps.Meta.IsStored(topic) && !slices.Contains(h, periodOf(s.Data)) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasStarted reports whether a group has passed a message of a topic.
+func (r *Registry) hasStarted(group, topic string) bool {
+	started := func(o state.QueueOffset) bool { return o.Topic == topic && o.Offset > 0 }
+	return slices.ContainsFunc(r.deps.Tables.OffsetsOfGroup(group), started)
+}
+
 // extendHistory returns the change, if one is needed, that notes the filters that a group uses in a
 // topic. hasOthers reports whether it may still use its earlier ones too.
 func (r *Registry) extendHistory(group, topic string, inUse []period, hasOthers func() bool) []state.Change {
@@ -99,8 +119,7 @@ func (r *Registry) extendHistory(group, topic string, inUse []period, hasOthers 
 		if !slices.ContainsFunc(inUse, func(p period) bool { return p != matchAll }) {
 			return nil
 		}
-		started := func(o state.QueueOffset) bool { return o.Topic == topic && o.Offset > 0 }
-		if slices.ContainsFunc(r.deps.Tables.OffsetsOfGroup(group), started) {
+		if r.hasStarted(group, topic) {
 			h = history{matchAll}
 		}
 	}

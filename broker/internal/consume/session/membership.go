@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // joinProducer adds or refreshes a member of a producer group.
@@ -38,6 +39,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	if !withoutSub { // Expressions are compiled outside the lock.
 		stated = r.compileAll(r.Group(d.GroupName).Settings(), d.SubscriptionDataSet)
 	}
+	m.uncalled = m.uncalled && !r.hasUsedAll(d.GroupName, stated)
 	var awaited *Member
 	if known := r.Group(d.GroupName).Settings(); known == nil || len(known.Subscriptions) == 0 {
 		awaited = r.widerPeer(d.GroupName, stated)
@@ -94,7 +96,11 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	for _, s := range unidentified {
 		r.identify(g, s, m.ClientID)
 	}
-	r.saveFilters(g.name, old, next, d.SubscriptionDataSet)
+	var histories []state.Change
+	if !m.uncalled && r.deps.Journal.Accepting() != nil {
+		histories = r.extendHistories(g.name, next, d.SubscriptionDataSet)
+	}
+	r.saveFilters(g.name, old, next, histories)
 	return mustResend(previous, &m, withoutSub)
 }
 

@@ -118,12 +118,17 @@ func (g *Group) ReadsAhead() bool {
 	return g != nil && g.Settings().ConsumeType == body.ConsumeActively
 }
 
-// NoteGoodbye implements brokerapi.Sessions.
-func (r *Registry) NoteGoodbye(s brokerapi.Session, group string) {
+// NoteDeparture implements brokerapi.Sessions.
+func (r *Registry) NoteDeparture(s brokerapi.Session, group string, goodbye bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if g := r.consumers[group]; g != nil && g.members[s] != nil {
-		g.members[s].goodbye = true
+	g := r.consumers[group]
+	if g == nil || g.members[s] == nil {
+		return
+	}
+	g.members[s].goodbye = goodbye
+	if !goodbye {
+		r.awaitLocked(g, g.members[s])
 	}
 }
 

@@ -22,6 +22,10 @@ import (
 // gives some. The trial begins at once for push consumers, so that all broker groups give the same list.
 // For other consumers it begins when a narrower member has to wait.
 //
+// A simple consumer needs no trial, because its proxy tells all broker groups whether the application has
+// called it. A proxy does not know of the calls before a client has come to it. So the broker believes it
+// only for filters that the group's history does not list as in use, and adds none of them to the history.
+//
 // Only the master holds trials, because only it sees the pops and commits. Each term has its own.
 
 const (
@@ -46,8 +50,11 @@ type evidence struct {
 	fetched bool
 }
 
-// idle reports whether the class has given no evidence in its trial. An absent class cannot give any.
-func (c *class) idle() bool { return c.evidence.tried && !c.evidence.reading && !c.awaited() }
+// idle reports whether the class was never called, or has given no evidence in its trial. An absent class
+// cannot give any.
+func (c *class) idle() bool {
+	return !c.called || c.evidence.tried && !c.evidence.reading && !c.awaited()
+}
 
 // neverReads reports whether the group loses nothing when it passes the messages of the class.
 func (c *class) neverReads() bool { return c.idle() && !c.evidence.fetched }
@@ -92,7 +99,7 @@ func (r *Registry) NoteRead(g *Group, s brokerapi.Session, topic string, own *Su
 		}
 		c.evidence.fetched = c.evidence.fetched || read != CaughtUp
 		if read.proves(c) {
-			c.evidence.tried = false
+			c.called, c.evidence.tried = true, false
 			r.trustLocked(g, c, awaitTime)
 		}
 	}

@@ -92,6 +92,7 @@ type Member struct {
 	consumeType   body.ConsumeType
 	fingerprint   int32 // of the last heartbeat; 0 for version 1 heartbeats
 	goodbye       bool  // It is about to unregister at its own request.
+	uncalled      bool  // It is known never to have asked for messages.
 	identity
 }
 
