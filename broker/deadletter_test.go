@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/consume/deadletter"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -56,6 +57,20 @@ func TestDeadLettersKeepTheirMarks(t *testing.T) {
 	b.client.ok(code.EmptyTopic, &header.DeleteTopicRequest{Topic: "%DLQ%G"}, nil)
 	b.addLetters(1)
 	b.expectLetters("1 of 1 []")
+}
+
+func TestDeadLettersThatAWorkerHasConsumedNeedNoOperator(t *testing.T) {
+	t.Parallel()
+	b := startPopBroker(t, 1)
+	b.addLetters(6)
+	b.client.markLetters("G", 0, 1, adminext.Dismissed)
+	b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("Worker"))
+	for group, offset := range map[string]int64{"Worker": 4, "Trial": 6} {
+		b.commitOffset(group, "%DLQ%G", 0, offset)
+	}
+	all := decode[map[string]adminext.DeadLetterCount](t, b.client.ok(code.GetDeadLetters, nil, nil).Body)
+	check.Equal(t, "open", all["G"].Open, 2)
+	b.expectLetters("5 of 6 [{0 0 1 dismissed}]")
 }
 
 func TestTheMarksOfDeadLettersAreBounded(t *testing.T) {

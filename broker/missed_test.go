@@ -82,6 +82,61 @@ func TestMessagesThatExpireAfterTheirDeliveryAreNotMissed(t *testing.T) {
 	check.Equal(t, "afterwards", b.client.missed(), "G T 0 2-3 1 retention")
 }
 
+func TestWhatAGroupHasPulledOutlastsItsMaster(t *testing.T) {
+	const saved = 21 * time.Second
+	for name, c := range map[string]struct {
+		live func(b popBroker)
+		want string
+	}{
+		"goes on at once": {func(b popBroker) {
+			b.restart()
+			b.client.call(code.PullMessage, pullRequest("G", "T", 0, 3), nil)
+		}, ""},
+		"goes on after an expiry": {func(b popBroker) {
+			time.Sleep(saved)
+			b.expire(0, 2)
+			b.fill(0, "d")
+			b.client.pull("G", "T", 0, 3)
+			b.restart()
+			b.client.call(code.PullMessage, pullRequest("G", "T", 0, 4), nil)
+		}, ""},
+		"has stopped": {func(b popBroker) {
+			time.Sleep(saved)
+			b.restart()
+		}, ""},
+		"returns to its commit too late": {func(b popBroker) {
+			time.Sleep(saved)
+			b.expire(0, 2)
+			b.client.call(code.PullMessage, pullRequest("G", "T", 0, 0), nil)
+			time.Sleep(saved)
+			b.restart()
+		}, "G T 0 0-3 3 retention"},
+		"is told by another master that messages are gone": {func(b popBroker) {
+			b.restart()
+			b.expire(0, 2)
+			b.client.pull("G", "T", 0, 2)
+		}, "G T 0 0-3 3 retention"},
+		"is reset to the beginning": {func(b popBroker) {
+			time.Sleep(saved)
+			b.client.resetQueue(0, 0)
+			time.Sleep(saved)
+			b.restart()
+		}, "G T 0 0-3 3 retention"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startPopBroker(t, 1)
+				b.fill(0, "a b c")
+				b.client.pull("G", "T", 0, 0)
+				b.client.ok(code.UpdateConsumerOffset, commitOf(0), nil)
+				c.live(b)
+				b.expire(0, 3)
+				check.Equal(t, "missed", b.client.missed(), c.want)
+			})
+		})
+	}
+}
+
 func TestPopReportsWhatHasExpired(t *testing.T) {
 	t.Parallel()
 	b := startPopBroker(t, 1)
@@ -107,6 +162,7 @@ func TestResetIsReportedAndAReplayEndsTheReport(t *testing.T) {
 	}
 	check.Equal(t, "a new group", reset(1), "")
 	check.Equal(t, "forward", reset(4), "G T 0 1-4 3 reset")
+	check.Equal(t, "alerts", b.client.conditions(), "")
 	check.Equal(t, "back", reset(2), "G T 0 1-2 1 reset")
 }
 

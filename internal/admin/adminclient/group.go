@@ -98,6 +98,20 @@ func (c *Client) Consumers(ctx context.Context, brokers []Broker, group string) 
 	})
 }
 
+// Visit joins a consumer group on a broker and leaves it again. If the group was created automatically and is new,
+// the broker then counts it as thrown away.
+func (c *Client) Visit(ctx context.Context, addr, group, clientID string) error {
+	beat := &body.HeartbeatData{ClientID: clientID, ConsumerDataSet: []body.ConsumerData{{
+		GroupName: group, ConsumeType: body.ConsumeActively, MessageModel: body.Clustering,
+		ConsumeFromWhere: body.ConsumeFromFirstOffset,
+	}}}
+	if err := c.Do(ctx, addr, request{Code: code.HeartBeat, Body: fastjson.Marshal(beat)}); err != nil {
+		return err
+	}
+	h := &header.UnregisterClientRequest{ClientID: clientID, ConsumerGroup: group}
+	return c.Do(ctx, addr, request{Code: code.UnregisterClient, Header: h})
+}
+
 func byClientID(a, b body.Connection) int { return strings.Compare(a.ClientID, b.ClientID) }
 
 // RunningInfo asks a consumer for its state, through the first broker that can reach it.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -80,7 +81,22 @@ func (r *reader) open(ctx context.Context) error {
 		return fmt.Errorf("the consumer group %s has running consumers, which own its offsets; leave out -group",
 			r.group)
 	}
+	if !rocketmq.IsSystemGroup(r.group) {
+		r.visitIfNew(ctx, brokers)
+	}
 	return nil
+}
+
+// visitIfNew keeps a group that begins with this command from raising alerts afterwards. Those of a group in use
+// must go on. A failure costs nothing else, and a real fault also fails the pulls.
+func (r *reader) visitIfNew(ctx context.Context, brokers []adminclient.Broker) {
+	stats, err := r.client.ConsumeStats(ctx, brokers, r.group, "")
+	if err != nil || len(stats.OffsetTable) > 0 {
+		return
+	}
+	for _, b := range brokers {
+		_ = r.client.Visit(ctx, b.Addr, r.group, "castor-consume")
+	}
 }
 
 // readRoute adds new queues, and updates the addresses of the others.

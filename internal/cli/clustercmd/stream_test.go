@@ -236,6 +236,23 @@ func testOffsets(t *testing.T, s *shell) {
 	s.fails("consume Keyed -group G", "", "running consumers")
 }
 
+func TestGroupThatConsumeCreatesRaisesNoAlert(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := start(t, testcluster.Options{Brokers: 1})
+		s.topics("Plain")
+		s.ok("produce Plain", numbers(0, 20))
+		s.ok("consume Plain -group trial -count 1", "")
+		addr := s.Brokers[0].Addr
+		s.OK(addr, code.GetSubscriptionGroupConfig, &header.GetSubscriptionGroupConfigRequest{Group: "crashed"}, nil)
+		s.OK(addr, code.UpdateConsumerOffset, testcluster.Commit("crashed", "Plain", 0, 0), nil)
+		s.ok("consume Plain -group crashed -count 1", "")
+		time.Sleep(11 * time.Minute)
+		_, stdout, _ := s.run("status", "")
+		check.Equal(t, "the new group in "+stdout, strings.Contains(stdout, "trial is offline"), false)
+		check.Equal(t, "the group in use in "+stdout, strings.Contains(stdout, "crashed is offline"), true)
+	})
+}
+
 func testBadInput(t *testing.T, s *shell) {
 	s.fails("produce Bad -json", "{\"body\":\"1\"}\n\n{\"body\":\"2\",\"tags\":\"A\"}\n{\"body\":\"3\"}",
 		`line 3: unknown member "tags" (did you mean "tag"?)`)

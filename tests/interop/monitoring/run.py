@@ -169,7 +169,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorRetentionHeld": {'rocketmq_go_retention_held_seconds{instance="b"}': "0+60x20",
                                 'rocketmq_go_disk_used_ratio{instance="b"}': "0.86+0x20"},
         "CastorMessageGivenUp": {"rocketmq_go_given_up_messages": "0+0x10 1+0x10"},
-        "CastorMessagesMissed": {'rocketmq_go_consumer_missed_messages{reason="reset"}': "_ 3+0x19"},
+        "CastorMessagesMissed": {'rocketmq_go_consumer_missed_messages{reason="retention"}': "_ 3+0x19"},
         "CastorMessagesExpiring": {"rocketmq_go_consumer_retention_used_ratio": "0.75+0.01x20"},
         "CastorQueuesUnreadable": {"rocketmq_go_consumer_unreadable_messages": "_ 3+0x19"},
         "CastorSubscriptionsDiffer": {"rocketmq_go_consumer_narrower_members": "2+0x20"},

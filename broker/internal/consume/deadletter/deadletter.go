@@ -112,18 +112,39 @@ func (s *Service) Marked(group string) (c adminext.DeadLetterCount) {
 	return c
 }
 
-// Counts describes the wanted groups that have dead letters, without their ranges.
+// Counts describes the wanted groups that have dead letters, without their ranges. Letters that a worker has
+// consumed need no operator, so they are not open here.
 func (s *Service) Counts(want func(group string) bool) map[string]adminext.DeadLetterCount {
 	counts := map[string]adminext.DeadLetterCount{}
 	for _, t := range s.Meta.Topics() {
 		if group, ok := strings.CutPrefix(t.TopicName, message.DLQPrefix); ok && want(group) {
 			if c := s.Count(group); c.Total > 0 {
-				c.Handled = nil
+				c.Open, c.Handled = c.Open-s.consumed(group, c.Handled), nil
 				counts[group] = c
 			}
 		}
 	}
 	return counts
+}
+
+// consumed counts the letters outside of some ranges that a consumer group has consumed. One that was created
+// automatically may only have looked at them.
+func (s *Service) consumed(group string, handled ranges) (n int64) {
+	offsets := s.Tables.OffsetsOfTopic(message.DLQPrefix + group)
+	for _, q := range s.queues(group) {
+		low, end := s.bounds(q)
+		reached := low
+		for _, o := range offsets {
+			if o.QueueID == q.ID && s.Meta.IsDefinedGroup(o.Group) {
+				reached = max(reached, min(o.Offset, end))
+			}
+		}
+		n += reached - low
+		for _, r := range handled.within(q.ID, low, reached) {
+			n -= r.End - r.Begin
+		}
+	}
+	return n
 }
 
 // Leaves implements kind.Service.Leaves. Like consumed messages, handled letters are not handed over.

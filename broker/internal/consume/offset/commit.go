@@ -168,13 +168,20 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.term, s.inFlight = t, nil
 }
 
-// RunMaster implements journal.MasterService. It writes the collected commits.
+// RunMaster implements journal.MasterService. It writes the collected commits, and saves the readings.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
+	s.restoreReadings()
+	saving := s.Clock.NewTimer(saveInterval)
+	defer saving.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			s.flush(t, true)
 			return nil
+		case <-saving.C:
+			s.saveReadings()
+			saving.Reset(saveInterval)
+			continue
 		case <-s.wakeup:
 		}
 		s.mu.Lock()

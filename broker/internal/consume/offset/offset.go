@@ -6,6 +6,7 @@
 //
 // Pull offsets and the positions of broadcasting consumers are kept in each replica's memory. Before
 // an offset passes a message that no consumer has received, the account is told of it (passing.go).
+// What a group has pulled long before its commit is also saved for the next master (saved.go).
 //
 // Java: ConsumerOffsetManager and BroadcastOffsetManager.
 package offset
@@ -126,6 +127,7 @@ type Service struct {
 
 	readingsMu sync.RWMutex
 	readings   map[Key]*reading
+	unsaved    map[Key]struct{} // The keys of the readings that saveReadings has to look at.
 	// placed has the queues whose former note is void, and is not emptied in the applied state yet.
 	placed map[Key]bool
 }
@@ -134,6 +136,7 @@ type Service struct {
 func New(d Deps) *Service {
 	return &Service{
 		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0), readings: map[Key]*reading{}, placed: map[Key]bool{},
+		unsaved: map[Key]struct{}{},
 	}
 }
 
@@ -153,6 +156,7 @@ func (s *Service) forget(match func(Key) bool) {
 	s.mu.Unlock()
 	s.readingsMu.Lock()
 	maps.DeleteFunc(s.readings, func(k Key, _ *reading) bool { return match(k) })
+	maps.DeleteFunc(s.unsaved, func(k Key, _ struct{}) bool { return match(k) })
 	maps.DeleteFunc(s.placed, func(k Key, _ bool) bool { return match(k) })
 	s.readingsMu.Unlock()
 }

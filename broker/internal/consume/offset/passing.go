@@ -22,9 +22,13 @@ const (
 
 // reading is what a replica has seen of a group's pulls from one queue.
 type reading struct {
+	key  Key
 	next int64 // It is where the last pull was told to go on, or starting.
-	// This replica has delivered or filtered every message in [first, end).
+	// Every message in [first, end) was delivered or filtered, or left out by the consumer while it was stored.
 	first, end int64
+	// earlierEnd is end at the last saveReadings. restored is set until a pull follows restoreReadings.
+	earlierEnd int64
+	restored   bool
 	// member is the session of the last pull, if that is a member's.
 	member brokerapi.Session
 }
@@ -50,8 +54,11 @@ func (r *reading) add(p Pulled) (skippedFrom int64, jumped bool) {
 		r.first, r.end = min(r.first, p.Offset), min(r.end, p.Offset)
 	case r.next != starting && p.Offset <= r.end && p.Next >= r.first:
 		r.first, r.end = min(r.first, p.Offset), max(r.end, p.Next)
-	case jumped || r.next == starting || p.Offset > r.end:
-		r.first, r.end = p.Offset, p.Next
+	case r.next == starting || p.Offset > r.end && r.end < p.Min:
+		// A consumer is sent no further than to the start of the queue. From there on it has gone by itself.
+		r.first, r.end = p.Min, p.Next
+	case p.Offset > r.end:
+		r.end = p.Next
 	}
 	r.next = p.Next
 	return skippedFrom, jumped
@@ -72,13 +79,17 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 	r := s.readings[k]
 	started := r != nil && r.next == starting
 	if r == nil {
-		if r = (&reading{next: starting}); len(s.readings) < maxReadings {
-			s.readings[k.Clone()] = r
+		if r = (&reading{key: k.Clone(), next: starting}); len(s.readings) < maxReadings {
+			s.readings[r.key] = r
 		}
 	}
+	oldEnd := r.end
 	from, jumped := r.add(p)
 	jumped = jumped && s.seesAllPulls(r, p.Member)
-	r.member = p.Member
+	r.member, r.restored = p.Member, false
+	if r.end != oldEnd && s.readings[k] == r {
+		s.unsaved[r.key] = struct{}{}
+	}
 	s.readingsMu.Unlock()
 	if started {
 		s.RecordStart(k, p.Offset)
@@ -91,7 +102,7 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 
 // seesAllPulls reports whether a consumer that is ahead of a reading cannot have read elsewhere.
 func (s *Service) seesAllPulls(r *reading, member brokerapi.Session) bool {
-	return member != nil && member == r.member || s.Alone != nil && s.Alone()
+	return member != nil && member == r.member || !r.restored && s.Alone != nil && s.Alone()
 }
 
 // PullOffset returns the Next last given to RecordPull, or -1.
@@ -116,7 +127,8 @@ func (s *Service) expectStart(k Key) {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
 	if len(s.readings) < maxReadings || s.readings[k] != nil {
-		s.readings[k.Clone()] = &reading{next: starting}
+		k = k.Clone()
+		s.readings[k] = &reading{key: k, next: starting}
 	}
 }
 
@@ -202,6 +214,7 @@ func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
 	if s.kept(k) {
 		return
 	}
+	s.save(e, k, "")
 	from, owed := s.position(k)
 	committed, started := s.Committed(k)
 	if started {
