@@ -1,14 +1,17 @@
 import castor.Protocol;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.MessageSelector;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.*;
+import org.apache.rocketmq.client.utils.MessageUtil;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
@@ -16,6 +19,8 @@ import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 /** Clients of the remoting protocol. world.py describes the commands. */
 public final class Remoting {
     private static final int TIMEOUT_MS = 30_000;
+    private static final Map<String, DefaultMQPushConsumer> LISTENERS = new ConcurrentHashMap<>();
+    private static final Map<String, DefaultLitePullConsumer> READERS = new ConcurrentHashMap<>();
     private static String namesrv;
     private static TransactionMQProducer producer;
 
@@ -27,6 +32,9 @@ public final class Remoting {
                 case "push" -> push(o);
                 case "lite" -> lite(o);
                 case "send" -> send(o);
+                case "suspend" -> LISTENERS.get(o.get("name")).suspend();
+                case "resume" -> LISTENERS.get(o.get("name")).resume();
+                case "seek" -> seek(o);
                 case "stop" -> o.stop().join();
                 default -> throw new IllegalArgumentException(words[0]);
             }
@@ -49,7 +57,11 @@ public final class Remoting {
         consumer.setAwaitTerminationMillisWhenShutdown(o.has("stuck") ? 0 : TIMEOUT_MS);
         if (o.has("broadcast")) consumer.setMessageModel(MessageModel.BROADCASTING);
         if (o.has("gray")) consumer.setAllocateMessageQueueStrategy(new Gray());
-        for (String topic : o.list("topics")) consumer.subscribe(topic, o.get("tags", "*"));
+        if (o.has("poisoned")) consumer.setMaxReconsumeTimes(1);
+        for (String topic : o.list("topics")) {
+            if (o.has("sql")) consumer.subscribe(topic, MessageSelector.bySql(o.get("sql")));
+            else consumer.subscribe(topic, o.get("tags", "*"));
+        }
         Set<String> seen = ConcurrentHashMap.newKeySet();
         if (o.has("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
@@ -60,13 +72,23 @@ public final class Remoting {
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
                 boolean isFirst = seen.add(report(o, messages.get(0)));
                 if (o.has("stuck")) new Semaphore(0).acquireUninterruptibly();
+                if (o.has("replies")) reply(messages.get(0));
                 context.setDelayLevelWhenNextConsume(1);
-                return o.has("fails") && isFirst
+                return o.has("fails") && isFirst || o.has("poisoned")
                     ? ConsumeConcurrentlyStatus.RECONSUME_LATER : ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             });
         }
         consumer.start();
         o.started(consumer::shutdown);
+        LISTENERS.put(o.get("name"), consumer);
+    }
+
+    private static void reply(MessageExt request) {
+        try {
+            producer.send(MessageUtil.createReplyMessage(request, request.getBody()));
+        } catch (Exception e) {
+            throw new IllegalStateException(e);
+        }
     }
 
     /** Gives queue 0 to the instance "canary", and divides the rest among the others. */
@@ -107,6 +129,12 @@ public final class Remoting {
             consumer.shutdown();
         });
         reader.start();
+        READERS.put(o.get("name"), consumer);
+    }
+
+    private static void seek(Options o) throws Exception {
+        var consumer = READERS.get(o.get("name"));
+        for (MessageQueue queue : consumer.assignment()) consumer.seekToBegin(queue);
     }
 
     /** Reports the body, and marks it if the message has lost some of its large property. */
@@ -132,6 +160,11 @@ public final class Remoting {
             if (body.startsWith("padded")) m.putUserProperty("padding", "x".repeat(number));
             if (o.has("priority")) m.setPriority(number);
             if (o.has("delayed")) m.setDelayTimeSec(number);
+            m.putUserProperty("number", "" + number);
+            if (o.has("request")) {
+                Protocol.report(o.get("request"), new String(producer.request(m, TIMEOUT_MS).getBody()));
+                continue;
+            }
             SendResult result = o.has("transaction") ? producer.sendMessageInTransaction(m, null)
                 : producer.send(m, (queues, message, argument) -> queues.get(number % queues.size()), null);
             if (result.getSendStatus() != SendStatus.SEND_OK) throw new IllegalStateException(result.toString());

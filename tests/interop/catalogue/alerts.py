@@ -67,6 +67,7 @@ def no_alert_while_connected(watch: Watch) -> None:
     w.send(CRASHED)
     # The broker must date the end of the killed process before the step, or that would seem to have run for an hour.
     time.sleep(max(w.killed_at + NOTE_SECONDS - time.monotonic(), 0))
+    w.master = w.cluster.hand_over()  # The new master has seen none of the pulls.
     watch.pass_time(50, *((name, group) for name in (LAGGING, EXPIRING) for group in (STUCK, CRASHED)))
     watch.pass_time(20, (MISSED, CRASHED))
     w.stop(STUCK)

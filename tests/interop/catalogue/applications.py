@@ -2,6 +2,7 @@
 
 An application leaves its consumers running, so that run.py can look for alerts.
 """
+import time
 from collections.abc import Callable, Sequence
 
 from tests.interop.catalogue.relay import relay
@@ -35,36 +36,31 @@ def first_queues(bodies: list[str]) -> list[str]:
     return [body for i, body in enumerate(bodies) if i % QUEUES < 2]
 
 
-def behind_other_tags(w: World, topic: str, listener: str, share: Callable[[list[str]], list[str]]) -> str:
-    """Sends a listener's tag behind one that only an idle member wants.
-
-    This is the one place where Castor may be later than Apache. It cannot tell an idle member from a new release that
-    is about to read, so it waits for it. It must not wait a second time.
-    """
-    figures = []
-    for seconds in DEADLINE, PROMPT_SECONDS:
-        w.send(topic, tag="refunded")
-        figures.append(w.arrive([listener], share(w.send(topic)), seconds=seconds))
-    return "behind other tags {}, and again {}".format(*figures)
-
-
 def listener_beside_an_idle_simple_consumer(w: World) -> str:
-    """The application never calls its consumer of all tags."""
+    """The application never calls its consumer of all tags. The listener's tag comes behind another."""
     g = w.service("IdleSimple")
     w.start(g, "-idle", "simple", "grpc", idle=True)
-    listener = w.start(g, program="grpc", tags="paid")
-    return f"{w.arrive([listener], w.send(g))}; {behind_other_tags(w, g, listener, list)}"
+    w.send(g, tag="refunded")
+    sent = w.send(g)
+    return w.arrive([w.start(g, program="grpc", tags="paid")], sent, seconds=PROMPT_SECONDS)
 
 
 def listener_beside_an_idle_lite_consumer(w: World) -> str:
-    """The idle consumer keeps half of the queues, also on Apache. That deserves an alert, so the group is deleted."""
+    """The idle consumer keeps half of the queues, also on Apache. That deserves an alert, so the group is deleted.
+
+    Here Castor may be later than Apache. The idle consumer pulls as a new release does that is about to read, so
+    Castor waits for it at a tag that only it wants. It must not wait a second time.
+    """
     g = w.service("IdleLite")
     idle, listener = w.start(g, "-idle", "lite", idle=True, instance="b"), w.start(g, tags="paid", instance="a")
-    figures = f"{w.arrive([listener], first_queues(w.send(g)))}; {behind_other_tags(w, g, listener, first_queues)}"
+    figures = [w.arrive([listener], first_queues(w.send(g)))]
+    for seconds in DEADLINE, PROMPT_SECONDS:
+        w.send(g, tag="refunded")
+        figures.append(w.arrive([listener], first_queues(w.send(g)), seconds=seconds))
     w.stop(idle)
     w.stop(listener)
     w.delete_group(g)
-    return figures
+    return "{}; behind other tags {}, and again {}".format(*figures)
 
 
 def release_adds_a_topic(w: World) -> str:
@@ -286,6 +282,66 @@ def large_properties_with_a_retry(w: World) -> str:
     return w.arrive([w.start(g, fails=True)], w.send(g, ["padded-32000", "padded-32550"]), times=2)
 
 
+def request_and_reply(w: World) -> str:
+    """A caller waits for each answer. A broker can answer it only after its heartbeat."""
+    g = w.service("Quotes")
+    w.owners["caller"] = w.programs["remoting"]
+    w.start(g, replies=True)
+    began = time.monotonic()
+    sent = w.send(g, w.bodies(QUEUES), request="caller")
+    expect(w.received("caller"), sent, "the answers")
+    w.plain_topics.remove(g)  # Its listener can answer only requests.
+    return f"{QUEUES} of {QUEUES} in {time.monotonic() - began:.1f} s"
+
+
+def dead_letter_worker(w: World) -> str:
+    """A listener gives up after one retry, and a worker of another group handles its dead letters."""
+    g = w.topic("Poisoned")
+    w.retrying_group(g)
+    letters = w.cluster.create_topic(f"%DLQ%{g}", 1, entry=w.master)
+    listener, worker = w.start(g, poisoned=True), w.start(w.group("Undertaker"), topics=letters)
+    sent = w.send(g, w.bodies(QUEUES))
+    return f"retries {w.arrive([listener], sent, times=2)}; dead letters {w.arrive([worker], sent)}"
+
+
+def blue_and_green(w: World) -> str:
+    """Green is suspended while blue works, and resumed when blue has stopped. Its queues wait meanwhile."""
+    g = w.service("BlueGreen")
+    green = w.start(g, "-green", instance="green")
+    w.arrive([green], w.send(g))
+    w.command("remoting", "suspend", name=green)
+    w.send(g, w.bodies(QUEUES))  # They answer its last pulls.
+    blue = w.start(g, "-blue", instance="blue")
+    sent = w.send(g)
+    during = w.arrive([blue, green], first_queues(sent), seconds=TAKEOVER_SECONDS)
+    w.stop(blue)
+    w.command("remoting", "resume", name=green)
+    return f"blue {during}; green {w.arrive([blue, green], sent)}"
+
+
+def release_changes_an_sql_filter(w: World) -> str:
+    """While both releases run, Apache applies the newer filter to the queues of both."""
+    g = w.service("Sql")
+    old = w.start(g, "-old", sql="number < 20")
+    w.arrive([old], w.send(g)[:20])
+    new = w.start(g, "-new", sql="number < 30")
+    w.await_reading(g, new)
+    sent = w.send(g)
+    both = w.arrive([old, new], sent[:20])
+    w.stop(old)
+    after = w.arrive([new], w.send(g)[:30])
+    return f"old range {both}; new range {w.arrive_on_castor([old, new], sent[20:30])}; afterwards {after}"
+
+
+def reader_seeks_back(w: World) -> str:
+    """It rebuilds its cache from the first message."""
+    g = w.service("Replay")
+    reader, sent = w.start(g, verb="lite", queues="0,1,2,3"), w.send(g)
+    first = w.arrive([reader], sent)
+    w.command("remoting", "seek", name=reader)
+    return f"{first}; again {w.arrive([reader], sent, times=2)}"
+
+
 def go_beside_java(w: World) -> str:
     """A service is being rewritten in another language."""
     g = w.service("Mixed")
@@ -311,4 +367,5 @@ APPLICATIONS: list[Callable[[World], str]] = [
     offsets_kept_elsewhere, nightly_job, throw_away_groups, broadcast, group_changes_to_broadcasting,
     containers_with_one_address, grpc_workers_behind_nat, ordered, grpc_ordered, transactions, timers,
     priorities_with_an_older_grpc_client, large_properties_with_a_retry, go_beside_java, python_worker,
+    request_and_reply, dead_letter_worker, blue_and_green, release_changes_an_sql_filter, reader_seeks_back,
 ]
