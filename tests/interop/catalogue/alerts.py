@@ -6,7 +6,7 @@ unhealthy on purpose. Their alerts show that the time has passed, and that the s
 import json
 import time
 
-from tests.interop.catalogue.world import DEADLINE, QUEUES, World
+from tests.interop.catalogue.world import COUNT, DEADLINE, QUEUES, World
 from tests.lib import CASTOR
 from tests.lib.checks import check, expect, until
 from tests.lib.processes import castor, execute
@@ -23,6 +23,7 @@ class Watch:
         self.w, self.minutes = w, 0
         w.start(w.service(STUCK), stuck=True)
         w.arrive([w.start(w.service(CRASHED), program="doomed")], w.send(CRASHED))
+        w.may_kill = lambda: w.committed(CRASHED, CRASHED) == COUNT  # A group without offsets has no lag.
 
     def status(self, *flags: str) -> str:
         return execute(CASTOR, "status", "-n", self.w.cluster.namesrv.address, *flags).stdout

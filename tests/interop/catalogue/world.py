@@ -52,6 +52,7 @@ class World:
         self.plain_topics: list[str] = []
         self.groups: set[str] = set()
         self.owners: dict[str, Driver] = {}  # By the name of a consumer.
+        self.may_kill: Callable[[], bool] = lambda: True
         self.rounds, self.killed_at = itertools.count(), 0.0
         with ThreadPoolExecutor() as pool:
             started = pool.submit(self.cluster.start)
@@ -120,6 +121,7 @@ class World:
 
     def kill_doomed(self) -> None:
         if doomed := self.programs.pop("doomed", None):
+            wait("the time to kill a program", self.may_kill, DEADLINE)
             doomed.end()
             self.killed_at = time.monotonic()
 
