@@ -56,8 +56,9 @@ func (b *Broker) connectMetrics() {
 	b.gauges = metrics.Sources{
 		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, HA: b.ha,
 		CommitLog: b.store.Log, Tables: b.store.State, Queues: b.store.Queues, Pins: b.store.Pins,
-		Digests: b.store.Digests, Distrusted: b.store.Integrity.Distrusted, ScrubSeconds: b.store.Integrity.ScrubSeconds,
-		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Transactions: b.transactions, Dedup: b.dedup,
+		Digests: b.store.Digests, Distrusted: b.store.Integrity.Distrusted,
+		ScrubSeconds: b.store.Integrity.ScrubSeconds,
+		Meta:         b.meta, Sessions: b.sessions, Stats: b.stats, Transactions: b.transactions, Dedup: b.dedup,
 		LastBackup: b.backups.LastSaved, Pop: b.popper, Timers: b.timers, ColdReads: b.coldReads,
 		PullQueue: lanes.Pull, QueryQueue: lanes.Query, AdminQueue: lanes.Admin, Access: b.access,
 		History:  b.history,
