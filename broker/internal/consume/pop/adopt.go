@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -55,29 +54,16 @@ func (m *master) popping() map[groupTopic]int64 {
 	return maps.Clone(m.popped)
 }
 
-// retryOwners holds the groups that may have a retry topic of pops, as of a version of the topic table.
-type retryOwners struct {
-	version *body.DataVersion // It is nil before the first update.
-	groups  []string
-}
-
-// update returns the sorted groups. It lists the topics only if their version has changed. A name such as
+// possibleOwners returns the groups whose pops may have a topic as their retry topic. A name such as
 // %RETRY%a_b_c does not tell where its group ends, so it counts for both a and a_b.
-func (o *retryOwners) update(version body.DataVersion, topics func() []*body.TopicConfig) []string {
-	if o.version != nil && *o.version == version {
-		return o.groups
-	}
-	groups := map[string]struct{}{}
-	for _, config := range topics() {
-		name, isRetry := strings.CutPrefix(config.TopicName, message.RetryPrefix)
-		for i := 0; isRetry && i < len(name); i++ {
-			if name[i] == '_' || name[i] == '+' {
-				groups[name[:i]] = struct{}{}
-			}
+func possibleOwners(config *body.TopicConfig) (groups []string) {
+	name, isRetry := strings.CutPrefix(config.TopicName, message.RetryPrefix)
+	for i := 0; isRetry && i < len(name); i++ {
+		if name[i] == '_' || name[i] == '+' {
+			groups = append(groups, name[:i])
 		}
 	}
-	o.version, o.groups = &version, slices.Sorted(maps.Keys(groups))
-	return o.groups
+	return groups
 }
 
 // adoptRetries moves a batch from each queue of retries that its group does not read.
@@ -102,7 +88,7 @@ func (m *master) adoptRetries(context.Context) (pause time.Duration, failure err
 	if m.now()-m.began <= poppingMs { // The pops may not have reached this master yet.
 		return pause, failure
 	}
-	for _, group := range m.retryOwners.update(m.Meta.TopicsVersion(), m.Meta.Topics) {
+	for _, group := range m.retryOwners.Update(m.Meta.TopicsVersion(), m.Meta.Topics, possibleOwners) {
 		g, own := m.Sessions.Group(group), message.RetryPrefix+group
 		if g == nil || g.Broadcasting() || g.Subscription(own) == nil {
 			continue

@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -78,9 +79,9 @@ type master struct {
 	polls     *delivery.Pops[pollKey, *request]
 
 	levelReached atomic.Bool
-	expired      lifecycle.Signal // starts the reviver
-	sealed       batch            // belongs to the goroutine that flushes
-	retryOwners  retryOwners      // belongs to adoptRetries
+	expired      lifecycle.Signal  // starts the reviver
+	sealed       batch             // belongs to the goroutine that flushes
+	retryOwners  meta.DerivedNames // belongs to adoptRetries
 
 	mu      *sync.Mutex // State.mu, which guards the remaining fields
 	table   *lease.Table

@@ -58,7 +58,7 @@ type Service struct {
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	var passed time.Time
-	var compacted topicList
+	var compacted meta.DerivedNames
 	loggedMs := t.Clock().Ms()
 	seen := loadAges(s.Tables, loggedMs)
 	step := func(ctx context.Context) (time.Duration, error) {
@@ -66,7 +66,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		dispatched := s.Store.Dispatched() // It is read first, so that no record seems older than it is.
 		nowMs, keepMs := t.Clock().Ms(), s.Config().CompactionDeleteRetentionMs
 		seen = seen.with(sighting{Below: dispatched, Ms: nowMs}, keepMs)
-		err := s.settle(t, compacted.update(s.Meta.TopicsVersion(), s.Meta.Topics))
+		err := s.settle(t, compacted.Update(s.Meta.TopicsVersion(), s.Meta.Topics, nameIfCompacted))
 		if now.Sub(passed) >= interval {
 			failure := s.pass(ctx, t, seen.olderThan(keepMs, nowMs))
 			if failure == nil && nowMs-loggedMs >= agesIntervalMs && s.State.hasMarkers() {
@@ -82,24 +82,12 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	return t.Run(ctx, journal.Job{Step: step, Log: s.Log.Warn, Failure: "a topic cannot be compacted now"})
 }
 
-// topicList holds the names of the topics that have the attribute, as of a version of the topic table.
-type topicList struct {
-	version *body.DataVersion // It is nil before the first update.
-	names   []string
-}
-
-// update returns the names. It lists the topics only if their version has changed.
-func (l *topicList) update(version body.DataVersion, topics func() []*body.TopicConfig) []string {
-	if l.version != nil && *l.version == version {
-		return l.names
+// nameIfCompacted returns the name of a topic that has the attribute.
+func nameIfCompacted(config *body.TopicConfig) []string {
+	if !rocketmq.IsCompacted(config.Attributes) {
+		return nil
 	}
-	l.version, l.names = &version, nil
-	for _, config := range topics() {
-		if rocketmq.IsCompacted(config.Attributes) {
-			l.names = append(l.names, config.TopicName)
-		}
-	}
-	return l.names
+	return []string{config.TopicName}
 }
 
 // settle makes every topic with the attribute ready. An earlier release has taken over such topics
