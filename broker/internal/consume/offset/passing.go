@@ -29,6 +29,8 @@ type reading struct {
 	// earlierEnd is end at the last saveReadings. restored is set until a pull follows restoreReadings.
 	earlierEnd int64
 	restored   bool
+	// unsaved spares most pulls two operations on maps. Invariant: if it is set, Service.unsaved has the key.
+	unsaved bool
 	// member is the session of the last pull, if that is a member's.
 	member brokerapi.Session
 }
@@ -87,7 +89,8 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 	from, jumped := r.add(p)
 	jumped = jumped && s.seesAllPulls(r, p.Member)
 	r.member, r.restored = p.Member, false
-	if r.end != oldEnd && s.readings[k] == r {
+	if r.end != oldEnd && !r.unsaved && s.readings[k] == r {
+		r.unsaved = true
 		s.unsaved[r.key] = struct{}{}
 	}
 	s.readingsMu.Unlock()

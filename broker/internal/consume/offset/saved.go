@@ -64,6 +64,7 @@ func (s *Service) takeUnsaved(k Key) reading {
 	}
 	taken := *r
 	if r.earlierEnd == r.end {
+		r.unsaved = false
 		delete(s.unsaved, k)
 	}
 	r.earlierEnd = r.end
