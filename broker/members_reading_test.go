@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/cluster/heartbeat"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -82,7 +82,7 @@ func (p *peer) beatAsSimple(uncalled bool) *peer {
 	d, h := pushBeat("simple", "T", "*"), rocketmq.WithFields(nil)
 	d.ConsumerDataSet[0].ConsumeType = body.ConsumePop
 	if uncalled {
-		h = rocketmq.WithFields(nil, heartbeat.UncalledField, "true")
+		h = rocketmq.WithFields(nil, adminext.UncalledField, "true")
 	}
 	p.ok(code.HeartBeat, h, d)
 	return p

@@ -5,7 +5,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/base/fastjson"
-	"github.com/castor-mq/castor/internal/cluster/heartbeat"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -26,7 +25,7 @@ func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatReque
 		return fmt.Errorf("heartbeat: %w", err)
 	}
 	call := x.Call(r)
-	_, call.Uncalled = r.Ext(heartbeat.UncalledField)
+	_, call.Uncalled = r.Ext(adminext.UncalledField)
 	resend, err := x.Sessions.Heartbeat(call, &data)
 	if err != nil {
 		return x.Finish(r, err, nil)

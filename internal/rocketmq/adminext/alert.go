@@ -111,3 +111,7 @@ const LearnersField = "castorLearners"
 
 // LostClientField in UNREGISTER_CLIENT means that a proxy has lost the client, which has not asked to leave.
 const LostClientField = "castorLost"
+
+// UncalledField in HEART_BEAT means that the client is a simple consumer that has never asked this proxy for
+// messages. A broker of an earlier release ignores it.
+const UncalledField = "castorUncalled"

@@ -17,7 +17,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
-	"github.com/castor-mq/castor/internal/cluster/heartbeat"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/proxy/internal/convert"
@@ -328,7 +327,7 @@ func (ch *channel) register(context.Context) {
 	req := upstream.Request{Caller: ch.service.currentCaller(ch.call), Code: code.HeartBeat,
 		Body: fastjson.Marshal(&data)}
 	if ch.isSimpleLocked() && !ch.client.called.Load() {
-		req.Header = rocketmq.WithFields(nil, heartbeat.UncalledField, "true")
+		req.Header = rocketmq.WithFields(nil, adminext.UncalledField, "true")
 	}
 	ch.link.SetHeartbeat(&req)
 	ch.mu.Unlock()
