@@ -236,6 +236,8 @@ func TestSuspendedReplicaReportsAnIntactLog(t *testing.T) {
 	stopped.store.Pins.Incomplete.Store(true)
 	check.Equal(t, "withheld with a partial log", stopped.node.Report().Withheld, true)
 	stopped.store.Pins.Incomplete.Store(false)
+	stopped.end() // A running replica would repair the damage, perhaps before the report.
+	check.Equal(t, "withheld after the stop", stopped.node.Report().Withheld, false)
 	stopped.store.Unreadable(testSegment, errDisk)
 	check.Equal(t, "withheld with a damaged log", stopped.node.Report().Withheld, true)
 }
