@@ -68,6 +68,11 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 		delete(variables, "ROCKETMQ_SECRET_KEY")
 	}
 	maps.DeleteFunc(variables, func(name, _ string) bool { return getenv(name) != "" })
+	domain := Env{Getenv: getenv}.javaProperty(DomainProperty)
+	if domain != "" && len(namedServers(getenv, args)) == 0 {
+		doubts = append(doubts, fmt.Errorf("the name servers of %s are used, and not the address server %s; "+
+			"set %s=off to ask that", path, domain, ProfileVariable))
+	}
 	return variables, doubts, nil
 }
 
@@ -92,11 +97,7 @@ func leadsElsewhere(variables map[string]string, getenv func(string) string, arg
 	if len(args) > 0 && (args[0] == "backup" || args[0] == "doctor") && len(flagValues(args, "c")) > 0 {
 		return true // The variables would override that file of a broker.
 	}
-	own, named := cluster.SplitAddrs(variables["NAMESRV_ADDR"]), flagValues(args, "n", "namesrvAddr")
-	if len(named) == 0 {
-		named = cluster.SplitAddrs(
-			cmp.Or((Env{Getenv: getenv}).javaProperty("rocketmq.namesrv.addr"), getenv("NAMESRV_ADDR")))
-	}
+	own, named := cluster.SplitAddrs(variables["NAMESRV_ADDR"]), namedServers(getenv, args)
 	if slices.ContainsFunc(named, func(addr string) bool { return !slices.Contains(own, addr) }) {
 		return true
 	}
@@ -110,6 +111,14 @@ func leadsElsewhere(variables map[string]string, getenv func(string) string, arg
 			return strings.HasPrefix(server, net.JoinHostPort(host, ""))
 		})
 	})
+}
+
+// namedServers returns the name servers of a command line, or else those of the environment.
+func namedServers(getenv func(string) string, args []string) []string {
+	if named := flagValues(args, "n", "namesrvAddr"); len(named) > 0 {
+		return named
+	}
+	return cluster.SplitAddrs(cmp.Or(Env{Getenv: getenv}.javaProperty("rocketmq.namesrv.addr"), getenv("NAMESRV_ADDR")))
 }
 
 // flagValues returns all that a command line gives some flags, with lists of addresses split.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,4 +89,15 @@ func TestThePathsOfALinkedProfile(t *testing.T) {
 	check.NoError(t, err)
 	check.Equal(t, "secret", got["CASTOR_CLUSTER_SECRET_FILE"], filepath.Join(dir, "secret"))
 	check.Equal(t, "authority", got["ROCKETMQ_TLS_CLIENT_TRUST_CERT_PATH"], filepath.Join(home, "ca.pem"))
+}
+
+func TestProfileSaysThatItOverridesAnAddressServer(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "profile")
+	check.NoError(t, os.WriteFile(path, []byte("namesrvAddr=a:1"), 0o600))
+	env := map[string]string{ProfileVariable: path, "JAVA_OPT": "-Drocketmq.namesrv.domain=other:8080"}
+	for args, want := range map[string]bool{"apply -f all.yaml": true, "status -n a:1": false} {
+		_, doubts, err := Profile(func(name string) string { return env[name] }, strings.Fields(args))
+		check.NoError(t, err)
+		check.Equal(t, "a warning for "+args, strings.Contains(fmt.Sprint(doubts), "address server other:8080"), want)
+	}
 }
