@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // OriginalTopic returns the topic that the producer of a dead letter sent it to, or "".
@@ -73,23 +74,38 @@ type Resend struct {
 	Announce func(topic string)
 }
 
-// ResendDeadLetters sends each message at least once, and calls progress after each. It stops at
-// the first message that cannot be sent, or that the group would not receive. The dead letters stay in
-// their queue, and those that were sent are marked as resent.
+// errNoOrigin concerns a letter whose properties had no room for its topic, or that a client has written itself.
+var errNoOrigin = errors.New("it does not name its original topic, so only a running push consumer can get it")
+
+// ResendDeadLetters sends each message at least once, and calls progress after each. A message that
+// has no origin or that the broker calls illegal is left out, and causes an error at the end. Any other that
+// cannot be sent, or that the group would not receive, stops it. The dead letters stay in their queue, and
+// those that were sent are marked as resent.
 func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func()) error {
 	routes, consumed := map[string][]Queue{}, map[string]bool{}
-	send := func(m *Message) error {
-		if err := c.resendDeadLetter(ctx, r, m, routes, consumed); err != nil {
-			return fmt.Errorf("stopped at message %s (%s, offset %d, stored at %d): %w",
+	var leftOut int
+	var first error
+	send := func(m *Message) (sent bool, _ error) {
+		switch err := c.resendDeadLetter(ctx, r, m, routes, consumed); {
+		case errors.Is(err, errNoOrigin), Code(err) == code.MessageIllegal:
+			leftOut++
+			first = cmp.Or(first, fmt.Errorf("the first is message %s (%s, offset %d): %w",
+				m.ID(), m.Broker.Name, m.Record.QueueOffset(), err))
+			return false, nil
+		case err != nil:
+			return false, fmt.Errorf("stopped at message %s (%s, offset %d, stored at %d): %w",
 				m.ID(), m.Broker.Name, m.Record.QueueOffset(), m.Record.StoreTimestamp(), err)
 		}
 		progress()
-		return nil
+		return true, nil
 	}
 	for _, s := range r.Spans {
 		if err := c.resendSpan(ctx, r.Group, s, send); err != nil {
 			return err
 		}
+	}
+	if leftOut > 0 {
+		return fmt.Errorf("dead letters that cannot be resent stay open: %d; %w", leftOut, first)
 	}
 	return nil
 }
@@ -158,8 +174,8 @@ func (c *Client) resendDeadLetter(
 	ctx context.Context, r Resend, m *Message, routes map[string][]Queue, consumed map[string]bool,
 ) (err error) {
 	origin := m.OriginalTopic()
-	if origin == "" {
-		return errors.New("it does not name its original topic")
+	if origin == "" && r.ToTopic {
+		return errNoOrigin
 	}
 	key := m.Broker.Name + " " + origin
 	if r.ToTopic {

@@ -82,7 +82,7 @@ func (c *Client) markDeadLetters(ctx context.Context, group string, s *Span, sta
 }
 
 // resendSpan calls send for each letter of a span, and marks those that were sent, also after a failure.
-func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func(*Message) error) error {
+func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func(*Message) (sent bool, _ error)) error {
 	sent := Span{s.Queue, s.Begin, s.Begin}
 	mark := func(ctx context.Context) error {
 		err := c.markDeadLetters(ctx, group, &sent, adminext.Resent)
@@ -96,10 +96,16 @@ func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func
 	}
 	var markErr error
 	err := c.ScanSpans(ctx, []Span{s}, func(m *Message) error {
-		if err := send(m); err != nil {
+		isSent, err := send(m)
+		if err != nil {
 			return err
 		}
-		if sent.End = m.Record.QueueOffset() + 1; sent.End-sent.Begin >= markBatch && ctx.Err() == nil {
+		next := m.Record.QueueOffset() + 1
+		if !isSent {
+			if markErr = mark(ctx); markErr == nil {
+				sent.Begin, sent.End = next, next
+			}
+		} else if sent.End = next; sent.End-sent.Begin >= markBatch && ctx.Err() == nil {
 			markErr = mark(ctx)
 		}
 		return markErr

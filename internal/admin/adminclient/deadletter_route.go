@@ -28,8 +28,10 @@ type retryReaders struct {
 // send creates a queue that does not exist yet.
 func (c *Client) retryQueues(ctx context.Context, group, topic string, home Broker) (_ []Queue, err error) {
 	r := retryReaders{group: group, topic: topic, home: home}
-	if r.origin, err = c.Route(ctx, topic); err != nil && Code(err) != code.TopicNotExist {
-		return nil, err
+	if topic != "" {
+		if r.origin, err = c.Route(ctx, topic); err != nil && Code(err) != code.TopicNotExist {
+			return nil, err
+		}
 	}
 	if r.retry, err = c.Route(ctx, message.RetryPrefix+group); err != nil && Code(err) != code.TopicNotExist {
 		return nil, err
@@ -69,6 +71,8 @@ func (r *retryReaders) check() error {
 		return fmt.Errorf("the consumer group %s broadcasts, and so reads no retries"+remedy, r.group)
 	case r.pulls():
 		return nil
+	case r.topic == "":
+		return errNoOrigin
 	case online && r.members.ConsumeType == body.ConsumeActively, !r.popsRead && (online || r.retry == nil):
 		return fmt.Errorf("the consumer group does not read %s"+remedy, message.RetryPrefix+r.group)
 	case r.popsRead && len(readableBrokers(r.origin)) == 0:

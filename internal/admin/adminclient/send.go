@@ -35,10 +35,10 @@ type Outgoing struct {
 // id, because a deduplicating topic would drop the old one.
 func (c *Client) Copy(m *Message, topic string) (Outgoing, error) {
 	props := message.Props(rocketmq.Resend.Props(nil, m.Record.Properties())).Map()
-	if rocketmq.IsGroupTopic(topic) {
-		props[message.PropRetryTopic] = m.OriginalTopic()
-	} else {
+	if !rocketmq.IsGroupTopic(topic) {
 		props[message.PropUniqueKey] = newMessageID(c.Clock.Now())
+	} else if origin := m.OriginalTopic(); origin != "" {
+		props[message.PropRetryTopic] = origin
 	}
 	plain, err := m.Body()
 	return Outgoing{Body: plain, Properties: props, Flag: m.Record.Flag()}, err
@@ -64,10 +64,12 @@ func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, er
 		}
 		encoded = message.AppendProp(encoded, name, props[name])
 	}
+	fitted := message.Draft{Topic: q.Topic, Properties: encoded}
+	rocketmq.MakeRoom(&fitted) // The broker refuses what still has none.
 	h := &header.SendMessageRequestV2{
 		ProducerGroup: rocketmq.ToolsProducer, Topic: q.Topic, QueueID: q.QueueID, BName: q.BrokerName,
 		DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: autoCreateQueues,
-		BornTimestamp: now.UnixMilli(), Flag: m.Flag, Properties: string(encoded),
+		BornTimestamp: now.UnixMilli(), Flag: m.Flag, Properties: string(fitted.Properties),
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false), Batch: header.Some(false),
 	}
 	if message.IsRetryTopic(q.Topic) {
