@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/deadletter"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
@@ -59,18 +60,55 @@ func TestDeadLettersKeepTheirMarks(t *testing.T) {
 	b.expectLetters("1 of 1 []")
 }
 
+// openLetters returns the number that the status and the metrics show.
+func (b popBroker) openLetters() int64 {
+	return decode[map[string]adminext.DeadLetterCount](b.t, b.client.ok(code.GetDeadLetters, nil, nil).Body)["G"].Open
+}
+
 func TestDeadLettersThatAWorkerHasConsumedNeedNoOperator(t *testing.T) {
-	t.Parallel()
-	b := startPopBroker(t, 1)
-	b.addLetters(6)
-	b.client.markLetters("G", 0, 1, adminext.Dismissed)
-	b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("Worker"))
-	for group, offset := range map[string]int64{"Worker": 4, "Trial": 6} {
-		b.commitOffset(group, "%DLQ%G", 0, offset)
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.addLetters(6)
+		b.client.markLetters("G", 0, 1, adminext.Dismissed)
+		b.commitOffset("Trial", "%DLQ%G", 0, 6)
+		check.Equal(t, "without a worker", b.openLetters(), 5)
+		b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("Worker"))
+		b.commitOffset("Worker", "%DLQ%G", 0, 4)
+		check.Equal(t, "until its next commit", b.openLetters(), 0)
+		time.Sleep(2 * time.Minute)
+		check.Equal(t, "after it has stalled", b.openLetters(), 2)
+		b.expectLetters("5 of 6 [{0 0 1 dismissed}]")
+	})
+}
+
+func TestDeadLettersThatAWorkerHasSkippedStayOpen(t *testing.T) {
+	for name, skip := range map[string]func(b popBroker){
+		"by a reset": func(b popBroker) {
+			b.commitOffset("Worker", "%DLQ%G", 0, 0)
+			b.client.ok(code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{
+				Group: "Worker", Topic: "%DLQ%G", QueueID: header.Some[int32](0), Offset: header.Some[int64](3),
+			}, nil)
+		},
+		"by a start at the end": func(b popBroker) {
+			b.client.ok(code.UpdateBrokerConfig, nil, "startNewGroupsAtEnd=true")
+			h := popHeader(popAs("Worker"), popFromEnd)
+			h.Topic = "%DLQ%G"
+			b.client.call(code.PopMessage, h, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startPopBroker(t, 1)
+				b.addLetters(3)
+				b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("Worker"))
+				time.Sleep(time.Hour)
+				skip(b)
+				b.addLetters(2)
+				b.commitOffset("Worker", "%DLQ%G", 0, 5)
+				check.Equal(t, "open", b.openLetters(), 3)
+			})
+		})
 	}
-	all := decode[map[string]adminext.DeadLetterCount](t, b.client.ok(code.GetDeadLetters, nil, nil).Body)
-	check.Equal(t, "open", all["G"].Open, 2)
-	b.expectLetters("5 of 6 [{0 0 1 dismissed}]")
 }
 
 func TestTheMarksOfDeadLettersAreBounded(t *testing.T) {

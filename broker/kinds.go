@@ -238,7 +238,7 @@ func startCompaction(b *Broker) kind.Service {
 func startDeadLetters(b *Broker) kind.Service {
 	b.deadLetters = &deadletter.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
-		FirstKept: b.retirement.FirstUncopied,
+		Account: b.offsets.Account, Clock: b.clk, FirstKept: b.retirement.FirstUncopied,
 	}
 	return kind.Service{Leaves: b.deadLetters.Leaves}
 }

@@ -149,6 +149,17 @@ func TestPopReportsWhatHasExpired(t *testing.T) {
 	b.until("the lease is given up", func() bool { return b.client.missed() == "G T 0 0-3 3 retention" })
 }
 
+func TestResetHasASeriesButNoAlert(t *testing.T) {
+	t.Parallel()
+	b := popBroker{testBroker: promBroker(t, nil)}
+	b.putGroup("G", func(*body.SubscriptionGroupConfig) {})
+	b.client.send("T", 0, "a")
+	b.commitOffset("G", "T", 0, 0)
+	b.client.resetQueue(0, 1)
+	b.expectSeries("rocketmq_go_consumer_missed_messages", `reason="reset"`, "1")
+	check.Equal(t, "alerts", b.client.conditions(), "")
+}
+
 func TestResetIsReportedAndAReplayEndsTheReport(t *testing.T) {
 	t.Parallel()
 	b := startPopBroker(t, 1)
@@ -162,7 +173,6 @@ func TestResetIsReportedAndAReplayEndsTheReport(t *testing.T) {
 	}
 	check.Equal(t, "a new group", reset(1), "")
 	check.Equal(t, "forward", reset(4), "G T 0 1-4 3 reset")
-	check.Equal(t, "alerts", b.client.conditions(), "")
 	check.Equal(t, "back", reset(2), "G T 0 1-2 1 reset")
 }
 

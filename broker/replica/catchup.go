@@ -21,6 +21,21 @@ type CatchUp struct {
 	TimeLeft time.Duration
 }
 
+// stallTime is the time without progress after which the last estimate is void.
+const stallTime = 30 * time.Second
+
+// gaining returns for how long each replica has been trying to join the set, if it is now seen to gain on the log.
+func (l *Leader) gaining(progress map[int64]CatchUp, now time.Time) map[int64]time.Duration {
+	all := map[int64]time.Duration{}
+	for id, p := range l.peers {
+		isJoining := p.session != 0 && !p.learner && !p.returned.IsZero()
+		if isJoining && progress[id].TimeLeft > 0 && now.Sub(p.moved) < stallTime {
+			all[id] = now.Sub(p.returned)
+		}
+	}
+	return all
+}
+
 // estimator derives a CatchUp from the distance of a replica to the end of the log.
 type estimator struct {
 	sampledAt time.Time

@@ -91,6 +91,8 @@ type peer struct {
 	mark    int64     // the end of the log at the time marked: caught will be that when acked is this
 	marked  time.Time
 	refused time.Time // when the controllers last refused to have it in the set
+	// returned is when it first connected since it was last in the set. Further connections keep it.
+	returned time.Time
 	slowness
 }
 
@@ -158,7 +160,7 @@ func (l *Leader) Attach(id int64, session uint64, end, life int64, learner bool,
 	}
 	*p = peer{
 		session: session, acked: end, life: life, learner: learner, moved: now, mark: math.MaxInt64,
-		caught: p.caught, refused: p.refused, slowness: p.slowness,
+		caught: p.caught, refused: p.refused, returned: p.returned, slowness: p.slowness,
 	}
 	if p.caught.IsZero() {
 		p.caught = now
@@ -291,7 +293,12 @@ func (l *Leader) propose(set []int64, rule election.Rule, end int64, now time.Ti
 
 // trackProgress notes when each replica last had the whole log.
 func (l *Leader) trackProgress(end int64, now time.Time) {
-	for _, p := range l.peers {
+	for id, p := range l.peers {
+		if slices.Contains(l.set, id) {
+			p.returned = time.Time{}
+		} else if p.session != 0 && p.returned.IsZero() {
+			p.returned = now
+		}
 		switch {
 		case p.session != 0 && p.acked >= end:
 			p.moved, p.caught, p.mark = now, now, math.MaxInt64

@@ -99,6 +99,28 @@ func TestLeaderNamesLivesAndLagOfConnectedReplicas(t *testing.T) {
 	check.Equal(t, "behind", fmt.Sprint(l.Behind(100, at(5))), "map[2:0s 3:0s 4:5ms]")
 }
 
+func TestOnlyAReplicaThatNearsTheSetIsGaining(t *testing.T) {
+	const end = 1 << 40
+	l, estimate := three(), CatchUp{TimeLeft: time.Second}
+	gaining := func(ms int) string {
+		l.trackProgress(end, at(ms))
+		return fmt.Sprint(l.gaining(map[int64]CatchUp{2: estimate, 4: estimate, 5: estimate, 6: {}}, at(ms)))
+	}
+	l.Attach(4, 40, 0, 0, false, t0)
+	l.Attach(5, 50, 0, 0, true, t0)
+	l.Attach(6, 60, 0, 0, false, t0)
+	check.Equal(t, "beside a member, a learner and one that does not gain", gaining(0), "map[4:0s]")
+	check.Equal(t, "without acknowledgements", gaining(30_000), "map[]")
+	l.Attach(4, 41, 0, 0, false, at(40_000))
+	check.Equal(t, "in a new connection", gaining(40_000), "map[4:40s]")
+	l.Committed([]int64{1, 2, 3, 4}, 8)
+	check.Equal(t, "in the set", gaining(41_000), "map[]")
+	l.Committed([]int64{1, 2, 3}, 9)
+	check.Equal(t, "outside again", gaining(42_000), "map[4:0s]")
+	l.Detach(4, 41, at(43_000))
+	check.Equal(t, "gone", gaining(43_000), "map[]")
+}
+
 func TestMemberThatIsBackIsNotRemoved(t *testing.T) {
 	l := ruled(twoCopies, 1, 2, 3)
 	l.Leave(2, 20)

@@ -20,6 +20,8 @@ type Status struct {
 	Slow []int64
 	// CatchingUp has the replicas that are far behind.
 	CatchingUp map[int64]CatchUp
+	// Gaining has those that get nearer to the SyncStateSet, with the time since they began to try.
+	Gaining map[int64]time.Duration
 
 	// These fields are set on a connected replica: the master's replication address, and the Unix
 	// times in milliseconds of the last frame in each direction.
@@ -52,6 +54,7 @@ func (n *Node) Status() Status {
 				s.CatchingUp[c.id] = *progress
 			}
 		}
+		s.Gaining = n.leader.gaining(s.CatchingUp, time.Now())
 	}
 	return s
 }

@@ -67,6 +67,7 @@ groups:
           description: "Start the controllers. If most are lost for good, revive the quorum."
 
       # A group may lack one replica while that of its drained host is not in sync.
+      # It may also lack those that are catching up, for 15 minutes and while they gain.
       - alert: CastorReplicaOutOfSync
         expr: >-
           max by (cluster, broker_set) (
@@ -76,6 +77,8 @@ groups:
           group by (cluster, broker_set) (label_replace(
           rocketmq_go_drained_host unless on (cluster, node_id) rocketmq_go_drained_in_sync == 1,
           "broker_set", "$1", "node_id", "(.*)"))
+          or max by (cluster, broker_set) (
+          label_replace(rocketmq_go_gaining_replicas, "broker_set", "$1", "node_id", "(.*)"))
           or 0 * group by (cluster, broker_set) (rocketmq_controller_replicas))
         for: 2m
         labels: {severity: warning}
@@ -280,9 +283,10 @@ groups:
           summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` $labels.consumer_group | query }} It is offline.{{ end }}"
           description: "The console says why. Repair the slow consumer, or add consumers. If the lag is intended, give the consumer group the attribute lag.alerts=false."
 
+      # A reset is left out, because a person has ordered it.
       - alert: CastorMessagesMissed
         expr: >-
-          sum by (cluster, consumer_group, topic, reason) (rocketmq_go_consumer_missed_messages) > 0
+          sum by (cluster, consumer_group, topic, reason) (rocketmq_go_consumer_missed_messages{reason!="reset"}) > 0
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         labels: {severity: warning}
         annotations:
@@ -343,16 +347,13 @@ groups:
           summary: "The filter of {{ $labels.consumer_group }} cannot be evaluated for messages of {{ $labels.topic }}."
           description: "Run castor find for such a message, which shows the value that is no number. Correct the producer or the filter."
 
-      # A series begins with the first dead letter, which increase() alone would miss.
+      # The wait lets a worker find the topic that the first dead letter creates.
       - alert: CastorDeadLetters
-        expr: >-
-          sum by (cluster, consumer_group, topic) (
-          increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
-          or (rocketmq_send_to_dlq_messages_total
-          unless last_over_time(rocketmq_send_to_dlq_messages_total[1h] offset 10m)))
+        expr: sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0
+        for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.consumer_group }} has new dead letters from {{ $labels.topic }}."
+          summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters."
           description: "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters."
 
       - alert: CastorCompactedTopicFull

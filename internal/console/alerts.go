@@ -153,6 +153,8 @@ func (r *request) addVerdict(report *status.Status, consumers ...troubledGroup) 
 		r.notify(bad, "The cluster needs attention.", "")
 	case len(t.Rows) > 0 || len(r.Notices) > 0 || report.NeedsAttention():
 		r.notify(caution, "Every broker group accepts sends, but there are warnings.", "")
+	case len(report.CatchingUp) > 0:
+		r.notify(neutral, "No fault was found, but a replica is still catching up.", "")
 	case !report.AllWell():
 		r.notify(neutral, "No fault was found, but not every path of clients was probed.", "")
 	default:

@@ -170,6 +170,14 @@ func TestStatusPrintsTheCommandThatRemovesAReplica(t *testing.T) {
 	})
 }
 
+func TestVerdictNamesAReplicaThatIsCatchingUp(t *testing.T) {
+	var out strings.Builder
+	mqadmin.WriteStatus(&out, &status.Status{Healthy: true, CatchingUp: []string{"mq3:10911"}})
+	if !strings.HasSuffix(out.String(), "\nno fault found: 1 replica is catching up\n") {
+		t.Errorf("got:\n%s", &out)
+	}
+}
+
 func TestStatusNamesTheTopicsThatFillADisk(t *testing.T) {
 	var out strings.Builder
 	largest := []status.TopicSize{{Topic: "orders", Bytes: 3 << 20}, {Topic: "clicks", Bytes: 1 << 19}}

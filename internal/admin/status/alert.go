@@ -32,7 +32,7 @@ type Alert struct {
 
 // report adds the alerts to a status, each by itself and by their causes.
 func (f *findings) report(st *Status) {
-	st.Unchecked = f.unchecked
+	st.Unchecked, st.CatchingUp = f.unchecked, f.catchingUp
 	slices.SortFunc(st.Unchecked, func(a, b Reason) int { return cmp.Compare(a.Text, b.Text) })
 	conditions := f.merged()
 	var single []cause

@@ -28,6 +28,7 @@ type findings struct {
 	conditions []adminext.Condition
 	causes     map[caseID][]caseID // By effect, beyond those of the rules.
 	unchecked  []Reason
+	catchingUp []string
 	// openDeadLetters has the sums by consumer group, which lack a master if it is not complete.
 	openDeadLetters     map[string]int64
 	deadLettersComplete bool
@@ -169,7 +170,12 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 	var outOfSync []string
 	var absent []*brokerReport
 	for _, b := range inService(brokers) {
-		f.findInBroker(b, brokers)
+		gains := b.gainsOn(master)
+		f.findInBroker(b, brokers, gains)
+		if gains {
+			f.catchingUp = append(f.catchingUp, b.Addr)
+			continue
+		}
 		if q != nil && b.replica != nil && !slices.Contains(q.groups[name].InSyncReplicas, *b.replica) &&
 			!slices.Contains(q.learners[name], b.replica.BrokerID) && b.Config["asyncLearner"] != "true" {
 			outOfSync = append(outOfSync, strconv.FormatInt(b.replica.BrokerID, 10))
@@ -182,11 +188,17 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 	}
 }
 
+// gainsOn reports whether the replica's catch-up needs no person, as its master judges. master may be nil.
+func (b *brokerReport) gainsOn(master *brokerReport) bool {
+	return master != nil && b.err == nil && b.replica != nil &&
+		master.Table[alertrule.GainingKey(b.replica.BrokerID)] != ""
+}
+
 func (b *brokerReport) reports(name string) bool {
 	return slices.ContainsFunc(b.alerts.Conditions, func(c adminext.Condition) bool { return c.Name == name })
 }
 
-func (f *findings) findInBroker(b *brokerReport, group []*brokerReport) {
+func (f *findings) findInBroker(b *brokerReport, group []*brokerReport, gains bool) {
 	switch {
 	case b.stale, cluster.Advice(b.err) != "": // The latter is a problem.
 		return
@@ -202,7 +214,7 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport) {
 	if b.LogDiskRatio > adminext.MaxDiskRatio && !b.reports(adminext.DiskAlmostFull) {
 		f.add(adminext.DiskAlmostFull, b.Addr, "commitlog", b.LogDiskRatio)
 	}
-	if b.NotReady != "" {
+	if b.NotReady != "" && !gains {
 		f.add(adminext.ProcessNotReady, b.Addr, b.NotReady, 0)
 	}
 	for _, c := range b.alerts.Conditions {

@@ -392,6 +392,20 @@ func TestALostHostIsReplacedAsAWhole(t *testing.T) {
 	check.Equal(t, "separate daemons", advice("n1", false), clean)
 }
 
+func TestReplicaThatGainsIsNamedWithoutAnAlert(t *testing.T) {
+	w := newWatched()
+	w.leavesSet(true)
+	w.info["b3"]["notReady"] = "catching up with the master"
+	w.info["b1"]["replicaGaining.3"] = "true"
+	s := w.status(t)
+	check.Equal(t, "alerts", brief(s), "")
+	check.Equal(t, "attention, and all is well", fmt.Sprint(s.NeedsAttention(), s.AllWell()), "false false")
+	check.Equal(t, "the JSON", strings.Contains(string(check.Must(json.Marshal(s))), `"catchingUp":["b3"]`), true)
+
+	w.down = []string{"b3"}
+	check.Equal(t, "after its end", brief(w.status(t)), "ProcessDown b3; ReplicaOutOfSync g|3")
+}
+
 func TestEachReplicaIDIsListed(t *testing.T) {
 	replicas := func(w *watched) (lines []string) {
 		for _, r := range w.status(t).Groups[0].Replicas {

@@ -41,6 +41,9 @@ type Status struct {
 	NotProbed []Reason `json:"notProbed,omitempty"`
 	// ProbesOff means that the caller has asked for no probes.
 	ProbesOff bool `json:"probesOff,omitempty"`
+	// CatchingUp has the addresses of the replicas that are not in sync, but gain on their masters. They raise
+	// no alert for that.
+	CatchingUp []string `json:"catchingUp,omitempty"`
 	// Unchecked names the servers that answer but whose alerts are unknown, with the reasons.
 	Unchecked []Reason `json:"unchecked,omitempty"`
 	// Differences has the settings that differ between the replicas of a group. Those that differ between
@@ -62,8 +65,11 @@ func (s *Status) NeedsAttention() bool {
 	return !s.Healthy || len(s.Alerts)+len(s.Unchecked)+len(s.Differences)+len(s.UnfinishedUpgrades) > 0
 }
 
-// AllWell reports whether nothing needs attention, and no probe was left out against the caller's wish.
-func (s *Status) AllWell() bool { return !s.NeedsAttention() && len(s.NotProbed) == 0 }
+// AllWell reports whether nothing needs attention, no replica is catching up, and no probe was left out against the
+// caller's wish.
+func (s *Status) AllWell() bool {
+	return !s.NeedsAttention() && len(s.NotProbed)+len(s.CatchingUp) == 0
+}
 
 // Unknown stands in for a figure of a replica that could not be read.
 const Unknown = -1

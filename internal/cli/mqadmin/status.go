@@ -223,6 +223,7 @@ func statusVerdict(s *status.Status) string {
 	count(len(s.Unchecked), "check without a result", "checks without a result")
 	count(len(s.Differences), "note on settings", "notes on settings")
 	count(len(s.UnfinishedUpgrades), "unfinished upgrade", "unfinished upgrades")
+	count(len(s.CatchingUp), "replica is catching up", "replicas are catching up")
 	count(len(s.NotProbed), "path not probed", "paths not probed")
 	var verdict string
 	switch {

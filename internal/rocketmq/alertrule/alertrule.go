@@ -22,6 +22,12 @@ import (
 // ExemptMetric has a series for each consumer group that the rules with Exempts leave out.
 const ExemptMetric = "rocketmq_go_consumer_exempt"
 
+// MaxCatchUp is how long a replica that gains on its master's log raises no alert.
+const MaxCatchUp = 15 * time.Minute
+
+// GainingKey is in the status of a master for each replica that is spared in this way.
+func GainingKey(replica int64) string { return "replicaGaining." + strconv.FormatInt(replica, 10) }
+
 // The severities of alerts.
 const (
 	Warning  = "warning"
@@ -39,6 +45,8 @@ type Rule struct {
 	// Gauge is set if the rule holds for each series of that metric of a broker that is above Limit.
 	Gauge string
 	Limit float64
+	// ExceptReason leaves out the series of Gauge whose last label, which is named reason, has this value.
+	ExceptReason string
 	// Named means that the first label of Gauge is the subject, and that the others form the detail.
 	// Otherwise the broker is the subject, and the first label is the detail.
 	Named bool
@@ -77,7 +85,11 @@ type Rule struct {
 
 // PromQL returns the expression for Prometheus.
 func (r Rule) PromQL() string {
-	expr := strings.NewReplacer("$gauge", r.Gauge, "$limit", strconv.FormatFloat(r.Limit, 'f', -1, 64)).Replace(r.Expr)
+	gauge := r.Gauge
+	if r.ExceptReason != "" {
+		gauge += "{reason!=" + strconv.Quote(r.ExceptReason) + "}"
+	}
+	expr := strings.NewReplacer("$gauge", gauge, "$limit", strconv.FormatFloat(r.Limit, 'f', -1, 64)).Replace(r.Expr)
 	if r.Exempts {
 		expr += "\nunless on (cluster, consumer_group) " + ExemptMetric
 	}

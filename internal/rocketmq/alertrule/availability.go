@@ -37,7 +37,7 @@ var availability = []Rule{
 		Name:     adminext.ProcessNotReady,
 		Severity: Warning,
 		Expr:     `rocketmq_go_ready == 0` + unlessDrained,
-		For:      15 * time.Minute,
+		For:      MaxCatchUp,
 		Summary:  "{{ $labels.instance }} is not ready. Its /readyz gives the reason.",
 		Format:   "%s is not ready: %s.",
 		Args:     []Arg{Sentence},
@@ -104,7 +104,9 @@ var availability = []Rule{
 	{
 		Name:     adminext.ReplicaOutOfSync,
 		Severity: Warning,
-		Comment:  "A group may lack one replica while that of its drained host is not in sync.",
+		Comment: `
+			A group may lack one replica while that of its drained host is not in sync.
+			It may also lack those that are catching up, for 15 minutes and while they gain.`,
 		Expr: `
 			max by (cluster, broker_set) (
 			rocketmq_controller_replicas - rocketmq_controller_sync_state_set_size
@@ -113,12 +115,14 @@ var availability = []Rule{
 			group by (cluster, broker_set) (label_replace(
 			rocketmq_go_drained_host unless on (cluster, node_id) rocketmq_go_drained_in_sync == 1,
 			"broker_set", "$1", "node_id", "(.*)"))
+			or max by (cluster, broker_set) (
+			label_replace(rocketmq_go_gaining_replicas, "broker_set", "$1", "node_id", "(.*)"))
 			or 0 * group by (cluster, broker_set) (rocketmq_controller_replicas))`,
 		For:     2 * time.Minute,
 		Summary: "{{ $labels.broker_set }} has {{ $value }} replicas out of sync.",
 		Format:  "%s has replicas out of sync: %s.",
 		Args:    []Arg{Detail},
-		Meaning: "A replica has left the SyncStateSet.",
+		Meaning: "A replica has left the SyncStateSet, and is not catching up or has tried for 15 minutes.",
 		Remedy: "Start them, and let them catch up. Remove those that are gone for good with mqadmin " +
 			"cleanBrokerMetadata.",
 		See: []string{"replicas.md"},

@@ -31,17 +31,19 @@ var consumers = []Rule{
 	{
 		Name:     adminext.MessagesMissed,
 		Severity: Warning,
+		Comment:  "A reset is left out, because a person has ordered it.",
 		Expr:     `sum by (cluster, consumer_group, topic, reason) ($gauge) > $limit`,
 		Gauge:    "rocketmq_go_consumer_missed_messages",
 		Named:    true,
 		Summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. " +
 			"Run mqadmin missedMessages.",
-		Format:  "%s has missed %s messages of %s (%s).",
-		Args:    []Arg{Count, DetailHead, DetailTail},
-		Summed:  true,
-		Exempts: true,
-		Causes:  []string{adminext.MessagesMissed},
-		Meaning: "A consumer group has missed messages.",
+		Format:       "%s has missed %s messages of %s (%s).",
+		Args:         []Arg{Count, DetailHead, DetailTail},
+		Summed:       true,
+		Exempts:      true,
+		ExceptReason: string(adminext.Reset),
+		Causes:       []string{adminext.MessagesMissed},
+		Meaning:      "A consumer group has missed messages.",
 		Remedy: "List them with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a " +
 			"consumer group that is no longer used with mqadmin deleteSubGroup.",
 		See: []string{"find.md#missed-messages"},
@@ -140,19 +142,16 @@ var consumers = []Rule{
 	{
 		Name:     adminext.DeadLetters,
 		Severity: Warning,
-		Comment:  "A series begins with the first dead letter, which increase() alone would miss.",
-		Expr: `
-			sum by (cluster, consumer_group, topic) (
-			increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
-			or (rocketmq_send_to_dlq_messages_total
-			unless last_over_time(rocketmq_send_to_dlq_messages_total[1h] offset 10m)))`,
-		Summary: "{{ $labels.consumer_group }} has new dead letters from {{ $labels.topic }}.",
-		Format:  "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
-		Args:    []Arg{OpenDeadLetters, Count},
-		Summed:  true,
-		Meaning: "A consumer group has dead letters that were neither resent nor dismissed.",
-		Remedy:  "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters.",
-		See:     []string{"find.md#dead-letters"},
+		Comment:  "The wait lets a worker find the topic that the first dead letter creates.",
+		Expr:     `sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0`,
+		For:      2 * time.Minute,
+		Summary:  "{{ $labels.consumer_group }} has {{ $value }} open dead letters.",
+		Format:   "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
+		Args:     []Arg{OpenDeadLetters, Count},
+		Summed:   true,
+		Meaning:  "A consumer group has dead letters that were neither resent nor dismissed.",
+		Remedy:   "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters.",
+		See:      []string{"find.md#dead-letters"},
 	},
 	{
 		Name:     adminext.CompactedTopicFull,

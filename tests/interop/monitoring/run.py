@@ -229,6 +229,32 @@ def an_exempt_group_raises_no_alert(g: Monitored) -> None:
     output("promtool", "test", "rules", path)
 
 
+def what_needs_no_person_raises_no_alert(g: Monitored) -> None:
+    inputs = {'rocketmq_controller_role{job="castor", instance="c:1"}': "3+0x20"}
+    for name, reason, open_letters in (("served", "reset", "0+0x18 1 0"), ("stuck", "retention", "1+0x20")):
+        group = f'cluster="c", consumer_group="{name}"'
+        inputs[f'rocketmq_go_consumer_missed_messages{{{group}, reason="{reason}"}}'] = "1+0x20"
+        inputs[f"rocketmq_go_open_dead_letters{{{group}}}"] = open_letters
+    inputs['rocketmq_send_to_dlq_messages_total{cluster="c", consumer_group="served"}'] = "1+1x20"
+    for name, in_sync, gaining in (("gains", 2, 1), ("stuck", 2, 0), ("one-of-two", 1, 1)):
+        labels = f'{{job="castor", instance="c:1", cluster="c", broker_set="{name}"}}'
+        inputs["rocketmq_controller_replicas" + labels] = "3+0x20"
+        inputs["rocketmq_controller_sync_state_set_size" + labels] = f"{in_sync}+0x20"
+        for instance, n in (("master", gaining), ("follower", 0)):
+            broker = f'cluster="c", node_id="{name}", instance="{instance}"'
+            inputs[f"rocketmq_go_gaining_replicas{{{broker}}}"] = f"{n}+0x20"
+    alerts = [f'{{alertname="Castor{name}", consumer_group="stuck"}}' for name in ("MessagesMissed", "DeadLetters")]
+    alerts += [f'{{alertname="CastorReplicaOutOfSync", broker_set="{name}"}}' for name in ("stuck", "one-of-two")]
+    query = 'count by (alertname, consumer_group, broker_set) (ALERTS{alertstate="firing"})'
+    path = g.group.directory / "spared_test.yml"
+    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
+        "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in inputs.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": "19m",
+                              "exp_samples": [{"labels": labels, "value": 1} for labels in alerts]}],
+    }]}))
+    output("promtool", "test", "rules", path)
+
+
 def a_retired_group_raises_no_alert(g: Monitored) -> None:
     inputs = {'rocketmq_namesrv_retired_group{cluster="c", node_id="retired"}': "_x5 1+0x15"}
     for name in ("retired", "lost"):
@@ -277,8 +303,8 @@ def a_drained_host_raises_no_alert(g: Monitored) -> None:
 
 CASES = [
     other_alerts_fire_on_recorded_series, a_retired_group_raises_no_alert, a_drained_host_raises_no_alert,
-    an_exempt_group_raises_no_alert, daemons_are_live_before_they_are_ready, figures_match_what_was_sent,
-    every_query_has_data, exporter_names_are_served_once, alerts_fire_when_the_master_dies,
+    an_exempt_group_raises_no_alert, what_needs_no_person_raises_no_alert, daemons_are_live_before_they_are_ready,
+    figures_match_what_was_sent, every_query_has_data, exporter_names_are_served_once, alerts_fire_when_the_master_dies,
     alerts_end_when_the_replica_returns, doctor_and_alerts_notice_dead_controllers, embedded_controller_shares_the_port,
 ]
 

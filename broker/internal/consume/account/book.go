@@ -72,6 +72,9 @@ func (b *Book) applied(k Key) (l ledger) {
 // Skipped returns the skip that has passed an offset, or else one that is not Exact and may have.
 func (b *Book) Skipped(k Key, offset int64) (Skip, bool) { return b.applied(k).at(offset) }
 
+// Skips returns all skips of a group in a queue.
+func (b *Book) Skips(k Key) []Skip { return b.applied(k) }
+
 // Entry collects the changes of one Write.
 type Entry struct {
 	book    *Book

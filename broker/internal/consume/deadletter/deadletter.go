@@ -11,8 +11,10 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
@@ -39,6 +41,7 @@ type note struct {
 type Store interface {
 	Confirmed() int64
 	MinOffset(q *queue.Queue) (int64, error)
+	EstimateTimeAt(q *queue.Queue, offset int64) int64
 }
 
 // Service reads and writes marks. It is safe for concurrent use, and its methods may block.
@@ -48,6 +51,8 @@ type Service struct {
 	Store   Store
 	Journal *journal.Journal
 	Meta    *meta.Catalog
+	Account *account.Book
+	Clock   clock.Clock
 	// FirstKept returns the offset of the first letter in a queue that no retirement has handed over.
 	FirstKept func(*queue.Queue) (int64, error)
 
@@ -119,32 +124,12 @@ func (s *Service) Counts(want func(group string) bool) map[string]adminext.DeadL
 	for _, t := range s.Meta.Topics() {
 		if group, ok := strings.CutPrefix(t.TopicName, message.DLQPrefix); ok && want(group) {
 			if c := s.Count(group); c.Total > 0 {
-				c.Open, c.Handled = c.Open-s.consumed(group, c.Handled), nil
+				c.Open, c.Handled = s.unattended(group, c.Handled), nil
 				counts[group] = c
 			}
 		}
 	}
 	return counts
-}
-
-// consumed counts the letters outside of some ranges that a consumer group has consumed. One that was created
-// automatically may only have looked at them.
-func (s *Service) consumed(group string, handled ranges) (n int64) {
-	offsets := s.Tables.OffsetsOfTopic(message.DLQPrefix + group)
-	for _, q := range s.queues(group) {
-		low, end := s.bounds(q)
-		reached := low
-		for _, o := range offsets {
-			if o.QueueID == q.ID && s.Meta.IsDefinedGroup(o.Group) {
-				reached = max(reached, min(o.Offset, end))
-			}
-		}
-		n += reached - low
-		for _, r := range handled.within(q.ID, low, reached) {
-			n -= r.End - r.Begin
-		}
-	}
-	return n
 }
 
 // Leaves implements kind.Service.Leaves. Like consumed messages, handled letters are not handed over.

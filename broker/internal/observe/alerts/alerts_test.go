@@ -115,7 +115,7 @@ var cases = []struct {
 	},
 	{
 		quiet: values{
-			"consumer_exempt E attribute": 1, "consumer_missed_messages E T reset": 1,
+			"consumer_exempt E attribute": 1, "consumer_missed_messages E T retention": 1,
 			"consumer_retention_used_ratio E T": 1, "consumer_unreadable_messages E T": 1,
 		},
 		firing: values{"consumer_filter_failures_total E T": 1, "consumer_filter_failures_total G T": 2},
@@ -235,14 +235,14 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 			// The tools read these from other processes, or from the runtime table.
 			return slices.ContainsFunc([]string{
 				"_controller_", "_namesrv_", "_mirror_", "_ready", "_retirement_", "_drained_", "_part_up",
-				"_certificate_",
+				"_certificate_", "_gaining_",
 			}, func(part string) bool { return strings.Contains(name, part) })
 		})
 		i := slices.IndexFunc(own, func(r rule) bool { return r.Name == shipped.Alert })
 		if (i >= 0) != (len(metrics) > 0) {
 			t.Errorf("%s reads the broker's metrics %q; it has a counterpart here: %v", shipped.Alert, metrics, i >= 0)
 		}
-		if i < 0 {
+		if i < 0 || shipped.Alert == adminext.DeadLetters { // The status reads the open letters by a request.
 			continue
 		}
 		f := newFixture(values{"disk_used_ratio /": 1})

@@ -59,6 +59,7 @@ var findersOverTime = map[string]finder{
 	adminext.FilterFails: func(v *view, _ alertrule.Rule) []condition {
 		return aboutFirstLabel(v.increase("rocketmq_go_consumer_filter_failures_total", 10*time.Minute), 0)
 	},
+	// This finds only the number of new letters. The status asks the masters for the open ones, which decide.
 	adminext.DeadLetters: func(v *view, _ alertrule.Rule) []condition {
 		found := aboutFirstLabel(v.increase("rocketmq_send_to_dlq_messages_total", 10*time.Minute), 0)
 		for i := range found {
@@ -92,10 +93,14 @@ func brokerRules() (ofNow, overTime []rule) {
 
 // aboveLimit evaluates a rule that has a Gauge.
 func aboveLimit(v *view, r alertrule.Rule) []condition {
-	if r.Named {
-		return aboutFirstLabel(v.series(r.Gauge), r.Limit)
+	list := v.series(r.Gauge)
+	if r.ExceptReason != "" {
+		list = slices.DeleteFunc(list, func(s Series) bool { return s.Labels[len(s.Labels)-1] == r.ExceptReason })
 	}
-	return above(v.series(r.Gauge), r.Limit)
+	if r.Named {
+		return aboutFirstLabel(list, r.Limit)
+	}
+	return above(list, r.Limit)
 }
 
 // withoutExempt removes the conditions of exempt consumer groups.

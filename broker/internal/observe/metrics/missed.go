@@ -87,7 +87,7 @@ func collectMissed(s *scrape) {
 	counts := map[[3]string]int64{}
 	for _, m := range s.Account.MissedAmong(s.survey().Each) {
 		labels := [3]string{s.Meta.StatsName(m.Group), s.Meta.StatsName(m.Topic), string(m.Reason)}
-		if m.Group == adminext.EveryGroup || m.Reason == adminext.Reset { // A person has ordered a reset.
+		if m.Group == adminext.EveryGroup {
 			continue
 		} else if counts[labels] == 0 {
 			order = append(order, labels)

@@ -9,9 +9,11 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
 var replicationSection = section{status: replicationStatus, metrics: []Metric{
@@ -91,6 +93,11 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 		Collect: collectCatchUpTimes,
 	},
 	{
+		Name: "rocketmq_go_gaining_replicas", Type: gauge, Grouped: true,
+		Help:    "On a master, the replicas that raise no alert because their catch-up is recent and gaining.",
+		Collect: func(s *scrape) { s.add(float64(len(sparedReplicas(s.HA.Status().Gaining, s.Config())))) },
+	},
+	{
 		Name: "rocketmq_go_replication_sent_bytes_total", Type: counter, Grouped: true,
 		Help:    "Bytes of the log sent to replicas.",
 		Collect: func(s *scrape) { s.add(float64(s.HA.Status().SentBytes)) },
@@ -161,6 +168,17 @@ func collectCatchUpTimes(s *scrape) {
 	}
 }
 
+// sparedReplicas returns the replicas whose catch-up needs no person. A drained host has used up the one absence
+// that a broker group is granted.
+func sparedReplicas(gaining map[int64]time.Duration, c *conf.Broker) (ids []int64) {
+	for id, lasted := range gaining {
+		if lasted < alertrule.MaxCatchUp && c.DrainedHost == "" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // replicaNotes says by id what keeps a replica out of the SyncStateSet.
 func replicaNotes(status *replica.Status, t statusTable) {
 	key := func(id int64) string { return "replicaNote." + strconv.FormatInt(id, 10) }
@@ -175,6 +193,9 @@ func replicaNotes(status *replica.Status, t statusTable) {
 func replicationStatus(s *Sources, t statusTable) {
 	status := s.HA.Status()
 	replicaNotes(&status.Status, t)
+	for _, id := range sparedReplicas(status.Gaining, s.Config()) {
+		t[alertrule.GainingKey(id)] = "true"
+	}
 	t["brokerActive"] = strconv.FormatBool(s.Journal.Active() != nil)
 	t["acknowledged"] = status.Guarantee.String()
 	if ms := status.JavaCopyMs; ms != 0 {

@@ -50,7 +50,7 @@ var trafficSection = section{status: trafficStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_open_dead_letters", Type: gauge, Labels: []string{"consumer_group"},
-		Help:    "Dead letters that were neither resent nor dismissed. Only a master reports them.",
+		Help:    "Dead letters that were not resent, dismissed or consumed by a worker. Only a master reports them.",
 		Collect: collectOpenDeadLetters,
 	},
 	{
