@@ -35,6 +35,12 @@ func (s *Set) Flush(sync bool, durable int64) (complete bool, err error) {
 	dirty := s.dirty
 	s.dirty = nil
 	s.dirtyMu.Unlock()
+	if err := s.noteWriting(dirty...); err != nil {
+		for _, q := range dirty {
+			s.addDirty(q)
+		}
+		return false, err
+	}
 	s.noteChanged(dirty...)
 	for _, q := range dirty {
 		s.touched[q] = struct{}{}

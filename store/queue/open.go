@@ -3,6 +3,7 @@ package queue
 import (
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"sort"
@@ -33,8 +34,12 @@ func OpenWithSummary(cfg Config, fsys vfs.FS, log *zap.Logger, file SummaryFile)
 		deleted: map[*Topic]int64{}, forgotten: map[string]weak.Pointer[Topic]{},
 	}
 	s.chunks.New = func() any { return new(chunk) }
-	changed, exact := s.restoreSummary(file)
-	err := s.loadTopics()
+	folders, err := readDir(fsys, cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	changed, exact := s.restoreSummary(file, folders)
+	err = s.loadTopics(folders)
 	if err == nil {
 		err = s.findLosses(changed, exact, file.CutAt)
 	}
@@ -51,13 +56,9 @@ func OpenWithSummary(cfg Config, fsys vfs.FS, log *zap.Logger, file SummaryFile)
 }
 
 // loadTopics loads the topics that are on disk and not yet in the set.
-func (s *Set) loadTopics() error {
-	topics, err := readDir(s.fs, s.cfg.Dir)
-	if err != nil {
-		return err
-	}
+func (s *Set) loadTopics(topics []fs.DirEntry) error {
 	byTopic := make([][]*Queue, len(topics))
-	err = forEach(len(topics), ioWorkers, func(i int) (err error) {
+	err := forEach(len(topics), ioWorkers, func(i int) (err error) {
 		if name := topics[i].Name(); s.Topic(name) == nil {
 			byTopic[i], err = s.listQueues(name)
 		}

@@ -84,6 +84,9 @@ func (q *Queue) Prepend(r *Run) error {
 		return q.wrap(errUnflushed)
 	}
 	units := r.units[:(low-r.first)*UnitSize]
+	if err := s.noteWriting(q); err != nil {
+		return q.wrap(err)
+	}
 	s.noteChanged(q)
 	if err := q.createFilesBelow(r.first, low); err != nil {
 		return q.wrap(err)

@@ -25,6 +25,9 @@ type Config struct {
 // MaxQueueID bounds queue ids, so that a forged record cannot ask for a huge table.
 const MaxQueueID = 1 << 16
 
+// usualQueues is a number of queues that few topics exceed. The ids of a topic can have large gaps.
+const usualQueues = 32
+
 // Set holds all queues. Lookups take a read lock and do not allocate.
 type Set struct {
 	cfg Config
@@ -122,6 +125,7 @@ func (t *Topic) Queues() []*Queue { return t.appendQueues(nil) }
 func (t *Topic) appendQueues(all []*Queue) []*Queue {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
+	all = slices.Grow(all, min(len(t.queues), usualQueues))
 	for _, q := range t.queues {
 		if q != nil && !q.gone {
 			all = append(all, q)

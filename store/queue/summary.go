@@ -42,7 +42,8 @@ type summaryState struct {
 	lost   bool  // Open has found no intact file.
 	wrong  bool  // Open has found none that reaches SummaryFile.Synced.
 
-	parts summaryParts
+	parts   summaryParts
+	written writtenList
 }
 
 // SummaryLost reports whether Open has found no intact summary.
@@ -152,7 +153,9 @@ func (s *Set) summarizeTopics(names []string) ([]topicSummary, error) {
 
 // summarize lists the written units of the queues that have or had a message, and names the others.
 func (t *Topic) summarize() (list []queueSummary, unlisted []int32, err error) {
-	for _, q := range t.Queues() {
+	queues := t.Queues()
+	list = make([]queueSummary, 0, len(queues))
+	for _, q := range queues {
 		e := q.summarize()
 		if e.Max > 0 && e.Last.Size <= 0 {
 			if e.Last, err = q.unitOnDisk(e.Max - 1); err != nil {
@@ -192,13 +195,14 @@ func (q *Queue) summarize() queueSummary {
 
 // restoreSummary creates the topics whose files are unchanged, and returns the others. Unless the
 // summary is exact, the files of those may hold further units.
-func (s *Set) restoreSummary(file SummaryFile) (changed []topicSummary, exact bool) {
+func (s *Set) restoreSummary(file SummaryFile, folders []fs.DirEntry) (changed []topicSummary, exact bool) {
 	if file.Path == "" {
 		return nil, false
 	}
-	list, writtenNs, err := readSummary(s.fs, file.Path)
+	list, last, err := readSummary(s.fs, file.Path)
 	exact = file.Token != [32]byte{} && list.token == file.Token
 	s.summary = summaryState{path: file.Path, cache: file.Cache, synced: file.Synced, lost: err != nil}
+	s.readWritten(last.hash)
 	if err == nil && !exact && (file.Synced <= 0 || list.synced < file.Synced) {
 		err = errSummaryStale
 	}
@@ -217,14 +221,24 @@ func (s *Set) restoreSummary(file SummaryFile) (changed []topicSummary, exact bo
 	needsCut := func(e queueSummary) bool { return !exact && e.Min < e.Max && e.Last.Phy >= file.CutAt }
 	tree := vfs.OpenTree(s.fs, s.cfg.Dir)
 	defer tree.Close()
+	isListTrue := sameCache && s.isWrittenListTrue(tree, topics, folders)
+	isUnchanged := func(t topicSummary) bool {
+		if isListTrue {
+			return s.summary.written.isUnwritten(t)
+		}
+		return t.stamp != noStamp && t.stamp == s.stamp(tree, t, last.writtenNs)
+	}
 	restored := make([]*Topic, len(topics))
 	_ = forEach(len(topics), ioWorkers, func(i int) error { // Loading a topic reports its errors.
 		t := topics[i]
-		if t.stamp != noStamp && !slices.ContainsFunc(t.queues, needsCut) && t.stamp == s.stamp(tree, t, writtenNs) {
+		if !slices.ContainsFunc(t.queues, needsCut) && isUnchanged(t) {
 			restored[i] = s.restoreTopic(t)
 		}
 		return nil
 	})
+	if !isListTrue { // The next start must not believe it either, so the first write removes it.
+		s.summary.written.topics = nil
+	}
 	for i, t := range topics {
 		if restored[i] != nil {
 			s.topics[t.name] = restored[i]

@@ -59,7 +59,12 @@ func (s summary) encode() []byte {
 	if s.partial {
 		magic = partialSummaryMagic
 	}
-	b := be.AppendUint64(append([]byte(magic), s.token[:]...), uint64(s.synced))
+	size := summaryHeaderSize // It is an estimate, with one checksum for each queue.
+	for _, t := range s.topics {
+		size += 1 + len(t.name) + topicFieldsSize + len(t.queues)*(queueSummarySize+sumsFieldsSize+crc32.Size)
+	}
+	b := append(make([]byte, 0, size+size/8), magic...)
+	b = be.AppendUint64(append(b, s.token[:]...), uint64(s.synced))
 	for _, t := range s.topics {
 		if len(t.queues) == 0 && !s.partial {
 			continue

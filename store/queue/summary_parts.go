@@ -97,7 +97,10 @@ func (s *Set) writeChanged(changed map[string]struct{}) error {
 		}
 		data := summary{token: p.whole, synced: s.summary.synced, topics: topics, partial: true}.encode()
 		if p.budget -= len(data); p.budget > 0 {
-			return s.fs.WriteFileAtomic(s.summary.path+recentSuffix, data)
+			if err := s.fs.WriteFileAtomic(s.summary.path+recentSuffix, data); err != nil {
+				return err
+			}
+			return s.restartWritten(sha256.Sum256(data))
 		}
 	}
 	topics, err := s.summarizeTopics(s.names())
@@ -120,40 +123,48 @@ func (s *Set) writeWhole(path string, list summary) error {
 			return err
 		}
 	}
-	if p.splitFrom > 0 && len(data) >= p.splitFrom {
-		p.whole, p.budget, p.recent = sha256.Sum256(data), len(data), map[string]struct{}{}
+	if p.splitFrom == 0 || len(data) < p.splitFrom {
+		return s.dropWritten()
 	}
-	return nil
+	p.whole, p.budget, p.recent = sha256.Sum256(data), len(data), map[string]struct{}{}
+	return s.restartWritten(p.whole)
 }
 
-// readSummary joins the two parts, and returns the time at which the later one was written.
-func readSummary(fsys vfs.FS, path string) (list summary, writtenNs int64, err error) {
-	list, data, writtenNs, err := readPart(fsys, path, false)
+// partFile identifies the file of one part.
+type partFile struct {
+	hash      [32]byte
+	writtenNs int64
+}
+
+// readSummary joins the two parts, and returns the file of the later one.
+func readSummary(fsys vfs.FS, path string) (list summary, last partFile, err error) {
+	list, first, err := readPart(fsys, path, false)
 	if err != nil {
-		return list, 0, err
+		return list, partFile{}, err
 	}
-	recent, _, recentNs, err := readPart(fsys, path+recentSuffix, true)
-	if err != nil || recent.token != sha256.Sum256(data) {
-		return list, writtenNs, nil //nolint:nilerr // The first part then counts only if it is new enough.
+	recent, second, err := readPart(fsys, path+recentSuffix, true)
+	if err != nil || recent.token != first.hash {
+		return list, first, nil //nolint:nilerr // The first part then counts only if it is new enough.
 	}
 	topics := append(recent.topics, list.topics...) // Of two entries of a topic, the first one stays.
 	slices.SortStableFunc(topics, func(a, b topicSummary) int { return strings.Compare(a.name, b.name) })
 	topics = slices.CompactFunc(topics, func(a, b topicSummary) bool { return a.name == b.name })
 	list.topics = slices.DeleteFunc(topics, func(t topicSummary) bool { return len(t.queues) == 0 })
 	list.synced = recent.synced
-	return list, recentNs, nil
+	return list, second, nil
 }
 
-func readPart(fsys vfs.FS, path string, partial bool) (list summary, data []byte, writtenNs int64, err error) {
+func readPart(fsys vfs.FS, path string, partial bool) (list summary, file partFile, err error) {
 	info, err := fsys.Stat(path)
 	if err != nil {
-		return list, nil, 0, err
+		return list, file, err
 	}
-	if data, err = fsys.ReadFile(path); err != nil {
-		return list, nil, 0, err
+	data, err := fsys.ReadFile(path)
+	if err != nil {
+		return list, file, err
 	}
 	if list, err = decodeSummary(data); err == nil && list.partial != partial {
 		err = errSummaryDamaged
 	}
-	return list, data, info.ModTime().UnixNano(), err
+	return list, partFile{sha256.Sum256(data), info.ModTime().UnixNano()}, err
 }
