@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -9,7 +10,7 @@ import (
 // nameIndex finds the rows of a table by either of their names, so that a group or a topic costs only its
 // own rows.
 type nameIndex struct {
-	// mu is held while the table gains or loses a row, and is taken before the lock of a shard.
+	// mu is held while a row is set or removed, and is taken before the lock of a shard.
 	mu    sync.RWMutex
 	pairs map[[2]string]*pair
 	// lists has the pairs by the owner of their first name, and by that of their second.
@@ -18,9 +19,18 @@ type nameIndex struct {
 
 // pair stands for the rows that have the same two names.
 type pair struct {
-	names    [2]string
-	places   [2]int32 // Its positions in the two lists.
-	queueIDs []int32  // It is never empty.
+	names  [2]string
+	places [2]int32  // Its positions in the two lists.
+	rows   []pairRow // It is sorted, and never empty.
+}
+
+type pairRow struct {
+	queueID int32
+	value   any
+}
+
+func (p *pair) find(queueID int32) (i int, found bool) {
+	return slices.BinarySearchFunc(p.rows, queueID, func(r pairRow, id int32) int { return cmp.Compare(r.queueID, id) })
 }
 
 // owner returns a name without the subject of a note.
@@ -33,8 +43,8 @@ func newNameIndex() *nameIndex {
 	return &nameIndex{pairs: map[[2]string]*pair{}, lists: [2]map[string][]*pair{{}, {}}}
 }
 
-// addLocked notes a row that the table did not have. It keeps the strings of k.
-func (x *nameIndex) addLocked(k key) {
+// setLocked keeps the strings of k.
+func (x *nameIndex) setLocked(k key, value any) {
 	names := [2]string{k.first, k.second}
 	p := x.pairs[names]
 	if p == nil {
@@ -46,15 +56,19 @@ func (x *nameIndex) addLocked(k key) {
 			lists[name] = append(lists[name], p)
 		}
 	}
-	p.queueIDs = append(p.queueIDs, k.queueID)
+	i, found := p.find(k.queueID)
+	if !found {
+		p.rows = slices.Insert(p.rows, i, pairRow{queueID: k.queueID})
+	}
+	p.rows[i].value = value
 }
 
 // removeLocked forgets a row that the table had.
 func (x *nameIndex) removeLocked(k key) {
 	p := x.pairs[[2]string{k.first, k.second}]
-	i := slices.Index(p.queueIDs, k.queueID)
-	p.queueIDs = slices.Delete(p.queueIDs, i, i+1)
-	if len(p.queueIDs) > 0 {
+	i, _ := p.find(k.queueID)
+	p.rows = slices.Delete(p.rows, i, i+1)
+	if len(p.rows) > 0 {
 		return
 	}
 	delete(x.pairs, p.names)
@@ -72,24 +86,20 @@ func (x *nameIndex) removeLocked(k key) {
 	}
 }
 
-// keys returns the keys whose names have these owners, in no particular order. One name may be empty.
-func (x *nameIndex) keys(first, second string) []key {
+// entries returns the rows whose names have these owners, in no particular order. One name may be empty.
+func (x *nameIndex) entries(first, second string) (out []entry[any]) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return x.keysLocked(first, second)
-}
-
-func (x *nameIndex) keysLocked(first, second string) (keys []key) {
 	list := x.lists[0][owner(first)]
 	if first == "" {
 		list = x.lists[1][owner(second)]
 	}
 	for _, p := range list {
-		for _, id := range p.queueIDs {
-			keys = append(keys, key{p.names[0], p.names[1], id})
+		for _, r := range p.rows {
+			out = append(out, entry[any]{key{p.names[0], p.names[1], r.queueID}, r.value})
 		}
 	}
-	return keys
+	return out
 }
 
 // appendSeconds appends the second names that begin with a prefix. It may repeat them.

@@ -58,6 +58,46 @@ func TestDeletionsScanNoTable(t *testing.T) {
 	}
 }
 
+func TestEachOffsetVisitsOnePairInOrder(t *testing.T) {
+	tables := NewTables()
+	for _, c := range []Change{
+		OffsetPut("g", "t", 2, 20), OffsetPut("g", "t", 0, 1), OffsetPut("g", "t", 0, 5),
+		OffsetPut("g@broadcast", "t", 1, 7), OffsetPut("g", "u", 1, 8),
+	} {
+		tables.apply(&c, 1)
+	}
+	var got []int64
+	tables.EachOffset("g", "t", func(queueID int32, offset int64) { got = append(got, int64(queueID), offset) })
+	if want := []int64{0, 5, 2, 20}; !slices.Equal(got, want) {
+		t.Errorf("queues and offsets are %v, want %v", got, want)
+	}
+}
+
+func TestListingIsSortedOnceAndFollowsChanges(t *testing.T) {
+	kept, plain := &rowMap{listing: &listing{}}, &rowMap{}
+	for i, change := range []func(*rowMap){
+		func(m *rowMap) { m.set(key{first: "b"}, 1) },
+		func(m *rowMap) { m.set(key{first: "a"}, 2) },
+		func(m *rowMap) { m.set(key{first: "a"}, 3) },
+		func(m *rowMap) { m.remove(key{first: "b"}) },
+		func(m *rowMap) {
+			other := &rowMap{}
+			other.set(key{first: "c"}, 4)
+			m.take(other)
+		},
+	} {
+		change(kept)
+		change(plain)
+		got, want := kept.entries("", ""), plain.entries("", "")
+		if !slices.Equal(got, want) {
+			t.Fatalf("after change %d the rows are %v, want %v", i, got, want)
+		}
+		if again := kept.entries("", ""); &again[0] != &got[0] {
+			t.Errorf("after change %d the rows were sorted twice", i)
+		}
+	}
+}
+
 func TestTopicsWithOffsets(t *testing.T) {
 	tables := NewTables()
 	for _, c := range []Change{

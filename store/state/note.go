@@ -56,7 +56,8 @@ func isNote(f *Filter) bool { return strings.Contains(f.ConsumerGroup, "@") }
 
 // removeNotes removes the notes of a topic or of a group. The other name is empty. The caller holds mu.
 func (t *Tables) removeNotes(topic, group string, timeMs int64) {
-	for _, k := range t.filters.rows.names.keys(topic, group) {
+	for _, e := range t.filters.rows.names.entries(topic, group) {
+		k := e.key
 		if owner, _, ok := strings.Cut(k.second, "@"); ok && (k.first == topic || owner == group) {
 			t.remove(KindFilterPut, k, timeMs)
 		}

@@ -28,6 +28,19 @@ func (t *Tables) Offsets() iter.Seq[QueueOffset] {
 	}
 }
 
+// EachOffset calls f with the offsets of a group in a topic, by queue. That costs about as much as one call of
+// Offset. f must not use the tables.
+func (t *Tables) EachOffset(group, topic string, f func(queueID int32, offset int64)) {
+	names := t.offsets.rows.names
+	names.mu.RLock()
+	defer names.mu.RUnlock()
+	if p := names.pairs[[2]string{group, topic}]; p != nil {
+		for _, r := range p.rows {
+			f(r.queueID, r.value.(*offsetCell).value.Load())
+		}
+	}
+}
+
 // OffsetTopics returns, by group, the sorted topics in which it has offsets. If groups is not empty,
 // others may be missing.
 func (t *Tables) OffsetTopics(groups []string) map[string][]string {

@@ -22,7 +22,10 @@ type key struct {
 }
 
 func (k key) compare(o key) int {
-	return cmp.Or(cmp.Compare(k.first, o.first), cmp.Compare(k.second, o.second), cmp.Compare(k.queueID, o.queueID))
+	if order := strings.Compare(k.first, o.first); order != 0 {
+		return order
+	}
+	return cmp.Or(strings.Compare(k.second, o.second), cmp.Compare(k.queueID, o.queueID))
 }
 
 // has reports whether k has these names. An empty name stands for all.
@@ -75,6 +78,19 @@ type rowMap struct {
 	occupied atomic.Uint64
 	// names is nil unless the table is searched by its second names too. It is set before the first use.
 	names *nameIndex
+	// listing is nil unless the table is listed more often than it changes. It is set before the first use.
+	listing *listing
+}
+
+// listing keeps the sorted rows of a table until one of them changes.
+type listing struct {
+	changes atomic.Int64 // It grows under the lock of the shard that has changed.
+	last    atomic.Pointer[sortedRows]
+}
+
+type sortedRows struct {
+	changes int64 // Those before the first row was read.
+	entries []entry[any]
 }
 
 type shard struct {
@@ -99,8 +115,11 @@ func (t *rowMap) occupiedShard(first string) *shard {
 	return &t.shards[i]
 }
 
-// markLocked updates the bit of shard i after a change of its rows.
+// markLocked follows each change of the rows of shard i.
 func (t *rowMap) markLocked(i uint64) {
+	if t.listing != nil {
+		t.listing.changes.Add(1)
+	}
 	if len(t.shards[i].rows) > 0 {
 		t.occupied.Or(1 << i)
 	} else {
@@ -124,9 +143,7 @@ func (t *rowMap) set(k key, v any) {
 	if t.names != nil {
 		t.names.mu.Lock()
 		defer t.names.mu.Unlock()
-		if t.get(k) == nil {
-			t.names.addLocked(k)
-		}
+		t.names.setLocked(k, v)
 	}
 	i := shardIndex(k.first)
 	s := &t.shards[i]
@@ -176,26 +193,30 @@ func (t *rowMap) take(o rows) {
 }
 
 // entries returns the rows with these names in the order of their keys. An empty name stands for all.
-func (t *rowMap) entries(first, second string) (out []entry[any]) {
-	isNamed := first != "" || second != ""
-	if isNamed && t.names != nil {
-		out = t.lookUp(first, second)
-	} else {
-		out = t.scan(first, second)
+// The result must not be modified.
+func (t *rowMap) entries(first, second string) []entry[any] {
+	switch isNamed := first != "" || second != ""; {
+	case isNamed && t.names != nil:
+		isOther := func(e entry[any]) bool { return !e.key.has(first, second) }
+		return sortEntries(slices.DeleteFunc(t.names.entries(first, second), isOther))
+	case !isNamed && t.listing != nil:
+		return t.listed()
 	}
-	slices.SortFunc(out, func(a, b entry[any]) int { return a.key.compare(b.key) })
-	return out
+	return sortEntries(t.scan(first, second))
 }
 
-func (t *rowMap) lookUp(first, second string) (out []entry[any]) {
-	t.names.mu.RLock()
-	defer t.names.mu.RUnlock()
-	for _, k := range t.names.keysLocked(first, second) {
-		if k.has(first, second) {
-			out = append(out, entry[any]{k, t.get(k)})
-		}
+func (t *rowMap) listed() []entry[any] {
+	changes, last := t.listing.changes.Load(), t.listing.last.Load()
+	if last == nil || last.changes != changes {
+		last = &sortedRows{changes, sortEntries(t.scan("", ""))}
+		t.listing.last.Store(last)
 	}
-	return out
+	return last.entries
+}
+
+func sortEntries(entries []entry[any]) []entry[any] {
+	slices.SortFunc(entries, func(a, b entry[any]) int { return a.key.compare(b.key) })
+	return entries
 }
 
 func (t *rowMap) scan(first, second string) []entry[any] {

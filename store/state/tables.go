@@ -46,6 +46,7 @@ func NewTables() *Tables {
 	for _, rows := range []*rowMap{&t.offsets.rows, &t.resets.rows, &t.locks.rows, &t.filters.rows} {
 		rows.names = newNameIndex()
 	}
+	t.topics.rows.listing, t.groups.rows.listing = &listing{}, &listing{}
 	t.byKind = [kindEnd]rows{
 		KindTopicPut:         &t.topics.rows,
 		KindGroupPut:         &t.groups.rows,
