@@ -34,7 +34,7 @@ func (s *Service) former(k Key) string {
 
 // NoteReaders implements meta.Listener.Deleting.
 func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []state.Change, _ error) {
-	lowest, deleted := map[Key]int64{}, map[string]bool{}
+	lowest := map[Key]int64{}
 	lower := func(k Key, offset int64) {
 		if old, ok := lowest[k]; !ok || offset < old {
 			lowest[k] = offset
@@ -42,7 +42,9 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 	}
 	for _, d := range list {
 		for _, topic := range d.Topics {
-			deleted[topic] = s.Meta.IsStored(topic)
+			if s.Meta.IsStored(topic) {
+				s.eachPullOffset(topic, lower)
+			}
 			for _, row := range s.Tables.RowsOfTopic(topic) {
 				switch {
 				case row.Kind == state.KindOffsetPut && !strings.HasSuffix(row.Group, broadcastSuffix):
@@ -53,19 +55,23 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 			}
 		}
 	}
-	s.readingsMu.RLock()
-	for k, r := range s.readings {
-		if deleted[k.Topic] && r.next != starting && !rocketmq.IsSystemGroup(k.Group) {
-			lower(k, r.next)
-		}
-	}
-	s.readingsMu.RUnlock()
 	for k, low := range lowest {
 		if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && s.former(k) == "" {
 			notes = append(notes, formerNote(k, fmt.Sprint(min(low, end), end)))
 		}
 	}
 	return notes, nil
+}
+
+// eachPullOffset calls f with the offsets at which the groups of users go on to pull a topic.
+func (s *Service) eachPullOffset(topic string, f func(Key, int64)) {
+	s.readingsMu.RLock()
+	defer s.readingsMu.RUnlock()
+	for _, r := range s.readings.ofTopic(topic) {
+		if r.next != starting && !rocketmq.IsSystemGroup(r.key.Group) {
+			f(r.key, r.next)
+		}
+	}
 }
 
 func isFormerNote(row state.Change) bool {

@@ -126,7 +126,7 @@ type Service struct {
 	failures, resolved int64
 
 	readingsMu sync.RWMutex
-	readings   map[Key]*reading
+	readings   readingTable
 	unsaved    map[Key]struct{} // The keys of the readings that saveReadings has to look at.
 	// placed has the queues whose former note is void, and is not emptied in the applied state yet.
 	placed map[Key]bool
@@ -135,27 +135,26 @@ type Service struct {
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
 	return &Service{
-		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0), readings: map[Key]*reading{}, placed: map[Key]bool{},
-		unsaved: map[Key]struct{}{},
+		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0), placed: map[Key]bool{}, unsaved: map[Key]struct{}{},
 	}
 }
 
 // ForgetGroup drops the pull offsets and unwritten commits of a deleted group.
 func (s *Service) ForgetGroup(group string) {
-	s.forget(func(k Key) bool { return k.Group == group })
+	s.forget(func(k Key) bool { return k.Group == group }, func() { s.readings.removeGroup(group) })
 }
 
 // ForgetTopic drops the pull offsets and unwritten commits of a deleted topic.
 func (s *Service) ForgetTopic(topic string) {
-	s.forget(func(k Key) bool { return k.Topic == topic })
+	s.forget(func(k Key) bool { return k.Topic == topic }, func() { s.readings.removeTopic(topic) })
 }
 
-func (s *Service) forget(match func(Key) bool) {
+func (s *Service) forget(match func(Key) bool, removeReadings func()) {
 	s.mu.Lock()
 	maps.DeleteFunc(s.open.offsets, func(k Key, _ *int64) bool { return match(k) })
 	s.mu.Unlock()
 	s.readingsMu.Lock()
-	maps.DeleteFunc(s.readings, func(k Key, _ *reading) bool { return match(k) })
+	removeReadings()
 	maps.DeleteFunc(s.unsaved, func(k Key, _ struct{}) bool { return match(k) })
 	maps.DeleteFunc(s.placed, func(k Key, _ bool) bool { return match(k) })
 	s.readingsMu.Unlock()

@@ -13,12 +13,8 @@ import (
 
 // This file tells the account which messages an offset passes although no consumer has received them.
 
-const (
-	// maxReadings bounds the table of readings.
-	maxReadings = 1 << 20
-	// starting is reading.next for a group that was told that it has no offset.
-	starting = -1
-)
+// starting is reading.next for a group that was told that it has no offset.
+const starting = -1
 
 // reading is what a replica has seen of a group's pulls from one queue.
 type reading struct {
@@ -78,18 +74,17 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 		}
 	}
 	s.readingsMu.Lock()
-	r := s.readings[k]
+	r := s.readings.get(k)
 	started := r != nil && r.next == starting
 	if r == nil {
-		if r = (&reading{key: k.Clone(), next: starting}); len(s.readings) < maxReadings {
-			s.readings[r.key] = r
-		}
+		r = &reading{key: k.Clone(), next: starting}
+		s.readings.put(r)
 	}
 	oldEnd := r.end
 	from, jumped := r.add(p)
 	jumped = jumped && s.seesAllPulls(r, p.Member)
 	r.member, r.restored = p.Member, false
-	if r.end != oldEnd && !r.unsaved && s.readings[k] == r {
+	if r.end != oldEnd && !r.unsaved && s.readings.get(k) == r {
 		r.unsaved = true
 		s.unsaved[r.key] = struct{}{}
 	}
@@ -116,7 +111,7 @@ func (s *Service) PullOffset(group, topic string, queueID int32) int64 {
 func (s *Service) readingOf(k Key) reading {
 	s.readingsMu.RLock()
 	defer s.readingsMu.RUnlock()
-	if r := s.readings[k]; r != nil {
+	if r := s.readings.get(k); r != nil {
 		return *r
 	}
 	return reading{next: starting}
@@ -129,10 +124,7 @@ func (s *Service) expectStart(k Key) {
 	}
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
-	if len(s.readings) < maxReadings || s.readings[k] != nil {
-		k = k.Clone()
-		s.readings[k] = &reading{key: k, next: starting}
-	}
+	s.readings.put(&reading{key: k.Clone(), next: starting})
 }
 
 // RecordStart notes the offset at which a group without one begins to read a queue.

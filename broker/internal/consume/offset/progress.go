@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -18,43 +19,15 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 		if config == nil {
 			return nil
 		}
-		var starts map[int32]int64
-		var known, hasStarts bool
-		add := func(id int32) {
-			k := Key{Group: group, Topic: topic, QueueID: id}
-			r := s.readingOf(k)
-			p := kind.Position{
-				QueueID: id, Queue: s.Queues.Get(topic, id), Unlisted: id >= config.ReadQueueNums,
-				Pulled: r.next, StoredMs: storedMs,
-			}
-			p.Committed, p.Started = s.Stored(k)
-			if p.Owed = p.Committed; !p.Started {
-				if !hasStarts {
-					known = message.IsRetryTopic(topic) || s.reads(group, topic)
-					starts, hasStarts = s.starts(group, topic), true
-				}
-				if p.Owed = starts[id]; !known {
-					p.Owed = math.MaxInt64
-				}
-			}
-			if r.first <= p.Owed {
-				p.Owed = max(p.Owed, r.end)
-			}
+		rows = s.emptyPositions(topic, config.ReadQueueNums)
+		s.addOffsets(group, topic, rows)
+		s.addReadings(group, topic, rows)
+		for i := range rows { // The ends are read last, so that no offset has passed them.
+			p := &rows[i]
+			p.StoredMs = storedMs
 			if p.Queue != nil {
 				p.Min, p.Err = s.Store.MinOffset(p.Queue)
 				p.End = p.Queue.Max()
-			}
-			rows = append(rows, p)
-		}
-		rows = make([]kind.Position, 0, config.ReadQueueNums)
-		for id := range config.ReadQueueNums {
-			add(id)
-		}
-		if queues := s.Queues.Topic(topic); queues != nil {
-			for _, q := range queues.Queues() {
-				if q.ID >= config.ReadQueueNums {
-					add(q.ID)
-				}
 			}
 		}
 		for _, k := range *kinds {
@@ -62,17 +35,101 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 				rows = k.Progress(group, topic, rows)
 			}
 		}
-		if owesAll, _ := meta.LagAlerts(s.Meta.Group(group)); !owesAll && !message.IsRetryTopic(topic) {
-			markUntaken(rows)
+		if !message.IsRetryTopic(topic) {
+			s.markUntaken(group, rows)
 		}
 		return rows
 	}
 }
 
+// emptyPositions returns a position for each read queue of a topic, and for each other queue that exists.
+func (s *Service) emptyPositions(topic string, readQueues int32) []kind.Position {
+	rows := make([]kind.Position, readQueues)
+	for id := range readQueues {
+		rows[id].QueueID = id
+	}
+	if queues := s.Queues.Topic(topic); queues != nil {
+		for _, q := range queues.Queues() {
+			if q.ID < readQueues {
+				rows[q.ID].Queue = q
+			} else {
+				rows = append(rows, kind.Position{QueueID: q.ID, Queue: q, Unlisted: true})
+			}
+		}
+	}
+	if len(rows) > 0 && rocketmq.IsLMQ(topic) { // Its queue is a view, which no topic lists.
+		rows[0].Queue = s.Queues.Get(topic, rows[0].QueueID)
+	}
+	return rows
+}
+
+// positionOf returns the position of a queue, or nil.
+func positionOf(rows []kind.Position, queueID int32) *kind.Position {
+	i := int(queueID)
+	if i < 0 || i >= len(rows) || rows[i].QueueID != queueID { // Only a read queue has its id as its index.
+		i = slices.IndexFunc(rows, func(p kind.Position) bool { return p.QueueID == queueID })
+	}
+	if i < 0 {
+		return nil
+	}
+	return &rows[i]
+}
+
+// addOffsets sets what the state knows of the positions.
+func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
+	s.Tables.EachOffset(group, topic, func(queueID int32, offset int64) {
+		if p := positionOf(rows, queueID); p != nil {
+			p.Committed, p.Started = offset, true
+		}
+	})
+	var starts map[int32]int64
+	var known, hasStarts bool
+	for i := range rows {
+		p := &rows[i]
+		if k := (Key{Group: group, Topic: topic, QueueID: p.QueueID}); s.kept(k) {
+			p.Committed, p.Started = s.Keeper.Offset(k)
+		}
+		if !p.Started && !hasStarts {
+			known = message.IsRetryTopic(topic) || s.reads(group, topic)
+			starts, hasStarts = s.starts(group, topic), true
+		}
+		switch {
+		case p.Started:
+			p.Owed = p.Committed
+		case known:
+			p.Owed = starts[p.QueueID]
+		default:
+			p.Owed = math.MaxInt64
+		}
+	}
+}
+
+// addReadings adds what this replica has seen of the group's pulls.
+func (s *Service) addReadings(group, topic string, rows []kind.Position) {
+	for i := range rows {
+		rows[i].Pulled = starting
+	}
+	s.readingsMu.RLock()
+	defer s.readingsMu.RUnlock()
+	for _, r := range s.readings.of(group, topic) {
+		p := positionOf(rows, r.key.QueueID)
+		if p == nil {
+			continue
+		}
+		p.Pulled = r.next
+		if r.first <= p.Owed {
+			p.Owed = max(p.Owed, r.end)
+		}
+	}
+}
+
 // markUntaken sets Untaken in the positions of one topic.
-func markUntaken(rows []kind.Position) {
+func (s *Service) markUntaken(group string, rows []kind.Position) {
 	isPulled := func(p kind.Position) bool { return p.Pulled >= 0 && p.QueueID >= 0 && !p.InTransit }
 	if !slices.ContainsFunc(rows, isPulled) {
+		return
+	}
+	if owesAll, _ := meta.LagAlerts(s.Meta.Group(group)); owesAll {
 		return
 	}
 	for i := range rows {

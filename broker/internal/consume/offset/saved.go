@@ -58,7 +58,7 @@ func (s *Service) canMiss(k Key) bool {
 func (s *Service) takeUnsaved(k Key) reading {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
-	r := s.readings[k]
+	r := s.readings.get(k)
 	if r == nil {
 		return reading{}
 	}
@@ -89,12 +89,12 @@ func (s *Service) restoreReadings() {
 func (s *Service) restore(k Key, first, end int64) {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
-	r := s.readings[k]
+	r := s.readings.get(k)
 	// A reading whose next lies beyond its end is that of a consumer whose messages have expired.
 	isOlder := r == nil || r.next <= r.end && r.end < end
 	switch {
 	case isOlder:
-		s.readings[k] = &reading{key: k, next: end, first: first, end: end, earlierEnd: end, restored: true}
+		s.readings.put(&reading{key: k, next: end, first: first, end: end, earlierEnd: end, restored: true})
 	case r.first <= end:
 		r.first = min(r.first, first)
 	}

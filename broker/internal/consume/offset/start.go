@@ -47,7 +47,9 @@ func (s *Service) StartOf(k Key) (offset int64, whole, known bool) {
 }
 
 func (s *Service) starts(group, topic string) (ends map[int32]int64) {
-	_ = json.Unmarshal([]byte(s.Tables.Note(topic, group, startSubject)), &ends) // Without it, all is owed.
+	if text := s.Tables.Note(topic, group, startSubject); text != "" {
+		_ = json.Unmarshal([]byte(text), &ends) // Without it, all is owed.
+	}
 	return ends
 }
 

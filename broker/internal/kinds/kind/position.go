@@ -25,8 +25,6 @@ func (f ProgressFunc) Unacked(group, topic string) (count int64) {
 type Position struct {
 	// QueueID is -1 for a position that sums up the lite topics of a parent.
 	QueueID int32
-	// Queue is nil for such a sum, and before the first message.
-	Queue *queue.Queue
 	// Unlisted is set for a queue beyond the topic's read queues. Apache's tools do not show it, but
 	// a retirement waits for it.
 	Unlisted bool
@@ -35,13 +33,16 @@ type Position struct {
 	// Untaken is set for a queue that the group has never read, while it pulls other queues of the topic.
 	// Such a group chooses its queues itself.
 	Untaken bool
+	// Started is set once the group has an offset in the queue.
+	Started bool
+	// Queue is nil for a sum, and before the first message.
+	Queue *queue.Queue
 
 	// Consumers can get the messages in [Min, End). If Err is set, Min is unknown.
 	Min, End int64
 	Err      error
 	// Committed is the group's offset, which is 0 unless it has Started. It can lie outside [Min, End].
 	Committed int64
-	Started   bool
 	// Pulled is the offset of the group's next pull on this replica, or negative.
 	Pulled int64
 	// Owed is the first offset that the group is to receive and has not. It can lie outside [Min, End].

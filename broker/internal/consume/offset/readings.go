@@ -1,0 +1,86 @@
+package offset
+
+import (
+	"cmp"
+	"slices"
+)
+
+// maxReadings bounds a readingTable.
+const maxReadings = 1 << 20
+
+// readingTable holds readings by group, topic and queue. A report thus finds those of a group in a topic at
+// once, and a deletion does not visit those of other names.
+type readingTable struct {
+	groups map[string]map[string][]*reading // Each list is sorted by queue. No map or list is empty.
+	size   int
+}
+
+// of returns the readings of a group in a topic.
+func (t *readingTable) of(group, topic string) []*reading { return t.groups[group][topic] }
+
+func searchReadings(list []*reading, queueID int32) (i int, found bool) {
+	compare := func(r *reading, id int32) int { return cmp.Compare(r.key.QueueID, id) }
+	return slices.BinarySearchFunc(list, queueID, compare)
+}
+
+// get returns nil for an unknown key. It does not allocate.
+func (t *readingTable) get(k Key) *reading {
+	list := t.of(k.Group, k.Topic)
+	if i, found := searchReadings(list, k.QueueID); found {
+		return list[i]
+	}
+	return nil
+}
+
+// put replaces the reading of a key, or adds it unless the table is full.
+func (t *readingTable) put(r *reading) {
+	k := r.key
+	list := t.of(k.Group, k.Topic)
+	i, found := searchReadings(list, k.QueueID)
+	if found {
+		list[i] = r
+		return
+	}
+	if t.size >= maxReadings {
+		return
+	}
+	if t.groups == nil {
+		t.groups = map[string]map[string][]*reading{}
+	}
+	if t.groups[k.Group] == nil {
+		t.groups[k.Group] = map[string][]*reading{}
+	}
+	t.groups[k.Group][k.Topic] = slices.Insert(list, i, r)
+	t.size++
+}
+
+// ofTopic returns the readings of all groups in a topic.
+func (t *readingTable) ofTopic(topic string) (all []*reading) {
+	for _, topics := range t.groups {
+		all = append(all, topics[topic]...)
+	}
+	return all
+}
+
+func (t *readingTable) removeGroup(group string) {
+	for topic := range t.groups[group] {
+		t.remove(group, topic)
+	}
+}
+
+func (t *readingTable) removeTopic(topic string) {
+	for group, topics := range t.groups {
+		if topics[topic] != nil {
+			t.remove(group, topic)
+		}
+	}
+}
+
+func (t *readingTable) remove(group, topic string) {
+	topics := t.groups[group]
+	t.size -= len(topics[topic])
+	delete(topics, topic)
+	if len(topics) == 0 {
+		delete(t.groups, group)
+	}
+}
