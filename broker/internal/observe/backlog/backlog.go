@@ -58,7 +58,7 @@ type group struct {
 	// unpassed counts failed messages that are still lag. Passing them later completes nothing.
 	unpassed int64
 	topics   []topicEnds
-	waiting  map[queueKey]*head // The queues that have lag.
+	waiting  []head // The queues that have lag, by topic and id.
 }
 
 // topicEnds holds sums over the queues of a topic.
@@ -68,13 +68,10 @@ type topicEnds struct {
 	end, passed int64
 }
 
-type queueKey struct {
-	topic string
-	id    int32
-}
-
 // head is the oldest unconsumed message of a queue.
 type head struct {
+	topic           string
+	id              int32
 	offset, sinceMs int64
 	storedMs        int64 // It is 0 until a report has read it.
 }
@@ -139,11 +136,15 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		}
 		g := s.groups[name]
 		if g == nil {
-			g = &group{failures: p.failures[name], unpassed: p.failures[name], waiting: map[queueKey]*head{}}
+			g = &group{failures: p.failures[name], unpassed: p.failures[name]}
 			s.groups[name] = g
 		}
-		positions = positions[:0]
-		for _, consumed := range s.topicsOf(config, p.survey.Of(name)) {
+		topics, count := s.topicsOf(config, p.survey.Of(name)), 0
+		for _, consumed := range topics {
+			count += len(consumed.Positions)
+		}
+		positions = slices.Grow(positions[:0], count)
+		for _, consumed := range topics {
 			positions = appendPositions(positions, name, consumed)
 		}
 		g.update(p.nowMs, positions, p.failures[name])
@@ -206,11 +207,11 @@ func appendPositions(list []position, group string, consumed inspect.Consumed) [
 }
 
 // update adds the movement since the last measurement, and sets the heads of the positions, which
-// are sorted by topic. A topic that is new to the group, and a move backwards, add nothing.
+// are sorted by topic and queue. A topic that is new to the group, and a move backwards, add nothing.
 func (g *group) update(nowMs int64, positions []position, failures int64) {
 	var topics []topicEnds
 	g.lag = 0
-	waiting := 0
+	g.moveHeads(nowMs, positions)
 	for i := range positions {
 		p := &positions[i]
 		if len(topics) == 0 || topics[len(topics)-1].name != p.Topic {
@@ -218,29 +219,43 @@ func (g *group) update(nowMs int64, positions []position, failures int64) {
 		}
 		t := &topics[len(topics)-1]
 		t.end, t.passed = t.end+p.End, t.passed+p.End-p.Lag
-		if p.Lag == 0 {
-			continue
-		}
-		key := queueKey{p.Topic, p.ID}
-		if p.head = g.waiting[key]; p.head == nil || p.head.offset != p.Offset {
-			p.head = &head{offset: p.Offset, sinceMs: nowMs}
-			g.waiting[key] = p.head
-		}
-		p.StillMs, waiting = nowMs-p.head.sinceMs, waiting+1
 		if !p.Retry {
 			g.lag += p.Lag
 		}
 	}
-	if waiting < len(g.waiting) {
-		clear(g.waiting)
-		for _, p := range positions {
-			if p.head != nil {
-				g.waiting[queueKey{p.Topic, p.ID}] = p.head
-			}
-		}
-	}
 	g.count(topics, failures)
 	g.history.add(nowMs, g.totals)
+}
+
+// moveHeads gives a head to each position that has lag. A head that has not moved keeps its times.
+func (g *group) moveHeads(nowMs int64, positions []position) {
+	count := 0
+	for i := range positions {
+		if positions[i].Lag != 0 {
+			count++
+		}
+	}
+	earlier := g.waiting
+	g.waiting = make([]head, 0, count) // The positions point into it, so it must not grow.
+	for i := range positions {
+		p := &positions[i]
+		if p.Lag == 0 {
+			continue
+		}
+		h := head{topic: p.Topic, id: p.ID, offset: p.Offset, sinceMs: nowMs}
+		for len(earlier) > 0 && earlier[0].compareQueue(&h) < 0 {
+			earlier = earlier[1:]
+		}
+		if len(earlier) > 0 && earlier[0].compareQueue(&h) == 0 && earlier[0].offset == h.offset {
+			h = earlier[0]
+		}
+		g.waiting = append(g.waiting, h)
+		p.head, p.StillMs = &g.waiting[len(g.waiting)-1], nowMs-h.sinceMs
+	}
+}
+
+func (h *head) compareQueue(other *head) int {
+	return cmp.Or(cmp.Compare(h.topic, other.topic), cmp.Compare(h.id, other.id))
 }
 
 func (g *group) count(topics []topicEnds, failures int64) {

@@ -45,7 +45,7 @@ func TestOnlyMovesForwardInKnownTopicsCount(t *testing.T) {
 		q := adminext.QueueBacklog{Topic: topic, Offset: offset, Lag: end - offset, Retry: topic == "%RETRY%g"}
 		return position{QueueBacklog: q, Position: kind.Position{End: end}}
 	}
-	g := &group{waiting: map[queueKey]*head{}}
+	g := &group{}
 	for i, step := range []struct {
 		what      string
 		positions []position

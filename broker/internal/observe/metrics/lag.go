@@ -105,10 +105,9 @@ func (s *scrape) consumerLags() []lag {
 	}
 	for _, group := range survey.Groups {
 		parent := meta.LiteGroupOf(s.Meta.Group(group)).Parent
-		hasStopped := s.Sessions.Absence(group) == session.Stopped
 		for _, c := range survey.Of(group) {
 			if parent != c.Topic || parents[group] == c.Topic {
-				t.addTopic(group, c.Topic, c.Positions, hasStopped)
+				t.addTopic(group, c.Topic, c.Positions)
 			}
 		}
 	}
@@ -124,9 +123,9 @@ type lagTable struct {
 	ages  messageAges
 }
 
-func (t *lagTable) addTopic(group, topic string, rows []kind.Position, hasStopped bool) {
+func (t *lagTable) addTopic(group, topic string, rows []kind.Position) {
 	source, original := receipt.SplitTopic(group, topic)
-	own, isBehind := topic == message.RetryPrefix+group, slices.ContainsFunc(rows, hasLag)
+	own, isBehind := topic == message.RetryPrefix+group, hasLag(rows)
 	// Java has no series for the retry topic of a group, so it has one only while it has lag.
 	isHiddenRetry := message.IsRetryTopic(original) && (!own || !isBehind)
 	if len(rows) == 0 || isHiddenRetry || t.omitsIdle && !isBehind {
@@ -138,19 +137,23 @@ func (t *lagTable) addTopic(group, topic string, rows []kind.Position, hasStoppe
 	}
 	readsAhead := t.Sessions.Group(group).ReadsAhead()
 	hasLeft := isBehind && t.Sessions.HasLeft(group, topic)
-	for _, p := range rows {
+	isAtZero := func(p kind.Position) bool { return p.Committed == 0 && p.End > 0 }
+	hasStopped := isBehind && slices.ContainsFunc(rows, isAtZero) && t.Sessions.Absence(group) == session.Stopped
+	for i := range rows {
+		p := &rows[i]
 		if !p.Unlisted {
 			keepsOffsetElsewhere := hasStopped && p.Committed == 0
 			due := p.Due(readsAhead || keepsOffsetElsewhere)
 			if hasLeft {
 				due = p.End
 			}
-			l.add(&t.ages, &p, due)
+			l.add(&t.ages, p, due)
 		} else if !p.InTransit && t.Meta.QueueMapping(topic) == nil {
+			owed := *p
 			if !p.Started {
-				p.Committed = p.Owed
+				owed.Committed = p.Owed
 			}
-			l.unreadable += p.Remaining()
+			l.unreadable += owed.Remaining()
 		}
 	}
 }
@@ -183,7 +186,14 @@ func (t *lagTable) joinRetries() {
 	}
 }
 
-func hasLag(p kind.Position) bool { return p.Remaining() > 0 }
+func hasLag(rows []kind.Position) bool {
+	for i := range rows {
+		if rows[i].Remaining() > 0 {
+			return true
+		}
+	}
+	return false
+}
 
 func (l *lag) add(ages *messageAges, p *kind.Position, due int64) {
 	oldest, next, inFlight := p.Unconsumed()
