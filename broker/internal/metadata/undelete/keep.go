@@ -183,14 +183,14 @@ func (s *Service) write(term *journal.Term, entries ...[]state.Change) error {
 	var record []byte
 	for _, changes := range entries {
 		for pair := range slices.Chunk(changes, 2) {
-			next := state.Append(nil, pair...)
-			if len(record) > 0 && len(record)+len(next) > s.pieceBytes() {
-				if err := term.ProposeBody(record, nil); err != nil {
+			earlier := len(record)
+			record = state.Append(record, pair...)
+			if earlier > 0 && len(record) > s.pieceBytes() {
+				if err := term.ProposeBody(record[:earlier], nil); err != nil {
 					return err
 				}
-				record = nil
+				record = state.Append(nil, pair...)
 			}
-			record = state.Append(record, pair...)
 		}
 	}
 	return term.ProposeBody(record, nil)
