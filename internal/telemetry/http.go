@@ -23,7 +23,7 @@ import (
 const (
 	maxScrapes      = 4 // Further concurrent scrapes are refused.
 	maxHeaderBytes  = 16 << 10
-	writeBufferSize = 32 << 10
+	writeBufferSize = 128 << 10
 	readTimeout     = 5 * time.Second
 	writeTimeout    = 30 * time.Second
 	idleTimeout     = time.Minute

@@ -9,10 +9,12 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// appendSamples appends the lines of a batch of gauges as package expfmt would, at a fraction of the cost. It
-// returns false if the batch needs anything that it does not write.
+// appendSamples appends the lines of a batch of gauges or counters as package expfmt would, at a fraction of the
+// cost. It returns false if the batch needs anything that it does not write.
 func appendSamples(dst []byte, batch *dto.MetricFamily, openMetrics bool) (_ []byte, ok bool) {
-	if batch.GetType() != dto.MetricType_GAUGE || len(batch.Metric) == 0 || !isPlainName(batch.GetName()) {
+	isCounter := batch.GetType() == dto.MetricType_COUNTER
+	hasOneValue := isCounter || batch.GetType() == dto.MetricType_GAUGE
+	if !hasOneValue || len(batch.Metric) == 0 || !isPlainName(batch.GetName()) {
 		return dst, false
 	}
 	for _, l := range batch.Metric[0].Label { // The series of a family have the same names of labels.
@@ -22,6 +24,9 @@ func appendSamples(dst []byte, batch *dto.MetricFamily, openMetrics bool) (_ []b
 	}
 	for _, m := range batch.Metric {
 		value := m.GetGauge().GetValue()
+		if isCounter {
+			value = m.GetCounter().GetValue()
+		}
 		if math.IsNaN(value) || math.IsInf(value, 0) || len(m.Label) == 0 {
 			return dst, false
 		}
@@ -56,15 +61,14 @@ func isPlainName(name string) bool {
 }
 
 func appendEscaped(dst []byte, text string) []byte {
+	copied := 0
 	for i := range len(text) {
 		switch c := text[i]; c {
 		case '\n':
-			dst = append(dst, '\\', 'n')
+			dst, copied = append(append(dst, text[copied:i]...), '\\', 'n'), i+1
 		case '\\', '"':
-			dst = append(dst, '\\', c)
-		default:
-			dst = append(dst, c)
+			dst, copied = append(append(dst, text[copied:i]...), '\\', c), i+1
 		}
 	}
-	return dst
+	return append(dst, text[copied:]...)
 }

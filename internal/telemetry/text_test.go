@@ -3,6 +3,7 @@ package telemetry
 import (
 	"bufio"
 	"bytes"
+	"io"
 	"math"
 	"testing"
 
@@ -24,9 +25,34 @@ func TestSamplesAreThoseOfTheLibrary(t *testing.T) {
 			check.Equal(t, "samples", string(got), string(bytes.SplitN(want.Bytes(), []byte("\n"), 3)[2]))
 			return nil
 		}}
-		x.Begin(Family{Name: "lag", Help: "Lag.", Type: Gauge, Labels: []string{"topic"}}, map[string]string{"z": ""})
-		for _, value := range values {
-			x.Add(value, "a\"}\n# \\é\xff")
+		for name, kind := range map[string]string{"lag": Gauge, "sends": Counter, "sends_total": Counter} {
+			family := Family{Name: name, Help: "Help.", Type: kind, Labels: []string{"topic"}}
+			x.Begin(family, map[string]string{"z": ""})
+			for _, value := range values {
+				x.Add(value, "a\"}\n# \\é\xff")
+			}
+		}
+		x.flush()
+	}
+}
+
+// The library writes the first batch of a family, and appendSamples the others.
+func BenchmarkTextOfOneBatch(b *testing.B) {
+	for name, previous := range map[string]string{"library": "", "appendSamples": "lag"} {
+		x := &Export{write: func(batch *dto.MetricFamily) error {
+			b.Run(name, func(b *testing.B) {
+				text := textEncoder{out: bufio.NewWriter(io.Discard)}
+				for b.Loop() {
+					text.family = previous
+					check.NoError(b, text.encode(batch))
+				}
+			})
+			return nil
+		}}
+		constant := map[string]string{"cluster": "DefaultCluster", "node_type": "broker", "node_id": "broker-a"}
+		x.Begin(Family{Name: "lag", Type: Gauge, Labels: []string{"consumer_group", "topic"}}, constant)
+		for i := range batchSize {
+			x.Add(float64(i), "billing", "Orders")
 		}
 		x.flush()
 	}
