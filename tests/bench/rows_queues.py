@@ -10,13 +10,15 @@ from typing import Any
 
 from tests.bench.broker import Broker
 from tests.bench.model import RELEASE, Load, Row, Scenario, figure
+from tests.bench.rows_definitions import PATIENT
 from tests.lib import frames
+from tests.lib.checks import check, wait
 from tests.lib.ports import free_ports
+from tests.lib.servers import Server
 
 TOPICS, QUEUES_PER_TOPIC, TOPICS_PER_BATCH, SCRAPES = 10_000, 8, 50, 3
 TIMEOUT_SECONDS, SETTLE_SECONDS = 300, 3
 IN_USE = 100
-SYNC_SECONDS = 45  # A broker syncs its queues within 30 s, and may rest for 10 s before that.
 MESSAGE = {"a": "castor-bench", "c": "TBW102", "d": QUEUES_PER_TOPIC, "f": 0, "g": 1, "h": 0}
 
 
@@ -105,24 +107,46 @@ def processor_seconds(pid: int) -> float:
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
+def summarized(broker: Server) -> int:
+    """Returns the log offset that the summary of a broker's queues has reached. It follows the magic and the token."""
+    offsets = [0]
+    for name in "castor.queues", "castor.queues.recent":
+        with contextlib.suppress(FileNotFoundError), (broker.store / name).open("rb") as file:
+            offsets.append(int.from_bytes(file.read(44)[36:], "big"))
+    return max(offsets)
+
+
 def few_in_use(steps: Any, topic_count: int = TOPICS) -> dict[str, float]:
-    """Measures a start after kill -9, with its first seconds of running. The broker has never been stopped cleanly,
-    and each queue in use belongs to another topic."""
-    broker = steps.broker
-    use_queues(broker.broker.port, topic_count)
-    time.sleep(SYNC_SECONDS)
+    """Measures the dearest start after kill -9 of all brokers, with its first seconds of running. No broker has ever
+    been stopped cleanly, and each queue in use belongs to another topic."""
+    cluster = steps.broker
+    master = cluster.master()
+    use_queues(master.port, topic_count)
+    end = master.figure("commitLogMaxOffset")
+    check(end > 0, "the master does not report the end of its log")
+    wait("the summaries", lambda: min(map(summarized, cluster.brokers)) >= end, TIMEOUT_SECONDS, 0.5)
     sends = [MESSAGE | {"b": f"T{i}", "e": 0} for i in range(IN_USE)]
-    frames.pipeline(broker.broker.port, frames.SEND, sends, b"x", seconds=TIMEOUT_SECONDS)
+    frames.pipeline(master.port, frames.SEND, sends, b"x", seconds=TIMEOUT_SECONDS)
     time.sleep(SETTLE_SECONDS)
-    broker.restart()
+    for broker in cluster.brokers:
+        broker.end()
+    cluster.heal()
     time.sleep(SETTLE_SECONDS)
-    return {"processor_s": processor_seconds(broker.pid()), "start_s": broker.first_ack}
+    return {"processor_s": max(processor_seconds(broker.process.pid) for broker in cluster.brokers)}
+
+
+def growth(results: dict[str, dict[str, float]]) -> float:
+    return results["few-in-use"]["processor_s"] / results["few-in-use-tenth"]["processor_s"]
 
 
 SCENARIOS = {"many-queues": Scenario(warm=False, once=True, start=with_metrics),
-             "few-in-use": Scenario(warm=False, once=True)}
+             "few-in-use": Scenario(warm=False, once=True),
+             "few-in-use-tenth": Scenario(warm=False, once=True),
+             "few-in-use-replicas": Scenario(PATIENT, warm=False, once=True, group=3)}
 LOADS = {"many-queues": Load("many-queues", run=many_queues, quick=False),
-         "few-in-use": Load("few-in-use", run=few_in_use, quick=False)}
+         "few-in-use": Load("few-in-use", run=few_in_use, quick=False),
+         "few-in-use-tenth": Load("few-in-use-tenth", run=lambda steps: few_in_use(steps, TOPICS // 10), quick=False),
+         "few-in-use-replicas": Load("few-in-use-replicas", run=few_in_use, quick=False)}
 ROWS = [
     Row("many-queues-start", "80,000 used queues: start after a clean stop", "s",
         figure("many-queues", "start_s"), ("many-queues",), False, against=RELEASE, floor=5, aim=50),
@@ -130,6 +154,10 @@ ROWS = [
         figure("many-queues", "crash_start_s"), ("many-queues",), False, against=None),
     Row("many-queues-few-in-use", "80,000 queues, 100 in use: processor time of a start after kill -9", "s",
         figure("few-in-use", "processor_s"), ("few-in-use",), False, against=None, floor=2, aim=0.7),
+    Row("many-queues-replicas", "the same on three replicas: the highest of them", "s",
+        figure("few-in-use-replicas", "processor_s"), ("few-in-use-replicas",), False, against=None, floor=2, aim=0.7),
+    Row("many-queues-growth", "the same on one broker: growth from 8,000 queues", "times",
+        growth, ("few-in-use", "few-in-use-tenth"), False, against=None, floor=12),
     Row("many-queues-memory", "80,000 used queues: resident memory after three scrapes", "MiB",
         figure("many-queues", "mib"), ("many-queues",), False, against=RELEASE, floor=250, aim=100, absolute=True),
 ]
