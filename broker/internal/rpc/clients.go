@@ -20,13 +20,9 @@ type ClientHandlers struct {
 
 // Heartbeat serves HEART_BEAT.
 func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatRequest) error {
-	var data body.HeartbeatData
-	if err := fastjson.Unmarshal(r.Body, &data); err != nil {
-		return fmt.Errorf("heartbeat: %w", err)
-	}
 	call := x.Call(r)
 	_, call.Uncalled = r.Ext(adminext.UncalledField)
-	resend, err := x.Sessions.Heartbeat(call, &data)
+	resend, err := x.Sessions.EncodedHeartbeat(call, r.Body)
 	if err != nil {
 		return x.Finish(r, err, nil)
 	}

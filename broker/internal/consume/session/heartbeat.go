@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -21,6 +23,47 @@ const (
 
 // MaxNameLen bounds client ids and the names of producer groups.
 const MaxNameLen = 1024
+
+// maxKeptHeartbeat is the size of the largest heartbeat that is kept in its decoded form.
+const maxKeptHeartbeat = 16 << 10
+
+var heartbeatSeed = maphash.MakeSeed()
+
+// keptHeartbeat is the last heartbeat of a session. A client repeats it until its subscriptions change.
+type keptHeartbeat struct {
+	hash uint64
+	data *body.HeartbeatData // It is immutable, and nil if none is kept.
+}
+
+// EncodedHeartbeat is Heartbeat for the body of a request. It does not decode a repeated body again.
+func (r *Registry) EncodedHeartbeat(call brokerapi.Call, encoded []byte) (resend bool, _ error) {
+	hash := maphash.Bytes(heartbeatSeed, encoded)
+	if d := r.keptHeartbeat(call.Session, hash); d != nil {
+		return r.Heartbeat(call, d)
+	}
+	d := new(body.HeartbeatData)
+	if err := fastjson.Unmarshal(encoded, d); err != nil {
+		return false, fmt.Errorf("heartbeat: %w", err)
+	}
+	resend, err := r.Heartbeat(call, d)
+	if err == nil && len(encoded) <= maxKeptHeartbeat {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if c := r.clients[call.Session]; c != nil {
+			c.heartbeat = keptHeartbeat{hash: hash, data: d}
+		}
+	}
+	return resend, err
+}
+
+func (r *Registry) keptHeartbeat(s brokerapi.Session, hash uint64) *body.HeartbeatData {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if c := r.clients[s]; c != nil && c.heartbeat.hash == hash {
+		return c.heartbeat.data
+	}
+	return nil
+}
 
 // Heartbeat implements brokerapi.Sessions. It skips groups that are missing and cannot be created.
 func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend bool, err error) {

@@ -46,12 +46,17 @@ func hostOf(s brokerapi.Session) string {
 // ConsumerIDs returns the sorted list by which the consumer of a session divides a group's queues.
 // class.go and twin.go say how the lists of members differ. s may be nil, or the session of a stranger.
 // Each id that gets queues then appears once. A caller that may be a twin is refused until that is known.
+// The list must not be modified.
 func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string, _ error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	g := r.consumers[group]
 	if g == nil {
 		return nil, nil
+	}
+	agreed := len(g.classes) <= 1
+	if kept := g.ids.Load(); agreed && kept != nil {
+		return *kept, nil
 	}
 	protected := r.protects(group) && !g.Broadcasting()
 	var caller *Member
@@ -75,6 +80,10 @@ func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string,
 		ids = append(ids, entries...)
 	}
 	slices.Sort(ids)
+	if agreed && len(listed) == len(g.members) { // Every caller gets this list.
+		kept := slices.Clip(ids)
+		g.ids.Store(&kept)
+	}
 	return ids, nil
 }
 

@@ -84,6 +84,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	isNew := previous == nil || previous.ClientID != m.ClientID
 	if isNew {
 		c.rename(g.name, &m)
+		g.ids.Store(nil)
 	}
 	unidentified := g.unidentifiedLocked(&m, isNew)
 	unasked := r.unknownStrategiesLocked(g)
@@ -312,6 +313,7 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 		}
 	}
 	g.visit.goodbye = g.members[s].goodbye
+	g.ids.Store(nil)
 	ended := g.classes.remove(g.members[s])
 	if delete(g.members, s); len(g.members) == 0 {
 		delete(r.consumers, group)

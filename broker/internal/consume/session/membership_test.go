@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -137,6 +138,54 @@ func TestConsumerMembership(t *testing.T) {
 	f.Disconnect(again)
 	f.Disconnect(again)
 	prints(t, "[b] [G] 1", ids(f.Consumers("G")), f.ConsumerGroups(), f.Len())
+}
+
+func TestTheKeptListFollowsTheMembers(t *testing.T) {
+	f := newFixture(t)
+	d := func(id string) *body.HeartbeatData { return consumer(id, "G", tag("T", "*", 1)) }
+	lists := func(s *conn, want string) {
+		t.Helper()
+		prints(t, want, check.Must(f.ConsumerIDs("G", s)))
+	}
+	a := f.join(d("a"))
+	lists(a, "[a]")
+	b := f.join(d("b"))
+	lists(a, "[a b]")
+	f.beat(b, d("c"))
+	lists(a, "[a c]")
+	check.Equal(t, "allocations", testing.AllocsPerRun(10, func() { _, _ = f.ConsumerIDs("G", a) }), 0)
+
+	f.beat(b, short(d("c")))
+	other := f.join(consumer("o", "G", tag("U", "*", 1)))
+	lists(a, "[a c]")
+	lists(other, "[o]")
+	f.beat(other, consumer("o", "G", tag("T", "*", 2)))
+	lists(a, "[a c o]")
+	f.beat(other, consumer("o", "G", tag("U", "*", 3)))
+	lists(a, "[a c]")
+	f.Disconnect(other)
+	f.Disconnect(b)
+	lists(a, "[a]")
+}
+
+func TestARepeatedHeartbeatIsAppliedWithoutBeingDecoded(t *testing.T) {
+	f, s := newFixture(t), new(conn)
+	send := func(encoded []byte) *body.HeartbeatData {
+		t.Helper()
+		check.Must(f.EncodedHeartbeat(brokerapi.Call{Session: s, MayBlock: true}, encoded))
+		return f.clients[s].heartbeat.data
+	}
+	first := fastjson.Marshal(consumer("a", "G", tag("T", "x", 1)))
+	kept := send(first)
+	f.beat(s, producer("a", "P"))
+	f.Unregister(s, "", "G")
+	check.Equal(t, "the same data are used", kept != nil && send(first) == kept, true)
+	prints(t, "[T=x]", f.subscriptions("G"))
+
+	kept = send(fastjson.Marshal(consumer("a", "G", tag("T", "y", 2))))
+	prints(t, "[T=y]", f.subscriptions("G"))
+	large := fastjson.Marshal(consumer("a", "G", tag("T", strings.Repeat("z", maxKeptHeartbeat), 3)))
+	check.Equal(t, "a large heartbeat is not kept", send(large) == kept, true)
 }
 
 func TestProducerIsFoundByItsNewestSession(t *testing.T) {

@@ -106,6 +106,7 @@ type client struct {
 	refreshing bool           // RefreshSubscriptions is waiting for a reply
 	// name is the result of Registry.Name. It describes the membership in the group namedIn.
 	name, namedIn string
+	heartbeat     keptHeartbeat
 }
 
 func (c *client) groupCount() int { return len(c.consumers) + len(c.producers) }
@@ -123,6 +124,9 @@ type Group struct {
 	name      string
 	settings  atomic.Pointer[Settings]
 	strangers strangers
+	// ids holds the sorted client ids of the members, or nil. It is set only if they all differ.
+	// Invariant: whoever adds or removes a member, or changes its id, clears it under the write lock.
+	ids atomic.Pointer[[]string]
 	// These fields are guarded by Registry.mu.
 	members memberSet
 	visit   visit
