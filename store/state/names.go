@@ -43,6 +43,17 @@ func newNameIndex() *nameIndex {
 	return &nameIndex{pairs: map[[2]string]*pair{}, lists: [2]map[string][]*pair{{}, {}}}
 }
 
+// keep returns k with strings that may be kept. The rows of a pair share them, which spares the garbage
+// collector two objects for each row.
+func (x *nameIndex) keep(k key) key {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if p := x.pairs[[2]string{k.first, k.second}]; p != nil {
+		return key{p.names[0], p.names[1], k.queueID}
+	}
+	return k.clone()
+}
+
 // setLocked keeps the strings of k.
 func (x *nameIndex) setLocked(k key, value any) {
 	names := [2]string{k.first, k.second}

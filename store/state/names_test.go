@@ -46,7 +46,7 @@ func TestDeletionsScanNoTable(t *testing.T) {
 	for _, c := range rows {
 		table := tables.byKind[c.Kind].(*rowMap)
 		index := table.names
-		table.names = nil
+		table.names = newNameIndex()
 		tables.set(&c)
 		table.names = index
 	}

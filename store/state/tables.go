@@ -282,7 +282,7 @@ func (t *Tables) setOffset(c *Change) *offsetCell {
 	k := key{c.Group, c.Topic, c.QueueID}
 	cell, ok := getRow(&t.offsets, k)
 	if !ok {
-		k = k.clone()
+		k = t.offsets.rows.names.keep(k)
 		cell = &offsetCell{key: k}
 		cell.value.Store(c.Offset)
 		setRow(&t.offsets, k, cell)
