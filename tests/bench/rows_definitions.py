@@ -21,7 +21,8 @@ from tests.lib.servers import Server, start_all
 
 GROUPS, TOPICS_PER_GROUP, GROUPS_PER_TOPIC, QUEUES = 5000, 5, 50, 8
 TOPICS, DELETIONS = 5000, 1000
-GROWTH, REPEATS, BATCH, TIMEOUT_SECONDS = 10, 3, 250, 300
+GROWTH, REPEATS, BATCH, TIMEOUT_SECONDS = 10, 5, 250, 300
+IDLE_SHARE, IDLE_SECONDS = 0.1, 0.25
 HEARTBEAT, MEMBERS_CHANGED, DELETE_GROUP, DELETE_TOPIC = 34, 40, 207, 215
 MESSAGE = {"a": "castor-bench", "c": "TBW102", "d": QUEUES, "f": 0, "h": 0}
 PATIENT = {**SMALL_SEGMENTS, "controllerHeartBeatTimeoutMills": 10_000, "watchdogTimeoutMillis": 10_000}
@@ -69,6 +70,13 @@ def processor_seconds(servers: Sequence[Server]) -> float:
     return sum(int(path.read_text().split()[0]) for path in threads) / 1e9
 
 
+def is_idle(servers: Sequence[Server]) -> bool:
+    """Reports whether the servers together use less than IDLE_SHARE of a processor."""
+    before = processor_seconds(servers)
+    time.sleep(IDLE_SECONDS)
+    return processor_seconds(servers) - before < IDLE_SHARE * IDLE_SECONDS
+
+
 def measure(name: str, cluster: Group, step: Callable[[], object], prepare: Callable[[], object]) -> dict[str, float]:
     """Returns the median duration of a step, and the median processor time of the brokers during it."""
     seconds, used = [], []
@@ -106,7 +114,7 @@ def many_groups(directory: Path, count: int) -> dict[str, float]:
         def outdate_lags() -> None:
             """A new topic makes the broker read all lags again, so that no step profits from the one before."""
             master.create_topic(f"new{time.monotonic_ns()}", 1)
-            time.sleep(0.5)
+            wait("the end of earlier work", lambda: is_idle(cluster.brokers))
 
         return (measure("status", cluster, status, outdate_lags)
                 | measure("scrape", cluster, lambda: scrape(master, count * TOPICS_PER_GROUP), outdate_lags)
@@ -151,7 +159,8 @@ def at_both_sizes(run: Callable[..., dict[str, float]], *sizes: int) -> Callable
     def load(steps: Any) -> dict[str, float]:
         small = run(Path(steps.broker, "small"), *(size // GROWTH for size in sizes))
         large = run(Path(steps.broker, "large"), *sizes)
-        return large | {"growth": max(large[key] / small[key] for key in large if key.endswith("_cpu_s"))}
+        growths = {f"{key}_growth": large[key] / small[key] for key in large if key.endswith("_cpu_s")}
+        return large | growths | {"growth": max(growths.values())}
 
     return load
 
