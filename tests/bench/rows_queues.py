@@ -135,17 +135,11 @@ def few_in_use(steps: Any, topic_count: int = TOPICS) -> dict[str, float]:
     return {"processor_s": max(processor_seconds(broker.process.pid) for broker in cluster.brokers)}
 
 
-def growth(results: dict[str, dict[str, float]]) -> float:
-    return results["few-in-use"]["processor_s"] / results["few-in-use-tenth"]["processor_s"]
-
-
 SCENARIOS = {"many-queues": Scenario(warm=False, once=True, start=with_metrics),
              "few-in-use": Scenario(warm=False, once=True),
-             "few-in-use-tenth": Scenario(warm=False, once=True),
              "few-in-use-replicas": Scenario(PATIENT, warm=False, once=True, group=3)}
 LOADS = {"many-queues": Load("many-queues", run=many_queues, quick=False),
          "few-in-use": Load("few-in-use", run=few_in_use, quick=False),
-         "few-in-use-tenth": Load("few-in-use-tenth", run=lambda steps: few_in_use(steps, TOPICS // 10), quick=False),
          "few-in-use-replicas": Load("few-in-use-replicas", run=few_in_use, quick=False)}
 ROWS = [
     Row("many-queues-start", "80,000 used queues: start after a clean stop", "s",
@@ -156,8 +150,6 @@ ROWS = [
         figure("few-in-use", "processor_s"), ("few-in-use",), False, against=None, floor=2, aim=0.7),
     Row("many-queues-replicas", "the same on three replicas: the highest of them", "s",
         figure("few-in-use-replicas", "processor_s"), ("few-in-use-replicas",), False, against=None, floor=2, aim=0.7),
-    Row("many-queues-growth", "the same on one broker: growth from 8,000 queues", "times",
-        growth, ("few-in-use", "few-in-use-tenth"), False, against=None, floor=12),
     Row("many-queues-memory", "80,000 used queues: resident memory after three scrapes", "MiB",
         figure("many-queues", "mib"), ("many-queues",), False, against=RELEASE, floor=250, aim=100, absolute=True),
 ]
