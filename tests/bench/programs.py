@@ -46,7 +46,7 @@ def release(commit: str = VERSIONS[RELEASE]) -> Path:
             source, purpose = Path(temporary), f"build the release {commit} from the git history"
             _run(purpose, "git", "archive", "-o", source / "source.tar", commit)
             _run(purpose, "tar", "xf", "source.tar", cwd=source)
-            _run(purpose, "make", "build", cwd=source, GOFLAGS="-buildvcs=false")
+            _run(purpose, "make", "build", cwd=source, GOFLAGS=f"{os.environ.get('GOFLAGS', '')} -buildvcs=false")
             (source / "bin").rename(folder)
     return folder
 

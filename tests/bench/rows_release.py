@@ -1,95 +1,122 @@
 """The rates of send, pull and pop, and the time of a start, against the fastest release."""
 
-import functools
 import json
 import statistics
-from collections.abc import Callable
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
 from tests.bench import programs
-from tests.bench.broker import Broker, Group, Measured
+from tests.bench.broker import Broker, Group
 from tests.bench.model import CASTOR, Load, Row, Scenario, figure, only_directory
+from tests.bench.rows_pipelines import BATCHES, DEEP
 from tests.bench.steps import SLACK_SECONDS, Steps
 from tests.lib import BIN
 from tests.lib.processes import output
 
 RELEASE = "8eafd67"
-COMMANDS = {"release-send": "send", "release-pull": "pull --fill 5000", "release-pop": "pop --fill 5000"}
-GROUP_COMMANDS = {"release-group-send": "send", "release-group-pull": "pull --fill 5000"}
-Servers = TypeVar("Servers", bound=Measured)
+FLOOR, SEND_AIM = 0.95, 1.2
+# The title and the arguments of `castor bench` for each load.
+SINGLE = {
+    "send": ("64 sends in flight", "send"),
+    "send-1": ("1 send in flight", "send --inflight 1"),
+    "send-4096": ("4,096 sends in flight", DEEP),
+    "send-batch": ("batches of 32", BATCHES),
+    "pull": ("pulls", "pull --fill 5000"),
+    "pop": ("pops", "pop --fill 5000"),
+}
+GROUP = {f"group-{name}": (f"three replicas: {title}", load) for name, (title, load) in SINGLE.items() if name != "pop"}
+COMMANDS = SINGLE | GROUP
+# The builds take short turns, because the machine's speed drifts by more than they differ. Processes of one build
+# differ by some percent, so each serves only a few turns of a load.
+TURN_SECONDS, TURNS = 0.25, 4
+SECONDS_PER_LOAD = 24
+
+Servers = TypeVar("Servers")
+Figure = TypeVar("Figure")
 
 
-def _run_load(servers: Measured, seconds: float, *arguments: object) -> dict[str, Any]:
+def _run_load(servers: Broker | Group, topic: str, seconds: float, *arguments: object) -> dict[str, Any]:
     master = servers.master() if servers.controllers else servers.broker
-    return json.loads(output(BIN / "castor", "bench", *arguments, "-t", "app", "-b", master.address,
-                             "--seconds", seconds, "--json", seconds=seconds + SLACK_SECONDS))
+    return dict(json.loads(output(BIN / "castor", "bench", *arguments, "-t", topic, "-b", master.address, "--json",
+                                  "--pid", servers.pid(), "--seconds", seconds, seconds=seconds + SLACK_SECONDS)))
 
 
-def _rate(servers: Measured, load: str) -> float:
-    return _run_load(servers, 0.25, *load.split(), "--warmup", 0.05)["rate"]
+def _turn(name: str) -> Callable[[Broker | Group], dict[str, Any]]:
+    return lambda servers: _run_load(servers, name, TURN_SECONDS, *COMMANDS[name][1].split(), "--warmup", 0.05)
 
 
-def _take_turns(before: Servers, now: Servers, turns: int, measure: Callable[[Servers], float]) -> dict[str, float]:
-    """Returns the medians of two builds' figures and of their ratios.
-
-    The builds take short turns, because the machine's speed drifts by more than they differ.
-    """
-    figures: dict[Servers, list[float]] = {before: [], now: []}
-    for turn in range(turns):
-        for servers in (before, now) if turn % 2 else (now, before):
-            figures[servers].append(measure(servers))
-    return {"ratio": statistics.median(n / b for n, b in zip(figures[now], figures[before], strict=True)),
-            "before": statistics.median(figures[before]), "now": statistics.median(figures[now])}
+def take_turns(sides: Sequence[Servers], turns: int, measure: Callable[[Servers], Figure]) -> list[list[Figure]]:
+    """Returns a pair of figures for each turn, in the order of sides. The side that goes first alternates."""
+    orders = [-1 if turn % 2 else 1 for turn in range(turns)]
+    return [[measure(side) for side in sides[::order]][::order] for order in orders]
 
 
-def _brokers(steps: Steps, load: str) -> dict[str, float]:
-    before, now = (Broker(CASTOR, Path(steps.broker, name), {}, "") for name in ("before", "now"))
-    before.use_build(programs.release(RELEASE))
-    with before, now:
-        return _take_turns(before, now, 80, lambda broker: _rate(broker, load))
+@contextmanager
+def _both(directory: Path, other: Path, replicated: bool) -> Iterator[Sequence[Broker | Group]]:
+    """Runs the other build and this one on new stores."""
+    with tempfile.TemporaryDirectory(dir=directory) as folder:
+        before, now = (Group(CASTOR, f"{folder}/{name}", {}, "", 3) if replicated
+                       else Broker(CASTOR, f"{folder}/{name}", {}, "") for name in ("before", "now"))
+        before.use_build(other)
+        with before, now:
+            yield before, now
+            for side in before, now:
+                if isinstance(side, Group):
+                    side.check_in_sync()
 
 
-def _groups(steps: Steps, load: str) -> dict[str, float]:
-    before, now = (Group(CASTOR, str(Path(steps.broker, name)), {}, "", 3) for name in ("before", "now"))
-    before.use_build(programs.release(RELEASE))
-    with before, now:
-        figures = _take_turns(before, now, 120, lambda group: _rate(group, load))
-        before.check_in_sync()
-        now.check_in_sync()
+def summarize(pairs: list[list[dict[str, Any]]]) -> dict[str, float]:
+    """Returns the medians of the two builds' rates and of their ratios, and their mean processor time a message."""
+    figures = {"ratio": statistics.median(now["rate"] / before["rate"] for before, now in pairs), "pairs": len(pairs)}
+    for side, results in zip(("before", "now"), zip(*pairs, strict=True), strict=True):
+        figures[side] = statistics.median(result["rate"] for result in results)
+        figures[f"{side}_cpu_us"] = statistics.fmean([result["broker_cpu_us"] for result in results],
+                                                     [result["messages"] for result in results])
     return figures
 
 
-def _restart(broker: Broker) -> float:
-    broker.broker.terminate(SLACK_SECONDS)
-    broker.heal()
-    return broker.first_ack
+def compare(directory: Path, other: Path, names: Sequence[str], seconds: float) -> dict[str, dict[str, float]]:
+    """Compares this build with the one in the folder other, for about so many seconds for each load."""
+    pairs: dict[str, list[list[dict[str, Any]]]] = {name: [] for name in names}
+    for table in SINGLE, GROUP:
+        chosen = [name for name in table if name in names]
+        end = time.monotonic() + seconds * len(chosen)
+        while time.monotonic() < end:
+            with _both(directory, other, table is GROUP) as sides:
+                for name in chosen:
+                    pairs[name] += take_turns(sides, TURNS, _turn(name))
+    return {name: summarize(pairs[name]) for name in names}
+
+
+def _rates(steps: Steps) -> dict[str, dict[str, float]]:
+    return compare(Path(steps.broker), programs.release(RELEASE), list(COMMANDS), SECONDS_PER_LOAD)
+
+
+def _restart(servers: Broker | Group) -> float:
+    assert isinstance(servers, Broker)
+    servers.broker.terminate(SLACK_SECONDS)
+    servers.heal()
+    return servers.first_ack
 
 
 def _starts(steps: Steps) -> dict[str, float]:
     """Each store has a thousand used queues."""
-    before, now = (Broker(CASTOR, Path(steps.broker, name), {}, "") for name in ("before", "now"))
-    before.use_build(programs.release(RELEASE))
-    with before, now:
-        for broker in before, now:
-            _run_load(broker, 3, "send", "--queues", 1000)
-        return _take_turns(before, now, 15, _restart)
+    with _both(Path(steps.broker), programs.release(RELEASE), False) as sides:
+        for broker in sides:
+            _run_load(broker, "app", 3, "send", "--queues", 1000)
+        return {"ratio": statistics.median(now / before for before, now in take_turns(sides, 15, _restart))}
 
 
-def _row(name: str, title: str, floor: float, aim: float | None) -> Row:
-    return Row(name, f"{title}, against {RELEASE}", "times", figure(name, "ratio"), (name,), floor < 1,
-               against=None, floor=floor, aim=aim)
-
-
-RUNS = {
-    **{name: functools.partial(_brokers, load=load) for name, load in COMMANDS.items()},
-    **{name: functools.partial(_groups, load=load) for name, load in GROUP_COMMANDS.items()},
-    "release-start": functools.partial(_starts),
-}
-SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in RUNS}
-LOADS = {name: Load(name, run=run, quick=False) for name, run in RUNS.items()}
+LOADS = {name: Load(name, run=run, quick=False) for name, run in (("release", _rates), ("release-start", _starts))}
+SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in LOADS}
 ROWS = [
-    *(_row(name, f"{load.split()[0]} rate", 0.95, None) for name, load in COMMANDS.items()),
-    *(_row(name, f"three replicas: {load.split()[0]} rate", 0.9, 1) for name, load in GROUP_COMMANDS.items()),
-    _row("release-start", "start after a clean stop", 1.5, 1),
+    *(Row(f"release-{name}", f"{title}, against {RELEASE}", "times", figure("release", name, "ratio"), ("release",),
+          True, against=None, floor=FLOOR, aim=SEND_AIM if "send" in name else None)
+      for name, (title, _) in COMMANDS.items()),
+    Row("release-start", f"start after a clean stop, against {RELEASE}", "times", figure("release-start", "ratio"),
+        ("release-start",), False, against=None, floor=1.5, aim=1),
 ]

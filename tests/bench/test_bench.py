@@ -16,6 +16,7 @@ from unittest import mock
 
 from tests.bench import (
     broker,
+    compare,
     interference,
     loop,
     model,
@@ -26,6 +27,7 @@ from tests.bench import (
     progress,
     report,
     rows,
+    rows_release,
     run,
     steps,
 )
@@ -171,6 +173,32 @@ class Rows(unittest.TestCase):
     def test_wrong_usage(self):
         for arguments in ["--rows", "nothing-like-this"], ["--write", "--quick"], ["--impl", "other"]:
             self.assertNotEqual(0, subprocess.run([HERE / "run", *arguments], capture_output=True).returncode)
+
+
+class AgainstARelease(unittest.TestCase):
+    def test_the_sides_go_first_in_turn_and_keep_their_place_in_a_pair(self):
+        order = []
+
+        def measure(side):
+            order.append(side)
+            return side
+
+        self.assertEqual([["old", "new"]] * 3, rows_release.take_turns(["old", "new"], 3, measure))
+        self.assertEqual(["old", "new", "new", "old", "old", "new"], order)
+
+    def test_a_median_ratio_below_the_floor_fails(self):
+        def turn(rate):
+            return {"rate": rate, "messages": rate, "broker_cpu_us": 100 / rate}
+
+        summary = rows_release.summarize([[turn(100), turn(90)], [turn(10), turn(9)], [turn(10), turn(50)]])
+        self.assertAlmostEqual(0.9, summary["ratio"])
+        self.assertAlmostEqual(2.5, summary["before_cpu_us"])
+        with contextlib.redirect_stdout(io.StringIO()):
+            self.assertEqual([0, 1], [compare.show({"send": summary}, floor) for floor in (0.89, 0.91)])
+
+    def test_wrong_usage(self):
+        for arguments in ["no-such-load"], ["--seconds", "0"]:
+            self.assertEqual(2, subprocess.run([HERE / "compare", *arguments], capture_output=True).returncode)
 
 
 class Plan(unittest.TestCase):
