@@ -46,6 +46,11 @@ func (c *Conn) putOutput(w *header.Writer) {
 		return
 	}
 	c.keepOut(-over(len(w.Buf)))
+	recycle(w)
+}
+
+// recycle returns a buffer to outputs.
+func recycle(w *header.Writer) {
 	if cap(w.Buf) <= keepBuffer {
 		w.Buf = w.Buf[:0]
 		outputs.Put(w)

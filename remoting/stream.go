@@ -17,6 +17,10 @@ type stream struct {
 	p    []byte
 	n    int
 	serr error
+
+	// tryReceive's, which has one caller at a time.
+	receive  func(fd uintptr)
+	received []byte
 }
 
 // newStream returns the transport of nc. tcp is the connection under it if bytes may be written past nc, else nil.
@@ -31,8 +35,19 @@ func newStream(nc net.Conn, tcp *net.TCPConn) *stream {
 			s.n, s.serr = sendNow(int(fd), s.p)
 			return true
 		}
+		s.receive = func(fd uintptr) { s.received = s.received[:readNow(int(fd), s.received)] }
 	}
 	return s
+}
+
+// tryReceive reads what the socket has. It leaves the end of the stream to a read that waits.
+func (s *stream) tryReceive(p []byte) (n int) {
+	s.received = p
+	if s.raw != nil && s.raw.Control(s.receive) == nil {
+		n = len(s.received)
+	}
+	s.received = nil
+	return n
 }
 
 // trySend leaves everything to send if the stream is encrypted: crypto/tls has no write that does not block.

@@ -1,9 +1,14 @@
 package remoting
 
 import (
+	"cmp"
 	"crypto/tls"
+	"errors"
 	"net"
+	"os"
 	"sync"
+
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -16,16 +21,24 @@ const (
 // backlogConn lies between crypto/tls and a socket. crypto/tls cannot resume a short write, so the
 // bytes that the socket does not take at once are kept here and sent by a goroutine, which ends when
 // they are sent or the socket is closed.
+//
+// crypto/tls also reads and writes one record at a time, which would make each record a burst and a
+// system call of its own. So nonblockingTLS has it read on without waiting, and write several at once.
 type backlogConn struct {
 	net.Conn
 	socket  *stream
 	enabled bool // Until nonblocking sets it, writes block.
 
-	mu      sync.Mutex
-	idle    sync.Cond // signals the end of sending
-	sending bool
-	backlog []byte
-	err     error
+	// These belong to the one reader.
+	readsOn bool // Read must not wait.
+	filled  bool // The last read has filled its buffer, so the socket may have more.
+
+	mu        sync.Mutex
+	idle      sync.Cond      // signals the end of sending
+	collected *header.Writer // the records since collect; nil if each is sent at once
+	sending   bool
+	backlog   []byte
+	err       error
 }
 
 func newBacklogConn(nc net.Conn, tcp *net.TCPConn) *backlogConn {
@@ -40,12 +53,53 @@ func (b *backlogConn) nonblocking(tc *tls.Conn) TryWriter {
 	return &nonblockingTLS{Conn: tc, socket: b}
 }
 
+// Read fails with a timeout instead of waiting while readsOn is set. crypto/tls can resume after that.
+func (b *backlogConn) Read(p []byte) (n int, err error) {
+	proxied, _ := b.Conn.(bufferedConn)
+	switch {
+	case !b.readsOn, proxied.r != nil && proxied.r.Buffered() > 0:
+		n, err = b.Conn.Read(p)
+	case b.filled:
+		n = b.socket.tryReceive(p)
+	}
+	b.filled = n == len(p)
+	if b.readsOn && n == 0 {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return n, err
+}
+
+// collect keeps what is written until sendCollected.
+func (b *backlogConn) collect() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.collected = outputs.Get().(*header.Writer)
+}
+
+func (b *backlogConn) sendCollected() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w := b.collected
+	b.collected = nil
+	_, err := b.sendLocked(w.Buf)
+	recycle(w)
+	return err
+}
+
 func (b *backlogConn) Write(p []byte) (int, error) {
 	if !b.enabled {
 		return b.Conn.Write(p)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.collected != nil {
+		b.collected.Buf = append(b.collected.Buf, p...)
+		return len(p), nil
+	}
+	return b.sendLocked(p)
+}
+
+func (b *backlogConn) sendLocked(p []byte) (int, error) {
 	sent := 0
 	if len(b.backlog) > maxBacklog {
 		b.err = errFlood
@@ -103,10 +157,30 @@ type nonblockingTLS struct {
 	socket *backlogConn
 }
 
+// Read waits for one record, and adds those that have arrived behind it. It has one caller at a time.
+func (c *nonblockingTLS) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		return n, err
+	}
+	c.socket.readsOn = true
+	for n < len(p) && err == nil {
+		var more int
+		more, err = c.Conn.Read(p[n:])
+		n += more
+	}
+	c.socket.readsOn = false
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return n, nil
+	}
+	return n, err
+}
+
 func (c *nonblockingTLS) TryWrite(p []byte) (written int, err error) {
 	for written < len(p) && err == nil && !c.socket.busy() {
-		var n int
-		n, err = c.Conn.Write(p[written:min(written+encryptChunk, len(p))])
+		c.socket.collect()
+		n, refusal := c.Conn.Write(p[written:min(written+encryptChunk, len(p))])
+		err = cmp.Or(c.socket.sendCollected(), refusal)
 		written += n
 	}
 	return written, err
