@@ -12,30 +12,50 @@ import (
 type bell struct {
 	fd   int // of a pair of sockets; the poller reads the other one
 	rung atomic.Bool
-	// rungTurn and rungMs are owner.turns and nowMs of the ring that has set rung.
+	// turns counts the bursts that the poller has served.
+	turns atomic.Int64
+	// rungTurn and rungMs are turns and nowMs of the ring that has set rung.
 	rungTurn, rungMs atomic.Int64
 }
 
-// newBell returns a bell that has f called. f must not block.
-func newBell(f func()) (*bell, error) {
+// bells has a bell for each poller, by its number. No poller then ends the bursts of another, or waits for it.
+type bells []*bell
+
+// newBells returns bells that have f called. f must not block.
+func newBells(f func()) (bells, error) {
 	if err := startPollers(); err != nil {
 		return nil, err
 	}
+	pollers.Lock()
+	defer pollers.Unlock()
+	all := make(bells, pollers.count)
+	for range all {
+		if err := all.addLocked(f); err != nil {
+			all.close()
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// addLocked makes the bell of the next poller. The caller holds pollers.
+func (all bells) addLocked(f func()) error {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, fd := range pair {
 		unix.CloseOnExec(fd)
 		_ = unix.SetNonblock(fd, true)
 	}
 	b := &bell{fd: pair[0]}
-	conn, err := netpoll.NewFDConnection(pair[1]) // an error has closed it
+	conn, poller, err := registerLocked(pair[1])
 	if err != nil {
 		_ = unix.Close(pair[0])
-		return nil, err
+		return err
 	}
-	return b, conn.SetOnRequest(func(context.Context, netpoll.Connection) error {
+	all[poller] = b
+	return conn.SetOnRequest(func(context.Context, netpoll.Connection) error {
 		r := conn.Reader()
 		_ = r.Skip(r.Len())
 		_ = r.Release()
@@ -57,5 +77,19 @@ func (b *bell) ring(turn, ms int64) {
 	}
 }
 
-// close ends the bell. Nobody may ring it any more.
-func (b *bell) close() { _ = unix.Close(b.fd) }
+// close ends the bells. Nobody may ring them any more.
+func (all bells) close() {
+	for _, b := range all {
+		if b != nil {
+			_ = unix.Close(b.fd)
+		}
+	}
+}
+
+// bell returns the bell of the poller that reads the connection, or nil.
+func (c *Conn) bell() *bell {
+	if p, onPoller := c.tr.(*polled); onPoller && c.bells != nil {
+		return c.bells[p.poller.Load()]
+	}
+	return nil
+}

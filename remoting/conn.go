@@ -61,8 +61,8 @@ type owner struct {
 	kept        atomic.Int64     // what they do
 	shed        func()           // closes connections that keep much; nil if there is no limit
 	senders     sync.WaitGroup   // goroutines that send to slow peers
-	turns       atomic.Int64     // bursts so far
-	bell        *bell            // calls BurstEnd for several connections; nil if each does for itself
+	turns       atomic.Int64     // bursts so far of the connections that have no bell
+	bells       bells            // call BurstEnd for several connections; nil if each does for itself
 	ending      atomic.Bool      // a connection's own goroutine is about to call BurstEnd, also for the others
 	maxBurst    atomic.Int64     // bytes of requests after which replies are sent, whatever else was read; 0: no limit
 
@@ -118,7 +118,7 @@ type Conn struct {
 
 	reading sync.Mutex // serializes onData and resume
 	in      []byte     // guarded by reading: an incomplete frame, or the requests that are held
-	turn    int64      // guarded by reading: the last of owner.turns that was this connection's
+	turn    int64      // guarded by reading: the last of the turns of its bell, or else of its owner, that it had
 	turnMs  int64      // guarded by reading: nowMs of that turn
 	// sharedUntil is guarded by reading. It is sharedMs after another connection last had a turn, in nowMs.
 	sharedUntil int64
@@ -310,17 +310,21 @@ func (o *owner) backlogHook(n int) func() {
 func (c *Conn) endBurst() {
 	last, lastMs := c.turn, c.turnMs
 	c.turnMs = c.active.Load()
-	if c.turn = c.turns.Add(1); c.turn-last > 1 {
+	bell, turns := c.bell(), &c.turns
+	if bell != nil {
+		turns = &bell.turns
+	}
+	if c.turn = turns.Add(1); c.turn-last > 1 {
 		c.sharedUntil = c.active.Load() + sharedMs
 	}
 	// Sharing costs more than it saves if clients are many and each is idle. A sample of their bursts
 	// still rings the bell, so that inLongRound notices when they all come at once.
 	idle := c.turnMs-lastMs > sharedMs && c.turn%idleSample != 0
-	switch _, onPoller := c.tr.(*polled); {
-	case c.bell == nil || c.turn-last <= crowd || idle:
+	switch {
+	case c.bells == nil || c.turn-last <= crowd || idle:
 		c.handler.BurstEnd()
-	case onPoller:
-		c.bell.ring(c.turn, c.active.Load())
+	case bell != nil:
+		bell.ring(c.turn, c.active.Load())
 	case !c.ending.Swap(true):
 		runtime.Gosched() // The readers that are ready serve their requests first.
 		c.ending.Store(false)

@@ -156,14 +156,13 @@ func (q *asideQueue) next(unfinished *Conn) *Conn {
 // inLongRound reports whether a poller reads the connection, and has not looked for new events for long.
 // The bell shows that, because a poller answers it in the round after the one in which it was rung.
 func (c *Conn) inLongRound() bool {
-	b := c.bell
+	b := c.bell()
 	if b == nil || !b.rung.Load() {
 		return false
 	}
-	_, onPoller := c.tr.(*polled)
-	manyTurns := c.turns.Load()-b.rungTurn.Load() >= longRoundTurns
+	manyTurns := b.turns.Load()-b.rungTurn.Load() >= longRoundTurns
 	longAgo := c.active.Load()-b.rungMs.Load() >= longRoundMs
-	return onPoller && manyTurns && longAgo
+	return manyTurns && longAgo
 }
 
 // shakingConn is a connection whose TLS handshake holds a place at a gate while it computes the answer to

@@ -63,9 +63,9 @@ func TestAPollerLeavesTheEndOfALongRoundToGoroutines(t *testing.T) {
 		"an ended round": {longRoundTurns, longRoundMs, false, 1},
 	} {
 		c, counted := busyPolled(t)
-		c.bell = &bell{fd: -1}
-		c.bell.ring(c.turns.Load()-round.turns, nowMs()-round.ms)
-		c.bell.rung.Store(round.rung)
+		c.bells = bells{{fd: -1}}
+		c.bell().ring(-round.turns, nowMs()-round.ms)
+		c.bell().rung.Store(round.rung)
 		check.NoError(t, c.onData(frame))
 		check.Equal(t, name+": served by the poller", *counted, round.inline)
 		check.Equal(t, name+": more to serve", c.serveAside(), false)

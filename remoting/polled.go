@@ -31,7 +31,16 @@ const (
 // the processors poll, the others are for what requests set in motion. The settings are netpoll's, for the whole process.
 var pollers struct {
 	sync.Mutex
-	running bool
+	count int // It is 0 until they run.
+	next  int // The poller that gets the next descriptor: netpoll gives them out in turn.
+}
+
+// registerLocked gives a descriptor to netpoll, and returns the number of its poller. An error has closed it.
+func registerLocked(fd int) (_ netpoll.Connection, poller int, _ error) {
+	poller = pollers.next
+	pollers.next = (poller + 1) % pollers.count
+	conn, err := netpoll.NewFDConnection(fd)
+	return conn, poller, err
 }
 
 // pollerDescriptors is how many descriptors netpoll takes for one poller.
@@ -42,7 +51,7 @@ const pollerDescriptors = 2
 func startPollers() error {
 	pollers.Lock()
 	defer pollers.Unlock()
-	if pollers.running {
+	if pollers.count > 0 {
 		return nil
 	}
 	n := (runtime.GOMAXPROCS(0) + 1) / 2
@@ -66,6 +75,7 @@ func startPollers() error {
 	}
 	_ = netpoll.Configure(netpoll.Config{
 		PollerNum:    n,
+		LoadBalance:  netpoll.RoundRobin,
 		Runner:       func(_ context.Context, f func()) { f() },
 		BufferSize:   pollBuffer,
 		LoggerOutput: io.Discard, // what peers do wrong
@@ -74,7 +84,7 @@ func startPollers() error {
 	if err != nil {
 		return err
 	}
-	pollers.running = true
+	pollers.count = n
 	return first.Close()
 }
 
@@ -85,6 +95,8 @@ var readBuffers = sync.Pool{New: func() any { return new([readChunk]byte) }}
 type polled struct {
 	conn netpoll.Connection
 	fd   int
+	// poller is the number of the poller that reads the connection, and 0 until it is registered.
+	poller atomic.Int32
 	// registered, if set, is closed once conn is final. Replies to replayed requests can precede that.
 	registered chan struct{}
 	// direct is set once only the poller calls onRequest: from then on nobody else reads, and the descriptor may be read past
@@ -176,10 +188,15 @@ func (p *polled) start(r reader, bad func(error), closed func()) (err error) {
 		p.drop()
 		return err
 	}
-	if p.conn, err = netpoll.NewFDConnection(p.fd); err != nil { // has closed fd
+	pollers.Lock()
+	conn, poller, err := registerLocked(p.fd)
+	pollers.Unlock()
+	if err != nil {
 		p.closing()
 		return err
 	}
+	p.conn = conn
+	p.poller.Store(int32(poller))
 	_ = p.conn.AddCloseCallback(func(netpoll.Connection) error {
 		p.closing()
 		closed()

@@ -187,13 +187,13 @@ func (s *Server) Close() { _ = s.ln.Close() }
 
 // Run accepts until ctx ends, then closes every connection and waits for their readers.
 func (s *Server) Run(ctx context.Context) error {
-	if s.cfg.ShareBursts && s.cfg.Cluster.network() == nil && netw.UsesNetpoll() { // The bell is read by a poller.
-		bell, err := newBell(s.handler.BurstEnd)
+	if s.cfg.ShareBursts && s.cfg.Cluster.network() == nil && netw.UsesNetpoll() { // Pollers read the bells.
+		bells, err := newBells(s.handler.BurstEnd)
 		if err != nil {
 			return errors.Join(err, s.ln.Close())
 		}
-		s.bell = bell
-		defer bell.close()
+		s.bells = bells
+		defer bells.close()
 	}
 	g := lifecycle.New(ctx)
 	g.Go("accept "+s.cfg.Addr, func(ctx context.Context) error { return s.accept(ctx, g) })
