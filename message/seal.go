@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
+
+	"github.com/castor-mq/castor/internal/base/crc32c"
 )
 
 // Apache's format has a checksum for the body only, and no free field. A seal adds one for all
@@ -26,9 +27,8 @@ const (
 )
 
 var (
-	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	errSeal    = fmt.Errorf("%w: header, topic or properties", ErrCRC)
-	errBody    = fmt.Errorf("%w: body", ErrCRC)
+	errSeal = fmt.Errorf("%w: header, topic or properties", ErrCRC)
+	errBody = fmt.Errorf("%w: body", ErrCRC)
 )
 
 // Seal adds a checksum of the whole record to a prepared draft, which grows
@@ -67,8 +67,8 @@ func sealMarker(phyOffset int64) uint64 {
 
 // sealSum returns the second entry of the seal at textAt. It covers b except itself.
 func sealSum(b []byte, textAt int) uint64 {
-	sum := crc32.Update(0, castagnoli, b[:textAt+sealEntrySize])
-	return sealEntry(crc32.Update(sum, castagnoli, b[textAt+sealSize:]))
+	sum := crc32c.Update(0, b[:textAt+sealEntrySize])
+	return sealEntry(crc32c.Update(sum, b[textAt+sealSize:]))
 }
 
 // sealHolds reports whether a sealed record, or its first bytes, match the seal at textAt.
