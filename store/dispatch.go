@@ -44,6 +44,7 @@ type topicEntry struct {
 	hash    index.TopicHash
 	tags    index.TopicHash // of the keys under which tags are indexed (T#tags)
 	light   bool            // The topic is a light message queue, which a projection keeps.
+	system  bool            // Its messages are never plain; see projection.Selective.
 	deleted int64           // records below this log offset belong to a topic that was deleted by a Java broker
 	// queues spares dispatch the locks of the set, which appenders take. It is indexed by queue id.
 	// The entry of a topic must be dropped when the topic is removed from the set.
@@ -84,26 +85,26 @@ func (s *Store) dispatchTo(to int64) error {
 	return nil
 }
 
-// dispatch hands one record to the projections.
-func (s *Store) dispatch(at int64, v *message.View) error {
+// dispatch hands one record to the built-in projections, and reports whether it is a plain message.
+func (s *Store) dispatch(at int64, v *message.View) (plain bool, _ error) {
 	s.dispatcher.records++
 	if topic := v.Topic(); string(topic) == state.Topic {
-		return s.applyState(at, v)
+		return false, s.applyState(at, v)
 	}
 	t := s.queued(v)
 	if t == nil {
-		return nil
+		return false, nil
 	}
 	props := units.PropsOf(v.Properties())
 	if at >= max(s.dispatcher.queuesFrom, t.deleted) && !t.light {
 		if err := s.enqueue(at, v, t, &props); err != nil {
-			return err
+			return false, err
 		}
 	}
 	if s.Index != nil && at >= s.dispatcher.indexFrom {
 		t.putKeys(s.Index, at, v, &props)
 	}
-	return nil
+	return !t.system && v.PreparedOffset() == 0 && v.SysFlag()&message.FlagTransactionMask == 0, nil
 }
 
 // putKeys adds the keys of a record to the index.
@@ -196,6 +197,7 @@ func (s *Store) topicEntry(name []byte) *topicEntry {
 	if t == nil {
 		own := string(name)
 		t = &topicEntry{name: own, hash: index.HashTopic(own), tags: index.HashTopic(own + rocketmq.TagIndexSuffix)}
+		t.system = rocketmq.TopicIs(own, rocketmq.System)
 		t.deleted, _ = s.State.DeletedBefore(own)
 		if t.light = s.java.IsLight(own); t.light { // There may be millions, so the entry is not kept.
 			return t
@@ -248,12 +250,13 @@ func (d *dispatcher) reset() {
 
 // dispatchAll hands a record to the built-in projections and then to the configured ones.
 func (s *Store) dispatchAll(at int64, v *message.View) error {
-	if err := s.dispatch(at, v); err != nil {
+	plain, err := s.dispatch(at, v)
+	if err != nil {
 		return err
 	}
 	for i := range s.projections.All {
 		p := &s.projections.All[i] // A save may be changing other fields.
-		if at < p.From {
+		if plain && p.IgnoresPlain || at < p.From {
 			continue
 		}
 		if err := p.Apply(at, v); err != nil {

@@ -16,9 +16,11 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -93,6 +95,34 @@ func TestProjectionSeesEachRecordOnceAcrossRestarts(t *testing.T) {
 		s.fill(5, rng, &acked)
 		s.stop()
 	}
+}
+
+type selectiveList struct{ offsetList }
+
+func (*selectiveList) IgnoresPlain() bool { return true }
+
+func TestSelectiveProjectionIsSparedOnlyPlainMessages(t *testing.T) {
+	cfg, list := testConfig(t.TempDir(), false), &selectiveList{}
+	cfg.Projections = []projection.Projection{projection.InMemory("list", list)}
+	s := openStore(t, cfg, vfs.OS{})
+	defer s.stop()
+	var passed []stored
+	for _, d := range []message.Draft{
+		{Topic: rocketmq.OutboxTopic},
+		{Topic: "T", PreparedOffset: rocketmq.Mark{Kind: rocketmq.MarkDelay}.Encode()},
+		{Topic: "T", PreparedOffset: rocketmq.Mark{Kind: rocketmq.MarkDedup}.Encode()},
+		{Topic: "T", SysFlag: message.FlagPrepared},
+		{Topic: "T", SysFlag: message.FlagCommit},
+		{Topic: "T", SysFlag: message.FlagRollback},
+	} {
+		d.BornHost, d.StoreHost = testHost, testHost
+		check.NoError(t, d.Prepare())
+		entries := []commitlog.Entry{{Draft: &d, Next: &s.Queues.GetOrCreate(d.Topic, 0).Next}}
+		check.NoError(t, s.Append(entries, nil))
+		passed = append(passed, stored{entry: entries[0]})
+		s.put("T", 1, "plain", 10)
+	}
+	list.check(t, passed)
 }
 
 func TestProjectionPinsTheLog(t *testing.T) {

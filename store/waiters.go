@@ -92,12 +92,13 @@ func (q *waiters) dismiss(err error) {
 func (q *waiters) complete(err error, ok func(w *waiting) bool) {
 	q.done = q.done[:0]
 	q.mu.Lock()
-	for q.count.Load() > 0 && ok(q.at(0)) {
+	count := q.count.Load()
+	for ; count > 0 && ok(q.at(0)); count-- {
 		q.done = append(q.done, q.at(0).w)
 		q.at(0).w = nil
 		q.head = (q.head + 1) & (len(q.ring) - 1)
-		q.count.Add(-1)
 	}
+	q.count.Store(count)
 	q.mu.Unlock()
 	for i, w := range q.done {
 		w.Done(err)

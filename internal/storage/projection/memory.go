@@ -118,4 +118,6 @@ func (m *memory) Pinned() int64 {
 	return math.MaxInt64
 }
 
+func (m *memory) IgnoresPlain() bool { return IgnoresPlain(m.state) }
+
 func (m *memory) Close() error { return nil }

@@ -58,6 +58,19 @@ type Projection interface {
 	Close() error
 }
 
+// Selective is implemented by a Projection or State that can be spared most records.
+type Selective interface {
+	// IgnoresPlain reports whether Apply does nothing with a plain message, which is then not passed to
+	// it. A plain message has no mark and no flag of a transaction, and is not in a system topic.
+	IgnoresPlain() bool
+}
+
+// IgnoresPlain reports whether a Projection or State is Selective and ignores plain messages.
+func IgnoresPlain(p any) bool {
+	s, ok := p.(Selective)
+	return ok && s.IgnoresPlain()
+}
+
 // Pinner is implemented by a Projection or State that refers to records in the log.
 type Pinner interface {
 	// Pinned returns the lowest log offset that is still needed, or math.MaxInt64. Retention keeps

@@ -30,6 +30,8 @@ func (c *catalogState) load() *cold.Catalog {
 	return &unusedCatalog
 }
 
+func (*catalogState) IgnoresPlain() bool { return true }
+
 func (c *catalogState) Apply(at int64, v *message.View) (bool, error) {
 	if string(v.Topic()) != state.Topic || !state.StartsWith(v.Body(), state.KindColdOp) {
 		return false, nil

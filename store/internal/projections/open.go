@@ -58,6 +58,7 @@ func (s *Set) Open(list []projection.Projection, saved int64) error {
 		if err != nil {
 			return fmt.Errorf("open projection %s: %w", p.Name(), err)
 		}
+		member.IgnoresPlain = projection.IgnoresPlain(p)
 		s.All = append(s.All, member)
 	}
 	if added && s.Log.Min() > 0 { // The level may rise before the first save, and they would count as lost.

@@ -37,6 +37,8 @@ type Set struct {
 // Member is an open projection.
 type Member struct {
 	projection.Projection
+	// IgnoresPlain is the answer of projection.Selective.
+	IgnoresPlain bool
 	// From is the offset of the checkpoint or snapshot that was loaded. Earlier records are
 	// skipped.
 	From int64

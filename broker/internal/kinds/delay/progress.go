@@ -27,6 +27,9 @@ type Progress struct {
 // Level implements projection.State.
 func (*Progress) Level() format.Level { return format.Level2 }
 
+// IgnoresPlain implements projection.Selective.
+func (*Progress) IgnoresPlain() bool { return true }
+
 // Apply implements projection.State.
 func (p *Progress) Apply(_ int64, v *message.View) (changed bool, _ error) {
 	origin, ok := rocketmq.MarkDelay.In(v)

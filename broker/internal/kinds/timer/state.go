@@ -86,6 +86,9 @@ func (s *State) Open(fsys vfs.FS, dir string) (applied int64, err error) {
 // Level implements projection.Projection.
 func (*State) Level() format.Level { return format.Level2 }
 
+// IgnoresPlain implements projection.Selective.
+func (*State) IgnoresPlain() bool { return true }
+
 // Apply implements projection.Projection.
 func (s *State) Apply(at int64, v *message.View) error {
 	origin, ok := originOf(v)

@@ -114,6 +114,9 @@ func (t *Table) inheritLocked() {
 // Level implements projection.State.
 func (*Table) Level() format.Level { return format.Level2 }
 
+// IgnoresPlain implements projection.Selective.
+func (*Table) IgnoresPlain() bool { return true }
+
 // Apply implements projection.State.
 func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
 	switch string(v.Topic()) {

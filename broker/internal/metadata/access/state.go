@@ -112,6 +112,9 @@ func NewState() *State { return &State{changed: lifecycle.NewSignal(), entries: 
 // Level implements projection.State.
 func (*State) Level() format.Level { return format.Level2 }
 
+// IgnoresPlain implements projection.Selective.
+func (*State) IgnoresPlain() bool { return true }
+
 // Apply implements projection.State.
 func (s *State) Apply(_ int64, v *message.View) (changed bool, err error) {
 	if string(v.Topic()) != state.Topic ||

@@ -87,6 +87,9 @@ func (c *contents) mergeEncoded(data []byte) error {
 // Level implements projection.State.
 func (*Table) Level() format.Level { return format.Level4 }
 
+// IgnoresPlain implements projection.Selective.
+func (*Table) IgnoresPlain() bool { return true }
+
 // Apply implements projection.State.
 func (t *Table) Apply(_ int64, v *message.View) (changed bool, err error) {
 	if string(v.Topic()) != state.Topic || !state.StartsWith(v.Body(), state.KindDefinitionOp) {

@@ -107,6 +107,9 @@ func (w *Window) nowLocked(floorMs int64) int64 {
 // Level implements projection.State.
 func (*Window) Level() format.Level { return format.Level2 }
 
+// IgnoresPlain implements projection.Selective.
+func (*Window) IgnoresPlain() bool { return true }
+
 // Apply implements projection.State.
 func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
 	windowSeconds, marked := rocketmq.MarkDedup.In(v)

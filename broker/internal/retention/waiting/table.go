@@ -62,6 +62,9 @@ func (t *Table) Pinned() int64 {
 	return math.MaxInt64
 }
 
+// IgnoresPlain implements projection.Selective.
+func (*Table) IgnoresPlain() bool { return true }
+
 // Apply implements projection.State.
 func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
 	if string(v.Topic()) != Topic {

@@ -74,6 +74,9 @@ func (s *State) Stage() adminext.Stage { return adminext.Stage(s.stage.Load()) }
 // Level implements projection.State.
 func (*State) Level() format.Level { return format.Level3 }
 
+// IgnoresPlain implements projection.Selective.
+func (*State) IgnoresPlain() bool { return true }
+
 // Apply implements projection.State.
 func (s *State) Apply(at int64, v *message.View) (changed bool, err error) {
 	value, marked := rocketmq.MarkHandover.In(v)
