@@ -46,8 +46,10 @@ type Command struct {
 	head    []byte // the header's text
 	scratch []byte // JSON strings without their escapes
 	ext     []extField
-	form    *form // that the header has, nil if it was parsed
-	strange int   // headers since release that had no known form
+	// keySizes has the sizeBit of each key of ext. Most fields that are asked for by name are absent.
+	keySizes uint64
+	form     *form // that the header has, nil if it was parsed
+	strange  int   // headers since release that had no known form
 
 	origin *Origin // of an outgoing request; nil if it is our own
 }
@@ -157,8 +159,11 @@ func (c *Command) addExt(key, val span) error {
 		return fmt.Errorf("%w: more than %d ext fields", ErrHeader, maxExtFields)
 	}
 	c.ext = append(c.ext, extField{key, val})
+	c.keySizes |= sizeBit(int(key.size))
 	return nil
 }
+
+func sizeBit(size int) uint64 { return 1 << (size & 63) }
 
 // EachExt calls f with every ext field in the order of the frame until f returns false. Of a key that comes twice the later
 // value counts. Keys and values die with the frame.
@@ -219,6 +224,9 @@ func (c *Command) Ext(key string) (string, bool) {
 
 // extBytes is Ext without a copy. The value dies with the frame.
 func (c *Command) extBytes(key string) ([]byte, bool) {
+	if c.keySizes&sizeBit(len(key)) == 0 {
+		return nil, false
+	}
 	for i := len(c.ext) - 1; i >= 0; i-- {
 		if k := c.ext[i].key; int(k.size) == len(key) && string(c.bytes(k)) == key {
 			return c.bytes(c.ext[i].val), true

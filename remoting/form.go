@@ -80,6 +80,7 @@ type form struct {
 	tail   string // after the last value
 	fields int    // how many of the values are ext fields
 
+	keySizes uint64
 	code     int32
 	flag     int32
 	version  code.Version
@@ -164,7 +165,7 @@ func (f *form) match(c *Command) bool {
 	if i != len(b)-len(f.tail) {
 		return false
 	}
-	c.ext, c.form = ext, f
+	c.ext, c.keySizes, c.form = ext, f.keySizes, f
 	c.Code, c.Flag, c.Opaque, c.Version, c.Language = f.code, f.flag, opaque, f.version, f.language
 	return true
 }
@@ -199,6 +200,7 @@ func formOf(c *Command) *form {
 	}
 	s := jsonScan{b: c.head}
 	l := formLearner{s: &s, f: &form{code: c.Code, flag: c.Flag, version: c.Version, language: c.Language}}
+	l.f.keySizes = c.keySizes
 	s.expect('{')
 	for first := true; s.next(first); first = false {
 		key, _ := s.key()

@@ -59,7 +59,7 @@ func (c *Command) parseJSONExt(s *jsonScan) error {
 		return nil
 	}
 	s.i++
-	c.ext = c.ext[:0]
+	c.ext, c.keySizes = c.ext[:0], 0
 	for first := true; s.next(first); first = false {
 		key, val, ok := s.plainField()
 		if !ok {

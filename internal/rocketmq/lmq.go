@@ -41,6 +41,10 @@ func EachListed(list []byte, f func(item []byte)) {
 	}
 }
 
+// MayNameLMQs is false for most texts that have neither message.PropMultiDispatch nor PropLiteTopic. It
+// looks for a letter of both names that the usual properties lack, at a fraction of the cost of a search.
+func MayNameLMQs(props message.Props) bool { return bytes.IndexByte(props, 'P') >= 0 }
+
 // EachLMQ calls f for the LMQs that a stored record names, with its offset in each. A record of a
 // topic that is itself an LMQ is in that one too. The name is borrowed, and may be repeated.
 func EachLMQ(v *message.View, f func(name []byte, offset int64)) {
@@ -48,7 +52,7 @@ func EachLMQ(v *message.View, f func(name []byte, offset int64)) {
 		f(topic, v.QueueOffset())
 	}
 	props := v.Properties()
-	if !bytes.Contains(props, []byte(PropMultiOffsets)) || !FeedsLMQs(string(v.Topic())) {
+	if !MayNameLMQs(props) || !bytes.Contains(props, []byte(PropMultiOffsets)) || !FeedsLMQs(string(v.Topic())) {
 		return
 	}
 	offsets := props.Lookup(PropMultiOffsets)

@@ -91,10 +91,21 @@ var Topics = []Topic{
 	{Name: LMQPrefix, Prefix: true, Traits: System},
 }
 
+// topicsByInitial holds the rows of Topics by the first byte of their names, because each send asks.
+var topicsByInitial = func() (rows [256][]Topic) {
+	for _, t := range Topics {
+		rows[t.Name[0]] = append(rows[t.Name[0]], t)
+	}
+	return rows
+}()
+
 // TopicIs reports whether a topic has all the given traits.
 func TopicIs(name string, traits Trait) bool {
-	for i := range Topics {
-		if t := &Topics[i]; name == t.Name || t.Prefix && strings.HasPrefix(name, t.Name) {
+	if name == "" {
+		return false
+	}
+	for _, t := range topicsByInitial[name[0]] {
+		if name == t.Name || t.Prefix && strings.HasPrefix(name, t.Name) {
 			return t.Traits&traits == traits
 		}
 	}

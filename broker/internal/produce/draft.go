@@ -44,7 +44,7 @@ func (s *Service) draftSingle(
 	if props.replyTo != nil && !p.reply {
 		s.addressReplies(call, topic.TopicName, &props)
 	}
-	d := s.addDraft(p, call, req, topic)
+	d := &s.addDrafts(p, call, req, topic, 1)[0]
 	if message.IsRetryTopic(req.Topic) {
 		if err := s.deadLetterIfExhausted(p, call, req, d, &props); err != nil {
 			return err
@@ -113,8 +113,8 @@ func (s *Service) draftBatch(
 	case n == 0:
 		return code.New(code.MessageIllegal, "the batch is empty")
 	}
-	p.drafts = slices.Grow(p.drafts, n)
-	for range n {
+	drafts := s.addDrafts(p, call, req, topic, n)
+	for i := range drafts {
 		item, _, _ := batch.Next() // Count has validated every item.
 		if err := props.scan(req.Topic, item.Properties); err != nil {
 			return err
@@ -131,7 +131,7 @@ func (s *Service) draftBatch(
 		if props.holdIn != "" {
 			return code.New(code.MessageIllegal, "a message of a batch cannot be held back")
 		}
-		d := s.addDraft(p, call, req, topic)
+		d := &drafts[i]
 		d.Flag, d.Body, d.Properties = item.Flag, item.Body, props.text
 	}
 	return nil
@@ -159,20 +159,24 @@ func (s *Service) askKinds(
 	return nil
 }
 
-// addDraft appends a draft without properties to p and returns it.
-func (s *Service) addDraft(
-	p *pendingSend, call *brokerapi.Call, req *brokerapi.SendRequest, topic *body.TopicConfig,
-) *message.Draft {
+// addDrafts gives p, which has none, n equal drafts without properties, and returns them.
+func (s *Service) addDrafts(
+	p *pendingSend, call *brokerapi.Call, req *brokerapi.SendRequest, topic *body.TopicConfig, n int,
+) []message.Draft {
 	sysFlag := req.SysFlag &^ brokerFlags
 	if topic.TopicFilterType == "MULTI_TAG" {
 		sysFlag |= message.FlagMultiTags
 	}
-	p.drafts = append(p.drafts, message.Draft{
+	p.drafts = slices.Grow(p.drafts, n)[:n]
+	p.drafts[0] = message.Draft{
 		Topic: topic.TopicName, QueueID: p.result.QueueID, Flag: req.Flag, SysFlag: sysFlag,
 		BornTimestamp: req.BornTimestamp, BornHost: call.Peer, StoreHost: s.deps.Journal.StoreHost(),
 		ReconsumeTimes: req.ReconsumeTimes.Or(0), Body: req.Body, CRC: s.deps.Config().EnabledAppendPropCRC,
-	})
-	return &p.drafts[len(p.drafts)-1]
+	}
+	for filled := 1; filled < n; filled *= 2 {
+		copy(p.drafts[filled:], p.drafts[:filled])
+	}
+	return p.drafts
 }
 
 // sizeLimits returns Java's remark for an oversized message.

@@ -49,6 +49,23 @@ type pendingSend struct {
 	handle    []byte // backs result.RecallHandle
 }
 
+// allocatePending returns a pendingSend with the buffers of one usual message in the same piece of
+// memory. A deep pipeline has more of them than the processor's caches hold.
+func (s *Service) allocatePending() any {
+	all := new(struct {
+		pendingSend
+		draft   [1]message.Draft
+		entry   [1]commitlog.Entry
+		id, key [32]byte
+		added   [64]byte
+	})
+	all.pendingSend = pendingSend{
+		service: s, drafts: all.draft[:0], entries: all.entry[:0],
+		ids: all.id[:0], uniqueKey: all.key[:0], props: all.added[:0],
+	}
+	return &all.pendingSend
+}
+
 func (s *Service) newPending(owner limits.Owner, queueID int32) *pendingSend {
 	p := s.pool.Get().(*pendingSend)
 	p.owner, p.result.QueueID = owner, queueID

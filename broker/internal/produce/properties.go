@@ -41,6 +41,7 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 		switch string(name) {
 		case message.PropUniqueKey:
 			p.uniqueKey = value
+		case message.PropKeys, message.PropTags, message.PropWait: // Most messages have these, which are only stored.
 		case message.PropReplyToClient:
 			p.replyTo = value
 		case message.PropDelay:

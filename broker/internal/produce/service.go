@@ -103,7 +103,7 @@ var _ brokerapi.Producer = (*Service)(nil)
 // New returns a service. It has no goroutines of its own.
 func New(deps Deps) *Service {
 	s := &Service{deps: deps, keys: keyGenerator{prefix: rand.Uint64()}}
-	s.pool.New = func() any { return &pendingSend{service: s} }
+	s.pool.New = s.allocatePending
 	return s
 }
 

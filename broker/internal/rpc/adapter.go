@@ -99,13 +99,15 @@ func (a *Adapter) Finish(r *remoting.Request, err error, coldLane *remoting.Lane
 // clientAddr returns the peer's address, or that of the client for which a replica forwarded r.
 func (a *Adapter) clientAddr(r *remoting.Request) netip.AddrPort {
 	peer := peerAddr(r)
+	text, forwarded := r.Ext(rocketmq.HopField)
+	if !forwarded {
+		return peer
+	}
 	if !r.FromPeer() && (a.IsReplica == nil || !a.IsReplica(peer.Addr())) && !a.isDetourOfPeer(r) {
 		return peer
 	}
-	if text, ok := r.Ext(rocketmq.HopField); ok {
-		if client, err := netip.ParseAddrPort(text); err == nil && client.Addr().Zone() == "" {
-			return message.Unmapped(client)
-		}
+	if client, err := netip.ParseAddrPort(text); err == nil && client.Addr().Zone() == "" {
+		return message.Unmapped(client)
 	}
 	return peer
 }

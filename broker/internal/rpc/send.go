@@ -132,29 +132,21 @@ func (x *SendHandlers) SendBack(r *remoting.Request, h *header.ConsumerSendMsgBa
 type sendResponder struct {
 	handlers  *SendHandlers
 	ticket    remoting.Ticket
-	batched   bool      // the write can wait for ReplyBatch.Flush
-	notBefore time.Time // set if a quota delays the acknowledgement
-	response  header.SendMessageResponse
+	result    *brokerapi.SendResult // It is borrowed during Done.
+	batched   bool                  // the write can wait for ReplyBatch.Flush
+	notBefore time.Time             // set if a quota delays the acknowledgement
 	shift     static.Shift
 }
 
 // Done implements brokerapi.Completion.
 func (s *sendResponder) Done(result *brokerapi.SendResult, err error) {
-	s.response = header.SendMessageResponse{
-		MsgID: result.MsgID, QueueID: result.QueueID, QueueOffset: result.QueueOffset,
-		TransactionID: result.UniqueKey, RecallHandle: result.RecallHandle, SendContext: s.handlers.sendContext(),
-	}
-	if result.NamedBatch {
-		s.response.BatchUniqID = result.UniqueKey
-		s.response.MsgID, _, _ = strings.Cut(result.MsgID, ",")
-	}
-	s.shift.Sent(&s.response)
+	s.result = result
 	rc, remark := responseCode(err)
 	if !s.notBefore.IsZero() {
 		s.replyLater(rc, remark)
 		return
 	}
-	s.ticket.Put(rc, remark, &s.response, nil)
+	s.ticket.Put(rc, remark, s, nil)
 	if s.batched {
 		s.handlers.Replies.Add(s.ticket.Conn)
 	} else {
@@ -163,13 +155,28 @@ func (s *sendResponder) Done(result *brokerapi.SendResult, err error) {
 	s.release()
 }
 
+// AppendFields implements header.Appender.
+func (s *sendResponder) AppendFields(w *header.Writer) {
+	result := s.result
+	h := header.SendMessageResponse{
+		MsgID: result.MsgID, QueueID: result.QueueID, QueueOffset: result.QueueOffset,
+		TransactionID: result.UniqueKey, RecallHandle: result.RecallHandle, SendContext: s.handlers.sendContext(),
+	}
+	if result.NamedBatch {
+		h.BatchUniqID = result.UniqueKey
+		h.MsgID, _, _ = strings.Cut(result.MsgID, ",")
+	}
+	s.shift.Sent(&h)
+	h.AppendFields(w)
+}
+
 func (s *sendResponder) replyLater(rc code.Response, remark string) {
-	h := &s.response
-	for _, borrowed := range [...]*string{&h.MsgID, &h.TransactionID, &h.BatchUniqID, &h.RecallHandle} {
+	s.result = new(*s.result)
+	for _, borrowed := range [...]*string{&s.result.MsgID, &s.result.UniqueKey, &s.result.RecallHandle} {
 		*borrowed = strings.Clone(*borrowed)
 	}
 	s.handlers.delayed.add(time.Until(s.notBefore), s.ticket.Conn, func() {
-		s.ticket.Put(rc, remark, &s.response, nil)
+		s.ticket.Put(rc, remark, s, nil)
 		s.release()
 	})
 }

@@ -5,6 +5,7 @@
 package units
 
 import (
+	"bytes"
 	"errors"
 	"strconv"
 	"time"
@@ -55,22 +56,28 @@ type Props struct{ Tags, Keys, Unique, Delay, batch []byte }
 
 // PropsOf finds them in one pass. The values are borrowed.
 func PropsOf(p message.Props) (d Props) {
-	p.Each(func(name, value []byte) bool {
-		switch string(name) {
-		case message.PropTags:
-			d.Tags = value
-		case message.PropKeys:
-			d.Keys = value
-		case message.PropUniqueKey:
-			d.Unique = value
-		case message.PropDelay:
-			d.Delay = value
-		case message.PropInnerNum:
-			d.batch = value
+	// Unlike Each, this does not search for the end of each name.
+	for len(p) > 0 {
+		entry := p
+		if end := bytes.IndexByte(p, message.PropSeparator); end >= 0 {
+			entry, p = p[:end], p[end+1:]
+		} else {
+			p = nil
 		}
-		return true
-	})
+		take(&d.Tags, entry, message.PropTags)
+		take(&d.Keys, entry, message.PropKeys)
+		take(&d.Unique, entry, message.PropUniqueKey)
+		take(&d.Delay, entry, message.PropDelay)
+		take(&d.batch, entry, message.PropInnerNum)
+	}
 	return d
+}
+
+// take sets value from an entry that has this name and a value.
+func take(value *[]byte, entry []byte, name string) {
+	if n := len(name); len(entry) > n+1 && entry[n] == message.NameSeparator && string(entry[:n]) == name {
+		*value = entry[n+1:]
+	}
 }
 
 // Count is how many queue offsets a record covers: one, or the messages of an inner batch

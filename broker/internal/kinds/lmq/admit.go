@@ -24,7 +24,10 @@ type Admission struct {
 // topic into the name of its queue, in m.Props. In retries and dead letters they have no effect.
 func (a Admission) Admit(m *kind.Send) error {
 	topic := m.Topic.TopicName
-	queues, liteTopic := m.Lookup(message.PropMultiDispatch), m.Lookup(rocketmq.PropLiteTopic)
+	var queues, liteTopic []byte
+	if rocketmq.MayNameLMQs(m.Props) {
+		queues, liteTopic = m.Lookup(message.PropMultiDispatch), m.Lookup(rocketmq.PropLiteTopic)
+	}
 	direct := a.Meta.IsImplied(topic)
 	if queues == nil && liteTopic == nil && !direct || rocketmq.IsGroupTopic(topic) {
 		return nil

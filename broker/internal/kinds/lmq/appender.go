@@ -52,8 +52,10 @@ func NewAppender(t *Table, s *store.Store) *Appender {
 
 // Concerns reports whether a record may be in an LMQ.
 func (*Appender) Concerns(d *message.Draft) bool {
-	name := []byte(message.PropMultiDispatch)
-	return rocketmq.IsLMQ(d.Topic) || bytes.Contains(d.Properties, name) || bytes.Contains(d.MoreProperties, name)
+	names := func(text []byte) bool {
+		return rocketmq.MayNameLMQs(text) && bytes.Contains(text, []byte(message.PropMultiDispatch))
+	}
+	return rocketmq.IsLMQ(d.Topic) || names(d.Properties) || names(d.MoreProperties)
 }
 
 // Append numbers the entries and calls write. No offset is used up if that fails.
