@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from subprocess import CompletedProcess
 from typing import Any, TypeVar
 
 from tests.bench import programs
@@ -15,7 +16,8 @@ from tests.bench.model import CASTOR, Load, Row, Scenario, figure, only_director
 from tests.bench.rows_pipelines import BATCHES, DEEP
 from tests.bench.steps import SLACK_SECONDS, Steps
 from tests.lib import BIN
-from tests.lib.processes import output
+from tests.lib.checks import check
+from tests.lib.processes import execute
 
 RELEASE = "8eafd67"
 FLOOR, SEND_AIM = 0.95, 1.2
@@ -39,10 +41,18 @@ Servers = TypeVar("Servers")
 Figure = TypeVar("Figure")
 
 
+def read_result(done: CompletedProcess[str]) -> dict[str, Any]:
+    """Returns the figures of a load. One that a stall has left without an answer has failed only by its rate of 0."""
+    result = dict(json.loads(done.stdout or "{}"))
+    stalled = result.get("messages") == 0 and not result.get("errors") and not result["violations"]
+    check(done.returncode == 0 or stalled, f"{done.args} ended with {done.returncode}: {done.stdout}{done.stderr}")
+    return result
+
+
 def _run_load(servers: Broker | Group, topic: str, seconds: float, *arguments: object) -> dict[str, Any]:
     master = servers.master() if servers.controllers else servers.broker
-    return dict(json.loads(output(BIN / "castor", "bench", *arguments, "-t", topic, "-b", master.address, "--json",
-                                  "--pid", servers.pid(), "--seconds", seconds, seconds=seconds + SLACK_SECONDS)))
+    return read_result(execute(BIN / "castor", "bench", *arguments, "-t", topic, "-b", master.address, "--json",
+                               "--pid", servers.pid(), "--seconds", seconds, seconds=seconds + SLACK_SECONDS))
 
 
 def _turn(name: str) -> Callable[[Broker | Group], dict[str, Any]]:
@@ -71,7 +81,8 @@ def _both(directory: Path, other: Path, replicated: bool) -> Iterator[Sequence[B
 
 def summarize(pairs: list[list[dict[str, Any]]]) -> dict[str, float]:
     """Returns the medians of the two builds' rates and of their ratios, and their mean processor time a message."""
-    figures = {"ratio": statistics.median(now["rate"] / before["rate"] for before, now in pairs), "pairs": len(pairs)}
+    ratios = [now["rate"] / max(before["rate"], 1) for before, now in pairs]
+    figures = {"ratio": statistics.median(ratios), "pairs": len(pairs)}
     for side, results in zip(("before", "now"), zip(*pairs, strict=True), strict=True):
         figures[side] = statistics.median(result["rate"] for result in results)
         figures[f"{side}_cpu_us"] = statistics.fmean([result["broker_cpu_us"] for result in results],

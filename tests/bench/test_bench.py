@@ -31,6 +31,7 @@ from tests.bench import (
     run,
     steps,
 )
+from tests.lib import checks
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -195,6 +196,14 @@ class AgainstARelease(unittest.TestCase):
         self.assertAlmostEqual(2.5, summary["before_cpu_us"])
         with contextlib.redirect_stdout(io.StringIO()):
             self.assertEqual([0, 1], [compare.show({"send": summary}, floor) for floor in (0.89, 0.91)])
+
+    def test_a_turn_may_stall_but_not_be_refused(self):
+        def failed(**result):
+            return subprocess.CompletedProcess([], 1, json.dumps({"messages": 0, "violations": 0} | result), "")
+
+        self.assertEqual(0, rows_release.read_result(failed())["messages"])
+        for done in failed(errors={"SYSTEM_BUSY": 1}), failed(violations=1), subprocess.CompletedProcess([], 1, "", ""):
+            self.assertRaises(checks.Failed, rows_release.read_result, done)
 
     def test_wrong_usage(self):
         for arguments in ["no-such-load"], ["--seconds", "0"]:
