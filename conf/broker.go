@@ -51,6 +51,12 @@ type Identity struct {
 	// Address of a load balancer, Service or virtual IP in front of all replicas. Routes give it to
 	// clients in place of the master's address. It needs Castor's name server.
 	GroupAddress string `conf:"groupAddress" form:"addr" apply:"hot" scope:"process"`
+	// groupAddress is a floating IP, which exactly one of the replicas' hosts must have. Any other
+	// count raises an alert. castor server derives this from floatingIP.
+	GroupAddressFloats bool `conf:"groupAddressFloats" default:"false" apply:"hot" scope:"process"`
+	// In controller mode, move the master by a planned switch to the one replica whose host has the
+	// IP of groupAddress. False on any replica turns this off for its broker group.
+	MasterFollowsAddress bool `conf:"masterFollowsAddress" default:"true" apply:"hot" scope:"process"`
 	// The broker's addresses in other networks, name=host:port separated by semicolons. A name server
 	// gives each to the clients of its listener of that name (namedListeners).
 	NamedAddresses string `conf:"namedAddresses" form:"named" apply:"hot" scope:"process"`

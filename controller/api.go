@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/internal/version"
 	"github.com/castor-mq/castor/remoting"
@@ -296,7 +297,12 @@ func (s *Server) electMaster(r *remoting.Request, h *header.ElectMasterRequest) 
 	if err := s.checkCandidates(g, e); err != nil {
 		return err
 	}
+	_, byReplica := r.Ext(floatingip.FieldByReplica)
+	isOperators := h.DesignateElect && !byReplica
 	return s.change(r, e, &header.ElectMasterResponse{}, func(w call, res Result) {
+		if isOperators {
+			s.keepChosenMaster(res.Group)
+		}
 		if res.Sealed {
 			s.awaitPromotion(res.Group, e.Broker, w.elected)
 		} else {
@@ -636,13 +642,14 @@ func (s *Server) heartbeat(r *remoting.Request, h *header.BrokerHeartbeatRequest
 	}
 	r.Conn.Data.Store(heard{}) // before the table knows the connection, so that its end is not missed
 	timeout := min(max(h.HeartbeatTimeoutMillis.Or(0), 0), maxTimeout.Milliseconds())
+	address := s.hearAddress(r, Broker{g.Name, h.BrokerID.V})
 	s.observe(&Heartbeat{Broker{g.Name, h.BrokerID.V}, v, time.Duration(timeout) * time.Millisecond, r.Conn})
 	if !r.Conn.Alive() {
 		s.disconnected(r.Conn)
 	}
 	var self header.Appender
 	if _, ok := r.Ext(fieldLevel); ok {
-		self = rocketmq.WithFields(nil, fieldControllerID, s.node.Self.ID)
+		self = rocketmq.WithFields(nil, append(address, fieldControllerID, s.node.Self.ID)...)
 	}
 	r.Reply(code.Success, "Heart beat success", self, nil)
 	return nil

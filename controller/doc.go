@@ -46,7 +46,7 @@
 //
 // All in Server.Run's group: the remoting server, the quorum (one, owns raft and writes State), the overseer (elections, reports
 // to the leader), one line per other controller, workers for notifications,
-// one worker for the configuration, one that spreads masters over hosts,
+// one worker for the configuration, one that moves masters by planned switches,
 // four that forward operators' requests to the leader, probes of brokers
 // whose connection ended, the metrics.
 // Locks: node.mu before Server.mu; neither is held over I/O.

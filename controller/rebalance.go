@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -22,7 +23,7 @@ import (
 // This file counts masters for elections, and makes the planned switches that spread them.
 
 const (
-	// rebalancePeriod is how often a leader with enableMasterRebalance looks for a switch.
+	// rebalancePeriod is how often a leader looks for a switch.
 	rebalancePeriod = 250 * time.Millisecond
 	// retryTime is how long a switch does not choose a replica again. One that fails as master would
 	// otherwise get the role back as soon as it is in sync.
@@ -76,6 +77,11 @@ func (s *Server) chooseSuccessor(r *remoting.Request, g *Group, named int64) int
 		now := s.clock.Now()
 		masters := s.mastersLocked(st, now)
 		named = bestSuccessor(g, Ballot(g, s.table, now).Alive, masters, named, complete)
+		if f := s.following[g.Name]; f != nil { // This spares the group a second switch.
+			if id := f.claimant(g, s.table, now); slices.Contains(complete, id) {
+				named = id
+			}
+		}
 		s.expectLocked(g, named, masters, now)
 	})
 	return named
@@ -89,6 +95,11 @@ func (s *Server) planSwitches(limit int) adminext.MasterPlan {
 		now := s.clock.Now()
 		maps.DeleteFunc(s.tried, func(_ Broker, at time.Time) bool { return now.Sub(at) >= retryTime })
 		p = newSpread(st, s.table, s.tried, now)
+		for name, f := range s.following {
+			if f.pins(now) {
+				p.fix(name, "its master follows the floating IP")
+			}
+		}
 	})
 	return p.plan(limit)
 }
@@ -110,7 +121,7 @@ func (s *Server) rebalanceMasters(r *remoting.Request) error {
 	}
 	plan := s.planSwitches(maxPlanned)
 	if text, _ := r.Ext(adminext.FieldSwitch); text == "true" && len(plan.Switches) > 0 {
-		if err := s.switchMaster(s.work.Context(), plan.Switches[0]); err != nil {
+		if err := s.spreadMaster(s.work.Context(), plan.Switches[0]); err != nil {
 			return code.New(code.ControllerElectMasterFailed, "%s: %v", plan.Switches[0].Group, err)
 		}
 	}
@@ -126,6 +137,7 @@ type pendingSwitch struct {
 func (s *Server) rebalance(ctx context.Context) error {
 	var p pendingSwitch
 	for now := range lifecycle.Ticks(ctx, s.clock, rebalancePeriod, nil) {
+		s.followAddress(ctx)
 		s.switchIfDue(ctx, &p, now)
 	}
 	return nil
@@ -144,16 +156,20 @@ func (s *Server) switchIfDue(ctx context.Context, p *pendingSwitch, now time.Tim
 	case due[0] != p.next:
 		*p = pendingSwitch{due[0], now}
 	case now.Sub(p.since) >= time.Duration(cfg.MasterRebalanceInterval)*time.Millisecond:
-		err := s.switchMaster(ctx, p.next)
+		err := s.spreadMaster(ctx, p.next)
 		if p.since = s.clock.Now(); err != nil {
 			s.log.Warn("a master could not be moved", zap.String("broker", p.next.Group), zap.Error(err))
 		}
 	}
 }
 
+func (s *Server) spreadMaster(ctx context.Context, to adminext.MasterSwitch) error {
+	return s.switchMaster(ctx, to, fmt.Sprintf("masters are spread from %s to %s", to.From, to.To))
+}
+
 // switchMaster makes one planned switch, and waits for its election. Unlike an operator's election, it
 // leaves a master in place that cannot hand over in order.
-func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch) error {
+func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch, reason string) error {
 	if !s.switching.TryLock() {
 		return errors.New("another switch is in progress")
 	}
@@ -171,7 +187,7 @@ func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch) err
 	e := Ballot(g, s.table, s.clock.Now())
 	s.mu.Unlock()
 	e.Trigger, e.Broker, e.MasterEpoch = ByOperator, to.Replica, g.MasterEpoch
-	e.Reason = fmt.Sprintf("masters are spread from %s to %s", to.From, to.To)
+	e.Reason = reason
 	done := make(chan error, 1)
 	settle := func(res Result) {
 		if res.Err != nil {

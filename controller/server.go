@@ -87,6 +87,8 @@ type Server struct {
 	notices  map[string]notice         // By group, the elections at level 3 that are open.
 	expected map[string]expectedMaster // By group.
 	tried    map[Broker]time.Time      // When a switch that spreads masters last chose each replica.
+
+	following map[string]*following // By group, once a replica has had its groupAddress.
 }
 
 // New reads the quorum's state and binds the port. Nothing is served, and nothing is said to other controllers, before Run.
@@ -118,6 +120,7 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 		wake:   lifecycle.NewSignal(), probes: make(chan struct{}, maxProbes),
 		table: NewLiveness(opts.Clock.Now()), electing: map[string]bool{}, relieved: map[string]recess{}, relief: map[string]bool{},
 		failed: map[string]failures{}, expected: map[string]expectedMaster{}, tried: map[Broker]time.Time{},
+		following: map[string]*following{},
 	}
 	s.cfg.Store(cfg)
 	s.forwards = remoting.NewLane("forward", forwardWorkers, maxAdmin, 0)

@@ -127,6 +127,12 @@ func newSpread(s *State, l *Liveness, tried map[Broker]time.Time, now time.Time)
 	return p
 }
 
+// fix keeps the plan from moving a group's master.
+func (p *spread) fix(name, obstacle string) {
+	p.groups = slices.DeleteFunc(p.groups, func(m *movable) bool { return m.name == name })
+	p.fixed[name] = obstacle
+}
+
 // plan returns up to limit switches, and applies them to p.
 func (p *spread) plan(limit int) adminext.MasterPlan {
 	plan := adminext.MasterPlan{Masters: maps.Clone(p.masters), Fixed: p.fixed}

@@ -232,7 +232,7 @@ func TestAnOutdatedSwitchIsNotMade(t *testing.T) {
 		{Group: testGroup, From: "host3", Replica: 2},
 		{Group: testGroup, From: "127.0.0.1", Replica: 4},
 	} {
-		check.Equal(t, fmt.Sprint(to), fmt.Sprint(f.switchMaster(t.Context(), to)), "the group has just changed")
+		check.Equal(t, fmt.Sprint(to), fmt.Sprint(f.spreadMaster(t.Context(), to)), "the group has just changed")
 	}
 }
 

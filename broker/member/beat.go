@@ -13,12 +13,14 @@ type heartbeat struct {
 	header.BrokerHeartbeatRequest
 	healthy bool
 	life    int64
+	address addressReport
 }
 
 // AppendFields implements header.Appender.
 func (h *heartbeat) AppendFields(w *header.Writer) {
 	h.BrokerHeartbeatRequest.AppendFields(w)
 	w.Int("incarnation", h.life) // so that a controller that knows another one, from a registration that came late, says so
+	h.address.appendFields(w)
 	if !h.healthy {
 		w.Bool("healthy", false) // an ext field of ours; who does not know it takes a broker that sends for a healthy one
 	}
@@ -30,7 +32,7 @@ func (m *Member) heartbeat() *heartbeat {
 		ClusterName: m.cfg.Cluster, BrokerAddr: m.cfg.Addr, BrokerName: m.cfg.Name, BrokerID: header.Some(m.ID()),
 		Epoch: header.Some(v.Epoch), MaxOffset: header.Some(v.MaxOffset), ConfirmOffset: header.Some(v.ConfirmOffset),
 		HeartbeatTimeoutMillis: header.Some(m.cfg.HeartbeatTimeout.Milliseconds()), ElectionPriority: header.Some(m.cfg.Priority()),
-	}, v.Healthy && !m.promotionBlocked.Load(), m.Life()}
+	}, v.Healthy && !m.promotionBlocked.Load(), m.Life(), m.reportAddress()}
 }
 
 // beat sends heartbeats to every controller, from the registration on.
@@ -74,6 +76,7 @@ func (m *Member) beatOnce(ctx context.Context, addr string) {
 	r, err := m.quorum.ask(ctx, addr, code.BrokerHeartbeat, m.withLevel(m.heartbeat()), nil)
 	if err == nil {
 		m.stopIfFenced(r)
+		m.noteChosenEpoch(r)
 		if id, ok := r.Ext(fieldControllerID); ok {
 			m.quorum.identify(addr, id)
 		}

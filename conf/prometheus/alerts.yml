@@ -66,6 +66,20 @@ groups:
           summary: "The controllers of {{ $labels.group }} have no leader. A failed master will not be replaced."
           description: "Start the controllers. If most are lost for good, revive the quorum."
 
+      # A replica that does not report may have the address, so none counts only if all report.
+      - alert: CastorFloatingIPMisplaced
+        expr: >-
+          sum by (cluster, node_id) (rocketmq_go_has_group_address{floating="true"}) > 1
+          or sum by (cluster, node_id) (rocketmq_go_has_group_address{floating="true"}) == 0
+          and count by (cluster, node_id) (rocketmq_go_has_group_address{floating="true"})
+          >= max by (cluster, node_id) (
+          label_replace(rocketmq_controller_replicas, "node_id", "$1", "broker_set", "(.*)"))
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The floating IP of {{ $labels.node_id }} is on {{ $value }} hosts instead of one."
+          description: "If several have it, let VRRP (IP protocol 112) pass between the hosts. If none has it, start keepalived, and read its log."
+
       # A group may lack one replica while that of its drained host is not in sync.
       # It may also lack those that are catching up, for 15 minutes and while they gain.
       - alert: CastorReplicaOutOfSync

@@ -68,8 +68,6 @@ class HostsUnderLoadTest(SiteTest):
     def gather_on(self, name: str) -> None:
         """Puts the master and the floating address on one host, which is the worst to lose."""
         self.expect("castor status", "all 3 replicas")
-        self.expect(f"mqadmin electMaster -bn broker-a -b $(castor status | awk '$3 ~ /^{name}:10911/ {{ print $2 }}')"
-                    f" || true; castor status", f"master +\\d+ +{name}:")
         while not holds_address(self.hosts[name]):
             (holder,) = wait("one holder of the address", self.holders)
             others = [other for other in ("mq0", "mq1", "mq2") if other != name]
@@ -77,6 +75,9 @@ class HostsUnderLoadTest(SiteTest):
                          f"ssh {holder} systemctl stop keepalived")
             wait(f"the address on {name}", lambda: holds_address(self.hosts[name]))
             self.operate("".join(f"ssh {other} systemctl restart keepalived;" for other in others))
+        # The master would follow by itself, but after a pause that the earlier steps have made long.
+        self.expect(f"mqadmin electMaster -bn broker-a -b $(castor status | awk '$3 ~ /^{name}:10911/ {{ print $2 }}')"
+                    f" || true; castor status", f"master +\\d+ +{name}:")
         time.sleep(CALM_SECONDS)
 
     @contextmanager

@@ -192,8 +192,10 @@ func TestMetricsOfAGroup(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := start(t, map[string]string{
 			"metricsExporterType": "PROM", "metricsPromExporterPort": "0", "drainedHost": "127.0.0.1",
+			"groupAddress": floatingAddress,
 		})
 		f.AwaitMaster("")
+		time.Sleep(time.Second) // Each broker looks for the address.
 		text := ""
 		for _, b := range f.Brokers {
 			text += f.Get(b.Metrics(), "/metrics")

@@ -199,6 +199,7 @@ var scenarios = []scenario{
 	{func(w *watched) { w.second.DiskRatio = new(.7) }, "", false},
 	{func(w *watched) { w.leavesSet(true) }, "ReplicaOutOfSync g|3", false},
 	{func(w *watched) { w.leavesSet(true); w.learners = map[string][]int64{"g": {3}} }, "", false},
+	{floats("true", "true", "true"), "FloatingIPMisplaced b1|3", true},
 	{elections(6, 14*time.Minute), "FrequentElections g|6", false},
 	{elections(5, 14*time.Minute), "", false},
 	{elections(6, 16*time.Minute), "", false},

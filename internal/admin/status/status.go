@@ -136,6 +136,8 @@ type GroupStatus struct {
 	// Address is the groupAddress in the tool's network, and AddressProblem is why it does not lead to the group.
 	Address        string `json:"address,omitempty"`
 	AddressProblem Reason `json:"addressProblem,omitzero"`
+	// AddressHosts are the hosts of the replicas that have the IP of groupAddress.
+	AddressHosts []string `json:"addressHosts,omitempty"`
 	// Probed means that a probe was sent and read back. ReadProblem is why one could be sent but not read.
 	Probed      bool   `json:"probed,omitempty"`
 	ReadProblem Reason `json:"readProblem,omitzero"`
@@ -235,6 +237,7 @@ func (s *survey) assess() *Status {
 	s.findInControllers(f)
 	s.findInMirrors(f)
 	s.assessPath(st, f)
+	s.assessHolders(st, f)
 	s.findLostHosts(f)
 	f.report(st)
 	st.Healthy = len(st.Problems) == 0

@@ -57,6 +57,8 @@ type survey struct {
 	certificates []certificateReport
 	probes       probeOutcomes
 
+	misplacedBefore []string // The groups whose floating IP was misplaced at the first look.
+
 	namedAddrs      map[string]string // From a broker's main address to that of the survey's listener.
 	addressProblems []routeext.AddressProblem
 }
@@ -131,6 +133,7 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 	surveyBrokers(ctx, c, s.matchReplicas(), !o.WithoutAlerts)
 	s.findDrainedHosts() // A master that no name server lists has only just been asked.
 	if !o.WithoutAlerts {
+		recountHolders(ctx, c, s)
 		takeClientsPath(ctx, c, s)
 	}
 	probes := o.Prober != nil && !o.WithoutAlerts

@@ -140,6 +140,7 @@ func (t *tool) printStatus(s *status.Status) {
 			t.printReplicaStatus(r, g.ControllerMode)
 		}
 		t.printNote("address for clients", cmp.Or(g.AddressProblem.Text, g.Address))
+		t.printNote("the address is on", g.AddressNote())
 		t.printNote("cannot take sends", g.SendProblem.Text)
 		t.printNote("cannot deliver messages", g.ReadProblem.Text)
 		t.printNote("cannot fail over", g.FailoverProblem.Text)

@@ -10,6 +10,7 @@ const (
 	CertificateInvalid      = "CastorCertificateInvalid"
 	GroupRefusesSends       = "CastorGroupRefusesSends"
 	ControllersHaveNoLeader = "CastorControllersHaveNoLeader"
+	FloatingIPMisplaced     = "CastorFloatingIPMisplaced"
 	ReplicaOutOfSync        = "CastorReplicaOutOfSync"
 	SingleCopy              = "CastorSingleCopy"
 	ReplicaSlow             = "CastorReplicaSlow"
@@ -51,6 +52,10 @@ const (
 	MirrorLagging           = "CastorMirrorLagging"
 	MirrorLostMessages      = "CastorMirrorLostMessages"
 )
+
+// HasAddressKey is in the status of a replica that knows whether its host has the IP of
+// groupAddress. The value is true or false.
+const HasAddressKey = "hasGroupAddress"
 
 // Thresholds of the rules that more than one program evaluates.
 const (

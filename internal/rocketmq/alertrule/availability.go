@@ -102,6 +102,26 @@ var availability = []Rule{
 		See:     []string{"recovery.md#reviving-the-quorum"},
 	},
 	{
+		Name:     adminext.FloatingIPMisplaced,
+		Severity: Critical,
+		Comment:  "A replica that does not report may have the address, so none counts only if all report.",
+		Expr: `
+			sum by (cluster, node_id) (rocketmq_go_has_group_address{floating="true"}) > 1
+			or sum by (cluster, node_id) (rocketmq_go_has_group_address{floating="true"}) == 0
+			and count by (cluster, node_id) (rocketmq_go_has_group_address{floating="true"})
+			>= max by (cluster, node_id) (
+			label_replace(rocketmq_controller_replicas, "node_id", "$1", "broker_set", "(.*)"))`,
+		For:     time.Minute,
+		Summary: "The floating IP of {{ $labels.node_id }} is on {{ $value }} hosts instead of one.",
+		Format:  "The floating IP %s is on %s hosts instead of one.",
+		Args:    []Arg{Count},
+		Problem: true,
+		Meaning: "Several hosts have the floating IP, or none has.",
+		Remedy: "If several have it, let VRRP (IP protocol 112) pass between the hosts. If none has it, start " +
+			"keepalived, and read its log.",
+		See: []string{"../deploy/hosts.md#preparing-the-hosts"},
+	},
+	{
 		Name:     adminext.ReplicaOutOfSync,
 		Severity: Warning,
 		Comment: `

@@ -37,6 +37,7 @@ func TestEachPartGetsItsKeys(t *testing.T) {
 	for _, c := range [][3]string{
 		{Broker, "maxMessageSize", "2000"}, {Proxy, "maxMessageSize", "1000"}, {Namesrv, "maxMessageSize", ""},
 		{Namesrv, "listenPort", ""}, {Broker, "groupAddress", "10.0.0.9:10921"}, {Broker, "flushDiskType", ""},
+		{Broker, "groupAddressFloats", "true"},
 		{Namesrv, "tls.server.certPath", "/etc/castor/server.pem"}, {Namesrv, "bindAddress", "0.0.0.0"},
 		{Proxy, "innerClientAuthenticationCredentials", "file:/etc/castor/inner.json"},
 		{Broker, "namesrvAddr", "mq-a:9876;mq-b:9876;mq-c:9876"},
@@ -239,5 +240,12 @@ func TestDoubtfulSettingsStartButAreReported(t *testing.T) {
 		if want == "" && len(doubts) > 0 || want != "" && !named {
 			t.Errorf("%s: got %s, want %q", line, got, want)
 		}
+	}
+}
+
+func TestALoadBalancerIsNoFloatingIP(t *testing.T) {
+	for _, text := range []string{"", "groupAddress=10.0.0.8:1", "floatingIP=10.0.0.9\ngroupAddress=10.0.0.8:1"} {
+		f := parse(t, three+text)
+		check.Equal(t, text, f.keys(Broker, f.Hosts)["groupAddressFloats"], "")
 	}
 }

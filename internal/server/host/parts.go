@@ -180,6 +180,9 @@ func (f *File) derivedForBroker(hosts []string) keys {
 	if addr := f.groupAddress(); addr != "" {
 		all["groupAddress"], all["portKeeperMillis"] = addr, relayTime
 	}
+	if host, _, _ := net.SplitHostPort(f.groupAddress()); f.FloatingIP.IsValid() && host == f.FloatingIP.String() {
+		all["groupAddressFloats"] = "true"
+	}
 	return all
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -69,6 +70,19 @@ func (e *Endpoint) Close() {
 	})
 }
 
+// InterfaceAddrs replaces net.InterfaceAddrs with the host's own address and its floating IPs.
+func (e *Endpoint) InterfaceAddrs() ([]net.Addr, error) {
+	e.n.mu.Lock()
+	defer e.n.mu.Unlock()
+	addrs := []net.Addr{&net.IPNet{IP: e.host.AsSlice()}}
+	for ip, hosts := range e.n.floating {
+		if slices.Contains(hosts, e.host) {
+			addrs = append(addrs, &net.IPNet{IP: ip.AsSlice()})
+		}
+	}
+	return addrs, nil
+}
+
 // Listen binds the port of addr on the endpoint's host. Port 0 takes a free one.
 func (e *Endpoint) Listen(addr string) (net.Listener, error) {
 	_, port, err := net.SplitHostPort(addr)
@@ -108,6 +122,9 @@ func (e *Endpoint) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	for travelled := false; ; {
 		e.n.mu.Lock()
+		if hosts := e.n.floating[to.Addr()]; len(hosts) > 0 {
+			to = netip.AddrPortFrom(hosts[0], to.Port())
+		}
 		out, back := e.n.linkLocked(e.host, to.Addr()), e.n.linkLocked(to.Addr(), e.host)
 		direct, changed := e.direct || e.host == to.Addr(), e.n.changed
 		var arrival <-chan time.Time

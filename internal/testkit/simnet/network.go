@@ -31,6 +31,7 @@ type Network struct {
 	rng       *rand.Rand
 	links     map[[2]netip.Addr]*link
 	off       map[netip.Addr]bool
+	floating  map[netip.Addr][]netip.Addr // The hosts that have each floating IP.
 	listeners map[netip.AddrPort]*listener
 	conns     map[*conn]struct{}
 	lastHost  netip.Addr
@@ -51,6 +52,7 @@ func New(seed uint64, minDelay, maxDelay time.Duration) *Network {
 		minDelay: minDelay, maxDelay: maxDelay, rng: rand.New(rand.NewPCG(seed, 0)),
 		links: map[[2]netip.Addr]*link{}, off: map[netip.Addr]bool{}, listeners: map[netip.AddrPort]*listener{},
 		conns: map[*conn]struct{}{}, lastHost: Loopback, changed: make(chan struct{}),
+		floating: map[netip.Addr][]netip.Addr{},
 	}
 }
 
@@ -86,6 +88,12 @@ func (n *Network) Impaired(host netip.Addr) bool {
 // PowerOff makes a host silent until it gets a new endpoint. Call it before closing the host's
 // endpoints, so that their peers do not learn of the end of their connections.
 func (n *Network) PowerOff(host netip.Addr) { n.change(func() { n.off[host] = true }) }
+
+// Float gives a floating IP to these hosts and takes it from all others. New connections to it
+// reach the first. Unlike in a real network, those that exist go on.
+func (n *Network) Float(ip netip.Addr, hosts ...netip.Addr) {
+	n.change(func() { n.floating[ip] = hosts })
+}
 
 // change runs f under the lock, and then wakes everybody who waits.
 func (n *Network) change(f func()) {

@@ -162,6 +162,8 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorSingleCopy": {"rocketmq_go_single_copy": "1+0x20"},
         "CastorCertificateExpiring": {"rocketmq_go_certificate_expiry_timestamp_seconds": f"{30 * 86400 + 60}+0x20"},
         "CastorCertificateInvalid": {"rocketmq_go_certificate_expiry_timestamp_seconds": "600+0x20"},
+        "CastorFloatingIPMisplaced": {'rocketmq_go_has_group_address{floating="true", instance="a"}': "1+0x20",
+                                      'rocketmq_go_has_group_address{floating="true", instance="b"}': "1+0x20"},
         "CastorReplicaSlow": {'rocketmq_go_replica_slow{replica="2"}': "1+0x20"},
         "CastorFrequentElections": {"rocketmq_controller_master_epoch": "1+1x20"},
         "CastorUncleanElection": {"rocketmq_controller_unclean_elections": "0+0x10 1+0x10"},
@@ -256,6 +258,26 @@ def what_needs_no_person_raises_no_alert(g: Monitored) -> None:
     output("promtool", "test", "rules", path)
 
 
+def only_a_misplaced_floating_ip_raises_its_alert(g: Monitored) -> None:
+    has, lacks = "1+0x20", "0+0x20"
+    groups = {"one": [has, lacks, lacks], "two": [has, has], "none": [lacks] * 3, "silent": [lacks] * 2,
+              "balanced": [lacks] * 3, "moving": ["1+0x18 0 0", "0+0x19 1", lacks]}
+    inputs = {}
+    for name, replicas in groups.items():
+        inputs[f'rocketmq_controller_replicas{{cluster="c", broker_set="{name}"}}'] = "3+0x20"
+        for i, values in enumerate(replicas):
+            labels = f'cluster="c", node_id="{name}", instance="{i}", floating="{str(name != "balanced").lower()}"'
+            inputs[f"rocketmq_go_has_group_address{{{labels}}}"] = values
+    query = 'count by (node_id) (ALERTS{alertname="CastorFloatingIPMisplaced", alertstate="firing"})'
+    expected = [{"labels": f'{{node_id="{name}"}}', "value": 1} for name in ("two", "none")]
+    path = g.group.directory / "floating_test.yml"
+    path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
+        "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in inputs.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": at, "exp_samples": expected} for at in ("19m", "20m")],
+    }]}))
+    output("promtool", "test", "rules", path)
+
+
 def a_retired_group_raises_no_alert(g: Monitored) -> None:
     inputs = {'rocketmq_namesrv_retired_group{cluster="c", node_id="retired"}': "_x5 1+0x15"}
     for name in ("retired", "lost"):
@@ -304,6 +326,7 @@ def a_drained_host_raises_no_alert(g: Monitored) -> None:
 
 CASES = [
     other_alerts_fire_on_recorded_series, a_retired_group_raises_no_alert, a_drained_host_raises_no_alert,
+    only_a_misplaced_floating_ip_raises_its_alert,
     an_exempt_group_raises_no_alert, what_needs_no_person_raises_no_alert, daemons_are_live_before_they_are_ready,
     figures_match_what_was_sent, every_query_has_data, exporter_names_are_served_once, alerts_fire_when_the_master_dies,
     alerts_end_when_the_replica_returns, doctor_and_alerts_notice_dead_controllers, embedded_controller_shares_the_port,

@@ -235,7 +235,7 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 			// The tools read these from other processes, or from the runtime table.
 			return slices.ContainsFunc([]string{
 				"_controller_", "_namesrv_", "_mirror_", "_ready", "_retirement_", "_drained_", "_part_up",
-				"_certificate_", "_gaining_",
+				"_certificate_", "_gaining_", "_has_group_address",
 			}, func(part string) bool { return strings.Contains(name, part) })
 		})
 		i := slices.IndexFunc(own, func(r rule) bool { return r.Name == shipped.Alert })

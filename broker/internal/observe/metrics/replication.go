@@ -73,6 +73,15 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 		},
 	},
 	{
+		Name: "rocketmq_go_has_group_address", Type: gauge, Grouped: true, Labels: []string{"floating"},
+		Help: "Whether this host has the IP of groupAddress. The label has the value of groupAddressFloats.",
+		Collect: func(s *scrape) {
+			if address := s.HA.Status().Address; address.Known {
+				s.addBool(address.Here, strconv.FormatBool(s.Config().GroupAddressFloats))
+			}
+		},
+	},
+	{
 		Name: "rocketmq_go_replica_behind_bytes", Type: gauge, Grouped: true, Labels: []string{"replica"},
 		Help:    "On a master, the bytes of the log that a connected replica lacks.",
 		Collect: collectReplicaLagBytes,
@@ -198,6 +207,9 @@ func replicationStatus(s *Sources, t statusTable) {
 	}
 	t["brokerActive"] = strconv.FormatBool(s.Journal.Active() != nil)
 	t["acknowledged"] = status.Guarantee.String()
+	if status.Address.Known {
+		t[adminext.HasAddressKey] = strconv.FormatBool(status.Address.Here)
+	}
 	if ms := status.JavaCopyMs; ms != 0 {
 		t.setInt("javaCopyAgeMillis", s.Clock.NowMs()-ms)
 	}

@@ -42,6 +42,7 @@ type Controlled struct {
 	assigned atomic.Pointer[replica.Role]
 	leaving  atomic.Bool
 	aside    aside
+	address  atomic.Pointer[Address]
 }
 
 // newControlled binds the replication port.
@@ -53,6 +54,7 @@ func newControlled(cfg Config) (Mode, error) {
 	}
 	c := &Controlled{roles: newRoles(cfg), haPort: l.Addr().(*net.TCPAddr).Port}
 	c.assigned.Store(&replica.Role{})
+	c.address.Store(&Address{})
 	c.aside.wake = lifecycle.NewSignal()
 	cfg.Store.SetForkPause(c.pauseAside)
 	if cfg.TLS != nil {
@@ -143,6 +145,7 @@ func (c *Controlled) Run(ctx context.Context) error {
 	g.Go("redundancy", c.watchRedundancy)
 	g.Go("preferred master", c.returnToPreferred)
 	g.Go("wrong clock", c.leaveWrongClock)
+	g.Go("group address", c.watchAddress)
 	<-g.Context().Done()
 	return g.Stop()
 }
@@ -203,7 +206,7 @@ func (c *Controlled) Status() Status {
 	}
 	return Status{
 		Status: s, Guarantee: g, SentBytes: c.node.Sent(), ReceivedBytes: c.node.Received(),
-		JavaCopyMs: c.java.CurrentAsOf(),
+		JavaCopyMs: c.java.CurrentAsOf(), Address: *c.address.Load(),
 	}
 }
 

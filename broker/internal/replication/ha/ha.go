@@ -25,6 +25,7 @@
 //	handover.go    planned switches
 //	clock.go       a master whose clock is wrong
 //	drained.go     drainedHost
+//	address.go     whether this host has the IP of groupAddress
 //	dledger.go     preferredLeaderId
 //	disk.go        stopping a replica whose disk fails or hangs
 //	level.go       format levels without controllers
@@ -158,6 +159,8 @@ type Status struct {
 	JavaCopyMs int64
 	// These count the due messages of an acting master.
 	WaitingMessages, EscapedMessages int64
+	// Address is known only in controller mode.
+	Address Address
 }
 
 // Successor returns the connected in-sync replica with the longest log, or 0 if there is none.

@@ -86,6 +86,11 @@ func (c *Controlled) zoneRefusal(z ZoneGuarantee) error {
 		c.cfg.Conf().BrokerName, z.describeShortfall())
 }
 
+// canTakeOver reports whether this replica would be a good master by what only it knows.
+func (c *Controlled) canTakeOver() bool {
+	return !c.leaving.Load() && c.node.Hears() && c.cfg.Store.Pins.Lacking.Load() <= 0 && !c.cfg.Time.outvoted()
+}
+
 // returnToPreferred asks for a planned switch to this replica once the controllers have named it as
 // the preferred master for preferredMasterDelay, or at once if the master's host is drained.
 func (c *Controlled) returnToPreferred(ctx context.Context) error {
@@ -95,8 +100,7 @@ func (c *Controlled) returnToPreferred(ctx context.Context) error {
 		masterHost, _, _ := net.SplitHostPort(c.Role().MasterAddr)
 		relieves := isDrained(keys, masterHost)
 		switch {
-		case !keys.ReturnToPreferredMaster && !relieves, c.leaving.Load(), !c.node.Hears(),
-			c.member.Layout().Preferred != id, c.cfg.Store.Pins.Lacking.Load() > 0, c.cfg.Time.outvoted():
+		case !keys.ReturnToPreferredMaster && !relieves, c.member.Layout().Preferred != id, !c.canTakeOver():
 			since = time.Time{}
 		case since.IsZero() && !relieves:
 			since = now
