@@ -85,8 +85,8 @@ def summarize(pairs: list[list[dict[str, Any]]]) -> dict[str, float]:
     figures = {"ratio": statistics.median(ratios), "pairs": len(pairs)}
     for side, results in zip(("before", "now"), zip(*pairs, strict=True), strict=True):
         figures[side] = statistics.median(result["rate"] for result in results)
-        figures[f"{side}_cpu_us"] = statistics.fmean([result["broker_cpu_us"] for result in results],
-                                                     [result["messages"] for result in results])
+        spent_us = sum(result["broker_cpu_us"] * result["messages"] for result in results)
+        figures[f"{side}_cpu_us"] = spent_us / max(sum(result["messages"] for result in results), 1)
     return figures
 
 

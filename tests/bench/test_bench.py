@@ -201,7 +201,8 @@ class AgainstARelease(unittest.TestCase):
         def failed(**result):
             return subprocess.CompletedProcess([], 1, json.dumps({"messages": 0, "violations": 0} | result), "")
 
-        self.assertEqual(0, rows_release.read_result(failed())["messages"])
+        stalled = rows_release.read_result(failed(rate=0, broker_cpu_us=0))
+        self.assertEqual(0, rows_release.summarize([[stalled, stalled]])["ratio"])
         for done in failed(errors={"SYSTEM_BUSY": 1}), failed(violations=1), subprocess.CompletedProcess([], 1, "", ""):
             self.assertRaises(checks.Failed, rows_release.read_result, done)
 
