@@ -158,7 +158,7 @@ func (t *Topic) summarize() (list []queueSummary, unlisted []int32, err error) {
 	for _, q := range queues {
 		e := q.summarize()
 		if e.Max > 0 && e.Last.Size <= 0 {
-			if e.Last, err = q.unitOnDisk(e.Max - 1); err != nil {
+			if e.Last, err = q.lastListed(e); err != nil {
 				return nil, nil, q.wrap(err)
 			}
 		}
@@ -170,6 +170,20 @@ func (t *Topic) summarize() (list []queueSummary, unlisted []int32, err error) {
 		}
 	}
 	return list, unlisted, nil
+}
+
+// lastListed reads the last unit of an entry. If the file has lost it, the file is mended. The queue
+// would otherwise be left out of the summary, and a start would not notice that loss.
+func (q *Queue) lastListed(e queueSummary) (Unit, error) {
+	u, err := q.unitOnDisk(e.Max - 1)
+	if err != nil || u.Size > 0 {
+		return u, err
+	}
+	u, err = q.At(e.Max - 1)
+	if errors.Is(err, ErrRange) { // The message has expired, or its topic was deleted meanwhile.
+		return Unit{}, nil
+	}
+	return u, err
 }
 
 // summarize returns an entry whose last unit has size 0 if it is not in memory.

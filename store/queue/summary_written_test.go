@@ -113,3 +113,15 @@ func TestListOfWrittenTopicsCoversPrependedUnits(t *testing.T) {
 		t.Error("the start has not read the queue")
 	}
 }
+
+// No record can mend the last unit of an expired queue, which must not cost the other queues their summary.
+func TestLostFileOfAnExpiredQueueDoesNotStopTheSummary(t *testing.T) {
+	disk := vfs.NewMem(&steppingClock{step: 1})
+	s := runningSet(t, disk, 2)
+	noError(t, s.CorrectMin(5000))
+	noError(t, disk.RemoveAll("/cq/T1"))
+	put(t, s.Get("T1", 0), 5, Unit{Phy: 6000, Size: 50})
+	noError(t, s.SaveSummary(1))
+	_, err := disk.Stat(runningSummary.Path)
+	noError(t, err)
+}

@@ -77,11 +77,32 @@ func (m *QueueMender) Mend(q *queue.Queue, b *queue.Block) error {
 			return err
 		}
 	}
+	if q.Min() == 0 && b.Damaged() {
+		if err := m.replaceFormerUnits(q, b); err != nil {
+			return err
+		}
+	}
 	if !slices.Equal(before, b.Units) {
 		m.Mended.Add(1)
 	}
 	// The segments of forgotten units may be fetched again, which leaves the units as they are.
 	b.Provisional = slices.ContainsFunc(b.Units, func(u queue.Unit) bool { return u.Size == units.ForgottenSize })
+	return nil
+}
+
+// replaceFormerUnits mends an outdated file that has the units of a deleted topic of the same name. Their
+// records confirm them, so only the checksum shows the fault, and only a scan of the whole log passes the
+// deletion. The result counts if it has that checksum.
+func (m *QueueMender) replaceFormerUnits(q *queue.Queue, b *queue.Block) error {
+	s := m.searchOfWholeLog(b)
+	if err := m.scan(q, b.First, s); err != nil {
+		return err
+	}
+	kept := slices.Clone(b.Units)
+	copy(b.Units, s.found)
+	if b.Damaged() {
+		copy(b.Units, kept)
+	}
 	return nil
 }
 
@@ -99,9 +120,13 @@ type search struct {
 	cause    error        // Of the first damage.
 }
 
+func (m *QueueMender) searchOfWholeLog(b *queue.Block) *search {
+	return &search{span: span{m.Log.Min(), m.Log.Confirmed.Load()}, found: make([]queue.Unit, len(b.Units))}
+}
+
 // newSearch limits a search to what lies between the confirmed units around the others.
 func (m *QueueMender) newSearch(q *queue.Queue, b *queue.Block, confirmed []bool) *search {
-	s := &search{span: span{m.Log.Min(), m.Log.Confirmed.Load()}, found: make([]queue.Unit, len(b.Units))}
+	s := m.searchOfWholeLog(b)
 	if first := slices.Index(confirmed, false); first > 0 {
 		s.from, s.anchored = b.Units[first-1].Phy, true
 	} else {
