@@ -31,6 +31,7 @@ func (s *Store) Advance() {
 		}
 		tasks := s.workers.takeDeferred()
 		s.advancing.Unlock()
+		s.replicate()
 		// A request that arrives after this check finds the lock free.
 		done := s.wanted.Load() == served || s.workers.requestAdvance()
 		s.workers.finish(tasks)
@@ -91,9 +92,16 @@ func (s *Store) advanceOnce() {
 // goroutine switch, so its messages are synced here while the disk is quick.
 func (s *Store) sync() {
 	if s.oneClient && s.Log.SyncTook() < quickSync {
+		s.replicate() // The replicas sync meanwhile, and no other client waits for the lock.
 		_ = s.Log.Flush()
 	} else {
 		s.Log.WantFlush()
+	}
+}
+
+func (s *Store) replicate() {
+	if s.onAdvanced != nil {
+		s.onAdvanced()
 	}
 }
 

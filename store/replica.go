@@ -20,6 +20,11 @@ func (s *Store) SetGate(f func(written, flushed int64) int64) { s.gate = f }
 // sent to replicas at once. f runs on whoever advances and must not block or call the store. Call SetWritten before Run.
 func (s *Store) SetWritten(f func()) { s.onWrite = f }
 
+// SetAdvanced sets a function that runs whenever the end of the log or the confirm offset may have
+// moved. Unlike that of SetWritten, it delays no other caller of Advance, and can therefore run on several
+// goroutines at once. It must not block or call Advance. Call SetAdvanced before Run.
+func (s *Store) SetAdvanced(f func()) { s.onAdvanced = f }
+
 // Promote makes a replica the master: queue offsets go on where the log ends, however far it is dispatched, and from then on the store
 // takes records of its own and no others. It reads the log from Dispatched on. After an error, of the disk, the store is a replica as
 // before. For a master it does nothing.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
@@ -651,6 +652,22 @@ func TestWrittenComesFirst(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestReplicasAreServedOutsideTheAdvanceLock(t *testing.T) {
+	n := newNode(t, new(confirm))
+	check.NoError(t, n.Promote())
+	var told int64
+	n.SetAdvanced(func() {
+		if n.advancing.TryLock() {
+			told = n.Log.End()
+			n.advancing.Unlock()
+		}
+	})
+	check.NoError(t, n.Append(entry(t, &message.Draft{Topic: "T", BornHost: testHost, StoreHost: testHost}), nil))
+	n.Advance()
+	check.Equal(t, "the end that was told", told, n.Log.Appended())
+	check.NoError(t, n.Close())
 }
 
 // TestGateIsBelowWhatIsWritten: a replica may know of a confirm offset that it has not reached.

@@ -209,6 +209,7 @@ type Store struct {
 	arrivals   Arrivals
 	gate       func(written, flushed int64) int64
 	onWrite    func() // may be nil
+	onAdvanced func() // may be nil
 
 	advancing  sync.Mutex   // held by who dispatches: see Advance
 	oneClient  bool         // what BatchEnd has said last; under advancing

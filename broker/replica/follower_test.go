@@ -69,6 +69,26 @@ func TestReplicaAppendsOnlyWhatGoesOn(t *testing.T) {
 	wantError(t, "a master that does not read", l.acknowledge(), errDeaf)
 }
 
+func TestReplicaAsksForTheConfirmOffsetWhileConsumersWait(t *testing.T) {
+	m, r := stillMaster(t, noRule, 0), stillReplica(t, noRule)
+	l, c := r.linked(math.MaxInt64)
+	for _, waiting := range []bool{true, false} {
+		l.hasReaders = func() bool { return waiting }
+		from, to := r.end(), m.write(1)
+		check.NoError(t, l.take(dataFrame(data{Epoch: 3, Part: Epoch{3, 0}, Offset: from, Body: m.bytes(from, to)})))
+		var a ack
+		check.NoError(t, a.decode(c.frames()[0][4:]))
+		check.Equal(t, "acknowledgement", a, ack{Epoch: 3, End: to, Eager: waiting})
+
+		l.sent.Store(math.MaxInt64)
+		check.NoError(t, l.take(dataFrame(data{Epoch: 3, Offset: to, Confirm: to})))
+		check.Equal(t, "confirmed, answered", fmt.Sprint(r.store.Confirmed(), c.out.Len()), fmt.Sprint(to, 0))
+		l.sent.Store(0)
+		check.NoError(t, l.take(dataFrame(data{Epoch: 3, Offset: to, Confirm: to})))
+		check.Equal(t, "answers after a quiet time", len(c.frames()), 1)
+	}
+}
+
 func TestSyncFlushAcknowledgesOnlyFlushedBytes(t *testing.T) {
 	m, r := stillMaster(t, noRule, 0), stillReplica(t, noRule)
 	r.cfg.SyncFlush = func() bool { return true }

@@ -44,7 +44,7 @@ func TestHandshakeNegotiatesLevels(t *testing.T) {
 
 func TestOlderSlaveHoldsBackAFixedMastersLevel(t *testing.T) {
 	m := FixedMaster{Node: replicaOf(t, vfs.NewMem(clock.Real{}), false)}
-	m.sources.Store(&[]*source{{addr: "old:1", level: format.Level2}})
+	m.sources.Store(&[]*source{{n: m.Node, busy: true, addr: "old:1", level: format.Level2}})
 	err := m.RaiseLevel(format.Level3)
 	if !errors.Is(err, format.ErrTooLow) || !strings.Contains(err.Error(), "old:1") || m.store.Level() == format.Level3 {
 		t.Errorf("beside an older slave: %v", err)

@@ -97,10 +97,20 @@ func (n *Node) detach(s *source) {
 	}
 }
 
-// push sends new log bytes to all replicas. It has one caller at a time and does not block.
+// push sends the replicas what they have not been told. It does not block, and has many callers at once.
 func (n *Node) push() {
+	var c *cutter // The replicas share its frames.
 	for _, s := range *n.sources.Load() {
-		s.push(&n.cutter)
+		if !s.mayHaveNews() {
+			continue
+		}
+		if c == nil {
+			c = n.cutters.Get().(*cutter)
+		}
+		s.push(c)
+	}
+	if c != nil {
+		n.cutters.Put(c)
 	}
 }
 

@@ -117,7 +117,8 @@ func TestHelloThatCastsDoubtOnTheSet(t *testing.T) {
 		m.connect(2)
 		m.connect(3)
 		m.advance()
-		ok := m.attach(&source{nc: newTape(), id: 2, epoch: 3}, &hello{ID: 2, SetEpoch: c.setEpoch, Life: c.life})
+		s := &source{n: m.Node, nc: newTape(), id: 2, epoch: 3, busy: true}
+		ok := m.attach(s, &hello{ID: 2, SetEpoch: c.setEpoch, Life: c.life})
 		m.advance()
 		check.Equal(t, name, fmt.Sprint(ok, m.leader.Acked(3), m.watermark.Load(), m.outdated.Load()), c.want)
 	}
@@ -129,6 +130,7 @@ func TestHelloEndsTheEarlierConnectionOfItsReplica(t *testing.T) {
 	earlier, other, late := newTape(), newTape(), newTape()
 	for _, s := range []*source{{nc: earlier, id: 2}, {nc: other, id: 3}, {nc: late, id: 2}} {
 		s.epoch = 3
+		s.n, s.busy = m.Node, true
 		m.attach(s, &hello{ID: s.id, SetEpoch: 4})
 	}
 	m.serving.Wait()

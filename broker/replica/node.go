@@ -37,6 +37,9 @@ type Config struct {
 	// SendTimes returns the number of sends so far and the sum of their times. Such a replica gets less while
 	// those times rise. It may be nil.
 	SendTimes func() (sends int64, waited time.Duration)
+	// HasWaitingReaders reports whether a consumer waits for messages at this broker. The master then
+	// tells it of each confirm offset at once. It must not block, and may be nil.
+	HasWaitingReaders func() bool
 
 	// RegisteredMinInSync returns the largest minimum that the controllers may believe this broker
 	// to keep; nothing is confirmed with fewer replicas. It applies below format level 3.
@@ -118,7 +121,7 @@ type Node struct {
 	received         atomic.Int64                 // Bytes received from masters.
 	verified         atomic.Pointer[verification] // It is nil after a copy.
 	link             atomic.Pointer[link]
-	cutter           cutter // Used by push only.
+	cutters          sync.Pool // It holds a *cutter for each concurrent call of push.
 	started          time.Time
 
 	// epochStart is where the epoch of a master at level 3 begins, and otherwise Unknown. Nothing is
@@ -173,7 +176,8 @@ func New(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, erro
 	n := &Node{cfg: cfg, fs: fsys, store: st, log: log, pause: retryOdd, holders: map[*source]struct{}{},
 		changed: lifecycle.NewSignal(), checkNow: lifecycle.NewSignal(),
 		leaving: make(chan struct{}), left: make(chan struct{})}
-	n.started, n.cutter = time.Now(), cutter{n: n, fresh: true}
+	n.started = time.Now()
+	n.cutters.New = func() any { return &cutter{n: n, fresh: true} }
 	n.clock = st.Integrity.Clock
 	n.sources.Store(&[]*source{})
 	n.watermark.Store(Unknown)
@@ -211,7 +215,7 @@ func New(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, erro
 	}
 	st.SetHeld(n.held)
 	st.SetGate(n.gate)
-	st.SetWritten(n.push)
+	st.SetAdvanced(n.push)
 	n.postSkipped()
 	return n, nil
 }

@@ -144,6 +144,9 @@ func (k *sink) follow(ctx context.Context) error {
 	k.startReports(ctx)
 	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr,
 		in: frames{limit: maxData}, over: make(chan struct{}), unflushed: lifecycle.NewSignal()}
+	if k.levels.Max >= format.Level5 {
+		l.hasReaders = k.n.cfg.HasWaitingReaders
+	}
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
 	k.n.store.Pins.MasterEnd.Store(k.goal)
@@ -266,9 +269,12 @@ type link struct {
 	unflushed  lifecycle.Signal // what was appended is to be synced by the goroutine that runs the link
 
 	feed *remoting.Feed
+	// hasReaders is Config.HasWaitingReaders if the master knows eager acknowledgements. It may be nil.
+	hasReaders func() bool
 
 	mu      sync.Mutex // also for TryWrite
 	in      frames
+	acked   int64 // the end in the last acknowledgement
 	fresh   bool  // there is something to answer
 	confirm int64 // that the master has told last
 	ended   bool
@@ -398,15 +404,16 @@ func (l *link) answer() error {
 		end.Store(l.confirm)
 	}
 	log := l.n.store.Log
-	redundant := false
+	isRecent := l.read.Load()-l.sent.Load() < news.Milliseconds()
 	err := log.Write()
+	redundant := isRecent && l.acked > 0 && l.acked == log.End() // The frame had only a confirm offset.
 	if err == nil && l.n.cfg.SyncFlush() && log.Flushed() < log.End() {
 		if log.SyncTook() < quickSync {
 			err = log.Flush()
 		} else {
 			l.unflushed.Send()
 			// The sync is followed by an acknowledgement. One before it is only a sign of life.
-			redundant = l.read.Load()-l.sent.Load() < news.Milliseconds()
+			redundant = isRecent
 		}
 	}
 	if end := log.End(); l.confirm > end && end-log.Flushed() >= writebackBytes {
@@ -441,11 +448,12 @@ func (l *link) noteProgress(end int64) {
 func (l *link) ackTo(end int64) error {
 	l.noteProgress(end)
 	var out [4 + ackSize]byte
-	(&ack{Epoch: l.epoch, End: end}).put(&out)
+	(&ack{Epoch: l.epoch, End: end, Eager: l.hasReaders != nil && l.hasReaders()}).put(&out)
 	n, err := l.feed.TryWrite(out[:])
 	if err == nil && n < len(out) {
 		return errDeaf
 	}
+	l.acked = end
 	l.sent.Store(time.Now().UnixMilli())
 	return err
 }

@@ -67,6 +67,11 @@ type source struct {
 	heard  atomic.Int64     // when something came from it, in ns since the start of the Node
 	wanted lifecycle.Signal // the goroutine has something to do
 
+	// eager is set while consumers wait at the replica, by its last acknowledgement.
+	eager atomic.Bool
+	// pushing is set while a caller of push sends records.
+	pushing atomic.Bool
+
 	mu      sync.Mutex
 	at      int64  // everything below it is sent
 	told    int64  // the last confirm offset that was
@@ -281,22 +286,44 @@ func (s *source) close() {
 	}
 }
 
+// mayHaveNews reports, without the lock, whether push could have anything to send.
+func (s *source) mayHaveNews() bool {
+	return s.eager.Load() || s.needs.Load() != s.n.store.Log.End()
+}
+
 // push sends what is new, as far as the connection takes it at once. c may be the same for all connections, but has one user at a time.
+//
+// A caller does not wait for another. The one that is sending looks at the log again after it has cleared
+// pushing, and leaves what has come meanwhile to the connection's goroutine. So under a high load each
+// replica is served by its own goroutine.
 func (s *source) push(c *cutter) {
 	if s.java {
 		s.wake()
 		return
 	}
+	if s.pushing.Swap(true) {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	log := s.n.store.Log
-	for end := log.End(); !s.busy && s.at < end; {
-		if end-s.at > far {
-			s.handOver(nil)
-			return
-		}
+	for end := log.End(); !s.busy && s.at < end && end-s.at <= far; {
 		s.write(c)
 	}
+	s.pushing.Store(false)
+	switch {
+	case s.busy:
+	case s.at < log.End():
+		s.handOver(nil)
+	case s.awaitsConfirm():
+		s.write(c)
+	}
+}
+
+// awaitsConfirm reports whether the replica is to be told of the confirm offset in a frame of its own.
+// While records are unconfirmed, a later confirmation or frame tells it. The caller holds mu.
+func (s *source) awaitsConfirm() bool {
+	return s.eager.Load() && s.told < s.at && s.at <= s.n.store.Confirmed()
 }
 
 // write sends one frame at once; what the connection does not take is left to the goroutine. The caller holds mu, and s is not busy.
@@ -559,6 +586,7 @@ func (s *source) ack(frame []byte) error {
 	if a.Epoch != s.epoch {
 		return errEpoch
 	}
+	s.eager.Store(a.Eager)
 	moved, err := s.n.recordAck(s, a.End)
 	s.moved = s.moved || moved
 	return err

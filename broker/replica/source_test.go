@@ -52,6 +52,54 @@ func TestIdleSourceTellsTheConfirmOffsetAndThatItLives(t *testing.T) {
 	check.Equal(t, "busy with the rest", s.busy && int64(len(s.rest)) == 4+dataHead+next-end-1, true)
 }
 
+func TestOnlyAReplicaWithWaitingConsumersIsToldOfTheConfirmOffsetAtOnce(t *testing.T) {
+	m, c := stillMaster(t, noRule, 0, 2), newTape()
+	s := &source{n: m.Node, epoch: 3, feed: check.Must(remoting.NewFeed(c)), wanted: make(chan struct{}, 1)}
+	pushes := func(what string, frames int) {
+		t.Helper()
+		if s.mayHaveNews() {
+			s.push(&cutter{n: m.Node})
+		}
+		check.Equal(t, what, len(c.frames()), frames)
+	}
+	first := m.write(1)
+	pushes("a record", 1)
+	m.confirmTo(first)
+	pushes("its confirmation, without consumers", 0)
+
+	s.eager.Store(true)
+	second, third := m.write(1), m.write(1)
+	pushes("two records", 1)
+	m.confirmTo(second)
+	pushes("a confirmation that another will follow", 0)
+	m.confirmTo(third)
+	pushes("the last confirmation", 1)
+	check.Equal(t, "told", s.told, third)
+	pushes("nothing new", 0)
+}
+
+func TestRecordsThatArriveDuringAPushAreLeftToTheConnection(t *testing.T) {
+	m, c := stillMaster(t, noRule, 0, 2), &hookedTape{tape: newTape()}
+	s := &source{n: m.Node, epoch: 3, feed: check.Must(remoting.NewFeed(c)), wanted: make(chan struct{}, 1)}
+	first := m.write(1)
+	c.beforeWrite = func() {
+		m.write(1)
+		s.push(&cutter{n: m.Node}) // This would never return if it waited for the first caller.
+	}
+	s.push(&cutter{n: m.Node})
+	check.Equal(t, "sent, busy, wakes", fmt.Sprint(s.at, s.busy, len(s.wanted)), fmt.Sprint(first, true, 1))
+}
+
+type hookedTape struct {
+	*tape
+	beforeWrite func()
+}
+
+func (c *hookedTape) TryWrite(p []byte) (int, error) {
+	c.beforeWrite()
+	return c.tape.TryWrite(p)
+}
+
 func TestFramesEndWithTheirEpoch(t *testing.T) {
 	m := stillMaster(t, noRule, 2)
 	second := m.end()

@@ -171,7 +171,7 @@ func dataFrame(d data) []byte {
 
 func ackFrame(epoch int32, end int64) []byte {
 	var frame [4 + ackSize]byte
-	(&ack{epoch, end}).put(&frame)
+	(&ack{Epoch: epoch, End: end}).put(&frame)
 	return frame[:]
 }
 

@@ -25,7 +25,7 @@ func TestMasterFindsTheDamageThatAReplicaHasRefused(t *testing.T) {
 	m, at := damagedMaster(t)
 	r := stillReplica(t, noRule).copyFrom(m, at)
 	var pushed data
-	check.NoError(t, pushed.decode(check.Must(m.cutter.cut(3, at, batchBytes)).frame[4:]))
+	check.NoError(t, pushed.decode(check.Must(m.cutters.Get().(*cutter).cut(3, at, batchBytes)).frame[4:]))
 	check.Equal(t, "the replica refuses", errors.Is(r.appendFrame(&pushed), message.ErrCRC), true)
 
 	again := &source{n: m.Node, epoch: 3, at: r.store.Log.Appended(), busy: true}

@@ -21,7 +21,8 @@ import (
 //	         and, if the hello has stated a level, the level of the log u8, the highest level u8
 //	data     epoch of the master i32, epoch of the bytes i32, its start i64, offset i64, confirm offset i64, CRC-32C of the
 //	         body u32, body
-//	ack      epoch i32, end i64
+//	ack      epoch i32, end i64; its kind is that of an eager ack if consumers wait at the replica and
+//	         the master supports level 5
 //	bye      nothing: the replica stops
 //	fetch    epoch i32 and, at level 2, an optional byte 1 to begin at the last segment
 //	snapshot epoch i32, base i64, applied offset i64, epoch of the byte before that i32, epoch of the byte before base i32, its start
@@ -63,6 +64,7 @@ const (
 	kindSnapshot
 	kindChunk
 	kindLevel
+	kindEagerAck
 )
 
 // Errors of a connection between brokers.
@@ -137,6 +139,7 @@ type data struct {
 type ack struct {
 	Epoch int32
 	End   int64
+	Eager bool // The replica wants to be told of the confirm offset at once.
 }
 
 // fetch asks for a snapshot.
@@ -227,6 +230,9 @@ func (a *ack) put(b *[4 + ackSize]byte) {
 	be := binary.BigEndian
 	be.PutUint32(b[:], ackSize)
 	b[4] = kindAck
+	if a.Eager {
+		b[4] = kindEagerAck
+	}
 	be.PutUint32(b[5:], uint32(a.Epoch))
 	be.PutUint64(b[9:], uint64(a.End))
 }
@@ -376,9 +382,11 @@ func (d *data) decode(b []byte) error {
 
 func (a *ack) decode(b []byte) error {
 	r := reading{b: b}
-	if r.u8() != kindAck {
+	kind := r.u8()
+	if kind != kindAck && kind != kindEagerAck {
 		return errFrame
 	}
+	a.Eager = kind == kindEagerAck
 	a.Epoch, a.End = r.i32(), r.i64()
 	if a.End < 0 {
 		return errFrame

@@ -94,9 +94,9 @@ func TestFrames(t *testing.T) {
 		t.Errorf("%+v %v", d, err)
 	}
 	var b [4 + ackSize]byte
-	(&ack{9, 1 << 40}).put(&b)
+	(&ack{Epoch: 9, End: 1 << 40}).put(&b)
 	var a ack
-	if err := a.decode(b[4:]); err != nil || a != (ack{9, 1 << 40}) {
+	if err := a.decode(b[4:]); err != nil || a != (ack{Epoch: 9, End: 1 << 40}) {
 		t.Errorf("%+v %v", a, err)
 	}
 	if long := (&welcome{Verdict: refused, Reason: strings.Repeat("x", 1000)}).encode(); w.decode(long[4:]) != nil || len(w.Reason) != 255 {

@@ -36,7 +36,7 @@ func (l *roles) baseNodeConfig() replica.Config {
 		},
 	}
 	cfg.CatchUpBudget = func() int64 { return l.cfg.Conf().HaCatchUpBytesPerSecond }
-	cfg.SendTimes = l.cfg.SendTimes
+	cfg.SendTimes, cfg.HasWaitingReaders = l.cfg.SendTimes, l.cfg.HasWaitingReaders
 	l.secure(&cfg)
 	if keys.EnableJavaReplication {
 		cfg.InspectJava, cfg.AcceptJava = l.java.Inspect, keys.FixedRoles()

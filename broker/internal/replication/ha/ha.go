@@ -118,8 +118,9 @@ type Config struct {
 	FS      vfs.FS
 	Clock   clock.Clock
 	Log     *zap.Logger
-	// SendTimes is that of replica.Config.
-	SendTimes func() (sends int64, waited time.Duration)
+	// SendTimes and HasWaitingReaders are those of replica.Config.
+	SendTimes         func() (sends int64, waited time.Duration)
+	HasWaitingReaders func() bool
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.
 	Bootstrap func() error
 	Progress  Progress
