@@ -46,3 +46,12 @@ func TestRecentFiltersAreBounded(t *testing.T) {
 	isNew, others := f.add(reader{}, "0")
 	check.Equal(t, "after a clear", fmt.Sprint(isNew, others), "true 0")
 }
+
+func TestDecodedNotesAreBounded(t *testing.T) {
+	var notes decodedNotes
+	check.Equal(t, "a malformed note", notes.decode("{").Left == nil, true)
+	for i := range maxDecodedNotes {
+		notes.decode(fmt.Sprint(i))
+	}
+	check.Equal(t, "kept", len(notes.byText), 1)
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -71,10 +72,37 @@ type presence struct {
 
 func (r *Registry) presence(group string) (p presence, noted bool) {
 	text := r.deps.Tables.Note(state.Topic, group, presenceSubject)
-	if text != "" && json.Unmarshal([]byte(text), &p) != nil {
-		return presence{}, true
+	if text == "" {
+		return presence{}, false
 	}
-	return p, text != ""
+	return r.presences.decode(text), true
+}
+
+// maxDecodedNotes bounds decodedNotes, which is emptied when it is full.
+const maxDecodedNotes = 1 << 15
+
+// decodedNotes holds notes by their text, because one report asks for that of each offline group several times.
+type decodedNotes struct {
+	mu     sync.Mutex
+	byText map[string]presence
+}
+
+// decode returns the zero value for a malformed note. The caller must not modify the elements of Left.
+func (d *decodedNotes) decode(text string) presence {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if p, known := d.byText[text]; known {
+		return p
+	}
+	var p presence
+	if json.Unmarshal([]byte(text), &p) != nil {
+		p = presence{}
+	}
+	if d.byText == nil || len(d.byText) == maxDecodedNotes {
+		d.byText = map[string]presence{}
+	}
+	d.byText[text] = p
+	return p
 }
 
 // Absence says whether a group is offline, and why.

@@ -61,6 +61,8 @@ type Registry struct {
 	calls   callLimiter
 	wake    lifecycle.Signal // signals that changed is not empty
 
+	presences decodedNotes
+
 	mu            sync.RWMutex
 	consumers     map[string]*Group
 	departed      map[string]sighting // the consumer groups that have gone offline since the last notePresence
