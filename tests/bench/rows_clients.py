@@ -11,8 +11,9 @@ from typing import Any
 from tests.bench import programs
 from tests.bench.broker import Group
 from tests.bench.model import Load, Row, Scenario, figure
+from tests.bench.rows_definitions import is_idle
 from tests.lib import frames
-from tests.lib.checks import check
+from tests.lib.checks import check, wait
 from tests.lib.processes import Process, output
 from tests.lib.servers import Server
 
@@ -21,6 +22,8 @@ FEW_PULLS, MANY_PULLS, CLIENTS = 400, 40_000, 5_000
 PAIRS, IDLE_SECONDS, JOIN_SECONDS = 3, 15, 180
 # A new group writes its offsets and the note about its members within this time.
 SETTLE_SECONDS = 15
+# Within this time, the replicas have also saved those writes and compared their stores at a last mark.
+LAST_MARK_SECONDS = SETTLE_SECONDS + 30
 CGROUPS, PERIOD_US = Path("/sys/fs/cgroup"), 100_000
 
 
@@ -76,18 +79,21 @@ def held_pulls(steps: Any) -> dict[str, float]:
     define(group, MANY_PULLS // QUEUES_PER_TOPIC, 1)
 
     def p99() -> float:
-        time.sleep(2)  # The pulls of the last run end.
+        time.sleep(1)  # The broker notices that the connections of the last run have closed.
+        wait("the end of earlier work", lambda: is_idle(group.brokers))
         return float(steps.bench("paced", "send --rate 500")["p99_ms"])
 
-    ratios, percent = [], 0.0
-    for pair in range(PAIRS):
+    with crowd(group, "-pulls", MANY_PULLS):
+        time.sleep(LAST_MARK_SECONDS)
+        percent = idle_percent(group.master())
+    ratios = []
+    for _ in range(PAIRS):
         with crowd(group, "-pulls", MANY_PULLS):
             many = p99()
-            if pair == PAIRS - 1:
-                percent = idle_percent(group.master())
         with crowd(group, "-pulls", FEW_PULLS):
-            ratios.append(many / p99())
-    return {"percent": percent, "slowdown": statistics.median(ratios)}
+            few = p99()
+        ratios.append(many / few)
+    return {"percent": percent, "slowdown": statistics.median(ratios), "many_ms": many, "few_ms": few}
 
 
 def idle_clients(steps: Any) -> dict[str, float]:
@@ -96,7 +102,7 @@ def idle_clients(steps: Any) -> dict[str, float]:
     define(group, CLIENTS // QUEUES_PER_TOPIC, CLIENTS // QUEUES_PER_TOPIC)
     master = group.master()
     with crowd(group, "-clients", CLIENTS):
-        time.sleep(SETTLE_SECONDS + 2 * IDLE_SECONDS)  # The replicas compare their stores at a last mark.
+        time.sleep(LAST_MARK_SECONDS)
         end = master.figure("commitLogMaxOffset")
         percent = idle_percent(master)
         return {"percent": percent, "log": (master.figure("commitLogMaxOffset") - end) / IDLE_SECONDS}
