@@ -104,7 +104,8 @@ func (s *Store) dispatch(at int64, v *message.View) (plain bool, _ error) {
 	if s.Index != nil && at >= s.dispatcher.indexFrom {
 		t.putKeys(s.Index, at, v, &props)
 	}
-	return !t.system && v.PreparedOffset() == 0 && v.SysFlag()&message.FlagTransactionMask == 0, nil
+	unmarked := rocketmq.MarkOf(v) == rocketmq.Mark{}
+	return !t.system && unmarked && v.SysFlag()&message.FlagTransactionMask == 0, nil
 }
 
 // putKeys adds the keys of a record to the index.
