@@ -24,12 +24,10 @@ const (
 // MaxNameLen bounds client ids and the names of producer groups.
 const MaxNameLen = 1024
 
-// maxKeptHeartbeat is the size of the largest heartbeat that is kept in its decoded form.
-const maxKeptHeartbeat = 16 << 10
-
 var heartbeatSeed = maphash.MakeSeed()
 
 // keptHeartbeat is the last heartbeat of a session. A client repeats it until its subscriptions change.
+// It is kept only if it is no larger than the memory that the session's memberships are charged for.
 type keptHeartbeat struct {
 	hash uint64
 	data *body.HeartbeatData // It is immutable, and nil if none is kept.
@@ -46,10 +44,11 @@ func (r *Registry) EncodedHeartbeat(call brokerapi.Call, encoded []byte) (resend
 		return false, fmt.Errorf("heartbeat: %w", err)
 	}
 	resend, err := r.Heartbeat(call, d)
-	if err == nil && len(encoded) <= maxKeptHeartbeat {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if c := r.clients[call.Session]; c != nil {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if c := r.clients[call.Session]; c != nil {
+		c.heartbeat = keptHeartbeat{}
+		if len(encoded) <= c.bytes+c.groupCount()*memberBytes("", "") {
 			c.heartbeat = keptHeartbeat{hash: hash, data: d}
 		}
 	}

@@ -182,10 +182,10 @@ func TestARepeatedHeartbeatIsAppliedWithoutBeingDecoded(t *testing.T) {
 	check.Equal(t, "the same data are used", kept != nil && send(first) == kept, true)
 	prints(t, "[T=x]", f.subscriptions("G"))
 
-	kept = send(fastjson.Marshal(consumer("a", "G", tag("T", "y", 2))))
+	send(fastjson.Marshal(consumer("a", "G", tag("T", "y", 2))))
 	prints(t, "[T=y]", f.subscriptions("G"))
-	large := fastjson.Marshal(consumer("a", "G", tag("T", strings.Repeat("z", maxKeptHeartbeat), 3)))
-	check.Equal(t, "a large heartbeat is not kept", send(large) == kept, true)
+	padded := []byte(string(first) + strings.Repeat(" ", 4<<10))
+	check.Equal(t, "a heartbeat above the charged memory is kept", send(padded) != nil, false)
 }
 
 func TestProducerIsFoundByItsNewestSession(t *testing.T) {
