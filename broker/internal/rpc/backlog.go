@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/backlog"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -46,7 +47,8 @@ func (x *BacklogHandlers) Get(r *remoting.Request) error {
 	return r.OK(nil, data)
 }
 
-// OwnTopics serves LIST_OWN_TOPICS with the names of the topics whose routes the caller may read.
+// OwnTopics serves LIST_OWN_TOPICS with the names of the topics whose routes the caller may read, or
+// with their usage if the request has usage.Field.
 func (x *BacklogHandlers) OwnTopics(r *remoting.Request) error {
 	caller, err := x.Guard.Authenticate(r)
 	if err != nil {
@@ -54,12 +56,20 @@ func (x *BacklogHandlers) OwnTopics(r *remoting.Request) error {
 	}
 	access, names := x.Guard.Access, []string{}
 	all := access.Allows(&caller, auth.Cluster(x.Guard.Config().BrokerClusterName), auth.Get|auth.List)
+	wanted, withUsage := r.Ext(usage.Field)
 	for _, topic := range x.Backlog.Inspect.Tables.Topics() {
+		if withUsage && wanted != usage.All && wanted != topic.TopicName {
+			continue
+		}
 		if all || access.Allows(&caller, auth.Topic(topic.TopicName), auth.Describe) {
 			names = append(names, topic.TopicName)
 		}
 	}
-	data, err := json.Marshal(names)
+	var answer any = names
+	if withUsage {
+		answer = x.Backlog.Inspect.Usage(names)
+	}
+	data, err := json.Marshal(answer)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -81,11 +82,7 @@ func (s *survey) findInNameServers(f *findings) {
 			f.add(adminext.ProcessNotReady, n.Addr, s.health[i].NotReady, 0)
 		}
 		for _, d := range s.health[i].Departed {
-			isKnown := func(b *brokerReport) bool {
-				controlled := b.replica != nil || len(b.controllers) > 0 // Controllers know their replicas.
-				return b.Addr == d.Addr || b.Name == d.Name && (b.ID == d.ID || controlled)
-			}
-			if s.cluster != "" && d.Cluster != s.cluster || slices.ContainsFunc(s.brokers, isKnown) {
+			if s.accountsFor(d) {
 				continue
 			}
 			if !s.isDrained(d.Addr) {
@@ -98,6 +95,17 @@ func (s *survey) findInNameServers(f *findings) {
 			}
 		}
 	}
+}
+
+// accountsFor reports whether a departed broker has a report, or belongs to another cluster.
+func (s *survey) accountsFor(d routeext.Departure) bool {
+	if s.cluster != "" && d.Cluster != s.cluster {
+		return true
+	}
+	return slices.ContainsFunc(s.brokers, func(b *brokerReport) bool {
+		controlled := b.replica != nil || len(b.controllers) > 0 // Controllers know their replicas.
+		return b.Addr == d.Addr || b.Name == d.Name && (b.ID == d.ID || controlled)
+	})
 }
 
 func (s *survey) findInControllers(f *findings) {

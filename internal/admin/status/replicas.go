@@ -71,8 +71,11 @@ func (b *brokerReport) leads(set *body.ReplicasInfo) bool {
 }
 
 // refuses reports whether the broker runs, but does not show its state to this user.
-func (b *brokerReport) refuses() bool {
-	return adminclient.Code(b.err) == code.NoPermission || cluster.Advice(b.err) != ""
+func (b *brokerReport) refuses() bool { return isRefusal(b.err) }
+
+// isRefusal reports whether an error comes from a running server that does not accept this tool or user.
+func isRefusal(err error) bool {
+	return adminclient.Code(err) == code.NoPermission || cluster.Advice(err) != ""
 }
 
 // figure returns a number of the broker's status, or Unknown.

@@ -1,0 +1,26 @@
+package inspect
+
+import "github.com/castor-mq/castor/internal/rocketmq/usage"
+
+// usageSamples is about the most units that one query reads, unless it has more queues than that.
+const usageSamples = 64 * topicSamples
+
+// Usage estimates what topics hold, from samples as Sizes does.
+func (s *Service) Usage(names []string) map[string]usage.Topic {
+	all := make(map[string]usage.Topic, len(names))
+	for _, name := range names {
+		u := usage.Topic{PerSecond: s.Stats.PutTPS(name)}
+		if topic := s.Queues.Topic(name); topic != nil {
+			queues := topic.Queues()
+			samples := min(topicSamples, usageSamples/len(names))
+			for _, q := range queues {
+				first, _ := s.Store.MinOffset(q) // While a queue is being restored, its units count.
+				first = max(first, q.Min())
+				u.Messages += max(q.Max()-first, 0)
+				u.Bytes += sampleBytes(q, first, int64(max(samples/len(queues), 2)))
+			}
+		}
+		all[name] = u
+	}
+	return all
+}

@@ -1,0 +1,42 @@
+package adminclient
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// ErrNoUsage is the error for a broker that cannot tell what its topics hold.
+var ErrNoUsage = errors.New("it is Apache RocketMQ or an older Castor, and does not tell the sizes of topics")
+
+// TopicUsage sums by topic the messages, the estimated size and the rate that some brokers report, of which
+// each group must have only one. topic is a name or usage.All. It sends one request to each broker, and returns
+// only topics that the user may see. If a broker fails, it returns the sums of the others with the error.
+func (c *Client) TopicUsage(ctx context.Context, brokers []Broker, topic string) (map[string]usage.Topic, error) {
+	req := request{Code: code.ListOwnTopics, Header: rocketmq.WithFields(nil, usage.Field, topic), Timeout: statsTimeout}
+	parts, failures := make([]map[string]usage.Topic, len(brokers)), make([]error, len(brokers))
+	cluster.Parallel(brokers, func(i int, b Broker) {
+		reply, err := c.Call(ctx, b.Addr, req)
+		listsNames := err == nil && bytes.HasPrefix(reply.Body, []byte("["))
+		if listsNames || Code(err) == code.RequestCodeNotSupported {
+			failures[i] = fmt.Errorf("%s: %w", b.Name, ErrNoUsage)
+			return
+		}
+		parts[i], failures[i] = decodeValue[map[string]usage.Topic](reply, err)
+	})
+	sums := map[string]usage.Topic{}
+	for _, part := range parts {
+		for name, share := range part {
+			sum := sums[name]
+			sum.Add(share)
+			sums[name] = sum
+		}
+	}
+	return sums, ForEach(failures, func(err error) error { return err })
+}
