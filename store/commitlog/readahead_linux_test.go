@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,10 +62,19 @@ func drain(t *testing.T, l *Log, data []byte, from, to, stride int64) (fromDisk 
 	return fromDisk
 }
 
-func mappedWindows(t *testing.T, l *Log) int {
+// mappedWindows counts by size, because the kernel lists neighbouring windows of a file as one mapping if their
+// addresses happen to be neighbours too.
+func mappedWindows(t *testing.T, l *Log) (windows int) {
 	maps, err := os.ReadFile("/proc/self/maps")
 	expect.NoError(t, err)
-	return strings.Count(string(maps), l.cfg.Dir)
+	for line := range strings.Lines(string(maps)) {
+		if strings.Contains(line, l.cfg.Dir) {
+			var from, to uint64
+			expect.Must(fmt.Sscanf(line, "%x-%x", &from, &to))
+			windows += int((to - from + windowSize - 1) / windowSize)
+		}
+	}
+	return windows
 }
 
 func TestOnlyDenseReadersLoadWindows(t *testing.T) {
