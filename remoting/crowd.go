@@ -1,14 +1,10 @@
 package remoting
 
 import (
-	"errors"
-	"net"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/castor-mq/castor/internal/auth/membership"
 )
 
 // After a failover, thousands of clients connect and rebalance at once. Go runs goroutines in the order in
@@ -30,14 +26,9 @@ const (
 	// stallTime is how long a gate may stand still before it lets its waiters pass. Its holders then wait
 	// for something other than a processor, such as a hanging disk, and tools must still get answers.
 	stallTime = time.Second
-	// maxHandshakeWait leaves a client enough of its patience to finish the handshake. Without this limit,
-	// a lasting overload would spend all its time on clients that have given up.
-	maxHandshakeWait = handshakeTimeout / 2
 	// A round of a poller is long when it has had both longRoundTurns bursts and longRoundMs.
 	longRoundTurns, longRoundMs = 64, 20
 )
-
-var errHandshakesBusy = errors.New("too many clients wait for a TLS handshake")
 
 // gate bounds the number of goroutines that do a kind of work. A nil gate bounds nothing.
 type gate struct {
@@ -50,7 +41,9 @@ func newGate(places int) *gate { return &gate{places: make(chan struct{}, places
 // limitCrowds creates the gates of a server.
 func (s *Server) limitCrowds() {
 	s.serving = newGate(maxServing)
-	s.handshakes = newGate(runtime.GOMAXPROCS(0))
+	// Go looks for network events only every 10 ms while no processor is idle, and then takes 128 of them.
+	// If handshakes kept all processors busy, the events of members would wait behind those of the crowd.
+	s.handshakes = newHandshakeGate(max(1, runtime.GOMAXPROCS(0)/2))
 }
 
 // enterWithin reports whether it has taken a place, which the caller must then give up with leave.
@@ -163,52 +156,4 @@ func (c *Conn) inLongRound() bool {
 	manyTurns := b.turns.Load()-b.rungTurn.Load() >= longRoundTurns
 	longAgo := c.active.Load()-b.rungMs.Load() >= longRoundMs
 	return manyTurns && longAgo
-}
-
-// shakingConn is a connection whose TLS handshake holds a place at a gate while it computes the answer to
-// the client's hello. It holds none while it waits for the network.
-type shakingConn struct {
-	net.Conn
-	gate       *gate // nil after that answer, and for a member of the cluster
-	holdsPlace bool
-}
-
-func (c *shakingConn) Read(p []byte) (int, error) {
-	if c.gate == nil {
-		return c.Conn.Read(p)
-	}
-	c.release()
-	n, err := c.Conn.Read(p)
-	switch {
-	case err != nil:
-	case membership.MayBeOffered(p[:n]):
-		c.gate = nil
-	default:
-		c.holdsPlace = c.gate.enterWithin(maxHandshakeWait)
-		if !c.holdsPlace {
-			return 0, errHandshakesBusy
-		}
-	}
-	return n, err
-}
-
-// Write sends the server's answer to the hello. The costly step is then done.
-func (c *shakingConn) Write(p []byte) (int, error) {
-	if c.gate != nil {
-		c.finish()
-	}
-	return c.Conn.Write(p)
-}
-
-func (c *shakingConn) release() {
-	if c.holdsPlace {
-		c.holdsPlace = false
-		c.gate.leave()
-	}
-}
-
-// finish ends the use of the gate.
-func (c *shakingConn) finish() {
-	c.release()
-	c.gate = nil
 }

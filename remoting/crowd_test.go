@@ -114,7 +114,7 @@ func TestAFeedKnowsOfBytesThatItHasNotRead(t *testing.T) {
 
 func TestHandshakesOfClientsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(1)
+		g := newHandshakeGate(1)
 		hello := func(text string) (*shakingConn, error) {
 			near, far := net.Pipe()
 			t.Cleanup(func() { _ = near.Close() })
@@ -135,7 +135,29 @@ func TestHandshakesOfClientsTakeTurns(t *testing.T) {
 		silent := check.Must(hello("half of a hello"))
 		go func() { _, _ = silent.Read(make([]byte, 99)) }()
 		synctest.Wait()
-		check.Equal(t, "places of handshakes that wait for the network", len(g.places), 0)
+		check.Equal(t, "free places while handshakes wait for the network", g.free, 1)
+	})
+}
+
+func TestTheNewestHandshakeGoesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, admitted := newHandshakeGate(1), make(chan int, 3)
+		check.Equal(t, "the first client enters", g.enter(), true)
+		for client := range 3 {
+			go func() {
+				if g.enter() {
+					admitted <- client
+				}
+			}()
+			time.Sleep(time.Second)
+		}
+		for _, want := range []int{2, 1} {
+			g.leave()
+			check.Equal(t, "the next client", <-admitted, want)
+		}
+		time.Sleep(maxHandshakeWait)
+		g.leave()
+		check.Equal(t, "free places after the oldest has been refused", g.free, 1)
 	})
 }
 
@@ -146,7 +168,7 @@ func TestAServerWithSharedBurstsFreesItsGates(t *testing.T) {
 	check.NoError(t, callOnce(t, srv.at(), pair.client()))
 	check.NoError(t, callOnce(t, srv.at(), nil))
 	stop()
-	check.Equal(t, "handshakes that have passed", srv.handshakes.exits.Load() > 0, true)
+	check.Equal(t, "free places for handshakes", srv.handshakes.free, max(1, runtime.GOMAXPROCS(0)/2))
 	check.Equal(t, "bursts that have passed", srv.serving.exits.Load() > 1, true)
-	check.Equal(t, "places that are taken", len(srv.handshakes.places)+len(srv.serving.places), 0)
+	check.Equal(t, "places that are taken", len(srv.serving.places), 0)
 }

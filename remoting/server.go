@@ -108,7 +108,7 @@ type Server struct {
 
 	pollsReleased atomic.Int64 // nowMs of the last call of ReleasePolls
 
-	handshakes *gate // may be nil
+	handshakes *handshakeGate // may be nil
 
 	shedding sync.Mutex // one shed at a time
 }
