@@ -83,6 +83,31 @@ func (cl *Client) Oneway(ctx context.Context, addr string, rc code.Request, h he
 	return c.Oneway(rc, cl.signed(h, body), body)
 }
 
+// TryOneway is Oneway if there is a connection to addr, and otherwise returns ErrClosed. It never blocks.
+func (cl *Client) TryOneway(addr string, rc code.Request, h header.Appender, body []byte) error {
+	_, c := cl.established(addr)
+	if c == nil {
+		return ErrClosed
+	}
+	return c.Oneway(rc, cl.signed(h, body), body)
+}
+
+// established returns the entry of addr and its connection, which is nil unless a dial has succeeded.
+func (cl *Client) established(addr string) (*clientConn, *Conn) {
+	cl.mu.Lock()
+	cc := cl.conns[addr]
+	cl.mu.Unlock()
+	if cc == nil {
+		return nil, nil
+	}
+	select {
+	case <-cc.ready:
+		return cc, cc.conn
+	default:
+		return cc, nil
+	}
+}
+
 // Conn returns the connection to addr, dialing it if there is none. Concurrent callers share one dial.
 func (cl *Client) Conn(ctx context.Context, addr string) (*Conn, error) {
 	cl.mu.Lock()
@@ -186,19 +211,9 @@ func (cl *Client) Drop(addr string) { cl.drop(addr, transport.close) }
 func (cl *Client) Abort(addr string) { cl.drop(addr, transport.abort) }
 
 func (cl *Client) drop(addr string, end func(transport)) {
-	cl.mu.Lock()
-	cc := cl.conns[addr]
-	cl.mu.Unlock()
-	if cc == nil {
-		return
-	}
-	select {
-	case <-cc.ready:
-		if cc.conn != nil {
-			cl.forget(addr, cc)
-			end(cc.conn.tr)
-		}
-	default: // still dialing
+	if cc, c := cl.established(addr); c != nil {
+		cl.forget(addr, cc)
+		end(c.tr)
 	}
 }
 

@@ -2,11 +2,15 @@ package member
 
 import (
 	"context"
+	"time"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
+
+// maxDeafness is how long a broker keeps up its heartbeats although it reads no answer to them.
+const maxDeafness = 10 * time.Second
 
 // heartbeat is BROKER_HEARTBEAT.
 type heartbeat struct {
@@ -42,16 +46,30 @@ func (m *Member) beat(ctx context.Context) error {
 			continue
 		}
 		for _, addr := range m.quorum.addrs() {
-			if m.takeTurn(addr) {
-				m.work.Go("heartbeat", func(ctx context.Context) error {
-					defer m.endTurn(addr)
-					m.beatOnce(ctx, addr)
-					return nil
-				})
+			if !m.takeTurn(addr) {
+				m.beatUnasked(addr)
+				continue
 			}
+			m.work.Go("heartbeat", func(ctx context.Context) error {
+				defer m.endTurn(addr)
+				m.beatOnce(ctx, addr)
+				return nil
+			})
 		}
 	}
 	return nil
+}
+
+// beatUnasked sends a heartbeat that wants no answer, while an earlier one still waits for its own.
+// An overloaded broker reads its answers late, and must not be taken for dead meanwhile. One that has
+// read none for maxDeafness cannot learn of elections, so it lets the controllers replace it.
+func (m *Member) beatUnasked(addr string) {
+	answered := m.answeredAt.Load()
+	if answered == nil || m.clk.Now().Sub(*answered) > maxDeafness {
+		return
+	}
+	// The heartbeat that waits for its answer reports a failure of the connection.
+	_ = m.quorum.client.TryOneway(addr, code.BrokerHeartbeat, m.withLevel(m.heartbeat()), nil)
 }
 
 // takeTurn tells whether no heartbeat to addr is on its way, and says that one is.
@@ -75,6 +93,7 @@ func (m *Member) endTurn(addr string) {
 func (m *Member) beatOnce(ctx context.Context, addr string) {
 	r, err := m.quorum.ask(ctx, addr, code.BrokerHeartbeat, m.withLevel(m.heartbeat()), nil)
 	if err == nil {
+		m.answeredAt.Store(new(m.clk.Now()))
 		m.stopIfFenced(r)
 		m.noteChosenEpoch(r)
 		if id, ok := r.Ext(fieldControllerID); ok {

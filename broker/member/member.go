@@ -108,7 +108,9 @@ type Member struct {
 	wake    lifecycle.Signal // there is a reason to ask at once who is master
 	news    lifecycle.Signal // role has changed
 	urgent  lifecycle.Signal // a heartbeat is to be sent now
-	unsaved lifecycle.Signal // Wakes persist.
+	// answeredAt is when a controller last answered a heartbeat, or nil.
+	answeredAt atomic.Pointer[time.Time]
+	unsaved    lifecycle.Signal // Wakes persist.
 
 	levels           atomic.Pointer[groupLevels] // Never nil. Replaced under mu.
 	level            atomic.Uint32               // The group's level as far as the store has recorded it.
