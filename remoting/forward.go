@@ -53,9 +53,7 @@ func (cl *Client) ForwardWith(ctx context.Context, addr string, r *Request, mark
 		r.state = replied
 		return err
 	}
-	sent := c.start(code.Request(r.Code), h, r.Body)
-	r.GiveTurn()
-	reply, err := sent.wait(ctx)
+	reply, err := c.callBatched(ctx, code.Request(r.Code), h, r.Body, r.GiveTurn)
 	if err != nil {
 		return err
 	}

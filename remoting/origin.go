@@ -42,6 +42,13 @@ func (o *Origin) sender() (code.Language, code.Version) {
 // CallBatched is Call for a connection that many goroutines use. It yields the processor before it
 // writes, so that concurrent requests share a system call.
 func (c *Conn) CallBatched(ctx context.Context, rc code.Request, h header.Appender, data []byte) (*Reply, error) {
+	return c.callBatched(ctx, rc, h, data, func() {})
+}
+
+// callBatched calls queued as soon as the request has its place in the connection's output.
+func (c *Conn) callBatched(
+	ctx context.Context, rc code.Request, h header.Appender, data []byte, queued func(),
+) (*Reply, error) {
 	ch := make(chan result, 1)
 	pending, opaque, err := c.request(&Command{Code: int32(rc)}, h, data, func(r *Reply, err error) {
 		ch <- result{r, err}
@@ -49,6 +56,7 @@ func (c *Conn) CallBatched(ctx context.Context, rc code.Request, h header.Append
 	if err = c.limit(pending, err); err != nil {
 		return nil, err
 	}
+	queued()
 	runtime.Gosched()
 	c.Flush()
 	return call{c, rc, ch, func() { c.takeCall(opaque) }}.wait(ctx)
