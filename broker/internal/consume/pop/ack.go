@@ -26,17 +26,21 @@ func (s *Service) Ack(call brokerapi.Call, acks []brokerapi.Ack, done brokerapi.
 	}
 	p := &pendingAck{master: m, done: done}
 	p.result.Outcomes = p.single[:0]
+	targets := make([]ackTarget, 0, 1) // One ack needs no allocation.
+	for i := range acks {
+		targets = append(targets, m.lookUp(&call, &acks[i]))
+	}
 	m.mu.Lock()
 	for i := range acks {
-		p.result.Outcomes = append(p.result.Outcomes, p.addLocked(&call, i, &acks[i]))
+		p.result.Outcomes = append(p.result.Outcomes, p.addLocked(&targets[i], i, &acks[i]))
 	}
 	m.batcher.AwaitAndUnlock(p)
 	return nil
 }
 
-func (p *pendingAck) addLocked(call *brokerapi.Call, index int, ack *brokerapi.Ack) brokerapi.AckOutcome {
+func (p *pendingAck) addLocked(target *ackTarget, index int, ack *brokerapi.Ack) brokerapi.AckOutcome {
 	m := p.master
-	l, err := m.resolveLocked(call, ack, true)
+	l, err := m.resolveLocked(target, ack, true)
 	if err != nil {
 		status := m.table.Status(lease.Key(ack.GroupQueue), ack.Offset, ack.PopTimeMs)
 		return brokerapi.AckOutcome{Err: err, Stale: status == lease.Stale}
@@ -80,8 +84,11 @@ func (p *pendingAck) Done(err error) {
 		}
 		p.master.mu.Unlock()
 	}
-	p.done.Done(&p.result, nil)
+	p.master.Store.Defer(p)
 }
+
+// Finish implements store.Task.
+func (p *pendingAck) Finish() { p.done.Done(&p.result, nil) }
 
 // refusesLocked reports whether popRefuseLateAck applies. The lease decides while it exists. After
 // that, only the times in the handle tell a late ack from a repeated one, and neither has an effect.
@@ -101,22 +108,41 @@ func errTooLate(l lease.Lease) error {
 		receipt.Expired, l.Offset, l.Topic, l.QueueID)
 }
 
-// resolveLocked makes Java's checks and returns the delivery that an ack names, without borrowed
-// strings. Java accepts the end of the queue as the offset of an ack, but not of a change.
-func (m *master) resolveLocked(call *brokerapi.Call, ack *brokerapi.Ack, allowEnd bool) (l lease.Lease, _ error) {
+// ackTarget is what the metadata and the store know of the queue that an ack names.
+type ackTarget struct {
+	err      error
+	key      lease.Key // It has no borrowed strings. The group is empty if it is unknown, and then has no leases.
+	low, end int64
+}
+
+// lookUp makes those of Java's checks that need no lock.
+func (m *master) lookUp(call *brokerapi.Call, ack *brokerapi.Ack) ackTarget {
 	topic := m.Meta.Topic(ack.Topic)
 	switch {
 	case topic == nil:
-		return l, delivery.UnknownTopic(ack.Topic)
+		return ackTarget{err: delivery.UnknownTopic(ack.Topic)}
 	case ack.QueueID < 0 || ack.QueueID >= topic.ReadQueueNums:
-		return l, delivery.IllegalQueue(code.MessageIllegal, call, topic, ack.QueueID)
+		return ackTarget{err: delivery.IllegalQueue(code.MessageIllegal, call, topic, ack.QueueID)}
 	}
-	_, end := m.Offsets.Bounds(ack.Topic, ack.QueueID)
-	end += m.aheadLocked(lease.Key(ack.GroupQueue))
-	low, err := m.Offsets.MinOffset(ack.Topic, ack.QueueID)
-	if err != nil { // A lease can precede the part of the queue that is restored so far.
-		low = 0
+	target := ackTarget{key: lease.Key{Topic: topic.TopicName, QueueID: ack.QueueID}}
+	if group := m.Meta.Group(ack.Group); group != nil {
+		target.key.Group = group.GroupName
 	}
+	_, target.end = m.Offsets.Bounds(ack.Topic, ack.QueueID)
+	// After an error the bound stays 0, because a lease can precede the part of the queue that is restored so far.
+	if low, err := m.Offsets.MinOffset(ack.Topic, ack.QueueID); err == nil {
+		target.low = low
+	}
+	return target
+}
+
+// resolveLocked makes the rest of Java's checks and returns the delivery that an ack names. Java
+// accepts the end of the queue as the offset of an ack, but not of a change.
+func (m *master) resolveLocked(target *ackTarget, ack *brokerapi.Ack, allowEnd bool) (l lease.Lease, _ error) {
+	if target.err != nil {
+		return l, target.err
+	}
+	low, end := target.low, target.end+m.aheadLocked(lease.Key(ack.GroupQueue))
 	if ack.Offset < low { // A leased message outlives its segment.
 		if _, leased := m.table.Find(lease.Key(ack.GroupQueue), ack.Offset, ack.PopTimeMs); leased {
 			low = ack.Offset
@@ -126,10 +152,7 @@ func (m *master) resolveLocked(call *brokerapi.Call, ack *brokerapi.Ack, allowEn
 		return l, code.New(code.NoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d",
 			ack.Topic, ack.QueueID, ack.Offset, low, end)
 	}
-	l.Topic, l.QueueID, l.Offset, l.PopTime = topic.TopicName, ack.QueueID, ack.Offset, ack.PopTimeMs
-	if group := m.Meta.Group(ack.Group); group != nil { // An unknown group has no leases.
-		l.Group = group.GroupName
-	}
+	l.Key, l.Offset, l.PopTime = target.key, ack.Offset, ack.PopTimeMs
 	return l, nil
 }
 
@@ -142,8 +165,9 @@ func (s *Service) ChangeInvisible(
 	if err != nil {
 		return err
 	}
+	target := m.lookUp(&call, &req.Ack)
 	m.mu.Lock()
-	l, err := m.resolveLocked(&call, &req.Ack, false)
+	l, err := m.resolveLocked(&target, &req.Ack, false)
 	m.mu.Unlock()
 	if err != nil {
 		return err

@@ -35,10 +35,12 @@ func (m *master) watchLocked(p *delivery.Poll[pollKey, *request], listed bool) {
 		switch keys := m.watchers[topic]; {
 		case listed && keys == nil:
 			m.watchers[topic] = map[pollKey]string{p.Key: topic}
+			m.watched.add(topic, 1)
 		case listed:
 			keys[p.Key] = topic
 		case len(keys) == 1:
 			delete(m.watchers, topic)
+			m.watched.add(topic, -1)
 		default:
 			delete(keys, p.Key)
 		}
@@ -125,18 +127,21 @@ func (m *master) offerLocked(k lease.Key) {
 
 // arrived offers a new message to the oldest request of each key whose filter accepts it.
 func (m *master) arrived(v *message.View) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	work := brokerapi.FilterAllowance(brokerapi.QuickWork)
-	m.arrivedInLocked(v.Topic(), v.QueueID(), v, &work)
+	m.arrivedIn(v.Topic(), v.QueueID(), v, &work)
 	rocketmq.EachLMQ(v, func(name []byte, _ int64) {
 		if !bytes.Equal(name, v.Topic()) {
-			m.arrivedInLocked(name, 0, v, &work)
+			m.arrivedIn(name, 0, v, &work)
 		}
 	})
 }
 
-func (m *master) arrivedInLocked(topic []byte, queueID int32, v *message.View, work *brokerapi.FilterAllowance) {
+func (m *master) arrivedIn(topic []byte, queueID int32, v *message.View, work *brokerapi.FilterAllowance) {
+	if !m.watched.mayHave(topic) {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for key, name := range m.watchers[string(topic)] {
 		k := lease.Key{Group: key.Group, Topic: name, QueueID: queueID}
 		if !key.watches(k) {

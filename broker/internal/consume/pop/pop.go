@@ -9,7 +9,8 @@
 // topic (revive.go), and the state of messages that retention has deleted is given up (sweep.go).
 //
 // One mutex, State.mu, guards the table and all of the master's memory. The store's dispatcher
-// takes it too, so it is never held over a read, an append or a completion.
+// takes it too, so it is never held over a read, an append or a completion, nor while an ack's
+// topic and queue are looked up. Dispatch needs it only for the messages that a pop waits for.
 //
 // Java: PopMessageProcessor, AckMessageProcessor, ChangeInvisibleTimeProcessor, PopReviveService,
 // PopLongPollingService, ConsumerOrderInfoManager.
@@ -79,6 +80,7 @@ type master struct {
 	polls     *delivery.Pops[pollKey, *request]
 
 	levelReached atomic.Bool
+	watched      watchedTopics     // Invariant: it counts the keys of watchers.
 	expired      lifecycle.Signal  // starts the reviver
 	sealed       batch             // belongs to the goroutine that flushes
 	retryOwners  meta.DerivedNames // belongs to adoptRetries
