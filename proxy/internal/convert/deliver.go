@@ -136,6 +136,10 @@ func setSystemProperty(sys *mqv2.SystemProperties, v *message.View, name, value 
 		sys.TraceContext = new(validText(value))
 	case rocketmq.PropBornHost:
 		sys.BornHost = validText(value)
+	case rocketmq.PropBornTimestamp: // The records of a batch have the time of its first message.
+		if ms, err := strconv.ParseInt(string(value), 10, 64); err == nil {
+			sys.BornTimestamp = timestamp(ms)
+		}
 	case message.PropTimerDeliverMs, message.PropTimerOutMs:
 		ms, err := strconv.ParseInt(string(value), 10, 64)
 		if err == nil && (sys.DeliveryTimestamp == nil || string(name) == message.PropTimerDeliverMs) {

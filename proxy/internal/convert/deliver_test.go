@@ -44,6 +44,7 @@ func TestToClient(t *testing.T) {
 		"TIMER_OUT_MS=999999999999999":                 `delivery_timestamp{seconds:253402300799 nanos:999000000}`,
 		"_SYS_MSG_PRIORITY_=2":                         `message_type:PRIORITY priority:2`,
 		"_SYS_MSG_PRIORITY_=x":                         `message_type:PRIORITY`,
+		"BORN_TIMESTAMP=7000":                          `born_timestamp{seconds:7}`,
 		"TRAN_MSG=false":                               "",
 		"TRAN_MSG=true,DELAY=1":                        `message_type:TRANSACTION`,
 		"DLQ_ORIGIN_TOPIC=o,DLQ_ORIGIN_MESSAGE_ID=i":   `dead_letter_queue{topic:"o" message_id:"i"}`,

@@ -24,6 +24,15 @@ type Outgoing struct {
 	Type   mqv2.MessageType
 }
 
+// Batchable reports whether a broker treats the message in a batch as it would treat it alone. It
+// applies delays, transactions and priorities only to single messages, and a batch has one system flag.
+func (o *Outgoing) Batchable() bool {
+	props := message.Props(o.Header.Properties)
+	plain := o.Type == mqv2.MessageType_NORMAL || o.Type == mqv2.MessageType_FIFO
+	special := props.Lookup(rocketmq.PropPriority) != nil || props.Lookup(rocketmq.PropLiteTopic) != nil
+	return plain && !special && o.Header.SysFlag == 0
+}
+
 // ToBroker validates and translates a producer's message. The producer group is the topic.
 func ToBroker(m *mqv2.Message, limits *conf.ProxyMessaging, from netip.AddrPort, now time.Time) (*Outgoing, error) {
 	sys := m.GetSystemProperties()

@@ -1,4 +1,4 @@
-// Command load measures a proxy, Castor's or Apache's, for tests/interop/grpc/bench.py.
+// Command load measures a proxy, Castor's or Apache's, for tests/bench.
 //
 //	load send|receive|idle ADDRESS TOPIC COUNT
 //	load bare ADDRESS

@@ -135,7 +135,8 @@ func (s *Service) charge(c *call, size int) error {
 
 // do sends a request to a broker on behalf of the caller.
 func (s *Service) do(c *call, broker string, rc code.Request, h header.Appender, data []byte) (*remoting.Reply, error) {
-	return s.Cluster.Shared.Do(c.ctx, broker, upstream.Request{Caller: c.caller, Code: rc, Header: h, Body: data})
+	req := upstream.Request{Caller: c.caller, Code: rc, Header: h, Body: data}
+	return s.Cluster.LinkOf(c.caller).Do(c.ctx, broker, req)
 }
 
 // handler wraps a method in admission, metrics and the translation of errors.

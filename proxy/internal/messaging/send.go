@@ -48,21 +48,23 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 	}
 	entries, turn := make([]*mqv2.SendResultEntry, len(batch)), topic.Turn.Add(1)
 	for i, out := range batch {
-		sys := req.Messages[i].SystemProperties
+		sys, h := req.Messages[i].SystemProperties, &out.Header
 		entries[i] = &mqv2.SendResultEntry{MessageId: sys.MessageId}
-		if err == nil {
-			h := &out.Header
-			switch key := cmp.Or(sys.GetMessageGroup(), sys.GetLiteTopic()); {
-			case len(topic.Owners) > 0:
-				h.BName, h.QueueID = chooseStaticQueue(topic, key, turn, s.Cluster.Healthy)
-			case sys.GetLiteTopic() != "": // It waits for its group's next master, which keeps its order.
-				h.BName, h.QueueID = chooseQueue(topic.Permitted, key, turn, s.Cluster.Healthy)
-			default:
-				h.BName, h.QueueID = chooseQueue(topic.Shards, key, turn, s.Cluster.Healthy)
-			}
-			err = s.store(c, out, entries[i])
+		switch key := cmp.Or(sys.GetMessageGroup(), sys.GetLiteTopic()); {
+		case len(topic.Owners) > 0:
+			h.BName, h.QueueID = chooseStaticQueue(topic, key, turn, s.Cluster.Healthy)
+		case sys.GetLiteTopic() != "": // It waits for its group's next master, which keeps its order.
+			h.BName, h.QueueID = chooseQueue(topic.Permitted, key, turn, s.Cluster.Healthy)
+		default:
+			h.BName, h.QueueID = chooseQueue(topic.Shards, key, turn, s.Cluster.Healthy)
 		}
-		entries[i].Status = statusOf(err)
+	}
+	stored, err := s.storeAll(c, topic, batch, entries)
+	for i, entry := range entries {
+		entry.Status = statusOK
+		if i >= stored {
+			entry.Status = statusOf(err)
+		}
 	}
 	return &mqv2.SendMessageResponse{Status: commonStatus(entries), Entries: entries}, nil
 }

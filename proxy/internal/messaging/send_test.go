@@ -12,6 +12,8 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -48,8 +50,9 @@ func TestChooseQueue(t *testing.T) {
 func TestSendStoresInOrderUntilOneFails(t *testing.T) {
 	run(t, nil, func(c *client) {
 		const entry = `entries{$OK message_id:"id" transaction_id:"id" offset:7 recall_handle:"r"}`
+		delayed := sending("t", "delivery_timestamp{seconds:1}") // Such messages travel one by one.
 		c.A.On(code.SendMessageV2, stored)
-		c.open("SendMessage", "$M $M").is("$OK" + entry + entry)
+		c.open("SendMessage", delayed+delayed).is("$OK" + entry + entry)
 		c.expect(mqv2.Code_OK, "SendMessage", "$M")
 		sent := c.A.Count(code.SendMessageV2, 3)
 		sent[0].Expect(c, "a=t", "b=t", "n=a", "e="+sent[1].Fields["e"])
@@ -57,7 +60,7 @@ func TestSendStoresInOrderUntilOneFails(t *testing.T) {
 		check.Equal(c, "the next request takes the next queue", sent[2].Fields["e"] != sent[0].Fields["e"], true)
 
 		c.A.On(code.SendMessageV2, stored, fake.Refuse(code.FlushDiskTimeout), stored)
-		answer := c.open("SendMessage", "$M $M $M").next().(*mqv2.SendMessageResponse)
+		answer := c.open("SendMessage", strings.Repeat(delayed, 3)).next().(*mqv2.SendMessageResponse)
 		check.Equal(c, "codes",
 			fmt.Sprint(answer.Status.Code, answer.Entries[0].Status.Code, answer.Entries[2].Status.Code),
 			"MULTIPLE_RESULTS OK MASTER_PERSISTENCE_TIMEOUT")
@@ -87,9 +90,59 @@ func TestARefusedSendStoresNothing(t *testing.T) {
 			c.expect(want, "SendMessage", text)
 		}
 		c.A.Count(code.SendMessageV2, 0)
+		c.A.On(code.SendBatchMessage, stored)
 		c.expect(mqv2.Code_OK, "SendMessage", strings.Repeat("$M", 1024))
-		c.A.Count(code.SendMessageV2, 1024)
+		c.A.Count(code.SendBatchMessage, 1)
 	})
+}
+
+func TestNeighboursForOneQueueTravelAsABatch(t *testing.T) {
+	run(t, nil, func(c *client) {
+		send := func(text string) (outcomes []string) {
+			for _, e := range c.open("SendMessage", text).next().(*mqv2.SendMessageResponse).Entries {
+				outcomes = append(outcomes, fmt.Sprint(e.Status.Code, e.Offset))
+			}
+			return outcomes
+		}
+		c.A.On(code.SendMessageV2, stored)
+		c.A.On(code.SendBatchMessage, stored)
+		check.Equal(c, "entries", fmt.Sprint(send("$M $M"+sending("t", "priority:1")+"$M")), "[OK 7 OK 8 OK 7 OK 7]")
+		batch := message.Batch(c.A.One(code.SendBatchMessage, "b=t", "m=true", "i=").Body)
+		check.Equal(c, "messages of the batch", check.Must(batch.Count()), 2)
+		c.A.Count(code.SendMessageV2, 2)
+
+		c.A.On(code.SendBatchMessage, fake.Refuse(code.FlushDiskTimeout))
+		check.Equal(c, "after a failure", fmt.Sprint(send("$M $M"+sending("t", "priority:1"))),
+			"[MASTER_PERSISTENCE_TIMEOUT 0 MASTER_PERSISTENCE_TIMEOUT 0 MASTER_PERSISTENCE_TIMEOUT 0]")
+		c.A.Count(code.SendMessageV2, 0)
+
+		c.A.On(code.SendBatchMessage, fake.Refuse(code.MessageIllegal))
+		check.Equal(c, "a refused batch, one by one", fmt.Sprint(send("$M $M")), "[OK 7 OK 7]")
+		c.A.Count(code.SendMessageV2, 2)
+		c.A.Count(code.SendBatchMessage, 2)
+
+		c.SetTopic("once", "", fake.Queues("a", 1, 1))
+		c.A.On(code.GetTopicConfig, fake.Answer(nil, `{"attributes":{"dedup.window.seconds":"60"}}`))
+		send(sending("once", "") + sending("once", ""))
+		c.A.Count(code.SendMessageV2, 2)
+	})
+}
+
+func TestABatchEndsWithItsQueueAndItsSize(t *testing.T) {
+	to := func(broker string, queueID int32, bytes int) *convert.Outgoing {
+		out := &convert.Outgoing{Type: mqv2.MessageType_FIFO, Body: make([]byte, bytes)}
+		out.Header.BName, out.Header.QueueID = broker, queueID
+		return out
+	}
+	small, compressed := to("a", 0, 1), to("a", 0, 1)
+	compressed.Header.SysFlag = message.FlagCompressed
+	for name, third := range map[string]*convert.Outgoing{
+		"queue": to("a", 1, 1), "broker": to("b", 0, 1), "size": to("a", 0, maxBatchBytes), "flag": compressed,
+	} {
+		check.Equal(t, name, batchLength([]*convert.Outgoing{small, small, third, small}), 2)
+		check.Equal(t, name+" first", batchLength([]*convert.Outgoing{third, small}), 1)
+	}
+	check.Equal(t, "no writable queue", batchLength([]*convert.Outgoing{to("", 0, 1), to("", 0, 1)}), 1)
 }
 
 func TestMessageTypeCheck(t *testing.T) {

@@ -12,7 +12,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -39,7 +41,11 @@ const (
 	nameServerTimeout = 2 * time.Second
 	// forgetAfter is how long a group stays known after the name servers have dropped it.
 	forgetAfter = 10 * time.Minute
+	// A message costs a proxy several times what it costs a broker, so few links keep up with it.
+	processorsPerLink, maxSharedLinks = 4, 8
 )
+
+var linkSeed = maphash.MakeSeed()
 
 // ErrUnknownBroker means that the name servers do not list a broker name.
 var ErrUnknownBroker = errors.New("cannot find broker")
@@ -65,6 +71,9 @@ type Cluster struct {
 	// MasterChanges counts new masters, and Held the requests that are waiting for one.
 	MasterChanges, Held atomic.Int64
 
+	// pool holds Shared and further links like it. See LinkOf.
+	pool []*Link
+
 	cfg          Config
 	tasks        *lifecycle.Group
 	ctx          context.Context  // That of tasks.
@@ -86,17 +95,31 @@ func New(cfg Config) *Cluster {
 	c.names.Store(cluster.Via(c.client, nameServerTimeout, cfg.NameServers...))
 	c.tasks = lifecycle.New(context.Background())
 	c.ctx = c.tasks.Context()
-	c.Shared = c.NewLink(remoting.Origin{Language: code.Go, Version: code.Current}, nil)
+	for range min(max(1, runtime.GOMAXPROCS(0)/processorsPerLink), maxSharedLinks) {
+		c.pool = append(c.pool, c.NewLink(remoting.Origin{Language: code.Go, Version: code.Current}, nil))
+	}
+	c.Shared = c.pool[0]
 	c.topics.init(c.tasks, c.loadTopic)
 	c.consumers.init(c.tasks, c.loadConsumerGroup)
 	return c
+}
+
+// LinkOf returns the shared link for a client's sends and acks. A broker reads each connection on one
+// processor, so a large proxy needs several. The requests of one client connection keep to one link.
+func (c *Cluster) LinkOf(caller *Caller) *Link {
+	if caller == nil {
+		return c.Shared
+	}
+	return c.pool[maphash.Comparable(linkSeed, caller.Addr)%uint64(len(c.pool))]
 }
 
 // Run follows the name servers until ctx ends. It then waits for the functions that Go has started,
 // and closes the connections.
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.client.Close()
-	defer c.Shared.Close()
+	for _, l := range c.pool {
+		defer l.Close()
+	}
 	if c.cfg.AddressServer != "" {
 		c.followAddressServer(ctx)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -255,5 +257,21 @@ func TestRunWaitsForItsGoroutines(t *testing.T) {
 			check.Equal(w, "a lookup fails", err != nil, true)
 		})
 		check.Equal(w, "warnings", w.Logged("name server")+w.Logged("controllerAddr"), 0)
+	})
+}
+
+func TestALargeProxySpreadsItsClientsOverSeveralConnections(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
+	fake.Run(t, nil, func(w *fake.World) {
+		conns := map[*remoting.Conn]bool{}
+		for port := range uint16(200) {
+			caller := &upstream.Caller{Addr: netip.AddrPortFrom(netip.MustParseAddr(fake.ClientHost), port)}
+			check.NoError(w, do(w, w.Cluster.LinkOf(caller), "a"))
+			check.NoError(w, do(w, w.Cluster.LinkOf(caller), "a"))
+			both := w.A.Count(ping, 2)
+			check.Equal(w, "a client keeps its connection", both[0].Conn, both[1].Conn)
+			conns[both[0].Conn] = true
+		}
+		check.Equal(w, "connections", len(conns), 4)
 	})
 }

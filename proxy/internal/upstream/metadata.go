@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -21,6 +22,8 @@ import (
 type Topic struct {
 	// Type is the attribute message.type.
 	Type string
+	// Deduplicates is set if the topic has a window in which brokers drop repeated sends.
+	Deduplicates bool
 	// Shards are sorted by broker name.
 	Shards []Shard
 	// Permitted are the Shards as they would be if every group had a master.
@@ -111,6 +114,7 @@ func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
 		return nil, cmp.Or[error](err, code.New(code.TopicNotExist, "topic %s has no queues", name))
 	}
 	t.Type = cmp.Or(config.Load().Attributes["message.type"], "NORMAL")
+	t.Deduplicates = cmp.Or(config.Load().Attributes[schema.DedupWindow], "0") != "0"
 	return t, nil
 }
 
