@@ -2,15 +2,12 @@ package broker
 
 import (
 	"bufio"
-	"fmt"
 	"net"
 	"strconv"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/locktime"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -39,44 +36,6 @@ func BenchmarkBursts(b *testing.B) {
 	}
 	b.Run("send", run(code.SendMessageV2, benchSend(), payload))
 	b.Run("pull", run(code.PullMessage, pullRequest("G", "T", 0, 0), nil))
-}
-
-// BenchmarkSerial measures the time per send of 1 KiB that only one processor can spend at once.
-func BenchmarkSerial(b *testing.B) {
-	locktime.Enabled.Store(true)
-	defer locktime.Enabled.Store(false)
-	for _, c := range []struct{ conns, inFlight int }{{1, 64}, {16, 16}, {256, 1}} {
-		b.Run(fmt.Sprintf("conns=%d/inflight=%d", c.conns, c.inFlight), func(b *testing.B) {
-			broker := startBenchBroker(b)
-			broker.client.send("T", 0, "creates the topic")
-			loads := make([]*burst, c.conns)
-			for i := range loads {
-				loads[i] = dialBurst(b, broker, c.inFlight, code.SendMessageV2, benchSend(), make([]byte, 1024))
-			}
-			rounds := b.N/(c.conns*c.inFlight) + 1
-			locktime.Append.Take()
-			locktime.Advance.Take()
-			start := processTime(b)
-			b.ResetTimer()
-			var clients sync.WaitGroup
-			for _, load := range loads {
-				clients.Go(func() {
-					for range rounds {
-						load.run(b)
-					}
-				})
-			}
-			clients.Wait()
-			b.StopTimer()
-			sent := int64(rounds * c.conns * c.inFlight)
-			if stored := broker.store.Queues.Get("T", 1).Max(); stored != sent {
-				b.Fatalf("%d of %d messages were stored", stored, sent)
-			}
-			b.ReportMetric(float64(locktime.Append.Take())/float64(sent), "append-ns/msg")
-			b.ReportMetric(float64(locktime.Advance.Take())/float64(sent), "advance-ns/msg")
-			b.ReportMetric(float64(processTime(b)-start)/float64(sent), "cpu-ns/msg")
-		})
-	}
 }
 
 // startBenchBroker starts a broker whose files are large enough not to roll often.

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/invariant"
-	"github.com/castor-mq/castor/internal/storage/locktime"
 )
 
 const (
@@ -54,7 +53,6 @@ func (s *Store) exclusive(f func()) {
 
 // advanceOnce makes one pass. The caller holds advancing.
 func (s *Store) advanceOnce() {
-	defer locktime.Advance.Stop(locktime.Start())
 	delayed := s.delaysWrite()
 	if !delayed {
 		_ = s.Log.Write() // A failure poisons the log, which Append and Writeable report.

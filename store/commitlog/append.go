@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/locktime"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -72,7 +71,10 @@ func (l *Log) Append(entries []Entry) (end int64, err error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	defer locktime.Append.Stop(locktime.Start())
+	return l.appendEntriesLocked(entries, total)
+}
+
+func (l *Log) appendEntriesLocked(entries []Entry, total int) (end int64, err error) {
 	if err := l.readyLocked(TakesOwn); err != nil {
 		return 0, err
 	}

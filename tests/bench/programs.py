@@ -99,6 +99,11 @@ def crowd() -> Path:
     return _build("tests/bench/crowd")
 
 
+def grpc_load() -> Path:
+    """Builds the load program for proxies, and returns its binary."""
+    return _build("proxy/internal/load")
+
+
 @functools.cache
 def _build(package: str) -> Path:
     try:

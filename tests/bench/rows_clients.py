@@ -1,7 +1,6 @@
 """What held pulls and idle clients cost three replicas with default timeouts, and what a crowd does to an election."""
 
 import contextlib
-import os
 import statistics
 import time
 from collections.abc import Iterator
@@ -14,7 +13,7 @@ from tests.bench.model import Load, Row, Scenario, figure
 from tests.bench.rows_definitions import is_idle
 from tests.lib import frames
 from tests.lib.checks import check, wait
-from tests.lib.processes import Process, output
+from tests.lib.processes import Process, output, processor_seconds
 from tests.lib.servers import Server
 
 QUEUES_PER_TOPIC = 10  # The program crowd assumes this number.
@@ -62,15 +61,10 @@ def crowd(group: Group, *flags: object) -> Iterator[Process]:
         yield process
 
 
-def processor_seconds(server: Server) -> float:
-    fields = Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(") ")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def idle_percent(server: Server) -> float:
-    before = processor_seconds(server)
+    before = processor_seconds(server.process.pid)
     time.sleep(IDLE_SECONDS)
-    return 100 * (processor_seconds(server) - before) / IDLE_SECONDS
+    return 100 * (processor_seconds(server.process.pid) - before) / IDLE_SECONDS
 
 
 def held_pulls(steps: Any) -> dict[str, float]:

@@ -16,7 +16,7 @@ from tests.lib import frames
 from tests.lib.checks import check, wait
 from tests.lib.clusters import BROKER_NAME, SMALL_SEGMENTS
 from tests.lib.ports import free_ports
-from tests.lib.processes import castor
+from tests.lib.processes import castor, processor_seconds
 from tests.lib.servers import Server, start_all
 
 GROUPS, TOPICS_PER_GROUP, GROUPS_PER_TOPIC, QUEUES = 5000, 5, 50, 8
@@ -65,16 +65,15 @@ def fill(broker: Server, topics: Sequence[str], reads: dict[str, list[str]], off
         for group, own in reads.items() for topic in own for queue in range(QUEUES)])
 
 
-def processor_seconds(servers: Sequence[Server]) -> float:
-    threads = [path for server in servers for path in Path(f"/proc/{server.process.pid}/task").glob("*/schedstat")]
-    return sum(int(path.read_text().split()[0]) for path in threads) / 1e9
+def used_by(servers: Sequence[Server]) -> float:
+    return sum(processor_seconds(server.process.pid) for server in servers)
 
 
 def is_idle(servers: Sequence[Server]) -> bool:
     """Reports whether the servers together use less than IDLE_SHARE of a processor."""
-    before = processor_seconds(servers)
+    before = used_by(servers)
     time.sleep(IDLE_SECONDS)
-    return processor_seconds(servers) - before < IDLE_SHARE * IDLE_SECONDS
+    return used_by(servers) - before < IDLE_SHARE * IDLE_SECONDS
 
 
 def measure(name: str, cluster: Group, step: Callable[[], object], prepare: Callable[[], object]) -> dict[str, float]:
@@ -82,10 +81,10 @@ def measure(name: str, cluster: Group, step: Callable[[], object], prepare: Call
     seconds, used = [], []
     for _ in range(REPEATS):
         prepare()
-        before, began = processor_seconds(cluster.brokers), time.monotonic()
+        before, began = used_by(cluster.brokers), time.monotonic()
         step()
         seconds.append(time.monotonic() - began)
-        used.append(processor_seconds(cluster.brokers) - before)
+        used.append(used_by(cluster.brokers) - before)
     return {f"{name}_s": statistics.median(seconds), f"{name}_cpu_s": statistics.median(used)}
 
 
@@ -147,7 +146,7 @@ def returning_group(directory: Path, topic_count: int, deletions: int) -> dict[s
             return cluster.master().call(frames.SEND, b"x", **MESSAGE, b="Probe", e=0, g=1).ok
 
         wait("an acknowledged send", accepts, TIMEOUT_SECONDS, 0.02)
-        result = {"return_s": time.monotonic() - began, "return_cpu_s": processor_seconds(replicas)}
+        result = {"return_s": time.monotonic() - began, "return_cpu_s": used_by(replicas)}
         kept = cluster.master().call(frames.GROUPS_OF_TOPIC, topic=topics[0]).json()
         check(kept == {"groupList": []}, f"the group serves before it has adopted the deletions: {kept}")
         return result

@@ -33,7 +33,7 @@ LOADS = {
 }
 ROWS = [
     _rate("loop-1", "send-1", "one broker, 1 in flight", LOOP, 0.5, 0.85),
-    _rate("loop-4096", "deep", "one broker, 4,096 in flight", LOOP, 0.45, 0.8),
+    _rate("loop-4096", "deep", "one broker, 4,096 in flight", LOOP, 0.5, 0.8),
     _rate("loop-batch", "batch", "one broker, batches of 32", LOOP, 0.6, 0.9),
     _rate("loop-group-4096", "group-deep", "three replicas, 4,096 in flight", LOOP, 0.5, 0.8),
     _rate("loop-group-batch", "group-batch", "three replicas, batches of 32", LOOP, 0.6, 0.9),

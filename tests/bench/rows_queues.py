@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import http.client
-import os
 import time
 from pathlib import Path
 from typing import Any
@@ -14,6 +13,7 @@ from tests.bench.rows_definitions import PATIENT
 from tests.lib import frames
 from tests.lib.checks import check, wait
 from tests.lib.ports import free_ports
+from tests.lib.processes import processor_seconds
 from tests.lib.servers import Server
 
 TOPICS, QUEUES_PER_TOPIC, TOPICS_PER_BATCH, SCRAPES = 10_000, 8, 50, 3
@@ -99,12 +99,6 @@ def many_queues(steps: Any) -> dict[str, float]:
     switch_build(broker, released=False)
     castor_results.append(measure_castor(broker))
     return measure_release(broker)
-
-
-def processor_seconds(pid: int) -> float:
-    """Returns the time that a process has spent in user mode and in the kernel."""
-    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def summarized(broker: Server) -> int:

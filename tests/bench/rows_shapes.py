@@ -5,11 +5,12 @@ import json
 import time
 
 from tests.bench import pagecache, programs, steady
-from tests.bench.broker import Broker
+from tests.bench.broker import Broker, Measured
 from tests.bench.model import CASTOR, JAVA, Load, Row, Scenario, figure
 from tests.bench.steps import FILL_SECONDS, SLACK_SECONDS, Steps
 from tests.lib import frames
 from tests.lib.processes import output
+from tests.lib.servers import Server
 
 BACKLOG_TOPICS = 10
 SETTLE_SECONDS = 2  # The broker finishes its writes, and the machine the eviction.
@@ -18,10 +19,11 @@ MAX_CACHED = 0.05  # The share of the backlog that may remain in the page cache.
 _topics = (f"app{number}-" for number in itertools.count())
 
 
-def shapes(steps: Steps, *arguments: str, seconds: float = FILL_SECONDS) -> dict:
-    """Returns the figures of one run of tests/bench/shapes."""
-    return dict(json.loads(output(programs.shapes(), f"-addr={steps.broker.broker.address}", f"-for={seconds}s",
-                                  *arguments, seconds=seconds + SLACK_SECONDS)))
+def shapes(steps: Steps, *arguments: str, seconds: float = FILL_SECONDS, entry: Server | None = None) -> dict:
+    """Returns the figures of one run of tests/bench/shapes at the entry, by default the master."""
+    address = (entry or steps.broker.master()).address
+    return dict(json.loads(output(programs.shapes(), f"-addr={address}", f"-for={seconds}s", *arguments,
+                                  seconds=seconds + SLACK_SECONDS)))
 
 
 def _drain(steps: Steps, *more: str, topics: int = BACKLOG_TOPICS) -> dict:
@@ -79,7 +81,7 @@ def backlog(steps: Steps) -> dict:
                              "p99_ms": beside["p99_ms"]}
 
 
-def _application(steps: Steps, *more: str) -> dict:
+def application(steps: Steps, *more: str) -> dict:
     def run(seconds: float) -> dict:
         return shapes(steps, f"-topic={next(_topics)}", "-producers=64", "-consume", f"-warmup={steps.timing.warmup}s",
                       *more, seconds=seconds)
@@ -88,14 +90,23 @@ def _application(steps: Steps, *more: str) -> dict:
     return warm_up | {"rate": run(steps.timing.seconds)["got"]}
 
 
-def _start_with_tls(impl: str, directory: str, scenario: Scenario) -> Broker:
-    key, certificate = f"{directory}/key.pem", f"{directory}/certificate.pem"
+def offer_tls(servers: Measured) -> None:
+    """Lets the brokers of either product take TLS, with an RSA certificate."""
+    key, certificate = servers.directory / "key.pem", servers.directory / "certificate.pem"
     output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost", "-keyout", key,
            "-out", certificate)
     keys = {"tls.server.mode": "permissive", "tls.test.mode.enable": "false", "tls.server.keyPath": key,
             "tls.server.certPath": certificate}
-    servers = Broker(impl, directory, {} if impl == JAVA else keys, scenario.heap)
-    servers.broker.jvm = [*servers.broker.jvm, *(f"-D{name}={value}" for name, value in keys.items())]
+    for broker in servers.brokers:
+        if servers.impl == JAVA:
+            broker.jvm = [*broker.jvm, *(f"-D{name}={value}" for name, value in keys.items())]
+        else:
+            broker.keys |= keys
+
+
+def _start_with_tls(impl: str, directory: str, scenario: Scenario) -> Broker:
+    servers = Broker(impl, directory, {}, scenario.heap)
+    offer_tls(servers)
     return servers
 
 
@@ -109,8 +120,8 @@ SCENARIOS = {
 }
 LOADS = {
     "backlog": Load("backlog", run=backlog, quick=False),
-    "application": Load("application", run=_application, quick=False),
-    "application-tls": Load("application", run=lambda steps: _application(steps, "-tls"), quick=False),
+    "application": Load("application", run=application, quick=False),
+    "application-tls": Load("application", run=lambda steps: application(steps, "-tls"), quick=False),
 }
 ROWS = [
     _drained("cached", "a backlog in the page cache", 2),
@@ -125,7 +136,7 @@ ROWS = [
     Row("application", "64 producers and a consumer, JSON headers", "msg/s", figure("application", "rate"),
         ("application",), True, floor=2, aim=5),
     Row("application-tls", "the same with TLS", "msg/s", figure("application-tls", "rate"), ("application-tls",), True,
-        floor=2, aim=5),
+        floor=2.5, aim=4),
     Row("application-tls-kept", "rate kept with TLS", "of the plain rate",
         lambda r: r["application-tls"]["rate"] / r["application"]["rate"], ("application", "application-tls"), True,
         against=None, aim=0.85),

@@ -4,6 +4,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Self
@@ -24,6 +25,11 @@ def output(*command: object, env: Mapping[str, str] = {}, cwd: Path | None = Non
     done = execute(*command, env=env, cwd=cwd, seconds=seconds)
     check(done.returncode == 0, f"{done.args} ended with {done.returncode}: {done.stdout}{done.stderr}")
     return done.stdout
+
+
+def processor_seconds(pid: int) -> float:
+    """Returns the time that a process has spent in user mode and in the kernel. It is read from the process's clock."""
+    return time.clock_gettime(~pid << 3 | 2)  # This is the number that clock_getcpuclockid(3) computes.
 
 
 def castor(*arguments: object) -> str:

@@ -45,6 +45,7 @@ func (l *load) produce(index int) error {
 			now = time.Now()
 		}
 		starts[slot].Store(now.UnixNano())
+		binary.BigEndian.PutUint64(body, uint64(now.UnixNano()))
 		err = c.write(sendMessage, slot, body, `"a":"p","b":"%s%d","c":"TBW102","d":"4","e":"%d","f":"0","g":"%d",`+
 			`"h":"0","i":"KEYS\u0001order-%d\u0002UNIQ_KEY\u0001%016X%016X\u0002WAIT\u0001true\u0002`+
 			`TAGS\u0001g%d\u0002","j":"0","k":"false","m":"false","n":"broker-a"`,
@@ -113,6 +114,9 @@ func (c *consumer) run() (err error) {
 			return failure
 		}
 		q := number(header, `"opaque":`)
+		if !c.drain && len(body) > bodyOffset+bodySize {
+			c.noteDelivery(time.Since(time.Unix(0, int64(binary.BigEndian.Uint64(body[bodyOffset:])))))
+		}
 		for ; len(body) > 0; body, c.next[q] = body[binary.BigEndian.Uint32(body):], c.next[q]+1 {
 			if got := int(binary.BigEndian.Uint64(body[20:])); got != c.next[q] {
 				return fmt.Errorf("queue %d has delivered offset %d instead of %d", q, got, c.next[q])

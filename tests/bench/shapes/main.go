@@ -17,6 +17,8 @@ import (
 const (
 	queues   = 8 // of each topic
 	bodySize = 1024
+	// bodyOffset is the place of the body in a record with IPv4 addresses. A body begins with the time of its send.
+	bodyOffset = 88
 )
 
 // load holds the options and the counts of one run.
@@ -32,15 +34,18 @@ type load struct {
 
 	mu        sync.Mutex
 	sendTimes []time.Duration
+	// deliveryTimes has the time from the send to the consumer, for the first message of each pull.
+	deliveryTimes []time.Duration
 }
 
 // result has the rates in messages a second.
 type result struct {
-	Sent      float64 `json:"sent"`
-	Got       float64 `json:"got"`
-	SendP99Ms float64 `json:"p99_ms"`
-	Seconds   float64 `json:"seconds"`
-	Finished  bool    `json:"finished"` // The count of sends or the end of the backlog was reached.
+	Sent       float64 `json:"sent"`
+	Got        float64 `json:"got"`
+	SendP99Ms  float64 `json:"p99_ms"`
+	DeliveryMs float64 `json:"delivery_ms"` // The median.
+	Seconds    float64 `json:"seconds"`
+	Finished   bool    `json:"finished"` // The count of sends or the end of the backlog was reached.
 }
 
 func main() {
@@ -90,7 +95,7 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 		go func() { l.end(l.produce(i)) }()
 	}
 	time.Sleep(warmup)
-	l.takeSendTimes()
+	l.takeTimes()
 	sent, got, began := l.sent.Load(), l.got.Load(), time.Now()
 	select {
 	case err = <-ended:
@@ -99,16 +104,29 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 	}
 	r.Seconds = time.Since(began).Seconds()
 	r.Sent, r.Got = float64(l.sent.Load()-sent)/r.Seconds, float64(l.got.Load()-got)/r.Seconds
-	if times := l.takeSendTimes(); len(times) > 0 {
-		slices.Sort(times)
-		r.SendP99Ms = times[(len(times)-1)*99/100].Seconds() * 1000
-	}
+	sends, deliveries := l.takeTimes()
+	r.SendP99Ms, r.DeliveryMs = percentileMs(sends, 99), percentileMs(deliveries, 50)
 	return r, err
 }
 
-func (l *load) takeSendTimes() (times []time.Duration) {
+func percentileMs(times []time.Duration, percent int) float64 {
+	if len(times) == 0 {
+		return 0
+	}
+	slices.Sort(times)
+	return times[(len(times)-1)*percent/100].Seconds() * 1000
+}
+
+func (l *load) noteDelivery(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	times, l.sendTimes = l.sendTimes, nil
-	return times
+	l.deliveryTimes = append(l.deliveryTimes, took)
+}
+
+func (l *load) takeTimes() (sends, deliveries []time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	sends, l.sendTimes = l.sendTimes, nil
+	deliveries, l.deliveryTimes = l.deliveryTimes, nil
+	return sends, deliveries
 }

@@ -1,53 +1,25 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
-"""Compares the proxy with Apache's, each in front of its own broker, and measures the memory of idle consumers."""
+"""Measures the proxy's processor time for a send, and its memory with idle consumers. tests/bench has its rates."""
 import argparse
 import contextlib
-import os
 import re
 import subprocess
 import tempfile
 import time
 from pathlib import Path
 
-from tests.bench import steady
-from tests.interop.grpc.proxied import BROKER_KEYS, create, local_proxy, proxy
+from tests.interop.grpc.proxied import BROKER_KEYS, create, proxy
 from tests.lib import REPOSITORY, builds, clusters
 from tests.lib.ports import free_ports, listens
-from tests.lib.processes import Process, output
+from tests.lib.processes import Process, output, processor_seconds
 from tests.lib.suites import exit_on_sigterm
-
-
-def rates(directory: Path, load: Path, mode: str, impl: str, messages: int) -> dict[str, float | None]:
-    """Returns messages per second after a warm-up, or None for a rate of Apache that does not become steady."""
-    with clusters.single(directory / f"{impl}-{mode}", impl, BROKER_KEYS) as site:
-        entry = proxy(site) if mode == "cluster" else local_proxy(site)
-        entry.jvm = ["-Xms1g", "-Xmx1g"]
-        site.broker.jvm = [*entry.jvm, "-XX:MaxDirectMemorySize=512m", "-XX:+UseSerialGC"]
-        (site if mode == "cluster" else site.namesrv).start()
-        entry.start()
-        site.await_route("TBW102")
-        rounds: list[dict[str, float]] = []
-
-        def window(number: int) -> float:
-            topic = create(site, f"round{number}")
-            rounds.append({row: float(output(load, row, entry.address, topic, messages, seconds=300))
-                           for row in ("send", "receive")})
-            return rounds[-1]["send"]
-
-        warm = steady.warm(window) if impl == "java" else [window(0)]
-        window(len(warm))
-    return {row: rate if impl != "java" or steady.is_steady([r[row] for r in rounds]) else None
-            for row, rate in rounds[-1].items()}
 
 
 def send_cost(load: Path, server: Process, address: str, topic: str, messages: int) -> float:
     """Returns a server's processor time for each send, in µs."""
-    def ticks() -> int:
-        return sum(map(int, Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()[11:13]))
-
-    before = ticks()
+    before = processor_seconds(server.process.pid)
     output(load, "send", address, topic, messages, seconds=300)
-    return (ticks() - before) / os.sysconf("SC_CLK_TCK") * 1e6 / messages
+    return (processor_seconds(server.process.pid) - before) * 1e6 / messages
 
 
 def processor_time(directory: Path, load: Path, messages: int) -> None:
@@ -77,7 +49,7 @@ def idle(directory: Path, load: Path, consumers: int) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    rows = ["cluster", "local", "cpu", "idle"]
+    rows = ["cpu", "idle"]
     parser.add_argument("--rows", nargs="+", choices=rows, default=rows)
     parser.add_argument("--messages", type=int, default=50_000)
     parser.add_argument("--consumers", type=int, default=5000)
@@ -85,18 +57,10 @@ def main() -> None:
     exit_on_sigterm()
     with tempfile.TemporaryDirectory(prefix="castor-proxy-bench-") as directory:
         load = builds.go(REPOSITORY / "proxy/internal/load")
-        for mode in options.rows:
-            if mode == "idle":
-                idle(Path(directory), load, options.consumers)
-                continue
-            if mode == "cpu":
-                processor_time(Path(directory), load, options.messages)
-                continue
-            ours, theirs = (rates(Path(directory), load, mode, impl, options.messages) for impl in ("castor", "java"))
-            for row, rate in ours.items():
-                other = theirs[row]
-                against = f"Apache {other:.0f}/s, {rate / other:.1f} x" if rate and other else "Apache is not steady"
-                print(f"{mode} {row}: {rate:.0f}/s, {against}", flush=True)
+        if "cpu" in options.rows:
+            processor_time(Path(directory), load, options.messages)
+        if "idle" in options.rows:
+            idle(Path(directory), load, options.consumers)
 
 
 if __name__ == "__main__":
