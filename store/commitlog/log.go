@@ -150,6 +150,9 @@ type Log struct {
 	lateRolls int64 // segments that an append had to make itself
 	wanted    int64 // up to where the preparer has been asked to look
 
+	// smallWrites counts the writes since the last large one. It is guarded by writing.
+	smallWrites int
+
 	writing sync.Mutex // one Write at a time
 	held    batch      // taken from out and not yet written; see stuck
 	zeroed  int64      // the preparer has written zeros up to here

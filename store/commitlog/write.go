@@ -39,7 +39,11 @@ func (l *Log) Write() error {
 		}
 		return err
 	}
-	if cap(b.buf) > keepBatch {
+	l.smallWrites++
+	if len(b.buf) > keepBatch/2 {
+		l.smallWrites = 0
+	}
+	if cap(b.buf) > keepBatch && l.smallWrites > keepWrites {
 		b.buf = nil
 	}
 	l.mu.Lock()
@@ -80,8 +84,9 @@ func (l *Log) hold(b batch) {
 	l.log.Error("no room on the disk for what has been appended: free space; sends are refused until then", zap.String("dir", l.cfg.Dir), zap.Int("bytes", len(b.buf)))
 }
 
-// keepBatch is the largest buffer that is kept for the next batch.
-const keepBatch = 4 << 20
+// A buffer above keepBatch is freed once keepWrites writes in a row have not needed it. Freeing it at
+// once would make a deep pipeline grow it again for each write, under the append lock.
+const keepBatch, keepWrites = 4 << 20, 16
 
 // Appended is the end of what has been appended; it is written up to End.
 func (l *Log) Appended() int64 {
