@@ -1,6 +1,7 @@
 """The cost of many topics and consumer groups on three replicas, and its growth from a tenth of the size."""
 
 import contextlib
+import dataclasses
 import functools
 import http.client
 import json
@@ -12,6 +13,7 @@ from typing import Any
 
 from tests.bench.broker import Group
 from tests.bench.model import Load, Row, Scenario, figure, only_directory
+from tests.bench.rows_release import take_turns
 from tests.lib import frames
 from tests.lib.checks import check, wait
 from tests.lib.clusters import BROKER_NAME, SMALL_SEGMENTS
@@ -21,7 +23,7 @@ from tests.lib.servers import Server, start_all
 
 GROUPS, TOPICS_PER_GROUP, GROUPS_PER_TOPIC, QUEUES = 5000, 5, 50, 8
 TOPICS, DELETIONS = 5000, 1000
-GROWTH, REPEATS, BATCH, TIMEOUT_SECONDS = 10, 5, 250, 300
+GROWTH, REPEATS, BATCH, TIMEOUT_SECONDS = 10, 10, 250, 300
 IDLE_SHARE, IDLE_SECONDS = 0.1, 0.25
 HEARTBEAT, MEMBERS_CHANGED, DELETE_GROUP, DELETE_TOPIC = 34, 40, 207, 215
 MESSAGE = {"a": "castor-bench", "c": "TBW102", "d": QUEUES, "f": 0, "h": 0}
@@ -76,16 +78,21 @@ def is_idle(servers: Sequence[Server]) -> bool:
     return used_by(servers) - before < IDLE_SHARE * IDLE_SECONDS
 
 
-def measure(name: str, cluster: Group, step: Callable[[], object], prepare: Callable[[], object]) -> dict[str, float]:
-    """Returns the median duration of a step, and the median processor time of the brokers during it."""
-    seconds, used = [], []
-    for _ in range(REPEATS):
-        prepare()
-        before, began = used_by(cluster.brokers), time.monotonic()
-        step()
-        seconds.append(time.monotonic() - began)
-        used.append(used_by(cluster.brokers) - before)
-    return {f"{name}_s": statistics.median(seconds), f"{name}_cpu_s": statistics.median(used)}
+@dataclasses.dataclass
+class Site:
+    """A broker group with many consumer groups, and the steps that are measured on it."""
+
+    cluster: Group
+    steps: dict[str, Callable[[], object]]
+
+    def measure(self, name: str) -> tuple[float, float]:
+        """Returns the duration of a step, and the processor time of the brokers during it."""
+        # A new topic makes the broker read all lags again, so that no step profits from the one before.
+        self.cluster.master().create_topic(f"new{time.monotonic_ns()}", 1)
+        wait("the end of earlier work", lambda: is_idle(self.cluster.brokers))
+        before, began = used_by(self.cluster.brokers), time.monotonic()
+        self.steps[name]()
+        return time.monotonic() - began, used_by(self.cluster.brokers) - before
 
 
 def scrape(broker: Server, lags: int) -> None:
@@ -96,7 +103,8 @@ def scrape(broker: Server, lags: int) -> None:
     check(found >= lags, f"a scrape has only {found} of {lags} lags")
 
 
-def many_groups(directory: Path, count: int) -> dict[str, float]:
+@contextlib.contextmanager
+def with_groups(directory: Path, count: int) -> Iterator[Site]:
     """Each consumer group has a lag of one in each queue of five topics."""
     topics = [f"t{i}" for i in range(count * TOPICS_PER_GROUP // GROUPS_PER_TOPIC)]
     stride = len(topics) // TOPICS_PER_GROUP
@@ -108,16 +116,22 @@ def many_groups(directory: Path, count: int) -> dict[str, float]:
         master = cluster.master()
         cluster.create_topic("Probe", 1)
         fill(master, topics, reads, offset=1)
-        status = functools.partial(castor, "status", "-n", cluster.namesrv.address)
+        yield Site(cluster, {"status": functools.partial(castor, "status", "-n", cluster.namesrv.address),
+                             "scrape": lambda: scrape(master, count * TOPICS_PER_GROUP),
+                             "delete": lambda: master.must(DELETE_TOPIC, topic=topics.pop())})
 
-        def outdate_lags() -> None:
-            """A new topic makes the broker read all lags again, so that no step profits from the one before."""
-            master.create_topic(f"new{time.monotonic_ns()}", 1)
-            wait("the end of earlier work", lambda: is_idle(cluster.brokers))
 
-        return (measure("status", cluster, status, outdate_lags)
-                | measure("scrape", cluster, lambda: scrape(master, count * TOPICS_PER_GROUP), outdate_lags)
-                | measure("delete", cluster, lambda: master.must(DELETE_TOPIC, topic=topics.pop()), outdate_lags))
+def many_groups(steps: Any) -> dict[str, float]:
+    """Both sizes take turns, because the machine's speed drifts by more than the floor of the growth allows."""
+    figures = {}
+    with (with_groups(Path(steps.broker, "small"), GROUPS // GROWTH) as small,
+          with_groups(Path(steps.broker, "large"), GROUPS) as large):
+        for name in large.steps:
+            pairs = take_turns([small, large], REPEATS, functools.partial(Site.measure, name=name))
+            figures[f"{name}_s"] = statistics.median(seconds for _, (seconds, _) in pairs)
+            small_cpu_s, large_cpu_s = (sum(used for _, used in side) for side in zip(*pairs, strict=True))
+            figures[f"{name}_growth"] = large_cpu_s / small_cpu_s
+        return figures | {"growth": max(figures[f"{name}_growth"] for name in large.steps)}
 
 
 def returning_group(directory: Path, topic_count: int, deletions: int) -> dict[str, float]:
@@ -172,7 +186,7 @@ def _row(name: str, title: str, load: str, key: str, floor: float, aim: float | 
 
 SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in ("many-groups", "returning-group")}
 LOADS = {
-    "many-groups": Load("many-groups", run=at_both_sizes(many_groups, GROUPS), quick=False),
+    "many-groups": Load("many-groups", run=many_groups, quick=False),
     "returning-group": Load("returning-group", run=at_both_sizes(returning_group, TOPICS, DELETIONS), quick=False),
 }
 ROWS = [
