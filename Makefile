@@ -82,6 +82,9 @@ race: ## the tests of both under the race detector
 race-short: ## a fixed part of those
 	$(RACE) $(RACY)
 
+race-wide: ## that part and the proxy with eight processors, which gives a server several pollers, workers and links
+	$(RACE) -count=1 -exec 'env GOMAXPROCS=8' $(RACY) ./proxy/internal/...
+
 robust: ## bad input at its full size, and each default limit of a broker with 512 MiB
 	go test -count=1 -timeout 30m ./tests/robust
 
@@ -169,6 +172,10 @@ faults-short: build ## kill a master under the Java and Go clients, a single bro
 	tests/failover/run.py kill:3
 	tests/crash/run --kills 2 --seed 1
 	$(BIN)/castor dev -once
+
+faults-wide: build checked ## the faults of the gate, and kills and switches under load, with eight processors
+	GOMAXPROCS=8 $(MAKE) -o build faults-short
+	GOMAXPROCS=8 $(CHECKED) chaos -delay 1ms -rounds 4 -faults kill-master,switch,stop-master,rolling -producers 8
 
 chaos-short: failover-short rounds-short ## both of the following
 
