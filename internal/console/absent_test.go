@@ -36,7 +36,7 @@ func TestNoPageForgetsAStoppedBrokerGroup(t *testing.T) {
 		"/dead":                      "billing To do ≥ 1 Unknown ≥ 1 shipping Unknown Unknown",
 		"/dead/group?group=billing":  "To do ≥ 1 Resent Unknown",
 		"/dead/group?group=shipping": "To do Unknown .*" + nothing,
-		"/topics?q=orders":           "orders ≥ 2 Unknown Unknown",
+		"/topics?q=orders":           "orders ≥ 2 Unknown Unknown Unknown",
 		"/topic?topic=orders":        "Queues ≥ 2 Messages Unknown Retention",
 		"/lite":                      "chats Unknown",
 		"/brokers":                   "b Refuses sends .*0 / 1",

@@ -25,17 +25,14 @@ func showCluster(r *request) error {
 		return nil
 	}
 	consumers := r.compareSettings(report)
-	servers, controllers := r.serverNodes(report)
+	controllers := answeringControllers(report)
 	elections, err := r.admin.RecentElections(r.ctx, controllers)
 	r.warn(ignoring(err, code.RequestCodeNotSupported))
 	r.addVerdict(report, consumers...)
+	r.addTable("Hosts", "hosts", r.hostTable(report.Hosts))
 	r.add(block{Plots: r.session.history.plots(&r.page, r.electionMarks(elections))})
 	for _, g := range report.Groups {
 		r.add(r.groupBlock(g))
-	}
-	r.add(block{Heading: r.T("Controllers and name servers"), Nodes: servers})
-	if len(report.Proxies) > 0 {
-		r.add(block{Heading: r.T("Proxies"), Nodes: r.proxyNodes(report.Proxies)})
 	}
 	if len(controllers) > 0 {
 		r.addElections(elections)
@@ -43,47 +40,16 @@ func showCluster(r *request) error {
 	return nil
 }
 
-// serverNodes shows controllers and name servers, and returns the controllers that answer.
-func (p *page) serverNodes(report *status.Status) (servers []node, controllers []string) {
+// answeringControllers returns their addresses.
+func answeringControllers(report *status.Status) (addrs []string) {
 	for _, q := range report.Quorums {
 		for _, m := range q.Members {
-			role := badge(neutral, "Follower")
-			if m.Leader {
-				role = badge(good, "Leader")
-			}
-			servers = append(servers, p.serverNode(m.Addr, role, m.Error, report.IsDrained(m.Addr)))
 			if m.Error == "" {
-				controllers = append(controllers, m.Addr)
+				addrs = append(addrs, m.Addr)
 			}
 		}
 	}
-	for _, n := range report.NameServers {
-		server := p.serverNode(n.Addr, badge(neutral, "Name server"), n.Error, report.IsDrained(n.Addr))
-		if n.Refused {
-			server.Role = unknownCell()
-		}
-		servers = append(servers, server)
-	}
-	return servers, controllers
-}
-
-func (p *page) proxyNodes(proxies []status.ProxyStatus) (nodes []node) {
-	for _, proxy := range proxies {
-		n := node{Name: proxy.Name, Role: badge(good, "Serving")}
-		switch {
-		case proxy.Drained:
-			n.Role = badge(neutral, "Host drained")
-		case proxy.Down:
-			n.Role, n.Command = badge(bad, "Down"), proxy.ForgetCommand()
-			n.Detail = p.T("%s. If it will not return, remove it:", p.T("It no longer reports"))
-		case proxy.NotReady != "":
-			n.Role, n.Detail = badge(caution, "Not ready"), p.sentence(proxy.NotReady)
-		case !proxy.Answers:
-			n.Role, n.Detail = badge(neutral, "Reports"), p.T("It cannot be checked from here.")
-		}
-		nodes = append(nodes, n)
-	}
-	return nodes
+	return addrs
 }
 
 // noteRefusal reports whether no broker has given its state and one has refused this user. It then
@@ -108,15 +74,6 @@ func (p *page) noteRefusal(report *status.Status) bool {
 		p.notify(caution, "Log in as a user who may read the state of the cluster.", p.sentence(refusal))
 	}
 	return refusal != ""
-}
-
-func (p *page) serverNode(addr string, role cell, failure string, drained bool) node {
-	if failure != "" && drained {
-		role = badge(neutral, "Host drained")
-	} else if failure != "" {
-		role = badge(bad, "Down")
-	}
-	return node{Name: addr, Role: role, Detail: p.sentence(failure)}
 }
 
 func (p *page) groupBlock(g status.GroupStatus) block {
@@ -151,14 +108,15 @@ func (p *page) groupBlock(g status.GroupStatus) block {
 }
 
 func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset int64) node {
-	n := p.serverNode(fmt.Sprintf("#%d %s", r.ID, r.Addr), badge(neutral, "Replica"), r.Error, r.Drained)
+	n := node{Name: fmt.Sprintf("#%d %s", r.ID, r.Addr), Role: badge(neutral, "Replica"), Detail: p.sentence(r.Error)}
 	switch {
 	case r.Stale:
 		n.Role = badge(caution, "Stale id")
 	case r.Refused:
 		n.Role = unknownCell()
-	case r.Error != "":
-	case r.Master:
+	case r.Error != "" && !r.Drained:
+		n.Role = badge(bad, "Down")
+	case r.Error == "" && r.Master:
 		n.Role = badge(good, "Master")
 	case r.Drained:
 		n.Role = badge(neutral, "Host drained")

@@ -44,17 +44,9 @@ func TestStaleIdsAndUnknownDistancesAreShownAsSuch(t *testing.T) {
 	check.Equal(t, "distance", b.Nodes[2].Facts[0].Value, any(unknownCell()))
 }
 
-func TestProxiesAndDrainedHostsAreShown(t *testing.T) {
+func TestDrainedHostsAreShown(t *testing.T) {
 	r := requestFor("/")
 	r.addVerdict(&status.Status{Healthy: true, DrainedHosts: []string{"mq3"}})
 	check.Equal(t, "notices", fmt.Sprint(r.Notices[0].Tone, " ", r.Notices[1]),
 		"good {neutral A host is drained. mq3 is drained, and its servers raise no alerts}")
-	var got []string
-	for _, n := range r.proxyNodes([]status.ProxyStatus{
-		{Answers: true}, {}, {NotReady: "why"}, {Name: "p:1", Down: true}, {Down: true, Drained: true},
-	}) {
-		got = append(got, string(n.Role.Label)+n.Command)
-	}
-	check.Equal(t, "proxies", fmt.Sprintf("%q", got),
-		`["Serving" "Reports" "Not ready" "Downmqadmin forgetProxy -p p:1" "Host drained"]`)
 }

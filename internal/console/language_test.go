@@ -103,6 +103,10 @@ var sentenceSources = []string{
 	"broker/internal/retention/archive/settings.go Conflict",
 	"broker/internal/metadata/settings/status.go reportLocked",
 	"controller/*.go Reason Why explain describe describeAddrs",
+	// Why a server is not ready.
+	"controller/*.go trouble troubleLost ready", "namesrv/*.go ready",
+	"broker/internal/replication/readiness/*.go errDiskHangs errDrained",
+	"broker/internal/metadata/reconcile/gate.go errHeld", "broker/internal/metadata/settings/status.go Exposed",
 }
 
 // TestServersSentencesAreTranslated fails when a server gains or rewords a sentence. Each run of

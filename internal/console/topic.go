@@ -77,7 +77,9 @@ func (r *request) addTopicFacts(parts []topicPart, complete bool) {
 	}
 	var queues, messages int64
 	var rate float64
+	var brokers []adminclient.Broker
 	for _, p := range parts {
+		brokers = append(brokers, p.Broker)
 		n, _ := topicTotals(p.stats.OffsetTable)
 		queues, messages, rate = queues+int64(p.config.ReadQueueNums), messages+n, rate+p.stats.TopicPutTps
 	}
@@ -94,7 +96,8 @@ func (r *request) addTopicFacts(parts []topicPart, complete bool) {
 		})},
 	}}
 	if complete {
-		b.Facts = slices.Insert(b.Facts, 3, fact{"Produced/s", rate})
+		b.Facts = slices.Insert(b.Facts, 3, fact{"Size", r.topicSize(brokers, first.TopicName)},
+			fact{"Produced/s", rate})
 	}
 	if first.Order {
 		b.Facts = append(b.Facts, fact{"Order flag", cell{Label: "Yes"}})

@@ -50,7 +50,7 @@ func (r *request) topicType(c *body.TopicConfig, static bool) string {
 }
 
 // topicRow holds the figures of a topic in the list.
-type topicRow struct{ queues, messages, rate, last, kind cell }
+type topicRow struct{ queues, messages, size, rate, last, kind cell }
 
 func (r *request) topicRow(topic string) (*topicRow, error) {
 	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
@@ -64,10 +64,11 @@ func (r *request) topicRow(topic string) (*topicRow, error) {
 	messages, lastMs := topicTotals(stats.OffsetTable)
 	whole, unknown := len(r.absent) == 0, unknownCell() // An absent group may have a part of any topic.
 	row := &topicRow{
-		leastCell(whole, int64(len(stats.OffsetTable))), leastCell(whole, messages), unknown, timeCell(lastMs), unknown,
+		queues: leastCell(whole, int64(len(stats.OffsetTable))), messages: leastCell(whole, messages),
+		size: unknown, rate: unknown, last: timeCell(lastMs), kind: unknown,
 	}
 	if whole {
-		row.rate = toCell(stats.TopicPutTps)
+		row.size, row.rate = r.topicSize(brokers, topic), toCell(stats.TopicPutTps)
 	}
 	if c, err := r.admin.TopicConfig(r.ctx, brokers[0].Addr, topic); err == nil {
 		if row.kind = toCell(r.topicType(&c.TopicConfig, brokers[0].Static)); c.MappingDetail != nil {
@@ -75,6 +76,16 @@ func (r *request) topicRow(topic string) (*topicRow, error) {
 		}
 	}
 	return row, nil
+}
+
+// topicSize estimates the space of a topic's messages in one replica of each broker group. Apache's
+// brokers and earlier releases do not tell it.
+func (r *request) topicSize(brokers []adminclient.Broker, topic string) cell {
+	sizes, err := r.admin.TopicUsage(r.ctx, brokers, topic)
+	if size, told := sizes[topic]; err == nil && told {
+		return bytesCell(size.Bytes)
+	}
+	return unknownCell()
 }
 
 func topicTotals(queues map[body.MessageQueue]body.TopicOffset) (messages, lastMs int64) {
@@ -126,12 +137,12 @@ func showTopics(r *request) error {
 	topics = slices.DeleteFunc(topics, func(name string) bool {
 		return !r.matches(name) || show == "" && adminclient.IsSystemTopic(name, brokers)
 	})
-	t := newTable("Topic", "Queues", "Messages", "Produced/s", "Last message", "Type")
+	t := newTable("Topic", "Queues", "Messages", "Size", "Produced/s", "Last message", "Type")
 	topics = paged(r, t, "page", topics)
 	rows, unknown := maps.Collect(gather(r, topics, r.topicRow)), unknownCell()
 	for _, name := range topics {
-		row := cmp.Or(rows[name], &topicRow{unknown, unknown, unknown, unknown, unknown})
-		t.add(topicLink(name), row.queues, row.messages, row.rate, row.last, row.kind)
+		row := cmp.Or(rows[name], &topicRow{unknown, unknown, unknown, unknown, unknown, unknown})
+		t.add(topicLink(name), row.queues, row.messages, row.size, row.rate, row.last, row.kind)
 	}
 	r.add(block{Table: t, Form: getForm("Filter", r.textField("Name contains", "q"), choice("Type", "show", show,
 		option{"", "Application topics"}, option{"compacted", "Compacted"}, option{"static", "Static"},

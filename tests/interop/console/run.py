@@ -280,6 +280,7 @@ def failover(shop: Shop, b: Browser) -> None:
     shop.group.await_in_sync(shop.group.brokers)
     first = shop.group.master()
     b.open("/")
+    b.expect("Hosts Host State Role .* 127.0.0.1 Running Master Running Running: 3 of 3 Running: 3 of 3")
     b.expect(f"in per second [1-9].*An acknowledgement means.*{first.address} Master")
     b.press("Make master")
     b.press("Make master")
