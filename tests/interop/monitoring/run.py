@@ -88,7 +88,8 @@ def figures_match_what_was_sent(g: Monitored) -> None:
 def every_query_has_data(g: Monitored) -> None:
     assert len(DASHBOARDS) >= 3
     for target in (target for p in PANELS for target in p["targets"]):
-        g.expect(f"group(({expand(target['expr'])}) >= 0)", 1)
+        query = expand(target["expr"]).split(" or on () ")[0]  # The rest is the zero for a cluster without such series.
+        g.expect(f"group(({query}) >= 0)", 1)
     for variable in (v for d in DASHBOARDS for v in d["templating"]["list"] if v["type"] == "query"):
         ((selector, label),) = re.findall(r"^label_values\((.*), (\w+)\)$", expand(variable["query"]))
         _, text = g.get(g.prometheus, f"/api/v1/label/{label}/values?" + urllib.parse.urlencode({"match[]": selector}))
