@@ -202,7 +202,7 @@ deploy-test: release ## run the packages, the container files and the manual's t
 
 packages-test: release ## the part of deploy-test in the gate: the archive, the Debian package, the chart and the README
 	tests/deploy/run test_packages.PackageTest.test_archives test_packages.PackageTest.test_debian_package_on_three_machines \
-	  test_containers.ChartTest test_readme
+	  test_chart test_readme
 
 hosts-test: release ## drain, partition, lose and replace a host under official clients, and print their gaps; needs root
 	tests/deploy/run hosts_under_load

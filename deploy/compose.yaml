@@ -1,4 +1,5 @@
-# Three name servers with embedded controllers, and one group of three replicas.
+# Three name servers with embedded controllers, one group of three replicas, a proxy and the console.
+# They require no user, so the ports are published only on loopback.
 #   docker build -t castor . && docker compose -f deploy/compose.yaml up --wait
 name: castor
 
@@ -63,6 +64,25 @@ services:
   broker2:
     <<: *broker
     volumes: ["broker2:/home/rocketmq/store"]
+  proxy:
+    <<: *daemon
+    command: sh mqproxy
+    depends_on: [namesrv0, namesrv1, namesrv2]
+    environment:
+      NAMESRV_ADDR: namesrv0:9876;namesrv1:9876;namesrv2:9876
+      ROCKETMQ_REMOTING_ACCESS_ADDR: 127.0.0.1:8081 # For remoting clients that cannot reach the containers.
+      ROCKETMQ_METRICS_EXPORTER_TYPE: PROM
+    ports: ["127.0.0.1:8081:8081"]
+  console:
+    <<: *daemon
+    command: castor console -listen 0.0.0.0:8082 -open
+    depends_on: [namesrv0, namesrv1, namesrv2]
+    environment:
+      NAMESRV_ADDR: namesrv0:9876;namesrv1:9876;namesrv2:9876
+    healthcheck:
+      test: [CMD, bash, -c, "exec 3<>/dev/tcp/127.0.0.1/8082"]
+      interval: 5s
+    ports: ["127.0.0.1:8082:8082"]
 
 volumes:
   namesrv0:

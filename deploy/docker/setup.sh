@@ -10,4 +10,7 @@ mkdir -p store logs namesrv controller DLedgerController
 for version in 4.9.{0..8} 5.0.0 5.1.{0..4} 5.2.0 5.3.{0..4} 5.4.0 5.5.0; do
   [ -e "rocketmq-$version" ] || ln -s "rocketmq-$ROCKETMQ_VERSION" "rocketmq-$version"
 done
-chown -h rocketmq:rocketmq . ./*
+# The tools find the profile of a whole server here.
+mkdir .castor
+ln -s ../store/server/profile .castor/profile
+chown -h rocketmq:rocketmq . ./* .castor

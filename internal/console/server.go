@@ -39,6 +39,8 @@ type Config struct {
 	Label string
 	// RequireLogin requires a login on loopback.
 	RequireLogin bool
+	// Open keeps Listen and Hosts from requiring a login. It does not override RequireLogin.
+	Open bool
 	// TLS, if not nil, selects HTTPS.
 	TLS *tls.Config
 	// Log receives a line for each login and change.
@@ -97,7 +99,13 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.RequireLogin = cfg.RequireLogin || len(cfg.Hosts) > 0 || !listener.Addr().(*net.TCPAddr).IP.IsLoopback()
+	reachable := len(cfg.Hosts) > 0 || !listener.Addr().(*net.TCPAddr).IP.IsLoopback()
+	if reachable && !cfg.Open {
+		cfg.RequireLogin = true
+	}
+	if reachable && !cfg.RequireLogin {
+		cfg.Log.Warn("the console is open: anyone who reaches it can use it without a login")
+	}
 	host, _, _ := net.SplitHostPort(cfg.Listen)
 	cfg.Hosts = append([]string{"localhost", host}, cfg.Hosts...)
 	if cfg.TLS != nil {

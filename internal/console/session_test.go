@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/castor-mq/castor/internal/auth"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -52,4 +55,23 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	root.expect("POST /logout", "", "Log in as a user")
 
 	reader.await("POST /login", "user=root&password=x", "Too many failed logins")
+}
+
+func TestOnlyAnOpenConsoleServesOthersWithoutALogin(t *testing.T) {
+	named := []string{"mq.example.com"}
+	for _, c := range []struct {
+		cfg           Config
+		login, warned bool
+	}{
+		{cfg: Config{}},
+		{cfg: Config{Hosts: named}, login: true},
+		{cfg: Config{Hosts: named, Open: true}, warned: true},
+		{cfg: Config{Hosts: named, Open: true, RequireLogin: true}, login: true},
+	} {
+		core, logs := observer.New(zap.WarnLevel)
+		c.cfg.Listen, c.cfg.Log, c.cfg.Admin.NameServers = "127.0.0.1:0", zap.New(core), []string{"unused:9876"}
+		s := check.Must(New(c.cfg))
+		check.NoError(t, s.listener.Close())
+		check.Equal(t, "login and warning", [2]bool{s.RequiresLogin(), logs.Len() > 0}, [2]bool{c.login, c.warned})
+	}
 }

@@ -1,303 +1,271 @@
-"""Runs the image's commands, the Compose file and the rendered Helm chart as real processes."""
+"""Runs the real image under Podman: the manual's blocks, the Compose file, and the pods of the rendered Helm chart."""
 
 import json
+import os
 import re
-import shlex
-import signal
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 
-import yaml
-
 from tests.deploy import image
-from tests.deploy.machine import run
-from tests.deploy.support import REPOSITORY, DeploymentTest, publish_names
-from tests.lib import manual
+from tests.deploy.image import PAGE, Container, docker, shell
+from tests.deploy.machine import Machine, run
+from tests.deploy.support import DeploymentTest
+from tests.deploy.test_chart import PROTECTED, render, templates
+from tests.lib import REPOSITORY, builds, manual
+from tests.lib.checks import Failed, until
 
-CHART = REPOSITORY / "deploy/helm/castor"
-PROTECTED = f"--values={CHART.parent}/protected.yaml"
+README = (REPOSITORY / "README.md").read_text()
+CURL = "curl -fsS --noproxy '*' --max-time 20"
 
 
-class ImageTest(DeploymentTest):
-    def test_commands_of_the_apache_image(self):
-        base, entrypoint = image.build()
-        names, broker, controller = (self.machine(base) for _ in range(3))
-        self.assertRegex(broker.sh("id"), r"uid=3000\(rocketmq\) gid=3000")
-        version = run(REPOSITORY / "scripts/version").strip()
-        self.assertIn(f"castor {version} (", broker.sh(f"{entrypoint[0]} castor version"))
-        home = base.folder / base.env["ROCKETMQ_HOME"].lstrip("/")
-        self.check_notices((home / "THIRD_PARTY_NOTICES").read_text(), (home / "bin/castor").read_bytes())
-        self.assertIn("NODE_ROLE", broker.sh(f"! {entrypoint[0]}"))
+def between(text: str, start: str, end: str) -> str:
+    return text.split(start)[1].split(end)[0]
 
-        names.env["NODE_ROLE"] = "nameserver"
-        names.start(entrypoint)
-        controller.workdir = controller.env["ROCKETMQ_HOME"]
-        controller.start([*entrypoint, "controller", "-c", "conf/ha/controller-0.conf"])
-        self.until(controller, "curl -fsS 127.0.0.1:5570/livez")
+
+class EngineTest(DeploymentTest):
+    def setUp(self) -> None:
+        super().setUp()
+        image.build()
+        self.addCleanup(image.clear)
+        self.folder = Path(tempfile.mkdtemp())
+
+    def expect(self, step: Callable[[], str], pattern: str = "^") -> None:
+        """Repeats a step until it succeeds and prints a match. A failure shows the containers' logs."""
+        try:
+            until(pattern, lambda: self.assertRegex(step(), pattern), 90, 0.5)
+        except Failed as error:
+            names = docker("ps", "--all", "--format={{.Names}}").split()
+            self.fail("\n".join([str(error), *(f"--- {name}\n{Container(name).log()[-1500:]}" for name in names)]))
+
+    def repeat(self, container: Container, script: str, pattern: str = "^") -> None:
+        self.expect(lambda: container.sh(script), pattern)
+
+    def pass_message(self, client: Container, body: str, admin: str = "mqadmin") -> None:
+        self.repeat(client, f"{admin} updateTopic -c DefaultCluster -t Orders")
+        self.repeat(client, f"{admin} sendMessage -t Orders -p {body}", "SEND_OK")
+        self.repeat(client, f"{admin} printMsg -t Orders", body)
+
+    def serve_official_clients(self, tools: Container, name_server: str) -> None:
+        """Runs the manual's Java program and the README's Python program on this machine, each only once."""
+        for topic in "Orders", "Greetings":
+            tools.sh(f"mqadmin updateTopic -c DefaultCluster -t {topic}")
+        page = (REPOSITORY / "docs/develop/applications.md").read_text()
+        (self.folder / "Shop.java").write_text(between(page, "```java\n", "```"))
+        (self.folder / "hello.py").write_text(between(README, "<<'END'\n", "END\n"))
+        env = {**os.environ, "HOME": str(self.folder), "NAMESRV_ADDR": name_server}
+        for command, printed in (
+            (builds.java(self.folder, "Shop.java"), "order-17: hello"),
+            (builds.python(Path("hello.py")), "hello from gRPC"),
+        ):
+            self.assertIn(printed, run(*command, cwd=self.folder, env=env, timeout=120))
+        self.assertIn("Greetings", shell(f"{CURL} http://127.0.0.1:8082/topics"))
+
+    def kill_master(self, client: Container, brokers: list[Container],
+                    settle: Callable[[Container], None] = lambda _: None) -> None:
+        """Kills the master's container, checks the messages, and starts it again."""
+        self.repeat(client, "mqadmin status", "all 3 replicas")
+        self.pass_message(client, "before-failover")
+        table = client.sh("mqadmin clusterList")
+        (master,) = (broker for broker in brokers if re.search(rf"\s0\s+{broker.address}:", table))
+        docker("stop", "--time=0", master.name)
+        self.pass_message(client, "after-failover")
+        settle(master)
+        self.assertIn("before-failover", client.sh("mqadmin printMsg -t Orders"))  # The failover is over.
+        self.repeat(client, "mqadmin status || true", "all 2 replicas")
+        docker("start", master.name)
+        self.repeat(client, "mqadmin status", "all 3 replicas")
+
+
+class ImageTest(EngineTest):
+    def start_server(self, block: str) -> Container:
+        shell(block, self.folder)
+        self.expect(Container("castor").log, "castor server is ready")
+        return Container("castor")
+
+    def test_one_line_serves_this_machine(self) -> None:
+        line, tools, remove = manual.blocks(PAGE, "One container")
+        self.assertEqual(between(README, "```sh\n", "```"), manual.blocks(PAGE, "The image")[0] + line)
+        server = self.start_server(line)
+        self.assertIn("It is OPEN", server.log())
+        self.serve_official_clients(server, "127.0.0.1:9876")
+        self.assertRegex(shell(tools), "all is well")
+        server.sh("docker-healthcheck.sh")
+        other = self.machine()
+        for port in 9876, 10911, 8081, 8082:
+            self.assertIn("refused", other.sh(f"! (exec 3<>/dev/tcp/10.77.0.1/{port})"))
+
+        self.assertEqual(server.stop(), 0, server.log())
+        shell(remove)
+        self.assertIn("hello from gRPC", self.start_server(line).sh("castor consume Greetings"))
+        docker("rm", "--force", "--time=0", "castor")
+        self.assertIn("hello from gRPC", self.start_server(line).sh("castor consume Greetings"))
+
+    def test_one_variable_serves_other_machines(self) -> None:
+        line, _, remove = manual.blocks(PAGE, "One container")
+        self.pass_message(self.start_server(line), "while-open")
+        docker("cp", "castor:/home/rocketmq/rocketmq-5.5.0/bin/castor", self.folder)
+        server = self.start_server(remove + "".join(manual.blocks(PAGE, "Clients elsewhere")))
+        self.assertIn("name server mq.example.com:9876", server.log())
+        self.assertNotIn("OPEN", server.log())
+        self.assertIn("/login", shell(f"{CURL} -i http://127.0.0.1:8082/topics"))
+        self.assertIn("all is well", server.sh("castor status"))  # The container does not know that name.
+
+        password = between((self.folder / "castor.env").read_text(), '"password":"', '"')
+        other = self.machine()
+        other.write("/etc/hosts", "10.77.0.1 mq.example.com\n")
+        # gRPC's own resolver would also wait for a DNS server, of which there is none here.
+        other.env |= {"NAMESRV_ADDR": "mq.example.com:9876", "GRPC_DNS_RESOLVER": "native"}
+        other.sh(f"! {self.folder}/castor consume Orders")
+        other.env |= {"ROCKETMQ_ACCESS_KEY": "admin", "ROCKETMQ_SECRET_KEY": password}
+        other.sh(f"echo from-elsewhere | {self.folder}/castor produce Orders")
+        bodies = other.sh(f"{self.folder}/castor consume Orders").split()
+        self.assertCountEqual(bodies, ["while-open", "from-elsewhere"])
+        server.sh("mqadmin updateTopic -c DefaultCluster -t Greetings")
+        program = between(README, "<<'END'\n", "END\n").replace("127.0.0.1", "mq.example.com")
+        other.write("/home/hello.py", program.replace("Credentials()", f"Credentials('admin', '{password}')"))
+        self.assertIn("hello from gRPC", other.sh(" ".join(builds.python(Path("hello.py")))))
+
+    def test_commands_of_the_apache_image(self) -> None:
+        self.assertRegex(docker("run", "--rm", "castor", "id"), r"uid=3000\(rocketmq\) gid=3000")
+        names = Container.start("names", "--env=NODE_ROLE=nameserver", "castor")
+        self.assertRegex(names.sh("castor version"), r"^castor \S+ \(")
+        docker("cp", "names:/home/rocketmq/rocketmq-5.5.0", self.folder / "home")
+        self.check_notices((self.folder / "home/THIRD_PARTY_NOTICES").read_text(),
+                           (self.folder / "home/bin/castor").read_bytes())
+        self.expect(Container.start("plain", "castor", "castor", "server").log, "Give no command")
+
+        controller = Container.start("controller", "--workdir=/home/rocketmq/rocketmq-5.5.0", "castor",
+                                     "controller", "-c", "conf/ha/controller-0.conf")
+        self.repeat(controller, "exec 3<>/dev/tcp/127.0.0.1/5570")
         controller.sh("! docker-healthcheck.sh 5570")  # It has no quorum.
 
-        broker.env |= {"NAMESRV_ADDR": f"{names.address}:9876", "JAVA_OPT_EXT": "-Xms512m -Xmx512m"}
-        broker.write("/home/rocketmq/rocketmq-5.3.1/conf/broker.conf", "brokerName=mounted\n")
+        (self.folder / "broker.conf").write_text("brokerName=mounted\n")
+        options = [f"--env=NAMESRV_ADDR={names.address}:9876", "--env=JAVA_OPT_EXT=-Xms512m -Xmx512m",
+                   f"--volume={self.folder}/broker.conf:/home/rocketmq/rocketmq-5.3.1/conf/broker.conf",
+                   "--volume=store:/home/rocketmq/store"]
         for number, command in enumerate(["sh mqbroker", "./mqbroker", "broker"]):
-            broker.start([*entrypoint, *command.split(), "-c", "../conf/broker.conf"])
-            self.send_and_receive(broker, f"message-{number}", admin="sh mqadmin")
+            words = f"{command} -c ../conf/broker.conf".split()
+            broker = Container.start(f"broker{number}", *options, "castor", *words)
+            self.pass_message(broker, f"message-{number}", admin="sh mqadmin")
             self.assertIn("mounted", broker.sh("sh mqadmin clusterList"))
-            self.assertEqual(broker.stop(signal.SIGTERM), 0, broker.log())
-        broker.sh("test -d /home/rocketmq/store/commitlog")
+            self.assertIn("message-0", broker.sh("sh mqadmin printMsg -t Orders"))
+            self.assertEqual(broker.stop(), 0, broker.log())
 
-    def test_compose_cluster_fails_over(self):
-        base, entrypoint = image.build()
-        model = run("docker-compose", "-f", REPOSITORY / "deploy/compose.yaml", "config", "--format", "json")
-        services = json.loads(model)["services"]
-        containers = {name: self.machine(base) for name in services}
-        publish_names(containers)
-        for name, service in services.items():
-            containers[name].env |= service["environment"]
-            containers[name].start(entrypoint + service["command"])
-        for name, service in services.items():
-            self.until(containers[name], shlex.join(service["healthcheck"]["test"][1:]))
-            self.assertTrue(containers[name].sh(f"find {service['volumes'][0]['target']} -name '*.db'"))
-        brokers = [container for name, container in containers.items() if name.startswith("broker")]
-        self.fail_over(brokers[0], brokers, entrypoint + services["broker0"]["command"])
+    def test_compose_cluster_serves_both_protocols_and_fails_over(self) -> None:
+        up, status = manual.blocks(PAGE, "Compose")[0].splitlines()
+        with image.compose_api():
+            shell(up)
+            self.expect(lambda: shell(status), "all is well")
+        tools = Container("castor-console-1")
+        self.serve_official_clients(tools, "127.0.0.1:8081")
+        for volume in json.loads(docker("volume", "ls", "--format=json")):
+            self.assertTrue(list(Path(volume["Mountpoint"]).rglob("*.db")), volume["Name"])
+        self.kill_master(tools, [Container(f"castor-broker{number}-1") for number in range(3)])
 
 
-def render(*options):
-    """Returns the chart's objects by kind and name."""
-    text = run("helm", "template", "mq", CHART, "--namespace=prod", "--set=image.repository=castor", *options)
-    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
+class PodTest(EngineTest):
+    """Gives each pod a container. Its addresses, names, files and Service are what Kubernetes would provide."""
 
+    def setUp(self) -> None:
+        super().setUp()
+        docker("network", "create", "--disable-dns", "--subnet=10.78.0.0/24", "pods")
+        self.addresses: dict[str, str] = {}
+        self.names: dict[str, str] = {}
 
-def templates(objects):
-    """Returns the pod templates by the name of their set."""
-    return {name: item["spec"]["template"] for (_, name), item in objects.items() if "template" in item.get("spec", {})}
+    def plan(self, objects) -> None:
+        """Gives addresses to the pods. A Service leads to the first of its pods."""
+        for name in templates(objects):
+            replicas = (objects.get(("StatefulSet", name)) or objects["Deployment", name])["spec"]["replicas"]
+            for pod in (f"{name}-{ordinal}" for ordinal in range(replicas)):
+                self.addresses[pod] = self.names[f"{pod}.{name}-pods"] = f"10.78.0.{len(self.addresses) + 10}"
+                self.names.setdefault(name, self.addresses[pod])
 
+    def network(self) -> list[str]:
+        hosts = [f"--add-host={name}.prod.svc.cluster.local:{address}" for name, address in self.names.items()]
+        return ["--network=pods", *hosts]
 
-class ChartTest(DeploymentTest):
-    def test_proxies_need_no_storage(self):
-        objects = render("--set=proxy.replicas=2,proxy.config.maxMessageSize=8388608")
-        pod = objects["Deployment", "mq-proxy"]["spec"]["template"]
-        self.assertEqual(objects["Service", "mq-proxy"]["spec"]["selector"], pod["metadata"]["labels"])
-        self.assertNotIn("store", [mount["name"] for mount in pod["spec"]["containers"][0]["volumeMounts"]])
-        self.assertIn('"maxMessageSize": 8388608', objects["ConfigMap", "mq-proxy"]["data"]["castor.conf"])
+    def pod(self, name: str, objects) -> Container:
+        spec = templates(objects)[name.rpartition("-")[0]]["spec"]
+        (container,), user = spec["containers"], spec["securityContext"]
+        options = [*self.network(), f"--ip={self.addresses[name]}", f"--user={user['runAsUser']}:{user['runAsGroup']}",
+                   "--cap-drop=ALL", "--security-opt=no-new-privileges", "--entrypoint="]
+        fields = {"metadata.name": name, "status.podIP": self.addresses[name]}
+        for variable in container["env"]:
+            value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+            options.append(f"--env={variable['name']}={value}")
+        for mount in container["volumeMounts"]:
+            folder = self.folder / name / mount["name"]
+            folder.mkdir(parents=True)
+            options.append(f"--volume={folder}:{mount['mountPath']}:{'ro' if mount.get('readOnly') else 'rw'}")
+            if mount["name"] == "store":  # A new volume belongs to root and the fsGroup.
+                run("sh", "-ec", f"mkdir -m 700 lost+found; chown 0:{user['fsGroup']} .; chmod 2775 .", cwd=folder)
+        for volume in spec["volumes"]:
+            secret = volume.get("secret")
+            source = ("Secret", secret["secretName"]) if secret else ("ConfigMap", volume["configMap"]["name"])
+            for file, text in objects[source]["data"].items():
+                (self.folder / name / volume["name"] / file).write_text(text)
+        return Container.start(name, *options, "castor", *container["command"])
 
-    def test_a_single_proxy_waits_for_its_successor(self):
-        for replicas, unavailable in (1, 0), (2, 1):
-            spec = render(f"--set=proxy.replicas={replicas}")["Deployment", "mq-proxy"]["spec"]
-            self.assertEqual(spec["strategy"]["rollingUpdate"], {"maxUnavailable": unavailable, "maxSurge": 1})
-
-    def test_every_pod_pauses_before_it_stops(self):
-        for name, pod in templates(render("--set=proxy.replicas=1")).items():
-            hooks = pod["spec"]["containers"][0].get("lifecycle")
-            self.assertEqual(hooks, {"preStop": {"exec": {"command": ["sleep", "5"]}}}, name)
-
-    def test_roles_are_upgraded_one_by_one(self):
-        before = templates(render("--set=proxy.replicas=1"))
-        for role in "namesrv", "controller", "broker", "proxy":
-            after = templates(render(f"--set=proxy.replicas=1,{role}.imageTag=2"))
-            (changed,) = (pod["spec"]["containers"][0] for name, pod in after.items() if pod != before[name])
-            self.assertEqual((changed["name"], changed["image"]), (role, "castor:2"))
-
-    def test_dropping_a_group_changes_nothing_else(self):
-        before = render("--set=proxy.replicas=1,broker.groups={a,b,c}")
-        for gone, rest in ("a", "b,c"), ("b", "a,c"), ("c", "a,b"):
-            kept = {key: item for key, item in before.items() if item["metadata"]["labels"]["castor/set"] != gone}
-            self.assertEqual(render(f"--set=proxy.replicas=1,broker.groups={{{rest}}}"), kept)
-
-    def test_node_ports_lead_to_the_named_addresses(self) -> None:
-        self.assertNotIn("outside", str(render()))
-        published = "--set=outside.host=mq.example.com,broker.groups={broker-a,b}"
-        objects = render(published, "--set=outside.nodePorts.b=31000")
-        services = {port["nodePort"]: item["spec"] for item in objects.values()
-                    for port in item.get("spec", {}).get("ports", []) if "nodePort" in port}
-        self.assertCountEqual(services, [30876, *range(30900, 30904), *range(31000, 31004)])
-        self.assertIn(f"namedListeners=outside={services[30876]['ports'][0]['port']}\n",
-                      objects["ConfigMap", "mq-namesrv"]["data"]["castor.conf"])
-        self.assertIn("namedGroupAddresses=outside=mq.example.com:31000\n",
-                      objects["ConfigMap", "mq-b"]["data"]["castor.conf"])
-        pod = templates(objects)["mq-b"]
-        self.assertEqual(services[31000]["selector"], pod["metadata"]["labels"])
-        self.assertEqual(services[31003]["selector"]["statefulset.kubernetes.io/pod-name"], "mq-b-2")
-        lines = [line for line in pod["spec"]["containers"][0]["command"][2].splitlines() if "port" in line]
-        self.assertEqual(run("sh", "-ec", "\n".join(["POD_NAME=mq-b-2 file=/dev/stdout", *lines])).strip(),
-                         "namedAddresses=outside=mq.example.com:31003")
-        self.assertRaisesRegex(AssertionError, "set outside.nodePorts.b", render, published)
-        self.assertRaisesRegex(AssertionError, "does not match pattern", render, "--set=outside.host=mq:1")
-
-    def test_passwords_are_in_secrets(self):
-        objects = render("--set=proxy.replicas=1,usersSecret=users,namesrv.config.tlsKeyPassword=hidden")
-        for kind, name in ("StatefulSet", "mq-broker-a"), ("Deployment", "mq-proxy"):
-            pod = objects[kind, name]["spec"]["template"]["spec"]
-            self.assertIn({"name": "users", "secret": {"secretName": "users", "defaultMode": 0o440}}, pod["volumes"])
-            (folder,) = [m["mountPath"] for m in pod["containers"][0]["volumeMounts"] if m["name"] == "users"]
-            self.assertIn(f"file:{folder}/initAuthenticationUser", objects["ConfigMap", name]["data"]["castor.conf"])
-        self.assertEqual([key for key, item in objects.items() if "hidden" in str(item)], [("Secret", "mq-namesrv")])
-        volumes = objects["StatefulSet", "mq-namesrv"]["spec"]["template"]["spec"]["volumes"]
-        self.assertEqual(volumes, [{"name": "config", "secret": {"secretName": "mq-namesrv"}}])
-
-    def test_secrets_are_mounted_as_folders(self):
-        self.assertNotRegex(str(render("--set=proxy.replicas=1")), "secretName|TLS_CONFIG_FILE|tools.yml")
-        for name, pod in templates(render(PROTECTED, "--set=proxy.replicas=1")).items():
-            (container,) = pod["spec"]["containers"]
-            users = ["mq-users"] if container["name"] in ("broker", "proxy") else []
-            secrets = [volume["secret"]["secretName"] for volume in pod["spec"]["volumes"] if "secret" in volume]
-            self.assertCountEqual(secrets, ["mq-tls", "mq-cluster", *users], name)
-            self.assertNotIn("subPath", str(container["volumeMounts"]))
-
-    def test_modes_of_protection(self):
-        def script(options):
-            return templates(render(f"--set={options}"))["mq-namesrv"]["spec"]["containers"][0]["command"][2]
-
-        # The values of a release that an earlier chart has installed lack the modes.
-        both = script("tlsSecret=a,clusterSecret=b,tlsMode=null,clusterAuthMode=null")
-        self.assertRegex(both, r"(?s)\nclusterAuthMode=enforcing\n.*\ntls.server.mode=enforcing\n.*trustCertPath")
-        self.assertNotRegex(script("tlsSecret=a,tlsMode=permissive"), "enforcing|trustCertPath|cluster")
-        self.assertNotRegex(script("clusterSecret=b,clusterAuthMode=permissive"), r"enforcing|tls\.")
-        for setting, error in {
-            "tlsMode=enforce": "tlsMode",
-            "clusterAuthMode=off": "clusterAuthMode",
-            "tlsSecret=My_Secret": "does not match pattern",
-            "tls.secret=a": "invalid propertyName 'tls'",
-            "clustersecret=a": "invalid propertyName 'clustersecret'",
-            "broker.tlsSecret=a": "invalid propertyName 'tlsSecret'",
-            "proxy.usersSecret=a": "invalid propertyName 'usersSecret'",
-            "authenticationEnabled=true": "invalid propertyName 'authenticationEnabled'",
-            "broker.authenticationEnabled=true": "invalid propertyName 'authenticationEnabled'",
-            "security.tlsSecret=a": "invalid propertyName 'security'",
-            "clusterSecret=a,broker.config.clusterAuthMode=permissive": "remove clusterAuthMode from broker.config",
-            r"tlsSecret=a,namesrv.config.tls\.client\.trustCertPath=b": "remove tls.client.trustCertPath from namesrv",
-        }.items():
-            self.assertRaisesRegex(AssertionError, f"(?s)exit status.*{error}", render, f"--set={setting}")
-
-    def test_the_secrets_turn_on_the_checks(self):
-        secrets = "tlsSecret=a,clusterSecret=b,usersSecret=c"
-        for options, checks in {
-            secrets: 4,
-            f"{secrets},clusterAuthMode=null,global.x=y": 4,
-            f"{secrets},proxy.config.authorizationEnabled=false": 3,
-            f"{secrets},tlsMode=permissive,clusterAuthMode=permissive": 0,
-            "usersSecret=c": 0,  # As in release 0.3.0.
-        }.items():
-            objects = render(f"--set=proxy.replicas=1,{options}")
-            files = "".join(objects["ConfigMap", name]["data"]["castor.conf"] for name in ("mq-broker-a", "mq-proxy"))
-            self.assertEqual(len(re.findall(r"auth\w+ationEnabled\W+true", files)), checks, options)
-
-    def test_protected_cluster_serves_the_tools_in_its_pods(self):
-        folder = Path(tempfile.mkdtemp())
-        run("bash", "-ec", manual.blocks("deploy/containers.md", "Certificates and Secrets")[0], cwd=folder)
+    def test_protected_cluster_serves_the_tools_in_its_pods(self) -> None:
+        shell(manual.blocks(PAGE, "Certificates and Secrets")[0], self.folder)
         objects = render(PROTECTED, "--set=namesrv.replicas=1,controller.replicas=1,broker.replicas=1,proxy.replicas=1")
         for name, files in {
-            "mq-tls": {"tls.crt": "server.pem", "tls.key": "server.key", "ca.crt": "ca.pem"},
+            "mq-tls": {"tls.crt": "server.pem", "tls.key": "server.key"},
             "mq-cluster": {"cluster.secret": "cluster.secret"},
             "mq-users": {"initAuthenticationUser": "admin.json", "innerClientAuthenticationCredentials": "inner.json"},
         }.items():
-            objects["Secret", name] = {"data": {key: (folder / file).read_text() for key, file in files.items()}}
-        specs = {name: pod["spec"] for name, pod in templates(objects).items()}
-        pods = {name: self.pod(f"{name}-0", spec, objects) for name, spec in specs.items()}
-        publish_names({f"{host}.prod.svc.cluster.local": pod
-                       for name, pod in pods.items() for host in (name, f"{name}-0.{name}-pods")})
-        pods["mq-controller"].as_root("rm /home/rocketmq/certificate/ca.crt")
+            objects["Secret", name] = {"data": {key: (self.folder / file).read_text() for key, file in files.items()}}
+        self.plan(objects)
+        pods = {"mq-controller-0": self.pod("mq-controller-0", objects)}  # Only this one gets no authority.
+        objects["Secret", "mq-tls"]["data"]["ca.crt"] = (self.folder / "ca.pem").read_text()
+        pods |= {name: self.pod(name, objects) for name in self.addresses if name not in pods}
         for name, pod in pods.items():
-            pod.start(specs[name]["containers"][0]["command"])
-        for name, pod in pods.items():
-            self.until(pod, "docker-healthcheck.sh 5556")
+            self.repeat(pod, "docker-healthcheck.sh 5556")
             self.assertNotRegex(pod.log(), "finding|self-signed")
-            self.assertEqual("has no ca.crt" in pod.log(), name == "mq-controller")
-            self.assertEqual("trustCertPath" in pod.sh("cat $TLS_CONFIG_FILE"), name != "mq-controller")
-        broker = pods["mq-broker-a"]
-        self.send_and_receive(broker, "protected")
+            self.assertEqual("has no ca.crt" in pod.log(), name == "mq-controller-0")
+            self.assertEqual("trustCertPath" in pod.sh("cat $TLS_CONFIG_FILE"), name != "mq-controller-0")
+        broker = pods["mq-broker-a-0"]
+        self.pass_message(broker, "protected")
         ask = "mqadmin getBrokerConfig -b $POD_IP:10911"
         broker.sh(ask)
         broker.sh(f"! env -u TLS_CONFIG_FILE {ask}")
         self.assertIn("signature failed", broker.sh(f"! ROCKETMQ_ACCESS_KEY=inner ROCKETMQ_SECRET_KEY=wrong {ask}"))
 
-    def test_each_set_is_selected_on_its_own(self):
-        run("helm", "lint", "--strict", CHART, "--set=image.repository=castor")
-        objects = render("--set=broker.groups={a,b}")
-        pods = {name: item["spec"]["template"] for (kind, name), item in objects.items() if kind == "StatefulSet"}
-        self.assertCountEqual(pods, ["mq-a", "mq-b", "mq-controller", "mq-namesrv"])
-        for name, pod in pods.items():
-            (apart,) = pod["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
-            for selector in (
-                apart["labelSelector"]["matchLabels"],
-                objects["PodDisruptionBudget", name]["spec"]["selector"]["matchLabels"],
-                objects["Service", name]["spec"]["selector"],
-                objects["Service", f"{name}-pods"]["spec"]["selector"],
-            ):
-                selected = [n for n, other in pods.items() if selector.items() <= other["metadata"]["labels"].items()]
-                self.assertEqual(selected, [name])
-
-    def test_values(self):
-        config = {"mappedFileSizeCommitLog": 1 << 30, "enableControllerMode": False, "deleteWhen": "04\nx=y"}
-        objects = render(
-            f"--set-json=broker.config={json.dumps(config)}",
-            "--set=antiAffinity=preferred,podMonitor.enabled=true,broker.nodeSelector.disk=ssd",
-            "--set=broker.env[0].name=TZ,broker.volumes[0].name=tls,broker.volumeMounts[0].name=tls",
-        )
-        lines = objects["ConfigMap", "mq-broker-a"]["data"]["castor.conf"].splitlines()
-        for line in ("mappedFileSizeCommitLog=1073741824", "enableControllerMode=false", r"deleteWhen=04\nx=y"):
-            self.assertIn(line, lines)
-        pod = objects["StatefulSet", "mq-broker-a"]["spec"]["template"]["spec"]
-        self.assertEqual(pod["nodeSelector"], {"disk": "ssd"})
-        self.assertIn({"name": "tls"}, pod["volumes"])
-        self.assertIn({"name": "TZ"}, pod["containers"][0]["env"])
-        self.assertIn(("PodMonitor", "mq"), objects)
-        for setting, error in {
-            "broker.groups={Broker_A}": "does not match pattern",
-            f"broker.groups={{{'a' * 50}}}": "52 characters",
-            "image.repository=": "your build of the Dockerfile",
-        }.items():
-            self.assertRaisesRegex(AssertionError, error, render, f"--set={setting}")
-
-    def test_rendered_cluster_fails_over(self):
+    def test_rendered_cluster_fails_over(self) -> None:
         objects = render()
-        names, containers = {}, {}
-        for (kind, name), item in objects.items():
-            for ordinal in range(item["spec"]["replicas"] if kind == "StatefulSet" else 0):
-                spec = item["spec"]["template"]["spec"]
-                pod = self.pod(f"{name}-{ordinal}", spec, objects)
-                names[f"{name}-{ordinal}.{item['spec']['serviceName']}.prod.svc.cluster.local"] = pod
-                containers[pod] = spec["containers"][0]
-        brokers = [pod for pod, container in containers.items() if container["name"] == "broker"]
-        service = objects["Service", "mq-broker-a"]
-        balancer = self.balancer(service, brokers, containers[brokers[0]])
-        names["mq-broker-a.prod.svc.cluster.local"] = balancer
-        publish_names(names)
-
-        for pod, container in containers.items():
-            pod.start(container["command"])
-        for pod, container in containers.items():
+        self.plan(objects)
+        balancer = self.balancer(objects, "mq-broker-a")
+        pods = {name: self.pod(name, objects) for name in self.addresses}
+        for name, pod in pods.items():
+            (container,) = templates(objects)[name.rpartition("-")[0]]["spec"]["containers"]
             probes = [container[probe]["httpGet"] for probe in ("livenessProbe", "readinessProbe")]
             for get in [*probes, {"port": "metrics", "path": "/metrics"}]:
-                self.until(brokers[0], f"curl -fsS {pod.address}:{port(container, get['port'])}{get['path']}")
+                self.until(balancer, f"{CURL} {self.addresses[name]}:{port(container, get['port'])}{get['path']}")
             self.assertNotIn("finding", pod.log())
-        self.fail_over(brokers[0], brokers, containers[brokers[0]]["command"], balancer)
-        self.assertIn("mq-broker-a.prod.svc.cluster.local:10911", brokers[0].sh("mqadmin topicRoute -t Orders"))
+        brokers = [pods[f"mq-broker-a-{ordinal}"] for ordinal in range(3)]
+        client = Container.start("client", *self.network(), "--ip=10.78.0.100",
+                                 "--env=NAMESRV_ADDR=mq-namesrv.prod.svc.cluster.local:9876", "castor", "sleep", "inf")
+
+        def await_balancer(master: Container) -> None:
+            # The election can end before HAProxy marks the old master down. At that moment HAProxy closes every
+            # connection that it is still trying to pass to that master.
+            state = re.compile(rf"castor/replica{brokers.index(master) + 1} is (\w+)")
+            until("HAProxy has noticed", lambda: state.findall(balancer.log())[-1:] == ["DOWN"])
+
+        self.kill_master(client, brokers, await_balancer)
+        self.assertIn("mq-broker-a.prod.svc.cluster.local:10911", client.sh("mqadmin topicRoute -t Orders"))
         brokers[0].sh("mqadmin updateBrokerConfig -b $POD_IP:10911 -k fileReservedTime -v 96")
 
-    def pod(self, name, spec, objects):
-        pod, (container,) = self.machine(image.build()[0]), spec["containers"]
-        pod.user = str(spec["securityContext"]["runAsUser"])
-        fields = {"metadata.name": name, "status.podIP": pod.address}
-        for variable in container["env"]:
-            pod.env[variable["name"]] = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-        mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
-        for volume in spec["volumes"]:
-            secret = volume.get("secret")
-            source = ("Secret", secret["secretName"]) if secret else ("ConfigMap", volume["configMap"]["name"])
-            for file, text in objects[source]["data"].items():
-                pod.write(f"{mounts[volume['name']]}/{file}", text)
-        if store := mounts.get("store"):  # A new volume belongs to root and the fsGroup.
-            group = spec["securityContext"]["fsGroup"]
-            pod.as_root(f"mkdir -m 700 {store}/lost+found; chown 0:{group} {store}; chmod 2775 {store}")
-        return pod
-
-    def balancer(self, service, pods, container):
-        """Starts HAProxy in place of a Service."""
-        (remoting,) = (p for p in service["spec"]["ports"] if p["name"] == "remoting")
+    def balancer(self, objects, name: str) -> Machine:
+        """Starts HAProxy in place of a broker group's Service."""
+        (remoting,) = (p for p in objects["Service", name]["spec"]["ports"] if p["name"] == "remoting")
+        target = port(templates(objects)[name]["spec"]["containers"][0], remoting["targetPort"])
         machine = self.machine()
+        self.names[name] = machine.address
         machine.env["GROUP_ADDRESS"] = f"{machine.address}:{remoting['port']}"
-        for number, pod in enumerate(pods, 1):
-            machine.env[f"REPLICA_{number}"] = f"{pod.address}:{port(container, remoting['targetPort'])}"
+        for ordinal in range(3):
+            machine.env[f"REPLICA_{ordinal + 1}"] = f"{self.addresses[f'{name}-{ordinal}']}:{target}"
         machine.copy(REPOSITORY / "conf/ha/haproxy.cfg", "/home/haproxy.cfg")
         machine.start(["haproxy", "-db", "-n", "100", "-f", "haproxy.cfg"])
         return machine

@@ -34,7 +34,8 @@ class ReadmeTest(unittest.TestCase):
 
     def test_every_block_runs_without_a_complaint(self) -> None:
         text = (self.checkout / "README.md").read_text()
-        dev, test, *others = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
+        # test_containers.py runs the first block.
+        _, dev, test, *others = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
         self.assertEqual((dev, test), ("make dev\n", "make test\n"))
         required = re.findall(r"^go (\d+\.\d+)", (self.checkout / "go.mod").read_text(), re.MULTILINE)
         self.assertEqual(re.findall(r"\bGo (\d+\.\d+)", text), required)

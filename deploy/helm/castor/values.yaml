@@ -67,6 +67,7 @@ broker:
   groups: [broker-a]
   replicas: 3
   config: {}
+  # To change a size later, follow "Enlarging the volumes" in docs/deploy/containers.md.
   storage: {size: 100Gi, className: ""}
   # Memory budgets follow the limit. Avoid a CPU limit: a throttled master misses heartbeats.
   resources:

@@ -22,13 +22,14 @@ import (
 func RunHost(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("castor server", flag.ContinueOnError)
 	path := fs.String("c", "", "the host's `file`; without it, a single server listens on loopback")
+	inContainer := fs.Bool("container", false, "in place of a file: serve the published ports of a container")
 	check := fs.Bool("check", false, "check the file and exit")
 	level := fs.String("log-level", "info", "debug, info, warn or error")
 	asJSON := fs.Bool("log-json", false, "write the log as JSON")
 	if err := cli.Parse(fs, args); err != nil {
 		return err
 	}
-	file, err := host.ReadFile(*path, cli.ServerDataDir(conf.UserHome(os.LookupEnv)))
+	file, err := hostFile(*path, *inContainer)
 	if err != nil {
 		return err
 	}
@@ -63,4 +64,15 @@ func RunHost(ctx context.Context, args []string) error {
 		Program: program, LogFlags: []string{"-log-level=" + *level, "-log-json=" + strconv.FormatBool(*asJSON)},
 		Log: log.Named("server"), Announce: log.Announce,
 	})
+}
+
+func hostFile(path string, inContainer bool) (*host.File, error) {
+	switch {
+	case !inContainer:
+		return host.ReadFile(path, cli.ServerDataDir(conf.UserHome(os.LookupEnv)))
+	case path != "":
+		return nil, errors.New("give either -c or -container")
+	default:
+		return host.ContainerFile(os.LookupEnv)
+	}
 }

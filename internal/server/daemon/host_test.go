@@ -17,3 +17,8 @@ func TestCheckRefusesAFileThatWouldBeMisread(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestAContainerTakesNoFile(t *testing.T) {
+	err := RunHost(t.Context(), []string{"-check", "-container", "-c", "castor.conf"})
+	check.Equal(t, "the error", fmt.Sprint(err), "give either -c or -container")
+}

@@ -7,6 +7,7 @@
 // only founds the quorum. The server follows later changes, so the replacement of a host needs no edit on the others.
 //
 //	file.go      reading the host's file (pure)
+//	container.go the settings of a container, which has no file (pure)
 //	parts.go     the keys of each part (pure)
 //	folder.go    the derived files in dataDir
 //	server.go    the order of start and stop

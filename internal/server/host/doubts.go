@@ -34,7 +34,7 @@ func (f *File) doubt(s cli.Setting) error {
 				return s.Errorf("%.80q is not one of hosts", h)
 			}
 		}
-	case "console.login":
+	case "console.login", "console.open":
 		if _, err := strconv.ParseBool(s.Value); err != nil {
 			return s.Errorf("want true or false")
 		}

@@ -42,7 +42,7 @@ var ownKeys = []string{
 }
 
 // consoleFlags are the flags of castor console that a file can set.
-var consoleFlags = []string{"listen", "host", "label", "cert", "key", "login"}
+var consoleFlags = []string{"listen", "host", "label", "cert", "key", "login", "open"}
 
 // components has an empty configuration of each part that reads a file.
 func components() map[string]conf.Component {
@@ -72,6 +72,8 @@ type File struct {
 	own  map[string]cli.Setting
 	// given has the keys of each part. One with the part's prefix has replaced the same key without it.
 	given map[string]map[string]cli.Setting
+	// clientHost is where clients reach the published ports of a container. It is empty outside one.
+	clientHost string
 }
 
 // ReadFile reads a host's file. An empty path stands for an empty file. dataDir is the default of that key.

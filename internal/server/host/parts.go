@@ -163,6 +163,9 @@ func (f *File) derived(part string, hosts []string) keys {
 		if strings.EqualFold(f.value(Broker, "authenticationEnabled", ""), "true") {
 			all["login"] = "true" // The brokers would refuse each request of a visitor without one.
 		}
+		if f.isOpenContainer() {
+			all["open"] = "true"
+		}
 	}
 	return all
 }

@@ -226,8 +226,6 @@ func (s *Server) announce(ctx context.Context) bool {
 	if clock.Retry(ctx, readyPoll, func() error { return s.ready(ctx) }) != nil {
 		return false
 	}
-	f := s.file
-	s.opts.Announce(fmt.Sprintf("castor server is ready: name server %s, gRPC endpoint %s, data in %s",
-		f.NameServers(f.Host), f.Endpoints(f.Host), f.DataDir))
+	s.opts.Announce(s.file.readyLine())
 	return true
 }

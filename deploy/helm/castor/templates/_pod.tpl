@@ -82,6 +82,12 @@ containers:
       failureThreshold: 6
     readinessProbe:
       httpGet: {path: /readyz, port: health}
+      {{- if has .role (list "namesrv" "controller") }}
+      # Kubernetes can ignore minReadySeconds under the policy Parallel (its issue 119234). This delay
+      # lets the other servers find a new pod before the next one stops. A broker needs none, because
+      # it is ready only when it is in sync.
+      initialDelaySeconds: 10
+      {{- end }}
       periodSeconds: 1
       timeoutSeconds: 2
       failureThreshold: 2

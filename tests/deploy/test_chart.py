@@ -1,0 +1,179 @@
+"""Renders the Helm chart. test_containers.py runs its pods."""
+
+import json
+import re
+import unittest
+
+import yaml
+
+from tests.deploy.machine import run
+from tests.lib import REPOSITORY
+
+CHART = REPOSITORY / "deploy/helm/castor"
+PROTECTED = f"--values={CHART.parent}/protected.yaml"
+
+
+def render(*options):
+    """Returns the chart's objects by kind and name."""
+    text = run("helm", "template", "mq", CHART, "--namespace=prod", "--set=image.repository=castor", *options)
+    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
+
+
+def templates(objects):
+    """Returns the pod templates by the name of their set."""
+    return {name: item["spec"]["template"] for (_, name), item in objects.items() if "template" in item.get("spec", {})}
+
+
+class ChartTest(unittest.TestCase):
+    def test_proxies_need_no_storage(self):
+        objects = render("--set=proxy.replicas=2,proxy.config.maxMessageSize=8388608")
+        pod = objects["Deployment", "mq-proxy"]["spec"]["template"]
+        self.assertEqual(objects["Service", "mq-proxy"]["spec"]["selector"], pod["metadata"]["labels"])
+        self.assertNotIn("store", [mount["name"] for mount in pod["spec"]["containers"][0]["volumeMounts"]])
+        self.assertIn('"maxMessageSize": 8388608', objects["ConfigMap", "mq-proxy"]["data"]["castor.conf"])
+
+    def test_a_single_proxy_waits_for_its_successor(self):
+        for replicas, unavailable in (1, 0), (2, 1):
+            spec = render(f"--set=proxy.replicas={replicas}")["Deployment", "mq-proxy"]["spec"]
+            self.assertEqual(spec["strategy"]["rollingUpdate"], {"maxUnavailable": unavailable, "maxSurge": 1})
+
+    def test_every_pod_pauses_before_it_stops(self):
+        for name, pod in templates(render("--set=proxy.replicas=1")).items():
+            hooks = pod["spec"]["containers"][0].get("lifecycle")
+            self.assertEqual(hooks, {"preStop": {"exec": {"command": ["sleep", "5"]}}}, name)
+
+    def test_a_rolling_update_does_not_depend_on_min_ready_seconds(self):
+        objects = render()
+        for name in "mq-namesrv", "mq-controller":
+            spec = objects["StatefulSet", name]["spec"]
+            probe = spec["template"]["spec"]["containers"][0]["readinessProbe"]
+            self.assertGreaterEqual(probe.get("initialDelaySeconds", 0), spec["minReadySeconds"], name)
+
+    def test_roles_are_upgraded_one_by_one(self):
+        before = templates(render("--set=proxy.replicas=1"))
+        for role in "namesrv", "controller", "broker", "proxy":
+            after = templates(render(f"--set=proxy.replicas=1,{role}.imageTag=2"))
+            (changed,) = (pod["spec"]["containers"][0] for name, pod in after.items() if pod != before[name])
+            self.assertEqual((changed["name"], changed["image"]), (role, "castor:2"))
+
+    def test_dropping_a_group_changes_nothing_else(self):
+        before = render("--set=proxy.replicas=1,broker.groups={a,b,c}")
+        for gone, rest in ("a", "b,c"), ("b", "a,c"), ("c", "a,b"):
+            kept = {key: item for key, item in before.items() if item["metadata"]["labels"]["castor/set"] != gone}
+            self.assertEqual(render(f"--set=proxy.replicas=1,broker.groups={{{rest}}}"), kept)
+
+    def test_node_ports_lead_to_the_named_addresses(self) -> None:
+        self.assertNotIn("outside", str(render()))
+        published = "--set=outside.host=mq.example.com,broker.groups={broker-a,b}"
+        objects = render(published, "--set=outside.nodePorts.b=31000")
+        services = {port["nodePort"]: item["spec"] for item in objects.values()
+                    for port in item.get("spec", {}).get("ports", []) if "nodePort" in port}
+        self.assertCountEqual(services, [30876, *range(30900, 30904), *range(31000, 31004)])
+        self.assertIn(f"namedListeners=outside={services[30876]['ports'][0]['port']}\n",
+                      objects["ConfigMap", "mq-namesrv"]["data"]["castor.conf"])
+        self.assertIn("namedGroupAddresses=outside=mq.example.com:31000\n",
+                      objects["ConfigMap", "mq-b"]["data"]["castor.conf"])
+        pod = templates(objects)["mq-b"]
+        self.assertEqual(services[31000]["selector"], pod["metadata"]["labels"])
+        self.assertEqual(services[31003]["selector"]["statefulset.kubernetes.io/pod-name"], "mq-b-2")
+        lines = [line for line in pod["spec"]["containers"][0]["command"][2].splitlines() if "port" in line]
+        self.assertEqual(run("sh", "-ec", "\n".join(["POD_NAME=mq-b-2 file=/dev/stdout", *lines])).strip(),
+                         "namedAddresses=outside=mq.example.com:31003")
+        self.assertRaisesRegex(AssertionError, "set outside.nodePorts.b", render, published)
+        self.assertRaisesRegex(AssertionError, "does not match pattern", render, "--set=outside.host=mq:1")
+
+    def test_passwords_are_in_secrets(self):
+        objects = render("--set=proxy.replicas=1,usersSecret=users,namesrv.config.tlsKeyPassword=hidden")
+        for kind, name in ("StatefulSet", "mq-broker-a"), ("Deployment", "mq-proxy"):
+            pod = objects[kind, name]["spec"]["template"]["spec"]
+            self.assertIn({"name": "users", "secret": {"secretName": "users", "defaultMode": 0o440}}, pod["volumes"])
+            (folder,) = [m["mountPath"] for m in pod["containers"][0]["volumeMounts"] if m["name"] == "users"]
+            self.assertIn(f"file:{folder}/initAuthenticationUser", objects["ConfigMap", name]["data"]["castor.conf"])
+        self.assertEqual([key for key, item in objects.items() if "hidden" in str(item)], [("Secret", "mq-namesrv")])
+        volumes = objects["StatefulSet", "mq-namesrv"]["spec"]["template"]["spec"]["volumes"]
+        self.assertEqual(volumes, [{"name": "config", "secret": {"secretName": "mq-namesrv"}}])
+
+    def test_secrets_are_mounted_as_folders(self):
+        self.assertNotRegex(str(render("--set=proxy.replicas=1")), "secretName|TLS_CONFIG_FILE|tools.yml")
+        for name, pod in templates(render(PROTECTED, "--set=proxy.replicas=1")).items():
+            (container,) = pod["spec"]["containers"]
+            users = ["mq-users"] if container["name"] in ("broker", "proxy") else []
+            secrets = [volume["secret"]["secretName"] for volume in pod["spec"]["volumes"] if "secret" in volume]
+            self.assertCountEqual(secrets, ["mq-tls", "mq-cluster", *users], name)
+            self.assertNotIn("subPath", str(container["volumeMounts"]))
+
+    def test_modes_of_protection(self):
+        def script(options):
+            return templates(render(f"--set={options}"))["mq-namesrv"]["spec"]["containers"][0]["command"][2]
+
+        # The values of a release that an earlier chart has installed lack the modes.
+        both = script("tlsSecret=a,clusterSecret=b,tlsMode=null,clusterAuthMode=null")
+        self.assertRegex(both, r"(?s)\nclusterAuthMode=enforcing\n.*\ntls.server.mode=enforcing\n.*trustCertPath")
+        self.assertNotRegex(script("tlsSecret=a,tlsMode=permissive"), "enforcing|trustCertPath|cluster")
+        self.assertNotRegex(script("clusterSecret=b,clusterAuthMode=permissive"), r"enforcing|tls\.")
+        for setting, error in {
+            "tlsMode=enforce": "tlsMode",
+            "clusterAuthMode=off": "clusterAuthMode",
+            "tlsSecret=My_Secret": "does not match pattern",
+            "tls.secret=a": "invalid propertyName 'tls'",
+            "clustersecret=a": "invalid propertyName 'clustersecret'",
+            "broker.tlsSecret=a": "invalid propertyName 'tlsSecret'",
+            "proxy.usersSecret=a": "invalid propertyName 'usersSecret'",
+            "authenticationEnabled=true": "invalid propertyName 'authenticationEnabled'",
+            "broker.authenticationEnabled=true": "invalid propertyName 'authenticationEnabled'",
+            "security.tlsSecret=a": "invalid propertyName 'security'",
+            "clusterSecret=a,broker.config.clusterAuthMode=permissive": "remove clusterAuthMode from broker.config",
+            r"tlsSecret=a,namesrv.config.tls\.client\.trustCertPath=b": "remove tls.client.trustCertPath from namesrv",
+        }.items():
+            self.assertRaisesRegex(AssertionError, f"(?s)exit status.*{error}", render, f"--set={setting}")
+
+    def test_the_secrets_turn_on_the_checks(self):
+        secrets = "tlsSecret=a,clusterSecret=b,usersSecret=c"
+        for options, checks in {
+            secrets: 4,
+            f"{secrets},clusterAuthMode=null,global.x=y": 4,
+            f"{secrets},proxy.config.authorizationEnabled=false": 3,
+            f"{secrets},tlsMode=permissive,clusterAuthMode=permissive": 0,
+            "usersSecret=c": 0,  # As in release 0.3.0.
+        }.items():
+            objects = render(f"--set=proxy.replicas=1,{options}")
+            files = "".join(objects["ConfigMap", name]["data"]["castor.conf"] for name in ("mq-broker-a", "mq-proxy"))
+            self.assertEqual(len(re.findall(r"auth\w+ationEnabled\W+true", files)), checks, options)
+
+    def test_each_set_is_selected_on_its_own(self):
+        run("helm", "lint", "--strict", CHART, "--set=image.repository=castor")
+        objects = render("--set=broker.groups={a,b}")
+        pods = {name: item["spec"]["template"] for (kind, name), item in objects.items() if kind == "StatefulSet"}
+        self.assertCountEqual(pods, ["mq-a", "mq-b", "mq-controller", "mq-namesrv"])
+        for name, pod in pods.items():
+            (apart,) = pod["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+            for selector in (
+                apart["labelSelector"]["matchLabels"],
+                objects["PodDisruptionBudget", name]["spec"]["selector"]["matchLabels"],
+                objects["Service", name]["spec"]["selector"],
+                objects["Service", f"{name}-pods"]["spec"]["selector"],
+            ):
+                selected = [n for n, other in pods.items() if selector.items() <= other["metadata"]["labels"].items()]
+                self.assertEqual(selected, [name])
+
+    def test_values(self):
+        config = {"mappedFileSizeCommitLog": 1 << 30, "enableControllerMode": False, "deleteWhen": "04\nx=y"}
+        objects = render(
+            f"--set-json=broker.config={json.dumps(config)}",
+            "--set=antiAffinity=preferred,podMonitor.enabled=true,broker.nodeSelector.disk=ssd",
+            "--set=broker.env[0].name=TZ,broker.volumes[0].name=tls,broker.volumeMounts[0].name=tls",
+        )
+        lines = objects["ConfigMap", "mq-broker-a"]["data"]["castor.conf"].splitlines()
+        for line in ("mappedFileSizeCommitLog=1073741824", "enableControllerMode=false", r"deleteWhen=04\nx=y"):
+            self.assertIn(line, lines)
+        pod = objects["StatefulSet", "mq-broker-a"]["spec"]["template"]["spec"]
+        self.assertEqual(pod["nodeSelector"], {"disk": "ssd"})
+        self.assertIn({"name": "tls"}, pod["volumes"])
+        self.assertIn({"name": "TZ"}, pod["containers"][0]["env"])
+        self.assertIn(("PodMonitor", "mq"), objects)
+        for setting, error in {
+            "broker.groups={Broker_A}": "does not match pattern",
+            f"broker.groups={{{'a' * 50}}}": "52 characters",
+            "image.repository=": "your build of the Dockerfile",
+        }.items():
+            self.assertRaisesRegex(AssertionError, error, render, f"--set={setting}")
