@@ -95,7 +95,7 @@ def lag(_: Shop, b: Browser) -> None:
     b.press("archive")
     b.expect(r"No consumer is online.*invoices broker-a \d 0 \d+ [\w ]+ 0 No consumer")
     b.open("/group?group=audit")
-    b.expect("different subscriptions.*payments: card.*payments: cash", reload=True)
+    b.expect("different filters.*payments: card.*payments: cash", reload=True)
     b.screenshot("group")
     b.open("/group?group=shipping")
     b.expect(r"Keeping up.*orders broker-a [\w, –]+ \S+@shipping", reload=True)
