@@ -28,7 +28,7 @@ func Commands(env cli.Env) []cli.Command {
 	return append([]cli.Command{bind(env, defineStatus, cli.Command{
 		Name: "status", Brief: "show whether the cluster is healthy, and what needs attention",
 		Details: "The exit code is 1 if the cluster is not healthy.",
-		Example: "castor status -n 127.0.0.1:9876\ncastor status -json | jq .alerts",
+		Example: "castor status -n 127.0.0.1:9876\ncastor status -wait 2m\ncastor status -json | jq .alerts",
 	}), bind(env, defineFind, cli.Command{
 		Name: "find", Operands: "KEY-OR-ID",
 		Brief:   "say where a message is, and what each consumer group has done with it",

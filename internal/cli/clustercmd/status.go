@@ -5,9 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/cluster"
 )
@@ -26,11 +29,12 @@ func statusFlags(flags *flag.FlagSet) *status.Options {
 func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 	o, asJSON := statusFlags(flags), flags.Bool("json", false, "print JSON")
 	noProbes := flags.Bool("no-probes", false, "send no messages to test the paths of clients")
+	wait := flags.Duration("wait", 0, "wait this long until the cluster is healthy, and all its servers are in service")
 	return func(ctx context.Context, t *tool) error {
 		if !*noProbes {
 			o.Prober = new(status.Prober)
 		}
-		s, err := status.Read(ctx, t.client, *o)
+		s, missing, err := awaitStatus(ctx, t, *o, *wait)
 		if err != nil {
 			return err
 		}
@@ -38,7 +42,37 @@ func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if *asJSON {
 			text, err = indentedJSON(s)
 		}
-		return cmp.Or(err, t.Print(text), s.Err())
+		return cmp.Or(err, t.Print(text), missing)
+	}
+}
+
+// awaitStatus reads the status until nothing is missing or the time is over. Without a time, it
+// reads once, and only the problems count as missing.
+func awaitStatus(
+	ctx context.Context, t *tool, o status.Options, limit time.Duration,
+) (s *status.Status, missing, err error) {
+	const pause = 500 * time.Millisecond
+	var shown string
+	for end := time.Now().Add(limit); ; {
+		if s, err = status.Read(ctx, t.client, o); err != nil {
+			return nil, nil, err
+		}
+		if limit <= 0 {
+			return s, s.Err(), nil
+		}
+		if missing = s.Incomplete(); missing == nil {
+			return s, nil, nil
+		}
+		if time.Now().After(end) {
+			return s, fmt.Errorf("after %v: %w", limit, missing), nil
+		}
+		if missing.Error() != shown {
+			shown = missing.Error()
+			t.Notef("waiting: %s", shown)
+		}
+		if !clock.Pause(ctx, pause) {
+			return nil, nil, ctx.Err()
+		}
 	}
 }
 
