@@ -13,13 +13,14 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/server/host"
 	"github.com/castor-mq/castor/internal/storage/backup"
 )
 
 // Restore runs `castor restore`.
 func Restore(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor restore", flag.ContinueOnError)
-	file := flags.String("c", "", "the properties `file` of the broker that will use the store")
+	file := flags.String("c", "", "the `file` of the broker or of the castor server that will use the store")
 	root := flags.String("dir", "", "the `folder` of the store, instead of the file's storePathRootDir")
 	path := flags.String("i", "", "the backup `file`, or - for standard input")
 	check := flags.Bool("check", false, "only verify the backup")
@@ -49,11 +50,37 @@ func Restore(ctx context.Context, args []string, stdin io.Reader, stdout, stderr
 		}
 		return err
 	}
+	if host.IsFile(*file) && *root == "" {
+		return restoreHost(ctx, in, *file, stderr)
+	}
 	cfg, err := loadConfig(*file, map[string]string{"storePathRootDir": *root})
 	if err != nil {
 		return err
 	}
-	return restoreInto(ctx, in, cfg, stderr)
+	if err := restoreInto(ctx, in, cfg, stderr); err != nil || !cfg.EnableControllerMode {
+		return err
+	}
+	_, _ = fmt.Fprintln(stderr, "Start this broker first, and the other replicas once it is the master. "+
+		"If the controllers know the broker group, castor status prints the command that elects it.")
+	return nil
+}
+
+// restoreHost builds the store of a castor server.
+func restoreHost(ctx context.Context, in io.Reader, path string, stderr io.Writer) error {
+	file, err := host.ReadFile(path, cli.ServerDataDir(conf.UserHome(os.LookupEnv)))
+	if err != nil {
+		return err
+	}
+	cfg, err := file.BrokerToRestore()
+	if err != nil {
+		return err
+	}
+	if err := restoreInto(ctx, in, cfg, stderr); err != nil {
+		return err
+	}
+	_, _ = fmt.Fprintln(stderr, "Now install or start all hosts. "+
+		"If their controllers have kept their data, castor status prints the command that elects this broker.")
+	return nil
 }
 
 func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.Writer) error {
@@ -79,10 +106,6 @@ func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.
 			"This copy only reads them. If the original is gone for good, run mqadmin takeOverColdObjects, "+
 			"so that they are deleted when they expire. castor cold reads the objects that were uploaded after "+
 			"the backup.\n", m.ColdSegments)
-	}
-	if cfg.EnableControllerMode {
-		_, _ = fmt.Fprintln(stderr, "Start this broker first, and the other replicas once it is the master. "+
-			"If the controllers know the broker group, castor status prints the command that elects it.")
 	}
 	return nil
 }

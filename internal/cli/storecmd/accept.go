@@ -15,11 +15,12 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/server/serverlog"
+	"github.com/castor-mq/castor/internal/storage/owner"
 	"github.com/castor-mq/castor/store"
 )
 
 // AcceptLoss opens a store that has refused to start, and rebuilds what its log still allows.
-func AcceptLoss(_ context.Context, args []string) error {
+func AcceptLoss(_ context.Context, args []string) (err error) {
 	fs := flag.NewFlagSet("castor store accept-loss", flag.ContinueOnError)
 	file := fs.String("c", "", "the broker's properties file")
 	if err := cli.Parse(fs, args); err != nil {
@@ -47,6 +48,9 @@ func AcceptLoss(_ context.Context, args []string) error {
 		return nil
 	})
 	cfg.AcceptLoss = true
+	logDirs, _ := cfg.LogDirs()
+	giveBack := owner.Keep(append([]string{cfg.Root}, logDirs...)...)
+	defer func() { err = errors.Join(err, giveBack()) }()
 	st, err := store.Open(cfg, vfs.OS{}, clock.Real{}, log.WithOptions(noteLoss))
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/server/serverlog"
 	"github.com/castor-mq/castor/internal/storage/dledger"
+	"github.com/castor-mq/castor/internal/storage/owner"
 )
 
 const importUsage = "castor store import -c FILE -from DIR|-to DIR: convert a DLedger store of Apache RocketMQ"
@@ -51,8 +52,13 @@ func Import(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	logDirs, _ := cfg.LogDirs()
+	giveBack := owner.Keep(append([]string{cfg.Root}, logDirs...)...)
 	result, err := dledger.Import(ctx, source, cfg, log.Logger)
 	if err != nil {
+		return err
+	}
+	if err := giveBack(); err != nil {
 		return err
 	}
 	fmt.Printf("imported %d records of %d queues: storePathRootDir=%s storePathCommitLog=%s\n",

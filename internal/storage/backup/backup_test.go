@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -239,4 +241,22 @@ func FuzzVerify(f *testing.F) {
 			t.Errorf("accepted %d bytes as a backup of %d", len(file), m.Size())
 		}
 	})
+}
+
+func TestAStoreThatRootRestoresBelongsToTheOwnerOfItsParent(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give files away")
+	}
+	const user = 4321
+	f, parent := filled(t), t.TempDir()
+	check.NoError(t, os.Chown(parent, user, user))
+	file := f.readAll(f.begin())
+	checkOwner := func(path string, entry fs.DirEntry, err error) error {
+		check.NoError(t, err)
+		check.Equal(t, path, check.Must(entry.Info()).Sys().(*syscall.Stat_t).Uid, user)
+		return nil
+	}
+	wantError(t, restore(file[:len(file)-1], filepath.Join(parent, "failed"), nil), "truncated")
+	check.NoError(t, restore(file, filepath.Join(parent, "store"), nil))
+	check.NoError(t, filepath.WalkDir(parent, checkOwner))
 }

@@ -15,13 +15,14 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/owner"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // Restore builds a store from a backup. The store's folders must hold no files, and hold none after
 // a failure. The result belongs to no group: it can run alone or become a new group's first master.
-func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress) (Manifest, error) {
+func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress) (_ Manifest, err error) {
 	d, err := newDecoder(in, progress)
 	if err != nil {
 		return Manifest{}, err
@@ -32,10 +33,12 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress)
 			m.SegmentSize, cfg.SegmentSize)
 	}
 	logDirs, _ := cfg.LogDirs()
+	giveBack := owner.Keep(append([]string{cfg.Root}, logDirs...)...)
 	target, err := claimTarget(cfg.Root, logDirs...)
 	if err != nil {
 		return m, err
 	}
+	defer func() { err = errors.Join(err, giveBack()) }()
 	// The store is filled like a replica. Retention must not delete old messages meanwhile.
 	cfg.Replicated, cfg.SyncFlush, cfg.ScrubRate = true, false, 0
 	// The ratios still decide which disks get segments.

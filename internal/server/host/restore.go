@@ -1,0 +1,36 @@
+package host
+
+import (
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/castor-mq/castor/conf"
+)
+
+// IsFile reports whether path is a host's file, which has a key that no broker's file has.
+func IsFile(path string) bool {
+	all, _ := readKeys(path) // Whoever reads it as a broker's file reports the error.
+	return slices.ContainsFunc([]string{"host", "hosts", "dataDir"}, func(key string) bool {
+		_, has := all[key]
+		return has
+	})
+}
+
+// BrokerToRestore returns the configuration of the host's broker, for a store that is to be built
+// from a backup. It fails if the hosts would not create their cluster from that store.
+func (f *File) BrokerToRestore() (*conf.Broker, error) {
+	_, err := os.Stat(f.memberPath())
+	isNew := f.Replicated() && err != nil
+	added := SplitHosts(f.own["addedHosts"].Value)
+	hasFounders := !f.Added && 2*len(added) < len(f.Hosts)
+	switch {
+	case isNew && f.Host != f.Hosts[0]:
+		return nil, fmt.Errorf("%s creates the cluster, and would do so without this store; restore the backup there",
+			f.Hosts[0])
+	case isNew && !hasFounders:
+		return nil, fmt.Errorf("the hosts %v only join a running cluster; "+
+			"run castor init with -set addedHosts= and copy this host's folder again", added)
+	}
+	return load[conf.Broker](f, Broker)
+}
