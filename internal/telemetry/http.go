@@ -29,6 +29,10 @@ const (
 	idleTimeout     = time.Minute
 )
 
+// Socket is the name of a Unix socket on which the process's endpoint listens in place of its port.
+// A part of castor server sets it before Open, because only the server asks it.
+var Socket string
+
 func (e *Endpoint) listen() (err error) {
 	keys := e.opts.Keys
 	if keys.MetricsExporterType == "PROM" {
@@ -38,7 +42,9 @@ func (e *Endpoint) listen() (err error) {
 		if e.metricsAddr, err = e.serve(host, keys.MetricsPromExporterPort, mux); err != nil {
 			return fmt.Errorf("metricsPromExporterPort: %w", err)
 		}
-		e.opts.Log.Info("metrics are served", zap.String("url", "http://"+e.metricsAddr.String()+"/metrics"))
+		if Socket == "" {
+			e.opts.Log.Info("metrics are served", zap.String("url", "http://"+e.metricsAddr.String()+"/metrics"))
+		}
 		if keys.HealthPort == keys.MetricsPromExporterPort {
 			return nil
 		}
@@ -52,6 +58,9 @@ func (e *Endpoint) listen() (err error) {
 }
 
 func (e *Endpoint) bind(addr string) (net.Listener, error) {
+	if Socket != "" {
+		return net.Listen("unix", Socket)
+	}
 	if e.opts.Net != nil {
 		return e.opts.Net.Listen(addr)
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/console"
+	"github.com/castor-mq/castor/internal/server/serverlog"
+	"github.com/castor-mq/castor/internal/server/service"
 )
 
 // Port is the default port of the console.
@@ -22,6 +24,7 @@ const Port = 8082
 
 // Run serves the web console.
 func Run(ctx context.Context, args []string) (err error) {
+	defer func() { err = service.Ended(err) }()
 	var cfg console.Config
 	fs := flag.NewFlagSet("castor console", flag.ContinueOnError)
 	names := fs.String("n", os.Getenv("NAMESRV_ADDR"), "name servers as host:port, separated by semicolons")
@@ -49,7 +52,9 @@ func Run(ctx context.Context, args []string) (err error) {
 		}
 		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
 	}
-	if cfg.Log, err = zap.NewProduction(); err != nil {
+	if log := serverlog.ForJournal(); log != nil {
+		cfg.Log = log.Named("console")
+	} else if cfg.Log, err = zap.NewProduction(); err != nil {
 		return err
 	}
 	return Serve(ctx, cfg, os.Getenv)
@@ -70,6 +75,7 @@ func Serve(ctx context.Context, cfg console.Config, getenv func(string) string) 
 	if s.RequiresLogin() && cfg.TLS == nil {
 		cfg.Log.Warn("passwords are not encrypted; use -cert and -key, or an HTTPS proxy")
 	}
-	fmt.Printf("The console is at %s\n", s.URL())
+	fmt.Printf("%sThe console is at %s\n", serverlog.InfoPrefix(os.Stdout), s.URL())
+	service.Started()
 	return s.Run(ctx)
 }

@@ -131,7 +131,7 @@ func (c *clusterFiles) instructions() string {
 			"New hosts only join a cluster. If none has run yet, repeat this command with -set addedHosts=\n")
 	}
 	abs, _ := filepath.Abs(dir) // The files were written, so there is a working directory.
-	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  export %s=%s\n  castor status\n",
+	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  export %s=%s\n  castor status -wait 2m\n",
 		cli.ProfileVariable, filepath.Join(abs, profileFile))
 	entries := c.options.hosts
 	if c.file.FloatingIP.IsValid() {

@@ -106,7 +106,7 @@ func serveBroker(ctx context.Context, d *daemon, cfg *conf.Broker, started func(
 			if cfg.NamesrvAddr != "" {
 				line += " and name server is " + cfg.NamesrvAddr
 			}
-			log.Announce(line)
+			d.announce(line)
 			started()
 		}
 		<-running.Done()

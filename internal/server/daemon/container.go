@@ -51,7 +51,7 @@ func serveContainer(ctx context.Context, d *daemon) error {
 	if err != nil {
 		return err
 	}
-	d.log.Announce("The broker container " + bootSuccess)
+	d.announce("The broker container " + bootSuccess)
 	return c.Run(ctx)
 }
 

@@ -26,7 +26,9 @@ import (
 	"github.com/castor-mq/castor/internal/server/host"
 	"github.com/castor-mq/castor/internal/server/pidfile"
 	"github.com/castor-mq/castor/internal/server/serverlog"
+	"github.com/castor-mq/castor/internal/server/service"
 	"github.com/castor-mq/castor/internal/server/supervisor"
+	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/internal/version"
 )
 
@@ -76,7 +78,8 @@ var servers = map[string]serveFunc{
 // Command returns the command that runs a kind of server.
 func Command(kind string) func(context.Context, []string) error {
 	return func(ctx context.Context, args []string) error {
-		return Run(ctx, kind, vfs.OS{}, clock.Real{}, args)
+		telemetry.Socket = os.Getenv(host.ProbeVariable)
+		return service.Ended(Run(ctx, kind, vfs.OS{}, clock.Real{}, args))
 	}
 }
 
@@ -123,6 +126,12 @@ func (d *daemon) kinds() []string {
 		return []string{"broker", "proxy"}
 	}
 	return []string{d.kind}
+}
+
+// announce tells scripts and the service manager that the server has started.
+func (d *daemon) announce(line string) {
+	d.log.Announce(line)
+	service.Started()
 }
 
 func (d *daemon) removePids() {

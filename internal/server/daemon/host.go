@@ -15,11 +15,13 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/server/host"
 	"github.com/castor-mq/castor/internal/server/serverlog"
+	"github.com/castor-mq/castor/internal/server/service"
 	"github.com/castor-mq/castor/internal/version"
 )
 
 // RunHost runs all parts of a host.
-func RunHost(ctx context.Context, args []string) error {
+func RunHost(ctx context.Context, args []string) (err error) {
+	defer func() { err = service.Ended(err) }()
 	fs := flag.NewFlagSet("castor server", flag.ContinueOnError)
 	path := fs.String("c", "", "the host's `file`; without it, a single server listens on loopback")
 	inContainer := fs.Bool("container", false, "in place of a file: serve the published ports of a container")

@@ -60,7 +60,7 @@ func serveProxy(ctx context.Context, d *daemon) error {
 	if err != nil {
 		return err
 	}
-	d.log.Announce(fmt.Sprintf("%s, address %s", ProxyBootLine, p.Addr()))
+	d.announce(fmt.Sprintf("%s, address %s", ProxyBootLine, p.Addr()))
 	return p.Run(ctx)
 }
 

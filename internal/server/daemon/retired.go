@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/server/service"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -36,6 +37,7 @@ func awaitRemoval(ctx context.Context, cfg *conf.Broker, reason error, log *zap.
 	}
 	defer endpoint.Close()
 	endpoint.Attach(telemetry.Source{Ready: func() error { return reason }})
+	service.Started()
 	log.Warn("this broker serves nothing, and waits to be removed", zap.Error(reason))
 	return endpoint.Run(ctx)
 }

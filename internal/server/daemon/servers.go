@@ -44,7 +44,7 @@ func serveNamesrv(ctx context.Context, d *daemon) error {
 		return namesrv.New(cfg, namesrv.Options{Log: log, Clock: d.clock, FS: vfs.OS{}, Guest: guest})
 	})
 	if addr != nil && (embedded == nil || startController(g, embedded, log, d.clock, guest)) {
-		d.log.Announce(fmt.Sprintf("The Name Server %s, address %s:%d", bootSuccess, cfg.BindAddress, addr.Port))
+		d.announce(fmt.Sprintf("The Name Server %s, address %s:%d", bootSuccess, cfg.BindAddress, addr.Port))
 	}
 	<-g.Context().Done()
 	return g.Stop()
@@ -60,7 +60,7 @@ func serveController(ctx context.Context, d *daemon) error {
 	}
 	g := lifecycle.New(ctx)
 	if startController(g, cfg, d.startLog(), d.clock, nil) {
-		d.log.Announce("The Controller Server " + bootSuccess)
+		d.announce("The Controller Server " + bootSuccess)
 	}
 	<-g.Context().Done()
 	return g.Stop()

@@ -12,6 +12,7 @@
 //	folder.go    the derived files in dataDir
 //	server.go    the order of start and stop
 //	process.go   running one part
+//	report.go    what the service manager is told
 //	quorum.go    following the quorum, and waiting for the broker group
 //	endpoint.go  /livez, /readyz and /metrics
 //	merge.go     joining the metrics of the parts (pure)

@@ -42,19 +42,26 @@ var (
 // Families lists the server's own metrics.
 func Families() []telemetry.Family { return []telemetry.Family{upFamily, restartsFamily} }
 
-// local reaches the parts. It uses no HTTP proxy, and spares them the compression.
-var local = &http.Client{Transport: &http.Transport{DisableCompression: true, ResponseHeaderTimeout: answerTimeout}}
+// socketClient returns the client of a part's socket. It spares the part the compression.
+func socketClient(name string) *http.Client {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", name) //nolint:forbidigo // This is no remoting.
+	}
+	return &http.Client{
+		Transport: &http.Transport{DialContext: dial, DisableCompression: true, ResponseHeaderTimeout: answerTimeout},
+	}
+}
 
 // get returns the body of a part's successful answer.
 func (p *part) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	if !p.running.Load() {
 		return nil, errors.New("not running")
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.probeAddr+path, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.name+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := local.Do(request)
+	answer, err := p.client.Do(request)
 	if err != nil {
 		return nil, errors.New("no answer")
 	}

@@ -1,9 +1,12 @@
 package host
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -19,10 +22,16 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/server/child"
+	"github.com/castor-mq/castor/internal/server/service"
 )
 
-// PartVariable holds the name of a part in the environment of its process, for its log.
-const PartVariable = "CASTOR_PART"
+// The variables of a part's process.
+const (
+	// PartVariable holds its name, for its log.
+	PartVariable = "CASTOR_PART"
+	// ProbeVariable holds the name of the Unix socket for its probes and metrics.
+	ProbeVariable = "CASTOR_PART_SOCKET"
+)
 
 const (
 	// The pause before a restart doubles from minPause to maxPause while a part runs for less than maxPause.
@@ -35,13 +44,17 @@ const (
 // part is one daemon of the host.
 type part struct {
 	name string
-	// probeAddr is where the part serves its probes, and its metrics if exports is set. The console has none.
-	probeAddr string
-	probePort int
-	exports   bool
+	// socket is where the part serves its probes, and its metrics if exports is set.
+	socket  string
+	client  *http.Client
+	exports bool
 
-	running  atomic.Bool
-	restarts atomic.Int64
+	running     atomic.Bool
+	serves      atomic.Bool           // The present process has said that it has started.
+	hasServed   atomic.Bool           // Any process has.
+	awaitsGroup atomic.Bool           // See awaitGroup.
+	failure     atomic.Pointer[error] // Why the last process has ended by itself.
+	restarts    atomic.Int64
 
 	mu sync.Mutex
 	// end stops the present process, which is then started again. It is nil before the first start.
@@ -57,8 +70,13 @@ func (p *part) restart() {
 	}
 }
 
-// keepRunning runs a part until ctx ends, and starts it again whenever it exits.
-func (s *Server) keepRunning(ctx context.Context, p *part) {
+// errMistake is in the error of a part that will not start until the operator acts.
+var errMistake = errors.New("cannot start")
+
+// keepRunning runs a part until ctx ends, and starts it again whenever it exits. It fails if a
+// mistake keeps the part from its first start. A later one does not end the host, whose other parts
+// the cluster may need just then.
+func (s *Server) keepRunning(ctx context.Context, p *part) error {
 	for pause := minPause; ctx.Err() == nil; {
 		run, end := context.WithCancel(ctx)
 		p.mu.Lock()
@@ -71,6 +89,10 @@ func (s *Server) keepRunning(ctx context.Context, p *part) {
 		if asked {
 			continue
 		}
+		if errors.Is(err, errMistake) && !p.hasServed.Load() {
+			return err
+		}
+		p.failure.Store(new(cmp.Or(err, errors.New("it has stopped"))))
 		if time.Since(began) > maxPause {
 			pause = minPause
 		}
@@ -79,17 +101,43 @@ func (s *Server) keepRunning(ctx context.Context, p *part) {
 		clock.Pause(ctx, pause)
 		pause = min(2*pause, maxPause)
 	}
+	return nil
 }
 
 // runOnce runs one process of a part. The end of ctx stops it.
 func (s *Server) runOnce(ctx context.Context, p *part) error {
 	args, err := s.arguments(p.name)
+	if err != nil && !service.Passes(err) {
+		return fmt.Errorf("the %s %w: %w", p.name, errMistake, err)
+	} else if err != nil {
+		return err
+	}
+	notices, err := service.Listen(func() {
+		p.hasServed.Store(true)
+		p.serves.Store(true)
+	})
 	if err != nil {
 		return err
 	}
+	err = s.execute(ctx, p, args, service.SocketVariable+"="+notices.Name)
+	cause := notices.Close()
+	p.serves.Store(false)
+	service.RemoveSocket(p.socket)
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
+	switch {
+	case !hasExited || cause == "":
+		return err
+	case exit.ExitCode() == service.MistakeCode:
+		return fmt.Errorf("the %s %w: %s", p.name, errMistake, cause)
+	}
+	return errors.New(cause)
+}
+
+// execute starts the process of a part with a further variable, and waits for its end.
+func (s *Server) execute(ctx context.Context, p *part, args []string, variable string) error {
 	cmd := exec.CommandContext(ctx, s.opts.Program, args...)
 	cmd.Args[0] = "castor"
-	cmd.Dir, cmd.Env = s.file.dir, append(os.Environ(), s.environment(p)...)
+	cmd.Dir, cmd.Env = s.file.dir, slices.Concat(os.Environ(), s.environment(p), []string{variable})
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, child.Attributes()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = stopTimeout + time.Duration(s.broker.PortKeeperMillis)*time.Millisecond
@@ -125,13 +173,11 @@ func (s *Server) arguments(name string) ([]string, error) {
 // environment returns the variables of a part. They hold what changes with each start, so that its file does not.
 func (s *Server) environment(p *part) []string {
 	env := []string{PartVariable + "=" + p.name, "CASTOR_RUN_DIR=off"}
-	switch port := strconv.Itoa(p.probePort); {
-	case p.name == Console:
+	if p.name == Console {
 		return append(env, cli.ProfileVariable+"="+s.file.profilePath(), "NAMESRV_ADDR=")
-	case p.exports:
-		return append(env, conf.Variable("metricsPromExporterHost")+"=127.0.0.1",
-			conf.Variable("metricsPromExporterPort")+"="+port)
-	default:
-		return append(env, conf.Variable("healthPort")+"="+port)
 	}
+	// These settings turn the part's endpoint on. They name the port of the server's own.
+	port := strconv.Itoa(s.file.MetricsPort)
+	return append(env, ProbeVariable+"="+p.socket,
+		conf.Variable("metricsPromExporterPort")+"="+port, conf.Variable("healthPort")+"="+port)
 }

@@ -152,6 +152,8 @@ func (s *Server) awaitGroup(ctx context.Context) {
 	}
 	what := "the broker's store is empty, so it waits until " + f.Hosts[0] + " has created the broker group"
 	s.log.Info(what)
+	s.part(Broker).awaitsGroup.Store(true)
+	defer s.part(Broker).awaitsGroup.Store(false)
 	s.poll(ctx, groupPoll, what, func(c *adminclient.Client) (bool, error) {
 		group, err := c.Replicas(ctx, cluster.SplitAddrs(f.controllers(s.knownHosts()...)), s.broker.BrokerName)
 		if err == nil && group.MasterEpoch == 0 {

@@ -20,7 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/server/freeport"
+	"github.com/castor-mq/castor/internal/server/service"
 )
 
 const (
@@ -52,8 +52,8 @@ type Server struct {
 	hosts    atomic.Pointer[[]string] // See knownHosts.
 }
 
-// Run serves until ctx ends, and then stops the parts in order. It fails only at its start, or when the cluster
-// has replaced this host.
+// Run serves until ctx ends, and then stops the parts in order. It fails only at its start, at
+// the first start of a part, or when the cluster has replaced this host.
 func Run(ctx context.Context, f *File, o Options) (err error) {
 	s := &Server{opts: o, log: o.Log, file: f}
 	if s.broker, err = load[conf.Broker](f, Broker); err != nil {
@@ -84,7 +84,7 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 	return errors.Join(s.runParts(ctx), reporting.Stop())
 }
 
-// prepare finds the mistakes with which a part would only be restarted again and again.
+// prepare finds the mistakes that it can explain better than a part would.
 func (s *Server) prepare() error {
 	f, hosts := s.file, s.file.learnedHosts()
 	s.hosts.Store(&hosts)
@@ -99,18 +99,11 @@ func (s *Server) prepare() error {
 		if err := f.checkPort(name); err != nil {
 			return err
 		}
-		p := &part{name: name, exports: strings.EqualFold(f.value(name, "metricsExporterType", "PROM"), "PROM")}
-		if s.parts = append(s.parts, p); name == Console {
-			continue
-		}
-		local := "127.0.0.1"
-		if !p.exports {
-			local = f.localHost(name)
-		}
-		if p.probePort, err = freeport.Range(local, 1); err != nil {
-			return err
-		}
-		p.probeAddr = net.JoinHostPort(local, strconv.Itoa(p.probePort))
+		socket := service.NewSocketName()
+		s.parts = append(s.parts, &part{
+			name: name, socket: socket, client: socketClient(socket),
+			exports: strings.EqualFold(f.value(name, "metricsExporterType", "PROM"), "PROM"),
+		})
 	}
 	return nil
 }
@@ -166,9 +159,16 @@ func (f *File) checkPort(name string) error {
 
 // runParts starts all parts, and after the end of ctx stops them. The broker needs the controller and the name server
 // to hand over, and the proxy needs the broker to finish its calls.
-func (s *Server) runParts(ctx context.Context) (replaced error) {
+func (s *Server) runParts(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
+	failures := make(chan error, len(s.parts)+1)
+	endWith := func(err error) {
+		if err != nil {
+			failures <- err
+			end()
+		}
+	}
 	var stops []func()
 	for _, stage := range [][]string{{Console, Proxy}, {Broker}, {Controller, Namesrv}} {
 		running, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -177,7 +177,7 @@ func (s *Server) runParts(ctx context.Context) (replaced error) {
 			if slices.Contains(stage, p.name) {
 				ended.Go(func() {
 					s.awaitTurn(running, p.name)
-					s.keepRunning(running, p)
+					endWith(s.keepRunning(running, p))
 				})
 			}
 		}
@@ -187,7 +187,10 @@ func (s *Server) runParts(ctx context.Context) (replaced error) {
 	var wasReady bool
 	watchers.Go(func() { wasReady = s.announce(ctx) })
 	if s.file.Replicated() {
-		watchers.Go(func() { replaced = s.followQuorum(ctx); end() })
+		watchers.Go(func() { endWith(s.followQuorum(ctx)) })
+	}
+	if service.Managed() {
+		watchers.Go(func() { s.report(ctx) })
 	}
 	<-ctx.Done()
 	s.stopping.Store(true)
@@ -198,7 +201,8 @@ func (s *Server) runParts(ctx context.Context) (replaced error) {
 	for _, stop := range stops {
 		stop()
 	}
-	return replaced
+	close(failures)
+	return <-failures
 }
 
 // awaitTurn delays the first start of a part until what it needs is there, which spares it failures and their pauses.

@@ -28,6 +28,7 @@ const (
 type Log struct {
 	*zap.Logger
 	json    bool
+	prefix  string // Of the lines of Announce.
 	console io.Writer
 	files   fileSet
 	toFile  zapcore.Core
@@ -46,9 +47,17 @@ func New(console io.Writer, level string, json bool) (*Log, error) {
 		encoder = zapcore.NewJSONEncoder(format)
 	}
 	output := zapcore.Lock(zapcore.AddSync(console))
-	l := &Log{json: json, console: output}
+	l := &Log{json: json, prefix: InfoPrefix(console), console: output}
+	consoleEncoder := encoder
+	if isJournal(console) {
+		if !json { // Programs read JSON, so it keeps its time.
+			format.TimeKey = zapcore.OmitKey
+			consoleEncoder = zapcore.NewConsoleEncoder(format)
+		}
+		consoleEncoder = journalEncoder{consoleEncoder}
+	}
 	l.toFile = zapcore.NewCore(encoder, zapcore.AddSync(io.MultiWriter(&diagnostics.Log, &l.files)), minimum)
-	core := zapcore.NewTee(zapcore.NewCore(encoder, output, minimum), l.toFile)
+	core := zapcore.NewTee(zapcore.NewCore(consoleEncoder, output, minimum), l.toFile)
 	// Sampling by message keeps a misbehaving peer from filling the disk.
 	core = zapcore.NewSamplerWithOptions(core, time.Second, 100, 1000)
 	l.Logger = zap.New(auditCore{core}, zap.WithCaller(json), zap.ErrorOutput(zapcore.AddSync(io.Discard)))
@@ -61,7 +70,7 @@ func (l *Log) Announce(line string) {
 	core := l.Core()
 	if !l.json {
 		core = l.toFile
-		defer func() { _, _ = fmt.Fprintln(l.console, line) }()
+		defer func() { _, _ = fmt.Fprintln(l.console, l.prefix+line) }()
 	}
 	_ = core.Write(zapcore.Entry{Time: time.Now(), Message: line}, nil)
 }
