@@ -66,6 +66,7 @@ nfpms:
       - {src: deploy/debian/rmq-proxy.json, dst: /etc/castor/rmq-proxy.json, type: config|noreplace}
       - {src: deploy/debian/castor-console.default, dst: /etc/default/castor-console, type: config|noreplace}
       - {src: docs, dst: /usr/share/doc/castor/docs, type: tree}
+      - {src: CHANGELOG.md, dst: /usr/share/doc/castor/CHANGELOG.md}
       - {src: LICENSE, dst: /usr/share/doc/castor/copyright}
       - {src: "out/release/{{ .Os }}_{{ .Arch }}/THIRD_PARTY_NOTICES", dst: /usr/share/doc/castor/THIRD_PARTY_NOTICES}
     scripts:

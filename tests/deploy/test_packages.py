@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.deploy.machine import run
 from tests.deploy.support import DIST, VERSION, DeploymentTest, publish_names, recipe
+from tests.lib import REPOSITORY
 
 # The offset and the bytes that identify the processor in an ELF or Mach-O file.
 SIGNATURES = {
@@ -64,6 +65,7 @@ class PackageTest(DeploymentTest):
             self.assertNotIn("castor", machine.sh("systemd-analyze verify /lib/systemd/system/castor-*.service"))
             for role in ("namesrv", "controller", "proxy", "console", "broker"):  # fail_over stops the last one.
                 command = self.start_unit(machine, f"castor-{role}.service")
+        self.check_package(machine)
         for shell, paths in COMPLETIONS.items():
             for path in paths:
                 machine.sh(f"castor completion {shell} | cmp - /usr/share/{path}")
@@ -80,8 +82,14 @@ class PackageTest(DeploymentTest):
         machine.as_root("dpkg -i /home/castor_*.deb; grep fileReservedTime=96 /etc/castor/broker.conf")
         machine.as_root("dpkg --purge castor; test ! -e /usr/bin/castor; test -d /var/lib/castor/store/commitlog")
 
+    def check_package(self, machine):
+        released = (REPOSITORY / "scripts/releases").read_text().split()[-2]
+        machine.sh(f"dpkg --compare-versions $(dpkg-query -W -f '${{Version}}' castor) ge {released}")
+        self.assertIn("CHANGELOG.md", machine.sh("dpkg --listfiles castor"))
+        machine.sh("systemd-analyze security --offline=true --threshold=29 /lib/systemd/system/castor*.service")
+
     def start_unit(self, machine, name):
-        unit = configparser.ConfigParser()
+        unit = configparser.ConfigParser(strict=False)
         unit.read_string(machine.sh(f"cat /etc/systemd/system/multi-user.target.wants/{name}"))
         machine.user, machine.workdir = unit["Service"]["User"], unit["Service"]["WorkingDirectory"]
         machine.env["HOME"] = machine.sh(f"getent passwd {machine.user}").split(":")[5]
