@@ -6,8 +6,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from tests.deploy.machine import run
-from tests.deploy.operator_site import ADDRESS, HERE, SiteTest, holds_address
+from tests.deploy.operator_site import ADDRESS, HERE, SITE, SiteTest
 from tests.lib import REPOSITORY, builds
 from tests.lib.checks import eventually, wait
 from tests.lib.drivers import Driver
@@ -38,8 +37,7 @@ class HostsUnderLoadTest(SiteTest):
             self.expect("echo probe | castor produce orders -n mq0:9876", "^")
         self.gather_on("mq0")
         with self.step("the loss of the master's host", has_targets=True):
-            run("ip", "link", "set", self.hosts["mq0"].link, "down")
-            self.hosts.pop("mq0").close()
+            self.lose("mq0")
         with self.step("its replacement"):
             self.follow("Replacing a host")
         self.expect("castor status", "(?s)mq3:9876.*all 3 replicas")
@@ -54,7 +52,7 @@ class HostsUnderLoadTest(SiteTest):
         for name, artifacts, port in (("Remoting", builds.CLIENT, 9876), ("Grpc", "client-java:5.2.0", 8081)):
             java, *rest = builds.java(self.home / name, name, HERE / f"{name}.java", HERE / "Load.java",
                                       artifacts=artifacts)
-            self.clients[name] = Driver(self.home / name, java, *options, *rest, f"{ADDRESS}:{port}")
+            self.clients[name] = Driver(self.home / name, SITE, "desk", java, *options, *rest, f"{ADDRESS}:{port}")
             self.addCleanup(self.clients[name].close)
         for client in self.clients.values():
             client("start")
@@ -68,13 +66,13 @@ class HostsUnderLoadTest(SiteTest):
     def gather_on(self, name: str) -> None:
         """Puts the master and the floating address on one host, which is the worst to lose."""
         self.expect("castor status", "all 3 replicas")
-        while not holds_address(self.hosts[name]):
+        while name not in self.holders():
             (holder,) = wait("one holder of the address", self.holders)
             others = [other for other in ("mq0", "mq1", "mq2") if other != name]
-            self.operate(f"ssh {next(o for o in others if o != holder)} systemctl stop keepalived; "
-                         f"ssh {holder} systemctl stop keepalived")
-            wait(f"the address on {name}", lambda: holds_address(self.hosts[name]))
-            self.operate("".join(f"ssh {other} systemctl restart keepalived;" for other in others))
+            self.operate(f"ssh {next(o for o in others if o != holder)} sudo systemctl stop keepalived; "
+                         f"ssh {holder} sudo systemctl stop keepalived")
+            wait(f"the address on {name}", lambda: name in self.holders())
+            self.operate("".join(f"ssh {other} sudo systemctl restart keepalived;" for other in others))
         # The master would follow by itself, but after a pause that the earlier steps have made long.
         self.expect(f"mqadmin electMaster -bn broker-a -b $(castor status | awk '$3 ~ /^{name}:10911/ {{ print $2 }}')"
                     f" || true; castor status", f"master +\\d+ +{name}:")
@@ -83,14 +81,14 @@ class HostsUnderLoadTest(SiteTest):
     @contextmanager
     def partitioned(self, name: str) -> Iterator[None]:
         """Cuts a host off from the others, also for keepalived. The clients still reach all."""
-        cut = self.hosts[name]
-        pairs = [pair for other in self.hosts.values() if other is not cut for pair in ((cut, other), (other, cut))]
-        for machine, peer in pairs:
-            machine.as_root(f"sysctl -w net.ipv4.conf.eth0.rp_filter=1; ip route add blackhole {peer.address}")
+        others = ", ".join(f"10.0.0.2{other[2:]}" for other in self.hosts if other != name)
+        self.on(name, f"""nft -f - <<<'table inet cut {{
+            chain in {{ type filter hook input priority -1; ip saddr {{ {others} }} drop; }}
+            chain out {{ type filter hook output priority -1; ip daddr {{ {others}, 224.0.0.18 }} drop; }}
+        }}'""")
         yield
         time.sleep(CALM_SECONDS)
-        for machine, peer in pairs:
-            machine.as_root(f"ip route delete blackhole {peer.address}")
+        self.on(name, "nft delete table inet cut")
         self.expect("castor status", "all 3 replicas")
         wait("one holder of the address", lambda: len(self.holders()) == 1)
 
