@@ -46,7 +46,7 @@ class HostsUnderLoadTest(SiteTest):
         self.assertEqual(self.missed_floors, [])
 
     def start_clients(self) -> None:
-        page = (REPOSITORY / "docs/deploy/hosts.md").read_text()
+        page = (REPOSITORY / "docs/develop/connecting.md").read_text()
         options = re.findall(r"-Dtls\.\S+", page.replace("=ca.pem", f"={self.home}/cluster/ca.pem"))
         self.clients: dict[str, Driver] = {}
         for name, artifacts, port in (("Remoting", builds.CLIENT, 9876), ("Grpc", "client-java:5.2.0", 8081)):
