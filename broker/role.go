@@ -9,6 +9,10 @@ import (
 	"github.com/castor-mq/castor/internal/auth/membership"
 )
 
+// Crowded reports whether clients have recently come faster than this broker could serve them. If it is
+// silent for a second, it is then more likely slow than hanging, and a successor would get the same load.
+func (b *Broker) Crowded() bool { return b.server.Crowded() }
+
 // Replaceable reports whether clients are better served by killing this broker than by waiting for
 // it when it hangs: it is a master whose replicas can continue alone, or it is the standby.
 func (b *Broker) Replaceable() bool {

@@ -219,7 +219,7 @@ func (b *Broker) createClusterServices() (err error) {
 		}
 	}
 	b.ha, err = ha.New(ha.Config{
-		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes,
+		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes, Crowded: b.server.Crowded,
 		HasWaitingReaders: func() bool { return b.polls.Len() > 0 },
 		Conf:              b.discovery.Config, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,

@@ -18,7 +18,8 @@ import (
 //     scheduler's queues.
 //   - A poller whose round has become long leaves the further connections to a few workers.
 //
-// Members of the cluster pass no gate.
+// Members of the cluster pass no gate. But Go gives no goroutine priority, so they can still be late by a
+// second. Server.Crowded tells the broker to ask for more patience meanwhile.
 
 const (
 	// maxServing is the number of goroutines that may serve the connections of clients at once.
@@ -26,6 +27,8 @@ const (
 	// stallTime is how long a gate may stand still before it lets its waiters pass. Its holders then wait
 	// for something other than a processor, such as a hanging disk, and tools must still get answers.
 	stallTime = time.Second
+	// A server is crowded for crowdedFor after a client has waited crowdedWait at a gate.
+	crowdedWait, crowdedFor = 200 * time.Millisecond, 10 * time.Second
 	// A round of a poller is long when it has had both longRoundTurns bursts and longRoundMs.
 	longRoundTurns, longRoundMs = 64, 20
 )
@@ -34,6 +37,30 @@ const (
 type gate struct {
 	places chan struct{}
 	exits  atomic.Int64
+	waits  waitMeter
+}
+
+// waitMeter remembers whether a client has recently waited long at a gate.
+type waitMeter struct {
+	crowdedUntil atomic.Pointer[time.Time]
+}
+
+// note records that a client has waited since a time.
+func (m *waitMeter) note(since time.Time) {
+	if now := time.Now(); now.Sub(since) >= crowdedWait {
+		m.crowdedUntil.Store(new(now.Add(crowdedFor)))
+	}
+}
+
+func (m *waitMeter) crowded() bool {
+	until := m.crowdedUntil.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
+// Crowded reports whether clients have recently come faster than the server could serve them. A gate
+// that stands still does not count, because a hanging disk is no reason for patience.
+func (s *Server) Crowded() bool {
+	return s.serving != nil && (s.serving.waits.crowded() || s.handshakes.waits.crowded())
 }
 
 func newGate(places int) *gate { return &gate{places: make(chan struct{}, places)} }
@@ -53,10 +80,11 @@ func (g *gate) enterWithin(patience time.Duration) bool {
 		return true
 	default:
 	}
-	timer := time.NewTimer(patience)
+	began, timer := time.Now(), time.NewTimer(patience)
 	defer timer.Stop()
 	select {
 	case g.places <- struct{}{}:
+		g.waits.note(began)
 		return true
 	case <-timer.C:
 		return false
@@ -76,6 +104,7 @@ func (g *gate) enter() bool {
 		if g.exits.Load() == exits {
 			return false
 		}
+		g.waits.note(time.Now().Add(-stallTime))
 	}
 }
 

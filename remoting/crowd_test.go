@@ -172,3 +172,28 @@ func TestAServerWithSharedBurstsFreesItsGates(t *testing.T) {
 	check.Equal(t, "bursts that have passed", srv.serving.exits.Load() > 1, true)
 	check.Equal(t, "places that are taken", len(srv.serving.places), 0)
 }
+
+func TestAServerIsCrowdedOnlyAfterALongWait(t *testing.T) {
+	for name, gateOf := range map[string]func(*Server) (enter func() bool, leave func()){
+		"serving":    func(s *Server) (func() bool, func()) { return s.serving.enter, s.serving.leave },
+		"handshakes": func(s *Server) (func() bool, func()) { return s.handshakes.enter, s.handshakes.leave },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &Server{handshakes: newHandshakeGate(1)}
+			s.serving = newGate(1)
+			enter, leave := gateOf(s)
+			crowdedAfter := func(wait time.Duration) bool {
+				time.AfterFunc(wait, leave)
+				check.Equal(t, name+": admitted", enter(), true)
+				return s.Crowded()
+			}
+			enter()
+			check.Equal(t, name+": after a short wait", crowdedAfter(crowdedWait-time.Millisecond), false)
+			check.Equal(t, name+": after a long wait", crowdedAfter(crowdedWait), true)
+			time.Sleep(crowdedFor)
+			check.Equal(t, name+": later", s.Crowded(), false)
+			check.Equal(t, name+": admitted by a gate that stands still", enter(), false)
+			check.Equal(t, name+": after that", s.Crowded(), false)
+		})
+	}
+}

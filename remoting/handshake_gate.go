@@ -23,8 +23,15 @@ var errHandshakesBusy = errors.New("too many clients wait for a TLS handshake")
 type handshakeGate struct {
 	mu   sync.Mutex
 	free int // Invariant: if free > 0, nobody waits.
-	// waiting holds a channel for each waiter, oldest first. Closing it passes a place to that waiter.
+	// waiting holds each *handshakeWaiter, oldest first.
 	waiting list.List
+
+	waits waitMeter
+}
+
+type handshakeWaiter struct {
+	since    time.Time
+	admitted chan struct{} // Closing it passes a place to the waiter.
 }
 
 func newHandshakeGate(places int) *handshakeGate { return &handshakeGate{free: places} }
@@ -38,7 +45,7 @@ func (g *handshakeGate) enter() bool {
 		return true
 	}
 	admitted := make(chan struct{})
-	waiter := g.waiting.PushBack(admitted)
+	waiter := g.waiting.PushBack(&handshakeWaiter{time.Now(), admitted})
 	g.mu.Unlock()
 
 	timer := time.NewTimer(maxHandshakeWait)
@@ -67,7 +74,8 @@ func (g *handshakeGate) leave() {
 		g.free++
 		return
 	}
-	close(g.waiting.Remove(newest).(chan struct{}))
+	g.waits.note(g.waiting.Front().Value.(*handshakeWaiter).since)
+	close(g.waiting.Remove(newest).(*handshakeWaiter).admitted)
 }
 
 // shakingConn is a connection whose TLS handshake holds a place at a gate while it computes the answer to

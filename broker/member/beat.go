@@ -9,8 +9,14 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// maxDeafness is how long a broker keeps up its heartbeats although it reads no answer to them.
-const maxDeafness = 10 * time.Second
+const (
+	// maxDeafness is how long a broker keeps up its heartbeats although it reads no answer to them.
+	maxDeafness = 10 * time.Second
+	// crowdedTimeout is the silence that an overloaded broker asks the controllers to bear. Any of its
+	// goroutines can be a second late, and its successor would get the same load. The end of its process
+	// is still noticed at once, by its connection.
+	crowdedTimeout = 5 * time.Second
+)
 
 // heartbeat is BROKER_HEARTBEAT.
 type heartbeat struct {
@@ -35,8 +41,15 @@ func (m *Member) heartbeat() *heartbeat {
 	return &heartbeat{header.BrokerHeartbeatRequest{
 		ClusterName: m.cfg.Cluster, BrokerAddr: m.cfg.Addr, BrokerName: m.cfg.Name, BrokerID: header.Some(m.ID()),
 		Epoch: header.Some(v.Epoch), MaxOffset: header.Some(v.MaxOffset), ConfirmOffset: header.Some(v.ConfirmOffset),
-		HeartbeatTimeoutMillis: header.Some(m.cfg.HeartbeatTimeout.Milliseconds()), ElectionPriority: header.Some(m.cfg.Priority()),
+		HeartbeatTimeoutMillis: header.Some(m.heartbeatTimeout().Milliseconds()), ElectionPriority: header.Some(m.cfg.Priority()),
 	}, v.Healthy && !m.promotionBlocked.Load(), m.Life(), m.reportAddress()}
+}
+
+func (m *Member) heartbeatTimeout() time.Duration {
+	if m.cfg.Crowded != nil && m.cfg.Crowded() {
+		return max(m.cfg.HeartbeatTimeout, crowdedTimeout)
+	}
+	return m.cfg.HeartbeatTimeout
 }
 
 // beat sends heartbeats to every controller, from the registration on.

@@ -53,3 +53,16 @@ func TestHeartbeatsDoNotWaitForLateAnswers(t *testing.T) {
 		check.NoError(t, served.Stop())
 	})
 }
+
+func TestACrowdedBrokerAsksForPatience(t *testing.T) {
+	s, crowded := newScripted(t), false
+	s.cfg.Crowded = func() bool { return crowded }
+	for _, c := range []struct {
+		crowded    bool
+		configured time.Duration
+		wantMs     int64
+	}{{false, time.Second, 1000}, {true, time.Second, 5000}, {true, time.Minute, 60_000}} {
+		crowded, s.cfg.HeartbeatTimeout = c.crowded, c.configured
+		check.Equal(t, "the timeout in the heartbeat", s.heartbeat().HeartbeatTimeoutMillis.V, c.wantMs)
+	}
+}

@@ -54,7 +54,9 @@ type Config struct {
 	Priority         func() int32  // brokerElectionPriority
 	HeartbeatPeriod  time.Duration // 0: 200 ms
 	HeartbeatTimeout time.Duration // controllerHeartBeatTimeoutMills: the silence after which the controllers take the broker for dead
-	AskPeriod        time.Duration // syncBrokerMetadataPeriod; above 1 s, or 0, it counts as 1 s
+	// Crowded, which may be nil, reports whether clients overload the broker. The timeout is then at least 5 s.
+	Crowded   func() bool
+	AskPeriod time.Duration // syncBrokerMetadataPeriod; above 1 s, or 0, it counts as 1 s
 	// Random draws from [0,1) and is safe for concurrent use. It spreads the retries of brokers that start together; nil: math/rand.
 	Random func() float64
 	// RaiseLevel durably records the group's format level before Member.Level reports it

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -104,6 +105,9 @@ func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Lo
 
 // Addr returns the address to which listenPort is bound.
 func (s *Server) Addr() *net.TCPAddr { return s.listeners[0].Addr() }
+
+// Crowded reports whether clients have recently come faster than the broker could serve them.
+func (s *Server) Crowded() bool { return slices.ContainsFunc(s.listeners, (*remoting.Server).Crowded) }
 
 // Configure applies the settings that can change at run time.
 func (s *Server) Configure(c *conf.Broker) {

@@ -74,6 +74,7 @@ func (c *Controlled) memberConfig() member.Config {
 		IdentityFile:     keys.StorePathBrokerIdentity,
 		Learner:          keys.AsyncLearner,
 		HeartbeatTimeout: millis(keys.ControllerHeartBeatTimeoutMills),
+		Crowded:          c.cfg.Crowded,
 		AskPeriod:        millis(keys.SyncBrokerMetadataPeriod),
 		Controllers: func() []string {
 			addrs, _ := conf.Addrs(c.cfg.Conf().ControllerAddr) // Validated when it was set.

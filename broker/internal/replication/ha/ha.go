@@ -121,6 +121,8 @@ type Config struct {
 	// SendTimes and HasWaitingReaders are those of replica.Config.
 	SendTimes         func() (sends int64, waited time.Duration)
 	HasWaitingReaders func() bool
+	// Crowded is that of member.Config.
+	Crowded func() bool
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.
 	Bootstrap func() error
 	Progress  Progress
