@@ -123,6 +123,7 @@ func TestBadArgumentsWriteNothing(t *testing.T) {
 		"a b profile": "cannot be the name", "a b c -address 10.0.0.9/24": "without a port or a mask",
 		"a -address 10.0.0.9": "three hosts", "a b 10.0.0.9 -address 10.0.0.9": "must not be one of them",
 		"a -set hosts=b": "any setting but", "a -set flushDiskTyp=x": "unknown setting",
+		"a -set retention=30d":   `did you mean "fileReservedTime"`,
 		"a -set flushDiskType=x": "want",
 		"a -cert x":              "both -cert and -key", "a -ca x": "-ca needs",
 		"a -cert x -key x -renew":      "leave -renew out",

@@ -2,6 +2,7 @@ package mqadmin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -106,6 +107,9 @@ func updateBrokerConfig(t *tool) error {
 	}
 	return forEach(func(b adminclient.Broker) error {
 		remark, err := t.client.UpdateBrokerConfig(t.ctx, b.Addr, t.opts.text("k"), t.opts.text("v"))
+		if err == nil {
+			err = t.checkSetting(b.Addr, t.client.BrokerConfig)
+		}
 		if err != nil {
 			return err
 		}
@@ -113,6 +117,21 @@ func updateBrokerConfig(t *tool) error {
 		t.printRemark(b.Addr, remark)
 		return nil
 	})
+}
+
+// checkSetting fails if nobody knows the key of -k, which a server has then ignored. The server may
+// be newer than this tool, so read asks for its settings.
+func (t *tool) checkSetting(addr string, read func(context.Context, string) (map[string]string, error)) error {
+	key := t.opts.text("k")
+	if cli.IsSetting(key) {
+		return nil
+	}
+	config, _ := read(t.ctx, addr) // Without them, only the tool's own list counts.
+	if _, listed := config[key]; listed {
+		return nil
+	}
+	return fmt.Errorf("nothing was changed: there is no setting %q%s",
+		key, cli.SettingHint(key, slices.Sorted(maps.Keys(config))))
 }
 
 // cleanup returns a command that sends a request without fields to each selected master.

@@ -108,7 +108,12 @@ func updateControllerConfig(t *tool) error {
 	}
 	err = adminclient.ForEach(controllers, func(addr string) error {
 		remark, err := t.client.UpdateControllerConfig(t.ctx, addr, key, value)
-		t.printRemark(addr, remark)
+		if err == nil {
+			err = t.checkSetting(addr, t.client.ControllerConfig)
+		}
+		if err == nil {
+			t.printRemark(addr, remark)
+		}
 		return err
 	})
 	return t.confirm(err, "update controller config success!%s\n%s : %s\n", javaList(controllers), key, value)

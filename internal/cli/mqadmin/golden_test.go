@@ -176,7 +176,7 @@ var goldenCases = []struct {
 		}}},
 	{"081-getBrokerConfig", "getBrokerConfig -b 127.0.0.1:40911", true,
 		responses{code.GetBrokerConfig: "GET_BROKER_CONFIG"}},
-	{"086-updateBrokerConfig", "updateBrokerConfig -b 127.0.0.1:40911 -k noSuchKey -v x", false,
+	{"086-updateBrokerConfig", "updateBrokerConfig -b 127.0.0.1:40911 -k brokerPermission -v 6", false,
 		responses{code.UpdateBrokerConfig: nil}},
 	{"087-brokerConsumeStats", "brokerConsumeStats -b 127.0.0.1:40911", true,
 		responses{code.GetBrokerConsumeStats: "GET_BROKER_CONSUME_STATS"}},

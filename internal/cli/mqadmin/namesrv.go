@@ -55,7 +55,12 @@ func updateNamesrvConfig(t *tool) error {
 	key, value := t.opts.text("k"), t.opts.text("v")
 	err := t.client.ForEachNameServer(func(addr string) error {
 		remark, err := t.client.UpdateNameServerConfig(t.ctx, addr, key, value)
-		t.printRemark(addr, remark)
+		if err == nil {
+			err = t.checkSetting(addr, t.client.NameServerConfig)
+		}
+		if err == nil {
+			t.printRemark(addr, remark)
+		}
 		return err
 	})
 	servers := javaList(t.client.NameServers)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -41,9 +42,11 @@ func consumerProgress(t *tool) error {
 		return err
 	}
 	if len(stats.OffsetTable) == 0 {
-		return &adminclient.ResponseError{
-			Code: code.ConsumerNotOnline, Remark: "the consumer group[" + group + "] has no offsets",
+		remark := "the consumer group[" + group + "] has no offsets"
+		if names, err := t.client.GroupNames(t.ctx); err == nil && !slices.Contains(names, group) {
+			remark += ", because it does not exist" + nearest.Hint(group, names)
 		}
+		return &adminclient.ResponseError{Code: code.ConsumerNotOnline, Remark: remark}
 	}
 	var owners map[body.MessageQueue]string
 	if t.opts.bool("s", false) {

@@ -178,7 +178,7 @@ func TestScopeOfCommandLines(t *testing.T) {
 		"updateTopic -c C -t T -o true":             "its keys would move",
 		"updateStaticTopic -c C -t T -qn 2":         refused,
 		"remappingStaticTopic -b a -t T":            refused,
-		"updateBrokerConfig -c C -k k -v v -a true": partly,
+		"updateBrokerConfig -c C -k deleteWhen -v 04 -a true": partly,
 	} {
 		answers := outage{report: member}.answers()
 		answers[code.GetAllSubscriptionGroupConfig] =

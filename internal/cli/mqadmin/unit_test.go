@@ -116,7 +116,7 @@ func TestJSONKey(t *testing.T) {
 
 // A failure on one broker does not keep the others from being updated.
 func TestPartialFailure(t *testing.T) {
-	out, _, err := runLine(t, "updateBrokerConfig -c DefaultCluster -a true -k a -v b",
+	out, _, err := runLine(t, "updateBrokerConfig -c DefaultCluster -a true -k deleteWhen -v 04",
 		responses{code.GetBrokerClusterInfo: clusters,
 			code.UpdateBrokerConfig: func(addr string, _ map[string]string) any {
 				if addr == master {

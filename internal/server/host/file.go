@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/cli"
@@ -159,7 +158,7 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 			names = append(names, name)
 		}
 		slices.Sort(names)
-		return p.Errorf("unknown setting%s", nearest.Hint(key, names))
+		return p.Errorf("unknown setting%s", cli.SettingHint(key, names))
 	case p.Key == "listenPort":
 		return p.Errorf("two parts have this setting; write namesrv.listenPort or broker.listenPort")
 	case len(parts) == 0:

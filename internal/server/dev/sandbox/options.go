@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
@@ -166,7 +166,7 @@ func splitKeys(given map[string]string) (broker, proxy map[string]string, _ erro
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		if !slices.Contains(names, key) {
 			return nil, nil, fmt.Errorf("neither a broker nor a proxy uses the setting %q%s",
-				key, nearest.Hint(key, names))
+				key, cli.SettingHint(key, names))
 		}
 	}
 	return broker, proxy, nil
