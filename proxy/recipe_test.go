@@ -50,8 +50,7 @@ func (s *site) protect() {
 	})
 
 	s.step("2. Create the other users and their ACLs, and let the applications sign.")
-	s.mqadmin(s.quote("createUser -c DefaultCluster -u shop --passwordFile -"))
-	s.mqadmin(s.quote("createAcl -c DefaultCluster -s User:shop -r 'Topic:orders*,Group:shop' -a Pub,Sub -d Allow"))
+	s.castor(s.quote("user create shop -password-file - -produce 'orders*' -consume 'orders*' -group shop"))
 	s.load.user.Store(new(login("shop")))
 	s.load.awaitProgress()
 
@@ -62,11 +61,11 @@ func (s *site) protect() {
 
 func (s *site) changeInnerUser() {
 	s.step("1. Create a second super user")
-	s.mqadmin(s.quote("createUser -c DefaultCluster -u inner2 --passwordFile FILE -t Super"))
+	s.castor(s.quote("user create inner2 -super -password-file FILE"))
 	s.roll("2. Put it into `"+innerKey+"` of all brokers and proxies, and restart them.",
 		keys{innerKey: `{"accessKey":"inner2","secretKey":"pw"}`})
 	s.step("3. Delete the old one")
-	s.mqadmin(s.quote("deleteUser -c DefaultCluster -u inner"))
+	s.castor(s.quote("user delete inner"))
 	time.Sleep(1500 * time.Millisecond) // A proxy reloads the users every second.
 	s.load.awaitProgress()
 	s.expectNoRefusalsLogged()
@@ -201,16 +200,16 @@ func (s *site) expectNoRefusalsLogged() {
 	}
 }
 
-// mqadmin runs a command line. Standard input and FILE hold the password.
-func (s *site) mqadmin(line string) {
+// castor runs a command line. Standard input and FILE hold the password.
+func (s *site) castor(line string) {
 	s.Helper()
 	dir := s.TempDir()
 	check.NoError(s.T, os.WriteFile(filepath.Join(dir, "FILE"), []byte("pw\n"), 0o600))
-	words := strings.Fields("admin " + strings.ReplaceAll(line, "'", "") + " -n " + s.cluster.Names)
+	words := strings.Fields(strings.ReplaceAll(line, "'", "") + " -n " + s.cluster.Names)
 	cmd := exec.CommandContext(s.Context(), testcluster.Binary(s.T), words...)
 	cmd.Dir, cmd.Stdin = dir, strings.NewReader("pw\n")
 	cmd.Env = []string{"HOME=" + dir, "ROCKETMQ_ACCESS_KEY=root", "ROCKETMQ_SECRET_KEY=pw"}
-	if out, err := cmd.CombinedOutput(); err != nil || strings.Count(string(out), "success") < len(groups) {
-		s.Fatalf("mqadmin %s: %v\n%s", line, err, out)
+	if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "take the change over") {
+		s.Fatalf("castor %s: %v\n%s", line, err, out)
 	}
 }

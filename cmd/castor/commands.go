@@ -3,12 +3,14 @@ package main
 import (
 	"context"
 	"os"
+	"slices"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/chaos"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/applycmd"
 	"github.com/castor-mq/castor/internal/cli/bench"
+	"github.com/castor-mq/castor/internal/cli/clustercmd"
 	"github.com/castor-mq/castor/internal/cli/consolecmd"
 	"github.com/castor-mq/castor/internal/cli/devcmd"
 	"github.com/castor-mq/castor/internal/cli/doctorcmd"
@@ -21,6 +23,17 @@ import (
 	"github.com/castor-mq/castor/internal/server/portkeeper"
 	"github.com/castor-mq/castor/internal/server/watchdog"
 )
+
+// sections groups the commands in the help text.
+var sections = []cli.Section{
+	{Title: "Daily work", Names: "status topic consumer user config history export apply"},
+	{Title: "Messages", Names: "produce consume find"},
+	{Title: "Hosts and broker groups", Names: "init host group mirror"},
+	{Title: "Backups and stores", Names: "backup restore store cold"},
+	{Title: "Finding faults and measuring", Names: "doctor bundle bench chaos"},
+	{Title: "Running servers", Names: "dev server console namesrv broker controller container proxy shutdown"},
+	{Title: "Other commands", Names: "admin completion scripts version"},
+}
 
 // serverCommands returns the commands that run servers.
 func serverCommands() []cli.Command {
@@ -64,7 +77,7 @@ func serverCommands() []cli.Command {
 // operatorCommands returns the commands that administer a cluster or a store.
 func operatorCommands() []cli.Command {
 	return []cli.Command{{
-		Name: "admin", Alias: "mqadmin", Brief: "administer brokers and name servers",
+		Name: "admin", Alias: "mqadmin", Brief: "run a command of Apache RocketMQ's tool",
 		OwnHelp: true, OwnSub: mqadmin.Commands,
 		Run: func(ctx context.Context, args []string) error {
 			return &cli.Exit{Code: mqadmin.Main(ctx, args, os.Stdout, os.Stderr)}
@@ -73,9 +86,11 @@ func operatorCommands() []cli.Command {
 		Name: "doctor", Brief: "check a store or a running broker and say what is wrong", Run: doctorcmd.Run,
 		Example: "castor doctor -b 127.0.0.1:10911\ncastor doctor -c broker.conf",
 	}, hostcmd.InitCommand(cli.OS()), {
-		Name: "host", Brief: "take a host out of service, or replace it", Sub: hostcmd.Commands(cli.OS()),
+		Name: "host", Brief: "list the hosts, take one out of service, or replace it",
+		Sub: slices.Insert(hostcmd.Commands(cli.OS()), 0, clustercmd.HostListCommand(cli.OS())),
 	}, {
-		Name: "group", Brief: "change the broker groups of a running cluster", Sub: groupcmd.Commands(cli.OS()),
+		Name: "group", Brief: "add, retire or rebalance broker groups; for consumer groups, see consumer",
+		Sub: groupcmd.Commands(cli.OS()),
 	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {
 		Name: "backup", Brief: "copy a running broker group's messages and state to a file", Run: runBackup,
 		Example: "castor backup -n 127.0.0.1:9876 -g broker-a -o broker-a.backup",

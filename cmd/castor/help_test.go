@@ -57,6 +57,47 @@ func TestTableOfCommandsIsSmall(t *testing.T) {
 	}
 }
 
+func TestEveryCommandIsInOneSection(t *testing.T) {
+	var listed, commands []string
+	for _, section := range sections {
+		listed = append(listed, strings.Fields(section.Names)...)
+	}
+	for _, c := range program().Sub {
+		if c.Brief != "" {
+			commands = append(commands, c.Name)
+		}
+	}
+	slices.Sort(listed)
+	if slices.Sort(commands); !slices.Equal(listed, commands) {
+		t.Errorf("the sections list %q, but the commands are %q", listed, commands)
+	}
+}
+
+// Only -n has the same meaning wherever it appears.
+func TestEveryFlagOfOneLetterHasALongName(t *testing.T) {
+	for _, path := range helpPaths(program()) {
+		if flags := program().Resolve(path).Flags(t.Context()); flags != nil {
+			flags.VisitAll(func(f *flag.Flag) {
+				if len(f.Name) == 1 && f.Name != "n" && !strings.HasPrefix(f.Usage, "short for") {
+					t.Errorf("%q: -%s needs cli.Long", path, f.Name)
+				}
+			})
+		}
+	}
+}
+
+func TestEveryCommandThatTakesNameServersGetsTheProfile(t *testing.T) {
+	usual := flag.NewFlagSet("", flag.ContinueOnError)
+	cli.NameServerFlag(usual)
+	for _, path := range helpPaths(program()) {
+		flags := program().Resolve(path).Flags(t.Context())
+		connects := flags != nil && flags.Lookup("n") != nil && flags.Lookup("n").Usage == usual.Lookup("n").Usage
+		if connects && !usesProfile(program(), path) {
+			t.Errorf("%q is not in profileUsers", path)
+		}
+	}
+}
+
 func flagsOf(t *testing.T, in cli.Invocation) *flag.FlagSet {
 	flags := in.Flags(t.Context())
 	if flags == nil {
@@ -71,6 +112,7 @@ func TestMistypedNamesGetASuggestion(t *testing.T) {
 		"mirror ofsets": `"offsets"?`, "cold lsit": `"list"?`, "shutdown brokr": `"broker"?`,
 		"completion zhs": `"zsh"?`, "consume T -folow": `"-follow"?`, "broker --log-levle x": `"-log-level"?`,
 		"backup -O x": `"-o"?`, "bench send --secnds 1": `"-seconds"?`, "store": "export, import",
+		"topicList": `"mqadmin topicList"?`,
 	} {
 		if exit, stdout, stderr := runCastor(t, strings.Fields(line)...); exit == 0 || stdout != "" ||
 			!strings.Contains(stderr, want) {
@@ -84,13 +126,16 @@ func TestCompletion(t *testing.T) {
 		return []string{string(kind) + "." + nameServers}
 	}
 	for line, want := range map[string]string{
-		"con": "controller container console consume consumer", "chaos": "chaos", "help sta": "status",
+		"con": "controller container console consume consumer config", "chaos": "chaos", "help sta": "status",
 		"group re": "retire rebalance", "mirror ": "status offsets", "mirror -to": "-to -to-cluster -topics",
 		"mirror offsets -re": "-rewind", "consume --f": "--f --follow --from", "consume -json ": "topic.",
 		"consume -n 'h1' T -group ": "group.h1", "group retire ": "brokername.", "shutdown na": "namesrv",
 		"broker -c ": "files", "bundle -o ": "files", "status -j": "-json", "version -": "-json",
 		"mqadmin topicR": "topicRoute", "admin help topicR": "topicRoute", "mqadmin TOPICROUTE --l": "--list",
 		"mqadmin deleteSubGroup -n=h2 -g ": "group.h2", "mqadmin deleteTopic -t T -c ": "cluster.",
+		"topic show ": "topic.", "consumer update ": "group.", "user delete ": "user.", "host drain ": "host.",
+		"user create x -produce ": "topic.", "config set a=1 fileRes": "fileReservedTime",
+		"config get fileRes": "fileReservedTime", "export -like ": "brokername.",
 		"mqadmin updateTopicList -f ": "files", `consume -n a|b topic.a\|`: "topic.a|b",
 	} {
 		candidates, ok := program().Complete(t.Context(), strings.Split(line, " "), lookup)

@@ -19,6 +19,8 @@ var notReading = []string{
 	"dev", "server", "namesrv", "broker", "controller", "container", "proxy", "console", "shutdown", "mirror",
 	"init", "host drain", "host resume", "host replace", "group add", "group retire", "group rebalance",
 	"apply", "mirror offsets", "store export", "store import", "store accept-loss",
+	"topic create", "topic update", "topic delete", "consumer create", "consumer update", "consumer delete",
+	"user create", "user update", "user delete", "config set",
 	"bundle", "backup", "completion", "scripts",
 }
 

@@ -26,7 +26,8 @@ func program() *cli.Command {
 		Sub: slices.Concat(
 			serverCommands(), clustercmd.Commands(cli.OS()), operatorCommands(), installationCommands(),
 		),
-		Example: "castor status -n 127.0.0.1:9876\necho hello | castor produce Orders -n 127.0.0.1:9876",
+		Sections: sections,
+		Example:  "castor status -n 127.0.0.1:9876\necho hello | castor produce Orders -n 127.0.0.1:9876",
 	}
 }
 
@@ -54,6 +55,7 @@ func main() {
 	exit := castor.Main(ctx, args, os.Stdout, os.Stderr)
 	stop()
 	if exit != 0 {
+		adviseSudo(castor, args)
 		os.Exit(exit)
 	}
 }

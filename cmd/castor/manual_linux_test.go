@@ -38,10 +38,11 @@ var recipes = []struct {
 		page: "docs/develop/pop.md", marker: "setConsumeMode", want: "POP",
 		before: "mqadmin updateSubGroup -c DefaultCluster -g Billing",
 	},
-	{
-		page: "docs/operate/topics.md", marker: "topicRoute", want: "readQueueNums=16, writeQueueNums=16",
-		before: "sleep() { :; }", after: "unset -f sleep",
-	},
+	{page: "docs/operate/topics.md", marker: "create Payments", want: "Deleted the topic Payments"},
+	{page: "docs/operate/topics.md", marker: "-queues 16", want: "16           16"},
+	{page: "docs/operate/command-line.md", marker: "accounting", want: "master"},
+	{page: "docs/operate/settings.md", marker: "config set", want: "-> 720 h"},
+	{page: "docs/operate/settings.md", marker: "config get", want: "720"},
 	{page: "docs/operate/command-line.md", marker: "greeting-1", want: "first\nsecond\n"},
 	{
 		page: "docs/operate/command-line.md", marker: "GreetingsCopy", want: "second",
@@ -49,8 +50,8 @@ var recipes = []struct {
 	},
 	{page: "docs/operate/command-line.md", marker: "castor bundle", after: "tar tf support.tar.gz", want: "log.txt"},
 	{
-		page: "docs/develop/sending.md", marker: "dedup.window", want: "readQueueNums=2, writeQueueNums=2",
-		before: "mqadmin updateTopic -c DefaultCluster -t orders -r 2 -w 2 >/dev/null",
+		page: "docs/develop/sending.md", marker: "dedup.window", want: "dedup.window.seconds=60",
+		before: "castor topic create orders -queues 2", after: "castor topic show orders",
 	},
 	{
 		page: "docs/operate/apply.md", marker: "cat >", want: "needs no change",

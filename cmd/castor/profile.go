@@ -12,12 +12,27 @@ import (
 // settings of their own, so they get no profile.
 var profileUsers = []string{
 	"status", "find", "history", "produce", "consume", "bundle", "admin", "doctor", "group", "host", "export", "apply",
-	"backup", "bench", "console",
+	"backup", "bench", "console", "topic", "consumer", "user", "config",
+}
+
+func usesProfile(castor *cli.Command, args []string) bool {
+	in := castor.Resolve(args)
+	return len(in.Path) > 1 && slices.Contains(profileUsers, in.Path[1])
+}
+
+// adviseSudo follows a command that has failed.
+func adviseSudo(castor *cli.Command, args []string) {
+	if !usesProfile(castor, args) {
+		return
+	}
+	if advice := cli.SudoAdvice(os.Getenv, os.Open); advice != "" {
+		fmt.Fprintln(os.Stderr, advice)
+	}
 }
 
 // applyProfile sets the variables of the tools' profile, if the command line needs them.
 func applyProfile(castor *cli.Command, args []string) error {
-	if in := castor.Resolve(args); len(in.Path) < 2 || !slices.Contains(profileUsers, in.Path[1]) {
+	if !usesProfile(castor, args) {
 		return nil
 	}
 	variables, doubts, err := cli.Profile(os.Getenv, args)

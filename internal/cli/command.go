@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/cluster"
 )
 
 // Command is a program, a command or a subcommand.
@@ -28,6 +29,8 @@ type Command struct {
 	Details  string // Paragraphs of the help text.
 	Example  string // Lines for a shell.
 	Sub      []Command
+	// Sections groups Sub in the help text. Without it, they are one list.
+	Sections []Section
 	// Optional says that the command also runs without a subcommand.
 	Optional bool
 	// Run gets the words after Name. If it is nil, the parent's Run gets Name too.
@@ -37,8 +40,15 @@ type Command struct {
 	Options []Option
 	// OwnHelp says that Run also handles the help and the errors of the subcommands.
 	OwnHelp bool
-	// OwnSub lists those subcommands. Only the completion calls it, since servers build the table too.
+	// OwnSub lists those subcommands. It is called only when they are needed, since servers build
+	// the table too.
 	OwnSub func() []Command
+}
+
+// Section is a part of a list of commands.
+type Section struct {
+	Title string
+	Names string // Separated by blanks.
 }
 
 // Exit is an error that sets the exit code. If Err is nil, the cause has been printed.
@@ -118,7 +128,7 @@ func (c *Command) Main(ctx context.Context, args []string, stdout, stderr io.Wri
 	}
 	if exit.Err != nil {
 		name := strings.Join(in.Path[:min(len(in.Path), 2)], " ")
-		_, _ = fmt.Fprintf(stderr, "%s: %s\n", name, EscapeControls(err.Error()))
+		_, _ = fmt.Fprintf(stderr, "%s: %s\n", name, EscapeControls(cluster.WithoutCodes(err.Error())))
 	}
 	return exit.Code
 }
@@ -133,7 +143,7 @@ func (in Invocation) start(ctx context.Context) error {
 	case in.OwnHelp || len(in.Sub) == 0:
 	case first != "" && first[0] != '-':
 		return &Exit{usageCode, fmt.Errorf("there is no command %q%s; %s -h lists them",
-			first, nearest.Hint(first, in.subNames()), name)}
+			first, in.commandHint(first), name)}
 	case in.Optional:
 	case slices.ContainsFunc(in.Args, isHelp) || len(in.Args) == 0 && len(in.Path) == 1:
 		return &Help{}
@@ -172,14 +182,7 @@ func (in Invocation) printHelp(w io.Writer, flags *flag.FlagSet) {
 		fmt.Fprintf(&b, "\n%s\n", in.Details)
 	}
 	if len(in.Sub) > 0 {
-		b.WriteString("\nCommands:\n")
-		for _, s := range in.listed() {
-			also := ""
-			if s.Alias != "" {
-				also = " (also as " + s.Alias + ")"
-			}
-			fmt.Fprintf(&b, "  %-10s %s%s\n", s.Name, s.Brief, also)
-		}
+		in.printCommands(&b)
 		fmt.Fprintf(&b, "\n%s COMMAND -h describes a command.\n", name)
 	}
 	if len(optionsOf(flags)) > 0 {
@@ -193,4 +196,33 @@ func (in Invocation) printHelp(w io.Writer, flags *flag.FlagSet) {
 	}
 	fmt.Fprintf(&b, "\nExample:\n  %s\n", strings.ReplaceAll(example, "\n", "\n  "))
 	_, _ = io.WriteString(w, b.String())
+}
+
+func (c *Command) printCommands(b *strings.Builder) {
+	sections := c.Sections
+	if sections == nil {
+		sections = []Section{{"Commands", strings.Join(c.subNames(), " ")}}
+	}
+	for _, section := range sections {
+		fmt.Fprintf(b, "\n%s:\n", section.Title)
+		for name := range strings.FieldsSeq(section.Names) {
+			s, also := c.Resolve([]string{name}), ""
+			if s.Alias != "" {
+				also = " (also as " + s.Alias + ")"
+			}
+			fmt.Fprintf(b, "  %-10s %s%s\n", s.Name, s.Brief, also)
+		}
+	}
+}
+
+// commandHint suggests a subcommand in place of an unknown one, or the tool that has a command of
+// that name.
+func (c *Command) commandHint(word string) string {
+	for _, s := range c.Sub {
+		isWord := func(own Command) bool { return strings.EqualFold(own.Name, word) }
+		if s.OwnSub != nil && slices.ContainsFunc(s.OwnSub(), isWord) {
+			return fmt.Sprintf(" (did you mean %q?)", s.Alias+" "+word)
+		}
+	}
+	return nearest.Hint(word, c.subNames())
 }

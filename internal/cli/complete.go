@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -28,6 +29,10 @@ const (
 	Group      Kind = "group"
 	BrokerName Kind = "brokername"
 	Cluster    Kind = "cluster"
+	User       Kind = "user"
+	Host       Kind = "host"
+	// SettingName is completed without the cluster.
+	SettingName Kind = "setting"
 )
 
 // Option describes a flag for the completion.
@@ -74,7 +79,11 @@ func (c *Command) Complete(ctx context.Context, words []string, lookup Lookup) (
 	at := locate(options, in.Args)
 	var all []Candidate
 	kind := Kind("")
-	switch operands := strings.Fields(strings.ToLower(in.Operands)); {
+	operands := strings.Fields(strings.ToLower(in.Operands))
+	if strings.HasSuffix(in.Operands, "...") {
+		at.operands = min(at.operands, len(operands)-1)
+	}
+	switch {
 	case at.pending != nil:
 		kind = at.pending.Kind
 	case strings.HasPrefix(words[last], "-") || len(in.Sub) == 0 && at.operands >= len(operands):
@@ -93,9 +102,14 @@ func (c *Command) Complete(ctx context.Context, words []string, lookup Lookup) (
 			all = append(all, Candidate{Word: word})
 		}
 	case at.operands < len(operands):
-		kind = Kind(operands[at.operands])
+		name, _, _ := strings.Cut(strings.Trim(operands[at.operands], "[]."), "=")
+		kind = Kind(name)
 	}
-	if slices.Contains([]Kind{Topic, Group, BrokerName, Cluster}, kind) {
+	if kind == SettingName {
+		for _, k := range conf.Keys(&conf.Broker{}) {
+			all = append(all, Candidate{Word: k.Name})
+		}
+	} else if slices.Contains([]Kind{Topic, Group, BrokerName, Cluster, User, Host}, kind) {
 		all = offerNames(lookup(ctx, at.nameServers, kind), words[last])
 	} else if at.pending != nil {
 		return nil, false
@@ -182,7 +196,13 @@ func (e Env) LookUp(ctx context.Context, nameServers string, kind Kind) (names [
 	brokers, _ := client.Brokers(ctx, "")
 	var mu sync.Mutex
 	cluster.Parallel(adminclient.WithoutStandbys(brokers), func(_ int, b adminclient.Broker) {
-		found := map[Kind][]string{BrokerName: {b.Name}, Cluster: {b.Cluster}}[kind]
+		found := map[Kind][]string{BrokerName: {b.Name}, Cluster: {b.Cluster}, Host: {adminclient.HostOf(b.Addr)}}[kind]
+		if kind == User && b.ID == 0 {
+			users, _ := client.Users(ctx, b.Addr, "")
+			for _, u := range users {
+				found = append(found, u.Username)
+			}
+		}
 		if kind == Group && b.ID == 0 {
 			if groups, err := client.Groups(ctx, b.Addr); err == nil {
 				found = slices.Collect(maps.Keys(groups.SubscriptionGroupTable))

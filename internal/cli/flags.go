@@ -76,6 +76,14 @@ func Short(fs *flag.FlagSet, short, long string) {
 	fs.Var(fs.Lookup(long).Value, short, shortPrefix+long)
 }
 
+// Long gives a flag of one letter a name that has the same meaning in every command. The letters do
+// not.
+func Long(fs *flag.FlagSet, short, long string) {
+	f := fs.Lookup(short)
+	fs.Var(f.Value, long, f.Usage)
+	f.Usage = shortPrefix + long
+}
+
 const shortPrefix = "short for -"
 
 // IsSwitch reports whether a flag takes no value.

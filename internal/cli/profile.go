@@ -2,7 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net"
 	"os"
@@ -92,9 +94,29 @@ func findProfile(home string) string {
 	return ""
 }
 
+// SudoAdvice returns what to tell the user of a failed command who has no profile and no
+// credentials, but would have this host's profile with sudo. Otherwise it returns "". open is
+// os.Open.
+func SudoAdvice(getenv func(string) string, open func(string) (*os.File, error)) string {
+	hasOwnSettings := getenv(ProfileVariable)+getenv("ROCKETMQ_ACCESS_KEY") != "" || findProfile(getenv("HOME")) != ""
+	if hasOwnSettings {
+		return ""
+	}
+	path := filepath.Join(PackageDataDir, "profile")
+	file, err := open(path)
+	if err == nil {
+		_ = file.Close()
+	}
+	if !errors.Is(err, fs.ErrPermission) {
+		return ""
+	}
+	return fmt.Sprintf("You may not read %s, which leads the tools to this host's cluster. Run the command with sudo.",
+		path)
+}
+
 // leadsElsewhere reports whether a command may be meant for another cluster than that of a profile's variables.
 func leadsElsewhere(variables map[string]string, getenv func(string) string, args []string) bool {
-	if len(args) > 0 && (args[0] == "backup" || args[0] == "doctor") && len(flagValues(args, "c")) > 0 {
+	if len(args) > 0 && (args[0] == "backup" || args[0] == "doctor") && len(flagValues(args, "c", "config")) > 0 {
 		return true // The variables would override that file of a broker.
 	}
 	own, named := cluster.SplitAddrs(variables["NAMESRV_ADDR"]), namedServers(getenv, args)
@@ -105,7 +127,8 @@ func leadsElsewhere(variables map[string]string, getenv func(string) string, arg
 	if value("enable") == "true" && value("client.authServer") == "true" && value("client.trustCertPath") != "" {
 		return false // The handshake with a stranger fails before a request is sent.
 	}
-	return slices.ContainsFunc(flagValues(args, "b", "brokerAddr", "a", "controllerAddress"), func(addr string) bool {
+	servers := flagValues(args, "b", "brokerAddr", "address", "a", "controllerAddress")
+	return slices.ContainsFunc(servers, func(addr string) bool {
 		host, _, err := net.SplitHostPort(addr) // Some commands have these flags for other values.
 		return err == nil && !slices.ContainsFunc(own, func(server string) bool {
 			return strings.HasPrefix(server, net.JoinHostPort(host, ""))

@@ -33,6 +33,8 @@ func TestProfile(t *testing.T) {
 		{"", "admin topicList -c DefaultCluster", all},
 		{"", "backup -c broker.conf", ""},
 		{"", "doctor -c=broker.conf", ""},
+		{"", "backup -config broker.conf", ""},
+		{"", "doctor -address other:2", ""},
 		{"NAMESRV_ADDR=other:1", "status", ""},
 		{"JAVA_OPT=-Drocketmq.namesrv.addr=other:1", "status", ""},
 		{"CASTOR_PROFILE=off", "status", ""},
@@ -99,5 +101,24 @@ func TestProfileSaysThatItOverridesAnAddressServer(t *testing.T) {
 		_, doubts, err := Profile(func(name string) string { return env[name] }, strings.Fields(args))
 		check.NoError(t, err)
 		check.Equal(t, "a warning for "+args, strings.Contains(fmt.Sprint(doubts), "address server other:8080"), want)
+	}
+}
+
+func TestSudoIsAdvisedOnlyIfItWouldBringAProfile(t *testing.T) {
+	if findProfile("") != "" {
+		t.Skip("this machine has the profile of the package")
+	}
+	for _, c := range []struct {
+		variable string
+		err      error
+		want     bool
+	}{
+		{"", os.ErrPermission, true}, {"", os.ErrNotExist, false},
+		{ProfileVariable, os.ErrPermission, false}, {"ROCKETMQ_ACCESS_KEY", os.ErrPermission, false},
+	} {
+		env := map[string]string{c.variable: "x"}
+		advice := SudoAdvice(func(name string) string { return env[name] },
+			func(string) (*os.File, error) { return nil, c.err })
+		check.Equal(t, fmt.Sprint(c), strings.Contains(advice, "sudo"), c.want)
 	}
 }

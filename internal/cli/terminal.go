@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/cluster"
 )
 
 // Env is the environment of a command.
@@ -25,9 +26,9 @@ type Env struct {
 // OS returns the environment of this process.
 func OS() Env { return Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr} }
 
-// Notef writes a line to standard error.
+// Notef writes a line to standard error, with words in place of response codes.
 func (e Env) Notef(format string, args ...any) {
-	_, _ = fmt.Fprintln(e.Stderr, EscapeControls(fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprintln(e.Stderr, EscapeControls(cluster.WithoutCodes(fmt.Sprintf(format, args...))))
 }
 
 // control calls f with the descriptor of a stream, if it is a file. Unlike Fd, it leaves its mode.

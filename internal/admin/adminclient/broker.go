@@ -3,7 +3,9 @@ package adminclient
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,7 +54,15 @@ func (c *Client) BrokerConfig(ctx context.Context, addr string) (map[string]stri
 
 // UpdateBrokerConfig sets a configuration key and returns the broker's remark, if any.
 func (c *Client) UpdateBrokerConfig(ctx context.Context, addr, key, value string) (string, error) {
-	req := request{Code: code.UpdateBrokerConfig, Body: conf.AppendProperty(nil, key, value)}
+	return c.UpdateBrokerSettings(ctx, addr, map[string]string{key: value})
+}
+
+// UpdateBrokerSettings is UpdateBrokerConfig for several keys, of which Castor takes all or none.
+func (c *Client) UpdateBrokerSettings(ctx context.Context, addr string, values map[string]string) (string, error) {
+	req := request{Code: code.UpdateBrokerConfig}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		req.Body = conf.AppendProperty(req.Body, key, values[key])
+	}
 	return decodeRemark(c.Call(ctx, addr, req))
 }
 

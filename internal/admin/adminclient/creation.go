@@ -6,8 +6,33 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
+
+// NewTopic returns a topic with the defaults of mqadmin updateTopic, for one broker group.
+func NewTopic(name string) body.TopicConfig {
+	const queues = 8
+	return body.TopicConfig{
+		TopicName: name, ReadQueueNums: queues, WriteQueueNums: queues, Perm: rocketmq.PermReadWrite,
+		TopicFilterType: "SINGLE_TAG",
+	}
+}
+
+// FirstOffsets returns the queues that a change of a topic opens on this broker group, and in which
+// a subscription has no offset. Most consumers would start at their end, and miss what is sent
+// before they find them.
+func (s *Settings) FirstOffsets(sub Subscription, want body.TopicConfig) (offsets []FirstOffset) {
+	have, _ := s.Topic(sub.Topic)
+	for id := range want.ReadQueueNums {
+		becomesWritable := id >= have.WriteQueueNums && id < want.WriteQueueNums
+		opens := id >= have.ReadQueueNums || becomesWritable
+		if _, has := s.Offsets[sub][id]; opens && !has {
+			offsets = append(offsets, FirstOffset{Subscription: sub, QueueID: id})
+		}
+	}
+	return offsets
+}
 
 // Placeholder returns a topic without queues and permission. A tool that creates a topic on several
 // broker groups first gives each of them this, so that after an interruption it can tell where the

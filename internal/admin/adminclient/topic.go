@@ -146,11 +146,17 @@ func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) err
 	for _, cluster := range Clusters(r.Brokers) {
 		h := &header.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}
 		if err := c.broadcast(ctx, request{Code: code.DeleteTopicInNamesrv, Header: h}); err != nil {
-			return err
+			return &RouteError{err}
 		}
 	}
 	return c.DeleteKV(ctx, OrderNamespace, topic)
 }
+
+// RouteError means that the brokers have deleted a topic, but a name server could not be told.
+type RouteError struct{ Err error }
+
+func (e *RouteError) Error() string { return e.Err.Error() }
+func (e *RouteError) Unwrap() error { return e.Err }
 
 // inCluster marks a deletion as one for every broker group.
 func inCluster(h header.Appender) header.Appender {

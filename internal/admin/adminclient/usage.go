@@ -15,11 +15,13 @@ import (
 // ErrNoUsage is the error for a broker that cannot tell what its topics hold.
 var ErrNoUsage = errors.New("it is Apache RocketMQ or an older Castor, and does not tell the sizes of topics")
 
-// TopicUsage sums by topic the messages, the estimated size and the rate that some brokers report, of which
-// each group must have only one. topic is a name or usage.All. It sends one request to each broker, and returns
-// only topics that the user may see. If a broker fails, it returns the sums of the others with the error.
+// TopicUsage sums by topic the messages, the estimated size and the rate that some brokers report,
+// of which each group must have only one. topic is a name or usage.All. It sends one request to
+// each broker, and returns only topics that the user may see. If a broker fails, it returns the
+// sums of the others with the error.
 func (c *Client) TopicUsage(ctx context.Context, brokers []Broker, topic string) (map[string]usage.Topic, error) {
-	req := request{Code: code.ListOwnTopics, Header: rocketmq.WithFields(nil, usage.Field, topic), Timeout: statsTimeout}
+	h := rocketmq.WithFields(nil, usage.Field, topic)
+	req := request{Code: code.ListOwnTopics, Header: h, Timeout: statsTimeout}
 	parts, failures := make([]map[string]usage.Topic, len(brokers)), make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) {
 		reply, err := c.Call(ctx, b.Addr, req)

@@ -42,8 +42,8 @@ const (
 // Host describes the servers whose addresses have one host name or IP.
 type Host struct {
 	Name string `json:"name"`
-	// Health is HealthUp only if every part is up. It is HealthDown if a part is down and none is known
-	// to run.
+	// Health is HealthUp only if every part is up. It is HealthDown if a part is down and none is
+	// known to run.
 	Health Health `json:"health"`
 	// Role is RoleMaster if a broker of the host is a master, else RoleReplica if one is a replica.
 	Role string `json:"role,omitempty"`
@@ -213,8 +213,8 @@ func (s *survey) addDepartedBrokers(set hostSet) {
 	}
 }
 
-// addNameServers must follow the brokers and the controllers. The tool may know a name server under a
-// second address, such as the floating IP, which is no host of its own.
+// addNameServers must follow the brokers and the controllers. The tool may know a name server under
+// a second address, such as the floating IP, which is no host of its own.
 func (s *survey) addNameServers(set hostSet) {
 	hasOtherParts := map[string]bool{}
 	for name := range set {

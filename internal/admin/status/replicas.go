@@ -73,7 +73,8 @@ func (b *brokerReport) leads(set *body.ReplicasInfo) bool {
 // refuses reports whether the broker runs, but does not show its state to this user.
 func (b *brokerReport) refuses() bool { return isRefusal(b.err) }
 
-// isRefusal reports whether an error comes from a running server that does not accept this tool or user.
+// isRefusal reports whether an error comes from a running server that does not accept this tool or
+// user.
 func isRefusal(err error) bool {
 	return adminclient.Code(err) == code.NoPermission || cluster.Advice(err) != ""
 }

@@ -55,7 +55,8 @@ type Status struct {
 	DrainedHosts []string `json:"drainedHosts,omitempty"`
 	// Refused means that the tool's settings keep it from a running server. The first problem names them.
 	Refused bool `json:"refused,omitempty"`
-	// Hosts has the same servers by host, sorted by name. With Options.WithoutAlerts it lacks the proxies.
+	// Hosts has the same servers by host, sorted by name. With Options.WithoutAlerts it lacks the
+	// proxies.
 	Hosts []Host `json:"-"`
 
 	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.

@@ -303,7 +303,7 @@ func errorText(err error) string {
 		return ""
 	}
 	if cluster.Advice(err) != "" {
-		return "the settings of this tool keep it out"
+		return "it runs, but does not accept the TLS settings, user or cluster secret of this tool"
 	}
 	return firstLine(err.Error())
 }

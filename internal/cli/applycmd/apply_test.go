@@ -89,7 +89,7 @@ func TestApplyAsksAndCanBeRepeated(t *testing.T) {
 		f.apply(sample, "-prune", unchanged)
 
 		check.NoError(t, f.client.PutGroup(t.Context(), f.brokers["a"].Addr, new(defaultGroup("castor-mirror-X-T"))))
-		check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["a"].Addr, new(newTopic("%DLQ%billing"))))
+		check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["a"].Addr, new(adminclient.NewTopic("%DLQ%billing"))))
 		check.Equal(t, "the export", f.export(), sampleExport)
 		check.Equal(t, "the output with -o", f.export("-o", path), "")
 		check.Equal(t, "the file", string(check.Must(os.ReadFile(path))), sampleExport)
@@ -314,9 +314,11 @@ func TestExportNamesDisagreements(t *testing.T) {
 			config:   map[string]string{"autoCreateSubscriptionGroup": "true"},
 		}
 	}
-	fifo, orderly := newTopic("T"), defaultGroup("g")
+	fifo, orderly := adminclient.NewTopic("T"), defaultGroup("g")
 	fifo.Attributes, orderly.ConsumeMessageOrderly = map[string]string{"message.type": "FIFO"}, true
-	a := map[adminclient.Key]any{adminclient.TopicKey("T"): newTopic("T"), groupKey("met"): defaultGroup("met")}
+	a := map[adminclient.Key]any{
+		adminclient.TopicKey("T"): adminclient.NewTopic("T"), groupKey("met"): defaultGroup("met"),
+	}
 	s := &survey{groups: []*brokerGroup{group("a", a), group("b", map[adminclient.Key]any{})}}
 	d, _, err := export(s, "")
 	check.NoError(t, err)
@@ -339,7 +341,7 @@ func TestHeldTopicAndRetiringGroupKeepTheirQueues(t *testing.T) {
 	group := func(name string, retiring bool) *brokerGroup {
 		return &brokerGroup{retiring: retiring, noQuotas: true, Settings: &adminclient.Settings{
 			Broker: adminclient.Broker{Name: name},
-			Values: map[adminclient.Key]any{adminclient.TopicKey("H"): newTopic("H")},
+			Values: map[adminclient.Key]any{adminclient.TopicKey("H"): adminclient.NewTopic("H")},
 		}}
 	}
 	s := &survey{groups: []*brokerGroup{group("a", false), group("b", true)}, holds: map[string]string{"H": "add c"}}
@@ -388,7 +390,7 @@ func TestRetriesOfAnotherGroupAreNeitherTakenNorPruned(t *testing.T) {
 		f := start(t, nil)
 		const retries, owner = "%RETRY%shop_Orders", "topics: {Orders: }\nconsumerGroups:\n  shop:\n"
 		f.apply(owner+"  shop_Orders:", "", applied)
-		check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["b"].Addr, new(newTopic(retries))))
+		check.NoError(t, f.client.PutTopic(t.Context(), f.brokers["b"].Addr, new(adminclient.NewTopic(retries))))
 		f.send("b", retries, 0)
 		f.apply(owner, "-prune", `- consumer group "shop_Orders"`, applied)
 		q := adminclient.Broker{Addr: f.brokers["b"].Addr}.Queue(retries, 0)
@@ -398,7 +400,7 @@ func TestRetriesOfAnotherGroupAreNeitherTakenNorPruned(t *testing.T) {
 }
 
 func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {
-	table := newTopic("Table")
+	table := adminclient.NewTopic("Table")
 	table.Attributes = map[string]string{"cleanup.policy": "COMPACTION"}
 	for _, c := range []struct {
 		g          brokerGroup
@@ -414,7 +416,7 @@ func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {
 		{brokerGroup{}, "Listed: {queues: 2}", "only 2 write queues"},
 	} {
 		c.g.Settings = &adminclient.Settings{Broker: adminclient.Broker{Name: "a"}, Values: map[adminclient.Key]any{
-			adminclient.TopicKey("Table"): table, adminclient.TopicKey("Listed"): newTopic("Listed"),
+			adminclient.TopicKey("Table"): table, adminclient.TopicKey("Listed"): adminclient.NewTopic("Listed"),
 		}}
 		s := &survey{groups: []*brokerGroup{&c.g}, orderLists: map[string]string{"Listed": "a:8"}}
 		s.written = func(*brokerGroup, string, int32) (bool, error) { return false, nil }

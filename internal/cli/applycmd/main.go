@@ -47,6 +47,7 @@ func bind(env cli.Env, define func(*flag.FlagSet) func(context.Context, *tool) e
 		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
 		nameServers, run := cli.NameServerFlag(flags), define(flags)
 		cluster := flags.String("c", "", "the `cluster`, if the name servers know several")
+		cli.Long(flags, "c", "cluster")
 		if err := cli.Parse(flags, args); err != nil {
 			return err
 		}
@@ -62,7 +63,8 @@ func bind(env cli.Env, define func(*flag.FlagSet) func(context.Context, *tool) e
 
 func defineExport(flags *flag.FlagSet) func(context.Context, *tool) error {
 	path := flags.String("o", "", "replace this `file` once the export is complete, instead of printing it")
-	like := flags.String("like", "", "the broker `group` to follow where the groups disagree")
+	cli.Long(flags, "o", "output")
+	like := flags.String("like", "", "the `brokername` of the broker group to follow where the groups disagree")
 	asJSON := flags.Bool("json", false, "write JSON, which apply also reads")
 	return func(ctx context.Context, t *tool) error {
 		if info, err := os.Lstat(*path); err == nil && !info.Mode().IsRegular() {
@@ -102,6 +104,7 @@ type applyOptions struct {
 func defineApply(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o applyOptions
 	flags.StringVar(&o.path, "f", "", "the YAML `file`")
+	cli.Long(flags, "f", "file")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "show the differences and change nothing")
 	flags.BoolVar(&o.prune, "prune", false, "also remove what the file's sections do not list")
 	flags.BoolVar(&o.yes, "yes", false, "do not ask")

@@ -161,8 +161,7 @@ func (p *plan) removeReading(g *brokerGroup, key adminclient.Key) {
 	}
 }
 
-// planOffsets makes the consumer groups of a topic read its new queues from the beginning. Most would
-// start at the end, and miss what is sent before they find those queues.
+// planOffsets makes the consumer groups of a topic read its new queues from the beginning.
 func (p *plan) planOffsets() {
 	subscriptions := map[adminclient.Subscription]bool{}
 	for _, g := range p.groups {
@@ -177,13 +176,7 @@ func (p *plan) planOffsets() {
 			if key := groupKey(sub.Group); p.first(key) == nil || p.after(g, key) == nil && !g.createsGroups() {
 				continue
 			}
-			have, _ := g.Topic(sub.Topic)
-			for id := range want.ReadQueueNums {
-				opens := id >= have.ReadQueueNums || id >= have.WriteQueueNums && id < want.WriteQueueNums
-				if _, ok := g.Offsets[sub][id]; !ok && opens {
-					u.Offsets = append(u.Offsets, adminclient.FirstOffset{Subscription: sub, QueueID: id})
-				}
-			}
+			u.Offsets = append(u.Offsets, g.FirstOffsets(sub, want)...)
 		}
 	}
 }

@@ -15,9 +15,6 @@ import (
 	"github.com/castor-mq/castor/store/queue"
 )
 
-// defaultQueues is the number of queues of a new topic on each broker group, as in mqadmin updateTopic.
-const defaultQueues = 8
-
 func (p *plan) planTopics() {
 	var all []*adminclient.Settings
 	var brokers []adminclient.Broker
@@ -82,13 +79,6 @@ func (p *plan) checkQueues(at place, key adminclient.Key, n *int32) {
 	}
 }
 
-func newTopic(name string) body.TopicConfig {
-	return body.TopicConfig{
-		TopicName: name, ReadQueueNums: defaultQueues, WriteQueueNums: defaultQueues, Perm: rocketmq.PermReadWrite,
-		TopicFilterType: defaultFilterType,
-	}
-}
-
 // isNew reports whether no broker group has more of a topic than a placeholder.
 func (p *plan) isNew(name string) bool {
 	return !slices.ContainsFunc(p.groups, func(g *brokerGroup) bool { return g.Places(name) })
@@ -116,7 +106,7 @@ func (p *plan) planTopic(at place, name string, t topic) {
 		}
 		want, _ := g.Topic(name)
 		if !g.Places(name) {
-			want = newTopic(name)
+			want = adminclient.NewTopic(name)
 		}
 		if listed || t.Placement == nil {
 			t.applyTo(&want)
@@ -138,7 +128,7 @@ func (p *plan) wantTopic(at place, g *brokerGroup, want body.TopicConfig, listed
 		model = have
 	}
 	want.Attributes = merge(p, g, key, model.Attributes, listed)
-	usual := newTopic(key.Name)
+	usual := adminclient.NewTopic(key.Name)
 	usual.ReadQueueNums, usual.WriteQueueNums = -1, -1 // They are always shown.
 	if !p.want(g, key, want, usual) {
 		return want
@@ -238,7 +228,7 @@ func (p *plan) planStatic(at place, name string, t topic) {
 	case rocketmq.IsCompacted(t.Attributes):
 		p.refuse(at.in("staticQueues"), "%s cannot be both a compacted and a static topic", key)
 	default:
-		want := newTopic(name)
+		want := adminclient.NewTopic(name)
 		t.applyTo(&want)
 		want.ReadQueueNums, want.WriteQueueNums, want.Attributes = *t.StaticQueues, *t.StaticQueues, t.Attributes
 		for _, g := range p.groups {

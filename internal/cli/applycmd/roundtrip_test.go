@@ -57,7 +57,7 @@ func populate(f *fixture, r *rand.Rand) {
 	for _, s := range f.client.ReadSettings(f.t.Context(), check.Must(f.client.Brokers(f.t.Context(), ""))) {
 		check.NoError(f.t, f.client.WriteSettings(f.t.Context(), adminclient.Update{Have: s, Want: want[s.Name]}))
 	}
-	config := newTopic("Static")
+	config := adminclient.NewTopic("Static")
 	config.WriteQueueNums, config.Attributes = 1+r.Int32N(4), map[string]string{"message.type": "NORMAL"}
 	check.Must(static.Create(f.t.Context(), f.client, config, []string{"a", "b"}))
 }

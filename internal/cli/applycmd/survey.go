@@ -97,7 +97,7 @@ func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
 		return nil, err
 	}
 	if clusters := adminclient.Clusters(r.Brokers); len(clusters) > 1 {
-		return nil, fmt.Errorf("the name servers know the clusters %q; choose one with -c", clusters)
+		return nil, fmt.Errorf("the name servers know the clusters %q; choose one with -cluster", clusters)
 	}
 	if err := adminclient.ForEach(r.Missing, adminclient.Broker.Masterless); err != nil {
 		return nil, fmt.Errorf("the command needs every broker group: %w", err)

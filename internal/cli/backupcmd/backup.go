@@ -36,10 +36,14 @@ func Backup(ctx context.Context, args []string, stdout, stderr io.Writer) error 
 func BackupIn(ctx context.Context, n netw.Network, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor backup", flag.ContinueOnError)
 	file := flags.String("c", "", "a broker's properties `file`, for namesrvAddr, brokerName and the TLS settings")
+	cli.Long(flags, "c", "config")
 	nameServers := flags.String("n", "", "name server `addresses`, separated by semicolons")
 	group := flags.String("g", "", "the `brokerName` of the group, whose master is copied")
+	cli.Long(flags, "g", "broker")
 	addr := flags.String("b", "", "copy the replica at this `address` instead")
+	cli.Long(flags, "b", "address")
 	path := flags.String("o", "", "the `file` to create, or - for standard output")
+	cli.Long(flags, "o", "output")
 	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}

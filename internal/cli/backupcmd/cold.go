@@ -28,10 +28,13 @@ const coldUsage = "usage: castor cold (list [-check] | read [-t TOPIC]) (-c FILE
 func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor cold", flag.ContinueOnError)
 	file := flags.String("c", "", "a broker's properties `file`, for coldStorePath and the objectStore keys")
+	cli.Long(flags, "c", "config")
 	dir := flags.String("dir", "", "the `folder` of cold storage, instead of the file's coldStorePath")
 	prefix := flags.String("k", "", "only the objects whose key has this `prefix`, such as CLUSTER/BROKER/")
+	cli.Long(flags, "k", "prefix")
 	check := flags.Bool("check", false, "list: read each object, and show its number of messages and their times")
 	topic := flags.String("t", "", "read: only the messages of this `topic`")
+	cli.Long(flags, "t", "topic")
 	asJSON := flags.Bool("json", false, "print a line of JSON for each object, as read does for each message")
 	verb := ""
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {

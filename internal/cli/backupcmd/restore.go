@@ -21,8 +21,10 @@ import (
 func Restore(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("castor restore", flag.ContinueOnError)
 	file := flags.String("c", "", "the `file` of the broker or of the castor server that will use the store")
+	cli.Long(flags, "c", "config")
 	root := flags.String("dir", "", "the `folder` of the store, instead of the file's storePathRootDir")
 	path := flags.String("i", "", "the backup `file`, or - for standard input")
+	cli.Long(flags, "i", "input")
 	check := flags.Bool("check", false, "only verify the backup")
 	asJSON := flags.Bool("json", false, "with -check, describe the backup as JSON")
 	if err := cli.Parse(flags, args); err != nil {

@@ -153,7 +153,9 @@ func (l *load) start(ctx context.Context, o *options) (outcome, error) {
 func commonFlags(f *flag.FlagSet, o *options) {
 	f.StringVar(&o.namesrv, "n", "", "name server `addresses`, with semicolons; their first master is the broker")
 	f.StringVar(&o.broker, "b", "", "`address` of the broker")
+	cli.Long(f, "b", "address")
 	f.StringVar(&o.topic, "t", "", "`topic`")
+	cli.Long(f, "t", "topic")
 	f.Func("pid", "broker `processes`, with commas, whose processor time is measured (Linux)", o.addPids)
 	f.BoolVar(&o.json, "json", false, "print JSON")
 	f.Float64Var(&o.seconds, "seconds", 10, "how long to measure; with --messages: at most")

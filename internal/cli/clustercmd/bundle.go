@@ -53,6 +53,7 @@ type server struct {
 func defineBundle(flags *flag.FlagSet) func(context.Context, *tool) error {
 	o := statusFlags(flags)
 	output := flags.String("o", "", "a new `file`, or - for standard output (default castor-bundle-TIME.tar.gz)")
+	cli.Long(flags, "o", "output")
 	cpuTime := flags.Duration("cpu", 5*time.Second, "duration of the processor profiles; 0 leaves them out")
 	return func(ctx context.Context, t *tool) error {
 		if *cpuTime < 0 || *cpuTime > diagnostics.MaxCPUTime {

@@ -1,5 +1,5 @@
 // Package clustercmd implements the everyday commands of castor for a running cluster: status,
-// find, history, produce, consume, bundle, and the restoration of topics and consumer groups.
+// find, history, produce, consume, bundle, topic, consumer, user, config and host list.
 package clustercmd
 
 import (
@@ -16,8 +16,13 @@ import (
 // tool is the environment of one command.
 type tool struct {
 	cli.Env
-	client  *adminclient.Client
-	operand string
+	client   *adminclient.Client
+	operands []string
+	operand  string // The first of them.
+
+	cluster string   // It is empty if the name servers are to know only one.
+	gaps    []string // Why the result is incomplete.
+	unknown []string // The details of whose absence the command has warned.
 }
 
 // definition adds a command's flags, and returns what runs once they are parsed.
@@ -25,7 +30,7 @@ type definition func(*flag.FlagSet) func(context.Context, *tool) error
 
 // Commands returns the commands, which run in env.
 func Commands(env cli.Env) []cli.Command {
-	return append([]cli.Command{bind(env, defineStatus, cli.Command{
+	return []cli.Command{bind(env, defineStatus, cli.Command{
 		Name: "status", Brief: "show whether the cluster is healthy, and what needs attention",
 		Details: "The exit code is 1 if the cluster is not healthy.",
 		Example: "castor status -n 127.0.0.1:9876\ncastor status -wait 2m\ncastor status -json | jq .alerts",
@@ -53,7 +58,7 @@ flag. These take precedence over the flags. The command stops at the first line 
 		Name: "bundle", Brief: "collect the status, configuration, logs and profiles of all servers in one archive",
 		Details: "The archive has no secrets and no message bodies. Its file missing.txt lists what it lacks.",
 		Example: "castor bundle -o support.tar.gz",
-	})}, restoreCommands(env)...)
+	}), topicCommand(env), consumerCommand(env), userCommand(env), configCommand(env)}
 }
 
 // bind gives a command its Run.
@@ -70,7 +75,7 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 			return err
 		}
 		defer closeAll()
-		t := &tool{Env: env, client: client}
+		t := &tool{Env: env, client: client, operands: operands}
 		if len(operands) > 0 {
 			t.operand = operands[0]
 		}

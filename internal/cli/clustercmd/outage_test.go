@@ -139,7 +139,7 @@ func TestCommandsNameAStoppedGroup(t *testing.T) {
 			stopped+"; the change has reached a, but not b")
 		s.adminShows("resetOffsetByTime -g billing -t Both -s now", stopped+"; the change has reached a, but not b")
 		s.fails("consume OnB", "", stopped)
-		s.fails("produce OnB", "x\n", "mqadmin updateTopic creates one")
+		s.fails("produce OnB", "x\n", "castor topic create makes one")
 		s.warns("produce Both", "x\n", stopped)
 		s.fails("produce Both -ordering-key k", "x\n", "cannot be chosen: "+stopped)
 		s.ok("produce Both -ordering-key k -without b", "x\n")

@@ -156,7 +156,7 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 	p.keyErr = cmp.Or(lookupErr, p.checkWhole(ctx, route, append(since, masterless...)))
 	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
 	case missing && (err != nil || len(masterless) > 0):
-		return p.missingTopic(ctx, p.operand, "; mqadmin updateTopic creates one")
+		return p.missingTopic(ctx, p.operand, "; castor topic create makes one")
 	case err != nil:
 		return err
 	case missing:

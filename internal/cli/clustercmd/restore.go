@@ -24,23 +24,24 @@ const restoreDetails = `Without NAME it lists what can be restored, and until wh
 so it refuses if the name is in use again. If a broker group is left out, the exit code is 3, and
 a later run finishes the rest.`
 
-// restoreCommands returns castor topic and castor consumer.
-func restoreCommands(env cli.Env) []cli.Command {
-	topic := bind(env, defineRestore(adminext.TopicSubject), cli.Command{
+func restoreTopicCommand(env cli.Env) cli.Command {
+	c := bind(env, defineRestore(adminext.TopicSubject), cli.Command{
 		Name: "topic restore", Operands: "[NAME]", Details: restoreDetails,
 		Brief:   "bring back a deleted or emptied topic, with its messages and offsets",
 		Example: "castor topic restore\ncastor topic restore Orders",
 	})
-	consumer := bind(env, defineRestore(adminext.GroupSubject), cli.Command{
+	c.Name = "restore"
+	return c
+}
+
+func restoreConsumerCommand(env cli.Env) cli.Command {
+	c := bind(env, defineRestore(adminext.GroupSubject), cli.Command{
 		Name: "consumer restore", Operands: "[NAME]", Details: restoreDetails,
 		Brief:   "bring back a deleted consumer group, with its offsets, retries and dead letters",
 		Example: "castor consumer restore\ncastor consumer restore billing",
 	})
-	topic.Name, consumer.Name = "restore", "restore"
-	return []cli.Command{
-		{Name: "topic", Brief: "restore a topic that was deleted or emptied", Sub: []cli.Command{topic}},
-		{Name: "consumer", Brief: "restore a consumer group that was deleted", Sub: []cli.Command{consumer}},
-	}
+	c.Name = "restore"
+	return c
 }
 
 // defineRestore returns the definition of the command for adminext.TopicSubject or adminext.GroupSubject.

@@ -19,8 +19,10 @@ import (
 func Run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("castor doctor", flag.ContinueOnError)
 	file := fs.String("c", "", "the broker's properties file")
+	cli.Long(fs, "c", "config")
 	root := fs.String("dir", "", "the store of a stopped broker")
 	addr := fs.String("b", "", "a running broker, host:port")
+	cli.Long(fs, "b", "address")
 	asJSON := cli.JSONFlag(fs)
 	if err := cli.Parse(fs, args); err != nil {
 		return err

@@ -147,7 +147,7 @@ For applications:
   name servers    %s
   gRPC endpoints  %s
   TLS             %s
-  access key      %s, whose secret key is in %s; mqadmin createUser adds others
+  access key      %s, whose secret key is in %s; castor user create adds others
 `, c.file.NameServers(entries...), c.file.Endpoints(entries...), tls[c.file.TLSMode()], adminUser,
 		filepath.Join(abs, adminFile))
 	for _, warning := range c.warnings {

@@ -167,17 +167,17 @@ func TestWhenAChangeIsSureToArrive(t *testing.T) {
 
 func TestScopeOfCommandLines(t *testing.T) {
 	for line, want := range map[string]string{
-		"updateSubGroup -c C -g G -s true":          partly,
-		"updateSubGroup -c C -g disabled -r 3":      partly,
-		"updateSubGroup -c C -g disabled --keep":    deferred,
-		"updateSubGroup -c C -g castor-mirror-1":    partly,
-		"deleteSubGroup -c C -g castor-mirror-1":    partly,
-		"updateSubGroup -b a:1 -g G -s true":        "",
-		"resetOffsetByTime -g G -t T -s 0":          partly,
-		"updateTopic -c C -t T":                     partly,
-		"updateTopic -c C -t T -o true":             "its keys would move",
-		"updateStaticTopic -c C -t T -qn 2":         refused,
-		"remappingStaticTopic -b a -t T":            refused,
+		"updateSubGroup -c C -g G -s true":                    partly,
+		"updateSubGroup -c C -g disabled -r 3":                partly,
+		"updateSubGroup -c C -g disabled --keep":              deferred,
+		"updateSubGroup -c C -g castor-mirror-1":              partly,
+		"deleteSubGroup -c C -g castor-mirror-1":              partly,
+		"updateSubGroup -b a:1 -g G -s true":                  "",
+		"resetOffsetByTime -g G -t T -s 0":                    partly,
+		"updateTopic -c C -t T":                               partly,
+		"updateTopic -c C -t T -o true":                       "its keys would move",
+		"updateStaticTopic -c C -t T -qn 2":                   refused,
+		"remappingStaticTopic -b a -t T":                      refused,
 		"updateBrokerConfig -c C -k deleteWhen -v 04 -a true": partly,
 	} {
 		answers := outage{report: member}.answers()

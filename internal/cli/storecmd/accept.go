@@ -23,6 +23,7 @@ import (
 func AcceptLoss(_ context.Context, args []string) (err error) {
 	fs := flag.NewFlagSet("castor store accept-loss", flag.ContinueOnError)
 	file := fs.String("c", "", "the broker's properties file")
+	cli.Long(fs, "c", "config")
 	if err := cli.Parse(fs, args); err != nil {
 		return err
 	}

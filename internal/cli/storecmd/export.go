@@ -21,6 +21,7 @@ import (
 func Export(_ context.Context, args []string) error {
 	fs := flag.NewFlagSet("castor store export", flag.ContinueOnError)
 	file := fs.String("c", "", "the broker's properties file")
+	cli.Long(fs, "c", "config")
 	root := fs.String("dir", "", "the store, instead of the one that the file names")
 	to := fs.String("to", "", "where to write; without it config in the store, where Java reads it")
 	if err := cli.Parse(fs, args); err != nil {

@@ -25,6 +25,7 @@ const importUsage = "castor store import -c FILE -from DIR|-to DIR: convert a DL
 func Import(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("castor store import", flag.ContinueOnError)
 	file := fs.String("c", "", "the broker's properties file")
+	cli.Long(fs, "c", "config")
 	from := fs.String("from", "", "the DLedger store, if it was moved away from storePathRootDir")
 	to := fs.String("to", "", "the new store, if it is not to be at the paths of the file")
 	tail := fs.Bool("tail", false, "also import the last entries, which are not known to be committed")

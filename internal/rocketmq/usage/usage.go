@@ -1,4 +1,5 @@
-// Package usage is the extension of LIST_OWN_TOPICS by which a broker says how much its topics hold.
+// Package usage is the extension of LIST_OWN_TOPICS by which a broker says how much its topics
+// hold.
 package usage
 
 // Field in LIST_OWN_TOPICS has the name of a topic, or All. The answer is then a JSON object with a
@@ -8,7 +9,8 @@ const Field = "castorUsage"
 // All is the value of Field for every topic that the user may see.
 const All = "*"
 
-// Topic describes the messages of a topic that a broker has in its consume queues and does not hide.
+// Topic describes the messages of a topic that a broker has in its consume queues and does not
+// hide.
 type Topic struct {
 	Messages int64 `json:"messages,omitempty"`
 	// Bytes estimates their size as records in one replica's log, from a sample.

@@ -24,6 +24,7 @@ func RunHost(ctx context.Context, args []string) (err error) {
 	defer func() { err = service.Ended(err) }()
 	fs := flag.NewFlagSet("castor server", flag.ContinueOnError)
 	path := fs.String("c", "", "the host's `file`; without it, a single server listens on loopback")
+	cli.Long(fs, "c", "config")
 	inContainer := fs.Bool("container", false, "in place of a file: serve the published ports of a container")
 	check := fs.Bool("check", false, "check the file and exit")
 	level := fs.String("log-level", "info", "debug, info, warn or error")

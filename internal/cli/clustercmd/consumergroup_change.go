@@ -1,0 +1,192 @@
+package clustercmd
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// groupChange is what the flags of create and update say.
+type groupChange struct {
+	enabled, ordered *optional[bool]
+	retries          *optional[int32]
+	attributes       *attributes
+}
+
+func groupFlags(flags *flag.FlagSet) *groupChange {
+	return &groupChange{
+		enabled: switchFlag(flags, "enabled", "let its members consume, as a new consumer group does"),
+		ordered: switchFlag(flags, "ordered", "deliver in order to gRPC and POP consumers"),
+		retries: numberFlag(flags, "retries", 0, math.MaxInt32,
+			"the `number` of retries before a message becomes a dead letter (a new consumer group has 16)"),
+		attributes: attributeFlag(flags, schema.GroupAttributes),
+	}
+}
+
+func (c *groupChange) applyTo(group body.SubscriptionGroupConfig) body.SubscriptionGroupConfig {
+	c.enabled.applyTo(&group.ConsumeEnable)
+	c.ordered.applyTo(&group.ConsumeMessageOrderly)
+	c.retries.applyTo(&group.RetryMaxTimes)
+	group.Attributes = c.attributes.applyTo(group.Attributes)
+	return group
+}
+
+// prepareGroupChange returns the roster, the consumer groups of all its masters, and the scope of a
+// change of the command line's group. Each broker group keeps for itself whether a consumer group
+// is enabled.
+func (t *tool) prepareGroupChange(
+	ctx context.Context, namesEnabled bool,
+) (*adminclient.Roster, groupTables, adminclient.Scope, error) {
+	named := body.SubscriptionGroupConfig{GroupName: t.operand}
+	scope := adminclient.GroupScope(named, named)
+	if namesEnabled {
+		scope = adminclient.PerGroup
+	}
+	if rocketmq.IsSystemGroup(t.operand) {
+		return nil, nil, scope, unchanged("the consumer group %q belongs to a server or a tool", t.operand)
+	}
+	r, err := t.rosterForChange(ctx, scope)
+	if err != nil {
+		return nil, nil, scope, err
+	}
+	tables := groupTables{}
+	for _, b := range r.Masters() {
+		if err := tables.read(ctx, t.client, b); err != nil {
+			return nil, nil, scope, unchanged("the consumer groups of %s cannot be read: %w", b.Name, err)
+		}
+	}
+	return r, tables, scope, nil
+}
+
+func defineConsumerCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
+	change := groupFlags(flags)
+	return func(ctx context.Context, t *tool) error {
+		if err := cli.CheckName(t.operand); err != nil {
+			return err
+		}
+		r, tables, scope, err := t.prepareGroupChange(ctx, change.enabled.given)
+		if err != nil {
+			return err
+		}
+		if _, exists := tables.first(t.operand); exists {
+			return unchanged("the consumer group %q exists already; castor consumer update changes it", t.operand)
+		}
+		var group body.SubscriptionGroupConfig
+		group.SetDefaults()
+		group.GroupName = t.operand
+		err = r.Change(scope, func(b adminclient.Broker) error {
+			return t.client.PutConsumerSetting(ctx, b.Addr, change.applyTo(group))
+		})
+		if err != nil {
+			return err
+		}
+		return t.done(r, "Created the consumer group %s.", t.operand)
+	}
+}
+
+func defineConsumerUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
+	change := groupFlags(flags)
+	return func(ctx context.Context, t *tool) error {
+		namesSetting := change.enabled.given || change.ordered.given || change.retries.given
+		if !namesSetting && len(change.attributes.given) == 0 {
+			return errNothingNamed
+		}
+		r, tables, scope, err := t.prepareGroupChange(ctx, change.enabled.given)
+		if err != nil {
+			return err
+		}
+		model, found := tables.first(t.operand)
+		if !found {
+			return t.groupNotFound(ctx, tables)
+		}
+		all, key := updates{}, groupKey(t.operand)
+		for _, b := range r.Masters() {
+			// A broker group that lacks the consumer group would otherwise create it with the
+			// defaults.
+			if have, has := tables[b.Name][t.operand]; has {
+				all.want(b, key, have, change.applyTo(have))
+			} else {
+				all.want(b, key, nil, change.applyTo(model))
+			}
+		}
+		if len(all) == 0 {
+			return unchanged("the consumer group %q has these settings already", t.operand)
+		}
+		if err := t.write(ctx, r, scope, all); err != nil {
+			return err
+		}
+		return t.done(r, "Updated the consumer group %s.", t.operand)
+	}
+}
+
+func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
+	confirm := confirmFlag(flags)
+	force := flags.Bool("force", false, "delete it even while members are online")
+	return func(ctx context.Context, t *tool) error {
+		r, tables, scope, err := t.prepareGroupChange(ctx, false)
+		if err != nil {
+			return err
+		}
+		if _, found := tables.first(t.operand); !found {
+			return t.groupNotFound(ctx, tables)
+		}
+		if members, err := t.client.Consumers(ctx, r.Masters(), t.operand); err == nil && !*force {
+			return unchanged("the consumer group has members online, such as %q, which may create it again; "+
+				"stop them first, or give -force", members.ConnectionSet[0].ClientID)
+		}
+		err = confirm(ctx, t, func() string {
+			return "The consumer group " + t.operand + " loses its settings, offsets, retries and dead letters."
+		})
+		if err != nil {
+			return err
+		}
+		// Its topics go first, because the command could not be repeated once the consumer group is
+		// gone.
+		if err := t.deleteGroupTopics(ctx, r, tables); err != nil {
+			return fmt.Errorf("the consumer group is not deleted yet: %w", err)
+		}
+		err = r.Change(scope, func(b adminclient.Broker) error {
+			return t.client.DeleteGroupInCluster(ctx, b.Addr, t.operand, true)
+		})
+		if err != nil {
+			return err
+		}
+		return t.done(r, "Deleted the consumer group %s. castor consumer restore lists what can be brought back.",
+			plain(t.operand))
+	}
+}
+
+// deleteGroupTopics deletes a consumer group's dead letters, and its retry topic unless another one
+// uses that too.
+func (t *tool) deleteGroupTopics(ctx context.Context, r *adminclient.Roster, tables groupTables) error {
+	topics := []string{message.DLQPrefix + t.operand}
+	owner := schema.RetryOwner(t.operand, func(group, topic string) bool {
+		if _, found := tables.first(group); !found {
+			return false
+		}
+		exists, err := t.topicExists(ctx, r, topic)
+		return exists || err != nil
+	})
+	if owner == "" {
+		topics = append(topics, message.RetryPrefix+t.operand)
+	}
+	for _, topic := range topics {
+		exists, err := t.topicExists(ctx, r, topic)
+		mayExist := exists || len(r.Missing) > 0
+		if err == nil && mayExist {
+			err = t.deleteTopic(ctx, r, topic)
+		}
+		if err != nil {
+			return fmt.Errorf("delete its topic %s: %w", topic, err)
+		}
+	}
+	return nil
+}

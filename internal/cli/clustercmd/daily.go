@@ -1,0 +1,196 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// This file has what castor topic, consumer, user, config and host list have in common.
+//
+// A command that reads prints what it has learned. It exits with 3 if a server has not answered,
+// and only warns of what the user may not see. A command that changes something exits with 0 only
+// if it has changed something, and every broker group has the change or is sure to get it.
+
+// subcommand is bind for a command whose Name has two words, such as "topic list". It adds
+// -cluster.
+func subcommand(env cli.Env, define definition, c cli.Command) cli.Command {
+	c = bind(env, func(flags *flag.FlagSet) func(context.Context, *tool) error {
+		name := flags.String("cluster", "", "the `cluster`, if the name servers know several")
+		run := define(flags)
+		return func(ctx context.Context, t *tool) error {
+			t.cluster = *name
+			return run(ctx, t)
+		}
+	}, c)
+	_, c.Name, _ = strings.Cut(c.Name, " ")
+	return c
+}
+
+// roster finds the broker groups of the one cluster that a command concerns. At least one has a
+// master.
+func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
+	r, err := t.client.Roster(ctx, t.cluster)
+	if err != nil {
+		return nil, err
+	}
+	if clusters := adminclient.Clusters(r.Brokers); len(clusters) > 1 {
+		return nil, fmt.Errorf("the name servers know the clusters %q; choose one with -cluster", clusters)
+	}
+	if len(r.Masters()) > 0 {
+		return r, nil
+	}
+	if len(r.Missing) > 0 {
+		return nil, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless)
+	}
+	return nil, r.RequireAll(adminclient.PerGroup) // It names the clusters that exist.
+}
+
+// rosterForChange is roster, but fails unless a change of the given scope would reach every broker
+// group.
+func (t *tool) rosterForChange(ctx context.Context, scope adminclient.Scope) (*adminclient.Roster, error) {
+	r, err := t.roster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.RequireAll(scope)
+}
+
+// askMasters calls ask for each master, and notes the broker groups that are left out. It fails if
+// all are.
+func (t *tool) askMasters(r *adminclient.Roster, ask func(adminclient.Broker) error) error {
+	outcome := r.Send(ask)
+	if len(outcome.Reached) == 0 {
+		return outcome.Err
+	}
+	t.noteGap(outcome.Err)
+	for _, b := range r.Missing {
+		t.noteGap(b.Masterless())
+	}
+	return nil
+}
+
+// noteGap notes why a result is incomplete, unless err is nil.
+func (t *tool) noteGap(err error) {
+	if err != nil && !slices.Contains(t.gaps, err.Error()) {
+		t.gaps = append(t.gaps, err.Error())
+	}
+}
+
+// noteUnknown is noteGap for a detail, of which it only warns if asking again would not help.
+func (t *tool) noteUnknown(detail string, err error) {
+	if !isDenied(err) && !errors.Is(err, adminclient.ErrNoUsage) {
+		t.noteGap(err)
+		return
+	}
+	if !slices.Contains(t.unknown, detail) {
+		t.unknown = append(t.unknown, detail)
+		t.Notef("warning: %s cannot be shown: %v", detail, err)
+	}
+}
+
+func isDenied(err error) bool { return adminclient.Code(err) == code.NoPermission }
+
+// printResult prints what a command has read, and returns its verdict.
+func (t *tool) printResult(asJSON bool, result any, text func() string) error {
+	output, err := indentedJSON(result)
+	if !asJSON {
+		output = text()
+	}
+	if err := cmp.Or(err, t.Print(output)); err != nil {
+		return err
+	}
+	return t.incomplete("the result is incomplete")
+}
+
+// incomplete returns an error with the exit code 3 if there are gaps.
+func (t *tool) incomplete(effect string) error {
+	if len(t.gaps) == 0 {
+		return nil
+	}
+	return &cli.Exit{Code: incompleteCode, Err: fmt.Errorf("%s: %s", effect, strings.Join(t.gaps, "; "))}
+}
+
+// notFound returns the error for a name that no master has listed. hint is a result of
+// nearest.Hint.
+func (t *tool) notFound(ctx context.Context, kind adminclient.Kind, hint string) error {
+	if err := t.incomplete(fmt.Sprintf("the %s %q was not found, but may exist", kind, t.operand)); err != nil {
+		return err
+	}
+	// Brokers hide names from a user who may not read the cluster.
+	if brokers, err := t.client.Brokers(ctx, t.cluster); err == nil {
+		if _, err := t.client.BrokerConfig(ctx, brokers[0].Addr); isDenied(err) {
+			return fmt.Errorf("there is no %s %q that this user may see%s", kind, t.operand, hint)
+		}
+	}
+	return fmt.Errorf("there is no %s %q%s", kind, t.operand, hint)
+}
+
+// unchanged returns the error of a command that has written nothing.
+func unchanged(format string, args ...any) error {
+	return fmt.Errorf("nothing was changed: "+format, args...)
+}
+
+// errNothingNamed is the error of an update without a flag that changes something.
+var errNothingNamed = unchanged("no flag says what to change; -h lists the flags")
+
+// done reports a change that has succeeded, with the broker groups that are still to take it over.
+func (t *tool) done(r *adminclient.Roster, format string, args ...any) error {
+	text := fmt.Sprintf(format, args...) + "\n"
+	if names := adminclient.Names(r.Missing); len(names) > 0 {
+		text += strings.Join(names, ", ") + " will take the change over before serving again.\n"
+	}
+	return t.Print(text)
+}
+
+// confirmFlag adds -yes, and returns a function that asks a person whether to accept a loss.
+func confirmFlag(flags *flag.FlagSet) func(ctx context.Context, t *tool, loss func() string) error {
+	yes := flags.Bool("yes", false, "do not ask")
+	return func(ctx context.Context, t *tool, loss func() string) error {
+		if *yes {
+			return nil
+		}
+		return t.Confirm(ctx, loss)
+	}
+}
+
+// updates has the changes of the broker groups that need one, by name.
+type updates map[string]*adminclient.Update
+
+// want plans to replace a setting of a broker group, if that changes it. have is nil for a new
+// setting.
+func (all updates) want(b adminclient.Broker, key adminclient.Key, have, want any) {
+	if have != nil && maps.Equal(adminclient.Fields(have), adminclient.Fields(want)) {
+		return
+	}
+	all.put(b, key, have, want)
+}
+
+func (all updates) put(b adminclient.Broker, key adminclient.Key, have, want any) {
+	if all[b.Name] == nil {
+		settings := &adminclient.Settings{Broker: b, Values: map[adminclient.Key]any{}}
+		all[b.Name] = &adminclient.Update{Have: settings, Want: map[adminclient.Key]any{}}
+	}
+	all[b.Name].Have.Values[key], all[b.Name].Want[key] = have, want
+}
+
+// write makes the updates, and judges whether every broker group has them or will get them.
+func (t *tool) write(ctx context.Context, r *adminclient.Roster, scope adminclient.Scope, all updates) error {
+	return r.Change(scope, func(b adminclient.Broker) error {
+		u := all[b.Name]
+		if u == nil {
+			return nil
+		}
+		u.Warn = func(key adminclient.Key, warning string) { t.Notef("warning: %s: %s: %s", b.Name, key, warning) }
+		return t.client.WriteSettings(ctx, *u)
+	})
+}

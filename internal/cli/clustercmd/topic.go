@@ -1,0 +1,380 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+const sizeDetails = `The size is estimated from a sample of the messages, and counts one replica. The rate is
+the average of the last minute. The exit code is 3 if a broker group has not answered.`
+
+func topicCommand(env cli.Env) cli.Command {
+	const brief = "list, show, create, update, delete and restore topics"
+	return cli.Command{Name: "topic", Brief: brief, Sub: []cli.Command{
+		subcommand(env, defineTopicList, cli.Command{
+			Name: "topic list", Brief: "list the topics with their sizes and rates", Details: sizeDetails,
+			Example: "castor topic list\ncastor topic list -json",
+		}),
+		subcommand(env, defineTopicShow, cli.Command{
+			Name: "topic show", Operands: "TOPIC", Details: sizeDetails, Example: "castor topic show Orders",
+			Brief: "show a topic's size, rate, retention, queues and consumer groups",
+		}),
+		subcommand(env, defineTopicCreate, cli.Command{
+			Name: "topic create", Operands: "NAME", Brief: "create a topic on every broker group",
+			Example: "castor topic create Orders\ncastor topic create Payments -type FIFO -queues 4 -retention 1d",
+		}),
+		subcommand(env, defineTopicUpdate, cli.Command{
+			Name: "topic update", Operands: "TOPIC", Brief: "change the settings of a topic that the flags name",
+			Example: "castor topic update Orders -queues 16\n" +
+				"castor topic update Orders -attribute deletion.protection=true",
+		}),
+		subcommand(env, defineTopicDelete, cli.Command{
+			Name: "topic delete", Operands: "TOPIC", Brief: "delete a topic with its messages",
+			Example: "castor topic delete Orders",
+		}),
+		restoreTopicCommand(env),
+	}}
+}
+
+// topicInfo describes a topic on the broker groups that have answered. What is unknown is nil.
+type topicInfo struct {
+	Name string  `json:"name"`
+	Type *string `json:"type"`
+	// Queues is the sum of the broker groups' read queues, or the number of logical queues.
+	Queues    *int32   `json:"queues"`
+	Messages  *int64   `json:"messages"`
+	Bytes     *int64   `json:"estimatedBytes"`
+	PerSecond *float64 `json:"messagesPerSecond"`
+	// RetentionHours is the shortest of the broker groups. It is -1 without a limit.
+	RetentionHours *int64            `json:"retentionHours"`
+	Attributes     map[string]string `json:"attributes"`
+	Parts          []topicPart       `json:"brokerGroups"`
+	// Incomplete means that a broker group which may have the topic has not answered.
+	Incomplete bool          `json:"incomplete"`
+	Readers    []topicReader `json:"consumerGroups,omitzero"` // Only for show.
+}
+
+// topicPart is a topic on one broker group.
+type topicPart struct {
+	Broker      string `json:"name"`
+	ReadQueues  *int32 `json:"readQueues"`
+	WriteQueues *int32 `json:"writeQueues"`
+	Readable    *bool  `json:"readable"`
+	Writable    *bool  `json:"writable"`
+
+	config    *body.TopicConfigAndQueueMapping
+	usage     *usage.Topic
+	retention *int64
+}
+
+// topicReader is a consumer group's position in one topic.
+type topicReader struct {
+	Name    string `json:"name"`
+	Members *int   `json:"members"`
+	Lag     *int64 `json:"lag"`
+}
+
+// readTopicParts asks a master for one topic, or for usage.All.
+func (t *tool) readTopicParts(ctx context.Context, b adminclient.Broker, name string) (map[string]topicPart, error) {
+	used, usageErr := t.client.TopicUsage(ctx, []adminclient.Broker{b}, name)
+	if usageErr != nil && !errors.Is(usageErr, adminclient.ErrNoUsage) {
+		return nil, usageErr
+	}
+	t.noteUnknown("the sizes", usageErr)
+	configs, err := t.readTopicConfigs(ctx, b, name, sortedKeys(used))
+	if err != nil && usageErr != nil {
+		return nil, err // Not even the names are known.
+	}
+	t.noteUnknown("the settings", err)
+	var settings adminext.StatusTable
+	if len(configs) > 0 {
+		settings, err = t.client.BrokerConfig(ctx, b.Addr)
+		t.noteUnknown("the brokers' retention", err)
+	}
+	parts := map[string]topicPart{}
+	for name, config := range configs {
+		parts[name] = topicPart{
+			Broker: b.Name, ReadQueues: &config.ReadQueueNums, WriteQueues: &config.WriteQueueNums,
+			Readable: new(config.Perm&rocketmq.PermRead != 0), Writable: new(config.Perm&rocketmq.PermWrite != 0),
+			config: config, retention: retentionHours(config.Attributes, settings),
+		}
+	}
+	for name, u := range used {
+		part := parts[name]
+		part.Broker, part.usage = b.Name, &u
+		parts[name] = part
+	}
+	return parts, nil
+}
+
+// readTopicConfigs returns what it could read, and the last error. A user who may not list the
+// topics may still read some of those that are visible.
+func (t *tool) readTopicConfigs(
+	ctx context.Context, b adminclient.Broker, name string, visible []string,
+) (_ map[string]*body.TopicConfigAndQueueMapping, failure error) {
+	configs := map[string]*body.TopicConfigAndQueueMapping{}
+	if name == usage.All {
+		all, err := t.client.UserTopics(ctx, b.Addr, false)
+		if err == nil {
+			for name, config := range all.TopicConfigTable {
+				configs[name] = &body.TopicConfigAndQueueMapping{TopicConfig: config}
+				if mapping, static := all.TopicQueueMappingDetailMap[name]; static {
+					configs[name].MappingDetail = &mapping
+				}
+			}
+		}
+		if !isDenied(err) || len(visible) == 0 {
+			return configs, err
+		}
+	} else {
+		visible = []string{name}
+	}
+	for _, name := range visible {
+		config, err := t.client.TopicMapping(ctx, b.Addr, name)
+		if err == nil {
+			configs[name] = config
+		} else if adminclient.Code(err) != code.TopicNotExist {
+			failure = err
+		}
+	}
+	return configs, failure
+}
+
+// retentionHours returns for how long a broker with some settings keeps a topic's messages, or nil.
+func retentionHours(attributes map[string]string, settings adminext.StatusTable) *int64 {
+	if rocketmq.IsCompacted(attributes) {
+		return new(int64(-1))
+	}
+	if own, _ := strconv.ParseInt(attributes[schema.Reserve], 10, 64); own > 0 {
+		return &own
+	}
+	local, cold := settings.Int("fileReservedTime"), settings.Int("coldStoreReservedTime")
+	coldKeepsLonger := settings["coldStorePath"] != "" && (cold.V < 0 || cold.V > local.V)
+	switch {
+	case !local.Ok:
+		return nil
+	case coldKeepsLonger:
+		return &cold.V
+	}
+	return &local.V
+}
+
+// readTopics returns one topic or usage.All, by name.
+func (t *tool) readTopics(ctx context.Context, r *adminclient.Roster, name string) (map[string]topicInfo, error) {
+	byName, answers := map[string][]topicPart{}, 0
+	err := t.askMasters(r, func(b adminclient.Broker) error {
+		parts, err := t.readTopicParts(ctx, b, name)
+		for name, part := range parts {
+			byName[name] = append(byName[name], part)
+		}
+		if err == nil {
+			answers++
+		}
+		return err
+	})
+	topics := map[string]topicInfo{}
+	for name, parts := range byName {
+		info := topicInfo{Name: name, Parts: parts, Incomplete: answers < len(r.Groups())}
+		info.sumUsage()
+		info.sumSettings()
+		topics[name] = info
+	}
+	return topics, err
+}
+
+func (info *topicInfo) sumUsage() {
+	var sum usage.Topic
+	for _, p := range info.Parts {
+		if p.usage == nil {
+			return
+		}
+		sum.Add(*p.usage)
+	}
+	info.Messages, info.Bytes, info.PerSecond = &sum.Messages, &sum.Bytes, &sum.PerSecond
+}
+
+func (info *topicInfo) sumSettings() {
+	var queues int32
+	var retentions []int64
+	for _, p := range info.Parts {
+		if p.config == nil {
+			return
+		}
+		queues += p.config.ReadQueueNums
+		if p.retention != nil {
+			retentions = append(retentions, *p.retention)
+		}
+	}
+	first := info.Parts[0].config
+	if first.MappingDetail != nil {
+		queues = int32(first.MappingDetail.TotalQueues)
+	}
+	info.Queues, info.Attributes = &queues, first.Attributes
+	info.Type = new(cmp.Or(first.Attributes[schema.MessageType], "NORMAL"))
+	if len(retentions) == len(info.Parts) {
+		// As an unsigned number, -1 is the longest.
+		shortest := slices.MinFunc(retentions, func(a, b int64) int { return cmp.Compare(uint64(a), uint64(b)) })
+		info.RetentionHours = &shortest
+	}
+}
+
+// atLeast marks a sum that may lack a broker group.
+func (info *topicInfo) atLeast(sum string) string {
+	if info.Incomplete && sum != unknownCell {
+		return ">=" + sum
+	}
+	return sum
+}
+
+func (info *topicInfo) retentionText() string {
+	if rocketmq.IsCompacted(info.Attributes) {
+		return "compacted"
+	}
+	return known(info.RetentionHours, asHours)
+}
+
+func defineTopicList(flags *flag.FlagSet) func(context.Context, *tool) error {
+	asJSON := cli.JSONFlag(flags)
+	return func(ctx context.Context, t *tool) error {
+		r, err := t.roster(ctx)
+		if err != nil {
+			return err
+		}
+		topics, err := t.readTopics(ctx, r, usage.All)
+		if err != nil {
+			return err
+		}
+		list := []topicInfo{}
+		for _, name := range sortedKeys(topics) {
+			if !adminclient.IsSystemTopic(name, r.Groups()) {
+				list = append(list, topics[name])
+			}
+		}
+		return t.printResult(*asJSON, list, func() string {
+			rows := table{{"NAME", "TYPE", "QUEUES", "MESSAGES", "EST. SIZE", "IN/S", "RETENTION"}}
+			for _, i := range list {
+				rows.add(i.Name, known(i.Type, asText), i.atLeast(known(i.Queues, asText)),
+					i.atLeast(known(i.Messages, asText)), i.atLeast(known(i.Bytes, asSize)),
+					i.atLeast(known(i.PerSecond, asRate)), i.retentionText())
+			}
+			return rows.String()
+		})
+	}
+}
+
+func defineTopicShow(flags *flag.FlagSet) func(context.Context, *tool) error {
+	asJSON := cli.JSONFlag(flags)
+	return func(ctx context.Context, t *tool) error {
+		if err := cli.CheckName(t.operand); err != nil {
+			return err
+		}
+		r, err := t.roster(ctx)
+		if err != nil {
+			return err
+		}
+		topics, err := t.readTopics(ctx, r, t.operand)
+		if err != nil {
+			return err
+		}
+		info, found := topics[t.operand]
+		if !found {
+			return t.topicNotFound(ctx)
+		}
+		t.readReaders(ctx, r, &info)
+		return t.printResult(*asJSON, info, info.text)
+	}
+}
+
+func (t *tool) topicNotFound(ctx context.Context) error {
+	names, _ := t.client.Topics(ctx) // Without them there is no suggestion.
+	names = slices.DeleteFunc(names, func(name string) bool { return name == t.operand })
+	return t.notFound(ctx, adminclient.KindTopic, nearest.Hint(t.operand, names))
+}
+
+// readReaders adds the consumer groups of a topic, unless they are unknown.
+func (t *tool) readReaders(ctx context.Context, r *adminclient.Roster, info *topicInfo) {
+	brokers := slices.DeleteFunc(r.Masters(), func(b adminclient.Broker) bool {
+		return !slices.ContainsFunc(info.Parts, func(p topicPart) bool { return p.Broker == b.Name })
+	})
+	names, err := t.client.TopicGroups(ctx, brokers, info.Name)
+	if err != nil {
+		t.noteUnknown("the consumer groups", err)
+		return
+	}
+	info.Readers = []topicReader{}
+	names = slices.DeleteFunc(names, rocketmq.IsSystemGroup)
+	if len(names) == 0 {
+		return
+	}
+	groups, err := lag.Read(ctx, t.client, brokers, adminext.BacklogQuery{Groups: names, Queues: true})
+	t.noteUnknown("the lags", err)
+	for _, name := range names {
+		reader := topicReader{Name: name}
+		if i := slices.IndexFunc(groups, func(g *lag.Group) bool { return g.Group == name }); i >= 0 {
+			reader.Members, reader.Lag = membersOf(groups[i]), lagIn(groups[i], info.Name)
+		}
+		info.Readers = append(info.Readers, reader)
+	}
+}
+
+// lagIn returns a consumer group's lag in one topic, or nil if it is unknown.
+func lagIn(g *lag.Group, topic string) *int64 {
+	if !g.LagKnown() {
+		return nil
+	}
+	var sum int64
+	for _, q := range g.Queues {
+		if q.Topic == topic {
+			sum += q.Lag
+		}
+	}
+	return &sum
+}
+
+func (info *topicInfo) text() string {
+	attributes := unknownCell
+	if info.Type != nil {
+		attributes = asPairs(info.Attributes)
+	}
+	sections := []string{table{
+		{"Topic:", info.Name},
+		{"Type:", known(info.Type, asText)},
+		{"Messages:", info.atLeast(known(info.Messages, asText))},
+		{"Estimated size:", info.atLeast(known(info.Bytes, asSize))},
+		{"Messages a second:", info.atLeast(known(info.PerSecond, asRate))},
+		{"Retention:", info.retentionText()},
+		{"Attributes:", attributes},
+	}.String()}
+	parts := table{{"BROKER GROUP", "READ QUEUES", "WRITE QUEUES", "READABLE", "WRITABLE"}}
+	for _, p := range info.Parts {
+		parts.add(p.Broker, known(p.ReadQueues, asText), known(p.WriteQueues, asText),
+			known(p.Readable, asYesOrNo), known(p.Writable, asYesOrNo))
+	}
+	sections = append(sections, parts.String())
+	readers := table{{"CONSUMER GROUP", "MEMBERS", "LAG"}}
+	for _, reader := range info.Readers {
+		readers.add(reader.Name, known(reader.Members, asText), info.atLeast(known(reader.Lag, asText)))
+	}
+	if len(info.Readers) > 0 {
+		sections = append(sections, readers.String())
+	} else if info.Readers != nil && !info.Incomplete {
+		sections = append(sections, "No consumer group reads it.\n")
+	}
+	return strings.Join(sections, "\n")
+}

@@ -1,0 +1,303 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/typed"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/queue"
+)
+
+// routePatience bounds the wait for the name servers to learn of a new or a deleted topic.
+const routePatience, routePollInterval = 5 * time.Second, 50 * time.Millisecond
+
+// topicChange is what the flags of create and update say.
+type topicChange struct {
+	queues, writeQueues *optional[int32]
+	attributes          *attributes
+}
+
+func topicFlags(flags *flag.FlagSet) *topicChange {
+	c := &topicChange{attributes: attributeFlag(flags, schema.TopicAttributes), writeQueues: &optional[int32]{}}
+	c.queues = numberFlag(flags, "queues", 1, queue.MaxQueueID,
+		"the `number` of queues on each broker group (a new topic has 8)")
+	flags.Func("type", "the `type` of its messages: NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, LITE or MIXED",
+		func(text string) error { return c.attributes.set(schema.MessageType, strings.ToUpper(text)) })
+	flags.Func("retention", "hide its messages after this `time`, such as 2h or 7d; 0 is the brokers' retention",
+		func(text string) error {
+			hours, ok := typed.Number(text, typed.Hours)
+			if !ok || hours < 0 {
+				return errors.New("it must be " + typed.Want(typed.Hours, ""))
+			}
+			if hours == 0 {
+				text = ""
+			}
+			return c.attributes.set(schema.Reserve, text)
+		})
+	return c
+}
+
+func (c *topicChange) applyTo(topic body.TopicConfig) body.TopicConfig {
+	c.queues.applyTo(&topic.ReadQueueNums)
+	c.queues.applyTo(&topic.WriteQueueNums)
+	c.writeQueues.applyTo(&topic.WriteQueueNums)
+	topic.Attributes = c.attributes.applyTo(topic.Attributes)
+	return topic
+}
+
+// presentTopic returns the topic of the command line by the name of each broker group that has it.
+func (t *tool) presentTopic(
+	ctx context.Context, r *adminclient.Roster,
+) (map[string]*body.TopicConfigAndQueueMapping, error) {
+	if adminclient.IsSystemTopic(t.operand, r.Groups()) {
+		return nil, unchanged("the topic %q belongs to the brokers or to a consumer group", t.operand)
+	}
+	present := map[string]*body.TopicConfigAndQueueMapping{}
+	for _, b := range r.Masters() {
+		config, err := t.client.TopicMapping(ctx, b.Addr, t.operand)
+		if err == nil {
+			present[b.Name] = config
+		} else if adminclient.Code(err) != code.TopicNotExist {
+			return nil, unchanged("the topic cannot be read on %s: %w", b.Name, err)
+		}
+	}
+	return present, nil
+}
+
+// isRetiring reports whether a broker group says that it is being retired. Not every user may ask.
+func (t *tool) isRetiring(ctx context.Context, b adminclient.Broker) bool {
+	report, err := t.client.Retirement(ctx, b.Addr)
+	return err == nil && report.Retirement.Stage != adminext.Serving
+}
+
+func defineTopicCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
+	change := topicFlags(flags)
+	return func(ctx context.Context, t *tool) error {
+		if err := cli.CheckName(t.operand); err != nil {
+			return err
+		}
+		r, err := t.rosterForChange(ctx, adminclient.PerGroup)
+		if err != nil {
+			return err
+		}
+		present, err := t.presentTopic(ctx, r)
+		if err != nil {
+			return err
+		}
+		open := t.groupsForNewTopic(ctx, r, present)
+		if len(open) == 0 && len(present) > 0 {
+			return unchanged("the topic %q exists already; castor topic update changes it", t.operand)
+		} else if len(open) == 0 {
+			return unchanged("every broker group is being retired")
+		}
+		topic := change.applyTo(adminclient.NewTopic(t.operand))
+		if err := t.createTopic(ctx, r, open, topic); err != nil {
+			return err
+		}
+		isComplete := func(routed []string) bool {
+			return !slices.ContainsFunc(open, func(name string) bool { return !slices.Contains(routed, name) })
+		}
+		if !t.awaitRoute(ctx, t.operand, isComplete) {
+			t.Notef("warning: the name servers do not know all queues of the topic yet")
+		}
+		return t.done(r, "Created the topic %s on %s.", t.operand, strings.Join(open, ", "))
+	}
+}
+
+// groupsForNewTopic names the broker groups on which a topic is still to be opened. If it is open
+// somewhere, those are the groups on which an earlier creation has left a placeholder.
+func (t *tool) groupsForNewTopic(
+	ctx context.Context, r *adminclient.Roster, present map[string]*body.TopicConfigAndQueueMapping,
+) (names []string) {
+	isNew := true
+	for _, config := range present {
+		isNew = isNew && adminclient.IsPlaceholder(config.TopicConfig)
+	}
+	for _, b := range r.Masters() {
+		config := present[b.Name]
+		isUnfinished := config != nil && adminclient.IsPlaceholder(config.TopicConfig)
+		if (isNew || isUnfinished) && !t.isRetiring(ctx, b) {
+			names = append(names, b.Name)
+		}
+	}
+	return names
+}
+
+// createTopic writes placeholders first if there are several broker groups, so that the command can
+// be repeated after a failure.
+func (t *tool) createTopic(ctx context.Context, r *adminclient.Roster, names []string, topic body.TopicConfig) error {
+	put := func(config body.TopicConfig) error {
+		return r.Change(adminclient.PerGroup, func(b adminclient.Broker) error {
+			if !slices.Contains(names, b.Name) {
+				return nil
+			}
+			return t.client.PutTopic(ctx, b.Addr, &config)
+		})
+	}
+	placeholder := adminclient.Placeholder(topic)
+	topic.Attributes = placeholder.Attributes
+	if len(names) == 1 {
+		return put(topic)
+	}
+	if err := put(placeholder); err != nil {
+		return fmt.Errorf("the topic is not created: %w", err)
+	}
+	topic.Attributes = nil // The brokers keep those that a request omits.
+	if err := put(topic); err != nil {
+		return fmt.Errorf("%w; run the command again to finish", err)
+	}
+	return nil
+}
+
+// awaitRoute reports whether the broker groups in a topic's route soon fulfil a condition.
+func (t *tool) awaitRoute(ctx context.Context, topic string, holds func(routed []string) bool) bool {
+	limited, cancel := context.WithTimeout(ctx, routePatience)
+	defer cancel()
+	for {
+		queues, err := t.client.ReadQueues(limited, topic)
+		var routed []string
+		for _, q := range queues {
+			routed = append(routed, q.BrokerName)
+		}
+		isKnown := err == nil || adminclient.Code(err) == code.TopicNotExist
+		if isKnown && holds(routed) {
+			return true
+		}
+		if !clock.Pause(limited, routePollInterval) {
+			return false
+		}
+	}
+}
+
+func defineTopicUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
+	change, confirm := topicFlags(flags), confirmFlag(flags)
+	change.writeQueues = numberFlag(flags, "write-queues", 0, queue.MaxQueueID,
+		"send only to this `number` of queues on each broker group, so that the others can be emptied")
+	force := flags.Bool("force", false, "change the queues even if that moves sharding keys or hides messages")
+	return func(ctx context.Context, t *tool) error {
+		changesQueues := change.queues.given || change.writeQueues.given
+		if !changesQueues && len(change.attributes.given) == 0 {
+			return errNothingNamed
+		}
+		r, err := t.rosterForChange(ctx, adminclient.PerGroup)
+		if err != nil {
+			return err
+		}
+		updates, err := t.planTopicUpdate(ctx, r, change)
+		if err == nil && changesQueues {
+			err = t.planQueues(ctx, r, updates, *force)
+		}
+		if err == nil && change.attributes.given[schema.Reserve] != "" {
+			err = confirm(ctx, t, func() string {
+				return fmt.Sprintf("Consumers no longer get the messages of %s that are older than %s hours.",
+					t.operand, change.attributes.given[schema.Reserve])
+			})
+		}
+		if err != nil {
+			return err
+		}
+		if err := t.write(ctx, r, adminclient.PerGroup, updates); err != nil {
+			return err
+		}
+		return t.done(r, "Updated the topic %s.", t.operand)
+	}
+}
+
+func (t *tool) planTopicUpdate(ctx context.Context, r *adminclient.Roster, change *topicChange) (updates, error) {
+	present, err := t.presentTopic(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if len(present) == 0 {
+		return nil, t.topicNotFound(ctx)
+	}
+	all := updates{}
+	for _, b := range r.Masters() {
+		if config := present[b.Name]; config != nil {
+			all.want(b, adminclient.TopicKey(t.operand), config.TopicConfig, change.applyTo(config.TopicConfig))
+		}
+	}
+	if len(all) == 0 {
+		return nil, unchanged("the topic %q has these settings already", t.operand)
+	}
+	return all, nil
+}
+
+func defineTopicDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
+	confirm := confirmFlag(flags)
+	return func(ctx context.Context, t *tool) error {
+		r, err := t.rosterForChange(ctx, adminclient.TopicScope(t.operand))
+		if err != nil {
+			return err
+		}
+		exists, err := t.topicExists(ctx, r, t.operand)
+		if err != nil {
+			return unchanged("%w", err)
+		}
+		if !exists && len(r.Missing) > 0 {
+			return unchanged("the running broker groups have no topic %q, and %w", t.operand, r.Missing[0].Masterless())
+		} else if !exists {
+			return t.topicNotFound(ctx)
+		}
+		err = confirm(ctx, t, func() string {
+			count := "an unknown number of"
+			if used, err := t.client.TopicUsage(ctx, r.Masters(), t.operand); err == nil {
+				count = asText(used[t.operand].Messages)
+			}
+			return fmt.Sprintf("The topic %s is deleted with its settings and %s messages.", t.operand, count)
+		})
+		if err != nil {
+			return err
+		}
+		if err := t.deleteTopic(ctx, r, t.operand); err != nil {
+			return err
+		}
+		return t.done(r, "Deleted the topic %s. castor topic restore lists what can be brought back.", t.operand)
+	}
+}
+
+// deleteTopic is DeleteTopicOn, but also succeeds if a name server is down, or refuses a tool
+// without the cluster secret. The name servers learn of the deletion from the brokers too.
+func (t *tool) deleteTopic(ctx context.Context, r *adminclient.Roster, name string) error {
+	err := t.client.DeleteTopicOn(ctx, r, name)
+	if _, brokersAreDone := errors.AsType[*adminclient.RouteError](err); !brokersAreDone {
+		return err
+	}
+	isGone := func(routed []string) bool {
+		return !slices.ContainsFunc(r.Groups(), func(b adminclient.Broker) bool {
+			return slices.Contains(routed, b.Name)
+		})
+	}
+	if !t.awaitRoute(ctx, name, isGone) {
+		return fmt.Errorf("the brokers have deleted the topic, but the name servers still list it: %w", err)
+	}
+	return nil
+}
+
+// topicExists reports whether a name server or a master has a topic in the roster's cluster. For a
+// user who may not read the topic, the name server's word counts.
+func (t *tool) topicExists(ctx context.Context, r *adminclient.Roster, name string) (bool, error) {
+	routed, _ := t.client.TopicBrokers(ctx, name) // Without a route, the masters are asked.
+	for _, b := range r.Masters() {
+		if adminclient.IndexOf(routed, b.Name) >= 0 {
+			return true, nil
+		}
+		_, err := t.client.TopicConfig(ctx, b.Addr, name)
+		if adminclient.Code(err) != code.TopicNotExist && !isDenied(err) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
