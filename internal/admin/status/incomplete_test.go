@@ -28,9 +28,11 @@ func TestAHealthyClusterIsIncompleteWithoutAnyOfItsServers(t *testing.T) {
 		{absent + "broker of b", func(s *Status) { replica(s).Addr = "a:5" }},
 		{"<nil>", func(s *Status) { replica(s).Addr, s.Quorums[0].Members[0].ID = "a:5", "n0" }},
 		{absent + "proxy a:4", func(s *Status) { s.Proxies[0].NotReady = "starting" }},
-		{"grave", func(s *Status) { s.Alerts = []Alert{{Severity: alertrule.Critical, Summary: reasonf("grave")}} }},
+		{"grave", func(s *Status) {
+			s.Alerts = []Alert{{Severity: alertrule.Critical, Summary: Reason{Text: "grave"}}}
+		}},
 		{"<nil>", func(s *Status) { s.Alerts = []Alert{{Severity: alertrule.Warning}} }},
-		{"no master", func(s *Status) { s.Healthy, s.Problems = false, []Reason{reasonf("no master")} }},
+		{"no master", func(s *Status) { s.Healthy, s.Problems = false, []Reason{{Text: "no master"}} }},
 	} {
 		s := &Status{
 			Healthy:     true,
