@@ -116,8 +116,7 @@ func serveBroker(ctx context.Context, d *daemon, cfg *conf.Broker, started func(
 	if cfg.EnableControllerMode && cfg.WatchdogTimeoutMillis > 0 {
 		companions.Go("watchdog", func(ctx context.Context) error {
 			timeout := time.Duration(cfg.WatchdogTimeoutMillis) * time.Millisecond
-			mayKill := func() bool { return b.Replaceable() && !b.Crowded() }
-			return watchdog.Run(ctx, cfg.BrokerName+" at "+b.Addr(), timeout, mayKill, log.Named("watchdog"))
+			return watchdog.Run(ctx, cfg.BrokerName+" at "+b.Addr(), timeout, b, log.Named("watchdog"))
 		})
 	}
 	return errors.Join(b.Run(ctx), companions.Stop())

@@ -11,7 +11,7 @@ import (
 )
 
 // Run says that there is no watchdog on this system.
-func Run(_ context.Context, _ string, _ time.Duration, _ func() bool, log *zap.Logger) error {
+func Run(_ context.Context, _ string, _ time.Duration, _ Process, log *zap.Logger) error {
 	log.Warn("there is no watchdog on this system: a broker that hangs keeps its clients waiting")
 	return nil
 }

@@ -18,9 +18,9 @@ import (
 // restart is the pause before a child that has ended is replaced.
 const restart = time.Second
 
-// Run has a child watch this process until ctx ends. mayKill is asked once a beat and says whether others would do its work; while it
-// does not return, the process counts as hanging. Without a kernel that can do it Run says so and returns.
-func Run(ctx context.Context, name string, timeout time.Duration, mayKill func() bool, log *zap.Logger) error {
+// Run has a child watch this process until ctx ends. Without a kernel that can do it Run says so and
+// returns.
+func Run(ctx context.Context, name string, timeout time.Duration, p Process, log *zap.Logger) error {
 	// The child is to be killed when its parent ends, and for the kernel that is the thread that has started it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -29,7 +29,7 @@ func Run(ctx context.Context, name string, timeout time.Duration, mayKill func()
 		return nil
 	}
 	for {
-		err := watch(ctx, name, timeout, mayKill, log)
+		err := watch(ctx, name, timeout, p, log)
 		if errors.Is(err, errCannot) {
 			log.Warn("no watchdog: a broker that hangs keeps its clients waiting", zap.Error(err))
 			return nil
@@ -51,7 +51,7 @@ func Run(ctx context.Context, name string, timeout time.Duration, mayKill func()
 var errCannot = errors.New("it cannot be started")
 
 // watch runs one child.
-func watch(ctx context.Context, name string, timeout time.Duration, mayKill func() bool, log *zap.Logger) error {
+func watch(ctx context.Context, name string, timeout time.Duration, p Process, log *zap.Logger) error {
 	self, err := unix.PidfdOpen(os.Getpid(), 0)
 	if err != nil {
 		return fmt.Errorf("%w: pidfd_open: %w", errCannot, err)
@@ -75,20 +75,17 @@ func watch(ctx context.Context, name string, timeout time.Duration, mayKill func
 		return fmt.Errorf("%w: %w", errCannot, err)
 	}
 	log.Info("watchdog started", zap.Int("pid", cmd.Process.Pid), zap.Int64("timeoutMs", timeout.Milliseconds()))
-	err = feed(ctx, w, mayKill)
+	err = feed(ctx, w, p)
 	_ = cmd.Process.Kill() // it may not be reading
 	return errors.Join(err, cmd.Wait())
 }
 
 // feed writes until ctx or the child ends.
-func feed(ctx context.Context, w *os.File, may func() bool) error {
+func feed(ctx context.Context, w *os.File, p Process) error {
 	tick := clock.Real{}.NewTicker(beat)
 	defer tick.Stop()
 	for {
-		b := []byte{0}
-		if may() {
-			b[0] = mayKill
-		}
+		b := []byte{permission(p)}
 		_ = w.SetWriteDeadline(time.Now().Add(beat)) // a child that does not read is none
 		if _, err := w.Write(b); err != nil {
 			return err

@@ -30,11 +30,11 @@ func TestMain(m *testing.M) {
 			}
 			os.Exit(0)
 		case "hang", "alone":
-			may := os.Args[1] == "hang"
+			self := process{replaceable: os.Args[1] == "hang"}
 			c := zap.NewProductionConfig()
 			c.OutputPaths = []string{"stdout"}
 			log, _ := c.Build()
-			_ = Run(context.Background(), "the test", 500*time.Millisecond, func() bool { return may }, log)
+			_ = Run(context.Background(), "the test", 500*time.Millisecond, self, log)
 			os.Exit(3)
 		}
 	}

@@ -10,17 +10,44 @@ const (
 	most = 250 * time.Millisecond
 	// shortest is the smallest timeout: more than a beat, a late byte and a machine that stands still make together.
 	shortest = 700 * time.Millisecond
+	// crowdedTimeout is the smallest timeout of a process that clients overload. The controllers bear
+	// its silence for as long.
+	crowdedTimeout = 5 * time.Second
 )
 
-// mayKill is the byte that allows it; any other forbids it.
-const mayKill = 1
+// These bytes allow the kill; any other forbids it.
+const (
+	mayKill      = 1
+	mayKillLater = 2 // The timeout is at least crowdedTimeout.
+)
+
+// Process is what the watched process knows of itself. It is asked once a beat, and counts as hanging
+// while it does not answer.
+type Process interface {
+	// Replaceable reports whether others would do its work.
+	Replaceable() bool
+	// Crowded reports whether clients overload it, so that a short silence does not mean that it hangs.
+	Crowded() bool
+}
+
+// permission returns the byte of a beat. A process that hangs cannot change its last one, so an
+// overload may only postpone the kill.
+func permission(p Process) byte {
+	switch {
+	case !p.Replaceable():
+		return 0
+	case p.Crowded():
+		return mayKillLater
+	}
+	return mayKill
+}
 
 // Watch decides whether a process hangs. Times are the child's monotonic clock, from any zero.
 type Watch struct {
 	timeout time.Duration
 	silence time.Duration // since the last byte, as far as the child was awake
 	looked  time.Duration
-	allowed bool
+	last    byte
 }
 
 // NewWatch begins at now. Until it hears something nothing is allowed.
@@ -31,7 +58,7 @@ func NewWatch(timeout, now time.Duration) *Watch {
 // Heard takes what the process has written since the last time: the last byte counts.
 func (w *Watch) Heard(bytes []byte, now time.Duration) {
 	if len(bytes) > 0 {
-		w.silence, w.looked, w.allowed = 0, now, bytes[len(bytes)-1] == mayKill
+		w.silence, w.looked, w.last = 0, now, bytes[len(bytes)-1]
 	}
 }
 
@@ -39,7 +66,10 @@ func (w *Watch) Heard(bytes []byte, now time.Duration) {
 func (w *Watch) Look(now time.Duration) (kill bool) {
 	w.silence += min(now-w.looked, most)
 	w.looked = now
-	return w.allowed && w.silence >= w.timeout
+	if w.last == mayKillLater {
+		return w.silence >= max(w.timeout, crowdedTimeout)
+	}
+	return w.last == mayKill && w.silence >= w.timeout
 }
 
 // Silence is how long nothing has been heard, without the time in which the child was held up.

@@ -70,3 +70,30 @@ func TestTimeoutsBelowAFewBeatsAreLonger(t *testing.T) {
 		t.Fatal("not killed")
 	}
 }
+
+type process struct{ replaceable, crowded bool }
+
+func (p process) Replaceable() bool { return p.replaceable }
+func (p process) Crowded() bool     { return p.crowded }
+
+func TestAProcessThatHangsInAnOverloadIsKilledLater(t *testing.T) {
+	const never = time.Hour
+	for _, tt := range []struct {
+		process
+		timeout, want time.Duration
+	}{
+		{process{replaceable: true}, time.Second, time.Second},
+		{process{replaceable: true, crowded: true}, time.Second, crowdedTimeout},
+		{process{replaceable: true, crowded: true}, time.Minute, time.Minute},
+		{process{crowded: true}, time.Second, never},
+	} {
+		w, now := NewWatch(tt.timeout, 0), beat
+		w.Heard([]byte{permission(tt.process)}, 0)
+		for now < never && !w.Look(now) {
+			now += beat
+		}
+		if now != tt.want {
+			t.Errorf("%+v with a timeout of %v is killed after %v, want %v", tt.process, tt.timeout, now, tt.want)
+		}
+	}
+}
