@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -130,6 +131,9 @@ func (s *Service) draftBatch(
 		}
 		if props.holdIn != "" {
 			return code.New(code.MessageIllegal, "a message of a batch cannot be held back")
+		}
+		if props.ordered {
+			p.kind = stats.FIFO
 		}
 		d := &drafts[i]
 		d.Flag, d.Body, d.Properties = item.Flag, item.Body, props.text

@@ -81,6 +81,12 @@ func TestBatchIsStoredMessageByMessage(t *testing.T) {
 		len(stored), string(stored[1].Body()), stored[1].Flag(), printed(stored[1].Properties()), f.counted())
 }
 
+func TestABatchOfOrderedMessagesIsCountedAsFIFO(t *testing.T) {
+	f := newFixture(t)
+	f.send(single("", batchOf(message.PropShardingKey+"=g", message.PropShardingKey+"=h")))
+	prints(t, "T/fifo=2", f.counted())
+}
+
 func TestBadSendsAreRefused(t *testing.T) {
 	f := newFixture(t)
 	const limit = 100
