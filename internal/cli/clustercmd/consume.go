@@ -63,13 +63,17 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 		c.out, c.terminal = bufio.NewWriter(t.Stdout), cli.IsTerminal(t.Stdout)
 		r.client, r.topic, r.notef = t.client, t.operand, t.Notef
 		// With a handler, a write to a closed pipe returns an error instead of ending the process.
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+		signal.Notify(brokenPipes, syscall.SIGPIPE)
 		if err := c.run(ctx, r); !errors.Is(err, syscall.EPIPE) {
 			return err
 		}
 		return nil
 	}
 }
+
+// brokenPipes is never read. It belongs to the process, because a signal for a channel that a
+// command has made in virtual time would end that process.
+var brokenPipes = make(chan os.Signal, 1)
 
 func (c *consumer) run(ctx context.Context, r *reader) error {
 	c.warnOfMissingMasters(ctx, "if it has the topic, messages may be missing")

@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"os"
 	"os/signal"
+	"syscall"
 	"testing"
 )
 
@@ -13,4 +14,13 @@ func TestMain(m *testing.M) {
 	signal.Notify(signals, os.Interrupt)
 	signal.Stop(signals)
 	m.Run()
+
+	// A write to a closed socket raises this signal. No command may have left a channel of virtual
+	// time registered for it.
+	signal.Notify(signals, syscall.SIGPIPE)
+	if err := syscall.Kill(os.Getpid(), syscall.SIGPIPE); err != nil {
+		panic(err)
+	}
+	<-signals
+	signal.Stop(signals)
 }
