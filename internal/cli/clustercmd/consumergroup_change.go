@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math"
@@ -148,16 +149,15 @@ func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) erro
 		if err != nil {
 			return err
 		}
-		// Its topics go first, because the command could not be repeated once the consumer group is
-		// gone.
-		if err := t.deleteGroupTopics(ctx, r, tables); err != nil {
-			return fmt.Errorf("the consumer group is not deleted yet: %w", err)
-		}
+		// Its topics go last, so that a consumer group whose deletion is refused keeps them.
 		err = r.Change(scope, func(b adminclient.Broker) error {
 			return t.client.DeleteGroupInCluster(ctx, b.Addr, t.operand, true)
 		})
 		if err != nil {
 			return err
+		}
+		if err := t.deleteGroupTopics(ctx, r, tables); err != nil {
+			return fmt.Errorf("the consumer group is deleted, but %w", err)
 		}
 		return t.done(r, "Deleted the consumer group %s. castor consumer restore lists what can be brought back.",
 			plain(t.operand))
@@ -178,6 +178,7 @@ func (t *tool) deleteGroupTopics(ctx context.Context, r *adminclient.Roster, tab
 	if owner == "" {
 		topics = append(topics, message.RetryPrefix+t.operand)
 	}
+	var failures []error
 	for _, topic := range topics {
 		exists, err := t.topicExists(ctx, r, topic)
 		mayExist := exists || len(r.Missing) > 0
@@ -185,8 +186,8 @@ func (t *tool) deleteGroupTopics(ctx context.Context, r *adminclient.Roster, tab
 			err = t.deleteTopic(ctx, r, topic)
 		}
 		if err != nil {
-			return fmt.Errorf("delete its topic %s: %w", topic, err)
+			failures = append(failures, fmt.Errorf("castor topic delete must still remove %s: %w", topic, err))
 		}
 	}
-	return nil
+	return errors.Join(failures...)
 }

@@ -271,6 +271,26 @@ func TestConsumerGroups(t *testing.T) {
 	})
 }
 
+func TestARefusedDeletionOfAConsumerGroupKeepsItsTopics(t *testing.T) {
+	withTwoGroups(t, func(d *daily) {
+		d.expect("consumer create shop", 0)
+		for _, topic := range []string{"%DLQ%shop", "%RETRY%shop"} {
+			d.mqadmin("updateTopic -c DefaultCluster -t " + topic)
+		}
+		d.expect("user create topics -allow Topic:*=All -allow Group:*=Get -password-file - < some-secret", 0)
+		d.expect("user create team -allow Group:shop=All -password-file - < some-secret", 0)
+
+		d.signAs("topics", "some-secret")
+		d.expect("consumer delete shop", 1, "no permission")
+		d.expect("topic show %DLQ%shop", 0)
+		d.signAs("team", "some-secret")
+		d.expect("consumer delete shop", 1, "is deleted, but castor topic delete must still remove %DLQ%shop")
+		d.signAs("root", "root-secret")
+		d.expect("topic show %RETRY%shop", 1, "there is no topic")
+		d.expect("topic delete %DLQ%shop", 0)
+	})
+}
+
 func TestUsers(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
 		d.expect("topic create Orders", 0)
