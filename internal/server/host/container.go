@@ -53,8 +53,10 @@ func ContainerFile(lookupEnv func(string) (string, bool)) (*File, error) {
 // isOpenContainer reports whether this is a container that serves clients who prove nothing.
 func (f *File) isOpenContainer() bool {
 	has := func(key, value string) bool { return strings.EqualFold(f.value(Broker, key, ""), value) }
-	wantsUser := has("authenticationEnabled", "true") || has("aclEnable", "true")
-	return f.clientHost != "" && !wantsUser && !has("tls.server.need.client.auth", "require")
+	checksUser := has("authenticationEnabled", "true") || has("aclEnable", "true")
+	needsUser := checksUser && !has("authLogOnly", "true")
+	needsCertificate := has("tls.server.need.client.auth", "require") && f.TLSMode() == "enforcing"
+	return f.clientHost != "" && !needsUser && !needsCertificate
 }
 
 // readyLine says where clients connect.

@@ -56,10 +56,17 @@ func TestOnlyAnOpenContainerHasAnOpenConsoleAndSaysSo(t *testing.T) {
 	}
 	check.Equal(t, "by default", isOpen(check.Must(inContainer(nil))), [2]bool{true, true})
 	check.Equal(t, "outside a container", isOpen(parse(t, "console.listen=0.0.0.0:8082")), [2]bool{})
-	for name, value := range map[string]string{
-		"ROCKETMQ_AUTHENTICATION_ENABLED": "true", "ROCKETMQ_ACL_ENABLE": "TRUE",
-		"ROCKETMQ_TLS_SERVER_NEED_CLIENT_AUTH": "require",
+	const users, certificates = "ROCKETMQ_AUTHENTICATION_ENABLED", "ROCKETMQ_TLS_SERVER_NEED_CLIENT_AUTH"
+	for _, c := range []struct {
+		variables map[string]string
+		open      bool
+	}{
+		{map[string]string{users: "true"}, false},
+		{map[string]string{"ROCKETMQ_ACL_ENABLE": "TRUE"}, false},
+		{map[string]string{users: "true", "ROCKETMQ_AUTH_LOG_ONLY": "true"}, true},
+		{map[string]string{certificates: "require", "ROCKETMQ_TLS_SERVER_MODE": "enforcing"}, false},
+		{map[string]string{certificates: "require"}, true}, // Clients without TLS show no certificate.
 	} {
-		check.Equal(t, name, isOpen(check.Must(inContainer(map[string]string{name: value}))), [2]bool{})
+		check.Equal(t, fmt.Sprint(c.variables), isOpen(check.Must(inContainer(c.variables))), [2]bool{c.open, c.open})
 	}
 }
