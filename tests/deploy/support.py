@@ -65,8 +65,7 @@ class DeploymentTest(unittest.TestCase):
         machine.sh(f"for role in namesrv broker; do {castor} $role >>{machine.folder}/log 2>&1 & done")
         self.send_and_receive(machine, "hello", admin=f"{castor} admin")
 
-    def fail_over(self, client: Machine, brokers: list[Machine], command: list[str],
-                  balancer: Machine | None = None) -> None:
+    def fail_over(self, client: Machine, brokers: list[Machine], command: list[str]) -> None:
         """Kills the master with its port keeper, checks the messages, and starts it again."""
         self.until(client, "mqadmin status", "all 3 replicas")
         self.send_and_receive(client, "before-failover")
@@ -74,11 +73,6 @@ class DeploymentTest(unittest.TestCase):
         (master,) = (m for m in brokers if re.search(rf"\s0\s+{m.address}:", table))
         master.stop(signal.SIGKILL)
         self.send_and_receive(client, "after-failover")
-        if balancer:
-            # The election can end before HAProxy marks the old master down. At that moment HAProxy closes every
-            # connection that it is still trying to pass to that master.
-            state = re.compile(rf"castor/replica{brokers.index(master) + 1} is (\w+)")
-            until("HAProxy has noticed", lambda: state.findall(balancer.log())[-1:] == ["DOWN"])
         self.until(client, "mqadmin printMsg -t Orders", "before-failover", seconds=0)  # The failover is over.
         self.until(client, "mqadmin status || true", "all 2 replicas")
         master.start(command)
