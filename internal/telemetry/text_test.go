@@ -28,8 +28,8 @@ func TestSamplesAreThoseOfTheLibrary(t *testing.T) {
 		for name, kind := range map[string]string{"lag": Gauge, "sends": Counter, "sends_total": Counter} {
 			family := Family{Name: name, Help: "Help.", Type: kind, Labels: []string{"topic"}}
 			x.Begin(family, map[string]string{"z": ""})
-			for _, value := range values {
-				x.Add(value, "a\"}\n# \\é\xff")
+			for i, value := range append(values, 999_999, -999_999, 1e6, -1e6, 1e19) {
+				x.Add(value, "a\"}\n# \\é\xff"[:10-i/2%3])
 			}
 		}
 		x.flush()
