@@ -121,6 +121,13 @@ func (n *Node) epochAt(at int64) (Epoch, int64) {
 	return n.epochs.At(at)
 }
 
+// leadsEpoch reports whether this broker is still the master of an epoch. Its log has then only grown in it.
+func (n *Node) leadsEpoch(epoch int32) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.leader != nil && n.leader.Epoch == epoch
+}
+
 // recordAck records an acknowledgement and reports whether the watermark moved.
 func (n *Node) recordAck(s *source, end int64) (moved bool, err error) {
 	n.mu.Lock()

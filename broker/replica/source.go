@@ -524,7 +524,8 @@ func (c *cutter) cut(epoch int32, at int64, batch int) (*piece, error) {
 		}
 		if err != nil {
 			c.last = piece{}
-			if c.n.store.Unreadable(at, err) {
+			// A former master may have truncated its log since, so that no record begins at the offset.
+			if c.n.leadsEpoch(epoch) && c.n.store.Unreadable(at, err) {
 				c.n.cfg.AbleChanged()
 			}
 			return nil, err

@@ -116,6 +116,17 @@ func TestFramesEndWithTheirEpoch(t *testing.T) {
 	}
 }
 
+func TestOnlyTheMasterOfTheEpochTakesAnUnreadableFrameForDamage(t *testing.T) {
+	m := stillMaster(t, noRule, 2)
+	m.assume(Role{Epoch: 5, Master: 1, SetEpoch: 5, SyncStateSet: []int64{1}})
+	for _, epoch := range []int32{3, 5} {
+		const insideARecord = 9
+		_, err := (&cutter{n: m.Node}).cut(epoch, insideARecord, batchBytes)
+		check.Equal(t, fmt.Sprint("epoch ", epoch, ": failed, damaged"), fmt.Sprint(err != nil, m.store.Damaged()),
+			fmt.Sprint(true, epoch == 5))
+	}
+}
+
 func TestOnlyOneProposalIsOnItsWay(t *testing.T) {
 	m := stillMaster(t, noRule, 0, 2)
 	asked, answer := make(chan struct{}, 9), make(chan error)

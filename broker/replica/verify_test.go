@@ -37,7 +37,7 @@ func TestJavaSlaveGetsNoDamagedRecord(t *testing.T) {
 	for _, distance := range []int64{-500, 0, 5} { // Its log may end inside a record.
 		m, at := damagedMaster(t)
 		conn := newTape()
-		j := &javaSource{source: &source{n: m.Node, nc: conn}}
+		j := &javaSource{source: &source{n: m.Node, nc: conn, epoch: 3}}
 		check.Equal(t, "refused", errors.Is(j.sendFrom(t.Context(), at+distance), message.ErrCRC), true)
 		check.Equal(t, "reported and not sent", m.store.Damaged() && m.Sent() == 0, true)
 	}
