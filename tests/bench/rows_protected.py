@@ -11,6 +11,7 @@ from tests.bench import rows_shapes
 from tests.bench.broker import Group
 from tests.bench.model import ALL_ACK, CASTOR, Load, Row, Scenario, figure
 from tests.bench.steps import Steps
+from tests.lib.checks import check
 from tests.lib.processes import output, processor_seconds
 from tests.lib.servers import Server
 
@@ -19,7 +20,8 @@ DIAGNOSTICS, PROFILE_SECONDS = 1914, 4
 LOCKS = {
     "append": r"commitlog\.\(\*Log\)\.appendEntriesLocked$",
     "advance": r"store\.\(\*Store\)\.advanceOnce$",
-    "pop": r"consume/pop\.\(\*\w+\)\.(\w+Locked|claim|Settle|applyChanges|arrivedIn|tick)$|pop/lease\.\(\*Planner",
+    "pop": r"consume/(pop|delivery)\..*\.(\w+Locked|\w+AndUnlock|claim|Settle|applyChanges|arrivedIn|tick|expire)$"
+           r"|pop/lease\.\(\*Planner",
 }
 
 
@@ -51,6 +53,7 @@ def at_follower(steps: Steps) -> dict[str, float]:
 
     first, second, third, fourth = (run(entry, "-producers=64")["got"] for entry in (master, follower, follower, master))
     master_ms, follower_ms = (run(entry, "-producers=1", "-rate=1000")["delivery_ms"] for entry in (master, follower))
+    check(master_ms > 0 and follower_ms > 0, "the consumer has received nothing")
     return {"kept": (second + third) / (first + fourth), "master_ms": master_ms, "follower_ms": follower_ms}
 
 
@@ -75,8 +78,7 @@ def under_locks(steps: Steps, load: Callable[[float], float]) -> dict[str, float
 
 def send_locks(steps: Steps) -> dict[str, float]:
     def load(seconds: float) -> float:
-        return float(rows_shapes.shapes(steps, "-tls", "-consume", "-topic=locks", "-producers=64",
-                                        seconds=seconds)["got"])
+        return float(rows_shapes.shapes(steps, "-tls", "-topic=locks", "-producers=64", seconds=seconds)["sent"])
 
     shares = under_locks(steps, load)
     return shares | {"both": shares["append"] + shares["advance"]}
