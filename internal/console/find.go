@@ -198,6 +198,8 @@ func (p *page) groupStates(m *find.Match) *table {
 func (p *page) explainGroup(g find.GroupState) string {
 	parts := []string{p.T(states[g.State].meaning)}
 	switch {
+	case g.State == adminext.Stored && g.Behind != nil:
+		parts[0] = p.T("It waits for the message at offset %d, which has the same sharding key.", *g.Behind)
 	case g.State == adminext.Stored:
 		parts[0] = p.T("The consumer group has not received it yet.")
 	case g.State == adminext.Filtered && g.FilterError != "":

@@ -13,6 +13,7 @@ func TestGroupsHaveTheirOwnRowsWhereTheStateDiffers(t *testing.T) {
 	m := &find.Match{State: adminext.Stored, MoreGroups: 7, Groups: []find.GroupState{
 		{Group: "a", State: adminext.Retried, Retries: 2, UntilMs: 1000},
 		{Group: "b", State: adminext.Stored, Reason: adminext.Offline},
+		{Group: "b2", State: adminext.Stored, Behind: new(int64(4))},
 		{Group: "c", State: "new-state", Reason: "new-reason"},
 	}}
 	for _, name := range []string{"d", "e", "f", "g"} {
@@ -28,6 +29,7 @@ func TestGroupsHaveTheirOwnRowsWhereTheStateDiffers(t *testing.T) {
 	check.Equal(t, "rows", text, fmt.Sprint(
 		"a|Retried|Its next attempt is due at 1970-01-01 00:00:01. Failed attempts: 2.||\n",
 		"b|Not consumed yet|The consumer group has not received it yet. The consumer group has no consumer online.||\n",
+		"b2|Not consumed yet|It waits for the message at offset 4, which has the same sharding key.||\n",
 		"c|new-state|new-reason||\n",
 		"4 consumer groups: d, e, f, g|Consumed|The consumer group's offset is past it.||\n",
 		"Further consumer groups: 7. Name one in the search to see its state.|\n"))

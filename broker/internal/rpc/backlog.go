@@ -39,12 +39,24 @@ func (x *BacklogHandlers) Get(r *remoting.Request) error {
 		}
 		return allowed
 	})
+	hideKeys(list, func(topic string) bool { return access.Allows(&caller, auth.Topic(topic), auth.Sub|auth.Get) })
 	list = append(list, denied...)
 	data, err := json.Marshal(adminext.Backlogs{Groups: list}) // Unlike fastjson, it omits zeros.
 	if err != nil {
 		return err
 	}
 	return r.OK(nil, data)
+}
+
+// hideKeys removes the sharding keys of the topics whose messages the caller may not read.
+func hideKeys(list []adminext.Backlog, mayRead func(topic string) bool) {
+	for _, b := range list {
+		for i := range b.StuckKeys {
+			if !mayRead(b.StuckKeys[i].Topic) {
+				b.StuckKeys[i].Key = ""
+			}
+		}
+	}
 }
 
 // OwnTopics serves LIST_OWN_TOPICS with the names of the topics whose routes the caller may read, or

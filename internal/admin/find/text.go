@@ -159,6 +159,9 @@ func (p printer) group(g GroupState) string {
 	switch g.State {
 	case adminext.Stored:
 		text = "the group has not received it yet"
+		if g.Behind != nil {
+			text = fmt.Sprint("it waits for the message at offset ", *g.Behind, ", which has the same sharding key")
+		}
 	case adminext.Filtered:
 		text = "the filter " + strconv.Quote(g.Filter) + " excludes it"
 		if g.FilterError != "" {

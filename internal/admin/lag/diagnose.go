@@ -53,6 +53,9 @@ var (
 	stalled     = reason(Critical, "Stalled", "Consumers are online, but have completed nothing for %s.")
 	stuckQueue  = reason(Critical, "Stuck", "The queue %s has stayed at offset %s for %s.")
 	stuckQueues = reason(Critical, "Stuck", "%s of %s queues do not move, such as %s.")
+	stuckKeys   = reason(Critical, "Stuck", "Stuck keys: %s, with %s messages behind them. Among them: %s.")
+	fullQueues  = reason(Critical, "Stuck",
+		"Queues that deliver no further keys, because too many messages wait behind stuck ones: %s.")
 	slower      = reason(Critical, "Too slow", "It completes %s messages a second, while %s are produced.")
 	growing     = reason(Critical, "Too slow", "The lag has grown by %s in the last %s.")
 	deadLetters = reason(Critical, "Dead letters", "Dead letters to resend or dismiss: %s.")
@@ -137,7 +140,10 @@ func (g *Group) Diagnose() []Finding {
 		list.addIf(r.Failed > r.Completed, failing, r.Failed, r.Completed)
 		list.addIf(r.Failed <= r.Completed, someFail, r.Failed)
 	}
-	if !explained && g.LateQueues > 0 {
+	list.addIf(g.FullQueues > 0, fullQueues, g.FullQueues)
+	list.addIf(!explained && g.StuckKeyCount > 0, stuckKeys, g.StuckKeyCount, g.BehindStuckKeys, g.nameStuckKeys())
+	// The offset of a queue stays at its stuck key, although the other keys move.
+	if !explained && g.StuckKeyCount == 0 && g.LateQueues > 0 {
 		g.explainLateness(&list)
 	}
 	list.addIf(g.DeadLetters > 0, deadLetters, g.DeadLetters)
@@ -159,6 +165,15 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(len(list) == 0, idle)
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list
+}
+
+// nameStuckKeys quotes the keys, which are users' text.
+func (g *Group) nameStuckKeys() string {
+	var names []string
+	for _, k := range g.StuckKeys[:min(len(g.StuckKeys), adminext.MaxStuckKeys)] {
+		names = append(names, fmt.Sprintf("%.64q (%s/%d@%d, +%d)", k.Key, k.Topic, k.QueueID, k.Offset, k.Waiting))
+	}
+	return strings.Join(names, ", ")
 }
 
 // explainLateness adds at least one finding about a group whose consumers may read.

@@ -90,6 +90,10 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.QueueCount += b.QueueCount
 	g.LateQueues += b.LateQueues
 	g.StuckQueues += b.StuckQueues
+	g.StuckKeyCount += b.StuckKeyCount
+	g.BehindStuckKeys += b.BehindStuckKeys
+	g.StuckKeys = append(g.StuckKeys, b.StuckKeys...)
+	g.FullQueues += b.FullQueues
 	for _, q := range b.Queues {
 		g.Queues = append(g.Queues, Queue{QueueBacklog: q, Broker: broker.Name})
 	}

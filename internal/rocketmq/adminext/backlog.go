@@ -9,6 +9,8 @@ const (
 	TrendStepMs = 10_000
 	// UnknownAge is the age of a message whose store time could not be read.
 	UnknownAge = -1
+	// MaxStuckKeys bounds the keys that one broker names for a consumer group.
+	MaxStuckKeys = 5
 )
 
 // BacklogQuery is the body of GET_BACKLOGS. Without a body the response has all groups.
@@ -71,6 +73,26 @@ type Backlog struct {
 	StuckQueues int `json:"stuckQueues,omitempty"`
 	// Queues has all queues if the query asks for them, and otherwise one that is stuck, if any.
 	Queues []QueueBacklog `json:"queues,omitempty"`
+
+	// In a group that orders by key, StuckKeyCount counts the keys whose first message has been
+	// unacknowledged for StuckMs, and BehindStuckKeys their other messages. StuckKeys names some.
+	StuckKeyCount   int        `json:"stuckKeyCount,omitempty"`
+	BehindStuckKeys int64      `json:"behindStuckKeys,omitempty"`
+	StuckKeys       []StuckKey `json:"stuckKeys,omitempty"`
+	// FullQueues counts the queues that deliver no further keys, because too many messages wait in them.
+	FullQueues int `json:"fullQueues,omitempty"`
+}
+
+// StuckKey is the first message of a sharding key that is stuck.
+type StuckKey struct {
+	Topic   string `json:"topic"`
+	QueueID int32  `json:"queueId"`
+	Offset  int64  `json:"offset"`
+	// Key is empty if the message has none, if it cannot be read, or if the caller may not read the topic.
+	Key     string `json:"key"`
+	Waiting int    `json:"waiting"` // The messages behind it.
+	Retries int64  `json:"retries"`
+	SinceMs int64  `json:"sinceMs"` // The time of its first delivery.
 }
 
 // Rates are messages per second during the last minute.

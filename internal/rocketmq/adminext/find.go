@@ -128,6 +128,8 @@ type GroupState struct {
 	Retries int64 `json:"retries,omitempty"`
 	// UntilMs is when a retry is due or a lease ends, if that is known.
 	UntilMs int64 `json:"untilMs,omitempty"`
+	// Behind is the queue offset of the earlier message of its sharding key for which a stored message waits.
+	Behind *int64 `json:"behind,omitempty"`
 	// Filter is the expression that excludes the message.
 	Filter string `json:"filter,omitempty"`
 	// FilterError says why Filter cannot be evaluated for the message, if that is what excludes it.

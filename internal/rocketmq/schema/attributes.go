@@ -20,7 +20,11 @@ const (
 	MemberProtection = "member.protection"
 	LagAlerts        = "lag.alerts"
 	PriorityFactor   = "priority.factor"
+	OrderBy          = "order.by"
 )
+
+// OrdersByKey reports whether the ordered pops of a consumer group keep only the order of each sharding key.
+func OrdersByKey(groupAttributes map[string]string) bool { return groupAttributes[OrderBy] == "key" }
 
 // The attributes of lite topics' parents and of their groups (Java: LiteMetadataUtil).
 const (
@@ -65,6 +69,7 @@ var TopicAttributes = map[string]Attribute{
 var GroupAttributes = map[string]Attribute{
 	MemberProtection: {text: checkBoolean},
 	LagAlerts:        {text: checkBoolean},
+	OrderBy:          {values: []string{"queue", "key"}},
 
 	PriorityFactor:    {maximum: 100},
 	LiteParent:        {text: ValidateTopic},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -40,6 +41,7 @@ type popRequest struct {
 	until       time.Time
 	selector    convert.Filter
 	maxAttempts int32
+	pushes      bool   // The client is a push consumer.
 	liteClient  string // The client id, if the consumer group is bound to a parent of lite topics.
 }
 
@@ -130,7 +132,7 @@ func (s *Service) planPop(req *mqv2.ReceiveMessageRequest, until time.Time) (*po
 			return nil, err
 		}
 	}
-	return &popRequest{until: until, selector: selector, fields: header.PopMessageRequest{
+	return &popRequest{until: until, selector: selector, pushes: req.AutoRenew, fields: header.PopMessageRequest{
 		ConsumerGroup: req.Group.Name, Topic: topic.Name, QueueID: allQueues, InitMode: initModeMax,
 		MaxMsgNums: min(cmp.Or(req.BatchSize, 1), rocketmq.MaxPopMessages), InvisibleTime: invisibleMs,
 		ExpType: selector.Type, Exp: selector.Expression, AttemptID: req.GetAttemptId(),
@@ -149,6 +151,10 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 		return nil, err
 	}
 	p.broker, p.maxAttempts, p.fields.Order = broker, convert.MaxAttempts(group), group.ConsumeMessageOrderly
+	if p.pushes && p.fields.Order && schema.OrdersByKey(group.Attributes) {
+		// A push consumer works through a batch in turn, and retries a failed message before the next.
+		p.fields.MaxMsgNums = 1
+	}
 	caller := c.caller
 	req := upstream.Request{Caller: caller, Code: code.PopMessage, Header: p, Late: func(reply *remoting.Reply) {
 		if list, err := p.parse(reply); err == nil {

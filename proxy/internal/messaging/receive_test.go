@@ -24,6 +24,18 @@ const (
 	change  = code.ChangeMessageInvisibleTime
 )
 
+func TestAPushConsumerThatOrdersByKeyGetsOneMessageAtATime(t *testing.T) {
+	run(t, nil, func(c *client) {
+		c.A.On(code.GetSubscriptionGroupConfig,
+			fake.Answer(nil, `{"retryMaxTimes":2,"consumeMessageOrderly":true,"attributes":{"order.by":"key"}}`))
+		c.A.On(code.PopMessage, popped(record(3)))
+		for text, want := range map[string]string{"auto_renew:true": "maxMsgNums=1", "": "maxMsgNums=32"} {
+			c.open(receive, "$G $Q batch_size:32 "+text).delivers(3)
+			c.A.One(code.PopMessage, want, "order=true")
+		}
+	})
+}
+
 func TestReceiveAsksForWhatTheClientWants(t *testing.T) {
 	run(t, nil, func(c *client) {
 		c.A.On(code.PopMessage, popped(record(3), record(4)))

@@ -35,7 +35,7 @@ public class Driver {
         MessageBuilder m = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body.getBytes()).setTag("tag");
         switch (verb) {
             case "send" -> producer.send(m.build());
-            case "fifo" -> producer.send(m.setMessageGroup("key").build());
+            case "fifo" -> producer.send(m.setMessageGroup(body.startsWith("other") ? "other" : "key").build());
             case "priority" -> {
                 MessageBuilder.class.getMethod("setPriority", int.class).invoke(m, Integer.parseInt(body));
                 producer.send(m.build());

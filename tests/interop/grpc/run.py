@@ -1,4 +1,4 @@
-"""The official gRPC clients, and the remoting client, through proxies. LONG=1 adds local mode and more faults.
+"""The official gRPC clients, and the remoting client, through proxies. LONG=1 adds local mode, order by key and more faults.
 
 --only selects clients, or consumer_killed alone.
 
@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.interop.grpc.proxied import BROKER_KEYS, create, local_proxy, proxy
-from tests.lib import REPOSITORY, builds, clusters
+from tests.lib import REPOSITORY, builds, clusters, frames
 from tests.lib.checks import check, expect
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
@@ -67,6 +67,27 @@ def simple(site: Cluster, d: Driver) -> None:
 
 def fifo(site: Cluster, d: Driver) -> None:
     same(dead_letters(site, d, "push", "FIFO"), ["a", "poison", "poison", "b", "c"])
+
+
+def stick_a_key(site: Cluster, d: Driver) -> None:
+    """In one queue, another key passes a message that keeps failing."""
+    topic = site.create_topic(f"{d.name}-keys", 1, "+message.type=FIFO")
+    site.master().must(frames.CREATE_GROUP, {
+        "groupName": topic, "retryMaxTimes": 999, "consumeMessageOrderly": True, "attributes": {"+order.by": "key"},
+        "groupRetryPolicy": {"type": "EXPONENTIAL", "exponentialRetryPolicy": {"initial": 1000}}})
+    send(d, "fifo", topic, "poison", "behind", "other1", "other2")
+    d("push", topic, topic)
+    d.received(topic, "poison", "other1", "other2")
+
+
+def stays_stuck(d: Driver) -> None:
+    """The failover has broken no key's order. Python's client soon makes the poison a dead letter."""
+    topic = f"{d.name}-keys"
+    send(d, "fifo", topic, "other3")
+    got = list(d.received(topic, "other3"))
+    same([body for body in got if body.startswith("other")], ["other1", "other2", "other3"])
+    own = [body for body in got if not body.startswith("other")]
+    same(own, sorted(own, reverse=True))
 
 
 def delay(site: Cluster, d: Driver) -> None:
@@ -204,7 +225,12 @@ def run(suite: Suite) -> None:
         with clusters.group(suite.directory / "cluster", keys=BROKER_KEYS).start() as site:
             entry = proxy(site).start()
             drivers = scenarios(suite, site, entry)
+            keyed = [d for d in drivers if LONG and d.name != "remoting"]
+            for d in keyed:
+                suite.case(f"{d.name}/stick_a_key", stick_a_key, site, d)
             suite.case("master_killed", ride_through, drivers, site.kill_master)
+            for d in keyed:
+                suite.case(f"{d.name}/stays_stuck", stays_stuck, d)
             if LONG:
                 site.heal()
                 suite.case("host_lost", ride_through, drivers, site.stop_master)

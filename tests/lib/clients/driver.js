@@ -47,7 +47,8 @@ async function run(verb, topic, word) {
     if (word !== 'orphan') await transaction[word]();
   } else {
     const delay = { delay: 5000 };
-    const extra = { fifo: { messageGroup: 'key' }, priority: { priority: +word }, delay, recall: delay }[verb];
+    const messageGroup = word.startsWith('other') ? 'other' : 'key';
+    const extra = { fifo: { messageGroup }, priority: { priority: +word }, delay, recall: delay }[verb];
     const receipt = await producer.send({ ...m, ...extra });
     if (verb === 'recall') await producer.recallMessage(topic, receipt.recallHandle);
   }

@@ -57,7 +57,7 @@ def send(producer: Any, verb: str, topic: str, body: str) -> None:
     message = mq.Message()
     message.topic, message.tag, message.body = topic, "tag", body.encode()
     if verb == "fifo":
-        message.message_group = "key"
+        message.message_group = "other" if body.startswith("other") else "key"
     elif verb == "priority":
         message.priority = int(body)
     elif verb in ("delay", "recall"):

@@ -124,6 +124,7 @@ func (r *request) Admit() error {
 		r.share = m.Sessions.PopShare(r.Group, r.Call.Consumer(), r.Topic, r.subscription, r.QueueID < 0)
 	}
 	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Yields}
+	r.byKey = r.Ordered && m.ordersByKey(group)
 	clear(r.yieldsAt)
 	r.listSources(topic, group)
 	return nil

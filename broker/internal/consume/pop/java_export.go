@@ -41,7 +41,11 @@ func (c *JavaConverter) ExportJava(s *store.Store, dir string) error {
 	orders := javaOrders{Table: map[string]map[int32]javaOrder{}}
 	for _, k := range table.Keys() {
 		var unordered []lease.Lease
+		byKey := table.Progress(k).ByKey
 		for l := range table.Leases(k) {
+			if l.Ordered && byKey { // Java has no lines. It goes on at the first open message, and so repeats some.
+				continue
+			}
 			acked := l.Deadline == lease.AckedEarly
 			if l.Deadline = table.WallTime(l.Deadline); l.Ordered {
 				orders.add(l, table.Progress(k).Attempt, acked)

@@ -93,8 +93,15 @@ func (r *request) OfferAndUnlock(parked *request) {
 func (m *master) tryWakeLocked(r *request, k lease.Key) bool {
 	pos, q := r.positionLocked(k), m.Queues.Get(k.Topic, k.QueueID)
 	held := pos.Held && r.mode == popping || pos.Open
-	if offset, ok := r.yieldsAt[k]; ok && !held && offset == max(pos.Next, r.scanned[k]) {
+	offset, yielded := r.yieldsAt[k]
+	yieldedNext := yielded && !held && offset == max(pos.Next, r.scanned[k])
+	yieldedHead := yielded && pos.ByKey && offset < pos.Next
+	if yieldedNext || yieldedHead {
 		pos.BlockedUntil = max(pos.BlockedUntil, m.now()+yieldWaitMs)
+	}
+	if pos.ByKey {
+		held = pos.Held
+		m.polls.WakeWithinLocked(&r.Poll, pos.NextDue-m.now())
 	}
 	switch {
 	case r.repeating && !pos.Repeated, !held && (q == nil || q.Max() <= max(pos.Next, r.scanned[k])):

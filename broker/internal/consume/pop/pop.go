@@ -8,6 +8,8 @@
 // messages (take.go) or waits for some (polls.go). Expired messages are copied to the group's retry
 // topic (revive.go), and the state of messages that retention has deleted is given up (sweep.go).
 //
+// The ordered pops of a group with order.by=key take from the lines of their keys (take_lines.go).
+//
 // One mutex, State.mu, guards the table and all of the master's memory. The store's dispatcher
 // takes it too, so it is never held over a read, an append or a completion, nor while an ack's
 // topic and queue are looked up. Dispatch needs it only for the messages that a pop waits for.
@@ -79,11 +81,12 @@ type master struct {
 	batcher   journal.Batcher
 	polls     *delivery.Pops[pollKey, *request]
 
-	levelReached atomic.Bool
-	watched      watchedTopics     // Invariant: it counts the keys of watchers.
-	expired      lifecycle.Signal  // starts the reviver
-	sealed       batch             // belongs to the goroutine that flushes
-	retryOwners  meta.DerivedNames // belongs to adoptRetries
+	levelReached  atomic.Bool
+	warnedOfLevel atomic.Bool
+	watched       watchedTopics     // Invariant: it counts the keys of watchers.
+	expired       lifecycle.Signal  // starts the reviver
+	sealed        batch             // belongs to the goroutine that flushes
+	retryOwners   meta.DerivedNames // belongs to adoptRetries
 
 	mu      *sync.Mutex // State.mu, which guards the remaining fields
 	table   *lease.Table

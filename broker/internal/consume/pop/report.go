@@ -48,7 +48,7 @@ func (s *State) countLocked(op *lease.Op, before lease.Progress) {
 	case len(op.Offsets) > 0 && op.Deadline > lease.AckedEarly+1:
 		c := s.countsLocked(op.Key)
 		c.Checkpoints++
-		if op.Kind == lease.Take || op.Kind == lease.TakeOrdered {
+		if op.Kind == lease.Take || op.Kind == lease.TakeOrdered || op.Kind == lease.TakeByKey {
 			c.Unordered = op.Kind == lease.Take
 		}
 		if m := s.master.Load(); m != nil && (op.Kind == lease.Extend || op.Kind == lease.Suspend) {
@@ -117,13 +117,19 @@ type Delivery struct {
 	UntilMs, Redeliveries int64
 	// Acknowledged is set for a message that has been settled ahead of the group's offset.
 	Acknowledged bool
+	// Behind is nil unless the message waits for an earlier one of its key, whose offset it then holds.
+	Behind *int64
 }
 
 // Delivery returns the state of the message at an offset.
 func (s *Service) Delivery(group, topic string, queueID int32, offset int64) Delivery {
 	s.State.mu.Lock()
 	defer s.State.mu.Unlock()
-	l, leased, settled := s.State.table.At(lease.Key{Group: group, Topic: topic, QueueID: queueID}, offset)
+	k := lease.Key{Group: group, Topic: topic, QueueID: queueID}
+	if head, waits := s.State.table.HeadBefore(k, offset); waits {
+		return Delivery{Behind: &head}
+	}
+	l, leased, settled := s.State.table.At(k, offset)
 	if !leased {
 		return Delivery{Acknowledged: settled}
 	}

@@ -47,6 +47,7 @@ type request struct {
 
 	// The remaining fields describe the current attempt.
 	basis     int64 // see lease.Op.Basis
+	byKey     bool  // the request is ordered, and its group orders by key
 	sources   []source
 	passed    []passed            // what the read of the present source has left out
 	scanned   map[lease.Key]int64 // how far a notification has looked, since it moves no cursor
@@ -75,10 +76,11 @@ var bufferPool = sync.Pool{New: func() any { return new(buffers) }}
 
 // pick is a message that was read for a request.
 type pick struct {
-	key    lease.Key
-	offset int64
-	record []byte
-	claim  *lease.Claim
+	key        lease.Key
+	offset     int64
+	record     []byte
+	properties message.Props // of record
+	claim      *lease.Claim
 }
 
 // passed is a range of messages that a take passes without a lease.

@@ -151,7 +151,8 @@ func (s *State) applyOpLocked(m *master, k lease.Key, data string) error {
 	}
 	m.movedLocked(k)
 	m.leasesRun = true
-	if before.Ordered || op.Kind == lease.TakeOrdered || !granted || m.Config().EnablePopMessageThreshold {
+	ordered := before.Ordered || op.Kind == lease.TakeOrdered || op.Kind == lease.TakeByKey
+	if ordered || !granted || m.Config().EnablePopMessageThreshold {
 		m.offerLocked(k)
 	}
 	return nil

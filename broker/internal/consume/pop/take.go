@@ -83,7 +83,13 @@ func (r *request) narrowToAttempt() {
 // positionLocked returns the request's position in a queue. Too many unacknowledged messages block
 // a queue, but not the retries. So does a position that a forked store has not reached.
 func (r *request) positionLocked(k lease.Key) lease.Position {
-	pos, c := r.master.planner.Position(k, r.Ordered, r.AttemptID), r.master.Config()
+	var pos lease.Position
+	if planner := r.master.planner; r.Ordered && (r.byKey || planner.HasLines(k)) {
+		pos = planner.PositionByKey(k, r.AttemptID, r.byKey, r.master.now())
+	} else {
+		pos = planner.Position(k, r.Ordered, r.AttemptID)
+	}
+	c := r.master.Config()
 	if c.EnablePopMessageThreshold && pos.InFlight > c.PopInflightMessageThreshold && !isRetry(k) {
 		pos.BlockedUntil = lease.Never
 	}
@@ -102,10 +108,13 @@ func (r *request) collectFrom(src *source) (err error) {
 	var again []lease.Lease
 	m.mu.Lock()
 	pos := r.positionLocked(src.key)
-	if r.Ordered && pos.Held {
+	if r.Ordered && pos.Held && !pos.ByKey {
 		again = m.planner.Redeliveries(src.key)
 	}
 	m.mu.Unlock()
+	if pos.ByKey {
+		return r.collectByKey(src)
+	}
 	if pos.BlockedUntil > 0 && pos.BlockedUntil > m.now() {
 		return nil
 	}
@@ -123,16 +132,14 @@ func (r *request) collectFrom(src *source) (err error) {
 	}
 	end := src.end()
 	if !r.full() && !pos.Repeated && !pos.Open && op.From != end {
-		if op.To, err = r.read(src, max(op.From, r.scanned[src.key])); err != nil {
+		count := int(r.MaxMessages) - len(r.picks)
+		if op.To, err = r.read(src, max(op.From, r.scanned[src.key]), count); err != nil {
 			return err
 		}
 	}
 	switch {
 	case r.mode != popping:
-		if r.scanned == nil {
-			r.scanned = map[lease.Key]int64{}
-		}
-		r.scanned[src.key] = op.To
+		r.noteScanned(src.key, op.To)
 	case op.To != pos.Next || pos.Held && !full:
 		// An empty take fixes the first offset of a queue, or moves past filtered messages.
 		if err := r.accountFor(src.key); err != nil {
@@ -146,6 +153,13 @@ func (r *request) collectFrom(src *source) (err error) {
 	}
 	r.Result.Backlog += max(0, end-op.To)
 	return nil
+}
+
+func (r *request) noteScanned(k lease.Key, end int64) {
+	if r.scanned == nil {
+		r.scanned = map[lease.Key]int64{}
+	}
+	r.scanned[k] = end
 }
 
 // accountFor records what a take is about to pass.
@@ -182,7 +196,7 @@ func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	op.Now = m.now()
-	if pos := r.positionLocked(op.Key); pos.Next != read.Next || pos.BlockedUntil > op.Now {
+	if pos := r.positionLocked(op.Key); pos.ByKey || pos.Next != read.Next || pos.BlockedUntil > op.Now {
 		return errContended
 	}
 	if len(picks) > 0 && r.Result.PopTimeMs == 0 {
@@ -208,7 +222,7 @@ func (r *request) newPopTimeLocked() int64 {
 	popTime := r.master.Clock.NowMs()
 	for i := 0; r.Ordered && i < len(r.sources); i++ {
 		pos := r.positionLocked(r.sources[i].key)
-		if pos.Held && pos.BlockedUntil <= r.master.now() {
+		if pos.Held && !pos.ByKey && pos.BlockedUntil <= r.master.now() {
 			for _, l := range r.master.planner.Redeliveries(r.sources[i].key) {
 				popTime = max(popTime, l.PopTime+1)
 			}
@@ -236,21 +250,25 @@ func (r *request) reread(src *source, leases []lease.Lease) error {
 			r.closed = true
 		default:
 			r.records = append(r.records, v.Bytes()...)
-			r.picks = append(r.picks, pick{key: src.key, offset: l.Offset, record: v.Bytes()})
+			r.addPick(src.key, l.Offset, &v)
 		}
 	}
 	return nil
 }
 
-// read picks the matching messages from an offset on, and returns the offset of the next read.
-func (r *request) read(src *source, from int64) (int64, error) {
+func (r *request) addPick(k lease.Key, offset int64, v *message.View) {
+	r.picks = append(r.picks, pick{key: k, offset: offset, record: v.Bytes(), properties: v.Properties()})
+}
+
+// read picks up to count matching messages from an offset on, and returns the offset of the next read.
+func (r *request) read(src *source, from int64, count int) (int64, error) {
 	c := r.master.Config()
 	low, err := r.master.Store.MinOffset(src.queue)
 	if err != nil && from < low {
 		return 0, err
 	}
 	limits := store.Limits{
-		Count: int(r.MaxMessages) - len(r.picks), ScanUnits: scanUnits,
+		Count: count, ScanUnits: scanUnits,
 		Bytes: min(int(c.MaxTransferBytesOnMessageInMemory), c.MaxBatchBytes()-len(r.records)),
 	}
 	filter := r.subscription.Filter(src.key.Topic, c)
@@ -297,7 +315,7 @@ func (r *request) read(src *source, from int64) (int64, error) {
 		switch {
 		case mayBeForeign && !rocketmq.IsPopRetryOf(&v, r.Group):
 		case r.share == nil || r.share.Judge(src.key.Topic, c, v.Properties()) == session.Own:
-			r.picks = append(r.picks, pick{key: src.key, offset: offset, record: v.Bytes()})
+			r.addPick(src.key, offset, &v)
 		case r.share.Yields:
 			r.records = r.records[:len(r.records)-len(rest)-v.Size()]
 			r.yieldAt(src.key, offset)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -111,6 +112,9 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 		b.Postponed += p.Leased
 	}
 	r.addLateness(b, p)
+	if p.Leased > 0 {
+		r.Pop.AddStuckKeys(b, brokerapi.GroupQueue{Group: b.Group, Topic: p.Topic, QueueID: p.ID})
+	}
 	if topic := r.Inspect.Meta.Topic(p.Topic); topic != nil && topic.Perm&rocketmq.PermRead == 0 ||
 		!r.Inspect.Meta.Readable(b.Group, p.Topic) {
 		b.Unreadable = p.Topic

@@ -127,6 +127,8 @@ func (x *search) inQueue(k offset.Key, at int64) adminext.GroupState {
 	switch d := x.Pops.Delivery(k.Group, k.Topic, k.QueueID, at); {
 	case d.Leased:
 		return adminext.GroupState{State: adminext.InFlight, UntilMs: d.UntilMs, Retries: d.Redeliveries}
+	case d.Behind != nil:
+		return adminext.GroupState{State: adminext.Stored, Behind: d.Behind}
 	case d.Acknowledged || at < committed:
 		switch skip, skipped := x.Offsets.Account.Skipped(k, at); {
 		case !skipped:

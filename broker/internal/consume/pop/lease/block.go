@@ -78,6 +78,7 @@ func (t *Table) release(q *queue, w Word) {
 // releaseFrom ends all ordered leases, and the unordered ones at or above an offset.
 func (t *Table) releaseFrom(q *queue, offset int64) {
 	t.setHeld(q, nil)
+	t.dropLines(q)
 	first := wordOf(offset)
 	t.release(q, Word{first.Index, ^(first.Bits - 1)})
 	for index := range q.blocks {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"math/bits"
+	"slices"
 )
 
 // Kind says what an operation does. The values are stored in the log.
@@ -34,6 +35,9 @@ const (
 	RestoreOrdered
 	// Export notes that the table was handed to a Java broker at the log offset Basis.
 	Export
+	// TakeByKey is a Take that adds Entries to their lines. It is also void unless each of Offsets is
+	// then the head of its line, and has no consumer at Now or was taken by Attempt. It needs format level 5.
+	TakeByKey
 )
 
 // Op is one operation on a Table. Its Kind determines which fields are used.
@@ -52,6 +56,7 @@ type Op struct {
 	Now, Wall    int64
 	Attempt      string
 	Redeliveries int64
+	Entries      []Entry
 }
 
 // Append appends the encoding of op, without its key.
@@ -63,7 +68,7 @@ func (op *Op) Append(dst []byte) []byte {
 
 // Decode replaces op with the result of Append. It reuses the memory of Offsets.
 func (op *Op) Decode(k Key, data []byte) error {
-	if len(data) == 0 || Kind(data[0]) < Clock || Kind(data[0]) > Export {
+	if len(data) == 0 || Kind(data[0]) < Clock || Kind(data[0]) > TakeByKey {
 		return fmt.Errorf("POP operation of unknown kind %.1x", data)
 	}
 	*op = Op{Kind: Kind(data[0]), Key: k, Offsets: op.Offsets[:0]}
@@ -85,10 +90,13 @@ func (op *Op) code(c *coder) {
 	case Take:
 		c.ints(&op.ID, &op.Basis, &op.From, &op.To, &op.Deadline)
 		c.flag(&op.Chained)
-	case TakeOrdered:
+	case TakeOrdered, TakeByKey:
 		c.ints(&op.ID, &op.Basis, &op.From, &op.To, &op.Deadline, &op.Now)
 		c.flag(&op.Chained)
 		c.text(&op.Attempt)
+		if op.Kind == TakeByKey {
+			codeEntries(c, &op.Entries)
+		}
 	case Extend, Suspend, Postpone, Restore:
 		c.ints(&op.Deadline)
 	case RestoreOrdered:
@@ -125,6 +133,12 @@ func (b Bitmap) With(offset int64) Bitmap {
 		}
 	}
 	return append(b, w)
+}
+
+// Has reports whether an offset is in the set.
+func (b Bitmap) Has(offset int64) bool {
+	w := wordOf(offset)
+	return slices.ContainsFunc(b, func(own Word) bool { return own.Index == w.Index && own.Bits&w.Bits != 0 })
 }
 
 // Len returns the number of offsets.

@@ -49,7 +49,12 @@ func (q *queue) findHeld(offset int64) *heldMessage {
 	return nil
 }
 
+func (q *queue) isOrdered() bool { return len(q.held) > 0 || q.lines != nil }
+
 func (q *queue) committed() int64 {
+	if q.lines != nil {
+		return q.lines.open[0].Offset
+	}
 	for _, h := range q.held {
 		if !h.acked {
 			return h.offset
@@ -100,6 +105,7 @@ func (t *Table) hold(q *queue, op *Op) {
 func (t *Table) restoreOrdered(op *Op) {
 	q := t.ensure(op.Key)
 	q.cursor, q.attempt = op.To, strings.Clone(op.Attempt)
+	t.dropLines(q)
 	for offset := range op.Offsets.All() {
 		if n := len(q.held); n > 0 && q.held[n-1].offset >= offset { // The import is being repeated.
 			t.setHeld(q, nil)

@@ -18,6 +18,7 @@ type chain struct {
 	takes    int
 	messages int64
 	attempt  string
+	byKey    claimedLines
 }
 
 // Claim is a proposed take.
@@ -27,6 +28,7 @@ type Claim struct {
 
 	chain    *chain
 	messages int64
+	byKey    *lineClaim // nil for other takes
 }
 
 // Position says what a pop may take from a queue.
@@ -43,6 +45,11 @@ type Position struct {
 	Repeated bool
 	// BlockedUntil is the time from which the pop may take.
 	BlockedUntil int64
+
+	// ByKey means that the pop must take by key. Held then means that the head of a line is due, and
+	// Open that no new message may join a line. Unless Held is set, the next head is due at NextDue.
+	ByKey   bool
+	NextDue int64
 }
 
 // NewPlanner returns a planner without claims.
@@ -59,7 +66,7 @@ func NewPlanner(t *Table) *Planner {
 func (p *Planner) Position(k Key, ordered bool, attempt string) Position {
 	pos := Position{Next: NotStarted}
 	if q := p.table.queues[k]; q != nil {
-		pos.Next, pos.InFlight, pos.Held = q.cursor, q.leased, len(q.held) > 0
+		pos.Next, pos.InFlight, pos.Held = q.cursor, q.leased, q.isOrdered()
 		if ordered {
 			pos.Open = q.committed() != q.cursor
 			pos.Repeated, pos.BlockedUntil = q.repeats(attempt), q.blockedUntil(attempt)
@@ -75,7 +82,8 @@ func (p *Planner) Position(k Key, ordered bool, attempt string) Position {
 	return pos
 }
 
-// Redeliveries returns the rest of an ordered batch, from its first unacknowledged message on.
+// Redeliveries returns the rest of an ordered batch, from its first unacknowledged message on, or
+// all messages in lines.
 func (p *Planner) Redeliveries(k Key) (leases []Lease) {
 	if q := p.table.queues[k]; q != nil {
 		for _, h := range q.held {
@@ -83,6 +91,10 @@ func (p *Planner) Redeliveries(k Key) (leases []Lease) {
 				leases = append(leases, h.lease(q))
 			}
 		}
+		q.eachInLine(func(l Lease, _ delivery) bool {
+			leases = append(leases, l)
+			return true
+		})
 	}
 	return leases
 }
@@ -122,8 +134,11 @@ func (p *Planner) Acknowledge(l Lease) (_ Op, ok bool) {
 
 // Extendable reports whether a delivery has a lease for which no ack has arrived.
 func (p *Planner) Extendable(l Lease) bool {
-	found, ok := p.table.Find(l.Key, l.Offset, l.PopTime)
-	return ok && (!found.Ordered || !p.table.queues[l.Key].findHeld(l.Offset).processed())
+	if _, ok := p.table.Find(l.Key, l.Offset, l.PopTime); !ok {
+		return false
+	}
+	h := p.table.queues[l.Key].findHeld(l.Offset)
+	return h == nil || !h.processed()
 }
 
 // Reopen returns the operations that must precede an ordered take. They withdraw the acks out of
@@ -169,6 +184,9 @@ func (p *Planner) Resolve(id int64, granted bool) {
 	c := claim.chain
 	c.takes--
 	c.messages -= claim.messages
+	if claim.byKey != nil {
+		c.byKey.add(claim.byKey, -1)
+	}
 	if (c.takes == 0 || !granted) && p.chains[c.key] == c {
 		delete(p.chains, c.key)
 	}

@@ -200,7 +200,7 @@ func TestOperationsAndSnapshotsAreCheckedWhenRead(t *testing.T) {
 	check.Equal(t, "size of a new table", len(table.Encode(nil)), 0)
 	check.NoError(t, table.Decode(snapshot([]byte{1, 0, 2, 1, 0, 0, 0, 2, 0, 0, 0})))
 	for name, bad := range map[string][]byte{
-		"version": {2, 0, 0, 0, 0, 0}, "repeated queue": snapshot([]byte{0}, []byte{0}),
+		"version": {3, 0, 0, 0, 0, 0}, "repeated queue": snapshot([]byte{0}, []byte{0}),
 		"empty block":    snapshot([]byte{1, 0, 0}),
 		"overlap":        snapshot([]byte{1, 0, 2, 1, 0, 0, 0, 3, 0, 0, 0}),
 		"repeated block": snapshot([]byte{2, 0, 1, 1, 0, 0, 0, 0, 1, 2, 0, 0, 0}),

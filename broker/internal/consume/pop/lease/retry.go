@@ -141,6 +141,10 @@ func (t *Table) ack(k Key, offset, popTime int64) {
 	case q == nil:
 	case q.findHeld(offset) != nil:
 		t.ackHeld(q, offset, popTime)
+	case q.lines.find(offset) != nil:
+		if status == Leased { // An ordered copy cannot be cancelled, because a consumer may have it.
+			t.ackInLine(q, offset, popTime)
+		}
 	default:
 		t.release(q, wordOf(offset))
 		if q.cancel(offset); status == Copied {
@@ -158,6 +162,11 @@ func (t *Table) locate(k Key, offset, popTime int64) (Status, *queue, int64) {
 	g, h := q.findGrant(offset), q.findHeld(offset)
 	if g != nil && g.popTime == popTime || h != nil && h.matches(popTime) {
 		return Leased, q, offset
+	}
+	if l := q.lines.find(offset); l != nil {
+		if d := l.deliveryOf(offset); d.firstPopTime <= popTime && popTime <= d.popTime {
+			return Leased, q, offset
+		}
 	}
 	for _, link := range q.copies {
 		if link.offset == offset && link.popTime == popTime {

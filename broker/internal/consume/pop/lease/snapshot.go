@@ -10,7 +10,8 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 )
 
-const snapshotVersion = 1
+// A snapshot has linesVersion only while a queue has lines, so replicas below format level 5 never meet it.
+const snapshotVersion, linesVersion = 1, 2
 
 // Encode appends a snapshot. Equal tables have equal snapshots, and that of a new table is empty.
 func (t *Table) Encode(dst []byte) []byte {
@@ -20,8 +21,14 @@ func (t *Table) Encode(dst []byte) []byte {
 	if len(t.queues) == 0 && t.fence == 0 && t.wall == 0 && t.exported == 0 {
 		return dst
 	}
-	c := coder{data: append(dst, snapshotVersion)}
-	t.code(&c)
+	version := byte(snapshotVersion)
+	for _, q := range t.queues {
+		if q.lines != nil {
+			version = linesVersion
+		}
+	}
+	c := coder{data: append(dst, version)}
+	t.code(&c, version)
 	return c.data
 }
 
@@ -38,11 +45,11 @@ func (t *Table) Decode(data []byte) error {
 	next := NewTable()
 	next.copyLimit = t.copyLimit
 	if len(data) > 0 {
-		if data[0] != snapshotVersion {
+		if data[0] != snapshotVersion && data[0] != linesVersion {
 			return fmt.Errorf("POP state of unknown version %d", data[0])
 		}
 		c := newDecoder(data[1:])
-		next.code(&c)
+		next.code(&c, data[0])
 		if err := c.in.Finish(); err != nil {
 			return err
 		}
@@ -52,7 +59,7 @@ func (t *Table) Decode(data []byte) error {
 	return nil
 }
 
-func (t *Table) code(c *coder) {
+func (t *Table) code(c *coder, version byte) {
 	c.ints(&t.fence, &t.exported, &t.now, &t.wall)
 	keys := t.Keys()
 	codeList(c, &keys, func(k *Key) {
@@ -66,6 +73,9 @@ func (t *Table) code(c *coder) {
 		q := t.ensure(*k)
 		q.code(c)
 		t.codeBlocks(c, q)
+		if version == linesVersion {
+			t.codeLines(c, q)
+		}
 		if c.decoding {
 			t.open += int64(len(q.held))
 		}

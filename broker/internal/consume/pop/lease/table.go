@@ -14,6 +14,7 @@
 //   - An acknowledgement ends the lease or cancels the retry copy, whichever exists (retry.go).
 //   - An ordered queue hands out nothing new while an earlier message is open, and its leases end
 //     only from the front (order.go, Planner.Acknowledge).
+//   - A queue that is ordered by key leases only the first open message of each key (lines.go).
 //   - The first link of a queue leads to a retry copy that is still open (retry.go).
 //
 // Deadlines are in lease time: milliseconds that follow the master's monotonic clock and pause
@@ -73,7 +74,7 @@ type Table struct {
 	queues map[Key]*queue
 	// Invariant: expiry holds exactly the blocks of all queues, so every unordered lease expires.
 	expiry heap.Heap[*block]
-	// Invariant: open == the sum of q.leased + len(q.held) over queues.
+	// Invariant: open == the sum of q.leased + len(q.held) + q.lines.len() over queues.
 	open int64
 	// linked holds the queues that have links to retry copies, in the order of their keys.
 	// Invariant: len(q.copies) > 0 implies that q is in linked[q.key.family()].
@@ -96,6 +97,9 @@ type queue struct {
 
 	held    []heldMessage // ordered leases, by ascending offset
 	attempt string        // of the last ordered take
+	// lines is nil unless messages were taken by key.
+	// Invariant: they lie below the cursor, and a queue does not have both held and lines.
+	lines *lines
 
 	copies                        []copyLink // the latest retry copies of this queue's messages
 	forgottenOffset, forgottenPop int64      // the maxima over the links dropped from copies
@@ -120,7 +124,7 @@ func (t *Table) Apply(op *Op) bool {
 		t.exported = op.Basis
 	case Clear:
 		t.deleteQueues(t.fence, func(Key) bool { return true })
-	case Take, TakeOrdered:
+	case Take, TakeOrdered, TakeByKey:
 		return t.take(op)
 	case Ack:
 		for offset := range op.Offsets.All() {
@@ -148,16 +152,21 @@ func (t *Table) take(op *Op) bool {
 	if q.cursor == NotStarted && !op.Chained {
 		q.cursor, q.since = op.From, op.Basis
 	}
-	if q.cursor != op.From {
+	switch {
+	case op.Kind == TakeByKey:
+		if !t.takeByKey(q, op) {
+			return false
+		}
+	case q.cursor != op.From:
 		return false
-	}
-	if op.Kind == TakeOrdered {
+	case op.Kind == TakeOrdered:
 		blocked := q.blockedUntil(op.Attempt) > op.Now || q.repeats(op.Attempt) && op.To != op.From
-		if blocked {
+		if blocked || q.lines != nil {
 			return false
 		}
 		t.hold(q, op)
-	} else {
+	default:
+		t.unorderLines(q)
 		t.unorder(q)
 		for _, w := range op.Offsets {
 			t.grant(q, w.Index, grant{bits: w.Bits, popTime: op.PopTime, deadline: op.Deadline})
@@ -184,6 +193,12 @@ func (t *Table) extend(op *Op, offset int64) {
 	q, w := t.queues[op.Key], wordOf(offset)
 	if h := q.findHeld(offset); h != nil {
 		h.deadline, h.suspended = deadline, suspended
+		return
+	}
+	if line := q.lines.find(offset); line != nil {
+		head := line.head
+		head.deadline, head.suspended = deadline, suspended
+		q.lines.setHead(line, head)
 		return
 	}
 	t.grant(q, w.Index, grant{w.Bits, op.PopTime, deadline, suspended})
@@ -267,6 +282,10 @@ func (t *Table) Running() bool {
 		if q.blockedUntil("") > t.now {
 			return true
 		}
+		runs := func(l *line) bool { return l.head.deadline > t.now }
+		if q.lines != nil && slices.ContainsFunc(q.lines.heads.Items, runs) {
+			return true
+		}
 		for _, b := range q.blocks {
 			if slices.ContainsFunc(b.grants, func(g grant) bool { return g.deadline > t.now }) {
 				return true
@@ -295,7 +314,7 @@ func (t *Table) Keys() []Key { return slices.SortedFunc(maps.Keys(t.queues), Key
 // leases, and retry queues with links to them or with cancelled copies.
 func (t *Table) Lingering() (keys []Key) {
 	for k, q := range t.queues {
-		if f := k.family(); len(q.held)+len(q.cancelled) > 0 || f.topic != k.Topic && t.linked[f] != nil {
+		if f := k.family(); q.isOrdered() || len(q.cancelled) > 0 || f.topic != k.Topic && t.linked[f] != nil {
 			keys = append(keys, k)
 		}
 	}
@@ -318,6 +337,9 @@ type Progress struct {
 	// Ordered means that the queue has ordered leases, last taken under the attempt id Attempt.
 	Ordered bool
 	Attempt string
+	// ByKey means that those are in lines. Waiting of them wait behind the head of theirs.
+	ByKey   bool
+	Waiting int
 }
 
 // Progress returns the summary of a queue.
@@ -327,8 +349,9 @@ func (t *Table) Progress(k Key) Progress {
 		return Progress{Cursor: NotStarted, Committed: NotStarted, Since: math.MaxInt64}
 	}
 	return Progress{
-		Cursor: q.cursor, Committed: q.committed(), InFlight: q.leased + int64(len(q.held)),
-		Cancelled: len(q.cancelled), Since: q.since, Ordered: len(q.held) > 0, Attempt: q.attempt,
+		Cursor: q.cursor, Committed: q.committed(), InFlight: q.leased + int64(len(q.held)+q.lines.len()),
+		Cancelled: len(q.cancelled), Since: q.since, Ordered: q.isOrdered(), Attempt: q.attempt,
+		ByKey: q.lines != nil, Waiting: q.lines.waiting(),
 	}
 }
 
@@ -340,6 +363,10 @@ func (t *Table) Find(k Key, offset, popTime int64) (Lease, bool) {
 	}
 	if h := q.findHeld(offset); h != nil {
 		return h.lease(q), h.popTime == popTime && !h.acked
+	}
+	if l := q.lines.find(offset); l != nil {
+		d := l.deliveryOf(offset)
+		return d.lease(q, offset), d.popTime == popTime && d.popTime != 0 && !d.acked
 	}
 	if g := q.findGrant(offset); g != nil {
 		return g.lease(q, offset), g.popTime == popTime
@@ -356,6 +383,10 @@ func (t *Table) At(k Key, offset int64) (_ Lease, leased, settled bool) {
 	}
 	if h := q.findHeld(offset); h != nil {
 		return h.lease(q), !h.processed(), h.processed()
+	}
+	if l := q.lines.find(offset); l != nil {
+		d := l.deliveryOf(offset)
+		return d.lease(q, offset), d.popTime != 0 && !d.acked, d.acked
 	}
 	if g := q.findGrant(offset); g != nil {
 		return g.lease(q, offset), true, false
@@ -375,6 +406,9 @@ func (t *Table) Leases(k Key) iter.Seq[Lease] {
 			if !h.acked && !yield(h.lease(q)) {
 				return
 			}
+		}
+		if !q.eachInLine(func(l Lease, d delivery) bool { return d.acked || yield(l) }) {
+			return
 		}
 		for _, index := range slices.Sorted(maps.Keys(q.blocks)) {
 			if !q.blocks[index].each(Never, yield) {

@@ -43,6 +43,14 @@ func FuzzDecode(f *testing.F) {
 	f.Add(leasedTable(100, 5).Encode(nil))
 	f.Add(simulate(1).master.Encode(nil))
 	f.Add((&Op{Kind: TakeOrdered, Basis: 1, To: 3, Attempt: "a", Offsets: Bitmap{{0, 7}}}).Append(nil))
+	byKey := &Op{Kind: TakeByKey, Key: plainKey, Basis: 1, From: 4, To: 7, PopTime: 1, Attempt: "a",
+		Entries: []Entry{{4, 1}, {5, 1}, {6, 2}}, Offsets: Bitmap{wordOf(4)}}
+	withLines := leasedTable(4, 2)
+	if !withLines.Apply(byKey) {
+		f.Fatal("the take by key is void")
+	}
+	f.Add(byKey.Append(nil))
+	f.Add(withLines.Encode(nil))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		table, again := leasedTable(4, 2), NewTable()
 		var op Op
