@@ -80,7 +80,11 @@ func (s *survey) findLostHosts(f *findings) {
 		add(v.Addr, v.Addr, v.Err == nil)
 	}
 	for _, p := range s.proxies {
-		add("proxy "+p.Name, cmp.Or(p.Addr, p.Name), p.Answers)
+		addr := cmp.Or(p.Addr, p.Name)
+		if _, isNamedAfterHost := answers[adminclient.HostOf(p.Name)]; isNamedAfterHost {
+			addr = p.Name
+		}
+		add("proxy "+p.Name, addr, p.Answers)
 	}
 	down := map[string][]string{}
 	for _, c := range f.conditions {

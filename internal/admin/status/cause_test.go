@@ -53,6 +53,22 @@ func TestLostHostIsOneFinding(t *testing.T) {
 		"ProcessDown 10.0.0.3:9876; ProcessDown 10.0.0.3:9878")
 }
 
+// castor server names its proxy after the host, but the proxy announces an IP address.
+func TestAProxyBelongsToTheLostHostWhoseNameItHas(t *testing.T) {
+	s := &survey{
+		nameServers: []NameServerStatus{{Addr: "mq0:9876", Error: "timeout"}},
+		proxies:     []*ProxyStatus{{Name: "mq0:8081", Addr: "10.0.0.3:8081", Down: true}},
+	}
+	f := &findings{causes: map[caseID][]caseID{}}
+	f.add(adminext.ProcessDown, "mq0:9876", "", 0)
+	f.findInProxy(s.proxies[0])
+	s.findLostHosts(f)
+	var st Status
+	f.report(&st)
+	check.Equal(t, "the findings", withEffects(&st),
+		"ProcessDown host mq0 [ProcessDown mq0:9876; ProcessDown proxy mq0:8081]")
+}
+
 func TestOneCauseIsOneFinding(t *testing.T) {
 	for want, change := range map[string]func(*watched){
 		"ProcessDown b3 [ReplicaOutOfSync g|3]": func(w *watched) {
