@@ -257,6 +257,11 @@ func TestAStoreThatRootRestoresBelongsToTheOwnerOfItsParent(t *testing.T) {
 		return nil
 	}
 	wantError(t, restore(file[:len(file)-1], filepath.Join(parent, "failed"), nil), "truncated")
+	used := filepath.Join(parent, "used")
+	check.NoError(t, os.Mkdir(used, 0o700))
+	check.NoError(t, os.WriteFile(filepath.Join(used, "state.db"), nil, 0o600))
+	check.NoError(t, errors.Join(os.Chown(used, user, user), os.Chown(filepath.Join(used, "state.db"), user, user)))
+	wantError(t, restore(file, used, nil), "not empty")
 	check.NoError(t, restore(file, filepath.Join(parent, "store"), nil))
 	check.NoError(t, filepath.WalkDir(parent, checkOwner))
 }

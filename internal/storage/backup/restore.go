@@ -34,11 +34,11 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress)
 	}
 	logDirs, _ := cfg.LogDirs()
 	giveBack := owner.Keep(append([]string{cfg.Root}, logDirs...)...)
+	defer func() { err = errors.Join(err, giveBack()) }() // A refused claim has created folders too.
 	target, err := claimTarget(cfg.Root, logDirs...)
 	if err != nil {
 		return m, err
 	}
-	defer func() { err = errors.Join(err, giveBack()) }()
 	// The store is filled like a replica. Retention must not delete old messages meanwhile.
 	cfg.Replicated, cfg.SyncFlush, cfg.ScrubRate = true, false, 0
 	// The ratios still decide which disks get segments.
