@@ -35,6 +35,8 @@ func TestInstallSaysWhatItDid(t *testing.T) {
 	check.Equal(t, "the certificate", run(packaged, "certificate"),
 		"Installed the certificate of a. Castor loads it without a restart.\n")
 
+	t.Setenv("STATUS", "")
+	check.Equal(t, "a release that reports no status", run(packaged), started+"\n")
 	t.Setenv("STATUS", "not ready: why")
 	check.Equal(t, "a host that waits", run(packaged),
 		started+"\nIt may need the other hosts, or the end of a drain, and is not ready: why\n")
