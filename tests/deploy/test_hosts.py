@@ -99,11 +99,18 @@ class HostsTest(SiteTest):
         self.on("mq2", "systemctl kill --kill-who main --signal KILL castor")
         self.expect(f"ssh mq2 {STATE.format('castor')}", "(?s)(?=.*NRestarts=1)(?=.*=active)(?=.*=ready)")
 
+        self.on("mq2", "mkdir /disk1; echo /var/lib/castor /disk1 none bind,noauto >>/etc/fstab")
+        self.on("mq2", "echo storePathRootDir=/disk1/store >>/etc/castor/castor.conf; ! systemctl restart castor")
+        self.assert_failed("mq2", "/disk1/store")
+        self.on("mq2", recipe("operate/disks.md", "A store on another disk") + "systemctl start castor")
+
+        self.on("mq0", "echo objectStoreSecretKey=of-the-bucket >>/etc/castor/castor.conf; systemctl restart castor")
         self.on("mq1", "printf 'vrrp_script other {\n script /bin/true\n}\n' >>/etc/keepalived/keepalived.conf")
         for name, keepalived in {"mq0": "inactive", "mq1": "active"}.items():
             self.on(name, "apt-get purge castor; test -d /var/lib/castor/store/commitlog")
             self.assertEqual(self.on(name, "find /etc /var/lib/castor/profile -path '*castor*' 2>/dev/null || :"), "")
             self.on(name, "! grep -rs castor /etc/keepalived")
+            self.on(name, "cd /var/lib/castor/parts; grep -q ^brokerName broker.conf; ! grep -r of-the-bucket .")
             self.assertEqual(self.on(name, "systemctl is-active keepalived || true").strip(), keepalived)
 
     def test_separate_daemons_are_confined_and_keep_a_store_elsewhere(self) -> None:
