@@ -116,6 +116,8 @@ type ProxyMessaging struct {
 	MaxLiteRenewals int32 `conf:"maxLiteRenewNumPerChannel" default:"100" min:"0" apply:"restart"`
 	// Most requests in a second with which the clients of one user subscribe to lite topics.
 	MaxLiteSubscribeRate int32 `conf:"maxSyncLiteSubscriptionRate" default:"5000" min:"1" apply:"restart"`
+	// Topic for traces of gRPC clients' messages. Tools look in RMQ_SYS_TRACE_TOPIC. Empty: no traces.
+	GrpcTraceTopic string `conf:"grpcTraceTopic" apply:"restart"`
 	// With on, clients send their own metrics to metricCollectorAddress.
 	MetricCollectorMode string `conf:"metricCollectorMode" default:"off" enum:"off,on,proxy" apply:"restart"`
 	// The host:port of an OTLP collector.

@@ -56,6 +56,12 @@ var metricTable = telemetry.Table[scrape]{
 		func(s scrape) { s.Add(float64(s.cluster.Held.Load())) }),
 	telemetry.CounterOf("rocketmq_proxy_master_changes_total", "Changes of a broker group's master.", nil,
 		func(s scrape) { s.Add(float64(s.cluster.MasterChanges.Load())) }),
+	telemetry.CounterOf("rocketmq_proxy_trace_records_total",
+		"Records for grpcTraceTopic, with the result written or dropped.", []string{"result"}, func(s scrape) {
+			written, dropped := s.messaging.Traces.Counts()
+			s.Add(float64(written), "written")
+			s.Add(float64(dropped), "dropped")
+		}),
 	callsMetric, latencyMetric, relayedMetric,
 	telemetry.CounterOf("rocketmq_proxy_limit_refusals_total",
 		"Requests and connections whose owner had used up its share of a limit.", []string{"limit"}, func(s scrape) {

@@ -6,6 +6,7 @@
 //	internal/messaging  the gRPC service
 //	internal/convert    validation and translation of messages
 //	internal/relay      the remoting service
+//	internal/tracing    the traces of gRPC clients
 //	internal/upstream   routes, elections and connections to brokers
 package proxy
 
@@ -37,6 +38,7 @@ import (
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/messaging"
 	"github.com/castor-mq/castor/proxy/internal/relay"
+	"github.com/castor-mq/castor/proxy/internal/tracing"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -102,7 +104,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	s.messaging = messaging.New(messaging.Options{
 		Config: cfg, Cluster: s.cluster, Requests: requests, Observe: s.counters.observeCall, Log: log,
 		Transport: listener.NewTransport(s.certs, cfg.BufferBytes, s.refusals, log), Guard: s.guard,
-		Refusals: s.refusals,
+		Refusals: s.refusals, Traces: tracing.New(cfg.GrpcTraceTopic, s.cluster, log),
 	})
 	s.relay = &relay.Relay{Cluster: s.cluster, AccessAddr: cfg.RemotingAccessAddr, Requests: requests, Guard: s.guard}
 	router := s.relay.Router(log)
@@ -158,6 +160,7 @@ func (s *Server) Run(ctx context.Context) error {
 	relayed := lifecycle.New(back.Context())
 	relayed.Go("remoting", s.remoting.Run)
 	relayed.Go("announcements", s.announce)
+	relayed.Go("traces", s.messaging.Traces.Run) // It outlasts the gRPC calls, and needs the cluster.
 	front := lifecycle.New(ctx)
 	front.Go("ports", func(ctx context.Context) error {
 		s.guard.AwaitUsers(ctx)

@@ -32,12 +32,16 @@ func (r *request) addTrace(m *adminclient.Message) {
 	results := map[string]cell{"true": badge(good, "Succeeded"), "false": badge(bad, "Failed")}
 	t := newTable("Time", "Event", "Producer or consumer group", "Address", "Duration (ms)", "State")
 	for _, e := range paged(r, t, "events", events) {
-		t.add(timeCell(e.TimeMs), r.T(traceLabels[e.Kind]), e.Group, e.Host, e.DurationMs,
+		event := traceLabels[e.Kind]
+		if e.DeadLetter {
+			event = "Moved to the dead letters"
+		}
+		t.add(timeCell(e.TimeMs), r.T(event), e.Group, cmp.Or(e.Client, e.Host), e.DurationMs,
 			cmp.Or(results[e.Result], toCell(r.sentence(e.Result))))
 	}
 	b := block{Heading: r.T("Trace"), Table: t}
 	if len(events) == 0 {
-		b.Note = "Only clients with tracing enabled write a trace."
+		b.Note = "Only clients and proxies with tracing enabled write a trace."
 		b.Form = getForm("Search", hidden("broker", m.Broker.Name), hidden("topic", m.Topic()),
 			hidden("position", r.text("position")), input("text", "Trace topic", "trace", topic))
 	}

@@ -9,12 +9,12 @@ from pathlib import Path
 from tests.bench import programs, steady
 from tests.bench.model import JAVA, Load, Row, Scenario, figure
 from tests.bench.steps import Steps
-from tests.interop.grpc.proxied import BROKER_KEYS, create, proxy
+from tests.interop.grpc.proxied import BROKER_KEYS, TRACE_TOPIC, create, proxy
 from tests.lib import clusters
 from tests.lib.processes import output
 from tests.lib.servers import Server
 
-MESSAGES, MAX_WINDOWS, TIMEOUT_SECONDS = 30_000, 14, 300
+MESSAGES, MAX_WINDOWS, TIMEOUT_SECONDS, TRACE_WINDOWS = 30_000, 14, 300, 3
 
 _topics = (f"grpc{number}" for number in itertools.count())
 
@@ -59,9 +59,30 @@ def rates(steps: Steps) -> dict[str, float]:
     return {step: max(window[step] for window in windows) for step in ("send", "receive")} | {"windows": len(windows)}
 
 
-SCENARIOS = {"grpc": Scenario(warm=False, reuse=True, start=start)}
-LOADS = {"grpc": Load("grpc", run=rates, quick=False)}
+def with_traces(steps: Steps) -> dict[str, float]:
+    """A second proxy, which writes traces, takes turns with the first. The figures compare their best windows."""
+    site = steps.broker.site
+    entry = proxy(site, "tracing-proxy")
+    entry.configure(grpcTraceTopic=site.create_topic(TRACE_TOPIC, 1))
+    sides = [Proxied(site, entry.start()), Proxied(site, steps.broker.entry)]
+    for side in sides * TRACE_WINDOWS:
+        side.window()
+    entry.end()
+    figures = {}
+    for step in ("send", "receive"):
+        traced, plain = (max(window[step] for window in side.windows) for side in sides)
+        figures[step] = traced / plain
+    return figures
+
+
+SCENARIOS = {"grpc": Scenario(warm=False, reuse=True, start=start), "grpc-traces": Scenario(warm=False, start=start)}
+LOADS = {"grpc": Load("grpc", run=rates, quick=False), "grpc-traces": Load("grpc-traces", run=with_traces, quick=False)}
+TITLES = {"send": "gRPC sends", "receive": "gRPC receives with acks"}
 ROWS = [
     Row(f"grpc-{step}", title, "msg/s", figure("grpc", step), ("grpc",), True, floor=2.5, aim=4)
-    for step, title in (("send", "gRPC sends"), ("receive", "gRPC receives with acks"))
+    for step, title in TITLES.items()
+] + [
+    Row(f"grpc-traces-{step}", f"{title} with traces, against without", "times", figure("grpc-traces", step),
+        ("grpc-traces",), True, against=None, floor=0.8, aim=0.9)
+    for step, title in TITLES.items()
 ]

@@ -21,19 +21,30 @@ const (
 )
 
 // traceLayouts gives the positions of fields in the trace records of clients. Zero means absent.
-var traceLayouts = map[TraceKind]struct{ id, time, group, duration, result int }{
-	TraceSent:      {5, 1, 3, 10, 13},
-	TraceReceived:  {5, 1, 3, 0, 0},
-	TraceProcessed: {2, 7, 8, 3, 4},
-	TraceEnded:     {5, 1, 3, 0, 11},
-	TraceRecalled:  {5, 1, 3, 0, 6},
+var traceLayouts = map[TraceKind]struct{ id, time, group, duration, result, client int }{
+	TraceSent:      {5, 1, 3, 10, 13, 14},
+	TraceReceived:  {5, 1, 3, 0, 0, 8},
+	TraceProcessed: {2, 7, 8, 3, 4, 0},
+	TraceEnded:     {5, 1, 3, 0, 11, 0},
+	TraceRecalled:  {5, 1, 3, 0, 6, 0},
 }
 
-// TraceEvent is one step of a message, as a client has reported it. Absent fields are empty.
+// A proxy marks a dead letter by an outcome that Java's ConsumeReturnType does not have.
+const outcomeField, deadLetterOutcome = 6, "5"
+
+// TraceEvent is one step of a message, as a client or a proxy has reported it. Absent fields are empty.
 type TraceEvent struct {
-	Kind                            TraceKind
-	TimeMs                          int64
-	Group, DurationMs, Result, Host string
+	Kind       TraceKind `json:"kind"`
+	TimeMs     int64     `json:"timestamp"`
+	Group      string    `json:"group"`
+	DurationMs string    `json:"durationMs,omitempty"`
+	Result     string    `json:"result,omitempty"`
+	// Host has written the record. For a gRPC client, that is its proxy.
+	Host string `json:"host"`
+	// Client is the sender or the receiver. Only proxies and some clients name it.
+	Client string `json:"client,omitempty"`
+	// DeadLetter is set if a proxy has made the message a dead letter.
+	DeadLetter bool `json:"deadLetter,omitempty"`
 }
 
 // Trace returns the events of the message with the id q.Key, from the trace topic q.Topic. It also
@@ -44,12 +55,12 @@ func (c *Client) Trace(ctx context.Context, brokers []Broker, q KeyQuery) (event
 	if err != nil {
 		return nil, err
 	}
-	seen := map[string]bool{} // The index repeats a message that has the key twice.
+	seen := map[string]bool{} // The index repeats a message that has the key twice, and a failover a send.
 	for _, trace := range found {
-		if seen[trace.OffsetID()] {
+		if seen[trace.ID()] {
 			continue
 		}
-		seen[trace.OffsetID()] = true
+		seen[trace.ID()] = true
 		plain, _, err := trace.Preview(maxTraceBytes)
 		failed = errors.Join(failed, err)
 		for _, e := range parseTrace(string(plain), q.Key) {
@@ -74,6 +85,7 @@ func parseTrace(data, id string) (events []TraceEvent) {
 		if layout, ok := traceLayouts[kind]; ok && at(layout.id) == id {
 			e := TraceEvent{
 				Kind: kind, Group: at(layout.group), DurationMs: at(layout.duration), Result: at(layout.result),
+				Client: at(layout.client), DeadLetter: kind == TraceProcessed && at(outcomeField) == deadLetterOutcome,
 			}
 			if kind == TraceSent && e.Result == "" { // Old clients write no offset id before it.
 				e.Result = at(layout.result - 1)

@@ -17,4 +17,6 @@ type Report struct {
 	Matches []Match `json:"matches"` // Newest first.
 	// Gaps is empty if the search was complete.
 	Gaps []adminext.Gap `json:"gaps"`
+	// Traces is empty unless AddTraces was called.
+	Traces []Trace `json:"traces,omitempty"`
 }

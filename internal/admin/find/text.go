@@ -96,7 +96,7 @@ type printer struct{ zone *time.Location }
 
 func (p printer) time(ms int64) string { return time.UnixMilli(ms).In(p.zone).Format(time.RFC3339) }
 
-// WriteText prints the matches, with times in a zone, and then the gaps.
+// WriteText prints the matches, with times in a zone, and then the traces and the gaps.
 func (r *Report) WriteText(w io.Writer, zone *time.Location) error {
 	var out strings.Builder
 	for i := range r.Matches {
@@ -105,7 +105,13 @@ func (r *Report) WriteText(w io.Writer, zone *time.Location) error {
 		}
 		printer{zone}.match(&out, &r.Matches[i])
 	}
-	if len(r.Matches) > 0 && len(r.Gaps) > 0 {
+	for _, t := range r.Traces {
+		if out.Len() > 0 {
+			out.WriteString("\n")
+		}
+		printer{zone}.trace(&out, t)
+	}
+	if out.Len() > 0 && len(r.Gaps) > 0 {
 		out.WriteString("\n")
 	}
 	for _, g := range r.Gaps {

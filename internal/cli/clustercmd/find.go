@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/find"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -26,6 +27,8 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 	flags.StringVar(&q.Group, "group", "", "only the state in this consumer `group`")
 	cli.Short(flags, "t", "topic")
 	cli.Short(flags, "g", "group")
+	withTrace := flags.Bool("trace", false, "also show who has sent and received the message, and when")
+	traceTopic := flags.String("trace-topic", rocketmq.TraceTopic, "the `topic` that -trace reads")
 	times, asJSON := cli.TimeRangeFlags(flags), flags.Bool("json", false, "print JSON")
 	return func(ctx context.Context, t *tool) (err error) {
 		zone := t.Zone()
@@ -40,6 +43,11 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return t.missingTopic(ctx, q.Topic, "")
 		} else if err != nil {
 			return err
+		}
+		if *withTrace {
+			if err := report.AddTraces(ctx, t.client, *traceTopic, q.Key); err != nil {
+				return err
+			}
 		}
 		t.warnOfUnknownGroup(ctx, q.Group)
 		var text string

@@ -22,6 +22,8 @@ type Outgoing struct {
 	Header header.SendMessageRequestV2
 	Body   []byte
 	Type   mqv2.MessageType
+	// OffsetID is set when a broker has stored the message.
+	OffsetID string
 }
 
 // Batchable reports whether a broker treats the message in a batch as it would treat it alone. It

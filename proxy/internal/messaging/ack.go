@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
+	"github.com/castor-mq/castor/proxy/internal/tracing"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -47,8 +48,9 @@ func (s *Service) ack(c *call, req *mqv2.AckMessageRequest) (response, error) {
 		e := req.Entries[i]
 		l := namedLease(req.Group, req.Topic, e.ReceiptHandle, e.GetLiteTopic())
 		client.stopRenewal(l) // The handle stays valid, so the client can repeat a failed ack.
+		err := s.traceOutcome(l, e.MessageId, tracing.Consumed, s.ackLease(c, l))
 		entries[i] = &mqv2.AckMessageResultEntry{
-			MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(s.ackLease(c, l)),
+			MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(err),
 		}
 	})
 	return &mqv2.AckMessageResponse{Status: commonStatus(entries), Entries: entries}, nil
@@ -60,8 +62,11 @@ func (s *Service) changeInvisible(c *call, req *mqv2.ChangeInvisibleDurationRequ
 		return nil, err
 	}
 	l := namedLease(req.Group, req.Topic, req.ReceiptHandle, req.GetLiteTopic())
-	s.findSession(c).stopRenewal(l)
+	renewed := s.findSession(c).stopRenewal(l)
 	handle, err := s.changeLease(c, l, ms, req.GetSuspend())
+	if renewed && !req.GetSuspend() { // A push consumer reports a failure. Others may only want more time.
+		err = s.traceOutcome(l, req.MessageId, tracing.Failed, err)
+	}
 	return &mqv2.ChangeInvisibleDurationResponse{Status: statusOK, ReceiptHandle: handle}, err
 }
 
@@ -126,7 +131,8 @@ func (s *Service) deadLetter(c *call, l lease) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkLogOffset(c, l, h); err != nil {
+	id, err := s.checkLogOffset(c, l, h)
+	if err != nil {
 		return err
 	}
 	_, err = s.changeLease(c, l, int64(s.Config.DefaultInvisibleMs), false)
@@ -139,6 +145,7 @@ func (s *Service) deadLetter(c *call, l lease) error {
 	if err != nil {
 		return leaseError(err)
 	}
+	s.Traces.Finished(l.group, l.topic, l.handle, id, tracing.DeadLetter)
 	if err := s.ackLease(c, l); statusOf(err).Code != mqv2.Code_INVALID_RECEIPT_HANDLE {
 		return err
 	}
@@ -146,22 +153,23 @@ func (s *Service) deadLetter(c *call, l lease) error {
 }
 
 // checkLogOffset verifies that a handle's CommitLog offset is that of the leased message. Otherwise
-// a client could copy a message of any topic into its own dead-letter topic.
-func (s *Service) checkLogOffset(c *call, l lease, h convert.Handle) error {
+// a client could copy a message of any topic into its own dead-letter topic. It returns the message's id.
+func (s *Service) checkLogOffset(c *call, l lease, h convert.Handle) (string, error) {
 	if h.LogOffset < 0 {
-		return mqv2.Code_INVALID_RECEIPT_HANDLE.Errorf("commit log offset is empty: the handle is not a proxy's")
+		return "", mqv2.Code_INVALID_RECEIPT_HANDLE.Errorf("commit log offset is empty: the handle is not a proxy's")
 	}
 	reply, err := s.Cluster.Shared.Do(c.ctx, h.BrokerName, upstream.Request{
 		Code: code.ViewMessageByID, Header: &header.ViewMessageRequest{Topic: l.topic, Offset: h.LogOffset},
 	})
 	if err != nil && !upstream.HasCode(err, code.SystemError) {
-		return leaseError(err)
+		return "", leaseError(err)
 	}
 	var v message.View
 	if err != nil || v.Parse(reply.Body) != nil || !h.Locates(&v, l.group, l.topic) {
-		return mqv2.Code_INVALID_RECEIPT_HANDLE.Errorf("the receipt handle does not locate a message of %s", l.topic)
+		return "", mqv2.Code_INVALID_RECEIPT_HANDLE.Errorf(
+			"the receipt handle does not locate a message of %s", l.topic)
 	}
-	return nil
+	return convert.MessageID(&v), nil
 }
 
 // leaseError maps permanent failures to the only status after which clients stop retrying.

@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
+	"github.com/castor-mq/castor/proxy/internal/tracing"
 )
 
 const ms = time.Millisecond
@@ -61,6 +62,7 @@ func run(t *testing.T, keys fake.Keys, test func(*client)) {
 			Config: w.Config, Cluster: w.Cluster, Guard: w.Guard, Log: w.Logger,
 			Transport: listener.NewTransport(w.TLS, w.Config.BufferBytes, nil, w.Logger),
 			Requests:  &limits.Budget{Limit: w.Config.BufferBytes},
+			Traces:    tracing.New(w.Config.GrpcTraceTopic, w.Cluster, w.Logger),
 			Observe: func(method string, result mqv2.Code, _ time.Duration) {
 				c.observed.Store(fmt.Sprint(method, " ", result))
 			},

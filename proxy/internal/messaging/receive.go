@@ -262,6 +262,7 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 		if err := c.stream.SendMsg(&mqv2.ReceiveMessageResponse{Content: m}); err != nil {
 			return err
 		}
+		s.traceDelivery(c, m.Message)
 		bodies += len(m.Message.Body)
 		stalled.Reset(slowReaderTimeout)
 	}

@@ -59,12 +59,14 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 			h.BName, h.QueueID = chooseQueue(topic.Shards, key, turn, s.Cluster.Healthy)
 		}
 	}
+	began := time.Now()
 	stored, err := s.storeAll(c, topic, batch, entries)
 	for i, entry := range entries {
 		entry.Status = statusOK
 		if i >= stored {
 			entry.Status = statusOf(err)
 		}
+		s.Traces.Sent(c.caller, req.Messages[i].SystemProperties, batch[i], began, i < stored)
 	}
 	return &mqv2.SendMessageResponse{Status: commonStatus(entries), Entries: entries}, nil
 }
@@ -150,6 +152,7 @@ func (s *Service) store(c *call, out *convert.Outgoing, entry *mqv2.SendResultEn
 		return err
 	}
 	entry.Offset, entry.RecallHandle, entry.TransactionId = stored.QueueOffset, stored.RecallHandle, entry.MessageId
+	out.OffsetID = stored.MsgID
 	if out.Type != mqv2.MessageType_TRANSACTION {
 		return nil
 	}
@@ -180,6 +183,9 @@ func (s *Service) endTransaction(c *call, req *mqv2.EndTransactionRequest) (resp
 		h.CommitOrRollback = message.FlagRollback
 	}
 	_, err = s.do(c, half.Broker, code.EndTransaction, h, nil)
+	if err == nil {
+		s.Traces.Ended(req, half.Broker)
+	}
 	return &mqv2.EndTransactionResponse{Status: statusOK}, err
 }
 
@@ -193,5 +199,6 @@ func (s *Service) recall(c *call, req *mqv2.RecallMessageRequest) (response, err
 	}
 	h := &header.RecallMessageRequest{Topic: req.Topic.Name, RecallHandle: req.RecallHandle}
 	_, err = s.do(c, handle.BrokerName, code.RecallMessage, h, nil)
+	s.Traces.Recalled(req.Topic.Name, handle.UniqueKey, err == nil)
 	return &mqv2.RecallMessageResponse{Status: statusOK, MessageId: handle.UniqueKey}, err
 }

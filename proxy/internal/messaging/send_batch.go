@@ -1,6 +1,8 @@
 package messaging
 
 import (
+	"strings"
+
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
@@ -76,7 +78,9 @@ func (s *Service) storeBatch(c *call, batch []*convert.Outgoing, entries []*mqv2
 	if err := reply.Decode(&stored); err != nil {
 		return err
 	}
+	ids := stored.MsgID
 	for i := range batch {
+		batch[i].OffsetID, ids, _ = strings.Cut(ids, ",")
 		entries[i].Offset, entries[i].TransactionId = stored.QueueOffset+int64(i), entries[i].MessageId
 	}
 	return nil

@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
+	"github.com/castor-mq/castor/proxy/internal/tracing"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 )
 
@@ -49,6 +50,8 @@ type Options struct {
 	// Requests limits the bytes of requests in progress.
 	Requests *limits.Budget
 	Refusals *limits.Refusals
+	// Traces is nil unless tracing is on.
+	Traces *tracing.Recorder
 	// Observe is told of every finished call.
 	Observe func(method string, result mqv2.Code, took time.Duration)
 	Log     *zap.Logger

@@ -9,6 +9,7 @@ from tests.lib.servers import Server
 BROKER_KEYS = {"recallMessageEnable": "true", "transactionTimeOut": 1000, "transactionCheckInterval": 1000,
                "transactionCheckMax": 100, "watchdogTimeoutMillis": 0, "portKeeperMillis": 0,
                "timerWheelEnable": "true", "controllerHeartBeatTimeoutMills": 800}
+TRACE_TOPIC = "RMQ_SYS_TRACE_TOPIC"
 
 
 def proxy(site: Cluster, name: str = "proxy") -> Server:

@@ -1,11 +1,12 @@
-"""The official gRPC clients, and the remoting client, through proxies. LONG=1 adds local mode, order by key and more faults.
+"""The official gRPC clients, and the remoting client, through proxies.
 
---only selects clients, or consumer_killed alone.
+LONG=1 adds local mode, order by key, traces and more faults. --only selects clients, consumer_killed or traces.
 
 Each client has a driver, so that a scenario is written once. A driver gets an endpoint and a request
 timeout as arguments, and reads `VERB TOPIC WORD`. `push` and `simple` start a consumer of the group WORD, which fails
 the body `poison`. Java's `hang` starts one that never finishes a message. The other verbs send WORD as a body.
 """
+import functools
 import itertools
 import subprocess
 import time
@@ -13,11 +14,12 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.interop.grpc.proxied import BROKER_KEYS, create, local_proxy, proxy
+from tests.interop.grpc.proxied import BROKER_KEYS, TRACE_TOPIC, create, local_proxy, proxy
 from tests.lib import REPOSITORY, builds, clusters, frames
-from tests.lib.checks import check, expect
+from tests.lib.checks import check, expect, until
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
+from tests.lib.mqadmin import MQAdmin
 from tests.lib.processes import output
 from tests.lib.servers import Server
 from tests.lib.suites import LONG, Suite, main
@@ -201,6 +203,29 @@ def consumer_killed(site: Cluster) -> None:
         check(took < 15, f"the messages of {topic} returned after {took:.1f} s")
 
 
+def traces(site: Cluster) -> None:
+    """Apache's mqadmin reads the timelines of messages from before and after a failover."""
+    entry = proxy(site)
+    entry.configure(grpcTraceTopic=site.create_topic(TRACE_TOPIC, 1))
+    d, admin = start(site, "java5.2.0", entry.start().address), MQAdmin(site)
+    topic = create(site, "traced")
+    d("push", topic, topic)
+    d("send", topic, "before")
+    d.received(topic, "before")
+    site.kill_master()
+    send(d, "send", topic, "after", "poison")
+    d.received(topic, "after", "poison")
+
+    def shows(body: str, outcome: str) -> None:
+        unique_id = admin("printMsg", "-t", topic).match(rf"UNIQ_KEY=(\w+).*BODY: {body}")[1]
+        timeline = admin("queryMsgTraceById", "-i", unique_id)
+        timeline.match(rf"^Pub +{topic} .*ms +success")
+        timeline.match(rf"^Sub +{topic} .*ms +{outcome}")
+
+    for body, outcome in [("before", "success"), ("after", "success"), ("poison", "failed")]:
+        until(f"the trace of {body}", functools.partial(shows, body, outcome), seconds=30, pause=0.5)
+
+
 def local_mode(site: Cluster, entry: Server) -> None:
     d, topic = start(site, "python", entry.address, "local"), create(site, "local")
     d("send", topic, "hello")
@@ -216,6 +241,11 @@ def descriptors(directory: Path) -> None:
 
 
 def run(suite: Suite) -> None:
+    if suite.castor and LONG and suite.only in {"", "traces"}:
+        with clusters.group(suite.directory / "traces", keys=BROKER_KEYS).start() as site:
+            suite.case("traces", traces, site)
+        if suite.only:
+            return
     if suite.castor and suite.only in "consumer_killed":
         with clusters.single(suite.directory / "killed", suite.impl, BROKER_KEYS).start() as site:
             suite.case("consumer_killed", consumer_killed, site)
