@@ -41,7 +41,8 @@ func (m *Member) heartbeat() *heartbeat {
 	return &heartbeat{header.BrokerHeartbeatRequest{
 		ClusterName: m.cfg.Cluster, BrokerAddr: m.cfg.Addr, BrokerName: m.cfg.Name, BrokerID: header.Some(m.ID()),
 		Epoch: header.Some(v.Epoch), MaxOffset: header.Some(v.MaxOffset), ConfirmOffset: header.Some(v.ConfirmOffset),
-		HeartbeatTimeoutMillis: header.Some(m.heartbeatTimeout().Milliseconds()), ElectionPriority: header.Some(m.cfg.Priority()),
+		HeartbeatTimeoutMillis: header.Some(m.heartbeatTimeout().Milliseconds()),
+		ElectionPriority:       header.Some(m.cfg.Priority()),
 	}, v.Healthy && !m.promotionBlocked.Load(), m.Life(), m.reportAddress()}
 }
 

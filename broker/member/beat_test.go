@@ -20,14 +20,15 @@ func TestHeartbeatsDoNotWaitForLateAnswers(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		var heard atomic.Int64
 		var silent atomic.Bool
-		controller := newServer(t, []remoting.Route{{Code: code.BrokerHeartbeat, Serve: func(r *remoting.Request) error {
+		serve := func(r *remoting.Request) error {
 			heard.Add(1)
 			if silent.Load() {
 				r.Hold()
 				return nil
 			}
 			return r.OK(nil, nil)
-		}}})
+		}
+		controller := newServer(t, []remoting.Route{{Code: code.BrokerHeartbeat, Serve: serve}})
 		served, client := lifecycle.New(t.Context()), transportOf(t).NewClient(nil)
 		served.Go("controller", controller.Run)
 		m := New(Config{
@@ -44,7 +45,7 @@ func TestHeartbeatsDoNotWaitForLateAnswers(t *testing.T) {
 
 		time.Sleep(time.Second + defaultHeartbeat/2)
 		silent.Store(true)
-		check.Equal(t, "heartbeats in 5 s without answers", beatsIn(5*time.Second), int64(5*time.Second/defaultHeartbeat))
+		check.Equal(t, "heartbeats without answers", beatsIn(5*time.Second), int64(5*time.Second/defaultHeartbeat))
 		time.Sleep(maxDeafness)
 		check.Equal(t, "a broker that stays deaf sends one for each timeout", beatsIn(5*callTimeout) <= 5, true)
 

@@ -51,7 +51,8 @@ def at_follower(steps: Steps) -> dict[str, float]:
         return rows_shapes.shapes(steps, "-tls", "-consume", "-topic=follower", "-warmup=0.5s", *load,
                                   seconds=steps.timing.seconds / 4, entry=entry)
 
-    first, second, third, fourth = (run(entry, "-producers=64")["got"] for entry in (master, follower, follower, master))
+    turns = master, follower, follower, master
+    first, second, third, fourth = (run(entry, "-producers=64")["got"] for entry in turns)
     master_ms, follower_ms = (run(entry, "-producers=1", "-rate=1000")["delivery_ms"] for entry in (master, follower))
     check(master_ms > 0 and follower_ms > 0, "the consumer has received nothing")
     return {"kept": (second + third) / (first + fourth), "master_ms": master_ms, "follower_ms": follower_ms}

@@ -25,7 +25,11 @@ var inOrder = ordered("")
 
 func (f *fixture) orderBy(value string) {
 	check.NoError(f.t, f.RequireLevel(format.Level5))
-	f.PutGroup("G", func(g *body.SubscriptionGroupConfig) { g.Attributes = map[string]string{schema.OrderBy: value} })
+	f.PutGroup("G", orderedBy(value))
+}
+
+func orderedBy(value string) func(*body.SubscriptionGroupConfig) {
+	return func(g *body.SubscriptionGroupConfig) { g.Attributes = map[string]string{schema.OrderBy: value} }
 }
 
 // sendKeyed stores a message for each word. Its first letter is the sharding key.
@@ -153,7 +157,7 @@ func TestOrderByKey(t *testing.T) {
 		check.Equal(t, "a3 waits for", *f.service.Delivery("G", "T", 0, 3).Behind, 1)
 	})
 	scenario(t, "needs format level 5", func(t *testing.T, f *fixture) {
-		f.PutGroup("G", func(g *body.SubscriptionGroupConfig) { g.Attributes = map[string]string{schema.OrderBy: "key"} })
+		f.PutGroup("G", orderedBy("key"))
 		f.sendKeyed("a1 b1")
 		f.pop(inOrder, upTo(1)).is("a1")
 		f.pop(inOrder).is(nothing)
