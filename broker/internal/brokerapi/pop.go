@@ -50,6 +50,11 @@ type PopRequest struct {
 	// of the blocking pop receives the same messages again.
 	Ordered   bool
 	AttemptID string
+
+	// Member is the client id if the pop is for one member of a broadcasting group. That member is
+	// owed the messages of all queues that were stored from JoinedMs on.
+	Member   string
+	JoinedMs int64
 }
 
 // PopResult is the outcome of a pop.
@@ -64,6 +69,8 @@ type PopResult struct {
 	Messages []PoppedMessage
 	// Held means that the request waited for a message.
 	Held bool
+	// JoinedMs is the earliest time that a Member has stated, or 0.
+	JoinedMs int64
 }
 
 // PoppedMessage is one delivery of a message.
@@ -82,6 +89,8 @@ type Ack struct {
 	PopTimeMs int64
 	// HandleMs is the invisible time that the handle states. A renewal can have extended the lease.
 	HandleMs int64
+	// Member is as in the PopRequest.
+	Member string
 }
 
 // AckResult has one outcome for each Ack.

@@ -47,6 +47,14 @@ func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) erro
 		FromFirst: h.InitMode == initModeMin, Expression: h.Exp, ExpressionType: h.ExpType,
 		Ordered: h.Order, AttemptID: h.AttemptID,
 	}
+	if member, ok := r.Ext(receipt.MemberField); ok {
+		text, _ := r.Ext(receipt.JoinedField)
+		joinedMs, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || joinedMs <= 0 {
+			return code.New(code.InvalidParameter, "%s is %.30q, but must be a time in ms", receipt.JoinedField, text)
+		}
+		req.Member, req.JoinedMs = member, joinedMs
+	}
 	reply := &popReply{immediate: r.Park(), held: r.Hold(), ordered: h.Order, meter: meter}
 	if !x.Config().PopResponseReturnActualRetryTopic {
 		reply.topicLen = len(h.Topic)
@@ -170,6 +178,11 @@ func (p *popReply) Done(result *brokerapi.PopResult, err error) {
 	if p.ordered {
 		h.ReviveQid, h.OrderCountInfo = receipt.OrderedQueue, orderCountInfo(result.Messages)
 	}
+	var fields header.Appender = &h
+	if result.JoinedMs != 0 {
+		h.ReviveQid, h.OrderCountInfo = receipt.BroadcastQueue, orderCountInfo(result.Messages)
+		fields = rocketmq.WithFields(&h, receipt.JoinedField, strconv.FormatInt(result.JoinedMs, 10))
+	}
 	for i := range result.Messages {
 		if m := &result.Messages[i]; m.Handle.Source != receipt.Original && p.topicLen > 0 {
 			m.Record = restoreTopic(m, p.topicLen)
@@ -182,7 +195,7 @@ func (p *popReply) Done(result *brokerapi.PopResult, err error) {
 	if len(result.Messages) == 0 {
 		status = store.NoMessageInQueue
 	}
-	ticket.Reply(result.Code, status.String(), &h, popBody(result.Messages))
+	ticket.Reply(result.Code, status.String(), fields, popBody(result.Messages))
 }
 
 // restoreTopic returns a retry under the name of its original topic, with its handle in POP_CK. If

@@ -24,12 +24,20 @@ func (x *PopHandlers) Ack(r *remoting.Request, h *header.AckMessageRequest) erro
 	reply := &ackReply{ticket: r.Park(), replies: &x.Replies}
 	reply.single[0] = brokerapi.Ack{
 		GroupQueue: brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
-		Offset:     h.Offset, PopTimeMs: handle.PopTimeMs, HandleMs: handle.InvisibleMs,
+		Offset:     h.Offset, PopTimeMs: handle.PopTimeMs, HandleMs: handle.InvisibleMs, Member: memberOf(r, handle),
 	}
 	if h.LiteTopic != "" {
 		return x.finishLite(r, x.Lite, x.Lite.Ack(&reply.single[0], h.LiteTopic, reply))
 	}
 	return x.Finish(r, x.Popper.Ack(x.Call(r), reply.single[:], reply), nil)
+}
+
+// memberOf returns the member of a broadcasting group to which a handle belongs, or "".
+func memberOf(r *remoting.Request, handle receipt.Handle) (member string) {
+	if handle.Broadcast() {
+		member, _ = r.Ext(receipt.MemberField)
+	}
+	return member
 }
 
 // BatchAck serves BATCH_ACK_MESSAGE.
@@ -96,7 +104,7 @@ func (x *PopHandlers) ChangeInvisible(r *remoting.Request, h *header.ChangeInvis
 	}
 	req := brokerapi.ChangeInvisibleRequest{InvisibleMs: h.InvisibleTime, Suspend: h.Suspend, Ack: brokerapi.Ack{
 		GroupQueue: brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
-		Offset:     h.Offset, PopTimeMs: handle.PopTimeMs, HandleMs: handle.InvisibleMs,
+		Offset:     h.Offset, PopTimeMs: handle.PopTimeMs, HandleMs: handle.InvisibleMs, Member: memberOf(r, handle),
 	}}
 	ticket, reviveQueue := r.Park(), handle.ReviveQueue
 	type result = brokerapi.ChangeInvisibleResult

@@ -21,7 +21,14 @@ const (
 	LagAlerts        = "lag.alerts"
 	PriorityFactor   = "priority.factor"
 	OrderBy          = "order.by"
+	MessageModel     = "message.model"
 )
+
+// Broadcasts reports whether each gRPC consumer of a group gets every message. Lite topics have
+// their own model.
+func Broadcasts(groupAttributes map[string]string) bool {
+	return groupAttributes[MessageModel] == "broadcasting" && groupAttributes[LiteParent] == ""
+}
 
 // OrdersByKey reports whether the ordered pops of a consumer group keep only the order of each sharding key.
 func OrdersByKey(groupAttributes map[string]string) bool { return groupAttributes[OrderBy] == "key" }
@@ -70,6 +77,7 @@ var GroupAttributes = map[string]Attribute{
 	MemberProtection: {text: checkBoolean},
 	LagAlerts:        {text: checkBoolean},
 	OrderBy:          {values: []string{"queue", "key"}},
+	MessageModel:     {values: []string{"clustering", "broadcasting"}},
 
 	PriorityFactor:    {maximum: 100},
 	LiteParent:        {text: ValidateTopic},

@@ -60,7 +60,7 @@ func ParsePop(h *header.PopMessageResponse, data []byte, broker, group string) (
 			}
 		}
 		d.Handle = handle.String()
-		if handle.Ordered() {
+		if handle.Ordered() || handle.Broadcast() {
 			d.Retries = orderedRetries(h.OrderCountInfo, v)
 		}
 	}

@@ -95,10 +95,10 @@ func (s *Service) ackLease(c *call, l lease) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.do(c, h.BrokerName, code.AckMessage, &header.AckMessageRequest{
+	_, err = s.do(c, h.BrokerName, code.AckMessage, c.forHandle(h, &header.AckMessageRequest{
 		ConsumerGroup: l.group, Topic: h.Source.Topic(l.group, l.topic), LiteTopic: h.LiteTopic,
 		QueueID: h.QueueID, Offset: h.Offset, ExtraInfo: l.handle,
-	}, nil)
+	}), nil)
 	return leaseError(err)
 }
 
@@ -108,10 +108,11 @@ func (s *Service) changeLease(c *call, l lease, invisibleMs int64, suspend bool)
 	if err != nil {
 		return "", err
 	}
-	reply, err := s.do(c, h.BrokerName, code.ChangeMessageInvisibleTime, &header.ChangeInvisibleTimeRequest{
+	fields := c.forHandle(h, &header.ChangeInvisibleTimeRequest{
 		ConsumerGroup: l.group, Topic: h.Source.Topic(l.group, l.topic), LiteTopic: h.LiteTopic,
 		QueueID: h.QueueID, Offset: h.Offset, ExtraInfo: l.handle, InvisibleTime: invisibleMs, Suspend: suspend,
-	}, nil)
+	})
+	reply, err := s.do(c, h.BrokerName, code.ChangeMessageInvisibleTime, fields, nil)
 	if err != nil {
 		return "", leaseError(err)
 	}

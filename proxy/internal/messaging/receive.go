@@ -14,6 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
@@ -41,13 +42,19 @@ type popRequest struct {
 	until       time.Time
 	selector    convert.Filter
 	maxAttempts int32
-	pushes      bool   // The client is a push consumer.
-	liteClient  string // The client id, if the consumer group is bound to a parent of lite topics.
+	pushes      bool      // The client is a push consumer.
+	liteClient  string    // The client id, if the consumer group is bound to a parent of lite topics.
+	member      string    // The client id, which is sent along with joined.
+	joined      *joinTime // Nil unless the consumer group broadcasts.
 }
 
 func (p *popRequest) AppendFields(w *header.Writer) {
 	h := p.fields
 	h.BornTime, h.PollTime = time.Now().UnixMilli(), max(0, time.Until(p.until).Milliseconds())
+	if p.joined != nil {
+		w.String(receipt.MemberField, p.member)
+		p.joined.AppendFields(w)
+	}
 	if p.liteClient == "" {
 		h.AppendFields(w)
 		return
@@ -156,6 +163,7 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 		p.fields.MaxMsgNums = 1
 	}
 	caller := c.caller
+	p.member, p.joined = caller.ClientID, client.joinOf(p, schema.Broadcasts(group.Attributes))
 	req := upstream.Request{Caller: caller, Code: code.PopMessage, Header: p, Late: func(reply *remoting.Reply) {
 		if list, err := p.parse(reply); err == nil {
 			s.giveBack(caller, p, list)
@@ -173,6 +181,7 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 			return nil, overLimit(c.owner, limits.UnreadBytes)
 		}
 		reply, err := client.link().Do(c.ctx, p.broker, req)
+		p.joined.learn(reply)
 		switch {
 		case errors.Is(err, context.Canceled), errors.Is(err, upstream.ErrLinkClosed):
 			return nil, errNoMessage

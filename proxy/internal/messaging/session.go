@@ -23,13 +23,14 @@ const (
 
 // session is the state of one client id. It outlives a reconnection.
 type session struct {
-	service *Service
-	owner   limits.Owner
-	ctx     context.Context // Ends the client's long polls.
-	cancel  context.CancelFunc
-	channel atomic.Pointer[channel] // The newest registration, while it lasts.
-	lite    liteMember
-	called  atomic.Bool // The client has asked for messages.
+	service  *Service
+	owner    limits.Owner
+	ctx      context.Context // Ends the client's long polls.
+	cancel   context.CancelFunc
+	channel  atomic.Pointer[channel] // The newest registration, while it lasts.
+	lite     liteMember
+	openedAt time.Time
+	called   atomic.Bool // The client has asked for messages.
 
 	mu       sync.Mutex
 	calls    int
@@ -41,6 +42,7 @@ type session struct {
 	patience time.Duration // The time after lastSeen from which the client is absent.
 	askAt    time.Time     // The brokers are not asked about an absent client earlier.
 	asking   bool
+	joins    map[[2]string]*joinTime // By broadcasting group and topic.
 }
 
 // findSession returns the caller's session, or nil.
@@ -59,7 +61,7 @@ func (s *Service) openSession(c *call) (*session, error) {
 		if !s.Sessions.Take(c.owner, 1) {
 			return nil, overLimit(c.owner, limits.Clients)
 		}
-		client = &session{service: s, owner: c.owner, renewals: map[lease]*renewal{}}
+		client = &session{service: s, owner: c.owner, openedAt: time.Now(), renewals: map[lease]*renewal{}}
 		client.ctx, client.cancel = context.WithCancel(s.ctx)
 		s.sessions[c.sessionKey()] = client
 	}

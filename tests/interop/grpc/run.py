@@ -1,6 +1,7 @@
 """The official gRPC clients, and the remoting client, through proxies.
 
-LONG=1 adds local mode, order by key, traces and more faults. --only selects clients, consumer_killed or traces.
+LONG=1 adds local mode, order by key, traces, broadcasts and more faults. --only selects clients, consumer_killed,
+traces or broadcast.
 
 Each client has a driver, so that a scenario is written once. A driver gets an endpoint and a request
 timeout as arguments, and reads `VERB TOPIC WORD`. `push` and `simple` start a consumer of the group WORD, which fails
@@ -226,6 +227,37 @@ def traces(site: Cluster) -> None:
         until(f"the trace of {body}", functools.partial(shows, body, outcome), seconds=30, pause=0.5)
 
 
+def broadcast(site: Cluster) -> None:
+    """The consumers of all SDKs share one group. Each gets every message, although master and proxy are lost."""
+    entry, topic = proxy(site).start(), site.create_topic("news", 4, "+message.type=NORMAL")
+    verbs = ["push", "simple"]
+    for group in verbs:
+        site.master().must(frames.CREATE_GROUP, {"groupName": group, "attributes": {"+message.model": "broadcasting"}})
+    drivers = list(POOL.map(lambda name: start(site, name, entry.address), CLIENTS[:-1]))
+    sender = drivers[1]
+    sender("send", topic, "old")
+    list(POOL.map(lambda d: [d(verb, topic, verb) for verb in verbs], drivers))
+    sent: list[str] = []
+
+    def announce(stage: str) -> None:
+        for body in (f"{stage}{i}" for i in range(8)):
+            until(body, functools.partial(sender, "send", topic, body))
+            sent.append(body)
+
+    def all_arrive() -> None:
+        for d, group in itertools.product(drivers, verbs):
+            same(set(d.received(group, *sent, seconds=90)), set(sent))
+
+    announce("joined")
+    all_arrive()
+    announce("before")
+    entry.end()
+    site.kill_master()
+    entry.start()
+    announce("after")
+    all_arrive()
+
+
 def local_mode(site: Cluster, entry: Server) -> None:
     d, topic = start(site, "python", entry.address, "local"), create(site, "local")
     d("send", topic, "hello")
@@ -244,6 +276,11 @@ def run(suite: Suite) -> None:
     if suite.castor and LONG and suite.only in {"", "traces"}:
         with clusters.group(suite.directory / "traces", keys=BROKER_KEYS).start() as site:
             suite.case("traces", traces, site)
+        if suite.only:
+            return
+    if suite.castor and (suite.only == "broadcast" if suite.only else LONG):
+        with clusters.group(suite.directory / "broadcast", keys=BROKER_KEYS).start() as site:
+            suite.case("broadcast", broadcast, site)
         if suite.only:
             return
     if suite.castor and suite.only in "consumer_killed":

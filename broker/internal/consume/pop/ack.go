@@ -40,6 +40,9 @@ func (s *Service) Ack(call brokerapi.Call, acks []brokerapi.Ack, done brokerapi.
 
 func (p *pendingAck) addLocked(target *ackTarget, index int, ack *brokerapi.Ack) brokerapi.AckOutcome {
 	m := p.master
+	if ack.Member != "" {
+		return m.ackForMemberLocked(ack)
+	}
 	l, err := m.resolveLocked(target, ack, true)
 	if err != nil {
 		status := m.table.Status(lease.Key(ack.GroupQueue), ack.Offset, ack.PopTimeMs)
@@ -184,6 +187,12 @@ func (s *Service) ChangeInvisible(
 	}
 	deadline := m.now() + invisibleMs
 	m.mu.Lock()
+	if req.Member != "" {
+		result.Stale = !m.changeForMemberLocked(req, deadline)
+		m.mu.Unlock()
+		done.Done(&result, nil)
+		return nil
+	}
 	if m.refusesLocked(l, &req.Ack) {
 		m.mu.Unlock()
 		return errTooLate(l)

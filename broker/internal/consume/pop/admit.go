@@ -113,9 +113,12 @@ func (r *request) Admit() error {
 		if r.mode == popping {
 			m.Sessions.NoteFilter(group.GroupName, topic.TopicName, r.subscription)
 		}
-		if r.mode != peeking {
+		if r.mode == popping || r.mode == notifying {
 			m.notePop(r.Group, r.Topic)
 		}
+	}
+	if r.mode == broadcasting {
+		return r.admitMember(topic, group)
 	}
 	if r.mode == popping {
 		m.Sessions.NoteRead(m.Sessions.Group(r.Group), r.Call.Consumer(), r.Topic, r.subscription, session.Popped)
@@ -123,7 +126,7 @@ func (r *request) Admit() error {
 	if r.share = nil; r.mode != peeking {
 		r.share = m.Sessions.PopShare(r.Group, r.Call.Consumer(), r.Topic, r.subscription, r.QueueID < 0)
 	}
-	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Yields}
+	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Yields, ""}
 	r.byKey = r.Ordered && m.ordersByKey(group)
 	clear(r.yieldsAt)
 	r.listSources(topic, group)

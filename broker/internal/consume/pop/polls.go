@@ -22,6 +22,8 @@ type pollKey struct {
 	ordered bool
 	// yields marks the requests that leave some messages to members with a wider filter.
 	yields bool
+	// member is the client id in a broadcasting group, whose members do not compete.
+	member string
 }
 
 // watches reports whether the requests read a queue, given that they read its topic.
@@ -61,8 +63,8 @@ func (s *Service) PollingCount(call brokerapi.Call, k brokerapi.GroupQueue) (int
 	defer m.mu.Unlock()
 	n := 0
 	for _, ordered := range []bool{false, true} {
-		n += m.polls.CountLocked(pollKey{k, popping, ordered, false})
-		n += m.polls.CountLocked(pollKey{k, popping, ordered, true})
+		n += m.polls.CountLocked(pollKey{k, popping, ordered, false, ""})
+		n += m.polls.CountLocked(pollKey{k, popping, ordered, true, ""})
 	}
 	return n, nil
 }
@@ -91,6 +93,9 @@ func (r *request) OfferAndUnlock(parked *request) {
 // tryWakeLocked wakes a parked request if it can take from a queue. If the queue is blocked, the
 // request is resumed when the block ends.
 func (m *master) tryWakeLocked(r *request, k lease.Key) bool {
+	if r.mode == broadcasting {
+		return r.tryWakeMemberLocked(k)
+	}
 	pos, q := r.positionLocked(k), m.Queues.Get(k.Topic, k.QueueID)
 	held := pos.Held && r.mode == popping || pos.Open
 	offset, yielded := r.yieldsAt[k]

@@ -9,6 +9,7 @@
 // topic (revive.go), and the state of messages that retention has deleted is given up (sweep.go).
 //
 // The ordered pops of a group with order.by=key take from the lines of their keys (take_lines.go).
+// The members of a broadcasting group have positions instead of leases (members.go, take_broadcast.go).
 //
 // One mutex, State.mu, guards the table and all of the master's memory. The store's dispatcher
 // takes it too, so it is never held over a read, an append or a completion, nor while an ack's
@@ -85,6 +86,7 @@ type master struct {
 	warnedOfLevel atomic.Bool
 	watched       watchedTopics     // Invariant: it counts the keys of watchers.
 	expired       lifecycle.Signal  // starts the reviver
+	joined        lifecycle.Signal  // starts saveMembers
 	sealed        batch             // belongs to the goroutine that flushes
 	retryOwners   meta.DerivedNames // belongs to adoptRetries
 
@@ -92,6 +94,7 @@ type master struct {
 	table   *lease.Table
 	planner *lease.Planner
 	open    batch
+	roster  roster
 	// watchers holds the keys of the parked requests under each topic that they can read. The value
 	// is that topic's name, which an arrival has only as borrowed bytes.
 	watchers map[string]map[pollKey]string
@@ -114,6 +117,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 		watchers: map[string]map[pollKey]string{}, expired: lifecycle.NewSignal(), leasesRun: true,
 		mu: &s.State.mu, table: table, planner: lease.NewPlanner(table), moved: map[lease.Key]struct{}{},
 	}
+	m.joined = lifecycle.NewSignal()
 	m.popped, m.began = map[groupTopic]int64{}, m.now()
 	m.batcher = journal.Batcher{Term: t, Subject: "POP state", Buffer: m, Mu: m.mu}
 	m.polls = delivery.NewPops[pollKey, *request](s.Env, &m.batcher, delivery.Workers{Wakers: pollWorkers})
@@ -133,7 +137,7 @@ func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 	}, journal.Job{
 		Step: m.adoptRetries, Delay: adoptInterval,
 		Log: s.Log.Warn, Failure: "retries cannot be moved to where their consumer group reads them for now",
-	})
+	}, journal.Job{Step: m.saveMembers, Wake: m.joined})
 	s.State.master.Store(nil)
 	return nil
 }

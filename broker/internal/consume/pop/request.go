@@ -26,6 +26,7 @@ const (
 	popping mode = iota
 	notifying
 	peeking
+	broadcasting // a pop for one member of a broadcasting group
 )
 
 // request is a pop, a notification or a peek. It implements delivery.Source.
@@ -46,8 +47,9 @@ type request struct {
 	noted      bool // the request has recorded that its group is new to the topic
 
 	// The remaining fields describe the current attempt.
-	basis     int64 // see lease.Op.Basis
-	byKey     bool  // the request is ordered, and its group orders by key
+	basis     int64   // see lease.Op.Basis
+	byKey     bool    // the request is ordered, and its group orders by key
+	member    *member // nil unless the request and its group broadcast
 	sources   []source
 	passed    []passed            // what the read of the present source has left out
 	scanned   map[lease.Key]int64 // how far a notification has looked, since it moves no cursor
@@ -91,6 +93,11 @@ type passed struct {
 
 // Pop implements brokerapi.Popper.
 func (s *Service) Pop(call brokerapi.Call, req *brokerapi.PopRequest, done completion) (brokerapi.Poll, error) {
+	if req.Member != "" {
+		own := *req
+		own.Member, own.QueueID, own.AttemptID = strings.Clone(req.Member), -1, ""
+		return s.serve(broadcasting, call, own, done)
+	}
 	return s.serve(popping, call, *req, done)
 }
 
@@ -125,7 +132,7 @@ func (s *Service) serve(
 	req.QueueID, req.InvisibleMs = max(req.QueueID, -1), max(req.InvisibleMs, 0)
 	req.AttemptID = strings.Clone(req.AttemptID)
 	r := &request{PopRequest: req, mode: mode, master: m}
-	r.Request, r.Call, r.ReadOnly = r, call, mode != popping
+	r.Request, r.Call, r.ReadOnly = r, call, mode == notifying || mode == peeking
 	r.FilterBytes, r.Result.InvisibleMs = len(req.Expression), req.InvisibleMs
 	r.wasMember = r.isMember()
 	if err := r.Start(m.polls, req.PollTime, done); err != nil {
@@ -179,6 +186,10 @@ func (r *request) Settle(abandoned bool) {
 	m := r.master
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if r.mode == broadcasting {
+		r.settleForMemberLocked(abandoned)
+		return
+	}
 	for _, p := range r.picks {
 		switch l, ok := m.table.Find(p.key, p.offset, r.Result.PopTimeMs); {
 		case !ok || !p.claim.Granted:

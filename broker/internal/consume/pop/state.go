@@ -119,6 +119,7 @@ func (s *State) applyChanges(at int64, record []byte) (changed bool, err error) 
 		case state.KindTopicDelete, state.KindDeletedBefore:
 			changed = true
 			s.table.DeleteTopic(at, k.Topic)
+			m.forgetMembersLocked(&c)
 			maps.DeleteFunc(s.counts, func(g groupTopic, _ *Counts) bool { return g.topic == k.Topic })
 		case state.KindGroupDelete:
 			changed = true

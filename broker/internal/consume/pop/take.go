@@ -43,9 +43,13 @@ func (e unreadableError) Unwrap() error { return e.error }
 func (r *request) collect() (unavailable error) {
 	r.closed = false
 	r.narrowToAttempt()
+	from := (*request).collectFrom
+	if r.mode == broadcasting {
+		from = (*request).collectForMember
+	}
 	for i := range r.sources {
 		src, before, bytes := &r.sources[i], len(r.picks), len(r.records)
-		for err := r.collectFrom(src); err != nil; err = r.collectFrom(src) {
+		for err := from(r, src); err != nil; err = from(r, src) {
 			r.picks, r.records = r.picks[:before], r.records[:bytes]
 			if errors.Is(err, store.ErrColdUnavailable) || errors.As(err, new(unreadableError)) {
 				unavailable = err // Other queues may have messages that can be read.

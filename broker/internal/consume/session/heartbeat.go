@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -93,7 +94,7 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 	resend = d.HeartbeatFingerprint == 0
 	for i := range d.ConsumerDataSet {
 		if accepted[i] {
-			resend = r.joinConsumer(m, &d.ConsumerDataSet[i], d.WithoutSub) || resend
+			resend = r.joinConsumer(m, r.withModel(&d.ConsumerDataSet[i]), d.WithoutSub) || resend
 		} else {
 			resend = resend || d.WithoutSub
 		}
@@ -106,6 +107,23 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 		}
 	}
 	return resend, busy
+}
+
+// withModel gives a member that pops the model of its group's attribute, because gRPC clients state
+// none.
+func (r *Registry) withModel(d *body.ConsumerData) *body.ConsumerData {
+	if d.ConsumeType != body.ConsumePop || !r.SetToBroadcast(d.GroupName) {
+		return d
+	}
+	changed := *d
+	changed.MessageModel = body.Broadcasting
+	return &changed
+}
+
+// SetToBroadcast reports whether a group's attribute makes its gRPC consumers broadcast.
+func (r *Registry) SetToBroadcast(group string) bool {
+	config := r.deps.Meta.Group(group)
+	return config != nil && schema.Broadcasts(config.Attributes)
 }
 
 func isBusy(err error) bool {

@@ -137,7 +137,7 @@ func (r *Registry) Broadcasts(group string) bool {
 		return g.Broadcasting()
 	}
 	p, _ := r.presence(group)
-	return p.Broadcast
+	return p.Broadcast || r.SetToBroadcast(group)
 }
 
 // ReadsAhead reports whether the members are pull consumers. Their application decides when to commit,

@@ -69,7 +69,7 @@ func (x *search) inTopic(group string, r *record) adminext.GroupState {
 	k := offset.Key{Group: group, Topic: r.topic, QueueID: r.QueueID}
 	s := x.inQueue(k, r.Offset)
 	switch online := x.Sessions.Group(group); {
-	case online.Broadcasting() || online == nil && x.Offsets.WasBroadcast(k):
+	case online.Broadcasting() || online == nil && x.Offsets.WasBroadcast(k), x.Sessions.SetToBroadcast(group):
 		s = adminext.GroupState{State: adminext.Unknown, Reason: adminext.Broadcast}
 	case s.State == adminext.Stored && x.Sessions.Unsubscribed(group, r.topic):
 		s.Reason = adminext.Unsubscribed

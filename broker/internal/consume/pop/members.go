@@ -1,0 +1,235 @@
+package pop
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Each member of a broadcasting group has a position of its own in every queue. The master keeps
+// the positions in memory, and copies them to a note from time to time.
+//
+// A position lists the messages that were handed out and not acknowledged. So any copy, however
+// old, owes the member all that it has not acknowledged, and an old one only repeats messages. A
+// queue without a position is owed from the time of the join, which is logged at once.
+//
+// A note cannot be removed. A member therefore takes the first free seat of its group and topic,
+// and the note of that seat is emptied when it has left.
+
+const (
+	seatPrefix = "member"
+	// maxSeats bounds the members of one group in one topic.
+	maxSeats = 10_000
+	// memberSaveInterval is how often positions are logged. A new master repeats what was
+	// acknowledged since.
+	memberSaveInterval = 5 * time.Second
+	// memberQuietMs is the time without a pop from which only its connection keeps a member.
+	memberQuietMs = 60_000
+	// memberPatienceMs is how long a member may be away, as it is while no proxy runs.
+	memberPatienceMs = 600_000
+)
+
+type memberKey struct {
+	groupTopic
+	client string
+}
+
+// member is one client of a broadcasting group in one topic. State.mu guards it.
+type member struct {
+	memberKey
+	seat     int
+	joinedMs int64 // wall time
+	seenAt   int64 // lease time
+	queues   map[int32]*position
+}
+
+// position is the progress of a member in a queue.
+type position struct {
+	next int64              // the first offset that was not handed out
+	open map[int64]*handout // the messages below next that are not acknowledged
+}
+
+// handout is a message that a member has yet to acknowledge.
+type handout struct {
+	due        int64 // the lease time from which it is delivered again
+	deliveries int64 // by this master
+}
+
+// memberNote is the stored form of a member.
+type memberNote struct {
+	Client   string `json:"client"`
+	JoinedMs int64  `json:"joinedMs"`
+	// Queues has for each queue the open offsets, and then the next one.
+	Queues map[int32][]int64 `json:"queues,omitempty"`
+}
+
+// roster holds the members of all broadcasting groups.
+type roster struct {
+	members map[memberKey]*member // nil until the notes have been read
+	seats   map[groupTopic][]*member
+}
+
+func (r *roster) add(mb *member) {
+	seats := r.seats[mb.groupTopic]
+	for len(seats) <= mb.seat {
+		seats = append(seats, nil)
+	}
+	seats[mb.seat] = mb
+	r.seats[mb.groupTopic], r.members[mb.memberKey] = seats, mb
+}
+
+func (r *roster) remove(mb *member) {
+	delete(r.members, mb.memberKey)
+	seats := r.seats[mb.groupTopic]
+	seats[mb.seat] = nil
+	if !slices.ContainsFunc(seats, func(other *member) bool { return other != nil }) {
+		delete(r.seats, mb.groupTopic)
+	}
+}
+
+// forgetMembersLocked is for a deleted topic, whose offsets mean nothing in the next one of its
+// name. m may be nil.
+func (m *master) forgetMembersLocked(c *state.Change) {
+	if m == nil || c.Kind != state.KindTopicDelete {
+		return
+	}
+	r, topic := &m.roster, c.Topic
+	maps.DeleteFunc(r.members, func(k memberKey, _ *member) bool { return k.topic == topic })
+	maps.DeleteFunc(r.seats, func(k groupTopic, _ []*member) bool { return k.topic == topic })
+}
+
+// membersLocked returns the members. Its first call in a term reads the notes.
+func (m *master) membersLocked() map[memberKey]*member {
+	if m.roster.members != nil {
+		return m.roster.members
+	}
+	m.roster = roster{members: map[memberKey]*member{}, seats: map[groupTopic][]*member{}}
+	m.Tables.EachNote(func(topic, group, subject string) {
+		number, isSeat := strings.CutPrefix(subject, seatPrefix)
+		if !isSeat {
+			return
+		}
+		var note memberNote
+		seat, err := strconv.ParseUint(number, 10, 16)
+		if err != nil || json.Unmarshal([]byte(m.Tables.Note(topic, group, subject)), &note) != nil {
+			return // The seat is free.
+		}
+		key := memberKey{groupTopic{group: group, topic: topic}, note.Client}
+		if m.roster.members[key] == nil {
+			m.roster.add(&member{
+				memberKey: key, seat: int(seat), joinedMs: note.JoinedMs, seenAt: m.now(), queues: note.positions(),
+			})
+		}
+	})
+	return m.roster.members
+}
+
+func (n *memberNote) positions() map[int32]*position {
+	queues := map[int32]*position{}
+	for id, offsets := range n.Queues {
+		p := &position{open: map[int64]*handout{}}
+		for _, offset := range offsets {
+			p.next, p.open[offset] = offset, &handout{}
+		}
+		delete(p.open, p.next)
+		queues[id] = p
+	}
+	return queues
+}
+
+// joinLocked returns a member, and adds it if it is new. A proxy that has lost a member's session
+// states too late a time until another broker group corrects it. The member then starts again.
+func (m *master) joinLocked(key memberKey, joinedMs int64) (*member, error) {
+	mb := m.membersLocked()[key]
+	isNew := mb == nil
+	if isNew {
+		seats := m.roster.seats[key.groupTopic]
+		mb = &member{memberKey: key, seat: slices.Index(seats, nil)}
+		if mb.seat < 0 {
+			mb.seat = len(seats)
+		}
+		if mb.seat >= maxSeats {
+			return nil, code.New(code.SystemBusy,
+				"the consumer group %s broadcasts %s to %d members, which is the limit", key.group, key.topic, maxSeats)
+		}
+		m.roster.add(mb)
+		if len(m.roster.members) == 1 {
+			m.joined.Send()
+		}
+	}
+	mb.seenAt = m.now()
+	if isNew || joinedMs < mb.joinedMs {
+		mb.joinedMs, mb.queues = min(joinedMs, m.Clock.NowMs()), map[int32]*position{}
+		m.noteLocked(mb, mb.encode())
+	}
+	return mb, nil
+}
+
+func (mb *member) encode() string {
+	note := memberNote{Client: mb.client, JoinedMs: mb.joinedMs, Queues: map[int32][]int64{}}
+	for id, p := range mb.queues {
+		note.Queues[id] = append(slices.Sorted(maps.Keys(p.open)), p.next)
+	}
+	text, _ := json.Marshal(note) // It holds only numbers and a string.
+	return string(text)
+}
+
+// noteLocked proposes the text for a member's seat, unless that is stored.
+func (m *master) noteLocked(mb *member, text string) {
+	subject := seatPrefix + strconv.Itoa(mb.seat)
+	if m.Tables.Note(mb.topic, mb.group, subject) != text {
+		m.batcher.OpenLocked().Add(state.NotePut(mb.topic, mb.group, subject, text))
+	}
+}
+
+// saveMembers logs the positions that have changed, and forgets the members that have left.
+func (m *master) saveMembers(context.Context) (time.Duration, error) {
+	m.mu.Lock()
+	members := slices.Collect(maps.Values(m.membersLocked()))
+	m.mu.Unlock()
+	if len(members) == 0 {
+		return journal.Idle, nil
+	}
+	for _, mb := range members {
+		if m.polls.Accepting() { // A planned switch waits for the log to stand still.
+			m.saveMember(mb)
+		}
+	}
+	m.batcher.Flush()
+	return memberSaveInterval, nil
+}
+
+func (m *master) saveMember(mb *member) {
+	m.mu.Lock()
+	quiet := m.now()-mb.seenAt > memberQuietMs
+	m.mu.Unlock()
+	connected := false
+	if quiet {
+		_, connected = m.Sessions.Consumer(mb.group, mb.client)
+	}
+	group := m.Meta.Group(mb.group)
+	wanted := group != nil && schema.Broadcasts(group.Attributes) && m.Meta.Topic(mb.topic) != nil
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if connected {
+		mb.seenAt = m.now()
+	}
+	switch {
+	case m.roster.members[mb.memberKey] != mb: // Its topic has been deleted.
+	case wanted && m.now()-mb.seenAt <= memberPatienceMs:
+		m.noteLocked(mb, mb.encode())
+	default:
+		m.roster.remove(mb)
+		m.noteLocked(mb, "")
+	}
+}
