@@ -217,6 +217,7 @@ func TestEachKeyKeepsItsOrder(t *testing.T) {
 				}
 			}
 			for range 400 {
+				synctest.Wait()
 				switch action := random.IntN(100); {
 				case action < 30:
 					f.Release()
