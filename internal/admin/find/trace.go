@@ -56,7 +56,9 @@ func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, ke
 		}
 	}
 	for _, t := range r.Traces {
-		slices.SortStableFunc(t.Events, func(a, b adminclient.TraceEvent) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+		slices.SortStableFunc(t.Events, func(a, b adminclient.TraceEvent) int {
+			return cmp.Compare(a.TimeMs, b.TimeMs)
+		})
 	}
 	return nil
 }
