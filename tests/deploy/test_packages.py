@@ -76,7 +76,7 @@ class PackageTest(DeploymentTest):
         for port in (5557, 5558, 5559, 5560):
             self.until(machine, f"curl -fsS mq0:{port}/readyz")
         self.until(machine, "mqadmin topicRoute -n mq0:8081 -t Orders", "mq0:8081|10.77.0.\\d+:808")
-        self.until(machine, "curl -fsS 127.0.0.1:8082", "(?s)mq2:9876.*broker-a|broker-a.*mq2:9876")
+        self.until(machine, "curl -fsS 127.0.0.1:8082", ">mq2<.*>Running<(?s:.*)broker-a")
 
         machine.sh("mqadmin updateBrokerConfig -b 127.0.0.1:10911 -k fileReservedTime -v 96")
         machine.as_root("dpkg -i /home/castor_*.deb; grep fileReservedTime=96 /etc/castor/broker.conf")
