@@ -63,7 +63,7 @@ def with_traces(steps: Steps) -> dict[str, float]:
     """A second proxy, which writes traces, takes turns with the first. The figures compare their best windows."""
     site = steps.broker.site
     entry = proxy(site, "tracing-proxy")
-    entry.configure(grpcTraceTopic=site.create_topic(TRACE_TOPIC, 1))
+    entry.configure(grpcTraceTopic=site.await_route(TRACE_TOPIC))
     sides = [Proxied(site, entry.start()), Proxied(site, steps.broker.entry)]
     for side in sides * TRACE_WINDOWS:
         side.window()
