@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -178,7 +179,9 @@ func (s *site) roll(step string, change keys) {
 		maps.DeleteFunc(own, func(_, value string) bool { return value == "" })
 		p.End(syscall.SIGTERM)
 		if s.launch(p); p.group == dev.Group {
-			check.NoError(s.T, s.cluster.AwaitSet(s.Context(), s.cluster.Transport, 2))
+			ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+			check.NoError(s.T, s.cluster.AwaitSet(ctx, s.cluster.Transport, 2))
+			cancel()
 		}
 		s.load.awaitProgress()
 	}

@@ -53,7 +53,7 @@ func (n *Node) attach(s *source, h *hello) bool {
 	// must then connect again, because the acknowledgements of its present connection no longer count.
 	for _, other := range *n.sources.Load() {
 		if other.id == h.ID && !other.java {
-			n.serving.Go(other.close) // It takes a lock that precedes mu.
+			n.disconnectLocked(other)
 		}
 	}
 	n.sessions++
@@ -79,10 +79,14 @@ func (n *Node) admitResumedLocked(h *hello) bool {
 	}
 	for _, other := range *n.sources.Load() {
 		l.Detach(other.id, other.session, time.Now())
-		n.serving.Go(other.close) // It takes a lock that precedes mu.
+		n.disconnectLocked(other)
 	}
 	return true
 }
+
+// disconnectLocked ends a connection on another goroutine. A sender takes source.mu and then Node.mu,
+// so the holder of Node.mu must not wait for source.mu.
+func (n *Node) disconnectLocked(s *source) { n.serving.Go(s.close) }
 
 // detach forgets a closed connection.
 func (n *Node) detach(s *source) {

@@ -179,6 +179,38 @@ func TestLeaverIsDisconnectedOnceItIsOutOfTheSet(t *testing.T) {
 	expect("true false true [] 1")
 }
 
+// A sender holds the lock of its connection while it asks the Node for the epoch of an offset. So
+// the Node must not wait for that lock while it holds its own.
+func TestTheNodeDoesNotWaitForASenderWhenItDisconnectsAReplica(t *testing.T) {
+	for name, disconnect := range map[string]func(*still, *source){
+		"a member that stops": func(m *still, s *source) {
+			m.markLeaving(s)
+			m.checkSyncStateSet(t.Context(), m.leader.start)
+		},
+		"a replica that connects again": func(m *still, _ *source) { m.connect(2) },
+	} {
+		m := stillMaster(t, noRule, 0, 2, 3)
+		sender, conn := m.connect(2)
+		m.connect(3)
+		m.cfg.Reconfigure = func(_ context.Context, want Role, _ map[int64]int64) (Role, error) {
+			want.SetEpoch++
+			return want, nil
+		}
+		sender.mu.Lock()
+		disconnect(m, sender)
+		check.Eventually(t, name+": the Node's lock is free again", func() bool {
+			if !m.mu.TryLock() {
+				return false
+			}
+			defer m.mu.Unlock()
+			return !m.proposing
+		})
+		sender.mu.Unlock()
+		m.serving.Wait()
+		check.Equal(t, name+": closed", conn.closed.Load(), true)
+	}
+}
+
 func TestMasterAppliesTheStricterRuleBelowLevel3(t *testing.T) {
 	m := stillMaster(t, noRule, 0, 2)
 	expect := func(what string, minimum int, zones ZoneRule, below bool) {

@@ -72,6 +72,7 @@ type source struct {
 	// pushing is set while a caller of push sends records.
 	pushing atomic.Bool
 
+	// mu precedes Node.mu: its holder may take that lock, but never the other way round.
 	mu      sync.Mutex
 	at      int64  // everything below it is sent
 	told    int64  // the last confirm offset that was

@@ -188,7 +188,7 @@ func (n *Node) markLeaving(s *source) {
 	if n.leader != nil && n.leader.Epoch == s.epoch {
 		n.leader.Leave(s.id, s.session)
 		if !slices.Contains(n.leader.set, s.id) && !slices.Contains(n.leader.proposed, s.id) {
-			n.serving.Go(s.close) // No change of the set will end its wait.
+			n.disconnectLocked(s) // No change of the set will end its wait.
 		}
 		n.requestCheck()
 	}
@@ -198,7 +198,7 @@ func (n *Node) markLeaving(s *source) {
 func (n *Node) closeLeavers(set []int64) {
 	for _, s := range *n.sources.Load() {
 		if n.leader.peer(s.id).leaving && !slices.Contains(set, s.id) {
-			s.close()
+			n.disconnectLocked(s)
 		}
 	}
 }
