@@ -14,9 +14,13 @@ import (
 
 // connectHandlers connects the remoting server to the services.
 func (b *Broker) connectHandlers(cfg *conf.Broker) {
-	adapter, config := b.server.Adapter, b.conf.Load
-	adapter.IsReplica, adapter.Quotas, adapter.Sessions = b.ha.HasReplicaAt, b.access.Quotas(), b.sessions
-	adapter.Static, adapter.Group = b.static, b.group
+	adapter := b.server.Adapter
+	config := b.conf.Load
+	adapter.IsReplica = b.ha.HasReplicaAt
+	adapter.Quotas = b.access.Quotas()
+	adapter.Sessions = b.sessions
+	adapter.Static = b.static
+	adapter.Group = b.group
 	if controlled, ok := b.ha.(*ha.Controlled); ok {
 		adapter.IsPeer = controlled.HasPeerAt
 	}
@@ -76,7 +80,8 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
 	processes := alerts.NewProcesses(b.clk)
 	h.Clients.Proxies = &h.Proxies
-	h.Proxies.Clock, h.Proxies.Heard = b.clk, processes.PutProxy
+	h.Proxies.Clock = b.clk
+	h.Proxies.Heard = processes.PutProxy
 	h.Quotas = rpc.QuotaHandlers{Access: b.access, Report: b.reportQuotas}
 
 	h.Replication = rpc.ReplicationHandlers{

@@ -41,7 +41,10 @@ type configChanges struct {
 // configHandlers prepares the broker for updates of its configuration.
 func (b *Broker) configHandlers() rpc.ConfigHandlers {
 	e := &b.changes.editor
-	e.Current, e.Files, e.Validate, e.Apply = &b.conf, b.fs, b.validateUpdate, b.reconfigureStore
+	e.Current = &b.conf
+	e.Files = b.fs
+	e.Validate = b.validateUpdate
+	e.Apply = b.reconfigureStore
 	e.Show = b.showMajority
 	return rpc.ConfigHandlers{Read: b.readConfig, Write: b.settings.Update}
 }

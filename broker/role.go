@@ -26,7 +26,8 @@ func (b *Broker) Replaceable() bool {
 func (b *Broker) registeredRole() registrar.Role {
 	role := registrar.Role{Epoch: b.ha.Role().Epoch, Active: b.journal.Active() != nil}
 	role.ID, role.Known = b.ha.BrokerID()
-	role.ReplicaID, role.Withheld = b.ha.ReplicaID(), b.derived.retirement.Stage().Withheld()
+	role.ReplicaID = b.ha.ReplicaID()
+	role.Withheld = b.derived.retirement.Stage().Withheld()
 	if c, ok := b.ha.(*ha.Controlled); ok {
 		role.GroupID = c.GroupID()
 	}

@@ -27,7 +27,10 @@ const broadcastSweepInterval = 5 * time.Second
 // Run serves until ctx ends, a service fails or the group is retired, and then closes the store.
 func (b *Broker) Run(ctx context.Context) error {
 	defer b.metrics.Close()
-	auth.OfferUsers(ctx, func(name string) *auth.User { u, _ := b.access.User(name); return u })
+	auth.OfferUsers(ctx, func(name string) *auth.User {
+		u, _ := b.access.User(name)
+		return u
+	})
 	storage := lifecycle.New(context.WithoutCancel(ctx)) // The store must outlive the services.
 	storage.Go("store", b.store.Run)
 	b.discovery.Refresh(ctx)
@@ -98,7 +101,8 @@ func (b *Broker) AwaitStart(ctx context.Context) bool {
 		}
 		id, hasRole := b.ha.BrokerID()
 		hasRole = hasRole && (id != 0 || b.journal.Accepting() != nil)
-		if waited += interval; waited > limit || hasRole && !slices.ContainsFunc(b.names.NameServers(), unregistered) {
+		waited += interval
+		if waited > limit || hasRole && !slices.ContainsFunc(b.names.NameServers(), unregistered) {
 			return true
 		}
 	}

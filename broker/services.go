@@ -347,7 +347,8 @@ func (b *Broker) createReconciler() (err error) {
 
 // waitingTopics implements meta.Deps.Waiting. A kind that cannot tell counts for every topic.
 func (b *Broker) waitingTopics() map[string]bool {
-	topics, census := map[string]bool{}, kind.Census{Counts: map[adminext.Debt]int64{}}
+	topics := map[string]bool{}
+	census := kind.Census{Counts: map[adminext.Debt]int64{}}
 	for _, k := range b.kinds {
 		if k.Owes != nil && k.Owes(census) != nil {
 			topics[""] = true

@@ -57,7 +57,8 @@ func (a *Auth) checkAuthClasses() error {
 		{"authenticationStrategy", a.AuthenticationStrategy},
 		{"authorizationStrategy", a.AuthorizationStrategy},
 	} {
-		key, class := p[0], p[1]
+		key := p[0]
+		class := p[1]
 		variant := strings.TrimSuffix(class[strings.LastIndex(class, ".")+1:], "A"+key[1:])
 		builtIn := strings.HasPrefix(class, "org.apache.rocketmq.") &&
 			slices.Contains([]string{"Default", "Local", "Proxy", "Stateless", "Stateful"}, variant)

@@ -96,7 +96,8 @@ func (b *Broker) completeDLedger(r *Report) {
 		return
 	}
 	if !b.EnableControllerMode {
-		b.EnableControllerMode, b.ControllerAddr = true, joinAddrs(peers)
+		b.EnableControllerMode = true
+		b.ControllerAddr = joinAddrs(peers)
 	}
 	const reason = "with enableDLegerCommitLog=true an acknowledgement needs a majority"
 	majority := int32(len(peers)/2 + 1)
@@ -126,7 +127,8 @@ func (b *Broker) checkDLedger() error {
 		return nil
 	}
 	peers, err := Peers(b.DLegerPeers)
-	members, port := int32(len(peers)), b.QuorumPort()
+	members := int32(len(peers))
+	port := b.QuorumPort()
 	switch {
 	case err != nil:
 		return fmt.Errorf("dLegerPeers: %w", err)

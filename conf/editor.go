@@ -120,7 +120,8 @@ func (e *Editor[T, P]) Check(text []byte) error {
 func (e *Editor[T, P]) Impose(values map[string]string) (changed []string, _ error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	next, inactive := *e.Current.Load(), map[string]string{}
+	next := *e.Current.Load()
+	inactive := map[string]string{}
 	maps.Copy(inactive, e.inactive)
 	for _, k := range Keys(P(&next)) {
 		value, given := values[k.Name]
@@ -223,7 +224,8 @@ func (e *Editor[T, P]) findFile(path string, afterRestart []string) (found bool,
 
 func (e *Editor[T, P]) save(path string, plan *updatePlan) error {
 	found, err := e.findFile(path, plan.outcome.AfterRestart)
-	if plan.outcome.NoFile = !found; !found {
+	plan.outcome.NoFile = !found
+	if !found {
 		return err
 	}
 	err = EditFile(e.Files, path, plan.write)
@@ -322,12 +324,14 @@ func (u *updatePlan) addUnsupported(java JavaKey, p Property) {
 	u.outcome.NoEffect = append(u.outcome.NoEffect, p.Key)
 	// Keys of other classes are not saved: an embedded controller would read them unchecked.
 	if slices.Contains(u.listed, java.Class) {
-		u.inactive[p.Key], u.write[p.Key] = p.Value, p.Value
+		u.inactive[p.Key] = p.Value
+		u.write[p.Key] = p.Value
 	}
 }
 
 func (u *updatePlan) addUnknown(key string) error {
-	if u.unknownKeys++; u.unknownKeys > maxUnknownKeys {
+	u.unknownKeys++
+	if u.unknownKeys > maxUnknownKeys {
 		return nil
 	}
 	if _, foreign := u.foreign[key]; !foreign {

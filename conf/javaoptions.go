@@ -63,7 +63,8 @@ func (l *loader) applyProperties(properties map[string]string, strong bool) {
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
 		target := propertyKeys[name]
 		if strings.HasPrefix(name, "tls.") {
-			target.key, target.strong = name, true
+			target.key = name
+			target.strong = true
 		}
 		if target.strong != strong || slices.Contains(processProperties, name) {
 			continue

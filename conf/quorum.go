@@ -26,7 +26,8 @@ func (l *loader) deriveQuorum(c *Controller) error {
 	if c.ControllerDLegerSelfId != "" || !strings.EqualFold(value("controllerType"), "jRaft") {
 		return nil
 	}
-	members, addrs := split(value("jRaftInitConf"), ","), split(value("jRaftControllerRPCAddr"), ",")
+	members := split(value("jRaftInitConf"), ",")
+	addrs := split(value("jRaftControllerRPCAddr"), ",")
 	if len(addrs) < len(members) {
 		return fmt.Errorf("jRaftControllerRPCAddr: want an address for each of the %d members of jRaftInitConf",
 			len(members))
@@ -65,7 +66,8 @@ func (c *Controller) memberDirectory() string {
 
 func (c *Controller) sharesHost() bool {
 	peers, _ := Peers(c.ControllerDLegerPeers)
-	members, ownHost := map[string]int{}, ""
+	members := map[string]int{}
+	ownHost := ""
 	for _, p := range peers {
 		host, _, _ := net.SplitHostPort(p.Addr)
 		if net.ParseIP(host).IsLoopback() {

@@ -79,7 +79,8 @@ func sharedText(c Component, k Key) string {
 // setShared is the reverse of sharedText. It reports false for a malformed value.
 func setShared(c Component, k Key, text string) bool {
 	if b, ok := c.(*Broker); ok && k.Name == allAckKey && strings.TrimSpace(text) == "" {
-		b.AllAckInSyncStateSet, b.AllAckGiven = true, false
+		b.AllAckInSyncStateSet = true
+		b.AllAckGiven = false
 		return true
 	}
 	noteGiven(c, k.Name)

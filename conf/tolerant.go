@@ -110,7 +110,8 @@ func (l *loader) keepDataInHome() {
 		{"kvConfigPath", "namesrv/kvConfig.json", ""},
 	} {
 		k, declared := l.declared[d.key]
-		former, wanted := filepath.Join(homeDir(l.env), d.path), filepath.Join(l.home, d.path)
+		former := filepath.Join(homeDir(l.env), d.path)
+		wanted := filepath.Join(l.home, d.path)
 		if declared && l.given[d.key] == "" && exists(filepath.Join(former, d.marker)) && !hasEntries(wanted) {
 			k.set(l.value, former)
 			l.report.adjusted(d.key, former, "existing data is used despite -Duser.home; set this key to choose")

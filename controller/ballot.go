@@ -42,13 +42,15 @@ type reportEvent struct {
 
 func (e *reportEvent) step(l *Liveness, now time.Time) Asked {
 	v := l.broker(e.Broker)
-	old, next := v.report, &receivedReport{Report: e.Report, first: now, sealed: now, last: now}
+	old := v.report
+	next := &receivedReport{Report: e.Report, first: now, sealed: now, last: now}
 	v.report = next
 	if old == nil || old.Incarnation != e.Incarnation || now.Sub(old.last) > reportLifetime ||
 		old.Sealed != 0 && old.Sealed != e.Sealed {
 		return Asked{Changed: true}
 	}
-	if next.first = old.first; old.Sealed == e.Sealed {
+	next.first = old.first
+	if old.Sealed == e.Sealed {
 		next.sealed = old.sealed
 	}
 	return Asked{Changed: old.Sealed != e.Sealed}
@@ -89,7 +91,8 @@ func newTally(g *Group, l *Liveness, now time.Time, policy electionPolicy) *tall
 				t.open = max(t.open, now.Sub(v.report.sealed))
 			}
 			if t.sealed(id) || g.ID == 0 { // The first election seals only when it can be decided.
-				replica.Report, replica.Waited = t.reports[id], now.Sub(v.report.first)
+				replica.Report = t.reports[id]
+				replica.Waited = now.Sub(v.report.first)
 			}
 		}
 		if !r.Learner || replica.Report != nil {
@@ -125,7 +128,9 @@ func (t *tally) next() Command {
 	verdict, basis := t.verdict()
 	if floor > t.g.MasterEpoch && (t.g.ID != 0 || len(verdict.Complete) > 0) {
 		e := t.facts
-		e.Trigger, e.MasterEpoch, e.KnownEpoch = ByController, t.g.MasterEpoch, floor-1
+		e.Trigger = ByController
+		e.MasterEpoch = t.g.MasterEpoch
+		e.KnownEpoch = floor - 1
 		return e
 	}
 	// A master that stops at once would leave a set in which no other replica is trusted.
@@ -193,7 +198,8 @@ func (t *tally) oneCopySurvives() bool {
 
 // collected reports whether the election need not wait for further live replicas.
 func (t *tally) collected(v election.Verdict) bool {
-	seal, limit := t.g.Seal, collectTime
+	seal := t.g.Seal
+	limit := collectTime
 	if t.facts.lives(seal.Successor) && !slices.Contains(v.Complete, seal.Successor) {
 		limit = successorTime
 	}
@@ -210,7 +216,8 @@ func (t *tally) collected(v election.Verdict) bool {
 
 // promote chooses the master among the complete replicas. The healthy ones form its SyncStateSet.
 func (t *tally) promote(v election.Verdict, basis Basis) *promotion {
-	g, master := t.g, slices.MinFunc(v.Complete, t.compare)
+	g := t.g
+	master := slices.MinFunc(v.Complete, t.compare)
 	switch {
 	case basis != FromRest && (v.Lossy || v.Doubtful):
 		basis = unproven
@@ -249,7 +256,8 @@ func (t *tally) compare(a, b int64) int {
 		}
 		return 1
 	}
-	priority, placement := cmp.Compare(t.facts.Alive[a].Priority, t.facts.Alive[b].Priority), 0
+	priority := cmp.Compare(t.facts.Alive[a].Priority, t.facts.Alive[b].Priority)
+	placement := 0
 	if zone != "" {
 		placement = cmp.Or(priority, prefer(func(id int64) bool { return t.g.Replicas[id].Zone == zone }))
 	}

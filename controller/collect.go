@@ -79,7 +79,8 @@ func (s *Server) tallyLocked(g *Group, now time.Time) *tally {
 // advanceLocked returns the next commands of the open elections, by group. It also returns the
 // reasons for waiting that have not been logged yet.
 func (s *Server) advanceLocked(st *State, now time.Time) (due map[string]Command, waiting map[string]string) {
-	due, waiting = map[string]Command{}, map[string]string{}
+	due = map[string]Command{}
+	waiting = map[string]string{}
 	notices := map[string]notice{}
 	var open []string
 	for name, g := range st.groups {
@@ -104,7 +105,8 @@ func (s *Server) advanceLocked(st *State, now time.Time) (due map[string]Command
 			}
 		} else if now.Sub(n.since) >= noticeAfter {
 			if text := t.explain(); text != n.logged {
-				waiting[name], n.logged = text, text
+				waiting[name] = text
+				n.logged = text
 			}
 		}
 		notices[name] = n

@@ -124,7 +124,8 @@ func (f *following) due(g *Group, l *Liveness, failed failures, now time.Time) i
 		id = noMaster
 	}
 	if next := (followable{id, g.MasterEpoch, g.SyncStateSetEpoch}); next != f.next {
-		f.next, f.since = next, now
+		f.next = next
+		f.since = now
 	}
 	if now.Sub(f.since) < followDelay || now.Sub(f.triedAt) < f.pause {
 		return noMaster
@@ -137,7 +138,8 @@ func (f *following) try(now time.Time) {
 	if now.Sub(f.triedAt) > followMemory {
 		f.pause = 0
 	}
-	f.triedAt, f.pause = now, min(max(2*f.pause, firstFollowPause), longestFollowPause)
+	f.triedAt = now
+	f.pause = min(max(2*f.pause, firstFollowPause), longestFollowPause)
 }
 
 // pins reports whether the address decides on the group's master, so that spreading must not.

@@ -68,8 +68,10 @@ func (s *Server) nextFollowSwitch() (next adminext.MasterSwitch, found bool) {
 			if !leading {
 				f.since = now // A new leader waits the whole delay.
 			} else if id != noMaster && (!found || name < next.Group) {
-				from, to := g.Replicas[g.Master].host(), g.Replicas[id].host()
-				next, found = adminext.MasterSwitch{Group: name, From: from, To: to, Replica: id}, true
+				from := g.Replicas[g.Master].host()
+				to := g.Replicas[id].host()
+				next = adminext.MasterSwitch{Group: name, From: from, To: to, Replica: id}
+				found = true
 			}
 		}
 		if found {

@@ -40,7 +40,9 @@ func (n *node) current() *Status {
 		return status
 	}
 	stalled := *status
-	stalled.Role, stalled.Leader, stalled.Leading = raft.StateFollower, Member{}, false
+	stalled.Role = raft.StateFollower
+	stalled.Leader = Member{}
+	stalled.Leading = false
 	stalled.trouble = fmt.Sprintf("it has stood still for %v", stall.Round(time.Second))
 	if n.Store.writing.Load() > 0 {
 		stalled.trouble = fmt.Sprintf("its disk hangs: a write has taken %v", stall.Round(time.Second))

@@ -35,7 +35,9 @@ func (heartbeatRule) alter(g *Group, c *AlterSyncStateSet) (election.Rule, []int
 
 func (heartbeatRule) register(g *Group, c *Register, old Replica) {
 	if c.ID == g.Master && c.MinInSync != old.MinInSync {
-		g.Eligible, g.Doubtful = nil, nil // The master may have confirmed records without them.
+		// The master may have confirmed records without them.
+		g.Eligible = nil
+		g.Doubtful = nil
 	}
 	if c.torn(old) {
 		g.distrust(c.ID)
@@ -62,7 +64,8 @@ func (g *Group) distrust(id int64) {
 			g.Doubtful = sorted(append(g.Doubtful, id))
 		}
 	} else if len(g.Doubtful) > 0 {
-		g.Eligible, g.Doubtful = sorted(append(g.Doubtful, id)), nil
+		g.Eligible = sorted(append(g.Doubtful, id))
+		g.Doubtful = nil
 		if len(g.SyncStateSet) > 0 {
 			g.SyncStateSet = nil
 			g.SyncStateSetEpoch++
@@ -78,7 +81,9 @@ func (heartbeatRule) elect(s *State, g *Group, c *Elect) Result {
 	case winner != noMaster && winner == g.Master:
 		return keepMaster(g, e)
 	case winner != noMaster && epoch < maxMasterEpoch:
-		e.Outcome, e.Basis, e.Accepted = NewMaster, basis, c.Trigger == ByOperator && c.Unclean
+		e.Outcome = NewMaster
+		e.Basis = basis
+		e.Accepted = c.Trigger == ByOperator && c.Unclean
 		g = c.promote(g.clone(), winner, basis, epoch+1)
 		s.groups[g.Name] = g
 		return Result{Group: g, Election: e}
@@ -113,10 +118,13 @@ func (c *Elect) promote(g *Group, winner int64, basis Basis, epoch int32) *Group
 			}
 		}
 	}
-	g.Master, g.MasterEpoch = winner, epoch
+	g.Master = winner
+	g.MasterEpoch = epoch
 	g.setSyncStateSet(sorted(set))
 	if basis == FromRest || basis == First {
-		g.Eligible, g.Doubtful = nil, nil // their logs may end differently
+		// their logs may end differently
+		g.Eligible = nil
+		g.Doubtful = nil
 	}
 	return g
 }

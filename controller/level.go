@@ -119,10 +119,13 @@ func atLevel(c Command, quorum format.Level) Command {
 	case *Register:
 		old := *c
 		if quorum < format.Level3 {
-			old.Store, old.Group, old.Copies = 0, 0, 0
+			old.Store = 0
+			old.Group = 0
+			old.Copies = 0
 		}
 		if quorum < format.Level2 {
-			old.Level, old.Placement = 0, Placement{}
+			old.Level = 0
+			old.Placement = Placement{}
 		}
 		return &old
 	case *promotion:

@@ -66,7 +66,10 @@ func (s *storage) setAside() error {
 	}
 	if err == nil {
 		s.cluster.Store(0)
-		s.MemoryStorage, s.self, s.bytes, s.present = raft.NewMemoryStorage(), 0, 0, nil
+		s.MemoryStorage = raft.NewMemoryStorage()
+		s.self = 0
+		s.bytes = 0
+		s.present = nil
 		err = s.withReserve(func() error { return s.file.Open(s.load) })
 	}
 	if err != nil {

@@ -157,7 +157,8 @@ func (s *Server) switchIfDue(ctx context.Context, p *pendingSwitch, now time.Tim
 		*p = pendingSwitch{due[0], now}
 	case now.Sub(p.since) >= time.Duration(cfg.MasterRebalanceInterval)*time.Millisecond:
 		err := s.spreadMaster(ctx, p.next)
-		if p.since = s.clock.Now(); err != nil {
+		p.since = s.clock.Now()
+		if err != nil {
 			s.log.Warn("a master could not be moved", zap.String("broker", p.next.Group), zap.Error(err))
 		}
 	}
@@ -186,7 +187,9 @@ func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch, rea
 	s.mu.Lock()
 	e := Ballot(g, s.table, s.clock.Now())
 	s.mu.Unlock()
-	e.Trigger, e.Broker, e.MasterEpoch = ByOperator, to.Replica, g.MasterEpoch
+	e.Trigger = ByOperator
+	e.Broker = to.Replica
+	e.MasterEpoch = g.MasterEpoch
 	e.Reason = reason
 	done := make(chan error, 1)
 	settle := func(res Result) {

@@ -58,7 +58,8 @@ func (p promise) with(m *pb.Message) promise {
 	case kind == pb.MsgAppResp:
 		p.Index = max(p.Index, m.GetIndex())
 	case kind == pb.MsgApp:
-		p.Voted, p.Index = true, max(p.Index, m.GetIndex()+uint64(len(m.GetEntries())))
+		p.Voted = true
+		p.Index = max(p.Index, m.GetIndex()+uint64(len(m.GetEntries())))
 	case kind == pb.MsgVote, kind == pb.MsgVoteResp:
 		p.Voted = true
 	}
@@ -116,7 +117,13 @@ func (n *node) forget(reason error) error {
 	n.mu.Lock()
 	n.state = NewState()
 	n.mu.Unlock()
-	n.rn, n.conf, n.applied, n.fresh, n.outdated, n.replayed, n.leading = nil, nil, 0, 0, nil, false, false
+	n.rn = nil
+	n.conf = nil
+	n.applied = 0
+	n.fresh = 0
+	n.outdated = nil
+	n.replayed = false
+	n.leading = false
 	n.markLost()
 	n.established.Store(false)
 	return nil

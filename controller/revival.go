@@ -36,8 +36,11 @@ func planRevival(
 		return nil, fmt.Errorf("%w: the quorum must have reached level 2", format.ErrTooLow)
 	}
 	p := &revival{zone: zone, state: NewState()}
-	q, id := &p.state.quorum, raftID(self.ID)
-	q.Level, q.Members[id], q.Joined[id] = old.quorum.Level, self, true
+	q := &p.state.quorum
+	id := raftID(self.ID)
+	q.Level = old.quorum.Level
+	q.Members[id] = self
+	q.Joined[id] = true
 	q.Fenced = slices.Clone(old.quorum.Fenced)
 	for _, m := range byID(slices.Collect(maps.Values(old.quorum.Members))) {
 		if m.ID != self.ID {
@@ -81,7 +84,8 @@ func (p *revival) addGroup(g *Group, alive map[int64]Vitals) error {
 		return fmt.Errorf("%s has used up its master epochs", g.Name)
 	}
 	p.assess(g, local, alive)
-	g.Eligible, g.Doubtful = g.revivalCandidates(local, alive), nil
+	g.Eligible = g.revivalCandidates(local, alive)
+	g.Doubtful = nil
 	var fenced []int64
 	for id, r := range g.Replicas {
 		if _, heard := alive[id]; r.Zone != p.zone && (!r.Learner || !heard) {
@@ -89,8 +93,11 @@ func (p *revival) addGroup(g *Group, alive map[int64]Vitals) error {
 			delete(g.Replicas, id)
 		}
 	}
-	g.Fenced, g.Revived = sorted(slices.Concat(g.Fenced, fenced)), true
-	g.Master, g.MasterEpoch, g.SyncStateSet = noMaster, next*epochsPerGeneration, nil
+	g.Fenced = sorted(slices.Concat(g.Fenced, fenced))
+	g.Revived = true
+	g.Master = noMaster
+	g.MasterEpoch = next * epochsPerGeneration
+	g.SyncStateSet = nil
 	g.SyncStateSetEpoch++
 	g.Laggards = 0
 	g.election().open(g, Seal{Trigger: ByOperator, Reason: "zone " + p.zone + " was revived"})
@@ -132,7 +139,8 @@ func (g *Group) revivalCandidates(local []int64, alive map[int64]Vitals) []int64
 		return unheard
 	}
 	longest := minima(local, func(a, b int64) int {
-		v, w := vitals(a), vitals(b)
+		v := vitals(a)
+		w := vitals(b)
 		return cmp.Or(cmp.Compare(w.Epoch, v.Epoch), cmp.Compare(w.MaxOffset, v.MaxOffset))
 	})
 	if !slices.ContainsFunc(longest, g.trusts) {

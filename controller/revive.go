@@ -45,7 +45,10 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 	var plan *revival
 	var err error
 	done := make(chan struct{})
-	if !s.node.post(func() { plan, err = s.revive(req); close(done) }) {
+	if !s.node.post(func() {
+		plan, err = s.revive(req)
+		close(done)
+	}) {
 		return code.New(code.SystemBusy, "this controller is busy or has not joined a quorum")
 	}
 	select {
@@ -63,7 +66,8 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 
 // checkQuorumLost fails if a majority answers, or if another member has been revived.
 func (s *Server) checkQuorumLost() error {
-	members, present := s.Status().Members, 1
+	members := s.Status().Members
+	present := 1
 	for id, g := range s.node.greetMembers(s.work.Context(), members) {
 		if g.Cluster == s.store.cluster.Load() {
 			present++
@@ -102,7 +106,8 @@ func (s *Server) revive(req reviveRequest) (*revival, error) {
 func (n *node) restartAlone(state *State) error {
 	last, _ := n.Store.LastIndex() // It reads memory.
 	status := n.rn.BasicStatus()
-	index, term := last+1, status.GetTerm()+revivalTerms
+	index := last + 1
+	term := status.GetTerm() + revivalTerms
 	snap := &pb.Snapshot{Data: state.Snapshot(), Metadata: &pb.SnapshotMetadata{
 		Index: &index, Term: &term, ConfState: &pb.ConfState{Voters: []uint64{n.id}},
 	}}

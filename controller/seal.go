@@ -75,7 +75,8 @@ func (g *Group) adoptRule() {
 		return
 	}
 	source := g.Replicas[cmp.Or(g.Master, members[0])]
-	g.ID, g.Rule = cmp.Or(source.Group, source.Store), source.rule()
+	g.ID = cmp.Or(source.Group, source.Store)
+	g.Rule = source.rule()
 	g.Laggards = g.Rule.Laggards(len(members))
 	g.SyncStateSetEpoch++ // A proposal that was made without the rule must fail.
 }
@@ -111,7 +112,10 @@ func (sealRule) elect(s *State, g *Group, c *Elect) Result {
 		g.Seal = Seal{Former: e.OldMaster, Unfit: !masterLives || master.Sick, Trigger: c.Trigger, Reason: c.Reason}
 	}
 	if named != noMaster {
-		g.Seal.Successor, g.Seal.AcceptLoss, g.Seal.Trigger, g.Seal.Reason = named, c.AcceptLoss, c.Trigger, c.Reason
+		g.Seal.Successor = named
+		g.Seal.AcceptLoss = c.AcceptLoss
+		g.Seal.Trigger = c.Trigger
+		g.Seal.Reason = c.Reason
 	}
 	g.MasterEpoch = max(g.MasterEpoch, c.KnownEpoch+1)
 	res := s.publish(g)
@@ -190,13 +194,16 @@ func (c *promotion) apply(s *State) Result {
 		g.Rule = g.Replicas[c.Master].rule()
 	}
 	if g.ID == 0 || c.Basis == FromRest { // The other logs may end differently.
-		g.SyncStateSet, g.Eligible, g.Laggards = nil, nil, 0
+		g.SyncStateSet = nil
+		g.Eligible = nil
+		g.Laggards = 0
 	}
 	if c.Lossy {
 		g.LossEpoch = g.MasterEpoch
 	}
 	g.ID = cmp.Or(c.Group, g.ID, g.Replicas[c.Master].Store)
-	g.Master, g.Seal = c.Master, Seal{}
+	g.Master = c.Master
+	g.Seal = Seal{}
 	g.setSyncStateSet(sorted(set))
 	g.raiseLevel(min(s.quorum.level(), c.Level))
 	res := s.publish(g)

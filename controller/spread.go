@@ -161,12 +161,14 @@ func (p *spread) next() (*movable, string) {
 	for _, m := range p.groups {
 		mastersAt[m.host] = append(mastersAt[m.host], m)
 	}
-	hosts, visited := slices.Sorted(maps.Keys(mastersAt)), map[string]bool{}
+	hosts := slices.Sorted(maps.Keys(mastersAt))
+	visited := map[string]bool{}
 	for _, level := range slices.Backward(slices.Compact(slices.Sorted(maps.Values(p.masters)))) {
 		var queue []string
 		for _, host := range hosts {
 			if p.masters[host] == level && !visited[host] {
-				visited[host], queue = true, append(queue, host)
+				visited[host] = true
+				queue = append(queue, host)
 			}
 		}
 		for ; len(queue) > 0; queue = queue[1:] {
@@ -175,9 +177,11 @@ func (p *spread) next() (*movable, string) {
 			for _, m := range mastersAt[queue[0]] {
 				for _, host := range m.hosts {
 					if p.masters[host] < min(level-1, p.masters[target]) {
-						best, target = m, host
+						best = m
+						target = host
 					} else if !visited[host] {
-						visited[host], queue = true, append(queue, host)
+						visited[host] = true
+						queue = append(queue, host)
 					}
 				}
 			}

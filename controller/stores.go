@@ -60,7 +60,8 @@ func (g *Group) replace(c *Register) {
 	for _, id := range g.predecessors(c) {
 		r := g.Replicas[id]
 		r.Replaced = true
-		if g.Replicas[id] = r; id == g.Master {
+		g.Replicas[id] = r
+		if id == g.Master {
 			g.dismiss()
 		}
 	}

@@ -56,7 +56,8 @@ func readPlacement(r *remoting.Request) (p Placement, err error) {
 // a master with an outdated table of zones would count its copy for the wrong one.
 func (c *Register) place(old Placement) (Placement, *code.Error) {
 	next := c.Placement
-	if next.Zone = cmp.Or(next.Zone, old.Zone); old.Zone != "" && next.Zone != old.Zone {
+	next.Zone = cmp.Or(next.Zone, old.Zone)
+	if old.Zone != "" && next.Zone != old.Zone {
 		return old, code.New(code.ControllerInvalidRequest,
 			"broker %d of %s is registered in zone %q: to change brokerZone, stop it and run cleanBrokerMetadata",
 			c.ID, c.Name, old.Zone)

@@ -23,7 +23,8 @@ func (s *Server) auditKV(r *remoting.Request, namespace, key, old, value string)
 		return
 	}
 	if conf.IsSecret(key) {
-		old, value = conf.Mask, conf.Mask
+		old = conf.Mask
+		value = conf.Mask
 	}
 	s.audit(r, "key changed", clipped("namespace", namespace), clipped("key", key), clipped("old", old),
 		clipped("new", value))

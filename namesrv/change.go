@@ -14,7 +14,8 @@ type tableChange struct {
 }
 
 func readTableChange(r *remoting.Request) (c tableChange) {
-	if c.follows, _ = r.Ext(tablechange.Follows); c.follows != "" {
+	c.follows, _ = r.Ext(tablechange.Follows)
+	if c.follows != "" {
 		c.deleted, _ = r.Ext(tablechange.Deleted)
 	}
 	return c

@@ -74,7 +74,8 @@ func (k keyHolders) remove(topic, group string, fx *Effects) {
 	if _, known := k[topic][group]; !known {
 		return
 	}
-	if delete(k[topic], group); len(k[topic]) == 0 {
+	delete(k[topic], group)
+	if len(k[topic]) == 0 {
 		delete(k, topic)
 	}
 	fx.Brokers = true

@@ -26,7 +26,9 @@ func (s *Server) restoreDrains() {
 // wipeWrite drains a known broker name. The drain takes effect even if it cannot be stored, since
 // name servers may run on a read-only file system.
 func (s *Server) wipeWrite(r *remoting.Request, h *header.WipeWritePermOfBrokerRequest) error {
-	topics, drained, remark := 0, false, ""
+	topics := 0
+	drained := false
+	remark := ""
 	s.change(func(t *RouteTable) (fx Effects) {
 		topics, fx = t.WipeWrite(h.BrokerName)
 		drained = t.wiped[h.BrokerName]
@@ -50,7 +52,9 @@ func (s *Server) addWrite(r *remoting.Request, h *header.AddWritePermOfBrokerReq
 	if err := s.kv.delete(drainNamespace, h.BrokerName); err != nil {
 		return err
 	}
-	topics, wasDrained, remark := 0, false, ""
+	topics := 0
+	wasDrained := false
+	remark := ""
 	s.change(func(t *RouteTable) (fx Effects) {
 		wasDrained = t.wiped[h.BrokerName]
 		topics, fx = t.AddWrite(h.BrokerName)

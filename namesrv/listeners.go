@@ -37,7 +37,8 @@ func (s *Server) listen(cfg *conf.Namesrv, further []named.Addr) error {
 	for i, a := range append([]named.Addr{{Addr: ":" + strconv.Itoa(int(cfg.ListenPort))}}, further...) {
 		l := &listener{Server: s, index: i, name: a.Name}
 		router := remoting.NewRouter(s.log, l.routes())
-		router.OnClose, router.Refusals = s.disconnected, refusals
+		router.OnClose = s.disconnected
+		router.Refusals = refusals
 		host, port, err := net.SplitHostPort(a.Addr)
 		if err == nil {
 			l.remote, err = remoting.NewServer(remoting.ServerConfig{
@@ -54,7 +55,8 @@ func (s *Server) listen(cfg *conf.Namesrv, further []named.Addr) error {
 			}
 			return err
 		}
-		if s.listeners = append(s.listeners, l); l.name != "" {
+		s.listeners = append(s.listeners, l)
+		if l.name != "" {
 			s.log.Info("named listener", zap.String("name", l.name), zap.Stringer("address", l.remote.Addr()))
 		}
 	}
@@ -87,7 +89,8 @@ func readNamedAddrs(r *remoting.Request) (addrs namedAddrs, err error) {
 		routeext.NamedAddresses: &addrs.own, routeext.NamedGroupAddresses: &addrs.group,
 	} {
 		text, _ := r.Ext(field)
-		if *list, err = named.Addrs(strings.Clone(text)); err != nil {
+		*list, err = named.Addrs(strings.Clone(text))
+		if err != nil {
 			return addrs, code.New(code.InvalidParameter, "field %s: %v", field, err)
 		}
 	}
@@ -132,7 +135,8 @@ func (l *listener) getClusterInfo(r *remoting.Request) error {
 
 // collectUnreachable counts the address problems of each named listener.
 func collectUnreachable(s scrape) {
-	names, counts := s.server.table.listeners, map[string]float64{}
+	names := s.server.table.listeners
+	counts := map[string]float64{}
 	for _, p := range s.server.view.world.Load().addressProblems(names) {
 		counts[p.Listener]++
 	}

@@ -40,7 +40,8 @@ func (g *group) seenFrom(listener string) *group {
 	seen.members = make(map[int64]*member, len(g.members))
 	for id, m := range g.members {
 		other := *m
-		if other.at.addr = findAddr(m.named.own, listener); other.at.addr == "" {
+		other.at.addr = findAddr(m.named.own, listener)
+		if other.at.addr == "" {
 			other.at.addr = missingAddr(m, listener)
 		}
 		other.replica.groupAddr = findAddr(m.named.group, listener)
@@ -63,9 +64,12 @@ func (b namedBroker) equal(o namedBroker) bool {
 // nameAddrs returns what each listener shows in place of main.
 func (g *group) nameAddrs(main *Broker, listeners []string) (out []namedBroker) {
 	for _, listener := range listeners {
-		seen, copied := g.seenFrom(listener), *main
+		seen := g.seenFrom(listener)
+		copied := *main
 		b := namedBroker{Broker: &copied, groupAddrs: map[int64]string{}}
-		b.BrokerAddrs, b.Filters = map[int64]string{}, nil // Filter servers have no named addresses.
+		// Filter servers have no named addresses.
+		b.BrokerAddrs = map[int64]string{}
+		b.Filters = nil
 		for _, id := range slices.Sorted(maps.Keys(seen.members)) {
 			m := seen.members[id]
 			b.BrokerAddrs[id] = m.at.addr
@@ -76,7 +80,8 @@ func (g *group) nameAddrs(main *Broker, listeners []string) (out []namedBroker) 
 				b.groupAddrs[id] = m.replica.groupAddr
 			}
 		}
-		b.routeAddrs, b.standbyAddr = seen.routeAddrs(b.BrokerAddrs), seen.standbyAddr()
+		b.routeAddrs = seen.routeAddrs(b.BrokerAddrs)
+		b.standbyAddr = seen.standbyAddr()
 		b.zoneAddrs = seen.zoneRoutes(b.routeAddrs)
 		out = append(out, b)
 	}
@@ -113,9 +118,11 @@ func (w *world) addressProblems(listeners []string) (problems []routeext.Address
 		return isStandby(w.brokers, name)
 	})
 	for i, listener := range listeners {
-		brokersAt, groupsAt := map[string]int{}, map[string]int{}
+		brokersAt := map[string]int{}
+		groupsAt := map[string]int{}
 		for _, name := range names {
-			b, used := w.brokers[name].named[i], map[string]bool{}
+			b := w.brokers[name].named[i]
+			used := map[string]bool{}
 			for id, addr := range b.BrokerAddrs {
 				brokersAt[addr]++
 				used[addr], used[cmp.Or(b.groupAddrs[id], addr)] = true, true
@@ -125,7 +132,8 @@ func (w *world) addressProblems(listeners []string) (problems []routeext.Address
 			}
 		}
 		for _, name := range names {
-			main, b := w.brokers[name], w.brokers[name].named[i]
+			main := w.brokers[name]
+			b := w.brokers[name].named[i]
 			for _, id := range slices.Sorted(maps.Keys(b.BrokerAddrs)) {
 				p := routeext.AddressProblem{
 					Listener: listener, Cluster: main.Cluster, Broker: name, Addr: main.BrokerAddrs[id],

@@ -76,11 +76,14 @@ func (c *registrar) assemble(r *remoting.Request, reg *Registration) (whole bool
 	}
 	maps.Copy(s.topics, reg.Topics)
 	maps.Copy(s.mappings, reg.Mappings)
-	if s.page = page; page < pages {
+	s.page = page
+	if page < pages {
 		c.staged[from] = s
 		return false, nil
 	}
 	full, _ := r.Ext(routeext.FullPages)
-	reg.Topics, reg.Mappings, reg.Full = s.topics, s.mappings, full == "true"
+	reg.Topics = s.topics
+	reg.Mappings = s.mappings
+	reg.Full = full == "true"
 	return true, nil
 }

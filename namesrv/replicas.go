@@ -29,13 +29,15 @@ func readReplicaInfo(r *remoting.Request) (replicaInfo, error) {
 	var info replicaInfo
 	if text, ok := r.Ext(routeext.ReplicaID); ok {
 		var err error
-		if info.id, err = strconv.ParseInt(text, 10, 64); err != nil || info.id <= 0 {
+		info.id, err = strconv.ParseInt(text, 10, 64)
+		if err != nil || info.id <= 0 {
 			return info, code.New(code.InvalidParameter, "field %s is not a positive number", routeext.ReplicaID)
 		}
 	}
 	if text, ok := r.Ext(routeext.GroupID); ok {
 		var err error
-		if info.groupID, err = strconv.ParseUint(text, 10, 64); err != nil {
+		info.groupID, err = strconv.ParseUint(text, 10, 64)
+		if err != nil {
 			return info, code.New(code.InvalidParameter, "field %s is not a number", routeext.GroupID)
 		}
 	}
@@ -135,7 +137,8 @@ func appendStandby(r *body.TopicRouteData, topic string, b *Broker, own body.Que
 	q := body.QueueData{BrokerName: own.BrokerName + standbySuffix, TopicSysFlag: own.TopicSysFlag}
 	q.Perm, q.ReadQueueNums, q.WriteQueueNums = routeext.StandbyQueues(topic, own.Perm, own.WriteQueueNums)
 	data := b.BrokerData
-	data.BrokerName, data.BrokerAddrs = q.BrokerName, map[int64]string{masterID: b.standbyAddr}
+	data.BrokerName = q.BrokerName
+	data.BrokerAddrs = map[int64]string{masterID: b.standbyAddr}
 	r.QueueDatas = append(r.QueueDatas, q)
 	r.BrokerDatas = append(r.BrokerDatas, data)
 }

@@ -48,7 +48,8 @@ func (w *world) localize(r *body.TopicRouteData, zone string) {
 			continue
 		}
 		if addrs, ok := b.zoneAddrs[strings.ToLower(zone)]; ok {
-			if data.ZoneName = zone; !isStandby {
+			data.ZoneName = zone
+			if !isStandby {
 				data.BrokerAddrs = addrs
 			}
 		}

@@ -73,26 +73,30 @@ type Server struct {
 
 // New binds the ports of a proxy. Run serves and releases them.
 func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
-	s, log := &Server{name: cfg.ProxyName, counters: newCounters()}, cmp.Or(o.Log, zap.NewNop())
+	s := &Server{name: cfg.ProxyName, counters: newCounters()}
+	log := cmp.Or(o.Log, zap.NewNop())
 	s.refusals = limits.NewRefusals(log)
 	nameServers, namesErr := conf.Addrs(cfg.NamesrvAddr)
 	controllers, err := conf.Addrs(cfg.ControllerAddr)
 	if err := cmp.Or(namesErr, err); err != nil {
 		return nil, err
 	}
-	if s.certs, err = remoting.NewTLS(cfg.TLS, vfs.OS{}, clock.Real{}, log); err != nil {
+	s.certs, err = remoting.NewTLS(cfg.TLS, vfs.OS{}, clock.Real{}, log)
+	if err != nil {
 		return nil, err
 	}
 	if o.Redirect != nil {
 		s.certs.Redirect(*o.Redirect)
 	}
-	if s.guard, err = guard.New(cfg, log); err != nil {
+	s.guard, err = guard.New(cfg, log)
+	if err != nil {
 		return nil, err
 	}
 	if s.guard.Enabled() {
 		s.certs.RestrictProxies()
 	}
-	if s.ports, err = listener.Listen(listenAddrs(cfg), s.refusals, log); err != nil {
+	s.ports, err = listener.Listen(listenAddrs(cfg), s.refusals, log)
+	if err != nil {
 		return nil, fmt.Errorf("grpcServerPort or remotingListenPort: %w", err)
 	}
 	s.cluster = upstream.New(upstream.Config{
@@ -192,7 +196,8 @@ func (s *Server) drainRelay() {
 func (s *Server) announce(ctx context.Context) error {
 	p := adminext.Proxy{Port: s.Addr().Port, Version: version.Castor, StartedMs: time.Now().UnixMilli()}
 	p.Host = s.name // Without one, the broker still knows the address.
-	if p.Listen = s.Addr().String(); s.Addr().IP.IsUnspecified() {
+	p.Listen = s.Addr().String()
+	if s.Addr().IP.IsUnspecified() {
 		p.Listen = ":" + strconv.Itoa(p.Port)
 	}
 	// Kubernetes replaces a lost pod by one of another name.
@@ -203,7 +208,8 @@ func (s *Server) announce(ctx context.Context) error {
 		if err := cmp.Or(s.cluster.Trouble(), s.guard.Trouble()); err != nil {
 			p.NotReady = err.Error()
 		}
-		p.GRPCClients, p.RemotingConnections = int64(s.messaging.Clients()), int64(len(s.remoting.Conns()))
+		p.GRPCClients = int64(s.messaging.Clients())
+		p.RemotingConnections = int64(len(s.remoting.Conns()))
 		p.HeldRequests = s.cluster.Held.Load()
 		return p
 	})

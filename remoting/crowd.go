@@ -80,7 +80,8 @@ func (g *gate) enterWithin(patience time.Duration) bool {
 		return true
 	default:
 	}
-	began, timer := time.Now(), time.NewTimer(patience)
+	began := time.Now()
+	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	select {
 	case g.places <- struct{}{}:

@@ -61,7 +61,8 @@ func (s *Server) Dismiss(before time.Time) (dismissed int) {
 func (s *Server) retire(ctx context.Context, c *Conn) {
 	c.dismissal.final.Store(true)
 	for c.Alive() {
-		if c.setDismissed(true); c.awaitsReply() {
+		c.setDismissed(true)
+		if c.awaitsReply() {
 			s.releasePolls()
 		}
 		if !clock.Pause(ctx, retireInterval) {
@@ -85,7 +86,8 @@ func (s *Server) retireRelayed(client string) {
 
 // releasePolls calls ServerConfig.ReleasePolls, but only once for connections that retire together.
 func (s *Server) releasePolls() {
-	last, now := s.pollsReleased.Load(), nowMs()
+	last := s.pollsReleased.Load()
+	now := nowMs()
 	if s.cfg.ReleasePolls != nil && now-last >= 2*retireInterval.Milliseconds() &&
 		s.pollsReleased.CompareAndSwap(last, now) {
 		s.cfg.ReleasePolls()

@@ -108,8 +108,10 @@ func pollUntil(ctx context.Context, done func() bool) bool {
 func (c *Conn) handOff(ctx context.Context) error {
 	c.reading.Lock()
 	input := &frozenInput{pending: c.in}
-	c.frozen, c.in = input, nil
-	requests, heartbeat := c.requests.Load(), c.heartbeat
+	c.frozen = input
+	c.in = nil
+	requests := c.requests.Load()
+	heartbeat := c.heartbeat
 	c.reading.Unlock()
 	if !pollUntil(ctx, func() bool { return c.sealOutput(requests) }) {
 		return ctx.Err()
@@ -166,7 +168,8 @@ func (c *Conn) detach() (*net.TCPConn, error) {
 
 // duplicate returns another descriptor of an unencrypted connection's socket.
 func (c *Conn) duplicate() (*os.File, error) {
-	fd, err := -1, errNotMovable
+	fd := -1
+	err := errNotMovable
 	dup := func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }
 	switch tr := c.tr.(type) {
 	case *polled:

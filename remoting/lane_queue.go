@@ -50,7 +50,8 @@ func (t *laneTask) key() lineKey { return lineKey{t.r.Conn, t.r.owner()} }
 func (l *Lane) push(t laneTask) (dropped []*Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	key, size := t.key(), t.size()
+	key := t.key()
+	size := t.size()
 	full := func() bool { return l.count >= l.capacity || l.bytes > 0 && l.bytes+size > laneBytes }
 	for full() {
 		victim := l.largerLocked(key, size)
@@ -87,7 +88,8 @@ func (l *Lane) push(t laneTask) (dropped []*Request) {
 // largerLocked returns the longest line of the owner that has most in the lane, if that exceeds
 // what the line of key would hold with size more bytes. Otherwise it returns nil.
 func (l *Lane) largerLocked(key lineKey, size int) (most *laneLine) {
-	ownerBytes, lineBytes := size, size
+	ownerBytes := size
+	lineBytes := size
 	if o := l.owners[key.owner]; o != nil {
 		ownerBytes += o.bytes
 	}
@@ -101,7 +103,9 @@ func (l *Lane) largerLocked(key lineKey, size int) (most *laneLine) {
 			bytes = ownerBytes
 		}
 		if cmp.Or(cmp.Compare(bytes, mostOwnerBytes), cmp.Compare(line.bytes, lineBytes)) > 0 {
-			most, mostOwnerBytes, lineBytes = line, bytes, line.bytes
+			most = line
+			mostOwnerBytes = bytes
+			lineBytes = line.bytes
 		}
 	}
 	return most
@@ -110,7 +114,8 @@ func (l *Lane) largerLocked(key lineKey, size int) (most *laneLine) {
 // scheduleLocked gives a line the last turn of its owner.
 func (l *Lane) scheduleLocked(line *laneLine) {
 	o := line.owner
-	if o.turns = append(o.turns, line); len(o.turns) == 1 {
+	o.turns = append(o.turns, line)
+	if len(o.turns) == 1 {
 		l.turns = append(l.turns, o)
 	}
 }
@@ -148,7 +153,8 @@ func (l *Lane) pop() (t laneTask, _ *laneOwner) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for range len(l.turns) {
-		o, found := l.turns[0], false
+		o := l.turns[0]
+		found := false
 		l.turns[0] = nil
 		l.turns = l.turns[1:]
 		if limits.Fits(int64(l.workers), int64(l.runs), int64(o.runs), 1) {

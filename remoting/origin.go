@@ -20,7 +20,10 @@ type Origin struct {
 
 // Represent makes servers see o as their peer: connections begin with a PROXY protocol header, and
 // requests use the binary encoding with o's language and version. Call it before the first request.
-func (cl *Client) Represent(o Origin) { cl.origin, cl.enc = &o, header.Binary }
+func (cl *Client) Represent(o Origin) {
+	cl.origin = &o
+	cl.enc = header.Binary
+}
 
 // announce writes the PROXY protocol header, if there is an address to announce.
 func (o *Origin) announce(nc *net.TCPConn) error {

@@ -117,7 +117,8 @@ func (t *TLS) clientAddr(nc *net.TCPConn, h proxyproto.Header, member bool) net.
 	if t == nil || member {
 		return net.TCPAddrFromAddrPort(h.Source)
 	}
-	from, policy := nc.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap(), t.ProxyPolicy()
+	from := nc.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	policy := t.ProxyPolicy()
 	keepersSign := len(policy.Keys) > 0 && t.MembershipEnforced()
 	fromKeeper := h.Tag == handoff.RelayTag || h.Tag == handoff.DismissTag
 	if policy.Allows(from, h) || fromKeeper && !keepersSign && t.cluster.isReplica != nil && t.cluster.isReplica(from) {
@@ -132,7 +133,8 @@ func (t *TLS) clientAddr(nc *net.TCPConn, h proxyproto.Header, member bool) net.
 
 func (t *TLS) recordUnproven(action, from string, refused bool) {
 	total := t.cluster.unproven.Add(1)
-	next, now := t.cluster.nextWarning.Load(), nowMs()
+	next := t.cluster.nextWarning.Load()
+	now := nowMs()
 	if now >= next && t.cluster.nextWarning.CompareAndSwap(next, now+warnInterval.Milliseconds()) {
 		t.log.Warn("a caller has not proved membership of the cluster", zap.String("action", action),
 			zap.String("peer", from), zap.Bool("refused", refused), zap.Int64("total", total))
@@ -141,7 +143,8 @@ func (t *TLS) recordUnproven(action, from string, refused bool) {
 
 // refuseNonMember refuses a request that only members may send, and reports whether it did.
 func (s *Server) refuseNonMember(r *Request) bool {
-	rc, t := code.Request(r.Code), s.cfg.Cluster
+	rc := code.Request(r.Code)
+	t := s.cfg.Cluster
 	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded && s.cfg.Public != nil && s.cfg.Public(rc) {
 		return false
 	}

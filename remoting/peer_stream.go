@@ -76,7 +76,8 @@ func (t *TLS) AcceptPeer(ctx context.Context, nc *net.TCPConn, allowPlain bool) 
 	if err != nil {
 		return nil, err
 	}
-	stream, member := net.Conn(nc), false
+	stream := net.Conn(nc)
+	member := false
 	if first == tlsHandshakeByte {
 		var ordinary *tls.Config
 		if t.Mode() != TLSDisabled {

@@ -52,7 +52,8 @@ func (c *Conn) track(r *Request) {
 		c.heartbeat = nil
 		return
 	case code.HeartBeat:
-		if c.heartbeat = c.heartbeat[:0]; len(r.frame) <= handoff.MaxHeartbeat {
+		c.heartbeat = c.heartbeat[:0]
+		if len(r.frame) <= handoff.MaxHeartbeat {
 			c.heartbeat = append(c.heartbeat, r.frame...)
 		}
 	case code.SendMessage, code.SendMessageV2, code.SendBatchMessage, code.PopMessage, code.PopLiteMessage:

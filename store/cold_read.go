@@ -68,7 +68,8 @@ func (s *Store) takeArchived(p *Plan, q *queue.Queue, k pick, f Filter) (full bo
 	case s.cold.Archived(k.Phy) == nil && !s.cold.Lacks(k.Phy) || len(p.picks) > 0:
 		return true, nil // A segment was deleted during the read.
 	case p.archiveDeadline.IsZero():
-		p.archiveDeadline, p.firstArchived = now.Add(archivedReadBudget), k.Phy
+		p.archiveDeadline = now.Add(archivedReadBudget)
+		p.firstArchived = k.Phy
 	case now.After(p.archiveDeadline):
 		return true, nil
 	}

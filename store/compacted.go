@@ -49,7 +49,9 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 	if hot {
 		return ErrCold
 	}
-	next, passed, looked := min(below, p.Max), p.Next, 0
+	next := min(below, p.Max)
+	passed := p.Next
+	looked := 0
 	err := s.projections.Compactor.Survivors(q.Topic, q.ID, p.Next, func(v *message.View) bool {
 		if v.QueueOffset() >= next {
 			return false
@@ -66,9 +68,11 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 			next = v.QueueOffset()
 			return false
 		}
-		if p.LastPhy = v.PhyOffset(); matches {
+		p.LastPhy = v.PhyOffset()
+		if matches {
 			p.records = append(p.records, v.Bytes()...)
-			p.Count, p.bytes = p.Count+1, len(p.records)
+			p.Count = p.Count + 1
+			p.bytes = len(p.records)
 		}
 		passed = v.QueueOffset() + 1
 		return true
@@ -76,9 +80,12 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 	if err != nil { // The reader gets what precedes an unreadable survivor, and then waits there.
 		next = passed
 	}
-	p.Status, p.Next, p.view = NoMatchedMessage, next, message.View{}
+	p.Status = NoMatchedMessage
+	p.Next = next
+	p.view = message.View{}
 	if p.Count > 0 {
-		p.Status, err = Found, nil
+		p.Status = Found
+		err = nil
 	}
 	return err
 }

@@ -68,7 +68,10 @@ func (s *Store) exportServices(dir string) error {
 	}
 	confirmed := s.Confirmed()
 	sound, suspect := s.Sound()
-	doubt := func(c *checkpoint.Record) { c.Dubious, c.Sound = true, min(sound, confirmed) }
+	doubt := func(c *checkpoint.Record) {
+		c.Dubious = true
+		c.Sound = min(sound, confirmed)
+	}
 	if err := errors.Join(s.derived.Amend(doubt), s.dir.MarkExported()); err != nil {
 		return err
 	}

@@ -109,7 +109,8 @@ func (s *Store) appendToLog(entries []commitlog.Entry) (end int64, _ error) {
 	end = s.Dispatched()
 	for i := range entries {
 		e := &entries[i]
-		e.Phy, e.StoreTimestamp = end-int64(e.Draft.Size()), s.clk.NowMs()
+		e.Phy = end - int64(e.Draft.Size())
+		e.StoreTimestamp = s.clk.NowMs()
 		f.Buf = e.Draft.Encode(f.Buf[:0], 0, 0, e.StoreTimestamp)
 		var v message.View
 		if err := v.Parse(f.Buf); err != nil {

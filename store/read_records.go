@@ -60,7 +60,8 @@ func (p *Plan) load(s *Store, q *queue.Queue, hot bool) error {
 	intact := func(i int, record []byte) bool { return picks[i].check(q, record, &p.view) == nil }
 	for len(picks) > 0 {
 		var n int
-		if p.records, n = s.Log.AppendRanges(p.records, p.ranges[len(p.picks)-len(picks):], intact); n > 0 {
+		p.records, n = s.Log.AppendRanges(p.records, p.ranges[len(p.picks)-len(picks):], intact)
+		if n > 0 {
 			picks = picks[n:]
 			continue
 		}
@@ -69,7 +70,9 @@ func (p *Plan) load(s *Store, q *queue.Queue, hot bool) error {
 		case errors.Is(err, errGivenUp):
 			p.Count--
 		case errors.Is(err, errReadEnds):
-			p.Next, p.Count, p.bytes = picks[0].offset, p.Count-len(picks), len(p.records)
+			p.Next = picks[0].offset
+			p.Count = p.Count - len(picks)
+			p.bytes = len(p.records)
 			p.LastPhy = picks[0].Phy
 			return nil
 		default:
@@ -83,7 +86,8 @@ func (p *Plan) load(s *Store, q *queue.Queue, hot bool) error {
 
 // loadOne adds the record of a pick from either tier or from a peer, and points p.view at it.
 func (p *Plan) loadOne(s *Store, q *queue.Queue, k pick, hot bool) (err error) {
-	at, segment := len(p.records), s.cold.Archived(k.Phy)
+	at := len(p.records)
+	segment := s.cold.Archived(k.Phy)
 	var records []byte
 	switch {
 	case segment == nil && !s.cold.Lacks(k.Phy):

@@ -83,8 +83,10 @@ func (r *reindexer) rebuild(ctx context.Context) error {
 	s.log.Warn("the key index is rebuilt from the log", zap.Int64("from", at))
 	var records []byte
 	for done, synced := false, at; !done && err == nil; {
-		at, records = max(at, s.Log.Min()), records[:0]
-		from, end := at, s.Dispatched()
+		at = max(at, s.Log.Min())
+		records = records[:0]
+		from := at
+		end := s.Dispatched()
 		if at < end {
 			records, at, _ = s.repairs.ReadAroundDamage(records, at, end) // A lost record has no keys.
 		}
@@ -129,7 +131,8 @@ func (r *reindexer) putPiece(records []byte, from, to int64) (caughtUp bool) {
 		// Damage that stops this scan makes the next piece repeat some keys, which the index passes over.
 		reached, err := s.Log.Scan(to, end, put)
 		if caughtUp = err == nil && reached >= end; caughtUp {
-			to, s.dispatcher.indexFrom = end, 0
+			to = end
+			s.dispatcher.indexFrom = 0
 		}
 	}
 	s.Index.SetIndexed(to)

@@ -151,7 +151,9 @@ func (r *requeuer) flush() {
 		r.closeList(q)
 	}
 	r.report(r.record)
-	r.open, r.record, r.size = r.open[:0], r.record[:0], 0
+	r.open = r.open[:0]
+	r.record = r.record[:0]
+	r.size = 0
 }
 
 func (r *requeuer) report(record []byte) {

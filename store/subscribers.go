@@ -42,6 +42,7 @@ func (p *arrivalsPair) Arrived(q *queue.Queue, offset, tags int64, v *message.Vi
 }
 
 func (p *arrivalsPair) BatchEnd() bool {
-	first, second := p.first.BatchEnd(), p.second.BatchEnd()
+	first := p.first.BatchEnd()
+	second := p.second.BatchEnd()
 	return first || second
 }

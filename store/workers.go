@@ -36,8 +36,10 @@ func (s *Store) Defer(t Task) {
 // and arrivals, and each share of its tasks. Call SetWorkers before Run.
 func (s *Store) SetWorkers(n int, flush func()) {
 	w := &s.workers
-	w.count, w.flush = n, flush
-	w.advance, w.shares = lifecycle.NewSignal(), make(chan *taskList)
+	w.count = n
+	w.flush = flush
+	w.advance = lifecycle.NewSignal()
+	w.shares = make(chan *taskList)
 }
 
 type taskList struct{ tasks []Task }

@@ -45,7 +45,8 @@ func (d *directory) addrs() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !slices.Equal(configured, d.known.Configured) {
-		d.known, d.ids = knownControllers{Configured: configured}, nil
+		d.known = knownControllers{Configured: configured}
+		d.ids = nil
 	}
 	out := slices.Clone(configured)
 	for _, id := range slices.Sorted(maps.Keys(d.known.Members)) {

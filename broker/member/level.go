@@ -66,12 +66,14 @@ func (m *Member) noteLevels(r *remoting.Reply) {
 		quorum: levelField(r, fieldQuorumLevel), outdated: strings.Clone(outdated),
 	}
 	if next.group == 0 {
-		next.group, next.outdated = format.Level1, "the controller at "+m.quorum.current()
+		next.group = format.Level1
+		next.outdated = "the controller at " + m.quorum.current()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := m.levels.Load()
-	next.group, next.founded = max(next.group, old.group), cmp.Or(next.founded, old.founded)
+	next.group = max(next.group, old.group)
+	next.founded = cmp.Or(next.founded, old.founded)
 	if next != *old {
 		m.levels.Store(&next)
 		m.unsaved.Send()

@@ -48,7 +48,8 @@ func (m *Member) saveRole() error {
 	m.promotionBlocked.Store(err != nil)
 	if err == nil {
 		m.clearedEpoch.Store(role.Epoch)
-		if m.news.Send(); role.Master == 0 && m.cfg.Election != nil {
+		m.news.Send()
+		if role.Master == 0 && m.cfg.Election != nil {
 			m.Look() // A report waits for this.
 		}
 	}
@@ -73,7 +74,9 @@ func (m *Member) loadRole() Role {
 		r.Master == m.ID() || !slices.Contains(r.SyncStateSet, m.ID()) {
 		return Role{}
 	}
-	if role.Rule, role.LossEpoch = r.Rule, r.LossEpoch; !r.Rule.IsZero() {
+	role.Rule = r.Rule
+	role.LossEpoch = r.LossEpoch
+	if !r.Rule.IsZero() {
 		role.SetEpoch = 0 // The master must know that the controllers have not confirmed this role.
 	}
 	return role

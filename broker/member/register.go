@@ -80,18 +80,23 @@ func (m *Member) register(ctx context.Context) answer {
 		ClusterName: m.cfg.Cluster, BrokerName: m.cfg.Name, BrokerID: m.ID(), BrokerAddress: m.cfg.Addr,
 		InvokeTime: m.clk.NowMs(),
 	}
-	h.life, h.attempt, h.torn = m.life.Load(), m.attempt, torn || m.outdated != 0
-	h.log, h.store = m.replica.Vitals(), m.store.get()
+	h.life = m.life.Load()
+	h.attempt = m.attempt
+	h.torn = torn || m.outdated != 0
+	h.log = m.replica.Vitals()
+	h.store = m.store.get()
 	r, a := m.request(ctx, code.ControllerRegisterBroker, h)
 	switch {
 	case a.err != nil:
 	case a.code == code.Success:
-		if m.noteRegistered(h, r); torn && !m.seals {
+		m.noteRegistered(h, r)
+		if torn && !m.seals {
 			m.cfg.Mended()
 		}
 	case a.code == code.ControllerBrokerIDInvalid:
 		m.resumable = Role{} // The store may be a copy.
-		if _, a.otherStore = r.Ext(election.FieldOtherStore); a.otherStore {
+		_, a.otherStore = r.Ext(election.FieldOtherStore)
+		if a.otherStore {
 			m.log.Warn("the broker id belongs to another store, so this one joins as a new replica", zap.Int64("id", m.ID()))
 			m.store.update(func(id *storeIdentity) { id.Replica = 0 })
 			m.registered.Store(false)
@@ -113,13 +118,16 @@ func (m *Member) saveStoreID() error {
 
 // noteRegistered takes the answer to a registration that has succeeded.
 func (m *Member) noteRegistered(h *registration, r *remoting.Reply) {
-	m.wishes, m.placed, m.outdated = h.wishes, h.placement, 0
+	m.wishes = h.wishes
+	m.placed = h.placement
+	m.outdated = 0
 	m.recordedLevel = levelField(r, fieldLevel)
 	groupLevel := levelField(r, election.FieldGroupLevel)
 	if groupLevel == 0 { // The store's id was not recorded.
 		m.recordedLevel = min(m.recordedLevel, format.Level2)
 	}
-	if m.seals = groupLevel >= format.Level3; m.seals {
+	m.seals = groupLevel >= format.Level3
+	if m.seals {
 		m.store.update(func(id *storeIdentity) { id.Replica = m.ID() })
 		m.unsaved.Send()
 	}

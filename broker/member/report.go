@@ -78,7 +78,10 @@ func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	}
 	m.latest.Store(group)
 	if known.Group != 0 && group.Compare(&known) > 0 {
-		m.store.update(func(id *storeIdentity) { id.Known, id.Founded = *group, m.FoundedLevel() })
+		m.store.update(func(id *storeIdentity) {
+			id.Known = *group
+			id.Founded = m.FoundedLevel()
+		})
 		m.unsaved.Send()
 	}
 	m.CaughtUp()
@@ -95,7 +98,8 @@ func (m *Member) CaughtUp() {
 	founded := m.FoundedLevel()
 	m.store.update(func(id *storeIdentity) {
 		if id.Known.Group == 0 {
-			id.Known, id.Founded = *group, founded
+			id.Known = *group
+			id.Founded = founded
 		}
 	})
 	m.unsaved.Send()
@@ -111,7 +115,8 @@ func (m *Member) resign() {
 // sendReport tells the controllers about the log, for the role that they have named last.
 func (m *Member) sendReport(ctx context.Context) answer {
 	listed := m.listedPeers(ctx)
-	known, asked := m.known(), m.answered
+	known := m.known()
+	asked := m.answered
 	sealed := known.Master == 0 && known.Epoch > 0 && known.Epoch == asked.Epoch && known.SetEpoch == asked.SetEpoch
 	report := m.cfg.Election.Report()
 	if report.Withheld {
@@ -133,7 +138,9 @@ func (m *Member) sendReport(ctx context.Context) answer {
 	if !sealed {
 		report.Floor = max(report.Floor, known.Epoch+1)
 	}
-	report.Incarnation, report.Known, report.Listed = m.Life(), m.store.get().Known, listed
+	report.Incarnation = m.Life()
+	report.Known = m.store.get().Known
+	report.Listed = listed
 	if m.answered.Rule.IsZero() {
 		report.Departed = m.departed
 	}

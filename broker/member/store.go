@@ -77,7 +77,10 @@ func (f *storeFile) load(log *zap.Logger) error {
 
 // renew makes the store a new replica. It still belongs to its group.
 func (f *storeFile) renew() {
-	f.update(func(id *storeIdentity) { id.Store, id.Replica = 1+rand.Uint64N(math.MaxInt64), 0 })
+	f.update(func(id *storeIdentity) {
+		id.Store = 1 + rand.Uint64N(math.MaxInt64)
+		id.Replica = 0
+	})
 }
 
 func (f *storeFile) get() storeIdentity {
@@ -118,7 +121,8 @@ func (m *Member) loadIdentity() (own, applied *identity, err error) {
 	if m.cfg.Election == nil {
 		return own, applied, err
 	}
-	m.store.fs, m.store.path = m.files.fs, m.cfg.Election.File
+	m.store.fs = m.files.fs
+	m.store.path = m.cfg.Election.File
 	if err := m.store.load(m.log); err != nil {
 		return nil, nil, err
 	}
@@ -126,7 +130,8 @@ func (m *Member) loadIdentity() (own, applied *identity, err error) {
 	// The store's file has a checksum. If it names this broker, brokerIdentity is the one that is wrong.
 	if id := m.store.get(); err != nil && id.Broker == broker && id.Replica != 0 {
 		m.log.Warn("brokerIdentity is restored from the identity of the store", zap.Error(err))
-		own, applied = &identity{cluster: m.cfg.Cluster, name: m.cfg.Name, id: id.Replica}, nil
+		own = &identity{cluster: m.cfg.Cluster, name: m.cfg.Name, id: id.Replica}
+		applied = nil
 		err = m.files.settle(*own)
 	}
 	if err != nil {
@@ -140,7 +145,8 @@ func (m *Member) loadIdentity() (own, applied *identity, err error) {
 // reconcile compares the store's identity with the content of brokerIdentity, which is nil if there is
 // none. It returns the identity to use.
 func (m *Member) reconcile(own *identity) (*identity, error) {
-	id, empty := m.store.get(), m.replica.Vitals().MaxOffset == 0
+	id := m.store.get()
+	empty := m.replica.Vitals().MaxOffset == 0
 	if empty && id.Known.Group != 0 { // The log was removed and the file was left.
 		m.store.update(func(id *storeIdentity) { id.Known = election.Membership{} })
 		m.store.renew()

@@ -45,7 +45,8 @@ type estimator struct {
 
 func (e *estimator) observe(bytesLeft int64, now time.Time) CatchUp {
 	if e.sampledAt.IsZero() {
-		e.sampledAt, e.sampled = now, bytesLeft
+		e.sampledAt = now
+		e.sampled = bytesLeft
 	} else if elapsed := now.Sub(e.sampledAt); elapsed >= estimateInterval {
 		gain := float64(e.sampled-bytesLeft) / elapsed.Seconds()
 		if e.gain > 0 {
@@ -63,7 +64,8 @@ func (e *estimator) observe(bytesLeft int64, now time.Time) CatchUp {
 // catchUp sends to a replica that is far behind until it is nearly there. It runs on a thread of low
 // priority, because no send waits for it.
 func (s *source) catchUp(ctx context.Context, from int64) error {
-	done, begun := make(chan error), time.Now()
+	done := make(chan error)
+	begun := time.Now()
 	defer s.progress.Store(nil)
 	go func() {
 		runtime.LockOSThread() // The thread ends with the goroutine.
@@ -94,7 +96,9 @@ func (s *source) sendBacklog(ctx context.Context, from int64) error {
 		paced    bool
 		estimate estimator
 	)
-	log, c, reported := s.n.store.Log, cutter{n: s.n}, time.Now()
+	log := s.n.store.Log
+	c := cutter{n: s.n}
+	reported := time.Now()
 	for at := from; log.End()-at > arrived; at = c.last.to {
 		progress := estimate.observe(log.End()-at, time.Now())
 		s.progress.Store(&progress)

@@ -27,8 +27,10 @@ const (
 
 // newFixed returns a Node that needs none of the callbacks for controllers.
 func newFixed(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, error) {
-	cfg.Life, cfg.Disown = func() int64 { return 0 }, func() error { return nil }
-	cfg.Outdated, cfg.AbleChanged = func() {}, func() {}
+	cfg.Life = func() int64 { return 0 }
+	cfg.Disown = func() error { return nil }
+	cfg.Outdated = func() {}
+	cfg.AbleChanged = func() {}
 	n, err := New(cfg, st, fsys, log)
 	if err != nil {
 		return nil, err
@@ -70,7 +72,8 @@ func (m *FixedMaster) Serve(ctx context.Context, l net.Listener) error {
 	g.Go("repair", m.repair)
 	for range lifecycle.Ticks(g.Context(), clock.Real{}, quorumTick, m.checkNow) {
 		m.mu.Lock()
-		end, now := m.store.Log.End(), time.Now()
+		end := m.store.Log.End()
+		now := time.Now()
 		m.quorum.Quorum = m.rule()
 		m.leader.trackProgress(end, now)
 		m.quorum.tick(m.leader.peers, end, now)
@@ -92,7 +95,8 @@ func (m *FixedMaster) Replicated() bool { return m.store.Dispatched() <= m.quoru
 // Status lists the master and the slaves that are in sync as the SyncStateSet.
 func (m *FixedMaster) Status() Status {
 	s := m.Node.Status()
-	s.Enough, s.Role = m.Enough(), Role{Master: FixedMasterID, SyncStateSet: []int64{0}}
+	s.Enough = m.Enough()
+	s.Role = Role{Master: FixedMasterID, SyncStateSet: []int64{0}}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for id, p := range m.leader.peers {

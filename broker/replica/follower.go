@@ -60,12 +60,14 @@ func (n *Node) hello(r Role) (*hello, error) {
 		Min: log.Min(), End: log.End(), SegmentSize: log.SegmentSize(), MaxLevel: format.Current}
 	h.Fetch = h.Fetch || n.suspended() || n.wantsCopy()
 	var err error
-	if h.Skipped, err = n.skipped(); err != nil {
+	h.Skipped, err = n.skipped()
+	if err != nil {
 		return nil, err
 	}
 	size := min(max(n.suspectBytes(), tailBytes), maxTail, h.End-h.Min)
 	sum, err := n.sumOf(h.End, int(size))
-	h.Tail, h.TailSum = uint32(size), sum
+	h.Tail = uint32(size)
+	h.TailSum = sum
 	return h, err
 }
 

@@ -84,7 +84,8 @@ func (n *Node) verifyForCopy(ctx context.Context, h *hello) error {
 	if last := n.verified.Load(); last != nil && last.replica == h.ID && time.Since(last.at) < installing {
 		start = max(start, last.segment)
 	}
-	began, end := time.Now(), min(h.End, log.Confirmed.Load())
+	began := time.Now()
+	end := min(h.End, log.Confirmed.Load())
 	for at := start; at < end && ctx.Err() == nil; at += log.SegmentSize() {
 		n.verified.Store(&verification{replica: h.ID, segment: at, at: time.Now()})
 		if time.Since(began) > preparing/2 {
@@ -110,7 +111,8 @@ func (n *Node) compareNewest(ctx context.Context, r Role, from int64) (shared in
 	if own == nil {
 		return 0, err
 	}
-	at, ours := own.PhyOffset(), own.Bytes()
+	at := own.PhyOffset()
+	ours := own.Bytes()
 	theirs, err := askPeer(ctx, &n.cfg, r.MasterAddr, at, 1)
 	if err != nil {
 		return 0, err

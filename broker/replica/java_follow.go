@@ -72,8 +72,10 @@ func (j *javaSink) begin(master *JavaMaster) (err error) {
 	n, log := j.n, j.n.store.Log
 	// The classic protocol has no epochs, so the end of the log is fetched again and compared.
 	overlap := int64(tailBytes)
-	if j.epochs = n.Status().Epochs; j.wire.controlled {
-		if j.epochs, master.End, err = j.wire.handshake(n.cfg.ID(), n.cfg.Learner); err != nil {
+	j.epochs = n.Status().Epochs
+	if j.wire.controlled {
+		j.epochs, master.End, err = j.wire.handshake(n.cfg.ID(), n.cfg.Learner)
+		if err != nil {
 			return fmt.Errorf("handshake with the Java master: %w", err)
 		}
 		overlap = 0

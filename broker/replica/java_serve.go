@@ -56,7 +56,8 @@ func (s *source) serveJava(ctx context.Context, r io.Reader) error {
 		return fmt.Errorf("the log of a Java slave ends at %d, outside this log: empty its store", from)
 	}
 	j := &javaSource{source: s}
-	if j.ends.passed = from; from < log.End() { // It may lie inside a record.
+	j.ends.passed = from
+	if from < log.End() { // It may lie inside a record.
 		j.ends.passed -= from % log.SegmentSize()
 	}
 	j.chooseID()
@@ -86,7 +87,8 @@ func (j *javaSource) chooseID() {
 	for j.id = FirstJavaID; slices.Contains(taken, j.id); {
 		j.id++
 	}
-	j.java, j.epoch = true, fixedEpoch
+	j.java = true
+	j.epoch = fixedEpoch
 }
 
 func (j *javaSource) sendFrom(ctx context.Context, at int64) (err error) {
@@ -135,7 +137,8 @@ func (j *javaSource) sendFrom(ctx context.Context, at int64) (err error) {
 // beginVerifying finds the record in which a slave's log ends. Behind damage it finds the damaged one.
 func (j *javaSource) beginVerifying(at int64) {
 	log := j.n.store.Log
-	j.verified, j.verifier = at, cutter{n: j.n}
+	j.verified = at
+	j.verifier = cutter{n: j.n}
 	if at == log.End() {
 		return
 	}

@@ -68,12 +68,15 @@ func (w *javaWire) handshake(id int64, learner bool) (epochs Epochs, end int64, 
 	if err != nil {
 		return nil, 0, err
 	}
-	state, size, end := r.i32(), r.i32(), r.i64()
+	state := r.i32()
+	size := r.i32()
+	end = r.i64()
 	if state != javaHandshake || size%javaEpochSize != 0 || end < 0 {
 		return nil, 0, errFrame
 	}
 	for r, err = w.next(size); err == nil && len(r.b) > 0; {
-		epoch, start := r.i32(), r.i64()
+		epoch := r.i32()
+		start := r.i64()
 		if epoch <= epochs.Last() || start < 0 {
 			return nil, 0, errFrame
 		}
@@ -93,7 +96,8 @@ func (w *javaWire) ack(end int64) error {
 
 // data reads a frame, whose body is valid until the next call.
 func (w *javaWire) data() (d data, err error) {
-	size, state := int32(javaClassicHead), int32(javaTransfer)
+	size := int32(javaClassicHead)
+	state := int32(javaTransfer)
 	if w.controlled {
 		size = javaControllerHead
 	}
@@ -102,10 +106,15 @@ func (w *javaWire) data() (d data, err error) {
 		return d, err
 	}
 	if w.controlled {
-		state, size, d.Offset = r.i32(), r.i32(), r.i64()
-		d.Part.Epoch, d.Part.Start, d.Confirm = r.i32(), r.i64(), r.i64()
+		state = r.i32()
+		size = r.i32()
+		d.Offset = r.i64()
+		d.Part.Epoch = r.i32()
+		d.Part.Start = r.i64()
+		d.Confirm = r.i64()
 	} else {
-		d.Offset, size = r.i64(), r.i32()
+		d.Offset = r.i64()
+		size = r.i32()
 	}
 	if state != javaTransfer {
 		return d, errFrame
@@ -120,7 +129,8 @@ func (w *javaWire) data() (d data, err error) {
 // to the end of its segment. It clears the unspecified bytes after a blank record.
 func wholeRecords(b []byte, room int64) (n int, err error) {
 	for len(b)-n >= message.BlankSize {
-		size, blank := int64(binary.BigEndian.Uint32(b[n:])), message.IsBlank(b[n:])
+		size := int64(binary.BigEndian.Uint32(b[n:]))
+		blank := message.IsBlank(b[n:])
 		left := room - int64(n)
 		switch {
 		case size > min(left, maxData), size < message.BlankSize, blank && size != left:
@@ -152,7 +162,8 @@ func (b *boundaries) add(end int64) {
 // floor never returns less than before.
 func (b *boundaries) floor(offset int64) int64 {
 	for len(b.ahead) > 0 && b.ahead[0] <= offset {
-		b.passed, b.ahead = b.ahead[0], b.ahead[1:]
+		b.passed = b.ahead[0]
+		b.ahead = b.ahead[1:]
 	}
 	return b.passed
 }

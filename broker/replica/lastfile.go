@@ -77,7 +77,8 @@ func (n *Node) groupStart() int64 {
 // holdBack makes a learner of a replica that has skipped a part of the log from logMin on.
 func (l *Leader) holdBack(id, skipped, logMin int64) {
 	if p := l.peer(id); !p.learner && skipped > logMin {
-		p.learner, p.skipped = true, skipped
+		p.learner = true
+		p.skipped = skipped
 	}
 }
 
@@ -85,7 +86,8 @@ func (l *Leader) holdBack(id, skipped, logMin int64) {
 func (l *Leader) releaseHeldBack(logMin int64) {
 	for _, p := range l.peers {
 		if p.skipped > 0 && p.skipped <= logMin {
-			p.learner, p.skipped = false, 0
+			p.learner = false
+			p.skipped = 0
 		}
 	}
 }

@@ -44,7 +44,8 @@ func (n *Node) applyRuleLocked() {
 	if n.cfg.Zones != nil {
 		l.zones = n.cfg.Zones()
 	}
-	minimum, copies := n.cfg.MinInSync(&n.role), n.cfg.Copies()
+	minimum := n.cfg.MinInSync(&n.role)
+	copies := n.cfg.Copies()
 	if !l.rule.IsZero() {
 		l.want(election.Rule{
 			MinInSync: int32(max(1, minimum, copies)), Copies: int32(copies), MinZones: int32(l.zones.Required),
@@ -58,7 +59,10 @@ func (n *Node) applyRuleLocked() {
 	}
 	zones := max(l.zones.Required, l.zones.Registered)
 	if r := n.assigned.Load(); r != nil && r.Epoch > l.Epoch { // The registration was not made in this epoch.
-		minimum, zones = max(minimum, l.MinInSync), max(zones, l.minZones)
+		minimum = max(minimum, l.MinInSync)
+		zones = max(zones, l.minZones)
 	}
-	l.MinInSync, l.minZones, l.Copies = minimum, zones, copies
+	l.MinInSync = minimum
+	l.minZones = zones
+	l.Copies = copies
 }

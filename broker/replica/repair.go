@@ -62,7 +62,10 @@ func (q *readRequest) decodeAs(kind byte, b []byte) error {
 	if r.u8() != kind || r.u32() != magic {
 		return errStranger
 	}
-	q.Offset, q.Limit, q.Cluster, q.Group = r.i64(), r.i32(), r.text(), r.text()
+	q.Offset = r.i64()
+	q.Limit = r.i32()
+	q.Cluster = r.text()
+	q.Group = r.text()
 	if q.Offset < 0 || q.Limit < 1 {
 		return errFrame
 	}
@@ -132,8 +135,11 @@ func (n *Node) isQueued(offset int64) bool {
 // repair repairs the log whenever it is damaged. It needs no master, because the election may be
 // waiting for this replica. A damaged master also reports itself as sick.
 func (n *Node) repair(ctx context.Context) error {
-	verified, reported := map[int64]bool{}, "" // A refused follower repeats its hello.
-	pause, integrity := retry, n.store.Integrity
+	// A refused follower repeats its hello.
+	verified := map[int64]bool{}
+	reported := ""
+	pause := retry
+	integrity := n.store.Integrity
 	for range lifecycle.Ticks(ctx, clock.Real{}, min(n.pause, damageCheckInterval), integrity.Found) {
 		if end := n.mismatch.Swap(0); end > 0 && !verified[end] {
 			verified[end] = true
@@ -147,7 +153,8 @@ func (n *Node) repair(ctx context.Context) error {
 		err := n.store.Repair(ctx, integrity.FromPeer)
 		n.unrepairable.Store(errors.Is(err, errMasterLacks))
 		if err == nil {
-			reported, pause = "", retry
+			reported = ""
+			pause = retry
 			clear(verified)
 			n.cfg.AbleChanged()
 			continue

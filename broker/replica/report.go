@@ -15,10 +15,14 @@ import (
 // Report describes the log for an election.
 func (n *Node) Report() election.Report {
 	n.mu.Lock()
-	role, master, epochs := n.role, n.leader != nil, n.epochs
+	role := n.role
+	master := n.leader != nil
+	epochs := n.epochs
 	n.mu.Unlock()
 	position := func(end int64) election.Position { return election.Position{Epoch: epochs.Cut(end).Last(), End: end} }
-	damaged, suspended := n.store.Damaged(), n.suspended() // A repair ends the first before the second.
+	// A repair ends the first before the second.
+	damaged := n.store.Damaged()
+	suspended := n.suspended()
 	end := n.store.Log.End()
 	sound, _ := n.store.Sound()
 	skipped, err := n.skipped()

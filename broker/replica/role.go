@@ -30,7 +30,8 @@ func (r *Role) resumed() bool { return r.Master != 0 && r.SetEpoch == 0 }
 
 // masterless returns r without its master.
 func (r Role) masterless() Role {
-	r.Master, r.MasterAddr = 0, ""
+	r.Master = 0
+	r.MasterAddr = ""
 	return r
 }
 
@@ -91,7 +92,8 @@ func (n *Node) runRoles(ctx context.Context) error {
 // applyRole moves the node from its current role to r.
 func (n *Node) applyRole(ctx context.Context, r Role) error {
 	n.mu.Lock()
-	old, master := n.role, n.leader != nil
+	old := n.role
+	master := n.leader != nil
 	n.mu.Unlock()
 	if master && r.Epoch != old.Epoch && r.Master == n.cfg.ID() {
 		n.cfg.Changed(r.masterless(), false) // The term ends before the next one can begin.
@@ -168,7 +170,8 @@ func (n *Node) becomeMaster(r Role, wasMaster bool) error {
 func (n *Node) stepDown(r Role, wasMaster bool) {
 	n.unfollow()
 	n.mu.Lock()
-	n.role, n.leader = r, nil
+	n.role = r
+	n.leader = nil
 	n.watermark.Store(Unknown)
 	n.epochStart.Store(Unknown)
 	n.diverged.Store(false)

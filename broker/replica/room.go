@@ -55,9 +55,12 @@ func (q *roomReport) decode(b []byte) error {
 	if r.u8() != kindRoom || r.u32() != magic {
 		return errStranger
 	}
-	q.Epoch, q.ID = r.i32(), r.i64()
+	q.Epoch = r.i32()
+	q.ID = r.i64()
 	q.Room = pins.Room{Capacity: r.i64(), Start: r.i64(), Below: r.i64(), Limit: r.i64(), Stop: r.i64()}
-	if q.Cluster, q.Group = r.text(), r.text(); !q.Valid() {
+	q.Cluster = r.text()
+	q.Group = r.text()
+	if !q.Valid() {
 		return errFrame
 	}
 	var err error
@@ -83,7 +86,9 @@ func (a *floorAnswer) encode() []byte {
 
 func decodeFloor(b []byte) (floorAnswer, error) {
 	r := reading{b: b}
-	kind, floor, waiver := r.u8(), r.i64(), r.i64()
+	kind := r.u8()
+	floor := r.i64()
+	waiver := r.i64()
 	digests, err := digest.Decode(r.take(max(0, len(r.b)-crc32.Size)))
 	sum := r.u32()
 	if err != nil || r.end() != nil || kind != kindFloor || sum != crc32.Checksum(b[:len(b)-crc32.Size], castagnoli) {

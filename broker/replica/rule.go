@@ -25,7 +25,8 @@ func (l *Leader) commit(r *Role) {
 // Anything weaker, and another number of copies, applies when the controllers have committed it.
 func (l *Leader) want(r election.Rule) {
 	l.wanted = r
-	inForce, proposed := l.rule, l.rule
+	inForce := l.rule
+	proposed := l.rule
 	if l.proposed != nil {
 		proposed = l.proposedRule
 	}

@@ -97,7 +97,9 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 				p.wait = 0
 			}
 			p.wait = min(max(2*p.wait, firstWait), maxWait)
-			p.slow, p.debt, p.returnAt = true, probationDebt, now.Add(p.wait)
+			p.slow = true
+			p.debt = probationDebt
+			p.returnAt = now.Add(p.wait)
 		}
 	}
 }

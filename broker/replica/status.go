@@ -35,10 +35,13 @@ func (n *Node) Status() Status {
 	defer n.mu.Unlock()
 	s := Status{Role: n.role, Master: n.leader != nil, Epochs: n.epochs}
 	if l := n.link.Load(); l != nil && !s.Master {
-		s.From, s.ReadTime, s.SentTime = l.addr, l.read.Load(), l.sent.Load()
+		s.From = l.addr
+		s.ReadTime = l.read.Load()
+		s.SentTime = l.sent.Load()
 	}
 	if s.Master {
-		s.Acked, s.Enough = map[int64]int64{}, n.leader.Enough()
+		s.Acked = map[int64]int64{}
+		s.Enough = n.leader.Enough()
 		s.Role.Rule = n.leader.rule
 		s.Role.SyncStateSet, s.Role.SetEpoch = n.leader.Set()
 		for id, p := range n.leader.peers {
@@ -46,8 +49,10 @@ func (n *Node) Status() Status {
 				s.Acked[id] = p.acked
 			}
 		}
-		s.Addrs, s.Behind = map[int64]string{}, n.leader.Behind(n.store.Log.End(), time.Now())
-		s.Slow, s.CatchingUp = n.leader.slowReplicas(), map[int64]CatchUp{}
+		s.Addrs = map[int64]string{}
+		s.Behind = n.leader.Behind(n.store.Log.End(), time.Now())
+		s.Slow = n.leader.slowReplicas()
+		s.CatchingUp = map[int64]CatchUp{}
 		for _, c := range *n.sources.Load() {
 			s.Addrs[c.id] = c.addr
 			if progress := c.progress.Load(); progress != nil {

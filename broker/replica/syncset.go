@@ -61,7 +61,8 @@ func (n *Node) maintainSyncStateSet(ctx context.Context) error {
 		now := time.Now()
 		n.discountPause(now.Sub(last), interval, now)
 		n.checkSyncStateSet(ctx, now)
-		last, interval = now, n.checkInterval()
+		last = now
+		interval = n.checkInterval()
 		tick.Reset(interval)
 	}
 }

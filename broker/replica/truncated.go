@@ -77,7 +77,8 @@ func (n *Node) copyLog(path string, from, to int64) (at int64, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	log, segment := n.store.Log, n.store.Log.SegmentSize()
+	log := n.store.Log
+	segment := n.store.Log.SegmentSize()
 	var buf []byte
 	for at = from; at < to; at += int64(len(buf)) {
 		if buf, err = log.AppendRange(buf[:0], at, int(min(to-at, segment-at%segment, truncatedChunk))); err != nil {

@@ -29,7 +29,8 @@ func (n *Node) serveUploads(nc net.Conn, request []byte) error {
 	if err := q.decodeAs(kindListUploads, request); err != nil {
 		return err
 	}
-	list, status := n.store.ListUploads(q.Offset, int(min(q.Limit, maxListedUploads))), n.Status()
+	list := n.store.ListUploads(q.Offset, int(min(q.Limit, maxListedUploads)))
+	status := n.Status()
 	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.Master {
 		return errors.New("this broker is not the master of that group")
 	}
@@ -75,7 +76,8 @@ func (n *Node) askUploads(ctx context.Context, role Role, from int64, limit int3
 		return nil, fmt.Errorf("ask the master for its uploads: %w", err)
 	}
 	const head = 5
-	be, end := binary.BigEndian, len(frame)-crc32.Size
+	be := binary.BigEndian
+	end := len(frame) - crc32.Size
 	switch {
 	case end < head || frame[0] != kindUploads || be.Uint32(frame[end:]) != crc32.Checksum(frame[:end], castagnoli):
 		return nil, errFrame

@@ -20,7 +20,8 @@ func (l addressList) contains(addr netip.Addr) bool {
 // parseAddresses reads a pattern: *, 10.0.0.1, 10.0.*.*, 10.0.1-9.*, 10.0.0.{1,2}, a list with
 // commas, or one of these in IPv6.
 func parseAddresses(pattern string) (list addressList, err error) {
-	items, head := strings.TrimSpace(pattern), ""
+	items := strings.TrimSpace(pattern)
+	head := ""
 	switch items {
 	case "":
 		return nil, nil
@@ -28,7 +29,8 @@ func parseAddresses(pattern string) (list addressList, err error) {
 		items = "*.*,*:*"
 	}
 	if before, set, ok := strings.Cut(items, "{"); ok && strings.HasSuffix(set, "}") {
-		head, items = before, strings.TrimSuffix(set, "}")
+		head = before
+		items = strings.TrimSuffix(set, "}")
 	}
 	for item := range strings.SplitSeq(items, ",") {
 		r, ok := parseRange(head + strings.TrimSpace(item))
@@ -42,23 +44,33 @@ func parseAddresses(pattern string) (list addressList, err error) {
 }
 
 func parseRange(text string) (r addressRange, ok bool) {
-	separator, count, highest := ".", 4, "255"
+	separator := "."
+	count := 4
+	highest := "255"
 	if strings.Contains(text, ":") {
-		separator, count, highest = ":", 8, "ffff"
+		separator = ":"
+		count = 8
+		highest = "ffff"
 	}
 	parts := strings.Split(text, separator)
 	for len(parts) < count && strings.HasSuffix(text, "*") && !strings.Contains(text, "::") {
 		parts = append(parts, "*")
 	}
-	low, high, open := slices.Clone(parts), slices.Clone(parts), false
+	low := slices.Clone(parts)
+	high := slices.Clone(parts)
+	open := false
 	for i, part := range parts {
 		switch from, to, isRange := strings.Cut(part, "-"); {
 		case part == "*":
-			low[i], high[i], open = "0", highest, true
+			low[i] = "0"
+			high[i] = highest
+			open = true
 		case open: // Only wildcards may follow a wildcard or a range.
 			return r, false
 		case isRange:
-			low[i], high[i], open = from, to, true
+			low[i] = from
+			high[i] = to
+			open = true
 		}
 	}
 	first, firstErr := netip.ParseAddr(strings.Join(low, separator))

@@ -78,7 +78,8 @@ func (a *Audit) reserveLine(owner limits.Owner) (omitted int, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if second := a.clock.NowMs() / 1000; second != a.second {
-		a.second, a.logged = second, 0
+		a.second = second
+		a.logged = 0
 		clear(a.byOwner)
 	}
 	if !limits.Fits(refusalsPerSecond, a.logged, a.byOwner[owner], 1) {

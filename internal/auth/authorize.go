@@ -43,7 +43,8 @@ func (c *Checker) AuthorizeReply(caller *Caller, cmd *remoting.Command, cluster 
 	if err := c.AuthorizeLMQs(caller, cmd); err != nil {
 		return err
 	}
-	stated, replies := Field(cmd, SendNeeds.Topic...), cluster+rocketmq.ReplySuffix
+	stated := Field(cmd, SendNeeds.Topic...)
+	replies := cluster + rocketmq.ReplySuffix
 	to, _ := message.Props(Field(cmd, "i", "properties")).Get(message.PropReplyToClient)
 	request := rocketmq.ParseReplyAddress(to).Topic
 	if stated == replies && request != "" && c.grants(caller, Topic(request), Sub) {
@@ -86,9 +87,11 @@ func (c *Caller) decide(res Resource, actions Action) *Rule {
 
 // denial describes why the rules do not grant a request.
 func (c *Caller) denial(res Resource, actions Action) (reason string, details []zap.Field) {
-	cause, rule := "no matched policies.", zap.Skip()
+	cause := "no matched policies."
+	rule := zap.Skip()
 	if r := c.decide(res, actions); r != nil {
-		cause, rule = "the decision is deny.", zap.Stringer("rule", r)
+		cause = "the decision is deny."
+		rule = zap.Stringer("rule", r)
 	}
 	return fmt.Sprintf("%s%s from %s, %s", denialPrefix(c.Name()), res.String(), c.Source, cause),
 		[]zap.Field{zap.String("resource", res.String()), zap.Stringer("action", actions), rule}

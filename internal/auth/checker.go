@@ -209,7 +209,8 @@ func (c *Checker) User(name string) (*User, error) {
 
 // Authenticate checks the signature of a remoting request.
 func (c *Checker) Authenticate(cmd *remoting.Command, source netip.Addr) (Caller, error) {
-	op, signed := operation{code: code.Request(cmd.Code)}, func(s *Secret) bool { return s.Signed(cmd) }
+	op := operation{code: code.Request(cmd.Code)}
+	signed := func(s *Secret) bool { return s.Signed(cmd) }
 	return c.authenticate(op, Field(cmd, accessKeyField), source, signed)
 }
 

@@ -91,14 +91,17 @@ func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {
 	if err != nil && !errors.Is(err, errEmptyFile) && !errors.Is(err, fs.ErrNotExist) {
 		return Credentials{}, nil, fmt.Errorf("credentials in %s: %w", path, err)
 	}
-	meant, hints := file.AccessKey+file.SecretKey != "", ""
+	meant := file.AccessKey+file.SecretKey != ""
+	hints := ""
 	for _, name := range slices.Sorted(maps.Keys(file.Unknown)) {
 		if i := strings.IndexAny(name, ":= "); i >= 0 { // A secret may follow.
 			name = name[:i]
 		}
 		hint := nearest.Hint(name, []string{"accessKey", "secretKey"})
 		warning := fmt.Sprintf("the unknown member %q has no effect%s", name, hint)
-		meant, hints, warnings = meant || hint != "", hints+"; "+warning, append(warnings, path+": "+warning)
+		meant = meant || hint != ""
+		hints = hints + "; " + warning
+		warnings = append(warnings, path+": "+warning)
 	}
 	switch {
 	case meant && file.AccessKey == "":

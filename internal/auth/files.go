@@ -61,7 +61,8 @@ func OpenFiles(fsys vfs.FS, home, path string) (*Files, error) {
 func (f *Files) Reload() (changed bool, err error) {
 	current := f.read()
 	stable := current.equal(f.previous)
-	if f.previous = current; !stable || current.equal(f.handled) {
+	f.previous = current
+	if !stable || current.equal(f.handled) {
 		return false, nil
 	}
 	err = f.install(current)
@@ -119,7 +120,8 @@ func (f *Files) install(set fileSet) (err error) {
 	if set.failure != "" {
 		return errors.New(set.failure)
 	}
-	rules, found := &plainRules{users: map[string]*User{}}, false
+	rules := &plainRules{users: map[string]*User{}}
+	found := false
 	for _, file := range set.files {
 		err := rules.add(file.path, []byte(file.text))
 		if err != nil && !errors.Is(err, errEmptyFile) {

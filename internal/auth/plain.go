@@ -91,15 +91,18 @@ func (p *plainRules) normalizeNode(path string, n *yaml.Node) {
 		var kept []*yaml.Node
 		places := map[string]int{}
 		for pair := range slices.Chunk(n.Content, 2) {
-			key, value := pair[0], pair[1]
+			key := pair[0]
+			value := pair[1]
 			if key.Value == "admin" && value.Tag == "!!str" && (value.Value == "true" || value.Value == "false") {
-				value.Tag, value.Style = "!!bool", 0
+				value.Tag = "!!bool"
+				value.Style = 0
 				p.warnings = append(p.warnings, fmt.Sprintf("%s:%d: the value of admin is in quotes", path, key.Line))
 			}
 			at, repeated := places[key.Value]
 			if !repeated || key.Value == "accessKey" && value.Value != kept[at+1].Value {
 				// Two access keys are two accounts without a dash between them, which the decoder refuses.
-				places[key.Value], kept = len(kept), append(kept, key, value)
+				places[key.Value] = len(kept)
+				kept = append(kept, key, value)
 				continue
 			}
 			p.warnings = append(p.warnings,
@@ -153,7 +156,8 @@ func (a *plainAccount) user(path string) (*User, error) {
 	if u.Secret == nil {
 		return nil, errors.New("secretKey is missing")
 	}
-	if u.addresses, err = parseAddresses(a.Addresses); err != nil {
+	u.addresses, err = parseAddresses(a.Addresses)
+	if err != nil {
 		return nil, fmt.Errorf("whiteRemoteAddress: %w", err)
 	}
 	granted := map[Scope]Action{}
@@ -181,7 +185,8 @@ func (a *plainAccount) user(path string) (*User, error) {
 func addPermissions(
 	granted map[Scope]Action, resource func(string) Resource, fallback string, entries []string,
 ) (err error) {
-	if granted[Scope{true, true, resource("")}], err = parsePermission(cmp.Or(fallback, "DENY")); err != nil {
+	granted[Scope{true, true, resource("")}], err = parsePermission(cmp.Or(fallback, "DENY"))
+	if err != nil {
 		return err
 	}
 	for _, entry := range entries {
@@ -220,7 +225,8 @@ func exclusivePolicy(granted map[Scope]Action) *Policy {
 	p := new(Policy)
 	byPattern := func(a, b Scope) int { return strings.Compare(a.pattern(), b.pattern()) }
 	for _, scope := range slices.SortedFunc(maps.Keys(granted), byPattern) {
-		allowed, denied := granted[scope], All
+		allowed := granted[scope]
+		denied := All
 		if allowed != 0 {
 			p.rules = append(p.rules, &Rule{scope: scope, actions: allowed, allow: true})
 			denied = granted[Scope{true, true, Resource{kind: scope.resource.kind}}] &^ allowed

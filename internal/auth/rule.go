@@ -23,13 +23,16 @@ func ParseScope(policyType, pattern string) (s Scope, err error) {
 		return s, fmt.Errorf("the policy type %.40q is neither Custom nor Default", policyType)
 	}
 	s.fallback = strings.EqualFold(strings.TrimSpace(policyType), "Default")
-	if s.prefix = strings.TrimSpace(pattern) == "*"; s.prefix {
+	s.prefix = strings.TrimSpace(pattern) == "*"
+	if s.prefix {
 		return s, nil
 	}
-	if s.resource, err = splitResource(pattern); err != nil {
+	s.resource, err = splitResource(pattern)
+	if err != nil {
 		return s, err
 	}
-	if s.resource.Name, s.prefix = strings.CutSuffix(s.resource.Name, "*"); strings.Contains(s.resource.Name, "*") {
+	s.resource.Name, s.prefix = strings.CutSuffix(s.resource.Name, "*")
+	if strings.Contains(s.resource.Name, "*") {
 		return s, fmt.Errorf("the resource %q has a * before its end", pattern)
 	}
 	return s, nil
@@ -83,10 +86,12 @@ func parseRule(policyType string, e body.PolicyEntryInfo) (_ *Rule, err error) {
 		return nil, fmt.Errorf("the decision %.40q is neither Allow nor Deny", e.Decision)
 	}
 	r := &Rule{allow: decision == 0}
-	if r.scope, err = ParseScope(policyType, e.Resource); err != nil {
+	r.scope, err = ParseScope(policyType, e.Resource)
+	if err != nil {
 		return nil, err
 	}
-	if r.actions, err = ParseActions(e.Actions); err != nil {
+	r.actions, err = ParseActions(e.Actions)
+	if err != nil {
 		return nil, err
 	}
 	for _, text := range e.SourceIps {

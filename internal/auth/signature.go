@@ -234,7 +234,8 @@ func (s *Secret) SignInPlace(c *remoting.Command) {
 
 func (s *Secret) release(d *digest) {
 	clear(d.fields)
-	if d.fields = d.fields[:0]; cap(d.text) <= maxPooledBytes {
+	d.fields = d.fields[:0]
+	if cap(d.text) <= maxPooledBytes {
 		s.digests.Put(d)
 	}
 }

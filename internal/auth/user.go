@@ -75,7 +75,9 @@ func (u *User) File() string { return u.file }
 
 // Migrated returns the user without its file and its white list.
 func (u User) Migrated() *User {
-	u.file, u.admin, u.addresses = "", false, nil
+	u.file = ""
+	u.admin = false
+	u.addresses = nil
 	return &u
 }
 

@@ -61,7 +61,8 @@ func exchangeAddresses(p []byte) bool {
 	if len(p) < ipv4HeaderBytes || p[0]>>4 != 4 {
 		return false
 	}
-	source, destination := (*[4]byte)(p[12:]), (*[4]byte)(p[16:])
+	source := (*[4]byte)(p[12:])
+	destination := (*[4]byte)(p[16:])
 	*source, *destination = *destination, *source
 	return true
 }

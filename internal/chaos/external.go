@@ -47,7 +47,8 @@ func startExternalLoad(ctx context.Context, l *load, command string) (*externalL
 	}
 	args := append(strings.Fields(command), l.cluster.namesrv.addr, externalTopic)
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, child.Attributes()
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr = child.Attributes()
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()

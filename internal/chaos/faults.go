@@ -168,7 +168,8 @@ func apply(target selector, do, undo func(*process) error) injectFunc {
 // combine injects several faults and repairs them in reverse order.
 func combine(parts ...injectFunc) injectFunc {
 	return func(ctx context.Context, c *cluster) (repairFunc, error) {
-		repairs, errs := make([]repairFunc, len(parts)), make([]error, len(parts))
+		repairs := make([]repairFunc, len(parts))
+		errs := make([]error, len(parts))
 		for i, inject := range parts {
 			repairs[i], errs[i] = inject(ctx, c)
 		}

@@ -51,7 +51,8 @@ func splitQuorum(_ context.Context, c *cluster) (repairFunc, error) {
 func leaveRing(_ context.Context, c *cluster) (repairFunc, error) {
 	ring := c.servers()
 	for i, p := range ring {
-		previous, next := ring[(i+len(ring)-1)%len(ring)], ring[(i+1)%len(ring)]
+		previous := ring[(i+len(ring)-1)%len(ring)]
+		next := ring[(i+1)%len(ring)]
 		c.cutFrom(p, except(except(ring, previous), next))
 	}
 	return c.network.heal, nil

@@ -42,7 +42,10 @@ func siteFaults(mode string) []fault {
 func isolateSite(index int) injectFunc {
 	return func(_ context.Context, c *cluster) (repairFunc, error) {
 		c.setIsolated(index, true)
-		return func() error { c.setIsolated(index, false); return nil }, nil
+		return func() error {
+			c.setIsolated(index, false)
+			return nil
+		}, nil
 	}
 }
 
@@ -57,7 +60,10 @@ func loseSite(index int) injectFunc {
 // cutSiteLink separates the two sites and waits until sends are refused.
 func cutSiteLink(ctx context.Context, c *cluster) (repairFunc, error) {
 	c.wan.setCut(siteA, siteB, true)
-	return func() error { c.wan.setCut(siteA, siteB, false); return nil }, c.waitZoneRefusal(ctx, c.brokers)
+	return func() error {
+		c.wan.setCut(siteA, siteB, false)
+		return nil
+	}, c.waitZoneRefusal(ctx, c.brokers)
 }
 
 // continueIn acts as the operator who lets the surviving site take sends.
@@ -86,7 +92,8 @@ func (c *cluster) waitZoneRefusal(ctx context.Context, brokers []*process) error
 // reviveSiteB revives site b while site a keeps running. The repair connects the sites, expects all
 // servers of site a to stop, and adds them again with empty stores.
 func reviveSiteB(ctx context.Context, c *cluster) (repairFunc, error) {
-	survivor, fenced := c.inSite(siteB, c.controllers)[0], c.inSite(siteA, c.servers())
+	survivor := c.inSite(siteB, c.controllers)[0]
+	fenced := c.inSite(siteA, c.servers())
 	c.setIsolated(siteA, true)
 	err := retry(ctx, func() error {
 		command := exec.CommandContext(ctx, c.binary, "admin", "reviveSite", "-a", survivor.addr, "-z", "b")

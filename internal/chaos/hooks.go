@@ -106,7 +106,9 @@ func (d *faultyDisk) failWriteback(op vfs.Op, path string, offset, size int64) e
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if op == vfs.OpWriteAt && d.lostPath == "" {
-		d.lostPath, d.lostOffset, d.lostSize = path, offset, size
+		d.lostPath = path
+		d.lostOffset = offset
+		d.lostSize = size
 	}
 	if op != vfs.OpSyncData || path != d.lostPath || d.syncFailed {
 		return nil

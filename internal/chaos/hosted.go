@@ -59,7 +59,8 @@ func (c *cluster) embedControllers() {
 		delete(p.keys, "enableControllerMode")
 		delete(p.keys, "controllerAddr")
 		controller := c.controllers[i]
-		p.keys["enableDLegerCommitLog"], p.quorumAddr = "true", controller.addr
+		p.keys["enableDLegerCommitLog"] = "true"
+		p.quorumAddr = controller.addr
 		p.keys["dLegerPeers"], p.keys["dLegerSelfId"] = controller.keys[peersKey], controller.keys[selfIDKey]
 	}
 	c.controllers = nil

@@ -76,10 +76,12 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 		o.brokerKeys = parseKeys(*keys)
 		return soakMain(ctx, fs, args, *soakTime, o, out)
 	}
-	if p.faults, err = selectFaults(knownFaults(o.mode), *names); err != nil {
+	p.faults, err = selectFaults(knownFaults(o.mode), *names)
+	if err != nil {
 		return err
 	}
-	if p.faults, err = faultsOfMode(o.mode, p.faults); err != nil {
+	p.faults, err = faultsOfMode(o.mode, p.faults)
+	if err != nil {
 		return err
 	}
 	if (siteLayouts[o.mode] != nil || o.delay > 0) && os.Getenv(networkVariable) == "" {
@@ -110,17 +112,20 @@ func parseKeys(pairs string) map[string]string {
 
 // runPlan runs each part of a plan on a new cluster.
 func runPlan(ctx context.Context, p plan, o clusterOptions, out io.Writer) (err error) {
-	if o.binary, err = os.Executable(); err != nil {
+	o.binary, err = os.Executable()
+	if err != nil {
 		return err
 	}
-	root, temporary := o.dir, o.dir == ""
+	root := o.dir
+	temporary := o.dir == ""
 	if temporary {
 		if root, err = os.MkdirTemp("", "castor-chaos-"); err != nil {
 			return err
 		}
 	}
 	for _, part := range p.split() {
-		o.dir, o.kind = root, part.faults[0].kind
+		o.dir = root
+		o.kind = part.faults[0].kind
 		if len(part.faults) < len(p.faults) {
 			o.dir = filepath.Join(root, cmp.Or(string(o.kind), "direct"))
 		}
@@ -137,7 +142,8 @@ func runPlan(ctx context.Context, p plan, o clusterOptions, out io.Writer) (err 
 
 // split divides a plan by kind of cluster, with rounds in proportion to the number of faults.
 func (p plan) split() (parts []plan) {
-	faultCount, roundCount := 0, 0
+	faultCount := 0
+	roundCount := 0
 	for _, kind := range []clusterKind{direct, smallDisks, simulatedNetwork} {
 		part := p
 		part.faults = ofKind(p.faults, kind)

@@ -22,7 +22,8 @@ func fixedRoleFaults(all []fault) (selected []fault) {
 	halting := []string{"kill-master", "stop-master", "end-master", "kill-two"}
 	others := []string{"kill-replica", "stop-replica", "empty-replica", "kill-names"}
 	for _, f := range all {
-		if f.halts = slices.Contains(halting, f.name); f.halts || slices.Contains(others, f.name) {
+		f.halts = slices.Contains(halting, f.name)
+		if f.halts || slices.Contains(others, f.name) {
 			selected = append(selected, f)
 		}
 	}
@@ -31,7 +32,8 @@ func fixedRoleFaults(all []fault) (selected []fault) {
 
 // fixRoles removes the controllers, and makes the first broker the master of the others.
 func (c *cluster) fixRoles(keys map[string]string) {
-	c.controllers, c.namesrv.keys["supportActingMaster"] = nil, "true"
+	c.controllers = nil
+	c.namesrv.keys["supportActingMaster"] = "true"
 	for id, p := range c.brokers {
 		delete(p.keys, "enableControllerMode")
 		delete(p.keys, "controllerAddr")
@@ -51,7 +53,8 @@ func (c *cluster) checkSlaves(ctx context.Context) error {
 	if err := errors.Join(err, infoErr); err != nil {
 		return err
 	}
-	inSync, registered := int(status.InSyncSlaveNums)+1, len(info.BrokerAddrTable[groupName].BrokerAddrs)
+	inSync := int(status.InSyncSlaveNums) + 1
+	registered := len(info.BrokerAddrTable[groupName].BrokerAddrs)
 	if min(inSync, registered) < len(c.brokers) {
 		return fmt.Errorf("of %d brokers, %d are in sync and %d registered", len(c.brokers), inSync, registered)
 	}

@@ -47,7 +47,8 @@ func (m *meter) reset() {
 func (m *meter) restartGap() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.current.gap, m.lastAck = 0, time.Now()
+	m.current.gap = 0
+	m.lastAck = time.Now()
 }
 
 // read returns the reading, including a gap in progress.

@@ -38,12 +38,15 @@ func runCluster(ctx context.Context, p plan, o clusterOptions, out io.Writer) (e
 	if err != nil {
 		return err
 	}
-	r.load, r.meters = newLoad(ctx, r.cluster), []*meter{&r.meter}
-	if r.kinds, err = r.load.create(ctx, o.kindsConfig()); err != nil {
+	r.load = newLoad(ctx, r.cluster)
+	r.meters = []*meter{&r.meter}
+	r.kinds, err = r.load.create(ctx, o.kindsConfig())
+	if err != nil {
 		return err
 	}
 	defer r.kinds.close()
-	if r.measured, err = r.load.create(ctx, r.measuredConfig()); err != nil {
+	r.measured, err = r.load.create(ctx, r.measuredConfig())
+	if err != nil {
 		return err
 	}
 	defer r.measured.close()
@@ -52,7 +55,8 @@ func runCluster(ctx context.Context, p plan, o clusterOptions, out io.Writer) (e
 	routeChanges := r.cluster.watchRoute(ctx, keyedFlow)
 	defer routeChanges()
 	if p.externalCommand != "" {
-		if r.external, err = startExternalLoad(ctx, r.load, p.externalCommand); err != nil {
+		r.external, err = startExternalLoad(ctx, r.load, p.externalCommand)
+		if err != nil {
 			return err
 		}
 		defer r.external.stop()
@@ -122,7 +126,8 @@ func (r *runner) injectAndRecover(ctx context.Context, f fault) (repairFunc, err
 		if err := repair(); err != nil {
 			return noRepair, err
 		}
-		begin, repair = time.Now(), noRepair
+		begin = time.Now()
+		repair = noRepair
 		for _, m := range r.meters {
 			m.restartGap()
 		}

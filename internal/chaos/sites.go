@@ -63,7 +63,8 @@ func (c *cluster) spread(layout *siteLayout) error {
 }
 
 func (p *process) moveTo(s *site) {
-	p.site, p.keys["bindAddress"] = s, s.ip
+	p.site = s
+	p.keys["bindAddress"] = s.ip
 	p.addr = net.JoinHostPort(s.ip, p.keys["listenPort"])
 	p.quorumAddr = p.addr
 }

@@ -37,10 +37,12 @@ func rerunInNamespaces(ctx context.Context, args []string, network bool, out io.
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", append([]string{"chaos"}, args...)...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Env = append(os.Environ(), namespaceVariable+"=1")
-	cmd.Stdout, cmd.Stderr = out, os.Stderr
+	cmd.Stdout = out
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = namespaceAttributes()
 	if network {
-		cmd.Env, cmd.SysProcAttr = append(cmd.Env, networkVariable+"=1"), networkAttributes()
+		cmd.Env = append(cmd.Env, networkVariable+"=1")
+		cmd.SysProcAttr = networkAttributes()
 	}
 	if err := cmd.Start(); err != nil {
 		return false, err
@@ -63,7 +65,8 @@ func (p *process) unmount() error {
 		return nil
 	}
 	p.mounted = false
-	store, kept := p.storeDir(), p.path("store.kept")
+	store := p.storeDir()
+	kept := p.path("store.kept")
 	return errors.Join(p.freeSpace(), os.CopyFS(kept, os.DirFS(store)),
 		syscall.Unmount(store, 0), os.Remove(store), os.Rename(kept, store))
 }

@@ -97,7 +97,8 @@ func soakMain(
 		}
 		return err
 	}
-	if o.binary, err = os.Executable(); err != nil {
+	o.binary, err = os.Executable()
+	if err != nil {
 		return err
 	}
 	temporary := o.dir == ""
@@ -120,7 +121,9 @@ func runSoak(ctx context.Context, duration time.Duration, o clusterOptions, out 
 	s := &soak{out: out, duration: duration, failures: map[string]int{}, early: map[string][]int{}}
 	keys := maps.Clone(soakKeys)
 	maps.Copy(keys, o.brokerKeys)
-	o.kind, o.brokerKeys, o.adjust = smallDisks, keys, s.equip
+	o.kind = smallDisks
+	o.brokerKeys = keys
+	o.adjust = s.equip
 	s.cluster, err = startCluster(ctx, o)
 	defer func() { err = errors.Join(err, s.cluster.close()) }()
 	if err != nil {
@@ -130,7 +133,8 @@ func runSoak(ctx context.Context, duration time.Duration, o clusterOptions, out 
 	if err := s.elect(ctx, s.cluster.brokers[survivor]); err != nil {
 		return err
 	}
-	if s.clients, err = s.load.create(ctx, s.config()); err != nil {
+	s.clients, err = s.load.create(ctx, s.config())
+	if err != nil {
 		return err
 	}
 	defer s.clients.close()
@@ -161,7 +165,8 @@ func (s *soak) equip(c *cluster) error {
 		return err
 	}
 	for i, p := range c.brokers {
-		p.keys[metricsPortKey], p.diskBytes = ports[i], soakDiskBytes
+		p.keys[metricsPortKey] = ports[i]
+		p.diskBytes = soakDiskBytes
 	}
 	c.brokers[wiped].diskBytes = wipedDiskBytes
 	s.sampler = newSampler(c.brokers, filepath.Join(c.dir, "bucket"))
@@ -181,7 +186,9 @@ func (s *soak) logf(format string, args ...any) {
 // run injects the faults and steps the clocks until the time is over and nothing is missing.
 func (s *soak) run(ctx context.Context) error {
 	between := min(time.Minute, s.duration/6)
-	nextFault, nextStep, steppedAt := between/2, s.cycle(), int64(0)
+	nextFault := between / 2
+	nextStep := s.cycle()
+	steppedAt := int64(0)
 	var nextSweep time.Duration
 	var expiring time.Time // The next step lets the messages expire that were due before then.
 	for round := 0; clock.Pause(ctx, retryPause); {
@@ -204,7 +211,8 @@ func (s *soak) run(ctx context.Context) error {
 				return err
 			}
 			s.logf("the brokers' clocks step ahead")
-			nextStep, steppedAt = now+s.cycle(), logEnd
+			nextStep = now + s.cycle()
+			steppedAt = logEnd
 			expiring = time.Now().Add(stepTime + requestTimeout)
 		case now >= nextFault && now < s.duration:
 			f := soakFaults[round%len(soakFaults)]
@@ -212,7 +220,8 @@ func (s *soak) run(ctx context.Context) error {
 			if err := s.runFault(ctx, f); err != nil {
 				return fmt.Errorf("fault %d, %s: %w", round+1, f.name, err)
 			}
-			round, nextFault = round+1, max(now+between, s.elapsed()+between/2)
+			round = round + 1
+			nextFault = max(now+between, s.elapsed()+between/2)
 		}
 	}
 	return nil

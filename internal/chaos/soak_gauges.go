@@ -124,7 +124,8 @@ func (s *sampler) sampleFiles(p *process, at time.Duration) error {
 	if err != nil {
 		return err
 	}
-	sizes, used := map[string]float64{}, 0.0
+	sizes := map[string]float64{}
+	used := 0.0
 	for _, entry := range entries {
 		sizes[entry.Name()] = allocated(filepath.Join(p.storeDir(), entry.Name()))
 		used += sizes[entry.Name()]
@@ -202,7 +203,8 @@ func (s *sampler) report(out io.Writer, rule growthRule) (err error) {
 	printf(out, "\n"+format, "", "", "judged", "level", "per hour", "limit", "")
 	row := func(owner string, g gauge) {
 		series := s.series[seriesKey{owner, g.name}]
-		t, note := rule.judge(series, g.allowance), ""
+		t := rule.judge(series, g.allowance)
+		note := ""
 		switch {
 		case len(series) == 0:
 			note = "NEVER READ"

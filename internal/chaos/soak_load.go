@@ -29,13 +29,17 @@ func (s *soak) config() workload.Config {
 	}
 	for i, f := range cfg.Flows {
 		if f.Name == bulkFlow {
-			cfg.Flows[i].Size, cfg.Flows[i].Pause = bulkBytes, bulkPause
+			cfg.Flows[i].Size = bulkBytes
+			cfg.Flows[i].Pause = bulkPause
 		}
 	}
 	for _, f := range workload.Flows("timer", "recall", "transaction") {
-		f.Name, f.Consumers = f.Name+"-long", []workload.Consumer{workload.Prompt}
+		f.Name = f.Name + "-long"
+		f.Consumers = []workload.Consumer{workload.Prompt}
 		// A long delay that begins near the end would only prolong the run.
-		f.Delay, f.For, f.Pause = longDelay, s.duration-longDelay, time.Second
+		f.Delay = longDelay
+		f.For = s.duration - longDelay
+		f.Pause = time.Second
 		cfg.Flows = append(cfg.Flows, f)
 	}
 	for i, setting := range cfg.Settings {

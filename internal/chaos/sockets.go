@@ -19,7 +19,8 @@ func socketInode(local, remote net.Addr) (string, error) {
 		return "", err
 	}
 	defer f.Close() //nolint:errcheck // The file is only read.
-	localText, remoteText := procAddr(local), procAddr(remote)
+	localText := procAddr(local)
+	remoteText := procAddr(remote)
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		fields := strings.Fields(lines.Text())
 		if len(fields) > 9 && fields[1] == localText && fields[2] == remoteText {

@@ -92,7 +92,8 @@ func (w *wan) route(from int) {
 		defer close(links[to])
 		w.wg.Go(func() {
 			for p := range links[to] {
-				if time.Sleep(time.Until(p.due)); !w.cuts[from][to].Load() {
+				time.Sleep(time.Until(p.due))
+				if !w.cuts[from][to].Load() {
 					_, _ = w.sites[to].device.Write(p.data) // TCP repeats a lost packet.
 				}
 			}

@@ -84,10 +84,13 @@ func (c *Command) Resolve(args []string) Invocation {
 		if i < 0 {
 			break
 		}
-		in.Command, in.Args = &in.Sub[i], in.Args[1:]
-		in.Path, in.lead = append(in.Path, in.Name), append(in.lead, in.Name)
+		in.Command = &in.Sub[i]
+		in.Args = in.Args[1:]
+		in.Path = append(in.Path, in.Name)
+		in.lead = append(in.lead, in.Name)
 		if in.Run != nil {
-			in.run, in.lead = in.Run, nil
+			in.run = in.Run
+			in.lead = nil
 		}
 		if in.OwnHelp {
 			break
@@ -170,7 +173,8 @@ func (c *Command) subNames() (names []string) {
 
 func (in Invocation) printHelp(w io.Writer, flags *flag.FlagSet) {
 	var b strings.Builder
-	name, operands := strings.Join(in.Path, " "), in.Operands
+	name := strings.Join(in.Path, " ")
+	operands := in.Operands
 	if in.Optional {
 		operands = "[COMMAND]"
 	} else if len(in.Sub) > 0 {
@@ -206,7 +210,8 @@ func (c *Command) printCommands(b *strings.Builder) {
 	for _, section := range sections {
 		fmt.Fprintf(b, "\n%s:\n", section.Title)
 		for name := range strings.FieldsSeq(section.Names) {
-			s, also := c.Resolve([]string{name}), ""
+			s := c.Resolve([]string{name})
+			also := ""
 			if s.Alias != "" {
 				also = " (also as " + s.Alias + ")"
 			}

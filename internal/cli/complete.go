@@ -132,7 +132,8 @@ func (c *Command) resolveForCompletion(words []string) Invocation {
 	case in.OwnHelp && len(in.Args) > 0:
 		i := slices.IndexFunc(in.Sub, func(s Command) bool { return strings.EqualFold(s.Name, in.Args[0]) })
 		if i >= 0 {
-			in.Command, in.Args = &in.Sub[i], in.Args[1:]
+			in.Command = &in.Sub[i]
+			in.Args = in.Args[1:]
 		}
 	}
 	return in
@@ -151,7 +152,9 @@ func locate(options []Option, words []string) (at position) {
 		i := slices.IndexFunc(options, func(o Option) bool { return strings.TrimLeft(o.Name, "-") == name })
 		switch {
 		case at.pending != nil:
-			name, value, at.pending = strings.TrimLeft(at.pending.Name, "-"), word, nil
+			name = strings.TrimLeft(at.pending.Name, "-")
+			value = word
+			at.pending = nil
 		case !strings.HasPrefix(word, "-"):
 			at.operands++
 			continue

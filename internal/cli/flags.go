@@ -51,7 +51,8 @@ func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []st
 		if parsed := args[:len(args)-fs.NArg()]; len(parsed) > 0 && parsed[len(parsed)-1] == "--" {
 			taken = fs.NArg()
 		}
-		operands, args = append(operands, fs.Args()[:taken]...), fs.Args()[taken:]
+		operands = append(operands, fs.Args()[:taken]...)
+		args = fs.Args()[taken:]
 	}
 	switch want := strings.Fields(names); {
 	case len(operands) > len(want) && !strings.HasSuffix(names, "..."):

@@ -20,7 +20,8 @@ type Object map[string]any
 // Members returns the fields of a struct that have a json tag, and more members, which take precedence.
 // An empty text with the option omitempty is null.
 func Members(structure any, more Object) Object {
-	o, v := Object{}, reflect.Indirect(reflect.ValueOf(structure))
+	o := Object{}
+	v := reflect.Indirect(reflect.ValueOf(structure))
 	for i := range v.NumField() {
 		name, options, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
 		if name == "" || name == "-" {
@@ -84,7 +85,8 @@ func normalize(value any) any {
 	case reflect.Map:
 		o := Object{}
 		for key, member := range v.Seq2() {
-			name, item := fmt.Sprint(key), normalize(member.Interface())
+			name := fmt.Sprint(key)
+			item := normalize(member.Interface())
 			ms, isNumber := item.(int64)
 			o[name] = Known(item, !isNumber || ms > 0 || !strings.HasSuffix(name, "Timestamp"))
 		}

@@ -119,7 +119,8 @@ func leadsElsewhere(variables map[string]string, getenv func(string) string, arg
 	if len(args) > 0 && (args[0] == "backup" || args[0] == "doctor") && len(flagValues(args, "c", "config")) > 0 {
 		return true // The variables would override that file of a broker.
 	}
-	own, named := cluster.SplitAddrs(variables["NAMESRV_ADDR"]), namedServers(getenv, args)
+	own := cluster.SplitAddrs(variables["NAMESRV_ADDR"])
+	named := namedServers(getenv, args)
 	if slices.ContainsFunc(named, func(addr string) bool { return !slices.Contains(own, addr) }) {
 		return true
 	}
@@ -178,9 +179,11 @@ func readProfile(path, home string) (_ map[string]string, doubts []error, _ erro
 	if target, err := filepath.EvalSymlinks(path); err == nil { // A pipe has no such path.
 		dir = filepath.Dir(target)
 	}
-	known, variables := profileVariables(), map[string]string{}
+	known := profileVariables()
+	variables := map[string]string{}
 	for _, p := range settings {
-		name, value := known[p.Key], p.Value
+		name := known[p.Key]
+		value := p.Value
 		if name == "" {
 			return nil, nil, fmt.Errorf("%s:%d: unknown setting %.80q%s", path, p.Line, p.Key,
 				nearest.Hint(p.Key, slices.Sorted(maps.Keys(known))))

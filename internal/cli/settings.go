@@ -27,7 +27,8 @@ func ParseSettings(name string, text []byte) (settings []Setting, conflicts []er
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
-	lines, indexes := lineEnd.Split(string(text), -1), map[string]int{}
+	lines := lineEnd.Split(string(text), -1)
+	indexes := map[string]int{}
 	for _, p := range properties {
 		p.Value = strings.TrimSpace(p.Value)
 		s := Setting{Property: p, File: name, written: lines[p.Line-1]}

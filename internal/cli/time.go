@@ -79,12 +79,15 @@ func ParseTime(text string, now time.Time, zone *time.Location, unsigned Directi
 
 func parseISO(date, clock, offset string, zone *time.Location) (time.Time, error) {
 	const midnight = "00:00:00"
-	text, layout := date+" "+clock+midnight[min(len(clock), len(midnight)):], time.DateTime
+	text := date + " " + clock + midnight[min(len(clock), len(midnight)):]
+	layout := time.DateTime
 	switch {
 	case offset == "z":
 		zone = time.UTC
 	case offset != "":
-		text, layout, zone = text+(strings.ReplaceAll(offset, ":", "") + "00")[:5], layout+"-0700", time.UTC
+		text = text + (strings.ReplaceAll(offset, ":", "") + "00")[:5]
+		layout = layout + "-0700"
+		zone = time.UTC
 	case zone == nil:
 		return time.Time{}, ErrNoZone
 	}

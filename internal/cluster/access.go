@@ -98,7 +98,8 @@ func (t *toolTransport) findCause(ctx context.Context, addr string, err error) s
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	shown, _ := t.shakeHands(ctx, addr)
-	speaksTLS, speaksPlain := len(shown.Chain) > 0, false
+	speaksTLS := len(shown.Chain) > 0
+	speaksPlain := false
 	if !speaksTLS && (member || t.keys.TLSEnable) {
 		plain := remoting.NewClient(nil, nil)
 		defer plain.Close()

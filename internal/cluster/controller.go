@@ -153,7 +153,8 @@ func (c *Client) configuredReplicationAddr(ctx context.Context, broker string) (
 	if err != nil {
 		return "", err
 	}
-	host, port := keys["brokerIP2"], keys["haListenPort"]
+	host := keys["brokerIP2"]
+	port := keys["haListenPort"]
 	if host == "" || port == "" {
 		return "", errors.New("the configuration lacks brokerIP2 or haListenPort")
 	}

@@ -39,7 +39,8 @@ func WithoutCodes(text string) string {
 			return refusal
 		}
 		number, _ := strconv.Atoi(parts[1])
-		rc, remark := code.Response(number), parts[2]
+		rc := code.Response(number)
+		remark := parts[2]
 		if name := syntax.name.FindStringSubmatch(remark); name != nil && missingThings[rc] != "" {
 			return fmt.Sprintf(missingThings[rc], name[1]+name[2]) + server
 		}

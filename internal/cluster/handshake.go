@@ -63,7 +63,8 @@ func (t *toolTransport) shakeHands(ctx context.Context, addr string) (h Handshak
 	cfg := ordinary.Clone()
 	cfg.ServerName, _, _ = net.SplitHostPort(addr) // The dial refuses a malformed address.
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
-		if h.Chain = s.PeerCertificates; ordinary.VerifyConnection != nil {
+		h.Chain = s.PeerCertificates
+		if ordinary.VerifyConnection != nil {
 			h.Untrusted = ordinary.VerifyConnection(s)
 		}
 		if e, ok := errors.AsType[*tls.CertificateVerificationError](h.Untrusted); ok {

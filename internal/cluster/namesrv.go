@@ -35,7 +35,8 @@ func (c *Client) CallNameServer(ctx context.Context, addr string, req Request) (
 // Lookup asks the name servers in turn, beginning with the one that answered last. That a topic or
 // a key does not exist is an answer. If none answers, a refusal is preferred to any other error.
 func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, error) {
-	failure, first := ErrNoNameServer, int(c.answered.Load())
+	failure := ErrNoNameServer
+	first := int(c.answered.Load())
 	for i := range c.NameServers {
 		index := (first + i) % len(c.NameServers)
 		r, err := c.CallNameServer(ctx, c.NameServers[index], req)

@@ -37,7 +37,8 @@ func StaticOwner(route *body.TopicRouteData, id int32) (owner string) {
 	for name, info := range route.TopicQueueMappingByBroker {
 		_, claims := info.CurrIDMap[id]
 		if claims && (owner == "" || info.Epoch > epoch || info.Epoch == epoch && name < owner) {
-			owner, epoch = name, info.Epoch
+			owner = name
+			epoch = info.Epoch
 		}
 	}
 	return owner

@@ -58,7 +58,8 @@ func OpenTool(getenv func(string) string, broker *conf.Broker, nameServers ...st
 	}
 	t, err := Connect(keys)
 	if err == nil {
-		t.Credentials, t.NameServers = credentials, nameServers
+		t.Credentials = credentials
+		t.NameServers = nameServers
 	}
 	return t, err
 }

@@ -123,7 +123,8 @@ func (s settings) checkEnabled() error {
 	if _, decided := s["tls.enable"]; decided || s["clusterSecretFile"].text+s["clusterTrustCertPath"].text != "" {
 		return nil
 	}
-	keys, given := append([]string{"useTLS"}, clientKeys...), slices.Sorted(maps.Keys(s))
+	keys := append([]string{"useTLS"}, clientKeys...)
+	given := slices.Sorted(maps.Keys(s))
 	// Settings that are shared with a server may be meant for it alone.
 	if !slices.ContainsFunc(given, func(key string) bool { return strings.HasPrefix(key, "tls.server.") }) {
 		keys = append(keys, slices.DeleteFunc(given, func(key string) bool {

@@ -68,16 +68,19 @@ func (r *request) addTroubledGroups(t *table, report *status.Status, groups []tr
 // costs too much for every refresh of the page, so a session keeps the result for a while.
 func (r *request) compareSettings(report *status.Status) []troubledGroup {
 	const keptFor = 30 * time.Second
-	c, now := r.session.compared.Load(), r.server.clock.Now()
+	c := r.session.compared.Load()
+	now := r.server.clock.Now()
 	if c == nil || now.Sub(c.at) > keptFor {
 		groups := status.Status{Groups: report.Groups}
 		c = &comparison{differences: status.DifferingSettings(r.ctx, r.admin, &groups), at: now}
 		c.consumers, c.consumersErr = r.troubledGroups(report)
-		if c.problems = groups.Problems; r.ctx.Err() == nil {
+		c.problems = groups.Problems
+		if r.ctx.Err() == nil {
 			r.session.compared.Store(c)
 		}
 	}
-	report.Differences, report.Problems = c.differences, append(report.Problems, c.problems...)
+	report.Differences = c.differences
+	report.Problems = append(report.Problems, c.problems...)
 	report.Healthy = report.Healthy && len(c.problems) == 0
 	r.warn(c.consumersErr)
 	return c.consumers

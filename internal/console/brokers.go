@@ -27,35 +27,44 @@ var (
 )
 
 func showBrokerGroups(r *request) error {
-	r.Title, r.RefreshSeconds = r.T("Broker groups"), 10
+	r.Title = r.T("Broker groups")
+	r.RefreshSeconds = 10
 	status, states, err := r.readCluster()
 	if status == nil {
 		return err
 	}
-	brokers, topics, retiring := leaders(states), map[string]int64{}, map[string]string{}
+	brokers := leaders(states)
+	topics := map[string]int64{}
+	retiring := map[string]string{}
 	answered := r.eachTopicConfig(brokers, func(b adminclient.Broker, _ *body.TopicConfig, _ bool) { topics[b.Name]++ })
 	for _, s := range states {
 		retiring[s.Name] = cmp.Or(retiring[s.Name], s.Retirement)
 	}
 	t := newTable("Broker group", "State", "Reason", "Topics", "Replicas", "Sites", "Cluster")
 	for _, g := range paged(r, t, "page", status.Groups) {
-		count, counted := topics[g.Name], slices.Contains(answered, g.Name)
-		state, reason := badge(good, "Serving"), ""
+		count := topics[g.Name]
+		counted := slices.Contains(answered, g.Name)
+		state := badge(good, "Serving")
+		reason := ""
 		switch {
 		case retiring[g.Name] != "":
 			state = badge(caution, cmp.Or(stageLabels[retiring[g.Name]], "Retirement"))
 			reason = r.explain(g.SendProblem)
 		case !g.AcceptsSends:
-			state, reason = badge(bad, "Refuses sends"), r.explain(g.SendProblem)
+			state = badge(bad, "Refuses sends")
+			reason = r.explain(g.SendProblem)
 		case g.FailoverProblem.Text != "":
-			state, reason = badge(caution, "Cannot fail over"), r.explain(g.FailoverProblem)
+			state = badge(caution, "Cannot fail over")
+			reason = r.explain(g.FailoverProblem)
 		case counted && count == 0 && len(topics) > 0:
 			state = badge(caution, "No topics")
 			reason = r.T("To give it the cluster's topics, run: %s", "castor group add "+g.Name)
 		}
-		live, zones := 0, map[string]bool{}
+		live := 0
+		zones := map[string]bool{}
 		for _, replica := range g.Replicas {
-			if zones[replica.Zone] = true; replica.Error == "" {
+			zones[replica.Zone] = true
+			if replica.Error == "" {
 				live++
 			}
 		}
@@ -78,11 +87,14 @@ func (r *request) addDebts(retiring []adminclient.Broker) {
 			r.notify(bad, "Messages are not being handed over.", b.Name+": "+r.sentence(report.Trouble))
 		}
 		t := newTable("Kind", "Topic", "Consumer group", "Messages", "Waited for")
-		if t.Empty = "Nothing was found, but the log changed during the count."; report.Exact {
+		t.Empty = "Nothing was found, but the log changed during the count."
+		if report.Exact {
 			t.Empty = "Nothing is left on it."
 		}
 		for _, d := range paged(r, t, "debts", report.Debts) {
-			topic, group, waited := toCell("–"), toCell("–"), label("Yes")
+			topic := toCell("–")
+			group := toCell("–")
+			waited := label("Yes")
 			if d.Topic != "" {
 				topic = topicLink(d.Topic)
 			}
@@ -101,7 +113,8 @@ func (r *request) addDebts(retiring []adminclient.Broker) {
 // addHolds lists the topics whose sends fail until a group has been added or retired.
 func (r *request) addHolds() {
 	holds, err := r.admin.Holds(r.ctx)
-	if r.warn(err); len(holds) == 0 {
+	r.warn(err)
+	if len(holds) == 0 {
 		return
 	}
 	t := newTable("Topic", "Held until this command ends")
@@ -116,7 +129,8 @@ func (r *request) addSites(states []*brokerState) {
 	sites := map[string]site{}
 	for _, s := range states {
 		z := sites[s.replica.Zone]
-		if z.replicas++; s.replica.Error == "" && s.replica.Master {
+		z.replicas++
+		if s.replica.Error == "" && s.replica.Master {
 			z.masters++
 		}
 		if s.replica.Error == "" && (s.replica.Master || s.replica.InSync != nil && *s.replica.InSync) {

@@ -62,7 +62,8 @@ func (r *request) scan(t *table, spans []adminclient.Span, row rowFunc) scanResu
 	defer cancelSoft()
 	hard, cancelHard := context.WithTimeout(r.ctx, scanTimeout)
 	defer cancelHard()
-	filter, client := &messageFilter{tags: r.text("tag"), text: []byte(r.raw("text"))}, r.bulkClient()
+	filter := &messageFilter{tags: r.text("tag"), text: []byte(r.raw("text"))}
+	client := r.bulkClient()
 	result := scanNewest(soft, spans, func(s adminclient.Span) (list []scanned, _ error) {
 		err := client.ScanSpans(hard, []adminclient.Span{s}, func(m *adminclient.Message) error {
 			if offset := m.OffsetIn(s.Queue); offset < s.End {
@@ -95,7 +96,9 @@ func (r *request) browse(t *table, spans []adminclient.Span, row rowFunc) {
 	next := cursor{}
 	if at != nil {
 		t.Links = []cell{action("Newest", r.hrefWith("at", ""))}
-		next, spans = maps.Clone(at), slices.Clone(spans) // A broker that does not answer keeps its offsets.
+		// A broker that does not answer keeps its offsets.
+		next = maps.Clone(at)
+		spans = slices.Clone(spans)
 		for i, s := range spans {
 			spans[i].End = min(s.End, at[nameOf(s.Queue)])
 			delete(next, nameOf(s.Queue))
@@ -113,18 +116,21 @@ func (r *request) browse(t *table, spans []adminclient.Span, row rowFunc) {
 	}
 	t.Range = r.T("Messages examined: %d, back to %s. Older ones: %d.",
 		result.examined, r.formatTime(result.oldestMs), adminclient.CountMessages(result.rest))
-	t.Links, t.Empty = append(t.Links, action("Older", r.hrefWith("at", next))), "No match so far."
+	t.Links = append(t.Links, action("Older", r.hrefWith("at", next)))
+	t.Empty = "No match so far."
 }
 
 // tail fills a table with the messages after the parameter "after", and lets the page ask for more.
 func (r *request) tail(t *table, spans []adminclient.Span, row rowFunc) {
-	after, next := r.cursor("after"), cursor{}
+	after := r.cursor("after")
+	next := cursor{}
 	if r.invalid != nil {
 		return
 	}
 	maps.Copy(next, after)
 	for i, s := range spans {
-		spans[i].Begin, next[nameOf(s.Queue)] = max(s.Begin, after[nameOf(s.Queue)]), s.End
+		spans[i].Begin = max(s.Begin, after[nameOf(s.Queue)])
+		next[nameOf(s.Queue)] = s.End
 	}
 	result := r.scan(t, spans, row)
 	if skipped := adminclient.CountMessages(result.rest); skipped > 0 && after != nil {
@@ -140,7 +146,8 @@ func (r *request) bulkClient() *adminclient.Client {
 
 func browseMessages(r *request) error {
 	r.Title = r.T("Messages")
-	topic, following := r.text("topic"), r.text("tail") != ""
+	topic := r.text("topic")
+	following := r.text("tail") != ""
 	begin, end := r.timeRange()
 	if key := r.text("key"); key != "" { // Earlier releases searched here.
 		return r.redirect(r.invalid, href("/find", "q", key, "topic", topic, "from", r.text("from"),
@@ -149,7 +156,8 @@ func browseMessages(r *request) error {
 	queues, err := r.readQueues(topic)
 	f := getForm("Show", r.topicField("topic").required(), queueChoice(queues, r.text("queue")),
 		r.textField("Tag", "tag"), input("text", "Body contains", "text", r.raw("text")))
-	if r.add(block{Form: f}); following {
+	r.add(block{Form: f})
+	if following {
 		f.Fields = append(f.Fields, hidden("tail", "1"))
 	} else {
 		r.withRange(f)

@@ -14,7 +14,8 @@ import (
 )
 
 func showCluster(r *request) error {
-	r.Title, r.RefreshSeconds = r.T("Cluster"), 2
+	r.Title = r.T("Cluster")
+	r.RefreshSeconds = 2
 	report, err := status.Read(r.ctx, r.admin, status.Options{Prober: &r.session.prober})
 	if err != nil {
 		return err
@@ -78,7 +79,8 @@ func (p *page) noteRefusal(report *status.Status) bool {
 
 func (p *page) groupBlock(g status.GroupStatus) block {
 	b := block{Heading: strings.TrimSuffix(g.Name+" · "+g.Cluster, " · ")}
-	confirmOffset, inSync := int64(status.Unknown), []string{}
+	confirmOffset := int64(status.Unknown)
+	inSync := []string{}
 	for _, r := range g.Replicas {
 		if r.Master && r.Error == "" && r.LogEnd != status.Unknown && r.UnconfirmedBytes != status.Unknown {
 			confirmOffset = r.LogEnd - r.UnconfirmedBytes
@@ -87,7 +89,8 @@ func (p *page) groupBlock(g status.GroupStatus) block {
 			inSync = append(inSync, fmt.Sprint("#", r.ID))
 		}
 	}
-	if b.Facts = []fact{{"Confirm offset", confirmOffset}}; confirmOffset == status.Unknown {
+	b.Facts = []fact{{"Confirm offset", confirmOffset}}
+	if confirmOffset == status.Unknown {
 		b.Facts[0].Value = unknownCell()
 	}
 	if len(inSync) > 0 {
@@ -138,7 +141,8 @@ func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset i
 		}
 	}
 	n.Detail = cmp.Or(n.Detail, p.sentence(cmp.Or(r.Unhealthy, r.Note, r.Retention)))
-	if n.Command = r.RemoveCommand; n.Command != "" {
+	n.Command = r.RemoveCommand
+	if n.Command != "" {
 		n.Detail = p.T("%s. If it will not return, remove it:", n.Detail)
 	}
 	return n
@@ -170,7 +174,8 @@ func (r *request) addElections(elections []adminext.Election) {
 }
 
 func switchMaster(r *request) error {
-	name, id := r.text("broker"), r.number("id", 0, math.MaxInt64)
+	name := r.text("broker")
+	id := r.number("id", 0, math.MaxInt64)
 	if name == "" {
 		return r.errorf("There is no broker %s.", name)
 	}

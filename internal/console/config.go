@@ -109,9 +109,11 @@ func showConfiguration(r *request) error {
 			}
 		}
 	case "namesrv":
-		defaults, addrs = conf.Default[conf.Namesrv](), r.admin.NameServers
+		defaults = conf.Default[conf.Namesrv]()
+		addrs = r.admin.NameServers
 	case "controller":
-		defaults, read = conf.Default[conf.Controller](), r.admin.ControllerConfig
+		defaults = conf.Default[conf.Controller]()
+		read = r.admin.ControllerConfig
 		for _, q := range report.Quorums {
 			addrs = append(addrs, q.Addrs()...)
 		}
@@ -157,16 +159,20 @@ func (r *request) addSettings(settings []setting, servers int) {
 }
 
 func (r *request) addVersions(report *status.Status, states []*brokerState) {
-	t, versions := newTable("Server", "Role", "Version", "Format level", "Started"), map[string]bool{}
+	t := newTable("Server", "Role", "Version", "Format level", "Started")
+	versions := map[string]bool{}
 	add := func(name string, role label, version string, level, started cell) {
 		shown := unknownCell()
 		if version != "" {
-			shown, versions[version] = toCell(r.sentence(version)), true
+			shown = toCell(r.sentence(version))
+			versions[version] = true
 		}
 		t.add(name, cell{Label: role}, shown, level, started)
 	}
 	for _, s := range states {
-		role, level, started := label("Replica"), countCell(s.FormatLevel.Ok, s.FormatLevel.V), unknownCell()
+		role := label("Replica")
+		level := countCell(s.FormatLevel.Ok, s.FormatLevel.V)
+		started := unknownCell()
 		if s.replica.Master {
 			role = "Master"
 		}
@@ -184,7 +190,8 @@ func (r *request) addVersions(report *status.Status, states []*brokerState) {
 	for _, n := range report.NameServers {
 		add(n.Addr, "Name server", n.Version, none, none)
 	}
-	if delete(versions, adminclient.VersionUnknown); len(versions) > 1 {
+	delete(versions, adminclient.VersionUnknown)
+	if len(versions) > 1 {
 		r.notify(caution, "The servers run different versions.", "")
 	}
 	for _, g := range report.Groups {

@@ -22,7 +22,8 @@ func (r *request) deadLetterCounts() (_ map[string]adminext.DeadLetterCount, com
 	if err != nil {
 		return nil, false, err
 	}
-	sums, answers := map[string]adminext.DeadLetterCount{}, 0
+	sums := map[string]adminext.DeadLetterCount{}
+	answers := 0
 	for _, part := range askEachAbout(r, brokers, r.admin.DeadLetterCounts, "") {
 		answers++
 		for group, c := range part {
@@ -62,7 +63,8 @@ func showDeadLetterGroups(r *request) error {
 		}))
 	}
 	for _, group := range groups {
-		c, state := counts[group], unknownCell()
+		c := counts[group]
+		state := unknownCell()
 		switch {
 		case c.Open > 0:
 			state = badge(bad, "To do")
@@ -226,7 +228,9 @@ func (r *request) addDeadLetterActions(open, total int64, all bool) {
 
 func (r *request) deadLetterRow(q adminclient.Queue, m *adminclient.Message, state adminext.State) []any {
 	place := []any{"group", r.text("group"), "broker", q.BrokerName, "queue", q.QueueID, "offset", m.QueueOffset()}
-	mark, resend, dismiss := stateBadge(state), href("/dead/resend", append(place, "show", "all")...), cell{}
+	mark := stateBadge(state)
+	resend := href("/dead/resend", append(place, "show", "all")...)
+	dismiss := cell{}
 	if state == adminext.Dead {
 		mark, resend = badge(bad, "To do"), href("/dead/resend", place...)
 		dismiss = button("Dismiss", href("/dead/dismiss", place...))
@@ -250,14 +254,16 @@ func exportDeadLetters(r *request) error {
 	}
 	r.beginDownload("dead-letters.jsonl")
 	err = r.bulkClient().ExportDeadLetters(r.ctx, spans, r.w, func() {})
-	if r.audit(err); err != nil {
+	r.audit(err)
+	if err != nil {
 		panic(http.ErrAbortHandler) // The browser must not take a partial file for a complete one.
 	}
 	return nil
 }
 
 func resendDeadLetters(r *request) error {
-	all, question := r.text("show") == "all", label("Resend %d dead letters of %s that are still to do?")
+	all := r.text("show") == "all"
+	question := label("Resend %d dead letters of %s that are still to do?")
 	if all {
 		question = "Resend %d dead letters of %s, even if they were resent or dismissed before?"
 	}

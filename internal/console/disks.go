@@ -16,7 +16,8 @@ import (
 var pinLabels = map[string]label{"timers": "Timer messages", "transactions": "Transactions", "retirement": "Retirement"}
 
 func showDisks(r *request) error {
-	r.Title, r.RefreshSeconds = r.T("Disks and retention"), 30
+	r.Title = r.T("Disks and retention")
+	r.RefreshSeconds = 30
 	status, states, err := r.readCluster()
 	if status == nil {
 		return err
@@ -29,7 +30,8 @@ func showDisks(r *request) error {
 			continue
 		}
 		used := max(s.LogDiskRatio, s.QueueDiskRatio)
-		free, size := unknownCell(), bytesCell(s.LogEnd.Or(-1)-max(s.LogStart.V, 0))
+		free := unknownCell()
+		size := bytesCell(s.LogEnd.Or(-1) - max(s.LogStart.V, 0))
 		if s.FreeSpace != "" {
 			free = cell{Text: s.FreeSpace, Numeric: true}
 		}
@@ -97,7 +99,8 @@ func (r *request) addPins(states []*brokerState) {
 	shown := map[[2]string]bool{} // The replicas of a group have the same pins.
 	for _, s := range states {
 		for _, service := range slices.Sorted(maps.Keys(s.PinnedOffsets)) {
-			by, overdue := toCell(service), noFigure
+			by := toCell(service)
+			overdue := noFigure
 			if text, ok := pinLabels[service]; ok {
 				by = cell{Label: text}
 			}

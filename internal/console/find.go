@@ -137,10 +137,12 @@ func findMessages(r *request) error {
 func (r *request) addState(m *adminclient.Message) {
 	b := block{Facts: []fact{{"State", unknownCell()}}}
 	match, err := find.Explain(r.ctx, r.admin, m)
-	if r.warn(err); err == nil {
+	r.warn(err)
+	if err == nil {
 		b = r.matchBlock(match)
 	}
-	if b.Heading = r.T("Where it is"); b.Table != nil && match.State == adminext.Stored {
+	b.Heading = r.T("Where it is")
+	if b.Table != nil && match.State == adminext.Stored {
 		b.Facts = nil // The groups' states say more.
 	}
 	r.add(b)
@@ -168,8 +170,10 @@ func (p *page) matchBlock(m *find.Match) block {
 func (p *page) groupStates(m *find.Match) *table {
 	t := newTable("Consumer group", "State", "Explanation", "")
 	for groups := m.Groups; len(groups) > 0; {
-		g, names := groups[0], []string{}
-		state, text := stateBadge(g.State), p.explainGroup(g)
+		g := groups[0]
+		names := []string{}
+		state := stateBadge(g.State)
+		text := p.explainGroup(g)
 		for _, other := range groups {
 			if other.State != g.State || other.Copy != nil || p.explainGroup(other) != text {
 				break

@@ -33,7 +33,8 @@ var severityTones = map[lag.Severity]tone{
 }
 
 func showGroups(r *request) error {
-	r.Title, r.RefreshSeconds = r.T("Consumers"), 10
+	r.Title = r.T("Consumers")
+	r.RefreshSeconds = 10
 	r.Actions = []cell{action("New consumer group", "/group/edit")}
 	brokers, err := r.allGroups()
 	if err != nil {
@@ -68,7 +69,8 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 	groups = paged(r, t, parameter, groups)
 	for range gather(r, groups, func(g *lag.Group) (bool, error) { return true, g.Refine(r.ctx, r.admin) }) {
 	}
-	if r.askUnevenGroups(groups); r.text("sort") == "" {
+	r.askUnevenGroups(groups)
+	if r.text("sort") == "" {
 		lag.SortWorstFirst(groups) // More is known about them now.
 	}
 	for _, g := range groups {
@@ -248,7 +250,9 @@ func (r *request) addClients(g *lag.Group) {
 	t.Empty = "No consumer is online."
 	slices.SortStableFunc(g.Members, func(a, b lag.Member) int { return cmp.Compare(b.Lag, a.Lag) })
 	for _, m := range g.Members {
-		queues, behind, duration := noFigure, noFigure, noFigure
+		queues := noFigure
+		behind := noFigure
+		duration := noFigure
 		if !m.Reported {
 			queues, behind = unknownCell(), unknownCell()
 		} else if m.Queues > 0 {
@@ -268,7 +272,10 @@ func (r *request) addQueues(g *lag.Group) {
 	slices.SortStableFunc(queues, func(a, b lag.Queue) int { return cmp.Compare(b.Lag, a.Lag) })
 	t := newTable("Topic", "Broker", "Queue", "Offset", "Lag", "Oldest", "In flight", "Client")
 	for _, q := range paged(r, t, "page", queues) {
-		id, offset, age, owner := toCell(q.ID), toCell(q.Offset), noFigure, toCell(strings.Join(q.Owners, ", "))
+		id := toCell(q.ID)
+		offset := toCell(q.Offset)
+		age := noFigure
+		owner := toCell(strings.Join(q.Owners, ", "))
 		if q.ID < 0 {
 			id, offset = cell{Label: "All"}, toCell("–")
 		}

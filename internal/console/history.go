@@ -42,7 +42,8 @@ type reading struct {
 
 // rateSince returns the growth of a counter per second, or NaN.
 func (r reading) rateSince(old reading, key string) float64 {
-	growth, elapsed := r.Table.Float(key)-old.Table.Float(key), r.at.Sub(old.at)
+	growth := r.Table.Float(key) - old.Table.Float(key)
+	elapsed := r.at.Sub(old.at)
 	if growth < 0 || elapsed <= 0 || elapsed > maxSampleDistance || r.BootMs != old.BootMs {
 		return math.NaN()
 	}
@@ -54,7 +55,8 @@ func sameMasters(before, now map[string]reading) bool {
 	masters := func(readings map[string]reading) (addrs []string, complete bool) {
 		groups := map[string]bool{}
 		for addr, r := range readings {
-			if groups[r.Name] = true; r.ID == 0 {
+			groups[r.Name] = true
+			if r.ID == 0 {
 				addrs = append(addrs, addr)
 			}
 		}
@@ -142,9 +144,11 @@ func (h *history) plots(p *page, marks []mark) (plots []plot) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i, s := range series {
-		times, values := make([]time.Time, len(h.samples)), make([]float64, len(h.samples))
+		times := make([]time.Time, len(h.samples))
+		values := make([]float64, len(h.samples))
 		for j, sample := range h.samples {
-			times[j], values[j] = sample.at, sample.values[i]
+			times[j] = sample.at
+			values[j] = sample.values[i]
 		}
 		plots = append(plots, p.newPlot(s.title, times, values, marks))
 	}

@@ -84,7 +84,8 @@ func (t *jobTable) ofUser(user string) []*job {
 func (t *jobTable) close() {
 	t.mu.Lock()
 	jobs := t.jobs
-	t.jobs, t.closed = nil, true
+	t.jobs = nil
+	t.closed = true
 	t.mu.Unlock()
 	for _, j := range jobs {
 		j.cancel()
@@ -110,9 +111,11 @@ func showJob(r *request) error {
 	if j.finished() {
 		err = j.err
 	} else {
-		r.RefreshSeconds, r.Actions = 1, []cell{button("Stop", href("/job/stop", "id", j.id))}
+		r.RefreshSeconds = 1
+		r.Actions = []cell{button("Stop", href("/job/stop", "id", j.id))}
 	}
-	state, sent := j.state(), j.sent.Load()
+	state := j.state()
+	sent := j.sent.Load()
 	r.add(block{Progress: &progress{sent, j.total}, Facts: []fact{
 		{"State", state}, {"Sent", fmt.Sprint(sent, " / ", j.total)}, {"Consumer group", groupLink(j.group)},
 		{"Dead letters", action("Details", href("/dead/group", "group", j.group))},

@@ -142,7 +142,8 @@ func translate(text string, depth int) string {
 		}
 		args := make([]any, len(p.verbs))
 		for i, verb := range p.verbs {
-			if args[i] = match[i+1]; verb == "%v" {
+			args[i] = match[i+1]
+			if verb == "%v" {
 				args[i] = translate(match[i+1], depth-1)
 			}
 		}

@@ -21,13 +21,16 @@ func showLiteTopics(r *request) error {
 		return err
 	}
 	totals := newTable("Broker", "Light message queues and lite topics", "Subscriptions", "Consumer offsets")
-	parents, groups := map[string][]topicPart{}, map[string][]string{}
-	minutes, answered := map[string]int32{}, 0
+	parents := map[string][]topicPart{}
+	groups := map[string][]string{}
+	minutes := map[string]int32{}
+	answered := 0
 	for b, info := range askEach(r, brokers, r.admin.BrokerLiteInfo) {
 		answered++
 		totals.add(b.Name, info.CurrentLmqNum, info.LiteSubscriptionCount, info.OffsetTableSize)
 		for name, ttl := range info.TopicMeta {
-			parents[name], minutes[name] = append(parents[name], topicPart{Broker: b}), ttl
+			parents[name] = append(parents[name], topicPart{Broker: b})
+			minutes[name] = ttl
 			groups[name] = append(groups[name], info.GroupMeta[name]...)
 		}
 	}

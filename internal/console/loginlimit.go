@@ -31,7 +31,8 @@ func (l *loginLimiter) take(remoteAddr string, now time.Time) (refund func(), ok
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !now.Before(l.windowEnd) {
-		l.windowEnd, l.attempts = now.Add(loginWindow), map[netip.Prefix]int{}
+		l.windowEnd = now.Add(loginWindow)
+		l.attempts = map[netip.Prefix]int{}
 	}
 	attempts := l.attempts // A late refund must not affect the next window.
 	if n, known := attempts[source]; n >= maxFailedLogins || !known && len(attempts) >= maxLoginSources {

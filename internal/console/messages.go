@@ -31,7 +31,8 @@ func idLink(id, target string) cell {
 	const shownRunes = 10
 	c := link(id, target)
 	if runes := []rune(id); len(runes) > shownRunes {
-		c.Text, c.Hint = "…"+string(runes[len(runes)-shownRunes:]), abbreviate(id)
+		c.Text = "…" + string(runes[len(runes)-shownRunes:])
+		c.Hint = abbreviate(id)
 	}
 	return c
 }
@@ -109,7 +110,8 @@ func bodyBlock(data []byte, format string) (b block) {
 	// Indentation grows with the square of the nesting depth.
 	const maxBrackets = 2000
 	if len(data) > maxShownBytes {
-		data, b.Note = data[:maxShownBytes], "Only the first 64 KiB are shown."
+		data = data[:maxShownBytes]
+		b.Note = "Only the first 64 KiB are shown."
 	}
 	b.Text = strings.ToValidUTF8(string(data), "\uFFFD")
 	var indented bytes.Buffer

@@ -78,7 +78,8 @@ func (r *request) pendingBlock(
 }
 
 func showTimers(r *request) error {
-	if r.Title = r.T("Timer messages"); r.text("q") != "" {
+	r.Title = r.T("Timer messages")
+	if r.text("q") != "" {
 		return r.searchInstead()
 	}
 	t := newTable("Due", "Topic", "Keys", "Broker", "Message ID")
@@ -89,7 +90,8 @@ func showTimers(r *request) error {
 }
 
 func showTransactions(r *request) error {
-	if r.Title = r.T("Transactions"); r.text("q") != "" {
+	r.Title = r.T("Transactions")
+	if r.text("q") != "" {
 		return r.searchInstead()
 	}
 	if r.text("show") != "discarded" {

@@ -40,13 +40,15 @@ func (p *page) newPlot(title label, times []time.Time, values []float64, marks [
 	if len(times) < 2 || !times[0].Before(times[len(times)-1]) {
 		return plot{Title: title, Latest: "–"}
 	}
-	first, last := times[0], times[len(times)-1]
+	first := times[0]
+	last := times[len(times)-1]
 	point := func(at time.Time, text string) plotPoint {
 		return plotPoint{int(at.Sub(first) * plotSize / last.Sub(first)), at.In(p.Zone).Format(time.TimeOnly), text}
 	}
 	points := make([]plotPoint, len(times))
 	for i, v := range values {
-		if points[i] = point(times[i], toCell(v).Text); math.IsNaN(v) {
+		points[i] = point(times[i], toCell(v).Text)
+		if math.IsNaN(v) {
 			points[i].Text = p.T("Unknown")
 		}
 	}

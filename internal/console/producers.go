@@ -20,7 +20,8 @@ func isInnerProducer(group string) bool {
 }
 
 func showProducers(r *request) error {
-	r.Title, r.RefreshSeconds = r.T("Producers and proxies"), 10
+	r.Title = r.T("Producers and proxies")
+	r.RefreshSeconds = 10
 	brokers, err := r.masters()
 	if err != nil {
 		return err
@@ -50,7 +51,8 @@ func (r *request) addProducers(brokers []adminclient.Broker) {
 				if m.LastUpdateTimestamp >= p.LastUpdateTimestamp {
 					p.ProducerInfo = m
 				}
-				byID[key], p.brokers = p, append(p.brokers, b.Name)
+				byID[key] = p
+				p.brokers = append(p.brokers, b.Name)
 			}
 		}
 	}

@@ -49,7 +49,9 @@ func subjectCell(subject string) cell {
 }
 
 func saveQuota(r *request) error {
-	subject, kind, limit := r.text("subject"), r.text("quota"), r.number("limit", 0, math.MaxInt64)
+	subject := r.text("subject")
+	kind := r.text("quota")
+	limit := r.number("limit", 0, math.MaxInt64)
 	if r.invalid != nil {
 		return r.invalid
 	}

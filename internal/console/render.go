@@ -25,7 +25,8 @@ var pageTemplate = sync.OnceValue(func() *template.Template {
 // finishCell gives a value its text in the viewer's language and zone.
 func (p *page) finishCell(value any) cell {
 	c := toCell(value)
-	if c.Text += p.T(c.Label); c.TimeMs > 0 {
+	c.Text += p.T(c.Label)
+	if c.TimeMs > 0 {
 		c.Text = p.formatTime(c.TimeMs)
 	}
 	if c.Style == "" && utf8.RuneCountInString(c.Text) > maxUnwrappedRunes {
@@ -53,7 +54,8 @@ func (r *request) render(err error) {
 	if r.session != nil {
 		r.Menu, r.Cluster = menuAt(r.http.URL.Path), r.clusterName()
 	}
-	r.ClusterLabel, r.Repeatable = r.server.cfg.Label, r.http.Method == http.MethodGet
+	r.ClusterLabel = r.server.cfg.Label
+	r.Repeatable = r.http.Method == http.MethodGet
 	r.OtherLang = r.hrefWith("lang", map[string]string{"en": "zh", "zh": "en"}[r.Lang])
 	var out bytes.Buffer
 	if err := pageTemplate().Execute(&out, &r.page); err != nil {

@@ -75,7 +75,8 @@ func (r *request) hrefWith(name string, value any) string {
 	for _, once := range []string{"done", "lang", "zone"} {
 		query.Del(once)
 	}
-	if query.Set(name, fmt.Sprint(value)); query.Get(name) == "" {
+	query.Set(name, fmt.Sprint(value))
+	if query.Get(name) == "" {
 		query.Del(name)
 	}
 	return strings.TrimSuffix(r.http.URL.Path+"?"+query.Encode(), "?")
@@ -106,7 +107,8 @@ func (r *request) confirmed(action label, question label, args ...any) bool {
 	for name := range r.http.PostForm {
 		f.Fields = append(f.Fields, hidden(name, r.raw(name)))
 	}
-	f.Danger, f.Cancel = true, "/"
+	f.Danger = true
+	f.Cancel = "/"
 	if from, err := url.Parse(r.http.Referer()); err == nil {
 		f.Cancel = localPath(from.RequestURI())
 	}
@@ -159,7 +161,8 @@ func (r *request) changeGroups(all func(*adminclient.Roster) error, one func(adm
 	if err != nil {
 		return err
 	}
-	name, groups := r.text("broker"), roster.Groups()
+	name := r.text("broker")
+	groups := roster.Groups()
 	if name == "" {
 		r.pending = len(roster.Missing) > 0
 		return all(roster)
@@ -189,10 +192,12 @@ func (r *request) changeTopicData(topic string, change func() error) error {
 // gather asks all targets concurrently and yields the successes in order. Failures become warnings.
 func gather[K, V any](r *request, targets []K, ask func(K) (V, error)) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		results, errs := make([]V, len(targets)), make([]error, len(targets))
+		results := make([]V, len(targets))
+		errs := make([]error, len(targets))
 		cluster.Parallel(targets, func(i int, target K) { results[i], errs[i] = ask(target) })
 		for i, target := range targets {
-			if r.warn(errs[i]); errs[i] == nil && !yield(target, results[i]) {
+			r.warn(errs[i])
+			if errs[i] == nil && !yield(target, results[i]) {
 				return
 			}
 		}

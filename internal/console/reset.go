@@ -26,12 +26,14 @@ func (r *request) planReset() (_ *resetPlan, err error) {
 	if r.invalid != nil {
 		return nil, r.invalid
 	}
-	if p.brokers, err = r.topicBrokers(); err != nil {
+	p.brokers, err = r.topicBrokers()
+	if err != nil {
 		return nil, err
 	}
 	p.moves, err = r.admin.PreviewReset(r.ctx, p.brokers, p.Reset)
 	for _, m := range p.moves {
-		p.skipped, p.replayed = p.skipped+m.Skipped(), p.replayed+m.Replayed()
+		p.skipped = p.skipped + m.Skipped()
+		p.replayed = p.replayed + m.Replayed()
 	}
 	return p, err
 }

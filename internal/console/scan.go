@@ -126,13 +126,18 @@ func scanNewest(
 		readers = append(readers, q)
 		active.Push(q)
 	}
-	offsetsRead, bytesRead, progress := int64(0), 0, false
+	offsetsRead := int64(0)
+	bytesRead := 0
+	progress := false
 	for active.Len() > 0 && len(result.rows) < pageSize {
 		q := active.Items[0]
 		if len(q.buffer) > 0 {
 			m := q.newest()
-			q.buffer, result.oldestMs, progress = q.buffer[:len(q.buffer)-1], m.storedMs, true
-			if result.examined++; m.row != nil {
+			q.buffer = q.buffer[:len(q.buffer)-1]
+			result.oldestMs = m.storedMs
+			progress = true
+			result.examined++
+			if m.row != nil {
 				result.rows = append(result.rows, m.row)
 			}
 			active.Fix(0)
@@ -152,7 +157,8 @@ func scanNewest(
 			continue
 		}
 		if progress { // The first batch of each queue is not charged, or many queues would use up the budget.
-			offsetsRead, bytesRead = offsetsRead+offsets, bytesRead+bytes
+			offsetsRead = offsetsRead + offsets
+			bytesRead = bytesRead + bytes
 		}
 		progress = progress || len(q.buffer) == 0
 		active.Fix(0)
@@ -176,7 +182,8 @@ func (q *queueReader) fill(read func(adminclient.Span) ([]scanned, error)) (offs
 	if err != nil {
 		return 0, 0, err
 	}
-	q.buffer, q.unread.End = buffer, part.Begin
+	q.buffer = buffer
+	q.unread.End = part.Begin
 	for _, m := range buffer {
 		bytes += m.bytes
 	}

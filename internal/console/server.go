@@ -179,7 +179,8 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 	r := &request{server: s, w: w, http: req, ctx: req.Context()}
 	r.Lang = chooseLanguage(w, req)
 	r.chooseZone()
-	if r.session = r.findSession(); r.session != nil {
+	r.session = r.findSession()
+	if r.session != nil {
 		r.User = r.session.credentials.AccessKey
 		r.admin = s.client(r.session.credentials, &failFastTransport{next: s.cfg.Admin.Transport})
 	} else if req.URL.Path != "/login" {
@@ -212,6 +213,7 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 
 func (s *Server) client(credentials auth.Credentials, transport adminclient.Transport) *adminclient.Client {
 	cfg := s.cfg.Admin
-	cfg.Credentials, cfg.Transport = credentials, transport
+	cfg.Credentials = credentials
+	cfg.Transport = transport
 	return adminclient.New(cfg)
 }

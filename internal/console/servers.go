@@ -42,7 +42,9 @@ func (r *request) readCluster() (*status.Status, []*brokerState, error) {
 	for _, g := range report.Groups {
 		for _, replica := range g.Replicas {
 			s := &brokerState{BrokerState: replica.State, replica: replica}
-			s.Cluster, s.Name, s.Addr = g.Cluster, g.Name, replica.Addr
+			s.Cluster = g.Cluster
+			s.Name = g.Name
+			s.Addr = replica.Addr
 			all = append(all, s)
 		}
 	}

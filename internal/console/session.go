@@ -88,7 +88,8 @@ func (t *sessionTable) expire(now time.Time) []*session {
 
 // findSession returns the session of the request, or nil if a login is needed.
 func (r *request) findSession() *session {
-	sessions, now := &r.server.sessions, r.server.clock.Now()
+	sessions := &r.server.sessions
+	now := r.server.clock.Now()
 	s := sessions.anonymous
 	if cookie, err := r.http.Cookie(sessionCookie); err == nil {
 		if own := sessions.get(cookie.Value); own != nil && now.Before(own.expires) && r.recheck(own, now) {

@@ -58,7 +58,9 @@ func editTopic(r *request) error {
 
 func saveTopic(r *request) error {
 	topic := r.text("topic")
-	read, write, perm := r.number("read", 1, maxQueues), r.number("write", 1, maxQueues), r.number("perm", 0, 7)
+	read := r.number("read", 1, maxQueues)
+	write := r.number("write", 1, maxQueues)
+	perm := r.number("perm", 0, 7)
 	existing, err := r.admin.TopicBrokers(r.ctx, topic)
 	if err = cmp.Or(r.invalid, ignoring(err, code.TopicNotExist)); err != nil {
 		return err
@@ -80,7 +82,9 @@ func saveTopic(r *request) error {
 		} else if kind := r.text("type"); kind != "" {
 			c.Attributes = map[string]string{"+" + messageTypeAttribute: kind}
 		}
-		c.ReadQueueNums, c.WriteQueueNums, c.Perm = int32(read), int32(write), int32(perm)
+		c.ReadQueueNums = int32(read)
+		c.WriteQueueNums = int32(write)
+		c.Perm = int32(perm)
 		if placements != nil {
 			if staysOff, err := placements.Prepare(b.Name, &c); staysOff != "" || err != nil {
 				return err
@@ -152,7 +156,8 @@ func editGroup(r *request) error {
 }
 
 func saveGroup(r *request) error {
-	group, retries := r.text("group"), r.number("retries", 0, math.MaxInt32)
+	group := r.text("group")
+	retries := r.number("retries", 0, math.MaxInt32)
 	brokers, err := r.masters()
 	if err = cmp.Or(r.invalid, err); err != nil {
 		return err
@@ -169,8 +174,12 @@ func saveGroup(r *request) error {
 			return err
 		}
 		c := old
-		c.GroupName, c.RetryMaxTimes, c.Attributes = group, int32(retries), nil // An update lists only changes.
-		c.ConsumeEnable, c.ConsumeMessageOrderly = r.text("enabled") != "false", r.text("ordered") == "true"
+		// An update lists only changes.
+		c.GroupName = group
+		c.RetryMaxTimes = int32(retries)
+		c.Attributes = nil
+		c.ConsumeEnable = r.text("enabled") != "false"
+		c.ConsumeMessageOrderly = r.text("ordered") == "true"
 		if !c.ConsumeEnable || adminclient.GroupScope(old, c) == adminclient.PerGroup {
 			scope = adminclient.PerGroup
 		}

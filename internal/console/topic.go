@@ -41,13 +41,15 @@ func showTopic(r *request) error {
 	var parts []topicPart
 	var live []adminclient.Broker
 	for b, part := range gather(r, brokers, func(b adminclient.Broker) (p topicPart, err error) {
-		if p.config, err = r.admin.TopicConfig(r.ctx, b.Addr, topic); err == nil {
+		p.config, err = r.admin.TopicConfig(r.ctx, b.Addr, topic)
+		if err == nil {
 			p.stats, err = r.admin.TopicStats(r.ctx, []adminclient.Broker{b}, topic)
 		}
 		return p, err
 	}) {
 		part.Broker = b
-		parts, live = append(parts, part), append(live, b)
+		parts = append(parts, part)
+		live = append(live, b)
 	}
 	if len(parts) > 0 {
 		r.addTopicFacts(parts, !r.incomplete)
@@ -81,7 +83,9 @@ func (r *request) addTopicFacts(parts []topicPart, complete bool) {
 	for _, p := range parts {
 		brokers = append(brokers, p.Broker)
 		n, _ := topicTotals(p.stats.OffsetTable)
-		queues, messages, rate = queues+int64(p.config.ReadQueueNums), messages+n, rate+p.stats.TopicPutTps
+		queues = queues + int64(p.config.ReadQueueNums)
+		messages = messages + n
+		rate = rate + p.stats.TopicPutTps
 	}
 	first := parts[0].config
 	if first.MappingDetail != nil {
@@ -181,7 +185,8 @@ func (r *request) addTopicQueues(parts []topicPart) {
 // addStaticLayout shows where the logical queues of a static topic are.
 func (r *request) addStaticLayout(brokers []adminclient.Broker) {
 	layout, err := static.LayoutOn(r.ctx, r.admin, brokers, r.text("topic"))
-	if r.warn(err); layout == nil {
+	r.warn(err)
+	if layout == nil {
 		return
 	}
 	if problem := layout.Unfinished(); problem != "" {

@@ -62,16 +62,20 @@ func (r *request) topicRow(topic string) (*topicRow, error) {
 		return nil, ignoring(err, code.NoPermission)
 	}
 	messages, lastMs := topicTotals(stats.OffsetTable)
-	whole, unknown := len(r.absent) == 0, unknownCell() // An absent group may have a part of any topic.
+	// An absent group may have a part of any topic.
+	whole := len(r.absent) == 0
+	unknown := unknownCell()
 	row := &topicRow{
 		queues: leastCell(whole, int64(len(stats.OffsetTable))), messages: leastCell(whole, messages),
 		size: unknown, rate: unknown, last: timeCell(lastMs), kind: unknown,
 	}
 	if whole {
-		row.size, row.rate = r.topicSize(brokers, topic), toCell(stats.TopicPutTps)
+		row.size = r.topicSize(brokers, topic)
+		row.rate = toCell(stats.TopicPutTps)
 	}
 	if c, err := r.admin.TopicConfig(r.ctx, brokers[0].Addr, topic); err == nil {
-		if row.kind = toCell(r.topicType(&c.TopicConfig, brokers[0].Static)); c.MappingDetail != nil {
+		row.kind = toCell(r.topicType(&c.TopicConfig, brokers[0].Static))
+		if c.MappingDetail != nil {
 			row.queues = toCell(c.MappingDetail.TotalQueues)
 		}
 	}
@@ -90,7 +94,8 @@ func (r *request) topicSize(brokers []adminclient.Broker, topic string) cell {
 
 func topicTotals(queues map[body.MessageQueue]body.TopicOffset) (messages, lastMs int64) {
 	for _, o := range queues {
-		messages, lastMs = messages+o.MaxOffset-o.MinOffset, max(lastMs, o.LastUpdateTimestamp)
+		messages = messages + o.MaxOffset - o.MinOffset
+		lastMs = max(lastMs, o.LastUpdateTimestamp)
 	}
 	return messages, lastMs
 }
@@ -115,7 +120,8 @@ func (r *request) eachTopicConfig(
 }
 
 func showTopics(r *request) error {
-	r.Title, r.Actions = r.T("Topics"), []cell{action("New topic", "/topic/edit")}
+	r.Title = r.T("Topics")
+	r.Actions = []cell{action("New topic", "/topic/edit")}
 	topics, err := r.visibleTopics()
 	if err != nil {
 		return err
@@ -139,7 +145,8 @@ func showTopics(r *request) error {
 	})
 	t := newTable("Topic", "Queues", "Messages", "Size", "Produced/s", "Last message", "Type")
 	topics = paged(r, t, "page", topics)
-	rows, unknown := maps.Collect(gather(r, topics, r.topicRow)), unknownCell()
+	rows := maps.Collect(gather(r, topics, r.topicRow))
+	unknown := unknownCell()
 	for _, name := range topics {
 		row := cmp.Or(rows[name], &topicRow{unknown, unknown, unknown, unknown, unknown, unknown})
 		t.add(topicLink(name), row.queues, row.messages, row.size, row.rate, row.last, row.kind)

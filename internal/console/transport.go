@@ -28,9 +28,12 @@ func NewTransport(getenv func(string) string) (*Transport, error) {
 		return nil, err
 	}
 	if keys.ClusterTrustCertPath != "" { // The certificate is a proof of membership.
-		keys.TLSClientCertPath, keys.TLSClientKeyPath = "", ""
+		keys.TLSClientCertPath = ""
+		keys.TLSClientKeyPath = ""
 	}
-	keys.ClusterSecretFile, keys.ClusterTrustCertPath, keys.ClusterAuthMode = "", "", ""
+	keys.ClusterSecretFile = ""
+	keys.ClusterTrustCertPath = ""
+	keys.ClusterAuthMode = ""
 	user, err := cluster.Connect(keys)
 	if err != nil {
 		member.Close()

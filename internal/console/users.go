@@ -70,7 +70,8 @@ func (r *request) noteOpenBrokers(brokers []adminclient.Broker) {
 
 func showUser(r *request) error {
 	name := r.text("user")
-	r.Title, r.Actions = name, []cell{button("Delete", href("/user/delete", "user", name))}
+	r.Title = name
+	r.Actions = []cell{button("Delete", href("/user/delete", "user", name))}
 	brokers, err := r.masters()
 	for _, u := range askEachAbout(r, brokers, r.admin.User, name) {
 		if u != nil {

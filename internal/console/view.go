@@ -115,7 +115,8 @@ func prose(text string) cell { return cell{Text: text, Style: "prose"} }
 
 // clipped keeps a cell of users' data narrow and on one line.
 func clipped(c cell) cell {
-	c.Text, c.Style = abbreviate(c.Text), "clip"
+	c.Text = abbreviate(c.Text)
+	c.Style = "clip"
 	return c
 }
 
@@ -133,7 +134,8 @@ func bytesCell(n int64) cell {
 	if n < 1024 {
 		return cell{Text: fmt.Sprint(n, " B"), Numeric: true}
 	}
-	size, unit := float64(n)/1024, 0
+	size := float64(n) / 1024
+	unit := 0
 	for ; size >= 1023.95; unit++ {
 		size /= 1024
 	}
@@ -201,7 +203,8 @@ func paged[T any](r *request, t *table, parameter string, items []T) []T {
 	total := len(items)
 	number, _ := strconv.Atoi(r.text(parameter))
 	number = max(1, min(number, (total+pageSize-1)/pageSize))
-	begin, end := (number-1)*pageSize, min(number*pageSize, total)
+	begin := (number - 1) * pageSize
+	end := min(number*pageSize, total)
 	if total > pageSize {
 		t.Range = fmt.Sprintf("%d–%d / %d", begin+1, end, total)
 	}

@@ -80,7 +80,8 @@ func (r *request) timeMs(name string, fallback int64) int64 {
 
 // timeRange returns the times that withRange asks for. The caller must check r.invalid.
 func (r *request) timeRange() (beginMs, endMs int64) {
-	beginMs, endMs = r.timeMs("from", 0), r.timeMs("before", adminclient.Latest)
+	beginMs = r.timeMs("from", 0)
+	endMs = r.timeMs("before", adminclient.Latest)
 	if endMs != adminclient.Latest && endMs < beginMs {
 		r.invalid = cmp.Or(r.invalid, r.errorf("The time range ends before it begins."))
 	}

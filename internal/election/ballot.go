@@ -85,7 +85,8 @@ func (b *Ballot) dropUnelectableAhead() (doubtful bool) {
 	dropped := false
 	for _, r := range b.intactMembers(0) {
 		if len(highest) > 0 && !r.Report.Electable() && r.Report.Log.Compare(v.position(highest[0].Report)) > 0 {
-			r.Report, dropped = nil, true
+			r.Report = nil
+			dropped = true
 		}
 	}
 	return dropped && len(b.intactMembers(0)) <= b.Laggards+1

@@ -18,7 +18,8 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	if !agreed {
 		return Verdict{}, 0
 	}
-	b.Group, b.Laggards = newest.Group, newest.Laggards
+	b.Group = newest.Group
+	b.Laggards = newest.Laggards
 	var awaited []string
 	unheard := maps.Clone(newest.Members)
 	for _, r := range reporters {
@@ -29,7 +30,8 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 				continue
 			}
 			delete(unheard, id)
-			if r.Member = holder; holder && id == newest.Master {
+			r.Member = holder
+			if holder && id == newest.Master {
 				b.Former = r.ID
 			}
 		}
@@ -53,7 +55,8 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 		return Verdict{InGrace: true}, b.Group
 	}
 	v = b.Highest()
-	v.Lossy, v.Doubtful = v.Lossy && b.Group != 0, doubtful
+	v.Lossy = v.Lossy && b.Group != 0
+	v.Doubtful = doubtful
 	return v, b.Group
 }
 

@@ -44,7 +44,8 @@ type lastLoss struct {
 // its own reporter, so that one that is down does not delay the other.
 func (m *mirror) reportAlerts(ctx context.Context, to *cluster) {
 	r := alertReporter{mirror: m, started: time.Now(), losses: map[*shard]lastLoss{}}
-	refused, logged := map[string]time.Time{}, ""
+	refused := map[string]time.Time{}
+	logged := ""
 	for running := true; running; {
 		running = clock.Pause(ctx, alertTicks*m.tick)
 		report := r.report(time.Now())
@@ -56,7 +57,8 @@ func (m *mirror) reportAlerts(ctx context.Context, to *cluster) {
 
 func (r *alertReporter) report(now time.Time) adminext.ProcessReport {
 	stalled := r.missingTopics.Load() > 0 || r.total(stalledQueues) > 0
-	lags, lost := map[string]float64{}, map[string]bool{}
+	lags := map[string]float64{}
+	lost := map[string]bool{}
 	for _, h := range *r.shards.Load() {
 		if seconds := lagSeconds(h); seconds > int64(adminext.MaxLag.Seconds()) {
 			lags[h.topic] = max(lags[h.topic], float64(1000*seconds))

@@ -21,7 +21,8 @@ type handled struct {
 }
 
 func (h *handled) add(more handled) {
-	h.Copies, h.Filtered = h.Copies+more.Copies, h.Filtered+more.Filtered
+	h.Copies = h.Copies + more.Copies
+	h.Filtered = h.Filtered + more.Filtered
 }
 
 // checkpoint states that every selected source message below Next has a copy below TargetEnd, or is
@@ -37,11 +38,14 @@ type checkpoint struct {
 }
 
 func (c *checkpoint) setCopied(offset, storedMs int64) {
-	c.Next, c.StoredMs, c.CopiedEnd = offset+1, storedMs, offset+1
+	c.Next = offset + 1
+	c.StoredMs = storedMs
+	c.CopiedEnd = offset + 1
 }
 
 func (c *checkpoint) setTarget(r *record) {
-	c.TargetEnd, c.TargetSum = r.offset+1, fingerprint(r.props)
+	c.TargetEnd = r.offset + 1
+	c.TargetSum = fingerprint(r.props)
 }
 
 // matchesSource checks a page that was read from Next-1. An expired message counts as a match.
@@ -153,7 +157,9 @@ func (p *pair) rewindToSource(ctx context.Context, oldestMs int64) error {
 	if err != nil {
 		return err
 	}
-	p.Next, p.StoredMs, p.CopiedEnd = 0, 0, 0
+	p.Next = 0
+	p.StoredMs = 0
+	p.CopiedEnd = 0
 	if r != nil {
 		if h, _ := r.origin.from(p.queue); !tooOld(h) {
 			p.setCopied(h.offset, h.storedMs)
@@ -174,14 +180,17 @@ func (p *pair) lastLinkedCopy(ctx context.Context, accept func(hop) (bool, error
 			return false, nil
 		}
 		if found == nil || h.offset+1 < after {
-			found, linked = nil, 0
+			found = nil
+			linked = 0
 			if ok, err := accept(h); !ok || err != nil {
 				return false, err
 			}
-			found, after = r, h.after
+			found = r
+			after = h.after
 		}
 		if h.offset+1 == after {
-			after, linked = h.after, linked+1
+			after = h.after
+			linked = linked + 1
 		}
 		return after == 0 || linked > pageSize, nil
 	})

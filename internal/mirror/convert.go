@@ -51,7 +51,8 @@ type batch struct {
 func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, last *record) {
 	first := &records[0]
 	b = batch{bornMs: first.bornMs, sysFlag: first.sysFlag & keptSysFlags, reconsumeTimes: first.reconsumeTimes}
-	size, after := 0, at.CopiedEnd
+	size := 0
+	after := at.CopiedEnd
 	for i := 0; i < len(records) && len(b.items) < limit; i++ {
 		r := &records[i]
 		if r.offset != first.offset+int64(i) || slices.Contains(u.skip, r.offset) {

@@ -108,7 +108,8 @@ func (c *copier) copyRecords(ctx context.Context, records []record) error {
 				c.handled.Filtered++
 			}
 			c.counts.filtered.Add(1)
-			c.Next, c.StoredMs = r.offset+1, r.storedMs
+			c.Next = r.offset + 1
+			c.StoredMs = r.storedMs
 		} else if err := c.copyBatch(ctx, records[i:]); err != nil {
 			return err
 		}
@@ -123,7 +124,8 @@ func (c *copier) passExpired(offset int64) {
 		c.counts.expired.Add(offset - c.Next)
 		c.log.Error("messages expired at the source before they were copied",
 			zap.Int64("firstOffset", c.Next), zap.Int64("count", offset-c.Next))
-		c.Next, c.StoredMs = offset, 0
+		c.Next = offset
+		c.StoredMs = 0
 	}
 }
 
@@ -161,7 +163,8 @@ func (c *copier) copyBatch(ctx context.Context, records []record) error {
 	}
 	count := int64(len(b.items))
 	if offset >= c.TargetEnd { // Otherwise the target has deduplicated the send.
-		c.TargetEnd, c.TargetSum = offset+count, fingerprint(b.items[count-1].Properties)
+		c.TargetEnd = offset + count
+		c.TargetSum = fingerprint(b.items[count-1].Properties)
 	}
 	filtered := last.offset + 1 - c.Next - count
 	c.handled.add(handled{count, filtered})

@@ -64,9 +64,11 @@ func (c *cluster) readID(ctx context.Context) error {
 			return err
 		})
 		if !errors.Is(err, errNoMaster) {
-			masters, failure = masters+1, cmp.Or(failure, err)
+			masters = masters + 1
+			failure = cmp.Or(failure, err)
 		}
-		if c.id = cmp.Or(c.id, stored.Cluster); stored.Cluster != "" && stored.Cluster != c.id {
+		c.id = cmp.Or(c.id, stored.Cluster)
+		if stored.Cluster != "" && stored.Cluster != c.id {
 			return fmt.Errorf("%s %s: %w", c.side, name, c.foreignID(stored))
 		}
 	}
@@ -119,9 +121,11 @@ func (c *cluster) refresh(ctx context.Context) error {
 	for name, g := range groups {
 		at := c.checked[g.addr]
 		if g.err == nil && time.Since(at) > identityCheckInterval {
-			at, g.err = time.Now(), c.stamp(ctx, g.addr)
+			at = time.Now()
+			g.err = c.stamp(ctx, g.addr)
 		}
-		if groups[name] = g; g.err == nil {
+		groups[name] = g
+		if g.err == nil {
 			checked[g.addr] = at
 		}
 	}

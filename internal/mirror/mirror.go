@@ -125,7 +125,8 @@ func (m *mirror) discover(ctx context.Context, start func(*shard)) {
 		for i, topic := range topics {
 			log := m.log.WithLazy(zap.String("topic", topic))
 			counts, err := m.source.routeShape(ctx, topic)
-			if logChange(log, "waiting for the topic", &reported[i], err); err != nil {
+			logChange(log, "waiting for the topic", &reported[i], err)
+			if err != nil {
 				missing++
 			}
 			m.known.add(topic, m.source.currentGroups(counts))
@@ -135,7 +136,8 @@ func (m *mirror) discover(ctx context.Context, start func(*shard)) {
 				if !exists {
 					h = &shard{mirror: m, topic: topic, broker: broker, log: log.With(zap.String("broker", broker))}
 				}
-				if h.queueCount.Store(count); !exists {
+				h.queueCount.Store(count)
+				if !exists {
 					known[key] = h
 					h.gauges.Store(&gauges{})
 					m.shards.Store(new(append(*m.shards.Load(), h)))
@@ -150,7 +152,9 @@ func (m *mirror) discover(ctx context.Context, start func(*shard)) {
 func (m *mirror) logProgress(ctx context.Context) {
 	var before int64
 	for since := time.Now(); clock.Pause(ctx, m.reportInterval); since = time.Now() {
-		copied, stalled, missing := m.total(copiedMessages), m.total(stalledQueues), m.missingTopics.Load()
+		copied := m.total(copiedMessages)
+		stalled := m.total(stalledQueues)
+		missing := m.missingTopics.Load()
 		level := zap.InfoLevel
 		if stalled+missing > 0 {
 			level = zap.WarnLevel

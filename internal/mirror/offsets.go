@@ -107,10 +107,12 @@ func describeMoves(group string, moves []move) (rows []string) {
 // the end of a queue that had been left without an offset. It also fails if a source group is away.
 func (m *mirror) describeTopic(ctx context.Context, name string) (_ *mirroredTopic, err error) {
 	t := &mirroredTopic{name: name, reverse: map[string]shardState{}}
-	if t.source, err = m.source.routeShape(ctx, name); err != nil {
+	t.source, err = m.source.routeShape(ctx, name)
+	if err != nil {
 		return nil, err
 	}
-	if t.target, err = m.target.routeShape(ctx, name); err != nil {
+	t.target, err = m.target.routeShape(ctx, name)
+	if err != nil {
 		return nil, err
 	}
 	expected, err := m.expectedGroups(ctx, name, t.source)
@@ -119,7 +121,8 @@ func (m *mirror) describeTopic(ctx context.Context, name string) (_ *mirroredTop
 	}
 	mapped := 0
 	for broker := range t.target {
-		if t.reverse[broker], err = m.target.loadState(ctx, broker, name, m.source); err != nil {
+		t.reverse[broker], err = m.target.loadState(ctx, broker, name, m.source)
+		if err != nil {
 			return nil, err
 		}
 		mapped += len(t.reverse[broker].Queues)
@@ -234,9 +237,11 @@ func (m *mirror) translateTopic(ctx context.Context, group string, t *mirroredTo
 	queues := t.target.queues()
 	moves := make([]move, len(queues))
 	return moves, m.inParallel(len(queues), func(i int) (err error) {
-		v, q := &moves[i], m.target.queue(t.name, queues[i].Broker, queues[i].Queue)
+		v := &moves[i]
+		q := m.target.queue(t.name, queues[i].Broker, queues[i].Queue)
 		v.queue = q
-		if v.from, err = q.committed(ctx, group); err != nil {
+		v.from, err = q.committed(ctx, group)
+		if err != nil {
 			return err
 		}
 		tr := translator{queue: q.queueID, target: q, sourceCluster: m.source.id, sources: sources}
@@ -244,7 +249,8 @@ func (m *mirror) translateTopic(ctx context.Context, group string, t *mirroredTo
 			tr.reverse = sources[queueID{m.source.id, back[q.id].Broker, back[q.id].Queue}]
 		}
 		if v.from > 0 && !m.rewind {
-			if v.to, v.reason, err = tr.translate(ctx, v.from); err != nil || v.to > v.from {
+			v.to, v.reason, err = tr.translate(ctx, v.from)
+			if err != nil || v.to > v.from {
 				return err
 			}
 			if v.to == v.from { // Otherwise the stored offset lies beyond the end of the queue.
@@ -298,7 +304,8 @@ func (m *mirror) ensureGroup(ctx context.Context, group string, moves []move) er
 			break
 		}
 	}
-	config.GroupName, config.Attributes = group, adminclient.AttributeChanges(nil, config.Attributes)
+	config.GroupName = group
+	config.Attributes = adminclient.AttributeChanges(nil, config.Attributes)
 	brokers := map[string]bool{}
 	for _, v := range moves {
 		brokers[v.queue.broker] = true

@@ -84,7 +84,8 @@ func parseOptions(args []string) (options, error) {
 		reportInterval: 10 * time.Second, tick: defaultTick, leaseTime: defaultLeaseTime,
 	}
 	if len(args) > 0 && (args[0] == commandStatus || args[0] == commandOffsets) {
-		o.command, args = args[0], args[1:]
+		o.command = args[0]
+		args = args[1:]
 	}
 	switch err := cli.Parse(o.flags(), args); {
 	case err != nil:
@@ -145,7 +146,8 @@ func (o *options) flags() *flag.FlagSet {
 
 func namesInto(list *[]string) func(string) error {
 	return func(text string) error {
-		if *list = append(*list, cli.SplitList(text, separators)...); len(*list) == 0 {
+		*list = append(*list, cli.SplitList(text, separators)...)
+		if len(*list) == 0 {
 			return errors.New("the list is empty")
 		}
 		return nil

@@ -47,9 +47,11 @@ type planner struct {
 // plan returns a shard's layout and the destinations of its queues that have none yet.
 func (p *planner) plan(broker string) (layout, []destination) {
 	state := p.states[broker]
-	from, to := p.source.queues(), p.target.queues()
+	from := p.source.queues()
+	to := p.target.queues()
 	first := slices.Index(from, destination{broker, 0})
-	kind, partner := state.Layout, p.home(broker)
+	kind := state.Layout
+	partner := p.home(broker)
 	if kind == "" {
 		kind, partner = p.chooseLayout(broker, first, len(from), to)
 	}

@@ -47,7 +47,9 @@ func parseRecords(data []byte) (list []record, _ error) {
 			return nil, fmt.Errorf("message at offset %d: %w", r.offset, err)
 		}
 		for i, item := range items {
-			r.flag, r.body, r.props = item.Flag, item.Body, item.Properties
+			r.flag = item.Flag
+			r.body = item.Body
+			r.props = item.Properties
 			r.origin = parseOrigin(string(r.props.Lookup(propOrigin)), string(v.Topic()), r.bornMs)
 			if r.props.Lookup(message.PropUniqueKey) == nil { // Consumers then see the offset id.
 				id := message.AppendID(nil, v.StoreHost(), v.PhyOffset()+int64(i))

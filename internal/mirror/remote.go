@@ -59,7 +59,8 @@ func (q remoteQueue) read(ctx context.Context, offset int64, limit int) (p page,
 // send implements copier.send. Any status but SEND_OK is an error.
 func (q remoteQueue) send(ctx context.Context, b batch) (int64, error) {
 	first := b.items[0]
-	rc, data := code.SendMessageV2, first.Body
+	rc := code.SendMessageV2
+	data := first.Body
 	h := &header.SendMessageRequestV2{
 		ProducerGroup: identityGroup, Topic: q.topic, QueueID: q.id, BName: q.broker,
 		DefaultTopic:  q.topic, // A deleted topic must not be created from a template.
@@ -68,8 +69,10 @@ func (q remoteQueue) send(ctx context.Context, b batch) (int64, error) {
 	}
 	// Only in a batch do brokers accept an empty body, and leave a priority message in its queue.
 	if len(b.items) > 1 || len(data) == 0 || first.Properties.Lookup(rocketmq.PropPriority) != nil {
-		rc, data = code.SendBatchMessage, nil
-		h.Batch, h.Properties = header.Some(true), string(message.AppendProp(nil, message.PropWait, "true"))
+		rc = code.SendBatchMessage
+		data = nil
+		h.Batch = header.Some(true)
+		h.Properties = string(message.AppendProp(nil, message.PropWait, "true"))
 		for _, item := range b.items {
 			data = message.AppendBatchItem(data, item.Flag, item.Body, item.Properties)
 		}
@@ -92,12 +95,15 @@ func (q remoteQueue) send(ctx context.Context, b batch) (int64, error) {
 func (q remoteQueue) extent(ctx context.Context) (extent body.TopicOffset, _ error) {
 	err := q.on.onMaster(q.broker, func(addr string) (err error) {
 		queue := adminclient.Broker{Addr: addr}.Queue(q.topic, q.id)
-		if extent.MinOffset, err = q.on.admin.MinOffset(ctx, queue); err == nil {
+		extent.MinOffset, err = q.on.admin.MinOffset(ctx, queue)
+		if err == nil {
 			extent.MaxOffset, err = q.on.admin.MaxOffset(ctx, queue)
 		}
 		return err
 	})
-	extent.MinOffset, extent.MaxOffset = max(0, extent.MinOffset), max(0, extent.MaxOffset) // -1 if never written.
+	// -1 if never written.
+	extent.MinOffset = max(0, extent.MinOffset)
+	extent.MaxOffset = max(0, extent.MaxOffset)
 	return extent, err
 }
 

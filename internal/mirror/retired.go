@@ -56,7 +56,10 @@ func (s *session) leaveRetired(ctx context.Context, queues []queueState) error {
 		}
 		s.log.Warn("a queue gets another destination, because its broker group was retired", zap.Int("queue", id),
 			zap.String("retired", q.Broker), zap.String("to", heir))
-		q.destination, q.TargetEnd, q.TargetSum, q.Problem = to, found[to.Queue].MaxOffset, 0, ""
+		q.destination = to
+		q.TargetEnd = found[to.Queue].MaxOffset
+		q.TargetSum = 0
+		q.Problem = ""
 	}
 	return nil
 }

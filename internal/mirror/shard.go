@@ -50,7 +50,8 @@ func (h *shard) run(ctx context.Context) {
 		}}}
 		err := s.open(ctx)
 		if err == nil {
-			reported, err = "", s.run(ctx)
+			reported = ""
+			err = s.run(ctx)
 		}
 		if ctx.Err() != nil {
 			return
@@ -97,7 +98,9 @@ func (s *session) open(ctx context.Context) error {
 	if len(state.Queues) > 0 && !slices.Equal(state.Tags, s.topics[s.topic]) {
 		s.log.Warn("the tags have changed; earlier messages are not read again", zap.Strings("previous", state.Tags))
 	}
-	s.saved, s.earlier, s.rewrittenAt = state, state.handled, time.Now()
+	s.saved = state
+	s.earlier = state.handled
+	s.rewrittenAt = time.Now()
 	state.Queues = slices.Clone(state.Queues)
 	if err := s.leaveRetired(ctx, state.Queues); err != nil {
 		s.log.Warn("queues keep their destinations on a retired broker group", zap.Error(err))
@@ -174,7 +177,8 @@ func (s *session) poll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.sources = sources; !s.lease.valid() {
+	s.sources = sources
+	if !s.lease.valid() {
 		return errLeaseExpired
 	}
 	for id, w := range s.workers {
@@ -208,7 +212,8 @@ func (s *session) maintain(ctx context.Context) (err error) {
 	// Apache RocketMQ rewrites all groups for each update, so large mirrors save less often.
 	interval := s.tick * time.Duration(max(5, len(s.topics)/2, len(s.workers)/queuesPerPart))
 	if time.Since(s.rewrittenAt) >= 12*interval { // An Apache group can lose the state in a failover.
-		s.saved, s.rewrittenAt = shardState{}, time.Now()
+		s.saved = shardState{}
+		s.rewrittenAt = time.Now()
 	}
 	if !canWait {
 		interval /= 5
@@ -232,7 +237,8 @@ func (s *session) watchTargets(ctx context.Context) (failure error) {
 				found, err = s.target.extents(ctx, broker, s.topic, count)
 			}
 		}
-		s.targets[broker], failure = found, cmp.Or(failure, err)
+		s.targets[broker] = found
+		failure = cmp.Or(failure, err)
 	}
 	return failure
 }

@@ -64,7 +64,8 @@ func (s shardState) split() []statePart {
 		problems := 0
 		for j := range queues {
 			if queues[j].Problem != "" {
-				if problems++; problems > problemsPerPart {
+				problems++
+				if problems > problemsPerPart {
 					queues[j].Problem = "see the log"
 				}
 			}
@@ -82,7 +83,8 @@ func (c *cluster) loadState(ctx context.Context, broker, topic string, target *c
 	store := shardStore{source: c, target: target, broker: broker, topic: topic}
 	all, err := store.load(ctx, progressGroup(target.id, topic))
 	for index := 1; err == nil && len(all.Queues) < all.QueueCount; index++ {
-		group, count := partGroup(target.id, topic, index), min(queuesPerPart, all.QueueCount-len(all.Queues))
+		group := partGroup(target.id, topic, index)
+		count := min(queuesPerPart, all.QueueCount-len(all.Queues))
 		part, err := store.load(ctx, group)
 		if err == nil && len(part.Queues) < count {
 			err = fmt.Errorf("%s %s: the group %s has lost its mirror state; delete %s to start over",
@@ -111,6 +113,7 @@ func (s *session) save(ctx context.Context, state shardState) error {
 	for id, w := range s.workers {
 		w.storedLoss.Store(state.Queues[id].total())
 	}
-	s.saved, s.savedAt = state, time.Now()
+	s.saved = state
+	s.savedAt = time.Now()
 	return nil
 }

@@ -77,8 +77,11 @@ func (m *mirror) inspect(ctx context.Context) report {
 	}
 	rows, statusErr := m.status(ctx)
 	r := summarize(rows)
-	r.rows, r.left, r.counted = rows, left, m.wait > 0 && err == nil
-	if r.failure = cmp.Or(statusErr, err, r.failure); r.failure == nil && r.lag > 0 && m.wait > 0 {
+	r.rows = rows
+	r.left = left
+	r.counted = m.wait > 0 && err == nil
+	r.failure = cmp.Or(statusErr, err, r.failure)
+	if r.failure == nil && r.lag > 0 && m.wait > 0 {
 		r.failure = fmt.Errorf("the lag is still %d after %s", r.lag, m.wait)
 	}
 	r.lines = slices.Concat(handledLines(rows), r.lines, left.lines())
@@ -92,7 +95,8 @@ func handledLines(rows []queueStatus) []string {
 	var sum handled
 	bound := ""
 	for i, r := range rows {
-		if sum.add(r.handled); r.unknown {
+		sum.add(r.handled)
+		if r.unknown {
 			bound = "at least "
 		}
 		if i+1 < len(rows) && rows[i+1].queue.topic == r.queue.topic {
@@ -102,7 +106,9 @@ func handledLines(rows []queueStatus) []string {
 		if sum.Copies == 0 && sum.Filtered > 0 && bound == "" {
 			line += " (no message has passed the filter)"
 		}
-		lines, sum, bound = append(lines, line), handled{}, ""
+		lines = append(lines, line)
+		sum = handled{}
+		bound = ""
 	}
 	return append(lines, "")
 }
@@ -119,7 +125,8 @@ func summarize(rows []queueStatus) report {
 		}
 		state := "stopped"
 		if r.problem != "" {
-			state, all.failure = fmt.Sprintf("stalled: %q", r.problem), errors.New("a queue is stalled")
+			state = fmt.Sprintf("stalled: %q", r.problem)
+			all.failure = errors.New("a queue is stalled")
 		} else if r.running {
 			state = "running"
 		}
@@ -132,7 +139,8 @@ func summarize(rows []queueStatus) report {
 				r.queue.topic, r.queue.broker, r.queue.id, r.lost.Expired, r.lost.Skipped, r.removed))
 		}
 	}
-	if all.lines = append(all.lines, fmt.Sprint(total, all.lag)); all.lost > 0 {
+	all.lines = append(all.lines, fmt.Sprint(total, all.lag))
+	if all.lost > 0 {
 		all.lines = slices.Concat(all.lines, []string{"", "TOPIC\tSOURCE\tEXPIRED\tSKIPPED\tREMOVED"}, losses,
 			[]string{fmt.Sprint("Total lost: ", all.lost)})
 	}
@@ -150,7 +158,8 @@ func (m *mirror) status(ctx context.Context) (rows []queueStatus, failures error
 			if shardErr != nil {
 				part = append(part, queueStatus{queue: m.source.queue(topic, broker, 0), unknown: true})
 			}
-			rows, err = append(rows, part...), errors.Join(err, shardErr)
+			rows = append(rows, part...)
+			err = errors.Join(err, shardErr)
 		}
 		expected, loadErr := m.expectedGroups(ctx, topic, counts)
 		absent, absentErr := expected.absentFrom(topic, counts)
@@ -198,11 +207,15 @@ func (m *mirror) shardStatus(ctx context.Context, topic, broker string, count in
 		}
 		q := state.Queues[id]
 		p := pair{q.checkpoint, r.queue.queueID, r.queue, m.target.queue(topic, q.Broker, q.Queue), handled{}}
-		if r.destination = fmt.Sprintf("%s/%d", q.Broker, q.Queue); !exists {
+		r.destination = fmt.Sprintf("%s/%d", q.Broker, q.Queue)
+		if !exists {
 			return r.measureRemoved(ctx, p)
 		}
 		cut, err := p.align(ctx)
-		r.next, r.lost, r.handled, r.problem = p.Next, p.loss, p.handled, cmp.Or(q.Problem, r.problem)
+		r.next = p.Next
+		r.lost = p.loss
+		r.handled = p.handled
+		r.problem = cmp.Or(q.Problem, r.problem)
 		if err != nil { // Copies may have been made that p does not include.
 			r.next = max(r.next, extent.MinOffset)
 		} else if !cut.source && !cut.target && running { // The target does not show filtered messages.
@@ -230,7 +243,8 @@ func (m *mirror) appendUnseen(ctx context.Context, rows []queueStatus, topic, br
 		err := m.inParallel(len(probes), func(i int) error {
 			q := m.source.queue(topic, broker, int32(len(rows)+i))
 			extent, err := q.extent(ctx)
-			end, stored := extent.MaxOffset, max(0, extent.MaxOffset-extent.MinOffset)
+			end := extent.MaxOffset
+			stored := max(0, extent.MaxOffset-extent.MinOffset)
 			probes[i] = queueStatus{queue: q, destination: "-", next: end, end: end, removed: stored}
 			return err
 		})
@@ -245,7 +259,8 @@ func (m *mirror) appendUnseen(ctx context.Context, rows []queueStatus, topic, br
 // measure compares the position with the source queue.
 func (r *queueStatus) measure(ctx context.Context, extent body.TopicOffset) error {
 	r.lost.Expired += max(0, extent.MinOffset-r.next)
-	r.next, r.end = min(max(r.next, extent.MinOffset), extent.MaxOffset), extent.MaxOffset
+	r.next = min(max(r.next, extent.MinOffset), extent.MaxOffset)
+	r.end = extent.MaxOffset
 	_, err := scan(ctx, r.queue, r.next, min(r.next+1, r.end), func(waiting *record) (bool, error) {
 		r.waitingMs = waiting.storedMs
 		return false, nil
@@ -259,7 +274,10 @@ func (r *queueStatus) measureRemoved(ctx context.Context, p pair) error {
 	if err == nil && p.Next < extent.MaxOffset {
 		err = p.followCopies(ctx, extent.MinOffset)
 	}
-	r.next, r.end, r.lost, r.removed = extent.MaxOffset, extent.MaxOffset, p.loss, max(0, extent.MaxOffset-p.Next)
+	r.next = extent.MaxOffset
+	r.end = extent.MaxOffset
+	r.lost = p.loss
+	r.removed = max(0, extent.MaxOffset-p.Next)
 	r.handled = p.handled
 	return err
 }

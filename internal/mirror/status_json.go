@@ -10,14 +10,16 @@ import (
 // object is the report for -json. A sum is null if one of its parts is unknown.
 func (r report) object() cli.Object {
 	var queues, unfinished []cli.Object
-	sums, incomplete := map[string]handled{}, map[string]bool{}
+	sums := map[string]handled{}
+	incomplete := map[string]bool{}
 	for _, row := range r.rows {
 		sum := sums[row.queue.topic]
 		sum.add(row.handled)
 		if row.unknown {
 			incomplete[row.queue.topic] = true
 		}
-		sums[row.queue.topic], queues = sum, append(queues, row.object())
+		sums[row.queue.topic] = sum
+		queues = append(queues, row.object())
 	}
 	topics := cli.Object{}
 	for topic, sum := range sums {

@@ -29,7 +29,8 @@ func (s *session) survey(ctx context.Context, queueCount int) (*planner, error) 
 		return nil, fmt.Errorf("%s is a compacted topic, which the mirror does not copy", s.topic)
 	}
 	p.priority = config.Attributes["message.type"] == "PRIORITY"
-	if p.source, err = s.source.routeShape(ctx, s.topic); err != nil {
+	p.source, err = s.source.routeShape(ctx, s.topic)
+	if err != nil {
 		return nil, err
 	}
 	p.source[s.broker] = int32(queueCount)
@@ -67,7 +68,8 @@ func (s *session) mapQueues(ctx context.Context, source extents) error {
 	targets := map[string]extents{}
 	for _, d := range added {
 		if targets[d.Broker] == nil && p.target[d.Broker] > 0 {
-			if targets[d.Broker], err = s.target.extents(ctx, d.Broker, s.topic, p.target[d.Broker]); err != nil {
+			targets[d.Broker], err = s.target.extents(ctx, d.Broker, s.topic, p.target[d.Broker])
+			if err != nil {
 				return err
 			}
 		}
@@ -100,7 +102,8 @@ func (s *session) ensureTopic(ctx context.Context, broker string) (int32, error)
 	config.Attributes = nil // An update keeps the existing ones.
 	if adminclient.Code(err) == code.TopicNotExist {
 		config = original
-		config.ReadQueueNums, config.WriteQueueNums = 0, 0
+		config.ReadQueueNums = 0
+		config.WriteQueueNums = 0
 		config.Perm |= rocketmq.PermRead | rocketmq.PermWrite
 		config.Attributes = adminclient.AttributeChanges(nil, original.Attributes)
 	} else if err != nil {

@@ -36,7 +36,9 @@ type translator struct {
 
 // translate returns the first offset from start on whose message the group still has to consume.
 func (t *translator) translate(ctx context.Context, start int64) (offset int64, reason string, err error) {
-	t.storeTimes, t.reverseNext, t.reverseHops = map[queueID]map[int64]int64{}, noOffset, nil
+	t.storeTimes = map[queueID]map[int64]int64{}
+	t.reverseNext = noOffset
+	t.reverseHops = nil
 	offset, err = scan(ctx, t.target, start, math.MaxInt64, func(r *record) (_ bool, err error) {
 		if h, ok := r.origin.in(t.sourceCluster); ok {
 			reason, err = t.checkCopy(ctx, h)
@@ -116,7 +118,8 @@ func (t *translator) checkOriginal(ctx context.Context, original *record) (strin
 		if err != nil {
 			return "", err
 		}
-		if t.reverseNext = end; reached < end { // The group's offset lies beyond the queue.
+		t.reverseNext = end
+		if reached < end { // The group's offset lies beyond the queue.
 			t.reverseNext = t.reverse.committed
 		}
 	}

@@ -31,7 +31,8 @@ func (c *census) countJavaTransactions(ctx context.Context) error {
 	if err := c.requireFileStore("transRocksDBEnable"); err != nil {
 		return err
 	}
-	halves, outcomes := c.queue(rocketmq.HalfTopic, c.broker, 0), c.queue(rocketmq.OpTopic, c.broker, 0)
+	halves := c.queue(rocketmq.HalfTopic, c.broker, 0)
+	outcomes := c.queue(rocketmq.OpTopic, c.broker, 0)
 	firstOutcome, err := outcomes.committed(ctx, rocketmq.TransactionGroup)
 	if err != nil {
 		return err
@@ -86,7 +87,8 @@ func (c *census) javaTimers(ctx context.Context, topics ...string) (map[string]i
 	for _, metric := range metrics.TimingCount {
 		inWheel -= max(0, metric.Count)
 	}
-	counts, wrong := map[string]int64{}, !total.Ok || inWheel > 0
+	counts := map[string]int64{}
+	wrong := !total.Ok || inWheel > 0
 	for _, topic := range topics {
 		counts[topic] = metrics.TimingCount[topic].Count
 		wrong = wrong || counts[topic] < 0
@@ -111,7 +113,8 @@ func (c *census) countJavaPops(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reviveQueueNum: %w", err)
 	}
-	topic, pops := rocketmq.RevivePrefix+c.config["brokerClusterName"], popLedger{}
+	topic := rocketmq.RevivePrefix + c.config["brokerClusterName"]
+	pops := popLedger{}
 	if err := c.readPopTimers(ctx, topic, pops); err != nil {
 		return err
 	}
@@ -195,7 +198,8 @@ func (l popLedger) add(r *record) error {
 	case "ck":
 		const maxPopped = 32
 		for i := range min(int(rest.Count), maxPopped) {
-			if p.Offset = rest.Start + int64(i); i < len(rest.Distances) {
+			p.Offset = rest.Start + int64(i)
+			if i < len(rest.Distances) {
 				p.Offset = rest.Start + rest.Distances[i]
 			}
 			l[p] = l[p] || rest.Acked>>i&1 == 1

@@ -87,10 +87,12 @@ func (w *worker) run(ctx context.Context, seen observation) {
 		more, err = w.step(ctx, seen)
 		s.slots.Release(1)
 		if err == nil {
-			w.failures, w.handled = 0, seen
+			w.failures = 0
+			w.handled = seen
 		} else {
 			// The pause also lets a send with an unknown outcome become readable at the target.
-			more, w.failures = false, w.failures+1
+			more = false
+			w.failures = w.failures + 1
 			w.retryAt = time.Now().Add(s.tick * time.Duration(min(w.failures, maxBackoffTicks)))
 		}
 		// Apache RocketMQ acknowledges a message before it is readable, so a mismatch can be

@@ -75,7 +75,10 @@ func (c Copy) Props(dst []byte, props message.Props) []byte { return props.Witho
 // Filter is Props without an allocation if the step drops nothing. Its result may alias props.
 func (c Copy) Filter(props message.Props) message.Props {
 	drops := false
-	props.Each(func(name, _ []byte) bool { drops = c.Drops(name); return !drops })
+	props.Each(func(name, _ []byte) bool {
+		drops = c.Drops(name)
+		return !drops
+	})
 	if drops {
 		return c.Props(nil, props)
 	}

@@ -22,7 +22,8 @@ func DestinationQueue(props message.Props) int32 {
 // Undelay moves a draft from the queue of a delay level to its destination.
 func Undelay(d *message.Draft) {
 	text := message.Props(slices.Concat(d.Properties, d.MoreProperties))
-	d.Topic, d.QueueID = string(text.Lookup(message.PropRealTopic)), DestinationQueue(text)
+	d.Topic = string(text.Lookup(message.PropRealTopic))
+	d.QueueID = DestinationQueue(text)
 	names := []string{message.PropRealTopic, message.PropRealQueueID, message.PropDelay}
 	d.Properties = text.Without(nil, func(name []byte) bool { return slices.Contains(names, string(name)) })
 	d.MoreProperties = nil

@@ -55,10 +55,12 @@ func Fit(d *message.Draft, segmentSize int64, further ...string) error {
 	}
 	less := *d
 	text := message.Props(slices.Concat(d.Properties, d.MoreProperties))
-	less.MoreProperties, less.CRC = nil, false
+	less.MoreProperties = nil
+	less.CRC = false
 	for _, names := range slices.Concat([][]string{nil}, notes, slices.Collect(slices.Chunk(further, 1))) {
 		text = text.Without(nil, func(name []byte) bool { return slices.Contains(names, string(name)) })
-		if less.Properties = text; len(text) > message.MaxProperties {
+		less.Properties = text
+		if len(text) > message.MaxProperties {
 			less.Properties = bytes.TrimSuffix(text, []byte{message.PropSeparator})
 		}
 		if err = fits(&less); err == nil {

@@ -117,7 +117,8 @@ func Open(o Options) (*Endpoint, error) {
 		e.runtime.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	}
 	var err error
-	if e.pusher, err = newPusher(o); err != nil {
+	e.pusher, err = newPusher(o)
+	if err != nil {
 		return nil, err
 	}
 	e.attached, e.cancel = context.WithCancel(context.Background())
@@ -212,7 +213,8 @@ func (e *Endpoint) Ready() error {
 // export writes all metrics to x, and returns the first error of its destination.
 func (e *Endpoint) export(x *Export) error {
 	x.Gather(e.runtime, nil)
-	x.Labels, x.UserLabels = e.labels, e.userLabels
+	x.Labels = e.labels
+	x.UserLabels = e.userLabels
 	ready := 0.0
 	if e.Ready() == nil {
 		ready = 1

@@ -70,7 +70,9 @@ func (x *Export) Gather(g prometheus.Gatherer, constant map[string]string) {
 // Begin starts a family. Its own labels take precedence over constant labels of the same name.
 func (x *Export) Begin(f Family, constant map[string]string) {
 	x.flush()
-	x.family, x.constant, x.slots = f, constant, x.slots[:0]
+	x.family = f
+	x.constant = constant
+	x.slots = x.slots[:0]
 	x.batch = &dto.MetricFamily{Name: &f.Name, Help: &f.Help, Type: metricTypes[f.Type].Enum()}
 	if x.Pushed {
 		x.batch.Unit = &f.Unit
@@ -83,7 +85,8 @@ func (x *Export) Add(value float64, labels ...string) { x.next(labels).value = v
 // AddHistogram writes a series of a histogram, given its cumulative counts by upper bound.
 func (x *Export) AddHistogram(count uint64, sum float64, buckets map[float64]uint64, labels ...string) {
 	s := x.next(labels)
-	s.count, s.value = count, sum
+	s.count = count
+	s.value = sum
 	x.bounds = x.bounds[:0]
 	for bound := range buckets {
 		x.bounds = append(x.bounds, bound)
@@ -95,7 +98,8 @@ func (x *Export) AddHistogram(count uint64, sum float64, buckets map[float64]uin
 	}
 	h.Bucket = h.Bucket[:len(buckets)]
 	for i, bound := range x.bounds {
-		*h.Bucket[i].UpperBound, *h.Bucket[i].CumulativeCount = bound, buckets[bound]
+		*h.Bucket[i].UpperBound = bound
+		*h.Bucket[i].CumulativeCount = buckets[bound]
 	}
 }
 

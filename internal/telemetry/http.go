@@ -39,7 +39,8 @@ func (e *Endpoint) listen() (err error) {
 		mux := e.probes()
 		mux.HandleFunc("GET /metrics", e.serveMetrics)
 		host := cmp.Or(keys.MetricsPromExporterHost, e.opts.BindAddress)
-		if e.metricsAddr, err = e.serve(host, keys.MetricsPromExporterPort, mux); err != nil {
+		e.metricsAddr, err = e.serve(host, keys.MetricsPromExporterPort, mux)
+		if err != nil {
 			return fmt.Errorf("metricsPromExporterPort: %w", err)
 		}
 		if Socket == "" {
@@ -178,7 +179,8 @@ type textEncoder struct {
 func (t *textEncoder) encode(batch *dto.MetricFamily) (err error) {
 	if batch.GetName() == t.family {
 		var ok bool
-		if t.samples, ok = appendSamples(t.samples[:0], batch, t.openMetrics); ok {
+		t.samples, ok = appendSamples(t.samples[:0], batch, t.openMetrics)
+		if ok {
 			_, err = t.out.Write(t.samples)
 			return err
 		}

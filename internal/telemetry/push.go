@@ -59,7 +59,8 @@ func (e *Endpoint) pushInterval() time.Duration {
 // pushPeriodically logs only the first of a run of failures.
 func (e *Endpoint) pushPeriodically(ctx context.Context) {
 	var increases deltas
-	start, failing := time.Now(), false
+	start := time.Now()
+	failing := false
 	for range lifecycle.Ticks(ctx, clock.Real{}, e.pushInterval(), nil) {
 		end := time.Now()
 		// Nothing is collected until an earlier request has been repeated, so the next increases cover the outage.
@@ -124,7 +125,8 @@ func (s loggedSeries) MarshalLogObject(out zapcore.ObjectEncoder) error {
 		var bounds []float64
 		var counts []uint64
 		for _, b := range m.Histogram.Bucket {
-			bounds, counts = append(bounds, b.GetUpperBound()), append(counts, b.GetCumulativeCount())
+			bounds = append(bounds, b.GetUpperBound())
+			counts = append(counts, b.GetCumulativeCount())
 		}
 		out.AddUint64("count", m.Histogram.GetSampleCount())
 		out.AddFloat64("sum", m.Histogram.GetSampleSum())

@@ -61,7 +61,8 @@ type writtenLabel struct {
 func appendLabels(dst []byte, labels []*dto.LabelPair, written []writtenLabel) []byte {
 	separator := byte('{')
 	for i, l := range labels {
-		w, value := &written[i], l.GetValue()
+		w := &written[i]
+		value := l.GetValue()
 		if w.to > 0 && w.value == value {
 			dst = append(dst, dst[w.from:w.to]...)
 		} else {
@@ -89,9 +90,11 @@ func appendEscaped(dst []byte, text string) []byte {
 	for i := range len(text) {
 		switch c := text[i]; c {
 		case '\n':
-			dst, copied = append(append(dst, text[copied:i]...), '\\', 'n'), i+1
+			dst = append(append(dst, text[copied:i]...), '\\', 'n')
+			copied = i + 1
 		case '\\', '"':
-			dst, copied = append(append(dst, text[copied:i]...), '\\', c), i+1
+			dst = append(append(dst, text[copied:i]...), '\\', c)
+			copied = i + 1
 		}
 	}
 	return append(dst, text[copied:]...)

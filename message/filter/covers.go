@@ -22,7 +22,8 @@ type proof struct{ steps int }
 
 // covers reports whether wide is true whenever narrow is.
 func (p *proof) covers(wide, narrow node) bool {
-	if p.steps--; p.steps < 0 {
+	p.steps--
+	if p.steps < 0 {
 		return false
 	}
 	coveredByWide := func(term node) bool { return p.covers(wide, term) }

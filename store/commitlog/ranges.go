@@ -15,7 +15,8 @@ func (l *Log) AppendRanges(dst []byte, ranges []Range, accept func(i int, b []by
 			return out, n
 		}
 	}
-	n, size := 0, 0
+	n := 0
+	size := 0
 	for n < len(ranges) && ranges[n].Offset == ranges[0].Offset+int64(size) {
 		n, size = n+1, size+ranges[n].Size
 	}

@@ -135,7 +135,8 @@ func (l *Log) Announce(ranges []Range, mayBlock bool) {
 func costBelow(ranges []Range, end int64) (n int, cost int64) {
 	at := ranges[0].Offset - seekCost
 	for ; n < len(ranges) && (n == 0 || at <= ranges[n].Offset && ranges[n].Offset < end); n++ {
-		if cost += int64(ranges[n].Size); ranges[n].Offset-at > mergedGap {
+		cost += int64(ranges[n].Size)
+		if ranges[n].Offset-at > mergedGap {
 			cost += seekCost
 		}
 		at = ranges[n].Offset + int64(ranges[n].Size)

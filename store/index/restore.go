@@ -16,10 +16,12 @@ func (x *Index) PutHash(hash int32, phyOffset, storeTimestamp int64) {
 func (x *Index) Range() (first, last int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	first, last = math.MaxInt64, -1
+	first = math.MaxInt64
+	last = -1
 	for _, f := range x.files {
 		if f.hdr.Count > 1 {
-			first, last = min(first, f.hdr.BeginPhy), f.hdr.EndPhy
+			first = min(first, f.hdr.BeginPhy)
+			last = f.hdr.EndPhy
 		}
 	}
 	return first, last

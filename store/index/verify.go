@@ -132,7 +132,8 @@ func (x *Index) Verify(logMin int64, pace func(bytes int) bool) (intact bool) {
 			x.log.Warn("a file of the key index is damaged; check the disk",
 				zap.String("file", files[i].path), zap.Error(err))
 			x.io.Lock()
-			x.faults, intact = append(x.faults, fault{files[i].number(), math.MaxInt64}), false
+			x.faults = append(x.faults, fault{files[i].number(), math.MaxInt64})
+			intact = false
 			x.io.Unlock()
 		}
 	}
@@ -142,12 +143,16 @@ func (x *Index) Verify(logMin int64, pace func(bytes int) bool) (intact bool) {
 // verifyFile checks the written entries of a file against their checksum, and the slots against them.
 func (x *Index) verifyFile(f *file, pace func(bytes int) bool) error {
 	x.io.Lock()
-	count, want, onDisk, sealed := f.written, f.sum, f.disk != nil, f.slots == nil
+	count := f.written
+	want := f.sum
+	onDisk := f.disk != nil
+	sealed := f.slots == nil
 	x.io.Unlock()
 	if !onDisk {
 		return nil
 	}
-	slots, buf := make([]int32, f.slotCount), make([]byte, ioSize)
+	slots := make([]int32, f.slotCount)
+	buf := make([]byte, ioSize)
 	_, sum, err := f.readEntries(count, slots, buf, pace)
 	if err != nil {
 		return err

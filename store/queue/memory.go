@@ -92,12 +92,14 @@ func (q *Queue) releaseLocked(base int64) {
 	if q.small != nil {
 		q.set.smallChunks[smallClass(len(q.small.b)/UnitSize)].Put(q.small)
 	}
-	q.small, q.memBase = nil, base
+	q.small = nil
+	q.memBase = base
 }
 
 // trimLocked drops written units from memory, except for at least the last keep.
 func (q *Queue) trimLocked(keep int64) {
-	from, top := q.written-keep, q.max.Load()
+	from := q.written - keep
+	top := q.max.Load()
 	if from <= q.memBase {
 		return
 	}

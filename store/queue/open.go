@@ -96,14 +96,16 @@ func (q *Queue) load() error {
 	if err != nil || len(files) == 0 {
 		return err
 	}
-	per, top := q.set.perFile(), files[0]
+	per := q.set.perFile()
+	top := files[0]
 	var file fileBounds
 	for i, first := range slices.Backward(files) {
 		if file, err = q.readBounds(first, top == files[0]); err != nil {
 			return err
 		}
 		if file.units > 0 {
-			top, q.last = first+file.units, file.last
+			top = first + file.units
+			q.last = file.last
 		}
 		q.odd = q.odd || file.size != q.set.cfg.FileSize || first%per != 0 || i > 0 && first != files[i-1]+per
 	}
@@ -121,7 +123,9 @@ func (q *Queue) load() error {
 func (q *Queue) setBounds(low, top int64) {
 	q.min.Store(low)
 	q.max.Store(top)
-	q.memBase, q.written, q.synced = top, top, top
+	q.memBase = top
+	q.written = top
+	q.synced = top
 }
 
 // fileBounds describes one file of a queue.
@@ -138,16 +142,19 @@ func (q *Queue) readBounds(first int64, findEnd bool) (b fileBounds, err error) 
 		return b, err
 	}
 	defer func() { _ = f.Close() }() // It was only read.
-	if b.size, err = f.Size(); err != nil {
+	b.size, err = f.Size()
+	if err != nil {
 		return b, err
 	}
-	buf, buffered := q.set.getChunk(), -1
+	buf := q.set.getChunk()
+	buffered := -1
 	defer q.set.chunks.Put(buf)
 	unit := func(i int) Unit {
 		if i/chunkUnits != buffered {
 			buffered = i / chunkUnits
 			n, e := f.ReadAt(buf[:], int64(buffered)*int64(len(buf)))
-			if clear(buf[n:]); e != nil && e != io.EOF {
+			clear(buf[n:])
+			if e != nil && e != io.EOF {
 				err = e
 			}
 		}
@@ -159,7 +166,8 @@ func (q *Queue) readBounds(first int64, findEnd bool) (b fileBounds, err error) 
 			return int64(i)*UnitSize >= end || unit(i).Size == 0
 		})
 		if n > 0 {
-			b.units, b.last = int64(n), unit(n-1)
+			b.units = int64(n)
+			b.last = unit(n - 1)
 		}
 	}
 	b.first = unit(0)

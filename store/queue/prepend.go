@@ -23,7 +23,8 @@ func (r *Run) Add(offset int64, u Unit) {
 		return
 	}
 	if offset == 0 || len(r.units) == 0 {
-		r.first, r.units = offset, r.units[:0]
+		r.first = offset
+		r.units = r.units[:0]
 	}
 	if offset >= r.end() && r.padTo(offset) {
 		r.units = appendUnit(r.units, u)
@@ -75,7 +76,9 @@ func (q *Queue) Prepend(r *Run) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	q.mu.Lock()
-	low, life, flushed := q.Min(), q.life, !q.wipe && q.written >= q.Min()
+	low := q.Min()
+	life := q.life
+	flushed := !q.wipe && q.written >= q.Min()
 	q.mu.Unlock()
 	if len(r.units) == 0 || r.first >= low || !r.padTo(low) {
 		return nil
@@ -110,7 +113,8 @@ func (q *Queue) Prepend(r *Run) error {
 		q.last = readUnit(units[len(units)-UnitSize:])
 	}
 	q.letGoLocked(q.reader)
-	q.synced, q.firstPhy = min(q.synced, r.first), readUnit(units).Phy
+	q.synced = min(q.synced, r.first)
+	q.firstPhy = readUnit(units).Phy
 	q.min.Store(r.first)
 	return nil
 }

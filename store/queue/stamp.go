@@ -68,7 +68,8 @@ func (s *Set) stamp(tree *vfs.Tree, t topicSummary, beforeNs int64) uint64 {
 		return noStamp
 	}
 	times := binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(modified))
-	per, name := s.perFile(), make([]byte, 0, 256)
+	per := s.perFile()
+	name := make([]byte, 0, 256)
 	for _, e := range t.queues {
 		for first := min(e.Min, e.Max-1) / per * per; first <= e.Max; first += per {
 			size, modified, err := tree.Stat(string(appendFileName(name, t.name, e.ID, first)))

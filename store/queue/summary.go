@@ -158,7 +158,8 @@ func (t *Topic) summarize() (list []queueSummary, unlisted []int32, err error) {
 	for _, q := range queues {
 		e := q.summarize()
 		if e.Max > 0 && e.Last.Size <= 0 {
-			if e.Last, err = q.lastListed(e); err != nil {
+			e.Last, err = q.lastListed(e)
+			if err != nil {
 				return nil, nil, q.wrap(err)
 			}
 		}
@@ -196,7 +197,8 @@ func (q *Queue) summarize() queueSummary {
 	case q.wipe || q.written < e.Min:
 		return queueSummary{}
 	case q.written < e.Max:
-		e.Max, e.Last = q.written, Unit{}
+		e.Max = q.written
+		e.Last = Unit{}
 		if q.written > q.memBase {
 			e.Last = readUnit(q.memoryLocked(q.written - 1))
 		}
@@ -221,7 +223,8 @@ func (s *Set) restoreSummary(file SummaryFile, folders []fs.DirEntry) (changed [
 		err = errSummaryStale
 	}
 	if err != nil {
-		s.summary.stale, s.summary.wrong = true, file.Synced > 0
+		s.summary.stale = true
+		s.summary.wrong = file.Synced > 0
 		if !errors.Is(err, fs.ErrNotExist) {
 			s.log.Info("the summary of the consume queues is ignored", zap.String("path", file.Path), zap.Error(err))
 		}
@@ -289,7 +292,8 @@ func (s *Set) findLosses(topics []topicSummary, exact bool, cutAt int64) error {
 			}
 			q.sums = blockSums{}
 			q.setBounds(e.Min, e.Max)
-			q.last, q.odd = e.Last, true
+			q.last = e.Last
+			q.odd = true
 			lost = append(lost, q)
 			if e.Min == e.Max {
 				if err := s.Preset(t.name, e.ID, e.Max, e.Last); err != nil {
@@ -310,7 +314,8 @@ func (s *Set) findLosses(topics []topicSummary, exact bool, cutAt int64) error {
 // adopt takes over the checksums of a loaded queue, and reports whether its files hold what is listed.
 // After a crash it also cuts the queue back, because the checksums show if damage misleads that cut.
 func (q *Queue) adopt(e queueSummary, exact bool, cutAt int64) bool {
-	last, err := q.last, error(nil)
+	last := q.last
+	err := error(nil)
 	if !exact && q.Max() > e.Max {
 		last, err = q.unitOnDisk(e.Max - 1)
 	}
@@ -318,6 +323,8 @@ func (q *Queue) adopt(e queueSummary, exact bool, cutAt int64) bool {
 		return false
 	}
 	q.Cut(e.Max)
-	q.last, q.sums, q.firstPhy = e.Last, e.sums, min(q.firstPhy, e.FirstPhy)
+	q.last = e.Last
+	q.sums = e.sums
+	q.firstPhy = min(q.firstPhy, e.FirstPhy)
 	return exact || q.truncate(cutAt) == nil
 }

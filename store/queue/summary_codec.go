@@ -55,7 +55,8 @@ func (e queueSummary) valid() bool {
 
 // encode leaves out topics without queues, unless the summary is partial.
 func (s summary) encode() []byte {
-	be, magic := binary.BigEndian, summaryMagic
+	be := binary.BigEndian
+	magic := summaryMagic
 	if s.partial {
 		magic = partialSummaryMagic
 	}
@@ -89,11 +90,13 @@ func decodeSummary(b []byte) (s summary, err error) {
 		return summary{}, errSummaryDamaged
 	}
 	magic := string(b[:len(summaryMagic)])
-	s.token, b = [32]byte(b[len(summaryMagic):]), b[summaryHeaderSize:end]
+	s.token = [32]byte(b[len(summaryMagic):])
+	b = b[summaryHeaderSize:end]
 	s.partial = magic == partialSummaryMagic
 	hasSums := magic == summaryMagic || s.partial
 	if hasSums && len(b) >= 8 {
-		s.synced, b = int64(binary.BigEndian.Uint64(b)), b[8:]
+		s.synced = int64(binary.BigEndian.Uint64(b))
+		b = b[8:]
 	} else if magic != oldSummaryMagic {
 		return summary{}, errSummaryDamaged
 	}
@@ -103,17 +106,20 @@ func decodeSummary(b []byte) (s summary, err error) {
 		if !ok || len(s.topics) > 0 && t.name <= s.topics[len(s.topics)-1].name {
 			return summary{}, errSummaryDamaged
 		}
-		s.topics, b = append(s.topics, t), rest
+		s.topics = append(s.topics, t)
+		b = rest
 	}
 	return s, nil
 }
 
 func decodeTopic(b []byte, hasSums bool) (t topicSummary, rest []byte, ok bool) {
-	be, nameEnd := binary.BigEndian, 1+int(b[0])
+	be := binary.BigEndian
+	nameEnd := 1 + int(b[0])
 	if len(b) < nameEnd+topicFieldsSize {
 		return t, nil, false
 	}
-	t.name, t.stamp = string(b[1:nameEnd]), be.Uint64(b[nameEnd:])
+	t.name = string(b[1:nameEnd])
+	t.stamp = be.Uint64(b[nameEnd:])
 	count := int64(be.Uint32(b[nameEnd+8:]))
 	b = b[nameEnd+topicFieldsSize:]
 	if !validName(t.name) || count*queueSummarySize > int64(len(b)) {
@@ -134,20 +140,25 @@ func decodeQueue(b []byte, hasSums bool) (e queueSummary, rest []byte, ok bool) 
 	if len(b) < queueSummarySize || hasSums && len(b) < queueSummarySize+sumsFieldsSize {
 		return e, nil, false
 	}
-	e.ID, e.Min, e.Max = int32(be.Uint32(b)), int64(be.Uint64(b[4:])), int64(be.Uint64(b[12:]))
-	e.FirstPhy, e.Last = int64(be.Uint64(b[20:])), readUnit(b[28:])
+	e.ID = int32(be.Uint32(b))
+	e.Min = int64(be.Uint64(b[4:]))
+	e.Max = int64(be.Uint64(b[12:]))
+	e.FirstPhy = int64(be.Uint64(b[20:]))
+	e.Last = readUnit(b[28:])
 	b = b[queueSummarySize:]
 	if !hasSums {
 		return e, b, e.valid()
 	}
-	first, count := int64(be.Uint64(b)), int64(be.Uint32(b[8:]))
+	first := int64(be.Uint64(b))
+	count := int64(be.Uint32(b[8:]))
 	b = b[sumsFieldsSize:]
 	if first < 0 || first > e.Max || count*crc32.Size > int64(len(b)) {
 		return e, nil, false
 	}
 	e.sums = blockSums{first, make([]uint32, count)}
 	for i := range e.sums.sums {
-		e.sums.sums[i], b = be.Uint32(b), b[crc32.Size:]
+		e.sums.sums[i] = be.Uint32(b)
+		b = b[crc32.Size:]
 	}
 	return e, b, e.valid()
 }

@@ -34,7 +34,10 @@ type summaryParts struct {
 }
 
 // forgetWhole makes the next save write the first part.
-func (p *summaryParts) forgetWhole() { p.budget, p.recent = 0, nil }
+func (p *summaryParts) forgetWhole() {
+	p.budget = 0
+	p.recent = nil
+}
 
 // changeList holds the topics whose entries or files may differ from the summary. Set.dirtyMu guards it.
 type changeList struct {
@@ -96,7 +99,8 @@ func (s *Set) writeChanged(changed map[string]struct{}) error {
 			return err
 		}
 		data := summary{token: p.whole, synced: s.summary.synced, topics: topics, partial: true}.encode()
-		if p.budget -= len(data); p.budget > 0 {
+		p.budget -= len(data)
+		if p.budget > 0 {
 			if err := s.fs.WriteFileAtomic(s.summary.path+recentSuffix, data); err != nil {
 				return err
 			}
@@ -113,7 +117,8 @@ func (s *Set) writeChanged(changed map[string]struct{}) error {
 // writeWhole writes the first part. It removes the second durably, because a later first part may have the
 // hash of an earlier one.
 func (s *Set) writeWhole(path string, list summary) error {
-	p, data := &s.summary.parts, list.encode()
+	p := &s.summary.parts
+	data := list.encode()
 	p.forgetWhole()
 	if err := s.fs.WriteFileAtomic(path, data); err != nil {
 		return err
@@ -126,7 +131,9 @@ func (s *Set) writeWhole(path string, list summary) error {
 	if p.splitFrom == 0 || len(data) < p.splitFrom {
 		return s.dropWritten()
 	}
-	p.whole, p.budget, p.recent = sha256.Sum256(data), len(data), map[string]struct{}{}
+	p.whole = sha256.Sum256(data)
+	p.budget = len(data)
+	p.recent = map[string]struct{}{}
 	return s.restartWritten(p.whole)
 }
 

@@ -42,7 +42,8 @@ func (s *Set) readWritten(lastPart [32]byte) {
 	if err != nil || list.token != lastPart {
 		return
 	}
-	w.token, w.topics = lastPart, map[string]struct{}{}
+	w.token = lastPart
+	w.topics = map[string]struct{}{}
 	for _, t := range list.topics {
 		w.topics[t.name] = struct{}{}
 	}
@@ -51,7 +52,8 @@ func (s *Set) readWritten(lastPart [32]byte) {
 // restartWritten begins an empty list for the part of the summary that has just been written.
 func (s *Set) restartWritten(lastPart [32]byte) error {
 	w := &s.summary.written
-	w.token, w.topics = lastPart, map[string]struct{}{}
+	w.token = lastPart
+	w.topics = map[string]struct{}{}
 	return s.saveWritten()
 }
 

@@ -24,7 +24,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // blockOf returns the number of the block that holds an offset, and its units [first, end).
 func (s *Set) blockOf(offset int64) (number, first, end int64) {
 	per := s.perFile()
-	file, within := offset/per, offset%per/blockUnits
+	file := offset / per
+	within := offset % per / blockUnits
 	first = file*per + within*blockUnits
 	return file*((per+blockUnits-1)/blockUnits) + within, first, min(first+blockUnits, (file+1)*per)
 }
@@ -61,7 +62,8 @@ func (b *blockSums) set(block int64, sum uint32) {
 // dropBelow forgets the blocks before one.
 func (b *blockSums) dropBelow(block int64) {
 	n := min(max(block-b.first, 0), int64(len(b.sums)))
-	b.first, b.sums = b.first+n, slices.Delete(b.sums, 0, int(n))
+	b.first = b.first + n
+	b.sums = slices.Delete(b.sums, 0, int(n))
 }
 
 // addSumsLocked extends the checksums by units that were written at the end of the files.
@@ -74,7 +76,8 @@ func (q *Queue) addSumsLocked(offset int64, units []byte) {
 		} else if sum := q.sums.get(block); sum != noSum {
 			q.sums.set(block, crc32.Update(sum, castagnoli, units[:n]))
 		}
-		offset, units = end, units[n:]
+		offset = end
+		units = units[n:]
 	}
 }
 

@@ -26,7 +26,9 @@ func (s *Set) sync() error {
 			return err
 		}
 	}
-	s.touched, s.changed = map[*Queue]struct{}{}, map[string]struct{}{} // Maps do not shrink.
+	// Maps do not shrink.
+	s.touched = map[*Queue]struct{}{}
+	s.changed = map[string]struct{}{}
 	for _, q := range queues {
 		if !q.markSynced() {
 			s.touched[q] = struct{}{}
@@ -78,7 +80,8 @@ func syncFailed(err error) error {
 // syncFiles syncs the files that were written since the last sync.
 func (q *Queue) syncFiles() error {
 	q.mu.Lock()
-	from, to := q.synced, q.written
+	from := q.synced
+	to := q.written
 	q.mu.Unlock()
 	per := q.set.perFile()
 	for first := from / per * per; first < to; first += per {
@@ -101,7 +104,8 @@ func (q *Queue) syncFiles() error {
 func (q *Queue) markSynced() (idle bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.synced, q.newFile = q.written, false
+	q.synced = q.written
+	q.newFile = false
 	if q.dirty || q.written != q.max.Load() {
 		return false
 	}

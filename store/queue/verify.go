@@ -61,7 +61,10 @@ func (q *Queue) storedBlock(offset int64) (b storedBlock) {
 	b.number, b.first, b.end = q.set.blockOf(offset)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	b.end, b.low, b.sum, b.life = min(b.end, q.written), max(b.first, q.min.Load()), q.sums.get(b.number), q.life
+	b.end = min(b.end, q.written)
+	b.low = max(b.first, q.min.Load())
+	b.sum = q.sums.get(b.number)
+	b.life = q.life
 	return b
 }
 
@@ -82,7 +85,8 @@ func (q *Queue) readFile(offset int64, dst []Unit, cached bool) (int, error) {
 	}
 	buf := blockBuffers.Get().(*[blockUnits * UnitSize]byte)
 	defer blockBuffers.Put(buf)
-	data, at := buf[:(b.end-b.first)*UnitSize], (offset-b.first)*UnitSize
+	data := buf[:(b.end-b.first)*UnitSize]
+	at := (offset - b.first) * UnitSize
 	lost, err := q.readBlock(b.first, data, cached)
 	switch mender := q.set.mender; {
 	case err != nil:
@@ -110,7 +114,8 @@ func (q *Queue) readFile(offset int64, dst []Unit, cached bool) (int, error) {
 // readBlock fills data from the unit first on. If the file has lost bytes, lost says why, and they
 // read as zeros. Any other failure is err.
 func (q *Queue) readBlock(first int64, data []byte, cached bool) (lost, err error) {
-	per, n := q.set.perFile(), 0
+	per := q.set.perFile()
+	n := 0
 	r, err := q.openReader(first / per * per)
 	if err == nil {
 		defer q.release(r)
@@ -143,7 +148,8 @@ func (q *Queue) mend(offset int64, buf []byte) ([]byte, error) {
 	if _, err := q.readBlock(b.first, data, false); err != nil || b.matches(data) { // Another reader was first.
 		return data, err
 	}
-	found, live := slices.Clone(data), data[(b.low-b.first)*UnitSize:]
+	found := slices.Clone(data)
+	live := data[(b.low-b.first)*UnitSize:]
 	block := &Block{First: b.low, Units: make([]Unit, b.end-b.low)}
 	for i := range block.Units {
 		block.Units[i] = readUnit(live[i*UnitSize:])
@@ -175,9 +181,11 @@ func (q *Queue) mend(offset int64, buf []byte) ([]byte, error) {
 func (q *Queue) neighbours(b storedBlock, before bool, yield func(int64, Unit) bool) {
 	buf := make([]byte, blockUnits*UnitSize)
 	for {
-		offset, step := b.end, int64(1)
+		offset := b.end
+		step := int64(1)
 		if before {
-			offset, step = b.low-1, -1
+			offset = b.low - 1
+			step = -1
 		}
 		if b = q.storedBlock(max(offset, 0)); offset < b.low || offset >= b.end {
 			return

@@ -25,7 +25,8 @@ func (q *Queue) IsView() bool { return q.source != nil }
 // SetViews makes Get and GetOrCreate return what view does for the topics with a prefix, unless
 // that is nil. Call it before the set is used.
 func (s *Set) SetViews(prefix string, view func(topic string) *Queue) {
-	s.viewPrefix, s.view = prefix, view
+	s.viewPrefix = prefix
+	s.view = view
 }
 
 // viewOf returns the view of a queue, or nil.

@@ -18,7 +18,8 @@ func (db *DB) Digest() func() (uint64, error) {
 	if db.pending != nil {
 		return nil
 	}
-	if db.pending = db.tables.cut(db.spare); db.pending != nil {
+	db.pending = db.tables.cut(db.spare)
+	if db.pending != nil {
 		db.spare = nil
 	}
 	return db.sumRows

@@ -42,7 +42,8 @@ func (t *Tables) javaOffsetFile(name string, more []QueueOffset) any {
 		_, group, _ := splitOffsetKey(key)
 		if offset, ok := queues[0]; ok && rocketmq.IsLMQ(group) {
 			w.LmqOffsetTable[key] = offset
-			if delete(queues, 0); len(queues) == 0 {
+			delete(queues, 0)
+			if len(queues) == 0 {
 				delete(w.OffsetTable, key)
 			}
 		}

@@ -26,7 +26,8 @@ func (o *Outcome[T]) Done(result *T, err error) {
 	if o.done {
 		panic("brokertest: an operation has completed twice")
 	}
-	o.done, o.err = true, err
+	o.done = true
+	o.err = err
 	if result != nil {
 		o.result = *result
 	}

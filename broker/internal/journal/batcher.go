@@ -132,7 +132,8 @@ func (b *Batcher) Flush() {
 	defer b.Mu.Unlock()
 	for b.open != nil && !b.flushing {
 		sealed := b.open
-		b.open, b.flushing = nil, true
+		b.open = nil
+		b.flushing = true
 		b.unflushed.Store(false)
 		if b.Buffer != nil {
 			b.Buffer.SealLocked()

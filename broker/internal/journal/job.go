@@ -79,7 +79,8 @@ func (t *Term) Run(ctx context.Context, job Job) error {
 		case err != nil:
 			job.Trouble.Store(new(err))
 			if start.Sub(reportedAt) >= reportInterval {
-				reported, reportedAt = true, start
+				reported = true
+				reportedAt = start
 				job.Log(job.Failure, zap.Error(err))
 			}
 		case job.Trouble.Swap(nil) != nil && reported:

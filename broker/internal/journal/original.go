@@ -64,7 +64,9 @@ type unreadable struct {
 // ReportDamage names the log for the failures of jobs. replicated reports whether the broker
 // has replicas, from which a record could be repaired. Call it before the first term starts.
 func (j *Journal) ReportDamage(log *zap.Logger, replicated func() bool) {
-	j.damage.log, j.damage.replicated, j.damage.records = log, replicated, map[int64]*unreadable{}
+	j.damage.log = log
+	j.damage.replicated = replicated
+	j.damage.records = map[int64]*unreadable{}
 }
 
 // OnGiveUp names a function that is told of each record that is given up. It must not block or read
@@ -169,7 +171,9 @@ func (d *damage) giveUp(phy, segment int64, now time.Time, wait time.Duration, c
 	r.last = now
 	follows := segment == d.lastSegment && now.Sub(d.lastLost) < overdueRepairWait
 	if !r.lost && (now.Sub(r.first) >= wait || follows) {
-		r.lost, d.lastSegment, d.lastLost = true, segment, now
+		r.lost = true
+		d.lastSegment = segment
+		d.lastLost = now
 		d.removals.Record("damaged message", removal.Damage,
 			"a message is given up, because its record is damaged and was not repaired; check the disk",
 			event.MessageGivenUp.Field(),

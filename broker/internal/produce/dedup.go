@@ -34,11 +34,13 @@ func (p *pendingSend) doneDeduplicated(topic string, originals []*dedup.Original
 		if o != nil {
 			p.drafts[i].StoreHost = o.StoreHost
 		} else {
-			appended, storedMs = append(appended, p.drafts[i]), p.entries[i].StoreTimestamp
+			appended = append(appended, p.drafts[i])
+			storedMs = p.entries[i].StoreTimestamp
 		}
 	}
 	if o := originals[0]; o != nil {
-		p.result.QueueID, p.result.RecallHandle = o.QueueID, ""
+		p.result.QueueID = o.QueueID
+		p.result.RecallHandle = ""
 		if o.DueMs != 0 {
 			p.setRecallHandle(topic, o.DueMs)
 		}

@@ -13,7 +13,8 @@ func (s *Service) divert(p *pendingSend, call *brokerapi.Call, d *message.Draft,
 	// A message that is due cannot be refused any more, so an outbox is bounded by refusing what
 	// may enter it.
 	if props.delayLevel > 0 || props.held() && s.deps.InTransit(d.Topic) {
-		bytes, delay := len(d.Body)+len(props.text), s.deps.Store.DelayOf(props.delayLevel)
+		bytes := len(d.Body) + len(props.text)
+		delay := s.deps.Store.DelayOf(props.delayLevel)
 		if err := s.deps.AdmitWaiting(call.Owner(), bytes, delay, message.IsRetryTopic(d.Topic)); err != nil {
 			return err
 		}
@@ -39,6 +40,7 @@ func (s *Service) divertToDelayLevel(added []byte, d *message.Draft, level int) 
 // redirect moves a draft to a system queue and appends its real destination to the properties.
 func redirect(added []byte, d *message.Draft, topic string, queueID int32) []byte {
 	added = rocketmq.AppendDestination(added, d.Topic, d.QueueID)
-	d.Topic, d.QueueID = topic, queueID
+	d.Topic = topic
+	d.QueueID = queueID
 	return added
 }

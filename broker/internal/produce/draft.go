@@ -68,7 +68,8 @@ func (s *Service) draftSingle(
 		return err
 	}
 
-	d.Properties, d.MoreProperties = props.text, p.props
+	d.Properties = props.text
+	d.MoreProperties = p.props
 	if n := len(props.text); n == 0 || props.text[n-1] == message.PropSeparator {
 		d.MoreProperties = p.props[1:]
 	}
@@ -136,7 +137,9 @@ func (s *Service) draftBatch(
 			p.kind = stats.FIFO
 		}
 		d := &drafts[i]
-		d.Flag, d.Body, d.Properties = item.Flag, item.Body, props.text
+		d.Flag = item.Flag
+		d.Body = item.Body
+		d.Properties = props.text
 	}
 	return nil
 }

@@ -14,7 +14,8 @@ import (
 // Sends are counted for their owners only while the queue is half full, which spares all others a
 // lock. Those that are not counted are taken for the caller's.
 func (s *Service) queueFull(owner limits.Owner) bool {
-	limit, waiting := int64(s.deps.Config().SendThreadPoolQueueCapacity), int64(s.deps.Store.Waiting())
+	limit := int64(s.deps.Config().SendThreadPoolQueueCapacity)
+	waiting := int64(s.deps.Store.Waiting())
 	if waiting < limit {
 		return false
 	}
@@ -24,7 +25,8 @@ func (s *Service) queueFull(owner limits.Owner) bool {
 
 // countQueued adds p to its owner's part of the queue until p is released.
 func (s *Service) countQueued(p *pendingSend) {
-	if p.queued = 2*s.deps.Store.Waiting() >= int(s.deps.Config().SendThreadPoolQueueCapacity); p.queued {
+	p.queued = 2*s.deps.Store.Waiting() >= int(s.deps.Config().SendThreadPoolQueueCapacity)
+	if p.queued {
 		s.queued.Add(p.owner, 1)
 	}
 }
@@ -56,7 +58,8 @@ func (s *Service) addressReplies(call *brokerapi.Call, topic string, props *clie
 	}
 	address := rocketmq.ParseReplyAddress(string(props.replyTo))
 	if call.User != "" && address.Owner == "" && !rocketmq.IsGroupTopic(topic) {
-		address.Owner, address.Topic = call.Owner().Key(), topic
+		address.Owner = call.Owner().Key()
+		address.Topic = topic
 		props.text = rocketmq.WithReplyAddress(props.text, address.String())
 	}
 }

@@ -68,7 +68,8 @@ func (s *Service) allocatePending() any {
 
 func (s *Service) newPending(owner limits.Owner, queueID int32) *pendingSend {
 	p := s.pool.Get().(*pendingSend)
-	p.owner, p.result.QueueID = owner, queueID
+	p.owner = owner
+	p.result.QueueID = queueID
 	return p
 }
 
@@ -165,13 +166,24 @@ func (p *pendingSend) release() {
 	if p.unapplied != nil {
 		p.unapplied.Add(p.owner, -1)
 	}
-	p.reply, p.queued, p.unapplied, p.deadline = false, false, nil, time.Time{}
-	p.asked.Props, p.deadOf, p.deadFrom = nil, "", ""
+	p.reply = false
+	p.queued = false
+	p.unapplied = nil
+	p.deadline = time.Time{}
+	p.asked.Props = nil
+	p.deadOf = ""
+	p.deadFrom = ""
 	clear(p.drafts)
 	clear(p.entries)
-	p.drafts, p.entries = p.drafts[:0], p.entries[:0]
-	p.props, p.ids, p.uniqueKey = p.props[:0], p.ids[:0], p.uniqueKey[:0]
-	p.done, p.result, p.kind, p.outcome = nil, brokerapi.SendResult{}, stats.Normal, nil
+	p.drafts = p.drafts[:0]
+	p.entries = p.entries[:0]
+	p.props = p.props[:0]
+	p.ids = p.ids[:0]
+	p.uniqueKey = p.uniqueKey[:0]
+	p.done = nil
+	p.result = brokerapi.SendResult{}
+	p.kind = stats.Normal
+	p.outcome = nil
 	if cap(p.drafts) <= maxPooledDrafts && cap(p.props) <= maxPooledPropBytes {
 		p.service.pool.Put(p)
 	}

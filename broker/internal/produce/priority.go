@@ -18,6 +18,7 @@ func applyPriority(p *pendingSend, d *message.Draft, props *clientProps, topic *
 		props.text = props.text.Without(nil, func(name []byte) bool { return string(name) == rocketmq.PropPriority })
 	default:
 		d.QueueID = max(0, min(int32(priority), topic.WriteQueueNums-1))
-		p.result.QueueID, p.kind = d.QueueID, stats.Priority
+		p.result.QueueID = d.QueueID
+		p.kind = stats.Priority
 	}
 }

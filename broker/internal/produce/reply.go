@@ -26,7 +26,8 @@ func (s *Service) Reply(
 ) error {
 	term := s.deps.Journal.Accepting()
 	address, addressed := replyAddress(&call, req.Properties)
-	clientID, requester := address.ClientID, s.deps.Sessions.Producer(address.ClientID, address.Owner)
+	clientID := address.ClientID
+	requester := s.deps.Sessions.Producer(address.ClientID, address.Owner)
 	if term == nil && requester == nil {
 		return brokerapi.ErrNotMaster
 	}
@@ -84,7 +85,8 @@ func (s *Service) storeReply(term *journal.Term, p *pendingSend, reply *pendingR
 	finish := func(stored bool) {
 		if stored {
 			p.fillResult()
-			reply.result.MsgID, reply.result.QueueOffset = strings.Clone(p.result.MsgID), p.result.QueueOffset
+			reply.result.MsgID = strings.Clone(p.result.MsgID)
+			reply.result.QueueOffset = p.result.QueueOffset
 		}
 		p.release()
 		reply.stepDone()
@@ -102,7 +104,8 @@ func (s *Service) storeReply(term *journal.Term, p *pendingSend, reply *pendingR
 func (s *Service) replyEvent(
 	call *brokerapi.Call, req *brokerapi.SendRequest, queueID int32, clientID string,
 ) brokerapi.Event {
-	cfg, now := s.deps.Config(), s.deps.Clock.NowMs()
+	cfg := s.deps.Config()
+	now := s.deps.Clock.NowMs()
 	props := rocketmq.Send.Props(make([]byte, 0, len(req.Properties)+96),
 		rocketmq.WithReplyAddress(req.Properties, clientID))
 	props = message.AppendProp(props, message.PropMsgRegion, cfg.RegionId)

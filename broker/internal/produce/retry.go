@@ -46,14 +46,17 @@ func (s *Service) deadLetterIfExhausted(
 	if err != nil {
 		return fmt.Errorf("create the dead letter topic: %w", err)
 	}
-	d.Topic, d.QueueID = dlq.TopicName, 0
+	d.Topic = dlq.TopicName
+	d.QueueID = 0
 	origin := props.text.Lookup(message.PropRetryTopic)
-	p.deadOf, p.deadFrom = group.GroupName, string(origin)
+	p.deadOf = group.GroupName
+	p.deadFrom = string(origin)
 
 	text := rocketmq.DeadLetter.Props(nil, props.text)
 	text = message.AppendProp(text, message.PropDelay, "-1")
 	text = message.AppendProp(text, message.PropDLQOriginTopic, origin)
 	text = message.AppendProp(text, message.PropDLQOriginID, props.uniqueKey)
-	props.text, props.delayLevel = text, 0
+	props.text = text
+	props.delayLevel = 0
 	return nil
 }

@@ -44,7 +44,8 @@ func (s *Service) Send(
 		err = s.draftSingle(p, &call, req, topic)
 	}
 	if err == nil {
-		p.done, p.deadline = done, req.Deadline
+		p.done = done
+		p.deadline = req.Deadline
 		s.countQueued(p)
 		err = p.appendSend(term, topic, call.MayBlock)
 	}

@@ -63,7 +63,8 @@ func (s *Service) SendBack(
 	}
 
 	d := rocketmq.Retry.Draft(&v, s.deps.Journal.StoreHost(), nil)
-	d.Topic, d.Properties = topic.TopicName, appendRetryProps(d.Properties, &v, dead)
+	d.Topic = topic.TopicName
+	d.Properties = appendRetryProps(d.Properties, &v, dead)
 	d.ReconsumeTimes++
 	// The count of attempts was supplied by a client and may be negative.
 	level := cmp.Or(int(req.DelayLevel), max(1, firstRetryLevel+int(v.ReconsumeTimes())))
@@ -108,9 +109,11 @@ func (s *Service) readOriginal(req *brokerapi.SendBackRequest, mayBlock bool, v 
 
 // retryTopic returns a group's retry or dead-letter topic, creating it if needed.
 func (s *Service) retryTopic(group *body.SubscriptionGroupConfig, dead, mayBlock bool) (*body.TopicConfig, error) {
-	name, queues := message.RetryPrefix+group.GroupName, group.RetryQueueNums
+	name := message.RetryPrefix + group.GroupName
+	queues := group.RetryQueueNums
 	if dead {
-		name, queues = message.DLQPrefix+group.GroupName, 1
+		name = message.DLQPrefix + group.GroupName
+		queues = 1
 	}
 	topic, err := s.deps.Meta.EnsureTopic(name, queues, mayBlock)
 	if err == nil && (topic.Perm&rocketmq.PermWrite == 0 || topic.WriteQueueNums <= 0) {
@@ -166,7 +169,8 @@ func originalTopic(v *message.View) string {
 
 // appendRetryProps appends the properties that a copy gets in the retry or dead-letter topic.
 func appendRetryProps(text []byte, v *message.View, dead bool) []byte {
-	old, origin := v.Properties(), originalTopic(v)
+	old := v.Properties()
+	origin := originalTopic(v)
 	firstID := cmp.Or(string(old.Lookup(message.PropOriginMessageID)), offsetID(v))
 	text = message.AppendProp(text, message.PropRetryTopic, origin)
 	text = message.AppendProp(text, message.PropOriginMessageID, firstID)

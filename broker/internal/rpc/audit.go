@@ -31,13 +31,15 @@ func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error
 		g.Refresh()
 	}
 	describe := descriptions[row.code]
-	client, user := g.clientAddr(r), g.userOf(r, &caller)
+	client := g.clientAddr(r)
+	user := g.userOf(r, &caller)
 	base := adminext.Event{User: user, Address: client.String(), Replica: g.Addr(), Request: row.code.String()}
 	var entries []*history.Entry
 	var subjects []history.Subject
 	var err error
 	if describe == nil {
-		subjects, err = row.permission.resources(r), row.serve(r)
+		subjects = row.permission.resources(r)
+		err = row.serve(r)
 	} else {
 		subjects = describe(&g.Subjects, r)
 		entries, err = g.History.Observe(base, subjects, func() error { return row.serve(r) })
@@ -112,7 +114,8 @@ func (x *HistoryHandlers) Get(r *remoting.Request) error {
 	}
 	gets := func(res auth.Resource) bool { return g.Access.Allows(&caller, res, auth.Get) }
 	cluster := auth.Cluster(g.Config().BrokerClusterName)
-	all, users := gets(cluster), g.Access.IsLocalOperator(&caller) || caller.AllowsSigned(cluster, auth.Get)
+	all := gets(cluster)
+	users := g.Access.IsLocalOperator(&caller) || caller.AllowsSigned(cluster, auth.Get)
 	h := g.History.Read(q, func(e *adminext.Event, restricted bool) bool {
 		switch kind, name, _ := strings.Cut(e.Subject, ":"); {
 		case kind+":" == adminext.UserSubject && !restricted:

@@ -66,7 +66,8 @@ func (x *BacklogHandlers) OwnTopics(r *remoting.Request) error {
 	if err != nil {
 		return err
 	}
-	access, names := x.Guard.Access, []string{}
+	access := x.Guard.Access
+	names := []string{}
 	all := access.Allows(&caller, auth.Cluster(x.Guard.Config().BrokerClusterName), auth.Get|auth.List)
 	wanted, withUsage := r.Ext(usage.Field)
 	for _, topic := range x.Backlog.Inspect.Tables.Topics() {

@@ -34,7 +34,8 @@ func (x *DefinitionHandlers) Exchange(r *remoting.Request) error {
 
 // Report serves GET_RECONCILIATION. Every tool needs the list of groups, but conflicts name other users' topics.
 func (x *DefinitionHandlers) Report(r *remoting.Request) error {
-	report, g := x.Reconciler.Report(), x.Guard
+	report := x.Reconciler.Report()
+	g := x.Guard
 	if caller, _ := g.Authenticate(r); !g.Access.Allows(&caller, auth.Cluster(g.Config().BrokerClusterName), auth.Get) {
 		report.Conflicts = nil
 	}

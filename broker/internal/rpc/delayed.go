@@ -27,7 +27,8 @@ func (d *delayedReplies) add(delay time.Duration, conn *remoting.Conn, put func(
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.slots == nil {
-		d.start, d.slots = time.Now(), map[time.Duration][]delayedReply{}
+		d.start = time.Now()
+		d.slots = map[time.Duration][]delayedReply{}
 	}
 	now := time.Since(d.start)
 	end := (now + delay + replySlot).Truncate(replySlot)

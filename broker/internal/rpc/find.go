@@ -39,7 +39,8 @@ func (x *FindHandlers) Find(r *remoting.Request) error {
 
 // CountDeadLetters serves GET_DEAD_LETTERS.
 func (x *FindHandlers) CountDeadLetters(r *remoting.Request) error {
-	rights, group := x.Rights(r), string(r.Body)
+	rights := x.Rights(r)
+	group := string(r.Body)
 	visible := func(group string) bool { return rights.Group(group) || rights.Topic(message.DLQPrefix+group, false) }
 	switch {
 	case group == "":

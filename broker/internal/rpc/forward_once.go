@@ -59,7 +59,8 @@ type hop struct {
 
 // AppendFields implements header.Appender.
 func (h hop) AppendFields(w *header.Writer) {
-	marked, consumer := false, h.consumer
+	marked := false
+	consumer := h.consumer
 	h.request.EachExt(func(key, value []byte) bool {
 		switch string(key) {
 		case detourField, rocketmq.EpochField, rocketmq.DeadlineField: // They concern the previous hop.
@@ -89,7 +90,9 @@ func (h hop) AppendFields(w *header.Writer) {
 // forwardOnce sends one copy of a request and passes the answer on. It returns an error only when
 // that copy is settled, which can be after ctx was cancelled, but not after its deadline.
 func (f *Forwarder) forwardOnce(ctx context.Context, addr string, r *remoting.Request, h hop) error {
-	h.request, h.client, h.consumer = r, r.Conn.RemoteAddr(), f.Adapter.Sessions.Name(SessionOf(r.Conn))
+	h.request = r
+	h.client = r.Conn.RemoteAddr()
+	h.consumer = f.Adapter.Sessions.Name(SessionOf(r.Conn))
 	limited := ctx
 	if remaining, ok := r.Remaining(); ok { // The previous hop relies on its own deadline.
 		var cancel context.CancelFunc

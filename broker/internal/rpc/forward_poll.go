@@ -30,7 +30,8 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		if _, forwarded := r.Ext(rocketmq.HopField); forwarded || remaining <= 0 {
 			return f.forward(r, serve, forwardTimeout)
 		}
-		owner, running := f.Adapter.ownerOf(r), &f.Adapter.ForwardedPolls
+		owner := f.Adapter.ownerOf(r)
+		running := &f.Adapter.ForwardedPolls
 		if !running.Take(owner, 1) {
 			return code.New(code.PollingFull, "this replica already forwards %d long polls", maxForwardedPolls)
 		}
@@ -58,7 +59,8 @@ type forwardedPoll struct {
 // run polls the master until it has something. If this replica becomes master, the poll ends empty
 // and the client asks again.
 func (p *forwardedPoll) run() {
-	f, answered := p.forwarder, time.Now()
+	f := p.forwarder
+	answered := time.Now()
 	for p.ticket.Conn.Alive() && !f.isMaster() {
 		asked := time.Now()
 		reply, err := p.ask(f.HA.Role(), minLifetime+asked.Sub(answered))
@@ -98,7 +100,8 @@ func (p *forwardedPoll) ask(role *ha.Role, lifetime time.Duration) (*remoting.Re
 	p.fields[rocketmq.PollSliceField] = strconv.FormatInt(slice.Milliseconds(), 10)
 	ctx, cancel := context.WithTimeout(role.Context(), slice+forwardTimeout)
 	defer cancel()
-	f, h := p.forwarder, hop{request: p.fields, client: p.ticket.Conn.RemoteAddr(), epoch: role.Epoch}
+	f := p.forwarder
+	h := hop{request: p.fields, client: p.ticket.Conn.RemoteAddr(), epoch: role.Epoch}
 	h.consumer = f.Adapter.Sessions.Name(SessionOf(p.ticket.Conn))
 	conn, err := f.Client.Conn(ctx, role.MasterAddr)
 	if err == nil {

@@ -56,7 +56,8 @@ func (x *GroupHandlers) Get(r *remoting.Request, h *header.GetSubscriptionGroupC
 
 // List serves GET_ALL_SUBSCRIPTIONGROUP_CONFIG.
 func (x *GroupHandlers) List(r *remoting.Request, h *header.GetAllSubscriptionGroupRequest) error {
-	table, all := x.Tables.GroupTable(), x.Tables.Groups()
+	table := x.Tables.GroupTable()
+	all := x.Tables.Groups()
 	visible := x.Visible(r)
 	all = slices.DeleteFunc(all, func(g *body.SubscriptionGroupConfig) bool { return !visible(g.GroupName) })
 	for name := range table.SubscriptionGroupTable {

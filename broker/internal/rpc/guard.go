@@ -107,7 +107,8 @@ func (g *Guard) admit(r *remoting.Request, p *permission) (auth.Caller, error) {
 	case p.check != nil:
 		return caller, p.check(g, r, caller)
 	}
-	watch, cluster := watchOf(r.Conn), g.Config().BrokerClusterName
+	watch := watchOf(r.Conn)
+	cluster := g.Config().BrokerClusterName
 	lasting := p.lasting && watch != nil
 	// A replica or proxy shares its connection among clients, and watches each of them itself.
 	shared := lasting && g.isShared(r)
@@ -219,7 +220,8 @@ var errForeignMessage = errors.New("the client has no permission for the topic o
 // checkEvent keeps the events that contain a message from other tenants. Any user can join any
 // producer group, and take any client id.
 func checkEvent(c *remoting.Conn, e *brokerapi.Event) error {
-	w, allowed := watchOf(c), true
+	w := watchOf(c)
+	allowed := true
 	if w == nil {
 		return nil
 	}

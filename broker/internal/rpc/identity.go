@@ -27,7 +27,8 @@ func (g *Guard) identify(r *remoting.Request) (auth.Caller, error) {
 		return caller, nil
 	}
 	// A quota must not lock out the administrator who would remove it.
-	administrator, limit := caller.IsAdmin() && user == caller.Name(), 0
+	administrator := caller.IsAdmin() && user == caller.Name()
+	limit := 0
 	if !administrator {
 		limit = int(g.Quotas.Limit(user, quota.Connections))
 	}

@@ -61,7 +61,8 @@ func (p *litePopReply) Done(result *brokerapi.PopResult, err error) {
 		return
 	}
 	p.meter.Charge(len(result.Messages), popBody(result.Messages).Len())
-	ticket, status := p.immediate, store.Found
+	ticket := p.immediate
+	status := store.Found
 	if result.Held {
 		ticket = p.held
 	}

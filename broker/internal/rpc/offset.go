@@ -75,7 +75,8 @@ func (x *OffsetHandlers) Min(r *remoting.Request, h *header.GetMinOffsetRequest)
 
 // Search serves SEARCH_OFFSET_BY_TIMESTAMP. It needs a lane.
 func (x *OffsetHandlers) Search(r *remoting.Request, h *header.SearchOffsetRequest) (err error) {
-	if h.Topic, err = readTopicOf(h.Topic, h.LiteTopic); err != nil {
+	h.Topic, err = readTopicOf(h.Topic, h.LiteTopic)
+	if err != nil {
 		return err
 	}
 	shift, task := translate(x.Adapter, r, h, h.Topic, h.Lo, x.Static.Search)

@@ -53,7 +53,8 @@ func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) erro
 		if err != nil || joinedMs <= 0 {
 			return code.New(code.InvalidParameter, "%s is %.30q, but must be a time in ms", receipt.JoinedField, text)
 		}
-		req.Member, req.JoinedMs = member, joinedMs
+		req.Member = member
+		req.JoinedMs = joinedMs
 	}
 	reply := &popReply{immediate: r.Park(), held: r.Hold(), ordered: h.Order, meter: meter}
 	if !x.Config().PopResponseReturnActualRetryTopic {
@@ -95,9 +96,11 @@ func (x *PopHandlers) Peek(r *remoting.Request, h *header.PeekMessageRequest) er
 			return
 		}
 		meter.Charge(len(result.Messages), popBody(result.Messages).Len())
-		rc, status := code.Success, store.Found
+		rc := code.Success
+		status := store.Found
 		if len(result.Messages) == 0 {
-			rc, status = code.PullNotFound, store.NoMessageInQueue
+			rc = code.PullNotFound
+			status = store.NoMessageInQueue
 		}
 		ticket.Reply(rc, status.String(), &header.PopMessageResponse{RestNum: result.Backlog}, popBody(result.Messages))
 	})), x.Lanes.Pull)
@@ -176,11 +179,13 @@ func (p *popReply) Done(result *brokerapi.PopResult, err error) {
 	}
 	h.StartOffsetInfo, h.MsgOffsetInfo = offsetInfos(result.Messages)
 	if p.ordered {
-		h.ReviveQid, h.OrderCountInfo = receipt.OrderedQueue, orderCountInfo(result.Messages)
+		h.ReviveQid = receipt.OrderedQueue
+		h.OrderCountInfo = orderCountInfo(result.Messages)
 	}
 	var fields header.Appender = &h
 	if result.JoinedMs != 0 {
-		h.ReviveQid, h.OrderCountInfo = receipt.BroadcastQueue, orderCountInfo(result.Messages)
+		h.ReviveQid = receipt.BroadcastQueue
+		h.OrderCountInfo = orderCountInfo(result.Messages)
 		fields = rocketmq.WithFields(&h, receipt.JoinedField, strconv.FormatInt(result.JoinedMs, 10))
 	}
 	for i := range result.Messages {
@@ -188,7 +193,8 @@ func (p *popReply) Done(result *brokerapi.PopResult, err error) {
 			m.Record = restoreTopic(m, p.topicLen)
 		}
 	}
-	ticket, status := p.immediate, store.Found
+	ticket := p.immediate
+	status := store.Found
 	if result.Held {
 		ticket = p.held
 	}
@@ -206,8 +212,10 @@ func restoreTopic(m *brokerapi.PoppedMessage, topicLen int) []byte {
 		return m.Record
 	}
 	d := rocketmq.PopDelivery.Draft(&v, v.StoreHost(), nil)
-	d.Topic, d.QueueID = string(v.Topic()[len(v.Topic())-topicLen:]), v.QueueID()
-	d.Properties, d.CRC = message.AppendProp(d.Properties, message.PropPopCK, m.Handle.String()), false
+	d.Topic = string(v.Topic()[len(v.Topic())-topicLen:])
+	d.QueueID = v.QueueID()
+	d.Properties = message.AppendProp(d.Properties, message.PropPopCK, m.Handle.String())
+	d.CRC = false
 	if d.Prepare() != nil {
 		return m.Record
 	}
@@ -216,7 +224,8 @@ func restoreTopic(m *brokerapi.PoppedMessage, topicLen int) []byte {
 
 // offsetInfos returns startOffsetInfo and msgOffsetInfo, such as "0 3 120" and "0 3 120,121,125".
 func offsetInfos(messages []brokerapi.PoppedMessage) (string, string) {
-	starts, offsets := make([]byte, 0, 64), make([]byte, 0, 512)
+	starts := make([]byte, 0, 64)
+	offsets := make([]byte, 0, 512)
 	for i := range messages {
 		if h := &messages[i].Handle; h.Offset == h.StartOffset {
 			queue := strconv.Itoa(int(h.QueueID))
@@ -242,7 +251,8 @@ func orderCountInfo(messages []brokerapi.PoppedMessage) string {
 		least = min(least, m.Redeliveries)
 		if i+1 == len(messages) || messages[i+1].Handle.QueueID != m.Handle.QueueID ||
 			messages[i+1].Handle.Source != m.Handle.Source {
-			info, least = appendInfo(info, m.Handle.Source, queue, int64(least)), math.MaxInt32
+			info = appendInfo(info, m.Handle.Source, queue, int64(least))
+			least = math.MaxInt32
 		}
 	}
 	return string(info)

@@ -106,7 +106,8 @@ func (x *PopHandlers) ChangeInvisible(r *remoting.Request, h *header.ChangeInvis
 		GroupQueue: brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
 		Offset:     h.Offset, PopTimeMs: handle.PopTimeMs, HandleMs: handle.InvisibleMs, Member: memberOf(r, handle),
 	}}
-	ticket, reviveQueue := r.Park(), handle.ReviveQueue
+	ticket := r.Park()
+	reviveQueue := handle.ReviveQueue
 	type result = brokerapi.ChangeInvisibleResult
 	done := brokerapi.CompletionFunc[result](func(changed *result, err error) {
 		if err != nil {

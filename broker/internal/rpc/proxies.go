@@ -41,7 +41,8 @@ func (x *ProxyHandlers) Announce(r *remoting.Request) error {
 	if err := decodeBody(r, &p); err != nil {
 		return err
 	}
-	p.IP, p.SeenMs = peerAddr(r).Addr().String(), x.Clock.NowMs()
+	p.IP = peerAddr(r).Addr().String()
+	p.SeenMs = x.Clock.NowMs()
 	key := adminext.Proxy{IP: p.IP, Host: p.Host, Port: p.Port}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -49,7 +50,8 @@ func (x *ProxyHandlers) Announce(r *remoting.Request) error {
 	if _, known := x.proxies[key]; !known && len(x.proxies) >= maxProxies {
 		return code.New(code.SystemBusy, "the broker lists %d proxies already", maxProxies)
 	}
-	if x.proxies[key] = p; p.Stopped {
+	x.proxies[key] = p
+	if p.Stopped {
 		delete(x.proxies, key)
 	}
 	x.Heard(p)

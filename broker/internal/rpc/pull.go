@@ -55,10 +55,12 @@ var (
 
 // Pull serves PULL_MESSAGE and LITE_PULL_MESSAGE.
 func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (err error) {
-	if h.Topic, err = readTopicOf(h.Topic, h.LiteTopic); err != nil {
+	h.Topic, err = readTopicOf(h.Topic, h.LiteTopic)
+	if err != nil {
 		return err
 	}
-	meter, repeated := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup), x.Lanes.repeatsRead(r)
+	meter := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup)
+	repeated := x.Lanes.repeatsRead(r)
 	if debt := meter.Debt(); debt.Wait > 0 && !repeated {
 		if patience := maxPullDelay - r.Age(); patience > 0 {
 			return x.postponeRead(r, h.ConsumerGroup, debt, patience)
@@ -101,10 +103,13 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 		ProxyClientID:  h.ProxyFrowardClientID,
 	}
 	reply := pullReplies.Get().(*pullReply)
-	reply.immediate, reply.held, reply.meter = r.Park(), r.Hold(), meter
+	reply.immediate = r.Park()
+	reply.held = r.Hold()
+	reply.meter = meter
 	reply.shift = shift
 	if x.Config().ColdReadPacingEnable {
-		reply.paced, reply.mayPause = x, x.Lanes.readsDisk(r)
+		reply.paced = x
+		reply.mayPause = x.Lanes.readsDisk(r)
 		reply.reader = maphash.String(readerSeed, r.Conn.RemoteAddr()) ^ maphash.String(readerSeed, h.ConsumerGroup)
 		req.Yield = !r.OnLane() && x.pacer.Limits(time.Now())
 	}

@@ -49,7 +49,8 @@ func (c *sendCharge) refund() { c.meter.Charge(-c.messages, -c.bytes) }
 func (x *SendHandlers) chargeSend(
 	r *remoting.Request, c *sendCharge, batch bool,
 ) (ackDelay time.Duration, deferred bool, err error) {
-	if c.messages = 1; batch {
+	c.messages = 1
+	if batch {
 		c.messages, _ = message.Batch(r.Body).Count() // The producer refuses a malformed batch.
 	}
 	if r.In(x.Lanes.Deferred) || r.IsOneway() && r.In(x.Lanes.Admin) { // It has been charged, and has waited.
@@ -80,7 +81,8 @@ func (x *SendHandlers) refuseLater(r *remoting.Request, refusal error) error {
 	if !x.Throttled.Take(owner, throttledOverhead) {
 		return x.refuse(r, refusal)
 	}
-	ticket, fields := r.Hold(), x.sendContext()
+	ticket := r.Hold()
+	fields := x.sendContext()
 	x.delayed.add(refusalDelay+rand.N(refusalJitter), r.Conn, func() {
 		x.Throttled.Release(owner, throttledOverhead)
 		rc, remark := remoting.Verdict(refusal)
@@ -95,7 +97,8 @@ func (x *SendHandlers) refuseLater(r *remoting.Request, refusal error) error {
 func (a *Adapter) postpone(
 	r *remoting.Request, debt quota.Debt, delay time.Duration, departed func() bool,
 ) (ok bool, _ error) {
-	owner, size := a.ownerOf(r), r.Size()+throttledOverhead
+	owner := a.ownerOf(r)
+	size := r.Size() + throttledOverhead
 	if !a.Throttled.Take(owner, size) {
 		return false, code.New(code.SystemBusy, "%s has its share of the limit %s", owner, limits.Throttled)
 	}
@@ -118,7 +121,8 @@ func (a *Adapter) postponeRead(r *remoting.Request, group string, debt quota.Deb
 	if !r.In(a.Lanes.Deferred) {
 		debt.CountDelay()
 	}
-	session, group := SessionOf(r.Conn), strings.Clone(group)
+	session := SessionOf(r.Conn)
+	group = strings.Clone(group)
 	wasMember := a.Sessions.MemberID(group, session) != ""
 	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay), func() bool {
 		return !session.Alive() || wasMember && a.Sessions.MemberID(group, session) == ""

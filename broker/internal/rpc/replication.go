@@ -129,7 +129,8 @@ func (x *ReplicationHandlers) FinishUpgrade(r *remoting.Request) error {
 
 // Status serves GET_BROKER_HA_STATUS.
 func (x *ReplicationHandlers) Status(r *remoting.Request) error {
-	s, end := x.HA.Status(), x.CommitLog.End()
+	s := x.HA.Status()
+	end := x.CommitLog.End()
 	info := body.HARuntimeInfo{Master: s.Master, MasterCommitLogMaxOffset: end}
 	if !s.Master {
 		info.HAClientRuntimeInfo = body.HAClientRuntimeInfo{
@@ -137,7 +138,8 @@ func (x *ReplicationHandlers) Status(r *remoting.Request) error {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Acked)) {
-		acked, inSync := s.Acked[id], slices.Contains(s.Role.SyncStateSet, id)
+		acked := s.Acked[id]
+		inSync := slices.Contains(s.Role.SyncStateSet, id)
 		if inSync {
 			info.InSyncSlaveNums++
 		}

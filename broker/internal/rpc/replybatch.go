@@ -75,7 +75,8 @@ func (b *ReplyBatch) take(dst []*remoting.Conn) (n, left int) {
 	n = copy(dst, b.pending[b.taken:])
 	b.taken += n
 	if left = len(b.pending) - b.taken; left < b.taken {
-		b.pending, b.taken = slices.Delete(b.pending, 0, b.taken), 0
+		b.pending = slices.Delete(b.pending, 0, b.taken)
+		b.taken = 0
 	}
 	return n, left
 }

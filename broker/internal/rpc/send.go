@@ -75,10 +75,13 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 		req.Deadline = time.Now().Add(remaining)
 	}
 	responder := sendResponders.Get().(*sendResponder)
-	responder.handlers, responder.ticket, responder.batched = x, r.Park(), !isReply
+	responder.handlers = x
+	responder.ticket = r.Park()
+	responder.batched = !isReply
 	responder.shift = shift
 	if ackDelay > 0 {
-		responder.ticket, responder.notBefore = r.Hold(), time.Now().Add(ackDelay)
+		responder.ticket = r.Hold()
+		responder.notBefore = time.Now().Add(ackDelay)
 	}
 	if isReply {
 		err = x.Producer.Reply(x.Call(r), req, responder)

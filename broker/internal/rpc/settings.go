@@ -49,7 +49,8 @@ func (x *SettingsHandlers) Sync(r *remoting.Request) error {
 	if err := json.Unmarshal(r.Body, &p); err != nil {
 		return code.New(code.InvalidParameter, "malformed proposal: %v", err)
 	}
-	g, from := x.Guard, peerAddr(r).Addr()
+	g := x.Guard
+	from := peerAddr(r).Addr()
 	writes := len(p.Values) > 0 || p.History != nil
 	if writes && !g.isMember(r) && !g.IsReplica(from) && (g.IsPeer == nil || !g.IsPeer(from)) {
 		return code.New(code.NoPermission, "only a replica that is connected to the master can propose settings")
@@ -81,7 +82,8 @@ func (s *Server) closeIfUnfit(row route, open remoting.Route) remoting.Route {
 		code.GetReplicaSettings:
 		return open
 	}
-	serve, p := open.Serve, row.permission
+	serve := open.Serve
+	p := row.permission
 	betweenServers := p.role != nil && p.peer != nil
 	open.Serve = func(r *remoting.Request) error {
 		err := s.checkFit()

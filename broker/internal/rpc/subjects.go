@@ -238,7 +238,8 @@ func (s *Subjects) deletedGroups(b *groupDeletion) []history.Subject {
 }
 
 func (s *Subjects) ban(r *remoting.Request) []history.Subject {
-	group, topic := auth.Field(&r.Command, "group"), auth.Field(&r.Command, "topic")
+	group := auth.Field(&r.Command, "group")
+	topic := auth.Field(&r.Command, "topic")
 	return inTopic(group, topic, history.Comparing(func() history.Values {
 		return history.Values{"readable": strconv.FormatBool(s.Meta.Readable(group, topic))}
 	}))
@@ -285,7 +286,8 @@ func (s *Subjects) positions(group, topic string, queueID int32) []history.Subje
 }
 
 func (s *Subjects) markedLetters(m *adminext.DeadLetterMarks) []history.Subject {
-	counts, values := map[string]int64{}, history.Values{}
+	counts := map[string]int64{}
+	values := history.Values{}
 	for _, r := range m.Ranges {
 		key := fmt.Sprintf("dead letters %v", r.State)
 		counts[key] += r.End - r.Begin

@@ -42,7 +42,8 @@ func replyOffsets(r *remoting.Request, table *body.ConsumerOffsetSerializeWrappe
 			return table
 		}
 		page := *table
-		page.OffsetTable, page.GroupTopicMap = pick(table.OffsetTable, keys), map[string][]string{}
+		page.OffsetTable = pick(table.OffsetTable, keys)
+		page.GroupTopicMap = map[string][]string{}
 		for _, key := range keys {
 			topic, group, _ := strings.Cut(key, "@")
 			page.GroupTopicMap[group] = append(page.GroupTopicMap[group], topic)

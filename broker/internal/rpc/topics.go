@@ -106,7 +106,8 @@ func (x *TopicHandlers) List(r *remoting.Request, h *header.GetAllTopicConfigReq
 		for _, t := range topics {
 			table.TopicConfigTable[t.TopicName] = *t
 			if m := x.Meta.QueueMapping(t.TopicName); m != nil {
-				table.TopicQueueMappingDetailMap[t.TopicName], table.MappingDataVersion = *m, table.DataVersion
+				table.TopicQueueMappingDetailMap[t.TopicName] = *m
+				table.MappingDataVersion = table.DataVersion
 			}
 		}
 		return &table

@@ -178,7 +178,8 @@ func describeRules(u *auth.User, resourceFilter string) *body.AclInfo {
 	acl := &body.AclInfo{Subject: auth.SubjectPrefix + u.Name}
 	excluded := func(e body.PolicyEntryInfo) bool { return !strings.Contains(e.Resource, resourceFilter) }
 	for _, p := range u.Policy.Info() {
-		if p.Entries = slices.DeleteFunc(p.Entries, excluded); len(p.Entries) > 0 {
+		p.Entries = slices.DeleteFunc(p.Entries, excluded)
+		if len(p.Entries) > 0 {
 			acl.Policies = append(acl.Policies, p)
 		}
 	}

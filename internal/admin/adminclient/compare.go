@@ -56,7 +56,8 @@ func compareKey(groups []*Settings, key Key) *Difference {
 	var values []any
 	for _, s := range groups {
 		if value, ok := s.Values[key]; ok && s.Knows(key) {
-			names, values = append(names, s.Name), append(values, value)
+			names = append(names, s.Name)
+			values = append(values, value)
 		} else if s.Knows(key) {
 			missing = append(missing, s.Name)
 		}

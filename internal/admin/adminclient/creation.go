@@ -38,7 +38,9 @@ func (s *Settings) FirstOffsets(sub Subscription, want body.TopicConfig) (offset
 // broker groups first gives each of them this, so that after an interruption it can tell where the
 // topic belongs, and that nobody has used it there.
 func Placeholder(t body.TopicConfig) body.TopicConfig {
-	t.ReadQueueNums, t.WriteQueueNums, t.Perm = 0, 0, 0
+	t.ReadQueueNums = 0
+	t.WriteQueueNums = 0
+	t.Perm = 0
 	t.Attributes = AttributeChanges(nil, t.Attributes)
 	return t
 }

@@ -53,7 +53,8 @@ func (c *Client) ExportDeadLetters(ctx context.Context, spans []Span, w io.Write
 		}
 		if utf8.Valid(plain) {
 			text := string(plain)
-			line.Body, line.BodyBase64 = &text, nil
+			line.Body = &text
+			line.BodyBase64 = nil
 		}
 		if err := encoder.Encode(line); err != nil {
 			return err
@@ -82,7 +83,8 @@ var errNoOrigin = errors.New("it does not name its original topic, so only a run
 // cannot be sent, or that the group would not receive, stops it. The dead letters stay in their queue, and
 // those that were sent are marked as resent.
 func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func()) error {
-	routes, consumed := map[string][]Queue{}, map[string]bool{}
+	routes := map[string][]Queue{}
+	consumed := map[string]bool{}
 	var leftOut int
 	var first error
 	send := func(m *Message) (sent bool, _ error) {

@@ -103,7 +103,8 @@ func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func
 		next := m.Record.QueueOffset() + 1
 		if !isSent {
 			if markErr = mark(ctx); markErr == nil {
-				sent.Begin, sent.End = next, next
+				sent.Begin = next
+				sent.End = next
 			}
 		} else if sent.End = next; sent.End-sent.Begin >= markBatch && ctx.Err() == nil {
 			markErr = mark(ctx)

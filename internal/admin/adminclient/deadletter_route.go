@@ -29,11 +29,13 @@ type retryReaders struct {
 func (c *Client) retryQueues(ctx context.Context, group, topic string, home Broker) (_ []Queue, err error) {
 	r := retryReaders{group: group, topic: topic, home: home}
 	if topic != "" {
-		if r.origin, err = c.Route(ctx, topic); err != nil && Code(err) != code.TopicNotExist {
+		r.origin, err = c.Route(ctx, topic)
+		if err != nil && Code(err) != code.TopicNotExist {
 			return nil, err
 		}
 	}
-	if r.retry, err = c.Route(ctx, message.RetryPrefix+group); err != nil && Code(err) != code.TopicNotExist {
+	r.retry, err = c.Route(ctx, message.RetryPrefix+group)
+	if err != nil && Code(err) != code.TopicNotExist {
 		return nil, err
 	}
 	_, err = c.DeadLetterCounts(ctx, home.Addr, group)
@@ -87,7 +89,8 @@ func (r *retryReaders) check() error {
 // queues chooses a broker that has the original topic, so that the letters also arrive if the group
 // changes its protocol. It prefers one that has the retry topic, and then the letters' own.
 func (r *retryReaders) queues() (queues []Queue, _ error) {
-	name, brokers := message.RetryPrefix+r.group, readableBrokers(r.origin)
+	name := message.RetryPrefix + r.group
+	brokers := readableBrokers(r.origin)
 	if i := IndexOf(brokers, r.home.Name); i >= 0 {
 		brokers[0], brokers[i] = brokers[i], brokers[0]
 	} else if len(brokers) == 0 {

@@ -111,7 +111,8 @@ func joinDeletions(parts []DeletionPart) []Deletion {
 			cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.ID, b.ID))
 	})
 	for i := 1; i < len(parts); i++ {
-		previous, p := &parts[i-1], &parts[i]
+		previous := &parts[i-1]
+		p := &parts[i]
 		if p.Subject == previous.Subject && p.TimeMs == previous.TimeMs && p.Broker == previous.Broker {
 			p.rank = previous.rank + 1
 		}
@@ -158,7 +159,8 @@ func (c *Client) Deletions(ctx context.Context, subject string) (*Deletions, err
 
 // deletionsOn is Deletions for some broker groups. A subject with a name selects only that name.
 func (c *Client) deletionsOn(ctx context.Context, brokers []Broker, subject string) (*Deletions, error) {
-	answers, errs := make([]adminext.Deletions, len(brokers)), make([]error, len(brokers))
+	answers := make([]adminext.Deletions, len(brokers))
+	errs := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) {
 		errs[i] = b.Masterless()
 		if errs[i] == nil {

@@ -51,7 +51,8 @@ func (c *Client) History(ctx context.Context, q adminext.HistoryQuery) (*History
 	if len(brokers) == 0 {
 		return nil, errors.New("no broker is running")
 	}
-	parts, errs := make([]adminext.History, len(brokers)), make([]error, len(brokers))
+	parts := make([]adminext.History, len(brokers))
+	errs := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) { parts[i], errs[i] = c.historyOf(ctx, b, q) })
 	h := mergeHistories(brokers, parts, q.Limit)
 	for i, err := range errs {
@@ -95,7 +96,8 @@ func mergeHistories(brokers []Broker, parts []adminext.History, limit int) *Hist
 		if next < 0 {
 			break
 		}
-		if h.More = h.More || len(h.Events) == limit; !h.More {
+		h.More = h.More || len(h.Events) == limit
+		if !h.More {
 			h.Events = append(h.Events, BrokerEvent{brokers[next].Name, parts[next].Events[0]})
 			parts[next].Events = parts[next].Events[1:]
 		}
@@ -121,7 +123,8 @@ func (h *History) Text(zone *time.Location) string {
 		b.WriteString("No changes were found.\n")
 	}
 	for _, e := range h.Events {
-		subject, caller := word(e.Subject), "from "+word(e.Address)
+		subject := word(e.Subject)
+		caller := "from " + word(e.Address)
 		if e.Topic != "" {
 			subject += " in " + word(e.Topic)
 		}

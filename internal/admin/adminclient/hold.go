@@ -19,7 +19,8 @@ func (c *Client) KVTable(ctx context.Context, namespace string) (map[string]stri
 	if len(c.NameServers) == 0 {
 		return nil, cluster.ErrNoNameServer
 	}
-	tables, errs := make([]map[string]string, len(c.NameServers)), make([]error, len(c.NameServers))
+	tables := make([]map[string]string, len(c.NameServers))
+	errs := make([]error, len(c.NameServers))
 	cluster.Parallel(c.NameServers, func(i int, addr string) { tables[i], errs[i] = c.kvTableAt(ctx, addr, namespace) })
 	if !slices.Contains(errs, nil) {
 		return nil, errs[0]

@@ -25,7 +25,8 @@ func (q Queue) addressing() header.TopicRequest {
 // logicalQueues lists the queues of a static topic whose leaders have usable queues.
 func logicalQueues(route *body.TopicRouteData, topic string, count func(cluster.Shard) int32) (list []Queue) {
 	total, name := cluster.StaticQueues(route)
-	brokers, shards := routeBrokers(route), cluster.Shards(route)
+	brokers := routeBrokers(route)
+	shards := cluster.Shards(route)
 	for id := range min(total, rocketmq.MaxStaticQueues) {
 		leader := cluster.StaticOwner(route, id)
 		i := IndexOf(brokers, leader)

@@ -57,7 +57,8 @@ func parseMessages(data []byte, from Broker) (list []*Message, err error) {
 			return nil, fmt.Errorf("malformed message: %w", err)
 		}
 		m.Properties = m.Record.Properties().Map()
-		list, data = append(list, m), data[m.Record.Size():]
+		list = append(list, m)
+		data = data[m.Record.Size():]
 	}
 	return list, nil
 }

@@ -33,13 +33,16 @@ type MissRequest func(ctx context.Context, addr string, q adminext.MissQuery) ([
 func AskMisses(
 	ctx context.Context, brokers []Broker, q adminext.MissQuery, ask MissRequest,
 ) (list []BrokerMiss, _ error) {
-	parts, errs := make([][]adminext.Miss, len(brokers)), make([]error, len(brokers))
+	parts := make([][]adminext.Miss, len(brokers))
+	errs := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) {
-		if errs[i] = b.Masterless(); errs[i] != nil {
+		errs[i] = b.Masterless()
+		if errs[i] != nil {
 			return
 		}
 		var err error
-		if parts[i], err = ask(ctx, b.Addr, q); Code(err) == code.RequestCodeNotSupported {
+		parts[i], err = ask(ctx, b.Addr, q)
+		if Code(err) == code.RequestCodeNotSupported {
 			errs[i] = fmt.Errorf("%s runs a release that keeps no account of missed messages", b.Name)
 		} else if err != nil {
 			errs[i] = fmt.Errorf("%s: %w", b.Name, err)

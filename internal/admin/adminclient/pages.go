@@ -78,7 +78,9 @@ func (n numbered[T]) read(c *Client, call paging.Call) (*T, error) {
 }
 
 func (n numbered[T]) readNumbered(call paging.Call) (*T, error) {
-	all, seq, known := new(T), 0, ""
+	all := new(T)
+	seq := 0
+	known := ""
 	for restarts := 0; restarts <= maxRestarts; {
 		page, err := cluster.Body[T](call(n.ask(int32(seq), known)))
 		if err != nil {
@@ -86,10 +88,13 @@ func (n numbered[T]) readNumbered(call paging.Call) (*T, error) {
 		}
 		rows, version := n.extent(page)
 		if text := string(fastjson.Marshal(&version)); text != known { // The broker has started over.
-			all, seq, known = new(T), 0, text
+			all = new(T)
+			seq = 0
+			known = text
 			restarts++
 		}
-		if n.add(all, page); rows == 0 {
+		n.add(all, page)
+		if rows == 0 {
 			return all, nil
 		}
 		seq += rows
@@ -108,7 +113,8 @@ var topicPages = numbered[body.TopicConfigAndMappingSerializeWrapper]{
 		merge(&all.TopicConfigTable, page.TopicConfigTable)
 		merge(&all.TopicQueueMappingDetailMap, page.TopicQueueMappingDetailMap)
 		merge(&all.TopicQueueMappingInfoMap, page.TopicQueueMappingInfoMap)
-		all.DataVersion, all.MappingDataVersion = page.DataVersion, page.MappingDataVersion
+		all.DataVersion = page.DataVersion
+		all.MappingDataVersion = page.MappingDataVersion
 	},
 }
 

@@ -36,12 +36,15 @@ func (r *Roster) NewPlacements() *Placements {
 
 // Placements asks one broker of each registered group for a topic.
 func (c *Client) Placements(ctx context.Context, r *Roster, topic string) *Placements {
-	p, brokers := r.NewPlacements(), OnePerName(r.Brokers)
-	configs, errs := make([]*body.TopicConfigAndQueueMapping, len(brokers)), make([]error, len(brokers))
+	p := r.NewPlacements()
+	brokers := OnePerName(r.Brokers)
+	configs := make([]*body.TopicConfigAndQueueMapping, len(brokers))
+	errs := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) { configs[i], errs[i] = c.TopicMapping(ctx, b.Addr, topic) })
 	for i, b := range brokers {
 		if errs[i] == nil {
-			if p.On[b.Name] = configs[i]; rocketmq.IsCompacted(configs[i].Attributes) && !c.isEmpty(ctx, b, topic) {
+			p.On[b.Name] = configs[i]
+			if rocketmq.IsCompacted(configs[i].Attributes) && !c.isEmpty(ctx, b, topic) {
 				p.HoldsKeys = b.Name
 			}
 		} else if Code(errs[i]) == 0 {
@@ -76,7 +79,8 @@ func (p *Placements) Prepare(group string, c *body.TopicConfig) (staysOff string
 		return "", fmt.Errorf("the compacted topic %s holds keys on %s, which must stay in their queues; "+
 			"keep its %d write queues on %s, or empty it first", c.TopicName, p.HoldsKeys, old.WriteQueueNums, group)
 	}
-	attributes, ordered := map[string]string{}, c.Order
+	attributes := map[string]string{}
+	ordered := c.Order
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(p.On))) {
 		switch other := p.On[name]; {
 		case old == nil && other.MappingDetail != nil:

@@ -34,13 +34,16 @@ func (c *Client) PreviewReset(ctx context.Context, brokers []Broker, r Reset) (m
 		}
 		for _, mq := range SortedQueues(stats.OffsetTable) {
 			m := OffsetMove{Queue: Queue{mq, b.Addr}}
-			if m.From, err = c.MinOffset(ctx, m.Queue); err != nil {
+			m.From, err = c.MinOffset(ctx, m.Queue)
+			if err != nil {
 				return nil, err
 			}
-			if m.To, err = c.OffsetAt(ctx, m.Queue, r.Timestamp); err != nil {
+			m.To, err = c.OffsetAt(ctx, m.Queue, r.Timestamp)
+			if err != nil {
 				return nil, err
 			}
-			if m.From = max(m.From, stats.OffsetTable[mq].ConsumerOffset); !r.Force {
+			m.From = max(m.From, stats.OffsetTable[mq].ConsumerOffset)
+			if !r.Force {
 				m.To = min(m.To, m.From)
 			}
 			moves = append(moves, m)

@@ -23,7 +23,8 @@ func (c *Client) ForgetProxies(ctx context.Context, name string) (found int, _ e
 	if err != nil {
 		return 0, err
 	}
-	answers, errs := make([]*adminext.Conditions, len(brokers)), make([]error, len(brokers))
+	answers := make([]*adminext.Conditions, len(brokers))
+	errs := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) {
 		r, err := c.Call(ctx, b.Addr, request{Code: code.GetAlertConditions})
 		answers[i], errs[i] = cluster.Body[adminext.Conditions](r, err)

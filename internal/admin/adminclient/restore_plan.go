@@ -115,11 +115,13 @@ func planRestore(q RestoreQuery, lists [][]Deletion, gaps []HistoryGap) (*Restor
 
 // nearest returns the index of the deletion that was ordered at about a time, or -1.
 func nearest(list []Deletion, ms int64) int {
-	best, limit := -1, sameDeletionWithinMs+1
+	best := -1
+	limit := sameDeletionWithinMs + 1
 	for i := range list {
 		distance := list[i].distanceMs(ms)
 		if distance < limit {
-			best, limit = i, distance
+			best = i
+			limit = distance
 		}
 	}
 	return best

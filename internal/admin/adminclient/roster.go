@@ -101,7 +101,8 @@ func (r *Roster) add(known []Broker) {
 		}
 		if i := IndexOf(r.Missing, b.Name); i >= 0 {
 			old := &r.Missing[i]
-			old.Cluster, old.Addr = cmp.Or(old.Cluster, b.Cluster), cmp.Or(old.Addr, b.Addr)
+			old.Cluster = cmp.Or(old.Cluster, b.Cluster)
+			old.Addr = cmp.Or(old.Addr, b.Addr)
 		} else {
 			r.Missing = append(r.Missing, Broker{Cluster: b.Cluster, Name: b.Name, ID: unregistered, Addr: b.Addr})
 		}

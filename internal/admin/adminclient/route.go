@@ -189,7 +189,9 @@ func (c *Client) WriteQueues(ctx context.Context, topic string) ([]Queue, error)
 	limit := int32(1 << 20)
 	if Code(err) == code.TopicNotExist {
 		if template, templateErr := c.Route(ctx, rocketmq.AutoCreateTopic); templateErr == nil {
-			route, limit, err = template, autoCreateQueues, nil
+			route = template
+			limit = autoCreateQueues
+			err = nil
 		}
 	}
 	if err != nil {

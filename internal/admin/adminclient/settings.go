@@ -88,7 +88,8 @@ func (c *Client) ReadSettings(ctx context.Context, brokers []Broker) []*Settings
 	all := c.ReadDefinitions(ctx, brokers)
 	cluster.Parallel(all, func(_ int, s *Settings) {
 		var err error
-		if s.Offsets, err = c.CommittedOffsets(ctx, s.Addr); err != nil {
+		s.Offsets, err = c.CommittedOffsets(ctx, s.Addr)
+		if err != nil {
 			s.Unread[KindGroup] = err
 		}
 	})

@@ -43,7 +43,8 @@ func (c *Client) CommittedOffset(ctx context.Context, q Queue, group string) (in
 func (c *Client) Diagnostics(ctx context.Context, addr, item string, d time.Duration) ([]byte, error) {
 	req := request{Code: code.GetDiagnostics, Body: []byte(item), Timeout: statsTimeout}
 	if item == diagnostics.ItemCPU {
-		req.Body, req.Timeout = fmt.Append(req.Body, " ", d.String()), req.Timeout+d
+		req.Body = fmt.Append(req.Body, " ", d.String())
+		req.Timeout = req.Timeout + d
 	}
 	r, err := c.Call(ctx, addr, req)
 	if err != nil {

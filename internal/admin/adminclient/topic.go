@@ -169,7 +169,8 @@ func (c *Client) EmptyTopic(ctx context.Context, r *Roster, topic string, emptie
 	if err := c.checkUnprotected(ctx, r.Brokers, topic); err != nil {
 		return err
 	}
-	found, req := false, request{Code: code.EmptyTopic, Header: &header.DeleteTopicRequest{Topic: topic}}
+	found := false
+	req := request{Code: code.EmptyTopic, Header: &header.DeleteTopicRequest{Topic: topic}}
 	err := r.Change(PerGroup, func(b Broker) error {
 		reply, err := c.Call(ctx, b.Addr, req)
 		if Code(err) == code.TopicNotExist {

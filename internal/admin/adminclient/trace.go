@@ -64,7 +64,8 @@ func (c *Client) Trace(ctx context.Context, brokers []Broker, q KeyQuery) (event
 		plain, _, err := trace.Preview(maxTraceBytes)
 		failed = errors.Join(failed, err)
 		for _, e := range parseTrace(string(plain), q.Key) {
-			e.TimeMs, e.Host = cmp.Or(e.TimeMs, trace.Record.BornTimestamp()), trace.Record.BornHost().Addr().String()
+			e.TimeMs = cmp.Or(e.TimeMs, trace.Record.BornTimestamp())
+			e.Host = trace.Record.BornHost().Addr().String()
 			events = append(events, e)
 		}
 	}

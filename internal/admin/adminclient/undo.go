@@ -49,7 +49,9 @@ func (c *Client) PlanUndo(ctx context.Context, brokers []Broker, u adminext.Undo
 // planUndo selects the parts of the newest reset. A group that it has not reached may have an older one.
 func planUndo(all []BrokerReset, u adminext.Undo) (parts []BrokerReset, _ error) {
 	var newest adminext.LastReset
-	recreated, undone, expired := false, false, int64(0)
+	recreated := false
+	undone := false
+	expired := int64(0)
 	for _, r := range all {
 		if recreated = recreated || r.Recreated; r.ID != "" && (newest.ID == "" || r.TimeMs > newest.TimeMs) {
 			newest = r.LastReset
@@ -60,7 +62,8 @@ func planUndo(all []BrokerReset, u adminext.Undo) (parts []BrokerReset, _ error)
 			continue
 		}
 		if undone = undone || r.Undone; !r.Undone && len(r.Queues) > 0 {
-			parts, expired = append(parts, r), expired+r.Expired()
+			parts = append(parts, r)
+			expired = expired + r.Expired()
 		}
 	}
 	switch {

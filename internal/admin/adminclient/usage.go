@@ -22,7 +22,8 @@ var ErrNoUsage = errors.New("it is Apache RocketMQ or an older Castor, and does 
 func (c *Client) TopicUsage(ctx context.Context, brokers []Broker, topic string) (map[string]usage.Topic, error) {
 	h := rocketmq.WithFields(nil, usage.Field, topic)
 	req := request{Code: code.ListOwnTopics, Header: h, Timeout: statsTimeout}
-	parts, failures := make([]map[string]usage.Topic, len(brokers)), make([]error, len(brokers))
+	parts := make([]map[string]usage.Topic, len(brokers))
+	failures := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) {
 		reply, err := c.Call(ctx, b.Addr, req)
 		listsNames := err == nil && bytes.HasPrefix(reply.Body, []byte("["))

@@ -98,7 +98,8 @@ func (u *Update) topics(keys map[Kind][]Key) (first, last []body.TopicConfig) {
 			continue
 		}
 		if early[key.Name] {
-			closed.WriteQueueNums, topic.Attributes = min(old.WriteQueueNums, topic.WriteQueueNums), nil
+			closed.WriteQueueNums = min(old.WriteQueueNums, topic.WriteQueueNums)
+			topic.Attributes = nil
 			first = append(first, closed)
 		}
 		last = append(last, topic)
@@ -115,7 +116,8 @@ func (c *Client) CommitFirstOffsets(ctx context.Context, addr string, offsets []
 
 // putSetting writes one setting of an update.
 func (c *Client) putSetting(ctx context.Context, u *Update, key Key) error {
-	addr, have := u.Have.Addr, u.Have.Values[key]
+	addr := u.Have.Addr
+	have := u.Have.Values[key]
 	switch want := u.Want[key].(type) {
 	case body.UserInfo:
 		if have == nil {

@@ -79,9 +79,11 @@ func compareOffsets(offsets []groupOffsets, m *adminclient.Message) (states []Gr
 	for _, o := range offsets {
 		s := GroupState{Group: o.group, State: adminext.Stored}
 		if o.stats == nil {
-			s.State, s.Reason = adminext.Unknown, adminext.NoStates
+			s.State = adminext.Unknown
+			s.Reason = adminext.NoStates
 		} else if o.stats.OffsetTable[q].ConsumerOffset > m.Record.QueueOffset() {
-			s.State, s.Reason = adminext.Unknown, adminext.OffsetPassed
+			s.State = adminext.Unknown
+			s.Reason = adminext.OffsetPassed
 		}
 		states = append(states, s)
 	}

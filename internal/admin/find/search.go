@@ -21,7 +21,8 @@ const surveyTime = time.Second
 // Search returns the messages that match a query. A broker group that fails is a gap of the report.
 // Search fails if the query is refused, or if no name server lists a broker.
 func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error) {
-	if q.Key = strings.TrimSpace(q.Key); q.Key == "" {
+	q.Key = strings.TrimSpace(q.Key)
+	if q.Key == "" {
 		return nil, errors.New("the key or id to search for is empty")
 	}
 	groups, err := brokerGroups(ctx, c)
@@ -114,7 +115,8 @@ func brokerGroups(ctx context.Context, c *adminclient.Client) (groups [][]adminc
 
 // askAll fails only if every group refuses the query.
 func askAll(ctx context.Context, c *adminclient.Client, groups [][]adminclient.Broker, q Query) (*Report, error) {
-	results, failures := make([]*adminext.FindResult, len(groups)), make([]error, len(groups))
+	results := make([]*adminext.FindResult, len(groups))
+	failures := make([]error, len(groups))
 	cluster.Parallel(groups, func(i int, replicas []adminclient.Broker) {
 		results[i], failures[i] = ask(ctx, c, replicas, q)
 	})

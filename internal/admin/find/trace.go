@@ -40,7 +40,8 @@ func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, ke
 	if len(r.Traces) == 0 {
 		r.Traces = []Trace{{ID: strings.TrimSpace(key), Events: []adminclient.TraceEvent{}}}
 	}
-	found, failures := make([][]Trace, len(brokers)), make([]error, len(brokers))
+	found := make([][]Trace, len(brokers))
+	failures := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b adminclient.Broker) {
 		found[i], failures[i] = readTraces(ctx, c, b, topic, r.Traces)
 	})

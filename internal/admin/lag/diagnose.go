@@ -126,7 +126,8 @@ func (list *findings) addIf(holds bool, r *Reason, args ...any) {
 // its effects.
 func (g *Group) Diagnose() []Finding {
 	var list findings
-	if list.addIf(g.Denied, denied); g.Denied {
+	list.addIf(g.Denied, denied)
+	if g.Denied {
 		return list
 	}
 	list.addIf(g.Disabled && (g.Lag+g.Retries > 0 || g.Clients > 0), disabled)
@@ -247,7 +248,8 @@ func (g *Group) nameSlowClient(list *findings) bool {
 	byTime := slices.SortedFunc(slices.Values(g.Members), func(a, b Member) int {
 		return cmp.Compare(b.ConsumeMs, a.ConsumeMs)
 	})
-	slowest, next := byTime[0].ConsumeMs, byTime[1].ConsumeMs
+	slowest := byTime[0].ConsumeMs
+	next := byTime[1].ConsumeMs
 	found := next > 0 && slowest >= farLonger*max(next, 1)
 	list.addIf(found, slowHandler, byTime[0].ID, fmt.Sprintf("%.0f ms", slowest), fmt.Sprintf("%.0f ms", max(next, 1)))
 	return found

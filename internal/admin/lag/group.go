@@ -71,11 +71,16 @@ func (g *Group) LagKnown() bool { return !g.Denied && !g.Broadcast && len(g.Sile
 
 // add sums up the report of one more broker.
 func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
-	g.Group, g.Brokers = b.Group, append(g.Brokers, broker)
-	g.Denied, g.Disabled = g.Denied || b.Denied, g.Disabled || b.Disabled
-	g.Broadcast, g.Disagree = g.Broadcast || b.Broadcast, g.Disagree || b.Disagree
-	g.ColdReads, g.MoreRetries = g.ColdReads || b.ColdReads, g.MoreRetries || b.MoreRetries
-	g.Unreadable, g.Quota = cmp.Or(g.Unreadable, b.Unreadable), cmp.Or(g.Quota, b.Quota)
+	g.Group = b.Group
+	g.Brokers = append(g.Brokers, broker)
+	g.Denied = g.Denied || b.Denied
+	g.Disabled = g.Disabled || b.Disabled
+	g.Broadcast = g.Broadcast || b.Broadcast
+	g.Disagree = g.Disagree || b.Disagree
+	g.ColdReads = g.ColdReads || b.ColdReads
+	g.MoreRetries = g.MoreRetries || b.MoreRetries
+	g.Unreadable = cmp.Or(g.Unreadable, b.Unreadable)
+	g.Quota = cmp.Or(g.Quota, b.Quota)
 	g.Topics = append(g.Topics, b.Topics...)
 	slices.Sort(g.Topics)
 	g.Topics = slices.Compact(g.Topics)
@@ -83,8 +88,11 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 		g.Clients = max(cmp.Or(g.Clients, b.Clients), b.Clients)
 	}
 	g.Trend = sumTrends(g.Trend, g.Lag, b.Trend, b.Lag)
-	g.Lag, g.Retries, g.Postponed = g.Lag+b.Lag, g.Retries+b.Retries, g.Postponed+b.Postponed
-	g.Uncommitted, g.Untaken = g.Uncommitted+b.Uncommitted, g.Untaken+b.Untaken
+	g.Lag = g.Lag + b.Lag
+	g.Retries = g.Retries + b.Retries
+	g.Postponed = g.Postponed + b.Postponed
+	g.Uncommitted = g.Uncommitted + b.Uncommitted
+	g.Untaken = g.Untaken + b.Untaken
 	g.Excused = b.Excused && (g.Excused || len(g.Brokers) == 1)
 	g.AgeMs = older(g.AgeMs, b.AgeMs)
 	g.QueueCount += b.QueueCount
@@ -97,7 +105,8 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	for _, q := range b.Queues {
 		g.Queues = append(g.Queues, Queue{QueueBacklog: q, Broker: broker.Name})
 	}
-	if g.unsampled = g.unsampled || b.Rates == nil; g.unsampled {
+	g.unsampled = g.unsampled || b.Rates == nil
+	if g.unsampled {
 		g.Rates = nil
 		return
 	}

@@ -47,7 +47,8 @@ func Read(
 			return
 		}
 		a.backlogs, a.err = c.Backlogs(ctx, b.Addr, q)
-		if a.coarse = adminclient.Code(a.err) == code.RequestCodeNotSupported; a.coarse {
+		a.coarse = adminclient.Code(a.err) == code.RequestCodeNotSupported
+		if a.coarse {
 			a.backlogs, a.err = readOffsets(ctx, c, b, q)
 		} else if a.err == nil {
 			a.deadLetters, a.deadErr = c.DeadLetterCounts(ctx, b.Addr, "")
@@ -78,7 +79,8 @@ func merge(brokers []adminclient.Broker, answers []answer) ([]*Group, error) {
 				byName[name] = g
 			}
 			g.add(brokers[i], &a.backlogs[k])
-			g.Coarse, g.DeadLetters = g.Coarse || a.coarse, g.DeadLetters+a.deadLetters[name].Open
+			g.Coarse = g.Coarse || a.coarse
+			g.DeadLetters = g.DeadLetters + a.deadLetters[name].Open
 		}
 		for _, m := range a.misses {
 			if g := byName[m.Group]; g != nil {
@@ -90,8 +92,10 @@ func merge(brokers []adminclient.Broker, answers []answer) ([]*Group, error) {
 	unaccounted := slices.ContainsFunc(answers, func(a answer) bool { return a.err != nil || a.missErr != nil })
 	for _, g := range byName {
 		g.MoreMisses = unaccounted || g.Coarse || g.Denied
-		if g.Silent = silent; len(silent) > 0 {
-			g.Rates, g.Trend = nil, nil
+		g.Silent = silent
+		if len(silent) > 0 {
+			g.Rates = nil
+			g.Trend = nil
 		}
 		if g.DeadLetters == 0 && (uncounted || g.Coarse || g.Denied) {
 			g.DeadLetters = Unknown
@@ -122,7 +126,8 @@ func readOffsets(
 	}
 	for name, config := range configs {
 		backlog := backlogOf(name, offsets[name])
-		backlog.Denied, backlog.Disabled = refused, !config.ConsumeEnable
+		backlog.Denied = refused
+		backlog.Disabled = !config.ConsumeEnable
 		list = append(list, backlog)
 	}
 	return list, nil
@@ -161,11 +166,14 @@ func backlogOf(group string, offsets []body.ConsumeStats) adminext.Backlog {
 			if q.Lag > 0 {
 				q.AgeMs = adminext.UnknownAge
 			}
-			if b.Queues = append(b.Queues, q); q.Retry {
+			b.Queues = append(b.Queues, q)
+			if q.Retry {
 				b.Retries += q.Lag
 				continue
 			}
-			b.Lag, b.AgeMs, b.QueueCount = b.Lag+q.Lag, older(b.AgeMs, q.AgeMs), b.QueueCount+1
+			b.Lag = b.Lag + q.Lag
+			b.AgeMs = older(b.AgeMs, q.AgeMs)
+			b.QueueCount = b.QueueCount + 1
 			b.Topics = append(b.Topics, q.Topic)
 		}
 	}
@@ -181,7 +189,8 @@ func (g *Group) Refine(ctx context.Context, c *adminclient.Client) error {
 	if err != nil {
 		return err
 	}
-	g.Clients, g.Broadcast = len(members.ConnectionSet), members.MessageModel == body.Broadcasting
+	g.Clients = len(members.ConnectionSet)
+	g.Broadcast = members.MessageModel == body.Broadcasting
 	ages := map[body.MessageQueue]int64{} // The id -1 stands for all queues of a topic.
 	var oldestMs int64
 	late := 0
@@ -202,7 +211,8 @@ func (g *Group) Refine(ctx context.Context, c *adminclient.Client) error {
 		}
 		all.QueueID = q.ID
 		if age, ok := ages[all]; ok && q.AgeMs == adminext.UnknownAge {
-			if q.AgeMs = age; age >= adminext.LateMs && !q.Retry {
+			q.AgeMs = age
+			if age >= adminext.LateMs && !q.Retry {
 				late++
 			}
 		}
@@ -210,7 +220,8 @@ func (g *Group) Refine(ctx context.Context, c *adminclient.Client) error {
 			oldestMs = older(oldestMs, q.AgeMs)
 		}
 	}
-	g.AgeMs, g.LateQueues = oldestMs, g.LateQueues+late
+	g.AgeMs = oldestMs
+	g.LateQueues = g.LateQueues + late
 	return nil
 }
 
@@ -240,14 +251,18 @@ func (g *Group) ReadClients(ctx context.Context, c *adminclient.Client) error {
 
 // assign takes the clients' reports, which may be nil, in the order of their connections.
 func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerRunningInfo) {
-	holders, subscriptions := map[body.MessageQueue][]int{}, map[string]bool{}
+	holders := map[body.MessageQueue][]int{}
+	subscriptions := map[string]bool{}
 	g.Members = make([]Member, len(infos))
 	for i, info := range infos {
-		c, m := members.ConnectionSet[i], &g.Members[i]
-		if *m = (Member{ID: c.ClientID, Addr: c.ClientAddr, Language: c.Language}); info == nil {
+		c := members.ConnectionSet[i]
+		m := &g.Members[i]
+		*m = (Member{ID: c.ClientID, Addr: c.ClientAddr, Language: c.Language})
+		if info == nil {
 			continue
 		}
-		m.Reported, m.Subscriptions = true, describeSubscriptions(info)
+		m.Reported = true
+		m.Subscriptions = describeSubscriptions(info)
 		subscriptions[m.Subscriptions] = true
 		for q, state := range info.MqTable {
 			if !state.Dropped {
@@ -280,7 +295,8 @@ func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerR
 		}
 		if len(q.Owners) == 1 && !q.Retry {
 			m := &g.Members[slices.Concat(alone, shared)[0]]
-			m.Queues, m.Lag = m.Queues+1, m.Lag+q.Lag
+			m.Queues = m.Queues + 1
+			m.Lag = m.Lag + q.Lag
 		}
 	}
 }

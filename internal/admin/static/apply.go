@@ -41,13 +41,16 @@ func (r *staticRun) apply(ctx context.Context, want []Queue, epoch int64, force 
 	if r.Unfinished() == "" && slices.EqualFunc(want, r.Queues, slices.Equal) {
 		return nil
 	}
-	givers, receivers := map[string]bool{}, map[string]bool{} // Of the undecided items.
+	// Of the undecided items.
+	givers := map[string]bool{}
+	receivers := map[string]bool{}
 	for id, q := range want {
 		if _, ok := r.masters[q.Leader()]; !ok {
 			return onGroup(q.Leader(), fmt.Errorf("it leads the queue %d of %q, but %w", id, r.Topic, errNoMaster))
 		}
 		if q.last().LogicOffset == undecided {
-			givers[q[len(q)-2].BrokerName], receivers[q.Leader()] = true, true
+			givers[q[len(q)-2].BrokerName] = true
+			receivers[q.Leader()] = true
 		}
 	}
 	for group := range givers {
@@ -104,7 +107,8 @@ func (r *staticRun) publish(ctx context.Context, want []Queue, epoch int64, wait
 		if err != nil {
 			return err
 		}
-		done, stored[group] = append(done, w), w.TopicConfigAndQueueMapping
+		done = append(done, w)
+		stored[group] = w.TopicConfigAndQueueMapping
 	}
 	r.awaitRoutes(ctx, done)
 	r.Layout = &Layout{Topic: r.Topic, Stored: stored, Epoch: epoch, Scope: r.Scope, Queues: want}
@@ -113,7 +117,8 @@ func (r *staticRun) publish(ctx context.Context, want []Queue, epoch int64, wait
 
 func (r *staticRun) store(ctx context.Context, writes []staticWrite) error {
 	for _, w := range writes {
-		group, config := w.MappingDetail.BrokerName, w.TopicConfig
+		group := w.MappingDetail.BrokerName
+		config := w.TopicConfig
 		config.Attributes = adminclient.AttributeChanges(r.Stored[group].Attributes, config.Attributes)
 		if err := r.PutStaticTopic(ctx, r.masters[group].Addr, &config, w.MappingDetail, w.force); err != nil {
 			return onGroup(group, err)
@@ -224,7 +229,8 @@ func (r *staticRun) copyConsumers(ctx context.Context, receivers []string) error
 		return nil
 	}
 	receivers = slices.Compact(slices.Sorted(slices.Values(receivers)))
-	wanted, have := map[adminclient.Key]any{}, map[string]map[adminclient.Key]any{}
+	wanted := map[adminclient.Key]any{}
+	have := map[string]map[adminclient.Key]any{}
 	users := map[string]bool{} // The consumer groups of the topic.
 	for _, group := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.groups(), receivers)))) {
 		s, err := r.ReadConsumerSettings(ctx, r.masters[group])

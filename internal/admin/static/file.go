@@ -29,7 +29,9 @@ func (l *Layout) Files(want []Queue, epoch int64) (before, after *File) {
 		after.Groups[group] = l.Mapping(group, want, epoch)
 	}
 	if givers := l.givers(want); len(givers) > 0 {
-		after.Type, after.Givers, after.Receivers = "REMAPPING", givers, l.receivers(want)
+		after.Type = "REMAPPING"
+		after.Givers = givers
+		after.Receivers = l.receivers(want)
 	}
 	return before, after
 }

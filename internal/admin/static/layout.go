@@ -72,7 +72,9 @@ func NewLayout(topic string, stored map[string]body.TopicConfigAndQueueMapping) 
 		if err := queuemap.Check(d); err != nil {
 			return nil, fmt.Errorf("the mapping of %q on %s: %w", topic, group, err)
 		}
-		l.Epoch, l.Scope, total = max(l.Epoch, d.Epoch), d.Scope, max(total, d.TotalQueues)
+		l.Epoch = max(l.Epoch, d.Epoch)
+		l.Scope = d.Scope
+		total = max(total, d.TotalQueues)
 	}
 	l.Queues = make([]Queue, total)
 	// Of two lists that are equally new, the one with the later epoch is met first and stays.
@@ -89,7 +91,8 @@ func NewLayout(topic string, stored map[string]body.TopicConfigAndQueueMapping) 
 
 // newerList chooses between the best list so far and that of a further group.
 func newerList(best, list Queue, group string) Queue {
-	a, b := best.last(), list.last()
+	a := best.last()
+	b := list.last()
 	switch {
 	case !sameItem(a, b):
 		// Of two undecided items, only the one that the giver names can have messages.
@@ -256,7 +259,8 @@ type Topic struct {
 }
 
 func (l *Layout) summary() Topic {
-	leaders, holders := map[string]bool{}, map[string]bool{}
+	leaders := map[string]bool{}
+	holders := map[string]bool{}
 	for _, q := range l.Queues {
 		for i, item := range q {
 			if i == len(q)-1 {
@@ -276,7 +280,8 @@ func (l *Layout) summary() Topic {
 func (l *Layout) AddLogicalRanges(table map[body.MessageQueue]body.TopicOffset) {
 	for id, q := range l.Queues {
 		var sum body.TopicOffset
-		known, empty := len(q) > 0, true
+		known := len(q) > 0
+		empty := true
 		for _, item := range q {
 			held, ok := table[physicalQueue(l.Topic, item)]
 			if known = known && ok; item.LogicOffset == undecided {

@@ -51,7 +51,8 @@ func (l *Layout) assign(leaders []string) []Queue {
 
 // leaders returns the leader of each of n queues, or "" if it has none, and the groups' counts.
 func (l *Layout) leaders(n int) ([]string, map[string]int) {
-	leaders, counts := make([]string, n), map[string]int{}
+	leaders := make([]string, n)
+	counts := map[string]int{}
 	for id, q := range l.Queues {
 		leaders[id] = q.Leader()
 		counts[q.Leader()]++
@@ -83,7 +84,8 @@ func (l *Layout) Spread(groups []string) ([]Queue, error) {
 	leaders, counts := l.leaders(len(l.Queues))
 	// The groups that lead the most now get the larger shares.
 	slices.SortStableFunc(groups, func(a, b string) int { return counts[b] - counts[a] })
-	shares, kept := map[string]int{}, map[string]int{}
+	shares := map[string]int{}
+	kept := map[string]int{}
 	for i, group := range groups {
 		shares[group] = (len(leaders) + len(groups) - 1 - i) / len(groups)
 	}
@@ -175,7 +177,8 @@ type handover struct {
 }
 
 func (l *Layout) handover(want []Queue, epoch int64) (h handover) {
-	givers, receivers := l.givers(want), l.receivers(want)
+	givers := l.givers(want)
+	receivers := l.receivers(want)
 	staged := func(receiver string) []Queue {
 		queues := slices.Clone(want)
 		for id, q := range l.Queues {

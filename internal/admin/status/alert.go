@@ -32,7 +32,8 @@ type Alert struct {
 
 // report adds the alerts to a status, each by itself and by their causes.
 func (f *findings) report(st *Status) {
-	st.Unchecked, st.CatchingUp = f.unchecked, f.catchingUp
+	st.Unchecked = f.unchecked
+	st.CatchingUp = f.catchingUp
 	slices.SortFunc(st.Unchecked, func(a, b Reason) int { return cmp.Compare(a.Text, b.Text) })
 	conditions := f.merged()
 	var single []cause
@@ -52,10 +53,12 @@ func (f *findings) report(st *Status) {
 
 // describe returns the first alerts of each name, the critical ones first, and counts the others.
 func (f *findings) describe(causes []cause) (alerts []Alert, more map[string]int) {
-	alerts, more = []Alert{}, map[string]int{}
+	alerts = []Alert{}
+	more = map[string]int{}
 	counts := map[string]int{}
 	for _, c := range causes {
-		if counts[c.Name]++; counts[c.Name] > maxAlertsOfOneName {
+		counts[c.Name]++
+		if counts[c.Name] > maxAlertsOfOneName {
 			more[c.Name]++
 			continue
 		}
@@ -110,7 +113,8 @@ func (f *findings) merged() (list []adminext.Condition) {
 		}
 	}
 	for c, value := range values {
-		c.Value, c.Offline = value, c.Name == adminext.ConsumerLagging && !online[c.Subject]
+		c.Value = value
+		c.Offline = c.Name == adminext.ConsumerLagging && !online[c.Subject]
 		list = append(list, c)
 	}
 	slices.SortFunc(list, func(a, b adminext.Condition) int {
@@ -137,7 +141,8 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 		}
 	}
 	if c.Offline {
-		rule.Format, rule.Remedy = rule.OfflineFormat, rule.OfflineRemedy
+		rule.Format = rule.OfflineFormat
+		rule.Remedy = rule.OfflineRemedy
 	}
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
 	a.Remedy = Reason{Text: rule.Remedy, ID: rule.Remedy}
@@ -146,9 +151,11 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 
 // argText returns one argument for the summary of a condition.
 func (f *findings) argText(arg alertrule.Arg, c adminext.Condition) string {
-	head, tail := c.Detail, ""
+	head := c.Detail
+	tail := ""
 	if i := strings.LastIndex(c.Detail, adminext.DetailSeparator); i >= 0 { // The first part may be a client's text.
-		head, tail = c.Detail[:i], c.Detail[i+len(adminext.DetailSeparator):]
+		head = c.Detail[:i]
+		tail = c.Detail[i+len(adminext.DetailSeparator):]
 	}
 	switch arg {
 	case alertrule.Detail, alertrule.Sentence:

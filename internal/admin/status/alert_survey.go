@@ -47,7 +47,8 @@ func askConditions(ctx context.Context, c *adminclient.Client, b *brokerReport) 
 	}
 	req := cluster.Request{Code: code.GetAlertConditions}
 	answer, err := cluster.Body[adminext.Conditions](c.Call(ctx, b.Addr, req))
-	if b.unchecked = err; err == nil {
+	b.unchecked = err
+	if err == nil {
 		b.alerts = *answer
 	}
 	if err == nil && b.Active {
@@ -66,7 +67,8 @@ func askElections(ctx context.Context, c *adminclient.Client, q *quorumReport, i
 		}
 	}
 	var err error
-	if q.elections, err = c.RecentElections(ctx, addrs); adminclient.Code(err) != code.RequestCodeNotSupported {
+	q.elections, err = c.RecentElections(ctx, addrs)
+	if adminclient.Code(err) != code.RequestCodeNotSupported {
 		q.unchecked = err // A controller without the request has none of the rule's metrics either.
 	}
 }
@@ -125,7 +127,8 @@ func (s *survey) findInControllers(f *findings) {
 	}
 	for _, q := range s.quorums {
 		addrs := q.Addrs()
-		if slices.Sort(addrs); q.Error == leaderUnknown {
+		slices.Sort(addrs)
+		if q.Error == leaderUnknown {
 			f.unchecked = append(f.unchecked, reasonf("the elections: %v", Reason{Text: leaderUnknown}))
 		} else if q.Leader == "" {
 			leaderless := caseID{adminext.ControllersHaveNoLeader, strings.Join(addrs, ", ")}
@@ -190,7 +193,8 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 			absent = append(absent, b)
 		}
 	}
-	if slices.Sort(outOfSync); len(outOfSync) > 0 {
+	slices.Sort(outOfSync)
+	if len(outOfSync) > 0 {
 		f.add(adminext.ReplicaOutOfSync, name, strings.Join(outOfSync, ", "), 0)
 		f.explainByReplicas(caseID{adminext.ReplicaOutOfSync, name}, absent)
 	}

@@ -68,7 +68,8 @@ func (s *survey) findLostHosts(f *findings) {
 	answers := map[string]bool{}  // By host.
 	add := func(subject, addr string, isUp bool) {
 		host := adminclient.HostOf(addr)
-		hostOf[subject], answers[host] = host, answers[host] || isUp
+		hostOf[subject] = host
+		answers[host] = answers[host] || isUp
 	}
 	for _, n := range s.nameServers {
 		add(n.Addr, n.Addr, n.Error == "" || n.Refused)
@@ -114,7 +115,8 @@ func (f *findings) byCause(list []adminext.Condition) (causes []cause) {
 	}
 	// parent returns the index of a condition's cause, or its own.
 	parent := func(i int) int {
-		c, rule := list[i], alertrule.Named(list[i].Name)
+		c := list[i]
+		rule := alertrule.Named(list[i].Name)
 		candidates := slices.Clone(f.causes[caseID{c.Name, c.Subject}])
 		for _, name := range rule.Causes {
 			candidates = append(candidates, caseID{name, c.Subject})

@@ -63,7 +63,8 @@ func coldStorageProblems(replicas []*brokerReport) (problems []Reason) {
 		}
 		// Below format level 3, every master follows its own values.
 		for _, key := range []string{"coldStoreReservedTime", "coldStoreDeleteAll"} {
-			own, other := b.Config[key], first.Config[key]
+			own := b.Config[key]
+			other := first.Config[key]
 			if own != other && own != "" && other != "" && first.Cold.Conflict == "" {
 				problems = append(problems,
 					reasonf("%s is %s on %s and %s on %s", key, other, first.Addr, own, b.Addr))

@@ -73,7 +73,8 @@ func onlyDrainPreventsFailover(
 		case r.Master, r.Stale, slices.Contains(learners, r.ID), r.State.Config["asyncLearner"] == "true":
 			continue
 		case r.Drained:
-			replicas[i].Error, replicas[i].Unhealthy = "", ""
+			replicas[i].Error = ""
+			replicas[i].Unhealthy = ""
 			if r.Error != "" {
 				replicas[i].Zone = r.Addr // Its zone is unknown, and may be one of its own.
 			}

@@ -105,7 +105,8 @@ func (s *survey) assessHolders(st *Status, f *findings) {
 
 // AddressNote says which hosts have the IP of the group's address. It is empty if none does.
 func (g *GroupStatus) AddressNote() string {
-	hosts, master := strings.Join(g.AddressHosts, ", "), g.master()
+	hosts := strings.Join(g.AddressHosts, ", ")
+	master := g.master()
 	switch {
 	case len(g.AddressHosts) != 1 || master == nil:
 		return hosts

@@ -134,11 +134,14 @@ func healthOf(parts []Part) Health {
 func (p *Part) judge(failure string, refused bool, complaint string) {
 	switch {
 	case refused:
-		p.Health, p.Detail = HealthUnknown, failure
+		p.Health = HealthUnknown
+		p.Detail = failure
 	case failure != "":
-		p.Health, p.Detail = HealthDown, failure
+		p.Health = HealthDown
+		p.Detail = failure
 	case complaint != "":
-		p.Health, p.Detail = HealthNotReady, complaint
+		p.Health = HealthNotReady
+		p.Detail = complaint
 	default:
 		p.Health = HealthUp
 	}
@@ -238,7 +241,8 @@ func (s *survey) addNameServers(set hostSet) {
 			p.Version = adminclient.ServerVersion(t.health.Version)
 			p.judge("", false, t.health.NotReady)
 		case isOnKnownHost(t):
-			p.Health, p.Detail = HealthUnknown, "the brokers name it, but it has not answered this tool"
+			p.Health = HealthUnknown
+			p.Detail = "the brokers name it, but it has not answered this tool"
 		default:
 			continue // It may belong to a replaced host.
 		}

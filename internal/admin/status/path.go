@@ -66,7 +66,8 @@ func (s *survey) groupAddresses() (list []*groupAddress) {
 // visit asks the server at a group's address for its name.
 func visit(ctx context.Context, c *adminclient.Client, a *groupAddress) {
 	config, err := c.BrokerConfig(ctx, a.addr)
-	a.problem, a.unchecked = Reason{}, Reason{}
+	a.problem = Reason{}
+	a.unchecked = Reason{}
 	name := a.group.Name
 	switch {
 	case adminclient.Code(err) == code.RequestCodeNotSupported:
@@ -91,7 +92,8 @@ func (s *survey) assessPath(st *Status, f *findings) {
 	for _, a := range s.addresses {
 		g := &st.Groups[slices.IndexFunc(st.Groups, func(g GroupStatus) bool { return g.Name == a.group.Name })]
 		if g.AddressProblem.Text == "" {
-			g.Address, g.AddressProblem = a.addr, a.problem
+			g.Address = a.addr
+			g.AddressProblem = a.problem
 		}
 		if a.problem.Text != "" {
 			st.Problems = append(st.Problems, a.problem)

@@ -104,7 +104,9 @@ func (p *Prober) run(ctx context.Context, c *adminclient.Client, s *survey, plan
 	}
 	outcomes := trip.follow(ctx, plan)
 	if ctx.Err() == nil {
-		p.plan, p.at, p.outcomes = key, c.Clock.Now(), outcomes
+		p.plan = key
+		p.at = c.Clock.Now()
+		p.outcomes = outcomes
 	}
 	return outcomes
 }
@@ -152,8 +154,10 @@ func (all probeOutcomes) applyToGroup(st *Status, g *GroupStatus) {
 	if !tried {
 		return
 	}
-	g.Probed, g.AcceptsSends = o.passed(), o.notSent.Text == ""
-	g.SendProblem, g.ReadProblem = o.notSent, o.notRead
+	g.Probed = o.passed()
+	g.AcceptsSends = o.notSent.Text == ""
+	g.SendProblem = o.notSent
+	g.ReadProblem = o.notRead
 	if o.notProbed.Text != "" {
 		st.NotProbed = append(st.NotProbed, reasonf("%s was not probed: %v", g.Name, o.notProbed))
 	}
@@ -165,7 +169,8 @@ func (all probeOutcomes) applyToProxy(st *Status, p *ProxyStatus) {
 	if !tried {
 		return
 	}
-	p.Probed, p.NotReady = o.passed(), o.notSent.Text+o.notRead.Text
+	p.Probed = o.passed()
+	p.NotReady = o.notSent.Text + o.notRead.Text
 	if o.notProbed.Text != "" {
 		st.NotProbed = append(st.NotProbed, reasonf("the proxy %s was not probed: %v", p.Name, o.notProbed))
 	}

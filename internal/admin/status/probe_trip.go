@@ -167,7 +167,8 @@ func (t *trip) throughProxy(ctx context.Context, p proxyPath, hasPassed func(gro
 	outcomes := make([]outcome, len(groups))
 	cluster.Parallel(groups, func(i int, name string) {
 		var offset int64
-		if offset, outcomes[i] = t.sendAndRead(ctx, name, p.addr); outcomes[i].passed() {
+		offset, outcomes[i] = t.sendAndRead(ctx, name, p.addr)
+		if outcomes[i].passed() {
 			outcomes[i] = callGRPC(ctx, shown, func(ctx context.Context) error { return conn.Read(ctx, name, offset) })
 		}
 	})

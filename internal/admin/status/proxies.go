@@ -66,8 +66,10 @@ func (s *survey) knownProxies() (list []*ProxyStatus) {
 			continue
 		}
 		p := &ProxyStatus{Name: r.Instance, SilentMs: r.AgeMs, Drained: s.isDrained(r.Instance)}
-		if p.Down = r.AgeMs > maxSilence.Milliseconds(); r.Proxy != nil {
-			p.Version, p.NotReady = adminclient.ServerVersion(r.Proxy.Version), r.Proxy.NotReady
+		p.Down = r.AgeMs > maxSilence.Milliseconds()
+		if r.Proxy != nil {
+			p.Version = adminclient.ServerVersion(r.Proxy.Version)
+			p.NotReady = r.Proxy.NotReady
 		}
 		if r.Proxy != nil && s.listener() == "" {
 			p.Addr = proxyAddr(r.Proxy, r.broker)
@@ -109,7 +111,8 @@ func visitProxy(ctx context.Context, c *adminclient.Client, p *ProxyStatus) {
 	ctx, cancel := context.WithTimeout(ctx, proxyTimeout)
 	defer cancel()
 	err := c.Answers(ctx, p.Addr)
-	p.Answers, p.Error = err == nil, errorText(err)
+	p.Answers = err == nil
+	p.Error = errorText(err)
 	p.Down = err != nil && p.SilentMs > lateAfter.Milliseconds()
 }
 

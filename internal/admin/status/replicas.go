@@ -34,7 +34,8 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 				}
 				switch {
 				case i >= 0:
-					b.stale, b.err = true, fmt.Errorf("replica %d has taken its address", s.brokers[i].replica.BrokerID)
+					b.stale = true
+					b.err = fmt.Errorf("replica %d has taken its address", s.brokers[i].replica.BrokerID)
 				case !r.Alive:
 					b.err = errors.New("no heartbeat at the controllers")
 				case s.listener() != "":
@@ -108,7 +109,8 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 	if b.err == nil {
 		r.State = b.BrokerState
 	}
-	r.LogEnd, r.UnconfirmedBytes = figure(r.State.LogEnd), figure(r.State.UnconfirmedBytes)
+	r.LogEnd = figure(r.State.LogEnd)
+	r.UnconfirmedBytes = figure(r.State.UnconfirmedBytes)
 	if b.EscapeWaiting.Ok {
 		r.Note = fmt.Sprintf("acting master, %d due messages wait", b.EscapeWaiting.V)
 	} else if b.JavaCopyAgeMs.Ok {
@@ -118,7 +120,8 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 		r.BehindBytes = max(0, master.LogEnd.V-r.LogEnd)
 	}
 	if set != nil && b.replica != nil {
-		r.ID, r.InSync = b.replica.BrokerID, new(slices.Contains(set.InSyncReplicas, *b.replica))
+		r.ID = b.replica.BrokerID
+		r.InSync = new(slices.Contains(set.InSyncReplicas, *b.replica))
 	}
 	return r
 }

@@ -103,7 +103,8 @@ func (s *survey) findGaps() (found bool) {
 		}
 		for _, b := range s.brokers {
 			if s.mustBeRouted(b) && !strings.HasSuffix(b.Name, routeext.StandbySuffix) && t.lacks(b) {
-				t.gaps, found = append(t.gaps, b), true
+				t.gaps = append(t.gaps, b)
+				found = true
 			}
 		}
 	}

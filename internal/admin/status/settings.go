@@ -16,7 +16,8 @@ import (
 // cluster, and what could not be compared. It reads all topics of every master that s shows, and
 // adds the unfinished remappings of static topics that it finds to the problems of s.
 func DifferingSettings(ctx context.Context, c *adminclient.Client, s *Status) []string {
-	clusters, lines := map[string][]adminclient.Broker{}, []string{}
+	clusters := map[string][]adminclient.Broker{}
+	lines := []string{}
 	for _, g := range s.Groups {
 		lines = append(lines, g.differingReplicas()...)
 		if r := g.master(); r != nil && g.Cluster != "" {

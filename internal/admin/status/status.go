@@ -255,7 +255,10 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 	var waiting string
 	for _, q := range s.quorums {
 		if info, ok := q.groups[name]; ok {
-			set, g.ControllerMode, g.MasterEpoch, waiting = &info, true, info.MasterEpoch, q.waiting[name]
+			set = &info
+			g.ControllerMode = true
+			g.MasterEpoch = info.MasterEpoch
+			waiting = q.waiting[name]
 			quorum = q
 		}
 	}
@@ -266,7 +269,8 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 			master = b
 			g.ColdStorage = describeColdStorage(b, brokers)
 			g.Guarantee = b.Guarantee
-			g.FormatLevel, g.FormatLevelBlocked = b.FormatLevel.V, b.FormatLevelBlocked
+			g.FormatLevel = b.FormatLevel.V
+			g.FormatLevelBlocked = b.FormatLevelBlocked
 		}
 	}
 	for _, b := range brokers {
@@ -349,7 +353,8 @@ func failoverProblem(master *brokerReport, set *body.ReplicasInfo, replicas []Re
 	if set == nil {
 		return reasonf("no controller leader reports the broker group")
 	}
-	survivors, zones := int64(0), map[string]bool{}
+	survivors := int64(0)
+	zones := map[string]bool{}
 	for _, member := range set.InSyncReplicas {
 		i := slices.IndexFunc(replicas, func(r ReplicaStatus) bool {
 			return r.ID == member.BrokerID && !r.Master && r.Error == "" && r.Unhealthy == ""

@@ -102,9 +102,11 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 	s.holds = describeHolds(ctx, c, s)
 	surveyBrokers(ctx, c, s.brokers, !o.WithoutAlerts)
 	s.findDrainedHosts()
-	seeds, names := slices.Clone(o.Controllers), []string{}
+	seeds := slices.Clone(o.Controllers)
+	names := []string{}
 	for _, b := range s.brokers {
-		seeds, names = append(seeds, b.controllers...), append(names, b.Name)
+		seeds = append(seeds, b.controllers...)
+		names = append(names, b.Name)
 	}
 	if s.listener() == "" {
 		s.controllers = c.SurveyControllers(ctx, seeds)
@@ -192,18 +194,23 @@ func surveyNameServers(ctx context.Context, c *adminclient.Client, clusterName s
 		nameServers: make([]NameServerStatus, len(c.NameServers)), health: make([]routeext.Health, len(c.NameServers)),
 		routes: make([]*routeTable, len(c.NameServers)),
 	}
-	listed, reports := make([][]adminclient.Broker, len(c.NameServers)), make([]routeext.Listeners, len(c.NameServers))
+	listed := make([][]adminclient.Broker, len(c.NameServers))
+	reports := make([]routeext.Listeners, len(c.NameServers))
 	cluster.Parallel(c.NameServers, func(i int, addr string) {
 		n := &s.nameServers[i]
 		info, err := c.At(addr).ClusterInfoWith(ctx,
 			map[string]any{routeext.ListenersField: &reports[i], routeext.HealthField: &s.health[i]})
 		s.routes[i] = &routeTable{addr: addr, health: s.health[i], info: info}
 		if err == nil {
-			listed[i], n.Listener = adminclient.BrokersIn(info, clusterName), reports[i].Asked
+			listed[i] = adminclient.BrokersIn(info, clusterName)
+			n.Listener = reports[i].Asked
 			n.Version = adminclient.ServerVersion(s.health[i].Version)
 			n.Drained, err = c.DrainedBrokers(ctx, addr)
 		}
-		n.Addr, n.Error, n.Refused, n.err = addr, errorText(err), cluster.Advice(err) != "", err
+		n.Addr = addr
+		n.Error = errorText(err)
+		n.Refused = cluster.Advice(err) != ""
+		n.err = err
 	})
 	for _, report := range reports {
 		s.addListeners(report, clusterName)
@@ -254,10 +261,13 @@ func (s *survey) addSilentQuorums() {
 func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 	var leaders, followers []cluster.Controller
 	var down []ControllerStatus
-	failures, versions, troubles := map[string]string{}, map[string]string{}, map[string]string{}
+	failures := map[string]string{}
+	versions := map[string]string{}
+	troubles := map[string]string{}
 	for _, v := range views {
 		if v.Err == nil {
-			versions[v.Addr], troubles[v.Addr] = adminclient.ServerVersion(v.Version), v.Health.Trouble
+			versions[v.Addr] = adminclient.ServerVersion(v.Version)
+			troubles[v.Addr] = v.Health.Trouble
 		}
 		switch {
 		case v.Err != nil:
@@ -283,10 +293,12 @@ func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 		}
 		for _, m := range v.Members() {
 			status := ControllerStatus{ID: m.ID, Addr: m.Addr, Leader: v.IsLeader && m.ID == v.ControllerLeaderID}
-			if assigned[m.Addr] = true; !status.Leader {
+			assigned[m.Addr] = true
+			if !status.Leader {
 				status.Error = failures[m.Addr]
 			}
-			status.Version, status.Trouble = versions[m.Addr], troubles[m.Addr]
+			status.Version = versions[m.Addr]
+			status.Trouble = troubles[m.Addr]
 			q.Members = append(q.Members, status)
 		}
 		quorums = append(quorums, q)

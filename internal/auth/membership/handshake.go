@@ -106,7 +106,8 @@ func (c *Credentials) serverConfig(offered []string, ordinary *tls.Config) (*tls
 	}
 	if c.Authorities != nil && ordinary.ClientAuth == tls.NoClientCert {
 		ordinary = ordinary.Clone()
-		ordinary.ClientAuth, ordinary.ClientCAs = tls.RequestClientCert, c.Authorities
+		ordinary.ClientAuth = tls.RequestClientCert
+		ordinary.ClientCAs = c.Authorities
 	}
 	return ordinary, nil
 }

@@ -42,7 +42,8 @@ func (r *Reader) Finish() error {
 // Require makes the reader fail unless ok is true, and reports whether it has no error.
 func (r *Reader) Require(ok bool, field string) bool {
 	if !ok && r.err == nil {
-		r.data, r.err = nil, fmt.Errorf("%w: invalid %s", r.malformed, field)
+		r.data = nil
+		r.err = fmt.Errorf("%w: invalid %s", r.malformed, field)
 	}
 	return r.err == nil
 }
@@ -82,7 +83,8 @@ func (r *Reader) Count() int {
 // Bytes reads n bytes. The result aliases the data.
 func (r *Reader) Bytes(n uint64) (b []byte) {
 	if r.Require(n <= uint64(len(r.data)), "length of a text") {
-		b, r.data = r.data[:n:n], r.data[n:]
+		b = r.data[:n:n]
+		r.data = r.data[n:]
 	}
 	return b
 }

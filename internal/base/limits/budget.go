@@ -79,7 +79,8 @@ func (l *Ledger) addLocked(o Owner, n int64) {
 		l.held = map[Owner]int64{}
 	}
 	l.total += n
-	if n += l.held[o]; n == 0 {
+	n += l.held[o]
+	if n == 0 {
 		delete(l.held, o)
 	} else {
 		l.held[o] = n

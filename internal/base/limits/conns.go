@@ -84,7 +84,8 @@ func (t *Conns) unlockAndEvict(victim *Conn) {
 		return
 	}
 	victim.removeLocked()
-	owner, evict := victim.owner, victim.evict
+	owner := victim.owner
+	evict := victim.evict
 	t.mu.Unlock()
 	t.Refusals.Add(Connections, owner)
 	evict()
@@ -125,13 +126,15 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 	if c.Identified(user) {
 		return nil
 	}
-	t, known := c.table, new(user)
+	t := c.table
+	known := new(user)
 	t.mu.Lock()
 	if before := c.user.Load(); before != nil && *before == user || c.set == nil {
 		t.mu.Unlock()
 		return nil
 	} else if before != nil && *before != "" {
-		known, quota = severalUsers, 0
+		known = severalUsers
+		quota = 0
 	}
 	owner := OwnerOf(*known, addr)
 	held := t.identified.held(owner)
@@ -181,7 +184,8 @@ func (c *Conn) removeLocked() {
 		return
 	}
 	own := c.set.byOwner[c.owner]
-	if own.Remove(c.element); own.Len() == 0 {
+	own.Remove(c.element)
+	if own.Len() == 0 {
 		delete(c.set.byOwner, c.owner)
 	}
 	c.set.count--
@@ -217,7 +221,8 @@ func (s *connSet) oldestOfLargest() (oldest *Conn) {
 	most := 0
 	for _, own := range s.byOwner {
 		if own.Len() > most {
-			most, oldest = own.Len(), own.Front().Value.(*Conn)
+			most = own.Len()
+			oldest = own.Front().Value.(*Conn)
 		}
 	}
 	return oldest

@@ -66,7 +66,8 @@ func (r *Refusals) Add(name Name, o Owner) {
 	}
 	r.mu.Lock()
 	r.counts[name]++
-	count, due := r.counts[name], time.Since(r.logged[name]) >= logInterval
+	count := r.counts[name]
+	due := time.Since(r.logged[name]) >= logInterval
 	if due {
 		r.logged[name] = time.Now()
 	}

@@ -14,14 +14,16 @@ func Of(name string, candidates []string) string {
 	if len(name) > MaxLength {
 		return ""
 	}
-	best, bestDistance := "", 2+len(name)/8
+	best := ""
+	bestDistance := 2 + len(name)/8
 	if len(name) < 6 {
 		bestDistance = 2
 	}
 	for _, candidate := range candidates {
 		d := Distance(strings.ToLower(name), strings.ToLower(candidate))
 		if d < bestDistance || d == bestDistance && best != "" && candidate < best {
-			best, bestDistance = candidate, d
+			best = candidate
+			bestDistance = d
 		}
 	}
 	return best
@@ -51,7 +53,9 @@ func Hint(name string, candidates []string) string {
 // Distance counts the insertions, deletions, substitutions and swaps of neighbours that make a
 // into b (optimal string alignment over bytes).
 func Distance(a, b string) int {
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	before := make([]int, len(b)+1)
+	last := make([]int, len(b)+1)
+	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}

@@ -23,7 +23,8 @@ func (w *Workload) readAccount() {
 	list, err := w.cfg.Client.Missed(w.running, addr, adminext.MissQuery{})
 	misses := make([]Miss, len(list))
 	for i := 0; err == nil && i < len(list); i++ {
-		if misses[i].Miss = list[i]; list[i].Reason == adminext.Retention {
+		misses[i].Miss = list[i]
+		if list[i].Reason == adminext.Retention {
 			misses[i].Stored, err = w.cfg.Client.MinOffset(w.running, w.queue(addr, list[i].Topic, list[i].QueueID))
 		}
 	}
@@ -54,7 +55,8 @@ func (m *Message) places(l *Ledger) (list []Place) {
 // reported reports whether the account explains why a consumer is not done with a message. Each entry
 // explains only as many messages as it counts.
 func (c *checker) reported(l *Ledger, m *Message, consumer Consumer) bool {
-	places, received := m.places(l), len(m.deliveriesTo(consumer)) > 0
+	places := m.places(l)
+	received := len(m.deliveriesTo(consumer)) > 0
 	for i := range c.account {
 		miss := &c.account[i]
 		source, original := receipt.SplitTopic(miss.Group, miss.Topic)

@@ -238,7 +238,8 @@ func (c *checker) checkOrder(l *Ledger, consumer Consumer) {
 		message     *Message
 		first, last *Delivery
 	}
-	acknowledged, answered := map[int32]arrival{}, map[int32]arrival{}
+	acknowledged := map[int32]arrival{}
+	answered := map[int32]arrival{}
 	for _, m := range l.Messages {
 		a := arrival{message: m}
 		for _, d := range m.deliveriesTo(consumer) {
@@ -324,7 +325,8 @@ func (c *checker) checkBlocked(earlier []*Message, d *Delivery, first bool) {
 			case e.Begin.Equal(d.Begin):
 				repeated = true
 			case e.Begin.Before(d.Begin):
-				open, done = e, done || e.Consumed
+				open = e
+				done = done || e.Consumed
 			}
 		}
 		if open != nil && c.broken(Blocks, !done && (!repeated || first && !d.maybeKnown)) {
@@ -349,13 +351,15 @@ func (c *checker) checkSlot(slot Slot, accesses []Access) {
 		case written && writes[i].unanswered(): // It can reach the broker at any later time.
 			continue
 		case written && !writes[i].Succeeded():
-			b.Promise, b.Grants = NotLate, []Request{writes[i].Request}
+			b.Promise = NotLate
+			b.Grants = []Request{writes[i].Request}
 		}
 		// Each lost write is a breach of its own, because an exemption may cover only the later ones.
 		for _, w := range writes[i:] {
 			if w.Succeeded() && c.broken(b.Promise, w.Version > a.Version) {
 				lost := b
-				lost.Span, lost.Grants = w.Span, append(slices.Clone(b.Grants), w.Request)
+				lost.Span = w.Span
+				lost.Grants = append(slices.Clone(b.Grants), w.Request)
 				c.add(lost, "%v was set to version %d %v, and reads as %d %v",
 					slot, w.Version, w.Request, a.Version, a.Request)
 			}

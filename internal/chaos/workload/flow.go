@@ -79,7 +79,8 @@ type Flow struct {
 // Recall needs recallMessageEnable, and Transaction a short transactionCheckInterval.
 func Flows(names ...string) []Flow {
 	const delay = 2 * time.Second
-	pulled, withLMQ := []Consumer{Prompt, Lagging}, []Consumer{Prompt, Lagging, ThroughLMQ}
+	pulled := []Consumer{Prompt, Lagging}
+	withLMQ := []Consumer{Prompt, Lagging, ThroughLMQ}
 	flows := []Flow{
 		{Name: "plain", Consumers: pulled},
 		{Name: "ordered", Consumers: pulled, Repeat: true, Queues: 2},
@@ -122,7 +123,9 @@ func named[T any](all []T, names []string, nameOf func(T) string) (found []T) {
 }
 
 func (f Flow) withDefaults() Flow {
-	f.Topic, f.Queues, f.Size = cmp.Or(f.Topic, f.Name), max(f.Queues, 1), cmp.Or(f.Size, 64)
+	f.Topic = cmp.Or(f.Topic, f.Name)
+	f.Queues = max(f.Queues, 1)
+	f.Size = cmp.Or(f.Size, 64)
 	return f
 }
 

@@ -58,7 +58,8 @@ func (w *Workload) subscribe(addr string, l *Ledger) error {
 }
 
 func (p *popper) run() {
-	p.ends, p.unseenEnds = map[int32]int64{}, map[int32]int64{}
+	p.ends = map[int32]int64{}
+	p.unseenEnds = map[int32]int64{}
 	for clock.Pause(p.w.running, p.w.about(pollPause)) {
 		if leases := p.take(); p.consumer == Popping {
 			p.settle(leases)
@@ -106,7 +107,9 @@ func (p *popper) topicOf(h receipt.Handle) string {
 
 func (p *popper) popRequest(limit int32) cluster.Request {
 	p.attempts++
-	group, attempt, invisibleMs := string(p.consumer), strconv.Itoa(p.attempts), InvisibleTime.Milliseconds()
+	group := string(p.consumer)
+	attempt := strconv.Itoa(p.attempts)
+	invisibleMs := InvisibleTime.Milliseconds()
 	if p.consumer == Subscribing {
 		return cluster.Request{Code: code.PopLiteMessage, Header: &header.PopLiteMessageRequest{
 			ClientID: clientID, ConsumerGroup: group, Topic: p.ledger.Topic, MaxMsgNum: limit,
@@ -125,7 +128,8 @@ func (p *popper) handles(reply *remoting.Reply, records []message.View) (handles
 	h := receipt.Handle{InvisibleMs: InvisibleTime.Milliseconds(), BrokerName: p.w.cfg.BrokerName}
 	var lite header.PopLiteMessageResponse
 	if p.consumer == Subscribing && reply.Decode(&lite) == nil {
-		h.PopTimeMs, h.ReviveQueue = lite.PopTime, lite.ReviveQid
+		h.PopTimeMs = lite.PopTime
+		h.ReviveQueue = lite.ReviveQid
 		for _, r := range records {
 			props := r.Properties()
 			text := fmt.Sprintf("%s %s", props.Lookup(rocketmq.PropLiteTopic), props.Lookup(rocketmq.PropMultiOffsets))
@@ -140,7 +144,8 @@ func (p *popper) handles(reply *remoting.Reply, records []message.View) (handles
 	if reply.Decode(&answer) != nil {
 		return nil
 	}
-	h.PopTimeMs, h.ReviveQueue = answer.PopTime, answer.ReviveQid
+	h.PopTimeMs = answer.PopTime
+	h.ReviveQueue = answer.ReviveQid
 	for queue := range strings.SplitSeq(answer.MsgOffsetInfo, ";") {
 		var offsets string
 		if _, err := fmt.Sscan(queue, &h.Source, &h.QueueID, &offsets); err != nil {
@@ -199,9 +204,11 @@ func (p *popper) ack(l lease, binding bool) (ok bool) {
 		ConsumerGroup: string(p.consumer), Topic: p.topicOf(l.handle), Offset: l.handle.Offset,
 	}
 	if p.consumer == Subscribing {
-		h.LiteTopic, l.handle.QueueID = fmt.Sprint(l.handle.QueueID), 0
+		h.LiteTopic = fmt.Sprint(l.handle.QueueID)
+		l.handle.QueueID = 0
 	}
-	h.QueueID, h.ExtraInfo = l.handle.QueueID, l.handle.String()
+	h.QueueID = l.handle.QueueID
+	h.ExtraInfo = l.handle.String()
 	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{Code: code.AckMessage, Header: h})
 	p.w.Inspect(func(*History) {
 		d := &l.message.Deliveries[l.delivery]
@@ -223,7 +230,8 @@ func (p *popper) extend(l lease) {
 	if request.Succeeded() && request.End.Before(l.expires) {
 		p.w.Inspect(func(*History) {
 			d := &l.message.Deliveries[l.delivery]
-			d.Extension, d.hiddenUntil = request, request.Begin.Add(extendedTime)
+			d.Extension = request
+			d.hiddenUntil = request.Begin.Add(extendedTime)
 		})
 	}
 }

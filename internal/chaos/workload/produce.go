@@ -44,7 +44,8 @@ func (w *Workload) keepProducing(l *Ledger) {
 func (w *Workload) Produce(flow string, size int, delay time.Duration) Send {
 	l := w.history.Ledger(flow)
 	batch := w.draft(l, size, delay)
-	m, sent := batch[0], w.send(l, batch)
+	m := batch[0]
+	sent := w.send(l, batch)
 	switch l.Kind {
 	case Transaction:
 		w.producers.Go(func() { w.decide(l, m, sent) })
@@ -74,7 +75,8 @@ func (w *Workload) draft(l *Ledger, size int, delay time.Duration) (batch []*Mes
 		if l.Kind == Transaction {
 			m.fate = undecided
 		}
-		batch, l.Messages = append(batch, m), append(l.Messages, m)
+		batch = append(batch, m)
+		l.Messages = append(l.Messages, m)
 		l.Totals.Sent++
 	}
 	return batch
@@ -120,7 +122,8 @@ func (w *Workload) attempt(via *cluster.Client, addr string, l *Ledger, batch []
 			if _, before := m.Acknowledgement(); !before && request.Succeeded() {
 				l.Totals.Acknowledged++
 			}
-			m.Sends, m.sending = append(m.Sends, sends[i]), false
+			m.Sends = append(m.Sends, sends[i])
+			m.sending = false
 		})
 		if w.cfg.Sent != nil {
 			w.cfg.Sent(m, sends[i])
@@ -145,9 +148,12 @@ func (w *Workload) sendRequest(batch []*Message) cluster.Request {
 	case Transaction:
 		h.SysFlag = message.FlagPrepared
 	case Invalid: // The topic is missing or reserved, or else the delay is too long.
-		h.Topic, h.DefaultTopic = []string{h.Topic, "missing", rocketmq.ScheduleTopic}[m.Number%3], "missing"
+		h.Topic = []string{h.Topic, "missing", rocketmq.ScheduleTopic}[m.Number%3]
+		h.DefaultTopic = "missing"
 	case Batch:
-		h.Batch, h.Properties, request.Body = header.Some(true), "", nil
+		h.Batch = header.Some(true)
+		h.Properties = ""
+		request.Body = nil
 		for _, m := range batch {
 			request.Body = message.AppendBatchItem(request.Body, 0, m.Body(), w.properties(m))
 		}
@@ -189,7 +195,8 @@ func (w *Workload) properties(m *Message) (props []byte) {
 func (w *Workload) setFate(l *Ledger, m *Message, f fate, recall Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	m.fate, m.recall = f, recall
+	m.fate = f
+	m.recall = recall
 	if f == withdrawn {
 		l.Totals.Withdrawn++
 	}

@@ -59,12 +59,16 @@ func (p *puller) run() {
 	w := p.w
 	for (!p.seek() || !p.commit()) && clock.Pause(w.running, pollPause) {
 	}
-	committed, commitTime, rewinds := p.next.Offset, time.Now(), int64(0)
+	committed := p.next.Offset
+	commitTime := time.Now()
+	rewinds := int64(0)
 	for w.running.Err() == nil {
 		if n := w.rewinds.Load(); n != rewinds {
-			rewinds, p.next.Offset = n, 0
+			rewinds = n
+			p.next.Offset = 0
 		}
-		limit, producing := int32(32), w.producing.Err() == nil
+		limit := int32(32)
+		producing := w.producing.Err() == nil
 		if p.consumer == Lagging && producing {
 			if w.cfg.Behind == nil || w.cfg.Behind(p.position, time.Since(p.created)) {
 				clock.Pause(w.producing, pollPause)
@@ -93,7 +97,8 @@ func (p *puller) seek() (ok bool) {
 	return w.record(addr, func() error {
 		offset, err := CommittedOffset(w.running, w.cfg.Client, addr, p.group, p.next.Topic, p.next.Queue)
 		if cluster.Code(err) == code.QueryNotFound {
-			offset, err = 0, nil
+			offset = 0
+			err = nil
 			if p.next.Topic == p.ledger.Topic {
 				offset, err = w.cfg.Client.MaxOffset(w.running, w.queue(addr, p.next.Topic, p.next.Queue))
 			}
@@ -125,13 +130,15 @@ func (p *puller) pull(addr string, limit int32, wait time.Duration) (moved, ok b
 		}
 		d.rank, d.Consumed = d.Offset, !p.sendBack(&r, d)
 		if m, _ := p.w.receive(p.ledger, &r, d, d.Offset >= least); m != nil {
-			p.position, p.created = r.PhyOffset(), m.Due()
+			p.position = r.PhyOffset()
+			p.created = m.Due()
 		}
 		p.pass(least, d.Offset, request)
 		least = d.Offset + 1
 	}
 	p.pass(least, next, request)
-	moved, p.next.Offset = next != p.next.Offset, next
+	moved = next != p.next.Offset
+	p.next.Offset = next
 	return moved, true
 }
 
@@ -186,7 +193,8 @@ func parseRecords(data []byte) (records []message.View) {
 		if r.Parse(data) != nil {
 			return records
 		}
-		records, data = append(records, r), data[r.Size():]
+		records = append(records, r)
+		data = data[r.Size():]
 	}
 }
 
@@ -196,7 +204,8 @@ func (w *Workload) receive(l *Ledger, r *message.View, d Delivery, inPlace bool)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d.Position = r.PhyOffset()
-	m, audit := l.find(NameOf(r.Body())), d.Consumer.Audits() != ""
+	m := l.find(NameOf(r.Body()))
+	audit := d.Consumer.Audits() != ""
 	if m == nil || !inPlace {
 		if !audit || l.forgotten == 0 {
 			l.strays = append(l.strays, d)

@@ -41,14 +41,16 @@ func (w *Workload) keepSetting(s Setting) {
 		if version > age {
 			w.read(&s, w.cfg.Target(), s.slotOf(version-age))
 		}
-		addr, slot := w.cfg.Target(), Slot{s.Name, s.slotOf(version)}
+		addr := w.cfg.Target()
+		slot := Slot{s.Name, s.slotOf(version)}
 		request := w.record(addr, func() error { return s.Write(w, addr, slot.Index, version) })
 		w.Inspect(func(h *History) { h.Accesses[slot] = append(h.Accesses[slot], Access{request, true, version}) })
 	}
 }
 
 func (w *Workload) read(s *Setting, addr string, index int) Request {
-	a, slot := Access{}, Slot{s.Name, index}
+	a := Access{}
+	slot := Slot{s.Name, index}
 	a.Request = w.record(addr, func() (err error) {
 		a.Version, err = s.Read(w, addr, index)
 		return err

@@ -83,7 +83,8 @@ func locks() Setting {
 			if granted, err := ask(w, addr, "owner", slot); !granted {
 				return errors.Join(errors.New("the lock is not granted"), err)
 			}
-			grants[slot].Begin, grants[slot].Version = begin, version
+			grants[slot].Begin = begin
+			grants[slot].Version = version
 			return nil
 		},
 		Read: func(w *Workload, addr string, slot int) (int, error) {

@@ -139,7 +139,9 @@ func newGroup(name string, attributes map[string]string) *body.SubscriptionGroup
 	var group body.SubscriptionGroupConfig
 	group.SetDefaults()
 	// No message may become a dead letter because replies to its consumer were lost.
-	group.GroupName, group.Attributes, group.RetryMaxTimes = name, attributes, 1000
+	group.GroupName = name
+	group.Attributes = attributes
+	group.RetryMaxTimes = 1000
 	return &group
 }
 

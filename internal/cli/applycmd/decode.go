@@ -137,7 +137,8 @@ func (d *decoder) resolve(n *yaml.Node) *yaml.Node {
 	if d.budget < 0 {
 		return nil
 	}
-	if d.budget -= 1 + len(n.Value)/16; d.budget < 0 {
+	d.budget -= 1 + len(n.Value)/16
+	if d.budget < 0 {
 		d.refuseLine(line, "the aliases expand to too many values")
 		return nil
 	}
@@ -207,11 +208,13 @@ func unitOf(what string) string {
 func scalar(n *yaml.Node, v reflect.Value, unit string) (wanted string) {
 	switch v.Kind() {
 	case reflect.String:
-		if v.SetString(n.Value); n.Kind != yaml.ScalarNode || isNull(n) && n.Value == "" {
+		v.SetString(n.Value)
+		if n.Kind != yaml.ScalarNode || isNull(n) && n.Value == "" {
 			return "a text"
 		}
 	case reflect.Bool:
-		if v.SetBool(strings.EqualFold(n.Value, "true")); !v.Bool() && !strings.EqualFold(n.Value, "false") {
+		v.SetBool(strings.EqualFold(n.Value, "true"))
+		if !v.Bool() && !strings.EqualFold(n.Value, "false") {
 			return "true or false"
 		}
 	default:
@@ -268,14 +271,17 @@ func (d *decoder) entries(n *yaml.Node, at place, depth int) (list []entry) {
 		case seen[key.Value] != 0:
 			d.refuseLine(line, "%q is already on line %d", clip(key.Value), seen[key.Value])
 		case key.ShortTag() == "!!merge":
-			seen[key.Value], merged = line, d.merge(n.Content[i+1], at, depth)
+			seen[key.Value] = line
+			merged = d.merge(n.Content[i+1], at, depth)
 		default:
-			seen[key.Value], list = line, append(list, entry{key.Value, line, n.Content[i+1]})
+			seen[key.Value] = line
+			list = append(list, entry{key.Value, line, n.Content[i+1]})
 		}
 	}
 	for _, e := range merged {
 		if seen[e.key] == 0 {
-			seen[e.key], list = e.line, append(list, e)
+			seen[e.key] = e.line
+			list = append(list, e)
 		}
 	}
 	for _, e := range list {
@@ -310,7 +316,8 @@ func fieldsOf(t reflect.Type) (names []string, indexes [][]int) {
 	for _, f := range reflect.VisibleFields(t) {
 		// The name of a consumer group is its key.
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "groupName" {
-			names, indexes = append(names, name), append(indexes, f.Index)
+			names = append(names, name)
+			indexes = append(indexes, f.Index)
 		}
 	}
 	return names, indexes

@@ -36,7 +36,8 @@ func nodeOf(v reflect.Value) *yaml.Node {
 	case reflect.String:
 		return textNode(v.String())
 	case reflect.Slice:
-		if n.Kind = yaml.SequenceNode; v.Type().Elem().Kind() != reflect.Struct {
+		n.Kind = yaml.SequenceNode
+		if v.Type().Elem().Kind() != reflect.Struct {
 			n.Style = yaml.FlowStyle
 		}
 		for _, item := range v.Seq2() {

@@ -126,7 +126,8 @@ func (s *survey) exportTopic(c body.TopicConfig) topic {
 			uniform = uniform && stored.Perm == c.Perm && stored.Order == c.Order
 		}
 		if uniform {
-			t.Perm, t.Order = &c.Perm, &c.Order
+			t.Perm = &c.Perm
+			t.Order = &c.Order
 		}
 		return t
 	}
@@ -142,9 +143,12 @@ func (s *survey) exportTopic(c body.TopicConfig) topic {
 func placementOf(c body.TopicConfig) placement {
 	p := placement{Queues: &c.ReadQueueNums, Perm: &c.Perm, Order: &c.Order}
 	if c.ReadQueueNums != c.WriteQueueNums {
-		p.Queues, p.ReadQueues, p.WriteQueues = nil, &c.ReadQueueNums, &c.WriteQueueNums
+		p.Queues = nil
+		p.ReadQueues = &c.ReadQueueNums
+		p.WriteQueues = &c.WriteQueueNums
 	}
-	p.FilterType, p.SysFlag = unless(c.TopicFilterType, defaultFilterType), unless(c.TopicSysFlag, 0)
+	p.FilterType = unless(c.TopicFilterType, defaultFilterType)
+	p.SysFlag = unless(c.TopicSysFlag, 0)
 	return p
 }
 
@@ -173,7 +177,8 @@ func (l localGroup) applyTo(c *body.SubscriptionGroupConfig) {
 }
 
 func (s *survey) exportGroup(config body.SubscriptionGroupConfig) consumerGroup {
-	c, usual := consumerGroup{SubscriptionGroupConfig: config}, defaultGroup("")
+	c := consumerGroup{SubscriptionGroupConfig: config}
+	usual := defaultGroup("")
 	if len(c.Attributes) == 0 {
 		c.Attributes = nil
 	}
@@ -183,7 +188,8 @@ func (s *survey) exportGroup(config body.SubscriptionGroupConfig) consumerGroup 
 	own := make([]body.SubscriptionGroupConfig, len(s.groups))
 	for i, g := range s.groups {
 		var ok bool
-		if own[i], ok = g.Values[groupKey(c.GroupName)].(body.SubscriptionGroupConfig); !ok {
+		own[i], ok = g.Values[groupKey(c.GroupName)].(body.SubscriptionGroupConfig)
+		if !ok {
 			own[i] = usual
 		}
 		if own[i].ConsumeEnable != config.ConsumeEnable || own[i].BrokerID != config.BrokerID ||

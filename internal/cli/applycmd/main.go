@@ -45,7 +45,8 @@ func ApplyCommand(env cli.Env) cli.Command {
 func bind(env cli.Env, define func(*flag.FlagSet) func(context.Context, *tool) error, c cli.Command) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
-		nameServers, run := cli.NameServerFlag(flags), define(flags)
+		nameServers := cli.NameServerFlag(flags)
+		run := define(flags)
 		cluster := flags.String("c", "", "the `cluster`, if the name servers know several")
 		cli.Long(flags, "c", "cluster")
 		if err := cli.Parse(flags, args); err != nil {

@@ -93,11 +93,14 @@ var unitLabels = map[string]string{
 // want plans to write a setting, unless the broker group has it. A new one is shown as it differs from
 // usual. It reports whether there is a change.
 func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool {
-	have, sign := g.Values[key], "~"
+	have := g.Values[key]
+	sign := "~"
 	if have == nil {
-		have, sign = usual, "+"
+		have = usual
+		sign = "+"
 	}
-	before, after := adminclient.Fields(have), adminclient.Fields(value)
+	before := adminclient.Fields(have)
+	after := adminclient.Fields(value)
 	var parts []string
 	for _, field := range sortedKeys(after) {
 		label := field + unitLabels[field]

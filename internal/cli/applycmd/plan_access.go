@@ -72,11 +72,13 @@ func (p *plan) checkRank(at place, key adminclient.Key, super bool) {
 }
 
 func (p *plan) planUser(at place, g *brokerGroup, name string) {
-	u, key := p.Users[name], userKey(name)
+	u := p.Users[name]
+	key := userKey(name)
 	have, exists := g.Values[key].(body.UserInfo)
 	usual := body.UserInfo{Username: name, UserType: "Normal", UserStatus: "enable"}
 	want := usual
-	if want.Password = p.passwords[name]; u.Super {
+	want.Password = p.passwords[name]
+	if u.Super {
 		want.UserType = "Super"
 	}
 	if u.Disabled {
@@ -96,7 +98,8 @@ func (p *plan) planUser(at place, g *brokerGroup, name string) {
 	switch {
 	case !exists || want.Password == "" || want.Password == have.Password:
 	case have.Password != "":
-		changed, p.updates[g].Want[key] = true, want
+		changed = true
+		p.updates[g].Want[key] = want
 		p.changes.add(g, "~ %s: a new password", key)
 	case reason == "":
 		p.updates[g].Want[key] = want
@@ -113,7 +116,8 @@ func (p *plan) planUser(at place, g *brokerGroup, name string) {
 // checkRules returns a user's rules as a broker would list them.
 func (p *plan) checkRules(at place, name string) (rules []rule) {
 	acl, _ := p.first(rulesKey(name)).(body.AclInfo)
-	stored, seen := rulesOf(acl), map[string]bool{}
+	stored := rulesOf(acl)
+	seen := map[string]bool{}
 	for i, written := range p.Users[name].Rules {
 		r, err := written.canonical()
 		if _, has := slices.BinarySearchFunc(stored, r, compareRules); !has {
@@ -122,7 +126,8 @@ func (p *plan) checkRules(at place, name string) (rules []rule) {
 		if seen[fmt.Sprint(r)] {
 			p.refuse(at.in("rules").in(i), "%s has this ACL already", userKey(name))
 		}
-		seen[fmt.Sprint(r)], rules = true, append(rules, r)
+		seen[fmt.Sprint(r)] = true
+		rules = append(rules, r)
 	}
 	slices.SortFunc(rules, compareRules)
 	return rules
@@ -150,7 +155,8 @@ func (p *plan) planRules(at place, g *brokerGroup, name string, listed []rule) {
 func (p *plan) planQuotas() {
 	listed := map[adminclient.Key]bool{}
 	for _, subject := range sortedKeys(p.Quotas) {
-		at, limits := top.in(quotasSection).in(subject), p.Quotas[subject]
+		at := top.in(quotasSection).in(subject)
+		limits := p.Quotas[subject]
 		i, name, err := schema.ParseQuotaSubject(subject)
 		key := adminclient.Key{Kind: adminclient.KindQuota, Name: schema.QuotaSubjects[i] + ":" + name}
 		if err == nil && p.first(key) == nil {

@@ -23,7 +23,8 @@ func (p *plan) planGroups() {
 		listed[g] = map[adminclient.Key]any{}
 	}
 	for _, name := range sortedKeys(p.Groups) {
-		at, c := top.in(groupsSection).in(name), p.Groups[name]
+		at := top.in(groupsSection).in(name)
+		c := p.Groups[name]
 		if isSystemGroup(name) {
 			p.refuse(at, "%s belongs to a server or a tool", groupKey(name))
 			continue
@@ -54,10 +55,12 @@ func (p *plan) planGroups() {
 
 // planGroup plans a configuration. needed says that the consumer group gets a ban or a mode on g.
 func (p *plan) planGroup(at place, g *brokerGroup, name string, needed bool) {
-	key, c := groupKey(name), p.Groups[name]
+	key := groupKey(name)
+	c := p.Groups[name]
 	have, exists := g.Values[key].(body.SubscriptionGroupConfig)
 	want := c.SubscriptionGroupConfig
-	want.GroupName, want.Attributes = name, merge(p, g, key, have.Attributes, c.Attributes)
+	want.GroupName = name
+	want.Attributes = merge(p, g, key, have.Attributes, c.Attributes)
 	want.SubscriptionDataSet = slices.Clone(want.SubscriptionDataSet)
 	adminclient.SortSubscriptions(want.SubscriptionDataSet)
 	c.BrokerGroups[g.Name].applyTo(&want)

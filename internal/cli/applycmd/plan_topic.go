@@ -19,11 +19,14 @@ func (p *plan) planTopics() {
 	var all []*adminclient.Settings
 	var brokers []adminclient.Broker
 	for _, g := range p.groups {
-		all, brokers = append(all, g.Settings), append(brokers, g.Broker)
+		all = append(all, g.Settings)
+		brokers = append(brokers, g.Broker)
 	}
 	ordered := adminclient.OrderedTopics(all, nil)
 	for _, name := range sortedKeys(p.Topics) {
-		at, t, key := top.in(topicsSection).in(name), p.Topics[name], adminclient.TopicKey(name)
+		at := top.in(topicsSection).in(name)
+		t := p.Topics[name]
+		key := adminclient.TopicKey(name)
 		if adminclient.IsSystemTopic(name, brokers) {
 			p.refuse(at, "%s belongs to the brokers or to a consumer group", key)
 			continue
@@ -129,7 +132,9 @@ func (p *plan) wantTopic(at place, g *brokerGroup, want body.TopicConfig, listed
 	}
 	want.Attributes = merge(p, g, key, model.Attributes, listed)
 	usual := adminclient.NewTopic(key.Name)
-	usual.ReadQueueNums, usual.WriteQueueNums = -1, -1 // They are always shown.
+	// They are always shown.
+	usual.ReadQueueNums = -1
+	usual.WriteQueueNums = -1
 	if !p.want(g, key, want, usual) {
 		return want
 	}
@@ -169,7 +174,8 @@ func (p *plan) checkTopic(at place, g *brokerGroup, old *map[string]string, want
 	p.check(at, key, schema.ValidateTopic(key.Name))
 	p.checkAttributes(at, key, schema.TopicAttributes, old, want.Attributes)
 	have, _ := g.Topic(key.Name)
-	at, kind := at.in("attributes"), want.Attributes[schema.MessageType]
+	at = at.in("attributes")
+	kind := want.Attributes[schema.MessageType]
 	if kind == "MIXED" && have.Attributes[schema.MessageType] != kind && g.config["enableMixedMessageType"] == "false" {
 		p.refuse(at.in(schema.MessageType), "%s: MIXED needs enableMixedMessageType on %s", key, g.Name)
 	}
@@ -230,7 +236,9 @@ func (p *plan) planStatic(at place, name string, t topic) {
 	default:
 		want := adminclient.NewTopic(name)
 		t.applyTo(&want)
-		want.ReadQueueNums, want.WriteQueueNums, want.Attributes = *t.StaticQueues, *t.StaticQueues, t.Attributes
+		want.ReadQueueNums = *t.StaticQueues
+		want.WriteQueueNums = *t.StaticQueues
+		want.Attributes = t.Attributes
 		for _, g := range p.groups {
 			p.checkTopic(at, g, nil, want)
 		}
@@ -248,14 +256,17 @@ func (p *plan) createsStatic(g *brokerGroup, name string) bool {
 // planOrderList plans the fixed list of queues. A new topic without a placement gets one with its order
 // flag, as from mqadmin updateTopic.
 func (p *plan) planOrderList(at place, name string, t topic) {
-	key, have, want := adminclient.TopicKey(name), p.orderLists[name], t.OrderList
+	key := adminclient.TopicKey(name)
+	have := p.orderLists[name]
+	want := t.OrderList
 	kept := false // The file has no list, and that of the cluster stays.
 	switch {
 	case want != "":
 	case t.Placement == nil && t.StaticQueues == nil && t.Order != nil && *t.Order && p.isNew(name):
 		want = adminclient.OrderList(p.writeQueues(name, p.after, 0))
 	case have == "" || t.Placement == nil || !p.removes(nil, fmt.Sprintf("%s: orderList", key)):
-		want, kept = have, true
+		want = have
+		kept = true
 	}
 	if want != have || !kept && p.unevenLists[name] {
 		p.newLists[name] = want
@@ -291,7 +302,8 @@ func (p *plan) writeQueues(name string, view func(*brokerGroup, adminclient.Key)
 // keepKeys refuses a change of the queues that producers choose from, once an ordered topic has had
 // messages. Stopping or resuming all sends moves no key.
 func (p *plan) keepKeys(at place, name, reason string) {
-	open, opened := p.writeQueues(name, present, rocketmq.PermWrite), p.writeQueues(name, p.after, rocketmq.PermWrite)
+	open := p.writeQueues(name, present, rocketmq.PermWrite)
+	opened := p.writeQueues(name, p.after, rocketmq.PermWrite)
 	list, listed := p.newLists[name]
 	if maps.Equal(p.writeQueues(name, present, 0), p.writeQueues(name, p.after, 0)) &&
 		(len(open) == 0 || len(opened) == 0 || maps.Equal(open, opened)) && (!listed || list == p.orderLists[name]) {

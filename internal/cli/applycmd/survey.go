@@ -84,7 +84,8 @@ func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, e
 	for _, topic := range topics {
 		s.static[topic.Name] = topic
 	}
-	if s.holds, err = t.client.Holds(ctx); err != nil {
+	s.holds, err = t.client.Holds(ctx)
+	if err != nil {
 		return nil, err
 	}
 	return s, t.readOrderLists(ctx, s)
@@ -127,7 +128,8 @@ func (t *tool) surveyGroup(
 		}
 	}
 	if slices.Contains(kinds, adminclient.KindUser) && g.Unread[adminclient.KindUser] == nil && g.castor {
-		if g.reserved, err = t.client.ReservedUsers(ctx, g.Addr); err != nil {
+		g.reserved, err = t.client.ReservedUsers(ctx, g.Addr)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -185,7 +187,8 @@ func isSystemGroup(name string) bool {
 
 // readOrderLists asks each name server, because an interrupted run may have written to only some.
 func (t *tool) readOrderLists(ctx context.Context, s *survey) (err error) {
-	if s.orderLists, err = t.client.KVTable(ctx, adminclient.OrderNamespace); err != nil {
+	s.orderLists, err = t.client.KVTable(ctx, adminclient.OrderNamespace)
+	if err != nil {
 		return err
 	}
 	s.unevenLists = map[string]bool{}

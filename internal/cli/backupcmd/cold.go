@@ -38,7 +38,8 @@ func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	asJSON := flags.Bool("json", false, "print a line of JSON for each object, as read does for each message")
 	verb := ""
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		verb, args = args[0], args[1:]
+		verb = args[0]
+		args = args[1:]
 	}
 	if err := cli.Parse(flags, args); err != nil {
 		return err
@@ -136,17 +137,23 @@ func (b *browser) eachMessage(ctx context.Context, o objstore.Object, f func(*me
 
 func (b *browser) list(ctx context.Context, o objstore.Object) (err error) {
 	line := fmt.Sprintf("%q\t%d bytes\tuploaded %s", o.Key, o.Size, o.Modified.UTC().Format(time.RFC3339))
-	count, first, last := 0, int64(math.MaxInt64), int64(0)
+	count := 0
+	first := int64(math.MaxInt64)
+	last := int64(0)
 	if b.check {
 		err = b.eachMessage(ctx, o, func(v *message.View) error {
-			count, first, last = count+1, min(first, v.StoreTimestamp()), max(last, v.StoreTimestamp())
+			count = count + 1
+			first = min(first, v.StoreTimestamp())
+			last = max(last, v.StoreTimestamp())
 			return nil
 		})
-		if line += fmt.Sprintf("\t%d messages", count); count > 0 {
+		line += fmt.Sprintf("\t%d messages", count)
+		if count > 0 {
 			line += fmt.Sprintf(" from %s to %s", formatMs(first), formatMs(last))
 		}
 	}
-	if line += "\n"; b.json {
+	line += "\n"
+	if b.json {
 		counted := b.check && err == nil
 		line = cli.JSONLine(cli.Object{
 			"object": o.Key, "size": o.Size, "uploadTimestamp": o.Modified.UnixMilli(),

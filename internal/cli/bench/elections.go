@@ -106,13 +106,16 @@ func (r *ElectionResult) measure(ctx context.Context, f *fleet, o *options) erro
 
 func (r *ElectionResult) measureIdle(ctx context.Context, f *fleet, o *options) error {
 	before, beforeErr := readCPU(o.pids)
-	began, beats := time.Now(), f.heartbeats.Load()
+	began := time.Now()
+	beats := f.heartbeats.Load()
 	clock.Pause(ctx, duration(o.seconds)/2)
 	after, afterErr := readCPU(o.pids)
-	seconds, cpu := time.Since(began).Seconds(), after.since(before)
+	seconds := time.Since(began).Seconds()
+	cpu := after.since(before)
 	r.Heartbeats = float64(f.heartbeats.Load()-beats) / seconds
 	r.DueHeartbeats = float64(len(f.replicas)*len(f.controllers)) / f.opts.heartbeat.Seconds()
-	r.ServerCores, r.ClientCores = cpu.brokers.Seconds()/seconds, cpu.client.Seconds()/seconds
+	r.ServerCores = cpu.brokers.Seconds() / seconds
+	r.ClientCores = cpu.client.Seconds() / seconds
 	return errors.Join(beforeErr, afterErr)
 }
 
@@ -123,7 +126,8 @@ func (r *ElectionResult) loseMasters(ctx context.Context, f *fleet) (map[string]
 	}
 	ctx, cancel := context.WithTimeout(ctx, electionDeadline)
 	defer cancel()
-	masters, began := map[string]*simReplica{}, time.Now()
+	masters := map[string]*simReplica{}
+	began := time.Now()
 	for replicas := range slices.Chunk(f.replicas, lossStride) {
 		masters[replicas[0].group] = nil
 		replicas[0].lose()
@@ -138,7 +142,8 @@ func (r *ElectionResult) loseMasters(ctx context.Context, f *fleet) (map[string]
 				continue // It is counted in ExtraElections.
 			}
 			masters[next.group] = next
-			if done++; done == (r.Lost+1)/2 {
+			done++
+			if done == (r.Lost+1)/2 {
 				r.MedianSeconds = time.Since(began).Seconds()
 			}
 		}

@@ -63,11 +63,13 @@ func newFleet(ctx context.Context, namesrv string, o electionOptions) (*fleet, e
 			maxSimulatedGroups)
 	}
 	f := &fleet{opts: o, controllers: controllers, namesrv: namesrv}
-	if f.client, err = cluster.OpenTool(os.Getenv, nil, namesrv); err != nil {
+	f.client, err = cluster.OpenTool(os.Getenv, nil, namesrv)
+	if err != nil {
 		return nil, err
 	}
 	f.client.Timeout = simCallTimeout
-	f.work, f.promoted = lifecycle.New(ctx), make(chan *simReplica, o.groups)
+	f.work = lifecycle.New(ctx)
+	f.promoted = make(chan *simReplica, o.groups)
 	for i := range o.groups * replicasPerGroup {
 		f.replicas = append(f.replicas, &simReplica{
 			fleet: f, group: fmt.Sprintf("group-%04d", i/replicasPerGroup), id: int64(i%replicasPerGroup + 1),
@@ -93,7 +95,8 @@ func (f *fleet) start(ctx context.Context) error {
 		}
 	}
 	f.work.Go("heartbeats", f.sendHeartbeats)
-	slots, done := make(chan struct{}, foundingGroups), make(chan error, f.opts.groups)
+	slots := make(chan struct{}, foundingGroups)
+	done := make(chan error, f.opts.groups)
 	for replicas := range slices.Chunk(f.replicas, replicasPerGroup) {
 		f.work.Go("founding", func(ctx context.Context) error {
 			slots <- struct{}{}
@@ -175,7 +178,8 @@ func (f *fleet) found(ctx context.Context, replicas []*simReplica) error {
 
 // sendHeartbeats keeps to a schedule, but does not make up for more than one interval.
 func (f *fleet) sendHeartbeats(ctx context.Context) error {
-	step, next := f.opts.heartbeat/heartbeatSlots, time.Now()
+	step := f.opts.heartbeat / heartbeatSlots
+	next := time.Now()
 	var batch []byte
 	for slot := 0; ctx.Err() == nil; slot = (slot + 1) % heartbeatSlots {
 		batch = f.beatSlot(slot, batch)

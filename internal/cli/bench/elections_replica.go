@@ -65,7 +65,8 @@ func withLevel(h header.Appender, fields ...string) header.Appender {
 
 // join listens, registers with the controllers and starts the heartbeats.
 func (r *simReplica) join(ctx context.Context) (err error) {
-	if r.client, err = cluster.OpenTool(os.Getenv, nil); err != nil {
+	r.client, err = cluster.OpenTool(os.Getenv, nil)
+	if err != nil {
 		return err
 	}
 	r.client.Timeout = simCallTimeout
@@ -74,7 +75,10 @@ func (r *simReplica) join(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	context.AfterFunc(ctx, func() { _ = listener.Close(); r.client.Close() })
+	context.AfterFunc(ctx, func() {
+		_ = listener.Close()
+		r.client.Close()
+	})
 	r.addr = listener.Addr().String()
 	r.work.Go("notifications", func(context.Context) error { return r.accept(ctx, listener) })
 	apply := &header.ApplyBrokerIdRequest{
@@ -103,7 +107,8 @@ func (r *simReplica) join(ctx context.Context) (err error) {
 
 // lose ends all requests and, unless the loss is silent, closes the port and the connections.
 func (r *simReplica) lose() {
-	if r.alive.Store(false); !r.opts.silent {
+	r.alive.Store(false)
+	if !r.opts.silent {
 		r.disconnect()
 	}
 }
@@ -129,7 +134,8 @@ func (r *simReplica) beat() {
 			continue
 		}
 		link.conn.Go(code.BrokerHeartbeat, h, nil, func(reply *remoting.Reply, err error) {
-			if link.waiting.Store(false); err == nil && reply.Err() == nil {
+			link.waiting.Store(false)
+			if err == nil && reply.Err() == nil {
 				r.heartbeats.Add(1)
 			}
 		})
@@ -138,7 +144,8 @@ func (r *simReplica) beat() {
 
 // run follows the group's role and keeps the registration with the name server alive.
 func (r *simReplica) run(ctx context.Context) error {
-	poll, renew := time.NewTimer(rand.N(simPollPeriod)), time.NewTimer(rand.N(simPollPeriod))
+	poll := time.NewTimer(rand.N(simPollPeriod))
+	renew := time.NewTimer(rand.N(simPollPeriod))
 	defer poll.Stop()
 	defer renew.Stop()
 	var err error
@@ -191,7 +198,8 @@ func (r *simReplica) assume(ctx context.Context, role simRole) error {
 	}
 	var b body.RegisterBrokerBody
 	table := &b.TopicConfigSerializeWrapper
-	table.DataVersion.StateVersion, table.TopicConfigTable = int64(role.epoch), map[string]body.TopicConfig{}
+	table.DataVersion.StateVersion = int64(role.epoch)
+	table.TopicConfigTable = map[string]body.TopicConfig{}
 	for i, name := 0, sharedTopic; i <= simOwnTopics; i, name = i+1, fmt.Sprint(r.group, "-", i) {
 		table.TopicConfigTable[name] = body.TopicConfig{TopicName: name, ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6}
 	}

@@ -112,7 +112,8 @@ func benchLitePop(ctx context.Context, t *target, o *options) (outcome, error) {
 func (l *liteLoad) createGroup(ctx context.Context) error {
 	var group body.SubscriptionGroupConfig
 	group.SetDefaults()
-	group.GroupName, group.ConsumeMessageOrderly = l.group, true
+	group.GroupName = l.group
+	group.ConsumeMessageOrderly = true
 	// Apache RocketMQ pauses a client whose lite topics have more events than this limit.
 	limit := strconv.FormatInt(max(l.liteTopics, 10), 10)
 	group.Attributes = map[string]string{

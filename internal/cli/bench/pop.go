@@ -63,7 +63,8 @@ func runPop(ctx context.Context, t *target, o *options, bounds []queueBounds, li
 
 // runConsumers runs n consumers to their end, and returns their statistics and the processor time.
 func runConsumers(n int, pids []int, run func(i int, counts *tally) error) (tally, cpuTimes, error) {
-	total, tallies := newTally(), make([]tally, n)
+	total := newTally()
+	tallies := make([]tally, n)
 	before, err := readCPU(pids)
 	if err != nil {
 		return total, before, err
@@ -94,7 +95,8 @@ type popConsumer struct {
 
 func (c *popConsumer) run(ctx context.Context, bounds queueBounds, end time.Time) error {
 	for pass := 0; time.Now().Before(end) && (pass == 0 || c.options.ack != "none"); pass++ {
-		c.group, c.next = fmt.Sprintf("bench-pop-%d-%d", end.UnixMilli(), pass), bounds.first
+		c.group = fmt.Sprintf("bench-pop-%d-%d", end.UnixMilli(), pass)
+		c.next = bounds.first
 		for began := time.Now(); c.next < bounds.next && began.Before(end); began = time.Now() {
 			handles, err := c.pop(ctx)
 			if err == nil && len(handles) > 0 && c.options.ack != "none" {
@@ -134,9 +136,11 @@ func (c *popConsumer) pop(ctx context.Context) (handles []receipt.Handle, _ erro
 			return nil, err
 		}
 		if c.options.allowRepeats && len(handles) == 0 && v.QueueOffset() < c.next {
-			handle.StartOffset, c.next = v.QueueOffset(), v.QueueOffset()
+			handle.StartOffset = v.QueueOffset()
+			c.next = v.QueueOffset()
 		}
-		if handle.Offset = v.QueueOffset(); handle.Offset != c.next {
+		handle.Offset = v.QueueOffset()
+		if handle.Offset != c.next {
 			c.violate("queue %d: popped offset %d instead of %d", c.queueID, handle.Offset, c.next)
 			return nil, errors.New(c.first)
 		}
@@ -148,11 +152,13 @@ func (c *popConsumer) pop(ctx context.Context) (handles []receipt.Handle, _ erro
 
 // ack acknowledges the messages of one pop and waits for the answers.
 func (c *popConsumer) ack(ctx context.Context, handles []receipt.Handle) error {
-	outcomes, requests := make(ackOutcomes, len(handles)), len(handles)
+	outcomes := make(ackOutcomes, len(handles))
+	requests := len(handles)
 	done := outcomes.add
 	if c.options.ack == "batch" {
 		c.conn.Go(code.BatchAckMessage, nil, c.batchAck(handles), done)
-		handles, requests = nil, 1
+		handles = nil
+		requests = 1
 	}
 	for _, h := range handles {
 		c.conn.Go(code.AckMessage, &header.AckMessageRequest{

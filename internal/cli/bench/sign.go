@@ -17,7 +17,8 @@ import (
 // before the encoder is used.
 func (f *frameEncoder) addCredentials(c auth.Credentials) {
 	const opening, signatureLen = `"extFields":{`, 28
-	if f.secret = auth.NewSecret(c.SecretKey); f.secret == nil {
+	f.secret = auth.NewSecret(c.SecretKey)
+	if f.secret == nil {
 		return
 	}
 	var w header.Writer

@@ -216,5 +216,6 @@ func (b *bundle) add(name string, data []byte, err error) {
 	if err = b.archive.WriteHeader(h); err == nil {
 		_, err = b.archive.Write(data)
 	}
-	b.files, b.err = b.files+1, cmp.Or(b.err, err)
+	b.files = b.files + 1
+	b.err = cmp.Or(b.err, err)
 }

@@ -65,7 +65,8 @@ flag. These take precedence over the flags. The command stops at the first line 
 func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
-		nameServers, run := cli.NameServerFlag(flags), define(flags)
+		nameServers := cli.NameServerFlag(flags)
+		run := define(flags)
 		operands, err := cli.ParseOperands(flags, args, c.Operands)
 		if err = cmp.Or(err, refuseEmpty(flags)); err != nil {
 			return err

@@ -172,13 +172,15 @@ type settingValue struct {
 }
 
 func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
-	find, asJSON := replicaFlags(flags), cli.JSONFlag(flags)
+	find := replicaFlags(flags)
+	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
 		set, err := find(ctx, t)
 		if err != nil {
 			return err
 		}
-		keys, names := brokerKeys(), t.operands
+		keys := brokerKeys()
+		names := t.operands
 		for _, name := range names {
 			if err := set.checkSetting(name, keys); err != nil {
 				return err

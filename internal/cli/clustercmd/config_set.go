@@ -36,10 +36,12 @@ type configChange struct {
 }
 
 func defineConfigSet(flags *flag.FlagSet) func(context.Context, *tool) error {
-	find, confirm := replicaFlags(flags), confirmFlag(flags)
+	find := replicaFlags(flags)
+	confirm := confirmFlag(flags)
 	return func(ctx context.Context, t *tool) (err error) {
 		c := &configChange{keys: brokerKeys(), values: map[string]string{}, reporter: map[string][]string{}}
-		if c.replicaSet, err = find(ctx, t); err != nil {
+		c.replicaSet, err = find(ctx, t)
+		if err != nil {
 			return err
 		}
 		for _, text := range t.operands {

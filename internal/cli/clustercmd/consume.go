@@ -31,7 +31,8 @@ type consumer struct {
 }
 
 func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
-	c, r := &consumer{}, &reader{patience: patience}
+	c := &consumer{}
+	r := &reader{patience: patience}
 	times := cli.TimeRangeFlags(flags)
 	flags.BoolVar(&c.json, "json", false, "print each message as a JSON object, instead of its body")
 	limit := flags.Uint("count", 0, "stop after this `number` of messages")
@@ -42,7 +43,8 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 	cli.Short(flags, "g", "group")
 	return func(ctx context.Context, t *tool) (err error) {
 		zone := t.Zone()
-		if r.fromMs, r.untilMs, err = times.Millis(time.Now(), zone); err != nil {
+		r.fromMs, r.untilMs, err = times.Millis(time.Now(), zone)
+		if err != nil {
 			return err
 		}
 		if _, err := cli.ParseTags(r.tags); errors.Is(err, cli.ErrDoubtfulTag) {
@@ -50,7 +52,9 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 		} else if err != nil {
 			return fmt.Errorf("-tag: %w", err)
 		}
-		c.tool, c.zone, c.remaining = t, cmp.Or(zone, time.UTC), -1
+		c.tool = t
+		c.zone = cmp.Or(zone, time.UTC)
+		c.remaining = -1
 		flags.Visit(func(f *flag.Flag) {
 			if f.Name == "count" {
 				c.remaining = int64(*limit)
@@ -60,8 +64,11 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return errors.New("-group starts at the consumer group's offsets, so -from cannot be given; " +
 				"mqadmin resetOffsetByTime moves them")
 		}
-		c.out, c.terminal = bufio.NewWriter(t.Stdout), cli.IsTerminal(t.Stdout)
-		r.client, r.topic, r.notef = t.client, t.operand, t.Notef
+		c.out = bufio.NewWriter(t.Stdout)
+		c.terminal = cli.IsTerminal(t.Stdout)
+		r.client = t.client
+		r.topic = t.operand
+		r.notef = t.Notef
 		// With a handler, a write to a closed pipe returns an error instead of ending the process.
 		signal.Notify(brokenPipes, syscall.SIGPIPE)
 		if err := c.run(ctx, r); !errors.Is(err, syscall.EPIPE) {

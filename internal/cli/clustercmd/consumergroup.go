@@ -115,7 +115,8 @@ func describeGroup(g *lag.Group) groupInfo {
 		info.Topics = append([]string{}, g.Topics...)
 	}
 	if g.LagKnown() {
-		info.Lag, info.Retries = &g.Lag, &g.Retries
+		info.Lag = &g.Lag
+		info.Retries = &g.Retries
 	}
 	if g.LagKnown() && g.AgeMs != adminext.UnknownAge {
 		info.OldestMs = &g.AgeMs

@@ -108,7 +108,8 @@ func defineConsumerUpdate(flags *flag.FlagSet) func(context.Context, *tool) erro
 		if !found {
 			return t.groupNotFound(ctx, tables)
 		}
-		all, key := updates{}, groupKey(t.operand)
+		all := updates{}
+		key := groupKey(t.operand)
 		for _, b := range r.Masters() {
 			// A broker group that lacks the consumer group would otherwise create it with the
 			// defaults.

@@ -180,7 +180,8 @@ func (all updates) put(b adminclient.Broker, key adminclient.Key, have, want any
 		settings := &adminclient.Settings{Broker: b, Values: map[adminclient.Key]any{}}
 		all[b.Name] = &adminclient.Update{Have: settings, Want: map[adminclient.Key]any{}}
 	}
-	all[b.Name].Have.Values[key], all[b.Name].Want[key] = have, want
+	all[b.Name].Have.Values[key] = have
+	all[b.Name].Want[key] = want
 }
 
 // write makes the updates, and judges whether every broker group has them or will get them.

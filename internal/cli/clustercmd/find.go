@@ -29,13 +29,16 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 	cli.Short(flags, "g", "group")
 	withTrace := flags.Bool("trace", false, "also show who has sent and received the message, and when")
 	traceTopic := flags.String("trace-topic", rocketmq.TraceTopic, "the `topic` that -trace reads")
-	times, asJSON := cli.TimeRangeFlags(flags), flags.Bool("json", false, "print JSON")
+	times := cli.TimeRangeFlags(flags)
+	asJSON := flags.Bool("json", false, "print JSON")
 	return func(ctx context.Context, t *tool) (err error) {
 		zone := t.Zone()
-		if q.BeginMs, q.EndMs, err = times.Millis(time.Now(), zone); err != nil {
+		q.BeginMs, q.EndMs, err = times.Millis(time.Now(), zone)
+		if err != nil {
 			return err
 		}
-		if q.Key = t.operand; q.EndMs > 1 {
+		q.Key = t.operand
+		if q.EndMs > 1 {
 			q.EndMs-- // The bound of a query is inclusive.
 		}
 		report, err := find.Search(ctx, t.client, q)

@@ -23,7 +23,8 @@ func defineHistory(flags *flag.FlagSet) func(context.Context, *tool) error {
 	until := flags.String("until", "", "only changes before this `time`")
 	asJSON := flags.Bool("json", false, "print JSON")
 	return func(ctx context.Context, t *tool) (err error) {
-		now, zone := time.Now(), t.Zone()
+		now := time.Now()
+		zone := t.Zone()
 		millis := func(name, text string) int64 {
 			if text == "" {
 				return 0
@@ -34,7 +35,9 @@ func defineHistory(flags *flag.FlagSet) func(context.Context, *tool) error {
 			}
 			return max(at.UnixMilli(), 1)
 		}
-		if q.SinceMs, q.UntilMs = millis("-since", *since), millis("-until", *until); err != nil {
+		q.SinceMs = millis("-since", *since)
+		q.UntilMs = millis("-until", *until)
+		if err != nil {
 			return err
 		} else if q.UntilMs != 0 && q.UntilMs <= q.SinceMs {
 			return errors.New("-until must be later than -since")

@@ -48,7 +48,8 @@ func defineHostList(flags *flag.FlagSet) func(context.Context, *tool) error {
 
 // hostsText has a row for each host, and then a line for each part that is not up.
 func hostsText(hosts []status.Host) string {
-	rows, details := table{{"HOST", "STATE", "ROLE", "FLOATING IP", "UP", "NOT UP"}}, ""
+	rows := table{{"HOST", "STATE", "ROLE", "FLOATING IP", "UP", "NOT UP"}}
+	details := ""
 	for _, h := range hosts {
 		var up, others []string
 		for _, p := range h.Parts {

@@ -74,7 +74,8 @@ func formatLine(m *adminclient.Message, q adminclient.Queue, body []byte, zone *
 			name == message.PropShardingKey
 	})
 	if utf8.Valid(body) {
-		l.Body, l.BodyBase64 = new(string(body)), nil
+		l.Body = new(string(body))
+		l.BodyBase64 = nil
 	}
 	var out bytes.Buffer
 	encoder := json.NewEncoder(&out)
@@ -123,7 +124,8 @@ func (d *draft) parseLine(text []byte) error {
 
 // objectMembers splits a JSON object. Unlike json.Unmarshal, it refuses a name that occurs twice.
 func objectMembers(text []byte) (map[string]json.RawMessage, error) {
-	decoder, members := json.NewDecoder(bytes.NewReader(text)), map[string]json.RawMessage{}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	members := map[string]json.RawMessage{}
 	if first, err := decoder.Token(); err != nil || first != json.Delim('{') {
 		return nil, errors.New("it does not begin with {; jq -c prints one object on each line")
 	}
@@ -211,7 +213,8 @@ func (d *draft) set(name, text string) (err error) {
 		d.Body, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "=\r\n"))
 	case "flag":
 		n, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 32)
-		if d.Flag = int32(n); err != nil {
+		d.Flag = int32(n)
+		if err != nil {
 			return fmt.Errorf("%.80q is not an integer of 32 bits", text)
 		}
 	case "deliverAt":

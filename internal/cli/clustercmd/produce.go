@@ -83,7 +83,8 @@ func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 		return d.setProperty(name, value)
 	})
 	return func(ctx context.Context, t *tool) error {
-		p.tool, p.zone = t, t.Zone()
+		p.tool = t
+		p.zone = t.Zone()
 		return p.run(ctx)
 	}
 }
@@ -100,7 +101,9 @@ func (p *producer) run(ctx context.Context) error {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	lines, sent, blank := readLines(ctx, p.Stdin), 0, 0
+	lines := readLines(ctx, p.Stdin)
+	sent := 0
+	blank := 0
 	for number := 1; ; number++ {
 		var in inputLine
 		select {
@@ -216,7 +219,8 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 	if err != nil {
 		return err
 	}
-	if d.Body = text; p.json {
+	d.Body = text
+	if p.json {
 		if err := d.parseLine(text); err != nil {
 			return err
 		}
@@ -236,7 +240,8 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 		p.warned[message.PropTags] = true
 		p.Notef("warning: no filter can select the tag %.80q, since filters are split at || and lose their blanks", tag)
 	}
-	i, key := p.unordered, d.Properties[message.PropShardingKey]
+	i := p.unordered
+	key := d.Properties[message.PropShardingKey]
 	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
 		key = keys
 	}

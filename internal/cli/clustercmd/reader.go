@@ -139,7 +139,8 @@ func (r *reader) round(
 			break
 		}
 		c := slices.MinFunc(active, func(a, b *cursor) int {
-			x, y := &a.batch[0].Record, &b.batch[0].Record
+			x := &a.batch[0].Record
+			y := &b.batch[0].Record
 			return cmp.Or(cmp.Compare(x.StoreTimestamp(), y.StoreTimestamp()),
 				cmp.Compare(x.PhyOffset(), y.PhyOffset()))
 		})
@@ -147,7 +148,9 @@ func (r *reader) round(
 		if more, err = yield(c.batch[0], c.queue); err != nil {
 			return progress, err
 		}
-		if c.batch, progress = c.batch[1:], true; more && len(c.batch) == 0 {
+		c.batch = c.batch[1:]
+		progress = true
+		if more && len(c.batch) == 0 {
 			r.fill(ctx, c)
 		}
 	}
@@ -194,7 +197,8 @@ func (r *reader) locate(ctx context.Context, c *cursor) (err error) {
 		start, err = r.client.MinOffset(ctx, c.queue)
 	}
 	if err == nil && c.next < 0 {
-		c.next, c.committed = start, start
+		c.next = start
+		c.committed = start
 	}
 	return err
 }
@@ -219,9 +223,11 @@ func (r *reader) pull(ctx context.Context, c *cursor) error {
 	} else if behind || result.Status == adminclient.OffsetIllegal {
 		c.moved = fmt.Sprintf("offset %d is gone; going on at %d", c.next, result.NextOffset)
 	}
-	c.next, c.roundEnd = result.NextOffset, min(c.roundEnd, result.MaxOffset)
+	c.next = result.NextOffset
+	c.roundEnd = min(c.roundEnd, result.MaxOffset)
 	for _, m := range result.Messages {
-		storedMs, offset := m.Record.StoreTimestamp(), m.OffsetIn(c.queue)
+		storedMs := m.Record.StoreTimestamp()
+		offset := m.OffsetIn(c.queue)
 		if r.untilMs != 0 && storedMs >= r.untilMs {
 			c.end = min(c.end, offset)
 		}

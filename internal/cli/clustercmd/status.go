@@ -27,7 +27,8 @@ func statusFlags(flags *flag.FlagSet) *status.Options {
 }
 
 func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
-	o, asJSON := statusFlags(flags), flags.Bool("json", false, "print JSON")
+	o := statusFlags(flags)
+	asJSON := flags.Bool("json", false, "print JSON")
 	noProbes := flags.Bool("no-probes", false, "send no messages to test the paths of clients")
 	wait := flags.Duration("wait", 0, "wait this long until the cluster is healthy, and all its servers are in service")
 	return func(ctx context.Context, t *tool) error {

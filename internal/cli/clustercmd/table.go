@@ -64,7 +64,8 @@ func asRate(perSecond float64) string {
 }
 
 func asSize(bytes int64) string {
-	size, units := float64(bytes), []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	size := float64(bytes)
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	if bytes < 1024 {
 		return fmt.Sprintf("%d B", bytes)
 	}

@@ -117,7 +117,8 @@ func (t *tool) readTopicParts(ctx context.Context, b adminclient.Broker, name st
 	}
 	for name, u := range used {
 		part := parts[name]
-		part.Broker, part.usage = b.Name, &u
+		part.Broker = b.Name
+		part.usage = &u
 		parts[name] = part
 	}
 	return parts, nil
@@ -164,7 +165,8 @@ func retentionHours(attributes map[string]string, settings adminext.StatusTable)
 	if own, _ := strconv.ParseInt(attributes[schema.Reserve], 10, 64); own > 0 {
 		return &own
 	}
-	local, cold := settings.Int("fileReservedTime"), settings.Int("coldStoreReservedTime")
+	local := settings.Int("fileReservedTime")
+	cold := settings.Int("coldStoreReservedTime")
 	coldKeepsLonger := settings["coldStorePath"] != "" && (cold.V < 0 || cold.V > local.V)
 	switch {
 	case !local.Ok:
@@ -177,7 +179,8 @@ func retentionHours(attributes map[string]string, settings adminext.StatusTable)
 
 // readTopics returns one topic or usage.All, by name.
 func (t *tool) readTopics(ctx context.Context, r *adminclient.Roster, name string) (map[string]topicInfo, error) {
-	byName, answers := map[string][]topicPart{}, 0
+	byName := map[string][]topicPart{}
+	answers := 0
 	err := t.askMasters(r, func(b adminclient.Broker) error {
 		parts, err := t.readTopicParts(ctx, b, name)
 		for name, part := range parts {
@@ -206,7 +209,9 @@ func (info *topicInfo) sumUsage() {
 		}
 		sum.Add(*p.usage)
 	}
-	info.Messages, info.Bytes, info.PerSecond = &sum.Messages, &sum.Bytes, &sum.PerSecond
+	info.Messages = &sum.Messages
+	info.Bytes = &sum.Bytes
+	info.PerSecond = &sum.PerSecond
 }
 
 func (info *topicInfo) sumSettings() {
@@ -225,7 +230,8 @@ func (info *topicInfo) sumSettings() {
 	if first.MappingDetail != nil {
 		queues = int32(first.MappingDetail.TotalQueues)
 	}
-	info.Queues, info.Attributes = &queues, first.Attributes
+	info.Queues = &queues
+	info.Attributes = first.Attributes
 	info.Type = new(cmp.Or(first.Attributes[schema.MessageType], "NORMAL"))
 	if len(retentions) == len(info.Parts) {
 		// As an unsigned number, -1 is the longest.
@@ -327,7 +333,8 @@ func (t *tool) readReaders(ctx context.Context, r *adminclient.Roster, info *top
 	for _, name := range names {
 		reader := topicReader{Name: name}
 		if i := slices.IndexFunc(groups, func(g *lag.Group) bool { return g.Group == name }); i >= 0 {
-			reader.Members, reader.Lag = membersOf(groups[i]), lagIn(groups[i], info.Name)
+			reader.Members = membersOf(groups[i])
+			reader.Lag = lagIn(groups[i], info.Name)
 		}
 		info.Readers = append(info.Readers, reader)
 	}

@@ -182,7 +182,8 @@ func (t *tool) awaitRoute(ctx context.Context, topic string, holds func(routed [
 }
 
 func defineTopicUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
-	change, confirm := topicFlags(flags), confirmFlag(flags)
+	change := topicFlags(flags)
+	confirm := confirmFlag(flags)
 	change.writeQueues = numberFlag(flags, "write-queues", 0, queue.MaxQueueID,
 		"send only to this `number` of queues on each broker group, so that the others can be emptied")
 	force := flags.Bool("force", false, "change the queues even if that moves sharding keys or hides messages")

@@ -20,13 +20,15 @@ func (t *tool) planQueues(ctx context.Context, r *adminclient.Roster, all update
 			return unchanged("a change of queues needs the consumer groups and offsets of %s: %w", g.Name, err)
 		}
 	}
-	movesKeys, changesQueues := false, false
+	movesKeys := false
+	changesQueues := false
 	for _, g := range groups {
 		u := all[g.Name]
 		if u == nil {
 			continue
 		}
-		have, want := u.Have.Values[key].(body.TopicConfig), u.Want[key].(body.TopicConfig)
+		have := u.Have.Values[key].(body.TopicConfig)
+		want := u.Want[key].(body.TopicConfig)
 		if have.ReadQueueNums == want.ReadQueueNums && have.WriteQueueNums == want.WriteQueueNums {
 			continue
 		}

@@ -110,7 +110,8 @@ func defineUserList(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		list, rows := []userInfo{}, table{{"NAME", "SUPER", "ENABLED", "RULES"}}
+		list := []userInfo{}
+		rows := table{{"NAME", "SUPER", "ENABLED", "RULES"}}
 		for _, name := range sortedKeys(users) {
 			u := users[name]
 			list = append(list, u)
@@ -151,7 +152,8 @@ func (u *userInfo) text() string {
 	}
 	rows := table{{"RESOURCE", "ACTIONS", "DECISION", "FROM"}}
 	for _, rule := range u.Rules {
-		decision, from := rule.Decision, slices.Clone(rule.Sources)
+		decision := rule.Decision
+		from := slices.Clone(rule.Sources)
 		if rule.PolicyType != customPolicy {
 			decision = fmt.Sprintf("%s (%s)", decision, rule.PolicyType)
 		}

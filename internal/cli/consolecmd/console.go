@@ -42,7 +42,8 @@ func Run(ctx context.Context, args []string) (err error) {
 	if err := cli.Parse(fs, args); err != nil {
 		return err
 	}
-	if cfg.Admin.NameServers = remote.SplitAddrs(*names); len(cfg.Admin.NameServers) == 0 {
+	cfg.Admin.NameServers = remote.SplitAddrs(*names)
+	if len(cfg.Admin.NameServers) == 0 {
 		return errors.New("give -n HOST:PORT or set NAMESRV_ADDR")
 	}
 	if *certFile != "" || *keyFile != "" {

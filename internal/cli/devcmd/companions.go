@@ -18,7 +18,10 @@ import (
 // runDevProxy serves the cluster of castor dev until it stops.
 func runDevProxy(c *dev.Cluster, port int) error {
 	cfg := conf.Default[conf.Proxy]()
-	cfg.NamesrvAddr, cfg.BindAddress, cfg.GrpcServerPort, cfg.RemotingListenPort = c.Names, "127.0.0.1", int32(port), -1
+	cfg.NamesrvAddr = c.Names
+	cfg.BindAddress = "127.0.0.1"
+	cfg.GrpcServerPort = int32(port)
+	cfg.RemotingListenPort = -1
 	p, err := proxy.New(cfg, proxy.Options{Log: c.Log().Named("proxy")})
 	if err != nil { // The cluster is useful without a proxy.
 		fmt.Printf("There is no proxy for gRPC clients; try another -proxy-port: %v\n", err)

@@ -73,7 +73,8 @@ func Run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	if f.Dir == "" {
-		if f.Dir, err = os.MkdirTemp("", "castor-dev-"); err != nil {
+		f.Dir, err = os.MkdirTemp("", "castor-dev-")
+		if err != nil {
 			return err
 		}
 		defer func() { removeDevFiles(f.Dir, err != nil) }()

@@ -63,7 +63,8 @@ func runDevSingle(ctx context.Context, f *devFlags) (err error) {
 			stop()
 		}()
 	}
-	if f.Dir, err = filepath.Abs(f.Dir); err != nil {
+	f.Dir, err = filepath.Abs(f.Dir)
+	if err != nil {
 		return err
 	}
 	s, err := sandbox.Start(ctx, f.Options)

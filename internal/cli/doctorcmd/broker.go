@@ -65,7 +65,8 @@ func examineBroker(ctx context.Context, addr string, d *diagnosis) error {
 func ailments(s adminclient.BrokerState) (problems []string) {
 	config := s.Config
 	for _, disk := range []string{"commitLogDiskRatio", "consumeQueueDiskRatio"} {
-		used, limit := 100*s.Table.Float(disk), config.Float("diskSpaceWarningLevelRatio")
+		used := 100 * s.Table.Float(disk)
+		limit := config.Float("diskSpaceWarningLevelRatio")
 		if limit > 0 && used > limit {
 			problems = append(problems, fmt.Sprintf("%s is %.0f %%, above diskSpaceWarningLevelRatio %.0f: "+
 				"sends are refused; free space or lower fileReservedTime", disk, used, limit))

@@ -25,7 +25,8 @@ func printFigures(w io.Writer, addr string, s adminclient.BrokerState) {
 		}
 		return "unknown"
 	}
-	t, up := s.Table, "unknown"
+	t := s.Table
+	up := "unknown"
 	if hours := int(s.Uptime.Hours()); hours >= 24 {
 		up = fmt.Sprintf("%dd%dh", hours/24, hours%24)
 	} else if s.Uptime >= 0 {
@@ -55,7 +56,8 @@ func printable(s string) string {
 func examineCluster(ctx context.Context, cfg remote.Config, addr string, config map[string]string) (
 	problems, warnings []string,
 ) {
-	if cfg.NameServers, _ = conf.Addrs(config["namesrvAddr"]); len(cfg.NameServers) == 0 {
+	cfg.NameServers, _ = conf.Addrs(config["namesrvAddr"])
+	if len(cfg.NameServers) == 0 {
 		return nil, nil // That is a problem already.
 	}
 	cfg.Timeout = controllerTimeout
@@ -78,7 +80,8 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 	for _, g := range s.Groups {
 		isOwn := slices.ContainsFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Addr == addr })
 		if i := slices.Index(others, g.AddressProblem.Text); isOwn && i >= 0 {
-			problems, others = append(problems, printable(others[i])), slices.Delete(others, i, i+1)
+			problems = append(problems, printable(others[i]))
+			others = slices.Delete(others, i, i+1)
 		}
 	}
 	for _, a := range s.Alerts {

@@ -148,13 +148,16 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 		return nil, err
 	}
 	s := &addSurvey{subscriptions: map[adminclient.Subscription]bool{}}
-	if s.fitness, err = t.readFitness(ctx, masters); err != nil {
+	s.fitness, err = t.readFitness(ctx, masters)
+	if err != nil {
 		return nil, err
 	}
-	if s.holds, err = t.client.Holds(ctx); err != nil {
+	s.holds, err = t.client.Holds(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if s.orderLists, err = t.client.KVTable(ctx, adminclient.OrderNamespace); err != nil {
+	s.orderLists, err = t.client.KVTable(ctx, adminclient.OrderNamespace)
+	if err != nil {
 		return nil, err
 	}
 	drained, err := t.client.KVTable(ctx, adminclient.DrainNamespace)

@@ -160,7 +160,8 @@ func (p *addPlan) leaveCompacted(left map[string]bool) {
 		t, _ := value.(body.TopicConfig)
 		old, _ := p.target.Topic(key.Name)
 		if rocketmq.IsCompacted(t.Attributes) && !takesSends(old) && !left[key.Name] {
-			left[key.Name], p.compacted = true, append(p.compacted, strconv.Quote(key.Name))
+			left[key.Name] = true
+			p.compacted = append(p.compacted, strconv.Quote(key.Name))
 		}
 	}
 	slices.Sort(p.compacted)
@@ -205,7 +206,8 @@ func (p *addPlan) dropImpossible(sources []*adminclient.Settings) {
 }
 
 func (p *addPlan) planChange(key adminclient.Key) {
-	want, have := p.wanted[key], p.target.Values[key]
+	want := p.wanted[key]
+	have := p.target.Values[key]
 	if have == nil {
 		p.changes[key] = want
 		return
@@ -216,8 +218,10 @@ func (p *addPlan) planChange(key adminclient.Key) {
 		if t.ReadQueueNums != old.ReadQueueNums || t.WriteQueueNums != old.WriteQueueNums {
 			p.notes = append(p.notes, fmt.Sprintf("%s keeps its numbers of queues on %s", key, p.target.Name))
 		}
-		t.ReadQueueNums, t.WriteQueueNums = old.ReadQueueNums, old.WriteQueueNums
-		want, p.wanted[key] = t, t
+		t.ReadQueueNums = old.ReadQueueNums
+		t.WriteQueueNums = old.WriteQueueNums
+		want = t
+		p.wanted[key] = t
 	}
 	fields := adminclient.DifferingFields([]string{p.target.Name, "the others"}, []any{have, want})
 	if len(fields) > 0 {

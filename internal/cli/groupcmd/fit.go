@@ -72,7 +72,8 @@ func (t *tool) readFitness(ctx context.Context, masters []adminclient.Broker) (f
 	}
 	f = fitness{configs: map[string]map[string]string{}, problems: listeners.Problems}
 	for _, m := range masters {
-		if f.configs[m.Name], err = t.client.BrokerConfig(ctx, m.Addr); err != nil {
+		f.configs[m.Name], err = t.client.BrokerConfig(ctx, m.Addr)
+		if err != nil {
 			return f, fmt.Errorf("read %s: %w", m.Name, err)
 		}
 	}

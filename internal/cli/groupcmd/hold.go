@@ -242,7 +242,8 @@ func (t *tool) routes(ctx context.Context, topic string) (routes []*body.TopicRo
 	err := t.client.ForEachNameServer(func(addr string) error {
 		route, err := t.nameServer(addr).Route(ctx, topic)
 		if adminclient.Code(err) == code.TopicNotExist {
-			route, err = &body.TopicRouteData{}, nil
+			route = &body.TopicRouteData{}
+			err = nil
 		}
 		routes = append(routes, route)
 		return err
@@ -315,7 +316,8 @@ func (t *tool) consumedEnds(ctx context.Context, hosts map[string][]string, igno
 			}
 			var lag int64
 			for _, o := range stats.OffsetTable {
-				lag, ends = lag+max(0, o.BrokerOffset-o.ConsumerOffset), ends+o.BrokerOffset
+				lag = lag + max(0, o.BrokerOffset-o.ConsumerOffset)
+				ends = ends + o.BrokerOffset
 			}
 			// The rows include unacknowledged pops, except those of retries and those on an earlier release.
 			lag = max(lag, unacked)
@@ -394,7 +396,8 @@ func (t *tool) awaitSteady(ctx context.Context, o holdOptions, unsteady string, 
 		case *last == value:
 			return nil
 		default:
-			last, err = &value, errors.New(unsteady)
+			last = &value
+			err = errors.New(unsteady)
 		}
 		if err.Error() != shown && ctx.Err() == nil {
 			shown = err.Error()

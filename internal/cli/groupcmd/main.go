@@ -43,7 +43,8 @@ type tool struct {
 func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor group "+c.Name, flag.ContinueOnError)
-		nameServers, run := cli.NameServerFlag(flags), define(flags)
+		nameServers := cli.NameServerFlag(flags)
+		run := define(flags)
 		operands, err := cli.ParseOperands(flags, args, c.Operands)
 		if err != nil {
 			return err

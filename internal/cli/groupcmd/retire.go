@@ -62,7 +62,8 @@ func (r *retirement) run(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if r.plan, err = r.makePlan(ctx); err != nil {
+	r.plan, err = r.makePlan(ctx)
+	if err != nil {
 		return err
 	}
 	r.printPlan()
@@ -233,7 +234,8 @@ func (r *retirement) checkRoutes(ctx context.Context, stage adminext.Stage) erro
 		return err
 	}
 	// Only a group that returns must regain the permission to write: an operator may take it meanwhile.
-	needed, withheld := r.plan.permission&rocketmq.PermRead, stage.Withheld()
+	needed := r.plan.permission & rocketmq.PermRead
+	withheld := stage.Withheld()
 	if stage == adminext.Serving {
 		needed = r.plan.permission & rocketmq.PermReadWrite
 	}
@@ -286,7 +288,8 @@ func (r *retirement) await(ctx context.Context, attempt func() error) error {
 		}
 		now := r.client.Clock.Now()
 		if err.Error() != shown && ctx.Err() == nil && now.Sub(shownAt) >= min(r.routeWait, progressInterval) {
-			shown, shownAt = err.Error(), now
+			shown = err.Error()
+			shownAt = now
 			r.printf("Waiting: %s.\n", shown)
 		}
 	}

@@ -40,7 +40,8 @@ func definitions(own, heir any) (_, _ any) {
 	switch own := own.(type) {
 	case body.TopicConfig:
 		other, has := heir.(body.TopicConfig)
-		decided, kept := maps.Clone(own.Attributes), map[string]string{}
+		decided := maps.Clone(own.Attributes)
+		kept := map[string]string{}
 		maps.DeleteFunc(decided, func(name, value string) bool { return name == "message.type" && value == "NORMAL" })
 		for name, value := range other.Attributes {
 			if _, ok := decided[name]; ok {
@@ -57,8 +58,10 @@ func definitions(own, heir any) (_, _ any) {
 			other = defaults
 		}
 		for _, g := range []*body.SubscriptionGroupConfig{&own, &other} { // These belong to a broker group.
-			g.ConsumeEnable, g.BrokerID = defaults.ConsumeEnable, defaults.BrokerID
-			g.WhichBrokerWhenConsumeSlowly, g.SubscriptionDataSet = defaults.WhichBrokerWhenConsumeSlowly, nil
+			g.ConsumeEnable = defaults.ConsumeEnable
+			g.BrokerID = defaults.BrokerID
+			g.WhichBrokerWhenConsumeSlowly = defaults.WhichBrokerWhenConsumeSlowly
+			g.SubscriptionDataSet = nil
 		}
 		// The defaults of mqadmin differ from those of brokers in these two.
 		defaults.ConsumeBroadcastEnable = own.ConsumeBroadcastEnable

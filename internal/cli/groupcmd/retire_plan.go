@@ -73,8 +73,10 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 			return nil, err
 		}
 	}
-	s, all := &retireSurvey{}, r.client.ReadSettings(ctx, masters)
-	if s.fitness, err = r.readFitness(ctx, masters); err != nil {
+	s := &retireSurvey{}
+	all := r.client.ReadSettings(ctx, masters)
+	s.fitness, err = r.readFitness(ctx, masters)
+	if err != nil {
 		return nil, err
 	}
 	for _, g := range all {
@@ -93,7 +95,9 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 		case info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != "":
 			return nil, fmt.Errorf("%s needs format level 3: %s", g.Name, info.FormatLevelBlocked)
 		case g.Name == r.name:
-			s.group, s.report, s.permission = g, report, int32(permission)
+			s.group = g
+			s.report = report
+			s.permission = int32(permission)
 			s.recalls = info.Config["recallMessageEnable"] == "true"
 		case report.Retirement.Stage != adminext.Serving && !r.cancel:
 			return nil, fmt.Errorf("%s is being retired; finish or cancel that first", g.Name)
@@ -102,10 +106,12 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 		}
 	}
 	s.ordered = r.orderedTopics(all, r.holdOptions)
-	if s.static, err = static.TopicsIn(all); err != nil {
+	s.static, err = static.TopicsIn(all)
+	if err != nil {
 		return nil, err
 	}
-	if s.orderLists, err = r.client.KVTable(ctx, adminclient.OrderNamespace); err != nil {
+	s.orderLists, err = r.client.KVTable(ctx, adminclient.OrderNamespace)
+	if err != nil {
 		return nil, err
 	}
 	return s, r.surveyLightQueues(ctx, s)
@@ -180,7 +186,8 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 
 // takeReport adds the group's own answer to the plan.
 func (p *retirePlan) takeReport(s *retireSurvey, report *adminext.RetirementReport) {
-	p.debts, p.left = report.Debts, report.Left
+	p.debts = report.Debts
+	p.left = report.Left
 	if report.Refusal != "" {
 		p.refusals = append(p.refusals, fmt.Errorf("%s refuses: %s", s.group.Name, report.Refusal))
 	}
@@ -273,15 +280,18 @@ func (p *retirePlan) findStrangers(s *retireSurvey) {
 			config, exists := heir.Values[key].(body.SubscriptionGroupConfig)
 			known := s.group.Values[key] != nil || slices.Contains(s.group.Mirrors, sub.Group)
 			if slices.Contains(heir.Mirrors, sub.Group) { // Its checkpoints belong to the heir.
-				config, exists = defaultGroup(sub.Group), true
+				config = defaultGroup(sub.Group)
+				exists = true
 			} else if !exists && rocketmq.IsLMQGroup(sub.Group) { // It needs no creation.
-				known, exists = true, true
+				known = true
+				exists = true
 			}
 			if !ok || !exists || strangers[sub] || len(s.group.Offsets[sub]) > 0 || s.group.Static[sub.Topic] ||
 				p.want.Excuses(listed) {
 				continue
 			}
-			if strangers[sub] = true; !known {
+			strangers[sub] = true
+			if !known {
 				config.Attributes = adminclient.AttributeChanges(nil, config.Attributes)
 				p.groups[sub.Group] = config
 			}

@@ -35,7 +35,8 @@ func (r *retirement) awaitReplicas(ctx context.Context) (group *leavingGroup, _ 
 			return err
 		}
 		g := &leavingGroup{Cluster: r.plan.cluster}
-		if g.Controllers, err = r.client.ControllersOf(ctx, master); err != nil {
+		g.Controllers, err = r.client.ControllersOf(ctx, master)
+		if err != nil {
 			return err
 		}
 		replicas, err := r.replicas(ctx, g)

@@ -30,7 +30,8 @@ const (
 func (c *clusterFiles) planAuthority(now time.Time) (err error) {
 	switch o := c.options; {
 	case o.authority != "":
-		if c.shared[authorityFile], err = readCertificates(o.authority); err != nil {
+		c.shared[authorityFile], err = readCertificates(o.authority)
+		if err != nil {
 			return fmt.Errorf("-ca: %w", err)
 		}
 	case o.cert != "" && c.shared[authorityKeyFile] != nil && c.issuer() != nil:
@@ -78,7 +79,8 @@ func (c *clusterFiles) issuer() *tls.Certificate {
 
 // planCertificate returns the certificate and the key of a host: the operator's, those of its folder, or new ones.
 func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (cert, key []byte, err error) {
-	o, issuer := c.options, c.issuer()
+	o := c.options
+	issuer := c.issuer()
 	if o.cert != "" {
 		cert, err = pemfile.Read(strings.ReplaceAll(o.cert, hostMark, name))
 		if err == nil {
@@ -134,7 +136,8 @@ func (c *clusterFiles) verify(cert, key []byte, now time.Time, names ...string) 
 	check := x509.VerifyOptions{CurrentTime: now, Intermediates: x509.NewCertPool()}
 	check.Intermediates.AppendCertsFromPEM(pemfile.Clean(cert))
 	if text := c.shared[authorityFile]; text != nil {
-		if check.Roots = x509.NewCertPool(); !check.Roots.AppendCertsFromPEM(pemfile.Clean(text)) {
+		check.Roots = x509.NewCertPool()
+		if !check.Roots.AppendCertsFromPEM(pemfile.Clean(text)) {
 			return errors.New("the file of the authority holds no PEM certificate")
 		}
 	}

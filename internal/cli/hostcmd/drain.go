@@ -128,10 +128,12 @@ func checkGroupWithout(g status.GroupStatus, host string) error {
 	case master.UpgradeUnfinished && g.FormatLevel < int64(format.Level4), master.MaxFormatLevel == 0:
 		return errors.New("cannot keep a drain until all servers are upgraded and mqadmin finishUpgrade has run")
 	}
-	left, zones := int64(0), map[string]bool{}
+	left := int64(0)
+	zones := map[string]bool{}
 	for _, r := range g.Replicas {
 		if isFit(r) && !isOn(r.Addr, host) {
-			left, zones[r.Zone] = left+1, true
+			left = left + 1
+			zones[r.Zone] = true
 		}
 	}
 	needed := max(master.State.Table.Int("minInSyncReplicas").V, 1)

@@ -77,7 +77,8 @@ type changedHost struct{ name, argument string }
 // planCluster reads the folder, if it exists, and completes its files.
 func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	c := &clusterFiles{options: o, hosts: map[string]files{}, warnings: o.warnings}
-	if c.shared, err = readFiles(o.dir, sharedFiles()...); err != nil {
+	c.shared, err = readFiles(o.dir, sharedFiles()...)
+	if err != nil {
 		return nil, err
 	}
 	if err := c.planSecrets(); err != nil {
@@ -138,7 +139,8 @@ func (c *clusterFiles) planSecrets() error {
 
 // planSettings edits the settings that all hosts have, and keeps the operator's other lines.
 func (c *clusterFiles) planSettings() (err error) {
-	o, text := c.options, c.shared[settingsFile]
+	o := c.options
+	text := c.shared[settingsFile]
 	if text == nil {
 		text, _ = templates.ReadFile("templates/" + settingsFile) // It is embedded.
 	}
@@ -180,7 +182,8 @@ func (c *clusterFiles) planSettings() (err error) {
 // addedHosts returns those of next that this or an earlier run has added to a cluster with a
 // quorum. They only join it: a majority of them could otherwise create a second one.
 func addedHosts(before map[string]string, next []string) string {
-	hosts, added := host.SplitHosts(before["hosts"]), host.SplitHosts(before["addedHosts"])
+	hosts := host.SplitHosts(before["hosts"])
+	added := host.SplitHosts(before["addedHosts"])
 	return strings.Join(slices.DeleteFunc(slices.Clone(next), func(h string) bool {
 		return len(hosts) < 2 || host.HasHost(hosts, h) && !host.HasHost(added, h)
 	}), ";")
@@ -231,7 +234,9 @@ func (c *clusterFiles) planPriorities() {
 		func(p int) bool { return slices.Contains(slices.Collect(maps.Values(c.priorities)), p) })
 	for _, name := range c.options.hosts {
 		if id := strings.ToLower(name); c.priorities[id] == 0 {
-			c.priorities[id], free = free[0], free[1:] // There are enough for two lists of MaxHosts.
+			// There are enough for two lists of MaxHosts.
+			c.priorities[id] = free[0]
+			free = free[1:]
 		}
 	}
 }
@@ -247,7 +252,8 @@ func (c *clusterFiles) planHost(name string, now time.Time) error {
 	if err := c.checkUnedited(name, old[settingsFile], next[settingsFile]); err != nil {
 		return err
 	}
-	if next[certFile], next[keyFile], err = c.planCertificate(name, old, now); err != nil {
+	next[certFile], next[keyFile], err = c.planCertificate(name, old, now)
+	if err != nil {
 		return fmt.Errorf("the certificate of %s: %w", name, err)
 	}
 	for _, copied := range []string{secretFile, adminFile, innerFile, authorityFile} {

@@ -51,7 +51,8 @@ func bind(
 ) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor host "+c.Name, flag.ContinueOnError)
-		t, nameServers := &tool{Env: env}, cli.NameServerFlag(flags)
+		t := &tool{Env: env}
+		nameServers := cli.NameServerFlag(flags)
 		flags.DurationVar(&t.timeout, "timeout", timeout, "the longest wait for each step")
 		hosts, err := cli.ParseOperands(flags, args, c.Operands)
 		if err != nil {

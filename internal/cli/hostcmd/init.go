@@ -60,7 +60,8 @@ func parseInit(args []string) (o initOptions, err error) {
 	fs := flag.NewFlagSet("castor init", flag.ContinueOnError)
 	fs.StringVar(&o.dir, "dir", "cluster", "the `folder` to write")
 	fs.Func("address", "a free `IP` of the hosts' network, which moves to a ready host", func(s string) error {
-		if o.address, err = netip.ParseAddr(s); err != nil || !o.address.IsGlobalUnicast() || o.address.Zone() != "" {
+		o.address, err = netip.ParseAddr(s)
+		if err != nil || !o.address.IsGlobalUnicast() || o.address.Zone() != "" {
 			return errors.New("want an IP address of the hosts' network, without a port or a mask")
 		}
 		return nil

@@ -17,7 +17,8 @@ import (
 // replace gives the new host the places of the old one in the quorum and in the broker groups. The replicas of the old
 // host are removed last, so that the command finds its work again after an interruption.
 func (t *tool) replace(ctx context.Context, operands []string) error {
-	old, next := operands[0], operands[1]
+	old := operands[0]
+	next := operands[1]
 	if netw.SameHost(old, next) {
 		return errors.New("a host that keeps its name needs only its folder installed again; its servers then rejoin")
 	}

@@ -173,7 +173,8 @@ func (t *tool) printRules(fetch func(addr string) ([]body.AclInfo, error)) error
 	for _, acl := range acls {
 		for _, p := range acl.Policies {
 			for _, e := range p.Entries {
-				actions, sources := wordList(e.Actions), wordList(e.SourceIps)
+				actions := wordList(e.Actions)
+				sources := wordList(e.SourceIps)
 				cells := []any{acl.Subject, p.PolicyType, e.Resource, actions, sources, e.Decision}
 				if key := fmt.Sprintf("%q", cells); !seen[key] {
 					seen[key] = true
@@ -187,7 +188,8 @@ func (t *tool) printRules(fetch func(addr string) ([]body.AclInfo, error)) error
 }
 
 func copyACL(t *tool) error {
-	from, to := t.opts.text("f"), t.opts.text("t")
+	from := t.opts.text("f")
+	to := t.opts.text("t")
 	acls, err := t.client.ACLs(t.ctx, from, "", "")
 	if err == nil {
 		acls, err = selectNamed(acls, t.opts.text("s"), func(acl body.AclInfo) string { return acl.Subject })
@@ -218,12 +220,14 @@ var errRulesLeftOut = errors.New("rules are left out")
 // because the others would then allow more than they did.
 func (t *tool) copyRules(addr string, acl body.AclInfo) error {
 	var invalid []string
-	valid, lostDenial := body.AclInfo{Subject: acl.Subject}, false
+	valid := body.AclInfo{Subject: acl.Subject}
+	lostDenial := false
 	for _, p := range acl.Policies {
 		for _, e := range p.Entries {
 			one := []body.PolicyInfo{{PolicyType: p.PolicyType, Entries: []body.PolicyEntryInfo{e}}}
 			if _, err := auth.ParseRules(one); err != nil {
-				invalid, lostDenial = append(invalid, err.Error()), lostDenial ||
+				invalid = append(invalid, err.Error())
+				lostDenial = lostDenial ||
 					!strings.EqualFold(e.Decision, "Allow")
 			} else {
 				valid.Policies = append(valid.Policies, one...)

@@ -82,7 +82,8 @@ func (t *tool) forEachTitledBroker(f func(addr, title string) error) error {
 		if b.ID != 0 {
 			title = fmt.Sprintf("My Master: %s=====Slave: %s", cmp.Or(masters[b.Name], "none"), b.Addr)
 		} else if !t.opts.has("b") {
-			title, masters[b.Name] = "Master: "+b.Addr, b.Addr
+			title = "Master: " + b.Addr
+			masters[b.Name] = b.Addr
 		}
 		return f(b.Addr, title)
 	})

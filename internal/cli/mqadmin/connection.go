@@ -143,7 +143,8 @@ func (t *tool) compareConsumers(brokers []adminclient.Broker, group string) erro
 		})
 		return t.confirm(err, "%-10d %-40s %-20s %s\n", len(infos), m.ClientID, code.Version(m.Version), path)
 	})
-	same, balanced := sameSubscriptions(infos), !hasSharedQueue(infos)
+	same := sameSubscriptions(infos)
+	balanced := !hasSharedQueue(infos)
 	complete := len(infos) == len(members.ConnectionSet) // A member that has not answered may disagree.
 	t.printJSON(cli.Object{
 		"members": states, "sameSubscriptions": cli.Known(same, complete || !same),

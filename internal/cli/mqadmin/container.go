@@ -27,7 +27,8 @@ func addBroker(t *tool) error {
 }
 
 func removeBroker(t *tool) error {
-	addr, parts := t.opts.text("c"), strings.Split(t.opts.text("b"), ":")
+	addr := t.opts.text("c")
+	parts := strings.Split(t.opts.text("b"), ":")
 	id, err := strconv.ParseInt(parts[len(parts)-1], 10, 64)
 	if err != nil || len(parts) != 3 {
 		return fmt.Errorf("option -b: %q is not clusterName:brokerName:brokerId", t.opts.text("b"))

@@ -101,7 +101,8 @@ func getControllerConfig(t *tool) error {
 }
 
 func updateControllerConfig(t *tool) error {
-	key, value := t.opts.text("k"), t.opts.text("v")
+	key := t.opts.text("k")
+	value := t.opts.text("v")
 	controllers, err := t.findControllers("")
 	if err != nil {
 		return err
@@ -242,7 +243,8 @@ func cleanBrokerMetadata(t *tool) (err error) {
 		BrokerControllerIdsToClean: t.opts.text("b"), IsCleanLivingBroker: t.opts.has("l"),
 	}
 	if !h.IsCleanLivingBroker { // The controllers need the cluster to tell whether a replica runs.
-		if h.ClusterName, err = t.findCluster(h.BrokerName); err != nil {
+		h.ClusterName, err = t.findCluster(h.BrokerName)
+		if err != nil {
 			return err
 		}
 	}

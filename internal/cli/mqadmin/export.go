@@ -53,7 +53,8 @@ func exportMetadata(t *tool) error {
 	static := map[string]body.TopicConfig{}
 	var lastTopics *body.TopicConfigAndMappingSerializeWrapper
 	var lastGroups *body.SubscriptionGroupWrapper
-	topics, groups := map[string]body.TopicConfig{}, map[string]body.SubscriptionGroupConfig{}
+	topics := map[string]body.TopicConfig{}
+	groups := map[string]body.SubscriptionGroupConfig{}
 	placements := map[string]map[string]body.TopicConfig{}
 	err := t.forEachMaster(func(b adminclient.Broker) (err error) {
 		if lastTopics, err = t.client.UserTopics(t.ctx, b.Addr, t.opts.has("s")); err != nil {

@@ -15,7 +15,9 @@ import (
 
 // exportMetrics writes the document of Java's ExportMetricsCommand.
 func exportMetrics(t *tool) error {
-	reports, totalTps, totalDay := map[string]any{}, map[string]float64{}, map[string]int64{}
+	reports := map[string]any{}
+	totalTps := map[string]float64{}
+	totalDay := map[string]int64{}
 	err := t.forEachMaster(func(b adminclient.Broker) error {
 		report, tps, day, err := t.evaluate(b)
 		reports[b.Name] = report
@@ -44,7 +46,8 @@ func (t *tool) evaluate(
 		return nil, nil, nil, err
 	}
 	only := []adminclient.Broker{b}
-	status, config := state.Table, state.Config
+	status := state.Table
+	config := state.Config
 	topics, topicsErr := t.client.UserTopics(t.ctx, b.Addr, false)
 	groups, groupsErr := t.client.UserGroups(t.ctx, b.Addr)
 	halves, halvesErr := t.client.Produced(t.ctx, only, rocketmq.HalfTopic)

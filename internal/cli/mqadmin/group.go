@@ -81,7 +81,9 @@ func groupSettings(c *body.SubscriptionGroupConfig) []setting {
 func updateSubGroup(t *tool) error {
 	var fresh body.SubscriptionGroupConfig // It has the defaults of Apache's tool.
 	fresh.SetDefaults()
-	fresh.GroupName, fresh.ConsumeFromMinEnable, fresh.ConsumeBroadcastEnable = t.opts.text("g"), false, false
+	fresh.GroupName = t.opts.text("g")
+	fresh.ConsumeFromMinEnable = false
+	fresh.ConsumeBroadcastEnable = false
 	if t.opts.has("p") {
 		var written writtenPolicy
 		text := []byte(t.opts.text("p"))
@@ -97,7 +99,8 @@ func updateSubGroup(t *tool) error {
 	if t.opts.has("s") || t.opts.has("i") || t.opts.has("w") { // A missing broker group may have other values.
 		t.limitScope(adminclient.PerGroup)
 	}
-	c, keep := fresh, t.opts.has(keepOption.key())
+	c := fresh
+	keep := t.opts.has(keepOption.key())
 	err = t.updateMasters(fmt.Sprintf("consumer group %q", c.GroupName), func(b adminclient.Broker) (bool, error) {
 		var old body.SubscriptionGroupConfig
 		all, err := t.client.Groups(t.ctx, b.Addr) // The request for one group would create it.
@@ -110,7 +113,8 @@ func updateSubGroup(t *tool) error {
 		if keep {
 			c = old
 		}
-		if c.Attributes = attributes; t.opts.has("p") {
+		c.Attributes = attributes
+		if t.opts.has("p") {
 			c.GroupRetryPolicy = fresh.GroupRetryPolicy
 		}
 		applyGroupOptions(t.opts, &c)
@@ -174,7 +178,8 @@ func (t *tool) limitScopeOfGroups(b adminclient.Broker, groups []body.Subscripti
 }
 
 func getConsumerConfig(t *tool) error {
-	group, found := t.opts.text("g"), false
+	group := t.opts.text("g")
+	found := false
 	err := t.forEachMaster(func(b adminclient.Broker) error {
 		all, err := t.client.Groups(t.ctx, b.Addr)
 		if err != nil {
@@ -203,7 +208,8 @@ func getConsumerConfig(t *tool) error {
 }
 
 func deleteSubGroup(t *tool) error {
-	group, remove := t.opts.text("g"), t.client.DeleteGroup
+	group := t.opts.text("g")
+	remove := t.client.DeleteGroup
 	if t.change != nil {
 		remove = t.client.DeleteGroupInCluster
 	}

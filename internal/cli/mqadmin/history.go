@@ -41,7 +41,8 @@ func history(t *tool) (err error) {
 		Subject: t.opts.text("s"), User: t.opts.text("u"),
 		Limit: int(t.opts.int32("c", adminclient.DefaultHistoryEvents)),
 	}
-	if q.SinceMs, q.UntilMs, err = t.timeRange("b", "e"); err != nil {
+	q.SinceMs, q.UntilMs, err = t.timeRange("b", "e")
+	if err != nil {
 		return err
 	}
 	h, err := t.client.History(t.ctx, q)
@@ -81,7 +82,8 @@ func undoLoss(t *tool) string {
 	for _, p := range parts {
 		for _, q := range p.Queues {
 			distance := max(q.Old, q.Min) - max(q.Current, q.Min)
-			ahead, back = ahead+max(distance, 0), back+max(-distance, 0)
+			ahead = ahead + max(distance, 0)
+			back = back + max(-distance, 0)
 		}
 	}
 	return fmt.Sprintf("The consumer group %s returns to its offsets in %s of %s. It moves back by %d messages, "+

@@ -51,7 +51,8 @@ func (t *tool) readExport() (*exported, []byte, error) {
 	}
 	brokers, err := t.selectedBrokers()
 	names := adminclient.Names(adminclient.WithoutStandbys(brokers))
-	if e.shares = 1; e.ExportTime != 0 {
+	e.shares = 1
+	if e.ExportTime != 0 {
 		e.shares = int32(max(len(names), 1))
 	}
 	return e, data, err
@@ -75,7 +76,8 @@ func (t *tool) importGroups(e *exported, b adminclient.Broker) error {
 	var groups []body.SubscriptionGroupConfig
 	for _, name := range slices.Sorted(maps.Keys(e.Groups)) {
 		c := e.Groups[name]
-		c.GroupName, c.RetryQueueNums = cmp.Or(c.GroupName, name), e.share(c.RetryQueueNums)
+		c.GroupName = cmp.Or(c.GroupName, name)
+		c.RetryQueueNums = e.share(c.RetryQueueNums)
 		old, exists := have.SubscriptionGroupTable[c.GroupName]
 		if exists {
 			c.RetryQueueNums = old.RetryQueueNums

@@ -94,7 +94,8 @@ func (t *tool) planImport(e *exported) (*topicImport, error) {
 	err := t.forEachMaster(func(b adminclient.Broker) error {
 		all, err := t.client.UserTopics(t.ctx, b.Addr, true)
 		if err == nil {
-			p.masters, have[b.Name] = append(p.masters, b), all.TopicConfigTable
+			p.masters = append(p.masters, b)
+			have[b.Name] = all.TopicConfigTable
 		}
 		return err
 	})
@@ -127,10 +128,13 @@ func (e *exported) origins() (list []adminclient.Broker) {
 
 // add plans one topic. If a master has it, only the placeholders of an interrupted import are filled.
 func (p *topicImport) add(e *exported, key string, have map[string]map[string]body.TopicConfig) {
-	sum, placement := e.Topics[key], e.Placements[key]
+	sum := e.Topics[key]
+	placement := e.Placements[key]
 	name := cmp.Or(sum.TopicName, key)
-	sum.ReadQueueNums, sum.WriteQueueNums = e.share(sum.ReadQueueNums), e.share(sum.WriteQueueNums)
-	fits, exists := len(placement) > 0, false
+	sum.ReadQueueNums = e.share(sum.ReadQueueNums)
+	sum.WriteQueueNums = e.share(sum.WriteQueueNums)
+	fits := len(placement) > 0
+	exists := false
 	for group := range placement {
 		fits = fits && adminclient.IndexOf(p.masters, group) >= 0
 	}
@@ -141,11 +145,14 @@ func (p *topicImport) add(e *exported, key string, have map[string]map[string]bo
 	for _, b := range p.masters {
 		c, placed := placement[b.Name]
 		if !fits {
-			c, placed = sum, true
+			c = sum
+			placed = true
 		}
 		if old, has := have[b.Name][name]; placed && (!exists || has && adminclient.IsPlaceholder(old)) {
-			c.TopicName, queues[b.Name] = name, c.WriteQueueNums
-			p.topics[b.Name], p.divided = append(p.topics[b.Name], c), p.divided || !fits
+			c.TopicName = name
+			queues[b.Name] = c.WriteQueueNums
+			p.topics[b.Name] = append(p.topics[b.Name], c)
+			p.divided = p.divided || !fits
 		}
 	}
 	switch list := e.OrderLists[key]; {

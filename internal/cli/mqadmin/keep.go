@@ -60,7 +60,8 @@ type queueNumbers struct {
 // complete fills in the numbers that are left out, so that they hide no message. Such a number is the
 // greater of the default and the present one, unless a queue would then be written but not read.
 func (n queueNumbers) complete(fallback, oldRead, oldWrite int32) (read, write int32) {
-	read, write = max(fallback, oldRead), max(fallback, oldWrite)
+	read = max(fallback, oldRead)
+	write = max(fallback, oldWrite)
 	switch {
 	case n.Read != nil && n.Write != nil:
 		return *n.Read, *n.Write

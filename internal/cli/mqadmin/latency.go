@@ -75,7 +75,8 @@ func clusterRT(t *tool) error {
 		return err
 	}
 	brokers = adminclient.OnePerName(adminclient.WithoutStandbys(brokers))
-	asLog, body := t.opts.bool("p", false), bytes.Repeat([]byte("a"), size)
+	asLog := t.opts.bool("p", false)
+	body := bytes.Repeat([]byte("a"), size)
 	if !asLog {
 		t.printf("%-24s  %-24s  %-4s  %-8s  %-8s\n",
 			"#Cluster Name", "#Broker Name", "#RT", "#successCount", "#failCount")

@@ -124,7 +124,8 @@ func getParentTopicInfo(t *tool) error {
 
 func getLiteTopicInfo(t *tool) error {
 	const format = "%-50v %-14v %-14v %-30v %-12v %-18v \n"
-	parent, name := t.opts.text("p"), t.opts.text("l")
+	parent := t.opts.text("p")
+	name := t.opts.text("l")
 	return t.forEachOfParent(func() {
 		t.printf("Lite Topic Info: [%s] [%s] [%s]\n", parent, name, rocketmq.LiteQueue(parent, name))
 		t.printf(format, "#Broker Name", "#MinOffset", "#MaxOffset", "#LastUpdate", "#Sharding", "#SubClientCount")
@@ -149,7 +150,9 @@ func getLiteTopicInfo(t *tool) error {
 
 func getLiteClientInfo(t *tool) error {
 	const format = "%-30v %-20v %-30v %-30v \n"
-	parent, group, client := t.opts.text("p"), t.opts.text("g"), t.opts.text("c")
+	parent := t.opts.text("p")
+	group := t.opts.text("g")
+	client := t.opts.text("c")
 	return t.forEachOfParent(func() {
 		t.printf("Lite Client Info: [%s] [%s] [%s]\n", parent, group, client)
 		t.printf(format, "#Broker", "#LiteTopicCount", "#LastAccessTime", "#LastConsumeTime")
@@ -177,7 +180,9 @@ func getLiteClientInfo(t *tool) error {
 
 func getLiteGroupInfo(t *tool) error {
 	const format = "%-50v %-16v %-16v %-16v %-30v\n"
-	group, name, topK := t.opts.text("g"), t.opts.text("l"), t.opts.int32("k", 20)
+	group := t.opts.text("g")
+	name := t.opts.text("l")
+	topK := t.opts.int32("k", 20)
 	if topK <= 0 {
 		return fmt.Errorf("option -k wants a number above 0, not %d", topK)
 	}
@@ -245,7 +250,8 @@ func (t *tool) printLiteLags(title string, lags []body.LiteLagInfo, order func(a
 }
 
 func triggerLiteDispatch(t *tool) error {
-	parent, group := t.opts.text("p"), t.opts.text("g")
+	parent := t.opts.text("p")
+	group := t.opts.text("g")
 	brokers, err := t.client.TopicBrokers(t.ctx, parent)
 	if err != nil {
 		return err
@@ -257,7 +263,8 @@ func triggerLiteDispatch(t *tool) error {
 	}
 	t.printf("Group And Topic Info: [%s] [%s]\n\n", group, parent)
 	return adminclient.ForEach(brokers, func(b adminclient.Broker) error {
-		err, outcome := t.client.TriggerLiteDispatch(t.ctx, b.Addr, group, t.opts.text("c")), "dispatched"
+		err := t.client.TriggerLiteDispatch(t.ctx, b.Addr, group, t.opts.text("c"))
+		outcome := "dispatched"
 		if err != nil {
 			outcome = "error"
 		}

@@ -56,7 +56,8 @@ func emptyTopicLoss(t *tool) string {
 
 // updateTopicLoss warns of fewer read queues.
 func updateTopicLoss(t *tool) string {
-	topic, queues := t.opts.text("t"), t.opts.int32("r", 0)
+	topic := t.opts.text("t")
+	queues := t.opts.int32("r", 0)
 	var lines []string
 	_ = t.forEachMaster(func(b adminclient.Broker) error { // The command reports its own errors.
 		old, err := t.client.TopicMapping(t.ctx, b.Addr, topic)
@@ -96,7 +97,8 @@ func resetLoss(t *tool) string {
 		return text + ", in queue " + t.opts.text("q") + "."
 	}
 	brokers, err := t.topicBrokers()
-	if reset.Force = true; err == nil && t.opts.has("s") {
+	reset.Force = true
+	if err == nil && t.opts.has("s") {
 		reset.Force = t.opts.bool("f", true)
 		reset.Timestamp, err = t.timeOption("s")
 	}
@@ -109,7 +111,8 @@ func resetLoss(t *tool) string {
 	}
 	var skipped, replayed int64
 	for _, m := range moves {
-		skipped, replayed = skipped+m.Skipped(), replayed+m.Replayed()
+		skipped = skipped + m.Skipped()
+		replayed = replayed + m.Replayed()
 	}
 	return fmt.Sprintf("%s. It skips %d messages and receives %d again.", text, skipped, replayed)
 }

@@ -170,7 +170,8 @@ func (t *tool) configure(credentials auth.Credentials) {
 		NameServers: servers, Transport: t.transport, Credentials: credentials,
 	})
 	t.client.Clock = t.clock
-	if t.zone, t.zoneErr = localzone.Load(cmp.Or(props["user.timezone"], t.getenv("TZ"))); t.zoneErr != nil {
+	t.zone, t.zoneErr = localzone.Load(cmp.Or(props["user.timezone"], t.getenv("TZ")))
+	if t.zoneErr != nil {
 		t.zone = time.UTC
 		t.warnf("%v; times are shown in UTC", t.zoneErr)
 	}

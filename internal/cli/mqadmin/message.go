@@ -104,7 +104,8 @@ func (t *tool) printMessageDetails(m *adminclient.Message, withOffsetID bool) er
 	item := messageObject(m, plain, charset)
 	item["bodyFile"] = path
 	if err := cli.WriteFile(path, plain); err != nil {
-		item["bodyFile"], path = nil, fmt.Sprintf("not written: %v", err)
+		item["bodyFile"] = nil
+		path = fmt.Sprintf("not written: %v", err)
 		if t.wantsJSON() {
 			t.warnf("the body is %s", path)
 		}

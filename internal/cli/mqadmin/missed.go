@@ -63,7 +63,8 @@ func dismissMissedLoss(t *tool) string {
 	if t.checkDismissal() != nil {
 		return ""
 	}
-	count, whose := "An unknown number of", t.opts.text("g")
+	count := "An unknown number of"
+	whose := t.opts.text("g")
 	if list, err := t.askMisses(t.client.Missed); err == nil {
 		count = fmt.Sprint(adminclient.CountMissed(list))
 	}

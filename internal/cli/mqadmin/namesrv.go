@@ -52,7 +52,8 @@ func getNamesrvConfig(t *tool) error {
 }
 
 func updateNamesrvConfig(t *tool) error {
-	key, value := t.opts.text("k"), t.opts.text("v")
+	key := t.opts.text("k")
+	value := t.opts.text("v")
 	err := t.client.ForEachNameServer(func(addr string) error {
 		remark, err := t.client.UpdateNameServerConfig(t.ctx, addr, key, value)
 		if err == nil {
@@ -78,7 +79,8 @@ func deleteKvConfig(t *tool) error {
 
 func (t *tool) deleteKV(namespace, key string) error {
 	_, err := t.client.KV(t.ctx, namespace, key)
-	known, gone := adminclient.Code(err) != code.QueryNotFound, false
+	known := adminclient.Code(err) != code.QueryNotFound
+	gone := false
 	if namespace == routeext.DepartedNamespace {
 		gone, err = t.client.ForgetGroup(t.ctx, key)
 	} else {

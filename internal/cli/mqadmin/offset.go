@@ -112,7 +112,9 @@ func (t *tool) resetQueue(reset adminclient.Reset) (err error) {
 }
 
 func cloneGroupOffset(t *tool) error {
-	from, to, topic := t.opts.text("s"), t.opts.text("d"), t.opts.text("t")
+	from := t.opts.text("s")
+	to := t.opts.text("d")
+	topic := t.opts.text("t")
 	err := t.conclude(t.client.CloneOffsets(t.ctx, topic, from, to))
 	return t.confirm(err, "clone group offset success. srcGroup[%s], destGroup=[%s], topic[%s]\n", from, to, topic)
 }

@@ -82,11 +82,13 @@ func (c *command) allOptions() []option {
 
 // check validates a value against the option's kind.
 func (o option) check(value string) error {
-	valid, want := true, ""
+	valid := true
+	want := ""
 	var err error
 	switch o.kind {
 	case kindName:
-		valid, want = value != "", "a name"
+		valid = value != ""
+		want = "a name"
 	case kindInt32:
 		_, err = strconv.ParseInt(value, 10, 32)
 		want = "a number of 32 bits"
@@ -97,7 +99,8 @@ func (o option) check(value string) error {
 		_, valid = typed.Number(value, typed.Bytes)
 		want = typed.Want(typed.Bytes, "")
 	case kindBool:
-		valid, want = strings.EqualFold(value, "true") || strings.EqualFold(value, "false"), "true or false"
+		valid = strings.EqualFold(value, "true") || strings.EqualFold(value, "false")
+		want = "true or false"
 	case kindTime:
 		if _, err = parseTime(value, time.Time{}, time.UTC); err != nil {
 			return fmt.Errorf("option -%s wants %s: %w", o.name(), timeSyntax, err)

@@ -109,7 +109,8 @@ func (tb *table) add(cells ...any) {
 		return
 	}
 	separator := ","
-	if tb.rows++; tb.rows == 1 {
+	tb.rows++
+	if tb.rows == 1 {
 		separator = "["
 	}
 	fields := make([]string, len(cells))

@@ -96,7 +96,8 @@ func (p *parser) add(o *option, value string, hasValue bool) error {
 
 // setValue completes the pending option. If an option is repeated, its first value counts.
 func (p *parser) setValue(value string) error {
-	o, value := p.pending, javaTrim(value)
+	o := p.pending
+	value = javaTrim(value)
 	p.pending = nil
 	if first, repeated := p.given[o.key()]; repeated {
 		if value != first { // The warning omits the values, which may be secrets.

@@ -54,7 +54,8 @@ func (c *clusterChange) placementsOf(topic string) *adminclient.Placements {
 	for name, table := range c.tables {
 		if table.err != nil {
 			if adminclient.Code(table.err) == 0 {
-				p.Missing[name], p.Hidden = fmt.Errorf("%s does not answer", name), name
+				p.Missing[name] = fmt.Errorf("%s does not answer", name)
+				p.Hidden = name
 			}
 		} else if config, ok := table.TopicConfigTable[topic]; ok {
 			p.On[name] = &body.TopicConfigAndQueueMapping{TopicConfig: config}

@@ -32,7 +32,8 @@ func consumerProgress(t *tool) error {
 	if !t.opts.has("g") {
 		return t.listGroups()
 	}
-	group, topic := t.opts.text("g"), t.opts.text("t")
+	group := t.opts.text("g")
+	topic := t.opts.text("t")
 	brokers, err := t.groupBrokers(group, topic)
 	if err != nil {
 		return err
@@ -63,7 +64,8 @@ func (t *tool) printProgress(stats *body.ConsumeStats, owners map[body.MessageQu
 	format := "%-64v  %-32v  %-4v  %-20v  %-20v  %-20v %-20v"
 	columns := []string{"#Topic", "#Broker Name", "#QID", "#Broker Offset", "#Consumer Offset"}
 	if owners != nil {
-		format, columns = format+" %-20v", append(columns, "#Client IP")
+		format = format + " %-20v"
+		columns = append(columns, "#Client IP")
 	}
 	tb := t.table(format+"%v", append(columns, "#Diff", "#Inflight", "#LastTime")...)
 	tb.rowFormat = format + " %v"
@@ -128,15 +130,21 @@ func (t *tool) addGroupRow(tb *table, reader *progressReader, group string, hasR
 	if err != nil || len(stats.OffsetTable) == 0 && !hasRetryTopic {
 		return err
 	}
-	count, version, consumeType, model := 0, "OFFLINE", "", ""
+	count := 0
+	version := "OFFLINE"
+	consumeType := ""
+	model := ""
 	if c, err := t.client.Consumers(t.ctx, brokers, group); err == nil {
 		oldest := c.ConnectionSet[0].Version
 		for _, m := range c.ConnectionSet {
 			oldest = min(oldest, m.Version)
 		}
-		count, version, consumeType = len(c.ConnectionSet), code.Version(oldest).String(), "PULL"
+		count = len(c.ConnectionSet)
+		version = code.Version(oldest).String()
+		consumeType = "PULL"
 		if c.ConsumeType != body.ConsumeActively {
-			consumeType, model = "PUSH", string(c.MessageModel)
+			consumeType = "PUSH"
+			model = string(c.MessageModel)
 		}
 	} else if adminclient.Code(err) != code.ConsumerNotOnline {
 		return err

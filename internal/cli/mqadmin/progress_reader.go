@@ -21,7 +21,8 @@ func (t *tool) newProgressReader() *progressReader {
 	r := &progressReader{tool: t}
 	if !t.namesBrokers() {
 		var err error
-		if r.running, err = t.client.OneBrokerPerGroup(t.ctx); err != nil {
+		r.running, err = t.client.OneBrokerPerGroup(t.ctx)
+		if err != nil {
 			t.warnf("the result may be incomplete: %v", err)
 		}
 	}

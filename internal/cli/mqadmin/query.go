@@ -72,7 +72,8 @@ func queryCommands() []command {
 // query searches the topic of -t, from the time of an option until that of -e. The messages of an LMQ are
 // indexed under its parent.
 func (t *tool) query(q adminclient.KeyQuery, beginKey string) (_ []*adminclient.Message, err error) {
-	if q.Begin, q.End, err = t.timeRange(beginKey, "e"); err != nil {
+	q.Begin, q.End, err = t.timeRange(beginKey, "e")
+	if err != nil {
 		return nil, err
 	}
 	brokers, err := t.topicBrokers()
@@ -175,7 +176,8 @@ func (t *tool) consumeDirectly(m *adminclient.Message) error {
 }
 
 func queryMsgByOffset(t *tool) error {
-	topic, offset := t.opts.text("t"), t.opts.int64("o", 0)
+	topic := t.opts.text("t")
+	offset := t.opts.int64("o", 0)
 	q, err := t.client.TopicQueue(t.ctx, cmp.Or(t.opts.text("r"), topic), t.opts.text("b"), t.opts.int32("i", 0))
 	if err != nil {
 		return err
@@ -201,7 +203,8 @@ func queryCq(t *tool) error {
 		}
 		b = brokers[0]
 	}
-	q, first := b.Queue(t.opts.text("t"), t.opts.int32("q", 0)), t.opts.int64("i", 0)
+	q := b.Queue(t.opts.text("t"), t.opts.int32("q", 0))
+	first := t.opts.int64("i", 0)
 	r, err := t.client.QueueEntries(t.ctx, q, first, t.opts.int32("c", 10), t.opts.text("g"))
 	if err != nil {
 		return err

@@ -141,7 +141,8 @@ func (t *tool) runCommand(c *command) error {
 	if roster == nil {
 		return c.run(t)
 	}
-	if t.change = (&clusterChange{Roster: roster}); r == changesDefinitions {
+	t.change = (&clusterChange{Roster: roster})
+	if r == changesDefinitions {
 		t.change.scope = adminclient.Shared
 	}
 	if err := t.conclude(c.run(t)); err != nil {
@@ -158,7 +159,8 @@ func (t *tool) changeMasters(change func(adminclient.Broker) error) error {
 	if t.change == nil {
 		return t.forEachMaster(change)
 	}
-	t.opts.read["c"], t.change.judged = true, true
+	t.opts.read["c"] = true
+	t.change.judged = true
 	outcome := t.change.Send(change) // It can narrow the scope.
 	return t.change.Judge(t.change.scope, outcome)
 }

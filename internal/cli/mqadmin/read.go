@@ -246,7 +246,8 @@ func (t *tool) consumeQueue(q adminclient.Queue, group string, limit int64) erro
 		for _, m := range r.Messages {
 			t.printMessageLine(m, encoding.Nop)
 		}
-		offset, left = r.NextOffset, left-int64(len(r.Messages))
+		offset = r.NextOffset
+		left = left - int64(len(r.Messages))
 	}
 	return nil
 }

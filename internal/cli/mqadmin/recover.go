@@ -49,7 +49,8 @@ func recoveryCommands() []command {
 
 func previewResetOffset(t *tool) (err error) {
 	reset := adminclient.Reset{Group: t.opts.text("g"), Topic: t.opts.text("t"), Force: t.opts.bool("f", true)}
-	if reset.Timestamp, err = t.timeOption("s"); err != nil {
+	reset.Timestamp, err = t.timeOption("s")
+	if err != nil {
 		return err
 	}
 	brokers, err := t.client.TopicBrokers(t.ctx, reset.Topic)
@@ -71,7 +72,8 @@ func previewResetOffset(t *tool) (err error) {
 
 // deadLetterSpans locates the dead letters of -g between -b and -e.
 func (t *tool) deadLetterSpans(onlyOpen bool) (_ []adminclient.Span, err error) {
-	begin, end := int64(0), int64(adminclient.Latest)
+	begin := int64(0)
+	end := int64(adminclient.Latest)
 	if t.opts.has("b") {
 		begin, err = t.timeOption("b")
 	}
@@ -96,7 +98,8 @@ func (t *tool) withProgress(verb string, spans []adminclient.Span, run func(prog
 		_ = t.out.Flush() // Main reports the error.
 	}
 	err := run(func() {
-		if done++; done%progressStep == 0 {
+		done++
+		if done%progressStep == 0 {
 			report()
 		}
 	})

@@ -108,7 +108,8 @@ func resultObject(r *adminclient.SendResult) cli.Object {
 // probeOptions returns the number of messages to send, from the option key, and their size, from -s.
 func (t *tool) probeOptions(key string, fallback int64) (amount int64, size int, _ error) {
 	const maxSize = 4 << 20
-	amount, size = t.opts.int64(key, fallback), int(t.opts.int64("s", 128))
+	amount = t.opts.int64(key, fallback)
+	size = int(t.opts.int64("s", 128))
 	if amount <= 0 || size <= 0 || size > maxSize {
 		return 0, 0, fmt.Errorf("options -%s and -s must be positive, and -s at most %d", key, maxSize)
 	}

@@ -56,7 +56,8 @@ func (t *tool) changeStatic(afterWord string, plan staticPlanner) (err error) {
 	if t.opts.has("mf") {
 		return t.followStaticFile(change)
 	}
-	if change.Groups, err = t.staticGroups(); err != nil {
+	change.Groups, err = t.staticGroups()
+	if err != nil {
 		return err
 	}
 	saved := false
@@ -147,7 +148,8 @@ func (t *tool) followStaticFile(change static.Change) error {
 func takeStaticTopics(all *body.TopicConfigAndMappingSerializeWrapper, into map[string]body.TopicConfig) {
 	for name, mapping := range all.TopicQueueMappingDetailMap {
 		if c, ok := all.TopicConfigTable[name]; ok && (c.WriteQueueNums > 0 || into[name].TopicName == "") {
-			c.ReadQueueNums, c.WriteQueueNums = mapping.TotalQueues, mapping.TotalQueues
+			c.ReadQueueNums = mapping.TotalQueues
+			c.WriteQueueNums = mapping.TotalQueues
 			into[name] = c
 		}
 		delete(all.TopicConfigTable, name)

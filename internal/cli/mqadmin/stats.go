@@ -33,7 +33,8 @@ func statsCommands() []command {
 }
 
 func brokerConsumeStats(t *tool) error {
-	timeout, minLag := time.Duration(t.opts.int64("t", 50_000))*time.Millisecond, t.opts.int64("l", 0)
+	timeout := time.Duration(t.opts.int64("t", 50_000)) * time.Millisecond
+	minLag := t.opts.int64("l", 0)
 	list, err := t.client.BrokerConsumeStats(t.ctx, t.opts.text("b"), t.opts.bool("o", false), timeout)
 	if err != nil {
 		return err

@@ -55,7 +55,8 @@ func statusCommands() []command {
 }
 
 func joinCluster(t *tool) error {
-	yielding, staying := t.opts.text("b"), t.opts.text("t")
+	yielding := t.opts.text("b")
+	staying := t.opts.text("t")
 	err := t.client.JoinCluster(t.ctx, yielding, staying)
 	return t.confirm(err, "%s belongs to the cluster of %s\n", oneLine(yielding), oneLine(staying))
 }
@@ -115,7 +116,8 @@ func (t *tool) printStatus(s *status.Status) {
 			state += ", listener " + n.Listener
 		}
 		if n.Refused {
-			state, n.Error = "unknown: "+n.Error, ""
+			state = "unknown: " + n.Error
+			n.Error = ""
 		}
 		t.printServer("", n.Addr, state, n.Version, n.Error)
 	}
@@ -178,7 +180,8 @@ func (t *tool) printProxies(proxies []status.ProxyStatus) {
 	}
 	for _, p := range proxies {
 		silence := (time.Duration(p.SilentMs) * time.Millisecond).Round(time.Second)
-		state, failure := "up", ""
+		state := "up"
+		failure := ""
 		switch {
 		case p.Down:
 			failure = fmt.Sprintf("no report for %v", silence)
@@ -315,7 +318,8 @@ func figure(n int64, format, unknown string) string {
 }
 
 func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
-	role, state := "replica", figure(r.LogEnd, "log end %d, ", "log end unknown, ")
+	role := "replica"
+	state := figure(r.LogEnd, "log end %d, ", "log end unknown, ")
 	if r.Master {
 		role, state = "master", state+figure(r.UnconfirmedBytes, "%d bytes not confirmed", "confirmed part unknown")
 	} else {
@@ -342,11 +346,15 @@ func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 	if r.Unhealthy != "" {
 		state += ", unhealthy: " + r.Unhealthy
 	}
-	failure, advice := r.Error, "if it is gone for good, remove it with"
+	failure := r.Error
+	advice := "if it is gone for good, remove it with"
 	if r.Stale {
-		state, failure, advice = "stale: "+r.Error, "", "remove it with"
+		state = "stale: " + r.Error
+		failure = ""
+		advice = "remove it with"
 	} else if r.Refused {
-		state, failure = "unknown: "+r.Error, ""
+		state = "unknown: " + r.Error
+		failure = ""
 	}
 	t.printServer(fmt.Sprintf("%-7s %d", role, r.ID), r.Addr, state, r.Version, failure)
 	t.printNote("            "+advice, r.RemoveCommand)

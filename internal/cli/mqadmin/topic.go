@@ -112,7 +112,8 @@ func topicRoute(t *tool) error {
 	var read, write int32
 	for _, b := range route.BrokerDatas {
 		q := queues[b.BrokerName]
-		read, write = read+q.ReadQueueNums, write+q.WriteQueueNums
+		read = read + q.ReadQueueNums
+		write = write + q.WriteQueueNums
 		tb.add(b.Cluster, b.BrokerName, javaMap(b.BrokerAddrs), q.ReadQueueNums, q.WriteQueueNums, q.Perm)
 	}
 	tb.end(func() {
@@ -178,7 +179,8 @@ func allocate(queues []body.MessageQueue, members []string) map[string][]body.Me
 	for i, member := range slices.Sorted(slices.Values(members)) {
 		remaining := len(members) - i
 		n := (len(queues) + remaining - 1) / remaining
-		shares[member], queues = queues[:n:n], queues[n:]
+		shares[member] = queues[:n:n]
+		queues = queues[n:]
 	}
 	return shares
 }

@@ -80,7 +80,8 @@ func topicFromOptions(v values, old *body.TopicConfigAndQueueMapping) body.Topic
 	c := body.TopicConfig{TopicName: v.text("t"), Perm: rocketmq.PermReadWrite, TopicFilterType: "SINGLE_TAG"}
 	fallback := int32(defaultQueues)
 	if old != nil {
-		c.ReadQueueNums, c.WriteQueueNums = old.ReadQueueNums, old.WriteQueueNums
+		c.ReadQueueNums = old.ReadQueueNums
+		c.WriteQueueNums = old.WriteQueueNums
 		if v.has(keepOption.key()) {
 			c = old.TopicConfig
 		}
@@ -98,7 +99,8 @@ func topicFromOptions(v values, old *body.TopicConfigAndQueueMapping) body.Topic
 	if fallback > 0 || numbers != (queueNumbers{}) {
 		c.ReadQueueNums, c.WriteQueueNums = numbers.complete(fallback, c.ReadQueueNums, c.WriteQueueNums)
 	}
-	c.Perm, c.Order = v.int32("p", c.Perm), v.bool("o", c.Order)
+	c.Perm = v.int32("p", c.Perm)
+	c.Order = v.bool("o", c.Order)
 	for key, bit := range topicFlags {
 		if v.bool(key, c.TopicSysFlag&bit != 0) {
 			c.TopicSysFlag |= bit
@@ -162,7 +164,9 @@ func updateTopic(t *tool) error {
 		return err
 	}
 	var c body.TopicConfig
-	keep, ordered := t.opts.has(keepOption.key()), map[string]int32{} // The write queues, by broker name.
+	// The write queues, by broker name.
+	keep := t.opts.has(keepOption.key())
+	ordered := map[string]int32{}
 	var placements *adminclient.Placements
 	if t.change != nil && len(t.change.Groups()) > 1 {
 		placements = t.client.Placements(t.ctx, t.change.Roster, t.opts.text("t"))
@@ -215,13 +219,15 @@ func parseAttributes(s string) (map[string]string, error) {
 // putOrderConf stores the queue list of an ordered topic. With -b or --keep it updates the entries of
 // the given broker names, and otherwise it replaces the list.
 func (t *tool) putOrderConf(topic string, queues map[string]int32) error {
-	scope, counts := "cluster", map[string]string{}
+	scope := "cluster"
+	counts := map[string]string{}
 	if t.opts.has("b") {
 		config, err := t.client.BrokerConfig(t.ctx, t.opts.text("b"))
 		if err != nil {
 			return err
 		}
-		scope, queues = "broker", map[string]int32{config["brokerName"]: queues[""]}
+		scope = "broker"
+		queues = map[string]int32{config["brokerName"]: queues[""]}
 	}
 	if t.opts.has("b") || t.opts.has(keepOption.key()) {
 		current, err := t.client.KV(t.ctx, adminclient.OrderNamespace, topic)
@@ -311,7 +317,8 @@ func (t *tool) putListedTopics(b adminclient.Broker, topics []body.TopicConfig, 
 			return err
 		}
 		for i := range topics {
-			c, old := &topics[i], have.TopicConfigTable[topics[i].TopicName]
+			c := &topics[i]
+			old := have.TopicConfigTable[topics[i].TopicName]
 			c.ReadQueueNums, c.WriteQueueNums = given[i].complete(
 				defaultListedQueues, old.ReadQueueNums, old.WriteQueueNums)
 		}
@@ -331,7 +338,9 @@ func updateTopicPerm(t *tool) error {
 			t.printf("the topic has the perm %d in %s already\n", perm, b.Addr)
 			return nil
 		}
-		c.Perm, c.Attributes = perm, nil // The broker keeps attributes that a request omits.
+		// The broker keeps attributes that a request omits.
+		c.Perm = perm
+		c.Attributes = nil
 		return t.confirm(t.client.PutTopic(t.ctx, b.Addr, &c.TopicConfig),
 			"update topic perm from %d to %d in %s success.\n%s.\n", old, perm, b.Addr, topicText(&c.TopicConfig))
 	})
@@ -347,7 +356,8 @@ func emptyTopic(t *tool) error {
 
 // deleteTopic only warns about an unknown topic, because scripts rely on repeatable deletion.
 func deleteTopic(t *tool) error {
-	topic, cluster := t.opts.text("t"), t.opts.text("c")
+	topic := t.opts.text("t")
+	cluster := t.opts.text("c")
 	brokers, routeErr := t.topicBrokers()
 	clusters := adminclient.Clusters(brokers)
 	t.change.judged = true

@@ -32,7 +32,8 @@ func queryMsgTraceByID(t *tool) (err error) {
 		Topic: t.opts.textOr("t", rocketmq.TraceTopic), Key: t.opts.text("i"), Type: adminclient.ByKey,
 		Limit: t.opts.int32("c", 64),
 	}
-	if q.Begin, q.End, err = t.timeRange("b", "e"); err != nil {
+	q.Begin, q.End, err = t.timeRange("b", "e")
+	if err != nil {
 		return err
 	}
 	brokers, err := t.client.TopicBrokers(t.ctx, q.Topic)

@@ -173,7 +173,8 @@ func (t *tool) printUsers(fetch func(addr string) ([]body.UserInfo, error)) erro
 }
 
 func copyUser(t *tool) error {
-	from, to := t.opts.text("f"), t.opts.text("t")
+	from := t.opts.text("f")
+	to := t.opts.text("t")
 	users, err := t.client.Users(t.ctx, from, "")
 	if err == nil {
 		users, err = selectNamed(users, t.opts.text("u"), func(u body.UserInfo) string { return u.Username })

@@ -42,7 +42,8 @@ func Import(ctx context.Context, args []string) error {
 	source := importSource(c, cmp.Or(*from, c.StorePathRootDir))
 	source.Tail = *tail
 	if *to != "" {
-		c.StorePathRootDir, c.StorePathCommitLog = *to, filepath.Join(*to, "commitlog")
+		c.StorePathRootDir = *to
+		c.StorePathCommitLog = filepath.Join(*to, "commitlog")
 		c.ReadOnlyCommitLogStorePaths = ""
 	}
 	cfg, err := broker.StoreConfig(c)

@@ -24,7 +24,8 @@ func (g *groupSettings) ExportJava(s *store.Store, _ string) error {
 // compare prints the lines that a file needs to have the group's values. It fails if there is a file
 // by which a Java broker would delete messages that the group keeps.
 func (g *groupSettings) compare(out io.Writer, keys *conf.Broker, file string) error {
-	own, lines := keys.GroupValues(), []byte(nil)
+	own := keys.GroupValues()
+	lines := []byte(nil)
 	for _, key := range slices.Sorted(maps.Keys(g.values)) {
 		if g.values[key] != own[key] {
 			lines = conf.AppendProperty(lines, key, g.values[key])

@@ -29,13 +29,18 @@ func (p *Process) Start(name string, cmd *exec.Cmd, logFile string) error {
 		return err
 	}
 	defer log.Close() //nolint:errcheck // The child has its own descriptor.
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, Attributes()
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = Attributes()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	p.OS, p.name, p.logFile, p.exited = cmd.Process, name, logFile, exited
+	p.OS = cmd.Process
+	p.name = name
+	p.logFile = logFile
+	p.exited = exited
 	return nil
 }
 

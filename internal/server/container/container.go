@@ -75,8 +75,10 @@ type Container struct {
 func New(cfg *conf.Container, brokers []*Spec, o Options) (_ *Container, err error) {
 	c := &Container{opts: o, initial: brokers}
 	c.cfg.Store(cfg)
-	c.editor.Current, c.editor.Files = &c.cfg, o.FS
-	if c.tls, err = remoting.NewTLS(cfg.TLS, o.FS, o.Clock, o.Log); err != nil {
+	c.editor.Current = &c.cfg
+	c.editor.Files = o.FS
+	c.tls, err = remoting.NewTLS(cfg.TLS, o.FS, o.Clock, o.Log)
+	if err != nil {
 		return nil, err
 	}
 	c.endpoint, err = telemetry.Open(telemetry.Options{

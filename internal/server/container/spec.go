@@ -100,7 +100,8 @@ func inheritedKeys(c *conf.Container, file string) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	keys, known := map[string]string{"listenPort": "6888"}, conf.Keys(&conf.Broker{})
+	keys := map[string]string{"listenPort": "6888"}
+	known := conf.Keys(&conf.Broker{})
 	for _, k := range known {
 		if k.Group != "Server" && k.Group != "TLS" && k.Group != "Discovery" {
 			continue

@@ -90,7 +90,8 @@ func Run(ctx context.Context, kind string, fs vfs.FS, clk clock.Clock, args []st
 
 // run parses the options and calls serve.
 func (d *daemon) run(ctx context.Context, args []string, serve serveFunc) (err error) {
-	if d.flags, err = parseServerFlags(d.kind, args); err != nil {
+	d.flags, err = parseServerFlags(d.kind, args)
+	if err != nil {
 		return done(err)
 	}
 	zoneName := cmp.Or(conf.JavaProperties(os.LookupEnv)["user.timezone"], os.Getenv("TZ"))
@@ -99,7 +100,8 @@ func (d *daemon) run(ctx context.Context, args []string, serve serveFunc) (err e
 	} else if zone != time.Local {
 		time.Local = zone
 	}
-	if d.log, err = serverlog.New(os.Stdout, d.flags.logLevel, d.flags.logJSON); err != nil {
+	d.log, err = serverlog.New(os.Stdout, d.flags.logLevel, d.flags.logJSON)
+	if err != nil {
 		return err
 	}
 	d.log.Logger = d.log.Named(os.Getenv(host.PartVariable)) // The parts of a host share one output.
@@ -160,7 +162,8 @@ func (d *daemon) accept(findings []conf.Finding, components ...conf.Component) e
 		}
 		return errPrinted
 	}
-	d.findings, d.open = findings, exposures(components...)
+	d.findings = findings
+	d.open = exposures(components...)
 	// A supervisor holds the file for its child, so it is also found while it restarts the child.
 	if dir := runDir(); dir != off && !supervisor.IsChild() {
 		for _, kind := range d.kinds() {

@@ -33,7 +33,8 @@ func parseServerFlags(kind string, args []string) (*serverFlags, error) {
 	fs.BoolVar(&f.strict, "strict", false, "fail if an argument or a setting gets a warning")
 	fs.BoolVar(&f.logJSON, "log-json", false, "write the log as JSON")
 	fs.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
-	help, showVersion := fs.Bool("help", false, "print this text"), fs.Bool("version", false, "print the version")
+	help := fs.Bool("help", false, "print this text")
+	showVersion := fs.Bool("version", false, "print the version")
 	for short, long := range map[string]string{
 		"c": "configFile", "n": "namesrvAddr", "p": "printConfigItem", "m": "printImportantConfig", "h": "help",
 	} {
@@ -67,7 +68,8 @@ func parseServerFlags(kind string, args []string) (*serverFlags, error) {
 // flag: -cFILE, -pm, unique prefixes of long names, and plain words between options. Java's servers
 // ignore such words; here each yields a warning.
 func parseJavaFlags(fs *flag.FlagSet, args []string) (warnings []string, err error) {
-	seen, ended := map[flag.Value]bool{}, false
+	seen := map[flag.Value]bool{}
+	ended := false
 	for len(args) > 0 {
 		arg := args[0]
 		args = args[1:]
@@ -97,7 +99,8 @@ func parseJavaFlags(fs *flag.FlagSet, args []string) (warnings []string, err err
 		case len(args) == 0 || strings.HasPrefix(args[0], "-") && fs.Lookup(strings.TrimLeft(args[0], "-")) != nil:
 			return nil, fmt.Errorf("option %s needs a value", arg)
 		default:
-			value, args = args[0], args[1:]
+			value = args[0]
+			args = args[1:]
 		}
 		if len(value) > 1 && value[0] == '"' && strings.Index(value[1:], `"`) == len(value)-2 {
 			value = value[1 : len(value)-1]

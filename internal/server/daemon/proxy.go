@@ -42,7 +42,8 @@ func serveProxy(ctx context.Context, d *daemon) error {
 	if err != nil {
 		return err
 	}
-	switch cfg.ProxyMode = cmp.Or(strings.ToUpper(f.proxy.mode), cfg.ProxyMode); cfg.ProxyMode {
+	cfg.ProxyMode = cmp.Or(strings.ToUpper(f.proxy.mode), cfg.ProxyMode)
+	switch cfg.ProxyMode {
 	case "LOCAL":
 		f.enableProxy = true
 		return startBroker(ctx, d)
@@ -86,7 +87,8 @@ func installedFile(home, name string) string {
 // loadBroker reads a broker's configuration, and sets d.proxy if a proxy is to run with it.
 func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 	f := d.flags
-	if f.file = cmp.Or(f.file, f.proxy.brokerFile); !f.enableProxy {
+	f.file = cmp.Or(f.file, f.proxy.brokerFile)
+	if !f.enableProxy {
 		return load[conf.Broker](f)
 	}
 	p, findings, err := loadProxy(f)
@@ -107,7 +109,9 @@ func loadBroker(d *daemon) (*conf.Broker, []conf.Finding, error) {
 	} else {
 		f.warnings = append(f.warnings, "the proxy cannot serve clients without namesrvAddr")
 	}
-	p.ProxyMode, p.NamesrvAddr, p.RocketMQClusterName = "LOCAL", b.NamesrvAddr, b.BrokerClusterName
+	p.ProxyMode = "LOCAL"
+	p.NamesrvAddr = b.NamesrvAddr
+	p.RocketMQClusterName = b.BrokerClusterName
 	d.signsAsFirstUser = p.InnerClientAuthenticationCredentials == "" && b.InnerClientAuthenticationCredentials == ""
 	inheritAccessControl(p, b)
 	if err := inheritTLS(p, b); err != nil {
@@ -138,14 +142,17 @@ func inheritTLS(p *conf.Proxy, b *conf.Broker) error {
 	p.TLSServerTrustCertPath = cmp.Or(own.TLSServerTrustCertPath, b.TLSServerTrustCertPath)
 	p.TrustedProxyAddresses = cmp.Or(own.TrustedProxyAddresses, b.TrustedProxyAddresses)
 	if own.TLSServerCertPath != "" {
-		p.TLSServerCertPath, p.TLSServerKeyPath = own.TLSServerCertPath, own.TLSServerKeyPath
+		p.TLSServerCertPath = own.TLSServerCertPath
+		p.TLSServerKeyPath = own.TLSServerKeyPath
 		p.TLSServerKeyPassword = own.TLSServerKeyPassword
 	}
 	if own.TLSServerMode == "enforcing" {
-		p.TLSServerMode, p.TLSTestModeEnable = own.TLSServerMode, own.TLSTestModeEnable
+		p.TLSServerMode = own.TLSServerMode
+		p.TLSTestModeEnable = own.TLSTestModeEnable
 	}
 	if own.TLSServerNeedClientAuth != "none" {
-		p.TLSServerNeedClientAuth, p.TLSServerAuthClient = own.TLSServerNeedClientAuth, own.TLSServerAuthClient
+		p.TLSServerNeedClientAuth = own.TLSServerNeedClientAuth
+		p.TLSServerAuthClient = own.TLSServerAuthClient
 	}
 	return nil
 }
@@ -166,7 +173,9 @@ func inheritAccessControl(p *conf.Proxy, b *conf.Broker) {
 	p.InnerClientAuthenticationCredentials = cmp.Or(
 		p.InnerClientAuthenticationCredentials, b.InnerClientAuthenticationCredentials, b.InitAuthenticationUser)
 	if b.AclEnable {
-		p.AclEnable, p.AclFilePath, p.RocketmqHome = true, b.AclFilePath, b.RocketmqHome
+		p.AclEnable = true
+		p.AclFilePath = b.AclFilePath
+		p.RocketmqHome = b.RocketmqHome
 		p.MigrateAuthFromV1Enabled = b.MigrateAuthFromV1Enabled // The proxy then ignores the files too.
 	}
 }

@@ -39,7 +39,9 @@ func serveNamesrv(ctx context.Context, d *daemon) error {
 	if err := d.accept(findings, components...); err != nil {
 		return err
 	}
-	log, g, guest := d.startLog(), lifecycle.New(ctx), new(telemetry.Guest)
+	log := d.startLog()
+	g := lifecycle.New(ctx)
+	guest := new(telemetry.Guest)
 	addr := serve(g, log, "name server", func() (server, error) {
 		return namesrv.New(cfg, namesrv.Options{Log: log, Clock: d.clock, FS: vfs.OS{}, Guest: guest})
 	})

@@ -146,7 +146,8 @@ func (c *Cluster) StartAgain(s *Server) error {
 	}
 	ctx, cancel := context.WithCancelCause(c.group.Context())
 	done := make(chan struct{})
-	s.cancel, s.done = cancel, done
+	s.cancel = cancel
+	s.done = done
 	c.group.Go(s.name, func(context.Context) error {
 		defer close(done)
 		return run(ctx)
@@ -246,7 +247,8 @@ func (c *Cluster) AddController(self string, peers []string) error {
 
 // NewBroker adds a broker for StartAgain to start. The keys override those that all brokers have.
 func (c *Cluster) NewBroker(keys map[string]string) *Server {
-	port, number := c.options.Port, len(c.Brokers)+1
+	port := c.options.Port
+	number := len(c.Brokers) + 1
 	if port != 0 {
 		port += 10 * len(c.Brokers)
 	}
@@ -300,6 +302,7 @@ func openBroker(s *Server, log *zap.Logger) (serve, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.broker, s.Addr = server, server.Addr()
+	s.broker = server
+	s.Addr = server.Addr()
 	return server.Run, nil
 }

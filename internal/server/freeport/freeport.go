@@ -17,7 +17,8 @@ var marks sync.Map
 // that no outgoing connection takes the port of a server that is down.
 func Range(host string, n int) (first int, err error) {
 	for range 1000 {
-		first, err = 10_000+rand.IntN(22_000), nil
+		first = 10_000 + rand.IntN(22_000)
+		err = nil
 		for port := first; port < first+n && err == nil; port++ {
 			err = reserve(net.JoinHostPort(host, strconv.Itoa(port)))
 		}

@@ -170,7 +170,8 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 
 // openMetrics asks all parts at once. A part without a body may still be up, if it exports no metrics here.
 func (s *Server) openMetrics(ctx context.Context, path string) (bodies []io.ReadCloser, up []int64) {
-	bodies, up = make([]io.ReadCloser, len(s.parts)), make([]int64, len(s.parts))
+	bodies = make([]io.ReadCloser, len(s.parts))
+	up = make([]int64, len(s.parts))
 	var calls sync.WaitGroup
 	for i, p := range s.parts {
 		calls.Go(func() {

@@ -140,7 +140,8 @@ func knownKeys() keyTable {
 func (f *File) add(p cli.Setting, known keyTable) error {
 	part, key, _ := strings.Cut(p.Key, ".")
 	if f.given[part] == nil {
-		part, key = "", p.Key
+		part = ""
+		key = p.Key
 	}
 	parts, isKnown := known[key]
 	switch {
@@ -178,7 +179,8 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 }
 
 func (f *File) readOwnKeys(dataDir string) (err error) {
-	self, list := f.own["host"], f.own["hosts"]
+	self := f.own["host"]
+	list := f.own["hosts"]
 	if self.Value == "" && list.Value != "" {
 		return list.Errorf("the setting host must say which of them this is")
 	}
@@ -195,7 +197,8 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 	}
 	f.Added = HasHost(SplitHosts(f.own["addedHosts"].Value), f.Host)
 	if p := f.own["floatingIP"]; p.Value != "" {
-		if f.FloatingIP, err = netip.ParseAddr(p.Value); err != nil || f.FloatingIP.Zone() != "" {
+		f.FloatingIP, err = netip.ParseAddr(p.Value)
+		if err != nil || f.FloatingIP.Zone() != "" {
 			return p.Errorf("want an IP address without a port or a mask")
 		}
 		if !f.Replicated() || slices.Contains(f.Hosts, p.Value) {
@@ -207,7 +210,8 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 	}
 	f.DataDir = f.absolute(cmp.Or(f.own["dataDir"].Value, dataDir))
 	f.MetricsHost = cmp.Or(f.own["metricsPromExporterHost"].Value, f.bindAddress())
-	if f.ControllerPort, err = f.port("controllerPort", 9878); err != nil {
+	f.ControllerPort, err = f.port("controllerPort", 9878)
+	if err != nil {
 		return err
 	}
 	f.MetricsPort, err = f.port("metricsPromExporterPort", 5557)

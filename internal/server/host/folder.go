@@ -39,7 +39,8 @@ func (f *File) configPath(part string) string {
 // A daemon saves such changes in its file. A second file has the keys without them, and is written last. After a crash
 // between the two, the next call therefore has the same result.
 func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error) {
-	path, next := f.configPath(part), f.keys(part, hosts)
+	path := f.configPath(part)
+	next := f.keys(part, hosts)
 	if part == Proxy { // It cannot be changed at run time.
 		text, err := json.MarshalIndent(next, "", "  ")
 		if err != nil {

@@ -44,7 +44,8 @@ func (e *exposition) add(of telemetry.Family, part string, value int64) {
 
 // read keeps the text of a part.
 func (e *exposition) read(part string, text io.Reader) error {
-	current, isNew := &family{}, false
+	current := &family{}
+	isNew := false
 	return eachLine(text, func(line []byte, name string) {
 		if name != "" && name != current.name {
 			current, isNew = e.find(name)
@@ -60,7 +61,8 @@ func (e *exposition) read(part string, text io.Reader) error {
 // writeWith writes the text of one more part line by line, together with all that is kept. The caller gets the errors
 // of writing from out.Flush.
 func (e *exposition) writeWith(out *bufio.Writer, part string, text io.Reader) error {
-	current, buffer := "", []byte(nil)
+	current := ""
+	buffer := []byte(nil)
 	endFamily := func() {
 		e.families = slices.DeleteFunc(e.families, func(f *family) bool {
 			if f.name == current {

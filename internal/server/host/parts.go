@@ -231,7 +231,8 @@ func keepChanges(base, live, next keys) (merged keys, kept []string) {
 		before, had := base[key]
 		now, has := next[key]
 		if had == has && before == now && (!had || live[key] != before) {
-			merged[key], kept = live[key], append(kept, key)
+			merged[key] = live[key]
+			kept = append(kept, key)
 		}
 	}
 	return merged, kept

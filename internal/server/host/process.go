@@ -137,8 +137,11 @@ func (s *Server) runOnce(ctx context.Context, p *part) error {
 func (s *Server) execute(ctx context.Context, p *part, args []string, variable string) error {
 	cmd := exec.CommandContext(ctx, s.opts.Program, args...)
 	cmd.Args[0] = "castor"
-	cmd.Dir, cmd.Env = s.file.dir, slices.Concat(os.Environ(), s.environment(p), []string{variable})
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, child.Attributes()
+	cmd.Dir = s.file.dir
+	cmd.Env = slices.Concat(os.Environ(), s.environment(p), []string{variable})
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr = child.Attributes()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = stopTimeout + time.Duration(s.broker.PortKeeperMillis)*time.Millisecond
 	if err := cmd.Start(); err != nil {
@@ -151,7 +154,8 @@ func (s *Server) execute(ctx context.Context, p *part, args []string, variable s
 
 // arguments writes the file of a part, and returns its command line.
 func (s *Server) arguments(name string) ([]string, error) {
-	args, hosts := []string{name}, s.knownHosts()
+	args := []string{name}
+	hosts := s.knownHosts()
 	if name == Console {
 		flags := s.file.keys(Console, hosts)
 		for _, flag := range slices.Sorted(maps.Keys(flags)) {

@@ -43,7 +43,8 @@ func (s *Server) poll(
 	ctx context.Context, interval time.Duration, what string, step func(*adminclient.Client) (done bool, _ error),
 ) {
 	var client *adminclient.Client
-	closeAll, failures := func() {}, 0
+	closeAll := func() {}
+	failures := 0
 	defer func() { closeAll() }()
 	for range lifecycle.Ticks(ctx, clock.Real{}, interval, nil) {
 		var done bool
@@ -64,8 +65,10 @@ func (s *Server) poll(
 			failures = 0
 		default:
 			closeAll()
-			client, closeAll = nil, func() {}
-			if failures++; failures%noticePolls == 0 {
+			client = nil
+			closeAll = func() {}
+			failures++
+			if failures%noticePolls == 0 {
 				s.log.Warn(what, zap.Error(err))
 			}
 		}
@@ -76,7 +79,8 @@ func (s *Server) poll(
 // has removed this host, which may have been cut off from the others at the time.
 func (s *Server) followQuorum(ctx context.Context) (replaced error) {
 	f := s.file
-	local, applied := f.controllers(f.localHost(Controller)), slices.Sorted(slices.Values(s.knownHosts()))
+	local := f.controllers(f.localHost(Controller))
+	applied := slices.Sorted(slices.Values(s.knownHosts()))
 	s.poll(ctx, quorumPoll, "the server cannot follow the quorum", func(c *adminclient.Client) (bool, error) {
 		view := c.AskController(ctx, local)
 		hosts := f.hostsOf(view)
@@ -132,7 +136,8 @@ func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []
 			console.restart()
 		}
 	}
-	addr, next := net.JoinHostPort(f.localHost(Broker), strconv.Itoa(int(s.broker.ListenPort))), f.keys(Broker, hosts)
+	addr := net.JoinHostPort(f.localHost(Broker), strconv.Itoa(int(s.broker.ListenPort)))
+	next := f.keys(Broker, hosts)
 	for _, key := range []string{"namesrvAddr", "controllerAddr"} {
 		if _, err := c.UpdateBrokerConfig(ctx, addr, key, next[key]); err != nil {
 			return err

@@ -24,7 +24,8 @@ const (
 func (s *Server) report(ctx context.Context) {
 	var shown string
 	update := func() (isReady bool) {
-		status, err := "ready", s.trouble(ctx)
+		status := "ready"
+		err := s.trouble(ctx)
 		if err != nil {
 			status = "not ready: " + err.Error()
 		}

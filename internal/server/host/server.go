@@ -56,7 +56,8 @@ type Server struct {
 // the first start of a part, or when the cluster has replaced this host.
 func Run(ctx context.Context, f *File, o Options) (err error) {
 	s := &Server{opts: o, log: o.Log, file: f}
-	if s.broker, err = load[conf.Broker](f, Broker); err != nil {
+	s.broker, err = load[conf.Broker](f, Broker)
+	if err != nil {
 		return err
 	}
 	if err := os.MkdirAll(f.partPath(""), 0o700); err != nil {
@@ -86,7 +87,8 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 
 // prepare finds the mistakes that it can explain better than a part would.
 func (s *Server) prepare() error {
-	f, hosts := s.file, s.file.learnedHosts()
+	f := s.file
+	hosts := s.file.learnedHosts()
 	s.hosts.Store(&hosts)
 	err := readCredentials(s.broker)
 	if err != nil {
@@ -135,20 +137,27 @@ func explainPermission(err error) error {
 
 // checkPort fails if the port of a part is taken. That of a replica may be with the port keeper of an earlier run.
 func (f *File) checkPort(name string) error {
-	bound, key, addr := strings.Trim(f.value(name, "bindAddress", f.bindAddress()), "[]"), "", ""
+	bound := strings.Trim(f.value(name, "bindAddress", f.bindAddress()), "[]")
+	key := ""
+	addr := ""
 	switch {
 	case name == Namesrv:
-		key, addr = "namesrv.listenPort", f.NameServers(bound)
+		key = "namesrv.listenPort"
+		addr = f.NameServers(bound)
 	case name == Controller:
-		key, addr = "controllerPort", f.controllers(bound)
+		key = "controllerPort"
+		addr = f.controllers(bound)
 	case name == Proxy:
-		key, addr = "grpcServerPort", f.Endpoints(bound)
+		key = "grpcServerPort"
+		addr = f.Endpoints(bound)
 	case name == Console:
-		key, addr = "console.listen", f.keys(Console, nil)["listen"]
+		key = "console.listen"
+		addr = f.keys(Console, nil)["listen"]
 	case f.Replicated():
 		return nil
 	default:
-		key, addr = "broker.listenPort", net.JoinHostPort(bound, f.value(Broker, "listenPort", "10911"))
+		key = "broker.listenPort"
+		addr = net.JoinHostPort(bound, f.value(Broker, "listenPort", "10911"))
 	}
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -181,7 +190,10 @@ func (s *Server) runParts(ctx context.Context) error {
 				})
 			}
 		}
-		stops = append(stops, func() { cancel(); ended.Wait() })
+		stops = append(stops, func() {
+			cancel()
+			ended.Wait()
+		})
 	}
 	var watchers sync.WaitGroup
 	var wasReady bool
@@ -194,7 +206,8 @@ func (s *Server) runParts(ctx context.Context) error {
 	}
 	<-ctx.Done()
 	s.stopping.Store(true)
-	if watchers.Wait(); wasReady && s.file.groupAddress() != "" {
+	watchers.Wait()
+	if wasReady && s.file.groupAddress() != "" {
 		s.log.Info("this host is no longer ready, and stops once groupAddress can have moved")
 		time.Sleep(moveTime)
 	}

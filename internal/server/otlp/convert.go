@@ -18,7 +18,9 @@ func convert(batch *dto.MetricFamily, t metricspb.AggregationTemporality, start,
 		}
 		if m.Histogram != nil {
 			point := histogramPoint(m.Histogram)
-			point.Attributes, point.StartTimeUnixNano, point.TimeUnixNano = labels, start, end
+			point.Attributes = labels
+			point.StartTimeUnixNano = start
+			point.TimeUnixNano = end
 			histograms = append(histograms, point)
 			continue
 		}

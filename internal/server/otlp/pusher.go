@@ -69,10 +69,12 @@ func NewPusher(o telemetry.Options) (telemetry.Pusher, error) {
 	if o.Keys.MetricsInDelta {
 		p.temporality = metricspb.AggregationTemporality_AGGREGATION_TEMPORALITY_DELTA
 	}
-	if p.headers, err = parseHeaders(o.Keys.MetricsGrpcExporterHeader); err != nil {
+	p.headers, err = parseHeaders(o.Keys.MetricsGrpcExporterHeader)
+	if err != nil {
 		o.Log.Warn(err.Error()) // Apache RocketMQ also skips such items.
 	}
-	if p.conn, err = grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(transport)); err != nil {
+	p.conn, err = grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(transport))
+	if err != nil {
 		return nil, fmt.Errorf("metricsGrpcExporterTarget: %w", err)
 	}
 	return p, nil
@@ -126,7 +128,8 @@ func (p *pusher) Write(ctx context.Context, batch *dto.MetricFamily, start, end 
 
 func (p *pusher) Flush(ctx context.Context) error {
 	err := p.send(ctx)
-	err, p.rejected = cmp.Or(err, p.rejected), nil
+	err = cmp.Or(err, p.rejected)
+	p.rejected = nil
 	return err
 }
 

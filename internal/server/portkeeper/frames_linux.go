@@ -66,7 +66,8 @@ func pump(src io.Reader, buf []byte, consume func([]byte) (int, error)) ([]byte,
 		}
 		buf = slices.Grow(buf, max(minReadSize, min(n, idleBufferSize/2)))
 		excess := int64(max(0, cap(buf)-idleBufferSize))
-		n, err = 0, errOverload
+		n = 0
+		err = errOverload
 		if buffered.Add(excess) <= maxBuffered || excess == 0 {
 			n, err = src.Read(buf[len(buf):cap(buf)])
 		}

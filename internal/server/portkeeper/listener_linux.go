@@ -55,7 +55,8 @@ func (l *listener) nextAdopted() (c *handoff.Conn) {
 	defer l.mu.Unlock()
 	_ = l.SetDeadline(time.Time{})
 	if len(l.adopted) > 0 {
-		c, l.adopted[0] = l.adopted[0], nil
+		c = l.adopted[0]
+		l.adopted[0] = nil
 		l.adopted = l.adopted[1:]
 	}
 	return c
@@ -77,7 +78,8 @@ func (l *listener) Close() error {
 	for _, c := range l.adopted {
 		_ = c.Close()
 	}
-	l.adopted, l.closed = nil, true
+	l.adopted = nil
+	l.closed = true
 	l.mu.Unlock()
 
 	p := l.ports

@@ -90,7 +90,10 @@ func (p *Ports) Run(ctx context.Context, group Group) error {
 		return nil
 	}
 	g := lifecycle.New(ctx)
-	g.Go("peers", func(ctx context.Context) error { p.followPeers(ctx, group); return nil })
+	g.Go("peers", func(ctx context.Context) error {
+		p.followPeers(ctx, group)
+		return nil
+	})
 	started := sync.OnceFunc(func() { close(p.started) })
 	for delay := restartDelay; ctx.Err() == nil; delay = min(2*delay, time.Minute) {
 		if err := p.runKeeper(ctx, started); err != nil {
@@ -168,7 +171,8 @@ func (p *Ports) attach(keeper *os.Process, ch *channel) {
 	if p.released {
 		return
 	}
-	p.keeper, p.channel = keeper, ch
+	p.keeper = keeper
+	p.channel = ch
 	p.sendStatusLocked()
 	for _, l := range p.listeners {
 		_ = p.sendLocked(&message{Kind: kindListener}, l)
@@ -203,7 +207,8 @@ func (p *Ports) followPeers(ctx context.Context, group Group) {
 			clock.Pause(ctx, 4*epochPoll)
 			continue
 		}
-		known, fetched = epoch, time.Now()
+		known = epoch
+		fetched = time.Now()
 		p.mu.Lock()
 		changed := !slices.Equal(p.status.Peers, peers)
 		p.status.Peers = peers

@@ -170,7 +170,9 @@ func (r *frameRelay) replayHeartbeat() {
 
 func (r *frameRelay) sendRequests(p []byte) (int, error) {
 	var refusals []byte
-	kept, overloaded, isDismissed := p[:0], false, r.noteRequests()
+	kept := p[:0]
+	overloaded := false
+	isDismissed := r.noteRequests()
 	n, err := eachFrame(p, func(cmd *remoting.Command, frame []byte) {
 		r.java = cmd.Language == code.Java
 		if refused := false; isDismissed {

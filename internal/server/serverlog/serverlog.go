@@ -162,7 +162,8 @@ func (s *fileSet) Write(line []byte) (n int, err error) {
 		if writeErr != nil && !r.failing {
 			fmt.Fprintln(os.Stderr, "castor: cannot write the log file:", writeErr)
 		}
-		r.failing, err = writeErr != nil, errors.Join(err, writeErr)
+		r.failing = writeErr != nil
+		err = errors.Join(err, writeErr)
 	}
 	return len(line), err
 }

@@ -40,7 +40,8 @@ type Listener struct {
 func Listen(onStart func()) (*Listener, error) {
 	l := &Listener{Name: NewSocketName(), status: make(chan string, 1)}
 	var err error
-	if l.conn, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: l.Name}); err != nil {
+	l.conn, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: l.Name})
+	if err != nil {
 		return nil, err
 	}
 	go l.read(onStart)

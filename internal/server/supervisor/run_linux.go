@@ -42,7 +42,8 @@ func Run(ctx context.Context, log *zap.Logger) (int, error) {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return 0, fmt.Errorf("supervisorMode: become a subreaper: %w", err)
 	}
-	exits, stops := make(chan os.Signal, 1), make(chan os.Signal, 2)
+	exits := make(chan os.Signal, 1)
+	stops := make(chan os.Signal, 2)
 	signal.Notify(exits, unix.SIGCHLD)
 	signal.Notify(stops, unix.SIGTERM, unix.SIGINT)
 	if ctx.Err() != nil { // A signal arrived earlier.
@@ -50,7 +51,8 @@ func Run(ctx context.Context, log *zap.Logger) (int, error) {
 	}
 	s := &supervisor{log: log}
 	err := s.start()
-	cancelled, signalled := ctx.Done(), false
+	cancelled := ctx.Done()
+	signalled := false
 	for err == nil && (s.broker != 0 || len(keepers()) > 0) {
 		select {
 		case <-exits:
@@ -91,7 +93,8 @@ func (s *supervisor) stop(kill bool) {
 		s.killing = true
 		killKeepers()
 	}
-	s.stopping, s.restart = true, nil
+	s.stopping = true
+	s.restart = nil
 	if s.broker != 0 {
 		_ = unix.Kill(s.broker, sig)
 	}
@@ -113,7 +116,8 @@ func (s *supervisor) reap() {
 }
 
 func (s *supervisor) brokerEnded(status unix.WaitStatus) {
-	s.broker, s.exitCode = 0, status.ExitStatus()
+	s.broker = 0
+	s.exitCode = status.ExitStatus()
 	if status.Signaled() {
 		s.exitCode = 128 + int(status.Signal())
 	}

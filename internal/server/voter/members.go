@@ -68,13 +68,15 @@ func wantedMembers(configured, current []conf.Peer, self string) []conf.Peer {
 
 // survey counts the members that answer, and returns the leader's list of members, if there is one.
 func (v *Voter) survey(ctx context.Context) (running int, current []conf.Peer) {
-	client, answers := cluster.Via(v.client, callTimeout), make([]cluster.Controller, len(v.configured))
+	client := cluster.Via(v.client, callTimeout)
+	answers := make([]cluster.Controller, len(v.configured))
 	cluster.Parallel(v.configured, func(i int, p conf.Peer) { answers[i] = client.AskController(ctx, p.Addr) })
 	for _, a := range answers {
 		if a.Group != v.quorumName() {
 			continue
 		}
-		if running++; a.IsLeader {
+		running++
+		if a.IsLeader {
 			current = append(current, a.Members()...)
 		}
 	}

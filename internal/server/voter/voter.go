@@ -75,20 +75,25 @@ func StartIn(n netw.Network, cfg *conf.Broker, clk clock.Clock, log *zap.Logger)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if v.id = cmp.Or(string(id), cfg.DLegerSelfId); memberName(v.id) != memberName(cfg.DLegerSelfId) {
+	v.id = cmp.Or(string(id), cfg.DLegerSelfId)
+	if memberName(v.id) != memberName(cfg.DLegerSelfId) {
 		return nil, fmt.Errorf("dLegerSelfId=%s contradicts storePathRootDir, the store of %q", cfg.DLegerSelfId, v.id)
 	}
 	_, err = vfs.OS{}.Stat(v.path("raft.db"))
 	v.emptied = errors.Is(err, fs.ErrNotExist)
 	tls.UseNetwork(n)
-	v.client, v.group = tls.NewClient(nil), lifecycle.New(context.Background())
+	v.client = tls.NewClient(nil)
+	v.group = lifecycle.New(context.Background())
 	v.group.Go("certificates", tls.Run)
 	s, err := v.open(v.group.Context())
 	if err != nil {
 		v.Stop()
 		return nil, fmt.Errorf("member %s of dLegerPeers: %w", cfg.DLegerSelfId, err)
 	}
-	v.group.Go("quorum", func(ctx context.Context) error { v.supervise(ctx, s); return nil })
+	v.group.Go("quorum", func(ctx context.Context) error {
+		v.supervise(ctx, s)
+		return nil
+	})
 	return v, nil
 }
 

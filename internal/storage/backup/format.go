@@ -153,7 +153,8 @@ func (d *decoder) frame(limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	size, sum := binary.BigEndian.Uint32(header), binary.BigEndian.Uint32(header[8:])
+	size := binary.BigEndian.Uint32(header)
+	sum := binary.BigEndian.Uint32(header[8:])
 	if size == 0 || int64(size) > limit || ^size != binary.BigEndian.Uint32(header[4:]) {
 		return nil, fmt.Errorf("%w: wrong length of the frame at byte %d", ErrDamaged, d.position)
 	}
@@ -161,7 +162,8 @@ func (d *decoder) frame(limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.sum = crc32.Update(d.sum, castagnoli, payload); d.sum != sum {
+	d.sum = crc32.Update(d.sum, castagnoli, payload)
+	if d.sum != sum {
 		return nil, fmt.Errorf("%w: wrong checksum of the frame at byte %d", ErrDamaged, d.position)
 	}
 	d.position += frameHeaderSize + int64(size)

@@ -40,7 +40,9 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress)
 		return m, err
 	}
 	// The store is filled like a replica. Retention must not delete old messages meanwhile.
-	cfg.Replicated, cfg.SyncFlush, cfg.ScrubRate = true, false, 0
+	cfg.Replicated = true
+	cfg.SyncFlush = false
+	cfg.ScrubRate = 0
 	// The ratios still decide which disks get segments.
 	cfg.Retention = store.Retention{
 		Keep: math.MaxInt64, MaxUsed: cfg.Retention.MaxUsed, CleanForced: cfg.Retention.CleanForced,
@@ -86,7 +88,8 @@ func fill(st *store.Store, d *decoder) error {
 	if err := errors.Join(err, background.Stop()); err != nil {
 		return err
 	}
-	if st.Advance(); st.Dispatched() != d.manifest.LogEnd {
+	st.Advance()
+	if st.Dispatched() != d.manifest.LogEnd {
 		return fmt.Errorf("the log was applied up to %d of %d", st.Dispatched(), d.manifest.LogEnd)
 	}
 	return nil

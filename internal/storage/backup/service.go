@@ -80,13 +80,15 @@ func (s *Service) Begin(cluster, brokerName string) (id string, err error) {
 	if s.store.Dispatched() == 0 || s.store.Dispatched() < s.store.JoinsAt() {
 		return "", errors.New("this replica has not copied the group's log yet")
 	}
-	id, session := rand.Text(), &session{lastUsed: s.clock.Now()}
+	id = rand.Text()
+	session := &session{lastUsed: s.clock.Now()}
 	session.mu.Lock()
 	defer session.mu.Unlock()
 	if err := s.add(id, session); err != nil {
 		return "", err
 	}
-	if session.stream, err = s.openStream(id, Manifest{Cluster: cluster, BrokerName: brokerName}); err != nil {
+	session.stream, err = s.openStream(id, Manifest{Cluster: cluster, BrokerName: brokerName})
+	if err != nil {
 		s.remove(id)
 		return "", fmt.Errorf("take a snapshot: %w", err)
 	}
@@ -174,20 +176,25 @@ func (s *Service) openStream(id string, m Manifest) (_ *stream, err error) {
 			_ = file.Close()
 		}
 	}()
-	m.Created, m.SegmentSize, m.LogStart = s.clock.Now().UTC(), s.store.Log.SegmentSize(), s.store.Log.Min()
+	m.Created = s.clock.Now().UTC()
+	m.SegmentSize = s.store.Log.SegmentSize()
+	m.LogStart = s.store.Log.Min()
 	m.Level = s.store.Level()
 	w := io.NewOffsetWriter(file, 0)
-	if m.LogEnd, err = s.store.WriteSnapshot(w, m.LogStart); err != nil {
+	m.LogEnd, err = s.store.WriteSnapshot(w, m.LogStart)
+	if err != nil {
 		return nil, err
 	}
 	if m.Level != s.store.Level() {
 		return nil, errors.New("the format level rose meanwhile; try again")
 	}
-	if m.SnapshotSize, err = w.Seek(0, io.SeekCurrent); err != nil {
+	m.SnapshotSize, err = w.Seek(0, io.SeekCurrent)
+	if err != nil {
 		return nil, err
 	}
 	out := &stream{manifest: m, snapshot: file, log: s.store.Log, logOffset: m.LogStart}
-	if out.pending, err = out.appendManifest(nil, m); err != nil {
+	out.pending, err = out.appendManifest(nil, m)
+	if err != nil {
 		return nil, err
 	}
 	return out, nil

@@ -50,7 +50,8 @@ func (s *stream) readPayload() error {
 		s.snapshotOffset += int64(len(s.scratch))
 		return nil
 	}
-	from, end := s.logOffset, s.manifest.LogEnd
+	from := s.logOffset
+	end := s.manifest.LogEnd
 	if from < s.log.Min() {
 		return fmt.Errorf("the log at %d was deleted before it could be copied; check the free disk space", from)
 	}
@@ -64,6 +65,7 @@ func (s *stream) readPayload() error {
 	if to == from || to > end {
 		return fmt.Errorf("the log at %d was replaced during the backup", from)
 	}
-	s.scratch, s.logOffset = records, to
+	s.scratch = records
+	s.logOffset = to
 	return nil
 }

@@ -199,7 +199,8 @@ func (a *Archiver) upload(ctx context.Context, p Policy, s *Segment, skipDamage 
 	if err == nil {
 		err = interruptible(ctx, func() error { return a.putAndVerify(t, o) })
 	}
-	if a.unsent = o; err == nil || errors.Is(err, ErrCorrupt) {
+	a.unsent = o
+	if err == nil || errors.Is(err, ErrCorrupt) {
 		a.unsent = nil
 	}
 	return o, err

@@ -45,5 +45,7 @@ func (b *breaker) record(now time.Time, key string, err error) {
 	if b.failure != nil && b.key != key {
 		key = ""
 	}
-	b.failure, b.key, b.nextTrial = err, key, now.Add(trialInterval)
+	b.failure = err
+	b.key = key
+	b.nextTrial = now.Add(trialInterval)
 }

@@ -37,7 +37,8 @@ func EachRecord(ctx context.Context, objects objstore.Store, o objstore.Object, 
 	blocks := (o.Size + frameSize - 1) / frameSize
 	// A last frame that is too short for its checksum is the rest of an object that was cut.
 	s := Segment{Key: o.Key, RecordBytes: max(o.Size-blocks*crc32.Size, (blocks-1)*blockSize, 0)}
-	scanner, t := recordScanner{at: base, visit: f}, newTransfer(ctx, 0)
+	scanner := recordScanner{at: base, visit: f}
+	t := newTransfer(ctx, 0)
 	defer t.close()
 	var damage error
 	if s.ObjectBytes() != o.Size || o.Size == 0 {
@@ -46,7 +47,8 @@ func EachRecord(ctx context.Context, objects objstore.Store, o objstore.Object, 
 	for next, failures := int64(0), 0; next < s.blocks(); next++ {
 		var visitErr error
 		err := s.readBlocks(t.ctx, objects, next, s.blocks(), func(block []byte) error {
-			next, failures = next+1, 0
+			next = next + 1
+			failures = 0
 			scanner.data = append(scanner.data, block...)
 			if visitErr = scanner.scan(false); visitErr != nil {
 				return visitErr
@@ -62,7 +64,8 @@ func EachRecord(ctx context.Context, objects objstore.Store, o objstore.Object, 
 		if err := scanner.scan(true); err != nil {
 			return err
 		}
-		if scanner.at = base + (next+1)*blockSize; damage == nil {
+		scanner.at = base + (next+1)*blockSize
+		if damage == nil {
 			damage = err
 		}
 	}
@@ -94,7 +97,8 @@ func (r *recordScanner) scan(last bool) error {
 				n = r.view.Size()
 			}
 		}
-		r.data, r.at = r.data[n:], r.at+int64(n)
+		r.data = r.data[n:]
+		r.at = r.at + int64(n)
 	}
 	if last {
 		r.data = nil

@@ -142,7 +142,9 @@ func (c *Catalog) Apply(op Op, at int64) *Catalog {
 	next.Garbage = slices.Clip(next.Garbage)
 	switch {
 	case op.Kind == OpBegin && (!c.Active || op.Base > c.End):
-		next.Active, next.End, next.Retention.DeleteAll = true, op.Base, false
+		next.Active = true
+		next.End = op.Base
+		next.Retention.DeleteAll = false
 		next.dropPlan()
 	case op.Kind == OpPlan && c.Active && op.Base == c.End && op.Key != c.Planned.Key:
 		next.dropPlan()
@@ -151,7 +153,9 @@ func (c *Catalog) Apply(op Op, at int64) *Catalog {
 		next.Garbage = slices.DeleteFunc(slices.Clone(next.Garbage), func(key string) bool { return key == op.Key })
 	case op.Kind == OpAdd && op.Key == c.Planned.Key && op.Base == c.End:
 		op.AddedAt = at
-		next.Segments, next.End, next.Planned = append(slices.Clip(c.Segments), op.Segment), op.End, Segment{}
+		next.Segments = append(slices.Clip(c.Segments), op.Segment)
+		next.End = op.End
+		next.Planned = Segment{}
 	case op.Kind == OpAdd && c.isAdopted(op.Segment):
 		next.replace(op.Segment, at)
 	case op.Kind == OpExpire:
@@ -166,7 +170,8 @@ func (c *Catalog) Apply(op Op, at int64) *Catalog {
 	default:
 		next.applyLevel3(op, at)
 	}
-	if next.Start = next.End; len(next.Segments) > 0 {
+	next.Start = next.End
+	if len(next.Segments) > 0 {
 		next.Start = next.Segments[0].Base
 	}
 	for len(next.Deletions) > 0 && next.Deletions[0].At < next.Start {
@@ -182,11 +187,14 @@ func (c *Catalog) applyLevel3(op Op, at int64) {
 	case OpReplace:
 		c.replace(op.Segment, at)
 	case OpInherit:
-		c.InheritedTo, c.Planned, c.Garbage = op.End, Segment{}, nil
+		c.InheritedTo = op.End
+		c.Planned = Segment{}
+		c.Garbage = nil
 	case OpTakeOver:
 		c.InheritedTo = 0
 	case OpSetHours:
-		c.Retention.Hours, c.Retention.CommandedAt = cmp.Or(op.Base, -1), at
+		c.Retention.Hours = cmp.Or(op.Base, -1)
+		c.Retention.CommandedAt = at
 	case OpRaiseHours:
 		c.Retention.Hours = cmp.Or(op.Base, -1)
 	case OpSetDeleteAll:
@@ -205,8 +213,10 @@ func (c *Catalog) replace(s Segment, at int64) {
 	if i == len(c.Segments) || c.Segments[i].Base != s.Base || c.Segments[i].End != s.End {
 		return
 	}
-	s.AddedAt, c.Segments = at, slices.Clone(c.Segments)
-	if c.Segments[i] = s; c.Planned.Key == s.Key {
+	s.AddedAt = at
+	c.Segments = slices.Clone(c.Segments)
+	c.Segments[i] = s
+	if c.Planned.Key == s.Key {
 		c.Planned = Segment{}
 	}
 	c.Garbage = slices.DeleteFunc(slices.Clone(c.Garbage), func(key string) bool { return key == s.Key })
@@ -252,7 +262,8 @@ func (c *Catalog) expire(to int64) {
 
 func (c *Catalog) dropPlan() {
 	if c.Planned.Key != "" {
-		c.Garbage, c.Planned = append(c.Garbage, c.Planned.Key), Segment{}
+		c.Garbage = append(c.Garbage, c.Planned.Key)
+		c.Planned = Segment{}
 	}
 }
 
@@ -320,7 +331,8 @@ func (c *Catalog) appendLevel3(dst []byte) []byte {
 }
 
 func (c *Catalog) readLevel3(d *codec.Reader) {
-	c.InheritedTo, c.Retention = d.Int(), Retention{Hours: d.Int(), CommandedAt: d.Int(), DeleteAll: d.UpTo(1) == 1}
+	c.InheritedTo = d.Int()
+	c.Retention = Retention{Hours: d.Int(), CommandedAt: d.Int(), DeleteAll: d.UpTo(1) == 1}
 	for range d.Count() {
 		c.Deletions = append(c.Deletions, Deletion{d.Text(), d.Int()})
 	}
@@ -333,7 +345,8 @@ func (s *Segment) appendHoles(dst []byte) []byte {
 	dst = codec.AppendInts(dst, int64(len(s.Holes)))
 	end := s.Base
 	for _, h := range s.Holes {
-		dst, end = codec.AppendInts(dst, h.Base-end, h.End-h.Base), h.End
+		dst = codec.AppendInts(dst, h.Base-end, h.End-h.Base)
+		end = h.End
 	}
 	return dst
 }
@@ -358,7 +371,8 @@ func DecodeCatalog(data []byte) (*Catalog, error) {
 	for n, end := d.Count(), c.Start; n > 0 && d.Err() == nil; n-- {
 		s := readSegment(&d)
 		d.Require(s.valid() && s.Base >= end && s.End <= c.End, "segment")
-		c.Segments, end = append(c.Segments, s), s.End
+		c.Segments = append(c.Segments, s)
+		end = s.End
 	}
 	c.Planned = readSegment(&d)
 	for range d.Count() {

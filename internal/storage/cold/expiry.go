@@ -31,7 +31,8 @@ func (e *expiryPacer) due(segments []Segment, pinned int64, p Policy) (to int64)
 		if s.MaxTimeMs < p.ExpiredBeforeMs-overdueAfter.Milliseconds() {
 			waitMs := min((s.MaxTimeMs-s.MinTimeMs)/overdueSpeed, maxOverdueWait.Milliseconds())
 			next := e.since.Add(time.Duration(waitMs) * time.Millisecond)
-			if e.waiting = p.Now.Before(next); e.waiting {
+			e.waiting = p.Now.Before(next)
+			if e.waiting {
 				break
 			}
 			e.since = next

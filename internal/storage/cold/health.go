@@ -85,7 +85,9 @@ func (h *health) note(key string, from, to int64, err error) {
 		if old.fault != FaultOf(err) {
 			old.since = time.Now()
 		}
-		old.fault, old.block, old.suspect = FaultOf(err), to, false
+		old.fault = FaultOf(err)
+		old.block = to
+		old.suspect = false
 		h.findings[key] = old
 	case err == nil && (!old.inBlock() || from <= old.block && old.block < to):
 		h.findings[key] = finding{}
@@ -167,7 +169,8 @@ func (r *Reader) Probe(ctx context.Context, s *Segment) error {
 			_, err = io.Copy(io.Discard, body)
 			err = errors.Join(err, body.Close())
 		}
-		if r.health.note(s.Key, s.blocks()-1, s.blocks()-1, err); err != nil {
+		r.health.note(s.Key, s.blocks()-1, s.blocks()-1, err)
+		if err != nil {
 			return r.diagnose(ctx, s, s.blocks()-1, fmt.Errorf("read %s: %w", s.Key, err))
 		}
 		return nil

@@ -80,7 +80,8 @@ func newBuilder(key string, base, end int64) *Builder {
 func (b *Builder) AddRecord(record []byte, storeTimeMs int64) {
 	s := &b.segment
 	s.RecordBytes += int64(len(record))
-	s.MinTimeMs, s.MaxTimeMs = min(s.MinTimeMs, storeTimeMs), max(s.MaxTimeMs, storeTimeMs)
+	s.MinTimeMs = min(s.MinTimeMs, storeTimeMs)
+	s.MaxTimeMs = max(s.MaxTimeMs, storeTimeMs)
 	b.sum(record)
 }
 
@@ -88,7 +89,8 @@ func (b *Builder) AddRecord(record []byte, storeTimeMs int64) {
 func (b *Builder) AddEntry(e *Entry) {
 	b.summary.add(e)
 	if s := &b.segment; len(e.KeyHashes) > 0 {
-		if s.LastKeyed = e.Phy; s.FirstKeyed < 0 {
+		s.LastKeyed = e.Phy
+		if s.FirstKeyed < 0 {
 			s.FirstKeyed = e.Phy
 		}
 	}
@@ -101,13 +103,15 @@ func (b *Builder) AddDeletion(topic string, at int64) {
 
 func (b *Builder) sum(content []byte) {
 	for len(content) > 0 {
-		block, used := b.summed/blockSize, int(b.summed%blockSize)
+		block := b.summed / blockSize
+		used := int(b.summed % blockSize)
 		if used == 0 {
 			b.sums = append(b.sums, b.segment.seed(block))
 		}
 		n := min(len(content), blockSize-used)
 		b.sums[block] = crc32.Update(b.sums[block], castagnoli, content[:n])
-		b.summed, content = b.summed+int64(n), content[n:]
+		b.summed = b.summed + int64(n)
+		content = content[n:]
 	}
 }
 
@@ -144,14 +148,16 @@ func (o *object) readPiece(p []byte, offset int64) (int, error) {
 		return 0, io.EOF
 	}
 	block := offset / frameSize
-	at, blockEnd := block*blockSize+offset%frameSize, min((block+1)*blockSize, o.contentBytes())
+	at := block*blockSize + offset%frameSize
+	blockEnd := min((block+1)*blockSize, o.contentBytes())
 	switch {
 	case at >= blockEnd:
 		return copy(p, binary.BigEndian.AppendUint32(nil, o.sums[block])[at-blockEnd:]), nil
 	case at >= o.RecordBytes:
 		return copy(p, o.summary[at-o.RecordBytes:blockEnd-o.RecordBytes]), nil
 	}
-	p, at = p[:min(int64(len(p)), blockEnd-at, o.RecordBytes-at)], o.Base+at
+	p = p[:min(int64(len(p)), blockEnd-at, o.RecordBytes-at)]
+	at = o.Base + at
 	hole := o.HoleFrom(at)
 	if at < hole.Base {
 		return o.log.ReadAt(p[:min(int64(len(p)), hole.Base-at)], at)

@@ -64,7 +64,8 @@ func NewReader(cfg Config, catalog func() *Catalog, log *zap.Logger) (_ *Reader,
 		health: health{findings: map[string]finding{}},
 	}
 	if cfg.Open != nil {
-		if r.Objects, err = cfg.Open(); err != nil {
+		r.Objects, err = cfg.Open()
+		if err != nil {
 			return nil, fmt.Errorf("coldStorePath: %w", err)
 		}
 	}
@@ -89,21 +90,25 @@ func (r *Reader) Stats() ReadStats {
 // AppendRange appends the n bytes at a log offset. After an error, which is ErrUnavailable unless
 // the range is outside the segment's records, dst has its former length.
 func (r *Reader) AppendRange(dst []byte, s *Segment, offset int64, n int) ([]byte, error) {
-	start, at := len(dst), offset-s.Base
+	start := len(dst)
+	at := offset - s.Base
 	if at < 0 || n < 0 || at+int64(n) > s.RecordBytes {
 		return dst, fmt.Errorf("%d bytes at %d are outside the records of a cold segment", n, offset)
 	}
 	for n > 0 {
 		block, err := r.block(s, at/blockSize)
 		if err != nil {
-			if r.reportFailure(err); FaultOf(err) != "" {
+			r.reportFailure(err)
+			if FaultOf(err) != "" {
 				return dst[:start], fmt.Errorf("%w: %v", ErrBadObject, err)
 			}
 			return dst[:start], fmt.Errorf("%w: %v", ErrUnavailable, err)
 		}
 		piece := block[at%blockSize:]
 		piece = piece[:min(len(piece), n)]
-		dst, at, n = append(dst, piece...), at+int64(len(piece)), n-len(piece)
+		dst = append(dst, piece...)
+		at = at + int64(len(piece))
+		n = n - len(piece)
 	}
 	return dst, nil
 }
@@ -185,7 +190,8 @@ func (r *Reader) stream(
 	if r.Objects == nil {
 		return from, errNotConfigured
 	}
-	t, next := newTransfer(ctx, bytesPerSecond), from
+	t := newTransfer(ctx, bytesPerSecond)
+	next := from
 	defer t.close()
 	err := s.readBlocks(t.ctx, r.Objects, from, to, func(block []byte) error {
 		f(block)

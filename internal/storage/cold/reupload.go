@@ -90,7 +90,8 @@ func (a *Archiver) replace(ctx context.Context, p Policy, old *Segment) error {
 	if d := &a.replacing; d.base != old.Base || !d.isPlanned(a.Log.Catalog()) {
 		t := newTransfer(ctx, p.BytesPerSecond)
 		_, err := a.rebuild(t, old)
-		if t.close(); err == nil && a.Reader.health.get(old.Key).failedMends >= maxFailedMends {
+		t.close()
+		if err == nil && a.Reader.health.get(old.Key).failedMends >= maxFailedMends {
 			*d = damage{base: old.Base}
 		} else if !errors.Is(err, ErrUnreadable) || !a.givesUp(d, old.Base, err, p) {
 			return err
@@ -110,7 +111,9 @@ func (a *Archiver) replace(ctx context.Context, p Policy, old *Segment) error {
 	if err != nil {
 		return err
 	}
-	o.MinTimeMs, o.MaxTimeMs = old.MinTimeMs, old.MaxTimeMs // It may have no intact record.
+	// It may have no intact record.
+	o.MinTimeMs = old.MinTimeMs
+	o.MaxTimeMs = old.MaxTimeMs
 	return a.Commit(Op{OpReplace, o.Segment})
 }
 

@@ -52,25 +52,33 @@ func (w *summaryWriter) add(e *Entry) {
 	for _, hash := range e.KeyHashes {
 		w.data = codec.AppendInts(w.data, int64(hash))
 	}
-	q.next, w.end, w.timeMs = e.QueueOffset+e.Messages, e.Phy+e.Size, e.StoreTimeMs
+	q.next = e.QueueOffset + e.Messages
+	w.end = e.Phy + e.Size
+	w.timeMs = e.StoreTimeMs
 }
 
 // EachEntry calls f for the entries of the segment's summary, in log order. The entry is borrowed.
 func (s *Segment) EachEntry(summary []byte, f func(*Entry) error) error {
 	var queues []summaryQueue
 	var e Entry
-	d, end, limit := codec.NewReader(summary, ErrCorrupt), s.Base, s.Base+s.RecordBytes
+	d := codec.NewReader(summary, ErrCorrupt)
+	end := s.Base
+	limit := s.Base + s.RecordBytes
 	for d.Len() > 0 {
 		number := int(d.UpTo(int64(len(queues))))
 		if number == len(queues) {
 			queues = append(queues, summaryQueue{name: QueueName{ID: int32(d.Int()), Topic: d.Text()}})
 		}
 		q := &queues[number]
-		e.Queue, e.QueueOffset, e.Messages = q.name, q.next+d.Int(), d.UpTo(math.MaxInt16)
+		e.Queue = q.name
+		e.QueueOffset = q.next + d.Int()
+		e.Messages = d.UpTo(math.MaxInt16)
 		e.Phy = end + d.UpTo(limit-end)
 		e.Size = d.UpTo(limit - e.Phy)
 		e.StoreTimeMs += d.Int()
-		e.TagsHash, e.DelayLevel, e.KeyHashes = d.Int(), d.Int(), e.KeyHashes[:0]
+		e.TagsHash = d.Int()
+		e.DelayLevel = d.Int()
+		e.KeyHashes = e.KeyHashes[:0]
 		for range d.Count() {
 			e.KeyHashes = append(e.KeyHashes, int32(d.UpTo(math.MaxInt32)))
 		}
@@ -80,7 +88,8 @@ func (s *Segment) EachEntry(summary []byte, f func(*Entry) error) error {
 		if err := f(&e); err != nil {
 			return err
 		}
-		q.next, end = e.QueueOffset+e.Messages, e.Phy+e.Size
+		q.next = e.QueueOffset + e.Messages
+		end = e.Phy + e.Size
 	}
 	return d.Err()
 }

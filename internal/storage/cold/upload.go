@@ -45,7 +45,9 @@ func (a *Archiver) putAndVerify(t *transfer, o *object) error {
 	}
 	if !p.stored && (!p.unconfirmed || a.verify(t, o) != nil) {
 		err := a.Objects.Put(t.ctx, o.Key, watchedReader{pacedReader{o, t}}, o.ObjectBytes())
-		p.tried, p.unconfirmed, p.unverified = true, errors.Is(err, objstore.ErrUnconfirmed), splitBlocks(o.blocks())
+		p.tried = true
+		p.unconfirmed = errors.Is(err, objstore.ErrUnconfirmed)
+		p.unverified = splitBlocks(o.blocks())
 		if err != nil {
 			return err
 		}

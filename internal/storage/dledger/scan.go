@@ -49,7 +49,8 @@ func (s *scanner) scan(in *bufio.Reader, f segment, wrapped bool) error {
 		if err != nil {
 			return fmt.Errorf("read %s: %w", f.path, err)
 		}
-		magic, size := be.Uint32(prefix), int(be.Uint32(prefix[4:]))
+		magic := be.Uint32(prefix)
+		size := int(be.Uint32(prefix[4:]))
 		if !wrapped {
 			magic, size = uint32(size), int(magic)
 		}
@@ -79,22 +80,28 @@ func (s *scanner) scan(in *bufio.Reader, f segment, wrapped bool) error {
 
 // accept validates the entry or record at the current position, and visits it.
 func (s *scanner) accept(b []byte, wrapped bool) error {
-	offset, index, term := s.position, s.index, s.term
+	offset := s.position
+	index := s.index
+	term := s.term
 	if wrapped {
 		if len(b) < headerSize || be.Uint32(b) != entryMagic || int64(be.Uint64(b[24:])) != offset ||
 			int(be.Uint32(b[44:])) != len(b)-headerSize {
 			return errEnd
 		}
-		index, term = int64(be.Uint64(b[8:])), int64(be.Uint64(b[16:]))
+		index = int64(be.Uint64(b[8:]))
+		term = int64(be.Uint64(b[16:]))
 		if index < 0 || s.index >= 0 && index != s.index+1 || term < s.term { // Left by a truncation.
 			return errEnd
 		}
-		offset, b = offset+headerSize, b[headerSize:]
+		offset = offset + headerSize
+		b = b[headerSize:]
 	}
 	if len(b) > 0 && (s.view.Parse(b) != nil || s.view.Size() != len(b) || s.view.Verify(offset) != nil) {
 		return errEnd
 	}
-	if s.index, s.term = index, term; len(b) == 0 {
+	s.index = index
+	s.term = term
+	if len(b) == 0 {
 		return nil
 	}
 	return s.visit(offset, &s.view)

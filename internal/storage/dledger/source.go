@@ -86,7 +86,8 @@ func readSource(o Options) (*source, error) {
 		}
 	}
 	var err error
-	if s.committedIndex, err = readCheckpoint(filepath.Join(members[0], "checkpoint")); err != nil {
+	s.committedIndex, err = readCheckpoint(filepath.Join(members[0], "checkpoint"))
+	if err != nil {
 		return nil, err
 	}
 	s.queues, err = readQueues(filepath.Join(o.Root, "consumequeue"))

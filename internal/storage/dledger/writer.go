@@ -95,14 +95,16 @@ func (w *logWriter) nextSegment() error {
 	if err != nil {
 		return err
 	}
-	w.file, w.out = f, bufio.NewWriterSize(io.NewOffsetWriter(f, 0), bufferSize)
+	w.file = f
+	w.out = bufio.NewWriterSize(io.NewOffsetWriter(f, 0), bufferSize)
 	return f.Allocate(0, w.segmentSize)
 }
 
 // close makes the current segment durable.
 func (w *logWriter) close() error {
 	f := w.file
-	if w.file = nil; f == nil {
+	w.file = nil
+	if f == nil {
 		return nil
 	}
 	return errors.Join(w.out.Flush(), f.SyncData(), f.Close(), vfs.OS{}.SyncDir(w.dir))

@@ -25,7 +25,8 @@ type inventory struct {
 func (s *Set) inventoryPath() string { return filepath.Join(s.cfg.Root, inventoryFile) }
 
 func (s *Set) readLocked() (inv inventory, err error) {
-	if s.recorded = nil; s.cfg.Root == "" {
+	s.recorded = nil
+	if s.cfg.Root == "" {
 		return inv, nil
 	}
 	text, err := s.fs.ReadFile(s.inventoryPath())
@@ -50,18 +51,21 @@ func (s *Set) readLocked() (inv inventory, err error) {
 func (s *Set) checkInventoryLocked(list *Listing, absent []string) error {
 	inv, err := s.readLocked()
 	if err != nil && s.cfg.Replicated && len(s.emptyLocked()) == 0 {
-		list.InventoryErr, s.recorded = err, []byte{}
+		list.InventoryErr = err
+		s.recorded = []byte{}
 		return nil
 	} else if err != nil {
 		return err
 	}
-	files, held := list.Segments, s.inventoryLocked(nil).Folders
+	files := list.Segments
+	held := s.inventoryLocked(nil).Folders
 	var errs []error
 	listed := map[int64]bool{}
 	for _, dir := range slices.Sorted(maps.Keys(inv.Folders)) {
 		var missing []int64
 		for _, base := range inv.Folders[dir] {
-			if listed[base] = true; s.paths[base] == "" {
+			listed[base] = true
+			if s.paths[base] == "" {
 				missing = append(missing, base)
 			}
 		}
@@ -130,7 +134,8 @@ func (s *Set) writeLocked(without []int64) error {
 		s.recorded = []byte{}
 		err = s.fs.WriteFileAtomic(s.inventoryPath(), text)
 	}
-	if s.saved = err == nil; s.saved {
+	s.saved = err == nil
+	if s.saved {
 		s.recorded = text
 	}
 	return err

@@ -135,7 +135,8 @@ func (s *Set) Load() (Listing, error) {
 	if err := s.checkAliases(); err != nil {
 		return list, err
 	}
-	s.paths, s.saved = map[int64]string{}, false
+	s.paths = map[int64]string{}
+	s.saved = false
 	var absent []string
 	for _, f := range s.folders {
 		entries, err := s.fs.ReadDir(f.path)
@@ -215,7 +216,9 @@ func (s *Set) Watch(base int64, file vfs.File) {
 func (s *Set) Add(base int64, path string, file vfs.File) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.paths[base], s.open[base], s.saved = path, file, false
+	s.paths[base] = path
+	s.open[base] = file
+	s.saved = false
 	if err := s.fs.SyncDir(filepath.Dir(path)); err != nil {
 		return err
 	}
@@ -254,7 +257,8 @@ func (s *Set) Remove(bases ...int64) error {
 // on using its open file, so nothing else would notice before the next start.
 func (s *Set) Missing() string {
 	s.mu.Lock()
-	paths, open := maps.Clone(s.paths), maps.Clone(s.open)
+	paths := maps.Clone(s.paths)
+	open := maps.Clone(s.open)
 	s.mu.Unlock()
 	maps.DeleteFunc(paths, func(base int64, path string) bool { return !vfs.Displaced(s.fs, path, open[base]) })
 

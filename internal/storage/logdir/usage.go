@@ -34,7 +34,8 @@ func (u Usage) Percent() int {
 // Measure returns the usage of the disk that holds dir.
 func (s *Set) Measure(dir string) Usage {
 	u := Usage{Dir: dir}
-	if u.Total, u.Free, u.Err = s.fs.Usage(dir); u.Err != nil || len(s.folders) == 1 {
+	u.Total, u.Free, u.Err = s.fs.Usage(dir)
+	if u.Err != nil || len(s.folders) == 1 {
 		return u
 	}
 	u.Disk = fmt.Sprint("size ", u.Total) // For file systems without device numbers.
@@ -53,7 +54,8 @@ func (s *Set) Usage() []Usage {
 		all[i] = s.Measure(f.path)
 		failedMs := f.failedMs.Load()
 		all[i].wasFull = f.wasFull.Load()
-		all[i].ReadOnly, all[i].Failed = f.readOnly, failedMs != 0 && s.clk.NowMs()-failedMs < failureMemoryMs
+		all[i].ReadOnly = f.readOnly
+		all[i].Failed = failedMs != 0 && s.clk.NowMs()-failedMs < failureMemoryMs
 	}
 	return all
 }
@@ -81,7 +83,8 @@ func (s *Set) Candidates(base, segmentSize int64) []string {
 	if dirs := s.Writable(); len(dirs) <= 1 {
 		return dirs
 	}
-	rootLimit, limit := 100, 100
+	rootLimit := 100
+	limit := 100
 	if s.cfg.Limits != nil {
 		rootLimit, limit = s.cfg.Limits()
 	}
@@ -113,7 +116,8 @@ func rotate[T any](list []T, n int64) []T {
 // PercentUsed returns how full the log is as a whole. That is the usage of the emptiest disk that
 // can take a segment or, if there is none, of the fullest writable one.
 func PercentUsed(all []Usage, segmentSize int64) int {
-	emptiest, fullest := 100, 0
+	emptiest := 100
+	fullest := 0
 	for _, u := range all {
 		if u.ReadOnly || u.Err != nil {
 			continue
@@ -140,9 +144,11 @@ func Capacity(all []Usage) (total, free int64, err error) {
 	}
 	for _, u := range disks {
 		if u.ReadOnly {
-			u.Total, u.Free = u.Total-u.Free, 0
+			u.Total = u.Total - u.Free
+			u.Free = 0
 		}
-		total, free = total+u.Total, free+u.Free
+		total = total + u.Total
+		free = free + u.Free
 	}
 	return total, free, nil
 }

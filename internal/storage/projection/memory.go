@@ -44,7 +44,8 @@ func (m *memory) Name() string { return m.name }
 func (m *memory) Level() format.Level { return m.state.Level() }
 
 func (m *memory) Open(fsys vfs.FS, dir string) (int64, error) {
-	m.fs, m.path = fsys, filepath.Join(dir, "checkpoint")
+	m.fs = fsys
+	m.path = filepath.Join(dir, "checkpoint")
 	applied, data, err := tablefile.ReadCheckpoint(fsys, m.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err

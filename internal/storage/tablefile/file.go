@@ -155,7 +155,9 @@ func (f *File) Replace(fill func(next *File) error) error {
 		return f.poison
 	}
 	next := &File{Options: f.Options}
-	next.Path, next.Create, next.NoSync = f.NextPath, true, true
+	next.Path = f.NextPath
+	next.Create = true
+	next.NoSync = true
 	err := f.step(vfs.OpRemove, func() error { return os.RemoveAll(next.Path) })
 	if err == nil {
 		err = next.openDB()
@@ -259,7 +261,8 @@ func (f *File) swap(db *bolt.DB, closed bool) error {
 	f.held.Store(nil)
 	f.mu.Lock()
 	old := f.db
-	f.db, f.closed = db, closed
+	f.db = db
+	f.closed = closed
 	f.mu.Unlock()
 	f.measure()
 	switch {

@@ -55,7 +55,8 @@ func OpenLedger(tx *Tx) (l Ledger, _ error) {
 		return l, nil
 	}
 	buckets, err := Buckets(tx, "rows", "meta")
-	l.rows, l.meta = buckets[0], buckets[1]
+	l.rows = buckets[0]
+	l.meta = buckets[1]
 	if err != nil || isNew {
 		return l, err
 	}

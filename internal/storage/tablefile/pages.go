@@ -118,7 +118,8 @@ func (p *pages) checkFreeList(id uint64) error {
 	}
 	ids := page[headSize:]
 	if count == 0xFFFF { // A longer list begins with its length.
-		count, ids = int(binary.NativeEndian.Uint64(ids)), ids[8:]
+		count = int(binary.NativeEndian.Uint64(ids))
+		ids = ids[8:]
 	}
 	for i := 0; i < count && err == nil; i++ {
 		err = p.take(binary.NativeEndian.Uint64(ids[8*i:]))

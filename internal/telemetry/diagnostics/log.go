@@ -28,7 +28,8 @@ func (t *Tail) Write(lines []byte) (int, error) {
 	if t.withheld != "" {
 		return len(lines), nil
 	}
-	if t.text = append(t.text, lines...); len(t.text) > MaxLogBytes {
+	t.text = append(t.text, lines...)
+	if len(t.text) > MaxLogBytes {
 		_, kept, _ := bytes.Cut(t.text[len(t.text)-MaxLogBytes*3/4:], []byte("\n"))
 		t.text = append(make([]byte, 0, MaxLogBytes), kept...)
 	}
@@ -39,7 +40,8 @@ func (t *Tail) Write(lines []byte) (int, error) {
 func (t *Tail) Withhold(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.text, t.withheld = nil, reason
+	t.text = nil
+	t.withheld = reason
 }
 
 func (t *Tail) copyTo(out *bytes.Buffer) error {

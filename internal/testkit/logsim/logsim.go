@@ -68,9 +68,11 @@ func (g *Group[S]) At(offset int64) *message.View {
 
 // Append appends an unconfirmed record.
 func (g *Group[S]) Append(d message.Draft) *message.View {
-	d.BornHost, d.StoreHost = Host, Host
+	d.BornHost = Host
+	d.StoreHost = Host
 	g.Fail(d.Prepare())
-	v, n := new(message.View), int64(len(g.log))
+	v := new(message.View)
+	n := int64(len(g.log))
 	g.Fail(v.Parse(d.Encode(nil, n, n*stride, g.NowMs)))
 	g.log = append(g.log, v)
 	return v
@@ -82,19 +84,24 @@ func (g *Group[S]) Await(done func()) { g.waiters = append(g.waiters, waiter{len
 // Step advances time, and may confirm records, restart a replica or replace the master.
 func (g *Group[S]) Step() {
 	g.NowMs += g.Rand.Int64N(100)
-	confirmed, replica := len(g.Confirmed()), g.Rand.IntN(len(g.states))
+	confirmed := len(g.Confirmed())
+	replica := g.Rand.IntN(len(g.states))
 	partway := confirmed + g.Rand.IntN(len(g.log)-confirmed+1)
 	switch n := g.Rand.IntN(20); {
 	case n < 6:
 		g.confirm(partway)
 	case n == 6:
-		g.log, g.waiters, g.master = g.log[:partway], nil, replica
+		g.log = g.log[:partway]
+		g.waiters = nil
+		g.master = replica
 		g.confirm(partway)
 		g.beginTerm(g.Master())
 	case n == 7 && replica != g.master: // Load its own checkpoint, or another replica's snapshot.
-		source, restored := g.Rand.IntN(len(g.states)), g.newState()
+		source := g.Rand.IntN(len(g.states))
+		restored := g.newState()
 		g.Fail(restored.Decode(g.states[source].Encode(nil)))
-		g.states[replica], g.applied[replica] = restored, g.applied[source]
+		g.states[replica] = restored
+		g.applied[replica] = g.applied[source]
 	}
 }
 

@@ -24,7 +24,8 @@ func (c Command) String() string { return c.Page + ": " + c.Program + " " + stri
 // Pages returns the text of each page by its path relative to the repository root.
 func Pages(t testing.TB, root string) map[string]string {
 	t.Helper()
-	files, pages := os.DirFS(root), map[string]string{}
+	files := os.DirFS(root)
+	pages := map[string]string{}
 	err := fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() && name != "." && !strings.HasPrefix(name, "docs") {
 			return fs.SkipDir
@@ -84,7 +85,8 @@ func split(script string) (commands [][]string) {
 		switch {
 		case strings.ContainsAny(word[:1], "\n;|&()"):
 			if len(words) > 0 {
-				commands, words = append(commands, words), nil
+				commands = append(commands, words)
+				words = nil
 			}
 		case word == "…" || strings.ContainsAny(word[:1], "#<>") || strings.HasPrefix(word, "2>"):
 		case len(words) == 0 && (slices.Contains(prefixes, word) || strings.Contains(word, "=")):

@@ -89,7 +89,9 @@ func (c *conn) readLocked(p []byte, now time.Time) (n int, retry time.Time, err 
 			break
 		}
 		copied := copy(p[n:], next.data)
-		if n, next.data = n+copied, next.data[copied:]; len(next.data) == 0 {
+		n = n + copied
+		next.data = next.data[copied:]
+		if len(next.data) == 0 {
 			c.inbox = c.inbox[1:]
 		}
 	}
@@ -135,7 +137,8 @@ func (c *conn) releaseLocked() {
 			notify(c.wake)
 		} else if !c.peer.closed {
 			p.arrives = time.Now().Add(n.delayLocked(c.out, c.direct))
-			if c.peer.inbox = append(c.peer.inbox, p); len(c.peer.inbox) == 1 {
+			c.peer.inbox = append(c.peer.inbox, p)
+			if len(c.peer.inbox) == 1 {
 				notify(c.peer.wake)
 			}
 		}
@@ -157,7 +160,8 @@ func (c *conn) Close() error {
 }
 
 func (c *conn) closeLocked() {
-	c.closed, c.inbox = true, nil
+	c.closed = true
+	c.inbox = nil
 	notify(c.wake)
 	if !c.owner.n.off[c.local.Addr()] {
 		c.unsent = append(c.unsent, packet{err: io.EOF})

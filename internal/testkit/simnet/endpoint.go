@@ -41,7 +41,8 @@ func (e *Endpoint) Pause() { e.n.change(func() { e.pauses++ }) }
 // Resume undoes one Pause.
 func (e *Endpoint) Resume() {
 	e.n.change(func() {
-		if e.pauses--; e.pauses > 0 {
+		e.pauses--
+		if e.pauses > 0 {
 			return
 		}
 		for c := range e.n.conns {
@@ -55,7 +56,8 @@ func (e *Endpoint) Resume() {
 // Close ends the process's listeners and connections, as the kernel does when it dies.
 func (e *Endpoint) Close() {
 	e.n.change(func() {
-		e.closed, e.pauses = true, 0
+		e.closed = true
+		e.pauses = 0
 		for _, l := range e.n.listeners {
 			if l.owner == e {
 				l.closeLocked()
@@ -125,8 +127,10 @@ func (e *Endpoint) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		if hosts := e.n.floating[to.Addr()]; len(hosts) > 0 {
 			to = netip.AddrPortFrom(hosts[0], to.Port())
 		}
-		out, back := e.n.linkLocked(e.host, to.Addr()), e.n.linkLocked(to.Addr(), e.host)
-		direct, changed := e.direct || e.host == to.Addr(), e.n.changed
+		out := e.n.linkLocked(e.host, to.Addr())
+		back := e.n.linkLocked(to.Addr(), e.host)
+		direct := e.direct || e.host == to.Addr()
+		changed := e.n.changed
 		var arrival <-chan time.Time
 		switch {
 		case e.closed:
@@ -137,7 +141,8 @@ func (e *Endpoint) Dial(ctx context.Context, addr string) (net.Conn, error) {
 			defer e.n.mu.Unlock()
 			return e.connectLocked(to, direct)
 		default:
-			arrival, changed = time.After(e.n.delayLocked(out, direct)+e.n.delayLocked(back, direct)), nil
+			arrival = time.After(e.n.delayLocked(out, direct) + e.n.delayLocked(back, direct))
+			changed = nil
 		}
 		e.n.mu.Unlock()
 		select {
@@ -157,7 +162,8 @@ func (e *Endpoint) connectLocked(to netip.AddrPort, direct bool) (net.Conn, erro
 		return nil, syscall.ECONNREFUSED
 	}
 	from := e.ephemeralLocked()
-	client, server := newConnLocked(e, from, to, direct), newConnLocked(l.owner, to, from, direct)
+	client := newConnLocked(e, from, to, direct)
+	server := newConnLocked(l.owner, to, from, direct)
 	client.peer, server.peer = server, client
 	l.backlog = append(l.backlog, server)
 	notify(l.wake)

@@ -19,7 +19,8 @@ import (
 // Keys writes a self-signed certificate that ends at the given time, and returns the keys with which a
 // server shows it. Its file also serves as its authority.
 func Keys(t testing.TB, end time.Time) map[string]string {
-	key, dir := check.Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), t.TempDir()
+	key := check.Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	dir := t.TempDir()
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "mq"}, NotBefore: end.AddDate(-5, 0, 0), NotAfter: end}
 	write := func(name, kind string, der []byte) string {
 		path := filepath.Join(dir, name)

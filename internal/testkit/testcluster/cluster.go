@@ -193,7 +193,8 @@ func (c *Cluster) AwaitInSync(n int) {
 	for master, steady := "", 0; steady < 10; steady++ {
 		check.NoError(c.T, c.AwaitSet(ctx, c.Transport, n))
 		if now := c.AwaitMaster(""); now != master {
-			master, steady = now, 0
+			master = now
+			steady = 0
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -219,7 +220,10 @@ func Run(t testing.TB, serve func(context.Context) error) (stop func(cause error
 			t.Error(err)
 		}
 	})
-	stop = func(cause error) { cancel(cause); running.Wait() }
+	stop = func(cause error) {
+		cancel(cause)
+		running.Wait()
+	}
 	t.Cleanup(func() { stop(broker.ErrKilled) })
 	return stop
 }

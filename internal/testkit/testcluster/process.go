@@ -63,9 +63,12 @@ type Process struct {
 // NewProcess prepares a server of any kind. If the test fails, its log is printed.
 func NewProcess(t testing.TB, subcommand, name string, keys Keys) *Process {
 	p := &Process{T: t, Dir: t.TempDir(), subcommand: subcommand}
-	p.Name, p.Port = name, check.Must(freeport.Range(loopback, 4))+2 // A broker's fast port is 2 lower.
+	// A broker's fast port is 2 lower.
+	p.Name = name
+	p.Port = check.Must(freeport.Range(loopback, 4)) + 2
 	p.Addr = fmt.Sprint(loopback, ":", p.Port)
-	port, store := fmt.Sprint(p.Port), filepath.Join(p.Dir, "store")
+	port := fmt.Sprint(p.Port)
+	store := filepath.Join(p.Dir, "store")
 	p.Conf = Merge(Keys{"bindAddress": loopback}, map[string]Keys{
 		"namesrv":    {"listenPort": port},
 		"controller": {"controllerDLegerGroup": "castor", "controllerDLegerSelfId": name, "controllerStorePath": store},
@@ -91,7 +94,8 @@ func (p *Process) Launch(command ...string) *Process {
 	file := filepath.Join(p.Dir, "conf")
 	check.NoError(p.T, child.WriteConfig(file, p.Conf))
 	cmd := exec.Command(command[0], slices.Concat(command[1:], []string{p.subcommand, "-c", file}, p.Args)...)
-	cmd.Env, p.logStart = append(p.Env, "HOME="+p.Dir), len(p.Log())
+	cmd.Env = append(p.Env, "HOME="+p.Dir)
+	p.logStart = len(p.Log())
 	started := make(chan error)
 	go func() { // The child dies with its parent's thread, and brokers in this process end threads.
 		runtime.LockOSThread()

@@ -36,7 +36,8 @@ func ParseRecords(data []byte) (list []Delivery, _ error) {
 			return nil, fmt.Errorf("a message from the broker: %w", err)
 		}
 		d.Retries = d.Record.ReconsumeTimes()
-		list, data = append(list, d), data[d.Record.Size():]
+		list = append(list, d)
+		data = data[d.Record.Size():]
 	}
 	return list, nil
 }

@@ -136,7 +136,8 @@ func offsetOption(o *mqv2.OffsetOption) (option *body.OffsetOption, _ error) {
 func litePosition(v *message.View) (name string, offset int64) {
 	rocketmq.EachLMQ(v, func(queue []byte, at int64) {
 		if parent, lite, ok := rocketmq.SplitLiteQueue(string(queue)); ok && name == "" && parent == string(v.Topic()) {
-			name, offset = lite, at
+			name = lite
+			offset = at
 		}
 	})
 	return name, offset
@@ -152,7 +153,8 @@ func ParseLitePop(h *header.PopLiteMessageResponse, data []byte, broker string) 
 		if name == "" {
 			return nil, fmt.Errorf("the message %s from the broker is in no lite topic", MessageID(&d.Record))
 		}
-		d.OffsetDelta, d.Retries = offset-d.Record.QueueOffset(), 0
+		d.OffsetDelta = offset - d.Record.QueueOffset()
+		d.Retries = 0
 		d.Handle = Handle{LogOffset: d.Record.PhyOffset(), LiteTopic: validText([]byte(name)), Handle: receipt.Handle{
 			PopTimeMs: h.PopTime, InvisibleMs: h.InvisibleTime, ReviveQueue: h.ReviveQid, BrokerName: broker,
 			Offset: offset,

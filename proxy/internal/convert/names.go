@@ -22,7 +22,8 @@ const (
 
 // CheckTopic validates the name of a topic. As in Apache's proxy, namespaces are ignored.
 func CheckTopic(topic *mqv2.Resource) error {
-	name, limit := topic.GetName(), maxTopicLen
+	name := topic.GetName()
+	limit := maxTopicLen
 	if rocketmq.IsGroupTopic(name) {
 		limit = maxGroupTopicLen
 	}
@@ -50,9 +51,11 @@ func CheckNames(topic, group *mqv2.Resource) error {
 
 // checkName has the words of Java's Validators, which differ a little between the two kinds.
 func checkName(failure mqv2.Code, kind, name string, limit int) error {
-	subject, tooLong := "The specified topic", " is longer than topic max length %[2]d."
+	subject := "The specified topic"
+	tooLong := " is longer than topic max length %[2]d."
 	if kind == "group" {
-		subject, tooLong = "the specified group", "[%.200[1]s] is longer than group max length: %[2]d."
+		subject = "the specified group"
+		tooLong = "[%.200[1]s] is longer than group max length: %[2]d."
 	}
 	switch {
 	case strings.TrimSpace(name) == "":
@@ -96,7 +99,8 @@ func (f Filter) Accepts(v *message.View) bool {
 func (f Filter) Subscription(topic string, version int64) body.SubscriptionData {
 	data := body.SubscriptionData{Topic: topic, ExpressionType: f.Type, SubString: f.Expression, SubVersion: version}
 	if f.tags != nil {
-		data.TagsSet, data.CodeSet = f.tags.Names(), f.tags.Codes()
+		data.TagsSet = f.tags.Names()
+		data.CodeSet = f.tags.Codes()
 	}
 	return data
 }

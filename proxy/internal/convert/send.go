@@ -68,7 +68,8 @@ func ToBroker(m *mqv2.Message, limits *conf.ProxyMessaging, from netip.AddrPort,
 }
 
 func encodeProperties(m *mqv2.Message, from netip.AddrPort, born int64) message.Props {
-	sys, props := m.SystemProperties, make([]byte, 0, 256)
+	sys := m.SystemProperties
+	props := make([]byte, 0, 256)
 	add := func(name, value string) { props = message.AppendProp(props, name, value) }
 	for name, value := range m.UserProperties {
 		add(name, value)
@@ -81,7 +82,8 @@ func encodeProperties(m *mqv2.Message, from netip.AddrPort, born int64) message.
 	add(message.PropProducerGroup, m.GetTopic().GetName())
 	add(rocketmq.PropTraceContext, sys.GetTraceContext())
 	add(rocketmq.PropBornTimestamp, strconv.FormatInt(born, 10))
-	if add(rocketmq.PropBornHost, sys.BornHost); sys.BornHost == "" {
+	add(rocketmq.PropBornHost, sys.BornHost)
+	if sys.BornHost == "" {
 		add(rocketmq.PropBornHost, from.String())
 	}
 	if sys.MessageType == mqv2.MessageType_TRANSACTION {
@@ -101,7 +103,8 @@ func encodeProperties(m *mqv2.Message, from netip.AddrPort, born int64) message.
 
 // typeOf derives a message's type from its properties.
 func typeOf(props message.Props) mqv2.MessageType {
-	kind, otherwise := mqv2.MessageType_NORMAL, mqv2.MessageType_NORMAL
+	kind := mqv2.MessageType_NORMAL
+	otherwise := mqv2.MessageType_NORMAL
 	props.Each(func(name, value []byte) bool { // Of these types, a higher number takes precedence.
 		switch string(name) {
 		case message.PropTransaction:
@@ -180,7 +183,8 @@ func checkProperties(m *mqv2.Message, limits *conf.ProxyMessaging) error {
 }
 
 func checkSystem(sys *mqv2.SystemProperties, limits *conf.ProxyMessaging, now time.Time) error {
-	group, due := sys.GetMessageGroup(), sys.GetDeliveryTimestamp()
+	group := sys.GetMessageGroup()
+	due := sys.GetDeliveryTimestamp()
 	switch {
 	case strings.TrimSpace(sys.GetMessageId()) == "":
 		return mqv2.Code_ILLEGAL_MESSAGE_ID.Errorf("message id cannot be empty")

@@ -21,13 +21,16 @@ func Settings(asked *mqv2.Settings, group *body.SubscriptionGroupConfig, cfg *co
 	s := proto.CloneOf(asked)
 	s.Metric = clientMetrics(asked, cfg)
 	if p := s.GetPublishing(); p != nil {
-		p.MaxBodySize, p.ValidateMessageType = cfg.MaxMessageSize, cfg.CheckMessageType
+		p.MaxBodySize = cfg.MaxMessageSize
+		p.ValidateMessageType = cfg.CheckMessageType
 		s.BackoffPolicy = exponential(3, &body.ExponentialRetryPolicy{Initial: 10, Max: 1000, Multiplier: 2})
 	}
 	if sub := s.GetSubscription(); sub != nil {
-		sub.Fifo, sub.ReceiveBatchSize = new(group.ConsumeMessageOrderly), new(cfg.PollBatchSize)
+		sub.Fifo = new(group.ConsumeMessageOrderly)
+		sub.ReceiveBatchSize = new(cfg.PollBatchSize)
 		sub.LongPollingTimeout = duration(int64(cfg.MaxPollMs))
-		sub.LiteSubscriptionQuota, sub.MaxLiteTopicSize = new(liteQuota(group)), new(cfg.MaxLiteTopicSize)
+		sub.LiteSubscriptionQuota = new(liteQuota(group))
+		sub.MaxLiteTopicSize = new(cfg.MaxLiteTopicSize)
 		s.BackoffPolicy = retryPolicy(group)
 	}
 	return s

@@ -98,10 +98,12 @@ func (g *Guard) lookup(name string) (*auth.User, error) {
 
 func (g *Guard) follow(ctx context.Context, cluster *upstream.Cluster) {
 	for confirmed, warned := time.Now(), false; ctx.Err() == nil; {
-		done, before := *g.nextLoad.Swap(new(make(chan struct{}))), g.Version()
+		done := *g.nextLoad.Swap(new(make(chan struct{})))
+		before := g.Version()
 		switch err := g.reload(ctx, cluster); {
 		case err == nil:
-			confirmed, warned = time.Now(), false
+			confirmed = time.Now()
+			warned = false
 		case time.Since(confirmed) > maxAge:
 			g.users.Store(nil)
 		case !warned && time.Since(confirmed) > loadTimeout:
@@ -126,7 +128,8 @@ func (g *Guard) reload(ctx context.Context, cluster *upstream.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	brokers := cluster.Brokers()
-	listings, failures := make([]listing, len(brokers)), make([]error, len(brokers))
+	listings := make([]listing, len(brokers))
+	failures := make([]error, len(brokers))
 	var requests sync.WaitGroup
 	for i, broker := range brokers {
 		requests.Go(func() { listings[i], failures[i] = fetch(ctx, cluster, broker) })
@@ -172,7 +175,8 @@ func (d *directory) add(l listing) (err error) {
 	}
 	rules := map[string][]*auth.Rule{}
 	for _, acl := range acls {
-		if rules[acl.Subject], err = auth.ParseRules(acl.Policies); err != nil {
+		rules[acl.Subject], err = auth.ParseRules(acl.Policies)
+		if err != nil {
 			return err
 		}
 	}
@@ -184,7 +188,8 @@ func (d *directory) add(l listing) (err error) {
 	}
 	for _, info := range users {
 		u := auth.User{Name: info.Username, Policy: new(auth.Policy).With(rules[auth.SubjectPrefix+info.Username])}
-		if d.byName[u.Name], err = u.Updated(info); err != nil {
+		d.byName[u.Name], err = u.Updated(info)
+		if err != nil {
 			return err
 		}
 	}

@@ -64,7 +64,8 @@ func (g *Guard) readToolsFile(cfg *conf.Proxy) (err error) {
 		g.log.Warn("enableAclRpcHookForClusterMode is ignored, because the proxy signs as its clients")
 		return nil
 	}
-	if g.lent, err = auth.InstalledCredentials(cfg.RocketmqHome); err == nil && g.lent.AccessKey == "" {
+	g.lent, err = auth.InstalledCredentials(cfg.RocketmqHome)
+	if err == nil && g.lent.AccessKey == "" {
 		g.log.Warn("enableAclRpcHookForClusterMode is ignored, because conf/tools.yml has no credentials")
 	} else if err == nil {
 		g.log.Warn("enableAclRpcHookForClusterMode gives every gRPC client the rights of conf/tools.yml; "+

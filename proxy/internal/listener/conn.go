@@ -65,7 +65,9 @@ func (t *Transport) Usage() (conns int, partialBytes int64) {
 // ServerHandshake implements credentials.TransportCredentials. Both results are the same *Conn.
 func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c := &Conn{transport: t, raw: raw}
-	c.Unread.Name, c.Unread.Limit, c.Unread.Refusals = limits.UnreadBytes, t.limit/4, t.entries.Refusals
+	c.Unread.Name = limits.UnreadBytes
+	c.Unread.Limit = t.limit / 4
+	c.Unread.Refusals = t.entries.Refusals
 	c.entry = t.entries.Open(hostOf(raw), func() { _ = raw.Close() })
 	t.mu.Lock()
 	t.conns[c] = struct{}{}
@@ -85,10 +87,13 @@ func (t *Transport) account(c *Conn, size int64) {
 	if _, open := t.conns[c]; !open {
 		return
 	}
-	if t.partial += size - c.partial.Swap(size); t.partial <= t.limit {
+	t.partial += size - c.partial.Swap(size)
+	if t.partial <= t.limit {
 		return
 	}
-	held, largestOf, owner := map[limits.Owner]int64{}, map[limits.Owner]*Conn{}, limits.Owner{}
+	held := map[limits.Owner]int64{}
+	largestOf := map[limits.Owner]*Conn{}
+	owner := limits.Owner{}
 	for other := range t.conns {
 		size := other.partial.Load()
 		if size == 0 {
@@ -98,7 +103,8 @@ func (t *Transport) account(c *Conn, size int64) {
 		if largestOf[o] == nil || size > largestOf[o].partial.Load() {
 			largestOf[o] = other
 		}
-		if held[o] += size; held[o] > held[owner] {
+		held[o] += size
+		if held[o] > held[owner] {
 			owner = o
 		}
 	}
@@ -146,7 +152,8 @@ func (c *Conn) handshake() error {
 	c.Peer = message.Unmapped(cmp.Or(proxied.Source, c.raw.RemoteAddr().(*net.TCPAddr).AddrPort()))
 	buffered, _ := r.Peek(r.Buffered())
 	c.Conn = readerConn{c.raw, io.MultiReader(bytes.NewReader(buffered), c.raw)}
-	mode, config := c.transport.certs.Mode(), c.transport.certs.Server()
+	mode := c.transport.certs.Mode()
+	config := c.transport.certs.Server()
 	switch secure := start[0] == tlsHandshake; {
 	case !secure && mode == remoting.TLSEnforcing:
 		return errors.New("tls.server.mode=enforcing, and the client does not use TLS")

@@ -40,13 +40,17 @@ type partialMessage struct {
 // scan consumes the next bytes of the connection and returns the current count.
 func (m *meter) scan(p []byte) int64 {
 	if !m.started {
-		m.started, m.skip, m.messages = true, prefaceSize, map[uint32]partialMessage{}
+		m.started = true
+		m.skip = prefaceSize
+		m.messages = map[uint32]partialMessage{}
 	}
 	for n := 0; len(p) > 0; p = p[n:] {
 		switch {
 		case m.data > 0 && m.padded:
-			n, m.skip = 1, min(int(p[0]), m.data-1)
-			m.data, m.padded = m.data-1-m.skip, false
+			n = 1
+			m.skip = min(int(p[0]), m.data-1)
+			m.data = m.data - 1 - m.skip
+			m.padded = false
 			m.addData(nil)
 		case m.data > 0:
 			n = min(m.data, len(p))
@@ -57,7 +61,8 @@ func (m *meter) scan(p []byte) int64 {
 			m.skip -= n
 		default:
 			n = copy(m.head[m.headLen:], p)
-			if m.headLen = (m.headLen + n) % frameHeaderSize; m.headLen == 0 {
+			m.headLen = (m.headLen + n) % frameHeaderSize
+			if m.headLen == 0 {
 				m.beginFrame()
 			}
 		}
@@ -71,7 +76,8 @@ func (m *meter) beginFrame() {
 	length := int(binary.BigEndian.Uint32(m.head[:]) >> 8)
 	switch m.head[3] {
 	case frameData:
-		m.data, m.padded = length, m.head[4]&flagPadded != 0
+		m.data = length
+		m.padded = m.head[4]&flagPadded != 0
 		m.addData(nil)
 	case frameReset:
 		m.skip = length
@@ -85,11 +91,13 @@ func (m *meter) addData(p []byte) {
 	msg := m.messages[m.stream()]
 	for n := int64(0); len(p) > 0; p = p[n:] {
 		if msg.received < messageHeaderSize { // The length shifts the leading flag byte out.
-			n, msg.length = 1, msg.length<<8|uint32(p[0])
+			n = 1
+			msg.length = msg.length<<8 | uint32(p[0])
 		} else {
 			n = min(int64(len(p)), messageHeaderSize+int64(msg.length)-msg.received)
 		}
-		if msg.received += n; msg.received == messageHeaderSize+int64(msg.length) {
+		msg.received += n
+		if msg.received == messageHeaderSize+int64(msg.length) {
 			msg = partialMessage{}
 		}
 	}

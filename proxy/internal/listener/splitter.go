@@ -188,7 +188,8 @@ type prefixConn struct {
 func (c *prefixConn) Write(p []byte) (int, error) { return len(p), nil }
 
 func (c *prefixConn) Read(p []byte) (int, error) {
-	if c.exhausted = len(c.rest) == 0; c.exhausted {
+	c.exhausted = len(c.rest) == 0
+	if c.exhausted {
 		return 0, io.EOF
 	}
 	n := copy(p, c.rest)

@@ -50,23 +50,28 @@ func main() {
 	if len(os.Args) != 5 {
 		check(errors.New("usage: load send|receive|idle ADDRESS TOPIC COUNT, or load bare ADDRESS"))
 	}
-	row, addr, topic := os.Args[1], os.Args[2], os.Args[3]
+	row := os.Args[1]
+	addr := os.Args[2]
+	topic := os.Args[3]
 	count, err := strconv.Atoi(os.Args[4])
 	check(err)
 	if row == "idle" {
 		idle(addr, topic, count)
 		return
 	}
-	step, workers := (*client).send, senders
+	step := (*client).send
+	workers := senders
 	if row == "receive" {
-		step, workers = (*client).receive, receivers
+		step = (*client).receive
+		workers = receivers
 	}
 	var clients [connections]*client
 	for i := range clients {
 		clients[i] = connect(addr, topic, topic, i)
 	}
 	var done atomic.Int64
-	start, finished := time.Now(), make(chan float64, workers)
+	start := time.Now()
+	finished := make(chan float64, workers)
 	for i := range workers {
 		go func() {
 			for done.Load() < int64(count) {
@@ -188,7 +193,8 @@ func (c *client) receive() int64 {
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if check(err); part.GetStatus() != nil {
+		check(err)
+		if part.GetStatus() != nil {
 			checkStatus(part.GetStatus())
 		} else if sys := part.GetMessage().GetSystemProperties(); sys != nil {
 			entries := []*mqv2.AckMessageEntry{{MessageId: sys.MessageId, ReceiptHandle: sys.GetReceiptHandle()}}

@@ -44,8 +44,10 @@ func (s *session) checkAbsenceLocked(now time.Time) {
 	if ch == nil && len(s.renewals) == 0 {
 		return
 	}
-	s.asking, s.askAt = true, now.Add(absenceInterval)
-	held, lastSeen := slices.Collect(maps.Values(s.renewals)), s.lastSeen
+	s.asking = true
+	s.askAt = now.Add(absenceInterval)
+	held := slices.Collect(maps.Values(s.renewals))
+	lastSeen := s.lastSeen
 	s.service.Cluster.Go("absent client", func(context.Context) {
 		if ch != nil {
 			ch.leave()

@@ -86,7 +86,8 @@ func (s *Service) authorize(c *call) error {
 	if !s.Guard.Identifies() {
 		return nil
 	}
-	version, signed := s.Guard.Version(), c.metadata("authorization") != ""
+	version := s.Guard.Version()
+	signed := c.metadata("authorization") != ""
 	if signed && c.watch != nil && c.identity == nil {
 		// A stream keeps its identity, so a new user is worth a reload even if it is not refused.
 		if caller, passes := s.peek(c); passes && caller.User == nil {
@@ -107,7 +108,8 @@ func (s *Service) authorize(c *call) error {
 }
 
 func (s *Service) decide(c *call) error {
-	g, name := s.Guard, messagePackage+string(proto.MessageName(c.request).Name())
+	g := s.Guard
+	name := messagePackage + string(proto.MessageName(c.request).Name())
 	caller, err := g.AuthenticateGRPC(name, c.signature(), c.caller.Addr.Addr())
 	if err != nil {
 		return err
@@ -126,7 +128,9 @@ func (s *Service) decide(c *call) error {
 	}
 	if c.identity == nil { // Other goroutines read these fields after the first request of a stream.
 		c.checked = g.Enabled() && !g.LogsOnly()
-		c.identity, c.caller.Signer, c.caller.User = &caller, g.SignerFor(&caller), caller.Identity()
+		c.identity = &caller
+		c.caller.Signer = g.SignerFor(&caller)
+		c.caller.User = caller.Identity()
 	}
 	return nil
 }
@@ -139,7 +143,8 @@ func (s *Service) currentCaller(c *call) *upstream.Caller {
 	}
 	caller := *c.caller
 	if now, _ := s.peek(c); now.Verified {
-		caller.Signer, caller.User = s.Guard.SignerFor(&now), now.Identity()
+		caller.Signer = s.Guard.SignerFor(&now)
+		caller.User = now.Identity()
 	}
 	return &caller
 }

@@ -43,7 +43,8 @@ func (s *Service) ack(c *call, req *mqv2.AckMessageRequest) (response, error) {
 	if n := len(req.Entries); n == 0 || n > maxEntries {
 		return nil, mqv2.Code_BAD_REQUEST.Errorf("an ack must have 1 to %d entries, not %d", maxEntries, n)
 	}
-	client, entries := s.findSession(c), make([]*mqv2.AckMessageResultEntry, len(req.Entries))
+	client := s.findSession(c)
+	entries := make([]*mqv2.AckMessageResultEntry, len(req.Entries))
 	inParallel(len(entries), func(i int) {
 		e := req.Entries[i]
 		l := namedLease(req.Group, req.Topic, e.ReceiptHandle, e.GetLiteTopic())
@@ -121,7 +122,8 @@ func (s *Service) changeLease(c *call, l lease, invisibleMs int64, suspend bool)
 	}
 	var changed header.ChangeInvisibleTimeResponse
 	err = reply.Decode(&changed)
-	h.PopTimeMs, h.InvisibleMs = changed.PopTime, changed.InvisibleTime
+	h.PopTimeMs = changed.PopTime
+	h.InvisibleMs = changed.InvisibleTime
 	return h.String(), err
 }
 

@@ -142,13 +142,15 @@ func (s *Service) do(c *call, broker string, rc code.Request, h header.Appender,
 // handler wraps a method in admission, metrics and the translation of errors.
 func (s *Service) handler(method string, serve func(*call) error) grpc.StreamHandler {
 	return func(_ any, stream grpc.ServerStream) (err error) {
-		start, ctx := time.Now(), stream.Context()
+		start := time.Now()
+		ctx := stream.Context()
 		c := &call{ctx: ctx, method: method, stream: stream, conn: listener.FromContext(ctx), result: mqv2.Code_OK}
 		c.caller = &upstream.Caller{Addr: c.conn.Peer, ClientID: c.metadata("x-mq-client-id")}
 		defer func() {
 			if p := recover(); p != nil {
 				s.Log.Error("handler panicked", zap.String("method", method), zap.Any("panic", p), zap.Stack("stack"))
-				c.result, err = mqv2.Code_INTERNAL_SERVER_ERROR, status.Error(codes.Internal, "internal error")
+				c.result = mqv2.Code_INTERNAL_SERVER_ERROR
+				err = status.Error(codes.Internal, "internal error")
 			}
 			s.release(c)
 			s.Observe(method, c.result, time.Since(start))
@@ -167,7 +169,8 @@ func (s *Service) handler(method string, serve func(*call) error) grpc.StreamHan
 func (s *Service) admit(c *call) error {
 	caller, passes := s.peek(c)
 	calls := &s.strangers
-	if c.owner = limits.OwnerOf(caller.Identity(), c.caller.Addr.Addr()); passes {
+	c.owner = limits.OwnerOf(caller.Identity(), c.caller.Addr.Addr())
+	if passes {
 		if err := c.conn.Identify(c.owner.User, caller.IsAdmin()); err != nil {
 			return mqv2.Code_TOO_MANY_REQUESTS.Errorf("%v", err)
 		}
@@ -186,7 +189,8 @@ func (s *Service) release(c *call) {
 		c.counted.Release(c.owner, 1)
 	}
 	s.Requests.Release(c.owner, c.charged)
-	c.counted, c.charged = nil, 0
+	c.counted = nil
+	c.charged = 0
 }
 
 func overLimit(o limits.Owner, limit limits.Name) error {

@@ -66,7 +66,8 @@ func (c codec) Marshal(v any) (_ mem.BufferSlice, err error) {
 		return c.CodecV2.Marshal(v)
 	}
 	buffer := t.Get(trackedSize)
-	if *buffer, err = (proto.MarshalOptions{}).MarshalAppend((*buffer)[:0], t.response); err != nil {
+	*buffer, err = (proto.MarshalOptions{}).MarshalAppend((*buffer)[:0], t.response)
+	if err != nil {
 		return nil, err
 	}
 	return mem.BufferSlice{mem.NewBuffer(buffer, t)}, nil
@@ -81,7 +82,8 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	defer buffer.Free()
 	raw := buffer.ReadOnlyData()
 	fields := countFields(raw, in.request.ProtoReflect().Descriptor())
-	if in.size = len(raw) + fields*fieldSize; fields > maxFields {
+	in.size = len(raw) + fields*fieldSize
+	if fields > maxFields {
 		in.err = fmt.Errorf("more than %d fields", maxFields)
 	} else {
 		in.err = proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(raw, in.request)

@@ -59,7 +59,9 @@ func (ch *channel) onEvent(broker string, r *remoting.Request) {
 		r.Reply(code.RequestCodeNotSupported, "gRPC clients do not serve this request", nil, nil)
 		return
 	}
-	ticket, size, unread := r.Park(), eventSize+len(r.Body), &ch.service.Unread
+	ticket := r.Park()
+	size := eventSize + len(r.Body)
+	unread := &ch.service.Unread
 	if err != nil || !unread.Take(ch.call.owner, size) {
 		ticket.Fail(cmp.Or(err, overLimit(ch.call.owner, limits.UnreadBytes)))
 		return
@@ -124,7 +126,8 @@ func (ch *channel) verifyMessage(record []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	start, question := time.Now(), &mqv2.VerifyMessageCommand{Message: m}
+	start := time.Now()
+	question := &mqv2.VerifyMessageCommand{Message: m}
 	reply, err := ch.ask(&question.Nonce, &mqv2.TelemetryCommand{
 		Command: &mqv2.TelemetryCommand_VerifyMessageCommand{VerifyMessageCommand: question},
 	})

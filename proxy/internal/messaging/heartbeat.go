@@ -22,7 +22,8 @@ func (s *Service) heartbeat(c *call, req *mqv2.HeartbeatRequest) (response, erro
 		return nil, err
 	}
 	defer client.release()
-	answer, old := &mqv2.HeartbeatResponse{Status: statusOK}, client.currentChannel()
+	answer := &mqv2.HeartbeatResponse{Status: statusOK}
+	old := client.currentChannel()
 	if old != nil && !old.streamless {
 		return answer, nil
 	}
@@ -52,9 +53,12 @@ func (s *session) registerWithoutStream(c *call, r role, old *channel) error {
 		return err
 	}
 	lasting := *c
-	lasting.ctx, lasting.stream, lasting.request = context.WithoutCancel(c.ctx), nil, nil
+	lasting.ctx = context.WithoutCancel(c.ctx)
+	lasting.stream = nil
+	lasting.request = nil
 	ch := s.service.newChannel(&lasting)
-	ch.streamless, ch.profile = true, p
+	ch.streamless = true
+	ch.profile = p
 	ch.ended.Store(true)
 	ch.connect()
 	ch.timer = time.AfterFunc(registerInterval, ch.registerSoon)

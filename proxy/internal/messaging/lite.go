@@ -43,7 +43,9 @@ func (m *liteMember) begin(change *body.LiteSubscriptionDTO, brokers []string) {
 	defer m.mu.Unlock()
 	m.begun++
 	if m.group != change.Group || m.parent != change.Topic || len(m.informed) == 0 {
-		m.group, m.parent, m.informed = change.Group, change.Topic, brokers
+		m.group = change.Group
+		m.parent = change.Topic
+		m.informed = brokers
 	}
 	skipped := func(broker string) bool { return !slices.Contains(brokers, broker) }
 	m.informed = slices.DeleteFunc(slices.Clone(m.informed), skipped)
@@ -53,7 +55,8 @@ func (m *liteMember) begin(change *body.LiteSubscriptionDTO, brokers []string) {
 func (m *liteMember) end(complete []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ended++; complete != nil {
+	m.ended++
+	if complete != nil {
 		m.informed = complete
 	}
 }
@@ -63,7 +66,9 @@ func (m *liteMember) view(group, parent string) (informed []string, ended int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.group != group || m.parent != parent {
-		m.group, m.parent, m.informed = group, parent, nil
+		m.group = group
+		m.parent = parent
+		m.informed = nil
 	}
 	return m.informed, m.ended
 }
@@ -191,7 +196,8 @@ func (s *Service) inform(c *call, client *session, p *popRequest, wildcard bool)
 			break
 		}
 		if !wildcard {
-			if change.LiteTopicSet, err = s.liteTopicsOn(c, s.Cluster.FirstHealthy(informed), p); err != nil {
+			change.LiteTopicSet, err = s.liteTopicsOn(c, s.Cluster.FirstHealthy(informed), p)
+			if err != nil {
 				return err
 			}
 		}
@@ -241,7 +247,8 @@ func (r *rateLimit) take(user string, limit int32, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Sub(r.since) >= time.Second {
-		r.since, r.counts = now, map[string]int32{}
+		r.since = now
+		r.counts = map[string]int32{}
 	}
 	if r.counts[user] >= limit {
 		return false

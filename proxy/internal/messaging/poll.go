@@ -30,7 +30,8 @@ const (
 // settings. As Java's ReceiveMessageActivity does, it leaves half of their request timeout.
 func (s *Service) pollTime(c *call, asked *durationpb.Duration) (time.Duration, error) {
 	settings := s.findSession(c).currentChannel().settings()
-	shortest, wait := millis(s.Config.MinPollMs), millis(s.Config.MaxPollMs)
+	shortest := millis(s.Config.MinPollMs)
+	wait := millis(s.Config.MaxPollMs)
 	if asked = cmp.Or(asked, settings.GetSubscription().GetLongPollingTimeout()); asked != nil {
 		wait = min(max(asked.AsDuration(), shortest), wait)
 	}
@@ -57,7 +58,9 @@ func (s *Service) pollTime(c *call, asked *durationpb.Duration) (time.Duration, 
 func (s *Service) popAny(
 	c *call, client *session, p *popRequest, req *mqv2.ReceiveMessageRequest,
 ) ([]convert.Delivery, error) {
-	named, refused, outcome := req.MessageQueue.Broker.GetName(), map[string]bool{}, errNoMessage
+	named := req.MessageQueue.Broker.GetName()
+	refused := map[string]bool{}
+	outcome := errNoMessage
 	for round := 0; ; round++ {
 		topic, err := s.Cluster.Topic(c.ctx, p.fields.Topic, false)
 		if err != nil {
@@ -66,7 +69,8 @@ func (s *Service) popAny(
 		if topic.Type == liteParent && !req.AutoRenew { // A lite simple consumer always names the first group.
 			named = ""
 		}
-		brokers, static := popOrder(topic, named, req.AutoRenew, round), len(topic.Owners) > 0
+		brokers := popOrder(topic, named, req.AutoRenew, round)
+		static := len(topic.Owners) > 0
 		if len(brokers) == 0 {
 			return nil, errNotReadable(p.fields.Topic)
 		}
@@ -82,7 +86,8 @@ func (s *Service) popAny(
 		}
 		for i, broker := range answering {
 			brief := *p
-			if brief.until = time.Now(); i == 0 && round > 0 {
+			brief.until = time.Now()
+			if i == 0 && round > 0 {
 				brief.until = brief.until.Add(min(visitInterval, time.Until(p.until)))
 			}
 			list, err := s.visit(c, client, brief, broker)

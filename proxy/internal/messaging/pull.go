@@ -103,11 +103,14 @@ func (s *Service) queryOffset(c *call, req *mqv2.QueryOffsetRequest) (response, 
 	var h header.Appender
 	switch topic, policy := queue.Topic.Name, req.QueryOffsetPolicy; {
 	case policy == mqv2.QueryOffsetPolicy_BEGINNING:
-		rc, h = code.GetMinOffset, &header.GetMinOffsetRequest{Topic: topic, QueueID: queue.Id}
+		rc = code.GetMinOffset
+		h = &header.GetMinOffsetRequest{Topic: topic, QueueID: queue.Id}
 	case policy == mqv2.QueryOffsetPolicy_END:
-		rc, h = code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue.Id}
+		rc = code.GetMaxOffset
+		h = &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue.Id}
 	case policy == mqv2.QueryOffsetPolicy_TIMESTAMP && req.Timestamp.IsValid():
-		rc, h = code.SearchOffsetByTimestamp, &header.SearchOffsetRequest{
+		rc = code.SearchOffsetByTimestamp
+		h = &header.SearchOffsetRequest{
 			Topic: topic, QueueID: queue.Id, Timestamp: req.Timestamp.AsTime().UnixMilli(),
 		}
 	default:

@@ -50,7 +50,8 @@ type popRequest struct {
 
 func (p *popRequest) AppendFields(w *header.Writer) {
 	h := p.fields
-	h.BornTime, h.PollTime = time.Now().UnixMilli(), max(0, time.Until(p.until).Milliseconds())
+	h.BornTime = time.Now().UnixMilli()
+	h.PollTime = max(0, time.Until(p.until).Milliseconds())
 	if p.joined != nil {
 		w.String(receipt.MemberField, p.member)
 		p.joined.AppendFields(w)
@@ -157,7 +158,9 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 	if err != nil {
 		return nil, err
 	}
-	p.broker, p.maxAttempts, p.fields.Order = broker, convert.MaxAttempts(group), group.ConsumeMessageOrderly
+	p.broker = broker
+	p.maxAttempts = convert.MaxAttempts(group)
+	p.fields.Order = group.ConsumeMessageOrderly
 	if p.pushes && p.fields.Order && schema.OrdersByKey(group.Attributes) {
 		// A push consumer works through a batch in turn, and retries a failed message before the next.
 		p.fields.MaxMsgNums = 1
@@ -173,7 +176,8 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 		if err := s.admitLitePop(c, client, p, group); err != nil {
 			return nil, err
 		}
-		req.Code, p.liteClient = code.PopLiteMessage, caller.ClientID
+		req.Code = code.PopLiteMessage
+		p.liteClient = caller.ClientID
 	}
 	for {
 		if c.conn.Unread.Used() >= c.conn.Unread.Limit {
@@ -240,7 +244,8 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 	if err := s.authorize(c); err != nil {
 		return err
 	}
-	size, expanded := 0, 0
+	size := 0
+	expanded := 0
 	for i := range list {
 		size += list[i].Record.Size()
 		if v := &list[i].Record; v.SysFlag()&message.FlagCompressed != 0 {

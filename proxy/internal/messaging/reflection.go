@@ -58,7 +58,8 @@ func (s *Service) registerReflection(server *grpc.Server) error {
 func (s *Service) describe() (*protoregistry.Files, error) {
 	file := protodesc.ToFileDescriptorProto(mqv2.File_mqv2_proto)
 	own := "." + file.GetPackage() + "."
-	file.Name, file.Package = new("apache/rocketmq/v2/service.proto"), new(strings.TrimSuffix(messagePackage, "."))
+	file.Name = new("apache/rocketmq/v2/service.proto")
+	file.Package = new(strings.TrimSuffix(messagePackage, "."))
 	file.Options = nil
 	for pending := slices.Clone(file.MessageType); len(pending) > 0; pending = pending[1:] {
 		pending = append(pending, pending[0].NestedType...)
@@ -70,9 +71,11 @@ func (s *Service) describe() (*protoregistry.Files, error) {
 	}
 	service := &descriptorpb.ServiceDescriptorProto{Name: new(strings.TrimPrefix(mqv2.ServiceName, messagePackage))}
 	for _, m := range s.methods() {
-		in, out := m.StreamName+"Request", m.StreamName+"Response"
+		in := m.StreamName + "Request"
+		out := m.StreamName + "Response"
 		if m.ClientStreams {
-			in, out = m.StreamName+"Command", m.StreamName+"Command"
+			in = m.StreamName + "Command"
+			out = m.StreamName + "Command"
 		}
 		// All methods are registered as streams. Real ones send their content in several responses.
 		response := mqv2.File_mqv2_proto.Messages().ByName(protoreflect.Name(out))

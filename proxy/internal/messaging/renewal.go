@@ -46,7 +46,8 @@ func (s *session) startRenewal(c *call, p *popRequest, list []convert.Delivery) 
 	for i := range list {
 		l := p.leaseOf(&list[i])
 		if r := s.renewals[l]; r != nil { // An ordered pop was repeated.
-			r.conn, r.delivered = c.conn, now
+			r.conn = c.conn
+			r.delivered = now
 			continue
 		}
 		if !s.service.Leases.Take(s.owner, 1) {
@@ -120,7 +121,8 @@ func (s *session) renewDueLocked(now time.Time) {
 // A message that may have been lost with its connection is left to return. Its client may well come back to this proxy,
 // and would then keep a message invisible for hours that it has never seen.
 func (s *session) renew(ctx context.Context, r *renewal) {
-	cfg, start := s.service.Config, time.Now()
+	cfg := s.service.Config
+	start := time.Now()
 	s.mu.Lock()
 	lost := r.conn.MayHaveLost(r.delivered)
 	s.mu.Unlock()

@@ -161,7 +161,8 @@ func (s *Service) groupSettings(
 	}
 	group, err := s.Cluster.ConsumerGroup(ctx, s.Cluster.FirstHealthy(brokers), name, fresh)
 	if upstream.HasCode(err, code.SubscriptionGroupNotExist) {
-		group, err = new(body.SubscriptionGroupConfig), nil
+		group = new(body.SubscriptionGroupConfig)
+		err = nil
 		group.SetDefaults()
 	}
 	return group, err

@@ -36,7 +36,8 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 		if m.Topic.GetName() != name.Name {
 			return nil, mqv2.Code_MESSAGE_CORRUPTED.Errorf("topic in message is not same: a request has one topic")
 		}
-		if batch[i], err = convert.ToBroker(m, &s.Config.ProxyMessaging, c.caller.Addr, time.Now()); err != nil {
+		batch[i], err = convert.ToBroker(m, &s.Config.ProxyMessaging, c.caller.Addr, time.Now())
+		if err != nil {
 			return nil, err
 		}
 		if err := s.charge(c, max(0, len(batch[i].Body)-len(m.Body))); err != nil {
@@ -46,9 +47,11 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 			return nil, err
 		}
 	}
-	entries, turn := make([]*mqv2.SendResultEntry, len(batch)), topic.Turn.Add(1)
+	entries := make([]*mqv2.SendResultEntry, len(batch))
+	turn := topic.Turn.Add(1)
 	for i, out := range batch {
-		sys, h := req.Messages[i].SystemProperties, &out.Header
+		sys := req.Messages[i].SystemProperties
+		h := &out.Header
 		entries[i] = &mqv2.SendResultEntry{MessageId: sys.MessageId}
 		switch key := cmp.Or(sys.GetMessageGroup(), sys.GetLiteTopic()); {
 		case len(topic.Owners) > 0:
@@ -123,9 +126,11 @@ func chooseQueue(shards []upstream.Shard, group string, turn uint32, healthy fun
 // its queue even if that is not writable.
 func chooseStaticQueue(t *upstream.Topic, group string, turn uint32, healthy func(string) bool) (string, int32) {
 	n := int32(len(t.Owners))
-	first, tries := int32(turn%uint32(n)), n
+	first := int32(turn % uint32(n))
+	tries := n
 	if group != "" {
-		first, tries = rocketmq.QueueOfGroup(group, n), 1
+		first = rocketmq.QueueOfGroup(group, n)
+		tries = 1
 	}
 	for _, anyHealth := range [...]bool{false, true} {
 		for i := range tries {
@@ -151,7 +156,9 @@ func (s *Service) store(c *call, out *convert.Outgoing, entry *mqv2.SendResultEn
 	if err := reply.Decode(&stored); err != nil {
 		return err
 	}
-	entry.Offset, entry.RecallHandle, entry.TransactionId = stored.QueueOffset, stored.RecallHandle, entry.MessageId
+	entry.Offset = stored.QueueOffset
+	entry.RecallHandle = stored.RecallHandle
+	entry.TransactionId = entry.MessageId
 	out.OffsetID = stored.MsgID
 	if out.Type != mqv2.MessageType_TRANSACTION {
 		return nil

@@ -48,7 +48,8 @@ func (s *Service) storeAll(
 
 // batchLength returns how many of the first messages can travel together. That is at least one.
 func batchLength(all []*convert.Outgoing) int {
-	first, bytes := &all[0].Header, 0
+	first := &all[0].Header
+	bytes := 0
 	if first.BName == "" || rocketmq.IsGroupTopic(first.Topic) {
 		return 1
 	}
@@ -69,7 +70,8 @@ func (s *Service) storeBatch(c *call, batch []*convert.Outgoing, entries []*mqv2
 		items = message.AppendBatchItem(items, out.Header.Flag, out.Body, message.Props(out.Header.Properties))
 	}
 	h := batch[0].Header
-	h.Properties, h.Batch = "", header.Some(true)
+	h.Properties = ""
+	h.Batch = header.Some(true)
 	reply, err := s.do(c, h.BName, code.SendBatchMessage, &h, items)
 	if err != nil {
 		return err

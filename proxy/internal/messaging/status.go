@@ -62,12 +62,14 @@ func statusOf(err error) *mqv2.Status {
 	if err == nil {
 		return statusOK
 	}
-	result, text := mqv2.Code_INTERNAL_SERVER_ERROR, err.Error()
+	result := mqv2.Code_INTERNAL_SERVER_ERROR
+	text := err.Error()
 	var own *mqv2.Error
 	var refusal *code.Error
 	switch {
 	case errors.As(err, &own):
-		result, text = own.Code, own.Message
+		result = own.Code
+		text = own.Message
 	case errors.As(err, &refusal):
 		result = cmp.Or(brokerCodes[refusal.Code], result)
 		text = fmt.Sprintf("%s%s (%s)", brokerPhrases[refusal.Code], refusal.Remark, refusal.Code)

@@ -73,7 +73,8 @@ type profile struct {
 }
 
 func newProfile(settings *mqv2.Settings) (*profile, error) {
-	p, sub := &profile{settings: settings}, settings.GetSubscription()
+	p := &profile{settings: settings}
+	sub := settings.GetSubscription()
 	topics := settings.GetPublishing().GetTopics()
 	switch kind := settings.GetClientType(); {
 	case settings.PubSub == nil:
@@ -129,7 +130,8 @@ func (s *Service) telemetry(c *call) error {
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
-	outcome, result := statusOf(err), codes.Internal
+	outcome := statusOf(err)
+	result := codes.Internal
 	if outcome.Code/100 == mqv2.Code_BAD_REQUEST/100 {
 		result = codes.InvalidArgument
 	} else if outcome.Code == mqv2.Code_UNAUTHORIZED {
@@ -147,7 +149,8 @@ func (c *call) language() code.Language { return code.ParseLanguage(c.metadata("
 // connect gives the channel its link, which leave closes.
 func (ch *channel) connect() {
 	origin := remoting.Origin{Addr: ch.call.caller.Addr, Language: ch.call.language(), Version: code.Current}
-	ch.link, ch.leave = ch.service.Cluster.NewLink(origin, ch.onEvent), sync.OnceFunc(ch.unregister)
+	ch.link = ch.service.Cluster.NewLink(origin, ch.onEvent)
+	ch.leave = sync.OnceFunc(ch.unregister)
 }
 
 func (ch *channel) registerSoon() { ch.service.Cluster.Go("register", ch.register) }
@@ -169,7 +172,8 @@ func (s *session) detach(ch *channel) {
 }
 
 func (ch *channel) serve() error {
-	s, c := ch.service, ch.call
+	s := ch.service
+	c := ch.call
 	command := new(mqv2.TelemetryCommand)
 	if err := s.read(c, command); err != nil {
 		return err
@@ -191,7 +195,8 @@ func (ch *channel) serve() error {
 			retained = c.charged - retained
 		}
 		s.Requests.Release(c.owner, c.charged-retained) // Only the newest settings stay in memory.
-		c.charged, command = retained, new(mqv2.TelemetryCommand)
+		c.charged = retained
+		command = new(mqv2.TelemetryCommand)
 	}
 	if errors.Is(err, io.EOF) {
 		ch.goodbye.Store(true)
@@ -207,8 +212,10 @@ func (ch *channel) configure(client *session, settings *mqv2.Settings) error {
 	}
 	ch.mu.Lock()
 	first := ch.profile == nil
-	if ch.profile = p; first {
-		ch.client, ch.timer = client, time.AfterFunc(registerInterval, ch.registerSoon)
+	ch.profile = p
+	if first {
+		ch.client = client
+		ch.timer = time.AfterFunc(registerInterval, ch.registerSoon)
 	}
 	ch.mu.Unlock()
 	if first {
@@ -315,7 +322,8 @@ func (ch *channel) register(context.Context) {
 		return
 	}
 	ch.timer.Reset(registerInterval)
-	p, topics := ch.profile, slices.Concat(ch.profile.topics, ch.sentTo)
+	p := ch.profile
+	topics := slices.Concat(ch.profile.topics, ch.sentTo)
 	data := body.HeartbeatData{ClientID: ch.call.caller.ClientID, WithoutSub: ch.streamless}
 	if p.consumer != nil {
 		data.ConsumerDataSet = []body.ConsumerData{*p.consumer}
@@ -349,14 +357,16 @@ func (ch *channel) register(context.Context) {
 func (ch *channel) unregister() {
 	ch.mu.Lock()
 	p := ch.profile
-	if ch.left = true; p != nil {
+	ch.left = true
+	if p != nil {
 		ch.timer.Stop()
 	}
 	ch.mu.Unlock()
 	ch.link.SetHeartbeat(nil)
 	if caller := ch.service.currentCaller(ch.call); p != nil && p.consumer != nil {
 		h := &departure{lost: !ch.goodbye.Load()}
-		h.ClientID, h.ConsumerGroup = caller.ClientID, p.consumer.GroupName
+		h.ClientID = caller.ClientID
+		h.ConsumerGroup = p.consumer.GroupName
 		_ = ch.link.Broadcast(nil, upstream.Request{
 			Caller: caller, Code: code.UnregisterClient, Header: h,
 		}, leaveTimeout)

@@ -120,7 +120,8 @@ func (s *Script) One(rc code.Request, pairs ...string) *Request {
 
 // Serve implements remoting.Handler.
 func (s *Script) Serve(r *remoting.Request) {
-	rc, handle := code.Request(r.Code), Answer(nil, "")
+	rc := code.Request(r.Code)
+	handle := Answer(nil, "")
 	if r.Enc == header.Binary {
 		rc = code.FromBinary(int16(r.Code))
 	}
@@ -128,7 +129,8 @@ func (s *Script) Serve(r *remoting.Request) {
 	s.mu.Lock()
 	s.seen[rc] = append(s.seen[rc], request)
 	if next := s.handlers[rc]; len(next) > 0 {
-		handle, s.handlers[rc] = next[0], next[min(1, len(next)-1):]
+		handle = next[0]
+		s.handlers[rc] = next[min(1, len(next)-1):]
 	}
 	s.mu.Unlock()
 	handle(request)

@@ -91,7 +91,8 @@ func Run(t *testing.T, keys Keys, test func(*World)) {
 		}
 		network := simnet.New(1, 0, 0)
 		host := func(ip string) *simnet.Endpoint { return network.Endpoint(netip.MustParseAddr(ip)) }
-		w.Proxy, w.Client = host(ProxyHost), host(ClientHost)
+		w.Proxy = host(ProxyHost)
+		w.Client = host(ClientHost)
 		w.TLS, w.servers = TLSOn(w.Proxy, w.Config.TLS), TLSOn(host(serverHost), conf.TLS{})
 		w.startServers()
 		w.Guard = check.Must(guard.New(w.Config, w.Logger))
@@ -205,7 +206,8 @@ func (w *World) SetBroker(name string, addrs ...string) {
 func (w *World) SetTopic(name, messageType string, queues ...body.QueueData) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.types[name], w.queues[name] = messageType, queues
+	w.types[name] = messageType
+	w.queues[name] = queues
 }
 
 // SetOwners makes the topic wide static, with one logical queue for each owner.
@@ -290,7 +292,8 @@ func JSON[T any](value *T) string { return string(fastjson.Marshal(value)) }
 // Record encodes a stored message whose CommitLog offset is 100 times its queue offset. props
 // alternates names and values.
 func Record(d message.Draft, queueOffset int64, props ...string) string {
-	d.BornHost, d.StoreHost = netip.MustParseAddrPort(ClientHost+":1"), netip.MustParseAddrPort(serverHost+":4")
+	d.BornHost = netip.MustParseAddrPort(ClientHost + ":1")
+	d.StoreHost = netip.MustParseAddrPort(serverHost + ":4")
 	for i := 0; i < len(props); i += 2 {
 		d.Properties = message.AppendProp(d.Properties, props[i], props[i+1])
 	}

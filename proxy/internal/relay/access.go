@@ -112,7 +112,8 @@ func (e *exchange) admitLater(version guard.Version, caller auth.Caller, large b
 }
 
 func (e *exchange) authorize(cmd *remoting.Command, caller auth.Caller) error {
-	g, need := e.relay.Guard, needs[e.request.Code]
+	g := e.relay.Guard
+	need := needs[e.request.Code]
 	e.request.Caller = &upstream.Caller{Addr: e.caller.Addr, User: caller.Identity()}
 	if signer := g.SignerFor(&caller); !caller.Verified || signer != caller.User.Credentials() {
 		e.request.Caller.Signer = signer
@@ -138,7 +139,8 @@ func (e *exchange) authorize(cmd *remoting.Command, caller auth.Caller) error {
 
 // checkStored reads the message that a request names by its offset, to learn its topic.
 func (e *exchange) checkStored(ctx context.Context, caller *auth.Caller) error {
-	g, key := e.relay.Guard, offsetFields[e.request.Code]
+	g := e.relay.Guard
+	key := offsetFields[e.request.Code]
 	if key == "" || g.Unrestricted(caller) {
 		return nil
 	}

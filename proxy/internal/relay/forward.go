@@ -86,7 +86,8 @@ func (e *exchange) broker(ctx context.Context) (string, error) {
 		BrokerName string              `json:"brokerName"`
 		Queues     []body.MessageQueue `json:"mqSet"`
 	}
-	rc, cluster := e.request.Code, e.relay.Cluster
+	rc := e.request.Code
+	cluster := e.relay.Cluster
 	if rc == code.LockBatchMQ || rc == code.UnlockBatchMQ || rc == code.BatchAckMessage {
 		if err := fastjson.Unmarshal(e.request.Body, &named); err != nil {
 			return "", code.New(code.InvalidParameter, "the body of the request: %v", err)
@@ -184,7 +185,8 @@ func (e *exchange) topicRoute(ctx context.Context) {
 		e.conclude(nil, err)
 		return
 	}
-	route, addr := *topic.Route, accessAddr(e.relay.AccessAddr, e.conn.LocalAddr())
+	route := *topic.Route
+	addr := accessAddr(e.relay.AccessAddr, e.conn.LocalAddr())
 	route.BrokerDatas = slices.Clone(route.BrokerDatas)
 	for i, data := range route.BrokerDatas {
 		id := int64(0)

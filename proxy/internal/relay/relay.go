@@ -119,7 +119,8 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 		if !x.Requests.Take(e.charged, e.size) {
 			return code.New(code.SystemBusy, "%s has its share of the proxy's limit %s", e.charged, limits.RequestBytes)
 		}
-		e.ticket, e.request = r.Park(), upstream.Request{
+		e.ticket = r.Park()
+		e.request = upstream.Request{
 			Caller: e.caller, Code: rc, Header: e.fields, Body: bytes.Clone(r.Body), Oneway: r.IsOneway(),
 		}
 		if !e.isPoll() {
@@ -144,7 +145,9 @@ func (x *Relay) clientOf(r *remoting.Request) *client {
 
 // onEvent passes a broker's request to the client.
 func (c *client) onEvent(broker string, r *remoting.Request) {
-	rc, h, ticket := code.Request(r.Code), fieldsOf(&r.Command), r.Park()
+	rc := code.Request(r.Code)
+	h := fieldsOf(&r.Command)
+	ticket := r.Park()
 	if rc == code.CheckTransactionState && h.get("bname") == "" { // The client's answer repeats it.
 		h = append(h, field{"bname", broker})
 	}

@@ -105,7 +105,8 @@ func (t *Recorder) Delivered(c *upstream.Caller, group string, m *mqv2.Message) 
 	if t.skips(m.Topic.GetName()) {
 		return
 	}
-	now, sys := time.Now(), m.SystemProperties
+	now := time.Now()
+	sys := m.SystemProperties
 	popTimeMs := now.UnixNano() // Without a lease no outcome follows, and the number only has to differ.
 	if h, err := convert.ParseHandle(sys.GetReceiptHandle()); err == nil {
 		popTimeMs = h.PopTimeMs

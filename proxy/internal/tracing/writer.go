@@ -195,7 +195,8 @@ func (t *Recorder) store(ctx context.Context, b batch) error {
 // next returns the next healthy shard in turn, or else just the next.
 func (t *Recorder) next(shards []upstream.Shard) upstream.Shard {
 	for range len(shards) + 1 {
-		if t.turn++; t.cluster.Healthy(shards[t.turn%len(shards)].Broker) {
+		t.turn++
+		if t.cluster.Healthy(shards[t.turn%len(shards)].Broker) {
 			break
 		}
 	}

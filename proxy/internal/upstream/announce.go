@@ -25,18 +25,21 @@ const farewellTimeout = time.Second
 // Announce keeps the brokers informed of this proxy until ctx ends, so that tools can list it. It
 // then announces the stop, without which the status would miss the proxy. Run must outlast it.
 func (c *Cluster) Announce(ctx context.Context, describe func() adminext.Proxy) error {
-	known, refused := false, map[string]time.Time{}
+	known := false
+	refused := map[string]time.Time{}
 	for pause := refreshInterval; clock.Pause(ctx, pause); {
 		// A request that the stop interrupts may have arrived.
 		if pause = refreshInterval; c.announce(ctx, describe(), refused) || ctx.Err() != nil {
-			pause, known = adminext.ProxyInterval, true
+			pause = adminext.ProxyInterval
+			known = true
 		}
 	}
 	if known {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewellTimeout)
 		defer cancel()
 		last := describe()
-		if last.Stopped = true; !c.announce(ctx, last, refused) {
+		last.Stopped = true
+		if !c.announce(ctx, last, refused) {
 			c.cfg.Log.Info("no broker has heard that this proxy stops")
 		}
 	}
@@ -49,7 +52,8 @@ func (c *Cluster) Announce(ctx context.Context, describe func() adminext.Proxy) 
 func (c *Cluster) announce(ctx context.Context, p adminext.Proxy, refused map[string]time.Time) bool {
 	maps.DeleteFunc(refused, func(_ string, at time.Time) bool { return time.Since(at) > refusedPause })
 	addrs := slices.DeleteFunc(c.replicas(), func(addr string) bool { return !refused[addr].IsZero() })
-	req, errs := cluster.Request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}, make([]error, len(addrs))
+	req := cluster.Request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}
+	errs := make([]error, len(addrs))
 	cluster.Parallel(addrs, func(i int, addr string) { errs[i] = c.names.Load().Do(ctx, addr, req) })
 	for i, err := range errs {
 		if rc := cluster.Code(err); rc == code.NoPermission || rc == code.RequestCodeNotSupported {

@@ -46,7 +46,9 @@ type entry[V any] struct {
 }
 
 func (c *cache[K, V]) init(tasks *lifecycle.Group, load func(context.Context, K) (V, error)) {
-	c.tasks, c.load, c.entries = tasks, load, map[K]*entry[V]{}
+	c.tasks = tasks
+	c.load = load
+	c.entries = map[K]*entry[V]{}
 }
 
 // get returns a value. With fresh set, it treats a cached one as stale.
@@ -61,9 +63,12 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 		e = &entry[V]{err: fmt.Errorf("looking up %v: %w", key, context.DeadlineExceeded)}
 		c.entries[key] = e
 	}
-	age, wait := time.Since(e.checkedAt), fresh || e.err != nil
+	age := time.Since(e.checkedAt)
+	wait := fresh || e.err != nil
 	if e.loading == nil && (wait || age > reloadAfter) {
-		e.loading, e.loadingAt, wait = make(chan struct{}), time.Now(), wait || age > staleAfter
+		e.loading = make(chan struct{})
+		e.loadingAt = time.Now()
+		wait = wait || age > staleAfter
 		c.tasks.Go("load metadata", func(ctx context.Context) error {
 			c.reload(ctx, key, e)
 			return nil
@@ -71,7 +76,8 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 	}
 	patience := staleWait
 	if age > outdatedAfter && time.Since(e.loadingAt) < outdatedWait {
-		wait, patience = true, outdatedWait-time.Since(e.loadingAt)
+		wait = true
+		patience = outdatedWait - time.Since(e.loadingAt)
 	}
 	if wait {
 		var limit <-chan time.Time
@@ -98,13 +104,15 @@ func (c *cache[K, V]) reload(ctx context.Context, key K, e *entry[V]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil || e.err != nil || HasCode(err, code.TopicNotExist, code.SubscriptionGroupNotExist) {
-		e.value, e.err = value, err
+		e.value = value
+		e.err = err
 	}
 	if e.err != nil {
 		delete(c.entries, key)
 	}
 	close(e.loading)
-	e.loading, e.checkedAt = nil, time.Now()
+	e.loading = nil
+	e.checkedAt = time.Now()
 }
 
 // expire drops the values that are no longer used.

@@ -266,7 +266,8 @@ func (c *Cluster) update(info *body.ClusterInfo) {
 			g = newGroup(c, name)
 			c.groups[name] = g
 		}
-		g.clusterName, g.listedAt = data.Cluster, time.Now()
+		g.clusterName = data.Cluster
+		g.listedAt = time.Now()
 		g.replicas = slices.Collect(maps.Values(data.BrokerAddrs))
 		// Without a master, the lowest replica serves reads and forwards the rest.
 		g.setRegistered(data.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(data.BrokerAddrs)))])

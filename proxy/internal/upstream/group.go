@@ -133,7 +133,8 @@ func (g *group) probe(m *master) {
 			ctx, cancel := context.WithTimeout(m.ctx, probeTimeout)
 			_, err := g.cluster.Shared.attempt(ctx, g, m, req)
 			cancel()
-			if m.silent.Store(err != nil); err == nil {
+			m.silent.Store(err != nil)
+			if err == nil {
 				return
 			}
 			clock.Pause(m.ctx, maxPause)

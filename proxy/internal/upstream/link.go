@@ -134,7 +134,8 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 		case err == nil && !Unavailable(reply):
 			return reply, nil
 		case err == nil:
-			if refusals++; refusals == maxRefusals {
+			refusals++
+			if refusals == maxRefusals {
 				return reply, nil
 			}
 			err = reply.Err()
@@ -154,7 +155,8 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 		l.cluster.Held.Add(1)
 		select {
 		case <-m.replaced:
-			pause, refusals = minPause, 0
+			pause = minPause
+			refusals = 0
 		case <-time.After(pause):
 		case <-ctx.Done():
 		}
@@ -194,7 +196,8 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 			return nil, err
 		}
 	}
-	h, late := l.cluster.stamp(req), req.Late
+	h := l.cluster.stamp(req)
+	late := req.Late
 	if isOrdered(req) {
 		if h, err = attachmentOf(conn).bound(ctx, h); err != nil {
 			return nil, err

@@ -100,7 +100,8 @@ func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
 	req := Request{Code: code.GetTopicConfig, Header: &header.GetTopicConfigRequest{Topic: name}}
 	for i, shard := range t.Shards {
 		calls.Go(func() error {
-			if clock.Pause(ctx, time.Duration(i)*staleWait); ctx.Err() != nil {
+			clock.Pause(ctx, time.Duration(i)*staleWait)
+			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			answer, err := decode[body.TopicConfig](c.Shared.Do(ctx, shard.Broker, req))

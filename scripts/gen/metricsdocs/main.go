@@ -82,7 +82,8 @@ func writeExporterNames(out *bytes.Buffer) {
 	var suffixes, labels []string
 	for _, m := range broker.ExporterMetrics() {
 		if suffix, ok := strings.CutPrefix(m.Name, runtimePrefix); ok {
-			suffixes, labels = append(suffixes, suffix), m.Labels
+			suffixes = append(suffixes, suffix)
+			labels = m.Labels
 		} else {
 			writeRow(out, familyOf(m), "")
 		}

@@ -104,7 +104,8 @@ func list(target, program string) ([]pkg, error) {
 	goCommand := func(args ...string) (*json.Decoder, error) {
 		var stderr bytes.Buffer
 		cmd := exec.Command("go", args...)
-		cmd.Env, cmd.Stderr = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+processor), &stderr
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+processor)
+		cmd.Stderr = &stderr
 		out, err := cmd.Output()
 		if err != nil {
 			return nil, fmt.Errorf("go %s: %w: %s", args[0], err, &stderr)
@@ -184,7 +185,8 @@ func readFolder(texts map[string][]byte, root, folder string) (licensed bool, er
 				return false, err
 			}
 			if len(bytes.TrimSpace(text)) > 0 {
-				texts[filepath.ToSlash(path)], licensed = text, licensed || isLicence
+				texts[filepath.ToSlash(path)] = text
+				licensed = licensed || isLicence
 			}
 		}
 	}

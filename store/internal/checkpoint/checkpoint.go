@@ -110,8 +110,10 @@ func (c *Record) decode(b []byte) bool {
 	}
 	c.Boot = string(b[fixedSize:end])
 	if sizeAt := end + crc32.Size; crc32.ChecksumIEEE(b[:sizeAt+25]) == be.Uint32(b[sizeAt+25:]) {
-		c.SegmentSize, c.Confirmed = int64(be.Uint64(b[sizeAt:])), int64(be.Uint64(b[sizeAt+8:]))
-		c.Start, c.Level = int64(be.Uint64(b[sizeAt+16:])), format.Level(b[sizeAt+24])
+		c.SegmentSize = int64(be.Uint64(b[sizeAt:]))
+		c.Confirmed = int64(be.Uint64(b[sizeAt+8:]))
+		c.Start = int64(be.Uint64(b[sizeAt+16:]))
+		c.Level = format.Level(b[sizeAt+24])
 	}
 	return true
 }
@@ -126,7 +128,8 @@ func Read(dir *layout.Dir) (newest Record, _ error) {
 	for slot := range int64(len(b) / slotSize) {
 		c := Record{slot: slot}
 		if c.decode(b[slot*slotSize:]) && (err != nil || c.Seq > newest.Seq) {
-			newest, err = c, nil
+			newest = c
+			err = nil
 		}
 	}
 	return newest, err
@@ -180,8 +183,11 @@ func (file *File) Write(c Record, sync bool) error {
 	if err != nil {
 		return err
 	}
-	c.Lazy, c.Damaged = c.Lazy || file.Lazy(), file.Damaged.Load()
-	c.Seq, c.SegmentSize, c.Level = file.Last.Seq+1, file.SegmentSize, file.Level()
+	c.Lazy = c.Lazy || file.Lazy()
+	c.Damaged = file.Damaged.Load()
+	c.Seq = file.Last.Seq + 1
+	c.SegmentSize = file.SegmentSize
+	c.Level = file.Level()
 	slot := 1 - file.Last.slot
 	c.slot = file.Last.slot
 	_, err = f.WriteAt(c.Encode(), slot*slotSize)

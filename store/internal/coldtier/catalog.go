@@ -119,7 +119,8 @@ func (t *Tier) ListUploads(from int64, limit int) []byte {
 func (t *Tier) Adopt(listed *cold.Catalog) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	old, at := t.Catalog(), t.Log.Dispatched.Load()
+	old := t.Catalog()
+	at := t.Log.Dispatched.Load()
 	next := old.Adopt(listed.Segments, at)
 	if err := t.Log.Dead(); err != nil || next == old {
 		return err

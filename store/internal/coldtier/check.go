@@ -98,7 +98,8 @@ func (t *Tier) startCheck(segment *cold.Segment, force bool) *objectCheck {
 				err = t.reupload(ctx, segment, force && answered)
 			}
 		}
-		check.err, check.endedAt = err, t.Clock.Now()
+		check.err = err
+		check.endedAt = t.Clock.Now()
 		close(check.done)
 		if err == nil && check.late.Load() {
 			t.Pins.Retention.Send()
@@ -158,7 +159,8 @@ func (t *Tier) catalogIsCurrent(ctx context.Context) bool {
 // nearly full, with which the replica could not catch up: a master has just said that the segment
 // has not expired.
 func (t *Tier) reupload(ctx context.Context, segment *cold.Segment, listed bool) error {
-	cfg, fault := t.Live.Load(), t.Reader.Fault(segment)
+	cfg := t.Live.Load()
+	fault := t.Reader.Fault(segment)
 	a := t.Archiver(cfg.Cluster, cfg.Group, nil)
 	// A replica that has never found an object here may have another location than its master.
 	a.MayRefill = t.Log.IsMaster() || t.checkedTo() > 0

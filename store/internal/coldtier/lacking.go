@@ -109,8 +109,10 @@ func (t *Tier) FetchUnits(ctx context.Context) error {
 // fetch copies a segment from other replicas to w, and durably restores its missing units.
 func (t *Tier) fetch(ctx context.Context, base int64, w io.Writer) error {
 	_, resets := t.Current()
-	end, hasUnits := base+t.Log.SegmentSize(), t.queuesFrom.Load() <= base
-	runs, describer := map[cold.QueueName]*queue.Run{}, &archivedLog{Tier: t, topics: map[string]*hashedTopic{}}
+	end := base + t.Log.SegmentSize()
+	hasUnits := t.queuesFrom.Load() <= base
+	runs := map[cold.QueueName]*queue.Run{}
+	describer := &archivedLog{Tier: t, topics: map[string]*hashedTopic{}}
 	for at := base; at < end; {
 		if !t.Lacks(base) {
 			return errOutdated

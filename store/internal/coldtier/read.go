@@ -82,7 +82,8 @@ func (t *Tier) UploadedRecords(phy int64, limit int) (records []byte) {
 		if buf, err = t.Record(segment, phy, buf, &v); err != nil {
 			break
 		}
-		records, phy = append(records, v.Bytes()...), phy+int64(v.Size())
+		records = append(records, v.Bytes()...)
+		phy = phy + int64(v.Size())
 	}
 	return records
 }
@@ -182,14 +183,17 @@ func (t *Tier) verifiedTime(u queue.Unit) (ms int64, ok bool) {
 
 // QueryKey is like Index.Query, but includes the keys that were restored from cold storage.
 func (t *Tier) QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error {
-	c, x := t.Catalog(), t.index.Load()
+	c := t.Catalog()
+	x := t.index.Load()
 	inRange := func(segment *cold.Segment) bool { return segment.MinTimeMs <= endMs && segment.MaxTimeMs >= beginMs }
 	incomplete := slices.ContainsFunc(t.unindexed(c), inRange)
 	skipped := slices.ContainsFunc(t.skippedKeys(c), inRange)
-	more, previous := true, int64(math.MaxInt64)
+	more := true
+	previous := int64(math.MaxInt64)
 	visit := func(phy int64) bool {
 		if phy < previous { // The two indexes can overlap.
-			previous, limit = phy, limit-1
+			previous = phy
+			limit = limit - 1
 			more = found(phy) && limit > 0
 		}
 		return more

@@ -37,7 +37,8 @@ func (t *Tier) Release(to int64, force bool) (int64, error) {
 	if c.Version == 0 || to <= t.Log.Min() {
 		return to, nil
 	}
-	ends, at := snapshot.EncodeQueueEnds(t.Queues), t.Log.Confirmed.Load()
+	ends := snapshot.EncodeQueueEnds(t.Queues)
+	at := t.Log.Confirmed.Load()
 	err := t.SaveForDeletion()
 	saved := t.Saved().Hard
 	if saved >= at {

@@ -25,12 +25,14 @@ const (
 // Run follows the catalog on every replica until ctx ends, and scrubs objects once in a period.
 func (t *Tier) Run(ctx context.Context, period time.Duration) error {
 	var scrubErr error
-	scrubber, scrubbedAt := t.NewScrubber(), t.Clock.Now()
+	scrubber := t.NewScrubber()
+	scrubbedAt := t.Clock.Now()
 	for range lifecycle.Ticks(ctx, t.Clock, min(max(period, 10*time.Millisecond), time.Second), nil) {
 		err := t.FollowCatalog(ctx)
 		if t.Clock.Now().Sub(scrubbedAt) >= period {
 			bytes := min(float64(t.Live.Load().ScrubBytesPerSecond)*period.Seconds(), float64(t.Log.SegmentSize()))
-			scrubErr, scrubbedAt = scrubber.Step(ctx, int64(math.Ceil(bytes))), t.Clock.Now()
+			scrubErr = scrubber.Step(ctx, int64(math.Ceil(bytes)))
+			scrubbedAt = t.Clock.Now()
 		}
 		err = errors.Join(err, scrubErr)
 		if ctx.Err() != nil || errors.Is(err, errStartedOver) || t.failing.Swap(err != nil) == (err != nil) {
@@ -64,7 +66,8 @@ func (t *Tier) FollowCatalog(ctx context.Context) (err error) {
 
 // queuesIncomplete reports whether the Min of a queue may still move down.
 func (t *Tier) queuesIncomplete() bool {
-	replacing, c := t.replacing.Load(), t.Catalog()
+	replacing := t.replacing.Load()
+	c := t.Catalog()
 	return replacing || c.Active && c.Start < t.queuesFrom.Load() || t.LacksUnits()
 }
 
@@ -73,7 +76,9 @@ func (t *Tier) RestoreQueues(ctx context.Context, c *cold.Catalog, resets int64)
 	if err := t.reviewSkippedQueues(ctx, c, resets); err != nil {
 		return err
 	}
-	from, start, deletedAt := t.queuesFrom.Load(), t.Clock.Now(), map[string]int64{}
+	from := t.queuesFrom.Load()
+	start := t.Clock.Now()
+	deletedAt := map[string]int64{}
 	if from > c.End { // The master is still uploading segments that this replica no longer has.
 		return nil
 	}

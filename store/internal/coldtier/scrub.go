@@ -32,7 +32,8 @@ func (t *Tier) NewScrubber() *Scrubber {
 // Step probes an object and one with a local segment, verifies so many bytes, and tends to the
 // known faults. The master verifies all objects, and other replicas those that they can mend.
 func (o *Scrubber) Step(ctx context.Context, bytes int64) error {
-	c, reader := o.Catalog(), o.Reader
+	c := o.Catalog()
+	reader := o.Reader
 	if len(c.Segments) == 0 {
 		return nil
 	}
@@ -73,11 +74,13 @@ func unlessFault(err error) error {
 
 func (o *Scrubber) verify(ctx context.Context, segment *cold.Segment, bytes int64) (err error) {
 	if segment.Base != o.read {
-		o.read, o.readBytes = segment.Base, 0
+		o.read = segment.Base
+		o.readBytes = 0
 	}
 	o.readBytes, err = o.Reader.VerifyPart(ctx, segment, o.readBytes, bytes)
 	if err != nil || o.readBytes >= segment.ObjectBytes() {
-		o.read, o.readBytes = segment.End, 0
+		o.read = segment.End
+		o.readBytes = 0
 	}
 	return unlessFault(err)
 }

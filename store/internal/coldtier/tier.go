@@ -138,7 +138,8 @@ func (t *Tier) Open() error {
 		p.QueuesFrom = from
 	}
 	if location := t.place(); location != p.Location {
-		p.CheckedTo, p.Location = 0, location
+		p.CheckedTo = 0
+		p.Location = location
 	}
 	t.progress = p
 	t.queuesFrom.Store(min(p.QueuesFrom, t.Log.Min()))
@@ -297,7 +298,8 @@ func (t *Tier) Status() Status {
 		status.BacklogBytes = max(t.Log.SegmentBase(t.Log.Confirmed.Load())-max(c.End, t.Log.Min()), 0)
 	}
 	if t.Reader != nil {
-		status.Reads, *status.Objects = t.Reader.Stats(), t.Reader.Survey(c)
+		status.Reads = t.Reader.Stats()
+		*status.Objects = t.Reader.Survey(c)
 	}
 	return status
 }

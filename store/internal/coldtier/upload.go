@@ -74,7 +74,8 @@ func (l *archivedLog) ReadAt(p []byte, offset int64) (int, error) {
 
 func (l *archivedLog) Scan(b *cold.Builder, from, to int64) (int64, error) {
 	if from == l.Log.SegmentBase(from) || l.topics == nil {
-		l.topics, l.starts = map[string]*hashedTopic{}, nil
+		l.topics = map[string]*hashedTopic{}
+		l.starts = nil
 	}
 	records, err := l.Repairs.ReadIntact(l.buf, from, int(min(to-from, scanBytes)))
 	if err != nil && from >= l.Log.Min() && from < l.Log.Confirmed.Load() {
@@ -156,7 +157,8 @@ func (l *archivedLog) describe(v *message.View) *cold.Entry {
 		t = &hashedTopic{name: name, hash: index.HashTopic(name)}
 		l.topics[name] = t
 	}
-	props, e := units.PropsOf(v.Properties()), &l.entry
+	props := units.PropsOf(v.Properties())
+	e := &l.entry
 	*e = cold.Entry{
 		Queue: cold.QueueName{Topic: t.name, ID: v.QueueID()}, QueueOffset: v.QueueOffset(),
 		Messages: units.Count(v, &props), Phy: v.PhyOffset(), Size: int64(v.Size()), StoreTimeMs: v.StoreTimestamp(),

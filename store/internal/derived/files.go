@@ -104,7 +104,8 @@ func (d *Files) openState() (err error) {
 // CheckComplete reports the state and each projection that reflects less of the log than was saved in
 // it. It fails if the log cannot complete one and nothing else will.
 func (d *Files) CheckComplete() error {
-	applied, start := d.State.Applied(), d.Log.Min()
+	applied := d.State.Applied()
+	start := d.Log.Min()
 	if saved := max(start, d.Checkpoint.Last.Soft); applied < saved {
 		if err := d.Rebuild(d.stateFile, layout.Outdated(applied, saved), applied, start); err != nil {
 			return err

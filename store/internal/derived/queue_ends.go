@@ -72,7 +72,8 @@ func (d *Files) CheckQueueEnds() error {
 func (d *Files) EndsBefore(row state.Change) (end int64, short bool) {
 	var low int64
 	if q := d.Queues.Get(row.Topic, row.QueueID); q != nil {
-		low, end = q.Min(), q.Max()
+		low = q.Min()
+		end = q.Max()
 	}
 	return end, low >= end && end < row.Offset
 }

@@ -59,7 +59,9 @@ func (d *Files) Save(sync bool) (err error) {
 		return errors.Join(err, indexErr)
 	}
 	c := d.Checkpoint.Last
-	c.Soft, c.StoreTime, c.Boot = at, d.Log.LastStoreTime(), d.Checkpoint.CacheID()
+	c.Soft = at
+	c.StoreTime = d.Log.LastStoreTime()
+	c.Boot = d.Checkpoint.CacheID()
 	if flushed := d.Log.Flushed(); c.Durable >= 0 || flushed == d.Log.End() {
 		c.Durable = flushed
 	}
@@ -137,14 +139,19 @@ func (d *Files) raiseFloorLocked() error {
 
 // Run saves regularly until ctx ends. dispatched counts the dispatched records.
 func (d *Files) Run(ctx context.Context, dispatched *atomic.Int64) error {
-	last, records, failing := int64(-1), dispatched.Load(), false
-	rested, synced, starting := time.Time{}, d.Clock.Now(), true
+	last := int64(-1)
+	records := dispatched.Load()
+	failing := false
+	rested := time.Time{}
+	synced := d.Clock.Now()
+	starting := true
 	for range lifecycle.Ticks(ctx, d.Clock, saveInterval, nil) {
 		began := d.Clock.Now()
 		if began.Before(rested) {
 			continue
 		}
-		at, kept := d.Log.Dispatched.Load(), d.Saved()
+		at := d.Log.Dispatched.Load()
+		kept := d.Saved()
 		sync := at != kept.Hard &&
 			(at-kept.Hard >= syncBytes || dispatched.Load()-records >= syncRecords || began.Sub(synced) >= syncAfter)
 		sync = sync || kept.Damaged != d.Checkpoint.Damaged.Load()
@@ -156,7 +163,8 @@ func (d *Files) Run(ctx context.Context, dispatched *atomic.Int64) error {
 		}
 		last = at
 		if sync {
-			records, synced = dispatched.Load(), began
+			records = dispatched.Load()
+			synced = began
 		}
 		err := d.Save(sync)
 		ended := d.Clock.Now()

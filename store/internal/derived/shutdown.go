@@ -38,7 +38,8 @@ func (d *Files) MarkClean() error {
 // the last record as the time up to which log, queues and index are flushed, and the end of what
 // the queues hold.
 func (d *Files) writeJavaCheckpoint() error {
-	last, end := d.Log.LastStoreTime(), d.Log.Dispatched.Load()
+	last := d.Log.LastStoreTime()
+	end := d.Log.Dispatched.Load()
 	b := make([]byte, 4096)
 	for i, v := range []int64{last, last, last, 0, end, end} {
 		binary.BigEndian.PutUint64(b[8*i:], uint64(v))

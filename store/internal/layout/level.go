@@ -48,7 +48,8 @@ func (d *Dir) RaiseLevel(level format.Level) error {
 func (d *Dir) LoadLevel(copied format.Level) error {
 	level, err := d.readLevel()
 	if errors.Is(err, tablefile.ErrDamaged) && copied >= format.Level1 {
-		level, err = 0, nil
+		level = 0
+		err = nil
 	}
 	if err == nil {
 		err = max(level, copied).Check()

@@ -35,7 +35,9 @@ func CommonFileSize(fsys vfs.FS, dirs ...string) (size int64, paths []string) {
 		if base%info.Size() != 0 || size != 0 && (info.Size() != size || base != next) {
 			return 0, nil
 		}
-		size, next, paths = info.Size(), base+info.Size(), append(paths, path)
+		size = info.Size()
+		next = base + info.Size()
+		paths = append(paths, path)
 	}
 	return size, paths
 }

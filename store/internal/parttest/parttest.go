@@ -48,7 +48,8 @@ func New(t testing.TB, list ...projection.Projection) *derived.Files {
 // Fill appends messages of 1000 bytes to queue T-0 until the log reaches end, and confirms them
 // without a sync. The projections do not see them.
 func Fill(t testing.TB, d *derived.Files, end int64) {
-	host, q := netip.MustParseAddrPort("127.0.0.1:1"), d.Queues.GetOrCreate("T", 0)
+	host := netip.MustParseAddrPort("127.0.0.1:1")
+	q := d.Queues.GetOrCreate("T", 0)
 	draft := &message.Draft{Topic: "T", Body: make([]byte, 908), BornHost: host, StoreHost: host}
 	check.NoError(t, draft.Prepare())
 	for d.Log.End() < end {

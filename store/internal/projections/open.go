@@ -128,10 +128,13 @@ func (s *Set) open(p projection.Projection, m manifest) (Member, error) {
 
 // member describes a projection whose files state the offset applied.
 func (s *Set) member(p projection.Projection, m manifest, applied int64) Member {
-	current, written := m[p.Name()], m[p.Name()+writtenSuffix]
+	current := m[p.Name()]
+	written := m[p.Name()+writtenSuffix]
 	member := Member{Projection: p, From: max(applied, current), written: applied, suspect: s.manifestPath()}
 	if applied < written {
-		member.From, member.suspect, member.saved = applied, s.folder(p), written
+		member.From = applied
+		member.suspect = s.folder(p)
+		member.saved = written
 	}
 	return member
 }

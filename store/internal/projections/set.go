@@ -53,7 +53,8 @@ type Member struct {
 
 // Replace installs a snapshot of the log below applied. A nil reader stands for the empty state.
 func (p *Member) Replace(r io.Reader, applied int64) error {
-	p.From, p.written = applied, applied
+	p.From = applied
+	p.written = applied
 	if r == nil { // The empty state needs no file.
 		p.written = 0
 	}
@@ -93,7 +94,8 @@ func (s *Set) Capture() func() error {
 	if err := s.Log.Broken.Load(); err != nil { // A failed dispatch leaves projections ahead of Dispatched.
 		return func() error { return *err }
 	}
-	at, writes := s.Log.Dispatched.Load(), make([]func() error, len(s.All))
+	at := s.Log.Dispatched.Load()
+	writes := make([]func() error, len(s.All))
 	for i, p := range s.All {
 		writes[i] = p.Checkpoint(max(at, p.From))
 	}

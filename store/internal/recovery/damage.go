@@ -39,7 +39,8 @@ func (r *Recovery) markTorn() error {
 // one from which retention has deleted them. In a group the logged offset of expiry shows what is lacking,
 // and with cold storage the catalog does. A joining replica may lose them before its queues are saved.
 func (r *Recovery) checkStart() error {
-	c, start := r.Checkpoint.Last, r.Log.Min()
+	c := r.Checkpoint.Last
+	start := r.Log.Min()
 	_, grouped := r.Cold.Expired()
 	if r.heals() && c.Joining && c.Hard < start { // Its state is ahead of its queues, and so hides their gap.
 		return r.Distrust(r.Path(layout.QueuesDir), layout.Outdated(c.Hard, start))
@@ -55,7 +56,8 @@ func (r *Recovery) checkStart() error {
 // recreateSegments gives its full size to each segment from the first file to the last known record.
 // The state's applied offset adds at most one segment, because a joining replica's is far ahead of its log.
 func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
-	size, known := r.Checkpoint.SegmentSize, max(r.Checkpoint.Last.Soft, r.Checkpoint.Last.Durable)
+	size := r.Checkpoint.SegmentSize
+	known := max(r.Checkpoint.Last.Soft, r.Checkpoint.Last.Durable)
 	list, err := folders.Load()
 	if n := len(list.Segments); n > 0 && applied <= list.Segments[n-1].Base+2*size {
 		known = max(known, applied)
@@ -68,9 +70,11 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 	if len(folders.Unverified()) > 0 || len(list.Segments) == 0 && filepath.Dir(dir) != r.Path() {
 		return nil
 	}
-	first, last := (known-1)/size*size, (known-1)/size*size
+	first := (known - 1) / size * size
+	last := (known - 1) / size * size
 	if len(list.Segments) > 0 { // Retention may have passed an outdated checkpoint.
-		first, last = list.Segments[0].Base, max(last, list.Segments[len(list.Segments)-1].Base)
+		first = list.Segments[0].Base
+		last = max(last, list.Segments[len(list.Segments)-1].Base)
 		if first == last && first-size < known && known < first && r.isUnused(list.Segments[0].Path) {
 			first -= size // Only the segment that was made ahead of need is left.
 		}
@@ -161,9 +165,11 @@ func (r *Recovery) findEnd(scan commitlog.Recovery) (end, cut int64, err error) 
 		var from int64
 		switch {
 		case damaged && (passes || !r.java && r.costsOneBody(damage)):
-			from, scan.From = damage.Offset, damage.Next
+			from = damage.Offset
+			scan.From = damage.Next
 		case short && passes && scan.From < scan.Need:
-			from, scan.From = lost.Offset, scan.Need
+			from = lost.Offset
+			scan.From = scan.Need
 			if err := r.markTorn(); err != nil {
 				return 0, 0, err
 			}

@@ -93,13 +93,15 @@ func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 func (r *Recovery) RecoverLog(java bool) error {
 	if r.Fresh && r.Replicated && !java && r.State.Applied() > 0 {
 		// The checkpoint is lost. Only the state tells what was confirmed, and nothing what was synced.
-		r.Checkpoint.Last.Grouped, r.Checkpoint.Last.Torn = true, true
+		r.Checkpoint.Last.Grouped = true
+		r.Checkpoint.Last.Torn = true
 	}
 	r.java = java
 	files := r.Log.Allocated()
 	if r.heals() && !r.Checkpoint.Last.Joining && files > 0 && r.State.Applied() > files {
 		// The replica was joining and has no checkpoint that says so, or it has lost several segments.
-		r.Checkpoint.Last.Joining, r.Checkpoint.Last.Torn = true, true
+		r.Checkpoint.Last.Joining = true
+		r.Checkpoint.Last.Torn = true
 	}
 	// Another program's log brings no derived files, and what it has expired is not missed.
 	foreign := java || r.Checkpoint.Last.Importing || r.Fresh && (r.Level() == format.Level1 || r.HasJavaAbort())
@@ -176,7 +178,8 @@ func (r *Recovery) makePlan(cp checkpoint.Record) recoveryPlan {
 	}
 	good := cp.Hard
 	if cp.Clean || cp.Boot != "" && cp.Boot == r.Checkpoint.CacheID() {
-		good, p.powerLoss = cp.Soft, false
+		good = cp.Soft
+		p.powerLoss = false
 	}
 	p.synced = cp.Durable
 	if p.synced >= 0 && !cp.Joining {
@@ -208,17 +211,24 @@ func (r *Recovery) markOpen(plan recoveryPlan, importing bool) error {
 	c := r.Checkpoint.Last
 	c.Torn = c.Torn || plan.powerLoss && c.Lazy
 	if plan.powerLoss && plan.synced >= 0 && (!c.Dubious || c.Sound > plan.synced) {
-		c.Dubious, c.Sound = true, plan.synced
+		c.Dubious = true
+		c.Sound = plan.synced
 	}
-	c.Clean, c.Importing, c.Boot, c.Lazy = false, importing, "", false
+	c.Clean = false
+	c.Importing = importing
+	c.Boot = ""
+	c.Lazy = false
 	if !plan.powerLoss { // Otherwise Finish sets it.
 		c.Boot = r.Checkpoint.CacheID()
 	}
-	c.Soft, c.Hard = plan.log, min(c.Hard, plan.log)
+	c.Soft = plan.log
+	c.Hard = min(c.Hard, plan.log)
 	if plan.reset {
-		c.Soft, c.Hard = plan.queues, plan.queues
+		c.Soft = plan.queues
+		c.Hard = plan.queues
 	}
-	c.Confirmed, c.Start = max(c.Confirmed, r.Checkpoint.Last.Soft), r.Log.Min()
+	c.Confirmed = max(c.Confirmed, r.Checkpoint.Last.Soft)
+	c.Start = r.Log.Min()
 	if c.Seq == 0 && len(r.Log.Segments()) > 0 {
 		c.Durable = -1 // Another program has written the log.
 	}
@@ -248,7 +258,8 @@ func (r *Recovery) Finish() error {
 	if err != nil || c.Boot != "" && !imported {
 		return err
 	}
-	c.Boot, c.Importing = r.Checkpoint.CacheID(), false
+	c.Boot = r.Checkpoint.CacheID()
+	c.Importing = false
 	return r.Checkpoint.Write(*c, true)
 }
 

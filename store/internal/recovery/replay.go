@@ -31,7 +31,8 @@ func (r *Recovery) Rewind() (queuesFrom, indexFrom int64, err error) {
 		return 0, 0, nil
 	}
 	p := &r.plan
-	p.queues, p.index = min(p.queues, r.end), min(p.index, r.end)
+	p.queues = min(p.queues, r.end)
+	p.index = min(p.index, r.end)
 	if p.reset {
 		if r.end > p.queues {
 			r.Logger.Info("consume queues are built anew from the log",
@@ -56,11 +57,13 @@ type Dispatch func(at int64, v *message.View) error
 // Replay dispatches the confirmed records that some file lacks, and returns their size. The log of a
 // replica stays suspended if that needs a peer.
 func (r *Recovery) Replay(dispatch Dispatch) (read int64, err error) {
-	plan, end := r.plan, r.end
+	plan := r.plan
+	end := r.end
 	from := min(plan.queues, plan.index, plan.state, r.Projections.ReplayFrom(), end)
 	r.Log.Dispatched.Store(from)
 	r.Log.Confirmed.Store(end)
-	report, saved := r.progress("rebuilding queues and index"), r.Clock.Now()
+	report := r.progress("rebuilding queues and index")
+	saved := r.Clock.Now()
 	err = r.replayRest(dispatch, func(at int64) error {
 		if r.Clock.Now().Sub(saved) < rebuildSave {
 			return nil
@@ -83,7 +86,8 @@ func (r *Recovery) replayRest(dispatch Dispatch, between func(at int64) error) (
 	for at := r.Log.Dispatched.Load(); at < r.end && err == nil && r.Distrusted() == nil; {
 		at, err = r.replayStep(at, r.end, dispatch)
 		if damage, ok := errors.AsType[*commitlog.RecordError](err); ok && r.givesUp(damage.Offset) {
-			at, err = r.skip(damage), nil
+			at = r.skip(damage)
+			err = nil
 		}
 		if err == nil && at < r.end {
 			err = between(at)

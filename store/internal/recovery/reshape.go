@@ -21,10 +21,13 @@ func (r *Recovery) Truncate(to int64) error {
 	c := r.Checkpoint.Last
 	boot := c.Boot
 	if to <= c.Sound {
-		c.Dubious, c.Sound = false, 0
+		c.Dubious = false
+		c.Sound = 0
 	}
 	r.Repairs.Forget(func(at int64) bool { return at >= to })
-	c.Boot, c.Durable = "", min(to, r.Log.Flushed()) // After a crash, the bytes behind it mean nothing.
+	// After a crash, the bytes behind it mean nothing.
+	c.Boot = ""
+	c.Durable = min(to, r.Log.Flushed())
 	if err := r.Checkpoint.Write(c, true); err != nil {
 		return err
 	}
@@ -113,6 +116,7 @@ func (r *Recovery) finishWipe(folders *logdir.Set, stateFile string) error {
 			return err
 		}
 	}
-	r.Checkpoint.Last.Wiping, r.Checkpoint.Last.Joining = false, false
+	r.Checkpoint.Last.Wiping = false
+	r.Checkpoint.Last.Joining = false
 	return errors.Join(state.Remove(stateFile), r.TrustQueueEnds(), r.Trust())
 }

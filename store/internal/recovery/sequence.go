@@ -51,7 +51,8 @@ func (s *sequence) expect(at int64, v *message.View) int64 {
 		_ = state.EachDeletion(v.Body(), s.forget) // Dispatch reports a bad record.
 		return unpredictable
 	}
-	name, props := queueName{string(v.Topic()), v.QueueID()}, units.PropsOf(v.Properties())
+	name := queueName{string(v.Topic()), v.QueueID()}
+	props := units.PropsOf(v.Properties())
 	expected, seen := s.next[name]
 	if !seen {
 		expected = s.stored(name)

@@ -17,7 +17,8 @@ func (r *Repairer) NewestIntact(from, end int64) (*message.View, error) {
 	from = max(from, r.Log.Min())
 	for to := end; to > from; {
 		base := r.Log.SegmentBase(to - 1)
-		start, stop := max(from, base, to-repairBytes), min(to+offsetEnd, end, base+r.Log.SegmentSize())
+		start := max(from, base, to-repairBytes)
+		stop := min(to+offsetEnd, end, base+r.Log.SegmentSize())
 		var err error
 		chunk, err = r.Log.AppendRange(chunk[:0], start, int(stop-start))
 		if err != nil {

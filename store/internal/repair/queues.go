@@ -65,7 +65,8 @@ func (m *QueueMender) Mend(q *queue.Queue, b *queue.Block) error {
 	}
 	before := slices.Clone(b.Units)
 	confirmed := make([]bool, len(b.Units))
-	wrong, local := false, false
+	wrong := false
+	local := false
 	for i, u := range b.Units {
 		b.Units[i], confirmed[i] = m.fromRecord(q, b.First+int64(i), u)
 		// Units are in log order, so none that follows one of the log can have left it.
@@ -128,10 +129,12 @@ func (m *QueueMender) searchOfWholeLog(b *queue.Block) *search {
 func (m *QueueMender) newSearch(q *queue.Queue, b *queue.Block, confirmed []bool) *search {
 	s := m.searchOfWholeLog(b)
 	if first := slices.Index(confirmed, false); first > 0 {
-		s.from, s.anchored = b.Units[first-1].Phy, true
+		s.from = b.Units[first-1].Phy
+		s.anchored = true
 	} else {
 		b.Neighbours(true, func(offset int64, u queue.Unit) bool {
-			if _, s.anchored = m.fromRecord(q, offset, u); s.anchored {
+			_, s.anchored = m.fromRecord(q, offset, u)
+			if s.anchored {
 				s.from = u.Phy
 			}
 			return !s.anchored
@@ -167,7 +170,8 @@ func (m *QueueMender) rebuild(q *queue.Queue, b *queue.Block, confirmed []bool) 
 		case confirmed[i]:
 			local = true
 		case s.found[i].Size > 0:
-			b.Units[i], local = s.found[i], true
+			b.Units[i] = s.found[i]
+			local = true
 		case u == queue.Gap || u == units.Unknown:
 		case m.isDamaged(s, u): // The fault is the log's, and a reader of that record reports it.
 			local = true
@@ -214,7 +218,8 @@ func (m *QueueMender) scan(q *queue.Queue, first int64, s *search) error {
 			return fmt.Errorf("the log has expired during the search: %w", cause)
 		}
 		if cause != nil {
-			s.damage, s.cause = append(s.damage, span{at, next}), cmp.Or(s.cause, cause)
+			s.damage = append(s.damage, span{at, next})
+			s.cause = cmp.Or(s.cause, cause)
 		}
 		m.readBytes.Add(int64(len(records)))
 		for rest := records; v.Parse(rest) == nil; rest = rest[v.Size():] { // A blank ends them too.

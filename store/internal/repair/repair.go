@@ -54,7 +54,9 @@ func (r *Repairer) repairSegment(ctx context.Context, damaged int64, fetch Fetch
 			return err
 		}
 		if damage == nil && repaired < 0 {
-			before, at, damage = damaged, damaged, r.differs(ctx, damaged, fetch)
+			before = damaged
+			at = damaged
+			damage = r.differs(ctx, damaged, fetch)
 		}
 		if damage == nil {
 			break
@@ -107,7 +109,8 @@ func (r *Repairer) replace(ctx context.Context, job *segmentJob, before, at int6
 	}
 	if before < at {
 		if head, err := job.fetch(ctx, before, int(at-before)); err == nil && int64(len(head)) == at-before {
-			at, b = before, append(head, b...)
+			at = before
+			b = append(head, b...)
 		}
 	}
 	if job.copyPath == "" {

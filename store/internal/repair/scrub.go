@@ -81,14 +81,18 @@ func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 	case c.survivorsDue:
 		rate = c.pace(now, rate)
 		read, more := c.survivors(int(min(rate, scrubPiece)))
-		c.to, c.survivorsDue = c.at, more
+		c.to = c.at
+		c.survivorsDue = more
 		return time.Duration(float64(read) / float64(rate) * float64(time.Second))
 	case now.Before(c.next):
 		c.to = c.at
 		return scrubLook
 	default:
-		c.at, c.to, c.next = log.Min(), end, now.Add(scrubPeriod)
-		c.survivorsDue, c.warned = c.survivors != nil, false
+		c.at = log.Min()
+		c.to = end
+		c.next = now.Add(scrubPeriod)
+		c.survivorsDue = c.survivors != nil
+		c.warned = false
 	}
 	c.at = max(c.at, log.Min())
 	rate = c.pace(now, rate)
@@ -113,7 +117,8 @@ func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 // pace returns the rate of the next piece, and reports how long the pass takes at that rate. The automatic
 // rate rises if slow reads have put the pass behind.
 func (c *scrubber) pace(now time.Time, rate int64) int64 {
-	spent, rest := scrubPeriod-c.next.Sub(now), max(c.to-c.at, 0)
+	spent := scrubPeriod - c.next.Sub(now)
+	rest := max(c.to-c.at, 0)
 	if rest > 0 {
 		c.rate = automaticRate(rest, scrubAim-spent)
 	}

@@ -13,7 +13,8 @@ func (c *Cleaner) DiskUsage() (folders []logdir.Usage, root logdir.Usage) {
 	for _, dir := range c.Folders.All() {
 		unfreed = append(unfreed, c.Log.UnfreedIn(dir))
 	}
-	folders, root = c.Folders.Usage(), c.Folders.Measure(c.Root)
+	folders = c.Folders.Usage()
+	root = c.Folders.Measure(c.Root)
 	for i, from := range folders {
 		for k := range folders {
 			if folders[k].Disk == from.Disk {

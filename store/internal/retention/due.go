@@ -60,7 +60,8 @@ func (c *Cleaner) storedBefore(limit, bound int64) (to int64) {
 	if bound == 0 {
 		return 0
 	}
-	start, size := c.Log.Min(), c.Log.SegmentSize()
+	start := c.Log.Min()
+	size := c.Log.SegmentSize()
 	if times := c.lackingTimes.Load(); times != nil {
 		for base, t := range *times {
 			if t <= limit && base <= min(bound, start) {

@@ -84,7 +84,8 @@ func (c *Cleaner) learnTimes(ctx context.Context) {
 	if !c.Log.IsMaster() {
 		return
 	}
-	known, times := c.lackingTimes.Load(), map[int64]int64{}
+	known := c.lackingTimes.Load()
+	times := map[int64]int64{}
 	defer c.lackingTimes.Store(&times)
 	for base := c.Cold.OwedFrom(); base < c.Log.Min() && len(times) < c.Policy.Load().Batch; {
 		base += c.Log.SegmentSize()

@@ -67,7 +67,9 @@ func (c *Cleaner) refreshPins() error {
 
 // postRoom reports the outcome of a pass of retention. d is the decision for the disk as it is now.
 func (c *Cleaner) postRoom(d Decision, deleted bool) {
-	r, list, start := c.Policy.Load(), c.Derived.Projections.Pins(), c.Log.Min()
+	r := c.Policy.Load()
+	list := c.Derived.Projections.Pins()
+	start := c.Log.Min()
 	room := pins.Room{Start: start, Capacity: pins.Unlimited, Limit: pins.Unlimited, Stop: pins.Unlimited}
 	next := start + c.Log.SegmentSize()
 	if len(list) > 0 && list[0].Offset < next && (c.due(d, r) > start || c.Pins.Incomplete.Load()) {

@@ -83,7 +83,9 @@ type Cleaner struct {
 
 // Open fills the reserve, measures the disks and posts their room. It deletes nothing.
 func (c *Cleaner) Open(deps Deps) {
-	c.Deps, c.requests, c.fetchNow = deps, make(chan request, 4), lifecycle.NewSignal()
+	c.Deps = deps
+	c.requests = make(chan request, 4)
+	c.fetchNow = lifecycle.NewSignal()
 	c.RestoreReserve(c.Folders)
 	c.decideNow(c.Policy.Load(), 0)
 	c.Pins.Incomplete.Store(c.HasFile(incompleteFile))
@@ -196,14 +198,16 @@ func (c *Cleaner) Clean(manual bool) error {
 // pass is Clean with the bound of a request, or 0.
 func (c *Cleaner) pass(requested int64) error {
 	err := errors.Join(c.refreshPins(), c.Cold.FollowExpiry())
-	r, before := c.Policy.Load(), c.Log.Min()
+	r := c.Policy.Load()
+	before := c.Log.Min()
 	d := c.decideNow(r, requested)
 	expired, _ := c.groupExpired()
 	wanted := max(requested, expired)
 	for i := 0; i < max(1, r.Batch) && (d.Remove || d.Force || wanted > before); i++ {
 		deleted, failure := c.DeleteOld(d, r)
 		again := deleted && d.Force && failure == nil
-		err, d = errors.Join(err, failure), c.decideNow(r, requested)
+		err = errors.Join(err, failure)
+		d = c.decideNow(r, requested)
 		if !again {
 			break
 		}

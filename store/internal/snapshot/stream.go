@@ -106,7 +106,8 @@ func (in *reader) chunk() []byte { return in.take(int(be.Uint16(in.take(2)))) }
 // queues calls f for every entry of the first section.
 func (in *reader) queues(f func(topic string, id int32, top int64, last queue.Unit) error) {
 	for topic := string(in.chunk()); topic != ""; topic = string(in.chunk()) {
-		id, top := in.int32(), in.int64()
+		id := in.int32()
+		top := in.int64()
 		last := queue.Unit{Phy: in.int64(), Size: in.int32(), Tags: in.int64()}
 		if in.err == nil {
 			in.fail(f(topic, id, top, last))

@@ -37,7 +37,8 @@ const (
 // checkBatchQueues names the files that are too short to tell the end of their queue. Java gives
 // all files one size, which is a multiple of the unit, and leaves a file empty until it is mapped.
 func checkBatchQueues(fsys vfs.FS, root string) (failures error) {
-	sizes, whole := map[string]int64{}, int64(0)
+	sizes := map[string]int64{}
+	whole := int64(0)
 	var visit func(dir string, depth int)
 	visit = func(dir string, depth int) {
 		entries, err := fsys.ReadDir(dir)
@@ -49,7 +50,8 @@ func checkBatchQueues(fsys vfs.FS, root string) (failures error) {
 			if _, notOffset := strconv.ParseInt(e.Name(), 10, 64); e.IsDir() && depth > 0 {
 				visit(path, depth-1)
 			} else if info, err := e.Info(); err == nil && depth == 0 && notOffset == nil && info.Size() > 0 {
-				sizes[path], whole = info.Size(), max(whole, info.Size())
+				sizes[path] = info.Size()
+				whole = max(whole, info.Size())
 			}
 		}
 	}

@@ -39,7 +39,8 @@ func (m *Migration) warnOfUnlistedTopics() {
 	for _, q := range m.Queues.All() {
 		_, listed := m.State.Topic(q.Topic)
 		if !listed && q.Topic != last && q.Max() > q.Min() && !rocketmq.TopicIs(q.Topic, rocketmq.System) {
-			names, last = append(names, q.Topic), q.Topic
+			names = append(names, q.Topic)
+			last = q.Topic
 		}
 	}
 	if len(names) > 0 {

@@ -182,7 +182,8 @@ func (m *Migration) Keeps(topic string) bool {
 // Finish imports the metadata, and notes which topics in the log are deleted ones. A topic that
 // Castor made stays even if the Java broker lacks it, which may never have been told of it.
 func (m *Migration) Finish(run ImportFunc) error {
-	changes, dropped := m.pending.changes, slices.Sorted(maps.Keys(m.pending.dropped))
+	changes := m.pending.changes
+	dropped := slices.Sorted(maps.Keys(m.pending.dropped))
 	m.pending = javaImport{}
 	for _, topic := range dropped {
 		changes = append(changes, state.DeletedBefore(topic, m.Log.End()))

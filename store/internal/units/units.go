@@ -60,7 +60,8 @@ func PropsOf(p message.Props) (d Props) {
 	for len(p) > 0 {
 		entry := p
 		if end := bytes.IndexByte(p, message.PropSeparator); end >= 0 {
-			entry, p = p[:end], p[end+1:]
+			entry = p[:end]
+			p = p[end+1:]
 		} else {
 			p = nil
 		}

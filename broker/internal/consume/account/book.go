@@ -62,7 +62,8 @@ func (b *Book) applied(k Key) (l ledger) {
 		return nil
 	}
 	for i, s := range l {
-		if l[i].Reason = cmp.Or(s.Reason, adminext.StartedLater); s.Reset {
+		l[i].Reason = cmp.Or(s.Reason, adminext.StartedLater)
+		if s.Reset {
 			l[i].Reason = adminext.Reset
 		}
 	}
@@ -162,7 +163,8 @@ func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appen
 	defer b.writing.Unlock()
 	b.mu.Lock()
 	if b.term != t {
-		b.term, b.written = t, map[Key]*ledger{}
+		b.term = t
+		b.written = map[Key]*ledger{}
 	}
 	b.mu.Unlock()
 	e := &Entry{book: b, ledgers: map[Key]*ledger{}}

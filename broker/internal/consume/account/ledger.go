@@ -54,7 +54,8 @@ func (l ledger) with(added Skip) ledger {
 
 func without(parts []Skip, cut Skip) (rest []Skip) {
 	for _, s := range parts {
-		before, after := s, s
+		before := s
+		after := s
 		before.End, after.Begin = min(s.End, cut.Begin), max(s.Begin, cut.End)
 		for _, part := range []Skip{before, after} {
 			if part.Begin < part.End {
@@ -87,9 +88,11 @@ func (l ledger) compacted() ledger {
 func alike(a, b Skip) bool { return a.Reason == b.Reason && a.Open == b.Open }
 
 func (l ledger) merged(i, j int) ledger {
-	a, b := &l[i], l[j]
+	a := &l[i]
+	b := l[j]
 	count := a.Count() + b.Count()
-	a.End, a.TimeMs = max(a.End, b.End), max(a.TimeMs, b.TimeMs)
+	a.End = max(a.End, b.End)
+	a.TimeMs = max(a.TimeMs, b.TimeMs)
 	a.Others = max(a.End-a.Begin-count, 0)
 	return slices.Delete(l, j, j+1)
 }
@@ -98,8 +101,10 @@ func (l ledger) merged(i, j int) ledger {
 func (l ledger) before(offset int64) (kept ledger) {
 	for _, s := range l {
 		if s.End > offset {
-			count, exact := s.Count(), s.Exact()
-			s.End, s.Others = offset, 0
+			count := s.Count()
+			exact := s.Exact()
+			s.End = offset
+			s.Others = 0
 			if !exact { // Which of its messages are left is unknown, so their number may be too high.
 				s.Others = max(min(max(offset-s.Begin-count, 1), offset-s.Begin-1), 0)
 			}
@@ -124,7 +129,8 @@ func (l ledger) dismissed() ledger {
 func (l ledger) at(offset int64) (found Skip, ok bool) {
 	for _, s := range l {
 		if s.Begin <= offset && offset < s.End && (!ok || s.Exact()) {
-			found, ok = s, true
+			found = s
+			ok = true
 		}
 	}
 	return found, ok

@@ -38,7 +38,8 @@ func (b *Book) GiveUp(phy int64) {
 	if len(b.lost.offsets) < maxUnwritten {
 		b.lost.offsets = append(b.lost.offsets, phy)
 	}
-	if b.lost.last = b.Clock.Now(); b.lost.wake != nil {
+	b.lost.last = b.Clock.Now()
+	if b.lost.wake != nil {
 		b.lost.wake.Send()
 	}
 }

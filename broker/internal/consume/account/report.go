@@ -126,7 +126,8 @@ func missOf(k Key, s Skip) adminext.Miss {
 func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 	b := r.Book
 	term := b.Journal.Active()
-	keys, expired := r.ledgers(s), r.expired(r.current(s))
+	keys := r.ledgers(s)
+	expired := r.expired(r.current(s))
 	for k := range expired {
 		keys[k] = nil
 	}

@@ -18,7 +18,9 @@ func (e *Entry) Between(k Key, begin, end int64) (skips []Skip) {
 func (e *Entry) Restore(k Key, offset int64, skips []Skip) {
 	e.edit(k, func(l ledger) ledger {
 		for _, s := range skips {
-			if s.Begin, s.Others = max(s.Begin, offset), 0; s.Begin < s.End {
+			s.Begin = max(s.Begin, offset)
+			s.Others = 0
+			if s.Begin < s.End {
 				l = l.with(s)
 			}
 		}

@@ -57,7 +57,8 @@ func (b *budget) limit(c *conf.ColdReads, group string, u *usage) int64 {
 // is admitted, so that other groups cannot starve it.
 func (b *budget) exceeded(c *conf.ColdReads, now time.Time, group string) bool {
 	b.advance(c, now)
-	u, full := b.groups[group], b.total >= c.GlobalColdReadThreshold
+	u := b.groups[group]
+	full := b.total >= c.GlobalColdReadThreshold
 	if u == nil {
 		return full && len(b.groups) >= maxGroups
 	}
@@ -104,7 +105,8 @@ func (b *budget) advance(c *conf.ColdReads, now time.Time) {
 	for _, u := range raised[:min(len(raised), shrinkCount)] {
 		u.adaptive = max(int64(float64(u.adaptive)*shrinkFactor), c.CgColdReadThreshold)
 	}
-	b.start, b.total = now, 0
+	b.start = now
+	b.total = 0
 }
 
 // trend records the window that has ended. The result is positive if limits may grow.

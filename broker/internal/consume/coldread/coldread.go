@@ -123,6 +123,7 @@ func (s *Service) exceeded(c *conf.ColdReads, group string) bool {
 }
 
 func (s *Service) isCold(c *conf.ColdReads, phy int64) bool {
-	log, hotBytes := s.CommitLog, limits.TotalMemory()/100*int64(c.AccessMessageInMemoryHotRatio)
+	log := s.CommitLog
+	hotBytes := limits.TotalMemory() / 100 * int64(c.AccessMessageInMemoryHotRatio)
 	return phy < log.Min() || log.End()-phy > hotBytes && !s.resident.Load().Contains(phy)
 }

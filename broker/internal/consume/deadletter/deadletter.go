@@ -87,7 +87,8 @@ func (s *Service) Count(group string) adminext.DeadLetterCount {
 			moved = moved.without(r)
 		}
 		for _, r := range moved {
-			c.Handled, c.Open = ranges(c.Handled).with(r), c.Open-(r.End-r.Begin)
+			c.Handled = ranges(c.Handled).with(r)
+			c.Open = c.Open - (r.End - r.Begin)
 		}
 	}
 	return c
@@ -124,7 +125,8 @@ func (s *Service) Counts(want func(group string) bool) map[string]adminext.DeadL
 	for _, t := range s.Meta.Topics() {
 		if group, ok := strings.CutPrefix(t.TopicName, message.DLQPrefix); ok && want(group) {
 			if c := s.Count(group); c.Total > 0 {
-				c.Open, c.Handled = s.unattended(group, c.Handled), nil
+				c.Open = s.unattended(group, c.Handled)
+				c.Handled = nil
 				counts[group] = c
 			}
 		}
@@ -156,7 +158,8 @@ func (s *Service) State(group string, queueID int32, offset int64) adminext.Stat
 func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
 	s.marking.Lock()
 	defer s.marking.Unlock()
-	term, topic := s.Journal.Active(), s.Meta.Topic(message.DLQPrefix+m.Group)
+	term := s.Journal.Active()
+	topic := s.Meta.Topic(message.DLQPrefix + m.Group)
 	switch {
 	case term == nil:
 		return brokerapi.ErrNotMaster

@@ -20,7 +20,8 @@ func (list ranges) without(cut Range) (rest ranges) {
 			rest = append(rest, r)
 			continue
 		}
-		before, after := r, r
+		before := r
+		after := r
 		before.End, after.Begin = min(r.End, cut.Begin), max(r.Begin, cut.End)
 		for _, part := range []Range{before, after} {
 			if part.Begin < part.End {
@@ -62,7 +63,9 @@ func (list ranges) with(r Range) ranges {
 // within returns the parts of the ranges that lie in [low, end) of a queue.
 func (list ranges) within(queueID int32, low, end int64) (parts ranges) {
 	for _, r := range list {
-		if r.Begin, r.End = max(r.Begin, low), min(r.End, end); r.QueueID == queueID && r.Begin < r.End {
+		r.Begin = max(r.Begin, low)
+		r.End = min(r.End, end)
+		if r.QueueID == queueID && r.Begin < r.End {
 			parts = append(parts, r)
 		}
 	}

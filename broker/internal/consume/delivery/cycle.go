@@ -70,14 +70,18 @@ type Pop[K comparable, S Source[S]] struct {
 func (p *Pop[K, S]) Start(
 	pops *Pops[K, S], pollTime time.Duration, done brokerapi.Completion[brokerapi.PopResult],
 ) error {
-	p.pops, p.done = pops, done
-	p.Owner, p.Session, p.Deadline = p.Call.Owner(), p.Call.Session, pops.clock.Now().Add(pollTime)
+	p.pops = pops
+	p.done = done
+	p.Owner = p.Call.Owner()
+	p.Session = p.Call.Session
+	p.Deadline = pops.clock.Now().Add(pollTime)
 	return p.attempt()
 }
 
 // attempt looks for messages once. Unless it returns an error, it passes the pop on.
 func (p *Pop[K, S]) attempt() error {
-	wokenUnder, found := p.Key, false
+	wokenUnder := p.Key
+	found := false
 	err := p.Request.Admit()
 	if err == nil {
 		found, err = p.Request.Take()
@@ -155,7 +159,8 @@ func (p *Pop[K, S]) Resume(mayBlock bool) bool {
 		p.Abort()
 		return true
 	}
-	p.Call.MayBlock, p.Call.MayCompute = mayBlock, false
+	p.Call.MayBlock = mayBlock
+	p.Call.MayCompute = false
 	switch err := p.attempt(); {
 	case err == nil:
 	case !errors.Is(err, brokerapi.ErrCostlyRead):

@@ -27,6 +27,7 @@ func (l *list[K, R]) remove(p *Poll[K, R]) {
 	} else {
 		p.next.prev = p.prev
 	}
-	p.prev, p.next = nil, nil
+	p.prev = nil
+	p.next = nil
 	l.len--
 }

@@ -97,9 +97,11 @@ func (s *Pops[K, S]) Run(ctx context.Context, step func() (pending bool), jobs .
 	for _, job := range jobs {
 		running.Go(func() { _ = s.batcher.Term.Run(ctx, job) }) // It returns nil.
 	}
-	share, mayBlock := 1, true
+	share := 1
+	mayBlock := true
 	if s.workers.Readers > 0 {
-		share, mayBlock = quickShare, false
+		share = quickShare
+		mayBlock = false
 	}
 	for range s.workers.Wakers {
 		running.Go(func() { s.work(ctx, &s.ready, share, mayBlock, s.batcher.Flush) })

@@ -135,7 +135,9 @@ func (t *Table[K, R]) parkLocked(p *Poll[K, R]) bool {
 		t.refusals.Add(t.limit, p.Owner)
 		return false
 	}
-	p.parked, p.wakeAt, p.passed = true, p.Deadline, false
+	p.parked = true
+	p.wakeAt = p.Deadline
+	p.passed = false
 	t.addToSession(p)
 	l.push(p)
 	t.lists[p.Key] = l

@@ -165,7 +165,8 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.readingsMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.term, s.inFlight = t, nil
+	s.term = t
+	s.inFlight = nil
 }
 
 // RunMaster implements journal.MasterService. It writes the collected commits, and saves the readings.

@@ -47,14 +47,19 @@ func (r *reading) add(p Pulled) (skippedFrom int64, jumped bool) {
 	jumped = r.next != starting && p.Offset > skippedFrom
 	switch {
 	case p.Moved:
-		r.first, r.end, jumped = p.Next, p.Next, false
+		r.first = p.Next
+		r.end = p.Next
+		jumped = false
 	case p.Offset < p.Min: // The consumer does not have the messages from its offset on.
-		r.first, r.end = min(r.first, p.Offset), min(r.end, p.Offset)
+		r.first = min(r.first, p.Offset)
+		r.end = min(r.end, p.Offset)
 	case r.next != starting && p.Offset <= r.end && p.Next >= r.first:
-		r.first, r.end = min(r.first, p.Offset), max(r.end, p.Next)
+		r.first = min(r.first, p.Offset)
+		r.end = max(r.end, p.Next)
 	case r.next == starting || p.Offset > r.end && r.end < p.Min:
 		// A consumer is sent no further than to the start of the queue. From there on it has gone by itself.
-		r.first, r.end = p.Min, p.Next
+		r.first = p.Min
+		r.end = p.Next
 	case p.Offset > r.end:
 		r.end = p.Next
 	}
@@ -83,7 +88,8 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 	oldEnd := r.end
 	from, jumped := r.add(p)
 	jumped = jumped && s.seesAllPulls(r, p.Member)
-	r.member, r.restored = p.Member, false
+	r.member = p.Member
+	r.restored = false
 	if r.end != oldEnd && !r.unsaved && s.readings.get(k) == r {
 		r.unsaved = true
 		s.unsaved[r.key] = struct{}{}
@@ -219,7 +225,9 @@ func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
 	if s.Leased != nil {
 		var cursor int64
 		leased, cursor = s.Leased(k)
-		from, owed = max(from, cursor), owed || cursor >= 0 // The committed offset follows a pop with a delay.
+		// The committed offset follows a pop with a delay.
+		from = max(from, cursor)
+		owed = owed || cursor >= 0
 		started = started || cursor >= 0
 	}
 	low, end := s.Bounds(k.Topic, k.QueueID)

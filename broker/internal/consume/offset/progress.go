@@ -79,7 +79,8 @@ func positionOf(rows []kind.Position, queueID int32) *kind.Position {
 func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
 	s.Tables.EachOffset(group, topic, func(queueID int32, offset int64) {
 		if p := positionOf(rows, queueID); p != nil {
-			p.Committed, p.Started = offset, true
+			p.Committed = offset
+			p.Started = true
 		}
 	})
 	var starts map[int32]int64
@@ -91,7 +92,8 @@ func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
 		}
 		if !p.Started && !hasStarts {
 			known = message.IsRetryTopic(topic) || s.reads(group, topic)
-			starts, hasStarts = s.starts(group, topic), true
+			starts = s.starts(group, topic)
+			hasStarts = true
 		}
 		switch {
 		case p.Started:

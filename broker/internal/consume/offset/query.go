@@ -69,7 +69,8 @@ func (s *Service) firstOffset(k Key, mayBlock bool) (offset int64, found bool, _
 		if errors.Is(err, store.ErrColdUnavailable) {
 			// A 4.x Java client takes any refusal for "no offset", so the answer cannot be put off. The
 			// start of the log stands in for the queue's first message.
-			zero, err = s.Store.Dispatched()-s.Store.MinPhyOffset() <= recentBytes, nil
+			zero = s.Store.Dispatched()-s.Store.MinPhyOffset() <= recentBytes
+			err = nil
 		}
 		if zero || err != nil {
 			return 0, zero, err

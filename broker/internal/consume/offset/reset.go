@@ -133,9 +133,11 @@ func (s *Service) resetTargets(req ResetRequest) (map[int32]int64, error) {
 		}
 		return map[int32]int64{req.QueueID: req.Offset}, nil
 	}
-	first, last := int32(0), topic.ReadQueueNums-1
+	first := int32(0)
+	last := topic.ReadQueueNums - 1
 	if req.QueueID >= 0 {
-		first, last = req.QueueID, req.QueueID
+		first = req.QueueID
+		last = req.QueueID
 	}
 	targets := map[int32]int64{}
 	for id := first; id <= last; id++ {

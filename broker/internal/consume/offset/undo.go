@@ -60,7 +60,8 @@ func (n resetNote) after(r *ResetRequest, moves map[int32]queueMove, nowMs int64
 	next.Queues = maps.Clone(n.Queues)
 	for id, m := range moves {
 		if earlier, ok := n.Queues[id]; ok {
-			m.Old, m.Skips = earlier.Old, earlier.Skips
+			m.Old = earlier.Old
+			m.Skips = earlier.Skips
 		}
 		next.Queues[id] = m
 	}
@@ -169,7 +170,8 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 	n.Undone = true
 	err = s.Account.Commit(term, func(e *account.Entry) {
 		for _, q := range last.Queues {
-			k, target := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}, max(q.Old, q.Min)
+			k := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}
+			target := max(q.Old, q.Min)
 			if q.Current < q.Old {
 				// The group had finished with these messages before the reset, apart from its skips of that time.
 				e.Restore(k, q.Current, n.Queues[q.QueueID].Skips)
@@ -190,7 +192,8 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 // before and after. The latter are the targets, also if consumers have moved on or have yet to commit them.
 func (s *Service) WatchReset(group, topic string) func() (before, after map[int32]int64) {
 	read := func() map[int32]int64 {
-		offsets, t := map[int32]int64{}, s.Meta.Topic(topic)
+		offsets := map[int32]int64{}
+		t := s.Meta.Topic(topic)
 		for id := int32(0); t != nil && id < max(t.ReadQueueNums, t.WriteQueueNums); id++ {
 			if offset := s.resumeAt(Key{Group: group, Topic: topic, QueueID: id}); offset >= 0 {
 				offsets[id] = offset
@@ -198,7 +201,8 @@ func (s *Service) WatchReset(group, topic string) func() (before, after map[int3
 		}
 		return offsets
 	}
-	before, earlier := read(), s.resetNote(group, topic)
+	before := read()
+	earlier := s.resetNote(group, topic)
 	return func() (_, after map[int32]int64) {
 		n := s.resetNote(group, topic)
 		if n.ID == "" {

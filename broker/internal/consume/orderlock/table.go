@@ -55,7 +55,8 @@ func newTable(cfg *Config, term *journal.Term, previous *table) *table {
 		defer previous.mu.Unlock()
 		own = previous.deadlines
 	}
-	now, shared := t.clock.Now(), cfg.Shared()
+	now := t.clock.Now()
+	shared := cfg.Shared()
 	for _, l := range cfg.State.Locks() {
 		k := queueKey{l.Group, l.Topic, l.QueueID}
 		switch deadline, known := own[k]; {
@@ -90,7 +91,9 @@ type batch struct {
 
 // setOwnerLocked reserves a queue and adds the change to b. An empty owner releases the queue.
 func (t *table) setOwnerLocked(b *batch, k queueKey, owner string) {
-	k.group, k.topic, owner = strings.Clone(k.group), strings.Clone(k.topic), strings.Clone(owner)
+	k.group = strings.Clone(k.group)
+	k.topic = strings.Clone(k.topic)
+	owner = strings.Clone(owner)
 	t.pending[k] = reservation{owner, t.pending[k].records + 1}
 	change := state.LockDelete(k.group, k.topic, k.queue)
 	if owner != "" {
@@ -98,19 +101,22 @@ func (t *table) setOwnerLocked(b *batch, k queueKey, owner string) {
 		t.deadlines[k] = t.clock.Now().Add(lifetime)
 		change = state.LockPut(k.group, k.topic, k.queue, owner, t.clock.NowMs()+lifetime.Milliseconds())
 	}
-	b.keys, b.changes = append(b.keys, k), append(b.changes, change)
+	b.keys = append(b.keys, k)
+	b.changes = append(b.changes, change)
 }
 
 // acquire returns the queues that are granted at once, and those granted when b is confirmed.
 func (t *table) acquire(req *brokerapi.LockRequest) (granted, awaited []body.MessageQueue, b batch) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	group, absent := strings.Clone(req.Group), map[string]bool{}
+	group := strings.Clone(req.Group)
+	absent := map[string]bool{}
 	for _, q := range req.Queues {
 		if q.QueueID < 0 || q.QueueID >= t.queues(q.Topic) {
 			continue // Java grants locks on missing queues, but here each would cost a record.
 		}
-		q.Topic, q.BrokerName = strings.Clone(q.Topic), strings.Clone(q.BrokerName)
+		q.Topic = strings.Clone(q.Topic)
+		q.BrokerName = strings.Clone(q.BrokerName)
 		k := queueKey{group, q.Topic, q.QueueID}
 		l := t.leaseLocked(k)
 		if req.IsMember && l.owner != "" && l.owner != req.ClientID && !l.pending {

@@ -123,7 +123,8 @@ func (p *Pacer) Pause(reader uint64, n int64, producers Producers, now time.Time
 	}
 	shared := debt(p.next.Sub(now), n, rate)
 	own := min(shared, debt(p.readers[reader].Sub(now), n, max(gain*p.growth, 1)))
-	p.next, p.readers[reader] = now.Add(shared), now.Add(own)
+	p.next = now.Add(shared)
+	p.readers[reader] = now.Add(own)
 	return max(0, own)
 }
 
@@ -149,7 +150,9 @@ func (p *Pacer) sampleLocked(producers Producers, now time.Time) (active bool) {
 		p.sentAt = now
 	}
 	p.growth = float64(producers.LogEnd-p.sampled.LogEnd) / elapsed.Seconds()
-	p.sampledAt, p.sampled, p.read = now, producers, 0
+	p.sampledAt = now
+	p.sampled = producers
+	p.read = 0
 	if p.readers == nil {
 		p.readers = map[uint64]time.Time{}
 	}

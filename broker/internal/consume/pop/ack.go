@@ -145,7 +145,8 @@ func (m *master) resolveLocked(target *ackTarget, ack *brokerapi.Ack, allowEnd b
 	if target.err != nil {
 		return l, target.err
 	}
-	low, end := target.low, target.end+m.aheadLocked(lease.Key(ack.GroupQueue))
+	low := target.low
+	end := target.end + m.aheadLocked(lease.Key(ack.GroupQueue))
 	if ack.Offset < low { // A leased message outlives its segment.
 		if _, leased := m.table.Find(lease.Key(ack.GroupQueue), ack.Offset, ack.PopTimeMs); leased {
 			low = ack.Offset
@@ -155,7 +156,9 @@ func (m *master) resolveLocked(target *ackTarget, ack *brokerapi.Ack, allowEnd b
 		return l, code.New(code.NoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d",
 			ack.Topic, ack.QueueID, ack.Offset, low, end)
 	}
-	l.Key, l.Offset, l.PopTime = target.key, ack.Offset, ack.PopTimeMs
+	l.Key = target.key
+	l.Offset = ack.Offset
+	l.PopTime = ack.PopTimeMs
 	return l, nil
 }
 
@@ -178,7 +181,8 @@ func (s *Service) ChangeInvisible(
 	if err := s.CheckLease("", req.InvisibleMs); err != nil {
 		return err
 	}
-	kind, invisibleMs := lease.Extend, max(req.InvisibleMs, 0)
+	kind := lease.Extend
+	invisibleMs := max(req.InvisibleMs, 0)
 	if req.Suspend {
 		kind = lease.Suspend
 	}

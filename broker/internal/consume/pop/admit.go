@@ -91,7 +91,8 @@ func (r *request) Admit() error {
 	if err != nil {
 		return err
 	}
-	r.Topic, r.Group = topic.TopicName, group.GroupName
+	r.Topic = topic.TopicName
+	r.Group = group.GroupName
 	if !isRetry(lease.Key(r.GroupQueue)) && len(receipt.RetryV1.Topic(r.Group, r.Topic)) > meta.MaxGroupTopicLen {
 		return code.New(code.InvalidParameter, "the retry topic of group %s for topic %s would exceed %d characters",
 			r.Group, r.Topic, meta.MaxGroupTopicLen)
@@ -104,10 +105,13 @@ func (r *request) Admit() error {
 			"must be UTF-8 without slashes, backslashes and control characters", r.Topic)
 	}
 	if r.subscription == nil {
-		if r.subscription, err = m.Sessions.ParseSubscription(r.Topic, r.Expression, r.ExpressionType, 0); err != nil {
+		r.subscription, err = m.Sessions.ParseSubscription(r.Topic, r.Expression, r.ExpressionType, 0)
+		if err != nil {
 			return code.New(code.SubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)
 		}
-		r.Expression, r.ExpressionType = "", "" // They were borrowed.
+		// They were borrowed.
+		r.Expression = ""
+		r.ExpressionType = ""
 		r.topics = append(r.topicArray[:0],
 			r.Topic, receipt.RetryV1.Topic(r.Group, r.Topic), receipt.RetryV2.Topic(r.Group, r.Topic))
 		if r.mode == popping {
@@ -123,7 +127,8 @@ func (r *request) Admit() error {
 	if r.mode == popping {
 		m.Sessions.NoteRead(m.Sessions.Group(r.Group), r.Call.Consumer(), r.Topic, r.subscription, session.Popped)
 	}
-	if r.share = nil; r.mode != peeking {
+	r.share = nil
+	if r.mode != peeking {
 		r.share = m.Sessions.PopShare(r.Group, r.Call.Consumer(), r.Topic, r.subscription, r.QueueID < 0)
 	}
 	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Yields, ""}
@@ -155,9 +160,11 @@ func fitsRetryTopic(name string) bool {
 // priority topic, whose queue ids are the priorities.
 func (r *request) listSources(topic *body.TopicConfig, group *body.SubscriptionGroupConfig) {
 	c := r.master.Config()
-	rotation, retryPercent := rand.Int32N(1<<30), c.PopFromRetryProbability
+	rotation := rand.Int32N(1 << 30)
+	retryPercent := c.PopFromRetryProbability
 	if topic.Attributes[meta.MessageTypeAttribute] == "PRIORITY" && !r.Ordered && chance(priorityFactor(group)) {
-		rotation, retryPercent = 0, c.PopFromRetryProbabilityForPriority
+		rotation = 0
+		retryPercent = c.PopFromRetryProbabilityForPriority
 	}
 	retriesFirst := chance(retryPercent)
 	r.sources = r.sources[:0]
@@ -195,7 +202,8 @@ func readsRetryV1(c *conf.Broker) bool {
 }
 
 func (r *request) addTopic(topic *body.TopicConfig, rotation int32) {
-	n, highestFirst := topic.ReadQueueNums, r.master.Config().PriorityOrderAsc
+	n := topic.ReadQueueNums
+	highestFirst := r.master.Config().PriorityOrderAsc
 	for i := range n {
 		if highestFirst {
 			i = n - 1 - i

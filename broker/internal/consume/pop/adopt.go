@@ -89,7 +89,8 @@ func (m *master) adoptRetries(context.Context) (pause time.Duration, failure err
 		return pause, failure
 	}
 	for _, group := range m.retryOwners.Update(m.Meta.TopicsVersion(), m.Meta.Topics, possibleOwners) {
-		g, own := m.Sessions.Group(group), message.RetryPrefix+group
+		g := m.Sessions.Group(group)
+		own := message.RetryPrefix + group
 		if g == nil || g.Broadcasting() || g.Subscription(own) == nil {
 			continue
 		}
@@ -106,7 +107,8 @@ func (m *master) adoptRetries(context.Context) (pause time.Duration, failure err
 // adopt moves a batch of the unread retries of a queue to the other kind of retry topic. topic is the
 // original topic of those that name none.
 func (m *master) adopt(k lease.Key, topic string) (moved bool, _ error) {
-	key, q := brokerapi.GroupQueue(k), m.Queues.Get(k.Topic, k.QueueID)
+	key := brokerapi.GroupQueue(k)
+	q := m.Queues.Get(k.Topic, k.QueueID)
 	from, started := m.Offsets.Committed(key)
 	m.mu.Lock()
 	pos := m.planner.Position(k, false, "")

@@ -27,7 +27,8 @@ func (m *master) batchLocked() *batch {
 // proposeLocked adds an operation to the open batch, which keeps its strings.
 func (m *master) proposeLocked(op lease.Op) {
 	b := m.batchLocked()
-	b.ops, b.logClock = append(b.ops, op), true
+	b.ops = append(b.ops, op)
+	b.logClock = true
 }
 
 // mergeLocked is proposeLocked, but adds an ack to the bitmap of another for the same pop if it can.
@@ -68,7 +69,8 @@ func (m *master) SealLocked() {
 		m.clockChecked = m.now()
 		m.open.ops = append(m.open.ops, lease.Op{Kind: lease.Clock, Now: m.clockChecked, Wall: m.Clock.NowMs()})
 	}
-	m.sealed, m.open = m.open, batch{}
+	m.sealed = m.open
+	m.open = batch{}
 }
 
 // Encode implements journal.Buffer.

@@ -83,14 +83,18 @@ func parseOrigin(v *message.View) (l lease.Lease, ok bool) {
 	}
 	for i, field := range fields {
 		var err error
-		if numbers[i], err = strconv.ParseInt(field, 10, 64); err != nil {
+		numbers[i], err = strconv.ParseInt(field, 10, 64)
+		if err != nil {
 			return l, false
 		}
 	}
 	l.Group = string(v.Properties().Lookup(rocketmq.PropOriginGroup))
 	_, topic := receipt.SplitTopic(l.Group, string(v.Topic()))
-	l.Topic, l.QueueID = receipt.Source(numbers[0]).Topic(l.Group, topic), int32(numbers[1])
-	l.Offset, l.PopTime, l.Deadline = numbers[2], numbers[3], numbers[4]
+	l.Topic = receipt.Source(numbers[0]).Topic(l.Group, topic)
+	l.QueueID = int32(numbers[1])
+	l.Offset = numbers[2]
+	l.PopTime = numbers[3]
+	l.Deadline = numbers[4]
 	return l, true
 }
 

@@ -47,7 +47,8 @@ func (c *JavaConverter) ExportJava(s *store.Store, dir string) error {
 				continue
 			}
 			acked := l.Deadline == lease.AckedEarly
-			if l.Deadline = table.WallTime(l.Deadline); l.Ordered {
+			l.Deadline = table.WallTime(l.Deadline)
+			if l.Ordered {
 				orders.add(l, table.Progress(k).Attempt, acked)
 			} else if !acked {
 				unordered = append(unordered, l)
@@ -117,7 +118,8 @@ func (o *javaOrders) add(l lease.Lease, attempt string, acked bool) {
 			Offsets: []int64{l.Offset}, Redeliveries: map[int64]int64{}, Deadlines: map[int64]int64{},
 		}
 	}
-	if order.Deadlines[l.Offset] = l.Deadline; l.Redeliveries > 0 {
+	order.Deadlines[l.Offset] = l.Deadline
+	if l.Redeliveries > 0 {
 		order.Redeliveries[l.Offset] = l.Redeliveries
 	}
 	o.Table[name][l.QueueID] = order
@@ -147,7 +149,8 @@ func (c *JavaConverter) checkpoints(leases []lease.Lease) (list []*javaCheckpoin
 
 // appendCheckpoint stores a checkpoint as Java does: as a timer message for the revive topic.
 func (c *JavaConverter) appendCheckpoint(s *store.Store, ck *javaCheckpoint) error {
-	nowMs, noHost := s.BootTime().UnixMilli(), netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
+	nowMs := s.BootTime().UnixMilli()
+	noHost := netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
 	dueMs := ck.PopTime + ck.InvisibleMs - javaSlotMs
 	key := fmt.Sprintf("%s@%d@%d@%s@%d@%s@ck", ck.Topic, ck.QueueID, ck.StartOffset, ck.Group, ck.PopTime, c.BrokerName)
 	d := message.Draft{

@@ -63,7 +63,8 @@ type importer struct {
 func (im *importer) exists(k lease.Key, offset int64) bool {
 	_, hasGroup := im.store.State.Group(k.Group)
 	_, hasTopic := im.store.State.Topic(k.Topic)
-	hasGroup, hasTopic = hasGroup || rocketmq.IsLMQGroup(k.Group), hasTopic || rocketmq.IsLMQ(k.Topic)
+	hasGroup = hasGroup || rocketmq.IsLMQGroup(k.Group)
+	hasTopic = hasTopic || rocketmq.IsLMQ(k.Topic)
 	q := im.store.Queues.Get(k.Topic, k.QueueID)
 	return hasGroup && hasTopic && q != nil && q.Min() <= offset && offset < q.Max()
 }
@@ -103,7 +104,8 @@ func (im *importer) addOrder(k lease.Key, order javaOrder) {
 	if !ok || !slices.Contains(offsets, committed) || !slices.IsSorted(offsets) {
 		return
 	}
-	last, open := offsets[len(offsets)-1], false
+	last := offsets[len(offsets)-1]
+	open := false
 	for i, offset := range offsets {
 		acked := order.Acked>>i&1 != 0
 		if open = open || !acked && offset >= committed; !open || !im.exists(k, last) {
@@ -114,7 +116,9 @@ func (im *importer) addOrder(k lease.Key, order javaOrder) {
 			deadline = lease.AckedEarly
 		}
 		op := lease.Lease{Key: k, Offset: offset, PopTime: order.PopTime}.OpFor(lease.RestoreOrdered, deadline)
-		op.To, op.Attempt, op.Redeliveries = last+1, order.Attempt, order.Redeliveries[offset]
+		op.To = last + 1
+		op.Attempt = order.Attempt
+		op.Redeliveries = order.Redeliveries[offset]
 		im.ops = append(im.ops, op)
 	}
 }
@@ -179,7 +183,8 @@ func openCheckpoints(s *store.Store, from int64) ([]*openCheckpoint, error) {
 
 // visit skips malformed records, as Java does.
 func (c *checkpointScan) visit(_ int64, v *message.View) error {
-	topic, waiting := v.Topic(), string(v.Topic()) == rocketmq.TimerTopic
+	topic := v.Topic()
+	waiting := string(v.Topic()) == rocketmq.TimerTopic
 	if waiting {
 		topic = v.Properties().Lookup(message.PropRealTopic)
 	}

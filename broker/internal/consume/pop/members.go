@@ -84,7 +84,8 @@ func (r *roster) add(mb *member) {
 		seats = append(seats, nil)
 	}
 	seats[mb.seat] = mb
-	r.seats[mb.groupTopic], r.members[mb.memberKey] = seats, mb
+	r.seats[mb.groupTopic] = seats
+	r.members[mb.memberKey] = mb
 }
 
 func (r *roster) remove(mb *member) {
@@ -102,7 +103,8 @@ func (m *master) forgetMembersLocked(c *state.Change) {
 	if m == nil || c.Kind != state.KindTopicDelete {
 		return
 	}
-	r, topic := &m.roster, c.Topic
+	r := &m.roster
+	topic := c.Topic
 	maps.DeleteFunc(r.members, func(k memberKey, _ *member) bool { return k.topic == topic })
 	maps.DeleteFunc(r.seats, func(k groupTopic, _ []*member) bool { return k.topic == topic })
 }
@@ -138,7 +140,8 @@ func (n *memberNote) positions() map[int32]*position {
 	for id, offsets := range n.Queues {
 		p := &position{open: map[int64]*handout{}}
 		for _, offset := range offsets {
-			p.next, p.open[offset] = offset, &handout{}
+			p.next = offset
+			p.open[offset] = &handout{}
 		}
 		delete(p.open, p.next)
 		queues[id] = p
@@ -168,7 +171,8 @@ func (m *master) joinLocked(key memberKey, joinedMs int64) (*member, error) {
 	}
 	mb.seenAt = m.now()
 	if isNew || joinedMs < mb.joinedMs {
-		mb.joinedMs, mb.queues = min(joinedMs, m.Clock.NowMs()), map[int32]*position{}
+		mb.joinedMs = min(joinedMs, m.Clock.NowMs())
+		mb.queues = map[int32]*position{}
 		m.noteLocked(mb, mb.encode())
 	}
 	return mb, nil

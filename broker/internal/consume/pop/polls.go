@@ -73,7 +73,8 @@ func (s *Service) PollingCount(call brokerapi.Call, k brokerapi.GroupQueue) (int
 func (r *request) OfferAndUnlock(parked *request) {
 	m := r.master
 	defer m.mu.Unlock()
-	parked.wasParked, parked.sources = true, nil
+	parked.wasParked = true
+	parked.sources = nil
 	if parked.repeating { // Its first try may turn out to be void.
 		m.polls.WakeWithinLocked(&parked.Poll, repeatWaitMs)
 	}
@@ -96,7 +97,8 @@ func (m *master) tryWakeLocked(r *request, k lease.Key) bool {
 	if r.mode == broadcasting {
 		return r.tryWakeMemberLocked(k)
 	}
-	pos, q := r.positionLocked(k), m.Queues.Get(k.Topic, k.QueueID)
+	pos := r.positionLocked(k)
+	q := m.Queues.Get(k.Topic, k.QueueID)
 	held := pos.Held && r.mode == popping || pos.Open
 	offset, yielded := r.yieldsAt[k]
 	yieldedNext := yielded && !held && offset == max(pos.Next, r.scanned[k])

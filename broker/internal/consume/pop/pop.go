@@ -178,7 +178,8 @@ func (m *master) tick() (pending bool) {
 	if m.polls.Accepting() { // A planned switch waits for the log to stand still.
 		m.publishOffsetsLocked()
 		if m.leasesRun && now-m.clockChecked >= clockIntervalMs {
-			m.leasesRun, m.clockChecked = m.table.Running(), now
+			m.leasesRun = m.table.Running()
+			m.clockChecked = now
 			if m.leasesRun {
 				m.batchLocked().logClock = true
 			}

@@ -28,7 +28,8 @@ type Counts struct {
 
 func (s *State) countsLocked(k lease.Key) *Counts {
 	if m := s.master.Load(); m != nil {
-		k.Group, k.Topic = m.Meta.StatsName(k.Group), m.Meta.StatsName(k.Topic)
+		k.Group = m.Meta.StatsName(k.Group)
+		k.Topic = m.Meta.StatsName(k.Topic)
 	}
 	c := s.counts[groupTopic{k.Group, k.Topic}]
 	if c == nil {
@@ -83,8 +84,10 @@ func (s *Service) Gauges() Gauges {
 	g := Gauges{InFlight: s.State.table.Len()}
 	if m := s.State.master.Load(); m != nil {
 		now := m.now()
-		g.Overdue, g.OverdueMs = int64(m.table.CountExpired(now)), now-min(now, m.table.NextDeadline())
-		g.UnconfirmedTakes, g.Waiting = int64(m.planner.Pending()), int64(m.polls.Len())
+		g.Overdue = int64(m.table.CountExpired(now))
+		g.OverdueMs = now - min(now, m.table.NextDeadline())
+		g.UnconfirmedTakes = int64(m.planner.Pending())
+		g.Waiting = int64(m.polls.Len())
 	}
 	return g
 }
@@ -102,7 +105,9 @@ func (s *Service) Progress(group, topic string, rows []kind.Position) []kind.Pos
 		p := &rows[i]
 		k := lease.Key{Group: group, Topic: topic, QueueID: p.QueueID}
 		leases := s.State.table.Progress(k)
-		p.Leased, p.OldestLease, p.Popped = leases.InFlight, s.State.table.Oldest(k), leases.Cursor
+		p.Leased = leases.InFlight
+		p.OldestLease = s.State.table.Oldest(k)
+		p.Popped = leases.Cursor
 		if !leases.Ordered { // The offset of an ordered queue stays before its leases.
 			p.PassedLeases = p.Leased
 		}

@@ -95,7 +95,9 @@ type passed struct {
 func (s *Service) Pop(call brokerapi.Call, req *brokerapi.PopRequest, done completion) (brokerapi.Poll, error) {
 	if req.Member != "" {
 		own := *req
-		own.Member, own.QueueID, own.AttemptID = strings.Clone(req.Member), -1, ""
+		own.Member = strings.Clone(req.Member)
+		own.QueueID = -1
+		own.AttemptID = ""
 		return s.serve(broadcasting, call, own, done)
 	}
 	return s.serve(popping, call, *req, done)
@@ -106,7 +108,8 @@ func (s *Service) Notify(call brokerapi.Call, req *brokerapi.PopRequest, done co
 	own := *req
 	own.MaxMessages = 1
 	if !s.Config().UseMessageFilterForNotification {
-		own.Expression, own.ExpressionType = "", ""
+		own.Expression = ""
+		own.ExpressionType = ""
 	}
 	return s.serve(notifying, call, own, done)
 }
@@ -114,7 +117,8 @@ func (s *Service) Notify(call brokerapi.Call, req *brokerapi.PopRequest, done co
 // Peek implements brokerapi.Popper.
 func (s *Service) Peek(call brokerapi.Call, req *brokerapi.PopRequest, done completion) error {
 	own := *req
-	own.PollTime, own.MaxMessages = 0, min(req.MaxMessages, rocketmq.MaxPopMessages)
+	own.PollTime = 0
+	own.MaxMessages = min(req.MaxMessages, rocketmq.MaxPopMessages)
 	_, err := s.serve(peeking, call, own, done)
 	return err
 }
@@ -129,11 +133,15 @@ func (s *Service) serve(
 	if err := s.checkLimits(&req); err != nil {
 		return nil, err
 	}
-	req.QueueID, req.InvisibleMs = max(req.QueueID, -1), max(req.InvisibleMs, 0)
+	req.QueueID = max(req.QueueID, -1)
+	req.InvisibleMs = max(req.InvisibleMs, 0)
 	req.AttemptID = strings.Clone(req.AttemptID)
 	r := &request{PopRequest: req, mode: mode, master: m}
-	r.Request, r.Call, r.ReadOnly = r, call, mode == notifying || mode == peeking
-	r.FilterBytes, r.Result.InvisibleMs = len(req.Expression), req.InvisibleMs
+	r.Request = r
+	r.Call = call
+	r.ReadOnly = mode == notifying || mode == peeking
+	r.FilterBytes = len(req.Expression)
+	r.Result.InvisibleMs = req.InvisibleMs
 	r.wasMember = r.isMember()
 	if err := r.Start(m.polls, req.PollTime, done); err != nil {
 		return nil, err
@@ -154,7 +162,9 @@ func (r *request) Take() (found bool, _ error) {
 			return false, err
 		}
 	}
-	r.buffers, r.Result.PopTimeMs, r.Result.Backlog = bufferPool.Get().(*buffers), 0, 0
+	r.buffers = bufferPool.Get().(*buffers)
+	r.Result.PopTimeMs = 0
+	r.Result.Backlog = 0
 	r.work = filterWork{left: brokerapi.QuickWork}
 	if !r.Result.Held { // Otherwise the request runs on a shared goroutine.
 		r.work.left = r.Call.FilterWork(r.subscription.Cost(message.MaxProperties))
@@ -232,9 +242,12 @@ func (r *request) Release() {
 	}
 	clear(r.picks)
 	clear(r.messages)
-	r.records, r.picks, r.messages = r.records[:0], r.picks[:0], r.messages[:0]
+	r.records = r.records[:0]
+	r.picks = r.picks[:0]
+	r.messages = r.messages[:0]
 	bufferPool.Put(r.buffers)
-	r.buffers, r.Result.Messages = nil, nil
+	r.buffers = nil
+	r.Result.Messages = nil
 }
 
 // Abandoned implements delivery.Source. The connection of a consumer

@@ -49,18 +49,22 @@ func (m *master) reviveExpired(ctx context.Context) (time.Duration, error) {
 }
 
 func (m *master) reviveRound(expired []lease.Lease) {
-	start, bytes, failures := m.Clock.Now(), 0, 0
+	start := m.Clock.Now()
+	bytes := 0
+	failures := 0
 	var lastErr error
 	for i := 0; i < len(expired) && bytes < roundBytes; i++ {
 		l := expired[i]
 		size, err := m.revive(l)
-		switch bytes += size; {
+		bytes += size
+		switch {
 		case errors.Is(err, brokerapi.ErrNotMaster):
 			return
 		case errors.Is(err, journal.ErrLost):
 			m.drop(l, err)
 		case err != nil:
-			failures, lastErr = failures+1, err
+			failures = failures + 1
+			lastErr = err
 			m.mu.Lock()
 			m.proposeLocked(l.OpFor(lease.Postpone, m.now()+reviveBackoffMs))
 			m.State.countsLocked(l.Key).Failures++
@@ -85,7 +89,8 @@ func (m *master) revive(l lease.Lease) (size int, err error) {
 		return 0, err
 	}
 	d := rocketmq.PopRetry.Draft(&v, m.Journal.StoreHost(), nil)
-	if d.Topic, d.QueueID, err = m.retryQueue(l.Key); err != nil {
+	d.Topic, d.QueueID, err = m.retryQueue(l.Key)
+	if err != nil {
 		return 0, err
 	}
 	if !l.Suspended {
@@ -129,7 +134,8 @@ func (m *master) retryQueue(k lease.Key) (topic string, id int32, err error) {
 	}
 	queues := int32(1)
 	if config := m.Meta.Topic(original); config != nil && c.UseSeparateRetryQueue {
-		id, queues = k.QueueID, max(config.WriteQueueNums, k.QueueID+1)
+		id = k.QueueID
+		queues = max(config.WriteQueueNums, k.QueueID+1)
 	}
 	topic = source.Topic(k.Group, original)
 	return topic, id, m.Meta.EnsureQueues(topic, queues)

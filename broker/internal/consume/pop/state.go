@@ -62,7 +62,8 @@ func (s *State) Decode(data []byte) error {
 	if err := s.table.Decode(data); err != nil {
 		return err
 	}
-	s.shrunk, s.clockApplied = len(s.table.Encode(nil)) < len(data), time.Time{}
+	s.shrunk = len(s.table.Encode(nil)) < len(data)
+	s.clockApplied = time.Time{}
 	return nil
 }
 
@@ -81,7 +82,8 @@ func (*State) Level() format.Level { return format.Level2 }
 // Apply implements projection.State. On the master it also wakes waiting requests.
 func (s *State) Apply(at int64, v *message.View) (changed bool, err error) {
 	if s.shrunk {
-		changed, s.shrunk = true, false
+		changed = true
+		s.shrunk = false
 	}
 	if string(v.Topic()) == state.Topic {
 		applied, err := s.applyChanges(at, v.Body())

@@ -52,7 +52,8 @@ func (m *master) sweep(k lease.Key) {
 	if pos := m.planner.Position(k, false, ""); isRetry(k) && !pos.Held && pos.Next < low {
 		op := lease.Op{Kind: lease.Take, Key: k, From: pos.Next, To: low, Basis: basis}
 		if pos.Next == lease.NotStarted {
-			op.From, op.To = max(low, committed), max(low, committed)
+			op.From = max(low, committed)
+			op.To = max(low, committed)
 		}
 		m.planner.Claim(&op)
 		m.proposeLocked(op)

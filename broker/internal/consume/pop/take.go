@@ -48,9 +48,12 @@ func (r *request) collect() (unavailable error) {
 		from = (*request).collectForMember
 	}
 	for i := range r.sources {
-		src, before, bytes := &r.sources[i], len(r.picks), len(r.records)
+		src := &r.sources[i]
+		before := len(r.picks)
+		bytes := len(r.records)
 		for err := from(r, src); err != nil; err = from(r, src) {
-			r.picks, r.records = r.picks[:before], r.records[:bytes]
+			r.picks = r.picks[:before]
+			r.records = r.records[:bytes]
 			if errors.Is(err, store.ErrColdUnavailable) || errors.As(err, new(unreadableError)) {
 				unavailable = err // Other queues may have messages that can be read.
 				break
@@ -108,7 +111,8 @@ func (r *request) positionLocked(k lease.Key) lease.Position {
 
 // collectFrom reads one queue without the lock, and then claims what it has read.
 func (r *request) collectFrom(src *source) (err error) {
-	m, before := r.master, len(r.picks)
+	m := r.master
+	before := len(r.picks)
 	var again []lease.Lease
 	m.mu.Lock()
 	pos := r.positionLocked(src.key)
@@ -124,11 +128,13 @@ func (r *request) collectFrom(src *source) (err error) {
 	}
 	op := lease.Op{Kind: lease.Take, Key: src.key, From: pos.Next, Basis: r.basis}
 	if pos.Next == lease.NotStarted {
-		if op.From, err = r.firstOffset(src); err != nil {
+		op.From, err = r.firstOffset(src)
+		if err != nil {
 			return err
 		}
 	}
-	op.To, r.passed = op.From, r.passed[:0]
+	op.To = op.From
+	r.passed = r.passed[:0]
 	r.tally.Failed = 0
 	full := r.full()
 	if err := r.reread(src, again); err != nil {
@@ -137,7 +143,8 @@ func (r *request) collectFrom(src *source) (err error) {
 	end := src.end()
 	if !r.full() && !pos.Repeated && !pos.Open && op.From != end {
 		count := int(r.MaxMessages) - len(r.picks)
-		if op.To, err = r.read(src, max(op.From, r.scanned[src.key]), count); err != nil {
+		op.To, err = r.read(src, max(op.From, r.scanned[src.key]), count)
+		if err != nil {
 			return err
 		}
 	}
@@ -195,7 +202,8 @@ func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
 		op.Offsets = op.Offsets.With(p.offset)
 	}
 	if r.Ordered {
-		op.Kind, op.Attempt = lease.TakeOrdered, r.AttemptID
+		op.Kind = lease.TakeOrdered
+		op.Attempt = r.AttemptID
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -206,7 +214,8 @@ func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
 	if len(picks) > 0 && r.Result.PopTimeMs == 0 {
 		r.Result.PopTimeMs = r.newPopTimeLocked()
 	}
-	op.PopTime, op.Deadline = r.Result.PopTimeMs, op.Now+r.InvisibleMs
+	op.PopTime = r.Result.PopTimeMs
+	op.Deadline = op.Now + r.InvisibleMs
 	if r.Ordered {
 		for _, reopen := range m.planner.Reopen(op.Key) {
 			m.proposeLocked(reopen)
@@ -301,7 +310,8 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 	r.work.left -= r.plan.Work
 	r.work.exhausted = r.work.exhausted || r.plan.OutOfWork
 	r.work.advanced = r.work.advanced || r.plan.Next > from
-	start, retry := len(r.records), isRetry(src.key)
+	start := len(r.records)
+	retry := isRetry(src.key)
 	shared := retry && r.master.ownedByAnother(src.key.Topic)
 	r.records = r.plan.AppendTo(r.records)
 	rest := r.records[start:]
@@ -344,7 +354,8 @@ func (r *request) yieldAt(k lease.Key, offset int64) {
 // firstOffset returns the offset at which a group starts to pop a queue. It can lie below the queue's
 // first message, if the group is owed messages that have expired.
 func (r *request) firstOffset(src *source) (int64, error) {
-	m, k := r.master, brokerapi.GroupQueue(src.key)
+	m := r.master
+	k := brokerapi.GroupQueue(src.key)
 	if offset, ok := m.Offsets.Committed(k); ok && offset >= 0 {
 		return offset, nil
 	}
@@ -358,7 +369,8 @@ func (r *request) firstOffset(src *source) (int64, error) {
 		if !r.noted {
 			m.Offsets.RecordFirstPop(k.Group, k.Topic)
 		}
-		start, r.noted = end, true
+		start = end
+		r.noted = true
 	}
 	if begin, expired := m.Offsets.Expired(k, low); begin < expired {
 		return begin, nil

@@ -27,7 +27,8 @@ func (r *request) admitMember(topic *body.TopicConfig, group *body.SubscriptionG
 			"of at most %d bytes", session.MaxNameLen)
 	}
 	r.Key = pollKey{GroupQueue: r.GroupQueue, mode: broadcasting, ordered: r.Ordered, member: r.Member}
-	r.sources, r.member = r.sources[:0], nil
+	r.sources = r.sources[:0]
+	r.member = nil
 	if !schema.Broadcasts(group.Attributes) {
 		return nil
 	}
@@ -39,7 +40,8 @@ func (r *request) admitMember(topic *body.TopicConfig, group *body.SubscriptionG
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := memberKey{groupTopic{group: r.Group, topic: r.Topic}, r.Member}
-	if r.member, err = m.joinLocked(key, r.JoinedMs); err != nil {
+	r.member, err = m.joinLocked(key, r.JoinedMs)
+	if err != nil {
 		return err
 	}
 	r.Result.JoinedMs = r.member.joinedMs
@@ -57,7 +59,8 @@ type turn struct {
 // turnLocked lets an ordered pop take nothing while a message of the queue is invisible, and
 // nothing new while one is open.
 func (r *request) turnLocked(p *position) turn {
-	t, now := turn{next: p.next, nextDue: lease.Never}, r.master.now()
+	t := turn{next: p.next, nextDue: lease.Never}
+	now := r.master.now()
 	for offset, h := range p.open {
 		if h.due <= now {
 			t.again = append(t.again, offset)
@@ -77,9 +80,12 @@ func (r *request) turnLocked(p *position) turn {
 // memberPosition returns the member's position in a queue. The first one follows from the time of
 // the join.
 func (r *request) memberPosition(src *source) (_ *position, err error) {
-	m, mb, id := r.master, r.member, src.key.QueueID
+	m := r.master
+	mb := r.member
+	id := src.key.QueueID
 	m.mu.Lock()
-	p, joinedMs := mb.queues[id], mb.joinedMs
+	p := mb.queues[id]
+	joinedMs := mb.joinedMs
 	m.mu.Unlock()
 	if p != nil {
 		return p, nil
@@ -89,7 +95,8 @@ func (r *request) memberPosition(src *source) (_ *position, err error) {
 		if !r.Call.MayBlock {
 			return nil, brokerapi.ErrColdRead
 		}
-		if p.next, err = m.Offsets.Store.OffsetByTime(src.queue, joinedMs, store.Lower); err != nil {
+		p.next, err = m.Offsets.Store.OffsetByTime(src.queue, joinedMs, store.Lower)
+		if err != nil {
 			return nil, unreadableError{err}
 		}
 	}
@@ -104,7 +111,8 @@ func (r *request) memberPosition(src *source) (_ *position, err error) {
 
 // collectForMember reads one queue without the lock, and then hands out what it has read.
 func (r *request) collectForMember(src *source) error {
-	m, before := r.master, len(r.picks)
+	m := r.master
+	before := len(r.picks)
 	p, err := r.memberPosition(src)
 	if err != nil || r.full() {
 		return err
@@ -153,7 +161,8 @@ func (r *request) readAgain(src *source, offsets []int64) (gone []int64, _ error
 		if r.full() {
 			break
 		}
-		picks, bytes := len(r.picks), len(r.records)
+		picks := len(r.picks)
+		bytes := len(r.records)
 		next, err := r.read(src, offset, 1)
 		switch {
 		case err != nil:
@@ -162,7 +171,8 @@ func (r *request) readAgain(src *source, offsets []int64) (gone []int64, _ error
 		case next == offset && offset < src.end(): // The reply has no room, or the filter no time.
 			r.closed = true
 		default:
-			r.picks, r.records = r.picks[:picks], r.records[:bytes]
+			r.picks = r.picks[:picks]
+			r.records = r.records[:bytes]
 			gone = append(gone, offset)
 		}
 	}

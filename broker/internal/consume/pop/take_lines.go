@@ -32,7 +32,8 @@ func (m *master) ordersByKey(group *body.SubscriptionGroupConfig) bool {
 // collectByKey takes the heads that are due and then new messages. If all of those only join a line,
 // it reads on.
 func (r *request) collectByKey(src *source) error {
-	before, bytes := len(r.picks), len(r.records)
+	before := len(r.picks)
+	bytes := len(r.records)
 	count := int(r.MaxMessages) - before
 	for range maxLineReads {
 		next, more, err := r.takeByKey(src, count)
@@ -43,7 +44,8 @@ func (r *request) collectByKey(src *source) error {
 			r.Result.Backlog += max(0, src.end()-next)
 			return nil
 		}
-		r.records, count = r.records[:bytes], rocketmq.MaxPopMessages
+		r.records = r.records[:bytes]
+		count = rocketmq.MaxPopMessages
 	}
 	return nil
 }
@@ -51,10 +53,12 @@ func (r *request) collectByKey(src *source) error {
 // takeByKey makes one take, which reads up to count messages. It returns the end of its range, and
 // whether a further take could read on.
 func (r *request) takeByKey(src *source, count int) (next int64, more bool, err error) {
-	m, before := r.master, len(r.picks)
+	m := r.master
+	before := len(r.picks)
 	var due, acked []lease.Lease
 	m.mu.Lock()
-	now, pos := m.now(), r.positionLocked(src.key)
+	now := m.now()
+	pos := r.positionLocked(src.key)
 	if pos.Held && !r.full() {
 		due, acked = m.planner.DueHeads(src.key, r.AttemptID, now, int(r.MaxMessages)-before)
 	}
@@ -67,11 +71,13 @@ func (r *request) takeByKey(src *source, count int) (next int64, more bool, err 
 	}
 	op := lease.Op{Kind: lease.TakeByKey, Key: src.key, From: pos.Next, Basis: r.basis, Attempt: r.AttemptID}
 	if pos.Next == lease.NotStarted {
-		if op.From, err = r.firstOffset(src); err != nil {
+		op.From, err = r.firstOffset(src)
+		if err != nil {
 			return 0, false, err
 		}
 	}
-	op.To, r.passed = op.From, r.passed[:0]
+	op.To = op.From
+	r.passed = r.passed[:0]
 	r.tally.Failed = 0
 	if err := r.reread(src, due); err != nil {
 		return 0, false, err
@@ -80,7 +86,8 @@ func (r *request) takeByKey(src *source, count int) (next int64, more bool, err 
 	heads := len(r.picks) - before
 	mayRead := !r.full() && !pos.Repeated && !pos.Open && op.From != src.end()
 	if mayRead {
-		if op.To, err = r.read(src, max(op.From, r.scanned[src.key]), count-heads); err != nil {
+		op.To, err = r.read(src, max(op.From, r.scanned[src.key]), count-heads)
+		if err != nil {
 			return 0, false, err
 		}
 	}
@@ -123,7 +130,8 @@ func (r *request) leaveToWiderMembers(k lease.Key, first int, heads []lease.Leas
 // claimByKey proposes a take for the picks from first on, and keeps those that it leases. The others
 // only join their lines.
 func (r *request) claimByKey(op *lease.Op, read lease.Position, first int, due, acked []lease.Lease) error {
-	m, picks := r.master, r.picks[first:]
+	m := r.master
+	picks := r.picks[first:]
 	for _, p := range picks {
 		if p.offset < op.From {
 			op.Offsets = op.Offsets.With(p.offset)
@@ -149,7 +157,8 @@ func (r *request) claimByKey(op *lease.Op, read lease.Position, first int, due, 
 			r.Result.PopTimeMs = max(r.Result.PopTimeMs, l.PopTime+1)
 		}
 	}
-	op.PopTime, op.Deadline = r.Result.PopTimeMs, op.Now+r.InvisibleMs
+	op.PopTime = r.Result.PopTimeMs
+	op.Deadline = op.Now + r.InvisibleMs
 	for _, l := range acked {
 		m.mergeLocked(l.OpFor(lease.Ack, 0))
 	}

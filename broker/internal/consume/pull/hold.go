@@ -24,7 +24,8 @@ type heldPull struct {
 // hold parks a pull, or returns nil if that is refused.
 func (s *Service) hold(sess brokerapi.Session, req *brokerapi.PullRequest, r read, done completion) *heldPull {
 	// A read that ends early is answered with its position, and the next pull can use a lane.
-	r.held, r.filter.MaxWork = true, brokerapi.QuickWork
+	r.held = true
+	r.filter.MaxWork = brokerapi.QuickWork
 	if r.queue == nil {
 		r.queue = s.Queues.GetOrCreate(r.key.Topic, r.key.QueueID)
 	}
@@ -38,7 +39,8 @@ func (s *Service) hold(sess brokerapi.Session, req *brokerapi.PullRequest, r rea
 		Deadline: s.Clock.Now().Add(timeout),
 	}
 	h.boundary, _ = s.Tables.DeletedBefore(r.key.Topic)
-	h.wasMember, h.wasMixed = h.isMember(), s.Sessions.Group(r.key.Group).Mixed()
+	h.wasMember = h.isMember()
+	h.wasMixed = s.Sessions.Group(r.key.Group).Mixed()
 	if r.queue == nil || !s.Polls.Park(&h.poll) {
 		return nil
 	}

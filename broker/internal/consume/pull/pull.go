@@ -177,7 +177,8 @@ func Limits(c *conf.Broker, maxMessages int32) store.Limits {
 }
 
 func (s *Service) read(r *read, buf *scratch, mayBlock bool) error {
-	plan, filter := &buf.plan, buf.tally.Counting(r.filter, r.own, r.share)
+	plan := &buf.plan
+	filter := buf.tally.Counting(r.filter, r.own, r.share)
 	err := s.Store.Read(plan, r.queue, r.offset, Limits(s.Config(), r.maxMessages), filter, !mayBlock)
 	if errors.Is(err, store.ErrArchived) {
 		return brokerapi.ErrArchiveRead
@@ -205,13 +206,15 @@ func (s *Service) fillResult(r *read, buf *scratch) {
 		TopicSysFlag: r.topicFlag, GroupSysFlag: r.groupFlag, Held: r.held, Old: s.isOld(plan),
 	}
 	if plan.Status == store.Found {
-		buf.result.Records, buf.result.Count = plan, plan.Count
+		buf.result.Records = plan
+		buf.result.Count = plan.Count
 	}
 	// Only the master corrects an offset that is too high. A replica may merely be behind.
 	tooHigh := buf.result.Code == code.PullOffsetMoved &&
 		plan.Status != store.OffsetTooSmall && plan.Status != store.OffsetReset
 	if tooHigh && s.Journal.Writable() == nil {
-		buf.result.Code, buf.result.NextOffset = code.PullNotFound, r.offset
+		buf.result.Code = code.PullNotFound
+		buf.result.NextOffset = r.offset
 	}
 	s.suggestBroker(r, buf)
 }

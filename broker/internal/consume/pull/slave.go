@@ -8,10 +8,12 @@ import (
 
 // suggestBroker tells the consumer which broker of the group to pull from next.
 func (s *Service) suggestBroker(r *read, buf *scratch) {
-	c, plan := s.Config(), &buf.plan
+	c := s.Config()
+	plan := &buf.plan
 	if plan.Status == store.OffsetTooSmall && c.IsSlave() && s.HearsMaster() {
 		// The master may still have the messages that this slave has deleted.
-		buf.result.Code, buf.result.NextOffset = code.PullRetryImmediately, r.offset
+		buf.result.Code = code.PullRetryImmediately
+		buf.result.NextOffset = r.offset
 		return
 	}
 	if !c.SlaveReadEnable {

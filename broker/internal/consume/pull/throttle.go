@@ -25,7 +25,8 @@ var errThrottled = code.New(code.SystemBusy, "This consumer group is reading col
 // after a pause. Any other consumer would pass the error to the application, so it gets a single
 // message after a delay.
 func (s *Service) throttle(r *read, mayBlock bool) (err error) {
-	if r.throttled, err = s.ColdReads.Throttled(r.key.Group, r.queue, r.offset, mayBlock); !r.throttled {
+	r.throttled, err = s.ColdReads.Throttled(r.key.Group, r.queue, r.offset, mayBlock)
+	if !r.throttled {
 		return err
 	}
 	settings := s.Sessions.Group(r.key.Group).Settings()
@@ -64,7 +65,8 @@ func (s *Service) delay(sess brokerapi.Session, r read, buf *scratch, done compl
 	d.poll = delivery.Pull{
 		Request: d, Owner: r.owner, Key: r.queue, Session: sess, Deadline: s.Clock.Now().Add(throttleDelay),
 	}
-	d.wasMember, d.result.Held = d.isMember(), true
+	d.wasMember = d.isMember()
+	d.result.Held = true
 	if len(d.records) != buf.plan.Len() || !s.Polls.Park(&d.poll) {
 		return nil, errThrottled
 	}

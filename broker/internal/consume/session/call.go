@@ -94,7 +94,8 @@ func (r *Registry) CollectOffsets(group, topic, clientID string, done func(Clien
 		Header: &header.GetConsumerStatusRequest{Topic: topic, Group: group},
 	}
 	var mu sync.Mutex
-	offsets, remaining := ClientOffsets{}, len(members)
+	offsets := ClientOffsets{}
+	remaining := len(members)
 	for _, m := range members {
 		r.Call(m.Session, event, statusTimeout, func(reply *brokerapi.EventReply, err error) {
 			var status body.GetConsumerStatusBody
@@ -145,7 +146,8 @@ func (l *callLimiter) acquire(s brokerapi.Session) bool {
 func (l *callLimiter) release(s brokerapi.Session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pending[s]--; l.pending[s] == 0 {
+	l.pending[s]--
+	if l.pending[s] == 0 {
 		delete(l.pending, s)
 	}
 }

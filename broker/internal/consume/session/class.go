@@ -75,7 +75,8 @@ func (all classes) add(m *Member) {
 			newest[topic] = s
 		}
 	}
-	c.subscriptions, c.members = newest, c.members+1
+	c.subscriptions = newest
+	c.members = c.members + 1
 	c.pushes = c.pushes || m.consumeType == body.ConsumePassively
 	c.pops = c.pops || m.consumeType == body.ConsumePop
 	c.called = c.called || !m.uncalled
@@ -87,7 +88,8 @@ func (all classes) remove(m *Member) (ended bool) {
 		return false
 	}
 	c := all[m.subscribed]
-	if c.members--; c.members == 0 {
+	c.members--
+	if c.members == 0 {
 		delete(all, m.subscribed)
 	}
 	return c.members == 0
@@ -121,7 +123,8 @@ func (all classes) arrange(now time.Time) (changed bool) {
 		if covered == c.covered() {
 			continue
 		}
-		changed, c.coveredAt = true, time.Time{}
+		changed = true
+		c.coveredAt = time.Time{}
 		if covered {
 			c.coveredAt = now
 		}
@@ -202,7 +205,8 @@ func (all classes) union() (union map[string]*Subscription) {
 			}
 			if old == nil || called[topic] != all[key].called || s.widerThan(old) ||
 				s.covers(old) == old.covers(s) && s.Data.SubVersion > old.Data.SubVersion {
-				union[topic], called[topic] = s, all[key].called
+				union[topic] = s
+				called[topic] = all[key].called
 			}
 		}
 	}

@@ -80,7 +80,8 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 		if call.MayBlock && !call.Session.Alive() { // A revocation also ends the creation of groups.
 			return false, nil
 		}
-		if accepted[i], err = r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub); !accepted[i] && isBusy(err) {
+		accepted[i], err = r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub)
+		if !accepted[i] && isBusy(err) {
 			busy = err
 		} else if err != nil {
 			return false, err
@@ -174,7 +175,9 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	c := cmp.Or(r.clients[s], &client{})
-	groups, size, added := c.groupCount(), c.bytes, 0
+	groups := c.groupCount()
+	size := c.bytes
+	added := 0
 	replaced := make(map[string]bool, len(d.ConsumerDataSet))
 	for _, g := range d.ConsumerDataSet {
 		oldSize, joined := c.consumers[g.GroupName]
@@ -201,7 +204,8 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 			MaxGroups, MaxSubscriptionBytes)
 	}
 	total, own := r.bytes.Held(owner)
-	if added += size - c.bytes; added > 0 && !limits.Fits(r.MaxBytes, total, own, int64(added)) {
+	added += size - c.bytes
+	if added > 0 && !limits.Fits(r.MaxBytes, total, own, int64(added)) {
 		r.deps.Refusals.Add(limits.Memberships, owner)
 		return code.New(code.SystemBusy,
 			"%s has its share of the %d bytes for memberships and subscriptions", owner, r.MaxBytes)
@@ -225,7 +229,8 @@ func subscriptionBytes(list []body.SubscriptionData) (n int) {
 // announces it if another is in flight. The next one follows only 30 s later.
 func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string) {
 	r.mu.Lock()
-	c, g := r.clients[s], r.consumers[group]
+	c := r.clients[s]
+	g := r.consumers[group]
 	if c == nil || c.refreshing || g == nil || g.members[s] == nil {
 		r.mu.Unlock()
 		return

@@ -58,7 +58,8 @@ func (h history) with(inUse []period, end int64) (next history) {
 	fresh := slices.Clone(inUse)
 	for _, p := range h {
 		if current := (period{0, p.SQL, p.Expression, p.Lost}); slices.Contains(inUse, current) {
-			p, fresh = current, slices.DeleteFunc(fresh, func(other period) bool { return other == current })
+			p = current
+			fresh = slices.DeleteFunc(fresh, func(other period) bool { return other == current })
 		} else if p.Until == 0 {
 			p.Until = end
 		}
@@ -191,7 +192,10 @@ var expressionSeed = maphash.MakeSeed()
 // reader has more than a history keeps.
 func (f *recentFilters) add(k reader, expression string) (isNew bool, others int) {
 	hash := maphash.String(expressionSeed, expression)
-	known := func() bool { list := f.hashes[k]; return len(list) > maxPeriods || slices.Contains(list, hash) }
+	known := func() bool {
+		list := f.hashes[k]
+		return len(list) > maxPeriods || slices.Contains(list, hash)
+	}
 	f.mu.RLock()
 	isNew = !known()
 	f.mu.RUnlock()
@@ -246,12 +250,15 @@ func (r *Registry) Selector(group, topic string) func(p message.Props, position 
 		}
 	}
 	return func(props message.Props, position int64) (_ Selection, excluding string) {
-		periods, certain, excluded := h.since(position), true, 0
+		periods := h.since(position)
+		certain := true
+		excluded := 0
 		for _, p := range periods {
 			if takes, known := r.takes(p, props); !known {
 				certain = false
 			} else if !takes {
-				excluded, excluding = excluded+1, p.Expression
+				excluded = excluded + 1
+				excluding = p.Expression
 			}
 		}
 		switch {

@@ -63,7 +63,8 @@ func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string,
 	if protected {
 		caller = r.callerLocked(g, s)
 	}
-	own, listed := g.classes.of(caller), map[string][]*Member{}
+	own := g.classes.of(caller)
+	listed := map[string][]*Member{}
 	for _, m := range g.members {
 		if c := g.classes.of(m); !protected || c == nil || !c.covered() && (own == nil || own.party == c.party) {
 			listed[m.ClientID] = append(listed[m.ClientID], m)
@@ -113,7 +114,8 @@ func (r *Registry) Conflicts(group string) (c Conflicts) {
 	c.Twins = map[string]string{}
 	for _, id := range slices.Sorted(maps.Keys(byID)) {
 		processes := max(len(startsOf(byID[id])), 1)
-		if c.Clients += processes; processes > 1 && !g.Broadcasting() {
+		c.Clients += processes
+		if processes > 1 && !g.Broadcasting() {
 			c.Twins[id] = addressesOf(byID[id])
 		}
 	}
@@ -147,7 +149,8 @@ func (g *Group) narrowerLocked() map[string][]string {
 // suffersFrom reports whether o's filter for a topic costs c its queues, or makes c lose o's messages.
 // Neither happens among members that pop, if o's filter is the wider one.
 func (c *class) suffersFrom(o *class, topic string) bool {
-	own, other := c.subscriptions[topic], o.subscriptions[topic]
+	own := c.subscriptions[topic]
+	other := o.subscriptions[topic]
 	if c == o || own == nil || other == nil || other.Err != nil || message.IsRetryTopic(topic) {
 		return false
 	}

@@ -108,7 +108,8 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 // inherit completes a member from the record of its previous heartbeat, which may be nil. stated is nil
 // if this heartbeat has no subscriptions. A subscription is replaced only by one of a later version.
 func (m *Member) inherit(previous *Member, stated map[string]*Subscription) {
-	m.subscriptions, m.identity = stated, identity{}
+	m.subscriptions = stated
+	m.identity = identity{}
 	if previous != nil && previous.ClientID == m.ClientID {
 		m.identity = previous.identity
 	}
@@ -129,7 +130,8 @@ func (m *Member) inherit(previous *Member, stated map[string]*Subscription) {
 // publishLocked completes the settings from the classes, and makes them the group's.
 func (g *Group) publishLocked(s Settings) *Settings {
 	list := g.classes.compared()
-	s.Subscriptions, s.mixed = g.classes.union(), len(list) > 1
+	s.Subscriptions = g.classes.union()
+	s.mixed = len(list) > 1
 	isWider := func(c *class) bool { return c.evidence.needed }
 	s.contested = s.Model != body.Broadcasting && slices.ContainsFunc(list, isWider)
 	g.settings.Store(&s)
@@ -291,7 +293,8 @@ func (r *Registry) leaveProducerLocked(s brokerapi.Session, group string) {
 	r.unrefProducerLocked(set[s])
 	r.bytes.Add(set[s].owner, -int64(set[s].bytes))
 	delete(r.clients[s].producers, group)
-	if delete(set, s); len(set) == 0 {
+	delete(set, s)
+	if len(set) == 0 {
 		delete(r.producers, group)
 	}
 }
@@ -315,7 +318,8 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	g.visit.goodbye = g.members[s].goodbye
 	g.ids.Store(nil)
 	ended := g.classes.remove(g.members[s])
-	if delete(g.members, s); len(g.members) == 0 {
+	delete(g.members, s)
+	if len(g.members) == 0 {
 		delete(r.consumers, group)
 		r.departed[g.name] = sighting{visit: g.visit, settings: g.Settings().topicsOnly()}
 	} else if ended || g.Mixed() {

@@ -183,7 +183,8 @@ func (r *Registry) notePresence() {
 	if len(seen) > 0 {
 		topics = r.deps.Tables.OffsetTopics(slices.Collect(maps.Keys(seen)))
 	}
-	nowMs, settled := r.deps.Clock.NowMs(), r.deps.Clock.Now().Sub(r.began) > returnTime
+	nowMs := r.deps.Clock.NowMs()
+	settled := r.deps.Clock.Now().Sub(r.began) > returnTime
 	for _, config := range r.deps.Tables.Groups() {
 		group := config.GroupName
 		s, wasSeen := seen[group]
@@ -214,9 +215,11 @@ func (p presence) after(s sighting, isFirst bool, nowMs int64) presence {
 	switch {
 	case s.only == "":
 	case isFirst && s.fresh:
-		next.Only, next.SinceMs = s.only, nowMs
+		next.Only = s.only
+		next.SinceMs = nowMs
 	case p.Only == s.only && !p.Stopped: // A client that returns after it has stopped is a job.
-		next.Only, next.SinceMs = p.Only, p.SinceMs
+		next.Only = p.Only
+		next.SinceMs = p.SinceMs
 	}
 	if next.Only != "" && !s.online {
 		next.UntilMs = nowMs

@@ -99,7 +99,8 @@ func (r *Registry) NoteRead(g *Group, s brokerapi.Session, topic string, own *Su
 		}
 		c.evidence.fetched = c.evidence.fetched || read != CaughtUp
 		if read.proves(c) {
-			c.called, c.evidence.tried = true, false
+			c.called = true
+			c.evidence.tried = false
 			r.trustLocked(g, c, awaitTime)
 		}
 	}

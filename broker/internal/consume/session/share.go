@@ -68,7 +68,8 @@ func (r *Registry) share(g *Group, s brokerapi.Session, topic string, own *Subsc
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	mine, protected := g.classes.of(g.members[s]), r.protects(g.name)
+	mine := g.classes.of(g.members[s])
+	protected := r.protects(g.name)
 	share := &Share{own: own, group: g, class: mine}
 	for _, c := range g.classes.compared() {
 		switch other := c.subscriptions[topic]; {

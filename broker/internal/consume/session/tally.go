@@ -30,7 +30,8 @@ func (t *Tally) Counting(f store.Filter, own *Subscription, share *Share) store.
 	if t.bound == nil {
 		t.bound = t.match
 	}
-	t.expr, t.wider = own.expr, nil
+	t.expr = own.expr
+	t.wider = nil
 	if share != nil && len(share.others) > 0 {
 		t.wider = f.Props
 	}

@@ -91,7 +91,8 @@ func (g *Group) unidentifiedLocked(m *Member, isNew bool) (sessions []brokerapi.
 		known := len(startsOf(same)) > 1
 		for _, other := range same {
 			other.asked = other.asked || other.Session == m.Session
-			other.doubled, sessions = true, append(sessions, other.Session)
+			other.doubled = true
+			sessions = append(sessions, other.Session)
 			if !other.renamed && !known {
 				other.startMs = 0
 			}
@@ -115,7 +116,9 @@ func (r *Registry) identify(g *Group, s brokerapi.Session, clientID string) {
 		if m == nil {
 			return
 		}
-		m.startMs, m.positional, m.asked = max(startMs, 0), positional, false
+		m.startMs = max(startMs, 0)
+		m.positional = positional
+		m.asked = false
 		m.renamed = m.renamed && m.startMs != 0
 		r.clients[s].rename(g.name, m)
 		same := g.members.withID(m.ClientID)
@@ -194,7 +197,8 @@ func addressesOf(members []*Member) string {
 // under ids that sort before or after its own. Otherwise the oldest gets the queues, and the others
 // find their id missing.
 func entriesFor(caller *Member, same []*Member) (ids []string) {
-	id, starts := same[0].ClientID, startsOf(same)
+	id := same[0].ClientID
+	starts := startsOf(same)
 	if caller == nil || len(starts) < 2 {
 		return []string{id}
 	}
@@ -224,7 +228,8 @@ func entriesFor(caller *Member, same []*Member) (ids []string) {
 // rename lets a membership stand for the session, unless an identified one does.
 func (c *client) rename(group string, m *Member) {
 	if c.name == "" || c.namedIn == group || m.startMs != 0 {
-		c.name, c.namedIn = fmt.Sprintf("%d %s %s", m.startMs, group, m.ClientID), group
+		c.name = fmt.Sprintf("%d %s %s", m.startMs, group, m.ClientID)
+		c.namedIn = group
 	}
 }
 

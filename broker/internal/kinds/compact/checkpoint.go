@@ -85,7 +85,8 @@ func (s *State) Checkpoint(applied int64) func() error {
 }
 
 func (s *State) capture() {
-	s.captured, s.pending = append(s.captured, s.pending...), nil
+	s.captured = append(s.captured, s.pending...)
+	s.pending = nil
 	s.capturedBytes = s.unsaved.Load()
 }
 
@@ -94,7 +95,8 @@ func (s *State) capture() {
 func (s *State) flush(applied int64) (written int64, _ error) {
 	ops := withoutReplaced(slices.Concat(s.captured...))
 	for maxRows := s.maxRows; len(ops) > 0; {
-		s.captured, s.flushed = [][]op{ops}, true
+		s.captured = [][]op{ops}
+		s.flushed = true
 		w := writer{state: s, maxRows: maxRows, queues: map[queueRef]*queueTables{}}
 		done := 0
 		err := s.file.update(func(tx tables) (_ int64, err error) {
@@ -122,10 +124,12 @@ func (s *State) flush(applied int64) (written int64, _ error) {
 		}
 		w.publish()
 		maxRows = min(maxRows+maxRows/8+1, s.maxRows)
-		ops, written = ops[done:], written+int64(w.bytes)
+		ops = ops[done:]
+		written = written + int64(w.bytes)
 	}
 	s.unsaved.Add(-s.capturedBytes)
-	s.captured, s.capturedBytes = nil, 0
+	s.captured = nil
+	s.capturedBytes = 0
 	return written, nil
 }
 

@@ -91,7 +91,8 @@ func (f *file) open(fsys vfs.FS, dir string, load func(tables) error) error {
 			_, err = t.walkAll(ignoreRow)
 		}
 		f.generation.Store(t.generation)
-		f.unsealed, f.shrinkDue = !t.sealed, !t.sealed
+		f.unsealed = !t.sealed
+		f.shrinkDue = !t.sealed
 		return err
 	})
 }
@@ -100,7 +101,11 @@ func (f *file) open(fsys vfs.FS, dir string, load func(tables) error) error {
 // present ones.
 func (f *file) forgetContent() {
 	f.damage.Store(nil)
-	f.scrubbed, f.packed, f.packedLive, f.unsealed, f.shrinkDue = progress{}, 0, 0, false, false
+	f.scrubbed = progress{}
+	f.packed = 0
+	f.packedLive = 0
+	f.unsealed = false
+	f.shrinkDue = false
 }
 
 // discardLeftover removes a file whose creation was interrupted. One that has applied any of the
@@ -281,6 +286,9 @@ func (f *file) shrink(live, written, applied int64) {
 		return
 	}
 	if err := f.rewrite(applied); err == nil {
-		f.packed, f.packedLive, f.shrinkDue, f.unsealed = f.Size(), live, false, false
+		f.packed = f.Size()
+		f.packedLive = live
+		f.shrinkDue = false
+		f.unsealed = false
 	}
 }

@@ -82,7 +82,8 @@ func (c *JavaConverter) exportTopic(s *store.Store, fsys vfs.FS, name string) er
 			return err
 		}
 	}
-	logDir, queueDir := s.Dir(javaDir, javaLogDir, name), s.Dir(javaDir, javaQueueDir, name)
+	logDir := s.Dir(javaDir, javaLogDir, name)
+	queueDir := s.Dir(javaDir, javaQueueDir, name)
 	for _, dir := range []string{logDir, queueDir} {
 		if err := errors.Join(fsys.RemoveAll(dir), fsys.MkdirAll(dir)); err != nil {
 			return err
@@ -124,7 +125,8 @@ type javaWriter struct {
 func (w *javaWriter) add(v *message.View) error {
 	d := draftOf(v)
 	if rocketmq.IsDeletion(v) { // Java knows only this form.
-		d.Body, d.SysFlag = nil, d.SysFlag&^compressionFlags
+		d.Body = nil
+		d.SysFlag = d.SysFlag &^ compressionFlags
 	}
 	if err := d.Prepare(); err != nil {
 		return err
@@ -190,10 +192,12 @@ func (f *javaFile) create(base int64) (err error) {
 	if err := f.fs.MkdirAll(f.dir); err != nil {
 		return err
 	}
-	if f.file, err = f.fs.Create(filepath.Join(f.dir, fmt.Sprintf("%020d", base))); err != nil {
+	f.file, err = f.fs.Create(filepath.Join(f.dir, fmt.Sprintf("%020d", base)))
+	if err != nil {
 		return err
 	}
-	f.w, f.used = bufio.NewWriterSize(io.NewOffsetWriter(f.file, 0), 256<<10), 0
+	f.w = bufio.NewWriterSize(io.NewOffsetWriter(f.file, 0), 256<<10)
+	f.used = 0
 	return f.file.Truncate(f.size)
 }
 

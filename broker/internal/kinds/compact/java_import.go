@@ -64,7 +64,8 @@ func (c *JavaConverter) ImportJava(s *store.Store) error {
 }
 
 func (c *JavaConverter) importTopic(s *store.Store, name string) error {
-	fsys, dir := c.State.file.fs, s.Dir(javaDir, javaLogDir, name)
+	fsys := c.State.file.fs
+	dir := s.Dir(javaDir, javaLogDir, name)
 	folders, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -174,7 +175,9 @@ func scanSegment(data []byte, topic string, id int32, below int64) (starts []int
 		if err != nil {
 			return starts, fmt.Errorf("the record at byte %d: %w", at, err)
 		}
-		starts, at, next = append(starts, at), at+v.Size(), v.QueueOffset()+1
+		starts = append(starts, at)
+		at = at + v.Size()
+		next = v.QueueOffset() + 1
 	}
 	return starts, nil
 }

@@ -68,7 +68,8 @@ func (d decision) change(topic string) state.Change {
 
 func parseDecision(data []byte) (d decision, _ error) {
 	r := codec.NewReader(data, state.ErrMalformed)
-	d.verb, d.topicID = verb(r.Int()), r.Int()
+	d.verb = verb(r.Int())
+	d.topicID = r.Int()
 	switch d.verb {
 	case verbBegin:
 	case verbAdopt:
@@ -76,7 +77,9 @@ func parseDecision(data []byte) (d decision, _ error) {
 	case verbStatus:
 		d.status = status(r.UpTo(int64(exported)))
 	case verbCompact:
-		d.queueID, d.horizon, d.dropBelow = int32(r.Int()), r.Int(), r.Int()
+		d.queueID = int32(r.Int())
+		d.horizon = r.Int()
+		d.dropBelow = r.Int()
 	default:
 		return d, fmt.Errorf("compaction record of kind %d: %w", d.verb, state.ErrNewer)
 	}
@@ -123,7 +126,9 @@ func withoutReplaced(ops []op) []op {
 		queueRef
 		key keyHash
 	}
-	seen, emptied, deleted := map[slot]struct{}{}, map[queueRef]int64{}, map[*topic]bool{}
+	seen := map[slot]struct{}{}
+	emptied := map[queueRef]int64{}
+	deleted := map[*topic]bool{}
 	kept := len(ops)
 	for i := len(ops) - 1; i >= 0; i-- {
 		o := &ops[i]

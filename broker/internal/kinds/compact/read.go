@@ -30,7 +30,8 @@ func (s *State) lookup(name string) (t topic, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if p := s.topics[name]; p != nil {
-		t, ok = *p, true
+		t = *p
+		ok = true
 		t.queues = nil
 	}
 	return t, ok

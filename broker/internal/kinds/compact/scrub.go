@@ -39,7 +39,8 @@ func (t tables) walk(p *progress, limit int, visit rowFunc) (read int, more bool
 		rows := content[p.place]
 		err := rows.scan(p.key, nil, func(key, value []byte) (bool, error) {
 			if read >= limit {
-				p.key, more = bytes.Clone(key), true
+				p.key = bytes.Clone(key)
+				more = true
 				return false, nil
 			}
 			if err := t.checkRow(rows, key, value); err != nil {

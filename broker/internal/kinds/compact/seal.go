@@ -91,7 +91,8 @@ func (t *tables) readSeal(tx *tablefile.Tx) error {
 	}
 	if bytes.Equal(seal[24:], number(applied)) {
 		t.sealed = true
-		t.generation, t.ledger.sum = uint64(tablefile.Number(seal[8:])), uint64(tablefile.Number(seal[16:]))
+		t.generation = uint64(tablefile.Number(seal[8:]))
+		t.ledger.sum = uint64(tablefile.Number(seal[16:]))
 		return nil
 	}
 	// A rewrite numbers the transactions anew, so one of an earlier release can have the seal's

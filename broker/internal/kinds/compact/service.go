@@ -62,15 +62,18 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	loggedMs := t.Clock().Ms()
 	seen := loadAges(s.Tables, loggedMs)
 	step := func(ctx context.Context) (time.Duration, error) {
-		now, interval := t.Clock().Now(), time.Duration(s.Config().CompactionScheduleInternal)*time.Millisecond
+		now := t.Clock().Now()
+		interval := time.Duration(s.Config().CompactionScheduleInternal) * time.Millisecond
 		dispatched := s.Store.Dispatched() // It is read first, so that no record seems older than it is.
-		nowMs, keepMs := t.Clock().Ms(), s.Config().CompactionDeleteRetentionMs
+		nowMs := t.Clock().Ms()
+		keepMs := s.Config().CompactionDeleteRetentionMs
 		seen = seen.with(sighting{Below: dispatched, Ms: nowMs}, keepMs)
 		err := s.settle(t, compacted.Update(s.Meta.TopicsVersion(), s.Meta.Topics, nameIfCompacted))
 		if now.Sub(passed) >= interval {
 			failure := s.pass(ctx, t, seen.olderThan(keepMs, nowMs))
 			if failure == nil && nowMs-loggedMs >= agesIntervalMs && s.State.hasMarkers() {
-				loggedMs, failure = nowMs, t.Commit(seen.change(nowMs))
+				loggedMs = nowMs
+				failure = t.Commit(seen.change(nowMs))
 			}
 			if failure == nil {
 				passed = now
@@ -185,7 +188,8 @@ func (s *Service) decide(topicID int64, q *queue.Queue, stats QueueStats, expire
 	if d.horizon < q.Max() {
 		beforeMs := clock.ExpiryMs(s.Clock) - int64(c.CompactionScheduleInternal)
 		old, err := s.Store.OffsetByTime(q, beforeMs, store.Lower)
-		if d.horizon = max(d.horizon, old); err != nil {
+		d.horizon = max(d.horizon, old)
+		if err != nil {
 			return d, err
 		}
 	}

@@ -146,7 +146,8 @@ func (l *loader) add(place byte, key, value []byte) error {
 
 func (l *loader) flush() error {
 	rows := l.rows
-	l.rows, l.bytes = nil, 0
+	l.rows = nil
+	l.bytes = 0
 	return l.file.Update(func(tx *tablefile.Tx) error {
 		t, err := openTables(tx)
 		if err != nil {

@@ -111,7 +111,10 @@ func (s *State) Apply(at int64, v *message.View) error {
 // addMessage completes and adds the op of a message. As in Java, one without a key does not survive.
 func (s *State) addMessage(o op, v *message.View) {
 	if key := rocketmq.CompactionKey(v.Properties()); key != nil && v.QueueID() >= 0 && v.QueueOffset() >= 0 {
-		o.queueID, o.offset, o.key, o.size = v.QueueID(), v.QueueOffset(), hashKey(key), int32(v.Size())
+		o.queueID = v.QueueID()
+		o.offset = v.QueueOffset()
+		o.key = hashKey(key)
+		o.size = int32(v.Size())
 		s.add(o)
 	}
 }
@@ -121,7 +124,8 @@ func (s *State) add(o op) {
 		s.pending = append(s.pending, nil)
 	}
 	last := &s.pending[len(s.pending)-1]
-	*last, s.lastAt = append(*last, o), o.at
+	*last = append(*last, o)
+	s.lastAt = o.at
 	s.unsaved.Add(int64(o.size) + rowBytes)
 }
 
@@ -169,7 +173,8 @@ func (s *State) applyDecision(at, id int64, v *message.View, name, data string) 
 				return fmt.Errorf("the adopted message of %s at log offset %d: %w", name, at+int64(within), err)
 			}
 			s.addMessage(op{kind: opAdopt, topic: t, at: at, within: int32(within)}, &adopted)
-			rest, within = rest[adopted.Size():], within+adopted.Size()
+			rest = rest[adopted.Size():]
+			within = within + adopted.Size()
 		}
 	}
 	return nil
@@ -201,7 +206,10 @@ func (s *State) remove(at int64, t *topic) {
 
 // replaceTopics forgets what was applied since the last checkpoint.
 func (s *State) replaceTopics(topics map[string]*topic) {
-	s.pending, s.captured, s.capturedBytes, s.flushed = nil, nil, 0, false
+	s.pending = nil
+	s.captured = nil
+	s.capturedBytes = 0
+	s.flushed = false
 	s.unsaved.Store(0)
 	s.mu.Lock()
 	defer s.mu.Unlock()

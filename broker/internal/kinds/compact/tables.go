@@ -162,7 +162,8 @@ func (t *queueTables) put(key keyHash, v *message.View) error {
 	if err := t.remove(v.QueueOffset()); err != nil { // Only a damaged log repeats an offset.
 		return err
 	}
-	slot, phy := withOffset(t.queue, v.QueueOffset()), number(v.PhyOffset())
+	slot := withOffset(t.queue, v.QueueOffset())
+	phy := number(v.PhyOffset())
 	t.stats.Survivors++
 	t.stats.Bytes += int64(v.Size())
 	err = errors.Join(t.records.put(phy, v.Bytes()), t.offsets.put(slot, phy),

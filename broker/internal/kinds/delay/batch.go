@@ -42,7 +42,11 @@ type batch struct {
 }
 
 // Reset empties the batch.
-func (b *batch) Reset() { b.entries, b.bytes, b.orphans = b.entries[:0], 0, 0 }
+func (b *batch) Reset() {
+	b.entries = b.entries[:0]
+	b.bytes = 0
+	b.orphans = 0
+}
 
 // Full reports whether the batch must be appended before the next Add.
 func (b *batch) Full() bool {
@@ -76,7 +80,8 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 	}
 	d := &b.drafts[i]
 	*d = rocketmq.DelayDelivery.Draft(&v, b.journal.StoreHost(), d.Properties)
-	d.Topic, d.QueueID = topic.TopicName, realQueueID(v.Properties(), topic)
+	d.Topic = topic.TopicName
+	d.QueueID = realQueueID(v.Properties(), topic)
 	// As in Java, the consumer sees the delay level, which is capped at the highest configured one.
 	d.Properties = message.AppendProp(d.Properties, message.PropDelay, strconv.Itoa(int(levelOf(v.QueueID()))))
 	rocketmq.MarkDelay.Set(d, phy)

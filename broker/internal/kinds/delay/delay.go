@@ -102,7 +102,9 @@ func New(d Deps) *Service {
 func (s *Service) BeginTerm(t *journal.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.term, s.cursors, s.heads = t, map[int32]int64{}, map[int32]head{}
+	s.term = t
+	s.cursors = map[int32]int64{}
+	s.heads = map[int32]head{}
 	if !t.Continues() {
 		s.timeline = timeline{}
 	}
@@ -139,7 +141,8 @@ func (s *Service) step(t *journal.Term) (wait time.Duration, err error) {
 // sampleClocks extends the timeline. It reads the log, the wall clock and the monotonic clock in
 // that order, so that a pause between two reads cannot make a message early.
 func (s *Service) sampleClocks() {
-	logEnd, storeMs := s.CommitLog.Appended(), s.CommitLog.LastStoreTime()
+	logEnd := s.CommitLog.Appended()
+	storeMs := s.CommitLog.LastStoreTime()
 	wallMs, at := s.term.Clock().Read()
 	var maxDelay time.Duration
 	for level := range s.Store.MaxDelayLevel() + 1 {

@@ -26,7 +26,8 @@ func (s *Service) HandOver(t *journal.Term, divert journal.Divert) (more bool, e
 	s.sampleClocks()
 	for _, q := range s.levels() {
 		_, levelErr := s.deliver(t, q, divert)
-		more, err = more || s.batch.Full(), errors.Join(err, levelErr)
+		more = more || s.batch.Full()
+		err = errors.Join(err, levelErr)
 	}
 	return more, err
 }

@@ -74,7 +74,8 @@ func (s *Service) AddRetries(group, topic string, rows []kind.Position) []kind.P
 	if len(rows) == 0 || topic != message.RetryPrefix+group {
 		return rows
 	}
-	now, logEnd := s.Clock.Now(), s.CommitLog.End()
+	now := s.Clock.Now()
+	logEnd := s.CommitLog.End()
 	last := s.retries.last.Load()
 	if last == nil || last.logEnd != logEnd && now.Sub(last.at) > retriesAge || now.Sub(last.at) > time.Second {
 		counts, _ := s.WaitingRetries(now.Add(retriesBudget))

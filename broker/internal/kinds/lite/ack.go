@@ -84,10 +84,12 @@ func (s *Service) ChangeInvisible(
 		return err
 	}
 	op.InvisibleMs = max(req.InvisibleMs, 0)
-	key, item := lmq.GroupKey{Group: strings.Clone(req.Group), Parent: strings.Clone(req.Topic)}, lmq.Item{
+	key := lmq.GroupKey{Group: strings.Clone(req.Group), Parent: strings.Clone(req.Topic)}
+	item := lmq.Item{
 		Name: strings.Clone(name), Offset: req.Offset, PopTime: req.PopTimeMs,
 	}
-	ends, open := s.Clock.Now().Add(time.Duration(op.InvisibleMs)*time.Millisecond), len(op.Items) > 0
+	ends := s.Clock.Now().Add(time.Duration(op.InvisibleMs) * time.Millisecond)
+	open := len(op.Items) > 0
 	result := brokerapi.ChangeInvisibleResult{
 		PopTimeMs: req.PopTimeMs, InvisibleMs: s.Clock.NowMs() + op.InvisibleMs - req.PopTimeMs,
 	}

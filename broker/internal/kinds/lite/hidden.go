@@ -12,7 +12,8 @@ type horizon struct{ phy, storedMs int64 }
 
 // horizonOf may read the disk. If that fails, no message counts as hidden.
 func (s *Service) horizonOf(parent string) horizon {
-	h, hides := horizon{s.Store.Dispatched(), s.Clock.NowMs()}, false
+	h := horizon{s.Store.Dispatched(), s.Clock.NowMs()}
+	hides := false
 	var queues []*queue.Queue
 	if topic := s.Queues.Topic(parent); topic != nil {
 		queues = topic.Queues()

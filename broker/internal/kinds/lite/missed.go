@@ -63,7 +63,8 @@ func (m *master) pass(ctx context.Context, k lmq.GroupKey, claims []lmq.Claim) e
 	var expired int64
 	for _, c := range claims {
 		expired += c.Finish()
-		op.Items, op.PopTime = append(op.Items, c.Item), max(op.PopTime, c.PopTime+1)
+		op.Items = append(op.Items, c.Item)
+		op.PopTime = max(op.PopTime, c.PopTime+1)
 	}
 	if err := m.count(k, expired, 0); err != nil {
 		return err

@@ -48,8 +48,11 @@ func (s *Service) Pop(call brokerapi.Call, req *PopRequest, done brokerapi.Compl
 	}
 	call.MayBlock = false // Only the readers wait for the disk.
 	p := &pop{PopRequest: *req, m: m}
-	p.Client, p.AttemptID = strings.Clone(p.Client), strings.Clone(p.AttemptID)
-	p.Request, p.Call, p.ReadOnly = p, call, p.Notify
+	p.Client = strings.Clone(p.Client)
+	p.AttemptID = strings.Clone(p.AttemptID)
+	p.Request = p
+	p.Call = call
+	p.ReadOnly = p.Notify
 	p.Result.InvisibleMs = max(p.InvisibleMs, 0)
 	return p.Start(m.polls, p.PollTime, done)
 }
@@ -86,7 +89,9 @@ func (p *pop) Admit() error {
 	if err := delivery.CheckGroup(p.m.Meta, group, p.Parent); err != nil {
 		return err
 	}
-	p.Group, p.Parent = group.GroupName, topic.TopicName // They were borrowed.
+	// They were borrowed.
+	p.Group = group.GroupName
+	p.Parent = topic.TopicName
 	p.who = consumerOf(p.Group, lite, p.Client)
 	p.Key = clientKey{p.who.GroupKey, p.Client}
 	if !p.Result.Held {
@@ -174,7 +179,9 @@ func (p *pop) Delivered(bytes int) {
 
 // OfferAndUnlock implements delivery.Source. The lmq.Table can be asked only without the lock.
 func (p *pop) OfferAndUnlock(parked *pop) {
-	m, who, k := p.m, p.who, parked.Key
+	m := p.m
+	who := p.who
+	k := parked.Key
 	m.mu.Unlock()
 	if m.Table.HasReady(who) {
 		m.wake(k)

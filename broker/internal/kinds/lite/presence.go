@@ -27,7 +27,9 @@ func (m *master) heardFrom(k clientKey, session brokerapi.Session) {
 		p = new(presence)
 		m.clients[k] = p
 	}
-	p.session, p.heard, p.heardMs = session, m.Clock.Now(), m.Clock.NowMs()
+	p.session = session
+	p.heard = m.Clock.Now()
+	p.heardMs = m.Clock.NowMs()
 }
 
 // consumed notes that a client has received messages.
@@ -67,7 +69,8 @@ func (m *master) endChanges(keys []clientKey) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, k := range keys {
-		if m.changing[k]--; m.changing[k] == 0 {
+		m.changing[k]--
+		if m.changing[k] == 0 {
 			delete(m.changing, k)
 		}
 	}

@@ -36,7 +36,9 @@ func (s *Service) Used(k offset.Key) {
 
 // watchPulled returns the rows by parent, and makes Used follow exactly their lite topics.
 func (m *master) watchPulled() map[string]pulledRows {
-	rows, used, now := map[string]pulledRows{}, map[string]*time.Time{}, m.Clock.Now()
+	rows := map[string]pulledRows{}
+	used := map[string]*time.Time{}
+	now := m.Clock.Now()
 	add := func(list iter.Seq[state.QueueOffset], change func(string, string, int32, int64) state.Change) {
 		for o := range list {
 			parent, name, ok := rocketmq.SplitLiteQueue(o.Topic)

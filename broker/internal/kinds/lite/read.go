@@ -55,7 +55,8 @@ func (p *pop) Release() {
 		p.m.Table.Release(p.claims, -1, nil)
 	}
 	if b := p.buffers; b != nil && cap(b.records)+cap(b.scratch) <= maxPooledBytes {
-		b.picks, b.records = b.picks[:0], b.records[:0]
+		b.picks = b.picks[:0]
+		b.records = b.records[:0]
 		bufferPool.Put(b)
 	}
 	p.reading = reading{}
@@ -151,10 +152,12 @@ func (p *pop) readMessage(c *lmq.Claim, u queue.Unit) (err error) {
 		p.skipped++
 		return nil
 	}
-	if p.closed = len(p.picks) > 0 && len(p.records)+v.Size() > p.m.Config().MaxBatchBytes(); p.closed {
+	p.closed = len(p.picks) > 0 && len(p.records)+v.Size() > p.m.Config().MaxBatchBytes()
+	if p.closed {
 		return nil
 	}
 	p.picks = append(p.picks, pick{p.finished, c.End, len(p.records), len(p.records) + v.Size()})
-	p.records, c.Messages = append(p.records, v.Bytes()...), append(c.Messages, c.End)
+	p.records = append(p.records, v.Bytes()...)
+	c.Messages = append(c.Messages, c.End)
 	return nil
 }

@@ -117,7 +117,8 @@ func (s *Service) ClientInfo(parent, group, clientID string, limit int) (*body.G
 	}
 	if m := s.master.Load(); m != nil && registered {
 		p := m.presenceOf(k)
-		info.LastAccessTime, info.LastConsumeTime = p.heardMs, p.poppedMs
+		info.LastAccessTime = p.heardMs
+		info.LastConsumeTime = p.poppedMs
 	}
 	return info, nil
 }
@@ -139,13 +140,15 @@ func (s *Service) backlog(who lmq.Consumer, k int) (b Backlog) {
 		oldest.add(behind{p, p.LastMs})
 	})
 	// Only the disk knows the age of a first unread message. That of the last one chooses the candidates.
-	candidates, most := oldest.sorted(), largest.sorted()
+	candidates := oldest.sorted()
+	most := largest.sorted()
 	oldest.kept = nil
 	seen := map[string]int64{}
 	for _, c := range slices.Concat(most, candidates) {
 		if _, ok := seen[c.Name]; !ok {
 			seen[c.Name] = s.timeAt(who.Parent, c.Name, c.Next())
-			if c.sinceMs = seen[c.Name]; c.sinceMs >= 0 {
+			c.sinceMs = seen[c.Name]
+			if c.sinceMs >= 0 {
 				oldest.add(c)
 			}
 		}
@@ -158,7 +161,8 @@ func (s *Service) backlog(who lmq.Consumer, k int) (b Backlog) {
 		}
 		return rows
 	}
-	b.Largest, b.Oldest = list(most), list(oldest.sorted())
+	b.Largest = list(most)
+	b.Oldest = list(oldest.sorted())
 	return b
 }
 
@@ -175,7 +179,8 @@ func (s *Service) GroupInfo(group, name string, k int) (*body.GetLiteGroupInfoRe
 	}
 	if name != "" {
 		p := s.progressIn(who.GroupKey, name)
-		info.TotalLagCount, info.EarliestUnconsumedTimestamp = p.Lag(), s.timeAt(lite.Parent, name, p.Next())
+		info.TotalLagCount = p.Lag()
+		info.EarliestUnconsumedTimestamp = s.timeAt(lite.Parent, name, p.Next())
 		info.LiteTopicOffsetWrapper = &body.OffsetWrapper{
 			BrokerOffset: p.End, ConsumerOffset: p.Next(),
 			LastTimestamp: max(0, s.timeAt(lite.Parent, name, p.Next()-1)),
@@ -186,7 +191,9 @@ func (s *Service) GroupInfo(group, name string, k int) (*body.GetLiteGroupInfoRe
 		return nil, code.New(code.InvalidParameter, "topK is %d, but must be at most %d", k, maxTopK)
 	}
 	b := s.backlog(who, max(k, 1))
-	info.TotalLagCount, info.LagCountTopK, info.LagTimestampTopK = b.Lag, b.Largest, b.Oldest
+	info.TotalLagCount = b.Lag
+	info.LagCountTopK = b.Largest
+	info.LagTimestampTopK = b.Oldest
 	if len(b.Oldest) > 0 {
 		info.EarliestUnconsumedTimestamp = b.Oldest[0].EarliestUnconsumedTimestamp
 	}
@@ -231,8 +238,10 @@ func (t *topK) add(b behind) {
 	if t.cut && len(t.kept) >= t.k && t.before(b, t.kept[t.k-1]) >= 0 {
 		return
 	}
-	if t.kept = append(t.kept, b); len(t.kept) > 2*t.k {
-		t.kept, t.cut = t.sorted(), true
+	t.kept = append(t.kept, b)
+	if len(t.kept) > 2*t.k {
+		t.kept = t.sorted()
+		t.cut = true
 	}
 }
 

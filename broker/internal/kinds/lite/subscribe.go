@@ -101,12 +101,14 @@ func (c *change) plan(e *body.LiteSubscriptionDTO) error {
 	registered := c.Table.Registered(k.GroupKey, k.id)
 	switch e.Action {
 	case "PARTIAL_ADD", "COMPLETE_ADD":
-		if c.clients = append(c.clients, k); !registered {
+		c.clients = append(c.clients, k)
+		if !registered {
 			c.joined++
 		}
 		return c.planAddition(e, k, registered, unsettled)
 	case "PARTIAL_REMOVE":
-		op.Kind, op.Items = lmq.Unsubscribe, itemsOf(e.LiteTopicSet)
+		op.Kind = lmq.Unsubscribe
+		op.Items = itemsOf(e.LiteTopicSet)
 		op.Rewind = meta.LiteGroupOf(c.Meta.Group(e.Group)).RewindLeft
 	case "COMPLETE_REMOVE":
 		op.Kind = lmq.Leave
@@ -157,10 +159,12 @@ func (c *change) planAddition(e *body.LiteSubscriptionDTO, k clientKey, register
 	if err != nil {
 		return err
 	}
-	partial, names := e.Action == "PARTIAL_ADD", slices.Compact(slices.Sorted(slices.Values(e.LiteTopicSet)))
+	partial := e.Action == "PARTIAL_ADD"
+	names := slices.Compact(slices.Sorted(slices.Values(e.LiteTopicSet)))
 	add := lmq.Op{Kind: lmq.Subscribe, GroupKey: k.GroupKey, Client: k.id}
 	if lite.Exclusive && partial {
-		add.Kind, add.Rewind = lmq.SubscribeAlone, lite.RewindEvicted
+		add.Kind = lmq.SubscribeAlone
+		add.Rewind = lite.RewindEvicted
 	} else if lite.Exclusive { // An evicted client resends its whole set until it has learned of that.
 		add.Kind = lmq.SubscribeIfFree
 	}
@@ -183,7 +187,8 @@ func (c *change) planAddition(e *body.LiteSubscriptionDTO, k clientKey, register
 		_, kept := slices.BinarySearch(names, name)
 		return kept
 	})
-	if slices.Sort(stale); len(stale) > 0 {
+	slices.Sort(stale)
+	if len(stale) > 0 {
 		c.ops = append(c.ops, lmq.Op{Kind: lmq.Unsubscribe, GroupKey: k.GroupKey, Client: k.id, Items: itemsOf(stale)})
 	}
 	return nil
@@ -191,12 +196,14 @@ func (c *change) planAddition(e *body.LiteSubscriptionDTO, k clientKey, register
 
 // planName notes who loses by a subscription, and reports whether the client would gain it.
 func (c *change) planName(k clientKey, name string, kind lmq.OpKind) (gained bool) {
-	has, rivals := false, 0
+	has := false
+	rivals := 0
 	for _, s := range c.Table.Subscribers(k.Parent, name) {
 		if s.Group == k.Group && s.Client == k.id {
 			has = true
 		} else if s.Group == k.Group && kind != lmq.Subscribe {
-			if rivals++; kind == lmq.SubscribeAlone {
+			rivals++
+			if kind == lmq.SubscribeAlone {
 				c.losers = append(c.losers, loser{clientKey{k.GroupKey, s.Client}, name})
 			}
 		}
@@ -215,7 +222,8 @@ func (c *change) planName(k clientKey, name string, kind lmq.OpKind) (gained boo
 // checkLimits refuses subscriptions beyond the limits. As in Java, the configured one does not apply
 // to a client that resends its set.
 func (c *change) checkLimits(configured bool) error {
-	counts, limit := c.Table.Counts(), int64(lmq.MaxQueues)
+	counts := c.Table.Counts()
+	limit := int64(lmq.MaxQueues)
 	if configured {
 		limit = min(limit, c.Config().MaxLiteSubscriptionCount)
 	}
@@ -283,7 +291,8 @@ func (c *change) announce() {
 		}
 	}
 	for _, l := range c.losers {
-		session, subscriber := c.sessionOf(l.clientKey), lmq.Subscriber{Group: l.Group, Client: l.id}
+		session := c.sessionOf(l.clientKey)
+		subscriber := lmq.Subscriber{Group: l.Group, Client: l.id}
 		if session == nil || slices.Contains(c.Table.Subscribers(l.Parent, l.name), subscriber) {
 			continue
 		}

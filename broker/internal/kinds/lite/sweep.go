@@ -22,7 +22,8 @@ const (
 
 // sweep removes silent clients and expired lite topics.
 func (m *master) sweep(ctx context.Context) (_ time.Duration, err error) {
-	c, now := m.Config(), m.Clock.Now()
+	c := m.Config()
+	now := m.Clock.Now()
 	if timeout := milliseconds(c.LiteSubscriptionCheckTimeoutMills); now.Sub(m.lastDrop) >= timeout/10 {
 		m.lastDrop = now
 		err = m.dropSilent(ctx, now.Add(-timeout))

@@ -26,7 +26,8 @@ func (a Admission) Admit(m *kind.Send) error {
 	topic := m.Topic.TopicName
 	var queues, liteTopic []byte
 	if rocketmq.MayNameLMQs(m.Props) {
-		queues, liteTopic = m.Lookup(message.PropMultiDispatch), m.Lookup(rocketmq.PropLiteTopic)
+		queues = m.Lookup(message.PropMultiDispatch)
+		liteTopic = m.Lookup(rocketmq.PropLiteTopic)
 	}
 	direct := a.Meta.IsImplied(topic)
 	if queues == nil && liteTopic == nil && !direct || rocketmq.IsGroupTopic(topic) {

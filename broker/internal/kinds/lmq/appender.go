@@ -118,7 +118,10 @@ func (a *Appender) follow(fence *commitlog.Fence) error {
 	if !a.log.Valid(fence) {
 		return commitlog.ErrFenced
 	}
-	a.fence, a.ahead, a.flights, a.numbered = fence, map[string]position{}, nil, map[string]int64{}
+	a.fence = fence
+	a.ahead = map[string]position{}
+	a.flights = nil
+	a.numbered = map[string]int64{}
 	err := a.log.Write()
 	if err == nil {
 		_, err = a.log.Scan(applied, a.log.End(), func(at int64, v *message.View) error {
@@ -148,9 +151,12 @@ func (a *Appender) take(queue string) int64 {
 // number replaces the list of offsets in a draft.
 func (a *Appender) number(e *commitlog.Entry) {
 	d := e.Draft
-	names, offsets := make([]string, 0, 4), make([]int64, 0, 4) // A name that is repeated takes one offset.
+	// A name that is repeated takes one offset.
+	names := make([]string, 0, 4)
+	offsets := make([]int64, 0, 4)
 	if rocketmq.IsLMQ(d.Topic) && !isTopic(a.topics, d.Topic) {
-		names, offsets = append(names, d.Topic), append(offsets, a.take(d.Topic))
+		names = append(names, d.Topic)
+		offsets = append(offsets, a.take(d.Topic))
 		next := offsets[0]
 		e.Next = &next
 	}
@@ -168,7 +174,9 @@ func (a *Appender) number(e *commitlog.Entry) {
 			name := borrow(item)
 			i := slices.Index(names, name)
 			if i < 0 {
-				i, names, offsets = len(names), append(names, name), append(offsets, 0)
+				i = len(names)
+				names = append(names, name)
+				offsets = append(offsets, 0)
 				if rocketmq.IsLMQ(name) {
 					offsets[i] = a.take(name)
 				}

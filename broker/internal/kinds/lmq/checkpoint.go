@@ -77,13 +77,17 @@ func (d *delta) complete() {
 	unit := func(p place) *tailUnit { return d.tail.at(p.pos) }
 	run := row{kind: unitsRow}
 	for len(order) > 0 {
-		run.created, run.offset, run.value = unit(order[0]).created, unit(order[0]).offset, run.value[:0]
+		run.created = unit(order[0]).created
+		run.offset = unit(order[0]).offset
+		run.value = run.value[:0]
 		for n, phy := int64(0), int64(0); len(order) > 0 && n < maxRun; n++ {
 			u := unit(order[0])
 			if u.created != run.created || u.offset != run.offset+n {
 				break
 			}
-			run.value, phy, order = appendUnit(run.value, u.unit(), phy), u.phy, order[1:]
+			run.value = appendUnit(run.value, u.unit(), phy)
+			phy = u.phy
+			order = order[1:]
 		}
 		d.rows = run.appendTo(d.rows)
 	}
@@ -128,8 +132,10 @@ func (t *Table) Checkpoint(applied int64) func() error {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.tail.release(d.tail.end)
-		t.unsaved, t.tombstones = nil, slices.Clone(t.tombstones[len(d.tombstones):])
-		t.saved, t.ownersSaved = applied, d.owners
+		t.unsaved = nil
+		t.tombstones = slices.Clone(t.tombstones[len(d.tombstones):])
+		t.saved = applied
+		t.ownersSaved = d.owners
 		return nil
 	}
 }
@@ -160,7 +166,8 @@ func (t *Table) writeCheckpoint(rows []byte, applied int64) error {
 func (t *Table) Open(fsys vfs.FS, dir string) (applied int64, _ error) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
-	t.fs, t.checkpointPath = fsys, filepath.Join(dir, checkpointFile)
+	t.fs = fsys
+	t.checkpointPath = filepath.Join(dir, checkpointFile)
 	applied, rows, err := tablefile.ReadCheckpoint(fsys, t.checkpointPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		t.forget()
@@ -176,7 +183,8 @@ func (t *Table) Open(fsys vfs.FS, dir string) (applied int64, _ error) {
 func (t *Table) forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.memory, t.merged = newMemory(), 0
+	t.memory = newMemory()
+	t.merged = 0
 }
 
 // load replaces the memory with what a view of the database shows, and the rows that it may lack.

@@ -46,7 +46,8 @@ func (d *Debts) Owes(c kind.Census) error {
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	before, deadline := d.copies, d.Clock.Now().Add(readBudget)
+	before := d.copies
+	deadline := d.Clock.Now().Add(readBudget)
 	d.copies = map[int64]int64{}
 	for _, p := range unread {
 		next := d.skipCopies(p, max(p.Min, before[p.Created]), deadline)

@@ -131,7 +131,8 @@ func (d *directory) nextCreated() int64 {
 }
 
 func (d *directory) insert(parent uint32, name string, created int64) slot {
-	id, h := d.entries.take(), d.hash(parent, name)
+	id := d.entries.take()
+	h := d.hash(parent, name)
 	*d.entries.at(id) = entry{created: created, name: strings.Clone(name), parent: parent, sameHash: d.byHash[h]}
 	d.byHash[h] = id
 	return id
@@ -168,7 +169,8 @@ func (d *directory) ensureParent(name string) *parent {
 	p := d.parentsByName[name]
 	if p == nil {
 		p = &parent{name: strings.Clone(name), prefix: rocketmq.LiteQueue(name, ""), index: uint32(len(d.parents))}
-		d.parents, d.parentsByName[p.name] = append(d.parents, p), p
+		d.parents = append(d.parents, p)
+		d.parentsByName[p.name] = p
 	}
 	return p
 }

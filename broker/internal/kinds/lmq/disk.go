@@ -111,7 +111,8 @@ func eachRun(tx *tablefile.Tx, created, offset int64, f func(key []byte, r *row)
 		return nil
 	}
 	from := tablefile.Numbers(created, offset)
-	prefix, c := from[:8], bucket.Cursor()
+	prefix := from[:8]
+	c := bucket.Cursor()
 	key, sealed := c.Seek(from)
 	if offset > 0 && !bytes.Equal(key, from) {
 		if key == nil {
@@ -138,7 +139,8 @@ func eachRun(tx *tablefile.Tx, created, offset int64, f func(key []byte, r *row)
 // readUnits fills dst with the units of a queue from an offset on. Those that are missing are gaps.
 func readUnits(file *tablefile.File, created, offset int64, dst []queue.Unit) error {
 	fillGap(dst)
-	last, opened := offset+int64(len(dst))-1, false
+	last := offset + int64(len(dst)) - 1
+	opened := false
 	err := file.View(func(tx *tablefile.Tx) error {
 		opened = true
 		return eachRun(tx, created, offset, func(_ []byte, r *row) (bool, error) {
@@ -174,7 +176,9 @@ func trimUnits(file *tablefile.File, queues []trimmed, floor int64) error {
 			q := &queues[i]
 			if err := eachRun(l.tx, q.created, 0, func(key []byte, r *row) (bool, error) {
 				err := r.eachUnit(func(offset int64, u queue.Unit) bool {
-					q.min, q.phy, q.found = offset, u.Phy, u.Phy >= floor
+					q.min = offset
+					q.phy = u.Phy
+					q.found = u.Phy >= floor
 					return !q.found
 				})
 				if !q.found {

@@ -79,13 +79,15 @@ func (m *memory) ensureGroup(k GroupKey) *group {
 func (m *memory) addGroup(k GroupKey, id ownerID) *group {
 	p := m.ensureParent(k.Parent)
 	g := &group{GroupKey: GroupKey{strings.Clone(k.Group), p.name}, id: id, parent: p, clients: map[string]*client{}}
-	m.groups[g.GroupKey], m.groupsByID[id] = g, g
+	m.groups[g.GroupKey] = g
+	m.groupsByID[id] = g
 	return g
 }
 
 func (m *memory) addClient(g *group, name string, id ownerID) *client {
 	c := &client{name: strings.Clone(name), id: id, group: g, queues: map[slot]struct{}{}}
-	g.clients[c.name], m.clientsByID[id] = c, c
+	g.clients[c.name] = c
+	m.clientsByID[id] = c
 	return c
 }
 
@@ -126,7 +128,8 @@ func (t *Table) subscribeLocked(at int64, op *Op) {
 		c = t.addClient(g, op.Client, t.nextOwner())
 	}
 	for _, item := range op.Items {
-		id, taken := t.ensureIn(g.parent.index, item.Name, at), false
+		id := t.ensureIn(g.parent.index, item.Name, at)
+		taken := false
 		switch op.Kind {
 		case SubscribeAlone:
 			if t.unlinkWhere(id, func(l *link) bool { return t.rival(l, c) }) && op.Rewind {

@@ -8,7 +8,8 @@ import (
 
 // checkLease asserts the invariants of a lease that an operation has changed and not ended.
 func (m *memory) checkLease(g *group, l *lease) {
-	offset, first := m.offsetOf(l.key.queue, g), l.held[0]
+	offset := m.offsetOf(l.key.queue, g)
+	first := l.held[0]
 	invariant.Check(offset == first.offset && first.flags&acked == 0,
 		"the offset of %v is %d, and its lease begins with %+v", g.GroupKey, offset, first)
 	for _, h := range l.held {

@@ -127,8 +127,11 @@ func (t *Table) settleLocked(g *group, storeMs int64, op *Op, item *Item) {
 	if op.Kind == Ack {
 		h.flags |= acked
 	} else {
-		h.sinceMs, h.invisibleMs, h.deadline = storeMs, op.InvisibleMs, t.clock.Ms()+op.InvisibleMs
-		if h.flags &^= suspended; op.Kind == Suspend {
+		h.sinceMs = storeMs
+		h.invisibleMs = op.InvisibleMs
+		h.deadline = t.clock.Ms() + op.InvisibleMs
+		h.flags &^= suspended
+		if op.Kind == Suspend {
 			h.flags |= suspended
 		}
 	}
@@ -169,7 +172,8 @@ func (t *Table) scheduleLocked(l *lease) {
 	l.deadline = 0
 	for _, h := range l.held {
 		if h.flags&(delivered|acked) == delivered {
-			open, l.deadline = true, max(l.deadline, h.deadline)
+			open = true
+			l.deadline = max(l.deadline, h.deadline)
 		}
 	}
 	if open {
@@ -200,7 +204,8 @@ func (t *Table) estimateDeadlinesLocked() {
 	if t.clock.Clock == nil {
 		return
 	}
-	now, wall := t.clock.Ms(), t.clock.NowMs()
+	now := t.clock.Ms()
+	wall := t.clock.NowMs()
 	for _, l := range t.leases {
 		for i := range l.held {
 			h := &l.held[i]

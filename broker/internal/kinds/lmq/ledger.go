@@ -88,7 +88,8 @@ type ledger struct {
 // update runs a write transaction, which stores the account together with the changes of write.
 func update(file *tablefile.File, write func(*ledger) error) error {
 	return file.Update(func(tx *tablefile.Tx) (err error) {
-		l, id := ledger{tx: tx}, int64(tx.ID())
+		l := ledger{tx: tx}
+		id := int64(tx.ID())
 		l.account, err = readAccount(tx)
 		if err == nil && l.transaction != id-1 {
 			l.totals, err = countRows(tx)

@@ -46,8 +46,10 @@ func (m *memory) findLink(id slot, owner ownerID) *link {
 }
 
 func (m *memory) addLink(id slot, owner ownerID, offset int64) {
-	e, at := m.entries.at(id), m.links.take()
-	*m.links.at(at), e.links = link{owner, e.links, offset}, at
+	e := m.entries.at(id)
+	at := m.links.take()
+	*m.links.at(at) = link{owner, e.links, offset}
+	e.links = at
 	for n := 0; at != none && n < longList; n++ {
 		at = m.links.at(at).next
 	}
@@ -74,7 +76,8 @@ func (m *memory) unlinkWhere(id slot, match func(*link) bool) (found bool) {
 		}
 		delete(m.farLinks, linkKey{id, l.owner})
 		removed := *at
-		*at, found = l.next, true
+		*at = l.next
+		found = true
 		m.links.release(removed)
 		m.changed.add(id)
 	}

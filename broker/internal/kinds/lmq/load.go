@@ -30,7 +30,8 @@ func readUnmerged(encoded []byte) (*unmerged, error) {
 		case nameRow:
 			u.names[r.created] = r.value
 		case queueRow:
-			u.queues, u.replaced[r.created] = append(u.queues, r), true
+			u.queues = append(u.queues, r)
+			u.replaced[r.created] = true
 		case unitsRow:
 			if r.created == 0 {
 				u.merged = r.offset
@@ -38,7 +39,8 @@ func readUnmerged(encoded []byte) (*unmerged, error) {
 				u.units = append(u.units, r)
 			}
 		case tombstone:
-			u.tombstones, u.replaced[r.created] = append(u.tombstones, r.created), true
+			u.tombstones = append(u.tombstones, r.created)
+			u.replaced[r.created] = true
 		}
 	}
 	return u, in.Err()
@@ -77,7 +79,8 @@ func loadQueues(tx *tablefile.Tx, m *memory, u *unmerged) error {
 }
 
 func (u *unmerged) load(tx *tablefile.Tx, m *memory) (err error) {
-	names, slots := newNameCursor(tx), map[int64]slot{}
+	names := newNameCursor(tx)
+	slots := map[int64]slot{}
 	for _, r := range u.queues {
 		name, ok := u.names[r.created]
 		if !ok {

@@ -63,7 +63,8 @@ func (t *Table) ClaimOvertaken(parent string, limit int) (claims map[GroupKey][]
 			if n == limit || !t.overtaken(id, link) {
 				continue
 			}
-			g, k := t.groupsByID[link.owner], readerKey{id, link.owner}
+			g := t.groupsByID[link.owner]
+			k := readerKey{id, link.owner}
 			_, claimed := t.claimed[k]
 			if l := t.leases[k]; !claimed && (l == nil || l.deadline <= t.clock.Ms()) {
 				c := t.claim(id, g)

@@ -161,7 +161,9 @@ func (t *Table) expireLocked(id slot, item *Item) {
 
 func (t *Table) importLocked(id slot, end, storeMs int64) {
 	if e := t.entries.at(id); e.next == 0 && end > 0 {
-		e.min, e.next, e.lastSecond = end, end, uint32(storeMs/1000)
+		e.min = end
+		e.next = end
+		e.lastSecond = uint32(storeMs / 1000)
 		t.countFilled(e, 1)
 		t.changed.add(id)
 	}

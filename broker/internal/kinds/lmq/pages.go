@@ -29,7 +29,8 @@ func (p *pool[T]) take() slot {
 		p.free = p.free[:n-1]
 		return s
 	}
-	if p.end++; int(p.end/pageSize) == len(p.pages) {
+	p.end++
+	if int(p.end/pageSize) == len(p.pages) {
 		p.pages = append(p.pages, new([pageSize]T))
 	}
 	return p.end

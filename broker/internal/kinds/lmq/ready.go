@@ -15,14 +15,16 @@ func (f *fifo) len() int { return len(f.slots) - f.first }
 
 func (f *fifo) push(id slot) {
 	if f.first > len(f.slots)/2 {
-		f.slots, f.first = append(f.slots[:0], f.slots[f.first:]...), 0
+		f.slots = append(f.slots[:0], f.slots[f.first:]...)
+		f.first = 0
 	}
 	f.slots = append(f.slots, id)
 }
 
 func (f *fifo) pop() slot {
 	id := f.slots[f.first]
-	if f.first++; f.len() == 0 && cap(f.slots) > pageSize {
+	f.first++
+	if f.len() == 0 && cap(f.slots) > pageSize {
 		*f = fifo{}
 	}
 	return id
@@ -103,7 +105,8 @@ func (t *Table) offerToClientLocked(id slot, c *client, subscription *link) {
 
 // compactReady drops the repeated entries of a ready list, and those of ended subscriptions.
 func (m *memory) compactReady(c *client) {
-	seen, old := map[slot]bool{}, c.ready
+	seen := map[slot]bool{}
+	old := c.ready
 	for c.ready = (fifo{}); old.len() > 0; {
 		id := old.pop()
 		if _, subscribed := c.queues[id]; subscribed && !seen[id] {
@@ -135,14 +138,18 @@ type Claim struct {
 }
 
 func (m *memory) claim(id slot, g *group) Claim {
-	e, k := m.entries.at(id), readerKey{id, g.id}
+	e := m.entries.at(id)
+	k := readerKey{id, g.id}
 	m.claimed[k] = struct{}{}
 	c := Claim{Item: Item{
 		Name: e.name, Created: e.created, Offset: m.offsetOf(id, g), PopTime: m.leases[k].lastPopTime(),
 	}}
-	c.From, c.To, c.key = max(c.Offset, e.min), e.next, k
+	c.From = max(c.Offset, e.min)
+	c.To = e.next
+	c.key = k
 	if l := m.leases[k]; l != nil {
-		c.held, c.leaseEnd = slices.Clone(l.held), l.end
+		c.held = slices.Clone(l.held)
+		c.leaseEnd = l.end
 	}
 	if c.leaseEnd > c.From { // As in an ordered pop, a redelivery has no new messages.
 		c.To = c.leaseEnd
@@ -151,7 +158,9 @@ func (m *memory) claim(id slot, g *group) Claim {
 }
 
 func (g *group) setPattern(pattern string) {
-	g.pattern, g.ready, g.listed = pattern, fifo{}, nil
+	g.pattern = pattern
+	g.ready = fifo{}
+	g.listed = nil
 	p := g.parent
 	p.wildcards = slices.DeleteFunc(p.wildcards, func(other *group) bool { return other == g })
 	if pattern != "" {

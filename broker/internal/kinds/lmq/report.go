@@ -257,7 +257,8 @@ const (
 func (t *Table) Delivery(k GroupKey, item *Item) (_ Delivery, end int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	id, g := t.findLite(t.parentsByName[k.Parent], item.Name), t.groups[k]
+	id := t.findLite(t.parentsByName[k.Parent], item.Name)
+	g := t.groups[k]
 	if id == none {
 		return Gone, 0
 	}
@@ -288,14 +289,18 @@ type Location struct {
 func (t *Table) Locate(k GroupKey, pattern, name string, offset int64) (l Location) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	id, g := t.findLite(t.parentsByName[k.Parent], name), t.groups[k]
+	id := t.findLite(t.parentsByName[k.Parent], name)
+	g := t.groups[k]
 	if id == none {
 		return l
 	}
-	l.Progress, l.Reads = t.progress(id, g), t.reads(id, g, pattern)
+	l.Progress = t.progress(id, g)
+	l.Reads = t.reads(id, g, pattern)
 	if g != nil {
 		if h := t.leases[readerKey{id, g.id}].find(offset); h != nil {
-			l.Leased, l.UntilMs, l.Redeliveries = true, h.sinceMs+h.invisibleMs, h.redeliveries
+			l.Leased = true
+			l.UntilMs = h.sinceMs + h.invisibleMs
+			l.Redeliveries = h.redeliveries
 		}
 	}
 	return l

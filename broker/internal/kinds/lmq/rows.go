@@ -170,13 +170,18 @@ func (l *lease) appendTo(dst []byte) []byte {
 func (m *memory) loadQueue(r row, queueName []byte) error {
 	parent, name := m.split(borrow(queueName))
 	id := m.insert(parent, name, r.created)
-	e, in := m.entries.at(id), codec.NewReader(r.value, errRow)
-	e.min, e.next, e.firstMiB, e.lastSecond = in.Int(), in.Int(), uint32(in.Int()), uint32(in.Int())
+	e := m.entries.at(id)
+	in := codec.NewReader(r.value, errRow)
+	e.min = in.Int()
+	e.next = in.Int()
+	e.firstMiB = uint32(in.Int())
+	e.lastSecond = uint32(in.Int())
 	if e.next > 0 {
 		m.countFilled(e, 1)
 	}
 	for in.Len() > 0 {
-		owner, offset := ownerID(in.Int()), in.Int()
+		owner := ownerID(in.Int())
+		offset := in.Int()
 		if offset == NoOffset && in.Require(m.clientsByID[owner] != nil, "client") {
 			m.addLink(id, owner, 0)
 		} else if in.Require(m.groupsByID[owner] != nil, "group") {
@@ -199,6 +204,8 @@ func (m *memory) loadLease(k readerKey, in *codec.Reader) {
 			flags: heldFlags(in.Int()),
 		}
 	}
-	l.popTime, l.end, l.attempt = in.Int(), in.Int(), in.Text()
+	l.popTime = in.Int()
+	l.end = in.Int()
+	l.attempt = in.Text()
 	m.addLease(l)
 }

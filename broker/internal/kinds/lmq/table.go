@@ -101,7 +101,8 @@ type ArrivedFunc func(q *queue.Queue, offset, tags int64, v *message.View)
 // now on a lease runs from the moment when it is applied.
 func (t *Table) Attach(s *store.Store, clk clock.Clock, arrived ArrivedFunc) {
 	t.serveViews(s)
-	t.arrived, t.distrust = arrived, s.Integrity.Distrust
+	t.arrived = arrived
+	t.distrust = s.Integrity.Distrust
 	t.start(clk)
 }
 
@@ -177,7 +178,8 @@ func (t *Table) putLocked(name string, offset int64, u queue.Unit, storeMs int64
 		e.firstMiB = mebibytes(u.Phy)
 	}
 	t.tail.add(e, offset, u)
-	e.next, e.lastSecond = offset+1, uint32((storeMs+999)/1000)
+	e.next = offset + 1
+	e.lastSecond = uint32((storeMs + 999) / 1000)
 	t.changed.add(id)
 	t.offerToAllLocked(id)
 	return true

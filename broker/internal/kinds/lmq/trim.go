@@ -21,7 +21,8 @@ type Retention interface {
 
 // RunTrim follows the start of the log until ctx ends. Every replica runs it.
 func (t *Table) RunTrim(ctx context.Context, clk clock.Clock, log *zap.Logger, r Retention) error {
-	done, failing := int64(0), false
+	done := int64(0)
+	failing := false
 	for range lifecycle.Ticks(ctx, clk, trimInterval, nil) {
 		to := r.MinPhyOffset()
 		if to == done {
@@ -81,10 +82,12 @@ func (t *Table) trimSome(from slot, floor int64, deleted func(phy int64) bool) (
 			continue
 		}
 		if !q.found {
-			q.min, q.phy = t.tail.start(e), floor
+			q.min = t.tail.start(e)
+			q.phy = floor
 		}
 		if q.min > e.min || mebibytes(q.phy) > e.firstMiB {
-			e.min, e.firstMiB = max(e.min, q.min), mebibytes(q.phy)
+			e.min = max(e.min, q.min)
+			e.firstMiB = mebibytes(q.phy)
 			t.changed.add(q.id)
 		}
 	}

@@ -89,7 +89,8 @@ func (t *Table) readAndUnlock(id slot, offset int64, dst []queue.Unit, cached bo
 		return 0, queue.ErrRange
 	}
 	e := t.entries.at(id)
-	created, start := e.created, t.tail.start(e)
+	created := e.created
+	start := t.tail.start(e)
 	if offset >= start {
 		defer t.mu.Unlock()
 		dst = dst[:min(int64(len(dst)), e.next-offset)]

@@ -88,7 +88,8 @@ func (s *Service) Progress(_, topic string, rows []kind.Position) []kind.Positio
 	for i := range rows {
 		p := &rows[i]
 		if p.Queue != nil && s.HasOutbox(topic, p.QueueID) {
-			p.InTransit, p.Committed = true, s.carried(p.Queue)
+			p.InTransit = true
+			p.Committed = s.carried(p.Queue)
 			p.Unlisted = p.Committed >= p.End
 		} else { // No consumer returns to an expired item.
 			p.Committed = max(p.Committed, p.Min)
@@ -158,7 +159,9 @@ func (s *Service) carry(ctx context.Context, term *journal.Term, topic string, q
 	// An earlier attempt may have left a change unconfirmed.
 	err := term.Confirm()
 	for err == nil && ctx.Err() == nil {
-		config, q, v := s.deps.Meta.Topic(topic), s.deps.Queues.Get(topic, queueID), s.view(topic)
+		config := s.deps.Meta.Topic(topic)
+		q := s.deps.Queues.Get(topic, queueID)
+		v := s.view(topic)
 		if config == nil || q == nil || v == nil || s.carried(q) >= q.Max() {
 			break
 		}

@@ -76,7 +76,8 @@ func (s *Service) inheritQueue(
 			if err != nil {
 				return err
 			}
-			groups, consumers[item.BrokerName] = list.GroupList, list.GroupList
+			groups = list.GroupList
+			consumers[item.BrokerName] = list.GroupList
 		}
 		for _, group := range groups {
 			if err := s.adopt(ctx, v, group, Items{item}, own); err != nil {

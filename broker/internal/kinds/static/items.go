@@ -82,9 +82,11 @@ func (s *Shift) Offset(offset int64) int64 {
 // Sent translates the answer to a send.
 func (s *Shift) Sent(h *header.SendMessageResponse) {
 	if s.active && h.QueueOffset < 0 {
-		h.QueueID, h.QueueOffset = s.queueID, foreignOffset(h.QueueOffset)
+		h.QueueID = s.queueID
+		h.QueueOffset = foreignOffset(h.QueueOffset)
 	} else if s.active {
-		h.QueueID, h.QueueOffset = s.queueID, s.Offset(h.QueueOffset)
+		h.QueueID = s.queueID
+		h.QueueOffset = s.Offset(h.QueueOffset)
 	}
 }
 
@@ -93,8 +95,10 @@ func (s *Shift) Pulled(rc code.Response, remark string, h *header.PullMessageRes
 	if !s.active {
 		return rc
 	}
-	h.NextBeginOffset, h.MinOffset = s.Offset(h.NextBeginOffset), s.Offset(h.MinOffset)
-	h.MaxOffset, h.OffsetDelta = s.Offset(h.MaxOffset), header.Some(s.item.LogicOffset-s.item.StartOffset)
+	h.NextBeginOffset = s.Offset(h.NextBeginOffset)
+	h.MinOffset = s.Offset(h.MinOffset)
+	h.MaxOffset = s.Offset(h.MaxOffset)
+	h.OffsetDelta = header.Some(s.item.LogicOffset - s.item.StartOffset)
 	// After PULL_OFFSET_MOVED a client drops the messages of older items that it has not processed.
 	if rc == code.PullOffsetMoved && remark == remarkTooSmall && !s.first {
 		return code.PullRetryImmediately

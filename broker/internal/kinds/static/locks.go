@@ -36,7 +36,8 @@ func (s *Service) recentlyMoved(v *view, id int32) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key, now := move{v.Topic, id, items.last().Gen}, s.deps.Clock.Now()
+	key := move{v.Topic, id, items.last().Gen}
+	now := s.deps.Clock.Now()
 	if s.moves[key].IsZero() {
 		s.moves[key] = now
 	}
@@ -75,7 +76,8 @@ func (s *Service) planLocks(req *brokerapi.LockRequest, unlock bool) (p lockPlan
 		for _, group := range items.olderGroups() {
 			i := slices.IndexFunc(p.older, func(o olderLocks) bool { return o.topic == v.Topic && o.group == group })
 			if i < 0 {
-				i, p.older = len(p.older), append(p.older, olderLocks{topic: v.Topic, group: group})
+				i = len(p.older)
+				p.older = append(p.older, olderLocks{topic: v.Topic, group: group})
 			}
 			p.older[i].queues = append(p.older[i].queues, mq)
 		}
@@ -96,7 +98,8 @@ func (s *Service) Lock(o Origin, req *brokerapi.LockRequest) *Task {
 		return nil
 	}
 	const queueBytes = 64
-	t, size := o.turn("", 0, true), queueBytes*len(req.Queues)
+	t := o.turn("", 0, true)
+	size := queueBytes * len(req.Queues)
 	return &Task{turn: t, bytes: size, run: func(ctx context.Context) (*Answer, error) {
 		peers, cancel := context.WithTimeout(ctx, lockTimeout)
 		defer cancel()

@@ -40,7 +40,8 @@ func validate(m *Mapping, topic *body.TopicConfig, brokerName string) error {
 // omits keep their items. Java: TopicQueueMappingManager.updateTopicQueueMapping.
 func merge(old, update *Mapping, force bool) (*Mapping, error) {
 	merged := *update
-	merged.CurrIDMap, merged.HostedQueues = map[int32]int32{}, map[int32][]Item{}
+	merged.CurrIDMap = map[int32]int32{}
+	merged.HostedQueues = map[int32][]Item{}
 	if old != nil {
 		if !force {
 			if err := checkSuccessor(old, update); err != nil {

@@ -55,7 +55,9 @@ func offsetAnswer(offset int64, err error) (*Answer, error) {
 
 // Commit translates a commit. Unless it returns a task, h names a physical queue.
 func (s *Service) Commit(o Origin, h *header.UpdateConsumerOffsetRequest) *Task {
-	v, id, offset := s.view(h.Topic), h.QueueID.V, h.CommitOffset.V
+	v := s.view(h.Topic)
+	id := h.QueueID.V
+	offset := h.CommitOffset.V
 	if v == nil || offset < 0 {
 		return nil
 	}
@@ -196,7 +198,8 @@ func (s *Service) search(ctx context.Context, v *view, items Items, h header.Sea
 	}
 	for ; ; items = items[1:] {
 		item := items[0]
-		h.QueueID, h.TopicRequest = item.QueueID, physicalMark
+		h.QueueID = item.QueueID
+		h.TopicRequest = physicalMark
 		found, err := cluster.Header[header.SearchOffsetResponse](
 			s.ask(ctx, v.Topic, item.BrokerName, cluster.Request{Code: code.SearchOffsetByTimestamp, Header: &h}))
 		if err != nil || len(items) == 1 {

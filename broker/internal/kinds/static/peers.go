@@ -74,7 +74,8 @@ func (s *Service) route(ctx context.Context, topic string, maxAge time.Duration)
 	if err != nil && r.data == nil {
 		return nil, fmt.Errorf("look up the route: %v", err)
 	}
-	r.data, r.loaded = cmp.Or(data, r.data), time.Now()
+	r.data = cmp.Or(data, r.data)
+	r.loaded = time.Now()
 	return r.data, nil
 }
 

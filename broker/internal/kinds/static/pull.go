@@ -23,7 +23,8 @@ const (
 
 // Pull translates a pull. Unless it returns a task or an error, h names a physical queue.
 func (s *Service) Pull(o Origin, h *header.PullMessageRequest) (Shift, *Task, error) {
-	v, id := s.view(h.Topic), h.QueueID
+	v := s.view(h.Topic)
+	id := h.QueueID
 	if v == nil {
 		return Shift{}, nil, nil
 	}
@@ -39,7 +40,8 @@ func (s *Service) Pull(o Origin, h *header.PullMessageRequest) (Shift, *Task, er
 			if h.CommitOffset < item.LogicOffset { // Clients also commit with requests of their own.
 				h.SysFlag &^= rocketmq.PullCommit
 			}
-			h.QueueID, h.QueueOffset = item.QueueID, physical(item, h.QueueOffset)
+			h.QueueID = item.QueueID
+			h.QueueOffset = physical(item, h.QueueOffset)
 			h.CommitOffset = physical(item, h.CommitOffset)
 			return Shift{active: true, first: len(items) == 1, item: item}, nil, nil
 		}
@@ -50,7 +52,9 @@ func (s *Service) Pull(o Origin, h *header.PullMessageRequest) (Shift, *Task, er
 
 func (s *Service) pullTask(o Origin, v *view, items Items, h header.PullMessageRequest) (*Task, error) {
 	keep(&h.ConsumerGroup, &h.Subscription, &h.ExpressionType, &h.ProxyFrowardClientID)
-	h.Topic, h.LiteTopic, h.TopicRequest = v.Topic, "", header.TopicRequest{}
+	h.Topic = v.Topic
+	h.LiteTopic = ""
+	h.TopicRequest = header.TopicRequest{}
 	if err := s.attachSubscription(&o, &h); err != nil {
 		return nil, err
 	}
@@ -78,9 +82,11 @@ func (s *Service) attachSubscription(o *Origin, h *header.PullMessageRequest) er
 	case sub == nil:
 		return code.New(code.SubscriptionNotExist, "the consumer's subscription not exist%s", meta.FAQ)
 	case sub.Data.SubVersion >= h.SubVersion:
-		h.Subscription, h.ExpressionType = sub.Data.SubString, sub.Data.ExpressionType
+		h.Subscription = sub.Data.SubString
+		h.ExpressionType = sub.Data.ExpressionType
 	case session.IsTag(h.ExpressionType) && sub.Tags != nil: // Clients also filter by tag themselves.
-		h.Subscription, h.ExpressionType = "*", session.TypeTag
+		h.Subscription = "*"
+		h.ExpressionType = session.TypeTag
 	default:
 		return code.New(code.SubscriptionNotLatest, "the consumer's subscription not latest")
 	}
@@ -92,7 +98,9 @@ func (s *Service) attachSubscription(o *Origin, h *header.PullMessageRequest) er
 func (s *Service) pullItem(
 	ctx context.Context, rc code.Request, v *view, items Items, h header.PullMessageRequest,
 ) (*Answer, error) {
-	decided, offset, holds := items.decided(), h.QueueOffset, h.SysFlag&rocketmq.PullSuspend != 0
+	decided := items.decided()
+	offset := h.QueueOffset
+	holds := h.SysFlag&rocketmq.PullSuspend != 0
 	newest := decided.last().LogicOffset
 	goOn := func(rc code.Response, next int64) (*Answer, error) {
 		return &Answer{Code: rc, Header: &header.PullMessageResponse{
@@ -104,7 +112,9 @@ func (s *Service) pullItem(
 	}
 	i := items.find(offset)
 	item := items[i]
-	h.QueueID, h.QueueOffset, h.TopicRequest = item.QueueID, physical(item, offset), physicalMark
+	h.QueueID = item.QueueID
+	h.QueueOffset = physical(item, offset)
+	h.TopicRequest = physicalMark
 	h.SysFlag &^= rocketmq.PullSuspend | rocketmq.PullCommit
 	if item.EndOffset >= 0 {
 		if h.QueueOffset >= item.EndOffset && i+1 < len(decided) {
@@ -155,7 +165,8 @@ func (s *Service) pullItem(
 	}
 	shift := Shift{active: true, first: i == 0, item: item}
 	answer.Code = shift.Pulled(answer.Code, answer.Remark, &pulled)
-	pulled.MaxOffset, pulled.SuggestWhichBrokerID = max(pulled.MaxOffset, newest), 0
+	pulled.MaxOffset = max(pulled.MaxOffset, newest)
+	pulled.SuggestWhichBrokerID = 0
 	answer.Header = &pulled
 	return answer, nil
 }

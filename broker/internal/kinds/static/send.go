@@ -44,7 +44,8 @@ func (s *Service) destination(v *view, id int32) destination {
 // EndSend when it has appended the message or given up.
 func (s *Service) Send(o Origin, h *header.SendMessageRequest, data []byte) (Shift, *Task) {
 	s.sending.RLock()
-	v, id := s.view(h.Topic), h.QueueID
+	v := s.view(h.Topic)
+	id := h.QueueID
 	if v == nil {
 		return Shift{}, nil
 	}
@@ -79,7 +80,9 @@ func (s *Service) EndSend() { s.sending.RUnlock() }
 
 func (s *Service) sendTask(o Origin, t turn, topic string, id int32, h header.SendMessageRequest, data []byte) *Task {
 	keep(&h.ProducerGroup, &h.Properties, &h.NS, &o.User)
-	h.Topic, h.QueueID, h.BName = topic, id, ""
+	h.Topic = topic
+	h.QueueID = id
+	h.BName = ""
 	return &Task{turn: t, bytes: len(data) + len(h.Properties), run: func(ctx context.Context) (*Answer, error) {
 		return s.deliver(ctx, &o, &h, data)
 	}}
@@ -93,7 +96,8 @@ type sentBy struct {
 
 // AppendFields implements header.Appender.
 func (h sentBy) AppendFields(w *header.Writer) {
-	if h.Appender.AppendFields(w); h.user != "" {
+	h.Appender.AppendFields(w)
+	if h.user != "" {
 		w.String(rocketmq.UserField, h.user)
 	}
 }
@@ -104,7 +108,8 @@ func (s *Service) deliver(
 ) (answer *Answer, err error) {
 	h.DefaultTopic = h.Topic // A group that lacks the topic must not create it from a template.
 	req := cluster.Request{Code: code.SendMessage, Header: sentBy{h, o.User}, Body: data}
-	id, passed := h.QueueID, o.Hop != ""
+	id := h.QueueID
+	passed := o.Hop != ""
 	for a := attempt(0); ; a++ {
 		v := s.view(h.Topic)
 		if v == nil || id >= v.TotalQueues {

@@ -252,7 +252,8 @@ func (s *Service) Start(t *Task, owner limits.Owner, done func(*Answer, error)) 
 		s.waiting.Release(owner, taskBytes+t.bytes)
 		return code.New(code.ServiceNotAvailable, "the broker is stopping")
 	}
-	before, over := s.turns[t.turn], make(chan struct{})
+	before := s.turns[t.turn]
+	over := make(chan struct{})
 	if t.turn != (turn{}) {
 		s.turns[t.turn] = over
 	}

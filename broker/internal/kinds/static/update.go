@@ -199,7 +199,8 @@ func (s *Service) wakePulls(v *view) {
 func (s *Service) dropExpired(ctx context.Context, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, maxExpiryTime)
 	defer cancel()
-	v, config := s.view(topic), s.deps.Meta.Topic(topic)
+	v := s.view(topic)
+	config := s.deps.Meta.Topic(topic)
 	if v == nil || config == nil {
 		return nil
 	}

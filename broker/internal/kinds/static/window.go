@@ -62,7 +62,8 @@ func (s *Service) fetchWindow(topic string, item Item) error {
 		ctx, cancel := context.WithTimeout(s.ctx, windowTimeout)
 		req := cluster.Request{Code: code.FetchDedupWindow, Body: fastjson.Marshal(&q)}
 		page, err := cluster.Body[adminext.DedupPage](s.ask(ctx, topic, item.BrokerName, req))
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return err
 		}
 		for i := range page.Keys {
@@ -70,7 +71,8 @@ func (s *Service) fetchWindow(topic string, item Item) error {
 				k.QueueOffset = foreignOffset(logical(item, k.QueueOffset))
 			}
 		}
-		if s.deps.InheritKeys(page.Keys); page.Next <= q.From {
+		s.deps.InheritKeys(page.Keys)
+		if page.Next <= q.From {
 			return nil
 		}
 		q.From = page.Next

@@ -52,7 +52,8 @@ type termEnvironment struct {
 
 func (e *termEnvironment) original(timer index.Entry) (_ *message.View, _ fields, err error) {
 	j := e.service.deps.Journal
-	if e.buf, err = j.ReadOriginal(timer.Phy, e.buf, &e.view); err != nil {
+	e.buf, err = j.ReadOriginal(timer.Phy, e.buf, &e.view)
+	if err != nil {
 		return nil, fields{}, err
 	}
 	f := parseFields(e.view.Properties())

@@ -43,7 +43,8 @@ func firstInstant(wallMs, monotonicMs int64, seed uint16) instant {
 
 // advance returns the instant of a later reading.
 func (t instant) advance(wallMs, monotonicMs int64) instant {
-	t.wallMs, t.monotonicMs = wallMs, monotonicMs
+	t.wallMs = wallMs
+	t.monotonicMs = monotonicMs
 	step := wallMs - monotonicMs - t.current().skewMs
 	if max(step, -step) <= stepToleranceMs {
 		return t

@@ -9,7 +9,8 @@ import (
 // Settlement implements acting.Settler. Its record ends the timer.
 func (*State) Settlement(v *message.View) *message.Draft {
 	origin := rocketmq.MarkOf(v).Value
-	d, f := new(message.Draft), parseFields(v.Properties())
+	d := new(message.Draft)
+	f := parseFields(v.Properties())
 	draftCancellation(d, index.Key{DueMs: f.dueMs, Phy: origin}, string(f.topic), chargeOf(v, &f))
 	return d
 }

@@ -60,7 +60,8 @@ func (s *scheduler) handOver(now instant, divert journal.Divert) (more bool, err
 			err = cmp.Or(err, fmt.Errorf("timer message at log offset %d: %w", e.Phy, failure))
 		}
 	}
-	if s.offered = next; next == index.End {
+	s.offered = next
+	if next == index.End {
 		s.offered = index.Key{}
 	}
 	return next != index.End, err

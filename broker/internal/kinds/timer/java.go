@@ -62,7 +62,8 @@ func (c *conversion) sync() error {
 
 // eachPending calls f for the timers that are pending now, and cancels those that have expired.
 func (c *conversion) eachPending(f func(index.Entry, *message.View) error) error {
-	end, batches := c.store.Dispatched(), newScheduler(c.state, nil)
+	end := c.store.Dispatched()
+	batches := newScheduler(c.state, nil)
 	for next := (index.Key{}); next != index.End; {
 		var err error
 		next, err = batches.collect(next, index.End.DueMs, func(e index.Entry) bool { return e.Phy < end })
@@ -183,7 +184,8 @@ func (s *State) ExportJava(st *store.Store, dir string) error {
 	if err := c.sync(); err != nil {
 		return err
 	}
-	fsys, noCounts := st.ReserveFS(), fastjson.Marshal(&body.TimerMetricsSerializeWrapper{})
+	fsys := st.ReserveFS()
+	noCounts := fastjson.Marshal(&body.TimerMetricsSerializeWrapper{})
 	return errors.Join(
 		fsys.RemoveAll(st.Dir(javaWheelFile)), fsys.RemoveAll(st.Dir(javaLogDir)), fsys.SyncDir(st.Dir()),
 		fsys.WriteFileAtomic(filepath.Join(dir, javaMetricsFile), noCounts),

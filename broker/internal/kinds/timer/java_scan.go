@@ -51,7 +51,9 @@ func (j *javaScan) visit(at int64, v *message.View) error {
 	deleteKey := props.Lookup(rocketmq.PropTimerDeleteKey)
 	switch {
 	case string(v.Topic()) != rocketmq.TimerTopic:
-		if f.topic, f.queueID = v.Topic(), v.QueueID(); !own {
+		f.topic = v.Topic()
+		f.queueID = v.QueueID()
+		if !own {
 			delete(j.pending, identityOf(v, &f))
 		}
 	case rocketmq.TopicIs(string(f.topic), rocketmq.NoSends): // The checkpoints and acks of POP are not messages.

@@ -24,9 +24,11 @@ func (s *Service) List(topic string) (*adminext.PendingList, error) {
 		return list, nil
 	}
 	var keys []index.Entry
-	scanned, topicHash := 0, hashOf([]byte(topic), nil)>>16
+	scanned := 0
+	topicHash := hashOf([]byte(topic), nil) >> 16
 	err := s.deps.State.index.Scan(index.Key{}, func(e index.Entry) bool {
-		if scanned++; topic == "" || e.Hash>>16 == topicHash {
+		scanned++
+		if topic == "" || e.Hash>>16 == topicHash {
 			keys = append(keys, e)
 		}
 		return len(keys) < adminext.MaxPending && scanned < maxListScan

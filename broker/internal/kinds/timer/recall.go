@@ -82,7 +82,8 @@ func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
 		return undecided, err
 	}
 	// The message, or a duplicate of it, may be in the part of the log that is not applied yet.
-	logEnd, found := s.deps.CommitLog.Appended(), false
+	logEnd := s.deps.CommitLog.Appended()
+	found := false
 	for range maxRecallAttempts {
 		complete := s.deps.Store.Dispatched() >= logEnd
 		v, err := s.attemptRecall(term, t)

@@ -142,7 +142,8 @@ func annotate(d *message.Draft, name string, n int64) {
 // draftDelivery makes d the copy of v that consumers receive.
 func draftDelivery(d *message.Draft, v *message.View, topic string, queueID int32, nowMs int64) {
 	copyTimer(d, v, rocketmq.TimerDelivery, v.PhyOffset())
-	d.Topic, d.QueueID = topic, queueID
+	d.Topic = topic
+	d.QueueID = queueID
 	annotate(d, rocketmq.PropTimerEnqueueMs, v.StoreTimestamp())
 	annotate(d, rocketmq.PropTimerDequeueMs, nowMs)
 	rocketmq.MakeRoom(d)

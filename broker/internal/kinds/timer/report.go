@@ -87,7 +87,8 @@ func (s *State) countBetween(timesMs ...int64) (counts []int64, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		counts, previous = append(counts, max(n-previous, 0)), n
+		counts = append(counts, max(n-previous, 0))
+		previous = n
 	}
 	return counts[1:], nil
 }
@@ -119,7 +120,8 @@ type Report struct {
 
 // Report returns the current figures. After an error, those that need the disk are zero.
 func (s *Service) Report() (Report, error) {
-	state, nowMs := s.deps.State, s.deps.Clock.NowMs()
+	state := s.deps.State
+	nowMs := s.deps.Clock.NowMs()
 	r := Report{
 		Pending: state.Pending(), Traffic: state.Traffic(),
 		Recalled: s.recalled.Load(), Rolled: s.rolled.Load(), Dropped: s.dropped.Load(),
@@ -134,7 +136,8 @@ func (s *Service) Report() (Report, error) {
 		return r, err
 	}
 	earliestMs, err := state.earliestDueMs(nowMs)
-	r.Overdue, r.BehindMs = counts[0], nowMs-earliestMs
+	r.Overdue = counts[0]
+	r.BehindMs = nowMs - earliestMs
 	copy(r.DueWithin[:], counts[1:])
 	return r, err
 }
@@ -183,7 +186,8 @@ func (r *rates) sample(state *State) (scheduled, delivered float64) {
 		}
 		r.scheduled = float64(max(total.Scheduled-r.atStart.Scheduled, 0)) * 1000 / float64(elapsedMs)
 		r.delivered = float64(max(total.Delivered-r.atStart.Delivered, 0)) * 1000 / float64(elapsedMs)
-		r.startMs, r.atStart = monotonicMs, total
+		r.startMs = monotonicMs
+		r.atStart = total
 	}
 	return r.scheduled, r.delivered
 }

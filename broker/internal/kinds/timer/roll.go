@@ -27,7 +27,8 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 		if next == cursor && !clock.Sleep(ctx, s.deps.Clock, backlogWaitMs*time.Millisecond) {
 			return ctx.Err()
 		}
-		cursor, err = next, cmp.Or(err, failure)
+		cursor = next
+		err = cmp.Or(err, failure)
 	}
 	return err
 }

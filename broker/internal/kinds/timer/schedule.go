@@ -42,11 +42,14 @@ type Plan struct {
 
 // plan returns false if the time is malformed or more than limitMs ahead.
 func (r *Request) plan(now instant, limitMs int64) (Plan, bool) {
-	text, unitMs := r.DeliverMs, int64(0)
+	text := r.DeliverMs
+	unitMs := int64(0)
 	if r.DelaySec != nil {
-		text, unitMs = r.DelaySec, 1000
+		text = r.DelaySec
+		unitMs = 1000
 	} else if r.DelayMs != nil {
-		text, unitMs = r.DelayMs, 1
+		text = r.DelayMs
+		unitMs = 1
 	}
 	n, err := strconv.ParseInt(string(text), 10, 64)
 	switch {
@@ -119,7 +122,8 @@ func (s *Service) fits(owner limits.Owner) bool {
 
 // PendingOf counts the pending timers of an owner.
 func (s *Service) PendingOf(owner limits.Owner) int64 {
-	state, key := s.deps.State, owner.Key()
+	state := s.deps.State
+	key := owner.Key()
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	return state.summary.owned(key).Pending

@@ -128,11 +128,13 @@ func (s *scheduler) deliver(now instant) (p pause, err error) {
 // rewind moves the cursors back to cover new timers, retries and a new era.
 func (s *scheduler) rewind(now instant) {
 	if id := now.current().id; id != s.cursorEra {
-		s.cursors, s.cursorEra = make([]index.Key, len(now.eras)), id
+		s.cursors = make([]index.Key, len(now.eras))
+		s.cursorEra = id
 	}
 	least := s.state.takeLeastAdded()
 	if now.monotonicMs >= s.retryAtMs {
-		least, s.retryFrom = least.Min(s.retryFrom), index.End
+		least = least.Min(s.retryFrom)
+		s.retryFrom = index.End
 	}
 	for i := range s.cursors {
 		s.cursors[i] = s.cursors[i].Min(least)
@@ -153,9 +155,11 @@ func (s *scheduler) collect(from index.Key, untilMs int64, want func(index.Entry
 	if from.DueMs > untilMs {
 		return from, nil
 	}
-	next, scanned := index.End, 0
+	next := index.End
+	scanned := 0
 	err := s.state.index.Scan(from, func(e index.Entry) bool {
-		if scanned++; e.DueMs > untilMs || scanned > maxScan || len(s.batch) == maxBatch {
+		scanned++
+		if e.DueMs > untilMs || scanned > maxScan || len(s.batch) == maxBatch {
 			next = e.Key
 			return false
 		}
@@ -249,7 +253,8 @@ func (s *scheduler) cancelOrphans(now instant) (more bool, err error) {
 	if !s.env.mayDeliver() {
 		return false, nil
 	}
-	if s.sweep.cursor, err = s.visit(s.sweep.cursor, want, 0); err != nil {
+	s.sweep.cursor, err = s.visit(s.sweep.cursor, want, 0)
+	if err != nil {
 		s.sweep.repeatMs = now.monotonicMs + retryMs
 	}
 	return true, err
@@ -284,7 +289,8 @@ func (s *scheduler) settle(e index.Entry) error {
 
 // releaseClaims must precede a scan, so that the scan sees the removal of the released timers.
 func (s *scheduler) releaseClaims() {
-	applied, n := s.env.applied(), 0
+	applied := s.env.applied()
+	n := 0
 	for ; n < len(s.claims) && s.claims[n].end <= applied; n++ {
 		delete(s.claimed, s.claims[n].Phy)
 	}

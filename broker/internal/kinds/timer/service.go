@@ -107,7 +107,8 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	env := &termEnvironment{storeAccess{log: s.deps.CommitLog, queues: s.deps.Queues}, s, t}
-	s.term, s.scheduler = t, newScheduler(s.deps.State, env)
+	s.term = t
+	s.scheduler = newScheduler(s.deps.State, env)
 }
 
 // RunMaster implements journal.MasterService.
@@ -154,7 +155,8 @@ func (s *Service) useClock(c clock.Steady) {
 	s.clockMu.Lock()
 	defer s.clockMu.Unlock()
 	wallMs, elapsed := c.Read()
-	s.clock, s.last = c, firstInstant(wallMs, elapsed.Milliseconds(), uint16(rand.Uint32()))
+	s.clock = c
+	s.last = firstInstant(wallMs, elapsed.Milliseconds(), uint16(rand.Uint32()))
 }
 
 // now reads the clocks.

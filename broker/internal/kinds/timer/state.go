@@ -48,7 +48,9 @@ func NewState(segmentSize int64) *State {
 func (s *State) reset(sum *summary) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.summary, s.saved, s.leastAdded = sum, s.changes, index.End
+	s.summary = sum
+	s.saved = s.changes
+	s.leastAdded = index.End
 	for _, r := range sum.Regions {
 		sum.bytes += r.pendingBytes()
 	}
@@ -205,7 +207,8 @@ func (s *State) Snapshot() func(io.Writer) error {
 	if s.summary.FirstOffset == math.MaxInt64 && s.summary.LatestDeliveredMs == 0 {
 		return nil
 	}
-	line, writeIndex := append(s.summary.encode(), '\n'), s.index.Snapshot()
+	line := append(s.summary.encode(), '\n')
+	writeIndex := s.index.Snapshot()
 	return func(w io.Writer) error {
 		if _, err := w.Write(line); err != nil {
 			return err
@@ -219,7 +222,8 @@ func (s *State) Install(r io.Reader, applied int64) error {
 	if r == nil {
 		r = strings.NewReader("{}\n")
 	}
-	in, sum := bufio.NewReader(r), newSummary(s.segmentSize)
+	in := bufio.NewReader(r)
+	sum := newSummary(s.segmentSize)
 	line, err := in.ReadBytes('\n')
 	if err == nil {
 		err = json.Unmarshal(line, sum)
@@ -259,7 +263,8 @@ func (s *State) takeLeastAdded() index.Key {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.leastAdded
-	s.leastAdded, s.wakeBeforeMs = index.End, 0
+	s.leastAdded = index.End
+	s.wakeBeforeMs = 0
 	return k
 }
 

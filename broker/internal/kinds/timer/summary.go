@@ -53,7 +53,9 @@ func (s *summary) addOwned(key []byte, count, weight int64) {
 		s.Owners[string(key)] = h
 	}
 	s.ownedBytes -= h.Bytes
-	if h.Pending, h.Bytes = h.Pending+count, max(h.Bytes+count*weight, 0); h.Pending <= 0 {
+	h.Pending = h.Pending + count
+	h.Bytes = max(h.Bytes+count*weight, 0)
+	if h.Pending <= 0 {
 		delete(s.Owners, string(key))
 		return
 	}
@@ -114,7 +116,8 @@ func (s *summary) remove(phy, weight int64, topic []byte) {
 
 func (s *summary) setRegion(start int64, r region) {
 	s.bytes += r.pendingBytes() - s.Regions[start].pendingBytes()
-	if s.Regions[start] = r; r.Pending == 0 {
+	s.Regions[start] = r
+	if r.Pending == 0 {
 		delete(s.Regions, start)
 	}
 }

@@ -79,7 +79,8 @@ type round struct {
 func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly bool) (err error) {
 	s.moving.Lock()
 	defer s.moving.Unlock()
-	log, cfg := s.deps.CommitLog, s.deps.Config()
+	log := s.deps.CommitLog
+	cfg := s.deps.Config()
 	// It is read before the list, in which a transaction may be relocated later.
 	logMin := log.Min() - s.deps.Pins.Lacking.Load()
 	list := s.deps.Table.list()
@@ -177,7 +178,8 @@ func (s *Service) forget(term *journal.Term, x *transaction, cause error) error 
 
 func (s *Service) reportDropped(x *transaction, cause error) {
 	fields := x.logFields()
-	switch s.dropped.Add(1); {
+	s.dropped.Add(1)
+	switch {
 	case x.orphaned:
 		s.removals.Record("transactions", removal.Order,
 			"an open transaction is dropped because its topic was deleted", fields...)

@@ -100,7 +100,9 @@ func (t *Table) Decode(data []byte) error {
 	for r.Len() > 0 {
 		x := &transaction{print: readFingerprint(&r)}
 		flags := r.Int()
-		x.discarded, x.repeat, x.orphaned = flags&flagDiscarded != 0, flags&flagRepeat != 0, flags&flagOrphaned != 0
+		x.discarded = flags&flagDiscarded != 0
+		x.repeat = flags&flagRepeat != 0
+		x.orphaned = flags&flagOrphaned != 0
 		for _, n := range x.numbers() {
 			*n = r.Int()
 		}

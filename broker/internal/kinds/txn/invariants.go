@@ -9,7 +9,9 @@ import (
 // checkInvariantsLocked asserts what the fields of Table state. That holds whatever the records and
 // checkpoints contain. It visits every transaction, so it runs with each checkpoint.
 func (t *Table) checkInvariantsLocked() {
-	orphans, bytes, byOwner := 0, int64(0), map[string]holding{}
+	orphans := 0
+	bytes := int64(0)
+	byOwner := map[string]holding{}
 	for _, x := range t.byID {
 		if x.orphaned {
 			orphans++

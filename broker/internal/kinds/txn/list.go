@@ -9,7 +9,8 @@ import (
 
 // List returns the oldest open transactions of a topic. An empty topic means all topics.
 func (s *Service) List(topic string) *adminext.PendingList {
-	list, t := &adminext.PendingList{}, s.deps.Table
+	list := &adminext.PendingList{}
+	t := s.deps.Table
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, x := range t.open {

@@ -47,12 +47,14 @@ func (c *commits) add(next commit) {
 		delete(c.set, c.list[0].print)
 		c.list = c.list[1:]
 	}
-	c.list, c.set[next.print] = append(c.list, next), struct{}{}
+	c.list = append(c.list, next)
+	c.set[next.print] = struct{}{}
 }
 
 // forget drops the commits that may be a topic's, and reports whether there were any.
 func (c *commits) forget(topic string) bool {
-	hash, before := hashTopic(topic), len(c.list)
+	hash := hashTopic(topic)
+	before := len(c.list)
 	c.list = slices.DeleteFunc(c.list, func(old commit) bool {
 		if old.topic != hash && old.topic != unknownTopic {
 			return false

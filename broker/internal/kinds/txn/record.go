@@ -107,7 +107,8 @@ func realQueueID(v *message.View) int32 {
 // commitDraft returns the message that consumers see. queues is the present size of its topic.
 func commitDraft(x *transaction, v *message.View, host netip.AddrPort, queues int32) message.Draft {
 	d := copyHalf(v, host, x.checks)
-	d.Topic, d.QueueID = x.topic, realQueueID(v)%max(queues, 1)
+	d.Topic = x.topic
+	d.QueueID = realQueueID(v) % max(queues, 1)
 	rocketmq.MarkTransaction.Set(&d, x.id)
 	d.SysFlag |= message.FlagCommit
 	return d

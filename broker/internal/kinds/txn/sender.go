@@ -51,7 +51,8 @@ func (c *checkSender) send(ctx context.Context, x *transaction) (sendResult, err
 	if err != nil {
 		return postponed, err
 	}
-	if c.bytes += len(event.Body); c.bytes >= burstBytes {
+	c.bytes += len(event.Body)
+	if c.bytes >= burstBytes {
 		clock.Sleep(ctx, c.service.deps.Clock, burstPause*time.Duration(c.bytes/burstBytes))
 		c.bytes = 0
 	}
@@ -84,7 +85,8 @@ func (c *checkSender) event(x *transaction) (brokerapi.Event, error) {
 		return brokerapi.Event{}, err
 	}
 	d := copyHalf(&v, v.StoreHost(), x.checks+1)
-	d.Topic, d.QueueID = x.topic, realQueueID(&v)
+	d.Topic = x.topic
+	d.QueueID = realQueueID(&v)
 	if err := d.Prepare(); err != nil {
 		return brokerapi.Event{}, err
 	}

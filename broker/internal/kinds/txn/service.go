@@ -108,7 +108,8 @@ func (s *Service) Admit(owner limits.Owner) error {
 	open, _ := s.deps.Table.Len()
 	all := holding{int64(open), s.deps.Table.openBytes()}
 	if s.checkShare(all, all) != nil { // No owner holds more than all.
-		own, unknown := s.deps.Table.heldBy(owner.Key()), s.deps.Table.heldBy("")
+		own := s.deps.Table.heldBy(owner.Key())
+		unknown := s.deps.Table.heldBy("")
 		if err := s.checkShare(all, holding{own.count + unknown.count, own.bytes + unknown.bytes}); err != nil {
 			s.deps.Refusals.Add(limits.Transactions, owner)
 			return err
@@ -216,7 +217,8 @@ func (s *Service) commit(term *journal.Term, x *transaction, mayBlock bool, answ
 	buf := recordBuffers.Get().(*[]byte)
 	defer recordBuffers.Put(buf)
 	var v message.View
-	if *buf, err = s.read(x, mayBlock, *buf, &v); errors.Is(err, brokerapi.ErrColdRead) {
+	*buf, err = s.read(x, mayBlock, *buf, &v)
+	if errors.Is(err, brokerapi.ErrColdRead) {
 		return err
 	} else if err != nil {
 		return code.New(code.SystemError, "the half message cannot be read: %v", err)
@@ -227,7 +229,8 @@ func (s *Service) commit(term *journal.Term, x *transaction, mayBlock bool, answ
 
 // end appends a decision. If there is an earlier one, the answer waits for that instead.
 func (s *Service) end(term *journal.Term, id int64, c claim, d *message.Draft, answer *pendingEnd) error {
-	answer.claim, answer.draft = c, d
+	answer.claim = c
+	answer.draft = d
 	appended, err := s.appendIfUndecided(term, id, c, d, answer)
 	if err == nil && !appended {
 		answer.claim = unclaimed

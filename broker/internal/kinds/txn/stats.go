@@ -101,7 +101,8 @@ func (c *counters) ended(topic string, how claim, ageMs int64) {
 	case ending:
 		c.rowLocked(topic).Rollbacks++
 	case committing:
-		row, seconds := c.rowLocked(topic), float64(max(ageMs, 0))/1000
+		row := c.rowLocked(topic)
+		seconds := float64(max(ageMs, 0)) / 1000
 		bucket, _ := slices.BinarySearch(latencyBounds[:], seconds)
 		row.Commits++
 		row.latencies[bucket]++

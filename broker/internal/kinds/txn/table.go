@@ -85,10 +85,15 @@ func NewTable() *Table {
 }
 
 func (t *Table) resetLocked() {
-	t.byID, t.byCopy, t.open = map[int64]*transaction{}, map[int64]*transaction{}, map[int64]*transaction{}
-	t.siblings, t.asked = map[fingerprint][]*transaction{}, map[int64]struct{}{}
+	t.byID = map[int64]*transaction{}
+	t.byCopy = map[int64]*transaction{}
+	t.open = map[int64]*transaction{}
+	t.siblings = map[fingerprint][]*transaction{}
+	t.asked = map[int64]struct{}{}
 	t.byOwner = map[string]holding{}
-	t.recent, t.orphans, t.bytes = commits{}, 0, 0
+	t.recent = commits{}
+	t.orphans = 0
+	t.bytes = 0
 }
 
 // start makes the table measure ages.
@@ -107,7 +112,8 @@ func (t *Table) inheritLocked() {
 	}
 	wallMs, monotonicMs := t.clocks()
 	for _, x := range t.byID {
-		x.seenMs, x.priorMs = monotonicMs, max(wallMs-x.sinceMs, 0)
+		x.seenMs = monotonicMs
+		x.priorMs = max(wallMs-x.sinceMs, 0)
 	}
 }
 
@@ -147,9 +153,15 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 	if old := t.byID[x.id]; old != nil {
 		t.removeLocked(old)
 		if old.discarded && !discarded {
-			old.sinceMs, old.immunityMs, old.seenMs, old.priorMs = x.sinceMs, noImmunity, x.seenMs, 0
+			old.sinceMs = x.sinceMs
+			old.immunityMs = noImmunity
+			old.seenMs = x.seenMs
+			old.priorMs = 0
 		}
-		old.at, old.atQueueOffset, old.checks, old.size = at, x.atQueueOffset, x.checks, x.size
+		old.at = at
+		old.atQueueOffset = x.atQueueOffset
+		old.checks = x.checks
+		old.size = x.size
 		old.owner, x = x.owner, old
 	} else {
 		x.repeat = t.recent.has(x.print)
@@ -187,7 +199,8 @@ func (t *Table) applyDeletions(v *message.View) (changed bool, err error) {
 		changed = t.recent.forget(topic) || changed // A new topic of that name has seen no message.
 		for _, x := range t.byID {
 			if x.topic == topic && !x.orphaned {
-				x.orphaned, changed = true, true
+				x.orphaned = true
+				changed = true
 				t.orphans++
 			}
 		}
@@ -255,7 +268,8 @@ func (t *Table) removeLocked(x *transaction) {
 func (t *Table) countLocked(x *transaction, sign int64) {
 	t.bytes += sign * x.size
 	h := t.byOwner[x.owner]
-	if t.byOwner[x.owner] = (holding{h.count + sign, h.bytes + sign*x.size}); h.count+sign == 0 {
+	t.byOwner[x.owner] = (holding{h.count + sign, h.bytes + sign*x.size})
+	if h.count+sign == 0 {
 		delete(t.byOwner, x.owner)
 	}
 }
@@ -313,7 +327,8 @@ func (t *Table) beginTerm() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, x := range t.byID {
-		x.claim, x.delegated = unclaimed, false
+		x.claim = unclaimed
+		x.delegated = false
 	}
 }
 
@@ -322,7 +337,8 @@ func (t *Table) setDelegated(id int64, on bool) (was bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if x := t.byID[id]; x != nil {
-		was, x.delegated = x.delegated, on
+		was = x.delegated
+		x.delegated = on
 	}
 	return was
 }
@@ -381,7 +397,8 @@ func (t *Table) setMeasured(at, size int64, owner string) {
 	defer t.mu.Unlock()
 	if x := t.findLocked(at); x != nil && x.at == at && !x.discarded {
 		t.countLocked(x, -1)
-		x.size, x.owner = size, owner
+		x.size = size
+		x.owner = owner
 		t.countLocked(x, 1)
 	}
 }

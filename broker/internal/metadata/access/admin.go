@@ -99,7 +99,8 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 	if (c.Op == opCreate || len(c.Policies) > 0) && s.exceedsLimit(after.user) {
 		return code.New(code.NoPermission, "a broker group holds at most %d users and as many ACLs", maxRules)
 	}
-	f, changes := describeChange(b, c, after.user, caller.Name()), append(s.planSeed(c.Username), c)
+	f := describeChange(b, c, after.user, caller.Name())
+	changes := append(s.planSeed(c.Username), c)
 	if c.Op == opCreate { // Groups that had the user before it had a head may have shared rules.
 		if rules, err := ruleChanges(f, true); err == nil {
 			if _, err := after.applyAll(rules); err == nil {
@@ -150,10 +151,12 @@ func checkExistence(c *change, u *auth.User) error {
 var ErrNoSubject error = code.New(code.NoPermission, "The subject is not exist.")
 
 func (s *Service) exceedsLimit(changed *auth.User) bool {
-	users, rules := 1, changed.Policy.Len()
+	users := 1
+	rules := changed.Policy.Len()
 	for name, e := range s.deps.State.all() {
 		if e.user != nil && name != changed.Name {
-			users, rules = users+1, rules+e.user.Policy.Len()
+			users = users + 1
+			rules = rules + e.user.Policy.Len()
 		}
 	}
 	return max(users, rules) > maxRules

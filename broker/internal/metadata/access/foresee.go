@@ -33,7 +33,8 @@ func (s *Service) Foresee(news []definition.News) {
 			e, err = e.applyAll(changes)
 		}
 		if err == nil {
-			users[n.Name], changed = foreseen{e.user, sum}, true
+			users[n.Name] = foreseen{e.user, sum}
+			changed = true
 		}
 	}
 	if changed {

@@ -86,10 +86,12 @@ func New(d Deps) (_ *Service, err error) {
 }
 
 func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
-	if s.initial, err = s.configureSuperUser(cfg.InitAuthenticationUser); err != nil {
+	s.initial, err = s.configureSuperUser(cfg.InitAuthenticationUser)
+	if err != nil {
 		return fmt.Errorf("initAuthenticationUser: %w", err)
 	}
-	if s.inner, err = s.configureSuperUser(cfg.InnerClientAuthenticationCredentials); err != nil {
+	s.inner, err = s.configureSuperUser(cfg.InnerClientAuthenticationCredentials)
+	if err != nil {
 		return fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
 	}
 	if !cfg.MigrateAuthFromV1Enabled {
@@ -129,7 +131,9 @@ func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
 
 // Connect lets the service write to the log. It must be called before the first term.
 func (s *Service) Connect(j *journal.Journal, book *definition.Book, requireLevel func(format.Level) error) {
-	s.journal, s.book, s.requireLevel = j, book, requireLevel
+	s.journal = j
+	s.book = book
+	s.requireLevel = requireLevel
 	j.Register("users", s)
 }
 
@@ -145,7 +149,8 @@ func (s *Service) lookup(name string) *auth.User {
 func (s *Service) Users() []*auth.User {
 	users := maps.Clone(s.configured)
 	for name := range s.deps.State.all() {
-		if users[name] = s.current(name); users[name] == nil {
+		users[name] = s.current(name)
+		if users[name] == nil {
 			delete(users, name)
 		}
 	}

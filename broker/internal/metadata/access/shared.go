@@ -114,7 +114,8 @@ func describeChange(b *definition.Batch, c change, after *auth.User, by string) 
 // ruleChanges returns the changes that apply the parts of a user. A new user takes all parts. Any other
 // takes those that an operator has changed, and keeps the rules of which the entries say nothing.
 func ruleChanges(f *definition.Family, isNew bool) (changes []change, _ error) {
-	who, all := body.UserInfo{Username: f.Name}, f.Get(allRules).Exists()
+	who := body.UserInfo{Username: f.Name}
+	all := f.Get(allRules).Exists()
 	replace := all && f.Changed(allRules)
 	if replace && !isNew {
 		changes = append(changes, change{Op: opRevoke, UserInfo: who})
@@ -144,7 +145,8 @@ func ruleChanges(f *definition.Family, isNew bool) (changes []change, _ error) {
 func userChanges(f *definition.Family, n definition.News, local *auth.User) (changes []change, _ error) {
 	before := f.Get(definition.Head)
 	f.Merge(n.Entries...)
-	head, who := f.Get(definition.Head), body.UserInfo{Username: f.Name}
+	head := f.Get(definition.Head)
+	who := body.UserInfo{Username: f.Name}
 	if head.Deleted() && f.Changed(definition.Head) {
 		return []change{{Op: opDelete, UserInfo: who}}, nil
 	}
@@ -154,7 +156,9 @@ func userChanges(f *definition.Family, n definition.News, local *auth.User) (cha
 		if err != nil || n.Password == "" {
 			return nil, errors.Join(err, errors.New("the user has no password or type"))
 		}
-		who.Password, who.UserType, who.UserStatus = n.Password, d.UserType, d.UserStatus
+		who.Password = n.Password
+		who.UserType = d.UserType
+		who.UserStatus = d.UserStatus
 		if changes = []change{{Op: opUpdate, UserInfo: who}}; isNew {
 			changes[0].Op = opCreate
 		}

@@ -75,7 +75,8 @@ func (e entry) apply(c change, keys keyring) (entry, error) {
 		return e, err
 	}
 	if len(c.Sealed) > 0 {
-		e.sealed, u.Secret = c.Sealed, auth.NewSecret(keys.open(u.Name, c.Sealed))
+		e.sealed = c.Sealed
+		u.Secret = auth.NewSecret(keys.open(u.Name, c.Sealed))
 	} else if c.Password != "" {
 		e.sealed = nil
 	}
@@ -158,12 +159,14 @@ func (s *State) replay(entries map[string]entry, quotas *quota.Table, text []byt
 func (s *State) Encode(dst []byte) []byte {
 	entries := s.all()
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
-		e, c := entries[name], change{Op: opDelete, UserInfo: body.UserInfo{Username: name}}
+		e := entries[name]
+		c := change{Op: opDelete, UserInfo: body.UserInfo{Username: name}}
 		if e.user != nil {
 			c = creation(e.user)
 		}
 		if e.sealed != nil {
-			c.Password, c.Sealed = "", e.sealed
+			c.Password = ""
+			c.Sealed = e.sealed
 		}
 		dst = append(append(dst, c.encode()...), '\n')
 	}
@@ -175,7 +178,8 @@ func (s *State) Encode(dst []byte) []byte {
 
 // Decode implements projection.State.
 func (s *State) Decode(data []byte) error {
-	entries, quotas := map[string]entry{}, new(quota.Table)
+	entries := map[string]entry{}
+	quotas := new(quota.Table)
 	for line := range bytes.Lines(data) {
 		if err := s.replay(entries, quotas, line); err != nil {
 			return err

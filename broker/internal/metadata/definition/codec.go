@@ -25,9 +25,15 @@ func Append(dst []byte, id ID, e Entry) []byte {
 // Read reads what Append wrote. The reader keeps any error.
 func Read(r *codec.Reader) (id ID, e Entry) {
 	id.Kind = Kind(r.UpTo(int64(Member)))
-	e.Of, e.Generation, e.Ms, e.Purged = r.UpTo(maxNumber), r.UpTo(maxNumber), r.UpTo(maxNumber), r.UpTo(maxNumber)
+	e.Of = r.UpTo(maxNumber)
+	e.Generation = r.UpTo(maxNumber)
+	e.Ms = r.UpTo(maxNumber)
+	e.Purged = r.UpTo(maxNumber)
 	e.PurgedMs = r.Int()
-	id.Name, e.Part, e.Writer, e.Value = r.Text(), r.Text(), r.Text(), r.Text()
+	id.Name = r.Text()
+	e.Part = r.Text()
+	e.Writer = r.Text()
+	e.Value = r.Text()
 	r.Require(id.Kind >= User && id.Name != "", "name")
 	r.Require(e.Generation > 0 && e.Purged <= e.Generation && (e.Of == 0) == (e.Part == Head), "generation")
 	return id, e

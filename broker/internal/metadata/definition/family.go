@@ -91,8 +91,11 @@ func join(have, other Entry) Entry {
 	) > 0 {
 		winner = other
 	}
-	if winner.Purged, winner.PurgedMs = have.Purged, have.PurgedMs; other.Purged > have.Purged {
-		winner.Purged, winner.PurgedMs = other.Purged, other.PurgedMs
+	winner.Purged = have.Purged
+	winner.PurgedMs = have.PurgedMs
+	if other.Purged > have.Purged {
+		winner.Purged = other.Purged
+		winner.PurgedMs = other.PurgedMs
 	}
 	return winner
 }
@@ -176,7 +179,8 @@ func (f *Family) merge(e Entry) bool {
 	} else {
 		f.entries = slices.Insert(f.entries, i, e)
 	}
-	if f.sum += hash(f.ID, e); f.changed != nil {
+	f.sum += hash(f.ID, e)
+	if f.changed != nil {
 		f.changed[e.Part] = true
 	}
 	if e.Part == Head {
@@ -194,14 +198,18 @@ func (f *Family) merge(e Entry) bool {
 // Write creates or changes a part. The result outranks the former entry, whatever the clock says.
 func (f *Family) Write(part, value string, s Stamp) {
 	e := f.Get(part)
-	e.Generation, e.Value, e.Stamp = e.Generation|1, value, Stamp{max(s.Ms, e.Ms+1), s.Writer}
+	e.Generation = e.Generation | 1
+	e.Value = value
+	e.Stamp = Stamp{max(s.Ms, e.Ms+1), s.Writer}
 	f.merge(e)
 }
 
 // Suggest creates a part with a default, unless it exists.
 func (f *Family) Suggest(part, value string) {
 	if e := f.Get(part); !e.Exists() {
-		e.Generation, e.Value, e.Stamp = e.Generation|1, value, Stamp{}
+		e.Generation = e.Generation | 1
+		e.Value = value
+		e.Stamp = Stamp{}
 		f.merge(e)
 	}
 }
@@ -209,7 +217,9 @@ func (f *Family) Suggest(part, value string) {
 // Delete leaves a tombstone. It does so for an unknown part too, which another group may have.
 func (f *Family) Delete(part string, s Stamp) {
 	if e := f.Get(part); !e.Deleted() {
-		e.Generation, e.Value, e.Stamp = (e.Generation|1)+1, "", Stamp{max(s.Ms, 1), s.Writer}
+		e.Generation = (e.Generation | 1) + 1
+		e.Value = ""
+		e.Stamp = Stamp{max(s.Ms, 1), s.Writer}
 		f.merge(e)
 	}
 }
@@ -218,7 +228,8 @@ func (f *Family) Delete(part string, s Stamp) {
 func (f *Family) Purge(s Stamp) {
 	f.Delete(Head, s)
 	e := f.Get(Head)
-	e.Purged, e.PurgedMs = e.Generation, s.Ms
+	e.Purged = e.Generation
+	e.PurgedMs = s.Ms
 	f.merge(e)
 }
 

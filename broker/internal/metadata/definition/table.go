@@ -54,7 +54,8 @@ func (c *contents) merge(id ID, e Entry) {
 	f := b.families[id]
 	if f == nil {
 		f = &Family{ID: id}
-		b.families[id], c.names = f, c.names+1
+		b.families[id] = f
+		c.names = c.names + 1
 	}
 	before := f.sum
 	f.Merge(e)
@@ -67,7 +68,8 @@ func (c *contents) merge(id ID, e Entry) {
 		if c.members == nil {
 			c.members = map[string]bool{}
 		}
-		if c.members[id.Name] = true; !f.Get(Head).Exists() {
+		c.members[id.Name] = true
+		if !f.Get(Head).Exists() {
 			delete(c.members, id.Name)
 		}
 	}

@@ -66,7 +66,8 @@ func (b *Book) Observe(base adminext.Event, subjects []Subject, request func() e
 		}
 	}
 	err := request()
-	if base.TimeMs = b.Clock.NowMs(); err != nil {
+	base.TimeMs = b.Clock.NowMs()
+	if err != nil {
 		base.Error = clip(err.Error())
 	}
 	var differences []difference
@@ -93,7 +94,8 @@ func distinct(subjects []Subject) (list []Subject) {
 	seen := make(map[string]bool, len(subjects))
 	for _, s := range subjects {
 		if !seen[s.Name] {
-			seen[s.Name], list = true, append(list, s)
+			seen[s.Name] = true
+			list = append(list, s)
 		}
 	}
 	return list
@@ -102,7 +104,8 @@ func distinct(subjects []Subject) (list []Subject) {
 // takeTurn waits for the other requests with one of the subjects, whose changes would otherwise be
 // taken for those of this request. It returns the function that ends the turn.
 func (b *Book) takeTurn(subjects []Subject) (end func()) {
-	done, patience := make(chan struct{}), time.NewTimer(maxTurnWait)
+	done := make(chan struct{})
+	patience := time.NewTimer(maxTurnWait)
 	defer patience.Stop()
 	for waits := true; ; {
 		other := b.claim(subjects, done, waits)
@@ -147,7 +150,8 @@ func (b *Book) claim(subjects []Subject, done chan struct{}, waits bool) (other 
 
 // Read returns the events that a query selects, among those for which visible is true.
 func (b *Book) Read(q adminext.HistoryQuery, visible func(e *adminext.Event, restricted bool) bool) adminext.History {
-	h, size := adminext.History{Off: b.Level() < format.Level4}, 0
+	h := adminext.History{Off: b.Level() < format.Level4}
+	size := 0
 	if q.Limit <= 0 || q.Limit > adminext.MaxHistoryEvents {
 		q.Limit = adminext.MaxHistoryEvents
 	}
@@ -158,11 +162,13 @@ func (b *Book) Read(q adminext.HistoryQuery, visible func(e *adminext.Event, res
 		}
 		for _, subject := range slices.Backward(entry.Subjects) {
 			e := entry.Event
-			if e.Subject = subject; !q.Selects(&e) || !visible(&e, entry.Restricted) {
+			e.Subject = subject
+			if !q.Selects(&e) || !visible(&e, entry.Restricted) {
 				continue
 			}
 			text, _ := json.Marshal(&e) // It holds only texts and numbers.
-			if size += len(text); len(h.Events) == q.Limit || size > maxReplyBytes {
+			size += len(text)
+			if len(h.Events) == q.Limit || size > maxReplyBytes {
 				h.More = true
 				return h
 			}

@@ -28,19 +28,25 @@ func entriesOf(base adminext.Event, differences []difference) (entries []*Entry)
 	open := map[string]*Entry{}
 	for _, d := range differences {
 		e := &Entry{Event: base, Restricted: d.Restricted}
-		e.Action, e.Topic, e.Changes, e.Omitted = d.action, clip(d.Topic), d.changes, d.omitted
+		e.Action = d.action
+		e.Topic = clip(d.Topic)
+		e.Changes = d.changes
+		e.Omitted = d.omitted
 		key := e.encode()
 		if open[key] == nil && len(open) >= maxDistinct {
-			e.Changes, e.Omitted = nil, d.omitted+len(d.changes)
+			e.Changes = nil
+			e.Omitted = d.omitted + len(d.changes)
 			key = e.encode()
 		}
 		if same := open[key]; same != nil && same.nameBytes < maxNameBytes {
 			e = same
 		} else {
-			open[key], entries = e, append(entries, e)
+			open[key] = e
+			entries = append(entries, e)
 		}
 		name := clip(d.Name)
-		e.Subjects, e.nameBytes = append(e.Subjects, name), e.nameBytes+len(name)
+		e.Subjects = append(e.Subjects, name)
+		e.nameBytes = e.nameBytes + len(name)
 	}
 	return entries
 }

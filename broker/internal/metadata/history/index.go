@@ -45,14 +45,16 @@ func newIndex(rows []state.Change, limit int) *index {
 
 // plan returns the changes that remove the entries which give way to a new one, and then store that.
 func (x *index) plan(caller, text string) (changes []state.Change) {
-	shares, excess := x.shares, x.bytes+weight(text)-x.limit
+	shares := x.shares
+	excess := x.bytes + weight(text) - x.limit
 	if excess > 0 {
 		shares = maps.Clone(shares)
 	}
 	for excess > 0 && len(shares) > 0 {
 		loser := largest(shares, caller, weight(text))
 		oldest := dropOldest(shares, loser)
-		changes, excess = append(changes, state.HistoryPut(oldest.id, loser, "")), excess-oldest.bytes
+		changes = append(changes, state.HistoryPut(oldest.id, loser, ""))
+		excess = excess - oldest.bytes
 	}
 	return append(changes, state.HistoryPut(fmt.Sprintf("%016x", x.next), caller, text))
 }
@@ -64,10 +66,12 @@ func (x *index) apply(changes []state.Change) {
 			x.bytes -= dropOldest(x.shares, c.Group).bytes
 			continue
 		}
-		s, size := x.shares[c.Group], weight(c.Data)
+		s := x.shares[c.Group]
+		size := weight(c.Data)
 		x.shares[c.Group] = share{append(s.entries, indexed{c.Topic, size}), s.bytes + size}
 		number, _ := strconv.ParseUint(c.Topic, 16, 64) // Only plan makes ids.
-		x.bytes, x.next = x.bytes+size, max(x.next, number+1)
+		x.bytes = x.bytes + size
+		x.next = max(x.next, number+1)
 	}
 }
 
@@ -75,7 +79,8 @@ func weight(text string) int { return max(len(text), minEntryBytes) }
 
 func dropOldest(shares map[string]share, caller string) indexed {
 	s := shares[caller]
-	if shares[caller] = (share{s.entries[1:], s.bytes - s.entries[0].bytes}); len(s.entries) == 1 {
+	shares[caller] = (share{s.entries[1:], s.bytes - s.entries[0].bytes})
+	if len(s.entries) == 1 {
 		delete(shares, caller)
 	}
 	return s.entries[0]
@@ -84,13 +89,16 @@ func dropOldest(shares map[string]share, caller string) indexed {
 // largest returns the caller who holds the most bytes once the writer has added its own. Among equals
 // it is the one with the oldest entry.
 func largest(shares map[string]share, writer string, added int) (found string) {
-	most, oldest := 0, ""
+	most := 0
+	oldest := ""
 	for caller, s := range shares {
 		if caller == writer {
 			s.bytes += added
 		}
 		if s.bytes > most || s.bytes == most && s.entries[0].id < oldest {
-			found, most, oldest = caller, s.bytes, s.entries[0].id
+			found = caller
+			most = s.bytes
+			oldest = s.entries[0].id
 		}
 	}
 	return found

@@ -127,7 +127,8 @@ func compare(s Subject, before, after Values) difference {
 			continue
 		}
 		c := adminext.ValueChange{Key: clip(key), Old: shown(before[key]), New: shown(after[key])}
-		if size += len(c.Key) + len(c.Old) + len(c.New); size > maxChangeBytes {
+		size += len(c.Key) + len(c.Old) + len(c.New)
+		if size > maxChangeBytes {
 			d.omitted++
 		} else {
 			d.changes = append(d.changes, c)

@@ -60,7 +60,8 @@ func (b *Book) append(r Record) (<-chan struct{}, error) {
 	if b.term != term { // A term starts once all earlier records are applied.
 		b.term, b.index = term, newIndex(b.Tables.History(), MaxBytes)
 	}
-	changes, done := b.index.plan(r.Caller, r.Entry.encode()), make(chan struct{})
+	changes := b.index.plan(r.Caller, r.Entry.encode())
+	done := make(chan struct{})
 	if err := term.AppendBody(state.Append(nil, changes...), journal.WaiterFunc(func(err error) {
 		if err != nil { // The next master may have it, so a second attempt could double it.
 			b.Failed.Add(1)

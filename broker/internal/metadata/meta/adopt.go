@@ -116,7 +116,8 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 func (c *Catalog) mergeTopicNews(
 	b *definition.Batch, f *definition.Family, entries []definition.Entry, recent *recency,
 ) *body.TopicConfig {
-	before, own := f.Get(definition.Head), f.Get(b.Writer)
+	before := f.Get(definition.Head)
+	own := f.Get(b.Writer)
 	f.Merge(entries...)
 	head := f.Get(definition.Head)
 	t, stored := c.deps.Tables.Topic(f.Name)
@@ -197,7 +198,8 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		}
 		before, after := c.heads(n)
 		// A group that joins keeps its offsets, and all else of a name that was created again.
-		purges, ends := after.Purges(before) && !recent.joins, after.Ends(before) && (!recent.joins || !after.Exists())
+		purges := after.Purges(before) && !recent.joins
+		ends := after.Ends(before) && (!recent.joins || !after.Exists())
 		if purges {
 			retryTopics := c.retryTopicsOf(n.Name)
 			spared[n.Name] = recent.has(after.PurgedMs, retryTopics...) || recent.consumed(after.PurgedMs, n.Name) ||
@@ -221,7 +223,8 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		f := b.Family(definition.Group, news[i].Name)
 		wasKept := f.Get(b.Writer).Exists()
 		keeps, ordered := spared[f.Name]
-		if f.Merge(news[i].Entries...); (keeps || wasKept && !ordered) && !f.Get(b.Writer).Exists() {
+		f.Merge(news[i].Entries...)
+		if (keeps || wasKept && !ordered) && !f.Get(b.Writer).Exists() {
 			f.Write(b.Writer, kept, b.Stamp)
 			c.suspectConflict(f.ID)
 		}

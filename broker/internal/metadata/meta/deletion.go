@@ -145,7 +145,8 @@ func (c *Catalog) appendUnshared(dst []string, group string, retryTopics ...stri
 func (c *Catalog) isShared(retryTopic, group string) bool {
 	name := strings.TrimPrefix(retryTopic, message.RetryPrefix)
 	for i := 1; i <= len(name); i++ {
-		other, topic := name[:i], name[min(i+1, len(name)):]
+		other := name[:i]
+		topic := name[min(i+1, len(name)):]
 		if other == group || i < len(name) && name[i] != '_' && name[i] != '+' {
 			continue
 		}
@@ -237,8 +238,10 @@ func (c *Catalog) commitDeletions(
 	// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
 	if exact := c.boundaries(configured); len(exact) > 0 {
 		after = slices.Concat(exact, after)
-		if c.untilTrim -= len(exact); c.untilTrim <= 0 {
-			after, c.untilTrim = append(after, c.surplusBoundaries()...), trimEvery
+		c.untilTrim -= len(exact)
+		if c.untilTrim <= 0 {
+			after = append(after, c.surplusBoundaries()...)
+			c.untilTrim = trimEvery
 		}
 	}
 	_ = term.CommitAll(after)

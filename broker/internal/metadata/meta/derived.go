@@ -26,6 +26,7 @@ func (d *DerivedNames) Update(
 		names = append(names, derive(config)...)
 	}
 	slices.Sort(names)
-	d.version, d.names = &version, slices.Compact(names)
+	d.version = &version
+	d.names = slices.Compact(names)
 	return d.names
 }

@@ -100,7 +100,8 @@ func (c *Catalog) growRetryTopics(list []body.SubscriptionGroupConfig) error {
 		for _, g := range list {
 			if old := c.Topic(message.RetryPrefix + g.GroupName); old != nil && old.ReadQueueNums < g.RetryQueueNums {
 				t := *old
-				t.ReadQueueNums, t.WriteQueueNums = g.RetryQueueNums, max(old.WriteQueueNums, g.RetryQueueNums)
+				t.ReadQueueNums = g.RetryQueueNums
+				t.WriteQueueNums = max(old.WriteQueueNums, g.RetryQueueNums)
 				grown = append(grown, &t)
 			}
 		}
@@ -137,7 +138,8 @@ func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig) error {
 		}
 		changes := c.withoutRepeated(definition.Group, g.GroupName, old.Attributes, g.Attributes)
 		isNew := !exists && len(old.Attributes) == 0
-		if g.Attributes, err = alterAttributes(groupAttributes, isNew, old.Attributes, changes); err != nil {
+		g.Attributes, err = alterAttributes(groupAttributes, isNew, old.Attributes, changes)
+		if err != nil {
 			return err
 		}
 		b.Put(c.describeGroup(b, &g, defining), state.GroupPut(&g))

@@ -23,7 +23,8 @@ func (c *Catalog) UpdateStaticTopic(
 		return err
 	}
 	c.topicMu.Lock()
-	term, old := c.deps.Journal.Active(), c.Topic(update.TopicName)
+	term := c.deps.Journal.Active()
+	old := c.Topic(update.TopicName)
 	if old != nil && c.QueueMapping(update.TopicName) != nil {
 		// Apache's tool does not send the order flag back, and a queue that was dropped from the mapping
 		// may still be named by a timer.

@@ -50,7 +50,8 @@ func (c *Catalog) AdmitCreation(o limits.Owner, entries ...Entry) error {
 		c.deps.Refusals.Add(limits.Metadata, o)
 		return err
 	}
-	created, total := &c.created, int64(c.deps.Tables.TopicsAndGroups())
+	created := &c.created
+	total := int64(c.deps.Tables.TopicsAndGroups())
 	created.mu.Lock()
 	defer created.mu.Unlock()
 	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), int64(len(entries))) {

@@ -129,14 +129,16 @@ func (c *Catalog) describeTopic(b *definition.Batch, t *body.TopicConfig, why in
 		return nil
 	}
 	f := b.Family(definition.Topic, t.TopicName)
-	head, own := f.Get(definition.Head), f.Get(b.Writer)
+	head := f.Get(definition.Head)
+	own := f.Get(b.Writer)
 	if why == implicit && (own.Value == kept || head.Generation == 0 && rocketmq.IsGroupTopic(t.TopicName)) {
 		return nil
 	}
 	former, _ := decodeTopic(head)
 	if since != 0 && head.Exists() && c.holders(f) == nil {
 		f.Delete(definition.Head, b.Stamp) // The last group that had the topic has removed it.
-		head, former = f.Get(definition.Head), topicDefinition{}
+		head = f.Get(definition.Head)
+		former = topicDefinition{}
 	}
 	value := topicDefinition{t.Attributes, former.Static || c.QueueMapping(t.TopicName) != nil}.encode()
 	if why == defining && (value != head.Value || !head.Decided()) {
@@ -195,7 +197,8 @@ func (c *Catalog) end(b *definition.Batch, kind definition.Kind, name string, pu
 	if purge && slices.ContainsFunc(f.Parts(), definition.Entry.Exists) {
 		f.Suggest(definition.Head, "") // A group that has kept its data against one order needs a new one.
 	}
-	if f.Delete(definition.Head, b.Stamp); purge {
+	f.Delete(definition.Head, b.Stamp)
+	if purge {
 		f.Purge(b.Stamp)
 	}
 	return nil
@@ -219,7 +222,8 @@ func (c *Catalog) withoutRepeated(
 
 // withPlacement returns a consumer group with the fields of another that each broker group sets for itself.
 func withPlacement(g body.SubscriptionGroupConfig, from *body.SubscriptionGroupConfig) *body.SubscriptionGroupConfig {
-	g.ConsumeEnable, g.BrokerID = from.ConsumeEnable, from.BrokerID
+	g.ConsumeEnable = from.ConsumeEnable
+	g.BrokerID = from.BrokerID
 	g.WhichBrokerWhenConsumeSlowly = from.WhichBrokerWhenConsumeSlowly
 	return &g
 }
@@ -255,14 +259,17 @@ func (c *Catalog) describeGroup(b *definition.Batch, g *body.SubscriptionGroupCo
 	if !c.deps.Book.Keeps() || !sharesGroup(g.GroupName) {
 		return nil
 	}
-	f, value := b.Family(definition.Group, g.GroupName), encodeGroup(g)
+	f := b.Family(definition.Group, g.GroupName)
+	value := encodeGroup(g)
 	wasKept := f.Get(b.Writer).Exists()
 	if why == defining {
-		if f.Write(definition.Head, value, b.Stamp); f.Get(b.Writer).Exists() {
+		f.Write(definition.Head, value, b.Stamp)
+		if f.Get(b.Writer).Exists() {
 			f.Delete(b.Writer, b.Stamp)
 		}
 	} else if f.Get(definition.Head).Deleted() || value != encodeGroup(new(DefaultGroup(g.GroupName))) {
-		if f.Suggest(definition.Head, value); wasKept && !f.Get(b.Writer).Exists() {
+		f.Suggest(definition.Head, value)
+		if wasKept && !f.Get(b.Writer).Exists() {
 			f.Write(b.Writer, kept, b.Stamp)
 		}
 	}

@@ -77,12 +77,14 @@ const defaultTemplateQueues = 8
 // ResizeTemplate gives rocketmq.AutoCreateTopic defaultTopicQueueNums queues. It does not notify listeners.
 func (c *Catalog) ResizeTemplate() error {
 	term := c.deps.Journal.Active()
-	old, queues := c.Topic(rocketmq.AutoCreateTopic), c.deps.Config().DefaultTopicQueueNums
+	old := c.Topic(rocketmq.AutoCreateTopic)
+	queues := c.deps.Config().DefaultTopicQueueNums
 	if old == nil || old.ReadQueueNums == queues && old.WriteQueueNums == queues {
 		return nil
 	}
 	resized := *old
-	resized.ReadQueueNums, resized.WriteQueueNums = queues, queues
+	resized.ReadQueueNums = queues
+	resized.WriteQueueNums = queues
 	return term.Commit(state.TopicPut(&resized))
 }
 

@@ -92,7 +92,8 @@ func (c *Catalog) EnsureTopic(name string, queues int32, mayBlock bool) (*body.T
 // EnsureRetryTopic creates or updates the retry topic of a group. The topic never shrinks, because
 // any queue may hold messages. A replica does nothing: the consumer contacts the master too.
 func (c *Catalog) EnsureRetryTopic(group *body.SubscriptionGroupConfig, ordered, unitMode, mayBlock bool) error {
-	name, queues := message.RetryPrefix+group.GroupName, group.RetryQueueNums
+	name := message.RetryPrefix + group.GroupName
+	queues := group.RetryQueueNums
 	upToDate := func(t *body.TopicConfig) bool {
 		return t != nil && t.ReadQueueNums >= queues && t.WriteQueueNums >= queues && t.Order == ordered
 	}
@@ -115,7 +116,8 @@ func (c *Catalog) EnsureRetryTopic(group *body.SubscriptionGroupConfig, ordered,
 		} else if unitMode {
 			t.TopicSysFlag = FlagUnitSubscribed
 		}
-		t.ReadQueueNums, t.WriteQueueNums = max(t.ReadQueueNums, queues), max(t.WriteQueueNums, queues)
+		t.ReadQueueNums = max(t.ReadQueueNums, queues)
+		t.WriteQueueNums = max(t.WriteQueueNums, queues)
 		t.Order = ordered
 		return t
 	})
@@ -197,7 +199,8 @@ func (c *Catalog) commitTopics(
 			shrunk = append(shrunk, t)
 		}
 		if old != t {
-			changes, names = append(changes, state.TopicPut(t)), append(names, t.TopicName)
+			changes = append(changes, state.TopicPut(t))
+			names = append(names, t.TopicName)
 		}
 		b.Put(c.describeTopic(b, t, intents[t.TopicName], since), changes...)
 	}

@@ -34,7 +34,8 @@ func (c *Catalog) UpdateTopics(list []body.TopicConfig) error {
 		if err := c.checkTopic(&list[i]); err != nil {
 			return err
 		}
-		if intents[list[i].TopicName] = placing; len(list[i].Attributes) > 0 {
+		intents[list[i].TopicName] = placing
+		if len(list[i].Attributes) > 0 {
 			intents[list[i].TopicName] = defining
 		}
 	}
@@ -99,7 +100,8 @@ func systemConflict(topic string) error {
 func (c *Catalog) mergeTopic(old *body.TopicConfig, update body.TopicConfig) (*body.TopicConfig, error) {
 	d, holders := c.inherited(update.TopicName)
 	if old != nil {
-		d.Attributes, holders = old.Attributes, nil
+		d.Attributes = old.Attributes
+		holders = nil
 	}
 	changes := c.withoutRepeated(definition.Topic, update.TopicName, d.Attributes, update.Attributes)
 	attributes, err := alterAttributes(topicAttributes, old == nil && holders == nil, d.Attributes, changes)
@@ -121,7 +123,8 @@ func (c *Catalog) mergeTopic(old *body.TopicConfig, update body.TopicConfig) (*b
 	if old != nil && sameTopic(*old, update) {
 		return old, nil
 	}
-	update.TopicName, update.TopicFilterType = strings.Clone(update.TopicName), strings.Clone(update.TopicFilterType)
+	update.TopicName = strings.Clone(update.TopicName)
+	update.TopicFilterType = strings.Clone(update.TopicFilterType)
 	return &update, nil
 }
 

@@ -40,9 +40,13 @@ func (r *rate) charge(at time.Duration, amount, limit int64) {
 func (r *rate) advance(at time.Duration) {
 	switch number := int64(at / window); {
 	case number == r.number+1:
-		r.number, r.previous, r.current = number, r.current, 0
+		r.number = number
+		r.previous = r.current
+		r.current = 0
 	case number > r.number:
-		r.number, r.previous, r.current = number, 0, 0
+		r.number = number
+		r.previous = 0
+		r.current = 0
 	}
 }
 

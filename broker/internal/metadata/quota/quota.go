@@ -102,17 +102,20 @@ func (t *Table) Set(q adminext.Quota) error {
 		t.subjects[st] = map[string]*subject{}
 	}
 	all := t.subjects[st]
-	before, s := len(all), cmp.Or(all[name], &subject{name: schema.QuotaSubjects[st] + ":" + name})
+	before := len(all)
+	s := cmp.Or(all[name], &subject{name: schema.QuotaSubjects[st] + ":" + name})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for kind, kindName := range adminext.QuotaKinds {
 		if limit, given := q.Limits[kindName]; given && limit != s.limits[kind] {
-			if s.limits[kind] = limit; Kind(kind) < rateKinds {
+			s.limits[kind] = limit
+			if Kind(kind) < rateKinds {
 				s.rates[kind].paidUntil = 0 // The debt was that of another limit.
 			}
 		}
 	}
-	if all[name] = s; s.limits == [kinds]int64{} {
+	all[name] = s
+	if s.limits == [kinds]int64{} {
 		delete(all, name)
 	}
 	t.count.Add(int64(len(all) - before))
@@ -209,7 +212,10 @@ func (t *Table) Report(filter string, held func(user string, kind Kind) int64) [
 			continue
 		}
 		s.mu.Lock()
-		limits, throttled, rates, at := s.limits, s.throttled, s.rates, now()
+		limits := s.limits
+		throttled := s.throttled
+		rates := s.rates
+		at := now()
 		s.mu.Unlock()
 		for kind := range kinds {
 			u := adminext.QuotaUse{

@@ -90,7 +90,8 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 		a.Entries, a.Next = s.page(q.Digests, q.From, e.key != nil || fromMember)
 	}
 	// The identity is read after the page, so the asker notices if this group has joined another cluster.
-	a.Identity, a.Unlisted = s.deps.Book.Table.Identity(), !s.isMember(q.Group)
+	a.Identity = s.deps.Book.Table.Identity()
+	a.Unlisted = !s.isMember(q.Group)
 	return e.wrap(a, request), nil
 }
 
@@ -111,7 +112,8 @@ func (s *Service) page(digests []byte, from cursor, proven bool) (page []byte, n
 			if len(page) > 4*limit {
 				return page, next
 			}
-			it, password := items[next.Skip], ""
+			it := items[next.Skip]
+			password := ""
 			// The password is read after the entry, so it is never the older of the two. If the user
 			// was deleted meanwhile, a later exchange brings the tombstone. Its rules travel even if
 			// no key decrypts the password, so that a revocation does not wait for that.

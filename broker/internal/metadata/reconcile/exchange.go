@@ -154,7 +154,8 @@ func (s *Service) addMember(c contact) error {
 // ask sends one request. It returns the amount by which this broker's clock is at least ahead of the other.
 func (s *Service) ask(ctx context.Context, name, addr string, q question) (a answer, offsetMs int64, _ error) {
 	e := s.envelope()
-	request, sentMs := e.wrap(q, nil), s.deps.Book.Clock.NowMs()
+	request := e.wrap(q, nil)
+	sentMs := s.deps.Book.Clock.NowMs()
 	reply, err := cluster.Via(s.deps.Transport, requestTimeout).Call(ctx, addr, cluster.Request{
 		Code: code.ExchangeDefinitions, Body: request,
 	})
@@ -183,7 +184,8 @@ func (s *Service) envelope() envelope {
 func (s *Service) fetch(
 	ctx context.Context, addr string, q question, first answer, all bool,
 ) (news []definition.News, _ error) {
-	table, proven := s.deps.Book.Table, s.deps.Enforced() || s.inner.key != nil
+	table := s.deps.Book.Table
+	proven := s.deps.Enforced() || s.inner.key != nil
 	lacking := table
 	if all {
 		lacking = definition.NewTable()
@@ -204,7 +206,8 @@ func (s *Service) fetch(
 			return nil, fmt.Errorf("%w: its pages do not advance", errRefusal)
 		}
 		fresh := slices.DeleteFunc(news[checked:], lacking.Has)
-		news, q.From = news[:checked+len(fresh)], a.Next
+		news = news[:checked+len(fresh)]
+		q.From = a.Next
 	}
 	if !proven && slices.ContainsFunc(news, func(n definition.News) bool { return n.Kind == definition.User }) {
 		return nil, fmt.Errorf("%w: it has users, and has not proved that it belongs to the cluster", errRefusal)

@@ -65,7 +65,9 @@ type sighting struct {
 // A broker that serves has passed this test itself, or has given up waiting. So one of those vouches for
 // the absent groups. Brokers that return together do not vouch for each other, unless no group is absent.
 func judge(groups []sighting) (serves, checked bool) {
-	members, all, answered := 0, true, true
+	members := 0
+	all := true
+	answered := true
 	for _, g := range groups {
 		if g.own && g.level && g.serving {
 			return true, g.checked
@@ -79,7 +81,9 @@ func judge(groups []sighting) (serves, checked bool) {
 			return false, false
 		}
 		if g.member {
-			members, all, answered = members+1, all && g.level, answered && (g.level || g.refuses)
+			members = members + 1
+			all = all && g.level
+			answered = answered && (g.level || g.refuses)
 			serves = serves || g.level && g.serving
 			checked = checked || g.level && g.serving && g.checked
 		}

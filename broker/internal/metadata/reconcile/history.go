@@ -85,7 +85,8 @@ func contentOf(n definition.News, e definition.Entry) content {
 	if isPlacement(n, e) {
 		return content{ID: n.ID, entry: definition.Entry{Of: e.Of, Generation: e.Generation % 2}}
 	}
-	e.Stamp, e.PurgedMs = definition.Stamp{}, 0
+	e.Stamp = definition.Stamp{}
+	e.PurgedMs = 0
 	return content{n.ID, e, n.Password}
 }
 

@@ -55,7 +55,8 @@ func (s *Service) isStillForeign(a answer) bool {
 // compare relates this group to the one that has given an answer. all holds all entries of that group.
 // The caller holds s.adoption.
 func (s *Service) compare(a answer, all []definition.News) relation {
-	root, own := s.deps.Book.Table.Root(), s.deps.Book.Table.All()
+	root := s.deps.Book.Table.Root()
+	own := s.deps.Book.Table.All()
 	for i, n := range own {
 		if n.Kind == definition.User {
 			own[i].Password = s.deps.Password(n.Name)
@@ -101,7 +102,8 @@ func (s *Service) spare(term *journal.Term, news []definition.News) error {
 // Join makes this group give up its own history, and join the cluster of another group. Neither loses
 // a topic, a message or an offset. It does nothing unless the two are foreign to each other. It blocks.
 func (s *Service) Join(ctx context.Context, name string) error {
-	term, addr := s.deps.Journal.Writable(), s.addressOf(name)
+	term := s.deps.Journal.Writable()
+	addr := s.addressOf(name)
 	switch {
 	case term == nil:
 		return brokerapi.ErrNotMaster

@@ -37,7 +37,8 @@ type peer struct {
 
 func (p *peer) sighting(self string, members []string) sighting {
 	g := p.last
-	g.own, g.member = p.name == self, slices.Contains(members, p.name)
+	g.own = p.name == self
+	g.member = slices.Contains(members, p.name)
 	return g
 }
 
@@ -128,7 +129,8 @@ func (s *Service) heard(q question, root uint64) {
 		s.lookUp.Send()
 		return
 	}
-	news, stuck := p.err != nil || q.Root != root && q.Root != p.seen, p.last.ahead || isMismatch(p.err)
+	news := p.err != nil || q.Root != root && q.Root != p.seen
+	stuck := p.last.ahead || isMismatch(p.err)
 	if errors.Is(p.err, errNewcomer) {
 		news = q.Root != p.root
 	}
@@ -142,7 +144,9 @@ func (s *Service) heard(q question, root uint64) {
 func (s *Service) follow(ctx context.Context, p *peer) {
 	for backoff := interval; ctx.Err() == nil; {
 		s.mu.Lock()
-		ended, addr, seen := p.next, p.addr, p.seen
+		ended := p.next
+		addr := p.addr
+		seen := p.seen
 		p.next = make(chan struct{})
 		s.mu.Unlock()
 		pause := interval
@@ -182,7 +186,9 @@ func (s *Service) record(p *peer, a answer, level bool, err error) {
 	if a.Group == p.name || refusal {
 		s.refusing[p.name] = refusal
 	}
-	if p.seen, p.err = 0, err; level {
+	p.seen = 0
+	p.err = err
+	if level {
 		p.seen = a.Root
 	}
 	p.root = a.Root

@@ -24,7 +24,8 @@ func (s *Service) Report() *adminext.Reconciliation {
 		if name == s.self {
 			continue
 		}
-		p, about := s.peers[name], adminext.Peer{Name: name, Member: slices.Contains(members, name)}
+		p := s.peers[name]
+		about := adminext.Peer{Name: name, Member: slices.Contains(members, name)}
 		switch {
 		case r.Off != "":
 		case p == nil:

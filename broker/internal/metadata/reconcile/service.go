@@ -127,7 +127,8 @@ func New(d Deps) (_ *Service, err error) {
 		deps: d, self: d.Book.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
 		lookUp: lifecycle.NewSignal(), judged: lifecycle.NewSignal(), nextLookUp: make(chan struct{}),
 	}
-	if s.inner, err = newEnvelope(d.Inner); err != nil {
+	s.inner, err = newEnvelope(d.Inner)
+	if err != nil {
 		return nil, fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
 	}
 	s.idleSinceMs.Store(d.Book.Clock.NowMs())
@@ -259,7 +260,8 @@ func (s *Service) decide() (closed bool) {
 	}
 	if serves || late {
 		wasClosed := !s.deps.Gate.IsOpen()
-		if s.admitClients(); wasClosed {
+		s.admitClients()
+		if wasClosed {
 			s.wakePeersLocked()
 		}
 		s.running = s.running || s.deps.Journal.Active() != nil || s.deps.Follows()

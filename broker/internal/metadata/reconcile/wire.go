@@ -67,7 +67,8 @@ func readEntries(news []definition.News, page []byte, offsetMs int64) ([]definit
 			news = append(news, definition.News{ID: id})
 		}
 		n := &news[len(news)-1]
-		if n.Entries = append(n.Entries, e); e.Part == definition.Head {
+		n.Entries = append(n.Entries, e)
+		if e.Part == definition.Head {
 			n.Password = password
 		}
 	}

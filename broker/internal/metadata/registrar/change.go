@@ -21,7 +21,8 @@ func (s *nameServer) registerChange(names []string) (done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var deleted []string
-	role, accepted := s.r.opts.Role(), s.accepted.Load()
+	role := s.r.opts.Role()
+	accepted := s.accepted.Load()
 	req := s.r.newRequest(role, func() (topics []*body.TopicConfig) {
 		for _, name := range names {
 			if t, ok := s.r.opts.Topics.Topic(name); ok {

@@ -50,19 +50,22 @@ func (l *learnedServers) add(list []routeext.NameServer, ownHost string, now tim
 // complete returns the configured addresses, and the learned ones that lead to other name servers. idOf returns the
 // id with which an address has last answered, or "".
 func (l *learnedServers) complete(configured []string, idOf func(addr string) string, now time.Time) []string {
-	all, ids := slices.Clone(configured), map[string]bool{}
+	all := slices.Clone(configured)
+	ids := map[string]bool{}
 	for _, addr := range configured {
 		ids[idOf(addr)] = true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byAddr == nil || !slices.Equal(configured, l.configured) {
-		l.configured, l.byAddr = configured, map[string]learnedServer{}
+		l.configured = configured
+		l.byAddr = map[string]learnedServer{}
 	}
 	maps.DeleteFunc(l.byAddr, func(_ string, s learnedServer) bool { return now.Sub(s.namedAt) > learnedLife })
 	for _, addr := range slices.Sorted(maps.Keys(l.byAddr)) {
 		if id := l.byAddr[addr].id; !ids[id] && !slices.Contains(configured, addr) {
-			all, ids[id] = append(all, addr), true
+			all = append(all, addr)
+			ids[id] = true
 		}
 	}
 	return all

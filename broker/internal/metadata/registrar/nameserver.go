@@ -80,7 +80,8 @@ func (s *nameServer) run() {
 
 // heartbeat renews the registration, and repeats it if the name server's copy is lost or outdated.
 func (s *nameServer) heartbeat() {
-	c, role := s.r.opts.Config(), s.r.opts.Role()
+	c := s.r.opts.Config()
+	role := s.r.opts.Role()
 	if !role.Known {
 		return
 	}
@@ -140,7 +141,8 @@ func (s *nameServer) registerAllLocked() {
 		// Java's name server would close the connection when the former address expires.
 		s.unregisterName(req.BrokerName, s.brokerAddr, role.ID)
 	}
-	s.brokerAddr, s.topics = req.BrokerAddr, len(req.topics)
+	s.brokerAddr = req.BrokerAddr
+	s.topics = len(req.topics)
 	_, s.extended = reply.Ext(routeext.Supported)
 	_, s.takesChanges = reply.Ext(tablechange.Current)
 	listenerNames, _ := reply.Ext(routeext.ListenerNames)

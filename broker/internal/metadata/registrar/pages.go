@@ -46,7 +46,8 @@ func (q *request) split(topics int) []page {
 	pages := make([]page, len(parts))
 	for i, names := range parts {
 		part := *q
-		part.page, part.pages = i+1, len(parts)
+		part.page = i + 1
+		part.pages = len(parts)
 		part.version.Timestamp += pageStep * int64(len(parts)-part.page)
 		part.topics = make(map[string]body.TopicConfig, len(names))
 		part.mappings = map[string]body.TopicQueueMappingInfo{}
@@ -56,7 +57,8 @@ func (q *request) split(topics int) []page {
 				part.mappings[name] = mapping
 			}
 		}
-		if pages[i] = (page{&part, part.body()}); len(pages[i].data) > paging.MaxBytes && topics > 1 {
+		pages[i] = (page{&part, part.body()})
+		if len(pages[i].data) > paging.MaxBytes && topics > 1 {
 			return q.split(topics / 2)
 		}
 	}

@@ -178,7 +178,10 @@ func (r *Registrar) forEach(f func(*nameServer)) {
 // announce is forEach, but waits for at most announceWait.
 func (r *Registrar) announce(f func(*nameServer)) {
 	done := make(chan struct{})
-	if !r.start(func() { r.forEach(f); close(done) }) {
+	if !r.start(func() {
+		r.forEach(f)
+		close(done)
+	}) {
 		return
 	}
 	timer := r.opts.Clock.NewTimer(announceWait)

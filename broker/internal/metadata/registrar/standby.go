@@ -66,15 +66,21 @@ func (s *nameServer) syncStandby() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state, role, now := &s.standby, s.r.opts.Role(), s.r.opts.Clock.Now()
+	state := &s.standby
+	role := s.r.opts.Role()
+	now := s.r.opts.Clock.Now()
 	if chosen := role.IsStandby() && !s.extended; role.StandbyID != 0 && chosen != state.chosen {
-		state.chosen, state.since = chosen, now
+		state.chosen = chosen
+		state.since = now
 	}
-	version, age := s.r.opts.TopicsVersion(), now.Sub(state.since)
+	version := s.r.opts.TopicsVersion()
+	age := now.Sub(state.since)
 	switch {
 	case state.chosen && (!state.current || state.version != version || age < standbyRepeat):
 		_, err := s.sendLocked(standbyRequest(s.r.newRequest(role, s.r.opts.Topics.Topics)))
-		state.registered, state.current, state.version = true, err == nil, version
+		state.registered = true
+		state.current = err == nil
+		state.version = version
 		if err != nil && s.r.ctx.Err() == nil {
 			s.log.Warn("the standby route could not be registered", zap.Error(err))
 		}
@@ -94,7 +100,8 @@ func (s *nameServer) unregisterStandbyLocked() {
 // standbyRequest converts the registration of all topics to that of the standby name.
 func standbyRequest(own *request) *request {
 	req := &request{RegisterBrokerRequest: own.RegisterBrokerRequest, complete: true, version: own.version}
-	req.BrokerName, req.BrokerID = own.BrokerName+routeext.StandbySuffix, 0
+	req.BrokerName = own.BrokerName + routeext.StandbySuffix
+	req.BrokerID = 0
 	req.version.Timestamp++ // Java's name server keeps one version per address.
 	// Java's name server refuses a first registration with a single topic.
 	req.topics = map[string]body.TopicConfig{}

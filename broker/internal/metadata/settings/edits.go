@@ -80,7 +80,8 @@ func isHarmless(key, from, to string) bool {
 // majority returns the values that more than half of the replicas have as edits. votes has one entry for each
 // replica, which is empty if that one does not answer.
 func majority(votes []values) values {
-	won, counts := values{}, map[[2]string]int{}
+	won := values{}
+	counts := map[[2]string]int{}
 	for _, vote := range votes {
 		for key, value := range vote {
 			counts[[2]string{key, value}]++

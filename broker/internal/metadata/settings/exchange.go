@@ -77,7 +77,8 @@ func (s *Service) outdated() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.urgent) > 0 && !s.deps.HA.Role().IsMaster {
-		s.urgent, s.imposed = nil, nil
+		s.urgent = nil
+		s.imposed = nil
 	}
 	changed := s.deps.Tables.SettingsVersion() != s.version.Load() && !s.behindLocked()
 	return changed || s.imposed == nil || s.unsaved
@@ -89,7 +90,9 @@ func (s *Service) exchange(ctx context.Context) {
 		return
 	}
 	s.mu.Lock()
-	waiting, behind, urgent := s.waitingLocked(), s.behindLocked(), s.urgent
+	waiting := s.waitingLocked()
+	behind := s.behindLocked()
+	urgent := s.urgent
 	pending := len(s.memory.Pending) > 0
 	s.mu.Unlock()
 	asks := !s.informed.Load() || behind || len(waiting) > 0

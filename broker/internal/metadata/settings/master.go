@@ -88,7 +88,8 @@ func (s *Service) accept(p Proposal) (answer Answer, err error) {
 		s.called.Store(true)
 	}
 	if proposal := values(p.Values).without(isInCatalog); len(proposal) > 0 {
-		if answer.Unlogged, err = s.take(proposal, p.FileOf); err != nil {
+		answer.Unlogged, err = s.take(proposal, p.FileOf)
+		if err != nil {
 			return answer, err
 		}
 	}
@@ -140,7 +141,8 @@ func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
 	if err := checkOneDrain(s.deps.Tables.Settings()[drainedKey], proposal[drainedKey]); err != nil {
 		return nil, err
 	}
-	t, controlled := s.deps.Journal.Writable(), s.deps.Config().EnableControllerMode
+	t := s.deps.Journal.Writable()
+	controlled := s.deps.Config().EnableControllerMode
 	if controlled {
 		err = s.deps.HA.CheckSend()
 	}
@@ -158,7 +160,8 @@ func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
 		s.urgent = s.urgent.without(proposal.has)
 		s.log.Info("settings of the broker group are logged", zap.Any("values", proposal))
 	case controlled && len(proposal.without(isRule)) == 0 && !s.handsOver():
-		s.urgent, unlogged = s.urgent.with(proposal), proposal.keys()
+		s.urgent = s.urgent.with(proposal)
+		unlogged = proposal.keys()
 	default:
 		return nil, s.unavailable(err)
 	}
@@ -253,7 +256,8 @@ func (s *Service) votesOf(ctx context.Context, addr string) values {
 // agree gives a row to each key that has none, and has one value on all replicas. It also corrects the
 // row of a protection that all replicas have otherwise, as after a restore with other files.
 func (s *Service) agree(ctx context.Context, t *journal.Term) error {
-	rows, own := values(s.deps.Tables.Settings()), values(s.Values())
+	rows := values(s.deps.Tables.Settings())
+	own := values(s.Values())
 	mayCorrect := !s.Barred() // It may be a weak slave that was made the master, and has no slaves yet.
 	agreed := own.unlike(rows).only(func(key string) bool { return !rows.has(key) || isProtection(key) && mayCorrect })
 	if len(agreed) == 0 || s.deps.HA.CheckSend() != nil {

@@ -90,7 +90,8 @@ func restoredEdits(file, rows values, single bool) values {
 // learn notes the rows of an offset.
 func (m *memory) learn(rows values, offset int64) {
 	if !maps.Equal(rows, m.Rows) {
-		m.Rows, m.Offset = rows, offset
+		m.Rows = rows
+		m.Offset = offset
 	}
 }
 

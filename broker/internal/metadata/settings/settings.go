@@ -125,14 +125,17 @@ func Load(c *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker)
 		log.Warn("edits of the configuration file since the last start are not proposed to the broker group",
 			zap.Error(err))
 	}
-	s.restored, s.forgot, s.memory = last.restored, last.File == nil, last.next(f)
+	s.restored = last.restored
+	s.forgot = last.File == nil
+	s.memory = last.next(f)
 	start, _ := overlay(c, s.wantedLocked().without(isProtection).with(s.exemptionsLocked()))
 	return s, start
 }
 
 // Connect puts the rows of the store into force.
 func (s *Service) Connect(d Deps) error {
-	s.deps, s.replicated = d, d.HA.Replicated()
+	s.deps = d
+	s.replicated = d.HA.Replicated()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.restored = (s.restored || s.forgot && !s.replicated) && s.position() > 0 && s.shared()
@@ -206,7 +209,8 @@ func (s *Service) waitingLocked() values {
 // wantedLocked returns the values that override the file. An edit that waits is not among them, unless only a start
 // can apply it. Such a key deletes nothing, and its replica would otherwise need a second restart.
 func (s *Service) wantedLocked() values {
-	wanted, waiting := s.memory.Rows.with(s.urgent), s.waitingLocked()
+	wanted := s.memory.Rows.with(s.urgent)
+	waiting := s.waitingLocked()
 	for key, e := range s.memory.Pending {
 		switch {
 		case s.urgent.has(key):
@@ -222,7 +226,8 @@ func (s *Service) wantedLocked() values {
 // exemptionsLocked returns the exemptions of the file, but the group's in place of a weaker edit that waits. The
 // replica thus goes on serving, and a restart of one replica after the other reaches the next one.
 func (s *Service) exemptionsLocked() values {
-	exemptions, rows := s.file.values.only(isExemption), s.memory.Rows
+	exemptions := s.file.values.only(isExemption)
+	rows := s.memory.Rows
 	for key, value := range s.waitingLocked().only(isExemption).only(rows.has) {
 		if len(rows.with(values{key: value}).lacks(rows)) > 0 {
 			exemptions[key] = rows[key]
@@ -264,7 +269,8 @@ func (s *Service) refreshLocked() error {
 	_, accepted := overlay(s.deps.Config(), wanted)
 	var err error
 	if s.imposed == nil || !maps.Equal(accepted, s.imposed) {
-		if s.imposed, err = nil, s.deps.Impose(accepted); err == nil {
+		s.imposed, err = nil, s.deps.Impose(accepted)
+		if err == nil {
 			s.imposed = accepted
 		}
 	}

@@ -46,7 +46,9 @@ func (s *Service) Barred() bool {
 
 // reportLocked updates the status, and logs what is new. refused has the rows that this process cannot take.
 func (s *Service) reportLocked(refused values) {
-	own, wanted, rows := values(s.Values()), s.wantedLocked(), s.memory.Rows
+	own := values(s.Values())
+	wanted := s.wantedLocked()
+	rows := s.memory.Rows
 	waiting := s.waitingLocked()
 	next := Status{protectionWaits: len(waiting.only(isProtection)) > 0}
 	describe := func(key, remark string) string {

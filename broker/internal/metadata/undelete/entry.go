@@ -117,7 +117,8 @@ func (e *entry) decode() (c content, _ error) {
 		data.WriteString(row.Data)
 	}
 	r := codec.NewReader([]byte(data.String()), errIncomplete)
-	topics, record := r.Text(), r.Bytes(uint64(r.Len()))
+	topics := r.Text()
+	record := r.Bytes(uint64(r.Len()))
 	if err := errors.Join(r.Finish(), json.Unmarshal([]byte(topics), &c.topics)); err != nil {
 		return c, err
 	}

@@ -143,7 +143,8 @@ func (s *Service) describeTopic(e *entry, name string) keptTopic {
 			kept.From = first.Phy
 		}
 		if err == nil && low < kept.End && (e.OldestMs == 0 && oldest == nil || first.Phy < e.OldestAt) {
-			oldest, e.OldestAt = q, first.Phy
+			oldest = q
+			e.OldestAt = first.Phy
 		}
 		t.Queues = append(t.Queues, kept)
 	}

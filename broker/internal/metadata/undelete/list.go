@@ -73,7 +73,8 @@ func (s *Service) describe(e *entry, detailed bool) adminext.Deletion {
 		return d
 	}
 	if j := s.running(e); j != nil {
-		d.State, d.Percent = adminext.Restoring, j.percent.Load()
+		d.State = adminext.Restoring
+		d.Percent = j.percent.Load()
 	}
 	if !detailed {
 		return d

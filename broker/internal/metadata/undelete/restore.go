@@ -279,7 +279,8 @@ func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *en
 // done returns the change that marks an entry as restored. A consumer group's entry keeps its content if
 // that has offsets in deleted topics, because those topics can still be restored.
 func (p *plan) done(messages int64) state.Change {
-	p.Restored, p.RestoredMessages = true, messages
+	p.Restored = true
+	p.RestoredMessages = messages
 	if p.restoration.Group == nil || len(p.otherTopics) == 0 {
 		p.Parts = 0
 	}

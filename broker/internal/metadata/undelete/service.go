@@ -76,7 +76,8 @@ func (s *Service) Kept() int64 { return s.kept.Load() }
 func (s *Service) BeginTerm(*journal.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.jobs, s.queue = map[string]*job{}, make(chan *job, maxJobs)
+	s.jobs = map[string]*job{}
+	s.queue = make(chan *job, maxJobs)
 }
 
 // RunMaster implements journal.MasterService. It restores one deletion at a time, because each may read
@@ -98,6 +99,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	s.kept.Store(0)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.jobs, s.queue = nil, nil
+	s.jobs = nil
+	s.queue = nil
 	return err
 }

@@ -58,7 +58,8 @@ func (m *Processes) PutMirror(body []byte) error {
 		return code.New(code.InvalidParameter, "the report has %d conditions, at most %d are allowed",
 			len(r.Conditions), adminext.MaxMirrorConditions)
 	}
-	r.Kind, r.Proxy = "mirror", nil
+	r.Kind = "mirror"
+	r.Proxy = nil
 	m.put(r)
 	return nil
 }
@@ -76,7 +77,8 @@ func (m *Processes) put(r adminext.ProcessReport) {
 	defer m.mu.Unlock()
 	isOwn := func(old received) bool { return old.Kind == r.Kind && old.Instance == r.Instance }
 	m.list = append(slices.DeleteFunc(m.list, isOwn), received{r, m.clock.Now(), reportSize})
-	count, size := 0, 0
+	count := 0
+	size := 0
 	for i, kept := range slices.Backward(m.list) {
 		if kept.Kind != r.Kind {
 			continue

@@ -137,7 +137,9 @@ func slowSends(v *view, _ alertrule.Rule) []condition {
 func laggingConsumers(v *view, r alertrule.Rule) (found []condition) {
 	for _, s := range v.series("rocketmq_go_consumer_overdue_seconds") {
 		if s.Value > r.Limit {
-			group, topic, offline := s.Labels[0], s.Labels[1], s.Labels[2] == "true"
+			group := s.Labels[0]
+			topic := s.Labels[1]
+			offline := s.Labels[2] == "true"
 			found = append(found, condition{Subject: group, Detail: topic, Value: 1000 * s.Value, Offline: offline})
 		}
 	}

@@ -124,7 +124,8 @@ func (v *view) change(metric string, window time.Duration, isCounter bool) []Ser
 	v.mu.Lock() // Samples must be recorded in their order, or a counter would seem to begin anew.
 	defer v.mu.Unlock()
 	list := v.series(metric)
-	previous, next := v.past[metric], make(map[string][]point, len(list))
+	previous := v.past[metric]
+	next := make(map[string][]point, len(list))
 	for i, s := range list {
 		key := strings.Join(s.Labels, "\x00")
 		points := previous[key]
@@ -132,7 +133,8 @@ func (v *view) change(metric string, window time.Duration, isCounter bool) []Ser
 			points = []point{{}}
 		}
 		points = record(points, point{v.now, s.Value}, window)
-		next[key], list[i].Value = points, s.Value-points[0].value
+		next[key] = points
+		list[i].Value = s.Value - points[0].value
 	}
 	v.past[metric] = next
 	return list

@@ -139,7 +139,8 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 			g = &group{failures: p.failures[name], unpassed: p.failures[name]}
 			s.groups[name] = g
 		}
-		topics, count := s.topicsOf(config, p.survey.Of(name)), 0
+		topics := s.topicsOf(config, p.survey.Of(name))
+		count := 0
 		for _, consumed := range topics {
 			count += len(consumed.Positions)
 		}
@@ -218,7 +219,8 @@ func (g *group) update(nowMs int64, positions []position, failures int64) {
 			topics = append(topics, topicEnds{name: p.Topic, retry: p.Retry})
 		}
 		t := &topics[len(topics)-1]
-		t.end, t.passed = t.end+p.End, t.passed+p.End-p.Lag
+		t.end = t.end + p.End
+		t.passed = t.passed + p.End - p.Lag
 		if !p.Retry {
 			g.lag += p.Lag
 		}
@@ -250,7 +252,8 @@ func (g *group) moveHeads(nowMs int64, positions []position) {
 			h = earlier[0]
 		}
 		g.waiting = append(g.waiting, h)
-		p.head, p.StillMs = &g.waiting[len(g.waiting)-1], nowMs-h.sinceMs
+		p.head = &g.waiting[len(g.waiting)-1]
+		p.StillMs = nowMs - h.sinceMs
 	}
 }
 
@@ -268,12 +271,15 @@ func (g *group) count(topics []topicEnds, failures int64) {
 		if !known {
 			continue
 		}
-		if passed += max(t.passed-g.topics[i].passed, 0); !t.retry {
+		passed += max(t.passed-g.topics[i].passed, 0)
+		if !t.retry {
 			g.produced += max(t.end-g.topics[i].end, 0)
 		}
 	}
 	failed := max(failures-g.failures, 0)
 	g.failed, g.unpassed = g.failed+failed, g.unpassed+failed
 	g.completed += max(passed-g.unpassed, 0)
-	g.topics, g.failures, g.unpassed = topics, failures, min(max(g.unpassed-passed, 0), left)
+	g.topics = topics
+	g.failures = failures
+	g.unpassed = min(max(g.unpassed-passed, 0), left)
 }

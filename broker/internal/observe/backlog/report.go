@@ -40,7 +40,9 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 			r.deadline = clk.Now().Add(readBudget)
 		}
 		b := r.describe(c, positions)
-		b.Lag, b.Rates, b.Trend = g.lag, g.history.rates(p.nowMs, g.totals), g.history.trend(p.nowMs, g.lag)
+		b.Lag = g.lag
+		b.Rates = g.history.rates(p.nowMs, g.totals)
+		b.Trend = g.history.trend(p.nowMs, g.lag)
 		for i := range positions {
 			r.addQueue(&b, &positions[i], p)
 			if query.Queues || len(b.Queues) == 0 && b.StuckQueues == 1 {
@@ -54,7 +56,8 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 
 // describe returns the facts about a group that do not come from its offsets.
 func (r *report) describe(config *body.SubscriptionGroupConfig, positions []position) adminext.Backlog {
-	name, sessions := config.GroupName, r.Inspect.Sessions
+	name := config.GroupName
+	sessions := r.Inspect.Sessions
 	b := adminext.Backlog{
 		Group: name, Disabled: !config.ConsumeEnable, Broadcast: sessions.Broadcasts(name),
 		Retries: r.retries[message.RetryPrefix+name], MoreRetries: r.moreRetries, Excused: sessions.MayLag(name),
@@ -74,7 +77,8 @@ func (r *report) describe(config *body.SubscriptionGroupConfig, positions []posi
 	}
 	members := sessions.Consumers(name)
 	conflicts := sessions.Conflicts(name)
-	b.Clients, b.Disagree = conflicts.Clients, len(conflicts.Narrower) > 0
+	b.Clients = conflicts.Clients
+	b.Disagree = len(conflicts.Narrower) > 0
 	subjects := []string{"Group:" + name}
 	for _, topic := range b.Topics {
 		subjects = append(subjects, "Topic:"+topic)
@@ -100,7 +104,8 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 		b.Retries += p.Lag
 		return
 	}
-	if b.QueueCount++; p.head == nil {
+	b.QueueCount++
+	if p.head == nil {
 		return
 	}
 	if b.AgeMs == adminext.UnknownAge || p.AgeMs == adminext.UnknownAge {

@@ -34,7 +34,8 @@ func (g *Group) Host(group, id string, here int) (addr string) {
 	isOther := func(c body.Connection) bool { return id != "" && c.ClientID != id }
 	for _, p := range parts {
 		if n := len(slices.DeleteFunc(p.value.ConnectionSet, isOther)); n > here {
-			addr, here = p.addr, n
+			addr = p.addr
+			here = n
 		}
 	}
 	return addr
@@ -85,7 +86,8 @@ func union[T any](first, second []T, id func(T) string) []T {
 		unmatched[id(c)]++
 	}
 	for _, c := range second {
-		if unmatched[id(c)]--; unmatched[id(c)] < 0 {
+		unmatched[id(c)]--
+		if unmatched[id(c)] < 0 {
 			first = append(first, c)
 		}
 	}

@@ -85,7 +85,8 @@ type part[T any] struct {
 // ask returns the parts of the other replicas that have one, in the order of their addresses.
 func ask[T any](g *Group, rc code.Request, h header.Appender) (parts []part[T], missing Missing) {
 	addrs := g.Others()
-	values, answered := make([]*T, len(addrs)), make([]bool, len(addrs))
+	values := make([]*T, len(addrs))
+	answered := make([]bool, len(addrs))
 	cluster.Parallel(addrs, func(i int, addr string) {
 		if g.isPaused(addr) {
 			return
@@ -114,17 +115,20 @@ func (g *Group) Others() []string {
 		return nil
 	}
 	g.mu.Lock()
-	listed, fresh := g.listed, time.Since(g.listedAt) < pause
+	listed := g.listed
+	fresh := time.Since(g.listedAt) < pause
 	g.mu.Unlock()
 	if fresh {
 		return listed
 	}
-	c, own := g.Config(), g.Addr()
+	c := g.Config()
+	own := g.Addr()
 	names := cluster.Via(g.Transport, askTimeout, cluster.SplitAddrs(c.NamesrvAddr)...)
 	members, err := names.Members(context.Background(), c.BrokerClusterName, c.BrokerName)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.listedAt = time.Now(); err == nil {
+	g.listedAt = time.Now()
+	if err == nil {
 		maps.DeleteFunc(members, func(_ int64, addr string) bool { return addr == own })
 		g.listed = slices.Compact(slices.Sorted(maps.Values(members)))
 		maps.DeleteFunc(g.failedAt, func(addr string, _ time.Time) bool { return !slices.Contains(g.listed, addr) })
@@ -145,7 +149,8 @@ func (g *Group) record(addr string, err error) {
 	if g.failedAt == nil {
 		g.failedAt = map[string]time.Time{}
 	}
-	if g.failedAt[addr] = time.Now(); err == nil {
+	g.failedAt[addr] = time.Now()
+	if err == nil {
 		delete(g.failedAt, addr)
 	}
 	g.mu.Unlock()

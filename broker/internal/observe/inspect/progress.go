@@ -117,7 +117,8 @@ func (s *Service) progress(group string, topics []string, storeTime storeTimeFun
 			_, next, inFlight := p.Unconsumed()
 			consumed := next - inFlight
 			if p.Committed > p.End {
-				consumed, next = p.Committed, p.Committed
+				consumed = p.Committed
+				next = p.Committed
 			}
 			result.OffsetTable[s.messageQueue(topic.TopicName, p.QueueID)] = body.OffsetWrapper{
 				BrokerOffset: p.End + p.Delayed, ConsumerOffset: consumed, PullOffset: next,
@@ -131,7 +132,8 @@ func (s *Service) progress(group string, topics []string, storeTime storeTimeFun
 // AllProgress returns the progress of every group, topic by topic.
 // otherTPS returns the rate at which a group reads a topic from the other replicas.
 func (s *Service) AllProgress(orderedOnly bool, otherTPS func(group, topic string) float64) *body.ConsumeStatsList {
-	list, storeTime := &body.ConsumeStatsList{}, s.storeTimes()
+	list := &body.ConsumeStatsList{}
+	storeTime := s.storeTimes()
 	for _, g := range s.Tables.Groups() {
 		perTopic := []body.ConsumeStats{}
 		for _, name := range s.ActiveTopics(g.GroupName, "") {
@@ -164,7 +166,8 @@ func (s *Service) TimeSpans(group, name string) (spans []body.QueueTimeSpan, _ e
 			continue
 		}
 		span := body.QueueTimeSpan{MessageQueue: s.messageQueue(topic.TopicName, p.QueueID)}
-		span.MinTimeStamp, span.MaxTimeStamp = storeTime(p.Queue, p.Min), storeTime(p.Queue, p.End-1)
+		span.MinTimeStamp = storeTime(p.Queue, p.Min)
+		span.MaxTimeStamp = storeTime(p.Queue, p.End-1)
 		span.ConsumeTimeStamp = span.MinTimeStamp
 		if p.Started && p.Committed > 0 {
 			span.ConsumeTimeStamp = storeTime(p.Queue, p.Committed-1)
@@ -182,7 +185,8 @@ func (s *Service) TimeSpans(group, name string) (spans []body.QueueTimeSpan, _ e
 // CorrectionOffsets returns, per queue, the lowest offset of all groups but the excluded ones. The
 // value is math.MaxInt64 where compareGroup is further behind than that.
 func (s *Service) CorrectionOffsets(topic, compareGroup string, excluded []string) map[int32]int64 {
-	lowest, compared := map[int32]int64{}, map[int32]int64{}
+	lowest := map[int32]int64{}
+	compared := map[int32]int64{}
 	for _, o := range s.Tables.OffsetsOfTopic(topic) {
 		if o.Group == compareGroup {
 			compared[o.QueueID] = o.Offset

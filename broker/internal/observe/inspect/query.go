@@ -38,7 +38,8 @@ func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
 	if q.Limit <= 0 {
 		q.Limit = cfg.DefaultQueryMaxNum
 	}
-	limit, size := int(min(q.Limit, cfg.MaxMsgsNumBatch)), 0
+	limit := int(min(q.Limit, cfg.MaxMsgsNumBatch))
+	size := 0
 	var readErr, damage error
 	indexed := q.Topic
 	if q.ByTag {
@@ -49,12 +50,14 @@ func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
 		var found bool
 		found, readErr = s.Journal.ReadMessage(phy, true, &v)
 		if errors.Is(readErr, cold.ErrBadObject) || readErr != nil && !errors.Is(readErr, store.ErrColdUnavailable) {
-			damage, readErr = readErr, nil
+			damage = readErr
+			readErr = nil
 		}
 		if !found || !q.matches(&v) {
 			return readErr == nil
 		}
-		if size += v.Size(); size > MaxQueryBytes && len(records) > 0 {
+		size += v.Size()
+		if size > MaxQueryBytes && len(records) > 0 {
 			return false
 		}
 		records = append(records, v.Bytes())

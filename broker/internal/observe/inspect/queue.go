@@ -25,7 +25,8 @@ func (s *Service) TopicStats(name string) (*body.TopicStatsTable, error) {
 	if topic == nil {
 		return nil, meta.UnknownTopic(name)
 	}
-	table, storeTime := map[body.MessageQueue]body.TopicOffset{}, s.storeTimes()
+	table := map[body.MessageQueue]body.TopicOffset{}
+	storeTime := s.storeTimes()
 	for id := range max(topic.WriteQueueNums, topic.ReadQueueNums) {
 		var o body.TopicOffset
 		if q := s.Queues.Get(name, id); q != nil {
@@ -67,7 +68,8 @@ func (s *Service) QueueUnits(
 		for _, u := range units[:n] {
 			result.QueueData = append(result.QueueData, s.describeUnit(u, f))
 		}
-		from, units = from+int64(n), units[n:]
+		from = from + int64(n)
+		units = units[n:]
 	}
 	return result, nil
 }
@@ -82,7 +84,8 @@ func (s *Service) describeFilter(result *body.QueryConsumeQueueResponseBody, gro
 		result.FilterData = fmt.Sprintf("%s@%s is not online!", meta.Clip(group), topic)
 		return nil
 	}
-	result.SubscriptionData, result.FilterData = sub.Data, "null"
+	result.SubscriptionData = sub.Data
+	result.FilterData = "null"
 	if saved, ok := s.Tables.Filter(topic, group); ok {
 		result.FilterData = string(fastjson.Marshal(saved))
 	}
@@ -101,7 +104,8 @@ func (s *Service) describeUnit(u queue.Unit, f *store.Filter) body.ConsumeQueueD
 	}
 	var v message.View
 	if _, err := s.Store.Record(u.Phy, nil, &v); err != nil {
-		d.Eval, d.Msg = false, err.Error()
+		d.Eval = false
+		d.Msg = err.Error()
 		return d
 	}
 	d.Eval = f.Props(v.Properties())

@@ -91,7 +91,8 @@ func sampleBytes(q *queue.Queue, from, n int64) (bytes int64) {
 	count := q.Max() - from
 	n = min(n, count)
 	for i := range n {
-		begin, end := count*i/n, count*(i+1)/n
+		begin := count * i / n
+		end := count * (i + 1) / n
 		scattered := int64(uint64(i+1) * 0x9E3779B97F4A7C15 >> 33)
 		if u, err := q.At(from + begin + scattered%(end-begin)); err == nil && !u.Filler() {
 			bytes += int64(u.Size) * (end - begin)

@@ -26,7 +26,8 @@ func (x *search) collect(f *family) {
 	}
 	first := slices.MinFunc(f.seeds, byPosition)
 	f.incomplete = !x.indexed() || x.Index.Dropped() > 0
-	searched, firstIsIndexed := map[string]bool{}, false
+	searched := map[string]bool{}
+	firstIsIndexed := false
 	for range 2 { // The first pass can find the light message queues, whose groups have retries too.
 		for _, topic := range x.topicsOf(f, slices.Collect(maps.Values(found))) {
 			if searched[topic] {
@@ -36,7 +37,8 @@ func (x *search) collect(f *family) {
 			originals := 0
 			visit := func(r *record) bool {
 				if r.isCopyOf(first, x.Meta) {
-					found[r.Position], firstIsIndexed = r, firstIsIndexed || r.Position == first.Position
+					found[r.Position] = r
+					firstIsIndexed = firstIsIndexed || r.Position == first.Position
 					if r.group == "" && topic == f.topic {
 						originals++
 					}
@@ -64,7 +66,8 @@ func (x *search) collect(f *family) {
 
 // topicsOf returns the topics that can hold a copy of a message, given some of its records.
 func (x *search) topicsOf(f *family, records []*record) []string {
-	topics, consumed := append([]string{f.topic}, heldTopics...), map[string]bool{f.topic: true}
+	topics := append([]string{f.topic}, heldTopics...)
+	consumed := map[string]bool{f.topic: true}
 	for _, r := range records {
 		topics = append(topics, r.StoredIn, r.destination)
 		for name := range r.lmqs {
@@ -99,7 +102,8 @@ func (x *search) each(topic, key string, beginMs, endMs int64, f func(*record) b
 	var failure error
 	reads := 0
 	err := x.Store.QueryKey(topic, key, maxReads, beginMs, cmp.Or(endMs, math.MaxInt64), func(position int64) bool {
-		if reads++; reads == maxReads {
+		reads++
+		if reads == maxReads {
 			failure = cmp.Or(failure, errTooMany)
 		}
 		if x.Clock.Now().After(x.deadline) {
@@ -140,14 +144,16 @@ func (x *search) examine(v *message.View) (*record, error) {
 
 // checkQueue sets the fields of a record that say whether its queue has it.
 func (x *search) checkQueue(r *record) error {
-	r.gone, r.foreign = true, true
+	r.gone = true
+	r.foreign = true
 	q := x.Queues.Get(r.StoredIn, r.QueueID)
 	if q == nil || x.precedesItsTopic(r) {
 		return nil
 	}
 	if horizon, _, ok := x.Compaction.Compacted(q.Topic, q.ID); ok && r.Offset < horizon {
 		_, survives, err := x.Compaction.Survivor(nil, r.Position)
-		if r.gone = !survives; survives || err != nil {
+		r.gone = !survives
+		if survives || err != nil {
 			r.foreign = false
 			return err
 		}
@@ -156,7 +162,8 @@ func (x *search) checkQueue(r *record) error {
 	}
 	unit, err := q.At(r.Offset)
 	r.foreign = err != nil || unit.Phy != r.Position
-	if r.gone = r.gone || r.foreign; errors.Is(err, queue.ErrRange) {
+	r.gone = r.gone || r.foreign
+	if errors.Is(err, queue.ErrRange) {
 		return nil
 	}
 	return err

@@ -34,7 +34,8 @@ func (x *search) addGroups(m *adminext.Match, f *family, original *record) {
 	for group, r := range newest {
 		if x.shows(group) {
 			s := x.ofCopy(r)
-			s.Copy, s.WasDead = &r.Place, wasDead[group] && !r.isDeadLetter()
+			s.Copy = &r.Place
+			s.WasDead = wasDead[group] && !r.isDeadLetter()
 			s.Retries = max(0, r.retries+s.Retries)
 			states[group] = s
 		}
@@ -47,7 +48,8 @@ func (x *search) addGroups(m *adminext.Match, f *family, original *record) {
 		states[x.query.Group] = s
 	}
 	for group, s := range states {
-		if s.Group = group; s.Reason == "" && s.State.Awaited() && x.Sessions.Group(group) == nil {
+		s.Group = group
+		if s.Reason == "" && s.State.Awaited() && x.Sessions.Group(group) == nil {
 			s.Reason = adminext.Offline
 		}
 		m.Groups = append(m.Groups, s)

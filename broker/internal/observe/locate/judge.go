@@ -31,7 +31,9 @@ func (x *search) judge(f *family) (matches []adminext.Match) {
 			m = ended[len(ended)-1]
 		} else {
 			m = matchOf(f.seeds[0])
-			m.Topic, m.State, m.Reason = f.topic, adminext.Unknown, adminext.NoOriginal
+			m.Topic = f.topic
+			m.State = adminext.Unknown
+			m.Reason = adminext.NoOriginal
 		}
 		x.addGroups(&m, f, nil)
 		matches = append(matches, m)
@@ -45,7 +47,8 @@ func (x *search) judge(f *family) (matches []adminext.Match) {
 func matchOf(r *record) adminext.Match {
 	m := adminext.Match{ID: r.id, Topic: r.topic, Place: r.Place}
 	if !r.foreign {
-		m.Keys, m.Tag = r.prop(message.PropKeys), r.prop(message.PropTags)
+		m.Keys = r.prop(message.PropKeys)
+		m.Tag = r.prop(message.PropTags)
 	}
 	return m
 }
@@ -62,13 +65,16 @@ func (x *search) stateOf(r *record) (m adminext.Match, live bool) {
 	case r.StoredIn == rocketmq.TimerTopic:
 		var err error
 		m.DueMs, live, err = x.Timers.Lookup(r.Position, r.props)
-		if m.State = adminext.Recalled; live {
+		m.State = adminext.Recalled
+		if live {
 			m.State = adminext.Waiting
 		} else if x.report(err); err != nil {
-			m.State, m.Reason = adminext.Unknown, adminext.NoIndex
+			m.State = adminext.Unknown
+			m.Reason = adminext.NoIndex
 		}
 	case r.StoredIn == rocketmq.ScheduleTopic:
-		if m.DueMs, live = x.delayOf(r); live {
+		m.DueMs, live = x.delayOf(r)
+		if live {
 			m.State = adminext.Waiting
 		} else {
 			m.State = adminext.Expired // Its topic was deleted before it was due.
@@ -85,7 +91,8 @@ func (x *search) stateOf(r *record) (m adminext.Match, live bool) {
 			m.State = adminext.RolledBack
 		}
 	default:
-		m.State, live = adminext.Stored, true
+		m.State = adminext.Stored
+		live = true
 	}
 	if (m.State == adminext.Recalled || m.State == adminext.RolledBack) && x.Meta.Topic(r.destination) == nil {
 		m.State = adminext.Expired // The deletion of its topic has ended it.
@@ -106,11 +113,13 @@ func doubt(matches []adminext.Match, reason adminext.Reason) []adminext.Match {
 	for i := range matches {
 		m := &matches[i]
 		if slices.Contains(final, m.State) {
-			m.State, m.Reason = adminext.Unknown, reason
+			m.State = adminext.Unknown
+			m.Reason = reason
 		}
 		for j := range m.Groups {
 			if g := &m.Groups[j]; slices.Contains(final, g.State) {
-				g.State, g.Reason = adminext.Unknown, reason
+				g.State = adminext.Unknown
+				g.Reason = reason
 			}
 		}
 	}

@@ -52,7 +52,8 @@ func describe(v *message.View) *record {
 		bodyCRC: message.BodyCRC(v.Body()), bornMs: v.BornTimestamp(), size: int64(v.Size()),
 		lmqs: map[string]int64{},
 	}
-	r.destination, r.damaged = r.StoredIn, v.Verify(r.Position) != nil
+	r.destination = r.StoredIn
+	r.damaged = v.Verify(r.Position) != nil
 	r.outbound = r.StoredIn == rocketmq.OutboxTopic || r.QueueID >= rocketmq.MaxStaticQueues
 	if r.StoredIn == rocketmq.OutboxTopic || rocketmq.TopicIs(r.StoredIn, rocketmq.Staging) {
 		r.destination = cmp.Or(r.prop(message.PropRealTopic), r.StoredIn)
@@ -133,7 +134,8 @@ func (f *family) sent() []*record {
 // newestCopies returns each group's last retry or dead letter of original, which may be nil, and the
 // groups that have had it as a dead letter.
 func (f *family) newestCopies(original *record) (newest map[string]*record, wasDead map[string]bool) {
-	newest, wasDead = map[string]*record{}, map[string]bool{}
+	newest = map[string]*record{}
+	wasDead = map[string]bool{}
 	stored := slices.DeleteFunc(f.sent(), (*record).heldBack)
 	for _, r := range f.records {
 		if r.group != "" && (original == nil || slices.Contains(originalsOf(r, stored), original)) {

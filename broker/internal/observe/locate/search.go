@@ -197,7 +197,8 @@ func (x *search) findFamilies() []*family {
 	keys, fits := keysOf(x.query.Key)
 	if named := x.atOffsetID(); named != nil && x.wanted(named) {
 		add(named)
-		keys, fits = []string{named.id}, func(r *record) bool { return r.identity == named.identity }
+		keys = []string{named.id}
+		fits = func(r *record) bool { return r.identity == named.identity }
 	}
 	for _, topic := range x.topicsToSearch() {
 		seen := map[identity]bool{}
@@ -245,7 +246,8 @@ func (x *search) atOffsetID() *record {
 	}
 	var v message.View
 	found, err := x.Journal.ReadMessage(position, true, &v)
-	if x.report(err); !found || !strings.EqualFold(offsetID(&v), x.query.Key) {
+	x.report(err)
+	if !found || !strings.EqualFold(offsetID(&v), x.query.Key) {
 		return nil
 	}
 	r, err := x.examine(&v)
@@ -282,7 +284,8 @@ func (x *search) isTrace(topic string) bool {
 func (x *search) explain(f *family) []adminext.Match {
 	x.collect(f)
 	for attempt := 1; ; attempt++ {
-		matches, before := x.judge(f), f.records
+		matches := x.judge(f)
+		before := f.records
 		// A state that was read may be the effect of a record that is not in the index yet.
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		x.Journal.AwaitApplied(ctx, x.Store.Confirmed())

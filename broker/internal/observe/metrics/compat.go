@@ -96,7 +96,9 @@ func brokerRate(statistic string) func(*scrape) {
 }
 
 func collectLogDiffs(s *scrape) {
-	c, status, end := s.Config(), s.HA.Status(), s.CommitLog.End()
+	c := s.Config()
+	status := s.HA.Status()
+	end := s.CommitLog.End()
 	for id, acked := range status.Acked {
 		if addr := status.Addrs[id]; addr != "" {
 			s.add(float64(max(end-acked, 0)), c.BrokerClusterName, addr, c.BrokerName)
@@ -149,7 +151,8 @@ func collectProducerCounts(s *scrape) {
 
 func groupStatistic(statistic string, value func(body.BrokerStatsItem) float64) func(*scrape) {
 	return func(s *scrape) {
-		c, keys := s.Config(), slices.Collect(maps.Keys(s.compat.elsewhere[statistic]))
+		c := s.Config()
+		keys := slices.Collect(maps.Keys(s.compat.elsewhere[statistic]))
 		s.Stats.EachGroup(func(g stats.Consumption) { keys = append(keys, g.Topic+"@"+g.Group) })
 		slices.Sort(keys)
 		for _, key := range slices.Compact(keys) {
@@ -189,7 +192,8 @@ func groupDiffs(match func(topic string) bool) func(*scrape) {
 	return func(s *scrape) {
 		for _, p := range s.compat.progress {
 			if match(p.topic.TopicName) && !s.Sessions.Group(p.group).Broadcasting() {
-				diff, online := max(s.sumEndOffsets(p.topic)-p.committed, 0), len(s.compat.consumers[p.group])
+				diff := max(s.sumEndOffsets(p.topic)-p.committed, 0)
+				online := len(s.compat.consumers[p.group])
 				s.add(float64(diff), p.group, p.topic.TopicName, strconv.Itoa(online), clustering)
 			}
 		}
@@ -200,7 +204,8 @@ func collectConsumerCounts(s *scrape) {
 	for group, members := range s.compat.consumers {
 		var addrs, ids []string
 		for _, m := range members {
-			addrs, ids = append(addrs, m.Session.RemoteAddr()), append(ids, m.ClientID)
+			addrs = append(addrs, m.Session.RemoteAddr())
+			ids = append(ids, m.ClientID)
 		}
 		s.add(float64(len(members)), strings.Join(addrs, ","), strings.Join(ids, ","), group)
 	}

@@ -83,7 +83,8 @@ func (c *clientReports) refresh(
 			if now.Sub(r.requested) >= reportInterval {
 				r.requested, due[m.Session] = now, append(due[m.Session], r)
 			}
-			c.reports[key], all = r, append(all, r)
+			c.reports[key] = r
+			all = append(all, r)
 		}
 	}
 	c.mu.Unlock()

@@ -39,7 +39,8 @@ func newCompatView(s *Sources, clients *clientReports) *compatView {
 		}
 		if last == nil || last.group != o.Group || last.topic.TopicName != o.Topic {
 			v.progress = append(v.progress, groupProgress{group: o.Group, topic: topic})
-			v.consumers[o.Group], last = nil, &v.progress[len(v.progress)-1]
+			v.consumers[o.Group] = nil
+			last = &v.progress[len(v.progress)-1]
 		}
 		last.committed += max(o.Offset, 0)
 	}

@@ -75,7 +75,8 @@ func checkLabels(text string) error {
 
 // Connect starts to report on the sources.
 func (x *Exporter) Connect(sources *Sources, brokerAddr string) {
-	x.sources, x.brokerAddr = sources, brokerAddr
+	x.sources = sources
+	x.brokerAddr = brokerAddr
 	x.Attach(telemetry.Source{
 		Ready: sources.Readiness.Ready, Starting: sources.checkTail, Collect: x.collect, TLS: sources.TLS,
 	})
@@ -119,7 +120,9 @@ func (x *Exporter) Reader() alerts.Reader {
 			panic("no metric is named " + name)
 		}
 		var list seriesList
-		s.sink, s.series, s.unknown = &list, 0, 0
+		s.sink = &list
+		s.series = 0
+		s.unknown = 0
 		if !m.Grouped || s.HA.Replicated() {
 			m.Collect(s)
 		}

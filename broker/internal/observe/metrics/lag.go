@@ -125,7 +125,8 @@ type lagTable struct {
 
 func (t *lagTable) addTopic(group, topic string, rows []kind.Position) {
 	source, original := receipt.SplitTopic(group, topic)
-	own, isBehind := topic == message.RetryPrefix+group, hasLag(rows)
+	own := topic == message.RetryPrefix+group
+	isBehind := hasLag(rows)
 	// Java has no series for the retry topic of a group, so it has one only while it has lag.
 	isHiddenRetry := message.IsRetryTopic(original) && (!own || !isBehind)
 	if len(rows) == 0 || isHiddenRetry || t.omitsIdle && !isBehind {
@@ -229,7 +230,8 @@ func collectOverdue(s *scrape) {
 	var mayLag bool
 	s.eachDue(func(group, topic string, ageMs int64) {
 		if group != judged {
-			judged, mayLag = group, s.Sessions.MayLag(group)
+			judged = group
+			mayLag = s.Sessions.MayLag(group)
 		}
 		switch {
 		case mayLag, s.isSystem(topic, group) == "true":

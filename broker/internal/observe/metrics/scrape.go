@@ -71,7 +71,8 @@ func (s *scrape) write(m Metric, constant map[string]string) {
 		names = names[:1]
 	}
 	for _, m.Name = range names {
-		s.series, s.unknown = 0, 0
+		s.series = 0
+		s.unknown = 0
 		s.out.Begin(m.Family(), constant)
 		m.Collect(s)
 	}

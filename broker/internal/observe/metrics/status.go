@@ -32,7 +32,8 @@ func (t statusTable) setInt(key string, v int64) { t[key] = strconv.FormatInt(v,
 func (t statusTable) setFloats(key string, values ...float64) {
 	texts := make([]string, len(values))
 	for i, v := range values {
-		if texts[i] = strconv.FormatFloat(v, 'f', -1, 64); !strings.Contains(texts[i], ".") {
+		texts[i] = strconv.FormatFloat(v, 'f', -1, 64)
+		if !strings.Contains(texts[i], ".") {
 			texts[i] += ".0"
 		}
 	}
@@ -44,7 +45,8 @@ func binarySize(n int64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%d B", n)
 	}
-	v, unit := float64(n)/1024, 0
+	v := float64(n) / 1024
+	unit := 0
 	for ; v >= 1024 && unit < 5; unit++ {
 		v /= 1024
 	}

@@ -100,7 +100,8 @@ func collectOldestAge(s *scrape) {
 }
 
 func collectDiskUsage(s *scrape) {
-	root, rootListed := s.Config().StorePathRootDir, false
+	root := s.Config().StorePathRootDir
+	rootListed := false
 	for _, folder := range s.Store.LogFolders() {
 		s.add(float64(folder.UsedPercent)/100, folder.Path)
 		rootListed = rootListed || folder.Path == root

@@ -84,7 +84,8 @@ func quantile(counts *[latencyBuckets]int64, q float64) float64 {
 	rank := q * float64(total)
 	var seen int64
 	for i, n := range counts {
-		if seen += n; n > 0 && float64(seen) >= rank {
+		seen += n
+		if n > 0 && float64(seen) >= rank {
 			return float64(latencyFloor(i))
 		}
 	}

@@ -45,7 +45,8 @@ func (s *Recorder) Minutes(group, cluster string) Minutes {
 
 // Add returns the statistic of the events of both a and b.
 func Add(a, b body.BrokerStatsItem) body.BrokerStatsItem {
-	sum, events := body.BrokerStatsItem{Sum: a.Sum + b.Sum, Tps: a.Tps + b.Tps}, 0.0
+	sum := body.BrokerStatsItem{Sum: a.Sum + b.Sum, Tps: a.Tps + b.Tps}
+	events := 0.0
 	for _, item := range [...]body.BrokerStatsItem{a, b} {
 		if item.Avgpt > 0 {
 			events += float64(item.Sum) / item.Avgpt

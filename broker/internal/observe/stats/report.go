@@ -142,7 +142,8 @@ func (s *Recorder) Item(name, key, cluster string) (body.BrokerStatsData, bool) 
 
 func (s *Recorder) series(name, key, cluster string) (*history, count) {
 	topic, group, _ := strings.Cut(key, "@")
-	t, g := s.topics.get(key), s.groups.get(groupTopic{group, topic})
+	t := s.topics.get(key)
+	g := s.groups.get(groupTopic{group, topic})
 	switch {
 	case t != nil && (name == "TOPIC_PUT_NUMS" || name == "TOPIC_PUT_SIZE"):
 		return &t.history, t.count()

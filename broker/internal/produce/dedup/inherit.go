@@ -21,17 +21,22 @@ type inherited struct {
 
 // Export returns keys of a queue, and those of its topic whose queue is unknown.
 func (s *Service) Export(q adminext.DedupQuery) *adminext.DedupPage {
-	w, page, prefix := s.deps.Window, new(adminext.DedupPage), keyOf([]byte(q.Topic), nil)
-	unknown, wallMs := Original{QueueID: q.QueueID, QueueOffset: -1}, s.deps.Clock.NowMs()
+	w := s.deps.Window
+	page := new(adminext.DedupPage)
+	prefix := keyOf([]byte(q.Topic), nil)
+	unknown := Original{QueueID: q.QueueID, QueueOffset: -1}
+	wallMs := s.deps.Clock.NowMs()
 	unknown.StoreHost = s.deps.Journal.StoreHost()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	list, nowMs := w.entries.topics[topicHash(prefix[:])], w.nowLocked(wallMs)
+	list := w.entries.topics[topicHash(prefix[:])]
+	nowMs := w.nowLocked(wallMs)
 	if list == nil {
 		return page
 	}
 	for slot := list.oldest; slot != 0 && page.Next == 0; slot = w.entries.nodes[slot].newer {
-		n, o := &w.entries.nodes[slot], &unknown
+		n := &w.entries.nodes[slot]
+		o := &unknown
 		if n.offset() < q.From || n.deadlineMs <= nowMs {
 			continue
 		}

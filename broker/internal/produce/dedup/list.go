@@ -56,13 +56,16 @@ func (l *entryList) oldestOfLargest() int32 { return l.largest.Items[0].oldest }
 // add appends an entry and returns its slot.
 func (l *entryList) add(e entry, a answer, deadlineMs int64) (slot int32) {
 	if last := len(l.free) - 1; last >= 0 {
-		slot, l.free = l.free[last], l.free[:last]
+		slot = l.free[last]
+		l.free = l.free[:last]
 	} else {
-		slot, l.nodes = int32(len(l.nodes)), append(l.nodes, node{})
+		slot = int32(len(l.nodes))
+		l.nodes = append(l.nodes, node{})
 	}
 	newest := l.nodes[0].prev
 	l.nodes[slot] = node{entry: e, answer: a, deadlineMs: deadlineMs, prev: newest}
-	l.nodes[newest].next, l.nodes[0].prev = slot, slot
+	l.nodes[newest].next = slot
+	l.nodes[0].prev = slot
 	l.heap.Push(slot)
 
 	t := l.topics[e.topic()]
@@ -72,8 +75,10 @@ func (l *entryList) add(e entry, a answer, deadlineMs int64) (slot int32) {
 		l.largest.Push(t)
 		return slot
 	}
-	l.nodes[slot].older, l.nodes[t.newest].newer = t.newest, slot
-	t.newest, t.count = slot, t.count+1
+	l.nodes[slot].older = t.newest
+	l.nodes[t.newest].newer = slot
+	t.newest = slot
+	t.count = t.count + 1
 	l.largest.Fix(t.heapIndex)
 	return slot
 }

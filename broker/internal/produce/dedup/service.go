@@ -80,7 +80,8 @@ func (s *Service) Append(term *journal.Term, send *Send, mayBlock bool) error {
 	if err := s.deps.RequireLevel(format.Level2); err != nil {
 		return code.New(code.ServiceNotAvailable, "deduplication is not available: %v", err)
 	}
-	send.keys, send.originals = make([]key, len(send.Entries)), make([]*Original, len(send.Entries))
+	send.keys = make([]key, len(send.Entries))
+	send.originals = make([]*Original, len(send.Entries))
 	for i, e := range send.Entries {
 		if unique := message.Props(e.Draft.Properties).Lookup(message.PropUniqueKey); unique != nil {
 			send.keys[i] = keyOf([]byte(send.Topic), unique)
@@ -93,7 +94,8 @@ func (s *Service) Append(term *journal.Term, send *Send, mayBlock bool) error {
 			return s.deps.Journal.ClientError(err)
 		}
 		for i, offset := range unread {
-			if send.originals[i], err = s.read(send, i, offset, mayBlock); err != nil {
+			send.originals[i], err = s.read(send, i, offset, mayBlock)
+			if err != nil {
 				return err
 			}
 		}
@@ -113,7 +115,8 @@ func (s *Service) tryAppend(term *journal.Term, send *Send) (unread map[int]int6
 		}
 		offset, found := s.deps.Window.find(k, nowMs)
 		if !found {
-			if send.originals[i] = s.inheritedOriginal(k, send.QueueID, nowMs); send.originals[i] == nil {
+			send.originals[i] = s.inheritedOriginal(k, send.QueueID, nowMs)
+			if send.originals[i] == nil {
 				fresh = append(fresh, send.Entries[i])
 			}
 			continue
@@ -178,10 +181,12 @@ func (s *Service) complete(send *Send, fresh []commitlog.Entry, err error) {
 	for i, o := range send.originals {
 		e := &send.Entries[i]
 		if o == nil {
-			*e, fresh = fresh[0], fresh[1:]
+			*e = fresh[0]
+			fresh = fresh[1:]
 			continue
 		}
-		e.Phy, e.QueueOffset = o.Phy, o.QueueOffset
+		e.Phy = o.Phy
+		e.QueueOffset = o.QueueOffset
 		s.duplicates.Add(1)
 	}
 	send.Done(send.originals, err)

@@ -37,7 +37,8 @@ const topicHashSize = 8
 type topicHash [topicHashSize]byte
 
 func keyOf(topic, uniqueKey []byte) (k key) {
-	nameHash, keyHash := sha256.Sum256(topic), sha256.Sum256(uniqueKey)
+	nameHash := sha256.Sum256(topic)
+	keyHash := sha256.Sum256(uniqueKey)
 	copy(k[:topicHashSize], nameHash[:])
 	copy(k[topicHashSize:], keyHash[:])
 	return k
@@ -130,7 +131,8 @@ func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
 		w.removeLocked(slot)
 	}
 	w.storedMs = v.StoreTimestamp()
-	e, nowMs := newEntry(k, at, w.storedMs, windowSeconds), w.nowLocked(w.storedMs)
+	e := newEntry(k, at, w.storedMs, windowSeconds)
+	nowMs := w.nowLocked(w.storedMs)
 	w.trimLocked(nowMs)
 	deadlineMs := nowMs + e.expiresMs() - w.storedMs
 	if own, ok := w.pending[k]; ok && own.offset() == at {
@@ -171,7 +173,8 @@ func (w *Window) applyState(body []byte) (changed bool, _ error) {
 // make room.
 func (w *Window) trimLocked(nowMs int64) {
 	for w.entries.Len() > 0 {
-		slot, full := w.entries.soonest(), w.entries.Len() >= w.capacity
+		slot := w.entries.soonest()
+		full := w.entries.Len() >= w.capacity
 		switch n := &w.entries.nodes[slot]; {
 		case n.expiresMs() <= w.storedMs && (full || n.deadlineMs <= nowMs):
 			w.removeLocked(slot)
@@ -277,7 +280,8 @@ func (*Window) Digest() func() (uint64, error) { return nil }
 
 // Decode implements projection.State.
 func (w *Window) Decode(data []byte) error {
-	entries, index := newEntryList(), map[key]int32{}
+	entries := newEntryList()
+	index := map[key]int32{}
 	if len(data) > 0 {
 		size := rowSize(data[0])
 		if data[0] != encodingVersion && data[0] != versionWithAnswers || (len(data)-1)%size != 0 {
@@ -291,7 +295,10 @@ func (w *Window) Decode(data []byte) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.entries, w.index, w.applied, w.storedMs = entries, index, 0, math.MinInt64
+	w.entries = entries
+	w.index = index
+	w.applied = 0
+	w.storedMs = math.MinInt64
 	w.time = clock.NewSteady(w.time.Clock, 0) // The deadlines are store times, of which the steady time may be ahead.
 	return nil
 }

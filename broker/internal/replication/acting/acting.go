@@ -140,7 +140,8 @@ func holdsOnly(v *message.View, allowed func(*state.Change) bool) bool {
 }
 
 func (s *Service) begin(fork func(func(*message.View) error) error, divert func(*message.View) error) (err error) {
-	if s.side, err = openSideLog(s.FS, s.Store.Dir(sideLogFile)); err != nil {
+	s.side, err = openSideLog(s.FS, s.Store.Dir(sideLogFile))
+	if err != nil {
 		return err
 	}
 	if err := fork(divert); err != nil {
@@ -232,7 +233,9 @@ func (s *Service) divert(v *message.View) error {
 // divertMessage writes the message before the progress, so a crash can repeat it but not lose it.
 func (s *Service) divertMessage(v *message.View) error {
 	d := rocketmq.Escape.Draft(v, v.StoreHost(), nil)
-	d.Topic, d.QueueID, d.SysFlag = string(v.Topic()), v.QueueID(), d.SysFlag&^message.FlagTransactionMask
+	d.Topic = string(v.Topic())
+	d.QueueID = v.QueueID()
+	d.SysFlag = d.SysFlag &^ message.FlagTransactionMask
 	plain, err := encode(&d, v.StoreTimestamp())
 	if err != nil {
 		return err
@@ -249,7 +252,8 @@ func (s *Service) divertMessage(v *message.View) error {
 	if err != nil {
 		return err
 	}
-	if s.enqueue(at, plain); settlement == nil {
+	s.enqueue(at, plain)
+	if settlement == nil {
 		return nil
 	}
 	return s.Store.ApplyToFork(settlement)
@@ -268,7 +272,9 @@ func (s *Service) settlement(v *message.View) (*message.View, error) {
 // replay returns a draft of the same record, with its mark. It aliases v.
 func replay(v *message.View, host netip.AddrPort) *message.Draft {
 	d := rocketmq.Replay.Draft(v, host, nil)
-	d.Topic, d.QueueID, d.PreparedOffset = string(v.Topic()), v.QueueID(), v.PreparedOffset()
+	d.Topic = string(v.Topic())
+	d.QueueID = v.QueueID()
+	d.PreparedOffset = v.PreparedOffset()
 	return &d
 }
 

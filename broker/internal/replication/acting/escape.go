@@ -143,7 +143,8 @@ func (s *Service) send(ctx context.Context, to target, subscribed string, at int
 	if err != nil {
 		return err
 	}
-	v, c := e.record, s.Config()
+	v := e.record
+	c := s.Config()
 	h := header.SendMessageRequest{
 		ProducerGroup: fmt.Sprintf("InnerProducerGroup_%s_%d", c.BrokerName, c.BrokerId),
 		Topic:         string(v.Topic()), DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1,

@@ -114,7 +114,8 @@ func (m *merger) progress(v *message.View) (_ *message.Draft, err error) {
 	d.Body = state.Append(nil)
 	err = errors.Join(err, state.Each(v.Body(), func(c state.Change) error {
 		if m.keeps(&c) {
-			d.Body, news = state.Append(d.Body, c), true
+			d.Body = state.Append(d.Body, c)
+			news = true
 		}
 		return nil
 	}))
@@ -125,7 +126,8 @@ func (m *merger) progress(v *message.View) (_ *message.Draft, err error) {
 }
 
 func (m *merger) keeps(c *state.Change) bool {
-	tables, k := m.Tables, brokerapi.GroupQueue{Group: c.Group, Topic: c.Topic, QueueID: c.QueueID}
+	tables := m.Tables
+	k := brokerapi.GroupQueue{Group: c.Group, Topic: c.Topic, QueueID: c.QueueID}
 	switch c.Kind {
 	case state.KindOffsetPut, state.KindPopOffset:
 		offset, exists := tables.Offset(c.Group, c.Topic, c.QueueID)

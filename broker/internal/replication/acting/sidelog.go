@@ -66,7 +66,8 @@ func (l *sideLog) append(entries ...entry) (at int64, _ error) {
 	if _, err := l.file.WriteAt(b, l.end); err != nil {
 		return 0, errors.Join(err, l.file.Truncate(l.end))
 	}
-	at, l.end = l.end, l.end+int64(len(b))
+	at = l.end
+	l.end = l.end + int64(len(b))
 	return at, nil
 }
 
@@ -108,7 +109,8 @@ func readEntry(r io.ReaderAt, at, size int64) (entry, error) {
 	if _, err := r.ReadAt(head[:], at); err != nil {
 		return entry{}, err
 	}
-	e, length := entry{entryKind(head[0]), new(message.View)}, int64(binary.BigEndian.Uint32(head[entryHead:]))
+	e := entry{entryKind(head[0]), new(message.View)}
+	length := int64(binary.BigEndian.Uint32(head[entryHead:]))
 	if e.kind < kindProgress || e.kind > kindEscaped || length > size-at-entryHead {
 		return e, errEnd
 	}

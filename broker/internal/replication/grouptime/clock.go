@@ -68,7 +68,8 @@ func (c *Clock) StampMs(lastMs int64) int64 {
 
 // ExpiryMs implements clock.Guarded.
 func (c *Clock) ExpiryMs() int64 {
-	t, now := c.line.Load(), c.Now()
+	t := c.line.Load()
+	now := c.Now()
 	return c.at(now, min(t.offset, t.expiryAt(now.Sub(c.start).Milliseconds())))
 }
 

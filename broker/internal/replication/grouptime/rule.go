@@ -93,7 +93,8 @@ func (t timeline) expiryAt(now int64) int64 {
 
 // observe returns the timeline after a look at the clocks.
 func (t timeline) observe(o observation) timeline {
-	t.expiry, t.at = t.expiryAt(o.now), o.now
+	t.expiry = t.expiryAt(o.now)
+	t.at = o.now
 	before := t.offset
 	low, high, heard := majorityRange(o)
 	if heard {
@@ -117,9 +118,11 @@ func (t timeline) observe(o observation) timeline {
 // majorityRange returns the range of offsets beyond which most wall clocks are on one side. heard is
 // false if too few have answered. A clock is no majority by itself.
 func majorityRange(o observation) (low, high int64, heard bool) {
-	lows, highs := []int64{o.wall}, []int64{o.wall}
+	lows := []int64{o.wall}
+	highs := []int64{o.wall}
 	for _, p := range o.peers {
-		lows, highs = append(lows, p.low), append(highs, p.high)
+		lows = append(lows, p.low)
+		highs = append(highs, p.high)
 	}
 	majority := max(o.replicas, len(lows), 2)/2 + 1
 	if len(lows) < majority {
@@ -135,9 +138,12 @@ func (t timeline) confirmed(o observation) timeline {
 	if distance(o.wall, t.offset) <= noise {
 		t.offset = o.wall
 	}
-	t.former, t.expiry = t.offset, t.offset
-	t.agreed, t.stepped = true, false
-	t.apartSince, t.formerSince = o.now, o.now
+	t.former = t.offset
+	t.expiry = t.offset
+	t.agreed = true
+	t.stepped = false
+	t.apartSince = o.now
+	t.formerSince = o.now
 	return t
 }
 
@@ -151,15 +157,19 @@ func (t timeline) undecided(o observation, before int64) timeline {
 	takenBack := t.former-smallStep <= o.wall && o.wall <= t.offset
 	switch {
 	case step <= noise, !contradicted && (step <= smallStep || takenBack):
-		t.offset, t.apartSince = o.wall, o.now
+		t.offset = o.wall
+		t.apartSince = o.now
 	case contradicted:
 		t.apartSince = o.now
 	case o.now-t.apartSince >= lasting:
-		t.offset, t.apartSince = o.wall, o.now
-		t.stepped, t.formerSince = true, o.now
+		t.offset = o.wall
+		t.apartSince = o.now
+		t.stepped = true
+		t.formerSince = o.now
 	}
 	if distance(t.offset, before) > smallStep {
-		t.agreed, t.jumpedAt = false, o.now
+		t.agreed = false
+		t.jumpedAt = o.now
 	}
 	for _, p := range o.peers {
 		if distance(t.offset, p.group) > distance(t.peerSkew, 0) {
@@ -177,9 +187,13 @@ func (t timeline) weighDoubt(o observation) timeline {
 	}
 	switch {
 	case distance(t.offset, t.former) <= smallStep:
-		t.former, t.stepped, t.formerSince = t.offset, false, o.now
+		t.former = t.offset
+		t.stepped = false
+		t.formerSince = o.now
 	case o.now-t.formerSince >= doubting:
-		t.former, t.stepped, t.formerSince = min(t.offset, t.expiry), false, o.now
+		t.former = min(t.offset, t.expiry)
+		t.stepped = false
+		t.formerSince = o.now
 	}
 	t.expiry = clamp(t.expiry, t.former, max(t.offset, t.former))
 	return t

@@ -130,7 +130,8 @@ func believable(ms int64) bool { return 0 < ms && ms < maxTimeMs }
 
 // write saves the time. After a failure the file has an earlier one, which only delays expiry.
 func (w *Watch) write() {
-	t, now := w.deps.Clock.line.Load(), w.deps.Clock.monotonic()
+	t := w.deps.Clock.line.Load()
+	now := w.deps.Clock.monotonic()
 	text, _ := json.Marshal(saved{now + t.former, now + t.expiryAt(now)}) // It holds only numbers.
 	if err := w.deps.FS.WriteFileAtomic(w.deps.Path, codec.SealJSON(text)); err != nil {
 		w.deps.Log.Warn("the time cannot be saved, so old messages may expire later after a restart", zap.Error(err))
@@ -221,7 +222,8 @@ func (w *Watch) askAll(ctx context.Context) (readings []reading, replicas int) {
 			a.received = w.deps.Clock.monotonic()
 		}
 	})
-	refusedAt, seen := map[string]time.Time{}, map[int64]bool{w.process: true}
+	refusedAt := map[string]time.Time{}
+	seen := map[int64]bool{w.process: true}
 	replicas = len(addrs) + 1
 	for i, a := range answers {
 		refusal, refused := errors.AsType[*code.Error](a.err)
@@ -246,7 +248,8 @@ func (w *Watch) askAll(ctx context.Context) (readings []reading, replicas int) {
 
 func (w *Watch) logChange(before, after *timeline) {
 	by := func(ms int64) zap.Field { return zap.Duration("by", time.Duration(ms)*time.Millisecond) }
-	wasApart, isApart := distance(before.wallSkew, 0) > tolerance, distance(after.wallSkew, 0) > tolerance
+	wasApart := distance(before.wallSkew, 0) > tolerance
+	isApart := distance(after.wallSkew, 0) > tolerance
 	moved := after.offset - before.offset
 	switch {
 	case distance(moved, 0) > smallStep && after.agreed:

@@ -112,7 +112,8 @@ func (s *Slave) HandBack(q ProgressRequest) ([]byte, error) {
 		return nil, err
 	}
 	chunk, err := s.cfg.Progress.Read(q.Offset)
-	if s.handedBack = q.Offset + int64(len(chunk)); wasActing || s.handedBack > 0 {
+	s.handedBack = q.Offset + int64(len(chunk))
+	if wasActing || s.handedBack > 0 {
 		s.pausedUntil = time.Now().Add(actingPause)
 	}
 	if err == nil && len(chunk) == 0 && q.Offset > 0 {

@@ -81,7 +81,8 @@ var _ floatingip.Claimant = (*Controlled)(nil)
 // AddressClaim implements floatingip.Claimant. No replica claims the role while any host is
 // drained, so that a rolling restart gets one further switch at most, after its end.
 func (c *Controlled) AddressClaim() floatingip.Claim {
-	keys, address := c.cfg.Conf(), c.address.Load()
+	keys := c.cfg.Conf()
+	address := c.address.Load()
 	switch {
 	case !address.Known || !keys.MasterFollowsAddress:
 		return floatingip.Unknown

@@ -111,7 +111,8 @@ func (c *Controlled) endAsideLocked() {
 
 // resumeLocked ends the fork of a master that stays master.
 func (c *Controlled) resumeLocked() {
-	if c.endAsideLocked(); c.Role().Aside && c.aside.failure == nil {
+	c.endAsideLocked()
+	if c.Role().Aside && c.aside.failure == nil {
 		c.beginLocked(c.Role().Role, true)
 	}
 }

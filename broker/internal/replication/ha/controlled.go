@@ -61,7 +61,8 @@ func newControlled(cfg Config) (Mode, error) {
 		cfg.TLS.TrustRelays(c.hosts.contains)
 	}
 	c.member = member.New(c.memberConfig(), cfg.Client, c, cfg.FS, cfg.Clock, cfg.Log.Named("member"))
-	if c.node, err = replica.New(c.nodeConfig(l), cfg.Store, cfg.FS, cfg.Log.Named("replica")); err != nil {
+	c.node, err = replica.New(c.nodeConfig(l), cfg.Store, cfg.FS, cfg.Log.Named("replica"))
+	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return c, nil
@@ -100,15 +101,21 @@ func (c *Controlled) memberConfig() member.Config {
 
 func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg := c.baseNodeConfig()
-	cfg.Peers, cfg.CaughtUp = c.repairPeers, c.member.CaughtUp
+	cfg.Peers = c.repairPeers
+	cfg.CaughtUp = c.member.CaughtUp
 	cfg.OfGroup = func() bool { return c.member.GroupID() != 0 && c.member.CheckGroup() == nil }
-	cfg.ID, cfg.Life, cfg.Listener = c.member.ID, c.member.Life, l
+	cfg.ID = c.member.ID
+	cfg.Life = c.member.Life
+	cfg.Listener = l
 	cfg.MinInSync = func(*replica.Role) int { return c.minimum() }
 	cfg.RegisteredMinInSync = func() int { return int(c.member.MinInSync()) }
 	cfg.Copies = c.copies
-	cfg.Zones, cfg.Electable = c.zoneRule, true
+	cfg.Zones = c.zoneRule
+	cfg.Electable = true
 	cfg.MaxLag = func() time.Duration { return millis(c.cfg.Conf().HaMaxTimeSlaveNotCatchup) }
-	cfg.Reconfigure, cfg.Outdated, cfg.Changed = c.reconfigure, c.member.Look, c.changeRole
+	cfg.Reconfigure = c.reconfigure
+	cfg.Outdated = c.member.Look
+	cfg.Changed = c.changeRole
 	cfg.AbleChanged = func() {
 		c.member.Beat()
 		c.checkAsideSoon()
@@ -195,11 +202,17 @@ func (*Controlled) Replicated() bool { return true }
 
 // Status implements Mode.
 func (c *Controlled) Status() Status {
-	s, g := c.node.Status(), localGuarantee(c.cfg.Conf())
-	g.Replicated, g.Master, g.InSync = true, s.Master, len(s.Role.SyncStateSet)
-	g.MinInSync, g.Copies = max(c.minimum(), int(c.member.MinInSync())), c.copies()
+	s := c.node.Status()
+	g := localGuarantee(c.cfg.Conf())
+	g.Replicated = true
+	g.Master = s.Master
+	g.InSync = len(s.Role.SyncStateSet)
+	g.MinInSync = max(c.minimum(), int(c.member.MinInSync()))
+	g.Copies = c.copies()
 	if rule := s.Role.Rule; !rule.IsZero() {
-		g.MinInSync, g.Copies, g.Sealed = int(max(c.minimumToRegister(), rule.MinInSync)), int(rule.Copies), true
+		g.MinInSync = int(max(c.minimumToRegister(), rule.MinInSync))
+		g.Copies = int(rule.Copies)
+		g.Sealed = true
 	}
 	g.Zones = c.zoneGuarantee(s.Role)
 	if n := c.assigned.Load().Replicas; n > 0 { // The node's role does not follow the removal of a replica.

@@ -30,7 +30,8 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 	st := c.cfg.Store
 	tick := c.cfg.Clock.NewTicker(diskCheckInterval)
 	defer tick.Stop()
-	stalled, wasMaster := false, false
+	stalled := false
+	wasMaster := false
 	var now, lastInSync, exitAt time.Time
 	for {
 		select {
@@ -75,6 +76,7 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 // record of the new epoch, so the disks of the others work.
 func (c *Controlled) overtakenBy(ctx context.Context, successor string) bool {
 	info, _ := cluster.Via(c.cfg.Client, diskCheckInterval).BrokerStatus(ctx, successor) // No answer shows nothing.
-	end, unconfirmed := info.LogEnd, info.UnconfirmedBytes
+	end := info.LogEnd
+	unconfirmed := info.UnconfirmedBytes
 	return end.Ok && unconfirmed.Ok && end.V-unconfirmed.V > c.cfg.Store.Confirmed()
 }

@@ -22,9 +22,11 @@ func (c *Controlled) reclaimMastership(ctx context.Context) error {
 	if !c.cfg.Conf().IsPreferredLeader() {
 		return nil
 	}
-	ineligible, asked := c.cfg.Clock.Now(), time.Time{}
+	ineligible := c.cfg.Clock.Now()
+	asked := time.Time{}
 	for now := range lifecycle.Ticks(ctx, c.cfg.Clock, reclaimAfter/6, nil) {
-		id, r := c.member.ID(), c.Assigned()
+		id := c.member.ID()
+		r := c.Assigned()
 		unfit := c.CheckHealth() != nil || c.cfg.Time.outvoted()
 		if r.Master == id || !slices.Contains(r.SyncStateSet, id) || !c.HearsMaster() || unfit {
 			ineligible = now

@@ -36,10 +36,12 @@ func (l *roles) baseNodeConfig() replica.Config {
 		},
 	}
 	cfg.CatchUpBudget = func() int64 { return l.cfg.Conf().HaCatchUpBytesPerSecond }
-	cfg.SendTimes, cfg.HasWaitingReaders = l.cfg.SendTimes, l.cfg.HasWaitingReaders
+	cfg.SendTimes = l.cfg.SendTimes
+	cfg.HasWaitingReaders = l.cfg.HasWaitingReaders
 	l.secure(&cfg)
 	if keys.EnableJavaReplication {
-		cfg.InspectJava, cfg.AcceptJava = l.java.Inspect, keys.FixedRoles()
+		cfg.InspectJava = l.java.Inspect
+		cfg.AcceptJava = keys.FixedRoles()
 	}
 	return cfg
 }

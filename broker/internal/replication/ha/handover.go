@@ -39,7 +39,8 @@ func (c *Controlled) Leave(forwarding func() bool) {
 	c.leaving.Store(true)
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
-	r, s := c.Role(), c.successors()
+	r := c.Role()
+	s := c.successors()
 	if !s.Master {
 		c.node.Leave(ctx)
 		return
@@ -68,8 +69,10 @@ func (c *Controlled) Leave(forwarding func() bool) {
 // successors returns the Status without the replicas that have deleted unexpired segments which
 // another member of the SyncStateSet still has.
 func (c *Controlled) successors() Status {
-	s, st := c.Status(), c.cfg.Store
-	starts, lowest := st.Pins.Starts(), int64(math.MaxInt64)
+	s := c.Status()
+	st := c.cfg.Store
+	starts := st.Pins.Starts()
+	lowest := int64(math.MaxInt64)
 	for id := range s.Acked {
 		if slices.Contains(s.Role.SyncStateSet, id) {
 			lowest = min(lowest, starts[id])
@@ -117,7 +120,8 @@ func (c *Controlled) drain(ctx context.Context, r *Role, successor int64) error 
 			return true
 		}
 		r.term.Drain()
-		if quiet++; min(st.Confirmed(), c.node.Status().Acked[successor]) < st.Log.Appended() {
+		quiet++
+		if min(st.Confirmed(), c.node.Status().Acked[successor]) < st.Log.Appended() {
 			quiet = 0
 		}
 		return quiet >= quietPolls

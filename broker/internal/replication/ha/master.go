@@ -50,7 +50,8 @@ func newMaster(cfg Config) (_ Mode, err error) {
 		return nil, errors.New("brokerRole: this store has not copied the whole log of its master yet")
 	}
 	m := &Master{Standalone: Standalone{newRoles(cfg)}, bound: make(chan net.Listener, 1)}
-	if m.followers, err = m.savedFollowers(); err != nil {
+	m.followers, err = m.savedFollowers()
+	if err != nil {
 		return nil, err
 	}
 	rule := func() replica.Quorum { return quorumOf(cfg.Conf()) }
@@ -81,7 +82,8 @@ func quorumOf(c *conf.Broker) replica.Quorum {
 		MaxLag: millis(min(c.SlaveTimeout, c.SyncFlushTimeout)), // The store would blame the disk.
 	}
 	if c.BrokerRole == "SYNC_MASTER" {
-		q.Copies, q.MinCopies = int(c.InSyncReplicas), int(c.InSyncReplicas)
+		q.Copies = int(c.InSyncReplicas)
+		q.MinCopies = int(c.InSyncReplicas)
 		if c.EnableAutoInSyncReplicas {
 			q.MinCopies = max(1, int(c.MinInSyncReplicas))
 		}
@@ -140,7 +142,8 @@ func (m *Master) Run(ctx context.Context) error {
 func (m *Master) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.stopped = true; len(m.bound) > 0 {
+	m.stopped = true
+	if len(m.bound) > 0 {
 		return (<-m.bound).Close()
 	}
 	return nil
@@ -226,9 +229,15 @@ func (m *Master) Status() Status {
 		return m.Standalone.Status()
 	}
 	keys := m.cfg.Conf()
-	s, g, q := m.node.Status(), localGuarantee(keys), quorumOf(keys)
-	g.Replicated, g.Master, g.FixedRoles, g.RefusesEarly = true, true, true, refusesEarly(keys)
-	g.InSync, g.MinInSync = len(s.Role.SyncStateSet), q.MinCopies
+	s := m.node.Status()
+	g := localGuarantee(keys)
+	q := quorumOf(keys)
+	g.Replicated = true
+	g.Master = true
+	g.FixedRoles = true
+	g.RefusesEarly = refusesEarly(keys)
+	g.InSync = len(s.Role.SyncStateSet)
+	g.MinInSync = q.MinCopies
 	g.Copies = q.Required(g.InSync)
 	return Status{Status: s, Guarantee: g, SentBytes: m.node.Sent()}
 }

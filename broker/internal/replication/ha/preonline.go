@@ -95,11 +95,16 @@ func (m *Master) takeOver(ctx context.Context, read func(from int64) ([]byte, er
 		running.SetDraining(true)
 		running.Drain()
 		running.Stop()
-		defer func() { m.begin(replica.Role{}, true).term.Start(); m.notify() }()
+		defer func() {
+			m.begin(replica.Role{}, true).term.Start()
+			m.notify()
+		}()
 	}
-	term, st := m.cfg.Journal.NewTerm(0), m.cfg.Store
+	term := m.cfg.Journal.NewTerm(0)
+	st := m.cfg.Store
 	defer term.End()
-	replay, size := m.cfg.Progress.Replayer(term, running != nil), int64(0)
+	replay := m.cfg.Progress.Replayer(term, running != nil)
+	size := int64(0)
 	if err = errors.Join(st.RaiseLevel(format.Level2), st.AwaitDispatch(ctx)); err == nil {
 		size, err = replayChunks(chunk, read, func(b []byte) error { return errors.Join(replay(b), st.AwaitDispatch(ctx)) })
 	}

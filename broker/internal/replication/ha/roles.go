@@ -71,10 +71,12 @@ func (l *roles) begin(group replica.Role, master bool) *Role {
 
 // enter is begin for a role whose exported fields the caller has set.
 func (l *roles) enter(next *Role) *Role {
-	next.Since, next.inherited = time.Now(), l.cfg.Store.Log.End()
+	next.Since = time.Now()
+	next.inherited = l.cfg.Store.Log.End()
 	next.ctx, next.cancel = context.WithCancel(context.Background())
 	if old := l.Role(); old != nil {
-		if old.term.End(); !next.IsMaster || next.Epoch != old.Epoch {
+		old.term.End()
+		if !next.IsMaster || next.Epoch != old.Epoch {
 			l.cfg.Journal.EndMastership()
 		}
 		defer old.cancel() // Waiters must find the next role when they wake.

@@ -45,8 +45,10 @@ type Slave struct {
 func newSlave(cfg Config) (_ Mode, err error) {
 	s := &Slave{Standalone: Standalone{newRoles(cfg)}}
 	node := s.fixedNodeConfig()
-	node.HAAddr, node.OtherOrigin = s.findPort, s.differs.Load
-	if s.node, err = replica.NewFixedSlave(node, cfg.Store, cfg.FS, cfg.Log.Named("replica")); err != nil {
+	node.HAAddr = s.findPort
+	node.OtherOrigin = s.differs.Load
+	s.node, err = replica.NewFixedSlave(node, cfg.Store, cfg.FS, cfg.Log.Named("replica"))
+	if err != nil {
 		return nil, err
 	}
 	// Every slave knows level 2, so a master may rise to it without a new handshake.
@@ -188,8 +190,11 @@ func (s *Slave) HearsMaster() bool { return s.node.Hears() }
 
 // Status implements Mode.
 func (s *Slave) Status() Status {
-	status, g := s.node.Status(), localGuarantee(s.cfg.Conf())
-	status.Role, g.Replicated, g.FixedRoles = s.Assigned(), true, true
+	status := s.node.Status()
+	g := localGuarantee(s.cfg.Conf())
+	status.Role = s.Assigned()
+	g.Replicated = true
+	g.FixedRoles = true
 	waiting, escaped := s.cfg.Progress.Messages()
 	return Status{
 		Status: status, Guarantee: g, ReceivedBytes: s.node.Received(), JavaCopyMs: s.java.CurrentAsOf(),

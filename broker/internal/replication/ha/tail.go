@@ -128,7 +128,8 @@ func (m *Master) searchTail(ctx context.Context, wait bool) (*tailSearch, error)
 				continue
 			}
 			var err error
-			if s.outcomes[id], err = m.copyTail(ctx, group[id]); err != nil {
+			s.outcomes[id], err = m.copyTail(ctx, group[id])
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -96,7 +96,9 @@ func (c *Controlled) canTakeOver() bool {
 func (c *Controlled) returnToPreferred(ctx context.Context) error {
 	var since time.Time
 	for range lifecycle.Ticks(ctx, c.cfg.Clock, preferenceInterval, nil) {
-		keys, id, now := c.cfg.Conf(), c.member.ID(), c.cfg.Clock.Now()
+		keys := c.cfg.Conf()
+		id := c.member.ID()
+		now := c.cfg.Clock.Now()
 		masterHost, _, _ := net.SplitHostPort(c.Role().MasterAddr)
 		relieves := isDrained(keys, masterHost)
 		switch {

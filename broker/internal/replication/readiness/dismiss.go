@@ -26,10 +26,12 @@ func (s *schedule) step(unready bool, now time.Time) (before time.Time, due bool
 		*s = schedule{}
 		return time.Time{}, due
 	case s.next.IsZero():
-		s.pause, s.next = firstRound, now.Add(firstRound)
+		s.pause = firstRound
+		s.next = now.Add(firstRound)
 	case !now.Before(s.next):
 		s.pause = min(2*s.pause, maxRoundPause)
-		s.last, s.next = now, now.Add(s.pause)
+		s.last = now
+		s.next = now.Add(s.pause)
 	}
 	return s.last, !s.last.IsZero()
 }

@@ -51,7 +51,8 @@ type judge struct {
 // step returns the reason why the replica is not ready, or nil. patience is the duration of an
 // ordinary failover.
 func (j *judge) step(v view, patience time.Duration, now time.Time) error {
-	troubled, behind := duration(&j.troubled, !v.working, now), duration(&j.behind, !v.inSync, now)
+	troubled := duration(&j.troubled, !v.working, now)
+	behind := duration(&j.behind, !v.inSync, now)
 	var reason error
 	switch {
 	case !v.working && v.elsewhere:

@@ -102,10 +102,12 @@ func (m *Monitor) Run(ctx context.Context) error {
 
 // step judges the replica, and starts the questions that are due.
 func (m *Monitor) step(g *lifecycle.Group) error {
-	keys, joinErr := m.deps.Config(), m.checkJoined()
+	keys := m.deps.Config()
+	joinErr := m.checkJoined()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now, v := time.Now(), view{working: true, inSync: joinErr == nil}
+	now := time.Now()
+	v := view{working: true, inSync: joinErr == nil}
 	if keys.EnableControllerMode {
 		role := m.deps.HA.Role()
 		v = m.viewLocked(role, now)
@@ -139,7 +141,8 @@ func (m *Monitor) workingLocked(role *ha.Role) bool {
 }
 
 func (m *Monitor) viewLocked(role *ha.Role, now time.Time) view {
-	assigned, self := m.deps.HA.Assigned(), m.deps.HA.ReplicaID()
+	assigned := m.deps.HA.Assigned()
+	self := m.deps.HA.ReplicaID()
 	set := assigned.SyncStateSet
 	if r := m.survey.masterReport(role); r.SetEpoch > assigned.SetEpoch { // The controllers may be out of reach.
 		set = r.SyncStateSet

@@ -52,7 +52,8 @@ func (r Report) outdoes(role *ha.Role) bool {
 
 // Report describes this replica to another one.
 func (m *Monitor) Report() Report {
-	role, assigned := m.deps.HA.Role(), m.deps.HA.Assigned()
+	role := m.deps.HA.Role()
+	assigned := m.deps.HA.Assigned()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return Report{
@@ -84,7 +85,8 @@ func (q *question) begin(interval time.Duration, now time.Time) bool {
 	if q.pending || now.Sub(q.asked) < interval {
 		return false
 	}
-	q.asked, q.pending = now, true
+	q.asked = now
+	q.pending = true
 	return true
 }
 
@@ -144,7 +146,8 @@ func (s *survey) complete() bool {
 func (s *survey) setPeers(addrs []string) {
 	peers := make([]*peer, len(addrs))
 	for i, addr := range addrs {
-		if peers[i] = s.find(addr); peers[i] == nil {
+		peers[i] = s.find(addr)
+		if peers[i] == nil {
 			peers[i] = &peer{addr: addr}
 		}
 	}
@@ -153,22 +156,33 @@ func (s *survey) setPeers(addrs []string) {
 
 // askLocked starts the questions that are due, and forgets the answers that are not kept current.
 func (m *Monitor) askLocked(g *lifecycle.Group, role *ha.Role, working bool, now time.Time) {
-	s, assigned := &m.survey, m.deps.HA.Assigned()
-	group, interval := groupVersion{assigned.SetEpoch, assigned.Replicas}, troubledInterval
+	s := &m.survey
+	assigned := m.deps.HA.Assigned()
+	group := groupVersion{assigned.SetEpoch, assigned.Replicas}
+	interval := troubledInterval
 	if working {
-		if s.informed = (time.Time{}); group == s.group {
+		s.informed = (time.Time{})
+		if group == s.group {
 			interval = peersMaxAge
 		}
 	}
 	if s.controllers.begin(interval, now) {
-		g.Go("controllers", func(ctx context.Context) error { m.askControllers(ctx, group); return nil })
+		g.Go("controllers", func(ctx context.Context) error {
+			m.askControllers(ctx, group)
+			return nil
+		})
 	}
 	for _, p := range s.peers {
 		switch {
 		case working && p.addr != role.MasterAddr:
-			p.report, p.answered, p.err = Report{}, false, nil
+			p.report = Report{}
+			p.answered = false
+			p.err = nil
 		case working && p.begin(calmInterval, now), !working && p.begin(peerInterval, now):
-			g.Go("replica", func(ctx context.Context) error { m.askPeer(ctx, p); return nil })
+			g.Go("replica", func(ctx context.Context) error {
+				m.askPeer(ctx, p)
+				return nil
+			})
 		}
 	}
 }
@@ -179,8 +193,10 @@ func (m *Monitor) askControllers(ctx context.Context, group groupVersion) {
 	addrs, err := m.deps.Peers(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.survey.controllers.pending = false; err == nil {
-		m.survey.informed, m.survey.group = time.Now(), group
+	m.survey.controllers.pending = false
+	if err == nil {
+		m.survey.informed = time.Now()
+		m.survey.group = group
 		m.survey.setPeers(addrs)
 	}
 }
@@ -191,7 +207,10 @@ func (m *Monitor) askPeer(ctx context.Context, p *peer) {
 	report, err := m.deps.Ask(ctx, p.addr)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p.pending, p.report, p.answered, p.err = false, report, err == nil, err
+	p.pending = false
+	p.report = report
+	p.answered = err == nil
+	p.err = err
 	p.calm = m.workingLocked(m.deps.HA.Role())
 	m.chooseDetourLocked(m.deps.HA.Role(), time.Now())
 }

@@ -99,7 +99,9 @@ func (c *Checker) record(checks int, warning, err error) {
 	case err == nil && (c.err != nil || c.checks == 0):
 		c.Log.Info("cold storage can be written, read and deleted", zap.Stringer("location", c.Objects))
 	}
-	c.checks, c.warning, c.err = checks, warning, err
+	c.checks = checks
+	c.warning = warning
+	c.err = err
 }
 
 // Failing reports whether the last check has failed.

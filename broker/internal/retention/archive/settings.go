@@ -45,7 +45,8 @@ func (s *Service) retires(c *cold.Catalog) bool {
 
 // Conflict describes a key of this broker that disagrees with its group, or returns "".
 func (s *Service) Conflict() string {
-	c, cfg := s.catalog(), s.Config()
+	c := s.catalog()
+	cfg := s.Config()
 	switch hours := c.Retention.Hours; {
 	case !c.Active:
 	case cfg.ColdStoreDeleteAll && !s.retires(c):
@@ -64,7 +65,8 @@ func (s *Service) policy(t *journal.Term) (cold.Policy, error) {
 	s.settings.Lock()
 	defer s.settings.Unlock()
 	s.followLocked()
-	c, hours := s.catalog(), s.ReservedHours()
+	c := s.catalog()
+	hours := s.ReservedHours()
 	p := cold.Policy{Now: s.Clock.Now(), Retire: s.retires(c), BytesPerSecond: s.Config().ColdStoreUploadBytesPerSecond}
 	if hours > 0 {
 		p.ExpiredBeforeMs = clock.ExpiryMs(s.Clock) - max(hours, s.LongestReserve())*time.Hour.Milliseconds()
@@ -113,7 +115,9 @@ func (s *Service) UpdateConfig(text []byte) (conf.Outcome, error) {
 }
 
 func (s *Service) commandLocked(hours, deleteAll bool) error {
-	t, c, cfg := s.Journal.Writable(), s.catalog(), s.Config()
+	t := s.Journal.Writable()
+	c := s.catalog()
+	cfg := s.Config()
 	if t == nil || cfg.ColdStorePath == "" && !c.Active {
 		return nil // Conflict shows what is left.
 	}
@@ -161,7 +165,8 @@ func (s *Service) Run(ctx context.Context) error {
 }
 
 func (s *Service) followLocked() {
-	group, old := s.catalog().Retention, s.followed
+	group := s.catalog().Retention
+	old := s.followed
 	if group.Hours == 0 || s.Config().ColdStorePath == "" { // The store may be starting over.
 		return
 	}

@@ -92,7 +92,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 
 // pass moves the offsets of all topics that have a retention of their own, or had one.
 func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) {
-	hidden, nowMs := s.Tables.HiddenTopics(), clock.ExpiryMs(s.Clock)
+	hidden := s.Tables.HiddenTopics()
+	nowMs := clock.ExpiryMs(s.Clock)
 	if len(hidden) == 0 && s.Meta.LongestReserveHours() == 0 {
 		return nil
 	}

@@ -35,7 +35,8 @@ func (o *owners) add(owner limits.Owner, bytes int64, now, delay time.Duration) 
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.charges == nil {
-		o.charges, o.bytes = map[charge]int64{}, map[limits.Owner]int64{}
+		o.charges = map[charge]int64{}
+		o.bytes = map[limits.Owner]int64{}
 	}
 	o.charges[charge{owner, (now + delay + step).Truncate(step)}] += bytes
 	o.bytes[owner] += bytes

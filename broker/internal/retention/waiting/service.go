@@ -104,7 +104,8 @@ func (s *Service) waiting() []Queue {
 func (s *Service) Pinned() int64 {
 	// A message before the local log is in cold storage or on another replica. It holds up nothing
 	// here, except the return of a replica that has deleted pinned records.
-	released, incomplete := s.Table.releasedBelow(), s.Pins.Incomplete.Load()
+	released := s.Table.releasedBelow()
+	incomplete := s.Pins.Incomplete.Load()
 	floor := released
 	if !incomplete {
 		floor = max(floor, s.CommitLog.Min())
@@ -138,7 +139,8 @@ func (w Queue) firstFrom(phy int64) (offset int64, u queue.Unit, err error) {
 		u, err = w.At(offset)
 		switch {
 		case errors.Is(err, queue.ErrRange): // The unit was deleted meanwhile.
-			offset, err = max(offset+1, w.Min()), nil
+			offset = max(offset+1, w.Min())
+			err = nil
 		case err != nil:
 		case u.Filler():
 			offset++

@@ -65,9 +65,11 @@ func (s *Service) Admit(owner limits.Owner, bytes int, delay time.Duration, retr
 		return code.New(code.MessageIllegal, "the message has %d bytes, and mappedFileSizeCommitLog allows "+
 			"%d for one that waits", bytes, limit)
 	}
-	share, part := int64(sendShare), "twelfth"
+	share := int64(sendShare)
+	part := "twelfth"
 	if retry {
-		share, part = retryShare, "tenth"
+		share = retryShare
+		part = "tenth"
 	}
 	size := int64(bytes) + 2*copyOverhead // The header of its record is about as large as that of a copy.
 	total := s.PinnedBytes() + size
@@ -186,6 +188,7 @@ func (m *meter) add(bytes, chunkBytes int64) {
 		m.chunks = append(m.chunks, chunk{})
 	}
 	last := &m.chunks[len(m.chunks)-1]
-	last.to, last.bytes = m.next, last.bytes+bytes
+	last.to = m.next
+	last.bytes = last.bytes + bytes
 	m.bytes += bytes
 }

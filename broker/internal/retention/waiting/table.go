@@ -112,7 +112,9 @@ func (t *Table) addLocked(k queueKey, c run) {
 	}
 	if i > 0 && list[i-1].continuedBy(c) {
 		last := &list[i-1]
-		last.To, last.end, last.made = c.To, c.end, last.made+1
+		last.To = c.To
+		last.end = c.end
+		last.made = last.made + 1
 	} else {
 		list = slices.Insert(list, i, c)
 	}
@@ -214,7 +216,8 @@ func (t *Table) Decode(data []byte) error {
 			}
 			r.Require(previous.To <= c.From && c.From < c.To && c.To-c.From <= c.made, "queue offsets of a run")
 			r.Require(released <= c.begin && c.begin < c.end, "log offsets of a run")
-			runs[k], previous = append(runs[k], c), c
+			runs[k] = append(runs[k], c)
+			previous = c
 		}
 	}
 	if r.Err() != nil {
@@ -222,7 +225,8 @@ func (t *Table) Decode(data []byte) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.released, t.runs = released, runs
+	t.released = released
+	t.runs = runs
 	return nil
 }
 

@@ -23,7 +23,8 @@ func (s *Service) Report() (*adminext.RetirementReport, error) { return s.Previe
 func (s *Service) Preview(proposal *adminext.Retirement) (*adminext.RetirementReport, error) {
 	applied := s.Store.Dispatched()
 	p, _ := s.State.view()
-	report, r := &adminext.RetirementReport{Retirement: p.Retirement}, cmp.Or(proposal, &p.Retirement)
+	report := &adminext.RetirementReport{Retirement: p.Retirement}
+	r := cmp.Or(proposal, &p.Retirement)
 	if proposal != nil {
 		_, err := s.draftPlan(*proposal)
 		if refusal, ok := errors.AsType[*code.Error](err); ok {
@@ -138,12 +139,14 @@ func (s *Service) countQueues(c kind.Census, r *adminext.Retirement) (err error)
 // has none.
 func (s *Service) countLag(c kind.Census, group, topic string) (err error) {
 	_, original := receipt.SplitTopic(group, topic)
-	lag, leases := adminext.Debt{Kind: adminext.DebtLag}, adminext.Debt{Kind: adminext.DebtLeases}
+	lag := adminext.Debt{Kind: adminext.DebtLag}
+	leases := adminext.Debt{Kind: adminext.DebtLeases}
 	lag.Group, lag.Topic = s.Meta.ListedAs(group, topic) // There can be millions of LMQs.
 	leases.Group, leases.Topic = s.Meta.ListedAs(group, original)
 	if name, ok := strings.CutPrefix(topic, message.RetryPrefix); ok {
 		name, _, _ = strings.Cut(name, "+")
-		lag.Kind, lag.Group = adminext.DebtRetries, cmp.Or(group, append(s.Meta.RetryOwners(name), name)[0])
+		lag.Kind = adminext.DebtRetries
+		lag.Group = cmp.Or(group, append(s.Meta.RetryOwners(name), name)[0])
 	} else if group == "" {
 		lag.Kind = adminext.DebtUnread
 	}

@@ -67,7 +67,8 @@ func (c *sender) fill(ctx context.Context, planID string, open []int) (more bool
 		for _, k := range *c.Kinds {
 			if k.HandOver != nil {
 				kindHasMore, failure := k.HandOver(c.term, f.divert)
-				more, err = more || kindHasMore, errors.Join(err, failure)
+				more = more || kindHasMore
+				err = errors.Join(err, failure)
 			}
 		}
 		return errors.Join(err, f.copyDeadLetters())
@@ -101,7 +102,8 @@ func (f *filler) address(d *message.Draft) bool {
 		if f.routes.wanted == nil {
 			f.routes.wanted = map[string]bool{}
 		}
-		if f.routes.wanted[topic] = true; !known {
+		f.routes.wanted[topic] = true
+		if !known {
 			return false
 		}
 	}
@@ -116,7 +118,8 @@ func (f *filler) address(d *message.Draft) bool {
 		f.stuck = fmt.Errorf("no other group that answers has the topic %q", d.Topic)
 		return false
 	}
-	d.Topic, d.QueueID = rocketmq.OutboxTopic, int32(fit[int(d.QueueID)%len(fit)])
+	d.Topic = rocketmq.OutboxTopic
+	d.QueueID = int32(fit[int(d.QueueID)%len(fit)])
 	f.filled++
 	return true
 }
@@ -138,7 +141,8 @@ func (c *sender) lookUpRoutes(ctx context.Context) (learned bool, _ error) {
 			}
 		}
 		_, known := c.routes.known[topic]
-		learned, c.routes.known[topic] = learned || !known, r
+		learned = learned || !known
+		c.routes.known[topic] = r
 		delete(c.routes.wanted, topic)
 	}
 	return learned, nil
@@ -146,7 +150,8 @@ func (c *sender) lookUpRoutes(ctx context.Context) (learned bool, _ error) {
 
 // copyDeadLetters copies the open dead letters that no consumer group reads. Any others count as lag.
 func (f *filler) copyDeadLetters() (err error) {
-	count, size := 0, 0
+	count := 0
+	size := 0
 	for _, q := range f.Queues.All() {
 		if !strings.HasPrefix(q.Topic, message.DLQPrefix) || f.Meta.Topic(q.Topic) == nil {
 			continue
@@ -161,10 +166,12 @@ func (f *filler) copyDeadLetters() (err error) {
 			if n, failure = f.copyDeadLetter(q, spans[0].begin); n < 0 {
 				break
 			}
-			if spans[0].begin++; spans[0].begin == spans[0].end {
+			spans[0].begin++
+			if spans[0].begin == spans[0].end {
 				spans = spans[1:]
 			}
-			count, size = count+min(n, 1), size+n
+			count = count + min(n, 1)
+			size = size + n
 		}
 		if failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", q.Topic, failure))
@@ -205,7 +212,8 @@ func (s *Service) openLetters(q *queue.Queue) (spans []span, _ error) {
 	next, err := s.FirstUncopied(q)
 	for _, r := range s.Handled(strings.TrimPrefix(q.Topic, message.DLQPrefix)) {
 		if r.QueueID == q.ID {
-			spans, next = append(spans, span{next, r.Begin}), max(next, r.End)
+			spans = append(spans, span{next, r.Begin})
+			next = max(next, r.End)
 		}
 	}
 	spans = append(spans, span{next, q.Max()})

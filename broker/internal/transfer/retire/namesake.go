@@ -29,7 +29,8 @@ func (n *Namesake) TimersUntilMs() (untilMs int64, failure error) {
 	}
 	cfg := n.Config()
 	addrs := cluster.SplitAddrs(cfg.NamesrvAddr)
-	times, errs := make([]int64, len(addrs)), make([]error, len(addrs))
+	times := make([]int64, len(addrs))
+	errs := make([]error, len(addrs))
 	req := cluster.Request{Code: code.GetKVConfig, Header: &header.GetKVConfigRequest{
 		Namespace: routeext.HandedTimersNamespace, Key: cfg.BrokerName,
 	}}
@@ -46,7 +47,8 @@ func (n *Namesake) TimersUntilMs() (untilMs int64, failure error) {
 		if err != nil {
 			failure = err
 		} else {
-			answers, untilMs = answers+1, max(untilMs, times[i])
+			answers = answers + 1
+			untilMs = max(untilMs, times[i])
 		}
 	}
 	if answers == 0 {

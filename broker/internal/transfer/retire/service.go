@@ -228,8 +228,10 @@ func (s *Service) draftPlan(want adminext.Retirement) (d message.Draft, _ error)
 // nextPlan keeps the id and the heirs of a retirement that is under way or has messages in transit.
 func nextPlan(old plan, inTransit bool, want adminext.Retirement, self string) (plan, error) {
 	next := plan{Retirement: want, ID: fmt.Sprintf("%016x", rand.Uint64())}
-	if next.Heirs = nil; old.Stage != adminext.Serving || inTransit {
-		next.ID, next.Heirs = old.ID, slices.Clone(old.Heirs)
+	next.Heirs = nil
+	if old.Stage != adminext.Serving || inTransit {
+		next.ID = old.ID
+		next.Heirs = slices.Clone(old.Heirs)
 	}
 	for _, heir := range want.Heirs {
 		if heir == "" || heir == self {

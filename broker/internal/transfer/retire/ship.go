@@ -39,7 +39,10 @@ func (c *sender) cluster() *cluster.Client {
 func (c *sender) round(ctx context.Context) (busy bool, err error) {
 	var p plan
 	var outboxes []outbox
-	if err := c.decide(c.term, func() error { p, outboxes = c.State.view(); return nil }); err != nil {
+	if err := c.decide(c.term, func() error {
+		p, outboxes = c.State.view()
+		return nil
+	}); err != nil {
 		return false, err
 	}
 	masters, err := c.cluster().Masters(ctx)
@@ -152,7 +155,8 @@ func (s *Service) move(t *journal.Term, outbox int32, offset int64) error {
 	} else if !errors.Is(err, journal.ErrLost) {
 		return err
 	}
-	d.Topic, d.QueueID = rocketmq.OutboxTopic, outbox
+	d.Topic = rocketmq.OutboxTopic
+	d.QueueID = outbox
 	d.Properties = message.AppendProp(d.Properties, rocketmq.PropHandover, movedValue)
 	rocketmq.MarkHandover.Set(&d, offset)
 	return s.appendDraft(&d, t.AppendCopies)

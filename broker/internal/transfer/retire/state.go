@@ -97,7 +97,8 @@ func (s *State) Apply(at int64, v *message.View) (changed bool, err error) {
 		}
 	case inOutbox:
 		o := &s.Outboxes[v.QueueID()]
-		if o.Waiting = append(o.Waiting, waiting{at, int64(v.Size())}); marked {
+		o.Waiting = append(o.Waiting, waiting{at, int64(v.Size())})
+		if marked {
 			put(&s.Copied, queueKey(destination(v)), value+1)
 		}
 	case string(v.Topic()) == state.Topic:
@@ -120,7 +121,8 @@ func (s *State) controlLocked(text []byte) error {
 	if c.Plan == nil {
 		if c.ID == s.Plan.ID && c.Outbox < len(s.Outboxes) && c.Shipped > s.Outboxes[c.Outbox].Shipped {
 			o := &s.Outboxes[c.Outbox]
-			o.Waiting, o.Shipped = o.Waiting[min(c.Shipped-o.Shipped, int64(len(o.Waiting))):], c.Shipped
+			o.Waiting = o.Waiting[min(c.Shipped-o.Shipped, int64(len(o.Waiting))):]
+			o.Shipped = c.Shipped
 		}
 		return nil
 	}

@@ -72,7 +72,8 @@ func (s *Service) takeRetired(t *journal.Term, sent shipment.Shipment) (below in
 // known by their origin. A shipment that precedes the last message has been overtaken, or comes from a
 // restored log whose clock is behind. Only its sender can tell which.
 func (s *Service) recognize(sent shipment.Shipment, disowned string) shipment.Receipt {
-	last, nowMs := s.State.lastDue(sent.Stream), s.Clock.NowMs()
+	last := s.State.lastDue(sent.Stream)
+	nowMs := s.Clock.NowMs()
 	for i := range slices.Backward(sent.Messages) {
 		switch m := &sent.Messages[i]; {
 		case originOf(&m.Record) == last:
@@ -96,8 +97,11 @@ func (s *Service) takeDue(t *journal.Term, sent shipment.Shipment) (below int64,
 			return 0, code.New(code.NoPermission, "there is no static topic %q with that queue", topic)
 		}
 		d := rocketmq.Handover.Draft(&m.Record, s.Journal.StoreHost(), nil)
-		d.Topic, d.QueueID = topic, m.QueueID // The journal changes it on the owner of the logical queue.
-		from, kept := originOf(&m.Record), len(d.Properties)
+		// The journal changes it on the owner of the logical queue.
+		d.Topic = topic
+		d.QueueID = m.QueueID
+		from := originOf(&m.Record)
+		kept := len(d.Properties)
 		d.Properties = message.AppendProp(d.Properties, rocketmq.PropHandover,
 			duePrefix+sent.Stream+":"+strconv.FormatInt(from.TimeMs, 10))
 		if rocketmq.Fit(&d, s.Journal.SegmentSize()) != nil { // It is stored too, but a repeat is not recognized.

@@ -83,7 +83,8 @@ func Parse(data []byte) (s Shipment, _ error) {
 	if len(data) < StreamSize || strings.Trim(string(data[:StreamSize]), "0123456789abcdef") != "" {
 		return s, errors.New("the request names no stream")
 	}
-	s.Stream, data = string(data[:StreamSize]), data[StreamSize:]
+	s.Stream = string(data[:StreamSize])
+	data = data[StreamSize:]
 	for next := uint64(0); len(data) > 0; {
 		if len(data) < headerSize || binary.BigEndian.Uint64(data) < next || binary.BigEndian.Uint64(data) >= 1<<60 {
 			return s, fmt.Errorf("message %d has no number that follows the one before", len(s.Messages))
@@ -96,7 +97,9 @@ func Parse(data []byte) (s Shipment, _ error) {
 		if err != nil {
 			return s, fmt.Errorf("message %d: %w", len(s.Messages), err)
 		}
-		s.Messages, data, next = append(s.Messages, m), data[headerSize+m.Record.Size():], uint64(m.Number)+1
+		s.Messages = append(s.Messages, m)
+		data = data[headerSize+m.Record.Size():]
+		next = uint64(m.Number) + 1
 	}
 	return s, nil
 }

@@ -94,7 +94,8 @@ func (l *Ledger) BeginWrite(size int, measure func() int64) {
 		return
 	}
 	if !l.measured {
-		l.measured, l.offset = true, measure()
+		l.measured = true
+		l.offset = measure()
 	}
 	if l.offset != UnknownOffset {
 		binary.NativeEndian.PutUint64(l.memory[writeStart:], uint64(l.offset))
@@ -117,7 +118,8 @@ func LedgerClosed(memory []byte) bool { return memory[closedFlag] != 0 }
 // ReadLedger returns the recorded pulls. ok is false if it is unsafe to write to the connection.
 // offset is the socket's OutputOffset, which tells whether an interrupted write has split a frame.
 func ReadLedger(memory []byte, offset int64) (opaques []int32, ok bool) {
-	start, end := binary.NativeEndian.Uint64(memory[writeStart:]), binary.NativeEndian.Uint64(memory[writeEnd:])
+	start := binary.NativeEndian.Uint64(memory[writeStart:])
+	end := binary.NativeEndian.Uint64(memory[writeEnd:])
 	atBoundary := offset > 0 && (uint64(offset) == start || uint64(offset) == end)
 	if LedgerClosed(memory) || memory[writingFlag] != 0 && !atBoundary {
 		return nil, false

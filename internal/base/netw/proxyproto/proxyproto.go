@@ -65,7 +65,8 @@ func Read(r *bufio.Reader) (Header, error) {
 
 // Bytes encodes the header in version 2, with an unspecified destination.
 func (h Header) Bytes() []byte {
-	command, family := byte(0x20), byte(0)
+	command := byte(0x20)
+	family := byte(0)
 	var rest []byte
 	if h.Source.IsValid() {
 		rest = h.Source.Addr().Unmap().AsSlice()

@@ -58,7 +58,8 @@ type plan struct {
 }
 
 func newPlan(o Options) (p plan, err error) {
-	if p.hosts, err = parseHosts(o.Listen, o.Advertise); err != nil {
+	p.hosts, err = parseHosts(o.Listen, o.Advertise)
+	if err != nil {
 		return p, err
 	}
 	for _, text := range o.Topics {
@@ -144,8 +145,10 @@ var (
 
 // splitKeys gives each key to the servers that declare it.
 func splitKeys(given map[string]string) (broker, proxy map[string]string, _ error) {
-	broker, proxy = map[string]string{}, map[string]string{}
-	ofBroker, ofProxy := conf.Keys(new(conf.Broker)), conf.Keys(new(conf.Proxy))
+	broker = map[string]string{}
+	proxy = map[string]string{}
+	ofBroker := conf.Keys(new(conf.Broker))
+	ofProxy := conf.Keys(new(conf.Proxy))
 	var names []string
 	for i, k := range slices.Concat(ofBroker, ofProxy) {
 		names = append(names, k.Name)

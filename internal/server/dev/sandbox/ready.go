@@ -89,7 +89,8 @@ func (s *Sandbox) define(ctx context.Context, master string, topics []topic, ord
 	for _, name := range orderedGroups {
 		var group body.SubscriptionGroupConfig
 		group.SetDefaults()
-		group.GroupName, group.ConsumeMessageOrderly = name, true
+		group.GroupName = name
+		group.ConsumeMessageOrderly = true
 		request := cluster.Request{Code: code.UpdateAndCreateSubscriptionGroup, Body: fastjson.Marshal(&group)}
 		if err := client.Do(ctx, master, request); err != nil {
 			return fmt.Errorf("create consumer group %s: %w", name, err)

@@ -113,7 +113,8 @@ func (s *Sandbox) startServers(o Options, p plan) (err error) {
 		Log: zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(encoding), s.log, zap.InfoLevel)),
 	}
 	if o.Replicated {
-		options.Brokers, options.Controllers = dev.Replicas, 1
+		options.Brokers = dev.Replicas
+		options.Controllers = 1
 	}
 	if p.hosts != (hosts{p.inner, p.inner, p.inner}) {
 		if err := s.addListener(&options, p.hosts); err != nil {
@@ -123,7 +124,8 @@ func (s *Sandbox) startServers(o Options, p plan) (err error) {
 	s.servers, err = dev.Start(context.Background(), options)
 	s.front = lifecycle.New(s.servers.Context())
 	if err == nil && !o.Replicated {
-		s.NameServer, s.Broker = cmp.Or(s.NameServer, s.servers.Names), cmp.Or(s.Broker, s.servers.Brokers[0].Addr)
+		s.NameServer = cmp.Or(s.NameServer, s.servers.Names)
+		s.Broker = cmp.Or(s.Broker, s.servers.Brokers[0].Addr)
 	}
 	return err
 }
@@ -134,13 +136,16 @@ func (s *Sandbox) addListener(o *dev.Options, h hosts) (err error) {
 	const network = "clients="
 	for _, port := range []*int{&o.NamesPort, &o.Port} {
 		if *port == 0 {
-			if *port, err = freeport.Range(h.bind, 1); err != nil {
+			*port, err = freeport.Range(h.bind, 1)
+			if err != nil {
 				return err
 			}
 		}
 	}
-	s.NameServer, s.Broker = join(h.advertised, o.NamesPort), join(h.advertised, o.Port)
-	o.NamesKeys["namedListeners"], o.Keys["namedAddresses"] = network+join(h.bind, o.NamesPort), network+s.Broker
+	s.NameServer = join(h.advertised, o.NamesPort)
+	s.Broker = join(h.advertised, o.Port)
+	o.NamesKeys["namedListeners"] = network + join(h.bind, o.NamesPort)
+	o.Keys["namedAddresses"] = network + s.Broker
 	o.NamesPort = 0
 	return nil
 }
@@ -161,8 +166,10 @@ func (s *Sandbox) prepare(ctx context.Context, o Options, p plan, cfg *conf.Prox
 	if err := s.awaitRoutes(ctx, s.servers.Names, p.topics); err != nil {
 		return err
 	}
-	cfg.NamesrvAddr, cfg.BindAddress = s.servers.Names, p.bind
-	cfg.GrpcServerPort, cfg.RemotingListenPort = int32(o.ProxyPort), -1
+	cfg.NamesrvAddr = s.servers.Names
+	cfg.BindAddress = p.bind
+	cfg.GrpcServerPort = int32(o.ProxyPort)
+	cfg.RemotingListenPort = -1
 	if o.Replicated {
 		cfg.ControllerAddr = s.servers.Controllers[0]
 	}

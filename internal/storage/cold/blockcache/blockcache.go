@@ -128,7 +128,8 @@ func (c *Cache[K]) wait(ctx context.Context, f *flight) ([]byte, error) {
 	case <-ctx.Done():
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if f.waiters--; f.waiters == 0 {
+		f.waiters--
+		if f.waiters == 0 {
 			f.cancel()
 		}
 		return nil, ctx.Err()

@@ -72,7 +72,10 @@ func (s *s3) checkParts(ctx context.Context, key string) error {
 func withGrace(ctx context.Context, grace time.Duration) (context.Context, func()) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
-	return longer, func() { stop(); cancel() }
+	return longer, func() {
+		stop()
+		cancel()
+	}
 }
 
 func checkStored(ctx context.Context, s Store, key string) error {

@@ -57,11 +57,13 @@ func (s *s3) newKeyring(c Config) (k *keyring, err error) {
 			"need objectStoreRole")
 	case c.Role != "":
 		k.origin = "objectStoreRole"
-		if k.fetch, err = s.roleSource(c); err != nil {
+		k.fetch, err = s.roleSource(c)
+		if err != nil {
 			return nil, fmt.Errorf("objectStoreRole=%q: %w", c.Role, err)
 		}
 	case c.CredentialsFile != "":
-		k.origin, k.fetch = "objectStoreCredentialsFile", s.fileSource(c.CredentialsFile)
+		k.origin = "objectStoreCredentialsFile"
+		k.fetch = s.fileSource(c.CredentialsFile)
 	case c.AccessKey == "" || c.SecretKey == "":
 		return nil, errors.New("an S3 location needs an access key and a secret key, " +
 			"or objectStoreCredentialsFile, or objectStoreRole")
@@ -118,7 +120,10 @@ func (k *keyring) renew(current credentials.Value) {
 	defer k.mu.Unlock()
 	close(k.fetching)
 	now := time.Now()
-	k.fetching, k.err, k.fetchedAt, k.renewAt = nil, nil, now, now.Add(k.minRenewal)
+	k.fetching = nil
+	k.err = nil
+	k.fetchedAt = now
+	k.renewAt = now.Add(k.minRenewal)
 	if err != nil {
 		k.err = fmt.Errorf("%s gives no new credentials: %w", k.origin, err)
 		return
@@ -126,7 +131,8 @@ func (k *keyring) renew(current credentials.Value) {
 	k.setLocked(value)
 	// The lifetime is an estimate, because it compares two clocks. See refused.
 	lifetime := max(0, value.Expiration.Sub(now))
-	k.renewAt, k.staleAt = now.Add(max(k.minRenewal, min(lifetime/2, maxRenewal))), now.Add(lifetime-lifetime/10)
+	k.renewAt = now.Add(max(k.minRenewal, min(lifetime/2, maxRenewal)))
+	k.staleAt = now.Add(lifetime - lifetime/10)
 }
 
 func (k *keyring) setLocked(value credentials.Value) {
@@ -141,7 +147,8 @@ func (k *keyring) setLocked(value credentials.Value) {
 func (k *keyring) refused() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.renewAt, k.staleAt = k.fetchedAt.Add(k.minRenewal), time.Time{}
+	k.renewAt = k.fetchedAt.Add(k.minRenewal)
+	k.staleAt = time.Time{}
 	return k.err
 }
 

@@ -52,9 +52,11 @@ func (d folder) Put(ctx context.Context, key string, r io.ReaderAt, size int64) 
 	return d.with(ctx, func(root *os.Root) error {
 		// Objects hold all that the log does. Those of a folder that its group may write are shared
 		// with that group, for replicas that run as different users.
-		dirPerm, filePerm := os.FileMode(0o700), os.FileMode(0o600)
+		dirPerm := os.FileMode(0o700)
+		filePerm := os.FileMode(0o600)
 		if info, err := root.Stat("."); err == nil && info.Mode()&0o020 != 0 {
-			dirPerm, filePerm = 0o770, 0o660
+			dirPerm = 0o770
+			filePerm = 0o660
 		}
 		if err := root.MkdirAll(path.Dir(key), dirPerm); err != nil {
 			return err

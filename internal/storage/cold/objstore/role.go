@@ -54,7 +54,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 	address := c.RoleEndpoint
 	switch c.Role {
 	case roleWebIdentity:
-		r.arn, r.tokenFile = cmp.Or(r.arn, getenv(envRoleARN)), cmp.Or(r.tokenFile, getenv(envIdentityFile))
+		r.arn = cmp.Or(r.arn, getenv(envRoleARN))
+		r.tokenFile = cmp.Or(r.tokenFile, getenv(envIdentityFile))
 		if amazons = "https://sts." + e.region + ".amazonaws.com"; strings.HasPrefix(e.region, "cn-") {
 			amazons += ".cn"
 		}
@@ -63,7 +64,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 				envIdentityFile, envRoleARN)
 		}
 	case roleContainer:
-		r.tokenFile, others = cmp.Or(r.tokenFile, getenv(envContainerFile)), []string{envIdentityFile}
+		r.tokenFile = cmp.Or(r.tokenFile, getenv(envContainerFile))
+		others = []string{envIdentityFile}
 		switch relative, full := getenv(envRelativeURI), getenv(envFullURI); {
 		case address != "":
 		case strings.HasPrefix(relative, "/"):
@@ -75,7 +77,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 				envRelativeURI, envFullURI)
 		}
 	case roleInstance:
-		amazons, others = credentials.DefaultIAMRoleEndpoint, []string{envIdentityFile, envRelativeURI, envFullURI}
+		amazons = credentials.DefaultIAMRoleEndpoint
+		others = []string{envIdentityFile, envRelativeURI, envFullURI}
 		address = strings.TrimSuffix(address, "/")
 	default:
 		return r, fmt.Errorf("want %s, %s or %s", roleWebIdentity, roleContainer, roleInstance)
@@ -86,7 +89,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 		}
 	}
 	var ok bool
-	switch r.url, ok = parseHTTP(cmp.Or(address, amazons)); {
+	r.url, ok = parseHTTP(cmp.Or(address, amazons))
+	switch {
 	case r.kind != roleWebIdentity && r.arn != "" || r.kind == roleInstance && r.tokenFile != "":
 		return r, errors.New("this kind of role takes no objectStoreRoleArn, and instance no objectStoreRoleTokenFile")
 	case address == "" && !s3utils.IsAmazonEndpoint(*e.url):
@@ -170,7 +174,8 @@ func (r role) provider(token string) credentials.Provider {
 	iam := &credentials.IAM{Endpoint: r.url.String()}
 	if r.kind == roleContainer {
 		// Any relative URI selects the containers' protocol, and Endpoint then overrides it.
-		iam.Container.CredentialsRelativeURI, iam.Container.AuthorizationToken = "/", token
+		iam.Container.CredentialsRelativeURI = "/"
+		iam.Container.AuthorizationToken = token
 	}
 	return iam
 }

@@ -54,23 +54,29 @@ func openS3(c Config, location string) (Store, error) {
 		abandonAfter: defaultAbandonAfter, suspended: suspended{uploads: map[string]*upload{}},
 	}
 	var err error
-	if s.endpoint, err = resolveEndpoint(c, bucket); err != nil {
+	s.endpoint, err = resolveEndpoint(c, bucket)
+	if err != nil {
 		return nil, err
 	}
-	if s.putOptions.ServerSideEncryption, err = encryption(c); err != nil {
+	s.putOptions.ServerSideEncryption, err = encryption(c)
+	if err != nil {
 		return nil, err
 	}
-	if s.transport, err = newTransport(c, s.endpoint.url.Hostname(), bucket); err != nil {
+	s.transport, err = newTransport(c, s.endpoint.url.Hostname(), bucket)
+	if err != nil {
 		return nil, err
 	}
-	if s.keys, err = s.newKeyring(c); err != nil {
+	s.keys, err = s.newKeyring(c)
+	if err != nil {
 		return nil, err
 	}
 	creds := credentials.New(s.keys)
-	if s.core, err = s.endpoint.client(creds, s.transport, maxAttempts); err != nil {
+	s.core, err = s.endpoint.client(creds, s.transport, maxAttempts)
+	if err != nil {
 		return nil, err
 	}
-	if s.patient, err = s.endpoint.client(creds, s.transport, maxPutAttempts); err != nil {
+	s.patient, err = s.endpoint.client(creds, s.transport, maxPutAttempts)
+	if err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -197,7 +203,8 @@ func (s *s3) AbortUploads(ctx context.Context, prefix string, before time.Time) 
 		if !page.IsTruncated || page.NextKeyMarker == keyMarker && page.NextUploadIDMarker == idMarker {
 			return nil
 		}
-		keyMarker, idMarker = page.NextKeyMarker, page.NextUploadIDMarker
+		keyMarker = page.NextKeyMarker
+		idMarker = page.NextUploadIDMarker
 	}
 }
 

@@ -67,7 +67,8 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	x.timer = time.AfterFunc(x.timeout, func() { cancel(fmt.Errorf("no progress for %v", x.timeout)) })
 	req = req.Clone(ctx)
 	if req.Method == http.MethodPut && req.ContentLength > 0 {
-		req.Body, req.GetBody = io.NopCloser(requestBody{x}), nil
+		req.Body = io.NopCloser(requestBody{x})
+		req.GetBody = nil
 		// Without this header, a refusal of a large body appears as a connection reset.
 		req.Header.Set("Expect", "100-continue")
 	}

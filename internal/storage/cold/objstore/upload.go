@@ -124,7 +124,8 @@ func (s *s3) sendParts(ctx context.Context, u *upload, r io.ReaderAt) error {
 	var senders errgroup.Group
 	var failed atomic.Bool
 	for i := range u.parts {
-		buf, offset := <-buffers, int64(i)*partBytes
+		buf := <-buffers
+		offset := int64(i) * partBytes
 		if failed.Load() {
 			break
 		}

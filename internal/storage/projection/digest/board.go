@@ -34,7 +34,8 @@ func (b *Board) Post(own Report, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	own.Votes = b.own.Votes
-	b.own, b.took = own, took
+	b.own = own
+	b.took = took
 }
 
 // Own returns the report of this replica, and how long its digests took.
@@ -48,7 +49,8 @@ func (b *Board) Own() (_ Report, took time.Duration) {
 func (b *Board) Reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.own, b.verdict = Report{}, Verdict{}
+	b.own = Report{}
+	b.verdict = Verdict{}
 }
 
 // PostFollower records the report of a follower.

@@ -65,7 +65,9 @@ func Judge(own Report, others []Report, replicas int) (v Verdict) {
 	others = slices.DeleteFunc(slices.Clone(others), func(r Report) bool { return r.Mark != own.Mark || r.Mark == 0 })
 	v.Compared = len(others)
 	for _, part := range slices.Sorted(maps.Keys(own.Parts)) {
-		votes, differs, outvoted := map[uint64]int{}, false, false
+		votes := map[uint64]int{}
+		differs := false
+		outvoted := false
 		for _, r := range others {
 			sum, ok := r.Parts[part]
 			if !ok || sum == own.Parts[part] {

@@ -138,7 +138,9 @@ func (b *Board) Post(room Room, pins []Pin) (newHold bool) {
 	if room != b.local {
 		b.Report.Send()
 	}
-	b.local, b.pins, b.held = room, pins, held
+	b.local = room
+	b.pins = pins
+	b.held = held
 	b.lowerLocked(room)
 	return newHold
 }
@@ -149,7 +151,8 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 	b.mu.Lock()
 	defer b.checkAndUnlock()
 	b.expireLocked()
-	b.followers[id], b.needed = report{room, member, b.clock.Now()}, needed
+	b.followers[id] = report{room, member, b.clock.Now()}
+	b.needed = needed
 	b.lastHeard[id] = b.followers[id]
 	b.Expiry.Send()
 	b.stop.Store(0) // Another follower may decide it now.
@@ -270,7 +273,8 @@ func (b *Board) MayDeliver(end int64) bool {
 			limit = min(limit, r.Limit)
 		}
 	}
-	if b.limit.Store(limit); end >= b.local.Limit {
+	b.limit.Store(limit)
+	if end >= b.local.Limit {
 		b.Retention.Send()
 	}
 	return end < limit
@@ -294,13 +298,15 @@ func (b *Board) MaySend(end int64) bool {
 		}
 	}
 	stop := int64(Unlimited)
-	if slices.Sort(stops); 0 < b.needed && b.needed <= len(stops) {
+	slices.Sort(stops)
+	if 0 < b.needed && b.needed <= len(stops) {
 		stop = stops[len(stops)-b.needed]
 	}
 	if !b.local.futile(end, b.pinnedBytes) {
 		stop = min(stop, b.local.Stop)
 	}
-	if b.stop.Store(stop); end >= b.local.Stop {
+	b.stop.Store(stop)
+	if end >= b.local.Stop {
 		b.Retention.Send()
 	} else if end < stop {
 		b.stoppedAt.Store(0)

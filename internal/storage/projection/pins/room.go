@@ -68,7 +68,8 @@ func (d Disk) Roomy(used int) bool {
 // Limits returns Room.Limit and Room.Stop for a log that ends at end. freeing says that retention is
 // making room, and willFree that it will begin to when the disk passes ForcedRatio.
 func (d Disk) Limits(end int64, freeing, willFree bool) (limit, stop int64) {
-	limit, stop = Unlimited, Unlimited
+	limit = Unlimited
+	stop = Unlimited
 	if d.Free > Unlimited/4 { // An elastic file system reports so much that the offsets would overflow.
 		return limit, stop
 	}

@@ -65,12 +65,14 @@ func (t *Table) release(q *queue, w Word) {
 		t.count(q, -bits.OnesCount64(b.grants[i].bits&w.Bits))
 		b.grants[i].bits &^= w.Bits
 	}
-	if b.grants = slices.DeleteFunc(b.grants, func(g grant) bool { return g.bits == 0 }); len(b.grants) > 0 {
+	b.grants = slices.DeleteFunc(b.grants, func(g grant) bool { return g.bits == 0 })
+	if len(b.grants) > 0 {
 		t.reschedule(b)
 		return
 	}
 	t.expiry.Remove(b.heapIndex)
-	if delete(q.blocks, w.Index); len(q.blocks) == 0 {
+	delete(q.blocks, w.Index)
+	if len(q.blocks) == 0 {
 		q.blocks = nil // A map never shrinks.
 	}
 }

@@ -10,7 +10,8 @@ import (
 // checkInvariants asserts what the fields of Table, queue and block state. That holds whatever the
 // operations and snapshots contain. It visits every lease, so it runs with each snapshot.
 func (t *Table) checkInvariants() {
-	open, blocks := int64(0), 0
+	open := int64(0)
+	blocks := 0
 	for k, q := range t.queues {
 		leased := 0
 		for _, b := range q.blocks {
@@ -31,7 +32,8 @@ func (t *Table) checkInvariants() {
 
 // checkBlock returns the number of leases in the block.
 func (t *Table) checkBlock(b *block) int {
-	leased, earliest := uint64(0), int64(Never)
+	leased := uint64(0)
+	earliest := int64(Never)
 	for _, g := range b.grants {
 		invariant.Check(leased&g.bits == 0, "a message has two leases in block %d of %v", b.index, b.queue.key)
 		leased |= g.bits
@@ -45,7 +47,8 @@ func (t *Table) checkBlock(b *block) int {
 }
 
 func (q *queue) checkLines() {
-	s, inLines := q.lines, 0
+	s := q.lines
+	inLines := 0
 	invariant.Check(len(s.open) > 0 && len(q.held) == 0, "a queue has empty lines, or also a batch: %v", q.key)
 	invariant.Check(s.open[len(s.open)-1].Offset < q.cursor, "a line has a message at or after the cursor: %v", q.key)
 	invariant.Check(s.heads.Len() == len(s.byName), "the heap does not have all lines of %v", q.key)

@@ -156,10 +156,12 @@ func (t *Table) enter(q *queue, e Entry) {
 // ackInLine applies the ack of an open message. The master acknowledges a lost message that was
 // never delivered with the pop time 0.
 func (t *Table) ackInLine(q *queue, offset, popTime int64) {
-	s, l := q.lines, q.lines.find(offset)
+	s := q.lines
+	l := q.lines.find(offset)
 	if popTime != l.deliveryOf(offset).popTime {
 		head := l.head
-		head.acked, head.attempt = true, ""
+		head.acked = true
+		head.attempt = ""
 		s.setHead(l, head)
 		return
 	}
@@ -218,7 +220,10 @@ func (t *Table) takeByKey(q *queue, op *Op) bool {
 		} else if !head.suspended && !head.repeats(attempt) {
 			head.redeliveries++
 		}
-		head.popTime, head.deadline, head.attempt, head.suspended = op.PopTime, op.Deadline, attempt, false
+		head.popTime = op.PopTime
+		head.deadline = op.Deadline
+		head.attempt = attempt
+		head.suspended = false
 		q.lines.setHead(l, head)
 	}
 	return true

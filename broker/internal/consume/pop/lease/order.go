@@ -94,7 +94,10 @@ func (t *Table) hold(q *queue, op *Op) {
 			if !repeated && !h.suspended {
 				h.redeliveries++
 			}
-			h.popTime, h.deadline, h.suspended, h.current = op.PopTime, op.Deadline, false, true
+			h.popTime = op.PopTime
+			h.deadline = op.Deadline
+			h.suspended = false
+			h.current = true
 			h.ackSeen = false
 		case h == nil && offset >= op.From:
 			t.addHeld(q, op, offset)
@@ -104,7 +107,8 @@ func (t *Table) hold(q *queue, op *Op) {
 
 func (t *Table) restoreOrdered(op *Op) {
 	q := t.ensure(op.Key)
-	q.cursor, q.attempt = op.To, strings.Clone(op.Attempt)
+	q.cursor = op.To
+	q.attempt = strings.Clone(op.Attempt)
 	t.dropLines(q)
 	for offset := range op.Offsets.All() {
 		if n := len(q.held); n > 0 && q.held[n-1].offset >= offset { // The import is being repeated.
@@ -142,7 +146,8 @@ func (t *Table) unorder(q *queue) {
 
 func (t *Table) setHeld(q *queue, held []heldMessage) {
 	t.open += int64(len(held) - len(q.held))
-	if q.held = held; len(held) == 0 {
+	q.held = held
+	if len(held) == 0 {
 		q.held = nil
 	}
 }

@@ -66,17 +66,22 @@ func NewPlanner(t *Table) *Planner {
 func (p *Planner) Position(k Key, ordered bool, attempt string) Position {
 	pos := Position{Next: NotStarted}
 	if q := p.table.queues[k]; q != nil {
-		pos.Next, pos.InFlight, pos.Held = q.cursor, q.leased, q.isOrdered()
+		pos.Next = q.cursor
+		pos.InFlight = q.leased
+		pos.Held = q.isOrdered()
 		if ordered {
 			pos.Open = q.committed() != q.cursor
-			pos.Repeated, pos.BlockedUntil = q.repeats(attempt), q.blockedUntil(attempt)
+			pos.Repeated = q.repeats(attempt)
+			pos.BlockedUntil = q.blockedUntil(attempt)
 		}
 	}
 	if c := p.chains[k]; c != nil {
 		if ordered && (c.messages > 0 || pos.Held) {
-			pos.Repeated, pos.BlockedUntil = attempt != "" && attempt == c.attempt, Never
+			pos.Repeated = attempt != "" && attempt == c.attempt
+			pos.BlockedUntil = Never
 		}
-		pos.Next, pos.Held = c.next, false
+		pos.Next = c.next
+		pos.Held = false
 		pos.InFlight += c.messages
 	}
 	return pos
@@ -105,7 +110,8 @@ func (p *Planner) Redeliveries(k Key) (leases []Lease) {
 // is noted in its lease, and the ack that closes the gap ends them together. An ack that a
 // redelivery has overtaken counts only for the first open message.
 func (p *Planner) Acknowledge(l Lease) (_ Op, ok bool) {
-	op, q := l.OpFor(Ack, 0), p.table.queues[l.Key]
+	op := l.OpFor(Ack, 0)
+	q := p.table.queues[l.Key]
 	if q == nil {
 		return op, true
 	}
@@ -158,12 +164,14 @@ func (p *Planner) Reopen(k Key) (ops []Op) {
 // propose takes in the order of their claims, and call Resolve for each.
 func (p *Planner) Claim(op *Op) *Claim {
 	c := p.chains[op.Key]
-	if op.Chained = c != nil; c == nil {
+	op.Chained = c != nil
+	if c == nil {
 		c = &chain{key: op.Key}
 		p.chains[op.Key] = c
 	}
 	claim := &Claim{chain: c, messages: op.Offsets.Len()}
-	c.next, c.attempt = op.To, op.Attempt
+	c.next = op.To
+	c.attempt = op.Attempt
 	c.takes++
 	c.messages += claim.messages
 	p.lastID++

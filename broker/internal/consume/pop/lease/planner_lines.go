@@ -24,7 +24,9 @@ type lineClaim struct {
 // add counts a take in or out, for a sign of 1 or -1.
 func (c *claimedLines) add(claim *lineClaim, sign int) {
 	if c.entered == nil {
-		c.entered, c.heads, c.attempts = map[uint64]int{}, map[uint64]int{}, map[string]int{}
+		c.entered = map[uint64]int{}
+		c.heads = map[uint64]int{}
+		c.attempts = map[string]int{}
 	}
 	c.takes += sign
 	c.waiting += sign * claim.waiting
@@ -68,7 +70,9 @@ func (p *Planner) PositionByKey(k Key, attempt string, admits bool, now int64) P
 	pos := Position{ByKey: true, Next: NotStarted, NextDue: Never}
 	s, claimed := p.linesOf(k)
 	if q := p.table.queues[k]; q != nil {
-		pos.Next, pos.InFlight, pos.BlockedUntil = q.cursor, q.leased, q.blockedUntil("")
+		pos.Next = q.cursor
+		pos.InFlight = q.leased
+		pos.BlockedUntil = q.blockedUntil("")
 		if len(q.held) > 0 {
 			pos.Next = q.committed()
 		}
@@ -87,7 +91,8 @@ func (p *Planner) PositionByKey(k Key, attempt string, admits bool, now int64) P
 		pos.Next = c.next
 		repeatsClaim := claimed.attempts[attempt] > 0
 		if repeatsClaim || c.takes > claimed.takes {
-			pos.Repeated, pos.BlockedUntil = repeatsClaim, Never
+			pos.Repeated = repeatsClaim
+			pos.BlockedUntil = Never
 		}
 	}
 	return pos

@@ -46,21 +46,24 @@ func (t *Table) Copy(expired Lease, to Key, toOffset int64) bool {
 	t.release(q, wordOf(l.Offset))
 	t.ensure(to)
 	source, _ := receipt.SplitTopic(to.Group, to.Topic)
-	if q.copies = append(q.copies, copyLink{l.Offset, l.PopTime, toOffset, to.QueueID, source}); len(q.copies) == 1 {
+	q.copies = append(q.copies, copyLink{l.Offset, l.PopTime, toOffset, to.QueueID, source})
+	if len(q.copies) == 1 {
 		t.link(q)
 	}
 	if len(q.copies) > t.copyLimit {
 		q.forget(q.copies[0])
 		q.copies = q.copies[1:]
 	}
-	if t.pruneLinks(q.key); len(q.copies) > 0 && t.dropSettled(q) {
+	t.pruneLinks(q.key)
+	if len(q.copies) > 0 && t.dropSettled(q) {
 		t.pruneFamily(q.key.family())
 	}
 	return true
 }
 
 func (q *queue) forget(link copyLink) {
-	q.forgottenOffset, q.forgottenPop = max(q.forgottenOffset, link.offset), max(q.forgottenPop, link.popTime)
+	q.forgottenOffset = max(q.forgottenOffset, link.offset)
+	q.forgottenPop = max(q.forgottenPop, link.popTime)
 }
 
 // family identifies the queues of one group in a topic and in its retry topics. No link leaves it.
@@ -147,7 +150,8 @@ func (t *Table) ack(k Key, offset, popTime int64) {
 		}
 	default:
 		t.release(q, wordOf(offset))
-		if q.cancel(offset); status == Copied {
+		q.cancel(offset)
+		if status == Copied {
 			t.pruneLinks(q.key)
 		}
 	}
@@ -159,7 +163,8 @@ func (t *Table) locate(k Key, offset, popTime int64) (Status, *queue, int64) {
 	if q == nil {
 		return Stale, nil, 0
 	}
-	g, h := q.findGrant(offset), q.findHeld(offset)
+	g := q.findGrant(offset)
+	h := q.findHeld(offset)
 	if g != nil && g.popTime == popTime || h != nil && h.matches(popTime) {
 		return Leased, q, offset
 	}

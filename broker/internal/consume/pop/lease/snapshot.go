@@ -110,11 +110,13 @@ func (t *Table) codeBlocks(c *coder, q *queue) {
 			b = &block{queue: q, index: *index}
 		}
 		codeList(c, &b.grants, func(g *grant) {
-			popTime, deadline := g.popTime-previous.popTime, g.deadline-previous.deadline
+			popTime := g.popTime - previous.popTime
+			deadline := g.deadline - previous.deadline
 			c.bitmap(&g.bits)
 			c.ints(&popTime, &deadline)
 			c.flag(&g.suspended)
-			g.popTime, g.deadline = previous.popTime+popTime, previous.deadline+deadline
+			g.popTime = previous.popTime + popTime
+			g.deadline = previous.deadline + deadline
 			previous = *g
 		})
 		if c.decoding && !t.adopt(b) {

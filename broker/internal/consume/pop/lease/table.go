@@ -119,7 +119,8 @@ func (t *Table) Apply(op *Op) bool {
 	defer t.pruneLinks(op.Key)
 	switch op.Kind {
 	case Clock:
-		t.now, t.wall = op.Now, op.Wall
+		t.now = op.Now
+		t.wall = op.Wall
 	case Export:
 		t.exported = op.Basis
 	case Clear:
@@ -150,7 +151,8 @@ func (t *Table) take(op *Op) bool {
 	}
 	q := t.ensure(op.Key)
 	if q.cursor == NotStarted && !op.Chained {
-		q.cursor, q.since = op.From, op.Basis
+		q.cursor = op.From
+		q.since = op.Basis
 	}
 	switch {
 	case op.Kind == TakeByKey:
@@ -186,18 +188,23 @@ func (t *Table) extend(op *Op, offset int64) {
 	if !ok {
 		return
 	}
-	deadline, suspended := op.Deadline, op.Kind == Suspend
+	deadline := op.Deadline
+	suspended := op.Kind == Suspend
 	if op.Kind == Postpone {
-		deadline, suspended = max(deadline, l.Deadline), l.Suspended
+		deadline = max(deadline, l.Deadline)
+		suspended = l.Suspended
 	}
-	q, w := t.queues[op.Key], wordOf(offset)
+	q := t.queues[op.Key]
+	w := wordOf(offset)
 	if h := q.findHeld(offset); h != nil {
-		h.deadline, h.suspended = deadline, suspended
+		h.deadline = deadline
+		h.suspended = suspended
 		return
 	}
 	if line := q.lines.find(offset); line != nil {
 		head := line.head
-		head.deadline, head.suspended = deadline, suspended
+		head.deadline = deadline
+		head.suspended = suspended
 		q.lines.setHead(line, head)
 		return
 	}

@@ -31,7 +31,8 @@ type manifest struct {
 // Open loads the last checkpoint in dir, if any, and decodes the caller's part of it into summary.
 func (x *Index) Open(fsys vfs.FS, dir string, summary any) error {
 	x.files.Lock()
-	x.fs, x.dir = fsys, dir
+	x.fs = fsys
+	x.dir = dir
 	x.files.Unlock()
 	data, err := fsys.ReadFile(x.path(manifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +51,8 @@ func (x *Index) Open(fsys vfs.FS, dir string, summary any) error {
 	x.lastRun = m.LastRun
 	for _, info := range m.Runs {
 		r := &run{runInfo: info}
-		if r.file, err = fsys.Open(x.path(info.Name)); err == nil {
+		r.file, err = fsys.Open(x.path(info.Name))
+		if err == nil {
 			x.mu.Lock()
 			x.runs = append(x.runs, r)
 			x.mu.Unlock()
@@ -102,7 +104,8 @@ func (x *Index) Checkpoint(summary any) func() error {
 func planMerge(runs []*run, tables []*memtable, first Key) (keep, merge []*run) {
 	for _, r := range runs {
 		trimmed := *r
-		if trimmed.From = r.clamp(first); trimmed.liveBlocks() > 0 {
+		trimmed.From = r.clamp(first)
+		if trimmed.liveBlocks() > 0 {
 			keep = append(keep, &trimmed)
 		}
 	}
@@ -178,7 +181,8 @@ func (x *Index) commit(runs []*run, tables int, summary any, fill func(io.Writer
 func (x *Index) createRun(fill func(io.Writer) error) (_ *run, err error) {
 	x.lastRun++
 	r := &run{runInfo: runInfo{Name: fmt.Sprintf("%012d%s", x.lastRun, runSuffix)}}
-	if r.file, err = x.fs.Create(x.path(r.Name)); err != nil {
+	r.file, err = x.fs.Create(x.path(r.Name))
+	if err != nil {
 		return nil, err
 	}
 	if err = fill(io.NewOffsetWriter(r.file, 0)); err == nil {

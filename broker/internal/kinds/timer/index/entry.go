@@ -117,7 +117,8 @@ func (m *merger) pop() (least Entry, copies int, err error) {
 			continue
 		}
 		copies++
-		if c.rest = c.rest[1:]; len(c.rest) == 0 {
+		c.rest = c.rest[1:]
+		if len(c.rest) == 0 {
 			err = cmp.Or(err, c.seek(least.Next()))
 		}
 	}

@@ -93,7 +93,8 @@ func (x *Index) freeze() ([]*run, []*memtable) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.active != nil {
-		x.frozen, x.active = append(x.frozen, x.active), nil
+		x.frozen = append(x.frozen, x.active)
+		x.active = nil
 	}
 	return x.runs, x.frozen
 }
@@ -109,7 +110,8 @@ func (x *Index) replace(runs []*run, tables int) (err error) {
 	x.files.Lock()
 	x.mu.Lock()
 	old := x.runs
-	x.runs, x.frozen = runs, append([]*memtable(nil), x.frozen[tables:]...)
+	x.runs = runs
+	x.frozen = append([]*memtable(nil), x.frozen[tables:]...)
 	x.mu.Unlock()
 	x.files.Unlock()
 	for _, r := range old {

@@ -230,7 +230,8 @@ func (m *master) read(ctx context.Context) error {
 	if m.waiting != nil {
 		return nil
 	}
-	if p.queues, err = m.queues(ctx); err != nil {
+	p.queues, err = m.queues(ctx)
+	if err != nil {
 		return err
 	}
 	p.rows, err = m.rows(ctx, map[code.Request]string{
@@ -300,7 +301,8 @@ func (m *master) applyProgress() error {
 	if err := m.Store.SaveUnlogged(p.queues != nil); err != nil {
 		return err
 	}
-	m.waiting, m.queuesKnown = nil, true
+	m.waiting = nil
+	m.queuesKnown = true
 	m.currentAsOf.Store(p.readMs)
 	return nil
 }

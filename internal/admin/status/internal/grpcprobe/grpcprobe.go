@@ -145,7 +145,8 @@ func split(data []byte) (messages [][]byte) {
 		if end > int64(len(data)) {
 			break
 		}
-		messages, data = append(messages, data[prefixSize:end]), data[end:]
+		messages = append(messages, data[prefixSize:end])
+		data = data[end:]
 	}
 	return messages
 }

@@ -175,7 +175,8 @@ func (b *Bucket) serveList(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (b *Bucket) serveRange(w http.ResponseWriter, r *http.Request, key string) error {
-	first, last := 0, -1
+	first := 0
+	last := -1
 	_, _ = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-%d", &first, &last) // A test for existence has no range.
 	data, err := Read(r.Context(), b, key, first, last+1-first)
 	if err != nil {

@@ -75,7 +75,8 @@ func (s suite) wantKeys(prefix string, want ...string) {
 		got = append(got, o.Key)
 		return nil
 	}))
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		s.Errorf("List(%q) = %q, want %q", prefix, got, want)
 	}
 }
@@ -121,9 +122,11 @@ func (s suite) list() {
 	s.wantKeys("a/", keys[:2]...)
 	s.wantKeys("a/b/2", keys[1])
 	s.wantKeys("missing/")
-	calls, stop := 0, errors.New("stop")
+	calls := 0
+	stop := errors.New("stop")
 	err := s.store.List(s.Context(), "", func(o objstore.Object) error {
-		if calls++; o.Size != int64(len(o.Key)) || o.Modified.IsZero() {
+		calls++
+		if o.Size != int64(len(o.Key)) || o.Modified.IsZero() {
 			s.Errorf("listed %+v", o)
 		}
 		return stop
@@ -196,7 +199,8 @@ func (s suite) cancelled() {
 }
 
 func (s suite) abortUploads() {
-	past, future := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	past := time.Now().Add(-time.Hour)
+	future := time.Now().Add(time.Hour)
 	s.check(s.store.Put(s.Context(), "a/kept", hookedSource(func() {
 		s.wantKeys("")
 		s.check(s.store.AbortUploads(s.Context(), "a/", past))

@@ -57,7 +57,8 @@ func NewMem() *Mem {
 func (m *Mem) Fail(ops Op, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.failing, m.failure = ops, err
+	m.failing = ops
+	m.failure = err
 }
 
 // Hang blocks ops until Heal is called or their context ends.
