@@ -40,7 +40,7 @@ func TestDeadLettersKeepTheirMarks(t *testing.T) {
 	b.client.markLetters("G", 2, 3, adminext.Resent)
 	for _, bad := range [][2]int64{{5, 7}, {-1, 2}, {3, 3}} {
 		b.client.refused(code.MarkDeadLetters, nil, letterMarks("G", bad[0], bad[1], adminext.Resent),
-			code.InvalidParameter, "has no letters")
+			code.InvalidParameter, "has no dead letters")
 	}
 	b.client.refused(code.MarkDeadLetters, nil, letterMarks("G", 4, 5, adminext.Consumed), code.InvalidParameter, "not")
 	b.restart()

@@ -56,7 +56,7 @@ func TestBadNamesOfLMQsAreRefused(t *testing.T) {
 	for props, remark := range map[string]string{
 		propText(multiDispatch, "%LMQ%a,b"):                         `lists "b"`,
 		propText(multiDispatch, "%LMQ%a,,%LMQ%b"):                   `lists ""`,
-		propText(multiDispatch, "%LMQ%"):                            "and more",
+		propText(multiDispatch, "%LMQ%"):                            "followed by a name",
 		propText(multiDispatch, "%LMQ%"+strings.Repeat("x", 508)):   "exceeds 512 bytes",
 		propText(multiDispatch, "%LMQ%a\x01b"):                      "U+0001",
 		propText(multiDispatch, "%LMQ%$Other$x"):                    "reserved for a lite topic",

@@ -30,6 +30,6 @@ func TestLightQueuesAreListedInPages(t *testing.T) {
 			next = page.Next
 		}
 		check.Equal(t, "queues, pages and messages", fmt.Sprint(len(listed), pages, listed["%LMQ%49-99"]), "5000 2 1")
-		b.client.refused(code.ListLightQueues, nil, "-1", code.InvalidParameter, "not the position of a page")
+		b.client.refused(code.ListLightQueues, nil, "-1", code.InvalidParameter, "not a valid page position")
 	})
 }

@@ -122,7 +122,7 @@ func peerAddr(r *remoting.Request) netip.AddrPort {
 // decodeBody reads the JSON body of a request into v.
 func decodeBody(r *remoting.Request, v any) error {
 	if err := fastjson.Unmarshal(r.Body, v); err != nil {
-		return code.New(code.InvalidParameter, "the body of the request: %v", err)
+		return code.New(code.InvalidParameter, "cannot decode the body of the request: %v", err)
 	}
 	return nil
 }

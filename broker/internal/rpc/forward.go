@@ -186,7 +186,7 @@ func (f *Forwarder) attempt(r *remoting.Request, role *ha.Role, timeout time.Dur
 	})
 }
 
-var errSilentMaster = fmt.Errorf("this replica hears nothing of it: %w", context.DeadlineExceeded)
+var errSilentMaster = fmt.Errorf("this replica gets no response from the master: %w", context.DeadlineExceeded)
 
 // probe runs call. It gives up after masterProbeTimeout if the master is heard neither before nor
 // then. A master that is heard by then may be storing the request, which a second attempt would repeat.

@@ -22,7 +22,8 @@ import (
 // because a detour waits for it. Later copies get the request's age on top.
 const minLifetime = masterProbeTimeout
 
-var errLate = code.New(code.ServiceNotAvailable, "the forwarded request has arrived too late")
+var errLate = code.New(code.ServiceNotAvailable,
+	"the forwarded request has arrived too late, after its deadline or a new election, and was not executed")
 
 // isExpired reports whether a request has a deadline that has passed. No replica may serve it then.
 func isExpired(r *remoting.Request) bool {

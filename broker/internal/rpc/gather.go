@@ -74,7 +74,8 @@ func (a *Adapter) hostOf(r *remoting.Request, group, id string) string {
 func (a *Adapter) passOn(r *remoting.Request, addr string, h header.Appender) error {
 	reply, err := a.Group.Call(addr, code.Request(r.Code), h, relayTimeout+time.Second)
 	if reply == nil {
-		return code.New(code.SystemError, "the consumer is connected to the replica at %s: %v", addr, err)
+		return code.New(code.SystemError,
+			"the consumer is connected to the replica at %s, which does not answer: %v", addr, err)
 	}
 	r.Reply(code.Response(reply.Code), string(reply.Remark), nil, reply.Body)
 	return nil

@@ -35,7 +35,7 @@ type ProxyHandlers struct {
 // Announce serves ANNOUNCE_PROXY.
 func (x *ProxyHandlers) Announce(r *remoting.Request) error {
 	if len(r.Body) > maxAnnouncementBytes {
-		return code.New(code.InvalidParameter, "an announcement may have %d bytes", maxAnnouncementBytes)
+		return code.New(code.InvalidParameter, "a proxy's announcement may have at most %d bytes", maxAnnouncementBytes)
 	}
 	var p adminext.Proxy
 	if err := decodeBody(r, &p); err != nil {
@@ -48,7 +48,7 @@ func (x *ProxyHandlers) Announce(r *remoting.Request) error {
 	defer x.mu.Unlock()
 	x.expireLocked()
 	if _, known := x.proxies[key]; !known && len(x.proxies) >= maxProxies {
-		return code.New(code.SystemBusy, "the broker lists %d proxies already", maxProxies)
+		return code.New(code.SystemBusy, "the broker has reached its limit of %d listed proxies", maxProxies)
 	}
 	x.proxies[key] = p
 	if p.Stopped {

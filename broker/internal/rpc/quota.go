@@ -100,7 +100,8 @@ func (a *Adapter) postpone(
 	owner := a.ownerOf(r)
 	size := r.Size() + throttledOverhead
 	if !a.Throttled.Take(owner, size) {
-		return false, code.New(code.SystemBusy, "%s has its share of the limit %s", owner, limits.Throttled)
+		return false, code.New(code.SystemBusy,
+			"too many requests are delayed by quotas: %s has its share of the limit %s", owner, limits.Throttled)
 	}
 	due := time.Now().Add(delay)
 	return true, a.Lanes.Deferred.RedoAfter(min(delay, liftCheck), func(r *remoting.Request) time.Duration {

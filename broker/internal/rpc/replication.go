@@ -41,7 +41,8 @@ func (x *ReplicationHandlers) ReplicaTime(r *remoting.Request) error {
 // compares the origins of two logs instead.
 func (x *ReplicationHandlers) ExchangeHAInfo(r *remoting.Request, h *header.ExchangeHAInfoRequest) error {
 	if h.MasterHAAddress != "" {
-		return code.New(code.SystemError, "the master is named by the controllers or the name servers")
+		return code.New(code.SystemError,
+			"masterHaAddress cannot be set by a request: the master is named by the controllers or the name servers")
 	}
 	if len(r.Body) > 0 {
 		return x.compareOrigin(r)
@@ -63,7 +64,7 @@ func (x *ReplicationHandlers) compareOrigin(r *remoting.Request) error {
 	}
 	var other ha.Origin
 	if err := json.Unmarshal(r.Body, &other); err != nil {
-		return code.New(code.InvalidParameter, "the body describes no log: %v", err)
+		return code.New(code.InvalidParameter, "cannot decode the request's description of a CommitLog: %v", err)
 	}
 	text, _ := json.Marshal(ha.AnswerOrigin(x.HA, other)) // Numbers and strings always encode.
 	return r.OK(nil, text)

@@ -61,7 +61,8 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 	if group := x.Meta.Group(h.Group); group != nil && x.Meta.Topic(message.RetryPrefix+h.Group) == nil &&
 		!x.Meta.IsImpliedGroup(h.Group) {
 		if err := x.Meta.EnsureRetryTopic(group, false, false, true); err != nil {
-			x.Log.Warn("the retry topic could not be created", zap.String("group", h.Group), zap.Error(err))
+			x.Log.Warn("cannot create a consumer group's retry topic at an offset reset; "+
+				"consumerProgress may fail until a consumer connects", zap.String("group", h.Group), zap.Error(err))
 		}
 	}
 	return replyJSON(r, x.resetBody(h.Topic, targets))
@@ -97,7 +98,7 @@ func (x *ResetHandlers) resetByClients(
 			event.Body = fastjson.Marshal(resetBodyForCPP(table))
 		}
 		if err := m.Session.Notify(event); err != nil {
-			x.Log.Warn("a client could not be told of reset offsets",
+			x.Log.Warn("cannot send an offset reset to a consumer, which keeps its old offsets",
 				zap.String("group", h.Group), zap.String("client", m.ClientID), zap.Error(err))
 		}
 	}

@@ -52,7 +52,7 @@ func (x *RetirementHandlers) Get(r *remoting.Request) error {
 func (x *RetirementHandlers) ListLightQueues(r *remoting.Request) error {
 	from, err := strconv.ParseUint(cmp.Or(string(r.Body), "0"), 10, 31)
 	if err != nil {
-		return code.New(code.InvalidParameter, "%.32q is not the position of a page", r.Body)
+		return code.New(code.InvalidParameter, "%.32q is not a valid page position in the list of LMQs", r.Body)
 	}
 	return replyJSON(r, x.LMQs.Page(uint32(from)))
 }

@@ -47,7 +47,7 @@ func HistoryToMaster(group string, mode ha.Mode, t cluster.Transport) func(conte
 func (x *SettingsHandlers) Sync(r *remoting.Request) error {
 	var p proposal
 	if err := json.Unmarshal(r.Body, &p); err != nil {
-		return code.New(code.InvalidParameter, "malformed proposal: %v", err)
+		return code.New(code.InvalidParameter, "malformed proposal of settings: %v", err)
 	}
 	g := x.Guard
 	from := peerAddr(r).Addr()

@@ -50,7 +50,7 @@ func TestDryRunMeetsTheRefusalsOfTheGroup(t *testing.T) {
 		}), "abandon them: state", "the hold is undone")
 		g.awaitSenders("fifo", "a b")
 
-		g.retire("a -dry-run", "failed: a refuses: no other broker group would get the keys")
+		g.retire("a -dry-run", "failed: a refuses: the retirement would lose the keys")
 		out := g.expect(g.watchRetire("a -yes", "", nil), "failed: a refuses")
 		check.Equal(t, "sends were held", strings.Contains(out, "Sends are held"), false)
 		g.retire("a -dry-run -abandon state", "This was a dry run")

@@ -98,6 +98,7 @@ func (b *Book) RunMaster(ctx context.Context, t *journal.Term) error {
 		return 0, nil
 	}
 	return t.Run(ctx, journal.Job{
-		Step: step, Wake: wake, Log: b.Log.Warn, Failure: "the report of a lost message will end with this process",
+		Step: step, Wake: wake, Log: b.Log.Warn,
+		Failure: "cannot store the report that a damaged message is lost; will retry, but a restart would forget it",
 	})
 }

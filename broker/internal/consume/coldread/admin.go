@@ -56,9 +56,10 @@ func (s *Service) SetLimits(properties []byte) error {
 	list, err := conf.ParseProperties(properties)
 	switch {
 	case err != nil:
-		return code.New(code.InvalidParameter, "the cold read thresholds: %v", err)
+		return code.New(code.InvalidParameter, "cannot parse the cold read thresholds: %v", err)
 	case len(list) > meta.MaxBatch:
-		return code.New(code.InvalidParameter, "%d cold read thresholds, the limit is %d", len(list), meta.MaxBatch)
+		return code.New(code.InvalidParameter,
+			"the request has %d cold read thresholds, but the limit is %d", len(list), meta.MaxBatch)
 	case len(list) == 0:
 		return nil
 	}

@@ -198,7 +198,7 @@ func (s *Service) check(topic string, r Range) error {
 	case r.State != adminext.Resent && r.State != adminext.Dismissed:
 		return code.New(code.InvalidParameter, "dead letters can be marked resent or dismissed, not %.40q", r.State)
 	case q == nil || r.Begin < 0 || r.Begin >= r.End || r.End > q.Max():
-		return code.New(code.InvalidParameter, "queue %d of %s has no letters from offset %d until before %d",
+		return code.New(code.InvalidParameter, "queue %d of %s has no dead letters from offset %d until before %d",
 			r.QueueID, topic, r.Begin, r.End)
 	}
 	return nil

@@ -126,7 +126,7 @@ func (b *Broadcasts) Sweep(nowMs int64) {
 		return
 	}
 	if err := term.Propose(nil, changes...); err != nil {
-		b.offsets.Log.Warn("offsets of broadcasting groups could not be stored",
+		b.offsets.Log.Warn("cannot store the offsets of broadcasting consumer groups; will retry",
 			zap.Error(err), zap.Int("queues", len(changes)))
 	}
 }

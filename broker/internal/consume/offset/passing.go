@@ -142,7 +142,8 @@ func (s *Service) RecordStart(k Key, offset int64) {
 func (s *Service) note(fill func(*account.Entry)) {
 	if term := s.Journal.Accepting(); term != nil {
 		if err := s.Account.Write(term, fill); err != nil {
-			s.Log.Warn("tools will take messages that a consumer group has skipped for consumed", zap.Error(err))
+			s.Log.Warn("cannot record which messages a consumer group has skipped or pulled; "+
+				"admin tools may show a wrong state for these messages", zap.Error(err))
 		}
 	}
 }

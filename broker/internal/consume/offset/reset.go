@@ -74,7 +74,7 @@ func (s *Service) NoteClientReset(req ResetRequest, targets map[int32]int64) err
 			return err
 		}
 	}
-	s.recordReset("offsets are to be reset by the clients", req.Group, req.Topic)
+	s.recordReset("the consumers of a group are told to reset their offsets", req.Group, req.Topic)
 	return nil
 }
 
@@ -106,7 +106,8 @@ func (s *Service) TakeReset(k Key) (offset int64, ok bool) {
 	}
 	k = k.Clone()
 	if err := term.Propose(nil, state.ResetTake(k.Group, k.Topic, k.QueueID)); err != nil {
-		s.Log.Warn("a reset offset stays pending", zap.Error(err))
+		s.Log.Warn("cannot record that a consumer has received an offset reset; its next pull is reset again",
+			zap.Error(err))
 	}
 	return offset, true
 }

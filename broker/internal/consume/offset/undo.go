@@ -160,11 +160,14 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 	case s.Meta.Group(u.Group) == nil:
 		return last, errUnknownGroup(u.Group)
 	case last.ID == "" || last.ID != u.ID:
-		return last, code.New(code.InvalidParameter, "%.255q is not the last reset of %s in %s", u.ID, u.Group, u.Topic)
+		return last, code.New(code.InvalidParameter,
+			"%.255q is not the last reset of consumer group %s in topic %s, so it cannot be undone",
+			u.ID, u.Group, u.Topic)
 	case last.Undone:
 		return last, nil
 	case last.Expired() > 0 && !u.AllowExpired:
-		return last, code.New(code.InvalidParameter, "%d messages from the old offsets on have expired", last.Expired())
+		return last, code.New(code.InvalidParameter,
+			"the reset is not undone: %d messages from the old offsets on have expired", last.Expired())
 	}
 	n := s.resetNote(u.Group, u.Topic)
 	n.Undone = true

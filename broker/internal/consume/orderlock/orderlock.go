@@ -78,7 +78,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		})
 	})
 	return t.Run(ctx, journal.Job{
-		Delay: sweepInterval, OnFork: true, Log: s.cfg.Log.Warn, Failure: "cannot delete expired locks; will retry",
+		Delay: sweepInterval, OnFork: true, Log: s.cfg.Log.Warn,
+		Failure: "cannot delete the expired queue locks of orderly consumers; will retry",
 		Step: func(context.Context) (time.Duration, error) {
 			return sweepInterval, locks.propose(locks.sweep(), func(error) {})
 		},
@@ -111,7 +112,8 @@ func (s *Service) Lock(
 		return err
 	}
 	if err != nil {
-		s.cfg.Log.Warn("cannot write locks; clients will retry", zap.String("group", req.Group), zap.Error(err))
+		s.cfg.Log.Warn("cannot store the queue locks of an orderly consumer; the client will retry",
+			zap.String("group", req.Group), zap.Error(err))
 	}
 	if err != nil || len(awaited) == 0 {
 		done.Done(&brokerapi.LockResult{Granted: granted}, nil)

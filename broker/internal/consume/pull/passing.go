@@ -15,7 +15,7 @@ import (
 
 // errOthersFirst makes a consumer pause and pull again.
 var errOthersFirst = code.New(code.SubscriptionNotLatest,
-	"the next message is for a member of the group with another subscription")
+	"the next message is for a consumer of the group with another subscription; pull again later")
 
 // divide removes the messages of other members from a plan, and returns the offsets of those that the
 // group misses by this. The plan ends before a message that another member is still going to receive.

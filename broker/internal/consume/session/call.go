@@ -27,7 +27,8 @@ const (
 // Errors that Call passes to its callback.
 var (
 	ErrCallTimeout  = code.New(code.ConsumeMsgTimeout, "the client does not answer")
-	ErrTooManyCalls = code.New(code.SystemBusy, "the client has %d questions to answer already", MaxPendingCalls)
+	ErrTooManyCalls = code.New(code.SystemBusy,
+		"the client has not answered %d earlier requests of the broker; try again later", MaxPendingCalls)
 )
 
 // Call sends an event to a client. It calls done exactly once, which must not block.
@@ -103,7 +104,8 @@ func (r *Registry) CollectOffsets(group, topic, clientID string, done func(Clien
 				err = decodeReply(reply, &status)
 			}
 			if err != nil {
-				r.deps.Log.Warn("a client did not report its offsets", zap.String("client", m.ClientID), zap.Error(err))
+				r.deps.Log.Warn("a consumer did not report its offsets, and is left out of the consumer status",
+					zap.String("client", m.ClientID), zap.Error(err))
 			}
 			mu.Lock()
 			if status.MessageQueueTable != nil {

@@ -68,7 +68,7 @@ func (r *Registry) proposeFilters(term *journal.Term, group string, changes []st
 		return
 	}
 	if err := term.Propose(nil, changes...); err != nil {
-		r.deps.Log.Warn("the filters of a group could not be stored: tools do not see them",
+		r.deps.Log.Warn("cannot store the subscription filters of a consumer group; admin tools may show outdated ones",
 			zap.String("group", group), zap.Error(err))
 	}
 }

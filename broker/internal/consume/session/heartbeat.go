@@ -69,7 +69,9 @@ func (r *Registry) keptHeartbeat(s brokerapi.Session, hash uint64) *body.Heartbe
 func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend bool, err error) {
 	groups := len(d.ConsumerDataSet) + len(d.ProducerDataSet)
 	if d.ClientID == "" || len(d.ClientID) > MaxNameLen || groups > MaxGroups {
-		return false, fmt.Errorf("heartbeat: client id %.99q with %d groups", d.ClientID, groups)
+		return false, fmt.Errorf("invalid heartbeat of client id %.99q with %d groups: "+
+			"the id must have 1 to %d bytes, and at most %d groups are allowed",
+			d.ClientID, groups, MaxNameLen, MaxGroups)
 	}
 	if err := r.checkLimits(call.Session, call.Owner(), d); err != nil {
 		return false, err
@@ -200,7 +202,7 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	}
 	if groups > MaxGroups || size > MaxSubscriptionBytes {
 		return code.New(code.InvalidParameter,
-			"the heartbeats of a connection may bring %d groups and subscriptions of about %d bytes",
+			"heartbeat refused: one connection may register at most %d groups and about %d bytes of subscriptions",
 			MaxGroups, MaxSubscriptionBytes)
 	}
 	total, own := r.bytes.Held(owner)
@@ -208,7 +210,8 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	if added > 0 && !limits.Fits(r.MaxBytes, total, own, int64(added)) {
 		r.deps.Refusals.Add(limits.Memberships, owner)
 		return code.New(code.SystemBusy,
-			"%s has its share of the %d bytes for memberships and subscriptions", owner, r.MaxBytes)
+			"heartbeat refused: %s has used up its share of the broker's %d bytes for memberships and subscriptions",
+			owner, r.MaxBytes)
 	}
 	return nil
 }

@@ -254,12 +254,14 @@ func TestGroupsOfASessionAreLimited(t *testing.T) {
 		d.ConsumerDataSet = consumer("a", "G").ConsumerDataSet
 		return d
 	}
-	prints(t, `heartbeat: client id "a" with 10001 groups`, f.try(s, withConsumer(producer("a", groups...))))
+	prints(t, `invalid heartbeat of client id "a" with 10001 groups: `+
+		"the id must have 1 to 1024 bytes, and at most 10000 groups are allowed",
+		f.try(s, withConsumer(producer("a", groups...))))
 	f.Disconnect(f.join(producer("a", groups...)))
 	f.beat(s, withConsumer(producer("a", groups[1:]...)))
 	f.beat(s, withConsumer(producer("a", "1")))
 	for _, d := range []*body.HeartbeatData{producer("a", "0"), consumer("a", "H"), short(consumer("a", "H"))} {
-		brokertest.Refused(t, f.try(s, d), code.InvalidParameter, "may bring 10000 groups")
+		brokertest.Refused(t, f.try(s, d), code.InvalidParameter, "at most 10000 groups")
 	}
 	f.Unregister(s, "1", "")
 	f.beat(s, consumer("a", "H"))

@@ -136,7 +136,7 @@ func (r *Registry) identify(g *Group, s brokerapi.Session, clientID string) {
 }
 
 var errUnidentified = code.New(code.SystemBusy,
-	"consumers of the group share a client id, and this connection is not identified yet")
+	"several consumers of the group share a client id, and the broker cannot tell yet which one is asking; try again")
 
 // strangers holds when callers that are no members have asked for a list with twins. It is safe for
 // concurrent use.

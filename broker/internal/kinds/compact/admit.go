@@ -30,6 +30,6 @@ func (s *Service) AdmitRetirement(r *adminext.Retirement) error {
 	if len(kept) == 0 {
 		return nil
 	}
-	return code.New(code.InvalidParameter, "no other broker group would get the keys of these compacted topics; "+
+	return code.New(code.InvalidParameter, "the retirement would lose the keys of these compacted topics; "+
 		"delete or abandon them: %.1000s", strings.Join(kept, ", "))
 }

@@ -121,7 +121,8 @@ func (f *file) discardLeftover() error {
 		}
 		applied, err := tablefile.Applied(t.meta)
 		if applied > 0 {
-			return fmt.Errorf("it counts only with the empty file %s: %w", f.path(presentName), fs.ErrNotExist)
+			return fmt.Errorf("the compaction file has data, but its empty marker file %s is missing: %w",
+				f.path(presentName), fs.ErrNotExist)
 		}
 		return err
 	})
@@ -159,7 +160,8 @@ func (f *file) report(err error) error {
 func currentTables(tx *tablefile.Tx, generation uint64) (tables, error) {
 	t, err := openTables(tx)
 	if err == nil && t.generation < generation {
-		err = tablefile.Damagedf("it has gone back from write %d to write %d", generation, t.generation)
+		err = tablefile.Damagedf("the compaction file has lost writes: it had write %d, and now ends at write %d",
+			generation, t.generation)
 	}
 	return t, err
 }

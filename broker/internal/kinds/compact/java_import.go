@@ -166,7 +166,7 @@ func scanSegment(data []byte, topic string, id int32, below int64) (starts []int
 		switch {
 		case err != nil:
 		case string(v.Topic()) != topic || v.QueueID() != id || v.QueueOffset() < next:
-			err = errors.New("it is out of place")
+			err = errors.New("the record belongs to another topic or queue, or its queue offset is out of order")
 		case v.QueueOffset() >= below:
 			return starts, nil
 		case !v.BodyIntact():

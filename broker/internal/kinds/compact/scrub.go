@@ -55,7 +55,8 @@ func (t tables) walk(p *progress, limit int, visit rowFunc) (read int, more bool
 		}
 	}
 	if t.sealed && p.sum != t.ledger.sum {
-		return read, false, tablefile.Damagedf("its rows add up to %x instead of %x", p.sum, t.ledger.sum)
+		return read, false, tablefile.Damagedf("the checksums of the compaction file's rows add up to %x instead of %x",
+			p.sum, t.ledger.sum)
 	}
 	return read, false, nil
 }
@@ -79,10 +80,10 @@ func verifyRecord(key, value []byte, v *message.View) error {
 		err = v.Verify(v.PhyOffset())
 	}
 	if err != nil {
-		return tablefile.Damagedf("the survivor [%.8x]: %w", key, err)
+		return tablefile.Damagedf("the compacted message [%.8x]: %w", key, err)
 	}
 	if !bytes.Equal(key, number(v.PhyOffset())) || v.Size() != len(value) {
-		return tablefile.Damagedf("the survivor [%.8x] has %d bytes, and states %d at log offset %d",
+		return tablefile.Damagedf("the compacted message [%.8x] has %d bytes, and states %d at log offset %d",
 			key, len(value), v.Size(), v.PhyOffset())
 	}
 	return nil
@@ -109,7 +110,8 @@ func (t tables) walkAll(visit rowFunc) (sum uint64, _ error) {
 		return visit(place, key, value)
 	})
 	if err == nil && !t.sealed && (records != survivors || offsets != survivors) {
-		err = tablefile.Damagedf("it has %d records and %d offsets of %d survivors", records, offsets, survivors)
+		err = tablefile.Damagedf("the compaction file has %d records and %d offsets, but should have %d of each",
+			records, offsets, survivors)
 	}
 	return p.sum, err
 }

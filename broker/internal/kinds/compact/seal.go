@@ -73,7 +73,7 @@ func (t *tables) readSeal(tx *tablefile.Tx) error {
 	}
 	seal, err := tablefile.Unseal(stored)
 	if err != nil || len(seal) != sealSize {
-		return tablefile.Damagedf("the seal is [%.40x]", stored)
+		return tablefile.Damagedf("the row with the file's overall checksum is invalid: [%.40x]", stored)
 	}
 	committed := int64(tx.ID())
 	if tx.Writable() {
@@ -99,7 +99,8 @@ func (t *tables) readSeal(tx *tablefile.Tx) error {
 	// number. Unlike damage of the applied offset, that release has changed the statistics of a
 	// queue as well.
 	if t.queues.scan(nil, nil, func(_, _ []byte) (bool, error) { return true, nil }) == nil {
-		return tablefile.Damagedf("the applied offset is %d, and was %d", applied, tablefile.Number(seal[24:]))
+		return tablefile.Damagedf("the file's applied CommitLog offset is %d, but was written as %d",
+			applied, tablefile.Number(seal[24:]))
 	}
 	for _, summed := range t.withSums() {
 		summed.sums = nil

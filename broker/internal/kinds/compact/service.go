@@ -82,7 +82,9 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		}
 		return min(interval, maxPause), err
 	}
-	return t.Run(ctx, journal.Job{Step: step, Log: s.Log.Warn, Failure: "a topic cannot be compacted now"})
+	return t.Run(ctx, journal.Job{
+		Step: step, Log: s.Log.Warn, Failure: "a topic cannot be compacted now; will retry",
+	})
 }
 
 // nameIfCompacted returns the name of a topic that has the attribute.
@@ -132,7 +134,7 @@ func (s *Service) adopt(term *journal.Term, config *body.TopicConfig) error {
 	a.commit = func(changes ...state.Change) error {
 		skipped, err := s.Meta.CommitWhileCurrent(term, map[*body.TopicConfig][]state.Change{config: changes})
 		if err == nil && skipped > 0 {
-			err = errors.New("it has changed meanwhile")
+			err = errors.New("the topic's configuration has changed meanwhile")
 		}
 		return err
 	}

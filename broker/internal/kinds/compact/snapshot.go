@@ -89,7 +89,7 @@ func (s *State) Install(r io.Reader, applied int64) (err error) {
 	}
 	in := bufio.NewReader(r)
 	if version, err := in.ReadByte(); err != nil || version != snapshotVersion {
-		return errors.Join(fmt.Errorf("the snapshot of the compacted topics has version %d", version), err)
+		return errors.Join(fmt.Errorf("the snapshot of the compacted topics has unknown version %d", version), err)
 	}
 	if err := s.file.replace(func(l *loader) error { return readRows(in, l) }, applied); err != nil {
 		return err

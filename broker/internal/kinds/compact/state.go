@@ -170,7 +170,8 @@ func (s *State) applyDecision(at, id int64, v *message.View, name, data string) 
 		for rest := d.records; len(rest) > 0; {
 			var adopted message.View
 			if err := adopted.Parse(rest); err != nil {
-				return fmt.Errorf("the adopted message of %s at log offset %d: %w", name, at+int64(within), err)
+				return fmt.Errorf("the taken-over message of compacted topic %s at log offset %d: %w",
+					name, at+int64(within), err)
 			}
 			s.addMessage(op{kind: opAdopt, topic: t, at: at, within: int32(within)}, &adopted)
 			rest = rest[adopted.Size():]

@@ -92,7 +92,7 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 	}
 	if err := rocketmq.Fit(d, b.journal.SegmentSize()); err != nil {
 		b.removals.Record("delayed messages", removal.Space,
-			"a message cannot be stored in its topic and stays undelivered",
+			"a delayed message is dropped because it cannot be stored in its topic",
 			zap.String("topic", name), zap.Int64("phyOffset", phy), zap.Error(err))
 		return nil
 	}
@@ -110,7 +110,8 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 // The caller must call Journal.Flush afterwards.
 func (b *batch) Append(write func([]commitlog.Entry) error, progress ...state.Change) error {
 	if b.orphans > 0 {
-		b.removals.Record("delayed messages", removal.Order, "messages have no topic any more and are not delivered",
+		b.removals.Record("delayed messages", removal.Order,
+			"delayed messages are dropped because their topic was deleted or takes no messages",
 			zap.Int("messages", b.orphans), zap.String("topic", b.orphanTopic))
 	}
 	record, err := b.journal.StateEntry(progress...)
@@ -124,7 +125,7 @@ func (b *batch) Append(write func([]commitlog.Entry) error, progress ...state.Ch
 	for i, e := range b.entries {
 		if err := write(b.entries[i : i+1]); errors.Is(err, commitlog.ErrTooLarge) {
 			b.removals.Record("delayed messages", removal.Space,
-				"a message does not fit into a CommitLog segment and stays undelivered",
+				"a delayed message is dropped because it does not fit into a CommitLog segment",
 				zap.String("topic", e.Draft.Topic), zap.Int("bytes", e.Draft.Size()))
 		} else if err != nil {
 			return err

@@ -105,7 +105,7 @@ func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 	m := s.master.Load()
 	m.polls.Run(ctx, s.Table.ExpireLeases, journal.Job{
 		Step: m.sweep, Delay: sweepInterval,
-		Log: s.Log.Warn, Failure: "silent clients or expired lite topics could not be removed",
+		Log: s.Log.Warn, Failure: "cannot remove inactive lite consumers or expired lite topics; will retry",
 	})
 	s.master.Store(nil)
 	return nil

@@ -232,7 +232,8 @@ func (c *change) checkLimits(configured bool) error {
 		return code.New(code.LiteSubscriptionQuotaExceeded,
 			"lite subscription quota exceeded %d: see maxLiteSubscriptionCount", limit)
 	case c.joined > 0 && counts.Clients+c.joined > maxClients:
-		return code.New(code.LiteSubscriptionQuotaExceeded, "lite topics have %d clients already", maxClients)
+		return code.New(code.LiteSubscriptionQuotaExceeded,
+			"the broker has reached its limit of %d lite topic consumers", maxClients)
 	}
 	return nil
 }

@@ -59,7 +59,8 @@ func (m *master) dropSilent(ctx context.Context, since time.Time) error {
 	if len(ops) == 0 {
 		return nil
 	}
-	m.Log.Info("silent clients lose their subscriptions to lite topics", zap.Int("clients", len(ops)))
+	m.Log.Info("removing the lite topic subscriptions of clients that sent nothing for "+
+		"liteSubscriptionCheckTimeoutMills", zap.Int("clients", len(ops)))
 	return m.commit(ctx, ops...)
 }
 

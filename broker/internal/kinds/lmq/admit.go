@@ -75,7 +75,7 @@ func (a Admission) admitLMQ(topic, queue string) error {
 	parent, name, lite := rocketmq.SplitLiteQueue(queue)
 	switch {
 	case !rocketmq.IsLMQ(queue) || queue == rocketmq.LMQPrefix:
-		return code.New(code.MessageIllegal, "%s lists %.255q, but the name of an LMQ is %s and more",
+		return code.New(code.MessageIllegal, "%s lists %.255q, but an LMQ's name is %s followed by a name",
 			message.PropMultiDispatch, queue, rocketmq.LMQPrefix)
 	case len(queue) > meta.MaxNameLen:
 		return code.New(code.MessageIllegal, "the name of the LMQ %.64q… exceeds %d bytes", queue, meta.MaxNameLen)

@@ -47,7 +47,8 @@ func readAccount(tx *tablefile.Tx) (account, error) {
 	}
 	b, err := tablefile.Unseal(bucket.Get(accountBucket))
 	if err != nil || len(b) != 32 {
-		return account{}, tablefile.Damagedf("the account of its rows is [%.40x]", bucket.Get(accountBucket))
+		return account{}, tablefile.Damagedf("the LMQ database's row count and checksum are unreadable: [%.40x]",
+			bucket.Get(accountBucket))
 	}
 	number := tablefile.Number
 	return account{number(b), number(b[8:]), totals{number(b[16:]), number(b[24:])}}, nil
@@ -74,7 +75,8 @@ func verify(tx *tablefile.Tx) (merged int64, _ error) {
 	}
 	found, err := countRows(tx)
 	if err == nil && a.transaction == int64(tx.ID()) && found != a.totals {
-		err = tablefile.Damagedf("it has %d rows of %d, or old ones", found.rows, a.rows)
+		err = tablefile.Damagedf("the LMQ database has missing or outdated rows: found %d, expected %d",
+			found.rows, a.rows)
 	}
 	return a.merged, err
 }

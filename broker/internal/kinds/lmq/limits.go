@@ -21,7 +21,8 @@ func (t *Table) Admit(queue string, limit int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.tail.len() >= maxTail {
-		return code.New(code.SystemBusy, "%d entries of light message queues wait to be saved", t.tail.len())
+		return code.New(code.SystemBusy,
+			"%d entries of light message queues wait to be saved; send again later", t.tail.len())
 	}
 	if t.filled < limit {
 		return nil

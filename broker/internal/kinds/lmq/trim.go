@@ -30,7 +30,8 @@ func (t *Table) RunTrim(ctx context.Context, clk clock.Clock, log *zap.Logger, r
 		}
 		err := t.trim(ctx, to, r.Deleted)
 		if err != nil && !failing && ctx.Err() == nil {
-			log.Warn("the expired messages of light message queues cannot be removed from their index", zap.Error(err))
+			log.Warn("cannot remove expired messages from the index of the light message queues; will retry",
+				zap.Error(err))
 		}
 		failing = err != nil
 		if !failing {

@@ -204,7 +204,7 @@ func (s *Service) receiver(ctx context.Context, v *view, id int32) (string, erro
 	if owner := cluster.StaticOwner(route, id); owner != "" && owner != s.self {
 		return owner, nil
 	}
-	return "", fmt.Errorf("the route names no other group that owns queue %d", id)
+	return "", fmt.Errorf("the route names no other broker group that owns logical queue %d", id)
 }
 
 // ship sends the next messages of an outbox. It returns the offset below which none is owed any more.
@@ -217,7 +217,7 @@ func (s *Service) ship(
 	}
 	if offset < low {
 		s.deps.Removals.Record("waiting messages", removal.Space,
-			"due messages of a static topic have expired before their queue's owner took them",
+			"due messages of a static topic are lost: they expired before they reached their queue's new broker group",
 			zap.String("topic", q.Topic), zap.Int32("queue", q.ID-firstOutbox), zap.Int64("messages", low-offset))
 		offset = low
 	}
@@ -239,7 +239,8 @@ func (s *Service) ship(
 	}
 	below, err := strconv.ParseInt(string(reply.Body), 10, 64)
 	if err != nil || below <= offset || below > end {
-		return offset, fmt.Errorf("%s answers %.20q to the messages from %d to %d", receiver, reply.Body, offset, end)
+		return offset, fmt.Errorf("broker group %s gave the invalid answer %.20q to the messages from offset %d to %d",
+			receiver, reply.Body, offset, end)
 	}
 	return below, nil
 }
@@ -262,7 +263,7 @@ func (s *Service) handOver(
 		if !precedes {
 			return reply, reply.Err()
 		} else if req.Header != nil {
-			return nil, errors.New("it has taken another message of this outbox meanwhile")
+			return nil, errors.New("the receiving broker group has meanwhile stored a later message from this queue")
 		}
 		if err := term.Confirm(); err != nil { // A successor may have sent the later message.
 			return nil, err

@@ -24,7 +24,7 @@ func validate(m *Mapping, topic *body.TopicConfig, brokerName string) error {
 	case m.BrokerName != brokerName:
 		return fmt.Errorf("the mapping is that of broker %.200q, not of %s", m.BrokerName, brokerName)
 	case max(topic.ReadQueueNums, topic.WriteQueueNums) > rocketmq.MaxStaticQueues:
-		return fmt.Errorf("a static topic has at most %d physical queues on a group", rocketmq.MaxStaticQueues)
+		return fmt.Errorf("a static topic has at most %d physical queues on a broker group", rocketmq.MaxStaticQueues)
 	}
 	for id, items := range m.HostedQueues {
 		for _, item := range items {
@@ -80,7 +80,7 @@ func checkSuccessor(old, update *Mapping) error {
 				continue
 			}
 			if !samePlace(was, after[i]) || was.LogicOffset >= 0 && was.LogicOffset != after[i].LogicOffset {
-				return fmt.Errorf("the item of gen %d in queue %d cannot change", was.Gen, id)
+				return fmt.Errorf("the existing mapping item of gen %d in queue %d cannot change", was.Gen, id)
 			}
 		}
 		if update.Epoch == old.Epoch && !samePlace(last(before), last(after)) {

@@ -40,7 +40,7 @@ const (
 )
 
 // errNoRoute means that the name servers do not list a group for the topic.
-var errNoRoute = errors.New("the topic's route does not list the group")
+var errNoRoute = errors.New("the topic's route does not list the broker group")
 
 // forOwner returns the header with which a logical request goes to the queue's owner. Client does not
 // sign a request that names a user, so that one is signed here.
@@ -97,7 +97,7 @@ func (s *Service) address(
 		if id := slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs))); id == 0 || anyReplica {
 			return b.BrokerAddrs[id], nil
 		}
-		return "", errors.New("it has no master")
+		return "", errors.New("the broker group has no master")
 	}
 	return "", errNoRoute
 }
@@ -165,7 +165,8 @@ type unservedError struct {
 }
 
 func (e *unservedError) Error() string {
-	return fmt.Sprintf("the static topic %s needs the group %s, which does not answer: %v", e.topic, e.group, e.cause)
+	return fmt.Sprintf("the static topic %s needs the broker group %s, which does not answer: %v",
+		e.topic, e.group, e.cause)
 }
 
 // Unwrap returns the error that clients see. SERVICE_NOT_AVAILABLE would tell a proxy or a replica

@@ -244,7 +244,7 @@ func (s *Service) awaited(t turn) bool {
 // Start runs a task on a goroutine of its own. Unless it returns an error, done is called once.
 func (s *Service) Start(t *Task, owner limits.Owner, done func(*Answer, error)) error {
 	if !s.waiting.Take(owner, taskBytes+t.bytes) {
-		return code.New(code.SystemBusy, "too many requests of static topics are waiting for other groups")
+		return code.New(code.SystemBusy, "too many requests of static topics are waiting for other broker groups")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -368,17 +368,19 @@ func (s *Service) RunMaster(ctx context.Context, term *journal.Term) error {
 				})
 			}
 			if expire {
-				shipper.Start(ctx, "drop expired items of "+topic, func() error { return s.dropExpired(ctx, topic) })
+				shipper.Start(ctx, "drop expired mapping items of "+topic,
+					func() error { return s.dropExpired(ctx, topic) })
 			}
 			for id := range s.backlogs(topic) {
-				shipper.Start(ctx, fmt.Sprintf("carry due messages of %s@%d", topic, id-firstOutbox),
+				shipper.Start(ctx, fmt.Sprintf("forward due messages of %s@%d", topic, id-firstOutbox),
 					func() error { return s.carry(ctx, term, topic, id) })
 			}
 		}
 		return s.pause(), shipper.Err()
 	}
 	return term.Run(ctx, journal.Job{
-		Step: step, Clock: clock.Real{}, Log: s.deps.Log.Warn, Failure: "a static topic waits for another broker group",
+		Step: step, Clock: clock.Real{}, Log: s.deps.Log.Warn,
+		Failure: "a static topic waits for another broker group to finish the move of a queue; will retry",
 	})
 }
 

@@ -51,7 +51,8 @@ func barrier(mu *sync.RWMutex) error {
 	case <-passed:
 		return nil
 	case <-time.After(taskTimeout):
-		return code.New(code.SystemBusy, "a send to a static topic has not ended in %v", taskTimeout)
+		return code.New(code.SystemBusy,
+			"the mapping cannot change now: a send to a static topic has not ended in %v", taskTimeout)
 	}
 }
 
@@ -83,7 +84,8 @@ func (s *Service) Update(topic body.TopicConfig, update *Mapping, force bool) er
 		ctx, cancel := context.WithTimeout(s.ctx, taskTimeout)
 		defer cancel()
 		if err := s.inheritDropped(ctx, v, update); err != nil {
-			return code.New(code.SystemBusy, "the consumer groups of a dropped item are not known: %v", err)
+			return code.New(code.SystemBusy,
+				"cannot fetch the consumer groups of a mapping item that the update removes: %v", err)
 		}
 	}
 	err := s.commit(&topic, func(old *Mapping) (*Mapping, error) { return merge(old, update, force) })
@@ -238,7 +240,8 @@ func (s *Service) dropExpired(ctx context.Context, topic string) error {
 		})
 	}
 	if err != nil {
-		s.deps.Log.Info("expired items of a static topic stay for now", zap.String("topic", topic), zap.Error(err))
+		s.deps.Log.Info("cannot remove the expired mapping items of a static topic now; will retry",
+			zap.String("topic", topic), zap.Error(err))
 		return nil
 	}
 	s.deps.Removals.Record("queues", removal.Expiry, "a static topic forgets former queues that have no message left",

@@ -50,7 +50,8 @@ func (s *Service) inheritWindow(v *view, id int32) {
 		}
 		if err := s.fetchWindow(v.Topic, item); err != nil {
 			v.silent[item.BrokerName] = term
-			s.deps.Log.Warn("a send that a queue's earlier broker group has stored is not recognized if it is repeated",
+			s.deps.Log.Warn("cannot fetch the deduplication ids from the previous broker group of a moved queue; "+
+				"a retried send may be stored twice",
 				zap.String("topic", v.Topic), zap.String("group", item.BrokerName), zap.Error(err))
 		}
 	}

@@ -92,6 +92,7 @@ func (e *termEnvironment) dropped(topic string, phy int64, reason error) {
 	if errors.Is(reason, journal.ErrLost) || unstorable(reason) {
 		why = journal.LossReason(reason)
 	}
-	e.service.removals.Record("timer messages", why, "a timer message is not delivered", zap.String("topic", topic),
+	e.service.removals.Record("timer messages", why, "a timer message is dropped and will never be delivered",
+		zap.String("topic", topic),
 		zap.Int64("phyOffset", phy), zap.Int64("suchMessages", e.service.dropped.Add(1)), zap.Error(reason))
 }

@@ -106,7 +106,7 @@ func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
 			return v, nil
 		}
 	}
-	return undecided, recallError(errors.New("the message is being moved"))
+	return undecided, recallError(errors.New("the timer message is just being stored, copied or delivered"))
 }
 
 func (s *Service) attemptRecall(term *journal.Term, t target) (verdict, error) {

@@ -232,7 +232,7 @@ func (s *State) Install(r io.Reader, applied int64) error {
 		err = sum.validate()
 	}
 	if err != nil {
-		return fmt.Errorf("summary of the timers: %w", err)
+		return fmt.Errorf("read the summary in the snapshot of the timer messages: %w", err)
 	}
 	sum.Applied = applied
 	if err := s.index.Install(in, sum); err != nil {

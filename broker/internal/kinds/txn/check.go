@@ -38,7 +38,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		return min(s.interval(), pollInterval), failure
 	}
 	return t.Run(ctx, journal.Job{
-		Step: step, OnFork: true, Log: s.deps.Log.Warn, Failure: "some transactions could not be checked in this round",
+		Step: step, OnFork: true, Log: s.deps.Log.Warn,
+		Failure: "some transactions could not be checked with their producers; the next round will retry",
 	})
 }
 
@@ -52,7 +53,8 @@ func (s *Service) Run(ctx context.Context) error {
 				break
 			}
 			if _, err := sender.send(ctx, &x); err != nil {
-				s.deps.Log.Warn("a transaction could not be checked", zap.Int64("phyOffset", x.at), zap.Error(err))
+				s.deps.Log.Warn("this replica could not send a transaction check to a producer; the master will retry",
+					zap.Int64("phyOffset", x.at), zap.Error(err))
 			}
 		}
 	}

@@ -41,7 +41,8 @@ func (t *Table) ImportJava(s *store.Store) error {
 func (s *Service) warnOfRocksDB() {
 	const topic = rocketmq.RocksDBHalfTopic
 	if q := s.deps.Queues.Get(topic, 0); q != nil && q.Max() > q.Min() {
-		s.deps.Log.Warn("transactions begun with transRocksDBEnable=true are not taken over; they remain in " + topic)
+		s.deps.Log.Warn("transactions begun with transRocksDBEnable=true are not taken over; " +
+			"their half messages stay undelivered in the topic " + topic)
 	}
 }
 

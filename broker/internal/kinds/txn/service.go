@@ -124,7 +124,8 @@ func (s *Service) checkShare(all, own holding) error {
 			rocketmq.QuotaMarker, all.count, limit)
 	}
 	if !s.deps.Pins.Fits(limits.Pressure(all.bytes, own.bytes) * diskShare) {
-		return code.New(code.ServiceNotAvailable, "%sopen transactions take a sixth of the disk of a replica",
+		return code.New(code.ServiceNotAvailable,
+			"%sopen transactions take a sixth of the disk of a replica; commit or roll back some first",
 			rocketmq.QuotaMarker)
 	}
 	return nil
@@ -198,7 +199,8 @@ func (s *Service) validate(x *transaction, req *brokerapi.EndTransactionRequest)
 		return errNotFound
 	case !req.FromCheck && x.immunityMs != noImmunity &&
 		!x.immune(s.clock.Ms(), s.deps.Config().TransactionTimeOut):
-		return code.New(code.IllegalOperation, "the immunity time has passed; a check decides the transaction")
+		return code.New(code.IllegalOperation,
+			"the transaction's check immunity time has passed; only the answer to a transaction check can end it")
 	case req.ProducerGroup != x.group:
 		return code.New(code.SystemError, "The producer group wrong")
 	case req.QueueOffset != queueOffset:

@@ -155,6 +155,7 @@ func (g *Group) record(addr string, err error) {
 	}
 	g.mu.Unlock()
 	if err != nil && !known {
-		g.Log.Warn("tools do not see the rates and clients of a replica", zap.String("replica", addr), zap.Error(err))
+		g.Log.Warn("cannot query another replica; admin tools will not show its TPS and clients",
+			zap.String("replica", addr), zap.Error(err))
 	}
 }

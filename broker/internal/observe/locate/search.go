@@ -48,7 +48,7 @@ var heldTopics = []string{
 
 var (
 	errTooSlow = errors.New("the search has run out of time")
-	errTooMany = errors.New("the key has too many records")
+	errTooMany = errors.New("too many messages have this key")
 	errDamaged = errors.New("a record of a message is damaged")
 	errDropped = errors.New("the key index lacks entries until the broker restarts, because its disk has failed")
 )

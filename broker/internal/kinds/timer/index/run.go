@@ -126,7 +126,7 @@ func (r *run) block(i int, buf []Entry) ([]Entry, error) {
 	if n == len(b) {
 		buf, err = decodeBlock(b, buf)
 	} else if errors.Is(err, io.EOF) {
-		err = tablefile.Damagedf("it has fewer than %d bytes", r.Size)
+		err = tablefile.Damagedf("the file has fewer than the expected %d bytes", r.Size)
 	}
 	if err != nil {
 		return buf[:0], fmt.Errorf("timer index %s at byte %d: %w", r.Name, at, err)
