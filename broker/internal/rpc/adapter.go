@@ -96,6 +96,10 @@ func (a *Adapter) Finish(r *remoting.Request, err error, coldLane *remoting.Lane
 	return err
 }
 
+func (a *Adapter) isReplicaAt(addr netip.Addr) bool { return a.IsReplica != nil && a.IsReplica(addr) }
+
+func (a *Adapter) isPeerAt(addr netip.Addr) bool { return a.IsPeer != nil && a.IsPeer(addr) }
+
 // clientAddr returns the peer's address, or that of the client for which a replica forwarded r.
 func (a *Adapter) clientAddr(r *remoting.Request) netip.AddrPort {
 	peer := peerAddr(r)
@@ -103,7 +107,7 @@ func (a *Adapter) clientAddr(r *remoting.Request) netip.AddrPort {
 	if !forwarded {
 		return peer
 	}
-	if !r.FromPeer() && (a.IsReplica == nil || !a.IsReplica(peer.Addr())) && !a.isDetourOfPeer(r) {
+	if !r.FromPeer() && !a.isReplicaAt(peer.Addr()) && !a.isDetourOfPeer(r) {
 		return peer
 	}
 	if client, err := netip.ParseAddrPort(text); err == nil && client.Addr().Zone() == "" {

@@ -48,7 +48,8 @@ func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error
 	for _, e := range entries {
 		g.Access.Audit.Changed(&caller, err, logFields(e, from)...)
 	}
-	if len(entries) == 0 && (err != nil || describe == nil) && !errors.Is(err, brokerapi.ErrNotMaster) {
+	isKnownNoOp := err == nil && describe != nil
+	if len(entries) == 0 && !isKnownNoOp && !errors.Is(err, brokerapi.ErrNotMaster) {
 		var names []string
 		for _, s := range subjects[:min(len(subjects), maxLoggedSubjects)] {
 			names = append(names, meta.Clip(s.Name))
@@ -123,7 +124,10 @@ func (x *HistoryHandlers) Get(r *remoting.Request) error {
 		case all || restricted:
 			return all
 		case kind+":" == adminext.GroupSubject:
-			return gets(auth.Group(name)) && (e.Topic == "" || gets(auth.Topic(e.Topic)))
+			if !gets(auth.Group(name)) {
+				return false
+			}
+			return e.Topic == "" || gets(auth.Topic(e.Topic))
 		default:
 			return kind+":" == adminext.TopicSubject && gets(auth.Topic(name))
 		}

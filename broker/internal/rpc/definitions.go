@@ -71,7 +71,8 @@ func reachOf(r *remoting.Request) meta.Reach {
 // behindGate makes a request wait while the gate is closed, as it would for a master. The requests of
 // servers pass, and so do those that tell an operator why the broker waits.
 func (s *Server) behindGate(row route, next remoting.Route) remoting.Route {
-	if row.permission.peer != nil && row.permission.role != nil || slices.Contains([]code.Request{
+	betweenServers := row.permission.peer != nil && row.permission.role != nil
+	if betweenServers || slices.Contains([]code.Request{
 		code.ExchangeDefinitions, code.GetBrokerHAStatus, code.GetBrokerEpochCache,
 		code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetAlertConditions, code.GetReconciliation,
 	}, row.code) {

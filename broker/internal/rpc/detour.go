@@ -19,8 +19,10 @@ func (a *Adapter) isDetourOfPeer(r *remoting.Request) bool {
 	if a.IsPeer == nil {
 		return false
 	}
-	_, marked := r.Ext(detourField)
-	return marked && (r.FromPeer() || a.IsPeer(peerAddr(r).Addr()))
+	if _, marked := r.Ext(detourField); !marked {
+		return false
+	}
+	return r.FromPeer() || a.IsPeer(peerAddr(r).Addr())
 }
 
 // Detoured returns the number of requests that reached the master through another replica.

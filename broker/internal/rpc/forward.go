@@ -69,7 +69,11 @@ func (f *Forwarder) MasterOnly(serve ServeFunc) ServeFunc {
 func (f *Forwarder) MasterUnlessAway(serve ServeFunc) ServeFunc {
 	return f.LocalOr(serve, func(r *remoting.Request) error {
 		err := f.forward(r, serve, forwardTimeout)
-		if err != nil && (f.HA.Role().MasterAway || skipsOnRefusal(r)) && !f.Joining() && !isExpired(r) {
+		if err == nil {
+			return nil
+		}
+		slaveMayServe := f.HA.Role().MasterAway || skipsOnRefusal(r)
+		if slaveMayServe && !f.Joining() && !isExpired(r) {
 			return serve(r)
 		}
 		return err
@@ -154,11 +158,14 @@ func (f *Forwarder) forward(r *remoting.Request, serve ServeFunc, timeout time.D
 		}
 		unreachable := !role.IsMaster && role.Master == 0 && time.Since(role.Since) > masterlessLimit
 		hasMaster := !role.IsMaster && role.Master != 0
-		switch via := f.Readiness.Detour(); {
-		case forwarded && (hasMaster || via != ""):
+		via := f.Readiness.Detour()
+		hasNextHop := hasMaster || via != ""
+		switch {
+		case forwarded && hasNextHop:
 			return f.continueDetour(r, role, time.Until(deadline))
 		case via != "":
-			if unreachable, last = false, f.takeDetour(r, via, time.Until(deadline)); last == nil {
+			unreachable = false
+			if last = f.takeDetour(r, via, time.Until(deadline)); last == nil {
 				return nil
 			}
 		case hasMaster:

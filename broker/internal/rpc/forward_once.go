@@ -117,7 +117,8 @@ func (f *Forwarder) forwardOnce(ctx context.Context, addr string, r *remoting.Re
 
 // awaitSettled waits until no master can begin a copy that got no answer.
 func (f *Forwarder) awaitSettled(h hop) {
-	for time.Until(h.deadline.At) > 0 && (h.epoch == 0 || f.HA.Role().Epoch <= h.epoch) {
+	epochIsOver := func() bool { return h.epoch != 0 && f.HA.Role().Epoch > h.epoch }
+	for time.Until(h.deadline.At) > 0 && !epochIsOver() {
 		time.Sleep(min(time.Until(h.deadline.At), minForwardPause))
 	}
 }

@@ -122,7 +122,8 @@ func (p *forwardedPoll) ask(role *ha.Role, lifetime time.Duration) (*remoting.Re
 func isEmptyPoll(reply *remoting.Reply) bool {
 	hasMessage, _ := reply.Ext("hasMsg")
 	full, _ := reply.Ext("pollingFull")
-	return code.Response(reply.Code) == code.PollingTimeout || hasMessage == "false" && full != "true"
+	isEmptyNotification := hasMessage == "false" && full != "true"
+	return code.Response(reply.Code) == code.PollingTimeout || isEmptyNotification
 }
 
 // extFields is a copy of the header of a command.

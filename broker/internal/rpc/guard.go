@@ -57,7 +57,8 @@ func (g *Guard) protect(row route, lane *remoting.Lane, f *Forwarder) remoting.R
 			}
 			return cmp.Or(lane, g.Lanes.Deferred).Redo()
 		}
-		if lane != nil || row.placement != local && !f.isMaster() {
+		waitsForMaster := lane == nil && row.placement != local && !f.isMaster()
+		if lane != nil || waitsForMaster {
 			if _, err := g.admit(r, &row.permission); err != nil {
 				return err
 			}
@@ -116,7 +117,8 @@ func (g *Guard) admit(r *remoting.Request, p *permission) (auth.Caller, error) {
 		if actions != 0 {
 			err = g.authorize(&caller, res, actions)
 		}
-		if err == nil && lasting && (actions == 0 || !shared) {
+		watchedBySender := shared && actions != 0
+		if err == nil && lasting && !watchedBySender {
 			watch.Add(g.Access.Checker, &caller, res, actions)
 		}
 		return err
@@ -162,7 +164,10 @@ func (g *Guard) VisibleGroups(r *remoting.Request) func(group string) bool {
 	caller, err := g.Authenticate(r)
 	all := g.Access.Allows(&caller, auth.Cluster(g.Config().BrokerClusterName), auth.Get|auth.List)
 	return func(group string) bool {
-		return err == nil && (all || g.Access.Allows(&caller, auth.Group(group), auth.Describe))
+		if err != nil {
+			return false
+		}
+		return all || g.Access.Allows(&caller, auth.Group(group), auth.Describe)
 	}
 }
 
@@ -171,7 +176,10 @@ func (g *Guard) VisibleTopics(r *remoting.Request) func(topic string) bool {
 	caller, err := g.Authenticate(r)
 	all := g.Access.Allows(&caller, auth.Cluster(g.Config().BrokerClusterName), auth.Get|auth.List)
 	return func(topic string) bool {
-		return err == nil && (all || g.Access.Allows(&caller, auth.Topic(topic), auth.Describe))
+		if err != nil {
+			return false
+		}
+		return all || g.Access.Allows(&caller, auth.Topic(topic), auth.Describe)
 	}
 }
 

@@ -81,5 +81,6 @@ func (l Lanes) repeatsRead(r *remoting.Request) bool { return l.readsDisk(r) || 
 
 // readsDisk reports whether r is being repeated because its messages were not in memory.
 func (l Lanes) readsDisk(r *remoting.Request) bool {
-	return l.Pull.Runs(r) || l.Archive != nil && l.Archive.Runs(r)
+	readsColdStorage := l.Archive != nil && l.Archive.Runs(r)
+	return l.Pull.Runs(r) || readsColdStorage
 }

@@ -53,8 +53,11 @@ func (x *MissedHandlers) admit(
 	}
 	all := x.Guard.Access.Allows(&caller, auth.Cluster(x.Guard.Config().BrokerClusterName), action)
 	allowed = func(group string) bool {
+		if all {
+			return true
+		}
 		named := group != "" && group != adminext.EveryGroup
-		return all || named && x.Guard.Access.Allows(&caller, auth.Group(group), action)
+		return named && x.Guard.Access.Allows(&caller, auth.Group(group), action)
 	}
 	if query.Group != "" && !allowed(query.Group) {
 		return query, nil, code.New(code.NoPermission, "no permission on the consumer group %s", meta.Clip(query.Group))

@@ -72,7 +72,8 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 		if r.placement == preferMasterOnce && !c.StandbyRoute {
 			r.placement = preferMaster
 		}
-		if (r.placement == wholeGroup || r.placement == wholeGroupOnce) && r.permission.stored == nil {
+		asksAllReplicas := r.placement == wholeGroup || r.placement == wholeGroupOnce
+		if asksAllReplicas && r.permission.stored == nil {
 			r.permission.peer = (*Guard).isAskedByMember // Brokers with a cluster secret may have no user to sign as.
 		}
 		if r.placement == wholeGroupOnce && c.StandbyRoute {

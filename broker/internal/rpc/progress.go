@@ -91,6 +91,9 @@ func (x *ProgressHandlers) Correction(r *remoting.Request, h *header.QueryCorrec
 // Clone serves CLONE_GROUP_OFFSET. Without a topic it copies all topics, where Java copies none.
 func (x *ProgressHandlers) Clone(r *remoting.Request, h *header.CloneGroupOffsetRequest) error {
 	return replyEmpty(r, x.Offsets.Clone(h.SrcGroup, h.DestGroup, func(topic string) bool {
-		return (h.Topic == "" || h.Topic == topic) && (h.Offline || !x.Sessions.Unsubscribed(h.SrcGroup, topic))
+		if h.Topic != "" && h.Topic != topic {
+			return false
+		}
+		return h.Offline || !x.Sessions.Unsubscribed(h.SrcGroup, topic)
 	}))
 }

@@ -53,7 +53,8 @@ func (x *SendHandlers) chargeSend(
 	if batch {
 		c.messages, _ = message.Batch(r.Body).Count() // The producer refuses a malformed batch.
 	}
-	if r.In(x.Lanes.Deferred) || r.IsOneway() && r.In(x.Lanes.Admin) { // It has been charged, and has waited.
+	isRepeatedOneway := r.IsOneway() && r.In(x.Lanes.Admin)
+	if r.In(x.Lanes.Deferred) || isRepeatedOneway { // It has been charged, and has waited.
 		return 0, false, nil
 	}
 	switch debt := c.meter.Charge(c.messages, c.bytes); {
@@ -126,7 +127,10 @@ func (a *Adapter) postponeRead(r *remoting.Request, group string, debt quota.Deb
 	group = strings.Clone(group)
 	wasMember := a.Sessions.MemberID(group, session) != ""
 	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay), func() bool {
-		return !session.Alive() || wasMember && a.Sessions.MemberID(group, session) == ""
+		if !session.Alive() {
+			return true
+		}
+		return wasMember && a.Sessions.MemberID(group, session) == ""
 	})
 	return redo
 }

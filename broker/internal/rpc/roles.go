@@ -18,7 +18,8 @@ func managesUsers(action auth.Action) func(*Guard, auth.Caller) error {
 
 // requireSuper protects the requests that expose the whole store, which includes the passwords.
 func (g *Guard) requireSuper(caller auth.Caller) error {
-	if caller.IsSuper() || !g.Access.Enabled() && !g.Access.HasUsers() {
+	unprotected := !g.Access.Enabled() && !g.Access.HasUsers()
+	if caller.IsSuper() || unprotected {
 		return nil
 	}
 	return g.Access.Refuse(&caller, "this request needs the signature of a super user")
@@ -55,12 +56,16 @@ func (g *Guard) isMember(r *remoting.Request) bool { return r.FromPeer() && !isF
 
 // isController falls back on the sender's address in a cluster that has only Java's keys.
 func (g *Guard) isController(r *remoting.Request) bool {
-	return g.isMember(r) || !isForwarded(r) && g.Access.IsControllerHost(peerAddr(r).Addr())
+	if g.isMember(r) {
+		return true
+	}
+	return !isForwarded(r) && g.Access.IsControllerHost(peerAddr(r).Addr())
 }
 
 // mayFindReplicationPort admits a new replica that has only Java's keys, and so may know no user.
 // In controller mode the request changes nothing, and the port is open anyway.
 func (g *Guard) mayFindReplicationPort(r *remoting.Request) bool {
 	cfg := g.Config()
-	return g.isMember(r) || cfg.EnableControllerMode && cfg.InnerClientAuthenticationCredentials == ""
+	isOpen := cfg.EnableControllerMode && cfg.InnerClientAuthenticationCredentials == ""
+	return g.isMember(r) || isOpen
 }

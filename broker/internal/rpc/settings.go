@@ -52,7 +52,7 @@ func (x *SettingsHandlers) Sync(r *remoting.Request) error {
 	g := x.Guard
 	from := peerAddr(r).Addr()
 	writes := len(p.Values) > 0 || p.History != nil
-	if writes && !g.isMember(r) && !g.IsReplica(from) && (g.IsPeer == nil || !g.IsPeer(from)) {
+	if writes && !g.isMember(r) && !g.IsReplica(from) && !g.isPeerAt(from) {
 		return code.New(code.NoPermission, "only a replica that is connected to the master can propose settings")
 	}
 	answer, err := x.Settings.Accept(p.Proposal)
@@ -87,7 +87,10 @@ func (s *Server) closeIfUnfit(row route, open remoting.Route) remoting.Route {
 	betweenServers := p.role != nil && p.peer != nil
 	open.Serve = func(r *remoting.Request) error {
 		err := s.checkFit()
-		if err == nil || betweenServers && p.peer(&s.Guard, r) {
+		if err == nil {
+			return serve(r)
+		}
+		if betweenServers && p.peer(&s.Guard, r) {
 			return serve(r)
 		}
 		if s.isOnProbation() {

@@ -52,7 +52,11 @@ func (x *UserHandlers) replyChanged(r *remoting.Request, name string, err error)
 
 // auditPasswords records that a super user receives passwords, once for each connection.
 func (x *UserHandlers) auditPasswords(r *remoting.Request, caller *auth.Caller) {
-	if w := watchOf(r.Conn); caller.IsSuper() && w != nil && (isForwarded(r) || !w.readPasswords.Swap(true)) {
+	w := watchOf(r.Conn)
+	if !caller.IsSuper() || w == nil {
+		return
+	}
+	if isForwarded(r) || !w.readPasswords.Swap(true) {
 		x.Access.Audit.PasswordsRead(caller)
 	}
 }

@@ -116,8 +116,10 @@ func (e *Entry) Add(changes ...state.Change) { e.changes = append(e.changes, cha
 
 func (e *Entry) edit(k Key, change func(ledger) ledger) {
 	b := e.book
-	// There may be millions of LMQs and of their groups, and no deletion would end their notes.
-	if k != everyGroup && (!b.Meta.IsStored(k.Topic) || b.Meta.IsImpliedGroup(k.Group)) {
+	// LMQs and their groups get no ledger. There may be millions of them, and no deletion would
+	// remove their notes.
+	getsNoLedger := func() bool { return !b.Meta.IsStored(k.Topic) || b.Meta.IsImpliedGroup(k.Group) }
+	if k != everyGroup && getsNoLedger() {
 		return
 	}
 	old := e.ledgers[k]

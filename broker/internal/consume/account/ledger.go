@@ -44,7 +44,8 @@ func (l ledger) with(added Skip) ledger {
 	parts := []Skip{added}
 	for _, old := range l {
 		// A member that reads a range again passes the same messages of other members again.
-		if old.Exact() || old.Reason == added.Reason && added.Reason == adminext.MemberFilter {
+		passedAgain := old.Reason == added.Reason && added.Reason == adminext.MemberFilter
+		if old.Exact() || passedAgain {
 			parts = without(parts, old)
 		}
 	}
@@ -128,7 +129,8 @@ func (l ledger) dismissed() ledger {
 // at returns the skip that has passed an offset, or else one that may have.
 func (l ledger) at(offset int64) (found Skip, ok bool) {
 	for _, s := range l {
-		if s.Begin <= offset && offset < s.End && (!ok || s.Exact()) {
+		isBetter := !ok || s.Exact()
+		if s.Begin <= offset && offset < s.End && isBetter {
 			found = s
 			ok = true
 		}

@@ -28,7 +28,9 @@ type Reporter struct {
 type Selection = adminext.MissQuery
 
 func selects(s Selection, k Key) bool {
-	return (s.Group == "" || s.Group == k.Group) && (s.Topic == "" || s.Topic == k.Topic)
+	groupMatches := s.Group == "" || s.Group == k.Group
+	topicMatches := s.Topic == "" || s.Topic == k.Topic
+	return groupMatches && topicMatches
 }
 
 // Positions calls a function with the positions of groups in their topics.

@@ -125,5 +125,8 @@ func (s *Service) exceeded(c *conf.ColdReads, group string) bool {
 func (s *Service) isCold(c *conf.ColdReads, phy int64) bool {
 	log := s.CommitLog
 	hotBytes := limits.TotalMemory() / 100 * int64(c.AccessMessageInMemoryHotRatio)
-	return phy < log.Min() || log.End()-phy > hotBytes && !s.resident.Load().Contains(phy)
+	if phy < log.Min() {
+		return true
+	}
+	return log.End()-phy > hotBytes && !s.resident.Load().Contains(phy)
 }

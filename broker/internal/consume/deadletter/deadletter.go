@@ -88,7 +88,7 @@ func (s *Service) Count(group string) adminext.DeadLetterCount {
 		}
 		for _, r := range moved {
 			c.Handled = ranges(c.Handled).with(r)
-			c.Open = c.Open - (r.End - r.Begin)
+			c.Open -= r.End - r.Begin
 		}
 	}
 	return c

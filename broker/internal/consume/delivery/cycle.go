@@ -86,7 +86,8 @@ func (p *Pop[K, S]) attempt() error {
 	if err == nil {
 		found, err = p.Request.Take()
 	}
-	if p.Result.Held && (found || err != nil || p.Key != wokenUnder) {
+	mayLeaveMessages := found || err != nil || p.Key != wokenUnder
+	if p.Result.Held && mayLeaveMessages {
 		p.offerToNext(wokenUnder)
 	}
 	if p.pops.workers.Readers > 0 && errors.Is(err, brokerapi.ErrColdRead) {

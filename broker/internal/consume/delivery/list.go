@@ -12,7 +12,8 @@ func (l *list[K, R]) push(p *Poll[K, R]) {
 	} else {
 		l.last.next = p
 	}
-	p.prev, l.last = l.last, p
+	p.prev = l.last
+	l.last = p
 	l.len++
 }
 

@@ -118,7 +118,9 @@ func (b *Broadcasts) Sweep(nowMs int64) {
 	var changes []state.Change
 	for k, offset := range b.expire(nowMs) {
 		group := k.Group + broadcastSuffix
-		if old, ok := b.offsets.Tables.Offset(group, k.Topic, k.QueueID); offset >= 0 && (!ok || old != offset) {
+		old, ok := b.offsets.Tables.Offset(group, k.Topic, k.QueueID)
+		unchanged := ok && old == offset
+		if offset >= 0 && !unchanged {
 			changes = append(changes, state.OffsetPut(group, k.Topic, k.QueueID, offset))
 		}
 	}
@@ -139,10 +141,15 @@ func (b *Broadcasts) expire(nowMs int64) map[Key]int64 {
 	defer b.mu.Unlock()
 	for r, p := range b.positions {
 		idleMs := nowMs - p.lastPullMs
-		if idleMs > 1000*c.BroadcastOffsetExpireMaxSecond ||
-			idleMs > 1000*c.BroadcastOffsetExpireSecond && !b.online(r.key.Group, r.clientID) {
+		expired := idleMs > 1000*c.BroadcastOffsetExpireMaxSecond
+		if !expired && idleMs > 1000*c.BroadcastOffsetExpireSecond {
+			expired = !b.online(r.key.Group, r.clientID)
+		}
+		low, ok := lowest[r.key]
+		isLowest := !ok || p.offset < low
+		if expired {
 			delete(b.positions, r)
-		} else if low, ok := lowest[r.key]; !p.outdated && (!ok || p.offset < low) {
+		} else if !p.outdated && isLowest {
 			lowest[r.key] = p.offset
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -79,9 +80,10 @@ func (s *Service) CommitAsync(k Key, offset int64) {
 	}
 }
 
-// lagsBehind reports whether a commit comes from a party that is behind another in the retry topic which
-// they share. Each party passes the others' retries only below the offset, so that must not move back.
-func (s *Service) lagsBehind(k Key, offset int64) bool {
+// isBehindOtherParty reports whether a commit would move back the offset of a retry topic that
+// several parties of a group read (see package session). A party skips the retries of the others
+// only below that offset, so a party that is behind must not lower it.
+func (s *Service) isBehindOtherParty(k Key, offset int64) bool {
 	if !message.IsRetryTopic(k.Topic) || s.Members == nil || !s.Members.Split(k.Group) {
 		return false
 	}
@@ -89,8 +91,9 @@ func (s *Service) lagsBehind(k Key, offset int64) bool {
 	return offset < stored
 }
 
-// isUnchanged reports whether this master has confirmed an offset, and has no other on its way. Idle
-// clients repeat such commits every few seconds.
+// isUnchanged reports whether a commit needs no record: the offset is the confirmed one, and no
+// batch, not even a failed one, can still replace it. Idle clients repeat such commits every few
+// seconds.
 func (s *Service) isUnchanged(k Key, offset int64) bool {
 	s.mu.Lock()
 	settled := s.term != nil && s.failures == s.resolved && s.newestBatchLocked(k) == nil
@@ -130,7 +133,7 @@ func (s *Service) enqueue(
 		s.Used(k)
 	}
 	switch {
-	case s.lagsBehind(k, offset):
+	case s.isBehindOtherParty(k, offset):
 		return answer(done, false)
 	case s.resetPending(k):
 		return answer(done, true)
@@ -161,10 +164,13 @@ func (s *Service) enqueue(
 // BeginTerm implements journal.Beginner.
 func (s *Service) BeginTerm(t *journal.Term) {
 	s.readingsMu.Lock()
-	clear(s.placed) // Another master may have deleted their topics.
+	clear(s.inNewQueue) // Another master may have deleted their topics.
 	s.readingsMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if invariant.Enabled && s.term == nil {
+		invariant.Check(len(s.open.offsets) == 0 && !s.open.hasWaiters(), "a commit was accepted between two terms")
+	}
 	s.term = t
 	s.inFlight = nil
 }
@@ -266,14 +272,18 @@ func (s *Service) complete(b *batch, err error) {
 	} else {
 		s.resolved = max(s.resolved, b.failures)
 	}
+	if invariant.Enabled {
+		invariant.Check(s.resolved <= s.failures, "more failed batches are superseded than have failed")
+	}
 	s.mu.Unlock()
 	var result brokerapi.CommitResult
 	for _, done := range b.commits {
 		done.Done(&result, err)
 	}
 	for _, q := range b.queries {
+		mayAnswer := err == nil || q.allowStale
 		switch offset, ok := s.Committed(q.key); {
-		case ok && (err == nil || q.allowStale):
+		case ok && mayAnswer:
 			q.done.Done(&offset, nil)
 		case err != nil:
 			q.done.Done(nil, err)

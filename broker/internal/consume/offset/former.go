@@ -28,7 +28,7 @@ func formerNote(k Key, text string) state.Change {
 	return state.NotePut(k.Topic, k.Group, formerSubject+strconv.Itoa(int(k.QueueID)), text)
 }
 
-func (s *Service) former(k Key) string {
+func (s *Service) formerRange(k Key) string {
 	return s.Tables.QueueNote(k.Topic, k.Group, formerSubject, k.QueueID)
 }
 
@@ -56,7 +56,7 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 		}
 	}
 	for k, low := range lowest {
-		if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && s.former(k) == "" {
+		if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && s.formerRange(k) == "" {
 			notes = append(notes, formerNote(k, fmt.Sprint(min(low, end), end)))
 		}
 	}
@@ -81,13 +81,13 @@ func isFormerNote(row state.Change) bool {
 
 // MayBeOutdated reports whether a group has read a deleted topic of the same name, and is not yet known to
 // be in the present queue. It does not allocate.
-func (s *Service) MayBeOutdated(k Key) bool { return s.former(k) != "" }
+func (s *Service) MayBeOutdated(k Key) bool { return s.formerRange(k) != "" }
 
 // Outdated reports whether the offset of a pull may be one of a deleted topic of the same name, and then
 // returns the start of the queue. Only a master can tell, so any other replica returns
 // brokerapi.ErrNotMaster if there is a doubt. Without one it does not allocate.
 func (s *Service) Outdated(k Key, offset int64) (start int64, outdated bool, _ error) {
-	text := s.former(k)
+	text := s.formerRange(k)
 	if text == "" {
 		return 0, false, nil
 	}
@@ -95,40 +95,41 @@ func (s *Service) Outdated(k Key, offset int64) (start int64, outdated bool, _ e
 		return 0, false, brokerapi.ErrNotMaster
 	}
 	s.readingsMu.RLock()
-	placed := s.placed[k]
+	known := s.inNewQueue[k]
 	s.readingsMu.RUnlock()
 	var low, high int64
 	_, _ = fmt.Sscan(text, &low, &high) // A range that cannot be read is empty.
 	start, _ = s.Bounds(k.Topic, k.QueueID)
-	if !placed && offset > start && low <= offset && offset <= high {
+	if !known && offset > start && low <= offset && offset <= high {
 		s.CommitAsync(k, start) // The consumer may have committed its outdated offset.
 		return start, true, nil
 	}
-	s.place(k)
+	s.markInNewQueue(k)
 	return 0, false, nil
 }
 
-// place notes that a group is in the present incarnation of a queue.
-func (s *Service) place(k Key) {
+// markInNewQueue records that a group reads the present topic of a name, not a deleted one.
+func (s *Service) markInNewQueue(k Key) {
 	term := s.Journal.Active()
-	if term == nil || s.former(k) == "" {
+	if term == nil || s.formerRange(k) == "" {
 		return
 	}
 	k = k.Clone()
 	s.readingsMu.Lock()
-	placed := s.placed[k]
-	s.placed[k] = true
+	known := s.inNewQueue[k]
+	s.inNewQueue[k] = true
 	s.readingsMu.Unlock()
-	if placed {
+	if known {
 		return
 	}
 	applied := func(err error) {
 		if err == nil && !s.Journal.Forked() {
 			s.readingsMu.Lock()
 			defer s.readingsMu.Unlock()
-			delete(s.placed, k)
+			delete(s.inNewQueue, k)
 		}
 	}
-	// After a failure, this master still knows the place. The next one may send the group back once.
+	// If the proposal fails, inNewQueue keeps its entry for this term. The next master finds the
+	// note, and may send the group back to the start of the queue once.
 	_ = term.Propose(journal.WaiterFunc(applied), formerNote(k, ""))
 }

@@ -91,11 +91,12 @@ type Keeper interface {
 	Put(k Key, offset int64) state.Change
 }
 
-func (s *Service) kept(k Key) bool { return s.Keeper != nil && s.Keeper.Keeps(k) }
+// hasKeeper reports whether the Keeper holds an offset, as it does for a lite topic.
+func (s *Service) hasKeeper(k Key) bool { return s.Keeper != nil && s.Keeper.Keeps(k) }
 
 // Stored returns the offset that a group has committed, whatever reset is pending.
 func (s *Service) Stored(k Key) (offset int64, ok bool) {
-	if s.kept(k) {
+	if s.hasKeeper(k) {
 		return s.Keeper.Offset(k)
 	}
 	return s.Tables.Offset(k.Group, k.Topic, k.QueueID)
@@ -103,7 +104,7 @@ func (s *Service) Stored(k Key) (offset int64, ok bool) {
 
 // put returns the change that sets an offset.
 func (s *Service) put(k Key, offset int64) state.Change {
-	if s.kept(k) {
+	if s.hasKeeper(k) {
 		return s.Keeper.Put(k, offset)
 	}
 	return state.OffsetPut(k.Group, k.Topic, k.QueueID, offset)
@@ -121,21 +122,24 @@ type Service struct {
 	open     *batch        // collects commits
 	inFlight []*batch      // proposed and not yet confirmed, oldest first
 	local    localOffsets
-	// The record of a batch that has timed out can still be applied, until a later batch is confirmed.
-	// failures counts the failed batches, and resolved those that such a batch has followed.
+	// The record of a batch that has timed out can still be applied, until a later batch is
+	// confirmed. failures counts the failed batches, and resolved those of them after which a batch
+	// was confirmed. Invariant: resolved <= failures.
 	failures, resolved int64
 
 	readingsMu sync.RWMutex
 	readings   readingTable
 	unsaved    map[Key]struct{} // The keys of the readings that saveReadings has to look at.
-	// placed has the queues whose former note is void, and is not emptied in the applied state yet.
-	placed map[Key]bool
+	// inNewQueue has the keys whose group is known to read the present topic, while the applied
+	// state still has their note of a deleted one. See former.go.
+	inNewQueue map[Key]bool
 }
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
 	return &Service{
-		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0), placed: map[Key]bool{}, unsaved: map[Key]struct{}{},
+		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0),
+		inNewQueue: map[Key]bool{}, unsaved: map[Key]struct{}{},
 	}
 }
 
@@ -156,7 +160,7 @@ func (s *Service) forget(match func(Key) bool, removeReadings func()) {
 	s.readingsMu.Lock()
 	removeReadings()
 	maps.DeleteFunc(s.unsaved, func(k Key, _ struct{}) bool { return match(k) })
-	maps.DeleteFunc(s.placed, func(k Key, _ bool) bool { return match(k) })
+	maps.DeleteFunc(s.inNewQueue, func(k Key, _ bool) bool { return match(k) })
 	s.readingsMu.Unlock()
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -22,9 +23,10 @@ type reading struct {
 	next int64 // It is where the last pull was told to go on, or starting.
 	// Every message in [first, end) was delivered or filtered, or left out by the consumer while it was stored.
 	first, end int64
-	// earlierEnd is end at the last saveReadings. restored is set until a pull follows restoreReadings.
-	earlierEnd int64
-	restored   bool
+	// endAtLastSave is end at the last saveReadings. restored is set from restoreReadings until the
+	// next pull.
+	endAtLastSave int64
+	restored      bool
 	// unsaved spares most pulls two operations on maps. Invariant: if it is set, Service.unsaved has the key.
 	unsaved bool
 	// member is the session of the last pull, if that is a member's.
@@ -45,6 +47,8 @@ type Pulled struct {
 func (r *reading) add(p Pulled) (skippedFrom int64, jumped bool) {
 	skippedFrom = max(r.end, r.next)
 	jumped = r.next != starting && p.Offset > skippedFrom
+	// Retention has deleted the messages between the range and the start of the queue.
+	resumesAfterExpiry := p.Offset > r.end && r.end < p.Min
 	switch {
 	case p.Moved:
 		r.first = p.Next
@@ -56,8 +60,9 @@ func (r *reading) add(p Pulled) (skippedFrom int64, jumped bool) {
 	case r.next != starting && p.Offset <= r.end && p.Next >= r.first:
 		r.first = min(r.first, p.Offset)
 		r.end = max(r.end, p.Next)
-	case r.next == starting || p.Offset > r.end && r.end < p.Min:
-		// A consumer is sent no further than to the start of the queue. From there on it has gone by itself.
+	case r.next == starting || resumesAfterExpiry:
+		// The broker moves a consumer at most to the start of the queue. So the consumer itself has
+		// chosen to leave out any messages between that start and its offset.
 		r.first = p.Min
 		r.end = p.Next
 	case p.Offset > r.end:
@@ -94,19 +99,28 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 		r.unsaved = true
 		s.unsaved[r.key] = struct{}{}
 	}
+	if invariant.Enabled && r.unsaved {
+		_, listed := s.unsaved[r.key]
+		invariant.Check(listed, "a reading is marked as unsaved, but the next save would not visit it")
+	}
 	s.readingsMu.Unlock()
 	if started {
 		s.RecordStart(k, p.Offset)
 	} else if jumped {
 		if stored, ok := s.Stored(k); ok {
-			s.note(func(e *account.Entry) { e.Pass(k, max(from, stored, p.Min), p.Offset, adminext.Seek) })
+			s.writeAccount(func(e *account.Entry) { e.Pass(k, max(from, stored, p.Min), p.Offset, adminext.Seek) })
 		}
 	}
 }
 
-// seesAllPulls reports whether a consumer that is ahead of a reading cannot have read elsewhere.
+// seesAllPulls reports whether this broker has served every pull since the last one of a reading.
+// Only then has a consumer that is ahead of the reading skipped messages. Otherwise it may have
+// read them from another replica, or before this broker's restart.
 func (s *Service) seesAllPulls(r *reading, member brokerapi.Session) bool {
-	return member != nil && member == r.member || !r.restored && s.Alone != nil && s.Alone()
+	if member != nil && member == r.member {
+		return true
+	}
+	return !r.restored && s.Alone != nil && s.Alone()
 }
 
 // PullOffset returns the Next last given to RecordPull, or -1.
@@ -135,11 +149,12 @@ func (s *Service) expectStart(k Key) {
 
 // RecordStart notes the offset at which a group without one begins to read a queue.
 func (s *Service) RecordStart(k Key, offset int64) {
-	s.note(func(e *account.Entry) { e.Pass(k, 0, offset, adminext.StartedLater) })
+	s.writeAccount(func(e *account.Entry) { e.Pass(k, 0, offset, adminext.StartedLater) })
 }
 
-// note writes skips that do not count as missed.
-func (s *Service) note(fill func(*account.Entry)) {
+// writeAccount writes to the account on the master, and only logs a failure. It is for changes on
+// which no commit depends.
+func (s *Service) writeAccount(fill func(*account.Entry)) {
 	if term := s.Journal.Accepting(); term != nil {
 		if err := s.Account.Write(term, fill); err != nil {
 			s.Log.Warn("cannot record which messages a consumer group has skipped or pulled; "+
@@ -184,7 +199,7 @@ func (s *Service) accountFor(t *journal.Term, b *batch) error {
 	var passes []pass
 	var unstarted []Key
 	for k, offset := range b.offsets {
-		if s.kept(k) || s.resetPending(k) {
+		if s.hasKeeper(k) || s.resetPending(k) {
 			continue
 		}
 		stored, ok := s.Stored(k)
@@ -213,7 +228,7 @@ func (s *Service) accountFor(t *journal.Term, b *batch) error {
 // passByReset notes what a reset skips and what it delivers again. It also ends the leases of popped
 // messages. A group that is new to the topic misses nothing by it.
 func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
-	if s.kept(k) {
+	if s.hasKeeper(k) {
 		return
 	}
 	s.save(e, k, "")

@@ -87,7 +87,7 @@ func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
 	var known, hasStarts bool
 	for i := range rows {
 		p := &rows[i]
-		if k := (Key{Group: group, Topic: topic, QueueID: p.QueueID}); s.kept(k) {
+		if k := (Key{Group: group, Topic: topic, QueueID: p.QueueID}); s.hasKeeper(k) {
 			p.Committed, p.Started = s.Keeper.Offset(k)
 		}
 		if !p.Started && !hasStarts {

@@ -42,7 +42,7 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 	}
 	if !found {
 		s.expectStart(q.GroupQueue)
-		s.place(q.GroupQueue) // The consumer chooses an offset in the present queue.
+		s.markInNewQueue(q.GroupQueue) // The consumer chooses an offset in the present queue.
 		return errNotFound
 	}
 	done.Done(&offset, nil)
@@ -54,7 +54,8 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 func (s *Service) firstOffset(k Key, mayBlock bool) (offset int64, found bool, _ error) {
 	q := s.Queues.Get(k.Topic, k.QueueID)
 	start, whole, known := s.StartOf(k)
-	if known && whole || q == nil || q.Max() == 0 {
+	owedWholeQueue := known && whole
+	if owedWholeQueue || q == nil || q.Max() == 0 {
 		return start, true, nil
 	}
 	var from body.ConsumeFromWhere

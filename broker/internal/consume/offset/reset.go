@@ -57,10 +57,10 @@ func (s *Service) recordReset(text, group, topic string) {
 
 // move adds the changes that set an offset, and that send a running consumer there.
 func (s *Service) move(e *account.Entry, k Key, offset int64) {
-	if !s.kept(k) {
+	if !s.hasKeeper(k) {
 		e.Add(state.ResetPut(k.Group, k.Topic, k.QueueID, offset))
 	}
-	if s.former(k) != "" {
+	if s.formerRange(k) != "" {
 		e.Add(formerNote(k, ""))
 	}
 	e.Add(s.put(k, offset))

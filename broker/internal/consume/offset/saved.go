@@ -36,12 +36,12 @@ func (s *Service) saveReadings() {
 	s.readingsMu.Lock()
 	keys := slices.Collect(maps.Keys(s.unsaved))
 	s.readingsMu.Unlock()
-	s.note(func(e *account.Entry) {
+	s.writeAccount(func(e *account.Entry) {
 		for _, k := range keys {
 			r := s.takeUnsaved(k)
 			committed, ok := s.Stored(k)
 			text := ""
-			if ok && committed < min(r.end, r.earlierEnd) && s.canMiss(k) && !s.resetPending(k) {
+			if ok && committed < min(r.end, r.endAtLastSave) && s.canMiss(k) && !s.resetPending(k) {
 				text = fmt.Sprint(r.first, r.end)
 			}
 			s.save(e, k, text)
@@ -63,11 +63,11 @@ func (s *Service) takeUnsaved(k Key) reading {
 		return reading{}
 	}
 	taken := *r
-	if r.earlierEnd == r.end {
+	if r.endAtLastSave == r.end {
 		r.unsaved = false
 		delete(s.unsaved, k)
 	}
-	r.earlierEnd = r.end
+	r.endAtLastSave = r.end
 	return taken
 }
 
@@ -90,11 +90,12 @@ func (s *Service) restore(k Key, first, end int64) {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
 	r := s.readings.get(k)
-	// A reading whose next lies beyond its end is that of a consumer whose messages have expired.
-	isOlder := r == nil || r.next <= r.end && r.end < end
+	// The saved range replaces a reading that ends before it. A reading whose next lies beyond its
+	// end stays: its consumer was moved past expired messages, which must count as missed.
+	isOlder := r != nil && r.next <= r.end && r.end < end
 	switch {
-	case isOlder:
-		s.readings.put(&reading{key: k, next: end, first: first, end: end, earlierEnd: end, restored: true})
+	case r == nil || isOlder:
+		s.readings.put(&reading{key: k, next: end, first: first, end: end, endAtLastSave: end, restored: true})
 	case r.first <= end:
 		r.first = min(r.first, first)
 	}

@@ -32,7 +32,7 @@ func (s *Service) startOf(k Key) (offset int64, known bool) {
 	if message.IsRetryTopic(k.Topic) {
 		return 0, true
 	}
-	if s.kept(k) || !s.reads(k.Group, k.Topic) {
+	if s.hasKeeper(k) || !s.reads(k.Group, k.Topic) {
 		return 0, false
 	}
 	return s.starts(k.Group, k.Topic)[k.QueueID], true
@@ -78,5 +78,5 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 
 // RecordFirstPop is for a group that is new to a topic. Its offsets follow its pops with a delay.
 func (s *Service) RecordFirstPop(group, topic string) {
-	s.note(func(e *account.Entry) { s.noteStarts(e, Key{Group: group, Topic: topic}) })
+	s.writeAccount(func(e *account.Entry) { s.noteStarts(e, Key{Group: group, Topic: topic}) })
 }

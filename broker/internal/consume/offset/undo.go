@@ -51,10 +51,12 @@ func (n resetNote) after(r *ResetRequest, moves map[int32]queueMove, nowMs int64
 	repeats := true
 	for id, m := range moves {
 		earlier, ok := n.Queues[id]
-		// A repeated skip has the same id, and finds a new end.
-		repeats = repeats && ok && m.Old == earlier.New && (m.Old == m.New || next.ID == n.ID)
+		// A repeated reset to the end of a queue finds a later end, so only its id is the same.
+		sameTarget := m.Old == m.New || next.ID == n.ID
+		repeats = repeats && ok && m.Old == earlier.New && sameTarget
 	}
-	if n.ID == "" || n.Undone || !repeats && r.ID != n.ID {
+	isSameReset := repeats || r.ID == n.ID
+	if n.ID == "" || n.Undone || !isSameReset {
 		return next
 	}
 	next.Queues = maps.Clone(n.Queues)
@@ -100,7 +102,7 @@ func (s *Service) resumeAt(k Key) int64 {
 			offset = -1
 		}
 	}
-	if s.Leased != nil && !s.kept(k) {
+	if s.Leased != nil && !s.hasKeeper(k) {
 		leased, cursor := s.Leased(k)
 		offset = slices.Min(append(leased, max(offset, cursor)))
 	}

@@ -38,8 +38,10 @@ const (
 // decide answers a client's request for the queue. A lock lasts for lifetime.
 func (l lease) decide(client string, lifetime time.Duration) verdict {
 	left := min(l.left, l.recorded)
+	unexpired := l.owner != "" && l.left > 0
+	taken := l.pending || unexpired
 	switch {
-	case l.owner != client && (l.pending || l.owner != "" && l.left > 0):
+	case l.owner != client && taken:
 		return refused
 	case l.owner != client || l.pending || left < trustTime:
 		return claimed

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -94,6 +95,10 @@ func (t *table) setOwnerLocked(b *batch, k queueKey, owner string) {
 	k.group = strings.Clone(k.group)
 	k.topic = strings.Clone(k.topic)
 	owner = strings.Clone(owner)
+	if invariant.Enabled && owner != "" {
+		r, reserved := t.pending[k]
+		invariant.Check(!reserved || r.owner == owner, "a queue is locked for %q while reserved for %q", owner, r.owner)
+	}
 	t.pending[k] = reservation{owner, t.pending[k].records + 1}
 	change := state.LockDelete(k.group, k.topic, k.queue)
 	if owner != "" {
@@ -153,7 +158,9 @@ func (t *table) shortenLocked(k queueKey, left time.Duration) time.Duration {
 		return left
 	}
 	left = min(left, last.Add(absentTime).Sub(now))
-	if next, waits := t.freed[k.group]; left > 0 && (!waits || now.Add(left).Before(next)) {
+	next, waits := t.freed[k.group]
+	isEarliest := !waits || now.Add(left).Before(next)
+	if left > 0 && isEarliest {
 		t.freed[k.group] = now.Add(left)
 		t.contested.Send()
 	}

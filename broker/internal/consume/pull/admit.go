@@ -120,9 +120,11 @@ func (s *Service) subscription(
 		return sub, nil
 	}
 	s.Sessions.RefreshSubscriptions(sess, req.Group)
-	// If the members differ, the broker must know what the client is going to pass.
-	if !session.IsTag(req.ExpressionType) || sub.Tags == nil && req.ExpressionType == "" ||
-		group.Mixed() && s.Sessions.Share(group, sess, req.Topic, sub) != nil {
+	// The broker lacks the pull's subscription. It can serve the pull unfiltered only if the client
+	// filters by tag, and if no other member wants a message that this client would drop.
+	wasSQL := sub.Tags == nil && req.ExpressionType == ""
+	mayBeSQL := !session.IsTag(req.ExpressionType) || wasSQL
+	if mayBeSQL || s.Sessions.Share(group, sess, req.Topic, sub) != nil {
 		return nil, code.New(code.SubscriptionNotLatest, "the consumer's subscription not latest")
 	}
 	return session.MatchAll, nil // Clients also filter by tag themselves.

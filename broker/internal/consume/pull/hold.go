@@ -71,8 +71,7 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 	} else if err != nil {
 		h.done.Done(nil, err)
 		return true
-	} else if buf.plan.Next != h.offset && (h.outdated() || h.outlivedTopic()) ||
-		s.accountFor(&h.read, &buf.plan, false) != nil {
+	} else if h.mustRepeat(&buf.plan) || s.accountFor(&h.read, &buf.plan, false) != nil {
 		h.completeEmpty(code.PullRetryImmediately, "the pull must be repeated")
 		return true
 	}
@@ -92,6 +91,15 @@ func (h *heldPull) completeEmpty(rc code.Response, remark string) {
 	}, nil)
 }
 
+// mustRepeat reports whether a plan would move the consumer on, although the group's members or the
+// topic may have changed since the pull was admitted.
+func (h *heldPull) mustRepeat(plan *store.Plan) bool {
+	if plan.Next == h.offset {
+		return false
+	}
+	return h.outdated() || h.outlivedTopic()
+}
+
 // outdated reports whether the pull's share of the messages may have changed since it arrived.
 func (h *heldPull) outdated() bool {
 	return h.share != nil || h.service.Sessions.Group(h.key.Group).Mixed() != h.wasMixed
@@ -104,7 +112,9 @@ func (h *heldPull) outlivedTopic() bool {
 	return boundary != h.boundary || h.service.Offsets.MayBeOutdated(h.key)
 }
 
-func (h *heldPull) abandoned() bool { return h.poll.Disconnected() || h.wasMember && !h.isMember() }
+func (h *heldPull) abandoned() bool { return h.poll.Disconnected() || h.hasLeftGroup() }
+
+func (h *heldPull) hasLeftGroup() bool { return h.wasMember && !h.isMember() }
 
 func (h *heldPull) isMember() bool {
 	return h.service.Sessions.MemberID(h.key.Group, h.poll.Session) != ""

@@ -183,7 +183,8 @@ func (s *Service) read(r *read, buf *scratch, mayBlock bool) error {
 	if errors.Is(err, store.ErrArchived) {
 		return brokerapi.ErrArchiveRead
 	}
-	if errors.Is(err, store.ErrCold) || err == nil && r.yield && !mayBlock && s.isOld(plan) {
+	mustYield := err == nil && r.yield && !mayBlock && s.isOld(plan)
+	if errors.Is(err, store.ErrCold) || mustYield {
 		return brokerapi.ErrColdRead
 	}
 	if err == nil {

@@ -36,6 +36,9 @@ func (s *Service) needsMaster(r *read, plan *store.Plan) bool {
 	if !s.Config().ForwardsPulls() || s.Journal.Active() != nil {
 		return false
 	}
+	if plan.Status == store.OffsetTooSmall {
+		return true
+	}
 	_, reset := s.Tables.Reset(r.key.Group, r.key.Topic, r.key.QueueID)
-	return plan.Status == store.OffsetTooSmall || reset && s.HearsMaster()
+	return reset && s.HearsMaster()
 }

@@ -30,7 +30,8 @@ func (s *Service) throttle(r *read, mayBlock bool) (err error) {
 		return err
 	}
 	settings := s.Sessions.Group(r.key.Group).Settings()
-	if settings != nil && settings.ConsumeType == body.ConsumePassively || s.delayedBytes.Load() >= maxDelayedBytes {
+	isPushConsumer := settings != nil && settings.ConsumeType == body.ConsumePassively
+	if isPushConsumer || s.delayedBytes.Load() >= maxDelayedBytes {
 		s.ColdReads.RecordThrottled()
 		return errThrottled
 	}

@@ -24,29 +24,29 @@ func (r *Registry) awaitLocked(g *Group, m *Member) {
 		return
 	}
 	if slices.ContainsFunc(g.classes.compared(), c.widerThan) {
-		r.keepClassLocked(g, &Member{subscriptions: m.subscriptions, subscribed: m.subscribed})
+		r.keepClassLocked(g, &Member{subscriptions: m.subscriptions, classKey: m.classKey})
 	}
 }
 
 // keepClassLocked counts an absent member until awaitTime from now.
 func (r *Registry) keepClassLocked(g *Group, absent *Member) {
 	until := r.deps.Clock.Now().Add(awaitTime)
-	if c := g.classes[absent.subscribed]; c != nil && !c.keptUntil.IsZero() {
-		c.keptUntil = until
+	if c := g.classes[absent.classKey]; c != nil && !c.awaitedUntil.IsZero() {
+		c.awaitedUntil = until
 		return
 	}
 	g.classes.add(absent)
-	c := g.classes[absent.subscribed]
-	c.keptUntil = until
+	c := g.classes[absent.classKey]
+	c.awaitedUntil = until
 	var release func()
 	release = func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if left := c.keptUntil.Sub(r.deps.Clock.Now()); left > 0 {
+		if left := c.awaitedUntil.Sub(r.deps.Clock.Now()); left > 0 {
 			r.deps.Clock.AfterFunc(left, release)
 			return
 		}
-		c.keptUntil = time.Time{}
+		c.awaitedUntil = time.Time{}
 		if g.classes.remove(absent) && r.consumers[g.name] == g {
 			r.arrangeLocked(g)
 			g.publishLocked(*g.Settings())
@@ -81,13 +81,14 @@ func (r *Registry) widerPeer(group string, own map[string]*Subscription) *Member
 	if maps.Equal(widest, own) {
 		return nil
 	}
-	return &Member{subscriptions: widest, subscribed: digest(widest)}
+	return &Member{subscriptions: widest, classKey: digest(widest)}
 }
 
 // widerAtStart returns the wider subscription that a reader without a heartbeat must wait for, or nil.
 // After a restart, a pop can arrive before any heartbeat of its group.
 func (r *Registry) widerAtStart(group, topic string, own *Subscription) *Subscription {
-	if own.Tags != nil && own.Tags.All() || r.deps.Clock.Now().Sub(r.began) >= awaitTime || !r.protects(group) {
+	takesAll := own.Tags != nil && own.Tags.All()
+	if takesAll || r.deps.Clock.Now().Sub(r.began) >= awaitTime || !r.protects(group) {
 		return nil
 	}
 	if absent := r.widerPeer(group, map[string]*Subscription{topic: own}); absent != nil {
@@ -105,7 +106,7 @@ func (r *Registry) PopShare(
 	}
 	share := r.share(r.Group(group), s, topic, own, anyQueue)
 	if share != nil && share.untried {
-		r.tryUnheardOf(share)
+		r.beginFirstTrials(share)
 	}
 	return share
 }

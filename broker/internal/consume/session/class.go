@@ -36,12 +36,13 @@ type class struct {
 	party         int
 	// coveredAt is the time since which the class is covered, or zero.
 	coveredAt time.Time
-	// keptUntil is set while members counts an absent member. See await.go.
-	keptUntil time.Time
+	// awaitedUntil is set while members counts an absent member. See await.go.
+	awaitedUntil time.Time
 	// pushes is set if a member's client library pulls without a call from the application. pops is set
 	// if a member pops.
 	pushes, pops bool
-	// called is set unless it is known that no member has ever asked for messages. See reading.go.
+	// called is set unless it is known that the application has never asked any member for
+	// messages. See reading.go.
 	called bool
 	// ownStrategy is set if a member divides the queues by a rule of the application. A shorter list
 	// could then leave a queue with no reader or with two. strategyAsked is set once a member was asked.
@@ -51,9 +52,10 @@ type class struct {
 
 func (c *class) covered() bool { return !c.coveredAt.IsZero() }
 
-func (c *class) awaited() bool { return !c.keptUntil.IsZero() }
+func (c *class) awaited() bool { return !c.awaitedUntil.IsZero() }
 
-// present reports whether a member of the class is connected.
+// present reports whether a member of the class is connected. An awaited member is counted in
+// members, but is not connected.
 func (c *class) present() bool { return c.members > 1 || !c.awaited() }
 
 // classes holds the classes of a group by the digest of their subscriptions.
@@ -64,10 +66,10 @@ func (all classes) add(m *Member) {
 	if m.subscriptions == nil {
 		return
 	}
-	c := all[m.subscribed]
+	c := all[m.classKey]
 	if c == nil {
 		c = &class{}
-		all[m.subscribed] = c
+		all[m.classKey] = c
 	}
 	newest := maps.Clone(m.subscriptions)
 	for topic, s := range c.subscriptions {
@@ -76,7 +78,7 @@ func (all classes) add(m *Member) {
 		}
 	}
 	c.subscriptions = newest
-	c.members = c.members + 1
+	c.members++
 	c.pushes = c.pushes || m.consumeType == body.ConsumePassively
 	c.pops = c.pops || m.consumeType == body.ConsumePop
 	c.called = c.called || !m.uncalled
@@ -87,20 +89,20 @@ func (all classes) remove(m *Member) (ended bool) {
 	if m == nil || m.subscriptions == nil {
 		return false
 	}
-	c := all[m.subscribed]
+	c := all[m.classKey]
 	c.members--
 	if c.members == 0 {
-		delete(all, m.subscribed)
+		delete(all, m.classKey)
 	}
 	return c.members == 0
 }
 
 // of returns the class of a member that takes part in the comparison, or nil. m may be nil.
 func (all classes) of(m *Member) *class {
-	if m == nil || m.subscribed == noTopics {
+	if m == nil || m.classKey == noTopics {
 		return nil
 	}
-	return all[m.subscribed]
+	return all[m.classKey]
 }
 
 // compared returns the classes that have topics, in the order of their keys.
@@ -171,7 +173,10 @@ func (c *class) canReplace(o *class) bool {
 // covers reports whether c takes every message that o takes.
 func (c *class) covers(o *class) bool {
 	for topic, s := range o.subscriptions {
-		if own := c.subscriptions[topic]; !message.IsRetryTopic(topic) && (own == nil || !own.covers(s)) {
+		if message.IsRetryTopic(topic) {
+			continue
+		}
+		if own := c.subscriptions[topic]; own == nil || !own.covers(s) {
 			return false
 		}
 	}
@@ -203,8 +208,7 @@ func (all classes) union() (union map[string]*Subscription) {
 			if called[topic] && !all[key].called {
 				continue
 			}
-			if old == nil || called[topic] != all[key].called || s.widerThan(old) ||
-				s.covers(old) == old.covers(s) && s.Data.SubVersion > old.Data.SubVersion {
+			if old == nil || called[topic] != all[key].called || s.widerThan(old) || s.isNewerPeerOf(old) {
 				union[topic] = s
 				called[topic] = all[key].called
 			}

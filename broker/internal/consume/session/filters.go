@@ -27,10 +27,12 @@ func (r *Registry) saveFilters(group string, old, next *Settings, changes []stat
 			continue
 		}
 		f, known := r.deps.Tables.Filter(topic, group)
-		switch live := known && !f.Dead(); {
+		live := known && !f.Dead()
+		upToDate := live && s.Data.SubVersion <= f.ClientVersion
+		switch {
 		case s.Err != nil && live:
 			changes = append(changes, state.FilterDead(topic, group, now))
-		case s.Err == nil && (!live || s.Data.SubVersion > f.ClientVersion):
+		case s.Err == nil && !upToDate:
 			changes = append(changes, state.FilterPut(&state.Filter{
 				Topic: topic, ConsumerGroup: group, BornTime: now, ClientVersion: s.Data.SubVersion,
 				Expression: s.Data.SubString, ExpressionType: s.Data.ExpressionType,

@@ -184,7 +184,8 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	for _, g := range d.ConsumerDataSet {
 		oldSize, joined := c.consumers[g.GroupName]
 		if !joined {
-			groups, added = groups+1, added+memberBytes(g.GroupName, d.ClientID)
+			groups++
+			added += memberBytes(g.GroupName, d.ClientID)
 		}
 		if d.WithoutSub {
 			continue
@@ -197,7 +198,8 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	}
 	for _, p := range d.ProducerDataSet {
 		if _, joined := c.producers[p.GroupName]; !joined {
-			groups, added = groups+1, added+memberBytes(p.GroupName, d.ClientID)
+			groups++
+			added += memberBytes(p.GroupName, d.ClientID)
 		}
 	}
 	if groups > MaxGroups || size > MaxSubscriptionBytes {

@@ -257,7 +257,7 @@ func (r *Registry) Selector(group, topic string) func(p message.Props, position 
 			if takes, known := r.takes(p, props); !known {
 				certain = false
 			} else if !takes {
-				excluded = excluded + 1
+				excluded++
 				excluding = p.Expression
 			}
 		}

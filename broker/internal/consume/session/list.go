@@ -30,12 +30,16 @@ func (r *Registry) callerLocked(g *Group, s brokerapi.Session) (caller *Member) 
 	for _, m := range g.members {
 		if hostOf(m.Session) != host {
 			continue
-		} else if caller != nil && (caller.ClientID != m.ClientID || caller.startMs != m.startMs) {
+		} else if caller != nil && !caller.isSameProcess(m) {
 			return nil
 		}
 		caller = m
 	}
 	return caller
+}
+
+func (m *Member) isSameProcess(o *Member) bool {
+	return m.ClientID == o.ClientID && m.startMs == o.startMs
 }
 
 func hostOf(s brokerapi.Session) string {
@@ -66,16 +70,18 @@ func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string,
 	own := g.classes.of(caller)
 	listed := map[string][]*Member{}
 	for _, m := range g.members {
-		if c := g.classes.of(m); !protected || c == nil || !c.covered() && (own == nil || own.party == c.party) {
+		if c := g.classes.of(m); !protected || c == nil || c.isListedFor(own) {
 			listed[m.ClientID] = append(listed[m.ClientID], m)
 		}
 	}
 	for id, same := range listed {
-		if protected && r.mustWait(g, caller, same) {
+		if protected && r.mayBeAnyTwin(g, caller, same) {
 			return nil, errUnidentified
 		}
 		entries := entriesFor(caller, same)
-		if own != nil && own.covered() && id == caller.ClientID { // Its wider successor has the same id.
+		if own != nil && own.covered() && id == caller.ClientID {
+			// A wider member has the caller's id. The caller must not find that id in its list, or
+			// both would read the same queues.
 			entries = slices.Repeat([]string{id + "~"}, len(entries))
 		}
 		ids = append(ids, entries...)
@@ -86,6 +92,13 @@ func (r *Registry) ConsumerIDs(group string, s brokerapi.Session) (ids []string,
 		g.ids.Store(&kept)
 	}
 	return ids, nil
+}
+
+// isListedFor reports whether the members of c appear in the list that a member of the class caller
+// gets. caller is nil if the broker does not know who asks.
+func (c *class) isListedFor(caller *class) bool {
+	sameParty := caller == nil || caller.party == c.party
+	return sameParty && !c.covered()
 }
 
 // Conflicts describes what is wrong with the members of a group.
@@ -134,7 +147,7 @@ func (g *Group) narrowerLocked() map[string][]string {
 	for _, m := range g.members {
 		c := g.classes.of(m)
 		for topic := range m.subscriptions {
-			if c != nil && slices.ContainsFunc(list, func(o *class) bool { return c.suffersFrom(o, topic) }) {
+			if c != nil && slices.ContainsFunc(list, func(o *class) bool { return c.conflictsWith(o, topic) }) {
 				byTopic[topic] = append(byTopic[topic], m.ClientID)
 			}
 		}
@@ -146,9 +159,9 @@ func (g *Group) narrowerLocked() map[string][]string {
 	return byTopic
 }
 
-// suffersFrom reports whether o's filter for a topic costs c its queues, or makes c lose o's messages.
-// Neither happens among members that pop, if o's filter is the wider one.
-func (c *class) suffersFrom(o *class, topic string) bool {
+// conflictsWith reports whether, because of o's filter for a topic, c gets no queues or skips
+// messages that o wants. Neither happens among members that pop, if o's filter is the wider one.
+func (c *class) conflictsWith(o *class, topic string) bool {
 	own := c.subscriptions[topic]
 	other := o.subscriptions[topic]
 	if c == o || own == nil || other == nil || other.Err != nil || message.IsRetryTopic(topic) {

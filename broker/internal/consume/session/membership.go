@@ -52,7 +52,9 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		g = &Group{name: d.GroupName, members: memberSet{}, classes: classes{}}
 		r.consumers[g.name] = g
 		g.visit = visit{only: m.ClientID, fresh: fresh}
-		if last, ok := r.departed[g.name]; ok && (last.only != m.ClientID || last.goodbye) {
+		last, wasOnline := r.departed[g.name]
+		reconnects := last.only == m.ClientID && !last.unregistered
+		if wasOnline && !reconnects {
 			g.visit.only = ""
 		}
 		delete(r.departed, g.name)
@@ -68,7 +70,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	if awaited != nil && d.MessageModel != body.Broadcasting && r.protects(g.name) {
 		r.keepClassLocked(g, awaited)
 	}
-	if previous == nil || previous.subscribed != m.subscribed {
+	if previous == nil || previous.classKey != m.classKey {
 		r.arrangeLocked(g)
 		r.markChangedLocked(g)
 	}
@@ -83,7 +85,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	c.consumers[g.name] = size
 	isNew := previous == nil || previous.ClientID != m.ClientID
 	if isNew {
-		c.rename(g.name, &m)
+		c.setName(g.name, &m)
 		g.ids.Store(nil)
 	}
 	unidentified := g.unidentifiedLocked(&m, isNew)
@@ -124,7 +126,7 @@ func (m *Member) inherit(previous *Member, stated map[string]*Subscription) {
 			stated[topic] = old
 		}
 	}
-	m.subscribed = digest(m.subscriptions)
+	m.classKey = digest(m.subscriptions)
 }
 
 // publishLocked completes the settings from the classes, and makes them the group's.
@@ -132,7 +134,7 @@ func (g *Group) publishLocked(s Settings) *Settings {
 	list := g.classes.compared()
 	s.Subscriptions = g.classes.union()
 	s.mixed = len(list) > 1
-	isWider := func(c *class) bool { return c.evidence.needed }
+	isWider := func(c *class) bool { return c.evidence.isWider }
 	s.contested = s.Model != body.Broadcasting && slices.ContainsFunc(list, isWider)
 	g.settings.Store(&s)
 	return &s
@@ -311,11 +313,11 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	if c.namedIn == group {
 		c.name = ""
 		for other := range c.consumers {
-			c.rename(other, r.consumers[other].members[s])
+			c.setName(other, r.consumers[other].members[s])
 			break
 		}
 	}
-	g.visit.goodbye = g.members[s].goodbye
+	g.visit.unregistered = g.members[s].unregistered
 	g.ids.Store(nil)
 	ended := g.classes.remove(g.members[s])
 	delete(g.members, s)

@@ -84,5 +84,6 @@ func (r *Registry) notifyChanged() {
 
 func (r *Registry) notificationsEnabled(group string) bool {
 	g := r.deps.Meta.Group(group)
-	return r.deps.Config().NotifyConsumerIdsChangedEnable && (g == nil || g.NotifyConsumerIdsChangedEnable)
+	groupAllows := g == nil || g.NotifyConsumerIdsChangedEnable
+	return r.deps.Config().NotifyConsumerIdsChangedEnable && groupAllows
 }

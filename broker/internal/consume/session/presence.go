@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/body"
@@ -46,8 +47,8 @@ type visit struct {
 	only string
 	// fresh means that the group had no offsets before.
 	fresh bool
-	// goodbye means that the member that has left last had unregistered.
-	goodbye bool
+	// unregistered means that the member that has left last had unregistered.
+	unregistered bool
 }
 
 // sighting is a group that is online, or has been since the last notes were written.
@@ -112,8 +113,9 @@ func (r *Registry) Absence(group string) Absence {
 	}
 	p, _ := r.presence(group)
 	longGone := p.UntilMs != 0 && r.deps.Clock.NowMs()-p.UntilMs > p.UntilMs-p.SinceMs
+	hasEnded := p.Stopped || longGone
 	switch {
-	case p.Only != "" && (p.Stopped || longGone) && !r.deps.Meta.IsDefinedGroup(group):
+	case p.Only != "" && hasEnded && !r.deps.Meta.IsDefinedGroup(group):
 		return ThrownAway
 	case p.Stopped:
 		return Stopped
@@ -154,7 +156,7 @@ func (r *Registry) NoteDeparture(s brokerapi.Session, group string, goodbye bool
 	if g == nil || g.members[s] == nil {
 		return
 	}
-	g.members[s].goodbye = goodbye
+	g.members[s].unregistered = goodbye
 	if !goodbye {
 		r.awaitLocked(g, g.members[s])
 	}
@@ -167,6 +169,9 @@ func (r *Registry) takeSightings() map[string]sighting {
 	seen := r.departed
 	r.departed = map[string]sighting{}
 	for name, g := range r.consumers {
+		if invariant.Enabled {
+			g.checkInvariantsLocked()
+		}
 		seen[name] = sighting{visit: g.visit, settings: g.Settings(), online: true}
 	}
 	return seen
@@ -202,7 +207,8 @@ func (r *Registry) notePresence() {
 		}
 		text, _ := json.Marshal(p) // It holds only numbers and text.
 		old := r.deps.Tables.Note(state.Topic, group, presenceSubject)
-		if string(text) != old && (noted || string(text) != "{}") {
+		needsNote := noted || string(text) != "{}"
+		if string(text) != old && needsNote {
 			// The next round repairs a failure, unless the group has left. It then counts as lost.
 			_ = term.Propose(nil, state.NotePut(state.Topic, group, presenceSubject, string(text)))
 		}
@@ -211,13 +217,13 @@ func (r *Registry) notePresence() {
 
 // after returns the note after a sighting. isFirst means that the group had no note.
 func (p presence) after(s sighting, isFirst bool, nowMs int64) presence {
-	next := presence{Broadcast: s.settings.Model == body.Broadcasting, Stopped: !s.online && s.goodbye}
+	next := presence{Broadcast: s.settings.Model == body.Broadcasting, Stopped: !s.online && s.unregistered}
 	switch {
 	case s.only == "":
 	case isFirst && s.fresh:
 		next.Only = s.only
 		next.SinceMs = nowMs
-	case p.Only == s.only && !p.Stopped: // A client that returns after it has stopped is a job.
+	case p.Only == s.only && !p.Stopped: // One that returns after a stop is a recurring job.
 		next.Only = p.Only
 		next.SinceMs = p.SinceMs
 	}

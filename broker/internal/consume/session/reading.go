@@ -39,13 +39,14 @@ const (
 
 // evidence is what the broker knows about the reads of a class.
 type evidence struct {
-	// needed is set while the class has a wider filter than another. Otherwise all fields are zero.
-	needed bool
+	// isWider is set while the class has a wider filter than another. Otherwise all fields are
+	// zero.
+	isWider bool
 	// reading is set until the time until. Invariant: a timer that clears it is pending while it is set.
 	reading bool
 	until   time.Time
-	// tried is set if the class has had its trial since its last evidence.
-	tried bool
+	// hadTrial is set if the class has had its trial since its last evidence.
+	hadTrial bool
 	// fetched is set if a member has ever pulled or popped.
 	fetched bool
 }
@@ -53,13 +54,14 @@ type evidence struct {
 // idle reports whether the class was never called, or has given no evidence in its trial. An absent class
 // cannot give any.
 func (c *class) idle() bool {
-	return !c.called || c.evidence.tried && !c.evidence.reading && !c.awaited()
+	failedTrial := c.evidence.hadTrial && !c.evidence.reading && !c.awaited()
+	return !c.called || failedTrial
 }
 
 // neverReads reports whether the group loses nothing when it passes the messages of the class.
 func (c *class) neverReads() bool { return c.idle() && !c.evidence.fetched }
 
-func (e *evidence) unheardOf() bool { return !e.tried && !e.reading && !e.fetched }
+func (e *evidence) needsFirstTrial() bool { return !e.hadTrial && !e.reading && !e.fetched }
 
 // Read is a kind of request by which a member shows that it reads.
 type Read int
@@ -93,15 +95,16 @@ func (r *Registry) NoteRead(g *Group, s brokerapi.Session, topic string, own *Su
 	mine := g.classes.of(g.members[s])
 	for _, c := range g.classes {
 		// A connection without heartbeats, such as one to the VIP port, is known only by its filter.
-		isReader := c == mine || mine == nil && own != nil && c.hasFilter(topic, own)
-		if !isReader || !c.evidence.needed {
+		knownByFilter := mine == nil && own != nil && c.hasFilter(topic, own)
+		isReader := c == mine || knownByFilter
+		if !isReader || !c.evidence.isWider {
 			continue
 		}
 		c.evidence.fetched = c.evidence.fetched || read != CaughtUp
 		if read.proves(c) {
 			c.called = true
-			c.evidence.tried = false
-			r.trustLocked(g, c, awaitTime)
+			c.evidence.hadTrial = false
+			r.countAsReadingLocked(g, c, awaitTime)
 		}
 	}
 }
@@ -133,7 +136,7 @@ func (r *Registry) NoteWait(share *Share, read Read) {
 		if c.pops && c.evidence.fetched {
 			length = pauseTime
 		}
-		r.tryLocked(share.group, c, length)
+		r.beginTrialLocked(share.group, c, length)
 	}
 	// A member that pulls long after it has left the list does not go by the list. The wider members do
 	// not get its queues then, and it would wait forever.
@@ -144,14 +147,15 @@ func (r *Registry) NoteWait(share *Share, read Read) {
 	}
 }
 
-// tryUnheardOf begins the trials of the wider classes that have never fetched. A trial does not delay the
-// own messages of a member that pops, so it can be over before the first message for a wider member.
-func (r *Registry) tryUnheardOf(share *Share) {
+// beginFirstTrials begins the trials of the wider classes that have never fetched. During a trial a
+// narrower member that pops still gets its own messages. So an early trial costs nothing, and can
+// be over before the first message arrives that only the wider class wants.
+func (r *Registry) beginFirstTrials(share *Share) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range share.wider {
-		if c.pops && c.evidence.unheardOf() {
-			r.tryLocked(share.group, c, trialTime)
+		if c.pops && c.evidence.needsFirstTrial() {
+			r.beginTrialLocked(share.group, c, trialTime)
 		}
 	}
 }
@@ -173,22 +177,22 @@ func (r *Registry) setMaster(isMaster bool) {
 			continue
 		}
 		for _, c := range g.classes {
-			c.evidence.tried = false
+			c.evidence.hadTrial = false
 		}
 		r.arrangeLocked(g)
 	}
 }
 
-// tryLocked begins the trial of a class, if it is due.
-func (r *Registry) tryLocked(g *Group, c *class, length time.Duration) {
-	if e := &c.evidence; r.isMaster && e.needed && !e.reading && !e.tried && c.present() {
-		e.tried = true
-		r.trustLocked(g, c, length)
+// beginTrialLocked begins the trial of a class, if it is due.
+func (r *Registry) beginTrialLocked(g *Group, c *class, length time.Duration) {
+	if e := &c.evidence; r.isMaster && e.isWider && !e.reading && !e.hadTrial && c.present() {
+		e.hadTrial = true
+		r.countAsReadingLocked(g, c, length)
 	}
 }
 
-// trustLocked lets a class count as reading for a time from now.
-func (r *Registry) trustLocked(g *Group, c *class, length time.Duration) {
+// countAsReadingLocked lets a class count as reading for a time from now.
+func (r *Registry) countAsReadingLocked(g *Group, c *class, length time.Duration) {
 	c.evidence.until = r.deps.Clock.Now().Add(length)
 	if c.evidence.reading {
 		return
@@ -218,11 +222,11 @@ func (r *Registry) arrangeLocked(g *Group) {
 			c.evidence = evidence{}
 			continue
 		}
-		c.evidence.needed = true
+		c.evidence.isWider = true
 	}
 	for _, c := range list {
 		if c.pushes {
-			r.tryLocked(g, c, trialTime)
+			r.beginTrialLocked(g, c, trialTime)
 		}
 	}
 	if g.classes.arrange(r.deps.Clock.Now()) && r.consumers[g.name] == g {

@@ -90,10 +90,10 @@ type Member struct {
 	owner         limits.Owner
 	bytes         int                      // estimated memory, with the subscriptions
 	subscriptions map[string]*Subscription // by topic; immutable, and nil while they are unknown
-	subscribed    uint64                   // the digest of subscriptions
+	classKey      uint64                   // the digest of subscriptions
 	consumeType   body.ConsumeType
 	fingerprint   int32 // of the last heartbeat; 0 for version 1 heartbeats
-	goodbye       bool  // It is about to unregister at its own request.
+	unregistered  bool  // It is about to unregister at its own request.
 	uncalled      bool  // It is known never to have asked for messages.
 	identity
 }

@@ -82,7 +82,7 @@ func (r *Registry) share(g *Group, s brokerapi.Session, topic string, own *Subsc
 			share.others = append(share.others, other)
 			if protected && mine != nil && other.widerThan(own) && c.willTakeFrom(mine, anyQueue) {
 				share.wider = append(share.wider, c)
-				share.untried = share.untried || c.evidence.unheardOf()
+				share.untried = share.untried || c.evidence.needsFirstTrial()
 			}
 		}
 	}
@@ -96,10 +96,11 @@ func (r *Registry) share(g *Group, s brokerapi.Session, topic string, own *Subsc
 // willTakeFrom reports whether c can be expected to take a message before which a narrower class stops.
 // That needs the queue: either c gets it by the list, or both pop from all queues.
 func (c *class) willTakeFrom(narrower *class, anyQueue bool) bool {
-	if !c.evidence.needed || c.idle() {
+	if !c.evidence.isWider || c.idle() {
 		return false
 	}
-	return anyQueue && c.pops || c.canReplace(narrower)
+	bothPopAllQueues := anyQueue && c.pops
+	return bothPopAllQueues || c.canReplace(narrower)
 }
 
 // Filter returns a filter that takes the messages of all members, for Judge to tell apart.

@@ -74,7 +74,8 @@ func (s *Subscription) Match(topic string, c *conf.Broker, p message.Props) bool
 // ParseSubscription compiles the expression that a request carries. Unlike in Java, an invalid
 // SQL92 expression is an error instead of matching every message.
 func (r *Registry) ParseSubscription(topic, text, expressionType string, version int64) (*Subscription, error) {
-	if IsTag(expressionType) && (text == "*" || text == "") {
+	isWildcard := text == "*" || text == ""
+	if IsTag(expressionType) && isWildcard {
 		return MatchAll, nil
 	}
 	s := r.compile(&body.SubscriptionData{
@@ -103,7 +104,10 @@ func (r *Registry) compile(d *body.SubscriptionData) *Subscription {
 	s := &Subscription{Data: d}
 	if !IsTag(d.ExpressionType) {
 		s.expr, s.Err = r.filters.Compile(d.SubString)
-	} else if s.Tags, s.Err = filter.ParseTags(d.SubString); s.Err != nil {
+		return s
+	}
+	s.Tags, s.Err = filter.ParseTags(d.SubString)
+	if s.Err != nil {
 		s.Tags = &filter.Tags{}
 	}
 	return s
@@ -117,8 +121,10 @@ func (s *Subscription) covers(o *Subscription) bool {
 		return s.Err == nil || o.Err != nil
 	case s.Tags != nil && s.Tags.All():
 		return true
-	case s.Tags == nil || o.Tags == nil:
-		return s.Tags == o.Tags && (s.sameText(o) || s.expr.Covers(o.expr))
+	case s.Tags == nil && o.Tags == nil:
+		return s.sameText(o) || s.expr.Covers(o.expr)
+	case s.Tags == nil || o.Tags == nil: // A list of tags is not compared with an SQL92 expression.
+		return false
 	}
 	return !o.Tags.All() && !slices.ContainsFunc(o.Tags.Names(), func(name string) bool {
 		_, found := slices.BinarySearch(s.Tags.Names(), name)
@@ -129,6 +135,11 @@ func (s *Subscription) covers(o *Subscription) bool {
 // widerThan reports whether s takes every message that o takes, and more. s may be nil.
 func (s *Subscription) widerThan(o *Subscription) bool {
 	return s != nil && s.covers(o) && !o.covers(s)
+}
+
+// isNewerPeerOf reports whether neither is wider than the other, and s has the later version.
+func (s *Subscription) isNewerPeerOf(o *Subscription) bool {
+	return s.covers(o) == o.covers(s) && s.Data.SubVersion > o.Data.SubVersion
 }
 
 func (s *Subscription) sameText(o *Subscription) bool {

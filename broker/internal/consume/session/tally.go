@@ -43,7 +43,10 @@ func (t *Tally) match(p message.Props) bool {
 	t.props = borrowedProps(p)
 	match, ok := t.expr.Try(&t.props)
 	t.props = nil
-	if match || t.wider != nil && t.wider(p) {
+	if match {
+		return true
+	}
+	if t.wider != nil && t.wider(p) {
 		return true
 	}
 	if !ok {

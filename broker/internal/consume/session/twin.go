@@ -33,23 +33,24 @@ const (
 
 // identity is what the broker knows of the process behind a member.
 type identity struct {
-	// doubled means that another session has had the member's id.
-	doubled bool
+	// idShared means that another session has had the member's id.
+	idShared bool
 	// startMs is the start of the consumer by its own clock, or 0 if it is unknown.
 	startMs int64
-	// asked means that the first answer about the start is awaited.
-	asked bool
+	// awaitingStart means that the first answer about the start is awaited.
+	awaitingStart bool
 	// positional means that the ids of the other members do not affect which queues the member takes.
 	positional bool
-	// renamed means that the member has had an older twin. It stays set, so that its locks stay its own.
-	renamed bool
+	// ownLockName means that the member holds its locks under its id plus its start, because it has
+	// had an older twin. It stays set when that twin leaves, so that the member keeps its locks.
+	ownLockName bool
 }
 
 // maxLockOwner bounds the name under which a member holds locks.
 const maxLockOwner = 255
 
 func (m *Member) lockOwner() string {
-	if !m.renamed {
+	if !m.ownLockName {
 		return m.ClientID
 	}
 	suffix := "#" + strconv.FormatInt(m.startMs, 10)
@@ -82,7 +83,7 @@ func startsOf(members []*Member) (starts []int64) {
 // keep their starts meanwhile, or each would take all queues.
 func (g *Group) unidentifiedLocked(m *Member, isNew bool) (sessions []brokerapi.Session) {
 	if !isNew {
-		if m.doubled && m.startMs == 0 {
+		if m.idShared && m.startMs == 0 {
 			return []brokerapi.Session{m.Session}
 		}
 		return nil
@@ -90,10 +91,10 @@ func (g *Group) unidentifiedLocked(m *Member, isNew bool) (sessions []brokerapi.
 	if same := g.members.withID(m.ClientID); len(same) > 1 {
 		known := len(startsOf(same)) > 1
 		for _, other := range same {
-			other.asked = other.asked || other.Session == m.Session
-			other.doubled = true
+			other.awaitingStart = other.awaitingStart || other.Session == m.Session
+			other.idShared = true
 			sessions = append(sessions, other.Session)
-			if !other.renamed && !known {
+			if !other.ownLockName && !known {
 				other.startMs = 0
 			}
 		}
@@ -118,13 +119,13 @@ func (r *Registry) identify(g *Group, s brokerapi.Session, clientID string) {
 		}
 		m.startMs = max(startMs, 0)
 		m.positional = positional
-		m.asked = false
-		m.renamed = m.renamed && m.startMs != 0
-		r.clients[s].rename(g.name, m)
+		m.awaitingStart = false
+		m.ownLockName = m.ownLockName && m.startMs != 0
+		r.clients[s].setName(g.name, m)
 		same := g.members.withID(m.ClientID)
 		if starts := startsOf(same); len(starts) > 1 {
 			for _, twin := range same {
-				twin.renamed = twin.renamed || twin.startMs > starts[0]
+				twin.ownLockName = twin.ownLockName || twin.startMs > starts[0]
 			}
 			r.deps.Log.Warn("two consumers have the same client id; give them different instance names",
 				zap.String("group", g.name), zap.String("clientId", m.ClientID),
@@ -138,8 +139,8 @@ func (r *Registry) identify(g *Group, s brokerapi.Session, clientID string) {
 var errUnidentified = code.New(code.SystemBusy,
 	"several consumers of the group share a client id, and the broker cannot tell yet which one is asking; try again")
 
-// strangers holds when callers that are no members have asked for a list with twins. It is safe for
-// concurrent use.
+// strangers records when connections without a heartbeat have asked for the list of a group that
+// has twins. It is safe for concurrent use.
 type strangers struct {
 	mu          sync.Mutex
 	first, last time.Time // of the requests since the latest pause of awaitTime
@@ -164,15 +165,15 @@ func (s *strangers) reset() {
 	s.last = time.Time{}
 }
 
-// mustWait reports whether a caller, which may be nil, could be any of the twins among the members with one
-// id. It then gets no list, and keeps its queues, until it is identified.
-func (r *Registry) mustWait(g *Group, caller *Member, same []*Member) bool {
+// mayBeAnyTwin reports whether a caller, which may be nil, could be any of the twins among the
+// members with one id. It then gets no list, and keeps its queues, until it is identified.
+func (r *Registry) mayBeAnyTwin(g *Group, caller *Member, same []*Member) bool {
 	if len(startsOf(same)) < 2 {
 		return false
 	} else if caller == nil {
 		return g.strangers.mayIdentify(r.deps.Clock.Now())
 	}
-	return caller.asked && caller.ClientID == same[0].ClientID
+	return caller.awaitingStart && caller.ClientID == same[0].ClientID
 }
 
 // addressesOf lists one address for each start.
@@ -181,7 +182,8 @@ func addressesOf(members []*Member) string {
 	for _, start := range startsOf(members) {
 		var newest *Member
 		for _, m := range members {
-			if m.startMs == start && (newest == nil || m.Seq > newest.Seq) {
+			isNewer := newest == nil || m.Seq > newest.Seq
+			if m.startMs == start && isNewer {
 				newest = m
 			}
 		}
@@ -225,8 +227,9 @@ func entriesFor(caller *Member, same []*Member) (ids []string) {
 	return ids
 }
 
-// rename lets a membership stand for the session, unless an identified one does.
-func (c *client) rename(group string, m *Member) {
+// setName makes a membership the one that Registry.Name describes. A membership whose start is
+// unknown does not replace that of another group.
+func (c *client) setName(group string, m *Member) {
 	if c.name == "" || c.namedIn == group || m.startMs != 0 {
 		c.name = fmt.Sprintf("%d %s %s", m.startMs, group, m.ClientID)
 		c.namedIn = group
@@ -258,8 +261,10 @@ func (r *Registry) Resolve(name string) brokerapi.Session {
 	var best *Member
 	for _, m := range g.members {
 		matches := m.startMs == startMs || m.startMs == 0 || startMs == 0
-		if m.ClientID == clientID && matches && (best == nil || m.startMs == startMs && best.startMs != startMs ||
-			m.startMs == best.startMs && m.Seq > best.Seq) {
+		if m.ClientID != clientID || !matches {
+			continue
+		}
+		if best == nil || m.fitsBetter(best, startMs) {
 			best = m
 		}
 	}
@@ -267,6 +272,15 @@ func (r *Registry) Resolve(name string) brokerapi.Session {
 		return nil
 	}
 	return best.Session
+}
+
+// fitsBetter reports whether m rather than o is the consumer that was started at startMs. An exact
+// start comes first, and among equal starts the newer session.
+func (m *Member) fitsBetter(o *Member, startMs int64) bool {
+	if m.startMs == o.startMs {
+		return m.Seq > o.Seq
+	}
+	return m.startMs == startMs
 }
 
 // LockOwner returns the name under which a session's client holds the locks of a group, and reports
@@ -290,7 +304,8 @@ func (r *Registry) HasLockOwner(group, owner string) bool {
 	if g := r.consumers[group]; g != nil {
 		protected := r.protects(group)
 		for _, m := range g.members {
-			if m.lockOwner() == owner || !protected && m.ClientID == owner {
+			ownsByID := !protected && m.ClientID == owner
+			if m.lockOwner() == owner || ownsByID {
 				return true
 			}
 		}

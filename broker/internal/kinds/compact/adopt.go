@@ -59,7 +59,10 @@ func (a *adoption) addQueue(q *queue.Queue) error {
 	for offset := q.Max() - 1; offset >= max(q.Min(), emptied); offset-- {
 		var v message.View
 		u, err := q.At(offset)
-		if errors.Is(err, queue.ErrRange) || err == nil && (u.Filler() || a.store.Deleted(u.Phy)) {
+		if errors.Is(err, queue.ErrRange) {
+			continue
+		}
+		if err == nil && a.lacksMessage(u) {
 			continue
 		}
 		if err == nil {
@@ -74,6 +77,8 @@ func (a *adoption) addQueue(q *queue.Queue) error {
 	}
 	return nil
 }
+
+func (a *adoption) lacksMessage(u queue.Unit) bool { return u.Filler() || a.store.Deleted(u.Phy) }
 
 // offer appends a message, unless a later one of its key was appended.
 func (a *adoption) offer(v *message.View, inLog bool) error {

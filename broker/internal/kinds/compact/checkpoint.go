@@ -125,7 +125,7 @@ func (s *State) flush(applied int64) (written int64, _ error) {
 		w.publish()
 		maxRows = min(maxRows+maxRows/8+1, s.maxRows)
 		ops = ops[done:]
-		written = written + int64(w.bytes)
+		written += int64(w.bytes)
 	}
 	s.unsaved.Add(-s.capturedBytes)
 	s.captured = nil
@@ -218,8 +218,11 @@ func (w *writer) put(q *queueTables, o *op) error {
 // readMessage reads the message of an op from the log, unless its record is damaged.
 func (s *State) readMessage(o *op, v *message.View) (lost bool, _ error) {
 	err := s.readIntact(o, v)
-	if err == nil || s.GivesUp != nil && s.GivesUp(o.at, err) {
-		return err != nil, nil
+	if err == nil {
+		return false, nil
+	}
+	if s.GivesUp != nil && s.GivesUp(o.at, err) {
+		return true, nil
 	}
 	key := "its key"
 	if len(v.Bytes()) > 0 && hashKey(rocketmq.CompactionKey(v.Properties())) == o.key {

@@ -69,7 +69,10 @@ func (f *file) open(fsys vfs.FS, dir string, load func(tables) error) error {
 	f.fs = fsys
 	if f.dir != dir { // Views may be running when the same file is opened again.
 		f.dir = dir
-		f.Path, f.NextPath, f.PageSize, f.Growth = f.path(fileName), f.path(nextName), pageSize, growth
+		f.Path = f.path(fileName)
+		f.NextPath = f.path(nextName)
+		f.PageSize = pageSize
+		f.Growth = growth
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -280,7 +283,8 @@ func (f *file) shrink(live, written, applied int64) {
 	if f.packedLive > slack { // The last rewrite has shown how well such records fill pages.
 		packed = int64(float64(live) * float64(f.packed) / float64(f.packedLive))
 	}
-	f.shrinkDue = (f.unsealed || worthRewriting(f.Size(), packed, written)) && f.damage.Load() == nil
+	needsRewrite := f.unsealed || worthRewriting(f.Size(), packed, written)
+	f.shrinkDue = needsRewrite && f.damage.Load() == nil
 	if !f.shrinkDue {
 		return
 	}

@@ -70,8 +70,11 @@ func (c *JavaConverter) importTopic(s *store.Store, name string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	// Without an export, Java's files are older than what the projection has.
-	if t, known := c.State.lookup(name); known && (t.status == ready || t.status == exported && err != nil) {
+	// Java's files are newer than the projection only after an export, and only if they exist.
+	t, known := c.State.lookup(name)
+	exportIsGone := t.status == exported && err != nil
+	isCurrent := t.status == ready || exportIsGone
+	if known && isCurrent {
 		return nil
 	}
 	if err := s.RaiseLevel(format.Level3); err != nil {
@@ -158,7 +161,8 @@ func (c *JavaConverter) importSegment(a *adoption, path string, data []byte, id 
 func scanSegment(data []byte, topic string, id int32, below int64) (starts []int, _ error) {
 	for at, next := 0, int64(0); next < below && len(data)-at >= message.BlankSize; {
 		rest := data[at:]
-		if message.IsBlank(rest) || binary.BigEndian.Uint64(rest) == 0 && bytes.Count(rest, []byte{0}) == len(rest) {
+		onlyZeros := binary.BigEndian.Uint64(rest) == 0 && bytes.Count(rest, []byte{0}) == len(rest)
+		if message.IsBlank(rest) || onlyZeros {
 			break
 		}
 		var v message.View
@@ -176,7 +180,7 @@ func scanSegment(data []byte, topic string, id int32, below int64) (starts []int
 			return starts, fmt.Errorf("the record at byte %d: %w", at, err)
 		}
 		starts = append(starts, at)
-		at = at + v.Size()
+		at += v.Size()
 		next = v.QueueOffset() + 1
 	}
 	return starts, nil

@@ -64,7 +64,8 @@ func (t tables) walk(p *progress, limit int, visit rowFunc) (read int, more bool
 // checkRow makes the checks that a scan does not make.
 func (t tables) checkRow(rows *table, key, value []byte) error {
 	// A scan does not use the keys of branch pages, but a lookup does.
-	if rows.rows.Get(key) == nil || rows.sums != nil && rows.sums.Get(key) == nil {
+	lacksSum := rows.sums != nil && rows.sums.Get(key) == nil
+	if rows.rows.Get(key) == nil || lacksSum {
 		return rows.damaged(key)
 	}
 	if rows == t.records && !t.sealed {
@@ -109,7 +110,8 @@ func (t tables) walkAll(visit rowFunc) (sum uint64, _ error) {
 		}
 		return visit(place, key, value)
 	})
-	if err == nil && !t.sealed && (records != survivors || offsets != survivors) {
+	countsAgree := records == survivors && offsets == survivors
+	if err == nil && !t.sealed && !countsAgree {
 		err = tablefile.Damagedf("the compaction file has %d records and %d offsets, but should have %d of each",
 			records, offsets, survivors)
 	}

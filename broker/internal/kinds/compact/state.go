@@ -175,7 +175,7 @@ func (s *State) applyDecision(at, id int64, v *message.View, name, data string) 
 			}
 			s.addMessage(op{kind: opAdopt, topic: t, at: at, within: int32(within)}, &adopted)
 			rest = rest[adopted.Size():]
-			within = within + adopted.Size()
+			within += adopted.Size()
 		}
 	}
 	return nil

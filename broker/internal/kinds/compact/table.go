@@ -57,7 +57,9 @@ func (t *table) get(key []byte) ([]byte, error) {
 	if t.sums == nil {
 		return value, nil
 	}
-	if sum := t.sums.Get(key); (value != nil || sum != nil) && !t.matches(key, value, sum) {
+	sum := t.sums.Get(key)
+	exists := value != nil || sum != nil
+	if exists && !t.matches(key, value, sum) {
 		return nil, t.damaged(key)
 	}
 	return value, nil
@@ -72,8 +74,11 @@ func (t *table) scan(from, prefix []byte, visit func(key, value []byte) (more bo
 		sumKey, sum = sums.Seek(from)
 	}
 	for key, value := range tablefile.Scan(t.rows, from, prefix) {
-		if bytes.Compare(key, from) < 0 || bytes.Compare(key, previous) <= 0 ||
-			sums != nil && (!bytes.Equal(key, sumKey) || !t.matches(key, value, sum)) {
+		intact := bytes.Compare(key, from) >= 0 && bytes.Compare(key, previous) > 0
+		if intact && sums != nil {
+			intact = bytes.Equal(key, sumKey) && t.matches(key, value, sum)
+		}
+		if !intact {
 			return t.damaged(key)
 		}
 		if more, err := visit(key, value); err != nil || !more {
@@ -120,7 +125,9 @@ func (t *table) account(key []byte, sum uint32) {
 		change -= uint64(t.checksum(key, old))
 	}
 	t.ledger.sum += change
-	if p := &t.ledger.scrubbed; t.place < p.place || t.place == p.place && bytes.Compare(key, p.key) < 0 {
+	p := &t.ledger.scrubbed
+	scrubbedInThisTable := t.place == p.place && bytes.Compare(key, p.key) < 0
+	if t.place < p.place || scrubbedInThisTable {
 		p.sum += change
 	}
 }

@@ -107,10 +107,13 @@ func (t tables) record(phy []byte, v *message.View) (found bool, _ error) {
 // recordOf is record for a row of offsets, whose survivor must exist.
 func (t tables) recordOf(slot, phy []byte, v *message.View) error {
 	found, err := t.record(phy, v)
-	if err == nil && (!found || v.QueueOffset() != offsetOf(slot)) {
+	if err != nil {
+		return err
+	}
+	if !found || v.QueueOffset() != offsetOf(slot) {
 		return t.offsets.damaged(slot)
 	}
-	return err
+	return nil
 }
 
 // queueTables changes the rows of one queue, and keeps its statistics.

@@ -219,7 +219,8 @@ func (s *Service) collect(
 			if !u.Filler() && u.Phy >= deliveredBelow { // waiting.Gone is below it too.
 				// In this topic, a unit's tag code is the message's due time.
 				left := s.timeline.remaining(u.Phy, u.Tags, delay)
-				if left > 0 && divert == nil || s.batch.Full() {
+				mustWait := left > 0 && divert == nil
+				if mustWait || s.batch.Full() {
 					return next, left, nil
 				}
 				if err := s.batch.Add(q, next, u.Phy, s.early(left, divert)); errors.Is(err, errStays) {

@@ -77,7 +77,8 @@ func (s *Service) AddRetries(group, topic string, rows []kind.Position) []kind.P
 	now := s.Clock.Now()
 	logEnd := s.CommitLog.End()
 	last := s.retries.last.Load()
-	if last == nil || last.logEnd != logEnd && now.Sub(last.at) > retriesAge || now.Sub(last.at) > time.Second {
+	mayHaveChanged := last != nil && last.logEnd != logEnd && now.Sub(last.at) > retriesAge
+	if last == nil || mayHaveChanged || now.Sub(last.at) > time.Second {
 		counts, _ := s.WaitingRetries(now.Add(retriesBudget))
 		last = &retryCounts{counts, s.Clock.Now(), logEnd}
 		s.retries.last.Store(last)

@@ -63,9 +63,9 @@ func (t *timeline) observe(now sample, maxDelay time.Duration) {
 	}
 	next.skew = min(before.skew, now.skew)
 	next.steady = !before.ahead && !now.ahead && sameSkew(before.skew, now.skew)
-	extends := tail.steady == next.steady && sameSkew(tail.skew, next.skew) &&
-		(next.steady || now.at-tail.first < spanResolution)
-	if extends {
+	sameClocks := tail.steady == next.steady && sameSkew(tail.skew, next.skew)
+	staysAccurate := next.steady || now.at-tail.first < spanResolution
+	if sameClocks && staysAccurate {
 		*tail = tail.join(next)
 		return
 	}

@@ -21,7 +21,8 @@ func (m *master) resolve(kind lmq.OpKind, ack *brokerapi.Ack, name string) (lmq.
 	}
 	item := lmq.Item{Name: name, Offset: ack.Offset, PopTime: ack.PopTimeMs}
 	status, end := m.Table.Delivery(op.GroupKey, &item)
-	late := status == lmq.Overdue || status == lmq.Gone && m.Clock.NowMs()-ack.PopTimeMs > ack.HandleMs
+	handleExpired := status == lmq.Gone && m.Clock.NowMs()-ack.PopTimeMs > ack.HandleMs
+	late := status == lmq.Overdue || handleExpired
 	switch {
 	case ack.Offset < 0 || ack.Offset > end:
 		return op, code.New(code.NoMessage, "offset is illegal, key:%s@%.255s, commit:%d, max:%d",
@@ -95,7 +96,8 @@ func (s *Service) ChangeInvisible(
 	}
 	m.settle(op, func(err error) {
 		status, _ := s.Table.Delivery(key, &item)
-		result.Stale = !open || status == lmq.Gone && s.Clock.Now().Before(ends)
+		endedEarly := status == lmq.Gone && s.Clock.Now().Before(ends)
+		result.Stale = !open || endedEarly
 		m.polls.Active.Send()
 		done.Done(&result, err)
 	})

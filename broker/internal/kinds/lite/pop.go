@@ -58,12 +58,13 @@ func (s *Service) Pop(call brokerapi.Call, req *PopRequest, done brokerapi.Compl
 }
 
 func (s *Service) checkLimits(req *PopRequest) error {
+	validCount := req.MaxMessages >= 1 && req.MaxMessages <= rocketmq.MaxPopMessages
 	switch {
 	case req.Client == "":
 		return brokerapi.MissingField("clientId")
 	case len(req.Client) > maxClientIDLen:
 		return code.New(code.InvalidParameter, "clientId is longer than %d bytes", maxClientIDLen)
-	case !req.Notify && (req.MaxMessages < 1 || req.MaxMessages > rocketmq.MaxPopMessages):
+	case !req.Notify && !validCount:
 		return code.New(code.InvalidParameter, "maxMsgNum is %d, but must be from 1 to %d",
 			req.MaxMessages, rocketmq.MaxPopMessages)
 	}
@@ -89,7 +90,7 @@ func (p *pop) Admit() error {
 	if err := delivery.CheckGroup(p.m.Meta, group, p.Parent); err != nil {
 		return err
 	}
-	// They were borrowed.
+	// The request's names were borrowed, so the pop keeps those of the configurations.
 	p.Group = group.GroupName
 	p.Parent = topic.TopicName
 	p.who = consumerOf(p.Group, lite, p.Client)

@@ -63,8 +63,14 @@ func (p *pop) Release() {
 }
 
 func (p *pop) full() bool {
-	return p.closed || p.buffers != nil && (len(p.picks) >= int(p.MaxMessages) || len(p.records) >= maxResultBytes ||
-		p.skipped >= maxSkipped && !p.starting())
+	if p.closed {
+		return true
+	}
+	if p.buffers == nil {
+		return false
+	}
+	skippedEnough := p.skipped >= maxSkipped && !p.starting()
+	return len(p.picks) >= int(p.MaxMessages) || len(p.records) >= maxResultBytes || skippedEnough
 }
 
 // starting reports whether the pop looks for a group's first message in a lite topic. If it stopped before
@@ -103,7 +109,8 @@ func (p *pop) collect() (unreadable error) {
 // read adds the messages of a claim.
 func (p *pop) read(c *lmq.Claim) error {
 	var buf [rocketmq.MaxPopMessages]queue.Unit
-	for c.End = max(c.End, c.From); c.End < c.To && !p.full(); {
+	c.End = max(c.End, c.From)
+	for c.End < c.To && !p.full() {
 		if p.skipped >= maxSkipped && !p.Call.MayBlock { // A long search is for the readers.
 			return brokerapi.ErrColdRead
 		}

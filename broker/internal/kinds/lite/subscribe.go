@@ -137,12 +137,13 @@ func (c *change) admitAddition(e *body.LiteSubscriptionDTO) (meta.LiteGroup, err
 	if err == nil {
 		_, err = c.parent(e.Topic)
 	}
+	namesTopics := e.Action == "PARTIAL_ADD" || len(e.LiteTopicSet) > 0
 	switch {
 	case err != nil:
 		return lite, asIllegal(err)
 	case delivery.CheckEnabled(group) != nil: // Java has another code and remark here.
 		return lite, illegal("Consumer group [%s] is not allowed to consume.", e.Group)
-	case lite.Pattern != "" && (e.Action == "PARTIAL_ADD" || len(e.LiteTopicSet) > 0):
+	case lite.Pattern != "" && namesTopics:
 		return lite, illegal("subscribe lite operation is not supported for the wildcard group %s", e.Group)
 	}
 	for _, name := range e.LiteTopicSet {
@@ -240,7 +241,8 @@ func (c *change) checkLimits(configured bool) error {
 
 // planSeek applies an offset option, which may be nil.
 func (c *change) planSeek(k lmq.GroupKey, names []string, option *body.OffsetOption) (err error) {
-	if option == nil || option.Type == "POLICY" && option.Value == policyLast {
+	keepsOffset := option != nil && option.Type == "POLICY" && option.Value == policyLast
+	if option == nil || keepsOffset {
 		return nil
 	}
 	seek := lmq.Op{Kind: lmq.Seek, GroupKey: k}

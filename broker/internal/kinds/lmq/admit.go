@@ -30,7 +30,8 @@ func (a Admission) Admit(m *kind.Send) error {
 		liteTopic = m.Lookup(rocketmq.PropLiteTopic)
 	}
 	direct := a.Meta.IsImplied(topic)
-	if queues == nil && liteTopic == nil && !direct || rocketmq.IsGroupTopic(topic) {
+	namesLMQ := queues != nil || liteTopic != nil || direct
+	if !namesLMQ || rocketmq.IsGroupTopic(topic) {
 		return nil
 	}
 	if err := a.Meta.RequireLevel(format.Level3, "Light message queues and lite topics", m.MayBlock); err != nil {

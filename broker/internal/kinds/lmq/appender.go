@@ -151,7 +151,7 @@ func (a *Appender) take(queue string) int64 {
 // number replaces the list of offsets in a draft.
 func (a *Appender) number(e *commitlog.Entry) {
 	d := e.Draft
-	// A name that is repeated takes one offset.
+	// These list the queues that are numbered already, so that a repeated name takes one offset.
 	names := make([]string, 0, 4)
 	offsets := make([]int64, 0, 4)
 	if rocketmq.IsLMQ(d.Topic) && !isTopic(a.topics, d.Topic) {

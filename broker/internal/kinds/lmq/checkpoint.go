@@ -197,7 +197,8 @@ func (t *Table) load(view func(func(*tablefile.Tx) error) error, applied int64, 
 	}
 	if err := view(func(tx *tablefile.Tx) (err error) {
 		t.merged, err = verify(tx)
-		if err == nil && (t.merged < u.merged || t.merged > applied) {
+		fitsCheckpoint := u.merged <= t.merged && t.merged <= applied
+		if err == nil && !fitsCheckpoint {
 			err = tablefile.Damagedf("the LMQ database is at log offset %d, which does not fit its checkpoint: "+
 				"%s is at %d and needs the database at %d or later",
 				t.merged, t.checkpointPath, applied, u.merged)

@@ -169,7 +169,8 @@ func liteOffsets(tables *state.Tables, key GroupKey) []state.Change {
 	changes := []state.Change{state.GroupDelete(key.Group, true)}
 	for _, c := range tables.Changes() {
 		parent, _, _ := rocketmq.SplitLiteQueue(c.Topic)
-		if c.Group == key.Group && (c.Kind != state.KindOffsetPut || parent != key.Parent) {
+		isLiteOffset := c.Kind == state.KindOffsetPut && parent == key.Parent
+		if c.Group == key.Group && !isLiteOffset {
 			changes = append(changes, c)
 		}
 	}
@@ -187,7 +188,8 @@ func (c JavaConverter) ExportJava(s *store.Store, _ string) error {
 			continue
 		}
 		err := c.exportQueue(s, q, target)
-		if err == nil && (i%1024 == 1023 || q.next-q.min > 1<<16) { // This bounds the memory.
+		flushDue := i%1024 == 1023 || q.next-q.min > 1<<16 // Flushing bounds the memory.
+		if err == nil && flushDue {
 			_, err = s.Queues.Flush(false, s.Log.Flushed())
 		}
 		if err != nil {

@@ -85,7 +85,8 @@ func (t *Table) takeLocked(g *group, storeMs int64, op *Op, item *Item) {
 		h := held{offset: offset, sinceMs: storeMs, invisibleMs: op.InvisibleMs, flags: delivered, deadline: deadline}
 		if was := old.find(offset); was != nil {
 			h.redeliveries = was.redeliveries
-			if was.flags&suspended == 0 && (op.Attempt == "" || op.Attempt != old.attempt) {
+			repeatsAttempt := op.Attempt != "" && op.Attempt == old.attempt
+			if was.flags&suspended == 0 && !repeatsAttempt {
 				h.redeliveries++
 			}
 		}

@@ -66,7 +66,9 @@ func (t *Table) ClaimOvertaken(parent string, limit int) (claims map[GroupKey][]
 			g := t.groupsByID[link.owner]
 			k := readerKey{id, link.owner}
 			_, claimed := t.claimed[k]
-			if l := t.leases[k]; !claimed && (l == nil || l.deadline <= t.clock.Ms()) {
+			l := t.leases[k]
+			leased := l != nil && l.deadline > t.clock.Ms()
+			if !claimed && !leased {
 				c := t.claim(id, g)
 				c.End = e.min
 				claims[g.GroupKey] = append(claims[g.GroupKey], c)

@@ -127,7 +127,10 @@ func (t *Table) applyOpLocked(at, storeMs int64, op *Op) {
 		g = t.ensureGroup(op.GroupKey)
 		for _, item := range op.Items {
 			id := t.findLite(g.parent, item.Name)
-			if id != none && (item.Created == 0 || item.Created == t.entries.at(id).created) {
+			if id == none {
+				continue
+			}
+			if item.Created == 0 || item.Created == t.entries.at(id).created {
 				t.seekLocked(id, g, item.Offset)
 			}
 		}

@@ -107,7 +107,8 @@ func (t *Table) offerToClientLocked(id slot, c *client, subscription *link) {
 func (m *memory) compactReady(c *client) {
 	seen := map[slot]bool{}
 	old := c.ready
-	for c.ready = (fifo{}); old.len() > 0; {
+	c.ready = fifo{}
+	for old.len() > 0 {
 		id := old.pop()
 		if _, subscribed := c.queues[id]; subscribed && !seen[id] {
 			seen[id] = true
@@ -171,7 +172,8 @@ func (g *group) setPattern(pattern string) {
 // readyListLocked returns the list from which a consumer takes, or nil if it has none.
 func (t *Table) readyListLocked(who Consumer) (*group, *client, *fifo) {
 	g := t.groups[who.GroupKey]
-	if g == nil || who.Pattern == "" && g.clients[who.Client] == nil {
+	unregistered := g != nil && who.Pattern == "" && g.clients[who.Client] == nil
+	if g == nil || unregistered {
 		return nil, nil, nil
 	}
 	if g.pattern != who.Pattern {
@@ -195,7 +197,8 @@ func (t *Table) nextLocked(g *group, c *client, list *fifo, remove bool) slot {
 		if c != nil {
 			subscription = t.findLink(id, c.id)
 		}
-		covered := subscription != nil || c == nil && e.parent == g.parent.index && Matches(g.pattern, e.name)
+		matchesWildcard := c == nil && e.parent == g.parent.index && Matches(g.pattern, e.name)
+		covered := subscription != nil || matchesWildcard
 		found := covered && t.available(id, g)
 		if remove || !found {
 			list.pop()
@@ -238,7 +241,10 @@ func (t *Table) ClaimAgain(who Consumer, attempt string) (claims []Claim) {
 	g, c, _ := t.readyListLocked(who)
 	for _, l := range t.attempts[attempt] {
 		_, claimed := t.claimed[l.key]
-		if g == nil || l.key.group != g.id || claimed || c != nil && t.findLink(l.key.queue, c.id) == nil {
+		if g == nil || l.key.group != g.id || claimed {
+			continue
+		}
+		if c != nil && t.findLink(l.key.queue, c.id) == nil { // The client has unsubscribed since.
 			continue
 		}
 		var end int64

@@ -174,12 +174,22 @@ func (m *memory) reads(id slot, g *group, pattern string) bool {
 	if pattern != "" && Matches(pattern, m.entries.at(id).name) {
 		return true
 	}
+	if g == nil {
+		return false
+	}
 	for l := range m.linksOf(id) {
-		if c := m.clientsByID[l.owner]; g != nil && (l.owner == g.id || c != nil && c.group == g) {
+		c := m.clientsByID[l.owner]
+		isSubscription := c != nil && c.group == g
+		if l.owner == g.id || isSubscription {
 			return true
 		}
 	}
 	return false
+}
+
+// isBehind reports whether a group, which may be nil, has not reached the end of a queue.
+func (m *memory) isBehind(id slot, g *group) bool {
+	return g == nil || m.offsetOf(id, g) < m.entries.at(id).next
 }
 
 // EachBehind calls f for the lite topics in which a group has lag. They are those that it has an
@@ -188,7 +198,7 @@ func (m *memory) reads(id slot, g *group, pattern string) bool {
 func (t *Table) EachBehind(k GroupKey, pattern string, f func(Progress)) {
 	t.scan(k.Parent, func(id slot, e *entry) {
 		g := t.groups[k]
-		if e.min < e.next && (g == nil || t.offsetOf(id, g) < e.next) && t.reads(id, g, pattern) {
+		if e.min < e.next && t.isBehind(id, g) && t.reads(id, g, pattern) {
 			f(t.progress(id, g))
 		}
 	})
@@ -208,8 +218,15 @@ func (t *Table) Expired(parent string, beforeMs int64, patterns map[string]strin
 		if e.next == 0 || int64(e.lastSecond)*1000 > beforeMs || len(items) == limit || offset == NoOffset {
 			return
 		}
-		hasReader := isPulled && offset >= e.next || !isPulled && e.links != none
-		if e.min == e.next && !t.uncounted(id) || hasReader && t.consumed(id, parent, patterns) {
+		hasReader := e.links != none
+		if isPulled {
+			hasReader = offset >= e.next
+		}
+		expired := e.min == e.next && !t.uncounted(id)
+		if !expired && hasReader {
+			expired = t.consumed(id, parent, patterns)
+		}
+		if expired {
 			items = append(items, Item{Name: e.name, Created: e.created, Offset: e.min, End: e.next})
 		}
 	})
@@ -219,7 +236,7 @@ func (t *Table) Expired(parent string, beforeMs int64, patterns map[string]strin
 func (m *memory) consumed(id slot, parent string, patterns map[string]string) bool {
 	e := m.entries.at(id)
 	for name, pattern := range patterns {
-		if g := m.groups[GroupKey{name, parent}]; Matches(pattern, e.name) && (g == nil || m.offsetOf(id, g) < e.next) {
+		if g := m.groups[GroupKey{name, parent}]; Matches(pattern, e.name) && m.isBehind(id, g) {
 			return false
 		}
 	}

@@ -79,7 +79,8 @@ func (r *row) appendSealed(dst, key []byte) []byte {
 // unseal reverses appendKey and appendSealed.
 func unseal(kind rowKind, key, sealed []byte) (row, error) {
 	n := len(sealed) - crc32.Size
-	if n < 0 || len(key) != 8 && len(key) != 16 ||
+	validKeySize := len(key) == 8 || len(key) == 16
+	if n < 0 || !validKeySize ||
 		binary.BigEndian.Uint32(sealed[n:]) != crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, sealed[:n]) {
 		return row{}, tablefile.Damagedf("wrong checksum at the key %.16x of bucket %c", key, kind)
 	}

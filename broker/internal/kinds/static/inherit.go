@@ -138,7 +138,9 @@ func (s *Service) MayPop(group, topic string, queueID int32, ordered bool) bool 
 	if !known || i <= 0 {
 		return true
 	}
-	if at, ok := s.deps.Tables.Offset(group, topic, queueID); ok && (!ordered || at > items[i].StartOffset) {
+	at, hasOffset := s.deps.Tables.Offset(group, topic, queueID)
+	mayOweOlderItems := ordered && at <= items[i].StartOffset
+	if hasOffset && !mayOweOlderItems {
 		return true
 	}
 	key := gate{strings.Clone(group), queueID, ordered}

@@ -79,7 +79,8 @@ func checkSuccessor(old, update *Mapping) error {
 			if i < 0 {
 				continue
 			}
-			if !samePlace(was, after[i]) || was.LogicOffset >= 0 && was.LogicOffset != after[i].LogicOffset {
+			changesDecidedOffset := was.LogicOffset >= 0 && was.LogicOffset != after[i].LogicOffset
+			if !samePlace(was, after[i]) || changesDecidedOffset {
 				return fmt.Errorf("the existing mapping item of gen %d in queue %d cannot change", was.Gen, id)
 			}
 		}

@@ -64,7 +64,12 @@ func (s *Service) Commit(o Origin, h *header.UpdateConsumerOffsetRequest) *Task 
 	t := o.turn(v.Topic, id, true)
 	if items := s.owned(v, id); items != nil {
 		_, settled := v.settled.Load(consumed{h.ConsumerGroup, id})
-		if item := items.last(); len(items) == 1 || settled && offset >= item.LogicOffset && !s.awaited(t) {
+		item := items.last()
+		onlyLastItem := len(items) == 1
+		if !onlyLastItem {
+			onlyLastItem = settled && offset >= item.LogicOffset && !s.awaited(t)
+		}
+		if onlyLastItem {
 			h.QueueID.V, h.CommitOffset.V = item.QueueID, physical(item, offset)
 			return nil
 		}
@@ -94,7 +99,8 @@ func (s *Service) commitItems(ctx context.Context, v *view, c consumed, items It
 	}
 	for _, item := range items[i+1:] {
 		at, ok, err := s.committed(ctx, v, c.group, item)
-		if err == nil && (!ok || at > item.StartOffset) {
+		isAtStart := ok && at <= item.StartOffset
+		if err == nil && !isAtStart {
 			_, err = s.commitAt(ctx, v, c.group, item, item.StartOffset)
 		}
 		if err != nil && !hasCode(err, code.SubscriptionGroupNotExist) {
@@ -109,7 +115,9 @@ func (s *Service) commitItems(ctx context.Context, v *view, c consumed, items It
 		if err == nil {
 			_, err = s.commitAt(ctx, v, c.group, item, end)
 		}
-		settled = settled && (err == nil || hasCode(err, code.SubscriptionGroupNotExist))
+		if err != nil && !hasCode(err, code.SubscriptionGroupNotExist) {
+			settled = false
+		}
 	}
 	if settled {
 		v.settled.Store(c, true)

@@ -67,7 +67,12 @@ func (s *Service) Send(o Origin, h *header.SendMessageRequest, data []byte) (Shi
 		}
 	}
 	t := o.turn(v.Topic, id, false)
-	if items := s.owned(v, id); s.destination(v, id) == here && (len(items) == 1 || !s.awaited(t)) {
+	items := s.owned(v, id)
+	storesHere := s.destination(v, id) == here
+	if storesHere && len(items) != 1 { // The send must not overtake a task of its connection.
+		storesHere = !s.awaited(t)
+	}
+	if storesHere {
 		h.QueueID = items.last().QueueID
 		return Shift{active: true, queueID: id, item: items.last()}, nil
 	}

@@ -156,7 +156,9 @@ func (s *Service) Append(entries []commitlog.Entry, write func() error) error {
 		id := v.logical(e.Draft.QueueID)
 		target := firstOutbox + id
 		// An undecided item may lose to that of another remapping. Send has ruled that out for its own.
-		if items := s.owned(v, id); items != nil && (!isDue(e.Draft) || s.destination(v, id) != predecessor) {
+		items := s.owned(v, id)
+		mayLose := items != nil && isDue(e.Draft) && s.destination(v, id) == predecessor
+		if items != nil && !mayLose {
 			if f := s.closing(v, id); f == nil || !f.diverts {
 				target = items.last().QueueID
 			}

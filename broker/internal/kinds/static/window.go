@@ -29,7 +29,8 @@ func (s *Service) lacksWindow(v *view, id int32) bool {
 		return false
 	}
 	term, fetched := v.windows.Load(id)
-	return (!fetched || term != s.deps.Journal.Active()) && s.destination(v, id) == here
+	fetchedInThisTerm := fetched && term == s.deps.Journal.Active()
+	return !fetchedInThisTerm && s.destination(v, id) == here
 }
 
 // inheritWindow fetches the keys of a queue from the groups of its older items. Sends do not depend on
@@ -45,7 +46,8 @@ func (s *Service) inheritWindow(v *view, id int32) {
 		return
 	}
 	for _, item := range v.HostedQueues[id] {
-		if item.BrokerName == s.self || v.silent[item.BrokerName] == term && term != nil {
+		failedInThisTerm := term != nil && v.silent[item.BrokerName] == term
+		if item.BrokerName == s.self || failedInThisTerm {
 			continue
 		}
 		if err := s.fetchWindow(v.Topic, item); err != nil {

@@ -31,7 +31,9 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 	if v == tooLate {
 		return "", code.New(code.IllegalOperation, "recall failed, timestamp invalid")
 	}
-	if v == absent && s.deps.ForeignUntilMs != nil { // It was recalled before, unless it is elsewhere.
+	// An absent message counts as recalled before, unless a retirement may have handed it to
+	// another broker group, which would still deliver it.
+	if v == absent && s.deps.ForeignUntilMs != nil {
 		if untilMs, err := s.deps.ForeignUntilMs(); err != nil {
 			return "", recallError(err)
 		} else if h.DueMs <= untilMs {
@@ -87,12 +89,15 @@ func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
 	for range maxRecallAttempts {
 		complete := s.deps.Store.Dispatched() >= logEnd
 		v, err := s.attemptRecall(term, t)
+		nonePending := v == absent || v == tooLate
+		refusesAbsent := v == absent && !absentOK
+		mayBeDelivered := v == tooLate || refusesAbsent
 		switch {
 		case err != nil:
 			return undecided, recallError(err)
-		case found && (v == absent || v == tooLate):
+		case found && nonePending: // An earlier round has cancelled the message.
 			return recalled, nil
-		case complete && (v == tooLate || v == absent && !absentOK):
+		case complete && mayBeDelivered:
 			return tooLate, nil
 		}
 		if err := s.confirm(term); err != nil {

@@ -29,7 +29,8 @@ type Request struct {
 
 // Timed reports whether the message asks for a timer.
 func (r *Request) Timed() bool {
-	return !r.Delivered && (r.DelaySec != nil || r.DelayMs != nil || r.DeliverMs != nil)
+	hasTime := r.DelaySec != nil || r.DelayMs != nil || r.DeliverMs != nil
+	return !r.Delivered && hasTime
 }
 
 // Plan says when a message is delivered. The zero value means at once.
@@ -52,8 +53,9 @@ func (r *Request) plan(now instant, limitMs int64) (Plan, bool) {
 		unitMs = 1
 	}
 	n, err := strconv.ParseInt(string(text), 10, 64)
+	isPast := unitMs == 0 && n <= now.wallMs
 	switch {
-	case err != nil || n <= 0 || unitMs == 0 && n <= now.wallMs:
+	case err != nil || n <= 0 || isPast:
 		return Plan{}, err == nil
 	case unitMs == 0:
 		return Plan{DueMs: n, era: wallEra}, n-now.wallMs <= limitMs
@@ -82,14 +84,16 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 	}
 	p, ok := r.plan(s.now(), maxDelayMs(cfg))
 	p.deletion = r.DeleteKey != nil
+	deletesPastTimer := p.deletion && p.DueMs == 0
 	switch {
-	case !ok || p.deletion && p.DueMs == 0:
+	case !ok || deletesPastTimer:
 		return Plan{}, illegalTime(cfg)
 	case p.DueMs == 0:
 		return p, nil
 	}
 	limited := cfg.TimerCongestNumEachSlot != noCongestionLimit
-	if !mayBlock && (p.deletion || limited) {
+	readsIndex := p.deletion || limited
+	if !mayBlock && readsIndex {
 		return Plan{}, brokerapi.ErrWouldBlock
 	}
 	if err := s.deps.Replication.RequireLevel(format.Level2); err != nil {

@@ -244,7 +244,9 @@ type sweep struct {
 // cancelOrphans cancels a batch of the timers of deleted topics, and reports whether more may follow.
 func (s *scheduler) cancelOrphans(now instant) (more bool, err error) {
 	want, version := s.state.orphans()
-	if w := s.sweep; w.cursor == index.End && (w.version != version || 0 < w.repeatMs && w.repeatMs <= now.monotonicMs) {
+	retryDue := 0 < s.sweep.repeatMs && s.sweep.repeatMs <= now.monotonicMs
+	scanDue := s.sweep.version != version || retryDue
+	if s.sweep.cursor == index.End && scanDue {
 		s.sweep = sweep{version: version}
 	}
 	if want == nil || s.sweep.cursor == index.End {
@@ -299,7 +301,10 @@ func (s *scheduler) releaseClaims() {
 
 func (s *scheduler) backlogged() bool {
 	n := len(s.claims)
-	return n >= maxClaims || n > 0 && s.claims[n-1].end-s.claims[0].end >= maxUnconfirmedBytes
+	if n == 0 {
+		return false
+	}
+	return n >= maxClaims || s.claims[n-1].end-s.claims[0].end >= maxUnconfirmedBytes
 }
 
 // target selects the timers to recall. A retried send can leave more than one.

@@ -53,7 +53,7 @@ func (s *summary) addOwned(key []byte, count, weight int64) {
 		s.Owners[string(key)] = h
 	}
 	s.ownedBytes -= h.Bytes
-	h.Pending = h.Pending + count
+	h.Pending += count
 	h.Bytes = max(h.Bytes+count*weight, 0)
 	if h.Pending <= 0 {
 		delete(s.Owners, string(key))

@@ -102,7 +102,9 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly 
 	}
 	start := log.Appended()
 	for i := 0; i < len(list) && ctx.Err() == nil; i++ {
-		if x, ok := s.deps.Table.find(list[i].id); ok && x.claim == unclaimed && (x.orphaned || !orphansOnly) {
+		x, ok := s.deps.Table.find(list[i].id)
+		inThisRound := x.orphaned || !orphansOnly
+		if ok && x.claim == unclaimed && inThisRound {
 			err = cmp.Or(err, r.visit(ctx, &x))
 		}
 	}
@@ -166,7 +168,8 @@ func (s *Service) forgetIfLost(term *journal.Term, x *transaction, err error) er
 	return err
 }
 
-// forget ends a transaction without a decision. cause applies unless it is void or discarded.
+// forget ends a transaction without a decision of its producer, and reports that. cause is the
+// reason for the report, unless the transaction's own flags give one.
 func (s *Service) forget(term *journal.Term, x *transaction, cause error) error {
 	d := opDraft(opEnd, s.deps.Clock.NowMs(), x.id)
 	ended, err := s.appendIfUndecided(term, x.id, ending, &d, nil)
@@ -185,7 +188,7 @@ func (s *Service) reportDropped(x *transaction, cause error) {
 	case x.orphaned:
 		s.removals.Record("transactions", removal.Order,
 			"an open transaction is dropped because its topic was deleted", fields...)
-	case x.repeat:
+	case x.alreadyCommitted:
 		s.repeatLog.Warn("a transaction is dropped because the same message is already committed; "+
 			"unless this is a delayed attempt of that send, create a new message object for each transaction",
 			fields...)

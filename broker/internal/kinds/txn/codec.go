@@ -49,13 +49,13 @@ func (t *Table) Encode(dst []byte) []byte {
 		if x.discarded {
 			flags |= flagDiscarded
 		}
-		if x.repeat {
+		if x.alreadyCommitted {
 			flags |= flagRepeat
 		}
 		if x.orphaned {
 			flags |= flagOrphaned
 		}
-		dst = binary.AppendVarint(append(dst, x.print[:]...), flags)
+		dst = binary.AppendVarint(append(dst, x.fingerprint[:]...), flags)
 		for _, n := range x.numbers() {
 			dst = binary.AppendVarint(dst, *n)
 		}
@@ -78,7 +78,7 @@ func (t *Table) Digest() func() (uint64, error) {
 		if x.discarded {
 			discarded = 1
 		}
-		sum += digest.Of(x.print[:], x.id, x.at, x.checks, discarded)
+		sum += digest.Of(x.fingerprint[:], x.id, x.at, x.checks, discarded)
 	}
 	return func() (uint64, error) { return sum, nil }
 }
@@ -98,10 +98,10 @@ func (t *Table) Decode(data []byte) error {
 	t.recent.savesTopics = data[0] == versionWithTopics
 	t.recent.decode(&r)
 	for r.Len() > 0 {
-		x := &transaction{print: readFingerprint(&r)}
+		x := &transaction{fingerprint: readFingerprint(&r)}
 		flags := r.Int()
 		x.discarded = flags&flagDiscarded != 0
-		x.repeat = flags&flagRepeat != 0
+		x.alreadyCommitted = flags&flagRepeat != 0
 		x.orphaned = flags&flagOrphaned != 0
 		for _, n := range x.numbers() {
 			*n = r.Int()

@@ -14,7 +14,7 @@ func (t *Table) Settlement(v *message.View) *message.Draft {
 		return nil
 	}
 	var ids []int64
-	for _, sibling := range t.siblings[x.print] {
+	for _, sibling := range t.attempts[x.fingerprint] {
 		ids = append(ids, sibling.id)
 	}
 	d := opDraft(opEnd, v.StoreTimestamp(), ids...)

@@ -28,7 +28,7 @@ func (t *Table) checkInvariantsLocked() {
 		invariant.Check(t.byID[x.id] == x && !x.discarded, "a transaction pins the log after its end: %d", x.id)
 	}
 	siblings := 0
-	for _, list := range t.siblings {
+	for _, list := range t.attempts {
 		siblings += len(list)
 	}
 	invariant.Check(siblings == len(t.byID), "the siblings hold %d of %d transactions", siblings, len(t.byID))
@@ -36,7 +36,7 @@ func (t *Table) checkInvariantsLocked() {
 
 // checkClaimsLocked asserts that at most one attempt of x's send is being committed.
 func (t *Table) checkClaimsLocked(x *transaction) {
-	for _, other := range t.siblings[x.print] {
+	for _, other := range t.attempts[x.fingerprint] {
 		invariant.Check(other == x || other.claim != committing || x.claim != committing,
 			"two attempts of one send are committed: %d and %d", other.id, x.id)
 	}

@@ -58,7 +58,7 @@ func (t *Table) ExportJava(s *store.Store, _ string) error {
 		progress = append(progress, state.OffsetPut(rocketmq.TransactionGroup, rocketmq.OpTopic, 0, ops.Max()))
 	}
 	for _, x := range t.list() {
-		if x.discarded || x.void() {
+		if x.discarded || x.undeliverable() {
 			continue
 		}
 		var v message.View

@@ -35,5 +35,5 @@ func (s *Service) List(topic string) *adminext.PendingList {
 // be committed, and returns the number of its checks.
 func (s *Service) Lookup(offset int64) (checks int64, unfinished bool) {
 	x, ok := s.deps.Table.find(offset)
-	return x.checks, ok && x.at == offset && !x.repeat
+	return x.checks, ok && x.at == offset && !x.alreadyCommitted
 }

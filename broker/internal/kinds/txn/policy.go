@@ -26,8 +26,9 @@ func (x *transaction) immune(nowMs, timeoutMs int64) bool {
 	return nowMs-x.seenMs <= timeoutMs || x.ageMs(nowMs) <= x.immunityMs
 }
 
-// void reports whether a transaction must end without a delivery, whatever its producer decides.
-func (x *transaction) void() bool { return x.orphaned || x.repeat }
+// undeliverable reports whether a transaction must end without a delivery, whatever its producer
+// decides.
+func (x *transaction) undeliverable() bool { return x.orphaned || x.alreadyCommitted }
 
 // next returns the action at a monotonic time.
 func (p policy) next(x *transaction, nowMs int64) action {
@@ -36,7 +37,7 @@ func (p policy) next(x *transaction, nowMs int64) action {
 		return forget
 	case x.discarded || x.immune(nowMs, p.timeoutMs):
 		return wait
-	case x.void():
+	case x.undeliverable():
 		return forget // The producer would answer for the attempt that is already committed.
 	case x.checks >= p.maxChecks || x.ageMs(nowMs) > p.maxAgeMs+max(x.immunityMs, 0):
 		return discard

@@ -16,8 +16,8 @@ const unknownTopic = 0
 
 // commit is a send that was committed.
 type commit struct {
-	print fingerprint
-	topic uint32 // the result of hashTopic, or unknownTopic
+	fingerprint fingerprint
+	topic       uint32 // the result of hashTopic, or unknownTopic
 }
 
 func hashTopic(name string) uint32 { return max(crc32.ChecksumIEEE([]byte(name)), unknownTopic+1) }
@@ -37,18 +37,18 @@ func (c *commits) has(p fingerprint) bool {
 }
 
 func (c *commits) add(next commit) {
-	if c.has(next.print) {
+	if c.has(next.fingerprint) {
 		return
 	}
 	if c.set == nil {
 		c.set = map[fingerprint]struct{}{}
 	}
 	if len(c.list) == recentCommits {
-		delete(c.set, c.list[0].print)
+		delete(c.set, c.list[0].fingerprint)
 		c.list = c.list[1:]
 	}
 	c.list = append(c.list, next)
-	c.set[next.print] = struct{}{}
+	c.set[next.fingerprint] = struct{}{}
 }
 
 // forget drops the commits that may be a topic's, and reports whether there were any.
@@ -59,7 +59,7 @@ func (c *commits) forget(topic string) bool {
 		if old.topic != hash && old.topic != unknownTopic {
 			return false
 		}
-		delete(c.set, old.print)
+		delete(c.set, old.fingerprint)
 		return true
 	})
 	c.savesTopics = c.savesTopics && len(c.list) > 0 // An empty table has no checkpoint that could say so.
@@ -69,7 +69,8 @@ func (c *commits) forget(topic string) bool {
 func (c *commits) encode(dst []byte) []byte {
 	dst = binary.AppendVarint(dst, int64(len(c.list)))
 	for _, old := range c.list {
-		if dst = append(dst, old.print[:]...); c.savesTopics {
+		dst = append(dst, old.fingerprint[:]...)
+		if c.savesTopics {
 			dst = binary.BigEndian.AppendUint32(dst, old.topic)
 		}
 	}
@@ -78,7 +79,7 @@ func (c *commits) encode(dst []byte) []byte {
 
 func (c *commits) decode(r *codec.Reader) {
 	for n := r.Int(); n > 0 && r.Err() == nil; n-- {
-		next := commit{print: readFingerprint(r)}
+		next := commit{fingerprint: readFingerprint(r)}
 		if c.savesTopics {
 			var topic [4]byte
 			copy(topic[:], r.Bytes(uint64(len(topic))))

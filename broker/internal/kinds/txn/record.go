@@ -71,7 +71,7 @@ func parse(at int64, v *message.View) *transaction {
 		text = binary.BigEndian.AppendUint64(text, uint64(at))
 	}
 	sum := sha256.Sum256(text)
-	x.print = fingerprint(sum[:])
+	x.fingerprint = fingerprint(sum[:])
 	return x
 }
 

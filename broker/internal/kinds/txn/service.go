@@ -162,7 +162,7 @@ func (s *Service) EndTransaction(
 		// The half message may have been applied since the first look.
 		if x, unfinished = s.deps.Table.find(req.Offset); !unfinished {
 			x = *parse(req.Offset, &v)
-			x.immunityMs = noImmunity // It has ended, so its age is of no account.
+			x.immunityMs = noImmunity // The transaction has ended, so its age does not matter.
 		}
 	}
 	if err := s.validate(&x, req); err != nil {
@@ -170,12 +170,12 @@ func (s *Service) EndTransaction(
 	}
 	answer := &pendingEnd{service: s, done: done, topic: x.topic, beganMs: x.seenMs - x.priorMs}
 	switch {
-	case req.Commit && (x.orphaned || s.deps.Meta.Topic(x.topic) == nil || rocketmq.TopicIs(x.topic, rocketmq.NoSends)):
+	case req.Commit && s.lacksTopic(&x):
 		return code.New(code.TopicNotExist, "topic[%s] not exist, or was deleted after the half message was sent",
 			meta.Clip(x.topic))
 	case !unfinished:
 		return s.deps.Journal.ClientError(term.AppendBarrier(answer))
-	case req.Commit && x.void():
+	case req.Commit && x.undeliverable():
 		if err := s.forget(term, &x, nil); err != nil {
 			return s.deps.Journal.ClientError(err)
 		}
@@ -185,6 +185,11 @@ func (s *Service) EndTransaction(
 	}
 	d := opDraft(opEnd, s.deps.Clock.NowMs(), x.id)
 	return s.end(term, x.id, ending, &d, answer)
+}
+
+// lacksTopic reports whether the topic of a transaction is deleted or takes no messages.
+func (s *Service) lacksTopic(x *transaction) bool {
+	return x.orphaned || s.deps.Meta.Topic(x.topic) == nil || rocketmq.TopicIs(x.topic, rocketmq.NoSends)
 }
 
 // validate makes Java's checks in Java's order, once the caller may see the transaction.
@@ -254,7 +259,9 @@ func (s *Service) appendIfUndecided(
 	if !s.deps.Table.claim(id, c) {
 		return false, nil
 	}
-	if w == nil { // The steps of a round release pins, which an almost full disk depends on.
+	// A record without a waiter is the broker's own step. It lets retention delete a segment, so it
+	// is appended even when the disk is too full for sends.
+	if w == nil {
 		err = term.AppendCopies(entries)
 	} else {
 		err = term.Append(entries, w)

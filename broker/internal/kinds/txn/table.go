@@ -30,13 +30,13 @@ type transaction struct {
 	id, queueOffset   int64 // the original half message, as the producer knows it
 	at, atQueueOffset int64 // the newest copy
 	topic, group, key string
-	print             fingerprint
+	fingerprint       fingerprint
 	sinceMs           int64 // the store time of the original, or of the resume
 	immunityMs        int64
 	checks            int64
 	discarded         bool
-	// repeat marks a message that was committed before this attempt to send it arrived.
-	repeat bool
+	// alreadyCommitted marks a message that was committed before this attempt to send it arrived.
+	alreadyCommitted bool
 	// orphaned marks a message whose topic was deleted after it was sent.
 	orphaned bool
 
@@ -60,9 +60,9 @@ type Table struct {
 	// open holds the transactions that pin the log, by atQueueOffset.
 	// Invariant: byID[x.id] == x and !x.discarded for each x in open.
 	open map[int64]*transaction
-	// siblings lists the attempts of each send.
+	// attempts lists the attempts of each send.
 	// Invariant: the lists partition byID, and at most one x in each has x.claim == committing.
-	siblings map[fingerprint][]*transaction
+	attempts map[fingerprint][]*transaction
 	recent   commits
 	asked    map[int64]struct{} // the ids in opAsk records since the last takeAsked
 	orphans  int                // Invariant: orphans == the number of orphaned transactions.
@@ -88,7 +88,7 @@ func (t *Table) resetLocked() {
 	t.byID = map[int64]*transaction{}
 	t.byCopy = map[int64]*transaction{}
 	t.open = map[int64]*transaction{}
-	t.siblings = map[fingerprint][]*transaction{}
+	t.attempts = map[fingerprint][]*transaction{}
 	t.asked = map[int64]struct{}{}
 	t.byOwner = map[string]holding{}
 	t.recent = commits{}
@@ -152,7 +152,7 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 	}
 	if old := t.byID[x.id]; old != nil {
 		t.removeLocked(old)
-		if old.discarded && !discarded {
+		if old.discarded && !discarded { // An operator has resumed it, so its age begins again.
 			old.sinceMs = x.sinceMs
 			old.immunityMs = noImmunity
 			old.seenMs = x.seenMs
@@ -162,9 +162,10 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 		old.atQueueOffset = x.atQueueOffset
 		old.checks = x.checks
 		old.size = x.size
-		old.owner, x = x.owner, old
+		old.owner = x.owner
+		x = old
 	} else {
-		x.repeat = t.recent.has(x.print)
+		x.alreadyCommitted = t.recent.has(x.fingerprint)
 	}
 	x.discarded = discarded
 	t.addLocked(x)
@@ -180,10 +181,10 @@ func (t *Table) applyCommit(v *message.View) bool {
 		return false
 	}
 	t.removeLocked(x)
-	for len(t.siblings[x.print]) > 0 {
-		t.removeLocked(t.siblings[x.print][0])
+	for len(t.attempts[x.fingerprint]) > 0 {
+		t.removeLocked(t.attempts[x.fingerprint][0])
 	}
-	t.recent.add(commit{x.print, hashTopic(x.topic)})
+	t.recent.add(commit{x.fingerprint, hashTopic(x.topic)})
 	t.recent.savesTopics = t.recent.savesTopics || v.Sealed()
 	return true
 }
@@ -241,7 +242,7 @@ func (t *Table) addLocked(x *transaction) {
 	if x.orphaned {
 		t.orphans++
 	}
-	t.siblings[x.print] = append(t.siblings[x.print], x)
+	t.attempts[x.fingerprint] = append(t.attempts[x.fingerprint], x)
 }
 
 func (t *Table) removeLocked(x *transaction) {
@@ -255,20 +256,20 @@ func (t *Table) removeLocked(x *transaction) {
 	if x.orphaned {
 		t.orphans--
 	}
-	list := t.siblings[x.print]
+	list := t.attempts[x.fingerprint]
 	if len(list) == 1 {
-		delete(t.siblings, x.print)
+		delete(t.attempts, x.fingerprint)
 		return
 	}
 	list[slices.Index(list, x)] = list[len(list)-1]
-	t.siblings[x.print] = list[:len(list)-1]
+	t.attempts[x.fingerprint] = list[:len(list)-1]
 }
 
 // countLocked adds an open transaction to the totals, or with a sign of -1 removes it.
 func (t *Table) countLocked(x *transaction, sign int64) {
 	t.bytes += sign * x.size
 	h := t.byOwner[x.owner]
-	t.byOwner[x.owner] = (holding{h.count + sign, h.bytes + sign*x.size})
+	t.byOwner[x.owner] = holding{h.count + sign, h.bytes + sign*x.size}
 	if h.count+sign == 0 {
 		delete(t.byOwner, x.owner)
 	}
@@ -303,7 +304,7 @@ func (t *Table) claim(id int64, c claim) bool {
 		return false
 	}
 	commits := func(sibling *transaction) bool { return sibling.claim == committing }
-	if x.claim != unclaimed || slices.ContainsFunc(t.siblings[x.print], commits) {
+	if x.claim != unclaimed || slices.ContainsFunc(t.attempts[x.fingerprint], commits) {
 		return false
 	}
 	x.claim = c

@@ -96,7 +96,8 @@ func (m *Processes) List() (reports []adminext.ProcessReport) {
 	defer m.mu.Unlock()
 	now := m.clock.Now()
 	m.list = slices.DeleteFunc(m.list, func(r received) bool {
-		return now.Sub(r.at) > reportMemory && (r.Proxy == nil || r.Proxy.Transient)
+		mayExpire := r.Proxy == nil || r.Proxy.Transient
+		return mayExpire && now.Sub(r.at) > reportMemory
 	})
 	for _, r := range m.list {
 		r.AgeMs = now.Sub(r.at).Milliseconds()

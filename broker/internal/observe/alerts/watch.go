@@ -90,10 +90,12 @@ func (w *Watch) hasLasted(r rule, holds bool, now time.Time) bool {
 	defer w.mu.Unlock()
 	if !holds {
 		delete(w.since, r.Name)
-	} else if w.since[r.Name].IsZero() {
+		return false
+	}
+	if w.since[r.Name].IsZero() {
 		w.since[r.Name] = now
 	}
-	return holds && (!r.Waits || now.Sub(w.since[r.Name]) >= r.For)
+	return !r.Waits || now.Sub(w.since[r.Name]) >= r.For
 }
 
 // view is what the rules of one evaluation read.
@@ -129,7 +131,8 @@ func (v *view) change(metric string, window time.Duration, isCounter bool) []Ser
 	for i, s := range list {
 		key := strings.Join(s.Labels, "\x00")
 		points := previous[key]
-		if isCounter && (len(points) == 0 || s.Value < points[len(points)-1].value) {
+		beginsAnew := len(points) == 0 || s.Value < points[len(points)-1].value
+		if isCounter && beginsAnew {
 			points = []point{{}}
 		}
 		points = record(points, point{v.now, s.Value}, window)

@@ -110,7 +110,8 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.groups == nil {
-		s.groups, s.epoch = map[string]*group{}, s.Inspect.Clock.Now()
+		s.groups = map[string]*group{}
+		s.epoch = s.Inspect.Clock.Now()
 		s.surveyed = s.epoch
 	}
 	state := s.Inspect.Tables
@@ -131,7 +132,8 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 	var positions []position
 	for _, config := range configs {
 		name := config.GroupName
-		if len(only) == 0 && rocketmq.IsSystemGroup(name) || !allowed(name) {
+		isUnnamedSystemGroup := len(only) == 0 && rocketmq.IsSystemGroup(name)
+		if isUnnamedSystemGroup || !allowed(name) {
 			continue
 		}
 		g := s.groups[name]
@@ -219,8 +221,8 @@ func (g *group) update(nowMs int64, positions []position, failures int64) {
 			topics = append(topics, topicEnds{name: p.Topic, retry: p.Retry})
 		}
 		t := &topics[len(topics)-1]
-		t.end = t.end + p.End
-		t.passed = t.passed + p.End - p.Lag
+		t.end += p.End
+		t.passed += p.End - p.Lag
 		if !p.Retry {
 			g.lag += p.Lag
 		}

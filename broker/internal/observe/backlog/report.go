@@ -45,7 +45,8 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 		b.Trend = g.history.trend(p.nowMs, g.lag)
 		for i := range positions {
 			r.addQueue(&b, &positions[i], p)
-			if query.Queues || len(b.Queues) == 0 && b.StuckQueues == 1 {
+			isFirstStuck := len(b.Queues) == 0 && b.StuckQueues == 1
+			if query.Queues || isFirstStuck {
 				b.Queues = append(b.Queues, positions[i].QueueBacklog)
 			}
 		}
@@ -63,7 +64,8 @@ func (r *report) describe(config *body.SubscriptionGroupConfig, positions []posi
 		Retries: r.retries[message.RetryPrefix+name], MoreRetries: r.moreRetries, Excused: sessions.MayLag(name),
 	}
 	for _, p := range positions {
-		if !p.Retry && (len(b.Topics) == 0 || b.Topics[len(b.Topics)-1] != p.Topic) {
+		isListed := len(b.Topics) > 0 && b.Topics[len(b.Topics)-1] == p.Topic
+		if !p.Retry && !isListed {
 			b.Topics = append(b.Topics, p.Topic)
 		}
 	}
@@ -120,8 +122,9 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 	if p.Leased > 0 {
 		r.Pop.AddStuckKeys(b, brokerapi.GroupQueue{Group: b.Group, Topic: p.Topic, QueueID: p.ID})
 	}
-	if topic := r.Inspect.Meta.Topic(p.Topic); topic != nil && topic.Perm&rocketmq.PermRead == 0 ||
-		!r.Inspect.Meta.Readable(b.Group, p.Topic) {
+	topic := r.Inspect.Meta.Topic(p.Topic)
+	topicForbidsReads := topic != nil && topic.Perm&rocketmq.PermRead == 0
+	if topicForbidsReads || !r.Inspect.Meta.Readable(b.Group, p.Topic) {
 		b.Unreadable = p.Topic
 	}
 	if b.Clients > 0 && !b.ColdReads {
@@ -157,7 +160,8 @@ func (r *report) mayBeLate(p *position, offset int64) bool {
 
 // storeTime returns the time of a position's head, or 0 if it is unknown.
 func (r *report) storeTime(p *position) int64 {
-	if p.head.storedMs > 0 && p.ID >= 0 || r.Inspect.Clock.Now().After(r.deadline) {
+	isCached := p.head.storedMs > 0 && p.ID >= 0
+	if isCached || r.Inspect.Clock.Now().After(r.deadline) {
 		return p.head.storedMs
 	}
 	p.head.storedMs = max(p.StoredMs(p.Queue, p.Offset), 0)

@@ -137,7 +137,11 @@ func (s *Service) AllProgress(orderedOnly bool, otherTPS func(group, topic strin
 	for _, g := range s.Tables.Groups() {
 		perTopic := []body.ConsumeStats{}
 		for _, name := range s.ActiveTopics(g.GroupName, "") {
-			if topic := s.Meta.Topic(name); topic == nil || orderedOnly && !topic.Order {
+			topic := s.Meta.Topic(name)
+			if topic == nil {
+				continue
+			}
+			if orderedOnly && !topic.Order {
 				continue
 			}
 			p := s.progress(g.GroupName, []string{name}, storeTime)

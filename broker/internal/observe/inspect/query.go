@@ -49,7 +49,8 @@ func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
 		var v message.View
 		var found bool
 		found, readErr = s.Journal.ReadMessage(phy, true, &v)
-		if errors.Is(readErr, cold.ErrBadObject) || readErr != nil && !errors.Is(readErr, store.ErrColdUnavailable) {
+		coldStorageIsDown := errors.Is(readErr, store.ErrColdUnavailable) && !errors.Is(readErr, cold.ErrBadObject)
+		if readErr != nil && !coldStorageIsDown {
 			damage = readErr
 			readErr = nil
 		}

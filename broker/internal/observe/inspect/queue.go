@@ -68,7 +68,7 @@ func (s *Service) QueueUnits(
 		for _, u := range units[:n] {
 			result.QueueData = append(result.QueueData, s.describeUnit(u, f))
 		}
-		from = from + int64(n)
+		from += int64(n)
 		units = units[n:]
 	}
 	return result, nil
@@ -98,7 +98,9 @@ func (s *Service) describeFilter(result *body.QueryConsumeQueueResponseBody, gro
 
 func (s *Service) describeUnit(u queue.Unit, f *store.Filter) body.ConsumeQueueData {
 	d := body.ConsumeQueueData{PhysicOffset: u.Phy, PhysicSize: u.Size, TagsCode: u.Tags}
-	d.Eval = f != nil && (f.Tags == nil || f.Tags(u.Tags))
+	if f != nil {
+		d.Eval = f.Tags == nil || f.Tags(u.Tags)
+	}
 	if !d.Eval || f.Props == nil {
 		return d
 	}

@@ -68,7 +68,8 @@ func (s *Sizes) Largest() []TopicSize {
 			}
 		}
 	}
-	s.largest, s.madeAt = largestOf(closer), s.Clock.Now()
+	s.largest = largestOf(closer)
+	s.madeAt = s.Clock.Now()
 	return s.largest
 }
 

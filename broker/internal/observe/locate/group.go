@@ -70,8 +70,9 @@ func (x *search) inTopic(group string, r *record) adminext.GroupState {
 	}
 	k := offset.Key{Group: group, Topic: r.topic, QueueID: r.QueueID}
 	s := x.inQueue(k, r.Offset)
-	switch online := x.Sessions.Group(group); {
-	case online.Broadcasting() || online == nil && x.Offsets.WasBroadcast(k), x.Sessions.SetToBroadcast(group):
+	online := x.Sessions.Group(group)
+	switch {
+	case online.Broadcasting(), online == nil && x.Offsets.WasBroadcast(k), x.Sessions.SetToBroadcast(group):
 		s = adminext.GroupState{State: adminext.Unknown, Reason: adminext.Broadcast}
 	case s.State == adminext.Stored && x.Sessions.Unsubscribed(group, r.topic):
 		s.Reason = adminext.Unsubscribed
@@ -111,7 +112,8 @@ func (x *search) mayStartAfter(group string, r *record) bool {
 	k := offset.Key{Group: group, Topic: r.topic, QueueID: r.QueueID}
 	_, started := x.Offsets.Committed(k)
 	start, _, known := x.Offsets.StartOf(k)
-	return !started && (!known || r.Offset < start)
+	isOwed := known && r.Offset >= start
+	return !started && !isOwed
 }
 
 func (x *search) selector(group, topic string) selector {

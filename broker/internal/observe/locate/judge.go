@@ -68,7 +68,8 @@ func (x *search) stateOf(r *record) (m adminext.Match, live bool) {
 		m.State = adminext.Recalled
 		if live {
 			m.State = adminext.Waiting
-		} else if x.report(err); err != nil {
+		} else if err != nil {
+			x.report(err)
 			m.State = adminext.Unknown
 			m.Reason = adminext.NoIndex
 		}
@@ -94,7 +95,8 @@ func (x *search) stateOf(r *record) (m adminext.Match, live bool) {
 		m.State = adminext.Stored
 		live = true
 	}
-	if (m.State == adminext.Recalled || m.State == adminext.RolledBack) && x.Meta.Topic(r.destination) == nil {
+	endedUndelivered := m.State == adminext.Recalled || m.State == adminext.RolledBack
+	if endedUndelivered && x.Meta.Topic(r.destination) == nil {
 		m.State = adminext.Expired // The deletion of its topic has ended it.
 	}
 	return m, live

@@ -105,13 +105,17 @@ func (r *record) hasKey(key string) bool {
 	return found
 }
 
-// isCopyOf reports whether r is the same message as seed. The retries of a pop do not name a message
-// that has no id, which a batch can hold, so its content must do.
+// isCopyOf reports whether r is the same message as seed. A message of a batch can lack an id, and
+// the retry of a pop then does not name it. Such a pair is matched by its content.
 func (r *record) isCopyOf(seed *record, catalog *meta.Catalog) bool {
-	if r.topic != seed.topic && (r.group == "" || !catalog.IsImplied(r.topic)) {
+	isRetryOfLMQ := r.topic != seed.topic && r.group != "" && catalog.IsImplied(r.topic)
+	if r.topic != seed.topic && !isRetryOfLMQ {
 		return false
 	}
-	return r.id == seed.id || r.group != "" && seed.group == "" && seed.prop(message.PropUniqueKey) == "" &&
+	if r.id == seed.id {
+		return true
+	}
+	return r.group != "" && seed.group == "" && seed.prop(message.PropUniqueKey) == "" &&
 		r.bornMs == seed.bornMs && r.bodyCRC == seed.bodyCRC && r.prop(message.PropKeys) == seed.prop(message.PropKeys)
 }
 
@@ -138,7 +142,10 @@ func (f *family) newestCopies(original *record) (newest map[string]*record, wasD
 	wasDead = map[string]bool{}
 	stored := slices.DeleteFunc(f.sent(), (*record).heldBack)
 	for _, r := range f.records {
-		if r.group != "" && (original == nil || slices.Contains(originalsOf(r, stored), original)) {
+		if r.group == "" {
+			continue
+		}
+		if original == nil || slices.Contains(originalsOf(r, stored), original) {
 			newest[r.group] = r
 			wasDead[r.group] = wasDead[r.group] || r.isDeadLetter()
 		}

@@ -177,11 +177,17 @@ func (x *search) report(err error) {
 // wanted reports whether the query asks for a record, and the caller may see it.
 func (x *search) wanted(r *record) bool {
 	q := x.query
-	if r.foreign || r.group != "" && (!x.rights.Group(r.group) || x.Meta.IsImplied(r.topic)) {
-		return false // The parent of an LMQ has the message.
+	if r.foreign {
+		return false
 	}
-	return (q.Topic == "" || q.Topic == r.topic || q.Topic == r.StoredIn) &&
-		r.StoredMs >= q.BeginMs && r.StoredMs <= cmp.Or(q.EndMs, math.MaxInt64) &&
+	if r.group != "" {
+		// A retry from an LMQ is left out, because the message is found in the LMQ's parent topic.
+		if !x.rights.Group(r.group) || x.Meta.IsImplied(r.topic) {
+			return false
+		}
+	}
+	topicMatches := q.Topic == "" || q.Topic == r.topic || q.Topic == r.StoredIn
+	return topicMatches && r.StoredMs >= q.BeginMs && r.StoredMs <= cmp.Or(q.EndMs, math.MaxInt64) &&
 		x.rights.Topic(r.topic, rocketmq.TopicIs(r.StoredIn, rocketmq.Undecided))
 }
 
@@ -293,7 +299,8 @@ func (x *search) explain(f *family) []adminext.Match {
 		wasIncomplete := f.incomplete
 		x.collect(f)
 		same := func(a, b *record) bool { return a.Position == b.Position }
-		if slices.EqualFunc(before, f.records, same) && (wasIncomplete || !f.incomplete) {
+		becameIncomplete := f.incomplete && !wasIncomplete
+		if slices.EqualFunc(before, f.records, same) && !becameIncomplete {
 			return matches
 		}
 		if attempt == maxAttempts {
@@ -326,5 +333,8 @@ func (x *search) readersOf(topic string) []string {
 }
 
 func (x *search) shows(group string) bool {
-	return group == x.query.Group || x.query.Group == "" && !rocketmq.IsSystemGroup(group) && x.rights.Group(group)
+	if group == x.query.Group {
+		return true
+	}
+	return x.query.Group == "" && !rocketmq.IsSystemGroup(group) && x.rights.Group(group)
 }

@@ -81,7 +81,8 @@ func (c *clientReports) refresh(
 				r = &clientReport{consumerKey: key}
 			}
 			if now.Sub(r.requested) >= reportInterval {
-				r.requested, due[m.Session] = now, append(due[m.Session], r)
+				r.requested = now
+				due[m.Session] = append(due[m.Session], r)
 			}
 			c.reports[key] = r
 			all = append(all, r)

@@ -93,7 +93,8 @@ func (x *Exporter) Addr() string {
 func (x *Exporter) collect(out *telemetry.Export) {
 	s := x.newScrape(out)
 	s.out, s.omitsIdle = out, out.OmitsIdle
-	if (out.ExporterNames || s.Config().MetricsExporterCompat) && s.Journal.Active() != nil {
+	wantsCompat := out.ExporterNames || s.Config().MetricsExporterCompat
+	if wantsCompat && s.Journal.Active() != nil {
 		s.compat = newCompatView(x.sources, &x.clients)
 		for _, m := range Compat() {
 			s.write(m, out.UserLabels)

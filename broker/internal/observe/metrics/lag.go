@@ -128,8 +128,10 @@ func (t *lagTable) addTopic(group, topic string, rows []kind.Position) {
 	own := topic == message.RetryPrefix+group
 	isBehind := hasLag(rows)
 	// Java has no series for the retry topic of a group, so it has one only while it has lag.
-	isHiddenRetry := message.IsRetryTopic(original) && (!own || !isBehind)
-	if len(rows) == 0 || isHiddenRetry || t.omitsIdle && !isBehind {
+	hasOwnRetries := own && isBehind
+	isHiddenRetry := message.IsRetryTopic(original) && !hasOwnRetries
+	isOmittedAsIdle := t.omitsIdle && !isBehind
+	if len(rows) == 0 || isHiddenRetry || isOmittedAsIdle {
 		return
 	}
 	l := t.row(lagKey{t.Meta.StatsName(group), t.Meta.StatsName(original), own || source != receipt.Original})

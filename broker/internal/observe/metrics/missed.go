@@ -112,7 +112,8 @@ func collectRetentionUsed(s *scrape) {
 				hours = max(hours, s.ColdSettings.ReservedHours())
 			}
 		}
-		if hours > 0 && (topic == nil || !rocketmq.IsCompacted(topic.Attributes)) {
+		isCompacted := topic != nil && rocketmq.IsCompacted(topic.Attributes)
+		if hours > 0 && !isCompacted {
 			s.add(float64(ageMs)/float64(hours*time.Hour.Milliseconds()), group, name)
 		}
 	})
@@ -124,7 +125,8 @@ func collectExempt(s *scrape) {
 	isMaster := s.Journal.Active() != nil
 	for _, g := range s.Tables.Groups() {
 		reason := s.Sessions.Exemption(g.GroupName)
-		if reason == session.ExemptByAttribute || reason != "" && isMaster {
+		isCertain := reason == session.ExemptByAttribute || isMaster
+		if reason != "" && isCertain {
 			s.add(1, g.GroupName, reason)
 		}
 	}

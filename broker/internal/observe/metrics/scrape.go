@@ -63,7 +63,8 @@ func (s *scrape) omitted() int { return max(s.series-s.maxSeries, 0) + s.unknown
 
 // write collects a metric under each of its names.
 func (s *scrape) write(m Metric, constant map[string]string) {
-	if s.out.Failed() || m.Grouped && !s.HA.Replicated() {
+	lacksReplicas := m.Grouped && !s.HA.Replicated()
+	if s.out.Failed() || lacksReplicas {
 		return
 	}
 	names := m.Names()

@@ -144,10 +144,12 @@ func (s *Recorder) series(name, key, cluster string) (*history, count) {
 	topic, group, _ := strings.Cut(key, "@")
 	t := s.topics.get(key)
 	g := s.groups.get(groupTopic{group, topic})
+	asksForPuts := name == "TOPIC_PUT_NUMS" || name == "TOPIC_PUT_SIZE"
+	asksForGets := name == "GROUP_GET_NUMS" || name == "GROUP_GET_SIZE"
 	switch {
-	case t != nil && (name == "TOPIC_PUT_NUMS" || name == "TOPIC_PUT_SIZE"):
+	case t != nil && asksForPuts:
 		return &t.history, t.count()
-	case g != nil && (name == "GROUP_GET_NUMS" || name == "GROUP_GET_SIZE"):
+	case g != nil && asksForGets:
 		return &g.pulledHistory, g.pulled.count()
 	case g != nil && name == "SNDBCK_PUT_NUMS":
 		return &g.sentBackHistory, g.sentBack.count()

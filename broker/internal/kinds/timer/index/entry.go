@@ -17,7 +17,12 @@ type Key struct {
 var End = Key{DueMs: math.MaxInt64}
 
 // Less reports whether k precedes o.
-func (k Key) Less(o Key) bool { return k.DueMs < o.DueMs || k.DueMs == o.DueMs && k.Phy < o.Phy }
+func (k Key) Less(o Key) bool {
+	if k.DueMs != o.DueMs {
+		return k.DueMs < o.DueMs
+	}
+	return k.Phy < o.Phy
+}
 
 // Min returns the lesser of k and o.
 func (k Key) Min(o Key) Key {
@@ -93,7 +98,10 @@ func (m *merger) each(sources []source, from Key, f func(Entry) bool) (err error
 	for err == nil {
 		var e Entry
 		var copies int
-		if e, copies, err = m.pop(); err != nil || copies == 0 || copies == 1 && !f(e) {
+		if e, copies, err = m.pop(); err != nil || copies == 0 {
+			break
+		}
+		if copies == 1 && !f(e) {
 			break
 		}
 	}

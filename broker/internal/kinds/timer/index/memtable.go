@@ -55,21 +55,21 @@ func (m *memtable) put(e Entry) {
 		const half = blockEntries / 2
 		right := newChunk(c.entries[half:]...)
 		c.entries = c.entries[:half]
-		c.net = c.net - right.net
+		c.net -= right.net
 		m.chunks = slices.Insert(m.chunks, i+1, right)
 		if at > half {
 			c = right
-			at = at - half
+			at -= half
 		}
 	}
 	c.entries = slices.Insert(c.entries, at, e)
-	c.net = c.net + e.weight()
+	c.net += e.weight()
 }
 
 func (m *memtable) deleteLocked(i, at int) {
 	c := m.chunks[i]
 	c.entries = slices.Delete(c.entries, at, at+1)
-	c.net = c.net - 1
+	c.net--
 	if len(c.entries) == 0 {
 		m.chunks = slices.Delete(m.chunks, i, i+1)
 	}
