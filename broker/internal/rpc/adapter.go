@@ -4,6 +4,12 @@
 // Each file holds one group of handlers: a struct with the few services that the group needs. A
 // handler decodes the request, calls a service and encodes the reply. It runs on the connection's
 // reader and must not block, unless its route names a lane. Start reading at routes.go.
+//
+// A route also has a permission and a placement, so that no handler can forget either. The deciding
+// check of the permission runs just before the handler (guard.go). The placement says whether a
+// replica serves the request itself, or forwards it to the master (placement.go, forward.go). A
+// replica repeats or refuses a forwarded request only when no master can still begin an earlier
+// copy of it (forward_once.go).
 package rpc
 
 import (

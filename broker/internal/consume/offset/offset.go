@@ -1,14 +1,3 @@
-// Package offset tracks the progress of consumer groups.
-//
-// Committed offsets and pending resets are rows of the replicated state. The master collects
-// commits for a few milliseconds and writes them as one record (commit.go). A query waits for the
-// unconfirmed commits of its queue, so a client reads back even a one-way commit (query.go).
-//
-// Pull offsets and the positions of broadcasting consumers are kept in each replica's memory. Before
-// an offset passes a message that no consumer has received, the account is told of it (passing.go).
-// What a group has pulled long before its commit is also saved for the next master (saved.go).
-//
-// Java: ConsumerOffsetManager and BroadcastOffsetManager.
 package offset
 
 import (

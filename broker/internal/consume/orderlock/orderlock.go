@@ -1,12 +1,20 @@
 // Package orderlock gives each queue to at most one orderly consumer of a group.
 //
-// Locks are replicated state. A new lock is granted when its record is confirmed, so it keeps its
-// owner across a failover. Locks expire by the master's monotonic clock. A new master cannot know
-// how old the locks of another are, and gives each a full lease. A record also holds a wall-clock
-// expiry time, which only a single broker reads back after its restart, as do earlier releases.
+// A client goes on consuming for trustTime after each grant, without asking again. So the invariant
+// is that a queue goes to another client only when its owner has released it, or can no longer
+// trust its last grant. This must hold across a failover, and whatever the wall clocks do.
 //
-// A client stops consuming trustTime after its last grant. So the lock of an owner that has lost its
-// connection goes to another member then, and the group is told to ask for it.
+// Locks are therefore replicated state, and a new lock is granted only when its record is
+// confirmed. Until then a reservation keeps other clients from the queue (table.go). A renewal need
+// not write a record, so a new master cannot know the last one, and gives each lock its full
+// lifetime. Locks expire by the master's monotonic clock.
+//
+// A record also holds a wall-clock expiry time. Earlier releases read it, and so does a broker that
+// starts without replicas, because no other broker can have renewed its locks. A slave that
+// restarts as ASYNC_MASTER with totalReplicas of 1 counts as such a broker.
+//
+// The lock of an owner that has lost its connection goes to another member absentTime after its
+// last grant, and the group is told to ask for it.
 package orderlock
 
 import (

@@ -1,13 +1,3 @@
-// Package session tracks connected clients: their producer and consumer groups, and the groups'
-// subscriptions. It also carries the broker's calls to clients.
-//
-// Membership is kept in memory on every replica and rebuilt from heartbeats. Only filters and the
-// last members of a group (presence.go) are written to the state.
-//
-// Each member has its own subscriptions and gets its own list of
-// members, so that members which differ (class.go) or share an id (twin.go) lose and double nothing.
-//
-// Java: ConsumerManager, ProducerManager, ClientManageProcessor, Broker2Client.
 package session
 
 import (

@@ -114,7 +114,7 @@ func (r *Registry) compile(d *body.SubscriptionData) *Subscription {
 }
 
 // covers reports whether s is known to take every message that o takes, except those for which the
-// evaluation of an SQL92 expression fails.
+// evaluation of an SQL92 expression fails. filter.Expr.Covers says what can be known of those.
 func (s *Subscription) covers(o *Subscription) bool {
 	switch {
 	case s.Err != nil || o.Err != nil:

@@ -22,6 +22,9 @@ import (
 // under two addresses. So the broker asks each of them when its consumer was started. A dead connection
 // does not answer, and one process gives the same answer twice. Different answers show twins, and put
 // them in an order on which all brokers agree.
+//
+// Under Java's two average strategies, twins get different queues. Under any other, only the oldest
+// reads (see entriesFor). A new connection gets no list until it is identified, or for awaitTime.
 
 // The properties of a client's running info.
 const (

@@ -7,6 +7,11 @@
 // A pop goes through the cycle of package delivery (pop.go), in which it claims lite topics and reads
 // them (read.go). The master also removes silent clients and expired lite topics (sweep.go).
 //
+// After an expiry a lite topic begins again at offset 0, and an old offset would hide its first
+// messages. So it expires only when one consumer group has read all of it, and so has each that
+// subscribes to it, has an offset in it or matches it by wildcard. An ordinary consumer group must
+// also have been idle for the expiry time (pulled.go). Subscriptions outlast the expiry.
+//
 // The table calls the service under its own lock, so master.mu is never held over a call of the table.
 //
 // Java: PopLiteMessageProcessor, LiteSubscriptionRegistryImpl, LiteEventDispatcher, LiteManagerProcessor.

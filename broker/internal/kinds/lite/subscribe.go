@@ -16,7 +16,8 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// Limits on the clients of all groups.
+// Limits on the clients of all groups. Beyond maxClients, a subscription gets
+// LITE_SUBSCRIPTION_QUOTA_EXCEEDED.
 const (
 	maxClients     = 200_000
 	maxClientIDLen = 512
