@@ -125,7 +125,7 @@ func (b *Broker) updateConfig(properties []byte) (conf.Outcome, error) {
 		return outcome, err
 	}
 	if remark := outcome.Remark(); remark != "" {
-		b.log.Warn("updated keys are not in force", zap.String("detail", remark))
+		b.log.Warn("updated settings are not in force", zap.String("detail", remark))
 	}
 	if len(outcome.Applied) == 0 {
 		return outcome, nil
@@ -177,12 +177,14 @@ func (b *Broker) reconfigureServices(changed []string) {
 	b.store.Log.SetReadAhead(b.conf.Load().DataReadAheadEnable)
 	if slices.Contains(changed, "autoCreateTopicEnable") && b.journal.Accepting() != nil {
 		if err := b.meta.CreateSystem(); err != nil { // Every new master tries again.
-			b.log.Error("the default topic could not be created", zap.Error(err))
+			b.log.Error("the default topic TBW102 could not be created, so sends may not create topics "+
+				"despite autoCreateTopicEnable", zap.Error(err))
 		}
 	}
 	if slices.Contains(changed, "defaultTopicQueueNums") && b.journal.Accepting() != nil {
 		if err := b.meta.ResizeTemplate(); err != nil {
-			b.log.Error("the default topic could not be resized", zap.Error(err))
+			b.log.Error("the default topic TBW102 could not be resized, so new topics do not follow "+
+				"defaultTopicQueueNums yet", zap.Error(err))
 		}
 	}
 	if slices.ContainsFunc(changed, func(key string) bool { return slices.Contains(routeKeys, key) }) {

@@ -52,7 +52,7 @@ func (b *Broker) Run(ctx context.Context) error {
 			b.names.Unregister()
 		}
 	case <-b.retirement.Left():
-		b.log.Info("the group is retired, so this broker stops for good")
+		b.log.Info("the broker group is retired, so this broker stops for good")
 		b.metrics.Stopping()
 		b.names.Unregister()
 	case <-serving.Context().Done():

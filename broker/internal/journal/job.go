@@ -85,7 +85,8 @@ func (t *Term) Run(ctx context.Context, job Job) error {
 			}
 		case job.Trouble.Swap(nil) != nil && reported:
 			reported = false
-			t.journal.damage.log.Info("a failure has ended", zap.String("failure", job.Failure))
+			t.journal.damage.log.Info("a background task of the master works again after a failure",
+				zap.String("failure", job.Failure))
 		}
 	}
 	return nil

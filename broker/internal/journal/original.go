@@ -144,7 +144,7 @@ func (j *Journal) unreadable(phy int64, cause error) error {
 		}
 	}
 	if !j.damage.giveUp(phy, j.store.Integrity.Log.SegmentBase(phy), j.clock.Now(), wait, cause) {
-		return fmt.Errorf("the record at %d waits for a repair: %w", phy, cause)
+		return fmt.Errorf("the record at CommitLog offset %d waits for a repair: %w", phy, cause)
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, cause)
 }

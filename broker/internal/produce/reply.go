@@ -96,7 +96,8 @@ func (s *Service) storeReply(term *journal.Term, p *pendingSend, reply *pendingR
 		return
 	}
 	if err := p.append(term, journal.WaiterFunc(func(err error) { finish(err == nil) })); err != nil {
-		s.deps.Log.Warn("a reply could not be stored", zap.Error(err))
+		s.deps.Log.Warn("a reply message could not be stored; this does not affect its push to the requester",
+			zap.Error(err))
 		finish(false)
 	}
 }

@@ -98,7 +98,8 @@ func (s *Service) readOriginal(req *brokerapi.SendBackRequest, mayBlock bool, v 
 	case !found:
 		return code.New(code.SystemError, "look message by offset failed, %d", req.Offset)
 	case req.MsgID != "" && !hasID(v, req.MsgID):
-		return code.New(code.SystemError, "look message by offset failed, %d: the message there is another", req.Offset)
+		return code.New(code.SystemError,
+			"look message by offset failed, %d: the message there has another id", req.Offset)
 	case rocketmq.TopicIs(string(v.Topic()), rocketmq.Staging):
 		// A copy would deliver a message that is undecided, rolled back, recalled or not yet due.
 		return code.New(code.SystemError,

@@ -139,8 +139,8 @@ func TestSendBackVerifiesTheMessage(t *testing.T) {
 		check.Equal(t, "copied by "+given, f.sendBack(backRequest{Group: "G", Offset: phy, MsgID: given}) != nil, true)
 	}
 	for req, want := range map[backRequest]string{
-		{Offset: phy, MsgID: "other"}:            "the message there is another",
-		{Offset: keyless, MsgID: "first"}:        "the message there is another",
+		{Offset: phy, MsgID: "other"}:            "the message there has another id",
+		{Offset: keyless, MsgID: "first"}:        "the message there has another id",
 		{Offset: phy + 1}:                        "look message by offset failed",
 		{Offset: 0}:                              "look message by offset failed, 0",
 		{Offset: f.Put(scheduleTopic, 0, "due")}: "held in " + scheduleTopic,

@@ -54,7 +54,7 @@ func TestDryRunMeetsTheRefusalsOfTheGroup(t *testing.T) {
 		out := g.expect(g.watchRetire("a -yes", "", nil), "failed: a refuses")
 		check.Equal(t, "sends were held", strings.Contains(out, "Sends are held"), false)
 		g.retire("a -dry-run -abandon state", "This was a dry run")
-		g.retire("a -dry-run -abandon state -ignore "+strings.Repeat("g", 40000), "the lists of names exceed")
+		g.retire("a -dry-run -abandon state -ignore "+strings.Repeat("g", 40000), "groups and topics exceed")
 		check.NoError(t, g.client.PutKV(t.Context(), routeext.HoldNamespace, "fifo", "add c"))
 		g.retire("a -dry-run -abandon state", "failed: the sends of \"fifo\" are held by castor group add c")
 	})

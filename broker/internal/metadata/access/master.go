@@ -22,8 +22,9 @@ const retryInterval = time.Second
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	return t.Run(ctx, journal.Job{
-		Log: s.deps.Log.Warn, Failure: "a user is valid but cannot be stored yet",
-		Step: func(context.Context) (time.Duration, error) { return s.storeUsers(t) },
+		Log:     s.deps.Log.Warn,
+		Failure: "a user is valid but cannot be stored yet for the broker group's replicas; retrying",
+		Step:    func(context.Context) (time.Duration, error) { return s.storeUsers(t) },
 	})
 }
 
@@ -89,7 +90,7 @@ func (s *Service) recordRemoval(c *change) {
 	case c.Op == opDelete:
 		s.Removals.Record("user", removal.Order, "user deleted", zap.String("user", c.Username))
 	case c.Op == opRevoke:
-		s.Removals.Record("rules", removal.Order, "rules deleted",
+		s.Removals.Record("rules", removal.Order, "ACLs of a user deleted",
 			zap.String("user", c.Username), zap.String("resource", c.Resource))
 	case c.Op == opQuota && slices.Contains(slices.Collect(maps.Values(c.Quota.Limits)), 0):
 		s.Removals.Record("quota", removal.Order, "quota deleted", zap.String("subject", c.Quota.Subject))

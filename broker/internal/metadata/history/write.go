@@ -72,7 +72,8 @@ func (b *Book) append(r Record) (<-chan struct{}, error) {
 	}
 	b.index.apply(changes)
 	if len(changes) > 1 {
-		b.Removals.Record("history", removal.Space, "the history is full, so old entries give way to new ones")
+		b.Removals.Record("history", removal.Space,
+			"the history of administrative changes is full, so its oldest entries are deleted")
 	}
 	return done, nil
 }

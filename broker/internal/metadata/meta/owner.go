@@ -56,7 +56,8 @@ func (c *Catalog) AdmitCreation(o limits.Owner, entries ...Entry) error {
 	defer created.mu.Unlock()
 	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), int64(len(entries))) {
 		c.deps.Refusals.Add(limits.Metadata, o)
-		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups", o, c.MaxEntries)
+		return code.New(code.SystemBusy,
+			"%s has its share of the limit of %d topics and groups, and cannot create more", o, c.MaxEntries)
 	}
 	if created.owners == nil {
 		created.owners = map[Entry]limits.Owner{}

@@ -243,7 +243,7 @@ func decodeGroup(name string, head definition.Entry) (*body.SubscriptionGroupCon
 		return &g, err
 	}
 	if defined.GroupName != name {
-		return &g, fmt.Errorf("it holds the name %.255q", defined.GroupName)
+		return &g, fmt.Errorf("its configuration names another consumer group, %.255q", defined.GroupName)
 	}
 	return &defined, checkGroup(&defined)
 }

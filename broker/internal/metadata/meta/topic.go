@@ -208,7 +208,8 @@ func (c *Catalog) commitTopics(
 		return names, err
 	}
 	for _, t := range shrunk {
-		c.deps.Removals.Record("queues", removal.Order, "a topic has fewer queues for consumers",
+		c.deps.Removals.Record("queues", removal.Order,
+			"a topic's readQueueNums was lowered, so consumers no longer get the messages of its last queues",
 			zap.String("topic", t.TopicName), zap.Int32("readQueueNums", t.ReadQueueNums))
 	}
 	return names, nil

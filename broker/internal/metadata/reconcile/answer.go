@@ -56,15 +56,16 @@ func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope
 	c := s.deps.Config()
 	switch differing := differingProtection(q.Protection, auth.ProtectionOf(&c.Auth)); {
 	case e.key == nil && !fromMember && s.needsProof():
-		return q, e, refuse("it has neither the clusterSecretFile nor the innerClientAuthenticationCredentials")
+		return q, e, refuse("the caller has neither the clusterSecretFile nor the innerClientAuthenticationCredentials")
 	case q.Cluster != c.BrokerClusterName:
-		return q, e, refuse("it has another brokerClusterName")
+		return q, e, refuse("the caller has another brokerClusterName")
 	case differing != "":
 		return q, e, refuse("it has other access control than this broker group; compare their " + differing)
 	case q.Digests != nil && (len(q.Digests) != 8*definition.Buckets || min(q.From.Bucket, q.From.Skip) < 0):
 		return q, e, refuse("its digests are malformed")
 	case q.Digests != nil && !q.Compares && !s.mayRead(q.Group):
-		return q, e, code.New(code.ServiceNotAvailable, "%s has not found the caller to be of its cluster", s.self)
+		return q, e, code.New(code.ServiceNotAvailable,
+			"%s shares no definitions with the caller until it has verified that both belong to one cluster", s.self)
 	}
 	return q, e, nil
 }

@@ -26,7 +26,7 @@ const loggedNames = 50
 var errHolds = errors.New("it is taking over what it has missed")
 
 // errRefusal marks an answer that this broker does not accept.
-var errRefusal = errors.New("its answer is refused")
+var errRefusal = errors.New("the other broker group's answer is refused")
 
 // exchange tells a group this broker's root, and fetches what it has beyond that. A master adopts it.
 // Any other replica applies it to its users in memory. seen is a root of that group whose entries
@@ -210,7 +210,8 @@ func (s *Service) fetch(
 		q.From = a.Next
 	}
 	if !proven && slices.ContainsFunc(news, func(n definition.News) bool { return n.Kind == definition.User }) {
-		return nil, fmt.Errorf("%w: it has users, and has not proved that it belongs to the cluster", errRefusal)
+		return nil, fmt.Errorf("%w: it has users, and that group has not proved that it belongs to the cluster",
+			errRefusal)
 	}
 	return news, nil
 }

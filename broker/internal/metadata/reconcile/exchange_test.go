@@ -131,7 +131,7 @@ func TestBadAnswersAreRefused(t *testing.T) {
 		"neither Allow": {entries: append(user, entry(definition.User, "u", "Custom *", "[{}]", "")...),
 			goodStays: true},
 		"cannot have the":   {entries: entry(definition.Quota, "Group:G", "timers", "5", ""), goodStays: true},
-		"holds the name":    {entries: entry(definition.Group, "G", "", `{"groupName":"H"}`, ""), goodStays: true},
+		"names another":     {entries: entry(definition.Group, "G", "", `{"groupName":"H"}`, ""), goodStays: true},
 		"cannot be shared":  {entries: entry(definition.Group, "castor-mirror-x", "", "{}", ""), goodStays: true},
 		"unexpected end of": {entries: entry(definition.Topic, "T", "", "{", ""), goodStays: true},
 	} {

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	errForeign = errors.New("it has the history of another cluster; " +
+	errForeign = errors.New("the other broker group has the history of another cluster; " +
 		"stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it")
 	errNewcomer = errors.New("it has not taken over the history of this cluster yet")
 	errRejoined = errors.New("one of the two broker groups has just joined another cluster")
@@ -127,7 +127,8 @@ func (s *Service) Join(ctx context.Context, name string) error {
 	if s.compare(first, all) != foreign {
 		return nil
 	}
-	s.deps.Log.Warn("this broker group gives up its history, and joins the cluster of another",
+	s.deps.Log.Warn("joinCluster: this broker group leaves its former cluster and joins that of another broker "+
+		"group; its topics, messages and offsets stay",
 		zap.String("group", name), zap.String("formerIdentity", s.deps.Book.Table.Identity()))
 	s.rejoined.Add(1)
 	if err := s.deps.Book.ForgetAll(term); err != nil {

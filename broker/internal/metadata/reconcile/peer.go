@@ -177,7 +177,8 @@ func (s *Service) record(p *peer, a answer, level bool, err error) {
 	defer s.judged.Send()
 	refusal := cluster.Code(err) == code.RequestCodeNotSupported || isMismatch(err)
 	if isMismatch(err) && !isMismatch(p.err) {
-		s.deps.Log.Warn("definitions cannot be shared with a broker group", zap.String("group", p.name), zap.Error(err))
+		s.deps.Log.Warn("definitions cannot be shared with a broker group, so its users, ACLs, topics and consumer "+
+			"groups may differ from those here", zap.String("group", p.name), zap.Error(err))
 	}
 	waits := errors.Is(err, errNewcomer) // Such a group has nothing that this one needs.
 	if err != nil && !refusal && !waits {

@@ -172,7 +172,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	described := false
 	return t.Run(ctx, journal.Job{
 		Clock: clock.Real{}, Log: s.deps.Log.Warn,
-		Failure: "other broker groups do not know the topics and consumer groups of this one yet",
+		Failure: "this broker group's topics and consumer groups cannot be prepared for sharing with other " +
+			"broker groups; retrying",
 		Step: func(context.Context) (time.Duration, error) {
 			if !s.deps.Book.Keeps() {
 				return interval, nil

@@ -81,7 +81,7 @@ const (
 	sealed = 1
 )
 
-var errOtherKey = errors.New("its innerClientAuthenticationCredentials differ; " +
+var errOtherKey = errors.New("the two broker groups' innerClientAuthenticationCredentials differ; " +
 	"give all brokers the same ones, or a clusterSecretFile")
 
 // envelope encodes bodies. With a key it encrypts them, which proves to each side that the other has the
@@ -120,7 +120,7 @@ func (e envelope) wrap(message any, request []byte) []byte {
 func (e envelope) unwrap(data, request []byte, message any) (err error) {
 	switch {
 	case len(data) == 0 || data[0] > sealed:
-		return errors.New("the body is no exchange of definitions")
+		return errors.New("the body of EXCHANGE_DEFINITIONS is malformed")
 	case (data[0] == sealed) != (e.key != nil):
 		return errOtherKey
 	}
@@ -133,7 +133,7 @@ func (e envelope) unwrap(data, request []byte, message any) (err error) {
 		data, a.Entries, _ = bytes.Cut(data, []byte("\n"))
 	}
 	if err := json.Unmarshal(data, message); err != nil {
-		return fmt.Errorf("the body is no exchange of definitions: %w", err)
+		return fmt.Errorf("the body of EXCHANGE_DEFINITIONS is malformed: %w", err)
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (s *nameServer) registerChange(names []string) (done bool) {
 	if err != nil {
 		if s.r.ctx.Err() == nil {
 			s.accepted.Store(nil)
-			s.log.Warn("changed topics could not be registered; they follow the next heartbeat",
+			s.log.Warn("changed topics could not be registered with a name server; retrying after the next heartbeat",
 				zap.Strings("topics", names), zap.Error(err))
 		}
 		return true

@@ -95,7 +95,8 @@ func (s *nameServer) heartbeat() {
 	reply, err := s.r.opts.Client.Call(ctx, s.addr, code.BrokerHeartbeat, fields, nil)
 	if err != nil {
 		if s.accepted.Swap(nil) != nil && s.r.ctx.Err() == nil {
-			s.log.Warn("a name server does not answer", zap.Error(err))
+			s.log.Warn("a name server does not answer the heartbeat; the broker registers again when it does",
+				zap.Error(err))
 		}
 		return
 	}
@@ -174,6 +175,7 @@ func (s *nameServer) unregisterName(name, brokerAddr string, id int64) {
 		ClusterName: s.r.opts.Config().BrokerClusterName, BrokerName: name, BrokerAddr: brokerAddr, BrokerID: id,
 	}
 	if _, err := s.r.opts.Client.Call(ctx, s.addr, code.UnregisterBroker, &h, nil); err != nil {
-		s.log.Warn("could not unregister", zap.String("name", name), zap.Error(err))
+		s.log.Warn("could not unregister from a name server, which may keep this broker in its routes "+
+			"until the registration expires", zap.String("name", name), zap.Error(err))
 	}
 }

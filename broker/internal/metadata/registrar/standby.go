@@ -82,7 +82,8 @@ func (s *nameServer) syncStandby() {
 		state.current = err == nil
 		state.version = version
 		if err != nil && s.r.ctx.Err() == nil {
-			s.log.Warn("the standby route could not be registered", zap.Error(err))
+			s.log.Warn("the standby route could not be registered with a name server; retrying with the next heartbeat",
+				zap.Error(err))
 		}
 	case !state.chosen && state.registered && age >= standbyLinger:
 		s.unregisterStandbyLocked()

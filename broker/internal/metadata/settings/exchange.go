@@ -25,7 +25,7 @@ const (
 	electionPause = 50 * time.Millisecond
 )
 
-var errNoMaster = errors.New("there is none now")
+var errNoMaster = errors.New("the broker group has no master now")
 
 // Proposal is the body of SYNC_GROUP_SETTINGS. Without values it only asks for the rows.
 type Proposal struct {
@@ -63,7 +63,8 @@ func (s *Service) Run(ctx context.Context) error {
 		if s.outdated() {
 			err := s.refresh()
 			if err != nil && !failed {
-				s.log.Error("the broker group's settings cannot be put into force", zap.Error(err))
+				s.log.Error("this replica cannot apply the broker group's settings, and keeps its former "+
+					"values; retrying", zap.Error(err))
 			}
 			failed = err != nil
 		}

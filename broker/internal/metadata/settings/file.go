@@ -56,7 +56,8 @@ func (s *Service) writeLocked(written values) {
 		return
 	}
 	if err := conf.EditFile(markingFS{s.deps.FS, written, s.position()}, path, written); err != nil {
-		s.log.Info("this replica's file cannot show what the broker has changed", zap.Error(err))
+		s.log.Info("changed settings cannot be written into this replica's configuration file, which keeps "+
+			"its former lines", zap.Error(err))
 		return
 	}
 	s.memory.Written = s.memory.Written.with(written)

@@ -30,7 +30,7 @@ const (
 
 var (
 	errNotMaster   = errors.New("this replica is not the master")
-	errUnconfirmed = errors.New("it cannot confirm its log now")
+	errUnconfirmed = errors.New("the master cannot confirm writes now")
 )
 
 // BeginTerm implements journal.Beginner. It puts the inherited rows into force before the term serves,
@@ -46,7 +46,8 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.memory.Offset = min(s.memory.Offset, s.position()) // A master's state is the newest that there is.
 	s.informed.Store(true)
 	if err = cmp.Or(err, s.refreshLocked()); err != nil {
-		s.log.Error("the broker group's settings cannot be logged or put into force", zap.Error(err))
+		s.log.Error("the new master cannot store or apply the broker group's settings, and runs with its "+
+			"former values meanwhile", zap.Error(err))
 	}
 	s.Wake()
 }
@@ -135,7 +136,7 @@ func (s *Service) commitEditsLocked(edited values, replicas []string) error {
 func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
 	next, err := s.deps.Config().With(proposal)
 	if err != nil {
-		return nil, code.New(code.InvalidParameter, "the master refuses: %v", err)
+		return nil, code.New(code.InvalidParameter, "the master refuses the settings: %v", err)
 	}
 	proposal = valuesOf(next).only(proposal.has)
 	if err := checkOneDrain(s.deps.Tables.Settings()[drainedKey], proposal[drainedKey]); err != nil {
@@ -199,7 +200,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		return agreementInterval, errors.Join(s.count(ctx), s.agree(ctx, t))
 	}
 	return t.Run(ctx, journal.Job{
-		Step: step, Clock: clock.Real{}, Log: s.log.Warn, Failure: "the settings of the broker group cannot be logged",
+		Step: step, Clock: clock.Real{}, Log: s.log.Warn,
+		Failure: "settings from the replicas' configuration files cannot be stored for the broker group; retrying",
 	})
 }
 

@@ -122,8 +122,8 @@ func Load(c *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker)
 	s.status.Store(&Status{})
 	last, err := readMemory(fsys, s.path)
 	if err != nil {
-		log.Warn("edits of the configuration file since the last start are not proposed to the broker group",
-			zap.Error(err))
+		log.Warn("castor.settings cannot be read, so edits of the configuration file since the last start are "+
+			"not proposed to the broker group; repeat them with updateBrokerConfig", zap.Error(err))
 	}
 	s.restored = last.restored
 	s.forgot = last.File == nil

@@ -108,7 +108,7 @@ func (s *Service) logChanges(last, next *Status) {
 	}
 	s.toldOfFile = s.toldOfFile || s.informed.Load() && len(s.memory.Rows) > 0
 	if len(next.Unapplied) > 0 && !slices.Equal(last.Unapplied, next.Unapplied) {
-		s.log.Warn("settings of the broker group are not in force", zap.Strings("keys", next.Unapplied))
+		s.log.Warn("settings of the broker group are not in force on this replica", zap.Strings("keys", next.Unapplied))
 	}
 	if next.Exposed != nil && last.Exposed == nil {
 		s.log.Error(next.Exposed.Remark)

@@ -44,7 +44,7 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 	s.copyToFile(rows.without(isTemporary))
 	outcome, err := s.deps.Write(given.without(isGroupKey).with(command.only(isInCatalog)).properties())
 	if err != nil && len(rows) > 0 {
-		err = fmt.Errorf("the broker group has taken %s, but for the other settings: %w",
+		err = fmt.Errorf("the broker group has taken %s, but the other settings of the request have failed: %w",
 			strings.Join(rows.keys(), ", "), err)
 	}
 	outcome.AfterRestart = append(outcome.AfterRestart, rows.unlike(s.Values()).only(needsRestart).keys()...)

@@ -26,7 +26,7 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-var errIncomplete = errors.New("what was kept of this deletion is incomplete")
+var errIncomplete = errors.New("the data that was saved to undo this deletion is incomplete")
 
 // summary is part 0 of an entry, as JSON. The further parts are the pieces of its content.
 type summary struct {

@@ -43,7 +43,7 @@ func (s *Service) List(q adminext.DeletionQuery, visible func(subject string) bo
 
 func (s *Service) checkLevel() error {
 	if err := s.RequireLevel(format.Level5); err != nil {
-		return code.New(code.RequestCodeNotSupported, "deletions are kept from format level 5 on: %v", err)
+		return code.New(code.RequestCodeNotSupported, "deletions can be undone only from format level 5 on: %v", err)
 	}
 	return nil
 }

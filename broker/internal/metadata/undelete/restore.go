@@ -72,7 +72,8 @@ func (s *Service) find(subject, id string) (*entry, error) {
 			}
 		}
 	}
-	return nil, code.New(code.InvalidParameter, "no deletion %.40q of %.300q is kept", id, subject)
+	return nil, code.New(code.InvalidParameter,
+		"no deletion %.40q of %.300q is kept, so it cannot be undone", id, subject)
 }
 
 // Undo begins a restoration unless it runs or is done, waits for it for a short time, and describes it.
@@ -251,11 +252,13 @@ func (s *Service) run(ctx context.Context, term *journal.Term, j *job) {
 	}
 	if err != nil {
 		j.err = err
-		s.Log.Warn("a deletion cannot be undone", zap.String("subject", j.subject), zap.Error(err))
+		s.Log.Warn("a deleted topic or consumer group cannot be restored",
+			zap.String("subject", j.subject), zap.Error(err))
 		return
 	}
 	s.forget(j)
-	s.Log.Info("a deletion is undone", zap.String("subject", j.subject), zap.Int64("messages", e.RestoredMessages))
+	s.Log.Info("a deleted topic or consumer group is restored",
+		zap.String("subject", j.subject), zap.Int64("messages", e.RestoredMessages))
 }
 
 func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *entry) error {

@@ -76,7 +76,10 @@ func (s *Service) runSweep(ctx context.Context, t *journal.Term) error {
 		}
 		return sweepInterval, err
 	}
-	return t.Run(ctx, journal.Job{Step: step, Log: s.Log.Warn, Failure: "old deletions cannot be forgotten now"})
+	return t.Run(ctx, journal.Job{
+		Step: step, Log: s.Log.Warn,
+		Failure: "expired data for restoring deleted topics and consumer groups cannot be removed; retrying",
+	})
 }
 
 func (s *Service) sweep(t *journal.Term, logStart int64) error {
@@ -92,11 +95,13 @@ func (s *Service) sweep(t *journal.Term, logStart int64) error {
 	}
 	if n := len(slices.DeleteFunc(expired, isRestored)); n > 0 {
 		s.Removals.Record("kept deletions", removal.Expiry,
-			"deletions can no longer be undone, because their messages have expired", zap.Int("deletions", n))
+			"deleted topics or consumer groups can no longer be restored, because their messages have expired",
+			zap.Int("deletions", n))
 	}
 	if n := len(slices.DeleteFunc(surplus, isRestored)); n > 0 {
 		s.Removals.Record("kept deletions", removal.Space,
-			"the oldest deletions can no longer be undone, because too many are kept", zap.Int("deletions", n))
+			"the oldest deleted topics or consumer groups can no longer be restored, because too many are kept",
+			zap.Int("deletions", n))
 	}
 	return nil
 }

@@ -153,7 +153,7 @@ func (s *Service) GiveUp(key string) error {
 func (s *Service) TakeOver() error {
 	inherited := s.catalog().Inherited()
 	if len(inherited) == 0 {
-		return errors.New("the group has no inherited objects")
+		return errors.New("the broker group has no inherited objects in cold storage")
 	}
 	a := s.archiver(s.Journal.Accepting())
 	if key := inherited[len(inherited)-1].Key; !a.Names(key) {
@@ -181,15 +181,17 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 	case cold.OpAdd:
 		s.Log.Info("segment uploaded and verified", zap.String("object", op.Key))
 	case cold.OpReplace:
-		s.Log.Error("an object that cannot be read is replaced under a new key; check the disk and "+
+		s.Log.Error("an object in cold storage that cannot be read is replaced under a new key; check the disk and "+
 			"the bucket, and remove what is left of the old object", zap.String("object", op.Key))
 	case cold.OpGiveUp:
 		s.Removals.Record("cold segments", removal.Damage, "an object in cold storage was given up by command",
 			zap.String("object", op.Key))
 	case cold.OpTakeOver:
-		s.Log.Warn("the inherited objects in cold storage were taken over by command")
+		s.Log.Warn("this restored broker group has taken over the original's objects in cold storage by command, " +
+			"and will delete them when they expire")
 	case cold.OpSetHours, cold.OpRaiseHours:
-		s.Log.Info("the group's retention of cold storage is set", zap.Int64("hours", s.catalog().Retention.Hours))
+		s.Log.Info("the broker group's retention of cold storage is set",
+			zap.Int64("hours", s.catalog().Retention.Hours))
 	case cold.OpExpire:
 		s.Removals.Record("cold segments", removal.Expiry, "cold segments expired", zap.Int64("below", op.End))
 	case cold.OpRetire:

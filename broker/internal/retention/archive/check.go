@@ -93,7 +93,8 @@ func (c *Checker) record(checks int, warning, err error) {
 	case checks < c.checks:
 		return
 	case err != nil && c.err == nil:
-		c.Log.Error("the check of cold storage has failed", zap.Error(err))
+		c.Log.Error("the check of cold storage has failed: this replica cannot write, read or delete a test object; "+
+			"check coldStorePath and the credentials", zap.Error(err))
 	case warning != nil && c.warning == nil:
 		c.Log.Warn("cold storage works, but needs attention", zap.Error(warning))
 	case err == nil && (c.err != nil || c.checks == 0):

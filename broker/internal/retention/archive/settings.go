@@ -109,7 +109,7 @@ func (s *Service) UpdateConfig(text []byte) (conf.Outcome, error) {
 			len(others) == 0 && slices.ContainsFunc(properties, func(p conf.Property) bool { return p.Key == key })
 	}
 	if err := s.commandLocked(commanded(keyHours), commanded(keyDeleteAll)); err != nil {
-		return outcome, fmt.Errorf("this broker has saved the change, but its group has not; repeat it: %w", err)
+		return outcome, fmt.Errorf("this broker has saved the change, but its broker group has not; repeat it: %w", err)
 	}
 	return outcome, nil
 }
@@ -157,7 +157,8 @@ func (s *Service) Run(ctx context.Context) error {
 		conflict := s.Conflict()
 		s.settings.Unlock()
 		if conflict != reported && conflict != "" {
-			s.Log.Warn("a key of cold storage disagrees with the group", zap.String("detail", conflict))
+			s.Log.Warn("a cold storage setting of this replica differs from its broker group's",
+				zap.String("detail", conflict))
 		}
 		reported = conflict
 	}
@@ -180,6 +181,7 @@ func (s *Service) followLocked() {
 		err = errors.Join(err, writeErr)
 	}
 	if err != nil {
-		s.Log.Warn("the group's retention of cold storage was not copied to this broker's file", zap.Error(err))
+		s.Log.Warn("the broker group's retention of cold storage was not copied to this broker's file; "+
+			"correct coldStoreReservedTime and coldStoreDeleteAll there", zap.Error(err))
 	}
 }

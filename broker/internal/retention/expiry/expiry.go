@@ -35,7 +35,8 @@ import (
 // intervals is the pause between passes, in multiples of cleanResourceInterval.
 const intervals = 6
 
-var errLevel = errors.New("the store is below format level 3: set reserve.time again to another value")
+var errLevel = errors.New("reserve.time needs format level 3, and the store is below it; " +
+	"set reserve.time again to another value, which raises the level")
 
 // Replication is the part of ha.Mode that the service needs.
 type Replication interface {
@@ -165,7 +166,8 @@ func (s *Service) Empty(topic string) (count int64, _ error) {
 	case s.Meta.IsImplied(topic):
 		return 0, code.New(code.InvalidParameter, "an LMQ cannot be emptied; delete it, or empty its parent topic")
 	case !s.Meta.CanHide(topic):
-		return 0, code.New(code.InvalidParameter, "the topic %s holds the broker's own records", topic)
+		return 0, code.New(code.InvalidParameter, "the topic %s holds the broker's own records, and cannot be emptied",
+			topic)
 	}
 	if err := s.Meta.CheckUnprotected(s.Meta.WithPopRetries(topic)...); err != nil {
 		return 0, err

@@ -67,7 +67,8 @@ func (g *Group) RunMaster(ctx context.Context, t *journal.Term) error {
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Wake: g.Pins.Expiry, Log: g.Log.Warn,
-		Failure: "the expiry of old segments cannot be logged, so they are deleted only for lack of space",
+		Failure: "the master cannot store the expiry of old CommitLog segments, so they are deleted only for " +
+			"lack of space; retrying",
 	})
 }
 
@@ -80,7 +81,8 @@ func (g *Group) record(old, next int64) {
 		g.Removals.Record("log", removal.Expiry, "old messages expire on all replicas", zap.Int64("below", next))
 		return
 	}
-	g.Removals.Record("log", removal.Space, "segments that no replica in reach has any more count as expired",
+	g.Removals.Record("log", removal.Space, "all reachable replicas have deleted the oldest CommitLog segments for "+
+		"lack of space, so their messages count as expired",
 		zap.Int64("from", old), zap.Int64("below", next))
 }
 

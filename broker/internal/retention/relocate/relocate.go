@@ -47,7 +47,9 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Wake: s.Board.Relocation,
-		Log: s.Log.Warn, Failure: "records that hold up retention cannot be copied; retrying",
+		Log: s.Log.Warn,
+		Failure: "pending timer, delayed, transactional or popped messages cannot be copied out of the oldest " +
+			"CommitLog segment, so that segment cannot be deleted; retrying",
 	})
 }
 
@@ -66,10 +68,10 @@ func (s *Service) Step(ctx context.Context, t *journal.Term) (err error) {
 	}
 	s.Journal.AwaitApplied(ctx, s.LogEnd())
 	if err == nil && slices.ContainsFunc(s.Movers, func(m kind.Mover) bool { return m.Pinned() < below }) {
-		err = errors.New("a pin remains")
+		err = errors.New("the segment is still pinned")
 	}
 	if err != nil {
-		return fmt.Errorf("free the log below %d: %w", below, err)
+		return fmt.Errorf("free the CommitLog below offset %d: %w", below, err)
 	}
 	s.Board.Retention.Send()
 	return nil

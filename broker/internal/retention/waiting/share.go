@@ -63,7 +63,7 @@ func (s *Service) Admit(owner limits.Owner, bytes int, delay time.Duration, retr
 	}
 	if limit := s.CommitLog.SegmentSize() - maxAddedBytes; int64(bytes) > limit {
 		return code.New(code.MessageIllegal, "the message has %d bytes, and mappedFileSizeCommitLog allows "+
-			"%d for one that waits", bytes, limit)
+			"%d for one that waits for its delivery", bytes, limit)
 	}
 	share := int64(sendShare)
 	part := "twelfth"
@@ -102,7 +102,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		return measureInterval, err
 	}
 	return t.Run(ctx, journal.Job{
-		Step: step, Wake: s.use.stale, Log: s.Log.Warn, Failure: "the size of the waiting messages is unknown",
+		Step: step, Wake: s.use.stale, Log: s.Log.Warn,
+		Failure: "the size of the delayed messages cannot be measured, so their limit on the disk is inexact; retrying",
 	})
 }
 

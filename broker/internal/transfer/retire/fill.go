@@ -62,7 +62,7 @@ func (c *sender) fill(ctx context.Context, planID string, open []int) (more bool
 			checkEmpty(outboxes, open)
 		}
 		if !c.Journal.MayDeliver() {
-			return errors.New("a replica's disk has no room for copies")
+			return errors.New("a replica's disk has no room for the copies that a handover needs")
 		}
 		for _, k := range *c.Kinds {
 			if k.HandOver != nil {
@@ -115,7 +115,7 @@ func (f *filler) address(d *message.Draft) bool {
 		fit = f.open
 	}
 	if len(fit) == 0 {
-		f.stuck = fmt.Errorf("no other group that answers has the topic %q", d.Topic)
+		f.stuck = fmt.Errorf("no other broker group that answers has the topic %q", d.Topic)
 		return false
 	}
 	d.Topic = rocketmq.OutboxTopic

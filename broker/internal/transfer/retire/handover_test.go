@@ -244,11 +244,11 @@ func TestAnHeirRefusesWhatNoOutboxHolds(t *testing.T) {
 	one := func(v *message.View) string { return string(appendShipped([]byte(stream), 7, v)) }
 	good := one(timer("t"))
 	for _, c := range [][2]string{
-		{"", "names no stream"}, {strings.Repeat("\x02", shipment.StreamSize), "names no stream"},
-		{good + good[shipment.StreamSize:], "follows the one before"}, {good + "x", "follows the one before"},
-		{string(appendShipped([]byte(stream), 1<<60, timer("t"))), "follows the one before"},
+		{"", "id of an outbox"}, {strings.Repeat("\x02", shipment.StreamSize), "id of an outbox"},
+		{good + good[shipment.StreamSize:], "out of sequence"}, {good + "x", "out of sequence"},
+		{string(appendShipped([]byte(stream), 1<<60, timer("t"))), "out of sequence"},
 		{good[:len(good)-1], "message 0"}, {strings.Replace(good, "text", "test", 1), "message 0"},
-		{one(record("t")), "no due time"}, {one(record("t", rocketmq.PropHandoverDueMs, "0")), "no due time"},
+		{one(record("t")), "no delivery time"}, {one(record("t", rocketmq.PropHandoverDueMs, "0")), "no delivery time"},
 		{one(timer("missing")), "not exist"}, {one(timer(rocketmq.ScheduleTopic)), "forbidden"},
 		{one(record("%DLQ%../x")), "illegal"},
 	} {

@@ -35,7 +35,8 @@ func (s *Service) Leave() error {
 	case err != nil:
 		return err
 	case report.Retirement.Stage != adminext.Hidden:
-		return code.New(code.IllegalOperation, "the broker cannot leave while its group is %v", report.Retirement.Stage)
+		return code.New(code.IllegalOperation, "the broker cannot leave while its broker group is %v",
+			report.Retirement.Stage)
 	case len(report.Owed()) > 0:
 		return code.New(code.IllegalOperation, "the broker cannot leave while its broker group still has %s",
 			report.Owed()[0].Kind)

@@ -178,7 +178,7 @@ func (s *Service) Set(want adminext.Retirement) error {
 	t := s.Journal.Accepting()
 	err := s.decide(t, func() error {
 		if err := s.Replication.RequireLevel(format.Level3); err != nil {
-			return code.New(code.ServiceNotAvailable, "the group cannot be retired yet: %v", err)
+			return code.New(code.ServiceNotAvailable, "the broker group cannot be retired yet: %v", err)
 		}
 		d, err := s.draftPlan(want)
 		if err != nil {
@@ -189,7 +189,7 @@ func (s *Service) Set(want adminext.Retirement) error {
 	if err != nil {
 		return err
 	}
-	const text = "the group's retirement has changed"
+	const text = "the retirement of this broker group has changed its stage or its receiving broker groups"
 	fields := []zap.Field{zap.Stringer("stage", want.Stage), zap.Strings("heirs", want.Heirs)}
 	if want.Stage == adminext.Hidden { // Consumers no longer find the messages that are left.
 		s.Removals.Record("broker group", removal.Order, text, fields...)
@@ -219,7 +219,7 @@ func (s *Service) draftPlan(want adminext.Retirement) (d message.Draft, _ error)
 		}
 	}
 	if d, err = (control{Plan: &next}).draft(); len(d.Properties) > message.MaxProperties-propertyRoom {
-		return d, code.New(code.InvalidParameter, "the lists of names exceed %d bytes",
+		return d, code.New(code.InvalidParameter, "the retirement's lists of groups and topics exceed %d bytes",
 			message.MaxProperties-propertyRoom)
 	}
 	return d, err
@@ -241,16 +241,16 @@ func nextPlan(old plan, inTransit bool, want adminext.Retirement, self string) (
 			next.Heirs = append(next.Heirs, heir)
 		}
 		if len(next.Heirs) > maxHeirs {
-			return next, fmt.Errorf("at most %d groups can take the messages", maxHeirs)
+			return next, fmt.Errorf("at most %d broker groups can take the messages", maxHeirs)
 		}
 	}
 	switch {
 	case want.Stage < adminext.Serving || want.Stage > adminext.Hidden:
 		return next, fmt.Errorf("a retirement has no stage %d", want.Stage)
 	case want.Stage != adminext.Serving && len(next.Heirs) == 0:
-		return next, errors.New("a retirement needs a group that takes the messages")
+		return next, errors.New("a retirement needs a broker group that takes the messages")
 	case slices.Contains(want.IgnoredGroups, "") || slices.Contains(want.AbandonedTopics, ""):
-		return next, errors.New("an ignored group or an abandoned topic has an empty name")
+		return next, errors.New("an ignored consumer group or an abandoned topic has an empty name")
 	}
 	return next, nil
 }

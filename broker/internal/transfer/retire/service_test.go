@@ -22,7 +22,7 @@ func TestBadPlansAreRefused(t *testing.T) {
 		many = append(many, fmt.Sprint(i))
 	}
 	for text, want := range map[string]adminext.Retirement{
-		"needs a group":   {Stage: adminext.Draining},
+		"needs a broker":  {Stage: adminext.Draining},
 		`"a" cannot take`: {Stage: adminext.Draining, Heirs: []string{"a"}},
 		`"" cannot take`:  {Stage: adminext.Draining, Heirs: []string{""}},
 		"at most 256":     {Stage: adminext.Draining, Heirs: many},
@@ -119,7 +119,7 @@ func TestABrokerLeavesOnlyAHiddenGroupWithoutDebts(t *testing.T) {
 }
 
 func TestAnInconsistentCheckpointIsRefused(t *testing.T) {
-	failsWith(t, NewState().Decode([]byte("{")), "the state of retirements")
+	failsWith(t, NewState().Decode([]byte("{")), "saved state of retirements")
 	failsWith(t, NewState().Decode([]byte(`{"plan":{"heirs":["b"]}}`)), "0 outboxes for 1 receiving broker groups")
 }
 

@@ -47,7 +47,7 @@ func (c *sender) round(ctx context.Context) (busy bool, err error) {
 	}
 	masters, err := c.cluster().Masters(ctx)
 	if err != nil {
-		return false, fmt.Errorf("look up the other groups: %w", err)
+		return false, fmt.Errorf("look up the other broker groups: %w", err)
 	}
 	var open []int
 	for i, heir := range p.Heirs {
@@ -68,7 +68,7 @@ func (c *sender) round(ctx context.Context) (busy bool, err error) {
 // no message enters the outbox of an heir that would refuse it.
 func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr string) error {
 	if addr == "" {
-		return errors.New("it has no master")
+		return errors.New("that broker group has no master")
 	}
 	end := o.Shipped + int64(len(o.Waiting))
 	for number, first := o.Shipped, true; number < end || first; first = false {
@@ -84,8 +84,8 @@ func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr st
 			return err
 		}
 		if taken, err := strconv.ParseInt(string(reply.Body), 10, 64); err != nil || taken > end {
-			return fmt.Errorf("it reports %.20q messages of this retirement, but only %d were sent: "+
-				"if this group was restored, cancel the retirement and begin again", reply.Body, end)
+			return fmt.Errorf("the receiver reports %.20q messages of this retirement, but only %d were sent: "+
+				"if this broker group was restored, cancel the retirement and begin again", reply.Body, end)
 		}
 	}
 	if len(o.Waiting) == 0 {
@@ -100,14 +100,15 @@ func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr st
 func (c *sender) readWaiting(m *shipment.Message, offset int64, heir string) error {
 	_, err := c.Journal.ReadOriginal(offset, nil, &m.Record)
 	if errors.Is(err, journal.ErrLost) && offset < c.State.Pinned() { // The next round finds its copy.
-		return fmt.Errorf("the record at log offset %d was moved", offset)
+		return fmt.Errorf("the message at CommitLog offset %d was moved; the next attempt sends its copy", offset)
 	} else if err != nil {
 		return err
 	}
 	topic, queueID := destination(&m.Record)
 	if c.Meta.Topic(topic) == nil {
 		c.removals.Record("waiting messages", removal.Order,
-			"a message is not handed over, because its topic was deleted", zap.String("topic", topic))
+			"a message is not handed to another broker group, because its topic was deleted",
+			zap.String("topic", topic))
 		return journal.ErrLost
 	}
 	m.QueueID, _ = c.Static.Place(topic, queueID, heir)

@@ -116,7 +116,7 @@ func (s *State) Apply(at int64, v *message.View) (changed bool, err error) {
 func (s *State) controlLocked(text []byte) error {
 	var c control
 	if err := json.Unmarshal(text, &c); err != nil {
-		return fmt.Errorf("a record of the group's retirement: %w", err)
+		return fmt.Errorf("decode a record of the broker group's retirement: %w", err)
 	}
 	if c.Plan == nil {
 		if c.ID == s.Plan.ID && c.Outbox < len(s.Outboxes) && c.Shipped > s.Outboxes[c.Outbox].Shipped {
@@ -161,7 +161,7 @@ func (s *State) Decode(data []byte) error {
 	var t tables
 	if len(data) > 0 {
 		if err := json.Unmarshal(data, &t); err != nil {
-			return fmt.Errorf("the state of retirements: %w", err)
+			return fmt.Errorf("decode the saved state of retirements: %w", err)
 		}
 	}
 	if len(t.Outboxes) != len(t.Plan.Heirs) {

@@ -134,7 +134,7 @@ func (o origin) covers(other origin, nowMs int64) bool {
 
 func (s *Service) admit() error {
 	if err := s.Replication.RequireLevel(format.Level3); err != nil {
-		return code.New(code.ServiceNotAvailable, "the group cannot take messages over yet: %v", err)
+		return code.New(code.ServiceNotAvailable, "this broker group cannot take messages over yet: %v", err)
 	}
 	if err := s.CheckSend(); err != nil {
 		return err
