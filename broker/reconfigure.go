@@ -70,7 +70,8 @@ func (b *Broker) connectSettings() error {
 	})
 }
 
-// imposeConfig is updateConfig for the values of the group, which need no file.
+// imposeConfig puts the values of the broker group into force on this replica, without writing its
+// file. Package settings calls it whenever they change, and says how they get here.
 func (b *Broker) imposeConfig(values map[string]string) error {
 	b.changes.mu.Lock()
 	defer b.changes.mu.Unlock()
@@ -165,7 +166,9 @@ func (b *Broker) reconfigureStore(c *conf.Broker) error {
 	if err != nil {
 		return err
 	}
-	if b.settings.Stale() { // The group may have lengthened its retention.
+	// The group may have lengthened its retention while this replica was away, so nothing expires
+	// by the replica's own value until it has heard from the master.
+	if b.settings.Stale() {
 		storeConfig.Retention.Keep = math.MaxInt64
 	}
 	return b.store.Reconfigure(storeConfig)

@@ -175,7 +175,7 @@ func TestReplyAtReplica(t *testing.T) {
 		check.Equal(t, "pushed", (<-requesters["at the replica"].pushed).body, "from the master")
 		g.replica.client.refused(code.SendReplyMessageV2, replyTo("nobody"), "answer",
 			code.SystemError, "channel of <nobody> not found")
-		if warned := g.replica.logs.FilterMessage("a reply could not be stored").Len(); warned > 0 {
+		if warned := g.replica.logs.FilterMessageSnippet("a reply message could not be stored").Len(); warned > 0 {
 			t.Errorf("%d warnings about replies that a replica does not store", warned)
 		}
 	})

@@ -100,9 +100,10 @@ func (b *Broker) AwaitStart(ctx context.Context) bool {
 			continue
 		}
 		id, hasRole := b.ha.BrokerID()
-		hasRole = hasRole && (id != 0 || b.journal.Accepting() != nil)
+		isStartingMaster := hasRole && id == 0 && b.journal.Accepting() == nil
+		isReady := hasRole && !isStartingMaster && !slices.ContainsFunc(b.names.NameServers(), unregistered)
 		waited += interval
-		if waited > limit || hasRole && !slices.ContainsFunc(b.names.NameServers(), unregistered) {
+		if isReady || waited > limit {
 			return true
 		}
 	}

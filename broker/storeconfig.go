@@ -39,6 +39,7 @@ func (d *derivedState) storeConfig(c *conf.Broker) (store.Config, error) {
 			converters = append(converters, k.converter)
 		}
 	}
+	followsJava := c.EnableControllerMode && c.EnableJavaReplication
 	return store.Config{
 		MoreCommitLogDirs:     dirs[1:],
 		ReadOnlyCommitLogDirs: readOnly,
@@ -51,7 +52,7 @@ func (d *derivedState) storeConfig(c *conf.Broker) (store.Config, error) {
 		IndexSlots:     c.MaxHashSlotNum,
 		IndexItems:     c.MaxIndexNum,
 		Replicated:     c.EnableControllerMode || c.IsSlave(),
-		Follower:       c.IsSlave() || c.EnableControllerMode && c.EnableJavaReplication,
+		Follower:       c.IsSlave() || followsJava,
 		ReplicaTimeout: ms(c.SlaveTimeout),
 		SyncFlush:      c.FlushDiskType == "SYNC_FLUSH",
 		FlushInterval:  ms(c.FlushIntervalCommitLog),

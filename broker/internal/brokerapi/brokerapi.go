@@ -84,7 +84,10 @@ func (c *Call) FilterWork(costliest int) int {
 
 // NeedsCompute reports whether a read that has used up FilterWork must return ErrCostlyRead, rather
 // than the position that it has reached.
-func (c *Call) NeedsCompute(advanced bool) bool { return !c.MayCompute && (!c.MayBlock || !advanced) }
+func (c *Call) NeedsCompute(advanced bool) bool {
+	returnsPosition := c.MayBlock && advanced
+	return !c.MayCompute && !returnsPosition
+}
 
 // Completion receives the outcome of an asynchronous operation.
 type Completion[T any] interface {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -130,6 +131,9 @@ func (b *Batcher) Flush() {
 	}
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
+	if invariant.Enabled {
+		invariant.Check(b.unflushed.Load() == (b.open != nil), "a Flush could miss the open batch")
+	}
 	for b.open != nil && !b.flushing {
 		sealed := b.open
 		b.open = nil

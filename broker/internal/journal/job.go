@@ -66,7 +66,8 @@ func (t *Term) Run(ctx context.Context, job Job) error {
 	var reportedAt time.Time
 	reported := false // The last log line about the job says that it fails.
 	for pause := job.Delay; job.wait(ctx, pause); {
-		if t.journal.Accepting() != t || !job.OnFork && t.journal.Forked() {
+		waitsForForkToEnd := !job.OnFork && t.journal.Forked()
+		if t.journal.Accepting() != t || waitsForForkToEnd {
 			pause = standbyPause
 			continue
 		}

@@ -170,7 +170,8 @@ func (d *damage) giveUp(phy, segment int64, now time.Time, wait time.Duration, c
 	}
 	r.last = now
 	follows := segment == d.lastSegment && now.Sub(d.lastLost) < overdueRepairWait
-	if !r.lost && (now.Sub(r.first) >= wait || follows) {
+	waitIsOver := now.Sub(r.first) >= wait || follows
+	if !r.lost && waitIsOver {
 		r.lost = true
 		d.lastSegment = segment
 		d.lastLost = now

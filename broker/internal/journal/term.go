@@ -189,7 +189,10 @@ var ErrUnconfirmed = fmt.Errorf("a change of the broker's state was not confirme
 	CommitTimeout)
 
 func translateRefusal(err error) error {
-	if err != nil && (errors.Is(err, commitlog.ErrFenced) || errors.Is(err, store.ErrNotMaster)) {
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, commitlog.ErrFenced) || errors.Is(err, store.ErrNotMaster) {
 		return brokerapi.ErrNotMaster
 	}
 	return err

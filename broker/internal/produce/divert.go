@@ -12,7 +12,7 @@ import (
 func (s *Service) divert(p *pendingSend, call *brokerapi.Call, d *message.Draft, props *clientProps) error {
 	// A message that is due cannot be refused any more, so an outbox is bounded by refusing what
 	// may enter it.
-	if props.delayLevel > 0 || props.held() && s.deps.InTransit(d.Topic) {
+	if props.delayLevel > 0 || s.mayEnterOutbox(d, props) {
 		bytes := len(d.Body) + len(props.text)
 		delay := s.deps.Store.DelayOf(props.delayLevel)
 		if err := s.deps.AdmitWaiting(call.Owner(), bytes, delay, message.IsRetryTopic(d.Topic)); err != nil {
@@ -30,6 +30,11 @@ func (s *Service) divert(p *pendingSend, call *brokerapi.Call, d *message.Draft,
 		p.props = redirect(p.props, d, props.holdIn, 0)
 	}
 	return nil
+}
+
+// mayEnterOutbox reports whether a message is held back for a topic whose outbox is not empty.
+func (s *Service) mayEnterOutbox(d *message.Draft, props *clientProps) bool {
+	return props.held() && s.deps.InTransit(d.Topic)
 }
 
 // divertToDelayLevel redirects a message to the queue of a delay level.

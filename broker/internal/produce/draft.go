@@ -35,9 +35,9 @@ func (s *Service) draftSingle(
 		return err
 	}
 	// What a consumer sends to its group's topics was accepted before, and must not be refused now.
-	tight := s.checkRoom(req.Body, props.text)
-	if tight != nil && !rocketmq.IsGroupTopic(req.Topic) {
-		return tight
+	tooLarge := s.checkRoom(req.Body, props.text)
+	if tooLarge != nil && !rocketmq.IsGroupTopic(req.Topic) {
+		return tooLarge
 	}
 	if err := s.askKinds(p, call, topic, req.Body, &props); err != nil {
 		return err
@@ -73,8 +73,8 @@ func (s *Service) draftSingle(
 	if n := len(props.text); n == 0 || props.text[n-1] == message.PropSeparator {
 		d.MoreProperties = p.props[1:]
 	}
-	nearLimit := len(props.text) > message.MaxProperties-kind.AddedBytes
-	if tight != nil || nearLimit && rocketmq.IsGroupTopic(req.Topic) {
+	isLongRetry := len(props.text) > message.MaxProperties-kind.AddedBytes && rocketmq.IsGroupTopic(req.Topic)
+	if tooLarge != nil || isLongRetry {
 		return s.fitRetry(d)
 	}
 	rocketmq.MakeRoom(d)

@@ -14,7 +14,8 @@ const maxHalfNameLen = 255
 // beginsTransaction reports whether d is a half message. A consumer's retry of a committed message
 // is not, although it still carries the transaction property.
 func beginsTransaction(d *message.Draft, props *clientProps) bool {
-	if !props.transaction || d.ReconsumeTimes > 0 && props.delayLevel > 0 {
+	isRetry := d.ReconsumeTimes > 0 && props.delayLevel > 0
+	if !props.transaction || isRetry {
 		return false
 	}
 	return !rocketmq.IsGroupTopic(d.Topic)

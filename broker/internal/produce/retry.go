@@ -32,13 +32,16 @@ func (s *Service) deadLetterIfExhausted(
 	if err == nil {
 		err = s.deps.Meta.AdmitRetries(name)
 	}
-	if err != nil || req.ProducerGroup == rocketmq.ToolsProducer && d.ReconsumeTimes == 0 {
-		return err // A dead letter that an operator resends has failed no attempt yet.
+	// A dead letter that an operator resends has failed no attempt yet.
+	isResent := req.ProducerGroup == rocketmq.ToolsProducer && d.ReconsumeTimes == 0
+	if err != nil || isResent {
+		return err
 	}
 	// An orderly consumer retries locally and sends the message only after the last attempt. It is
 	// recognized by its locks or, since these can expire, by the group's configuration.
 	limit := retryLimit(group, call.Version, req.MaxReconsumeTimes)
-	exhausted := d.ReconsumeTimes > limit || group.ConsumeMessageOrderly && d.ReconsumeTimes >= limit
+	exhaustedInOrder := group.ConsumeMessageOrderly && d.ReconsumeTimes >= limit
+	exhausted := d.ReconsumeTimes > limit || exhaustedInOrder
 	if !exhausted && !s.deps.HoldsLocks(name) {
 		return nil
 	}

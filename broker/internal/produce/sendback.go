@@ -117,10 +117,13 @@ func (s *Service) retryTopic(group *body.SubscriptionGroupConfig, dead, mayBlock
 		queues = 1
 	}
 	topic, err := s.deps.Meta.EnsureTopic(name, queues, mayBlock)
-	if err == nil && (topic.Perm&rocketmq.PermWrite == 0 || topic.WriteQueueNums <= 0) {
+	if err != nil {
+		return nil, err
+	}
+	if topic.Perm&rocketmq.PermWrite == 0 || topic.WriteQueueNums <= 0 {
 		return nil, code.New(code.NoPermission, "the topic[%s] sending message is forbidden", name)
 	}
-	return topic, err
+	return topic, nil
 }
 
 // appendCopy appends a prepared draft. A confirmation that times out counts as a failure: the consumer
@@ -152,7 +155,10 @@ func hasID(v *message.View, id string) bool {
 	}
 	props := v.Properties()
 	key := props.Lookup(message.PropUniqueKey)
-	return key != nil && (string(key) == id || string(props.Lookup(message.PropOriginMessageID)) == id)
+	if key == nil {
+		return false
+	}
+	return string(key) == id || string(props.Lookup(message.PropOriginMessageID)) == id
 }
 
 func offsetID(v *message.View) string {

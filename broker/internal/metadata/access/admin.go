@@ -91,12 +91,14 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 	if err != nil {
 		return code.New(code.NoPermission, "%v", err) // Java's code for an invalid user or rule.
 	}
-	touchesSuper := before != nil && before.Super || after.user != nil && after.user.Super ||
-		isOlderSuper(b.Family(definition.User, c.Username))
+	wasSuper := before != nil && before.Super
+	becomesSuper := after.user != nil && after.user.Super
+	touchesSuper := wasSuper || becomesSuper || isOlderSuper(b.Family(definition.User, c.Username))
 	if touchesSuper && !s.isTrusted(caller) {
 		return code.New(code.SystemError, "only a super user can create, change or delete a super user")
 	}
-	if (c.Op == opCreate || len(c.Policies) > 0) && s.exceedsLimit(after.user) {
+	adds := c.Op == opCreate || len(c.Policies) > 0
+	if adds && s.exceedsLimit(after.user) {
 		return code.New(code.NoPermission, "a broker group holds at most %d users and as many ACLs", maxRules)
 	}
 	f := describeChange(b, c, after.user, caller.Name())
@@ -122,7 +124,7 @@ func (s *Service) isTrusted(caller *auth.Caller) bool {
 // gets it, or who has set this one.
 func (s *Service) repeats(b *definition.Batch, caller *auth.Caller, c change, have *auth.User) bool {
 	d, _ := decodeUser(b.Family(definition.User, c.Username).Get(definition.Head))
-	if !s.isTrusted(caller) && (d.By == "" || d.By != caller.Identity() || have.Super) {
+	if !s.isTrusted(caller) && !d.wasSetBy(caller, have) {
 		return false
 	}
 	want, err := entry{}.apply(c, nil)
@@ -155,8 +157,8 @@ func (s *Service) exceedsLimit(changed *auth.User) bool {
 	rules := changed.Policy.Len()
 	for name, e := range s.deps.State.all() {
 		if e.user != nil && name != changed.Name {
-			users = users + 1
-			rules = rules + e.user.Policy.Len()
+			users++
+			rules += e.user.Policy.Len()
 		}
 	}
 	return max(users, rules) > maxRules

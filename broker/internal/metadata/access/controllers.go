@@ -21,7 +21,8 @@ func (s *Service) IsControllerHost(addr netip.Addr) bool {
 }
 
 func (s *Service) resolveControllers(ctx context.Context) {
-	if !s.Authenticates() && !s.LogsOnly() || !s.deps.Config().EnableControllerMode {
+	checksSignatures := s.Authenticates() || s.LogsOnly()
+	if !checksSignatures || !s.deps.Config().EnableControllerMode {
 		return
 	}
 	for ok := true; ok; ok = clock.Sleep(ctx, s.deps.Clock, resolveInterval) {

@@ -37,6 +37,11 @@ type userDefinition struct {
 	By         string `json:"by,omitempty"` // The user who has set the password.
 }
 
+// wasSetBy reports whether the caller has set the password of u, and u is no super user.
+func (d userDefinition) wasSetBy(caller *auth.Caller, u *auth.User) bool {
+	return d.By != "" && d.By == caller.Identity() && !u.Super
+}
+
 func decodeUser(head definition.Entry) (d userDefinition, err error) {
 	if head.Exists() {
 		err = json.Unmarshal([]byte(head.Value), &d)
@@ -123,11 +128,14 @@ func ruleChanges(f *definition.Family, isNew bool) (changes []change, _ error) {
 	var policies []body.PolicyInfo
 	for _, p := range f.Parts() {
 		policyType, resource, _ := strings.Cut(p.Part, " ")
+		isApplied := !isNew && !replace && !f.Changed(p.Part)
+		takesDefaults := isNew && !all
+		isInForce := p.Decided() || takesDefaults
 		switch {
-		case p.Part == allRules || p.Part == olderSuper || !isNew && !replace && !f.Changed(p.Part):
+		case p.Part == allRules || p.Part == olderSuper || isApplied:
 		case p.Deleted() && !isNew && resource != "":
 			changes = append(changes, change{Op: opRevoke, UserInfo: who, PolicyType: policyType, Resource: resource})
-		case p.Exists() && (p.Decided() || isNew && !all):
+		case p.Exists() && isInForce:
 			policy := body.PolicyInfo{PolicyType: policyType}
 			if err := json.Unmarshal([]byte(p.Value), &policy.Entries); err != nil {
 				return nil, err

@@ -118,8 +118,10 @@ func (*State) IgnoresPlain() bool { return true }
 
 // Apply implements projection.State.
 func (s *State) Apply(_ int64, v *message.View) (changed bool, err error) {
-	if string(v.Topic()) != state.Topic ||
-		!state.StartsWith(v.Body(), state.KindUserOp) && !state.StartsWith(v.Body(), state.KindDefinitionOp) {
+	if string(v.Topic()) != state.Topic {
+		return false, nil
+	}
+	if !state.StartsWith(v.Body(), state.KindUserOp) && !state.StartsWith(v.Body(), state.KindDefinitionOp) {
 		return false, nil
 	}
 	s.mu.Lock()

@@ -24,8 +24,8 @@ type Book struct {
 	Level  func() format.Level
 	Forked func() bool
 
-	// A commit that has failed may still be applied. Invariant: settled <= failures, and all of the
-	// first settled failures are applied or will never be.
+	// failures counts the commits that have failed, and that may still be applied. The outcome of
+	// the first settled of them is known. Invariant: settled <= failures.
 	failures, settled atomic.Int64
 }
 
@@ -137,7 +137,8 @@ func pack(units [][]state.Change) (records [][]byte) {
 	var record []byte
 	for _, unit := range units {
 		for i, change := range unit {
-			if record == nil || i == 0 && len(record) > recordBytes || len(record) > 2*recordBytes {
+			fullBetweenUnits := i == 0 && len(record) > recordBytes
+			if record == nil || fullBetweenUnits || len(record) > 2*recordBytes {
 				if record != nil {
 					records = append(records, record)
 				}

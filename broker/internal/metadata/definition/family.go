@@ -165,7 +165,10 @@ func (f *Family) Merge(entries ...Entry) (news bool) {
 // lacks reports whether an entry is news.
 func (f *Family) lacks(e Entry) bool {
 	i, found := f.find(e.Part)
-	return (e.Part == Head || e.Of >= f.incarnation()) && (!found || join(f.entries[i], e) != f.entries[i])
+	if e.Part != Head && e.Of < f.incarnation() {
+		return false // It belongs to a head that has been deleted.
+	}
+	return !found || join(f.entries[i], e) != f.entries[i]
 }
 
 func (f *Family) merge(e Entry) bool {
@@ -198,7 +201,7 @@ func (f *Family) merge(e Entry) bool {
 // Write creates or changes a part. The result outranks the former entry, whatever the clock says.
 func (f *Family) Write(part, value string, s Stamp) {
 	e := f.Get(part)
-	e.Generation = e.Generation | 1
+	e.Generation |= 1
 	e.Value = value
 	e.Stamp = Stamp{max(s.Ms, e.Ms+1), s.Writer}
 	f.merge(e)
@@ -207,7 +210,7 @@ func (f *Family) Write(part, value string, s Stamp) {
 // Suggest creates a part with a default, unless it exists.
 func (f *Family) Suggest(part, value string) {
 	if e := f.Get(part); !e.Exists() {
-		e.Generation = e.Generation | 1
+		e.Generation |= 1
 		e.Value = value
 		e.Stamp = Stamp{}
 		f.merge(e)

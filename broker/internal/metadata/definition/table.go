@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/internal/base/codec"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
@@ -55,13 +56,16 @@ func (c *contents) merge(id ID, e Entry) {
 	if f == nil {
 		f = &Family{ID: id}
 		b.families[id] = f
-		c.names = c.names + 1
+		c.names++
 	}
 	before := f.sum
 	f.Merge(e)
-	b.sum, c.root, b.encoded = b.sum+f.sum-before, c.root+f.sum-before, nil
+	b.sum += f.sum - before
+	c.root += f.sum - before
+	b.encoded = nil
 	c.hasUsers = c.hasUsers || id.Kind == User
-	if id.IsClusterID() && (c.identity == "" || id.Name < c.identity) {
+	isOldest := c.identity == "" || id.Name < c.identity // An id begins with its time.
+	if id.IsClusterID() && isOldest {
 		c.identity = id.Name
 	}
 	if id.Kind == Member {
@@ -119,11 +123,29 @@ func (t *Table) Encode(dst []byte) []byte {
 	for i := range t.buckets {
 		b := &t.buckets[i]
 		if b.encoded == nil && len(b.families) > 0 {
+			if invariant.Enabled {
+				b.check()
+			}
 			b.each(func(id ID, e Entry) { b.encoded = Append(b.encoded, id, e) })
 		}
 		dst = append(dst, b.encoded...)
 	}
 	return dst
+}
+
+// check asserts the invariants of a bucket and its families. With a wrong sum, two groups would
+// take different entries for equal, or fetch equal ones for ever.
+func (b *bucket) check() {
+	var sum uint64
+	for id, f := range b.families {
+		for i, e := range f.entries {
+			sum += hash(id, e)
+			invariant.Check(i == 0 || f.entries[i-1].Part < e.Part, "the parts of %q are not sorted", id.Name)
+			isCurrent := e.Part == Head || e.Of >= f.Get(Head).Generation
+			invariant.Check(isCurrent, "the part %q of %q has outlived its head", e.Part, id.Name)
+		}
+	}
+	invariant.Check(sum == b.sum, "a bucket has the sum %x, and its entries %x", b.sum, sum)
 }
 
 // each visits the entries in the order of their families and parts.

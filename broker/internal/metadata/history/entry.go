@@ -46,7 +46,7 @@ func entriesOf(base adminext.Event, differences []difference) (entries []*Entry)
 		}
 		name := clip(d.Name)
 		e.Subjects = append(e.Subjects, name)
-		e.nameBytes = e.nameBytes + len(name)
+		e.nameBytes += len(name)
 	}
 	return entries
 }

@@ -54,7 +54,7 @@ func (x *index) plan(caller, text string) (changes []state.Change) {
 		loser := largest(shares, caller, weight(text))
 		oldest := dropOldest(shares, loser)
 		changes = append(changes, state.HistoryPut(oldest.id, loser, ""))
-		excess = excess - oldest.bytes
+		excess -= oldest.bytes
 	}
 	return append(changes, state.HistoryPut(fmt.Sprintf("%016x", x.next), caller, text))
 }
@@ -70,7 +70,7 @@ func (x *index) apply(changes []state.Change) {
 		size := weight(c.Data)
 		x.shares[c.Group] = share{append(s.entries, indexed{c.Topic, size}), s.bytes + size}
 		number, _ := strconv.ParseUint(c.Topic, 16, 64) // Only plan makes ids.
-		x.bytes = x.bytes + size
+		x.bytes += size
 		x.next = max(x.next, number+1)
 	}
 }
@@ -79,7 +79,7 @@ func weight(text string) int { return max(len(text), minEntryBytes) }
 
 func dropOldest(shares map[string]share, caller string) indexed {
 	s := shares[caller]
-	shares[caller] = (share{s.entries[1:], s.bytes - s.entries[0].bytes})
+	shares[caller] = share{s.entries[1:], s.bytes - s.entries[0].bytes}
 	if len(s.entries) == 1 {
 		delete(shares, caller)
 	}
@@ -95,7 +95,8 @@ func largest(shares map[string]share, writer string, added int) (found string) {
 		if caller == writer {
 			s.bytes += added
 		}
-		if s.bytes > most || s.bytes == most && s.entries[0].id < oldest {
+		winsTie := s.bytes == most && s.entries[0].id < oldest
+		if s.bytes > most || winsTie {
 			found = caller
 			most = s.bytes
 			oldest = s.entries[0].id

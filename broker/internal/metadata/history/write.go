@@ -58,7 +58,8 @@ func (b *Book) append(r Record) (<-chan struct{}, error) {
 		return nil, brokerapi.ErrNotMaster
 	}
 	if b.term != term { // A term starts once all earlier records are applied.
-		b.term, b.index = term, newIndex(b.Tables.History(), MaxBytes)
+		b.term = term
+		b.index = newIndex(b.Tables.History(), MaxBytes)
 	}
 	changes := b.index.plan(r.Caller, r.Entry.encode())
 	done := make(chan struct{})

@@ -19,8 +19,18 @@ import (
 // from the wall time idleSinceMs on. An error that wraps definition.ErrMalformed concerns only the names
 // that it mentions.
 //
-// Deletions come first, and the entries follow in a later record. After a crash between the two, the same
-// news arrives again.
+// News can order the deletion of a name's data, at a time that has been converted to this group's
+// clock. This group may have been away, and clients may have used the name since. So it keeps:
+//
+//   - a topic that it has created after the order, or in which clients have stored a message since;
+//   - the offsets of a consumer group that has consumed or retried such a message;
+//   - protected topics.
+//
+// Data that was kept against an order is reported as a conflict. An order that is repeated then
+// begins another generation, and so applies anew.
+//
+// Deletions are carried out together, with a few records and one registration. They come first, and
+// the entries follow in a later record. After a crash between the two, the same news arrives again.
 func (c *Catalog) Adopt(term *journal.Term, news []definition.News, idleSinceMs int64) error {
 	var malformed error
 	news = slices.DeleteFunc(news, func(n definition.News) bool {
@@ -48,8 +58,10 @@ func (c *Catalog) Adopt(term *journal.Term, news []definition.News, idleSinceMs 
 }
 
 func (c *Catalog) checkNews(n definition.News) (err error) {
-	if n.Kind == definition.Group && !sharesGroup(n.Name) || n.Kind == definition.Topic && len(n.Name) > MaxNameLen {
-		return errors.New("the name cannot be shared")
+	badGroup := n.Kind == definition.Group && !sharesGroup(n.Name)
+	badTopic := n.Kind == definition.Topic && len(n.Name) > MaxNameLen
+	if badGroup || badTopic {
+		return errors.New("the name is reserved or too long, and cannot be shared between broker groups")
 	}
 	for _, e := range n.Entries {
 		if e.Part == definition.Head && n.Kind == definition.Group {
@@ -72,14 +84,23 @@ func (c *Catalog) heads(n definition.News) (before, after definition.Entry) {
 	return before, f.Get(definition.Head)
 }
 
+// obeysDeletion reports whether news orders the deletion of a topic, and nothing here speaks
+// against it.
+func (c *Catalog) obeysDeletion(topic string, before, after definition.Entry, recent *recency) bool {
+	if !after.Purges(before) || !c.sharesTopic(topic) || !c.IsStored(topic) {
+		return false
+	}
+	own := c.deps.Book.Family(definition.Topic, topic).Get(c.deps.Book.Self)
+	usedSince := recent.createdSince(topic, own, after) ||
+		recent.hasMessageSince(after.PurgedMs, c.WithPopRetries(topic)...)
+	return !usedSince && c.CheckUnprotected(c.goingWith(topic)...) == nil
+}
+
 func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent *recency) error {
 	var doomed []Deletion
 	for _, n := range news {
 		before, after := c.heads(n)
-		own := c.deps.Book.Family(n.Kind, n.Name).Get(c.deps.Book.Self)
-		if after.Purges(before) && c.sharesTopic(n.Name) && c.IsStored(n.Name) && !recent.created(n.Name, own, after) &&
-			!recent.has(after.PurgedMs, c.WithPopRetries(n.Name)...) &&
-			c.CheckUnprotected(c.goingWith(n.Name)...) == nil {
+		if c.obeysDeletion(n.Name, before, after, recent) {
 			d := c.deletionOf(n.Name)
 			d.AdoptedMs = after.PurgedMs
 			doomed = append(doomed, d)
@@ -128,7 +149,7 @@ func (c *Catalog) mergeTopicNews(
 		return nil
 	}
 	value := own.Value
-	if head.Purges(before) && !recent.created(f.Name, own, head) {
+	if head.Purges(before) && !recent.createdSince(f.Name, own, head) {
 		value = kept
 	} else if !own.Exists() {
 		value = "0"
@@ -187,7 +208,9 @@ func (c *Catalog) orderTime(before, after definition.Entry) int64 {
 }
 
 func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent *recency) error {
-	spared := map[string]bool{} // It has the consumer groups whose offsets are ordered to be deleted.
+	// spared has the consumer groups whose offsets are ordered to be deleted, and says whether they
+	// stay.
+	spared := map[string]bool{}
 	doomed := newGroupBatch()
 	for _, n := range news {
 		if doomed.mustPrecede(n.Name, c.deps.Tables.OffsetsOfGroup(n.Name)) {
@@ -197,17 +220,21 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 			doomed = newGroupBatch()
 		}
 		before, after := c.heads(n)
-		// A group that joins keeps its offsets, and all else of a name that was created again.
+		// A broker group that joins a cluster keeps its offsets. It also keeps the configuration of
+		// a consumer group that the cluster has deleted and created again.
 		purges := after.Purges(before) && !recent.joins
-		ends := after.Ends(before) && (!recent.joins || !after.Exists())
+		keepsConfig := recent.joins && after.Exists()
+		ends := after.Ends(before) && !keepsConfig
 		if purges {
 			retryTopics := c.retryTopicsOf(n.Name)
-			spared[n.Name] = recent.has(after.PurgedMs, retryTopics...) || recent.consumed(after.PurgedMs, n.Name) ||
-				c.CheckUnprotected(retryTopics...) != nil
+			spared[n.Name] = recent.hasMessageSince(after.PurgedMs, retryTopics...) ||
+				recent.consumedSince(after.PurgedMs, n.Name) || c.CheckUnprotected(retryTopics...) != nil
 			purges = !spared[n.Name]
 		}
 		hasData := len(c.deps.Tables.OffsetsOfGroup(n.Name)) > 0 || c.IsStored(message.RetryPrefix+n.Name)
-		if purges && hasData || ends && c.Exists(Entry{n.Name, true}) {
+		losesData := purges && hasData
+		losesConfig := ends && c.Exists(Entry{n.Name, true})
+		if losesData || losesConfig {
 			d := c.deletionOfGroup(n.Name, purges)
 			d.AdoptedMs = c.orderTime(before, after)
 			doomed.add(d)
@@ -224,17 +251,23 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		wasKept := f.Get(b.Writer).Exists()
 		keeps, ordered := spared[f.Name]
 		f.Merge(news[i].Entries...)
-		if (keeps || wasKept && !ordered) && !f.Get(b.Writer).Exists() {
+		if !ordered {
+			keeps = wasKept
+		}
+		if keeps && !f.Get(b.Writer).Exists() {
 			f.Write(b.Writer, kept, b.Stamp)
 			c.suspectConflict(f.ID)
 		}
 		g, _ := decodeGroup(f.Name, f.Get(definition.Head))
 		old, stored := c.deps.Tables.Group(f.Name)
-		if head := f.Get(definition.Head); !head.Exists() || !head.Decided() || stored &&
-			encodeGroup(old) == head.Value {
+		head := f.Get(definition.Head)
+		isDefined := head.Exists() && head.Decided()
+		isApplied := isDefined && stored && encodeGroup(old) == head.Value
+		if !isDefined || isApplied {
 			b.Put(f)
 			continue
-		} else if stored {
+		}
+		if stored {
 			g = withPlacement(*g, old)
 		}
 		b.Put(f, state.GroupPut(g))

@@ -37,7 +37,10 @@ func (c *Catalog) checkCompaction(t *body.TopicConfig) error {
 func (c *Catalog) checkQueuesStay(t *body.TopicConfig) error {
 	old := c.Topic(t.TopicName)
 	queues := c.deps.Queues.Topic(t.TopicName)
-	if old == nil || queues == nil || t.WriteQueueNums == old.WriteQueueNums && t.ReadQueueNums >= old.ReadQueueNums {
+	if old == nil || queues == nil {
+		return nil
+	}
+	if t.WriteQueueNums == old.WriteQueueNums && t.ReadQueueNums >= old.ReadQueueNums {
 		return nil
 	}
 	if !slices.ContainsFunc(queues.Queues(), func(q *queue.Queue) bool { // The last message of a queue always stays.

@@ -147,13 +147,15 @@ func (c *Catalog) isShared(retryTopic, group string) bool {
 	for i := 1; i <= len(name); i++ {
 		other := name[:i]
 		topic := name[min(i+1, len(name)):]
-		if other == group || i < len(name) && name[i] != '_' && name[i] != '+' {
+		endsName := i == len(name) || name[i] == '_' || name[i] == '+'
+		if other == group || !endsName {
 			continue
 		}
 		_, exists := c.deps.Tables.Group(other)
 		reads := func(o state.QueueOffset) bool { return other == name || o.Topic == topic || o.Topic == retryTopic }
-		if exists && (other == name || c.Topic(topic) != nil) ||
-			slices.ContainsFunc(c.deps.Tables.OffsetsOfGroup(other), reads) {
+		fitsName := other == name || c.Topic(topic) != nil
+		mayRetryThere := exists && fitsName
+		if mayRetryThere || slices.ContainsFunc(c.deps.Tables.OffsetsOfGroup(other), reads) {
 			return true
 		}
 	}
@@ -252,12 +254,16 @@ func (c *Catalog) commitDeletions(
 // about its former readers.
 func (c *Catalog) isGone(name string) bool {
 	_, deleted := c.deps.Tables.DeletedBefore(name)
-	return (deleted || message.IsRetryTopic(name)) && c.Topic(name) == nil && c.deps.Queues.Topic(name) == nil &&
+	mayBeDeleted := deleted || message.IsRetryTopic(name) // A retry topic gets no boundary.
+	return mayBeDeleted && c.Topic(name) == nil && c.deps.Queues.Topic(name) == nil &&
 		!c.isRestoring(name) && len(c.deps.Tables.OffsetsOfTopic(name)) == 0
 }
 
 func (c *Catalog) removesAnything(d Deletion) bool {
-	if d.IsGroup && (c.Exists(d.Entry) || d.WithOffsets && len(c.deps.Tables.OffsetsOfGroup(d.Name)) > 0) {
+	if d.IsGroup && c.Exists(d.Entry) {
+		return true
+	}
+	if d.IsGroup && d.WithOffsets && len(c.deps.Tables.OffsetsOfGroup(d.Name)) > 0 {
 		return true
 	}
 	return slices.ContainsFunc(d.Topics, func(name string) bool {

@@ -72,7 +72,11 @@ func (c *Catalog) AdmitRetries(group string) error {
 // this many queues, or nil. Only implied names need that, because the others are bounded by their creation.
 func (c *Catalog) AdmitPopped(group, topic string, queues int) error {
 	const perEntry = 2 // A position takes half of entryBytes.
-	if limit := perEntry * c.MaxEntries; int64(queues) >= limit && (c.IsImplied(topic) || c.IsImpliedGroup(group)) {
+	limit := perEntry * c.MaxEntries
+	if int64(queues) < limit {
+		return nil
+	}
+	if c.IsImplied(topic) || c.IsImpliedGroup(group) {
 		return code.New(code.LMQQuotaExceeded, "%.255q cannot begin to pop %.255q, because consumer groups have "+
 			"popped %d queues, which is the limit; delete LMQs or consumer groups that are no longer used",
 			group, topic, limit)

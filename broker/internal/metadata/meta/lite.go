@@ -52,10 +52,14 @@ func LiteGroupOf(g *body.SubscriptionGroupConfig) LiteGroup {
 	}
 	// Java takes any text for all lite topics.
 	_, wildcard := a[schema.LiteWildcard]
-	if wildcard && (!schema.IsPattern(lite.Pattern) || schema.CheckWildcard(lite.Pattern) != nil) {
+	if wildcard && !isValidPattern(lite.Pattern) {
 		lite.Pattern = "*"
 	}
 	return lite
+}
+
+func isValidPattern(text string) bool {
+	return schema.IsPattern(text) && schema.CheckWildcard(text) == nil
 }
 
 // LiteGroups returns the consumer groups that are bound to a topic, by name.

@@ -19,7 +19,8 @@ func (c *Catalog) CheckUnprotected(names ...string) error {
 
 // checkProtection refuses a new protection that a replica of an earlier release would not honour.
 func (c *Catalog) checkProtection(old, t *body.TopicConfig) error {
-	if !rocketmq.IsProtected(t.Attributes) || old != nil && rocketmq.IsProtected(old.Attributes) {
+	wasProtected := old != nil && rocketmq.IsProtected(old.Attributes)
+	if wasProtected || !rocketmq.IsProtected(t.Attributes) {
 		return nil
 	}
 	if err := c.deps.RequireLevel(format.Level4); err != nil {

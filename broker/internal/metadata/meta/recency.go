@@ -11,7 +11,8 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// recency tells whether clients have stored messages after a deletion was ordered.
+// recency tells whether a name was used on this broker group after its deletion was ordered on
+// another.
 type recency struct {
 	*Catalog
 	untilMs int64           // Later messages were stored by the broker itself.
@@ -21,20 +22,27 @@ type recency struct {
 	joins bool
 }
 
-// created reports whether this group has created a topic after the deletion that its head orders.
-func (r *recency) created(topic string, own, head definition.Entry) bool {
+// createdSince reports whether this group has created a topic after the deletion that its head
+// orders.
+func (r *recency) createdSince(topic string, own, head definition.Entry) bool {
 	if since, _ := strconv.ParseInt(own.Value, 10, 64); since != 0 { // 0 if it is unknown.
 		return since >= head.PurgedMs
 	}
 	t := r.deps.Queues.Topic(topic)
-	return r.joins && head.Exists() && (t == nil || !slices.ContainsFunc(t.Queues(), func(q *queue.Queue) bool {
+	if !r.joins || !head.Exists() {
+		return false
+	}
+	// The time of the creation is unknown, so the topic counts as new unless it has an older
+	// message.
+	return t == nil || !slices.ContainsFunc(t.Queues(), func(q *queue.Queue) bool {
 		earlier, err := r.deps.Store.OffsetByTime(q, head.PurgedMs, store.Lower)
 		return earlier > 0 || err != nil
-	}))
+	})
 }
 
-// consumed reports whether a consumer group has an offset beyond such a message.
-func (r *recency) consumed(orderedMs int64, group string) bool {
+// consumedSince reports whether a consumer group has consumed a message that was stored after
+// orderedMs.
+func (r *recency) consumedSince(orderedMs int64, group string) bool {
 	return slices.ContainsFunc(r.deps.Tables.OffsetsOfGroup(group), func(o state.QueueOffset) bool {
 		q := r.deps.Queues.Get(o.Topic, o.QueueID)
 		if q == nil {
@@ -46,9 +54,10 @@ func (r *recency) consumed(orderedMs int64, group string) bool {
 	})
 }
 
-// has reports whether one of the topics may have such a message. A message that waits for its time or its
-// transaction lies among those of other topics, so any recent one of those counts.
-func (r *recency) has(orderedMs int64, topics ...string) bool {
+// hasMessageSince reports whether one of the topics may have a message that was stored after
+// orderedMs. Delayed, timer and half messages lie in system topics, among those of other topics. So
+// if a topic has any of them, every recent message there counts.
+func (r *recency) hasMessageSince(orderedMs int64, topics ...string) bool {
 	if r.waiting == nil {
 		r.waiting = r.deps.Waiting()
 	}
@@ -56,8 +65,9 @@ func (r *recency) has(orderedMs int64, topics ...string) bool {
 		if r.stored(topic, orderedMs) {
 			return true
 		}
+		hasWaiting := r.waiting[topic] || r.waiting[""]
 		for _, t := range rocketmq.Topics {
-			if t.Traits&rocketmq.Staging != 0 && (r.waiting[topic] || r.waiting[""]) && r.stored(t.Name, orderedMs) {
+			if t.Traits&rocketmq.Staging != 0 && hasWaiting && r.stored(t.Name, orderedMs) {
 				return true
 			}
 		}

@@ -131,7 +131,9 @@ func (c *Catalog) describeTopic(b *definition.Batch, t *body.TopicConfig, why in
 	f := b.Family(definition.Topic, t.TopicName)
 	head := f.Get(definition.Head)
 	own := f.Get(b.Writer)
-	if why == implicit && (own.Value == kept || head.Generation == 0 && rocketmq.IsGroupTopic(t.TopicName)) {
+	isUnsharedGroupTopic := head.Generation == 0 && rocketmq.IsGroupTopic(t.TopicName)
+	needsOperator := own.Value == kept || isUnsharedGroupTopic
+	if why == implicit && needsOperator {
 		return nil
 	}
 	former, _ := decodeTopic(head)
@@ -141,7 +143,8 @@ func (c *Catalog) describeTopic(b *definition.Batch, t *body.TopicConfig, why in
 		former = topicDefinition{}
 	}
 	value := topicDefinition{t.Attributes, former.Static || c.QueueMapping(t.TopicName) != nil}.encode()
-	if why == defining && (value != head.Value || !head.Decided()) {
+	isDefinedSo := head.Decided() && value == head.Value
+	if why == defining && !isDefinedSo {
 		f.Write(definition.Head, value, b.Stamp)
 	}
 	f.Suggest(definition.Head, value)

@@ -50,7 +50,9 @@ func (c *Catalog) CreateSystem() error {
 	term := c.deps.Journal.Active()
 	var changes []state.Change
 	for _, t := range c.builtinTopics() {
-		if old := c.Topic(t.TopicName); old == nil || old.Perm != t.Perm && t.TopicName != rocketmq.AutoCreateTopic {
+		old := c.Topic(t.TopicName)
+		hasOutdatedPerm := old != nil && old.Perm != t.Perm && t.TopicName != rocketmq.AutoCreateTopic
+		if old == nil || hasOutdatedPerm {
 			changes = append(changes, state.TopicPut(t))
 		}
 	}
@@ -79,7 +81,8 @@ func (c *Catalog) ResizeTemplate() error {
 	term := c.deps.Journal.Active()
 	old := c.Topic(rocketmq.AutoCreateTopic)
 	queues := c.deps.Config().DefaultTopicQueueNums
-	if old == nil || old.ReadQueueNums == queues && old.WriteQueueNums == queues {
+	hasThatSize := old != nil && old.ReadQueueNums == queues && old.WriteQueueNums == queues
+	if old == nil || hasThatSize {
 		return nil
 	}
 	resized := *old

@@ -54,7 +54,8 @@ func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*b
 		}
 		// As on Apache RocketMQ, the topics that are named after the cluster and the broker are
 		// templates whatever the key says. Access control closes that way around it.
-		builtIn := template == rocketmq.AutoCreateTopic || c.system[template] && c.authorizes()
+		isGuardedTemplate := c.system[template] && c.authorizes()
+		builtIn := template == rocketmq.AutoCreateTopic || isGuardedTemplate
 		allowed := !builtIn || c.deps.Config().AutoCreateTopicEnable
 		var t *body.TopicConfig
 		switch parent := c.Topic(template); {

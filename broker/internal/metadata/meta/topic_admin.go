@@ -69,7 +69,8 @@ func (c *Catalog) checkTopic(t *body.TopicConfig) error {
 	if err := ValidateTopic(t.TopicName); err != nil {
 		return err
 	}
-	if IsInternalTopic(t.TopicName) || cfg.ValidateSystemTopicWhenUpdateTopic && c.IsSystemTopic(t.TopicName) {
+	isGuardedSystemTopic := cfg.ValidateSystemTopicWhenUpdateTopic && c.IsSystemTopic(t.TopicName)
+	if IsInternalTopic(t.TopicName) || isGuardedSystemTopic {
 		return systemConflict(t.TopicName)
 	}
 	for _, key := range []string{MessageTypeAttribute, "+" + MessageTypeAttribute} {

@@ -23,8 +23,8 @@ func differingProtection(a, b auth.Protection) string {
 // needsProof reports whether this broker has something to protect from a caller that poses as a group.
 func (s *Service) needsProof() bool { return s.deps.Book.Table.HasUsers() || s.deps.Guarded() }
 
-// off returns the reason why this group does not reconcile, or "".
-func (s *Service) off() string {
+// disabledReason returns the reason why this group does not reconcile, or "".
+func (s *Service) disabledReason() string {
 	switch {
 	case s.deps.Book.Level() < format.Level4:
 		return "it is below format level 4; see mqadmin finishUpgrade"
@@ -38,7 +38,7 @@ func (s *Service) off() string {
 // admit decodes a request, and returns the envelope for its answer. fromMember says whether the
 // connection has proved membership of the cluster.
 func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope, _ error) {
-	if reason := s.off(); reason != "" {
+	if reason := s.disabledReason(); reason != "" {
 		return q, e, code.New(code.RequestCodeNotSupported, "%s shares no definitions: %s", s.self, reason)
 	}
 	refuse := func(reason any) error {
@@ -60,9 +60,9 @@ func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope
 	case q.Cluster != c.BrokerClusterName:
 		return q, e, refuse("the caller has another brokerClusterName")
 	case differing != "":
-		return q, e, refuse("it has other access control than this broker group; compare their " + differing)
-	case q.Digests != nil && (len(q.Digests) != 8*definition.Buckets || min(q.From.Bucket, q.From.Skip) < 0):
-		return q, e, refuse("its digests are malformed")
+		return q, e, refuse("the caller has other access control than this broker group; compare their " + differing)
+	case q.Digests != nil && !q.isValidPageRequest():
+		return q, e, refuse("the request's digests are malformed")
 	case q.Digests != nil && !q.Compares && !s.mayRead(q.Group):
 		return q, e, code.New(code.ServiceNotAvailable,
 			"%s shares no definitions with the caller until it has verified that both belong to one cluster", s.self)
@@ -84,7 +84,7 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 		Group: s.self, Root: s.deps.Book.Table.Root(), NowMs: s.deps.Book.Clock.NowMs(), Leaving: s.deps.Leaving(),
 	}
 	if q.Digests == nil {
-		s.heard(q, a.Root)
+		s.noteAnnouncement(q, a.Root)
 	} else if !mayBlock {
 		return nil, brokerapi.ErrWouldBlock
 	} else {
@@ -97,7 +97,8 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 }
 
 // page encodes entries of the buckets that differ. It ends between two buckets unless one is huge, so
-// that a user travels with its rules.
+// that a user travels with its rules. Users are left out unless the caller has proved that it
+// belongs to the cluster.
 func (s *Service) page(digests []byte, from cursor, proven bool) (page []byte, next cursor) {
 	type item struct {
 		definition.ID

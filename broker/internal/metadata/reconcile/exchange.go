@@ -22,53 +22,58 @@ const adoptionBatch = 5000
 // loggedNames bounds the names in one line of the log.
 const loggedNames = 50
 
-// errHolds puts off the exchange with a returning group until that serves, which it announces.
-var errHolds = errors.New("it is taking over what it has missed")
+// errCatchingUp puts off the exchange with a returning group until that serves, which it announces.
+var errCatchingUp = errors.New("the other broker group is still catching up on definitions")
 
 // errRefusal marks an answer that this broker does not accept.
 var errRefusal = errors.New("the other broker group's answer is refused")
 
-// exchange tells a group this broker's root, and fetches what it has beyond that. A master adopts it.
-// Any other replica applies it to its users in memory. seen is a root of that group whose entries
-// this broker already has. level says that it now has those of the root in the answer.
-func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) (_ answer, level bool, _ error) {
+// exchange tells a group this broker's root, and fetches the entries that this broker lacks. A
+// master adopts them. Any other replica applies them to its users in memory.
+//
+// seen is an earlier root of that group, all of whose entries this broker has. caughtUp reports
+// that it now has all entries of the root in the answer.
+func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) (_ answer, caughtUp bool, _ error) {
 	hadID := s.deps.Book.Table.Identity() != ""
-	a, level, err := s.exchangeOnce(ctx, name, addr, seen)
-	if level && !hadID && a.Identity == "" && s.deps.Book.Table.Identity() != "" {
-		// Both groups may just have drawn an id. Each asks after it has stored its own, so at least one of
-		// them has both before an operator's change makes it a group with a history.
+	a, caughtUp, err := s.exchangeOnce(ctx, name, addr, seen)
+	if caughtUp && !hadID && a.Identity == "" && s.deps.Book.Table.Identity() != "" {
+		// Both groups may just have created an id, each without knowing the other's. Each asks
+		// again after it has stored its own, so at least one of them gets both ids. Otherwise an
+		// operator's next change could make them foreign to each other.
 		return s.exchangeOnce(ctx, name, addr, 0)
 	}
-	return a, level, err
+	return a, caughtUp, err
 }
 
 // contact describes an exchange in progress.
 type contact struct {
-	addr     string
-	term     *journal.Term // It is nil unless this broker is the master.
-	question question
-	first    answer
-	known    bool  // See Service.recognizes.
-	rejoined int64 // The value of Service.rejoined before the question.
+	addr        string
+	term        *journal.Term // It is nil unless this broker is the master.
+	question    question
+	first       answer
+	sameCluster bool  // The first answer shows that the group belongs to this cluster.
+	rejoined    int64 // The value of Service.rejoined before the question.
 }
 
-func (s *Service) exchangeOnce(ctx context.Context, name, addr string, seen uint64) (_ answer, level bool, err error) {
+func (s *Service) exchangeOnce(
+	ctx context.Context, name, addr string, seen uint64,
+) (_ answer, caughtUp bool, err error) {
 	c := contact{addr: addr, term: s.deps.Journal.Writable(), rejoined: s.rejoined.Load()}
 	c.question = s.question(c.term)
 	c.first, _, err = s.ask(ctx, name, addr, c.question)
 	if err != nil {
 		return c.first, false, err
 	}
-	c.known = s.recognizes(c.first)
+	c.sameCluster = s.isSameCluster(c.first)
 	switch {
-	case c.first.Root == s.deps.Book.Table.Root(), c.known && c.first.Root == seen:
-	case c.known && c.first.Holds && c.term != nil && s.deps.Gate.IsOpen():
-		return answer{}, false, errHolds // Most of what differs is what it has missed.
-	case !c.known && s.isStillForeign(c.first):
+	case c.first.Root == s.deps.Book.Table.Root(), c.sameCluster && c.first.Root == seen: // Nothing is new.
+	case c.sameCluster && c.first.Holds && c.term != nil && s.deps.Gate.IsOpen():
+		return answer{}, false, errCatchingUp // Most of the difference is what that group has missed.
+	case !c.sameCluster && s.isStillForeign(c.first):
 		return c.first, false, errForeign
 	default:
-		level, err = s.catchUp(ctx, c)
-		if !level {
+		caughtUp, err = s.catchUp(ctx, c)
+		if !caughtUp {
 			return c.first, false, err
 		}
 	}
@@ -93,12 +98,12 @@ func (s *Service) question(term *journal.Term) question {
 
 // catchUp fetches the entries of a group, and applies them if it belongs to this cluster. It reports
 // whether this broker then lacks none of them.
-func (s *Service) catchUp(ctx context.Context, c contact) (level bool, _ error) {
-	if c.term != nil && c.known { // The gate does not wait for a group that may be foreign.
+func (s *Service) catchUp(ctx context.Context, c contact) (caughtUp bool, _ error) {
+	if c.term != nil && c.sameCluster { // The gate does not wait for a group that may be foreign.
 		s.adopting.Add(1)
 		defer s.adopting.Add(-1)
 	}
-	news, err := s.fetch(ctx, c.addr, c.question, c.first, !c.known)
+	news, err := s.fetch(ctx, c.addr, c.question, c.first, !c.sameCluster)
 	if err != nil {
 		return false, err
 	}
@@ -108,15 +113,15 @@ func (s *Service) catchUp(ctx context.Context, c contact) (level bool, _ error) 
 		return false, errRejoined
 	}
 	r := related
-	if !c.known {
+	if !c.sameCluster {
 		r = s.compare(c.first, news)
 		news = slices.DeleteFunc(news, s.deps.Book.Table.Has)
 	}
 	switch {
 	case r == foreign:
 		return false, errForeign
-	case r == awaits:
-		return false, errNewcomer
+	case r == otherJoins:
+		return false, errNotJoined
 	case len(news) == 0:
 		return true, nil
 	case c.term == nil:
@@ -127,10 +132,11 @@ func (s *Service) catchUp(ctx context.Context, c contact) (level bool, _ error) 
 	}
 	s.adopting.Add(1)
 	defer s.adopting.Add(-1)
-	if r == joins {
-		s.deps.Log.Info("this broker group has no history of its own, and takes that of another",
+	if r == thisJoins {
+		s.deps.Log.Info("this broker group is new, so it joins the cluster of another broker group and adopts its "+
+			"users and other definitions",
 			zap.String("group", c.first.Group), zap.String("identity", c.first.Identity))
-		err = s.spare(c.term, news)
+		err = s.exemptFromDeletions(c.term, news)
 	}
 	if err == nil {
 		err = s.adopt(c.term, c.first.Group, news)
@@ -151,7 +157,7 @@ func (s *Service) addMember(c contact) error {
 	})
 }
 
-// ask sends one request. It returns the amount by which this broker's clock is at least ahead of the other.
+// ask sends one request. This broker's clock is at least offsetMs ahead of the other's.
 func (s *Service) ask(ctx context.Context, name, addr string, q question) (a answer, offsetMs int64, _ error) {
 	e := s.envelope()
 	request := e.wrap(q, nil)
@@ -166,7 +172,7 @@ func (s *Service) ask(ctx context.Context, name, addr string, q question) (a ans
 		return a, 0, fmt.Errorf("%w: %w", errRefusal, err)
 	}
 	if a.Group != name {
-		return a, 0, fmt.Errorf("the broker at %s belongs to %.255q", addr, a.Group)
+		return a, 0, fmt.Errorf("the broker at %s belongs to %.255q, not to the broker group %s", addr, a.Group, name)
 	}
 	return a, sentMs - a.NowMs, nil
 }
@@ -190,7 +196,8 @@ func (s *Service) fetch(
 	if all {
 		lacking = definition.NewTable()
 	}
-	for q.Digests = lacking.Digests(); q.From.Bucket < definition.Buckets; {
+	q.Digests = lacking.Digests()
+	for q.From.Bucket < definition.Buckets {
 		a, offsetMs, err := s.ask(ctx, first.Group, addr, q)
 		if err != nil {
 			return nil, err
@@ -198,15 +205,15 @@ func (s *Service) fetch(
 		if first.Identity != "" && a.Identity != first.Identity && !table.HasIdentity(a.Identity) {
 			return nil, errRejoined
 		}
-		checked := len(news)
+		earlier := len(news)
 		if news, err = readEntries(news, a.Entries, offsetMs); err != nil {
 			return nil, fmt.Errorf("%w: %w", errRefusal, err)
 		}
-		if a.Next.Bucket < q.From.Bucket || a.Next.Bucket == q.From.Bucket && a.Next.Skip <= q.From.Skip {
+		if !a.Next.isAfter(q.From) {
 			return nil, fmt.Errorf("%w: its pages do not advance", errRefusal)
 		}
-		fresh := slices.DeleteFunc(news[checked:], lacking.Has)
-		news = news[:checked+len(fresh)]
+		fresh := slices.DeleteFunc(news[earlier:], lacking.Has)
+		news = news[:earlier+len(fresh)]
 		q.From = a.Next
 	}
 	if !proven && slices.ContainsFunc(news, func(n definition.News) bool { return n.Kind == definition.User }) {
@@ -216,7 +223,8 @@ func (s *Service) fetch(
 	return news, nil
 }
 
-// adopt applies news kind by kind. A name that cannot be adopted does not hold up the others.
+// adopt merges and applies news, kind by kind. A name that cannot be adopted does not hold up the
+// others.
 func (s *Service) adopt(term *journal.Term, from string, news []definition.News) (failure error) {
 	for kind := definition.User; kind <= definition.Member; kind++ {
 		own := slices.DeleteFunc(slices.Clone(news), func(n definition.News) bool { return n.Kind != kind })

@@ -47,46 +47,55 @@ func (g *Gate) open() {
 	}
 }
 
-// sighting is what a broker has last learned of one broker group.
-type sighting struct {
-	member  bool // The group is on the cluster's list.
-	own     bool // It is this broker's own group, whose master was asked.
-	pending bool // It has not been asked yet.
-	refuses bool // It has answered that it does not reconcile with this broker, so waiting would not help.
-	ahead   bool // It has answered with entries that this broker lacks.
-	level   bool // It has answered, and this broker lacks none of its entries.
-	serving bool // Its master has answered, and serves clients.
-	checked bool // It has said that it is checked.
+// groupView is what this broker has last learned about one broker group.
+type groupView struct {
+	member   bool // The group is on the cluster's list.
+	own      bool // It is this broker's own group, whose master was asked.
+	pending  bool // It has not been asked yet.
+	refuses  bool // It has answered that it does not reconcile with this broker, so waiting would not help.
+	hasNews  bool // It has answered with entries that this broker lacks.
+	caughtUp bool // It has answered, and this broker lacks none of its entries.
+	serving  bool // Its master has answered, and serves clients.
+	checked  bool // It has answered that it has every change that was made while it was away.
 }
 
-// judge decides from the sightings of all groups whether a broker may serve, and whether it is checked,
-// which means that it has every change that was made while it was away, as far as that can be known.
+// decideGate decides whether a broker may serve clients. checked reports that the broker also has
+// every change that was made while it was away, as far as that can be known.
 //
-// A broker that serves has passed this test itself, or has given up waiting. So one of those vouches for
-// the absent groups. Brokers that return together do not vouch for each other, unless no group is absent.
-func judge(groups []sighting) (serves, checked bool) {
-	members := 0
-	all := true
-	answered := true
+// A broker may serve if it has all entries of its own master, and that master serves. Otherwise it
+// must have asked every group, and lack no entry of those that answer. Then one of two things
+// suffices: a member serves, or all members have answered. A member that serves has passed this
+// test itself or has given up waiting, so it stands in for the absent ones. Brokers that return
+// together cannot do that for each other.
+func decideGate(groups []groupView) (serves, checked bool) {
 	for _, g := range groups {
-		if g.own && g.level && g.serving {
+		if g.own && g.caughtUp && g.serving {
 			return true, g.checked
 		}
 	}
+	var members, answered, caughtUp int
 	for _, g := range groups {
 		if g.own {
 			continue
 		}
-		if g.ahead || g.pending {
+		if g.hasNews || g.pending {
 			return false, false
 		}
-		if g.member {
-			members = members + 1
-			all = all && g.level
-			answered = answered && (g.level || g.refuses)
-			serves = serves || g.level && g.serving
-			checked = checked || g.level && g.serving && g.checked
+		if !g.member {
+			continue
+		}
+		members++
+		if g.caughtUp || g.refuses {
+			answered++
+		}
+		if g.caughtUp {
+			caughtUp++
+		}
+		if g.caughtUp && g.serving {
+			serves = true
+			checked = checked || g.checked
 		}
 	}
-	return serves || answered, checked || all && members > 0
+	hasEntriesOfAll := members > 0 && caughtUp == members
+	return serves || answered == members, checked || hasEntriesOfAll
 }

@@ -9,22 +9,23 @@ import (
 // This file decides whether two broker groups belong to one cluster. It does no I/O.
 
 const (
-	// youth is how long a store counts as new. After that, all that it has is its own history.
-	youth = time.Hour
-	// founding is how long a new group may create topics before it meets others, as the first sends do.
-	founding = time.Minute
-	// inherited is the value of a group's part of a topic that it had before it kept entries.
-	inherited = "0"
+	// newStoreAge is the age from which every entry with a time counts as a group's own history.
+	newStoreAge = time.Hour
+	// firstSendsAge is how long the creation of a topic does not count as history in a group that
+	// has done nothing else. A send can reach a new group before that has met the others.
+	firstSendsAge = time.Minute
+	// sinceUnknown is the value of a group's part of a topic that it had before it kept entries.
+	sinceUnknown = "0"
 )
 
 // relation says how this group stands to another one.
 type relation int
 
 const (
-	related relation = iota // They have a history in common.
-	joins                   // This group has no history of its own, so it joins the other's cluster.
-	awaits                  // Only this group has a history of its own, so the other one will join.
-	foreign                 // Each has a history of its own.
+	related    relation = iota // They have a history in common.
+	thisJoins                  // This group has no history of its own, so it joins the other's cluster.
+	otherJoins                 // Only this group has a history of its own, so the other one will join.
+	foreign                    // Each has a history of its own.
 )
 
 // version identifies one write. Two tables have the same one only if it has travelled between them.
@@ -49,13 +50,14 @@ type history struct {
 
 	versions map[version]bool
 	contents map[content]bool
-	ended    map[definition.ID]definition.Entry // The heads of the names that were ever deleted.
+	// deleted has the heads of the topics and consumer groups that were ever deleted.
+	deleted map[definition.ID]definition.Entry
 }
 
 func newHistory(group string, nowMs int64, names []definition.News) *history {
 	h := &history{
 		group: group, nowMs: nowMs, names: names,
-		versions: map[version]bool{}, contents: map[content]bool{}, ended: map[definition.ID]definition.Entry{},
+		versions: map[version]bool{}, contents: map[content]bool{}, deleted: map[definition.ID]definition.Entry{},
 	}
 	for _, n := range names {
 		for _, e := range n.Entries {
@@ -64,7 +66,7 @@ func newHistory(group string, nowMs int64, names []definition.News) *history {
 				h.versions[version{n.ID, e.Stamp, e.Part}] = true
 			}
 			if wasDeleted(n, e) {
-				h.ended[n.ID] = e
+				h.deleted[n.ID] = e
 			}
 		}
 	}
@@ -78,7 +80,8 @@ func isPlacement(n definition.News, e definition.Entry) bool {
 
 // wasDeleted reports whether an entry is the head of a topic or consumer group that was ever deleted.
 func wasDeleted(n definition.News, e definition.Entry) bool {
-	return (n.Kind == definition.Topic || n.Kind == definition.Group) && e.Part == definition.Head && e.Generation > 1
+	hasData := n.Kind == definition.Topic || n.Kind == definition.Group
+	return hasData && e.Part == definition.Head && e.Generation > 1
 }
 
 func contentOf(n definition.News, e definition.Entry) content {
@@ -90,8 +93,9 @@ func contentOf(n definition.News, e definition.Entry) content {
 	return content{n.ID, e, n.Password}
 }
 
-// relate compares the history of this group with that of another. With the two swapped, joins becomes awaits
-// unless neither has a history of its own, and the other results stay.
+// relate compares the history of this group with that of another. The other group reaches the
+// matching result: otherJoins for thisJoins, and else the same. Only if neither has a history of
+// its own do both get thisJoins, and each adopts the other's entries.
 func relate(own, other *history) relation {
 	for v := range own.versions {
 		if other.versions[v] {
@@ -99,10 +103,10 @@ func relate(own, other *history) relation {
 		}
 	}
 	switch {
-	case own.isFounding() && other.isFounding(), !own.standsAgainst(other):
-		return joins
-	case !other.standsAgainst(own):
-		return awaits
+	case own.hasOnlyNewTopics() && other.hasOnlyNewTopics(), !own.hasOwnHistory(other):
+		return thisJoins
+	case !other.hasOwnHistory(own):
+		return otherJoins
 	}
 	return foreign
 }
@@ -123,26 +127,35 @@ func (h *history) isOlder(e definition.Entry, age time.Duration) bool {
 	return h.nowMs-e.Ms > age.Milliseconds()
 }
 
-// isFounding reports whether nothing has happened but that topics were just created.
-func (h *history) isFounding() bool {
-	return len(h.ended) == 0 && !h.has(func(n definition.News, e definition.Entry) bool {
-		return e.Decided() && (!isPlacement(n, e) || h.isOlder(e, founding))
+// hasOnlyNewTopics reports whether nothing has happened but that topics were just created.
+func (h *history) hasOnlyNewTopics() bool {
+	return len(h.deleted) == 0 && !h.has(func(n definition.News, e definition.Entry) bool {
+		isNewTopic := isPlacement(n, e) && !h.isOlder(e, firstSendsAge)
+		return e.Decided() && !isNewTopic
 	})
 }
 
-// standsAgainst reports whether this history has something of its own beside another one.
-func (h *history) standsAgainst(other *history) bool {
-	isFounding := h.isFounding()
+// hasOwnHistory reports whether h has a history of its own, compared with other.
+//
+// Every entry with a time counts, and so does a deletion that a default has replaced and that other
+// lacks. An entry that is younger than newStoreAge does not count if it is a topic from before
+// format level 4, one of the first topics of a new group, or a change that other has too.
+func (h *history) hasOwnHistory(other *history) bool {
+	hasOnlyNewTopics := h.hasOnlyNewTopics()
 	return h.has(func(n definition.News, e definition.Entry) bool {
+		mayPrecedeJoining := e.Value == sinceUnknown || hasOnlyNewTopics
 		switch {
 		case !e.Decided(): // A default is no change, but it may have replaced a deletion.
-			theirs := other.ended[n.ID]
-			return wasDeleted(n, e) && (e.Purged > theirs.Purged || e.Generation > theirs.Generation|1)
-		case h.isOlder(e, youth):
+			theirs := other.deleted[n.ID]
+			isLaterDeletion := e.Purged > theirs.Purged || e.Generation > theirs.Generation|1
+			return wasDeleted(n, e) && isLaterDeletion
+		case h.isOlder(e, newStoreAge):
 			return true
-		case isPlacement(n, e) && e.Part != h.group && len(other.ended) > 0:
-			return true // A group that joins can spare only its own data.
-		case isPlacement(n, e) && (e.Value == inherited || isFounding):
+		case isPlacement(n, e) && e.Part != h.group && len(other.deleted) > 0:
+			// The topic is on a third group. A group that joins can exempt only its own data from
+			// the other's deletions.
+			return true
+		case isPlacement(n, e) && mayPrecedeJoining:
 			return false
 		}
 		return !other.contents[contentOf(n, e)]

@@ -37,26 +37,26 @@ func TestRelate(t *testing.T) {
 		a, b         names
 		want, mirror relation
 	}{
-		"two empty stores":   {nil, nil, joins, joins},
-		"a new group":        {names{old}, nil, awaits, joins},
-		"only an id":         {names{id}, names{deleted}, joins, awaits},
+		"two empty stores":   {nil, nil, thisJoins, thisJoins},
+		"a new group":        {names{old}, nil, otherJoins, thisJoins},
+		"only an id":         {names{id}, names{deleted}, thisJoins, otherJoins},
 		"a common id":        {names{id, old}, names{id, deleted}, related, related},
 		"a common write":     {names{old, user("a", "x")}, names{old, deleted}, related, related},
 		"a stray":            {names{old}, names{deleted}, foreign, foreign},
 		"a hidden deletion":  {names{old}, names{revived}, foreign, foreign},
-		"the same new topic": {names{old}, names{topic("T", "b", "7", minute)}, awaits, joins},
+		"the same new topic": {names{old}, names{topic("T", "b", "7", minute)}, otherJoins, thisJoins},
 		"the same old topic": {names{old}, names{topic("T", "b", "7", day)}, foreign, foreign},
-		"the first sends":    {names{topic("T", "a", "5", 0)}, names{topic("U", "b", "7", 0)}, joins, joins},
-		"a new group's send": {names{topic("T", "a", "5", 0)}, names{deleted}, joins, awaits},
+		"the first sends":    {names{topic("T", "a", "5", 0)}, names{topic("U", "b", "7", 0)}, thisJoins, thisJoins},
+		"a new group's send": {names{topic("T", "a", "5", 0)}, names{deleted}, thisJoins, otherJoins},
 		"a member's send":    {names{topic("T", "c", "5", 0)}, names{deleted}, foreign, foreign},
 		"later sends": {
 			names{topic("T", "a", "5", minute)}, names{topic("U", "b", "7", minute)}, foreign, foreign,
 		},
-		"the same user":    {names{user("a", "x")}, names{user("b", "x")}, joins, joins},
+		"the same user":    {names{user("a", "x")}, names{user("b", "x")}, thisJoins, thisJoins},
 		"another password": {names{user("a", "x")}, names{user("b", "y")}, foreign, foreign},
-		"just taken over":  {names{topic("T", "a", inherited, minute)}, names{deleted}, joins, awaits},
-		"long taken over":  {names{topic("T", "a", inherited, day)}, names{deleted}, foreign, foreign},
-		"a member's topic": {names{topic("T", "c", inherited, minute)}, names{deleted}, foreign, foreign},
+		"just taken over":  {names{topic("T", "a", sinceUnknown, minute)}, names{deleted}, thisJoins, otherJoins},
+		"long taken over":  {names{topic("T", "a", sinceUnknown, day)}, names{deleted}, foreign, foreign},
+		"a member's topic": {names{topic("T", "c", sinceUnknown, minute)}, names{deleted}, foreign, foreign},
 	} {
 		a, b := newHistory("a", nowMs, c.a), newHistory("b", nowMs, c.b)
 		check.Equal(t, name, relate(a, b), c.want)
@@ -70,7 +70,7 @@ func TestAnEarlierReleaseFetchesOnlyFromItsOwnCluster(t *testing.T) {
 	check.NoError(t, a.Meta.UpdateTopics([]body.TopicConfig{{TopicName: "T"}}))
 	q := a.question(nil)
 	q.Group, q.Compares, q.Digests = "old", false, definition.NewTable().Digests()
-	for last, served := range map[error]bool{nil: false, errForeign: false, errNewcomer: true} {
+	for last, served := range map[error]bool{nil: false, errForeign: false, errNotJoined: true} {
 		a.peers["old"] = &peer{err: last}
 		_, err := a.Answer(envelope{}.wrap(q, nil), false, true)
 		refusal, refused := errors.AsType[*code.Error](err)

@@ -19,19 +19,20 @@ import (
 var (
 	errForeign = errors.New("the other broker group has the history of another cluster; " +
 		"stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it")
-	errNewcomer = errors.New("it has not taken over the history of this cluster yet")
-	errRejoined = errors.New("one of the two broker groups has just joined another cluster")
+	errNotJoined = errors.New("the other broker group is new, and has not adopted this cluster's definitions yet")
+	errRejoined  = errors.New("one of the two broker groups has just joined another cluster")
 )
 
-// estrangement records when a group was found to be foreign, and the roots of that time.
-type estrangement struct {
+// foreignVerdict records when a group was found to be foreign, and the roots of that time.
+type foreignVerdict struct {
 	own, theirs uint64
 	at          time.Time
 }
 
-// recognizes reports whether an answer shows, without a comparison of histories, that it comes from this
-// cluster. Groups without ids, which are below format level 5, go by their lists of members.
-func (s *Service) recognizes(a answer) bool {
+// isSameCluster reports whether an answer shows, without a comparison of histories, that it comes
+// from this cluster. Groups without ids, which are below format level 5, go by their lists of
+// members.
+func (s *Service) isSameCluster(a answer) bool {
 	if table := s.deps.Book.Table; a.Identity != "" || table.Identity() != "" {
 		return table.HasIdentity(a.Identity)
 	}
@@ -48,8 +49,11 @@ func (s *Service) isStillForeign(a answer) bool {
 	if p == nil || !errors.Is(p.err, errForeign) {
 		return false
 	}
-	age := time.Since(p.apart.at)
-	return age < interval || age < maxPause && p.apart.theirs == a.Root && p.apart.own == s.deps.Book.Table.Root()
+	age := time.Since(p.lastForeign.at)
+	if age < interval {
+		return true
+	}
+	return age < maxPause && p.lastForeign.theirs == a.Root && p.lastForeign.own == s.deps.Book.Table.Root()
 }
 
 // compare relates this group to the one that has given an answer. all holds all entries of that group.
@@ -66,16 +70,18 @@ func (s *Service) compare(a answer, all []definition.News) relation {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.peers[a.Group]; p != nil && r == foreign {
-		p.apart = estrangement{root, a.Root, time.Now()}
+		p.lastForeign = foreignVerdict{root, a.Root, time.Now()}
 	}
 	return r
 }
 
-// spare keeps the deletions in a history that this group joins from its topics and consumer groups, which
-// no operator has meant. It records each deletion as done, and then describes again what the group has.
+// exemptFromDeletions prepares this group for joining a cluster. That cluster's past deletions were
+// not meant for this group's topics and consumer groups, so it records each of them as done
+// already. It then writes the entries of what this group has again, in a later generation.
 //
-// These entries have no stamps, so after a crash the two groups are still unrelated and this is repeated.
-func (s *Service) spare(term *journal.Term, news []definition.News) error {
+// The recorded deletions have no stamps. After a crash the two groups therefore still have no write
+// in common, and all this is repeated.
+func (s *Service) exemptFromDeletions(term *journal.Term, news []definition.News) error {
 	b, err := s.deps.Book.Begin(term)
 	if err != nil {
 		return err
@@ -100,7 +106,9 @@ func (s *Service) spare(term *journal.Term, news []definition.News) error {
 }
 
 // Join makes this group give up its own history, and join the cluster of another group. Neither loses
-// a topic, a message or an offset. It does nothing unless the two are foreign to each other. It blocks.
+// a topic, a message or an offset. This group's entries are removed first, so none of its ids,
+// members and deletions reaches the other side. It does nothing unless the two are foreign to each
+// other. It blocks.
 func (s *Service) Join(ctx context.Context, name string) error {
 	term := s.deps.Journal.Writable()
 	addr := s.addressOf(name)
@@ -121,7 +129,7 @@ func (s *Service) Join(ctx context.Context, name string) error {
 	if err != nil {
 		return code.New(code.SystemError, "the definitions of %s cannot be read: %v", name, err)
 	}
-	defer s.hasten()
+	defer s.wakeAll()
 	s.adoption.Lock()
 	defer s.adoption.Unlock()
 	if s.compare(first, all) != foreign {
@@ -134,7 +142,7 @@ func (s *Service) Join(ctx context.Context, name string) error {
 	if err := s.deps.Book.ForgetAll(term); err != nil {
 		return err
 	}
-	if err := s.spare(term, all); err != nil {
+	if err := s.exemptFromDeletions(term, all); err != nil {
 		return err
 	}
 	return s.adopt(term, name, all)
@@ -150,9 +158,9 @@ func (s *Service) addressOf(name string) string {
 	return ""
 }
 
-// identify gives an id to a group that has entries from before format level 5. It first hears its members,
-// which may have one. It reports whether nothing is left to do.
-func (s *Service) identify(term *journal.Term) (done bool, _ error) {
+// ensureID gives an id to a group that has entries from before format level 5. It first hears its
+// members, which may have one. It reports whether nothing is left to do.
+func (s *Service) ensureID(term *journal.Term) (done bool, _ error) {
 	book := s.deps.Book
 	switch {
 	case book.Table.Identity() != "":
@@ -175,7 +183,10 @@ func (s *Service) mayRead(name string) bool {
 	if p := s.peers[name]; p != nil {
 		last = p.err
 	}
-	return name == s.self || errors.Is(last, errNewcomer) || s.isMember(name) && !errors.Is(last, errForeign)
+	if name == s.self || errors.Is(last, errNotJoined) {
+		return true
+	}
+	return s.isMember(name) && !errors.Is(last, errForeign)
 }
 
 // Foreign returns the sorted names of the running groups that have the history of another cluster.

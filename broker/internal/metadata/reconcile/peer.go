@@ -26,16 +26,16 @@ type peer struct {
 	stop context.CancelFunc
 
 	// Service.mu guards the rest.
-	addr  string
-	next  chan struct{} // It is closed at the end of an exchange that has not begun yet.
-	last  sighting
-	seen  uint64 // A root of the group whose entries this broker has.
-	err   error  // Of the last exchange.
-	root  uint64 // Of the last answer.
-	apart estrangement
+	addr        string
+	next        chan struct{} // It is closed at the end of an exchange that has not begun yet.
+	last        groupView
+	seen        uint64 // A root of the group whose entries this broker has.
+	err         error  // Of the last exchange.
+	root        uint64 // Of the last answer.
+	lastForeign foreignVerdict
 }
 
-func (p *peer) sighting(self string, members []string) sighting {
+func (p *peer) view(self string, members []string) groupView {
 	g := p.last
 	g.own = p.name == self
 	g.member = slices.Contains(members, p.name)
@@ -51,7 +51,9 @@ func addresses(info *body.ClusterInfo, clusterName, self, ownAddr string) map[st
 			continue
 		}
 		id := slices.Min(slices.Collect(maps.Keys(g.BrokerAddrs)))
-		if addr := g.BrokerAddrs[id]; name != self || id == 0 && addr != ownAddr {
+		addr := g.BrokerAddrs[id]
+		isAnotherMaster := id == 0 && addr != ownAddr
+		if name != self || isAnotherMaster {
 			chosen[name] = addr
 		}
 	}
@@ -61,7 +63,7 @@ func addresses(info *body.ClusterInfo, clusterName, self, ownAddr string) map[st
 // findPeers follows the name servers. It asks often after an event, and then less and less often, because
 // a new master tells the other groups its address itself.
 func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
-	for pause, turn := hurry, 0; ctx.Err() == nil; turn++ {
+	for pause, turn := heldInterval, 0; ctx.Err() == nil; turn++ {
 		s.mu.Lock()
 		ended := s.nextLookUp
 		s.nextLookUp = make(chan struct{})
@@ -75,16 +77,16 @@ func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
 			s.mu.Lock()
 			s.lookedUp = true
 			s.mu.Unlock()
-			s.judged.Send()
+			s.viewChanged.Send()
 		}
 		close(ended)
 		if pause = min(2*pause, maxPause); !s.deps.Gate.IsOpen() {
-			pause = hurry
+			pause = heldInterval
 		}
-		clock.Pause(ctx, hurry)
+		clock.Pause(ctx, heldInterval)
 		select {
 		case <-ctx.Done():
-		case <-time.After(pause - hurry):
+		case <-time.After(pause - heldInterval):
 		case <-s.lookUp:
 			pause = min(pause, interval)
 		}
@@ -96,7 +98,9 @@ func (s *Service) setPeers(ctx context.Context, background *sync.WaitGroup, list
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, p := range s.peers {
-		if listed[name] == "" && (p.err != nil || name == s.self) {
+		// A group that still answers is kept, because a restarted name server may not know it yet.
+		stillAnswers := p.err == nil && name != s.self
+		if listed[name] == "" && !stillAnswers {
 			p.stop()
 			delete(s.peers, name)
 		}
@@ -106,19 +110,23 @@ func (s *Service) setPeers(ctx context.Context, background *sync.WaitGroup, list
 		if p == nil {
 			own, stop := context.WithCancel(ctx)
 			p = &peer{name: name, wake: lifecycle.NewSignal(), stop: stop, next: make(chan struct{})}
-			p.addr, p.last.pending, s.peers[name] = listed[name], true, p
+			p.addr = listed[name]
+			p.last.pending = true
+			s.peers[name] = p
 			background.Go(func() { s.follow(own, p) })
 		}
-		if p.addr != listed[name] && (p.err != nil || !p.last.serving) {
+		reachesMaster := p.err == nil && p.last.serving
+		if p.addr != listed[name] && !reachesMaster {
 			p.addr = listed[name]
 			p.wake.Send()
 		}
 	}
 }
 
-// heard takes note of a master's announcement. This broker asks back at once if there may be news. It does
-// not if it could not take the last news, because two such groups would ask each other without a pause.
-func (s *Service) heard(q question, root uint64) {
+// noteAnnouncement takes note of a master's announcement. This broker asks back at once if there
+// may be news. It does not if it could not take the last news, because two such groups would ask
+// each other without a pause.
+func (s *Service) noteAnnouncement(q question, root uint64) {
 	if q.Master == "" || q.Group == s.self {
 		return
 	}
@@ -129,12 +137,14 @@ func (s *Service) heard(q question, root uint64) {
 		s.lookUp.Send()
 		return
 	}
-	news := p.err != nil || q.Root != root && q.Root != p.seen
-	stuck := p.last.ahead || isMismatch(p.err)
-	if errors.Is(p.err, errNewcomer) {
+	isUnknownRoot := q.Root != root && q.Root != p.seen
+	news := p.err != nil || isUnknownRoot
+	stuck := p.last.hasNews || isMismatch(p.err)
+	if errors.Is(p.err, errNotJoined) {
 		news = q.Root != p.root
 	}
-	if p.addr != q.Master || news && !stuck {
+	asksBack := news && !stuck
+	if p.addr != q.Master || asksBack {
 		p.addr = q.Master
 		p.wake.Send()
 	}
@@ -150,9 +160,10 @@ func (s *Service) follow(ctx context.Context, p *peer) {
 		p.next = make(chan struct{})
 		s.mu.Unlock()
 		pause := interval
-		if s.isActive() && (p.name != s.self || s.deps.Journal.Active() == nil) {
-			a, level, err := s.exchange(ctx, p.name, addr, seen)
-			s.record(p, a, level, err)
+		isOwnGroupOfMaster := p.name == s.self && s.deps.Journal.Active() != nil
+		if s.isActive() && !isOwnGroupOfMaster {
+			a, caughtUp, err := s.exchange(ctx, p.name, addr, seen)
+			s.record(p, a, caughtUp, err)
 			if backoff = min(2*backoff, maxPause); cluster.Code(err) != code.RequestCodeNotSupported {
 				backoff = interval
 			}
@@ -160,7 +171,7 @@ func (s *Service) follow(ctx context.Context, p *peer) {
 		}
 		close(ended)
 		if !s.deps.Gate.IsOpen() {
-			pause = min(pause, hurry)
+			pause = min(pause, heldInterval)
 		}
 		select {
 		case <-ctx.Done():
@@ -171,17 +182,17 @@ func (s *Service) follow(ctx context.Context, p *peer) {
 }
 
 // record keeps the outcome of an exchange.
-func (s *Service) record(p *peer, a answer, level bool, err error) {
+func (s *Service) record(p *peer, a answer, caughtUp bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer s.judged.Send()
+	defer s.viewChanged.Send()
 	refusal := cluster.Code(err) == code.RequestCodeNotSupported || isMismatch(err)
 	if isMismatch(err) && !isMismatch(p.err) {
 		s.deps.Log.Warn("definitions cannot be shared with a broker group, so its users, ACLs, topics and consumer "+
 			"groups may differ from those here", zap.String("group", p.name), zap.Error(err))
 	}
-	waits := errors.Is(err, errNewcomer) // Such a group has nothing that this one needs.
-	if err != nil && !refusal && !waits {
+	notJoined := errors.Is(err, errNotJoined) // Such a group has nothing that this one needs.
+	if err != nil && !refusal && !notJoined {
 		s.lookUp.Send()
 	}
 	if a.Group == p.name || refusal {
@@ -189,13 +200,16 @@ func (s *Service) record(p *peer, a answer, level bool, err error) {
 	}
 	p.seen = 0
 	p.err = err
-	if level {
+	if caughtUp {
 		p.seen = a.Root
 	}
 	p.root = a.Root
-	p.last = sighting{
-		refuses: refusal || waits, ahead: a.Group == p.name && !level && !refusal && !waits, level: level,
-		serving: a.Serving, checked: a.Checked,
+	p.last = groupView{
+		refuses:  refusal || notJoined,
+		hasNews:  a.Group == p.name && !caughtUp && !refusal && !notJoined,
+		caughtUp: caughtUp,
+		serving:  a.Serving,
+		checked:  a.Checked,
 	}
 }
 

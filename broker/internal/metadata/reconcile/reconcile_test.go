@@ -15,32 +15,33 @@ import (
 )
 
 func TestJudge(t *testing.T) {
-	down, asking := sighting{member: true}, sighting{member: true, pending: true}
-	starting, ahead := sighting{member: true, level: true}, sighting{member: true, ahead: true, serving: true}
-	doubting := sighting{member: true, level: true, serving: true}
-	running := sighting{member: true, level: true, serving: true, checked: true}
+	down, asking := groupView{member: true}, groupView{member: true, pending: true}
+	starting, hasNews := groupView{member: true, caughtUp: true}, groupView{member: true, hasNews: true, serving: true}
+	doubting := groupView{member: true, caughtUp: true, serving: true}
+	hasServed := groupView{member: true, caughtUp: true, serving: true, checked: true}
 	for name, c := range map[string]struct {
-		groups []sighting
+		groups []groupView
 		want   string
 	}{
 		"alone":                         {nil, "true false"},
-		"a stranger has not been asked": {[]sighting{{pending: true}}, "false false"},
-		"nobody answers":                {[]sighting{down}, "false false"},
-		"the only other one refuses":    {[]sighting{{member: true, refuses: true}}, "true false"},
-		"one runs":                      {[]sighting{running, down}, "true true"},
-		"one runs, one has more":        {[]sighting{running, ahead}, "false false"},
-		"one runs, one was not asked":   {[]sighting{running, asking}, "false false"},
-		"all start together":            {[]sighting{starting, starting}, "true true"},
-		"two of three start":            {[]sighting{starting, down}, "false false"},
-		"one has given up waiting":      {[]sighting{doubting, down}, "true false"},
-		"only a stranger runs":          {[]sighting{{level: true, serving: true, checked: true}, down}, "false false"},
-		"the own master serves": {[]sighting{{own: true, level: true, serving: true, checked: true}, down},
+		"a stranger has not been asked": {[]groupView{{pending: true}}, "false false"},
+		"nobody answers":                {[]groupView{down}, "false false"},
+		"the only other one refuses":    {[]groupView{{member: true, refuses: true}}, "true false"},
+		"one runs":                      {[]groupView{hasServed, down}, "true true"},
+		"one runs, one has more":        {[]groupView{hasServed, hasNews}, "false false"},
+		"one runs, one was not asked":   {[]groupView{hasServed, asking}, "false false"},
+		"all start together":            {[]groupView{starting, starting}, "true true"},
+		"two of three start":            {[]groupView{starting, down}, "false false"},
+		"one has given up waiting":      {[]groupView{doubting, down}, "true false"},
+		"only a stranger runs": {[]groupView{{caughtUp: true, serving: true, checked: true}, down},
+			"false false"},
+		"the own master serves": {[]groupView{{own: true, caughtUp: true, serving: true, checked: true}, down},
 			"true true"},
-		"the own master waits":          {[]sighting{{own: true, level: true}, down}, "false false"},
-		"the own master has given up":   {[]sighting{{own: true, level: true, serving: true}, down}, "true false"},
-		"the own master has gone ahead": {[]sighting{{own: true, ahead: true}, ahead}, "false false"},
+		"the own master waits":          {[]groupView{{own: true, caughtUp: true}, down}, "false false"},
+		"the own master has given up":   {[]groupView{{own: true, caughtUp: true, serving: true}, down}, "true false"},
+		"the own master has gone ahead": {[]groupView{{own: true, hasNews: true}, hasNews}, "false false"},
 	} {
-		check.Equal(t, name, fmt.Sprint(judge(c.groups)), c.want)
+		check.Equal(t, name, fmt.Sprint(decideGate(c.groups)), c.want)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 
 // Report describes this group's agreement with the others. Only a master's report is complete.
 func (s *Service) Report() *adminext.Reconciliation {
-	r := &adminext.Reconciliation{Off: s.off(), Peers: []adminext.Peer{}, Conflicts: s.deps.Meta.Conflicts()}
+	r := &adminext.Reconciliation{Off: s.disabledReason(), Peers: []adminext.Peer{}, Conflicts: s.deps.Meta.Conflicts()}
 	if r.Off == "" && s.deps.Book.Forked() {
 		r.Off = "its master is away"
 	}
@@ -30,8 +30,9 @@ func (s *Service) Report() *adminext.Reconciliation {
 		case r.Off != "":
 		case p == nil:
 			about.Problem = "no name server lists it"
-		case errors.Is(p.err, errHolds), errors.Is(p.err, errNewcomer):
-		case p.err != nil && (about.Member || isMismatch(p.err)):
+		case errors.Is(p.err, errCatchingUp), errors.Is(p.err, errNotJoined):
+		case p.err == nil:
+		case about.Member || isMismatch(p.err):
 			about.Problem = p.err.Error()
 		}
 		about.Sure = about.Member && r.Off == "" && s.checked.Load() && !s.refusing[name]

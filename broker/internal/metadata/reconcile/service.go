@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -34,8 +35,8 @@ const (
 	ReturnWait = 5 * time.Second
 	// interval is the pause between the exchanges of two idle groups.
 	interval = time.Second
-	// hurry is the pause while clients are held.
-	hurry = 50 * time.Millisecond
+	// heldInterval replaces interval while the gate is closed.
+	heldInterval = 50 * time.Millisecond
 	// maxPause bounds the pause between lookups, and between requests to a group that does not reconcile.
 	maxPause = 30 * time.Second
 	// refreshWait bounds how long an operator's change waits for news from a group that hangs.
@@ -44,7 +45,8 @@ const (
 	// makes the group foreign. The change waits twice, and tools wait for three seconds.
 	joinWait       = time.Second
 	requestTimeout = 3 * time.Second
-	pageBytes      = 1 << 20
+	// pageBytes is the size at which a page of entries takes no further bucket.
+	pageBytes = 1 << 20
 )
 
 // Access holds users, rules and quotas.
@@ -96,7 +98,8 @@ type Service struct {
 	self  string
 	inner envelope
 
-	lookUp, judged  lifecycle.Signal
+	lookUp          lifecycle.Signal // It makes findPeers ask the name servers soon.
+	viewChanged     lifecycle.Signal // It makes Run decide about the gate again.
 	changingMembers longlock.Mutex
 	// adoption is held from the comparison of two histories until the entries are applied, so that a new
 	// group cannot join two clusters. It is taken before changingMembers and mu.
@@ -105,7 +108,9 @@ type Service struct {
 	refreshed atomic.Bool  // Refresh has been called.
 	adopting  atomic.Int32 // The exchanges that are fetching or applying entries.
 	adopted   atomic.Int64
-	checked   atomic.Bool // See judge. It never becomes false again.
+	// checked is set once this broker is known to have every change that was made while it was
+	// away. It never becomes false again.
+	checked atomic.Bool
 	// idleSinceMs is the wall time of the start while the gate has never been open, and then math.MaxInt64.
 	idleSinceMs atomic.Int64
 
@@ -115,9 +120,9 @@ type Service struct {
 	lookedUp   bool            // The name servers have been asked for the other groups, with or without success.
 	nextLookUp chan struct{}   // It is closed at the end of a lookup that has not begun yet.
 	deadline   time.Time       // At which a closed gate opens.
-	// running is set once this process has been part of a group that serves. If it becomes master then,
-	// that is a failover, which does not wait.
-	running bool
+	// hasServed is set once this process has been part of a group that serves. If it becomes master
+	// then, that is a failover, which does not wait.
+	hasServed bool
 }
 
 // New returns a service. It closes the gate if the store knows of other broker groups. A broker with users
@@ -125,14 +130,15 @@ type Service struct {
 func New(d Deps) (_ *Service, err error) {
 	s := &Service{
 		deps: d, self: d.Book.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
-		lookUp: lifecycle.NewSignal(), judged: lifecycle.NewSignal(), nextLookUp: make(chan struct{}),
+		lookUp: lifecycle.NewSignal(), viewChanged: lifecycle.NewSignal(), nextLookUp: make(chan struct{}),
 	}
 	s.inner, err = newEnvelope(d.Inner)
 	if err != nil {
 		return nil, fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
 	}
 	s.idleSinceMs.Store(d.Book.Clock.NowMs())
-	if len(d.Book.Members()) > 0 || d.Guarded() && len(d.NameServers()) > 0 {
+	mayLackUsers := d.Guarded() && len(d.NameServers()) > 0
+	if len(d.Book.Members()) > 0 || mayLackUsers {
 		s.holdClients()
 	} else {
 		s.admitClients()
@@ -152,23 +158,24 @@ func (s *Service) admitClients() {
 	s.deps.Gate.open()
 }
 
-// BeginTerm implements journal.Beginner.
+// BeginTerm implements journal.Beginner. It closes the gate again if this process becomes master
+// without having been part of a serving group, because the whole group may have been away.
 func (s *Service) BeginTerm(*journal.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.running && len(s.deps.Book.Members()) > 0 && s.off() == "" {
+	if !s.hasServed && len(s.deps.Book.Members()) > 0 && s.disabledReason() == "" {
 		for _, p := range s.peers {
-			p.last = sighting{pending: true}
+			p.last = groupView{pending: true}
 		}
 		s.holdClients()
 	}
-	s.running = s.running || s.deps.Gate.IsOpen()
+	s.hasServed = s.hasServed || s.deps.Gate.IsOpen()
 }
 
 // RunMaster implements journal.MasterService. It describes what the store has without entries, and gives
 // it an identity, as soon as the format level allows each.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
-	s.hasten()
+	s.wakeAll()
 	described := false
 	return t.Run(ctx, journal.Job{
 		Clock: clock.Real{}, Log: s.deps.Log.Warn,
@@ -183,9 +190,9 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 					return interval, err
 				}
 				described = true
-				s.hasten()
+				s.wakeAll()
 			}
-			if done, err := s.identify(t); !done {
+			if done, err := s.ensureID(t); !done {
 				return interval, err
 			}
 			return journal.Idle, nil
@@ -193,10 +200,10 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
-// hasten ends all pauses.
-func (s *Service) hasten() {
+// wakeAll makes all goroutines of the service do their next round now.
+func (s *Service) wakeAll() {
 	s.lookUp.Send()
-	s.judged.Send()
+	s.viewChanged.Send()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.wakePeersLocked()
@@ -208,11 +215,17 @@ func (s *Service) wakePeersLocked() {
 	}
 }
 
-// isActive reports whether this broker has a reason to ask other groups.
+// isActive reports whether this broker has a reason to ask other groups, and may do so.
 func (s *Service) isActive() bool {
-	wanted := s.deps.Journal.Active() != nil || !s.deps.Gate.IsOpen() ||
-		(!s.checked.Load() || !s.deps.Follows()) && len(s.deps.Book.Members()) > 0
-	return wanted && s.off() == ""
+	return s.needsNews() && s.disabledReason() == ""
+}
+
+func (s *Service) needsNews() bool {
+	if s.deps.Journal.Active() != nil || !s.deps.Gate.IsOpen() {
+		return true
+	}
+	getsNewsFromMaster := s.checked.Load() && s.deps.Follows()
+	return !getsNewsFromMaster && len(s.deps.Book.Members()) > 0
 }
 
 // Run works until ctx ends.
@@ -223,14 +236,14 @@ func (s *Service) Run(ctx context.Context) error {
 	for {
 		var poll <-chan time.Time
 		if s.decide() {
-			poll = time.After(hurry)
+			poll = time.After(heldInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-s.deps.Book.Table.Changed:
-			s.hasten()
-		case <-s.judged:
+			s.wakeAll()
+		case <-s.viewChanged:
 		case <-poll:
 		}
 	}
@@ -240,22 +253,27 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) decide() (closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	groups := []sighting{{pending: !s.lookedUp}}
+	groups := []groupView{{pending: !s.lookedUp}} // This one stands for the groups not found yet.
 	members := s.deps.Book.Members()
 	for _, name := range members {
 		if s.peers[name] == nil {
-			groups = append(groups, sighting{member: true})
+			groups = append(groups, groupView{member: true})
 		}
 	}
 	for _, p := range s.peers {
-		groups = append(groups, p.sighting(s.self, members))
+		groups = append(groups, p.view(s.self, members))
 	}
-	serves, checked := judge(groups)
+	serves, checked := decideGate(groups)
+	if invariant.Enabled {
+		invariant.Check(serves || !checked, "a broker that lacks no change must hold its clients: %+v", groups)
+	}
 	if checked {
 		s.checked.Store(true)
 	}
 	late := !s.deps.Gate.IsOpen() && time.Now().After(s.deadline) && s.adopting.Load() == 0
-	if serves = serves || !s.deps.Gate.IsOpen() && s.off() != ""; late && !serves {
+	cannotAsk := !s.deps.Gate.IsOpen() && s.disabledReason() != ""
+	serves = serves || cannotAsk
+	if late && !serves {
 		s.deps.Log.Warn("this broker serves clients, but cannot tell whether users, ACLs or other definitions "+
 			"were changed while it was away", zap.Strings("otherGroups", members))
 	}
@@ -265,7 +283,7 @@ func (s *Service) decide() (closed bool) {
 		if wasClosed {
 			s.wakePeersLocked()
 		}
-		s.running = s.running || s.deps.Journal.Active() != nil || s.deps.Follows()
+		s.hasServed = s.hasServed || s.deps.Journal.Active() != nil || s.deps.Follows()
 	}
 	return !s.deps.Gate.IsOpen()
 }
@@ -288,7 +306,8 @@ func (s *Service) Refresh() {
 	var rounds []chan struct{}
 	s.mu.Lock()
 	for _, p := range s.peers {
-		if p.name != s.self && (p.last.level || p.last.pending || errors.Is(p.err, errHolds)) {
+		likelyToAnswer := p.last.caughtUp || p.last.pending || errors.Is(p.err, errCatchingUp)
+		if p.name != s.self && likelyToAnswer {
 			rounds = append(rounds, p.next)
 			p.wake.Send()
 		}

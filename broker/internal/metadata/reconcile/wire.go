@@ -31,10 +31,21 @@ type question struct {
 	Compares bool `json:"compares,omitempty"`
 }
 
+func (q *question) isValidPageRequest() bool {
+	return len(q.Digests) == 8*definition.Buckets && q.From.Bucket >= 0 && q.From.Skip >= 0
+}
+
 // cursor is a place among the entries of a table.
 type cursor struct {
 	Bucket int `json:"bucket"`
 	Skip   int `json:"skip"`
+}
+
+func (c cursor) isAfter(other cursor) bool {
+	if c.Bucket != other.Bucket {
+		return c.Bucket > other.Bucket
+	}
+	return c.Skip > other.Skip
 }
 
 // answer is the body of the response.

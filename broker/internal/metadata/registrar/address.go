@@ -59,7 +59,8 @@ func CheckListeners(c *conf.Broker) error {
 		listeners = append(listeners,
 			listener{"metricsPromExporterHost", host, "metricsPromExporterPort", c.MetricsPromExporterPort})
 	}
-	if c.HealthPort != 0 && (c.MetricsExporterType != "PROM" || c.HealthPort != c.MetricsPromExporterPort) {
+	sharesMetricsPort := c.MetricsExporterType == "PROM" && c.HealthPort == c.MetricsPromExporterPort
+	if c.HealthPort != 0 && !sharesMetricsPort {
 		listeners = append(listeners, listener{"bindAddress", c.BindAddress, "healthPort", c.HealthPort})
 	}
 	for i, l := range listeners {

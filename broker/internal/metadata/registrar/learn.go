@@ -40,8 +40,9 @@ func (l *learnedServers) add(list []routeext.NameServer, ownHost string, now tim
 	for _, s := range list {
 		host, _, _ := net.SplitHostPort(s.Addr)
 		_, known := l.byAddr[s.Addr]
-		if l.byAddr != nil && (known || len(l.byAddr) < routeext.MaxNameServers) &&
-			(!isLoopback(host) || isLoopback(ownHost)) {
+		fits := known || len(l.byAddr) < routeext.MaxNameServers
+		isReachable := !isLoopback(host) || isLoopback(ownHost)
+		if l.byAddr != nil && fits && isReachable {
 			l.byAddr[s.Addr] = learnedServer{s.ID, now}
 		}
 	}

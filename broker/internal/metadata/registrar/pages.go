@@ -57,7 +57,7 @@ func (q *request) split(topics int) []page {
 				part.mappings[name] = mapping
 			}
 		}
-		pages[i] = (page{&part, part.body()})
+		pages[i] = page{&part, part.body()}
 		if len(pages[i].data) > paging.MaxBytes && topics > 1 {
 			return q.split(topics / 2)
 		}

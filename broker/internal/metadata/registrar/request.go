@@ -48,7 +48,8 @@ func (r *Registrar) newRequest(role Role, read func() []*body.TopicConfig) *requ
 		mappings: map[string]body.TopicQueueMappingInfo{},
 	}
 	// With either value of this field, a name server that knows no master takes a slave's topics.
-	if c.IsSlave() || c.FixedRoles() && c.EnableSlaveActingMaster {
+	hasActingMasters := c.FixedRoles() && c.EnableSlaveActingMaster
+	if c.IsSlave() || hasActingMasters {
 		req.EnableActingMaster = header.Some(c.EnableSlaveActingMaster)
 	}
 	// Name servers keep the master with the highest state version.

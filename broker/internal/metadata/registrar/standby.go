@@ -31,7 +31,8 @@ const (
 func StandbyID(master int64, syncStateSet []int64) int64 {
 	standby := master
 	for _, id := range syncStateSet {
-		if master != 0 && id != master && (standby == master || id < standby) {
+		isLowest := standby == master || id < standby
+		if master != 0 && id != master && isLowest {
 			standby = id
 		}
 	}
@@ -75,8 +76,9 @@ func (s *nameServer) syncStandby() {
 	}
 	version := s.r.opts.TopicsVersion()
 	age := now.Sub(state.since)
+	isDue := !state.current || state.version != version || age < standbyRepeat
 	switch {
-	case state.chosen && (!state.current || state.version != version || age < standbyRepeat):
+	case state.chosen && isDue:
 		_, err := s.sendLocked(standbyRequest(s.r.newRequest(role, s.r.opts.Topics.Topics)))
 		state.registered = true
 		state.current = err == nil

@@ -29,27 +29,33 @@ func (e edits) drop(ends func(key string) bool) {
 	maps.DeleteFunc(e, func(key string, _ edit) bool { return ends(key) })
 }
 
-// settle ends the edits that the group's current rows have taken or superseded.
-func (e edits) settle(rows values) {
+// dropEnded drops the edits whose value has become the row, and those whose row has changed since
+// they were first compared with it. That change is the newer decision.
+func (e edits) dropEnded(rows values) {
 	for key, one := range e {
-		switch row, ok := rows[key]; {
-		case !ok:
-		case row == one.Value || one.Row != nil && *one.Row != row:
-			delete(e, key)
-		default:
-			one.Row = &row
-			e[key] = one
+		row, hasRow := rows[key]
+		if !hasRow {
+			continue
 		}
+		superseded := one.Row != nil && *one.Row != row
+		if row == one.Value || superseded {
+			delete(e, key)
+			continue
+		}
+		one.Row = &row
+		e[key] = one
 	}
 }
 
-// harmless returns the values that one file may put in place of the rows. Every other change may destroy data,
-// refuse clients or weaken protection. So may a first row, because the replicas then have values of their own.
+// harmless returns those of the edits in v that one replica's file may make for the whole group.
+// Every other edit may destroy data, refuse clients or weaken access control. An edit of a key
+// without a row is never harmless, because it would replace the unknown values of other replicas.
 func (v values) harmless(rows values) values {
 	return v.only(func(key string) bool { return rows.has(key) && isHarmless(key, rows[key], v[key]) })
 }
 
-// isHarmless lists the changes that are known to be harmless. A key that it does not name has none.
+// isHarmless reports whether a change of a key is known to be harmless. No change of a key that is
+// not listed here is.
 func isHarmless(key, from, to string) bool {
 	old, _ := strconv.ParseInt(from, 10, 64)
 	next, _ := strconv.ParseInt(to, 10, 64)

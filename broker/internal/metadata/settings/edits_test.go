@@ -33,7 +33,7 @@ func TestWhatCountsAsAnEdit(t *testing.T) {
 		{"an environment that has followed a command", "!2 2*2/2 !3 3*3/2", ""},
 		{"an environment that goes back", "!2 2*2/2 2*2/1", "a=1"},
 	} {
-		m := memory{}.next(file{values: of("a=1")})
+		m := localState{}.next(file{values: of("a=1")})
 		for step := range strings.FieldsSeq(tt.steps) {
 			if value, ok := strings.CutPrefix(step, "!"); ok {
 				m.Written, m.Marked = values{"a": value}, values{"a": value}
@@ -55,7 +55,7 @@ func TestWhatCountsAsAnEdit(t *testing.T) {
 }
 
 func TestMemoryOfTheLastReleaseIsRead(t *testing.T) {
-	last, ok := decodeMemory(withChecksum([]byte(`{"file":{"a":"1","b":"1","c":"1","d":"2","e":"1"},` +
+	last, ok := decodeLocalState(withChecksum([]byte(`{"file":{"a":"1","b":"1","c":"1","d":"2","e":"1"},` +
 		`"written":{"a":"2","b":"3","c":"2"},"replaced":{"b":"2"},"edits":{"d":"2"}}`)))
 	check.Equal(t, "decoded", ok, true)
 	next := last.next(file{values: of("a=2 b=2 c=1 d=2 e=2 new=1")})
@@ -75,7 +75,7 @@ func TestStartMarksWhatTheLastReleaseWrote(t *testing.T) {
 	const lines = "a=2\nb=2\n"
 	check.NoError(t, disk.WriteFileAtomic(cfg.BrokerConfigPath, []byte(lines)))
 	s := &Service{log: zap.NewNop(), file: fileOf(of("a=2 b=2"), []byte(lines))}
-	s.memory = memory{File: of("a=1 b=2"), Written: of("a=2")}.next(s.file)
+	s.local = localState{File: of("a=1 b=2"), Written: of("a=2")}.next(s.file)
 	s.deps = Deps{Config: func() *conf.Broker { return cfg }, Store: oldStore{}, Tables: &state.Tables{}, FS: disk}
 	s.mendMarksLocked()
 	check.Equal(t, "marked", text(fileOf(nil, check.Must(disk.ReadFile(cfg.BrokerConfigPath))).marked()), "a=2")
@@ -98,7 +98,7 @@ func TestEveryKeyHasADangerousDirection(t *testing.T) {
 			free = append(free, key)
 			continue
 		}
-		if harmless > 1 || harmless > 0 && (isProtection(key) || isRule(key)) {
+		if harmless > 1 || harmless > 0 && (isProtection(key) || isAckRule(key)) {
 			t.Errorf("%s has %d harmless changes", key, harmless)
 		}
 	}
@@ -113,7 +113,7 @@ func TestHarmlessEdits(t *testing.T) {
 
 func TestEditWithoutARowLeavesTheFormerValueInForce(t *testing.T) {
 	s := &Service{replicated: true}
-	s.memory.Pending = edits{"fileReservedTime": {Value: "1", Before: "72"}}
+	s.local.Pending = edits{"fileReservedTime": {Value: "1", Before: "72"}}
 	check.Equal(t, "wanted", text(s.wantedLocked()), "fileReservedTime=72")
 }
 
@@ -126,8 +126,8 @@ func TestMajority(t *testing.T) {
 // The rows that it remembers may be old, and a master of release 0.4.0 logs whatever it is sent.
 func TestReplicaOffersNoEditBeforeItHasHeardOfItsMaster(t *testing.T) {
 	s := &Service{replicated: true}
-	s.memory.Rows = of("fileReservedTime=72 deleteWhen=04")
-	s.memory.Pending = edits{"fileReservedTime": {Value: "100"}, "deleteWhen": {Value: "05"}}
+	s.local.Rows = of("fileReservedTime=72 deleteWhen=04")
+	s.local.Pending = edits{"fileReservedTime": {Value: "100"}, "deleteWhen": {Value: "05"}}
 	for stale, want := range map[bool][2]string{true: {}, false: {"fileReservedTime=100", "deleteWhen=05"}} {
 		s.stale.Store(stale)
 		check.Equal(t, "proposals and votes", [2]string{text(s.ownEdits()), text(s.votes())}, want)

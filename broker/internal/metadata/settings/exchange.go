@@ -48,19 +48,20 @@ type Answer struct {
 	Unlogged []string `json:"unlogged,omitempty"`
 }
 
-// Run follows the rows, and proposes this replica's own changes, until ctx ends.
+// Run puts changed rows into force, and proposes this replica's changes to the master, until ctx
+// ends. It runs on every replica.
 func (s *Service) Run(ctx context.Context) error {
 	g := lifecycle.New(ctx)
 	ask := lifecycle.NewSignal()
 	g.Go("proposals", func(ctx context.Context) error { // A silent master must not delay the rows.
 		for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, ask) {
-			s.exchange(ctx)
+			s.syncWithMaster(ctx)
 		}
 		return nil
 	})
 	failed := false
 	for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, s.wake) {
-		if s.outdated() {
+		if s.needsRefresh() {
 			err := s.refresh()
 			if err != nil && !failed {
 				s.log.Error("this replica cannot apply the broker group's settings, and keeps its former "+
@@ -73,69 +74,75 @@ func (s *Service) Run(ctx context.Context) error {
 	return g.Stop()
 }
 
-// outdated reports whether a refresh has anything to do. It forgets the urgent values of a former master.
-func (s *Service) outdated() bool {
+// needsRefresh reports whether a refresh has anything to do. On a replica that is no longer the
+// master, it also drops unloggedAckRule.
+func (s *Service) needsRefresh() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.urgent) > 0 && !s.deps.HA.Role().IsMaster {
-		s.urgent = nil
+	if len(s.unloggedAckRule) > 0 && !s.deps.HA.Role().IsMaster {
+		s.unloggedAckRule = nil
 		s.imposed = nil
 	}
-	changed := s.deps.Tables.SettingsVersion() != s.version.Load() && !s.behindLocked()
-	return changed || s.imposed == nil || s.unsaved
+	changed := s.deps.Tables.SettingsVersion() != s.readVersion.Load() && !s.behindLocked()
+	return changed || s.imposed == nil || s.saveFailed
 }
 
-// exchange proposes what is not logged yet, and asks for the rows while the state may lack some.
-func (s *Service) exchange(ctx context.Context) {
-	if !s.shared() {
+// syncWithMaster proposes to the master what is not logged yet. It asks for the rows while this
+// replica's state may lack some, and while an edit waits.
+func (s *Service) syncWithMaster(ctx context.Context) {
+	if !s.usesRows() {
 		return
 	}
 	s.mu.Lock()
 	waiting := s.waitingLocked()
 	behind := s.behindLocked()
-	urgent := s.urgent
-	pending := len(s.memory.Pending) > 0
+	ackRule := s.unloggedAckRule
+	pending := len(s.local.Pending) > 0
 	s.mu.Unlock()
-	asks := !s.informed.Load() || behind || len(waiting) > 0
-	if !asks && !pending && len(urgent) == 0 {
+	asks := !s.knowsRows.Load() || behind || len(waiting) > 0
+	if !asks && !pending && len(ackRule) == 0 {
 		return
 	}
 	if asks {
-		// A master can refuse a replica that lacks credentials, and still send it the log.
+		// A master can refuse the requests of a replica that lacks credentials, and still send it
+		// the log. Such a replica has the current rows once it has caught up.
 		_, err := s.propose(ctx, Proposal{Waits: len(waiting) > 0})
 		if cluster.Code(err) == code.NoPermission && s.deps.CaughtUp() {
-			s.informed.Store(true)
+			s.knowsRows.Store(true)
 		}
 	}
 	var failure error
-	if len(urgent) > 0 {
-		_, failure = s.propose(ctx, Proposal{Values: urgent})
+	if len(ackRule) > 0 {
+		_, failure = s.propose(ctx, Proposal{Values: ackRule})
 	}
 	if own := s.ownEdits(); len(own) > 0 {
 		_, failure = s.propose(ctx, Proposal{Values: own, FileOf: s.deps.Addr()})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failure = failure
+	s.proposalErr = failure
 	_ = s.refreshLocked() // Run repeats it after a failure.
 }
 
-// ownEdits returns the edits that need no other replica, once they have been compared with the current rows.
+// ownEdits returns the edits that need no majority. Like votes, it returns none while the replica
+// is stale.
 func (s *Service) ownEdits() values {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.Stale() {
 		return nil
 	}
-	return s.memory.Pending.values().without(s.waitingLocked().has)
+	return s.local.Pending.values().without(s.waitingLocked().has)
 }
 
-// submit is propose for an operator, who can wait for an election.
+// submit proposes an operator's command, and repeats that for electionWait while no master takes
+// it.
 func (s *Service) submit(ctx context.Context, command values) (unlogged []string, err error) {
 	for deadline := time.Now().Add(electionWait); len(command) > 0; time.Sleep(electionPause) {
 		unlogged, err = s.propose(ctx, Proposal{Values: command})
 		refusal, refused := errors.AsType[*code.Error](err)
-		if err == nil || refused && refusal.Code != code.ServiceNotAvailable || time.Now().After(deadline) {
+		refusedForGood := refused && refusal.Code != code.ServiceNotAvailable
+		if err == nil || refusedForGood || time.Now().After(deadline) {
 			break
 		}
 	}
@@ -171,11 +178,11 @@ func (s *Service) propose(ctx context.Context, p Proposal) (unlogged []string, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.FileOf == "" && len(answer.Unlogged) == 0 { // A command ends an edit even if it leaves the row as it is.
-		s.memory.Pending.drop(values(p.Values).has)
+		s.local.Pending.drop(values(p.Values).has)
 	}
-	s.memory.learn(answer.Rows, answer.Offset)
-	s.memory.Offset = answer.Offset // The state may still pass through other values on its way there.
-	s.informed.Store(true)
+	s.local.setRows(answer.Rows, answer.Offset)
+	s.local.Offset = answer.Offset // The state may still pass through other values on its way there.
+	s.knowsRows.Store(true)
 	return answer.Unlogged, s.refreshLocked()
 }
 

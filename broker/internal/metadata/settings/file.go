@@ -13,10 +13,13 @@ import (
 
 // file is the configuration with which a replica starts.
 type file struct {
-	// values has all keys of the group. The environment and the command line outrank lines.
+	// values has all keys of the group, from the environment, the command line, the file or the
+	// defaults.
 	values values
-	lines  values
-	marks  map[string]confmark.Mark
+	// lines has the keys that the text of the file names.
+	lines values
+	// marks says, by key, which value a broker has written into the file.
+	marks map[string]confmark.Mark
 }
 
 func fileOf(all values, text []byte) file {
@@ -32,9 +35,10 @@ func (f file) marked() values {
 	})
 }
 
-// newerThan returns the values in force that a broker wrote when its log went beyond an offset.
+// newerThan returns the values of this start that a broker wrote when its log was longer than
+// offset. A store that ends at offset lacks the commands that set them.
 func (f file) newerThan(offset int64) values {
-	return f.marked().like(f.values).only(func(key string) bool { return f.marks[key].Offset > offset })
+	return f.marked().sameIn(f.values).only(func(key string) bool { return f.marks[key].Offset > offset })
 }
 
 // markingFS adds marks to the text that conf.EditFile reads, so that one write stores them with their values.
@@ -49,7 +53,7 @@ func (m markingFS) ReadFile(path string) ([]byte, error) {
 	return confmark.Mend(text, m.written, m.offset), err
 }
 
-// writeLocked puts values into the file, with their marks. It makes no file.
+// writeLocked puts values and their marks into the configuration file, if there is one.
 func (s *Service) writeLocked(written values) {
 	path := s.deps.Config().BrokerConfigPath
 	if _, err := s.deps.FS.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -60,8 +64,8 @@ func (s *Service) writeLocked(written values) {
 			"its former lines", zap.Error(err))
 		return
 	}
-	s.memory.Written = s.memory.Written.with(written)
-	s.memory.Marked = s.memory.Marked.with(written)
+	s.local.Written = s.local.Written.with(written)
+	s.local.Marked = s.local.Marked.with(written)
 	_ = s.refreshLocked() // Run repeats it after a failure.
 }
 
@@ -70,17 +74,19 @@ func (s *Service) copyToFile(rows values) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	text, _ := s.deps.FS.ReadFile(s.deps.Config().BrokerConfigPath) // A broker needs no file.
-	if changed := rows.unlike(s.memory.File.with(parse(text))); len(changed) > 0 {
+	if changed := rows.differingFrom(s.local.File.with(parse(text))); len(changed) > 0 {
 		s.writeLocked(changed)
 	}
 }
 
-// mendMarksLocked marks what release 0.4.0 has written, and removes the marks of edited lines, which a later
-// edit could make fit again. The memory must have those edits first.
+// mendMarksLocked marks the values that release 0.4.0 has written. It also removes the marks of
+// edited lines, because a later edit could make such a mark fit again. Those marks are the evidence
+// of the edits, so they stay unless castor.settings is saved.
 func (s *Service) mendMarksLocked() {
-	unmarked := s.memory.Written.without(s.memory.Marked.has).like(s.file.lines)
-	intact := len(s.file.marked()) == len(s.file.marks)
-	if !s.unsaved && (len(unmarked) > 0 || !intact) {
+	unmarked := s.local.Written.without(s.local.Marked.has).sameIn(s.file.lines)
+	allMarksFit := len(s.file.marked()) == len(s.file.marks)
+	needsMending := len(unmarked) > 0 || !allMarksFit
+	if needsMending && !s.saveFailed {
 		s.writeLocked(unmarked)
 	}
 }

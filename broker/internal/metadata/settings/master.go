@@ -22,10 +22,13 @@ import (
 const (
 	// maxRowsInRecord lets a record fit the smallest segment.
 	maxRowsInRecord = 64
-	// agreementInterval is the time between two comparisons of the replicas, while a key has no row or an edit waits.
+	// agreementInterval is the time between two rounds in which the master asks the other replicas
+	// for their values. It asks only if it may have a row to write.
 	agreementInterval = 5 * time.Second
-	foundingWait      = 3 * time.Second
-	foundingPause     = 5 * time.Millisecond
+	// firstRowsWait is how long the first master of a group waits for its store to reach format
+	// level 4. It looks again after each firstRowsPause.
+	firstRowsWait  = 3 * time.Second
+	firstRowsPause = 5 * time.Millisecond
 )
 
 var (
@@ -41,10 +44,10 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.founding.Store(s.deps.Tables.Version(state.VersionTopics).Counter == 0)
-	err := s.found(t)
-	s.memory.Offset = min(s.memory.Offset, s.position()) // A master's state is the newest that there is.
-	s.informed.Store(true)
+	s.firstRowsDue.Store(s.deps.Tables.Version(state.VersionTopics).Counter == 0)
+	err := s.logFirstRows(t)
+	s.local.Offset = min(s.local.Offset, s.position()) // A master's state is the newest that there is.
+	s.knowsRows.Store(true)
 	if err = cmp.Or(err, s.refreshLocked()); err != nil {
 		s.log.Error("the new master cannot store or apply the broker group's settings, and runs with its "+
 			"former values meanwhile", zap.Error(err))
@@ -52,9 +55,9 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.Wake()
 }
 
-// found logs the values of a group's first master, once the store is at level 4.
-func (s *Service) found(t *journal.Term) (err error) {
-	if !s.shared() || !s.founding.Swap(false) {
+// logFirstRows logs the values of a group's first master, once the store is at level 4.
+func (s *Service) logFirstRows(t *journal.Term) (err error) {
+	if !s.usesRows() || !s.firstRowsDue.Swap(false) {
 		return nil
 	}
 	rows := values(s.deps.Tables.Settings())
@@ -71,9 +74,9 @@ func changes(v values) (list []state.Change) {
 	return list
 }
 
-// Accept serves the proposal of another replica.
+// Accept serves SYNC_GROUP_SETTINGS from another replica.
 func (s *Service) Accept(p Proposal) (Answer, error) {
-	if !s.shared() || !s.deps.HA.Role().IsMaster || p.Group != s.deps.Config().BrokerName {
+	if !s.usesRows() || !s.deps.HA.Role().IsMaster || p.Group != s.deps.Config().BrokerName {
 		return Answer{}, s.unavailable(errNotMaster)
 	}
 	answer, err := s.accept(p)
@@ -83,13 +86,13 @@ func (s *Service) Accept(p Proposal) (Answer, error) {
 	return answer, err
 }
 
-// accept logs values on the master, and returns the rows.
+// accept logs the proposed values on the master, and answers with the current rows.
 func (s *Service) accept(p Proposal) (answer Answer, err error) {
 	if p.Waits {
-		s.called.Store(true)
+		s.countRequested.Store(true)
 	}
 	if proposal := values(p.Values).without(isInCatalog); len(proposal) > 0 {
-		answer.Unlogged, err = s.take(proposal, p.FileOf)
+		answer.Unlogged, err = s.logProposal(proposal, p.FileOf)
 		if err != nil {
 			return answer, err
 		}
@@ -101,14 +104,18 @@ func (s *Service) accept(p Proposal) (answer Answer, err error) {
 	return answer, nil
 }
 
-// take logs a command, or those edits of one replica's file that are harmless by the current rows.
-func (s *Service) take(proposal values, fileOf string) (unlogged []string, _ error) {
+// logProposal logs a command, or the edits of the file of the replica at the address fileOf. Of
+// edits it takes only those that are harmless by the current rows, which the sender may not have
+// known.
+func (s *Service) logProposal(proposal values, fileOf string) (unlogged []string, _ error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if fileOf == "" {
 		return s.commitLocked(proposal)
 	}
-	if s.replicated || fileOf != s.deps.Addr() { // A master can get its first slave while it runs.
+	// A master that started alone can get its first slave while it runs, so the address counts too.
+	fromSingleBroker := !s.replicated && fileOf == s.deps.Addr()
+	if !fromSingleBroker {
 		proposal = proposal.harmless(s.deps.Tables.Settings())
 	}
 	return nil, s.commitEditsLocked(proposal, []string{fileOf})
@@ -118,9 +125,9 @@ func (s *Service) take(proposal values, fileOf string) (unlogged []string, _ err
 // holds writing.
 func (s *Service) commitEditsLocked(edited values, replicas []string) error {
 	s.mu.Lock()
-	before := values(s.deps.Tables.Settings()).with(s.urgent)
+	before := values(s.deps.Tables.Settings()).with(s.unloggedAckRule)
 	s.mu.Unlock()
-	edited = edited.unlike(before)
+	edited = edited.differingFrom(before)
 	if len(edited) == 0 {
 		return nil
 	}
@@ -131,8 +138,10 @@ func (s *Service) commitEditsLocked(edited values, replicas []string) error {
 	return err
 }
 
-// commitLocked logs values and puts them into force. If the log cannot be confirmed, it only applies the keys
-// of the acknowledgement rule, and returns them. Run logs those later. The caller holds writing.
+// commitLocked logs values and puts them into force. The caller holds writing.
+//
+// If the log cannot be confirmed, it fails, unless all keys belong to the acknowledgement rule. It
+// then only puts those into force, and returns them. Run logs them later.
 func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
 	next, err := s.deps.Config().With(proposal)
 	if err != nil {
@@ -157,11 +166,11 @@ func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
 	defer s.mu.Unlock()
 	switch {
 	case err == nil:
-		s.memory.Pending.drop(proposal.has)
-		s.urgent = s.urgent.without(proposal.has)
-		s.log.Info("settings of the broker group are logged", zap.Any("values", proposal))
-	case controlled && len(proposal.without(isRule)) == 0 && !s.handsOver():
-		s.urgent = s.urgent.with(proposal)
+		s.local.Pending.drop(proposal.has)
+		s.unloggedAckRule = s.unloggedAckRule.without(proposal.has)
+		s.log.Info("changed settings are stored for all replicas of the broker group", zap.Any("values", proposal))
+	case controlled && len(proposal.without(isAckRule)) == 0 && !s.isSteppingDown():
+		s.unloggedAckRule = s.unloggedAckRule.with(proposal)
 		unlogged = proposal.keys()
 	default:
 		return nil, s.unavailable(err)
@@ -178,9 +187,12 @@ func checkOneDrain(drained, next string) error {
 	return code.New(code.InvalidParameter, "%s is drained already; run castor host resume %[1]s first", drained)
 }
 
-// handsOver reports whether another replica is, or is about to be, the master.
-func (s *Service) handsOver() bool {
-	return !s.deps.HA.Role().IsMaster || s.deps.Journal.Active() != nil && s.deps.Journal.Accepting() == nil
+// isSteppingDown reports whether another replica is, or is about to be, the master.
+func (s *Service) isSteppingDown() bool {
+	if !s.deps.HA.Role().IsMaster {
+		return true
+	}
+	return s.deps.Journal.Active() != nil && s.deps.Journal.Accepting() == nil // The term drains.
 }
 
 // RunMaster implements journal.MasterService. It logs the edits of most replicas, and the values on
@@ -188,16 +200,17 @@ func (s *Service) handsOver() bool {
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	began := time.Now()
 	step := func(ctx context.Context) (time.Duration, error) {
-		// A store records the level of a new group just after its first role. A later level is an upgrade.
-		if s.founding.Load() && time.Since(began) < foundingWait {
+		// The store of a new group reaches level 4 just after its first term has begun. One that
+		// reaches it later is being upgraded, and its replicas may have different values.
+		if s.firstRowsDue.Load() && time.Since(began) < firstRowsWait {
 			s.writing.Lock()
 			defer s.writing.Unlock()
-			return foundingPause, s.found(t)
+			return firstRowsPause, s.logFirstRows(t)
 		}
-		if !s.shared() {
+		if !s.usesRows() {
 			return tickInterval, nil
 		}
-		return agreementInterval, errors.Join(s.count(ctx), s.agree(ctx, t))
+		return agreementInterval, errors.Join(s.logMajorityEdits(ctx), s.logAgreedValues(ctx, t))
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Clock: clock.Real{}, Log: s.log.Warn,
@@ -205,10 +218,11 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
-// count logs the edits that wait on most replicas.
-func (s *Service) count(ctx context.Context) error {
+// logMajorityEdits asks all replicas for their waiting edits, and logs those that more than half of
+// them have. A replica that does not answer counts against every edit.
+func (s *Service) logMajorityEdits(ctx context.Context) error {
 	own := s.votes()
-	if !s.called.Swap(false) && len(own) == 0 {
+	if !s.countRequested.Swap(false) && len(own) == 0 {
 		return nil
 	}
 	rows := s.deps.Tables.Settings()
@@ -222,20 +236,23 @@ func (s *Service) count(ctx context.Context) error {
 		votes = append(votes, s.votesOf(ctx, addr))
 	}
 	won := majority(votes)
-	// Every replica that lacks a protection of the group refuses clients, and the master must not be one of them.
-	if mine := values(s.Values()).with(own); len(mine.lacks(mine.with(rows).with(won))) > 0 {
+	// A replica with weaker access control than the rows refuses clients. That must not happen to
+	// the master, so stricter access control waits until the master's own file has it.
+	mine := values(s.Values()).with(own)
+	rowsAfterwards := mine.with(rows).with(won)
+	if len(mine.weakerThan(rowsAfterwards)) > 0 {
 		won = won.without(isProtection)
 	}
 	var voters []string
 	for i, addr := range replicas {
-		if len(votes[i].like(won)) > 0 {
+		if len(votes[i].sameIn(won)) > 0 {
 			voters = append(voters, addr)
 		}
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if !maps.Equal(rows, s.deps.Tables.Settings()) {
-		return nil // The change may have ended the edits.
+		return nil // A row has changed during the count, which may have ended the edits.
 	}
 	return s.commitEditsLocked(won, voters)
 }
@@ -255,13 +272,19 @@ func (s *Service) votesOf(ctx context.Context, addr string) values {
 	return votes
 }
 
-// agree gives a row to each key that has none, and has one value on all replicas. It also corrects the
-// row of a protection that all replicas have otherwise, as after a restore with other files.
-func (s *Service) agree(ctx context.Context, t *journal.Term) error {
+// logAgreedValues gives a row to each key that has none, if all replicas have the same value for
+// it. It also corrects a row of access control if all replicas have the same other value, as after
+// a restore with other configuration files.
+func (s *Service) logAgreedValues(ctx context.Context, t *journal.Term) error {
 	rows := values(s.deps.Tables.Settings())
 	own := values(s.Values())
-	mayCorrect := !s.Barred() // It may be a weak slave that was made the master, and has no slaves yet.
-	agreed := own.unlike(rows).only(func(key string) bool { return !rows.has(key) || isProtection(key) && mayCorrect })
+	// A slave with weak access control may have been made the master, and have no slaves yet. It
+	// would agree with itself, so it must not correct any row.
+	mayCorrect := !s.Barred()
+	agreed := own.differingFrom(rows).only(func(key string) bool {
+		correctable := mayCorrect && isProtection(key)
+		return !rows.has(key) || correctable
+	})
 	if len(agreed) == 0 || s.deps.HA.CheckSend() != nil {
 		return nil
 	}
@@ -269,7 +292,7 @@ func (s *Service) agree(ctx context.Context, t *journal.Term) error {
 	for i := 0; err == nil && i < len(replicas); i++ {
 		var other values
 		err = s.call(ctx, replicas[i], cluster.Request{Code: code.GetReplicaSettings}, &other)
-		agreed = agreed.without(agreed.unlike(other).has)
+		agreed = agreed.sameIn(other)
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()

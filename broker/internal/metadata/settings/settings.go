@@ -36,6 +36,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -78,87 +79,106 @@ type Deps struct {
 
 // Service keeps the settings of one replica. It is safe for concurrent use after Connect.
 type Service struct {
-	deps Deps
-	log  *zap.Logger
-	path string // Of the memory.
-	wake lifecycle.Signal
-	file file // At the start.
-	// given has the values of the start that were not mere defaults.
-	given values
-	// restored means that this is the first start after the restore of a backup of level 4. A single broker
-	// without its memory counts too, because no other replica knows better.
+	deps           Deps
+	log            *zap.Logger
+	localStatePath string
+	wake           lifecycle.Signal
+	file           file // The configuration file as it was at the start.
+	// explicit has the values of the start that the file names, or that differ from the defaults.
+	explicit values
+	// restored is set at the first start after a backup of level 4 was restored. It is also set for
+	// a single broker whose castor.settings is missing, because no other replica can correct that
+	// one.
 	restored bool
-	// forgot means that the start has found no memory.
-	forgot bool
-	// replicated means that the group can have other replicas. It is assumed until Connect.
+	// stateFileMissing is set if castor.settings was absent or unusable at the start.
+	stateFileMissing bool
+	// replicated is set if the group can have other replicas. It is assumed until Connect.
 	replicated bool
 
-	version  atomic.Int64 // The SettingsVersion that was last read.
-	informed atomic.Bool  // Since its start, this replica has learned the group's current rows.
-	stale    atomic.Bool
-	founding atomic.Bool // The term began with an empty state, and has not logged the first values.
-	called   atomic.Bool // Since the last count, a replica has told this master of an edit that waits.
-	status   atomic.Pointer[Status]
+	readVersion atomic.Int64 // The Tables.SettingsVersion at which the rows were last read.
+	// knowsRows is set once this process has learned the group's current rows, from the master or
+	// by becoming the master.
+	knowsRows atomic.Bool
+	// stale is the result of Stale. It follows knowsRows at the next refresh.
+	stale atomic.Bool
+	// firstRowsDue is set while a term that began with an empty state has not logged the first
+	// rows.
+	firstRowsDue atomic.Bool
+	// countRequested is set when a replica tells this master of an edit that waits for a majority.
+	countRequested atomic.Bool
+	status         atomic.Pointer[Status]
 
 	writing longlock.Mutex // Orders the rows that a master writes. It is taken before mu.
 
 	mu         longlock.Mutex
-	memory     memory
-	saved      []byte // The memory as it is on disk.
-	unsaved    bool
-	urgent     values // Keys of the acknowledgement rule that are in force on this master, and not logged yet.
-	imposed    values // It is nil while the values must be imposed again.
-	toldOfFile bool   // The log has said where the file differs.
-	failure    error  // Why the last proposal of edits has failed.
+	local      localState
+	saved      []byte // The content of castor.settings on disk.
+	saveFailed bool   // The last attempt to write castor.settings has failed.
+	// unloggedAckRule has the commands that are in force on this master, and are not logged yet.
+	// Invariant: isAckRule holds for all its keys.
+	unloggedAckRule values
+	// imposed has the values that Deps.Impose has last taken. If it is nil, the next refresh calls
+	// Impose even if no value has changed.
+	imposed      values
+	warnedOfFile bool  // The one warning about overridden lines of the file is no longer due.
+	proposalErr  error // Why the last proposal to the master has failed.
 }
 
-// Load reads what the replica remembers, and returns the configuration with which it starts. That has
-// the last known values of the group, including those that only a start can put into force.
+// Load reads castor.settings, finds the edits of the configuration file, and returns the
+// configuration with which the broker starts. That has the last known rows, including those that
+// only a start can put into force.
 func Load(c *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker) {
 	text, _ := fsys.ReadFile(c.BrokerConfigPath) // A broker needs no file.
 	f := fileOf(valuesOf(c), text)
-	s := &Service{log: log, path: memoryPath(c), wake: lifecycle.NewSignal(), file: f, replicated: true}
-	s.given = f.values.unlike(valuesOf(conf.Default[conf.Broker]())).with(f.values.only(f.lines.has))
+	s := &Service{log: log, localStatePath: localStatePath(c), wake: lifecycle.NewSignal(), file: f, replicated: true}
+	notDefault := f.values.differingFrom(valuesOf(conf.Default[conf.Broker]()))
+	s.explicit = notDefault.with(f.values.only(f.lines.has))
 	s.status.Store(&Status{})
-	last, err := readMemory(fsys, s.path)
+	last, err := readLocalState(fsys, s.localStatePath)
 	if err != nil {
 		log.Warn("castor.settings cannot be read, so edits of the configuration file since the last start are "+
 			"not proposed to the broker group; repeat them with updateBrokerConfig", zap.Error(err))
 	}
 	s.restored = last.restored
-	s.forgot = last.File == nil
-	s.memory = last.next(f)
+	s.stateFileMissing = last.File == nil
+	s.local = last.next(f)
 	start, _ := overlay(c, s.wantedLocked().without(isProtection).with(s.exemptionsLocked()))
 	return s, start
 }
 
-// Connect puts the rows of the store into force.
+// Connect puts the rows of the opened store into force. If the store is older than the
+// configuration file, some values of the file become edits; see restoredEdits.
 func (s *Service) Connect(d Deps) error {
 	s.deps = d
 	s.replicated = d.HA.Replicated()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.restored = (s.restored || s.forgot && !s.replicated) && s.position() > 0 && s.shared()
+	singleWithoutStateFile := s.stateFileMissing && !s.replicated
+	mayBeRestored := s.restored || singleWithoutStateFile
+	s.restored = mayBeRestored && s.position() > 0 && s.usesRows()
 	var kept values
 	rows := values(d.Tables.Settings())
 	if s.restored {
 		kept = restoredEdits(s.file.values, rows, !s.replicated)
-	} else if !s.replicated { // No other replica has the commands that a store from a snapshot lacks.
+	} else if !s.replicated {
+		// The store may come from a disk snapshot that lacks later commands. A single broker has no
+		// replica that could supply them, but its file has their marks.
 		kept = restoredEdits(s.file.newerThan(s.position()), rows, true)
 	}
 	for key, value := range kept {
-		s.memory.Pending[key] = edit{Value: value, Before: rows[key]}
+		s.local.Pending[key] = edit{Value: value, Before: rows[key]}
 	}
 	err := s.refreshLocked()
 	s.mendMarksLocked()
 	return err
 }
 
-// shared reports whether the group keeps its settings in its log.
-func (s *Service) shared() bool { return s.deps.Store.Level() >= format.Level4 }
+// usesRows reports whether the store's format level lets the group keep its settings in its log.
+func (s *Service) usesRows() bool { return s.deps.Store.Level() >= format.Level4 }
 
 // Stale reports whether the group may have rows of which this replica knows nothing, because it has
-// not heard of a master since its start.
+// not heard from a master since its start. The broker then lets nothing expire by its own
+// fileReservedTime, which the group may have raised.
 func (s *Service) Stale() bool { return s.stale.Load() }
 
 // Wake makes Run look at the state and the role. It does not block.
@@ -166,7 +186,7 @@ func (s *Service) Wake() { s.wake.Send() }
 
 // Applied is called after each state record. It does not block.
 func (s *Service) Applied() {
-	if s.deps.Tables.SettingsVersion() != s.version.Load() {
+	if s.deps.Tables.SettingsVersion() != s.readVersion.Load() {
 		s.Wake()
 	}
 }
@@ -174,8 +194,8 @@ func (s *Service) Applied() {
 // Values returns the values that are in force on this replica.
 func (s *Service) Values() map[string]string { return valuesOf(s.deps.Config()) }
 
-// Report returns the values in force, and the edits that wait for other replicas. The keys of those have a prefix,
-// for which release 0.4.0 does not look.
+// Report answers GET_REPLICA_SETTINGS with the values in force, and with the edits that wait for a
+// majority. The keys of the edits have a prefix, so that release 0.4.0 ignores them.
 func (s *Service) Report() map[string]string {
 	report := s.Values()
 	for key, value := range s.votes() {
@@ -184,10 +204,12 @@ func (s *Service) Report() map[string]string {
 	return report
 }
 
-// votePrefix has the name of the group, because a replica of another one may have taken an address.
+// votePrefix begins the keys of edits in a Report. It names the broker group, because a broker of
+// another group may have taken over a replica's address, and must not be counted.
 func (s *Service) votePrefix() string { return "edit of " + s.deps.Config().BrokerName + ": " }
 
-// votes returns the edits that wait, once they have been compared with the group's current rows.
+// votes returns the edits that wait for a majority. It returns none while the replica is stale,
+// because a row that it does not know yet may have ended them.
 func (s *Service) votes() values {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,39 +219,50 @@ func (s *Service) votes() values {
 	return s.waitingLocked()
 }
 
-// waitingLocked returns the edits that need most replicas. A single broker has none.
+// waitingLocked returns the edits that are not harmless, and so wait until most replicas have them.
+// A single broker has none.
 func (s *Service) waitingLocked() values {
 	if !s.replicated {
 		return nil
 	}
-	pending := s.memory.Pending.values()
-	return pending.without(pending.harmless(s.memory.Rows).has)
+	pending := s.local.Pending.values()
+	return pending.without(pending.harmless(s.local.Rows).has)
 }
 
-// wantedLocked returns the values that override the file. An edit that waits is not among them, unless only a start
-// can apply it. Such a key deletes nothing, and its replica would otherwise need a second restart.
+// wantedLocked returns the values that override those of the file. From the lowest rank to the
+// highest, they are the rows, this replica's edits that need not wait, and unloggedAckRule.
+//
+// An edit that waits is among them only if its key needs a restart. Such a key deletes nothing, and
+// the replica would otherwise need a second restart when the edit has its majority.
 func (s *Service) wantedLocked() values {
-	wanted := s.memory.Rows.with(s.urgent)
+	if invariant.Enabled {
+		others := s.unloggedAckRule.without(isAckRule)
+		invariant.Check(len(others) == 0, "%v is in force without being logged", others)
+	}
+	wanted := s.local.Rows.with(s.unloggedAckRule)
 	waiting := s.waitingLocked()
-	for key, e := range s.memory.Pending {
+	for key, e := range s.local.Pending {
+		appliesAtStart := needsRestart(key) && !isProtection(key)
 		switch {
-		case s.urgent.has(key):
-		case !waiting.has(key) || needsRestart(key) && !isProtection(key):
+		case s.unloggedAckRule.has(key):
+		case !waiting.has(key) || appliesAtStart:
 			wanted[key] = e.Value
-		case !wanted.has(key) && !isProtection(key):
+		case !wanted.has(key) && !isProtection(key): // Without a row, the file's edit would be in force.
 			wanted[key] = e.Before
 		}
 	}
 	return wanted
 }
 
-// exemptionsLocked returns the exemptions of the file, but the group's in place of a weaker edit that waits. The
-// replica thus goes on serving, and a restart of one replica after the other reaches the next one.
+// exemptionsLocked returns the exemptions from access control that are to be in force. They are
+// those of the file, except that the row stays in force while an edit that weakens it waits. The
+// replica would otherwise refuse clients, and a rolling restart would never reach the next one.
 func (s *Service) exemptionsLocked() values {
 	exemptions := s.file.values.only(isExemption)
-	rows := s.memory.Rows
+	rows := s.local.Rows
 	for key, value := range s.waitingLocked().only(isExemption).only(rows.has) {
-		if len(rows.with(values{key: value}).lacks(rows)) > 0 {
+		afterEdit := rows.with(values{key: value})
+		if len(afterEdit.weakerThan(rows)) > 0 {
 			exemptions[key] = rows[key]
 		}
 	}
@@ -239,8 +272,9 @@ func (s *Service) exemptionsLocked() values {
 // position returns the log offset up to which the state is complete.
 func (s *Service) position() int64 { return max(s.deps.Tables.Applied(), s.deps.Store.Dispatched()) }
 
-// behindLocked reports whether the known rows are newer than the state.
-func (s *Service) behindLocked() bool { return s.position() < s.memory.Offset }
+// behindLocked reports whether the known rows are newer than the replicated state, as they are
+// while the replica catches up. The rows of the state are then ignored.
+func (s *Service) behindLocked() bool { return s.position() < s.local.Offset }
 
 func (s *Service) refresh() error {
 	s.mu.Lock()
@@ -248,40 +282,43 @@ func (s *Service) refresh() error {
 	return s.refreshLocked()
 }
 
-// refreshLocked reads the rows of the state, and puts what is wanted into force.
+// refreshLocked reads the rows of the state, puts the wanted values into force, and saves
+// castor.settings.
 func (s *Service) refreshLocked() error {
-	if !s.shared() {
+	if !s.usesRows() {
 		return nil
 	}
 	if !s.behindLocked() {
-		s.version.Store(s.deps.Tables.SettingsVersion())
+		s.readVersion.Store(s.deps.Tables.SettingsVersion())
 		rows := s.deps.Tables.Settings()
-		s.memory.learn(rows, s.position())
+		s.local.setRows(rows, s.position())
 	}
-	stale := !s.informed.Load()
+	stale := !s.knowsRows.Load()
 	if !stale {
-		s.memory.Pending.settle(s.memory.Rows)
+		s.local.Pending.dropEnded(s.local.Rows)
 	}
 	wanted := s.wantedLocked().without(isProtection)
 	if s.stale.Swap(stale) != stale {
-		s.imposed = nil
+		s.imposed = nil // The store's retention depends on Stale, and changes only through Impose.
 	}
 	_, accepted := overlay(s.deps.Config(), wanted)
 	var err error
 	if s.imposed == nil || !maps.Equal(accepted, s.imposed) {
-		s.imposed, err = nil, s.deps.Impose(accepted)
+		s.imposed = nil
+		err = s.deps.Impose(accepted)
 		if err == nil {
 			s.imposed = accepted
 		}
 	}
-	if changed := s.exemptionsLocked().unlike(s.Values()); len(changed) > 0 {
+	if changed := s.exemptionsLocked().differingFrom(s.Values()); len(changed) > 0 {
 		err = cmp.Or(err, s.deps.Exempt(changed))
 	}
-	s.reportLocked(wanted.unlike(accepted))
+	s.reportLocked(wanted.differingFrom(accepted))
 	saveErr := s.saveLocked()
-	if saveErr != nil && !s.unsaved {
-		s.log.Warn("the broker group's settings cannot be noted for the next start", zap.Error(saveErr))
+	if saveErr != nil && !s.saveFailed {
+		s.log.Warn("the broker group's settings cannot be saved in castor.settings, so a restart may begin "+
+			"with older values; retrying", zap.Error(saveErr))
 	}
-	s.unsaved = saveErr != nil
+	s.saveFailed = saveErr != nil
 	return err
 }

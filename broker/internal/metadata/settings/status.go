@@ -38,8 +38,9 @@ func (s *Service) Exposed() error {
 	return nil
 }
 
-// Barred reports whether this replica must not be elected for its weak protection. A restored or edited one
-// may be if no other can, because only a master can find that all replicas have been given other files.
+// Barred reports whether this replica must not be elected, because its access control is weaker
+// than the rows. That does not apply after a restore, or while an edit of the access control waits.
+// All replicas may then have been given weaker files, and only a master can correct the rows.
 func (s *Service) Barred() bool {
 	return s.Exposed() != nil && !s.restored && !s.status.Load().protectionWaits
 }
@@ -48,18 +49,20 @@ func (s *Service) Barred() bool {
 func (s *Service) reportLocked(refused values) {
 	own := values(s.Values())
 	wanted := s.wantedLocked()
-	rows := s.memory.Rows
+	rows := s.local.Rows
 	waiting := s.waitingLocked()
 	next := Status{protectionWaits: len(waiting.only(isProtection)) > 0}
 	describe := func(key, remark string) string {
 		return fmt.Sprintf("%s is %.80q here and %.80q in the broker group%s", key, own[key], wanted[key], remark)
 	}
-	file := s.memory.File.only(s.given.has).with(s.memory.Written).without(waiting.has)
-	for _, key := range file.only(wanted.has).unlike(wanted).without(isProtection).without(isTemporary).keys() {
+	file := s.local.File.only(s.explicit.has).with(s.local.Written).without(waiting.has)
+	overridden := file.only(wanted.has).differingFrom(wanted).without(isProtection).without(isTemporary)
+	for _, key := range overridden.keys() {
 		next.File = append(next.File,
 			fmt.Sprintf("%s is %.80q in the broker group and %.80q in the file", key, wanted[key], file[key]))
 	}
-	for _, key := range own.only(wanted.has).unlike(wanted).without(waiting.has).keys() {
+	unapplied := own.only(wanted.has).differingFrom(wanted).without(waiting.has)
+	for _, key := range unapplied.keys() {
 		switch {
 		case refused.has(key):
 			next.Unapplied = append(next.Unapplied,
@@ -70,17 +73,17 @@ func (s *Service) reportLocked(refused values) {
 			next.Unapplied = append(next.Unapplied, describe(key, ", until this replica is restarted"))
 		}
 	}
-	unlogged := s.memory.Pending.values().with(s.urgent).unlike(rows)
+	unlogged := s.local.Pending.values().with(s.unloggedAckRule).differingFrom(rows)
 	for _, key := range unlogged.keys() {
 		line := fmt.Sprintf("%s=%.80q", key, unlogged[key])
-		if waiting.has(key) && !s.urgent.has(key) {
+		if waiting.has(key) && !s.unloggedAckRule.has(key) {
 			line += " " + advice(key)
-		} else if s.failure != nil {
-			line += fmt.Sprintf(" (%v)", s.failure)
+		} else if s.proposalErr != nil {
+			line += fmt.Sprintf(" (%v)", s.proposalErr)
 		}
 		next.Unlogged = append(next.Unlogged, line)
 	}
-	if lacking := own.lacks(own.with(wanted)); len(lacking) > 0 {
+	if lacking := own.weakerThan(own.with(wanted)); len(lacking) > 0 {
 		next.Exposed = code.New(code.ServiceNotAvailable,
 			"this replica serves no clients, because its protection is weaker than its broker group's: "+
 				"give %s the group's values in its file, and restart it", strings.Join(lacking, ", "))
@@ -102,11 +105,14 @@ func advice(key string) string {
 }
 
 func (s *Service) logChanges(last, next *Status) {
-	// Later differences are changes of the group, which are logged as such.
-	if len(next.File) > 0 && !s.toldOfFile && s.informed.Load() {
+	// This warning comes only after a start. A later difference is a change of a row, which has its
+	// own log entry.
+	if len(next.File) > 0 && !s.warnedOfFile && s.knowsRows.Load() {
 		s.log.Warn("the broker group's settings override those of the file", zap.Strings("keys", next.File))
 	}
-	s.toldOfFile = s.toldOfFile || s.informed.Load() && len(s.memory.Rows) > 0
+	if s.knowsRows.Load() && len(s.local.Rows) > 0 {
+		s.warnedOfFile = true
+	}
 	if len(next.Unapplied) > 0 && !slices.Equal(last.Unapplied, next.Unapplied) {
 		s.log.Warn("settings of the broker group are not in force on this replica", zap.Strings("keys", next.Unapplied))
 	}

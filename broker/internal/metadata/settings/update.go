@@ -33,7 +33,7 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 		return conf.Outcome{}, s.unavailable(
 			errors.New("this replica is empty, and has not joined the broker group yet"))
 	}
-	if !s.shared() {
+	if !s.usesRows() {
 		return s.updateAlone(text, command)
 	}
 	unlogged, err := s.submit(context.Background(), command)
@@ -47,15 +47,17 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 		err = fmt.Errorf("the broker group has taken %s, but the other settings of the request have failed: %w",
 			strings.Join(rows.keys(), ", "), err)
 	}
-	outcome.AfterRestart = append(outcome.AfterRestart, rows.unlike(s.Values()).only(needsRestart).keys()...)
+	outcome.AfterRestart = append(outcome.AfterRestart, rows.differingFrom(s.Values()).only(needsRestart).keys()...)
 	outcome.Unlogged = unlogged
 	return outcome, err
 }
 
-// isNewcomer reports whether the format level of the store says nothing about the group, whose rows would later
-// override a value that this replica keeps for itself. A master of Apache RocketMQ has no rows, and may have no log.
+// isNewcomer reports whether this is an empty follower that has not copied anything yet. Its low
+// format level says nothing about the group, whose rows would later override a value that it kept
+// for itself. A follower of a Java master is no newcomer, because that master has no rows, and its
+// log may stay empty.
 func (s *Service) isNewcomer() bool {
-	return s.replicated && !s.shared() && s.position() == 0 && !s.deps.HA.Role().IsMaster &&
+	return s.replicated && !s.usesRows() && s.position() == 0 && !s.deps.HA.Role().IsMaster &&
 		!s.deps.Config().EnableJavaReplication
 }
 
@@ -74,7 +76,7 @@ func (s *Service) command(given values) (values, error) {
 		return k.Apply == conf.Hot || k.Apply == conf.Restart // The check lets the others pass only unchanged.
 	})
 	if len(given) > maxCommandKeys {
-		command = command.unlike(parse(s.deps.Read()))
+		command = command.differingFrom(parse(s.deps.Read()))
 	}
 	next, err := s.deps.Config().With(command)
 	if err != nil {
@@ -83,7 +85,7 @@ func (s *Service) command(given values) (values, error) {
 	return values(next.GroupValues()).only(command.has), nil
 }
 
-// updateAlone is Update below format level 4.
+// updateAlone is Update below format level 4, where the change concerns only this replica.
 func (s *Service) updateAlone(text []byte, command values) (conf.Outcome, error) {
 	outcome, err := s.deps.Write(text)
 	written := command.without(isInCatalog).only(func(key string) bool {

@@ -22,6 +22,7 @@ func (v values) has(key string) bool {
 
 func (v values) keys() []string { return slices.Sorted(maps.Keys(v)) }
 
+// with returns the entries of both. Those of other win.
 func (v values) with(other values) values {
 	all := values{}
 	maps.Copy(all, v)
@@ -39,13 +40,13 @@ func (v values) only(keep func(key string) bool) values {
 	return v.without(func(key string) bool { return !keep(key) })
 }
 
-// unlike returns the entries that other lacks, or has with another value.
-func (v values) unlike(other values) values {
+// differingFrom returns the entries that other lacks, or has with another value.
+func (v values) differingFrom(other values) values {
 	return v.without(func(key string) bool { return other.has(key) && other[key] == v[key] })
 }
 
-// like returns the entries that other has too.
-func (v values) like(other values) values { return v.without(v.unlike(other).has) }
+// sameIn returns the entries that other has with the same value.
+func (v values) sameIn(other values) values { return v.without(v.differingFrom(other).has) }
 
 func (v values) properties() (text []byte) {
 	for _, key := range v.keys() {
@@ -68,9 +69,9 @@ func isInCatalog(key string) bool {
 // isTemporary reports whether a key holds a passing state of the group, which no file is expected to show.
 func isTemporary(key string) bool { return key == drainedKey }
 
-// isRule reports whether a key is part of the acknowledgement rule. A master that lacks replicas can
-// log nothing until such a key is lowered, so it applies the key first.
-func isRule(key string) bool {
+// isAckRule reports whether a key is part of the acknowledgement rule. A master that lacks replicas
+// can log nothing until such a key is lowered, so it applies the key first.
+func isAckRule(key string) bool {
 	rule := []string{"allAckInSyncStateSet", "inSyncReplicas", "minInSyncReplicas", "minInSyncZones"}
 	return slices.Contains(rule, key)
 }
@@ -88,8 +89,8 @@ func isExemption(key string) bool {
 	return key == "authLogOnly" || key == "authenticationWhitelist" || key == "authorizationWhitelist"
 }
 
-// lacks returns the keys by which the protection of v is weaker than that of other.
-func (v values) lacks(other values) (keys []string) {
+// weakerThan returns the keys in which the access control of v is weaker than that of other.
+func (v values) weakerThan(other values) (keys []string) {
 	for _, gap := range auth.Protection(v).Gaps(auth.Protection(other)) {
 		keys = append(keys, gap.Key)
 	}
@@ -99,7 +100,7 @@ func (v values) lacks(other values) (keys []string) {
 // overlay returns c with the wanted values, apart from those that it cannot take: keys of a later
 // release, and values that contradict the keys of this process.
 func overlay(c *conf.Broker, wanted values) (_ *conf.Broker, accepted values) {
-	differing := wanted.unlike(c.GroupValues())
+	differing := wanted.differingFrom(c.GroupValues())
 	if len(differing) == 0 {
 		return c, wanted
 	}

@@ -25,7 +25,7 @@ func TestLacks(t *testing.T) {
 		{checks + "authorizationWhitelist=10,11", checks + "authorizationWhitelist=11", "authorizationWhitelist"},
 		{checks + "authenticationWhitelist=11", checks + "authenticationWhitelist=10,11", ""},
 	} {
-		check.Equal(t, tt.own+" in "+tt.group, strings.Join(of(tt.own).lacks(of(tt.group)), ","), tt.want)
+		check.Equal(t, tt.own+" in "+tt.group, strings.Join(of(tt.own).weakerThan(of(tt.group)), ","), tt.want)
 	}
 }
 
@@ -38,17 +38,17 @@ func TestOverlayLeavesOutWhatTheProcessCannotTake(t *testing.T) {
 }
 
 func FuzzMemory(f *testing.F) {
-	f.Add(memory{File: of("a=1"), Rows: of("a=2"), Offset: 7}.encode(), 12)
+	f.Add(localState{File: of("a=1"), Rows: of("a=2"), Offset: 7}.encode(), 12)
 	f.Fuzz(func(t *testing.T, text []byte, at int) {
-		m, ok := decodeMemory(text)
+		m, ok := decodeLocalState(text)
 		if !ok {
 			return
 		}
-		if _, ok := decodeMemory(m.encode()); !ok {
+		if _, ok := decodeLocalState(m.encode()); !ok {
 			t.Fatalf("%q cannot be read back", m.encode())
 		}
 		text[uint(at)%uint(len(text))] ^= 1
-		if _, ok := decodeMemory(text); ok {
+		if _, ok := decodeLocalState(text); ok {
 			t.Fatalf("the damage of %q is not noticed", text)
 		}
 	})

@@ -34,7 +34,7 @@ type summary struct {
 	// At is the log offset up to which the state was applied when the entry was made.
 	At      int64 `json:"at"`
 	Emptied bool  `json:"emptied,omitempty"`
-	// Parts is the number of pieces. It is 0 once nothing of the deletion is left to undo.
+	// Parts is the number of pieces of the content. It is 0 once nothing is left to undo.
 	Parts    int   `json:"parts"`
 	Messages int64 `json:"messages"`
 	Offsets  int64 `json:"offsets"`

@@ -20,8 +20,8 @@ const maxPieceBytes = 64 << 10
 // keeps reports whether deletions get entries now.
 func (s *Service) keeps() bool { return s.Store.Level() >= format.Level5 && !s.Journal.Forked() }
 
-// settle waits until the messages that are appended have reached their queues.
-func (s *Service) settle(term *journal.Term) error {
+// awaitDispatch waits until the messages that are appended have reached their queues.
+func (s *Service) awaitDispatch(term *journal.Term) error {
 	if term == nil {
 		return brokerapi.ErrNotMaster
 	}
@@ -36,7 +36,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 	if !s.keeps() {
 		return nil, nil
 	}
-	if err := s.settle(term); err != nil {
+	if err := s.awaitDispatch(term); err != nil {
 		return nil, err
 	}
 	var changes [][]state.Change
@@ -58,7 +58,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 		var replaced []state.Change
 		if d.IsGroup && !s.Meta.Exists(d.Entry) {
 			var earlier []state.Change
-			earlier, replaced = s.firstStep(e, d.Name)
+			earlier, replaced = s.takeOverFirstStep(e, d.Name)
 			c.rows = append(c.rows, earlier...)
 		}
 		if len(c.rows) == 0 { // A light message queue has no rows, and cannot be restored.
@@ -69,13 +69,14 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 	return nil, s.write(term, changes...)
 }
 
-// firstStep returns the rows for a consumer group that has lost its configuration already.
+// takeOverFirstStep returns the rows for a consumer group whose configuration is deleted already.
 //
-// A group often goes in two steps: its configuration when the order of another broker group arrives, and
-// its offsets when the tool gets here. The second entry then takes over the rows of the first, which alone
-// knows of the popped messages. replaced has the changes that remove the first. The second, e, also takes
-// its time, by which the tools find the other parts of that deletion.
-func (s *Service) firstStep(e *entry, group string) (rows, replaced []state.Change) {
+// A group is often deleted in two steps: its configuration when the order of another broker group
+// arrives, and its offsets when the tool gets here. Each step makes an entry. The second one, e,
+// takes over the rows of the first, because only those have the positions of popped messages. It
+// also takes the time of the first, by which the tools find the parts of that deletion on other
+// broker groups. replaced has the changes that remove the first entry.
+func (s *Service) takeOverFirstStep(e *entry, group string) (rows, replaced []state.Change) {
 	if earlier := entriesOf(s.Tables.Kept(adminext.GroupSubject + group)); len(earlier) > 0 {
 		last := earlier[len(earlier)-1]
 		if c, err := last.decode(); err == nil && len(c.topics) == 0 && !last.Restored {
@@ -142,7 +143,9 @@ func (s *Service) describeTopic(e *entry, name string) keptTopic {
 		case err == nil && !first.Filler() && first.Phy >= s.CommitLog.Min():
 			kept.From = first.Phy
 		}
-		if err == nil && low < kept.End && (e.OldestMs == 0 && oldest == nil || first.Phy < e.OldestAt) {
+		noneFoundYet := e.OldestMs == 0 && oldest == nil
+		isOldest := noneFoundYet || first.Phy < e.OldestAt
+		if err == nil && low < kept.End && isOldest {
 			oldest = q
 			e.OldestAt = first.Phy
 		}

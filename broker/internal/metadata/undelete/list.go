@@ -123,8 +123,8 @@ func (s *Service) isCurrent(topic string, e *entry) bool {
 	return s.Meta.Topic(topic) != nil && s.Tables.Belongs(topic, e.At)
 }
 
-// displaced reports whether another topic has had the name of an entry's since.
-func (s *Service) displaced(e *entry) bool {
+// wasNameReused reports whether an entry's name was created and deleted again after that entry.
+func (s *Service) wasNameReused(e *entry) bool {
 	return slices.ContainsFunc(entriesOf(s.Tables.Kept(e.subject)), func(other *entry) bool {
 		return other.At > e.At && !other.Emptied
 	})

@@ -269,12 +269,12 @@ func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *en
 	defer s.changed.Store(true)
 	p.restoration.Term = term
 	if e.Emptied {
-		err = s.uncover(term, p)
+		err = s.undoEmptying(term, p)
 	} else {
-		err = s.bringBack(ctx, j, p)
+		err = s.undoDeletion(ctx, j, p)
 	}
 	if err == nil && e.Parts == 0 {
-		_ = term.CommitAll(e.removal(1)) // Otherwise the pieces go with the summary.
+		_ = term.CommitAll(e.removal(1)) // If this fails, the sweep removes the pieces later.
 	}
 	return err
 }
@@ -290,15 +290,17 @@ func (p *plan) done(messages int64) state.Change {
 	return p.head()
 }
 
-// bringBack undoes the deletion of a topic or of a consumer group.
-func (s *Service) bringBack(ctx context.Context, j *job, p *plan) (err error) {
+// undoDeletion undoes the deletion of a topic or of a consumer group.
+func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error) {
 	r := &p.restoration
 	if err := s.Meta.Reserve(r); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			_ = s.Meta.Release(r) // Otherwise the refusal of a creation says how to free the name.
+			// If this fails too, the name stays reserved, and a refused creation says how to free
+			// it.
+			_ = s.Meta.Release(r)
 		}
 	}()
 	propose := func(record []byte, reached int64) error {
@@ -326,22 +328,23 @@ func (s *Service) bringBack(ctx context.Context, j *job, p *plan) (err error) {
 
 // rowsOf returns the rows of a plan that are put back before its configurations.
 func (s *Service) rowsOf(p *plan) (rows []state.Change) {
-	displaced := s.displaced(p.entry)
+	nameWasReused := s.wasNameReused(p.entry)
 	for _, row := range p.content.rows {
 		if row.Kind == state.KindTopicPut || row.Kind == state.KindGroupPut || !s.applies(p, row) {
 			continue
 		}
 		rows = append(rows, row)
-		// A consumer that still runs has an offset from the time in which the name meant something else.
-		if displaced && row.Kind == state.KindOffsetPut && s.Meta.Group(row.Group) != nil {
+		// A consumer that still runs may have an offset in the later topic of that name, so it is
+		// reset.
+		if nameWasReused && row.Kind == state.KindOffsetPut && s.Meta.Group(row.Group) != nil {
 			rows = append(rows, state.ResetPut(row.Group, row.Topic, row.QueueID, row.Offset))
 		}
 	}
 	return rows
 }
 
-// uncover undoes the emptying of a topic. Its messages have stayed in their queues.
-func (s *Service) uncover(term *journal.Term, p *plan) error {
+// undoEmptying undoes the emptying of a topic. Its messages have stayed in their queues.
+func (s *Service) undoEmptying(term *journal.Term, p *plan) error {
 	changes := map[*body.TopicConfig][]state.Change{}
 	rows := slices.DeleteFunc(p.content.rows, func(row state.Change) bool { return !s.applies(p, row) })
 	starts := func() (sum int64) {

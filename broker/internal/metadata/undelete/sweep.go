@@ -25,8 +25,8 @@ type limit struct {
 
 var defaultLimit = limit{entries: 10_000, bytes: 32 << 20, largest: 100}
 
-// divide returns the entries whose deletions have left a log with this start, those that exceed the limit,
-// and the others.
+// divide sorts entries into three lists. An entry has expired if its deletion lies before logStart,
+// because all its messages are then gone. Of the others, those beyond the limit are surplus.
 func (l limit) divide(all []*entry, logStart int64) (expired, surplus, kept []*entry) {
 	for _, e := range all {
 		if e.TimeMs == 0 || e.At < logStart {
@@ -66,7 +66,7 @@ func (s *Service) runSweep(ctx context.Context, t *journal.Term) error {
 		sweptAt = -1
 		var err error
 		if changed { // The new entries may not be applied yet.
-			err = s.settle(t)
+			err = s.awaitDispatch(t)
 		}
 		if err == nil {
 			err = s.sweep(t, start)

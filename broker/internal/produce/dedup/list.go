@@ -40,7 +40,10 @@ func newEntryList() *entryList {
 		func(slot int32, i int) { l.nodes[slot].heapIndex = int32(i) })
 	l.largest = heap.New(
 		func(a, b *topicList) bool {
-			return a.count > b.count || a.count == b.count && l.nodes[a.oldest].offset() < l.nodes[b.oldest].offset()
+			if a.count != b.count {
+				return a.count > b.count
+			}
+			return l.nodes[a.oldest].offset() < l.nodes[b.oldest].offset()
 		},
 		func(t *topicList, i int) { t.heapIndex = i })
 	return l
@@ -78,7 +81,7 @@ func (l *entryList) add(e entry, a answer, deadlineMs int64) (slot int32) {
 	l.nodes[slot].older = t.newest
 	l.nodes[t.newest].newer = slot
 	t.newest = slot
-	t.count = t.count + 1
+	t.count++
 	l.largest.Fix(t.heapIndex)
 	return slot
 }

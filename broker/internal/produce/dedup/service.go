@@ -54,7 +54,9 @@ func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 	<-ctx.Done()
 	s.appending.Lock()
 	defer s.appending.Unlock()
-	s.deps.Window.beginTerm() // That of the next master, which may reuse the offsets of pending records.
+	// The next master may reuse the offsets of this term's unconfirmed records, so they are
+	// forgotten now.
+	s.deps.Window.beginTerm()
 	return nil
 }
 

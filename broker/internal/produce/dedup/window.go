@@ -175,8 +175,10 @@ func (w *Window) trimLocked(nowMs int64) {
 	for w.entries.Len() > 0 {
 		slot := w.entries.soonest()
 		full := w.entries.Len() >= w.capacity
-		switch n := &w.entries.nodes[slot]; {
-		case n.expiresMs() <= w.storedMs && (full || n.deadlineMs <= nowMs):
+		n := &w.entries.nodes[slot]
+		mayGo := full || n.deadlineMs <= nowMs
+		switch {
+		case n.expiresMs() <= w.storedMs && mayGo:
 			w.removeLocked(slot)
 		case full:
 			slot = w.entries.oldestOfLargest()
@@ -284,7 +286,8 @@ func (w *Window) Decode(data []byte) error {
 	index := map[key]int32{}
 	if len(data) > 0 {
 		size := rowSize(data[0])
-		if data[0] != encodingVersion && data[0] != versionWithAnswers || (len(data)-1)%size != 0 {
+		isKnownVersion := data[0] == encodingVersion || data[0] == versionWithAnswers
+		if !isKnownVersion || (len(data)-1)%size != 0 {
 			return errors.New("the deduplication window is malformed or has an unknown version")
 		}
 		for b := range slices.Chunk(data[1:], size) {

@@ -75,8 +75,8 @@ type Service struct {
 	// WriteConfig changes this broker's configuration and its file.
 	WriteConfig func(properties []byte) (conf.Outcome, error)
 
-	trouble atomic.Pointer[error]
-	overdue atomic.Bool
+	trouble atomic.Pointer[error] // The error of the archiver's last step.
+	overdue atomic.Bool           // Segments far past their retention are being deleted gradually.
 
 	// settings is held while the configuration and the catalog's Retention may disagree.
 	settings longlock.Mutex
@@ -138,8 +138,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 
 // GiveUp removes an unreadable object from the catalog.
 func (s *Service) GiveUp(key string) error {
-	// A replica deletes a local segment that the catalog does not list, although it may be the last
-	// copy.
+	// A replica deletes a local segment that the catalog does not list. One that is away may have
+	// the last copy of this segment, and would delete it when it returns.
 	if n := s.Away(); n > 0 {
 		return fmt.Errorf("%.200s is not given up, because replicas that are away may have its segment (%d of them): "+
 			"start them, or remove them with mqadmin cleanBrokerMetadata or from totalReplicas", key, n)

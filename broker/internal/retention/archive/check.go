@@ -97,7 +97,8 @@ func (c *Checker) record(checks int, warning, err error) {
 			"check coldStorePath and the credentials", zap.Error(err))
 	case warning != nil && c.warning == nil:
 		c.Log.Warn("cold storage works, but needs attention", zap.Error(warning))
-	case err == nil && (c.err != nil || c.checks == 0):
+	case err != nil: // The failure has been logged.
+	case c.err != nil || c.checks == 0:
 		c.Log.Info("cold storage can be written, read and deleted", zap.Stringer("location", c.Objects))
 	}
 	c.checks = checks

@@ -16,9 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/cold"
 )
 
-// The keys that destroy cold messages belong to the group. A replica's file can only keep messages
-// longer. Deleting them earlier takes a command to the master, which the other replicas copy into
-// their own configuration.
+// These keys can delete messages in cold storage, so the catalog keeps the group's values of them.
 const (
 	keyHours     = "coldStoreReservedTime"
 	keyDeleteAll = "coldStoreDeleteAll"
@@ -37,10 +35,13 @@ func (s *Service) ReservedHours() int64 {
 	return longer(s.catalog().Retention.Hours, int64(s.Config().ColdStoreReservedTime))
 }
 
-// retires reports whether coldStoreDeleteAll takes effect without a further command.
-func (s *Service) retires(c *cold.Catalog) bool {
+// mayDeleteAll reports whether this broker's own coldStoreDeleteAll takes effect without a command.
+// It does on a broker that has never shared its settings with replicas, and while the catalog is
+// not active.
+func (s *Service) mayDeleteAll(c *cold.Catalog) bool {
 	alone := !s.Replicated() && c.Retention.Hours == 0
-	return s.Config().ColdStoreDeleteAll && (alone || !c.Active)
+	fileDecides := alone || !c.Active
+	return s.Config().ColdStoreDeleteAll && fileDecides
 }
 
 // Conflict describes a key of this broker that disagrees with its group, or returns "".
@@ -49,7 +50,7 @@ func (s *Service) Conflict() string {
 	cfg := s.Config()
 	switch hours := c.Retention.Hours; {
 	case !c.Active:
-	case cfg.ColdStoreDeleteAll && !s.retires(c):
+	case cfg.ColdStoreDeleteAll && !s.mayDeleteAll(c):
 		return "coldStoreDeleteAll=true has no effect in a replica's file: remove it, or send it to the master " +
 			"with updateBrokerConfig"
 	case hours != 0 && hours != int64(cfg.ColdStoreReservedTime):
@@ -67,7 +68,9 @@ func (s *Service) policy(t *journal.Term) (cold.Policy, error) {
 	s.followLocked()
 	c := s.catalog()
 	hours := s.ReservedHours()
-	p := cold.Policy{Now: s.Clock.Now(), Retire: s.retires(c), BytesPerSecond: s.Config().ColdStoreUploadBytesPerSecond}
+	p := cold.Policy{
+		Now: s.Clock.Now(), Retire: s.mayDeleteAll(c), BytesPerSecond: s.Config().ColdStoreUploadBytesPerSecond,
+	}
 	if hours > 0 {
 		p.ExpiredBeforeMs = clock.ExpiryMs(s.Clock) - max(hours, s.LongestReserve())*time.Hour.Milliseconds()
 	}
@@ -80,11 +83,12 @@ func (s *Service) policy(t *journal.Term) (cold.Policy, error) {
 	return p, s.commit(t, cold.Op{Kind: cold.OpRaiseHours, Segment: cold.Segment{Base: max(hours, 0)}})
 }
 
-// sharesSettings reports whether the log takes the settings. That of a single broker need not. They
-// never raise the format level, which would shut out the older slaves of a fixed master.
+// sharesSettings reports whether the two keys are stored in the catalog. A single broker need not
+// store them, unless it has before. They never raise the format level, because that would shut out
+// the slaves of an older release.
 func (s *Service) sharesSettings(c *cold.Catalog) bool {
-	return (s.Replicated() || c.Retention.Hours != 0) && s.Store.Level() >= format.Level3 &&
-		s.RequireLevel(format.Level3) == nil
+	needed := s.Replicated() || c.Retention.Hours != 0
+	return needed && s.Store.Level() >= format.Level3 && s.RequireLevel(format.Level3) == nil
 }
 
 // UpdateConfig is WriteConfig for an operator's request. A master passes the keys of the group on.
@@ -103,10 +107,13 @@ func (s *Service) UpdateConfig(text []byte) (conf.Outcome, error) {
 	if err != nil {
 		return outcome, err
 	}
-	// A whole configuration that is sent back must not turn a stale value into a command.
+	// A tool may send back a whole configuration that it has read, with a stale value of this
+	// replica. So an unchanged value is a command only in a request without other keys.
 	commanded := func(key string) bool {
-		return slices.Contains(outcome.Applied, key) ||
-			len(others) == 0 && slices.ContainsFunc(properties, func(p conf.Property) bool { return p.Key == key })
+		if slices.Contains(outcome.Applied, key) {
+			return true
+		}
+		return len(others) == 0 && slices.ContainsFunc(properties, func(p conf.Property) bool { return p.Key == key })
 	}
 	if err := s.commandLocked(commanded(keyHours), commanded(keyDeleteAll)); err != nil {
 		return outcome, fmt.Errorf("this broker has saved the change, but its broker group has not; repeat it: %w", err)
@@ -114,11 +121,13 @@ func (s *Service) UpdateConfig(text []byte) (conf.Outcome, error) {
 	return outcome, nil
 }
 
+// commandLocked logs this broker's values of the keys that an operator has just sent to it.
 func (s *Service) commandLocked(hours, deleteAll bool) error {
 	t := s.Journal.Writable()
 	c := s.catalog()
 	cfg := s.Config()
-	if t == nil || cfg.ColdStorePath == "" && !c.Active {
+	usesColdStorage := cfg.ColdStorePath != "" || c.Active
+	if t == nil || !usesColdStorage {
 		return nil // Conflict shows what is left.
 	}
 	var ops []cold.Op
@@ -165,6 +174,8 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
+// followLocked writes the commands that the catalog has got since the last call into this broker's
+// configuration and its file.
 func (s *Service) followLocked() {
 	group := s.catalog().Retention
 	old := s.followed

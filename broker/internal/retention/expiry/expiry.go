@@ -51,7 +51,8 @@ type Store interface {
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }
 
-// Service implements journal.MasterService. It is safe for concurrent use.
+// Service hides the messages of single topics before their segments are deleted. It implements
+// journal.MasterService, and is safe for concurrent use.
 type Service struct {
 	Config      func() *conf.Broker
 	Clock       clock.Clock
@@ -91,7 +92,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
-// pass moves the offsets of all topics that have a retention of their own, or had one.
+// pass logs the offset below which messages are hidden, for each queue of a topic that has a
+// reserve.time or had one. That offset may also fall.
 func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) {
 	hidden := s.Tables.HiddenTopics()
 	nowMs := clock.ExpiryMs(s.Clock)
@@ -102,7 +104,9 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 	var count int64 // The visible messages that the changes hide.
 	for _, t := range s.Meta.Topics() {
 		hours := meta.ReserveHours(t)
-		if _, was := slices.BinarySearch(hidden, t.TopicName); hours == 0 && !was || !s.Meta.CanHide(t.TopicName) {
+		_, hasHidden := slices.BinarySearch(hidden, t.TopicName)
+		needsPass := hours != 0 || hasHidden
+		if !needsPass || !s.Meta.CanHide(t.TopicName) {
 			continue
 		}
 		for _, q := range s.queues(t.TopicName) {
@@ -133,7 +137,8 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 	return errors.Join(err, failure)
 }
 
-// expiredBelow returns the offset below which the messages of q are older than that, or 0 if none is.
+// expiredBelow returns the offset below which the messages of q are older than hours. It returns 0
+// for a topic without a reserve.time, which hides nothing.
 func (s *Service) expiredBelow(q *queue.Queue, nowMs, hours int64) (int64, error) {
 	if hours == 0 {
 		return 0, nil
@@ -152,8 +157,8 @@ func (s *Service) queues(topic string) []*queue.Queue {
 	})
 }
 
-// Empty hides the confirmed messages of a topic and the retries of its POP consumers for good. It
-// blocks, and returns the number of the topic's messages that were visible.
+// Empty hides the confirmed messages of a topic and the retries of its POP consumers. It blocks,
+// and returns the number of the topic's messages that were visible.
 func (s *Service) Empty(topic string) (count int64, _ error) {
 	s.emptying.Lock()
 	defer s.emptying.Unlock()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -15,18 +16,22 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// unset stands for a log without an offset of expiry.
+// unset stands for a log without an expired offset, in which each store decides by itself.
 const unset = -1
 
 // Group logs the offset below which the log of a group has expired. It implements
 // journal.MasterService.
 //
 // If each replica decided that alone, a failover could take messages from consumers that other
-// replicas still hold. So the offset rises for two reasons only: the master's policy finds a segment
-// old enough, or no replica has the segment any more. Without the second reason, consumers would
-// wait for messages that all replicas have deleted for lack of space.
+// replicas still hold. So the offset rises for two reasons only:
 //
-// The offset's presence in the state is what makes a store follow it, from its start on. The first
+//   - The master's store finds a segment old enough, and posts its end as pins.Board.Aged.
+//   - No replica has the segment any more. Consumers would otherwise wait for messages that all
+//     replicas have deleted for lack of space. The largest disk thus decides how much the group
+//     keeps. A replica that is away counts for pins.AbsenceLimit, and with fixed roles the master
+//     also waits that long after its own start.
+//
+// A store follows the offset, in place of its own age rule, as soon as its state has one. The first
 // one is logged when half a segment is written, which is before anything can be deleted.
 type Group struct {
 	Clock     clock.Clock
@@ -58,6 +63,9 @@ func (g *Group) RunMaster(ctx context.Context, t *journal.Term) error {
 		if next == logged {
 			return journal.Idle, nil
 		}
+		if invariant.Enabled {
+			invariant.Check(next > logged || next == unset, "the expired offset falls from %d to %d", logged, next)
+		}
 		err := t.Propose(nil, state.LogExpiredPut(next))
 		if err == nil {
 			g.record(logged, next)
@@ -72,7 +80,8 @@ func (g *Group) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
-// record notes that the offset has been moved. The first one only states where the logs begin.
+// record tells the ledger that the offset has risen. The first offset removes nothing, because it
+// only states where the logs begin.
 func (g *Group) record(old, next int64) {
 	if old == unset || next == unset || g.Cold() {
 		return
@@ -86,7 +95,7 @@ func (g *Group) record(old, next int64) {
 		zap.Int64("from", old), zap.Int64("below", next))
 }
 
-// next returns the offset that follows the logged one in a term that began at since.
+// next returns the offset that is to replace the logged one, in a term that began at since.
 func (g *Group) next(logged int64, since time.Time) int64 {
 	if !g.Replicated() {
 		return unset
@@ -95,16 +104,20 @@ func (g *Group) next(logged int64, since time.Time) int64 {
 		return logged
 	}
 	replicas := g.Replicas()
-	start, complete := g.Pins.LowestStart(since, replicas)
-	// A follower may have segments that this master has deleted for lack of space, and the first offset
-	// would make it delete them. If the number of replicas is unknown, one report has to suffice.
-	awaitsReports := !complete && (replicas > 0 || start == pins.Unlimited)
+	// allReported is also set once the master has waited long enough for the silent followers.
+	lowestStart, allReported := g.Pins.LowestStart(since, replicas)
+
+	// A follower may have segments that this master has deleted for lack of space, and the first
+	// offset would make it delete them. If the number of replicas is unknown, one report has to
+	// suffice.
+	oneReportSuffices := replicas <= 0 && lowestStart != pins.Unlimited
+	awaitsReports := !allReported && !oneReportSuffices
 	if logged == unset && awaitsReports && g.CommitLog.Min() > 0 {
 		return unset
 	}
-	if complete || logged == unset {
-		start = min(start, g.CommitLog.Min())
-		logged = max(logged, start-start%g.CommitLog.SegmentSize())
+	if allReported || logged == unset { // What no replica has any more has expired.
+		lowestStart = min(lowestStart, g.CommitLog.Min())
+		logged = max(logged, lowestStart-lowestStart%g.CommitLog.SegmentSize())
 	}
 	return max(logged, g.Pins.Aged.Load())
 }

@@ -24,8 +24,8 @@ type mover struct {
 	below int64
 	// leasedBytes is the size of the copies of leased messages that lie at or after below.
 	leasedBytes int64
-	// left counts the messages that are not copied, although they can be read.
-	left         int
+	// uncopied counts the messages that can be read, but are left to be deleted with their segment.
+	uncopied     int
 	record, body []byte
 }
 
@@ -34,8 +34,9 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	if s.Pinned() >= below {
 		return nil
 	}
-	// The mark must not pass a message that is not listed yet, and earlier copies must not be
-	// repeated.
+	// Everything that was appended must be applied first. The mark could otherwise release a
+	// message that its service does not list yet, and copies that are under way would be made
+	// again.
 	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
 	m := mover{Service: s, term: t, below: min(below, s.Store.Dispatched())}
 	list := s.waiting()
@@ -47,16 +48,17 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	if err != nil {
 		return err
 	}
-	if m.left > 0 {
+	if m.uncopied > 0 {
 		s.Removals.Record("waiting messages", removal.Space, "popped messages exceed their share of the disk, "+
 			"or messages are too large to be copied; they are deleted with their segment",
-			zap.Int("messages", m.left), zap.Int64("below", m.below))
+			zap.Int("messages", m.uncopied), zap.Int64("below", m.below))
 	}
 	return m.append(&entry{offset: m.below})
 }
 
 // moveQueue copies the messages of w whose newest record lies below m.below.
 func (m *mover) moveQueue(ctx context.Context, w Queue) error {
+	// A message that was copied before needs a new copy if that one lies below m.below too.
 	var due []Range
 	m.Table.each(w, func(c run, r Range) {
 		if c.begin < m.below {
@@ -66,6 +68,7 @@ func (m *mover) moveQueue(ctx context.Context, w Queue) error {
 	recopied := Queue{Queue: w.Queue, Ranges: due, Leased: w.Leased}
 	failure := m.moveRange(ctx, recopied, Range{0, math.MaxInt64})
 
+	// Then come the messages whose first record lies there.
 	from, _, err := w.firstFrom(max(m.Table.releasedBelow(), m.CommitLog.Min()))
 	if err != nil {
 		return err
@@ -88,7 +91,8 @@ func (m *mover) moveRange(ctx context.Context, w Queue, r Range) (err error) {
 	return err
 }
 
-// move copies one message, unless an earlier call has. Its service reports one that is lost.
+// move copies one message, unless its newest record lies at or after m.below. It skips a message
+// that is lost, because the message's own service reports that.
 func (m *mover) move(w Queue, offset int64) error {
 	u, err := unitAt(w.Queue, offset)
 	if c, _ := m.newest(w.Queue, offset, u); err != nil || max(u.Phy, c.begin) >= m.below {
@@ -106,14 +110,14 @@ func (m *mover) move(w Queue, offset int64) error {
 		size := int64(len(e.record)) + copyOverhead
 		leased := m.leasedBytes + size
 		if !m.Pins.Fits(max(leased*leaseShare, (leased+m.use.queued.Load())*retryShare)) {
-			m.left++
+			m.uncopied++
 			return nil
 		}
 		m.leasedBytes += size
 	}
 	err = m.append(&e)
 	if errors.Is(err, commitlog.ErrTooLarge) {
-		m.left++
+		m.uncopied++
 		return nil
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/limits"
 )
 
@@ -55,10 +56,17 @@ func (o *owners) expire(now time.Duration) {
 		}
 	}
 	maps.DeleteFunc(o.bytes, func(_ limits.Owner, bytes int64) bool { return bytes == 0 })
+	if invariant.Enabled {
+		var sum int64
+		for _, bytes := range o.bytes {
+			sum += bytes
+		}
+		invariant.Check(sum == o.total, "the owners have %d bytes of delayed messages, not %d", sum, o.total)
+	}
 }
 
-// pressure returns limits.Pressure for a total, of which all but the charges of others count as the
-// owner's.
+// pressure returns limits.Pressure for the total size of the waiting messages. Bytes whose owner is
+// unknown count as this owner's.
 func (o *owners) pressure(owner limits.Owner, total int64) int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()

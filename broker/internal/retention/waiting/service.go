@@ -102,8 +102,10 @@ func (s *Service) waiting() []Queue {
 
 // Pinned implements kind.Mover. It may read consume queues from the disk.
 func (s *Service) Pinned() int64 {
-	// A message before the local log is in cold storage or on another replica. It holds up nothing
-	// here, except the return of a replica that has deleted pinned records.
+	// A message before the start of the local log is in cold storage or on another replica, so it
+	// pins nothing here. The exception is a replica that has deleted pinned records
+	// (Pins.Incomplete). It must keep its pin, and so stay out of elections, until their copies
+	// have arrived.
 	released := s.Table.releasedBelow()
 	incomplete := s.Pins.Incomplete.Load()
 	floor := released
@@ -113,7 +115,10 @@ func (s *Service) Pinned() int64 {
 	pin := int64(math.MaxInt64)
 	for _, w := range s.waiting() {
 		_, u, err := w.firstFrom(floor)
-		if err != nil || incomplete && s.lacksUnit(w) {
+		if err != nil {
+			return floor
+		}
+		if incomplete && s.lacksUnit(w) {
 			return floor
 		}
 		pin = min(pin, u.Phy)
@@ -173,7 +178,7 @@ func (s *Service) First(q *queue.Queue, offset int64) (int64, error) {
 	low, err := s.Store.MinOffset(q) // It is read first, because a message is copied before it is deleted.
 	c, copied := s.Table.next(keyOf(q), offset)
 	switch {
-	case offset >= low || copied && c.From <= offset:
+	case offset >= low, copied && c.From <= offset:
 		return offset, nil
 	case copied:
 		return min(low, c.From), err
@@ -211,7 +216,8 @@ func (s *Service) ReadAt(q *queue.Queue, offset int64, buf []byte, v *message.Vi
 // unitAt returns a unit whose Phy is Gone if q has no message at the offset.
 func unitAt(q *queue.Queue, offset int64) (queue.Unit, error) {
 	u, err := q.At(offset)
-	if errors.Is(err, queue.ErrRange) || err == nil && u.Filler() {
+	isFiller := err == nil && u.Filler()
+	if isFiller || errors.Is(err, queue.ErrRange) {
 		return queue.Unit{Phy: Gone}, nil
 	}
 	return u, err

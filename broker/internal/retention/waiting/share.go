@@ -190,6 +190,6 @@ func (m *meter) add(bytes, chunkBytes int64) {
 	}
 	last := &m.chunks[len(m.chunks)-1]
 	last.to = m.next
-	last.bytes = last.bytes + bytes
+	last.bytes += bytes
 	m.bytes += bytes
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/base/codec"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -114,7 +115,7 @@ func (t *Table) addLocked(k queueKey, c run) {
 		last := &list[i-1]
 		last.To = c.To
 		last.end = c.end
-		last.made = last.made + 1
+		last.made++
 	} else {
 		list = slices.Insert(list, i, c)
 	}
@@ -122,6 +123,17 @@ func (t *Table) addLocked(k queueKey, c run) {
 		t.runs = map[queueKey][]run{}
 	}
 	t.runs[k] = list
+	if invariant.Enabled {
+		checkRuns(list[max(i-2, 0):min(i+2, len(list))]) // No other run has changed.
+	}
+}
+
+// checkRuns asserts that runs are sorted, disjoint and not empty.
+func checkRuns(list []run) {
+	for i, c := range list {
+		follows := i == 0 || list[i-1].To <= c.From
+		invariant.Check(follows && c.From < c.To, "runs of copies overlap or are empty: %+v", list)
+	}
 }
 
 func (c run) continuedBy(next run) bool {

@@ -74,7 +74,8 @@ func (c *sender) fill(ctx context.Context, planID string, open []int) (more bool
 		return errors.Join(err, f.copyDeadLetters())
 	})
 	learned, lookupErr := c.lookUpRoutes(ctx)
-	return err == nil && (more || learned || f.filled > 0), errors.Join(err, lookupErr, f.stuck)
+	more = more || learned || f.filled > 0
+	return err == nil && more, errors.Join(err, lookupErr, f.stuck)
 }
 
 // divert implements journal.Divert.
@@ -157,8 +158,11 @@ func (f *filler) copyDeadLetters() (err error) {
 			continue
 		}
 		spans, failure := f.openLetters(q)
-		if r := &f.plan.Retirement; failure == nil && (len(spans) == 0 ||
-			isConsumed(f.consumers(q.Topic, f.Tables.OffsetsOfTopic(q.Topic), r), r)) {
+		if failure == nil && len(spans) == 0 {
+			continue
+		}
+		r := &f.plan.Retirement
+		if failure == nil && isConsumed(f.consumers(q.Topic, f.Tables.OffsetsOfTopic(q.Topic), r), r) {
 			continue
 		}
 		for failure == nil && len(spans) > 0 && count < maxDeadLetters && size < maxDeadLetterBytes {
@@ -170,8 +174,8 @@ func (f *filler) copyDeadLetters() (err error) {
 			if spans[0].begin == spans[0].end {
 				spans = spans[1:]
 			}
-			count = count + min(n, 1)
-			size = size + n
+			count += min(n, 1)
+			size += n
 		}
 		if failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", q.Topic, failure))

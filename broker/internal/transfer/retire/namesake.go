@@ -47,7 +47,7 @@ func (n *Namesake) TimersUntilMs() (untilMs int64, failure error) {
 		if err != nil {
 			failure = err
 		} else {
-			answers = answers + 1
+			answers++
 			untilMs = max(untilMs, times[i])
 		}
 	}

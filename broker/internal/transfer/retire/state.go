@@ -129,7 +129,8 @@ func (s *State) controlLocked(text []byte) error {
 	if c.Plan.ID != s.Plan.ID {
 		s.Outboxes = nil
 	}
-	for s.Plan = *c.Plan; len(s.Outboxes) < len(s.Plan.Heirs); {
+	s.Plan = *c.Plan
+	for len(s.Outboxes) < len(s.Plan.Heirs) {
 		s.Outboxes = append(s.Outboxes, outbox{})
 	}
 	s.stage.Store(int32(s.Plan.Stage))

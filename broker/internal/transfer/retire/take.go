@@ -97,9 +97,8 @@ func (s *Service) takeDue(t *journal.Term, sent shipment.Shipment) (below int64,
 			return 0, code.New(code.NoPermission, "there is no static topic %q with that queue", topic)
 		}
 		d := rocketmq.Handover.Draft(&m.Record, s.Journal.StoreHost(), nil)
-		// The journal changes it on the owner of the logical queue.
 		d.Topic = topic
-		d.QueueID = m.QueueID
+		d.QueueID = m.QueueID // The journal changes it on the owner of the logical queue.
 		from := originOf(&m.Record)
 		kept := len(d.Properties)
 		d.Properties = message.AppendProp(d.Properties, rocketmq.PropHandover,
@@ -129,7 +128,8 @@ func (o origin) String() string { return fmt.Sprintf("%d:%d", o.Offset, o.TimeMs
 // covers reports whether a message is that at o, or precedes it. Neither field falls within a log, and
 // a restored log goes on at a later time, unless a wrong clock has put o into the future.
 func (o origin) covers(other origin, nowMs int64) bool {
-	return other == o || other.Offset < o.Offset && other.TimeMs <= o.TimeMs && o.TimeMs <= nowMs+maxSkewMs
+	precedes := other.Offset < o.Offset && other.TimeMs <= o.TimeMs && o.TimeMs <= nowMs+maxSkewMs
+	return other == o || precedes
 }
 
 func (s *Service) admit() error {
